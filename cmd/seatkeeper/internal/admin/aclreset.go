@@ -17,7 +17,7 @@ func resetAdmin(a *cli.App, cmd *cobra.Command, dir, description string) error {
 		dir = a.Cfg.DataDir
 	}
 	if dir == "" {
-		return cli.Usagef("--reset needs --data-dir or --config: the data directory of the node that leads, on this machine (seatkeeper status says which leads)")
+		return cli.Usagef("--reset needs --data-dir or --config to find the leader's data directory on this machine (`seatkeeper status` shows the leader)")
 	}
 	text, id, digest := MintToken()
 	path, err := server.WriteReset(dir, id, digest)
@@ -38,6 +38,6 @@ func resetAdmin(a *cli.App, cmd *cobra.Command, dir, description string) error {
 	if err := printToken(a, r.GetToken(), text); err != nil {
 		return err
 	}
-	fmt.Fprintln(a.Stderr, "the other tokens go on: seatkeeper token list shows them, revoke those that nobody should have")
+	fmt.Fprintln(a.Stderr, "the other access tokens remain valid: review them with `seatkeeper token list` and revoke any that are no longer needed")
 	return nil
 }

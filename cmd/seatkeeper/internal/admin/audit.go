@@ -76,7 +76,7 @@ func verifyAudits(names []string) ([]auditVerdict, error) {
 		r, err := records.VerifyAudit(f, func(index uint64, object []byte) error {
 			sum := sha256.Sum256(object)
 			if before, known := entries[index]; known && before.sum != sum {
-				return fmt.Errorf("entry %d is told otherwise in %s", index, before.file)
+				return fmt.Errorf("entry %d differs from the same entry in %s", index, before.file)
 			}
 			entries[index] = seenEntry{sum, name}
 			return nil
@@ -86,7 +86,7 @@ func verifyAudits(names []string) ([]auditVerdict, error) {
 			return nil, cli.Exitf(cli.ExitError1, "%s: %w", name, err)
 		}
 		if r.Lines == 0 {
-			return nil, cli.Exitf(cli.ExitError1, "%s: there is no whole line in it", name)
+			return nil, cli.Exitf(cli.ExitError1, "%s: the file contains no complete line", name)
 		}
 		out = append(out, auditVerdict{File: name, Lines: r.Lines, Entries: r.Entries, First: r.First, Last: r.Last, Hash: r.Hash, Chain: r.Chain, Dropped: r.Dropped})
 	}

@@ -79,14 +79,14 @@ func (r *keyring) call(ctx context.Context, a *cli.App, request *pb.GossipKeysRe
 	case err != nil:
 		return cli.LinkError(err)
 	case answer.Id != r.Node || len(answer.KeyIds) == 0:
-		return memberUnreachable(r.Node, answer.Id+" answers at "+r.address)
+		return memberUnreachable(r.Node, "found "+answer.Id+" instead at "+r.address)
 	}
 	r.KeyIDs = answer.KeyIds
 	return nil
 }
 
 func memberUnreachable(id, why string) error {
-	return cli.Exitf(cli.ExitUnreachable, "%s does not answer (%s): start or remove it, then give the command again", id, why)
+	return cli.Exitf(cli.ExitUnreachable, "%s is unreachable (%s): start or remove it, then run the command again", id, why)
 }
 
 // readKeyrings returns the keyring of every member. It fails if any member is unreachable, because a member that
@@ -104,7 +104,7 @@ func readKeyrings(ctx context.Context, a *cli.App) (rings []*keyring, err error)
 	given, _, _ := strings.Cut(a.Cfg.Client.Addr, ",")
 	for _, s := range state.Servers {
 		if s.ApiAddress == "" {
-			return nil, memberUnreachable(s.Id, "gossip does not find it")
+			return nil, memberUnreachable(s.Id, "it was not found through gossip")
 		}
 		r := &keyring{Node: s.Id, address: cli.WithScheme(given, s.ApiAddress)}
 		if err := r.call(ctx, a, &pb.GossipKeysRequest{}); err != nil {
@@ -139,7 +139,7 @@ func rotateGossipKey(ctx context.Context, a *cli.App) error {
 			}
 		}
 	}
-	fmt.Fprintln(a.Stderr, "all members use the new key: write it into their configs as gossip.key, because a new or emptied node needs it to join")
+	fmt.Fprintln(a.Stderr, "all members now use the new key: set it as gossip.key in their config files, because a node with an empty data directory needs it to join")
 	text := base64.StdEncoding.EncodeToString(key)
 	return a.Print(map[string]string{"key": text, "key_id": fresh[0]}, func(t *cli.Table) { t.Text("%s", text) })
 }

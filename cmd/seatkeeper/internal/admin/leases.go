@@ -141,16 +141,16 @@ func drawKilled(t *cli.Table, killed []*pb.LeaseEntry, dryRun bool) {
 			kept++
 		}
 	}
-	t.Text("%d lease(s) %s", len(killed)-kept, map[bool]string{false: "taken back", true: "would be taken back"}[dryRun])
+	t.Text("%s %s", cli.Plural(len(killed)-kept, "lease"), map[bool]string{false: "revoked", true: "would be revoked"}[dryRun])
 	if lingering > 0 {
 		t.Text("the seats of %d of them %s in use for up to %s, because the license sets a linger or minimum checkout time",
 			lingering, map[bool]string{false: "stay", true: "would stay"}[dryRun], cli.Millis(longest))
 	}
 	if n := stillShared(killed); n > 0 {
-		t.Text("%d of them on seats that stay in use, for other sessions share them: kill by the handle takes all", n)
+		t.Text("the seats of %d of them stay in use, because other sessions share them: kill by handle to revoke all leases on a seat", n)
 	}
 	if kept > 0 {
-		t.Text("%d borrowed: in use until their end, for their holders may be offline (seatkeeper borrow revoke --now frees them as an overdraft, unless the license forbids it)", kept)
+		t.Text("%d borrowed: borrowed seats stay in use until the borrow period expires, because their holders may be offline (`seatkeeper borrow revoke --now` frees them as an overdraft, unless the license forbids it)", kept)
 	}
 }
 
@@ -176,7 +176,7 @@ func StaysLent(l *pb.LeaseEntry) bool {
 
 // InUseUntil returns a phrase to print after the name of a lease for which StaysLent is true.
 func InUseUntil(l *pb.LeaseEntry) string {
-	return "stays in use until " + cli.LocalTime(l.GetUntil()) + ", for who borrowed it may be offline"
+	return "stays in use until " + cli.LocalTime(l.GetUntil()) + ", because the borrower may be offline"
 }
 
 // readKill fills in the selectors of req from the arguments and flags. At least one selector is required.
@@ -184,7 +184,7 @@ func readKill(req *pb.KillRequest, args []string, handles []uint, ids []string) 
 	for _, h := range args {
 		n, err := strconv.ParseUint(h, 10, 32)
 		if err != nil || n == 0 {
-			return cli.Usagef("%q is no handle: use the number in the HANDLE column of seatkeeper leases", h)
+			return cli.Usagef("%q is not a valid handle: use the number in the HANDLE column of `seatkeeper leases`", h)
 		}
 		req.Handles = append(req.Handles, uint32(n))
 	}
@@ -196,7 +196,7 @@ func readKill(req *pb.KillRequest, args []string, handles []uint, ids []string) 
 		return err
 	}
 	if len(req.Handles) == 0 && len(req.LeaseIds) == 0 && req.User == "" && req.Host == "" && req.SessionId == "" && req.Feature == "" {
-		return cli.Usagef("kill what? name handles, or --lease, --user, --host, --session, --feature")
+		return cli.Usagef("no leases selected: give handles, or --lease, --user, --host, --session or --feature")
 	}
 	return nil
 }

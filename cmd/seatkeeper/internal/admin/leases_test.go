@@ -15,7 +15,7 @@ func TestKillSaysWhatStaysInUse(t *testing.T) {
 		lent   string
 		dryRun bool
 		want   string
-	}{{"borrowed", true, "1 lease(s) would be taken back\n1 borrowed: in use until their end"}, {"quarantined", false, "1 lease(s) taken back\n1 borrowed: in use until their end"}} {
+	}{{"borrowed", true, "1 lease would be revoked\n1 borrowed: borrowed seats stay in use until the borrow period expires"}, {"quarantined", false, "1 lease revoked\n1 borrowed: borrowed seats stay in use until the borrow period expires"}} {
 		var out bytes.Buffer
 		table := cli.NewTable(&out)
 		drawKilled(table, []*pb.LeaseEntry{{State: "active"}, {State: c.lent}}, c.dryRun)

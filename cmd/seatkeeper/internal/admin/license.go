@@ -62,7 +62,7 @@ func licenseKeygenCommand(a *cli.App) *cobra.Command {
 			return a.Print(map[string]string{"vendor": args[0], "verifier_key": verifier, "signer_key_file": secretFile, "verifier_key_file": publicFile},
 				func(t *cli.Table) {
 					t.Text("%s", verifier)
-					t.Text("keep %s secret; customers put the line above into trusted_keys", secretFile)
+					t.Text("keep the private signing key %s secret; customers add the public key above to trusted_keys", secretFile)
 				})
 		},
 	}
@@ -94,7 +94,7 @@ func licenseSignCommand(a *cli.App) *cobra.Command {
 		Args:  cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if keyFile == "" {
-				return cli.Usagef("no key: add --key FILE with the signer key of seatkeeper license keygen")
+				return cli.Usagef("no signing key: add --key FILE with the private signing key from `seatkeeper license keygen`")
 			}
 			key, err := readInput(a, keyFile, files.MaxStateBytes)
 			if err != nil {
@@ -163,7 +163,7 @@ license dates against this host's clock.`,
 				return cli.Exitf(cli.ExitError1, "%s: %w", args[0], err)
 			}
 			return a.Print(rpc.LicenseMessage(l, nil, now), func(t *cli.Table) {
-				t.Text("%s is good: licence %s of %s for tenant %s, %d feature(s)", args[0], l.ID, l.Vendor, l.Tenant, len(l.Entitlements))
+				t.Text("%s is valid: license %s from vendor %s for tenant %s, %s", args[0], l.ID, l.Vendor, l.Tenant, cli.Plural(len(l.Entitlements), "feature"))
 			})
 		},
 	}
@@ -181,7 +181,7 @@ func verifierKeys(given []string) ([]string, error) {
 		}
 		data, err := files.ReadLimited(k, files.MaxStateBytes)
 		if err != nil {
-			return nil, cli.Exitf(cli.ExitError1, "%s is neither a verifier key nor a file that holds one", k)
+			return nil, cli.Exitf(cli.ExitError1, "%s is neither a public key nor a readable file that contains one", k)
 		}
 		keys = append(keys, strings.TrimSpace(string(data)))
 	}
@@ -211,7 +211,7 @@ func licenseInspectCommand(a *cli.App) *cobra.Command {
 				if m.Customer != "" {
 					t.Text("customer %s", m.Customer)
 				}
-				t.Text("signed by %s (not checked here: seatkeeper license verify)", signedBy)
+				t.Text("signed by %s (not verified; run `seatkeeper license verify` to check the signature)", signedBy)
 				drawFeatures(t, []*pb.License{m})
 			})
 		},
@@ -278,7 +278,7 @@ func licenseListCommand(a *cli.App) *cobra.Command {
 			if len(args) == 1 {
 				req.Id = args[0]
 			} else if text {
-				return cli.Usagef("--text shows one licence: name it")
+				return cli.Usagef("--text prints one license: give its ID")
 			}
 			c, err := a.Dial(0)
 			if err != nil {
@@ -290,10 +290,10 @@ func licenseListCommand(a *cli.App) *cobra.Command {
 				return cli.APIError(err)
 			}
 			if req.Id != "" && len(answer.Licenses) == 0 {
-				return cli.Exitf(cli.ExitError1, "no licence %q in tenant %s: see seatkeeper license list", req.Id, req.Tenant)
+				return cli.Exitf(cli.ExitError1, "no license %q in tenant %s: run `seatkeeper license list` to see the installed licenses", req.Id, req.Tenant)
 			}
 			if text && len(answer.Licenses) > 1 {
-				return cli.Usagef("%d vendors have a licence %s: say whose with --vendor", len(answer.Licenses), req.Id)
+				return cli.Usagef("%d vendors have a license with the ID %s: select one with --vendor", len(answer.Licenses), req.Id)
 			}
 			if text {
 				_, err = a.Stdout.Write(answer.Licenses[0].File)
@@ -323,7 +323,7 @@ func licenseRemoveCommand(a *cli.App) *cobra.Command {
 			if err != nil {
 				return cli.APIError(err)
 			}
-			return a.Print(answer, func(t *cli.Table) { t.Text("licence %s removed", args[0]) })
+			return a.Print(answer, func(t *cli.Table) { t.Text("license %s removed", args[0]) })
 		},
 	}
 	cmd.Flags().StringVar(&vendor, "vendor", "", "vendor of the license, if several vendors use the same license ID")

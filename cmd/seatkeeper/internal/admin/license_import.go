@@ -96,14 +96,14 @@ func importLicences(a *cli.App, args []string, f importFlags) error {
 	case failure != nil:
 		return cli.Exitf(cli.ExitError1, "%s: %w", strings.Join(args, " "), failure)
 	case f.strict && n[license.NotTaken]+n[license.NotKnown] > 0:
-		return cli.Exitf(cli.ExitError1, "%d lines could not be taken over: see the account", n[license.NotTaken]+n[license.NotKnown])
+		return cli.Exitf(cli.ExitError1, "%s could not be imported: see the import report", cli.Plural(n[license.NotTaken]+n[license.NotKnown], "line"))
 	}
 	return nil
 }
 
 func (f *importFlags) options(tenant string, now time.Time) (o license.ImportOptions, err error) {
 	if f.id == "" {
-		return o, cli.Usagef("no id: add --id ID, which names the licence for apply --replace and remove")
+		return o, cli.Usagef("no license ID: add --id ID, which `license apply --replace` and `license remove` use to identify the license")
 	}
 	o = license.ImportOptions{ID: f.id, Tenant: tenant, Cluster: f.cluster}
 	if o.Cluster == "any" {
@@ -120,7 +120,7 @@ func (f *importFlags) options(tenant string, now time.Time) (o license.ImportOpt
 	}
 	profile, ok := lease.Profiles[f.profile]
 	if !ok {
-		return o, cli.Usagef("--profile %s: use %s", f.profile, strings.Join(license.ProfileNames(), ", "))
+		return o, cli.Usagef("unknown --profile %s: use one of %s", f.profile, strings.Join(license.ProfileNames(), ", "))
 	}
 	o.Profile = profile
 	return o, nil
@@ -166,7 +166,7 @@ func writeDocuments(a *cli.App, m *license.Import, f importFlags) error {
 		}
 		return nil
 	case len(vendors) > 1:
-		return fmt.Errorf("the lines are of %d vendors (%s), each of whom signs for itself: add --vendor NAME, or --out FOLDER/", len(vendors), strings.Join(vendors, ", "))
+		return fmt.Errorf("the files contain %d vendors (%s), and each needs its own document: add --vendor NAME or --out DIR/", len(vendors), strings.Join(vendors, ", "))
 	case f.out == "" || f.out == "-":
 		_, err := a.Stdout.Write(m.Documents[0].Text)
 		return err

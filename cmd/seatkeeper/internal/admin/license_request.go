@@ -57,14 +57,14 @@ func statusWithKey(ctx context.Context, a *cli.App) (*pb.StatusResponse, error) 
 			return st, cli.APIError(err)
 		}
 	}
-	return nil, cli.Exitf(cli.ExitError1, "the cluster has no key yet: it makes one when all its nodes are up and upgraded (see seatkeeper status)")
+	return nil, cli.Exitf(cli.ExitError1, "the cluster has no key yet: it generates one once all nodes are running and upgraded (see `seatkeeper status`)")
 }
 
 // readRequest reads the license request named by --for. It validates the request here so that an error names this
 // file.
 func readRequest(a *cli.App, name string) ([]byte, error) {
 	if name == "" {
-		return nil, cli.Usagef("--for names no file: give the customer's output of seatkeeper license request")
+		return nil, cli.Usagef("--for is empty: give the file with the customer's output of `seatkeeper license request`")
 	}
 	request, err := readInput(a, name, MaxLicenceInput)
 	if err != nil {

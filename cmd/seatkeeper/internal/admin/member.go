@@ -46,7 +46,7 @@ adds a fourth voter to a three-voter cluster.`,
 				address = args[1]
 			}
 			if id == "" {
-				return cli.Usagef("which server? its log says its id when it starts")
+				return cli.Usagef("no node given: specify the node's ID, which it logs at startup")
 			}
 			c, err := a.Dial(0)
 			if err != nil {
@@ -58,7 +58,7 @@ adds a fourth voter to a three-voter cluster.`,
 				return memberError(err)
 			}
 			return a.Print(answer, func(t *cli.Table) {
-				t.Text("%s is a member; seatkeeper operator autopilot state shows how far it is and whether it votes", answer.Id)
+				t.Text("%s is now a member; run `seatkeeper operator autopilot state` to see whether it has caught up and become a voter", answer.Id)
 			})
 		},
 	}
@@ -121,7 +121,7 @@ func replacePeer(ctx context.Context, a *cli.App, old, next string, timeout time
 		select {
 		case <-poll.C:
 		case <-ctx.Done():
-			return cli.Exitf(cli.ExitError1, "not done within %v (%s): give the command again to go on", timeout, lastStep)
+			return cli.Exitf(cli.ExitError1, "the replacement did not finish within %v (%s): run the command again to resume it", timeout, lastStep)
 		}
 	}
 }
@@ -148,7 +148,7 @@ func removePeer(ctx context.Context, c *cli.Conn, ref string) (*pb.RemovePeerRes
 	case listErr != nil:
 		return nil, err
 	case slices.ContainsFunc(left, func(x *pb.ServerHealth) bool { return x.Id == id }):
-		return nil, cli.Exitf(cli.ExitError1, "%s is still a member: give the command again", id)
+		return nil, cli.Exitf(cli.ExitError1, "%s is still a member: run the command again", id)
 	}
 	return &pb.RemovePeerResponse{Id: id}, nil
 }
@@ -167,10 +167,10 @@ func transferLeader(ctx context.Context, c *cli.Conn, to string) (*pb.TransferLe
 		bound = server.TransferTimeout
 	}
 	answer = &pb.TransferLeadershipResponse{}
-	waited := cli.WaitFor(ctx, "a new leader", bound, func(ctx context.Context) error {
+	waited := cli.WaitFor(ctx, "waiting for a new leader", bound, func(ctx context.Context) error {
 		now, err := c.Cluster.StatusLeader(ctx, &pb.StatusLeaderRequest{})
 		if err == nil && (now.Id == "" || unknownOutcome && now.Id == before.GetId()) {
-			err = errors.New("there is none yet")
+			err = errors.New("no new leader has been elected yet")
 		}
 		answer.Leader = now.GetId()
 		return err
@@ -185,10 +185,10 @@ func transferLeader(ctx context.Context, c *cli.Conn, to string) (*pb.TransferLe
 func memberError(err error) error {
 	var e *client.Error
 	if errors.As(err, &e) && e.Reason == client.UnknownOutcome {
-		return &cli.ExitError{Code: cli.ExitUnreachable, Err: &cli.Refused{Reason: string(e.Reason), Message: e.Message + "; seatkeeper operator raft list-peers shows whether it was done"}}
+		return &cli.ExitError{Code: cli.ExitUnreachable, Err: &cli.Refused{Reason: string(e.Reason), Message: e.Message + "; run `seatkeeper operator raft list-peers` to see whether the change took effect"}}
 	}
 	if err = cli.APIError(err); cli.IsUnreachable(err) {
-		return cli.Exitf(cli.ExitUnreachable, "%w; members change only while a majority of voters answers: bring nodes back, or when they are lost for good, see seatkeeper operator recover", err)
+		return cli.Exitf(cli.ExitUnreachable, "%w; membership changes need a quorum: restart the failed nodes, or see `seatkeeper help operator recover` if they are permanently lost", err)
 	}
 	return err
 }
@@ -278,7 +278,7 @@ func peerIDs(ctx context.Context, a *cli.App) (ids []cobra.Completion, err error
 	defer c.Close()
 	answer, err := c.Cluster.StatusPeers(ctx, &pb.StatusPeersRequest{})
 	if err != nil {
-		return nil, errors.New("no node says who the members are")
+		return nil, errors.New("cannot get the member list from any node")
 	}
 	for _, p := range answer.Peers {
 		ids = append(ids, cobra.CompletionWithDesc(p.Id, p.Health+" "+p.State))

@@ -60,10 +60,10 @@ func TestWhereNobodyKnowsWhatBecameOfAChangeTheCommandLooks(t *testing.T) {
 		code    int
 		says    string
 	}{
-		{"remove-peer n3", true, cli.ExitOK, "n3-1 is no member any more"},
-		{"remove-peer n3-1", false, cli.ExitError1, "n3-1 is still a member: give the command again"},
+		{"remove-peer n3", true, cli.ExitOK, "n3-1 is no longer a member"},
+		{"remove-peer n3-1", false, cli.ExitError1, "n3-1 is still a member: run the command again"},
 		{"transfer-leader", true, cli.ExitOK, "leader is now n2-1"},
-		{"transfer-leader", false, cli.ExitUnreachable, "nobody knows whether it was done (leadership lost); seatkeeper operator raft list-peers shows"},
+		{"transfer-leader", false, cli.ExitUnreachable, "nobody knows whether it was done (leadership lost); run `seatkeeper operator raft list-peers` to see"},
 	} {
 		t.Run(c.command, func(t *testing.T) {
 			t.Parallel()

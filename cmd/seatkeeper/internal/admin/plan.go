@@ -84,7 +84,7 @@ func parseCounts(text string) (counts []int32, err error) {
 		low, errLow := strconv.Atoi(first)
 		high, errHigh := strconv.Atoi(last)
 		if errLow != nil || errHigh != nil || low < 1 || high < low || high > lease.MaxCount || len(counts)+high-low >= plan.MaxCounts {
-			return nil, cli.Usagef("--seats %q: give at most %d counts from 1 to %d, as 6..14 or 50,75,100", text, plan.MaxCounts, lease.MaxCount)
+			return nil, cli.Usagef("invalid --seats %q: give at most %d counts from 1 to %d, such as 6..14 or 50,75,100", text, plan.MaxCounts, lease.MaxCount)
 		}
 		for n := low; n <= high; n++ {
 			counts = append(counts, int32(n))
@@ -132,7 +132,7 @@ func planSummary(a *cli.App, p *pb.PlanResponse) []string {
 	}
 	return []string{
 		fmt.Sprintf("%s; the licensed count is %d.", verdict, p.Licensed),
-		fmt.Sprintf("Recorded from %s to %s: %d request(s) of %d user(s), %d refused, %d gave up.",
-			formatTime(a, p.From), formatTime(a, p.To), p.Requests, p.People, p.Recorded.GetRefused(), p.Recorded.GetGaveUp()),
+		fmt.Sprintf("Recorded from %s to %s: %s from %s, %d refused, %d gave up.",
+			formatTime(a, p.From), formatTime(a, p.To), cli.Plural(p.Requests, "request"), cli.Plural(p.People, "user"), p.Recorded.GetRefused(), p.Recorded.GetGaveUp()),
 	}
 }

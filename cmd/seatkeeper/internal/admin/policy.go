@@ -112,9 +112,9 @@ func policyApplyCommand(a *cli.App) *cobra.Command {
 			}
 			return a.Print(answer, func(t *cli.Table) {
 				if answer.Unchanged {
-					t.Text("the policy of tenant %s says this already (version %d)", req.Tenant, answer.Version)
+					t.Text("the policy of tenant %s is already up to date (version %d)", req.Tenant, answer.Version)
 				} else {
-					t.Text("policy of tenant %s applied (version %d): %d group(s), %d rule(s)", req.Tenant, answer.Version, len(src.Policy.Groups), len(src.Policy.Rules))
+					t.Text("policy of tenant %s applied (version %d): %s, %s", req.Tenant, answer.Version, cli.Plural(len(src.Policy.Groups), "group"), cli.Plural(len(src.Policy.Rules), "rule"))
 				}
 			})
 		},
@@ -189,7 +189,7 @@ func refuseWrongLines(name string, account []license.OptionsLine) error {
 	case 1:
 		return cli.Exitf(cli.ExitConfig, "%s:%d:%d: %s; nothing changed", name, first.Line, first.Column, first.Becomes)
 	}
-	return cli.Exitf(cli.ExitConfig, "%s:%d:%d: %s (and %d more: seatkeeper policy check --from-options %s); nothing changed", name, first.Line, first.Column, first.Becomes, wrong-1, name)
+	return cli.Exitf(cli.ExitConfig, "%s:%d:%d: %s (and %d more; list them with `seatkeeper policy check --from-options %s`); nothing changed", name, first.Line, first.Column, first.Becomes, wrong-1, name)
 }
 
 // tenantOfPolicy returns the tenant named in the policy file, or the configured tenant if the file names none.
@@ -229,7 +229,7 @@ func policyShowCommand(a *cli.App) *cobra.Command {
 			}
 			return a.Print(answer, func(t *cli.Table) {
 				if answer.Policy.Version == 0 {
-					t.Text("# tenant %s has no policy: everybody may use every seat", answer.Policy.Tenant)
+					t.Text("# tenant %s has no policy: all users may use all seats", answer.Policy.Tenant)
 					return
 				}
 				t.Text("# version %d", answer.Policy.Version)
@@ -293,9 +293,9 @@ warnings.`,
 				return err
 			}
 			if bad > 0 {
-				return cli.Exitf(cli.ExitConfig, "%s would be refused: %d error(s), %d warning(s)", args[0], bad, warned)
+				return cli.Exitf(cli.ExitConfig, "%s would be rejected: %s, %s", args[0], cli.Plural(bad, "error"), cli.Plural(warned, "warning"))
 			}
-			fmt.Fprintf(a.Stderr, "%s can be applied: %d warning(s)\n", args[0], warned)
+			fmt.Fprintf(a.Stderr, "%s can be applied: %s\n", args[0], cli.Plural(warned, "warning"))
 			return nil
 		},
 	}
@@ -381,7 +381,7 @@ func findings(a *cli.App, cmd *cobra.Command, src *policyfile.Source, offline bo
 
 func withOfflineHint(err error) error {
 	if cli.IsUnreachable(err) {
-		return cli.Exitf(cli.ExitUnreachable, "%w (--offline checks without the cluster)", err)
+		return cli.Exitf(cli.ExitUnreachable, "%w (add --offline to check the file without the cluster)", err)
 	}
 	return err
 }
@@ -411,7 +411,7 @@ func policyOfMessage(x *pb.Policy) (lease.Policy, error) {
 		who, named := lease.SubjectTypeOf(r.WhoType)
 		per, counted := lease.SubjectTypeOf(r.Per)
 		if !ok || !named && r.WhoType != "" || !counted && r.Per != "" {
-			return p, cli.Exitf(cli.ExitError1, "the policy has a rule %q that this program does not know: use a newer one, or -o json", r.Kind)
+			return p, cli.Exitf(cli.ExitError1, "this version of seatkeeper does not support the policy's %q rule: upgrade it, or use -o json", r.Kind)
 		}
 		p.Rules = append(p.Rules, lease.Rule{
 			Kind: kind, Feature: r.Feature, Who: lease.Subject{Type: who, Name: r.Who}, Seats: int(r.Seats), Vendor: r.Vendor, Per: per,

@@ -73,15 +73,15 @@ func mergeOptions(ctx context.Context, a *cli.App, file, vendor string, src *pol
 	case len(candidates) == 1:
 		m.vendor = candidates[0]
 	default:
-		return m, cli.Exitf(cli.ExitConfig, "%s: neither its features nor its name show one vendor (licensed: %s): add --vendor NAME, or --vendor '*' for all; nothing changed",
+		return m, cli.Exitf(cli.ExitConfig, "%s: cannot infer the vendor from the file's name or features (licensed vendors: %s): add --vendor NAME, or --vendor '*' for all; nothing changed",
 			file, strings.Join(slices.Sorted(maps.Keys(names)), ", "))
 	}
 	if m.vendor != "" && names[m.vendor] == nil {
-		fmt.Fprintf(a.Stderr, "%s: warning: no licence of vendor %s is installed\n", file, m.vendor)
+		fmt.Fprintf(a.Stderr, "%s: warning: no license from vendor %s is installed\n", file, m.vendor)
 	}
 	src.Policy, m.removed = names.Merge(old, src.Policy, m.vendor)
 	if found := src.Policy.Faults(); len(found) > 0 && !isOfFile(src, found[0].Rule, found[0].Group) {
-		return m, cli.Exitf(cli.ExitConfig, "%s, together with the policy in place: %s; nothing changed", file, found[0].Message)
+		return m, cli.Exitf(cli.ExitConfig, "%s conflicts with the current policy: %s; nothing changed", file, found[0].Message)
 	}
 	return m, nil
 }
@@ -89,9 +89,9 @@ func mergeOptions(ctx context.Context, a *cli.App, file, vendor string, src *pol
 func (m mergedOptions) report(a *cli.App, removed string) {
 	switch {
 	case m.vendor != "":
-		fmt.Fprintf(a.Stderr, "%s: rules for the features of vendor %s\n", m.file, m.vendor)
+		fmt.Fprintf(a.Stderr, "%s: the rules apply to the features of vendor %s\n", m.file, m.vendor)
 	case m.file != "":
-		fmt.Fprintf(a.Stderr, "%s: rules for the features of all vendors; --vendor NAME limits them to one\n", m.file)
+		fmt.Fprintf(a.Stderr, "%s: the rules apply to the features of all vendors; add --vendor NAME to limit them to one\n", m.file)
 	}
 	for _, r := range m.removed {
 		fmt.Fprintf(a.Stderr, "%s: %s: %s\n", m.file, removed, r.Explain())
@@ -107,7 +107,7 @@ func refuseTooNew(ctx context.Context, cluster pb.ClusterClient, tenant string, 
 	}
 	status, err := cluster.Status(ctx, &pb.StatusRequest{Tenant: tenant})
 	if err == nil && status.LogVersion < entry.Needs() {
-		return cli.Exitf(cli.ExitError1, "vendor, per and ignore_case_of need log version %d, the cluster has %d: upgrade all nodes first; nothing changed", entry.Needs(), status.LogVersion)
+		return cli.Exitf(cli.ExitError1, "the policy fields vendor, per and ignore_case_of need log version %d, but the cluster is at %d: upgrade all nodes first; nothing changed", entry.Needs(), status.LogVersion)
 	}
 	return cli.APIError(err)
 }

@@ -59,7 +59,7 @@ See docs/disaster-recovery.md.`,
 				return err
 			}
 			if fence < 0 {
-				return cli.Usagef("--fence %v: want the longest lifespan and grace that a licence gives", fence)
+				return cli.Usagef("--fence %v is negative: use the longest TTL plus grace period of any license", fence)
 			}
 			return recoverNode(a, l, fence, yes, dryRun)
 		},
@@ -82,7 +82,7 @@ func recoverNode(a *cli.App, l *config.Loaded, fence time.Duration, yes, dryRun 
 	}
 	r, err := cluster.OpenRecovery(o)
 	if err != nil {
-		return cli.Exitf(cli.ExitError1, "not recovered: %w", err)
+		return cli.Exitf(cli.ExitError1, "recovery failed: %w", err)
 	}
 	defer r.Close()
 	if dryRun {
@@ -101,7 +101,7 @@ func recoverNode(a *cli.App, l *config.Loaded, fence time.Duration, yes, dryRun 
 	}{r.Plan, kept}
 	return a.Print(done, func(t *cli.Table) {
 		t.Text("recovered: %s is now %s and the only voter; the old files are in %s", r.Plan.OldID, r.Plan.NewID, kept)
-		t.Text("start it, wait until seatkeeper status names it as leader, then start the others with empty data directories")
+		t.Text("start this node and wait until `seatkeeper status` shows it as the leader, then start the other nodes with empty data directories")
 	})
 }
 
@@ -112,14 +112,14 @@ func confirmRecovery(a *cli.App, p cluster.RecoveryPlan, yes bool) error {
 	}
 	in, ok := a.Stdin.(*os.File)
 	if !ok || !cli.IsTerminal(in) {
-		return cli.Usagef("a recovery loses what only the lost nodes knew: look at it with --dry-run, then add --yes")
+		return cli.Usagef("a recovery discards changes that only the lost nodes had: review it with --dry-run, then add --yes")
 	}
 	t := cli.NewTable(a.Stderr)
 	drawRecovery(t, p)
 	if err := t.Flush(); err != nil {
 		return err
 	}
-	fmt.Fprint(a.Stderr, "Type yes to go on: ")
+	fmt.Fprint(a.Stderr, "Type yes to continue: ")
 	answer, _ := bufio.NewReader(in).ReadString('\n')
 	if strings.TrimSpace(answer) != "yes" {
 		return cli.Exitf(cli.ExitError1, "nothing was changed")
@@ -128,17 +128,17 @@ func confirmRecovery(a *cli.App, p cluster.RecoveryPlan, yes bool) error {
 }
 
 func drawRecovery(t *cli.Table, p cluster.RecoveryPlan) {
-	at := "of unknown time"
+	at := "written at an unknown time"
 	if !p.LastAt.IsZero() {
 		at = fmt.Sprintf("written %s (%s ago)", p.LastAt.Local().Format("2006-01-02 15:04:05"), time.Since(p.LastAt).Round(time.Second))
 	}
 	t.Text("node %s of cluster %s, data directory %s", p.OldID, p.ClusterID, p.DataDir)
 	t.Text("its log ends at raft index %d, term %d, %s", p.LastIndex, p.LastTerm, at)
 	if p.Uncertain > 0 {
-		t.Text("the last %d entries may never have been acknowledged: they count from now on", p.Uncertain)
+		t.Text("entries at the end of the log that may never have been acknowledged, and will now be committed: %d", p.Uncertain)
 	}
-	t.Text("LOST: whatever the other nodes acknowledged after that; nobody can say what")
-	t.Text("kept: %d sessions, %d leases, %d seats in use, %d licences", p.Sessions, p.Leases, p.Seats, p.Licences)
+	t.Text("LOST: any later changes that the other nodes acknowledged; this node cannot tell what they were")
+	t.Text("kept: %s, %s, %s in use, %s", cli.Plural(p.Sessions, "session"), cli.Plural(p.Leases, "lease"), cli.Plural(p.Seats, "seat"), cli.Plural(p.Licences, "license"))
 	t.Text("")
 	t.Row("MEMBER UNTIL NOW", "RAFT ADDRESS", "VOTER", "TAKES CONNECTIONS")
 	for _, m := range p.Members {
@@ -146,5 +146,5 @@ func drawRecovery(t *cli.Table, p cluster.RecoveryPlan) {
 	}
 	t.Text("")
 	t.Text("afterwards: one voter, %s at %s; checkouts wait for up to %v, depending on the feature", p.NewID, p.Address, time.Duration(p.FenceMs)*time.Millisecond)
-	t.Text("the other old nodes must never run again with their data")
+	t.Text("never start the other old nodes again with their existing data")
 }

@@ -91,7 +91,7 @@ only as digests.`,
 
 func saveSnapshot(ctx context.Context, a *cli.App, name string, force bool) (info SnapshotInfo, err error) {
 	if _, err := os.Lstat(name); err == nil && !force {
-		return info, cli.Exitf(cli.ExitError1, "%s is there already: choose another name, or add --force", name)
+		return info, cli.Exitf(cli.ExitError1, "%s already exists: choose another name or add --force", name)
 	}
 	tmp := name + ".tmp"
 	f, err := os.OpenFile(tmp, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
@@ -119,10 +119,10 @@ func saveSnapshot(ctx context.Context, a *cli.App, name string, force bool) (inf
 	}
 	info, err = readSnapshotFile(tmp, false)
 	if newer := (*fsm.NewerError)(nil); errors.As(err, &newer) {
-		return info, cli.Exitf(cli.ExitError1, "not saved: %w: use the build that the cluster runs", newer)
+		return info, cli.Exitf(cli.ExitError1, "backup not saved: %w: use the same seatkeeper version as the cluster", newer)
 	}
 	if err != nil {
-		return info, fmt.Errorf("what the cluster sent is not whole: %w", err)
+		return info, fmt.Errorf("the backup that the cluster sent is incomplete or corrupt: %w", err)
 	}
 	if err := os.Rename(tmp, name); err != nil {
 		return info, cli.Exitf(cli.ExitError1, "%s: %w", name, err)
@@ -200,9 +200,9 @@ func confirmRestore(a *cli.App, info SnapshotInfo, yes bool) error {
 	}
 	in, ok := a.Stdin.(*os.File)
 	if !ok || !cli.IsTerminal(in) {
-		return cli.Usagef("a restore forgets what happened since the backup: add --yes")
+		return cli.Usagef("a restore discards all changes made since the backup: add --yes to confirm")
 	}
-	fmt.Fprintf(a.Stderr, "The backup of %s (%s ago) replaces the state of the cluster: sessions and leases since then are forgotten.\nType yes to go on: ",
+	fmt.Fprintf(a.Stderr, "The backup from %s (%s ago) will replace the state of the cluster. Sessions and leases created since then will be lost.\nType yes to continue: ",
 		info.MadeAt.Local().Format("2006-01-02 15:04:05"), time.Since(info.MadeAt).Round(time.Second))
 	answer, _ := bufio.NewReader(in).ReadString('\n')
 	if strings.TrimSpace(answer) != "yes" {
@@ -229,8 +229,8 @@ func restoreSnapshot(ctx context.Context, a *cli.App, info SnapshotInfo, forceID
 		return cli.APIError(err)
 	}
 	return a.Print(r, func(t *cli.Table) {
-		t.Text("restored %s (raft index %d) at raft index %d: %d sessions, %d leases, sha256 %s", info.File, r.BackupRaftIndex, r.RaftIndex, r.Sessions, r.Leases, r.Sha256)
-		t.Text("checkouts are served again in %v at the latest; each feature is fenced until its longest possible lease has expired", (time.Duration(r.CheckoutsWaitMs) * time.Millisecond).Round(time.Second))
+		t.Text("restored %s (raft index %d) at raft index %d: %s, %s, sha256 %s", info.File, r.BackupRaftIndex, r.RaftIndex, cli.Plural(r.Sessions, "session"), cli.Plural(r.Leases, "lease"), r.Sha256)
+		t.Text("checkouts resume in %v at the latest; each feature is fenced until its longest possible lease has expired", (time.Duration(r.CheckoutsWaitMs) * time.Millisecond).Round(time.Second))
 	})
 }
 

@@ -44,7 +44,7 @@ responds, and 1 on any other error.`,
 				return status(cmd.Context(), a)
 			}
 			if every < 100*time.Millisecond {
-				return cli.Usagef("--interval %s: use 100ms or more", every)
+				return cli.Usagef("--interval %s is too short: use 100ms or more", every)
 			}
 			ctx, stop := signal.NotifyContext(cmd.Context(), cli.StopSignals...)
 			defer stop()
@@ -95,7 +95,7 @@ func fitScreen(text string, width, height int) string {
 	if rowsOf(text, width) <= height {
 		return text
 	}
-	const more = "… more below: make the window higher, or use seatkeeper top\n"
+	const more = "… more below: make the window taller, or use seatkeeper top\n"
 	end, left := 0, height-rowsOf(more, width)
 	for line := range strings.Lines(text) {
 		if left -= rowsOf(line, width); left < 0 {
@@ -132,7 +132,7 @@ func status(ctx context.Context, a *cli.App) error {
 			return err
 		}
 		answer, err = stale, nil
-		noLeader = cli.Exitf(cli.ExitUsage, "no leader: this is one node's own state and may be old; seats cannot be taken until a majority of nodes is back")
+		noLeader = cli.Exitf(cli.ExitUsage, "no leader: this is one node's own state and may be out of date; checkouts fail until the cluster has a quorum again")
 	}
 	if err != nil {
 		return err
@@ -157,7 +157,7 @@ func LeaderStatus(ctx context.Context, c *cli.Conn, req *pb.StatusRequest) (*pb.
 		}
 		select {
 		case <-ctx.Done():
-			return nil, &client.Error{Reason: client.NotLeader, Message: "no node leads", Cause: ctx.Err()}
+			return nil, &client.Error{Reason: client.NotLeader, Message: "the cluster has no leader", Cause: ctx.Err()}
 		case <-tick.C:
 		}
 	}
@@ -275,7 +275,7 @@ member first.`,
 				id = args[0]
 			}
 			if id == "" {
-				return cli.Usagef("which member? seatkeeper operator raft list-peers shows their ids")
+				return cli.Usagef("no member given: run `seatkeeper operator raft list-peers` to see the member IDs")
 			}
 			c, err := a.Dial(0)
 			if err != nil {
@@ -286,7 +286,7 @@ member first.`,
 			if err != nil {
 				return memberError(err)
 			}
-			return a.Print(answer, func(t *cli.Table) { t.Text("%s is no member any more", answer.Id) })
+			return a.Print(answer, func(t *cli.Table) { t.Text("%s is no longer a member", answer.Id) })
 		},
 	}
 	cmd.Flags().StringVar(&id, "id", "", "ID of the member (an alternative to the argument, as in Consul)")
@@ -304,7 +304,7 @@ func transferLeaderCommand(a *cli.App) *cobra.Command {
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 1 {
 				if to != "" && to != args[0] {
-					return cli.Usagef("%s or %s? name one node", args[0], to)
+					return cli.Usagef("the argument %s conflicts with --id %s: specify only one node", args[0], to)
 				}
 				to = args[0]
 			}

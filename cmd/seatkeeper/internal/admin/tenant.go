@@ -80,14 +80,13 @@ func drawTenants(t *cli.Table, all *pb.TenantListResponse) {
 			x.GetTokens(), cli.YesNo(x.GetPolicy()), inFlight(x.GetTraffic()), x.GetTraffic().GetWaiting(), x.GetTraffic().GetOverloaded())
 	}
 	if s := all.GetStrangers(); s != nil && (s.GetTenants() > 0 || s.GetTraffic().GetOverloaded() > 0 || inFlight(s.GetTraffic()) > 0) {
-		t.Text("strangers: %d other names have %d sessions; in flight %d, turned away %d", s.GetTenants(), s.GetSessions(), inFlight(s.GetTraffic()), s.GetTraffic().GetOverloaded())
+		t.Text("unknown tenants: %d with %s; in flight %d, turned away %d", s.GetTenants(), cli.Plural(s.GetSessions(), "session"), inFlight(s.GetTraffic()), s.GetTraffic().GetOverloaded())
 	}
-	drawTenantLimits(t, "limits of each (tenant show NAME has those of one)", all.GetLimits())
 }
 
-func drawTenantLimits(t *cli.Table, whose string, l *pb.TenantLimits) {
-	t.Text("%s: in flight %d (at once %d beside another active tenant, %d checkouts beside one that asks for little; %d of one client when all are taken; all strangers together %d), sessions that never had a seat %d",
-		whose, l.GetInFlight(), l.GetInFlightShared(), l.GetInFlightBesideQuiet(), l.GetInFlightClient(), l.GetInFlightStrangers(), l.GetSessionsUnleased())
+func drawTenantLimits(t *cli.Table, l *pb.TenantLimits) {
+	t.Text("limits: in flight %d (processed at once: %d while another tenant is active, %d checkouts while that tenant has a light load; %d per client when the tenant is at its limit; %d for all unknown tenants together), sessions that never had a seat %d",
+		l.GetInFlight(), l.GetInFlightShared(), l.GetInFlightBesideQuiet(), l.GetInFlightClient(), l.GetInFlightStrangers(), l.GetSessionsUnleased())
 }
 
 func inFlight(x *pb.TenantTraffic) uint32 { return x.GetInFlight() + x.GetInFlightKeep() }
@@ -164,7 +163,7 @@ func tenantShowCommand(a *cli.App) *cobra.Command {
 				return cli.APIError(err)
 			}
 			if x := v.use; !x.GetKnown() && x.GetSessions() == 0 && !x.GetPolicy() {
-				return fmt.Errorf("nothing is known of tenant %q: no licence, no seat in use, no token, no policy, no session; seatkeeper tenant list shows those there are", args[0])
+				return fmt.Errorf("unknown tenant %q: it has no license, seat in use, access token, policy or session; run `seatkeeper tenant list` to see the tenants", args[0])
 			}
 			return a.Print(v, func(t *cli.Table) { drawTenant(t, v) })
 		},
@@ -203,9 +202,9 @@ func drawTenant(t *cli.Table, v tenantView) {
 	t.Text("on the leader: in flight %d, renewals and check-ins %d, waiting %d, turned away %d",
 		traffic.GetInFlight(), traffic.GetInFlightKeep(), traffic.GetWaiting(), traffic.GetOverloaded())
 	if !x.GetKnown() {
-		t.Text("it has no licence and no token: it shares its places with all names like that")
+		t.Text("this tenant has no license and no access token, so it shares one concurrency limit with all other unknown tenants")
 	}
-	drawTenantLimits(t, "limits", v.limits)
+	drawTenantLimits(t, v.limits)
 	t.Text("")
 	DrawPools(t, v.pools)
 	t.Text("")

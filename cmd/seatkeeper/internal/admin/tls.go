@@ -52,7 +52,7 @@ func caCreateCommand(a *cli.App) *cobra.Command {
 		Args:  cobra.NoArgs,
 		RunE: func(*cobra.Command, []string) error {
 			if days < 1 || days > certs.MaxCADays {
-				return cli.Usagef("--days %d: use 1 to %d", days, certs.MaxCADays)
+				return cli.Usagef("--days %d is out of range: use 1 to %d", days, certs.MaxCADays)
 			}
 			if err := checkCommonName(name); err != nil {
 				return err
@@ -115,7 +115,7 @@ func issueCertificate(dir string, kind certs.Kind, days int) (m certInfo, certPE
 	}
 	now := time.Now()
 	if now.After(ca.NotAfter) {
-		return certInfo{}, nil, nil, cli.Exitf(cli.ExitError1, "the CA has expired on %s: make a new one in another folder", ca.NotAfter.Format(time.DateOnly))
+		return certInfo{}, nil, nil, cli.Exitf(cli.ExitError1, "the CA expired on %s: create a new one in another directory", ca.NotAfter.Format(time.DateOnly))
 	}
 	ends := now.Add(time.Duration(days) * oneDay)
 	if ends.After(ca.NotAfter) {
@@ -135,21 +135,21 @@ var (
 func check(k certs.Kind, days int) error {
 	switch {
 	case days < 1 || days > certs.MaxCertDays:
-		return cli.Usagef("--days %d: use 1 to %d", days, certs.MaxCertDays)
+		return cli.Usagef("--days %d is out of range: use 1 to %d", days, certs.MaxCertDays)
 	case !fileName.MatchString(k.Name):
-		return cli.Usagef("%.80q: a name has up to 64 letters, digits, dots, dashes, underscores and @", k.Name)
+		return cli.Usagef("%.80q is not a valid name: use up to 64 letters, digits, dots, dashes, underscores and @", k.Name)
 	case k.Name == "ca":
-		return cli.Usagef("ca is the CA's own name: choose another one")
+		return cli.Usagef("the name ca is reserved for the CA's files: choose another one")
 	case k.Client && len(k.Hosts) > 0:
-		return cli.Usagef("a client's certificate names no host: leave out --host or --client")
+		return cli.Usagef("a client certificate cannot name a host: omit --host or --client")
 	case !k.Client && !dnsName.MatchString(k.Name):
-		return cli.Usagef("%.80q is no name for a node: use letters, digits, dots and dashes", k.Name)
+		return cli.Usagef("%.80q is not a valid node name: use letters, digits, dots and dashes", k.Name)
 	case !dnsName.MatchString(k.Peer):
-		return cli.Usagef("--peer-name %.80q is no DNS name", k.Peer)
+		return cli.Usagef("--peer-name %.80q is not a valid DNS name", k.Peer)
 	}
 	for _, h := range k.Hosts {
 		if net.ParseIP(h) == nil && !dnsName.MatchString(h) {
-			return cli.Usagef("--host %.80q is neither a DNS name nor an address (leave the port out)", h)
+			return cli.Usagef("--host %.80q is neither a DNS name nor an IP address (omit any port)", h)
 		}
 	}
 	return nil
@@ -157,7 +157,7 @@ func check(k certs.Kind, days int) error {
 
 func checkCommonName(name string) error {
 	if len(name) < 1 || len(name) > 64 {
-		return cli.Usagef("--name: give 1 to 64 characters")
+		return cli.Usagef("--name must be 1 to 64 characters long")
 	}
 	return nil
 }

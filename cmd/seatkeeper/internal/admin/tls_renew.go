@@ -62,7 +62,7 @@ directory. The previous files are kept as NAME.pem.old and NAME-key.pem.old.`,
 func kindOf(file, name string) (certs.Kind, error) {
 	data, err := files.ReadLimited(file, certs.MaxCertBytes)
 	if errors.Is(err, fs.ErrNotExist) {
-		return certs.Kind{}, cli.Exitf(cli.ExitError1, "%s is not there: make it with seatkeeper tls cert create", file)
+		return certs.Kind{}, cli.Exitf(cli.ExitError1, "%s does not exist: create it with `seatkeeper tls cert create`", file)
 	}
 	if err != nil {
 		return certs.Kind{}, cli.Exitf(cli.ExitError1, "%s: %s", file, files.Message(err))
@@ -72,14 +72,14 @@ func kindOf(file, name string) (certs.Kind, error) {
 		old, err = x509.ParseCertificate(b.Bytes)
 	}
 	if old == nil || err != nil {
-		return certs.Kind{}, cli.Exitf(cli.ExitError1, "%s: there is no certificate in it", file)
+		return certs.Kind{}, cli.Exitf(cli.ExitError1, "%s: the file contains no certificate", file)
 	}
 	kind := certs.Kind{Name: name, Client: !slices.Contains(old.ExtKeyUsage, x509.ExtKeyUsageServerAuth)}
 	if kind.Client {
 		return kind, nil
 	}
 	if len(old.DNSNames) == 0 {
-		return certs.Kind{}, cli.Exitf(cli.ExitError1, "%s names no node: make it with seatkeeper tls cert create", file)
+		return certs.Kind{}, cli.Exitf(cli.ExitError1, "%s contains no DNS name of a node: create a new certificate with `seatkeeper tls cert create`", file)
 	}
 	kind.Peer, kind.Hosts = old.DNSNames[0], old.DNSNames[1:] // MintCert puts the peer name first
 	for _, ip := range old.IPAddresses {

@@ -68,7 +68,7 @@ writing a single-use file there, which the server checks and deletes.`,
 				return resetAdmin(a, cmd, dataDir, description)
 			}
 			if dataDir != "" {
-				return cli.Usagef("--data-dir is for --reset")
+				return cli.Usagef("--data-dir can be used only with --reset")
 			}
 			c, err := a.Dial(0)
 			if err != nil {
@@ -125,7 +125,7 @@ Use --only-tenant or --user to scope the token to one tenant or one user.`,
 				return cli.Usagef("--%w", err)
 			}
 			if life != 0 && (life < time.Second || life > maxTokenLife) {
-				return cli.Usagef("--expires-in %v: use 1s to %v, or leave it out", life, maxTokenLife)
+				return cli.Usagef("--expires-in %v is out of range: use 1s to %v, or omit the flag", life, maxTokenLife)
 			}
 			c, err := a.Dial(0)
 			if err != nil {
@@ -160,7 +160,7 @@ func printToken(a *cli.App, x *pb.AccessToken, text string) error {
 		Description: x.GetDescription(), Created: x.GetCreated(), Expires: x.GetExpires()}
 	return a.Print(n, func(t *cli.Table) {
 		t.Text("%s", n.Token)
-		fmt.Fprintf(a.Stderr, "token %s, role %s: keep it now, it is not shown again; use it by SEATKEEPER_TOKEN\n", n.ID, n.Role)
+		fmt.Fprintf(a.Stderr, "created access token %s with role %s: save it now, because it is not shown again; to use it, set SEATKEEPER_TOKEN\n", n.ID, n.Role)
 	})
 }
 
@@ -200,7 +200,7 @@ func tokenRevokeCommand(a *cli.App) *cobra.Command {
 		Args:  cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if _, _, ok := access.Parse(args[0]); ok {
-				return cli.Usagef("give the token's ID, not the token: arguments are seen by everybody on this host")
+				return cli.Usagef("give the token's ID, not the token itself: other users on this host can see command-line arguments")
 			}
 			c, err := a.Dial(0)
 			if err != nil {
@@ -210,7 +210,7 @@ func tokenRevokeCommand(a *cli.App) *cobra.Command {
 			if _, err := c.Client.Access().TokenRevoke(cmd.Context(), &pb.TokenRevokeRequest{Id: args[0]}); err != nil {
 				return cli.APIError(err)
 			}
-			fmt.Fprintf(a.Stderr, "token %s is revoked\n", args[0])
+			fmt.Fprintf(a.Stderr, "revoked access token %s\n", args[0])
 			return nil
 		},
 	}
@@ -235,7 +235,7 @@ func whoAmICommand(a *cli.App) *cobra.Command {
 				t.Row("NAME", "ROLE", "TENANT", "USER", "EXPIRES")
 				role := r.GetRole()
 				if !r.GetEnforced() {
-					role = "(the cluster is open: no token was made yet)"
+					role = "(authentication is disabled: no access token exists yet)"
 				}
 				t.Row(r.GetName(), role, orDash(r.GetTenant()), orDash(r.GetUser()), orDash(r.GetExpires()))
 			})

@@ -102,11 +102,11 @@ automatically, and you can no longer downgrade to a release that lacks it.`,
 func drawUpgrade(t *cli.Table, s UpgradeState) {
 	switch {
 	case s.Done:
-		t.Text("the cluster is at log version %d, and every node understands it", s.LogVersion)
+		t.Text("the cluster is at log version %d, and every node supports it", s.LogVersion)
 	case s.Next == s.LogVersion:
-		t.Text("the cluster is at log version %d; not every node answers", s.LogVersion)
+		t.Text("the cluster is at log version %d; some nodes are unreachable", s.LogVersion)
 	default:
-		t.Text("the cluster is at log version %d; it rises to %d when every node understands that", s.LogVersion, s.Next)
+		t.Text("the cluster is at log version %d; it moves to %d once every node supports that version", s.LogVersion, s.Next)
 	}
 	t.Text("")
 	t.Row("NODE", "ROLE", "VERSION", "LOG", "TO DO")

@@ -92,7 +92,7 @@ func formatTime(a *cli.App, s string) string {
 	return s
 }
 
-const truncatedNote = "older records, or such as this node does not have, are left out"
+const truncatedNote = "the results are incomplete: older records, or records that this node does not have, are left out"
 
 func notesOf(truncated bool) []string {
 	if truncated {
@@ -133,7 +133,7 @@ missing.`,
 				return err
 			}
 			if by != "" && !slices.Contains([]string{"user", "host", "feature", "version", "project", "group", "host_group"}, by) {
-				return cli.Usagef("--by %q: use user, host, feature, version, project, group or host_group", by)
+				return cli.Usagef("invalid --by %q: use user, host, feature, version, project, group or host_group", by)
 			}
 			c, err := a.Dial(0)
 			if err != nil {
@@ -202,7 +202,7 @@ func usageSums(ctx context.Context, a *cli.App, c *cli.Conn, f *historyFlags, fr
 
 func concurrency(ctx context.Context, a *cli.App, c *cli.Conn, f *historyFlags, from, to string, step time.Duration, byVersion bool) error {
 	if step < time.Second {
-		return cli.Usagef("--concurrency %v: use steps of 1s or more", step)
+		return cli.Usagef("--concurrency %v is too short: use an interval of 1s or more", step)
 	}
 	if from == "" {
 		from = time.Now().Add(-24 * time.Hour).Format(time.RFC3339)
@@ -290,7 +290,7 @@ func denialTotals(ctx context.Context, a *cli.App, c *cli.Conn, req *pb.DenialsR
 	}
 	totals := answer.Totals
 	if totals == nil {
-		return errors.New("this server is too old to count denials: upgrade it, or leave --totals out")
+		return errors.New("this server is too old to count denials: upgrade it, or omit --totals")
 	}
 	rows := [][]any{{"BY", "KEY", "DENIALS", "TRUE"}, {"all", "", totals.Denials, totals.TrueDenials}}
 	add := func(by string, counts []*pb.DenialCount) {
@@ -345,5 +345,5 @@ func timeArg(flag, s string, now time.Time) (string, error) {
 	if d, err := time.ParseDuration(s); err == nil && d >= 0 {
 		return now.Add(-d).Format(time.RFC3339), nil
 	}
-	return "", cli.Usagef("%s %q: use 2026-02-10T08:00:00Z, 2026-02-10, 24h or 30d for so long ago", flag, s)
+	return "", cli.Usagef("invalid %s %q: use a time (2026-02-10T08:00:00Z), a date (2026-02-10) or an age (24h, 30d)", flag, s)
 }

@@ -93,10 +93,10 @@ func (f *Files) read() error {
 	}
 	usages := []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth}
 	if _, err := pair.Leaf.Verify(x509.VerifyOptions{Roots: roots, Intermediates: Rest(&pair), KeyUsages: usages}); err != nil {
-		return fmt.Errorf("tls.cert %s is not valid for a node under tls.ca %s: %w", cert, ca, err)
+		return fmt.Errorf("tls.cert %s is not a valid node certificate for tls.ca %s: %w", cert, ca, err)
 	}
 	if err := pair.Leaf.VerifyHostname(f.cfg.NodeName()); err != nil {
-		return fmt.Errorf("tls.cert %s is not a node's: it does not name %s (seatkeeper tls cert create NAME makes one that does)", cert, f.cfg.NodeName())
+		return fmt.Errorf("tls.cert %s is not a node certificate because it lacks the name %s: create one with `seatkeeper tls cert create NAME`", cert, f.cfg.NodeName())
 	}
 	f.pair, f.roots = pair, roots
 	return nil
@@ -109,7 +109,7 @@ func ReadRoots(file string) (*x509.CertPool, error) {
 	}
 	roots := x509.NewCertPool()
 	if !roots.AppendCertsFromPEM(pem) {
-		return nil, fmt.Errorf("tls.ca %s: there is no PEM certificate in it", file)
+		return nil, fmt.Errorf("tls.ca %s: the file contains no PEM certificate", file)
 	}
 	return roots, nil
 }
@@ -169,7 +169,7 @@ func (f *Files) current() (tls.Certificate, *x509.CertPool) {
 		if s := f.stamps(); s != f.stamp {
 			f.stamp = s
 			if err := f.read(); err != nil {
-				f.log.Error("the certificate has changed but cannot be used: the old one stays", "error", err)
+				f.log.Error("failed to load the changed certificate; keeping the old one", "error", err)
 			} else {
 				f.log.Info("certificate replaced", "serial", f.pair.Leaf.SerialNumber.Text(16), "expires", f.pair.Leaf.NotAfter.Format(time.RFC3339))
 			}
@@ -211,7 +211,7 @@ func (f *Files) Raft() (dial, accept *tls.Config) {
 		ClientAuth: tls.RequireAndVerifyClientCert,
 		VerifyConnection: func(s tls.ConnectionState) error {
 			if len(s.PeerCertificates) == 0 {
-				return errors.New("no certificate")
+				return errors.New("the peer presented no certificate")
 			}
 			return s.PeerCertificates[0].VerifyHostname(f.cfg.NodeName())
 		}}

@@ -109,14 +109,14 @@ func ReadCA(certFile, keyFile string) (*x509.Certificate, crypto.Signer, error) 
 	block := func(file, kind string) ([]byte, error) {
 		data, err := files.ReadLimited(file, MaxCertBytes)
 		if errors.Is(err, fs.ErrNotExist) {
-			return nil, fmt.Errorf("%s is not there: make a CA with seatkeeper tls ca create", file)
+			return nil, fmt.Errorf("%s does not exist: create a CA with `seatkeeper tls ca create`", file)
 		}
 		if err != nil {
 			return nil, fmt.Errorf("%s: %s", file, files.Message(err))
 		}
 		b, _ := pem.Decode(data)
 		if b == nil || b.Type != kind {
-			return nil, fmt.Errorf("%s: there is no PEM %s in it", file, kind)
+			return nil, fmt.Errorf("%s: the file contains no PEM %s block", file, kind)
 		}
 		return b.Bytes, nil
 	}
@@ -130,15 +130,15 @@ func ReadCA(certFile, keyFile string) (*x509.Certificate, crypto.Signer, error) 
 	}
 	ca, err := x509.ParseCertificate(der)
 	if err != nil || !ca.IsCA {
-		return nil, nil, fmt.Errorf("%s is no certificate of a CA", certFile)
+		return nil, nil, fmt.Errorf("%s is not a CA certificate", certFile)
 	}
 	parsed, err := x509.ParsePKCS8PrivateKey(raw)
 	key, ok := parsed.(*ecdsa.PrivateKey)
 	if err != nil || !ok {
-		return nil, nil, fmt.Errorf("%s: want an ECDSA key as seatkeeper tls ca create makes it", keyFile)
+		return nil, nil, fmt.Errorf("%s is not an ECDSA key: use a key from `seatkeeper tls ca create`", keyFile)
 	}
 	if !key.PublicKey.Equal(ca.PublicKey) {
-		return nil, nil, fmt.Errorf("%s is not the key of %s", keyFile, certFile)
+		return nil, nil, fmt.Errorf("the key %s does not match the certificate %s", keyFile, certFile)
 	}
 	return ca, key, nil
 }
@@ -151,9 +151,9 @@ func WritePair(base string, certPEM, keyPEM []byte) (certFile, keyFile string, e
 		if _, err := os.Lstat(f); err == nil {
 			renew := ""
 			if name := filepath.Base(base); name != "ca" {
-				renew = "make it anew with seatkeeper tls cert renew " + name + ", "
+				renew = "renew it with `seatkeeper tls cert renew " + name + "`, "
 			}
-			return "", "", fmt.Errorf("%s is there already, and is not overwritten: %smove it away or choose another name", f, renew)
+			return "", "", fmt.Errorf("%s already exists: %smove it or choose another name", f, renew)
 		}
 	}
 	if err := files.WriteNew(keyFile, string(keyPEM), 0o600); err != nil {

@@ -111,21 +111,21 @@ func Refusal(reason lease.Reason, message string, final bool) error {
 // remedy returns CLI-specific advice to append to the server's message, or "" if there is none for the reason.
 func remedy(reason lease.Reason, message string) string {
 	if reason == client.Unreachable && strings.HasPrefix(message, "no leader") {
-		return "; seatkeeper status shows which nodes are missing"
+		return "; run `seatkeeper status` to see which nodes are down"
 	}
 	switch reason {
 	case lease.NoSeats:
-		return "; seatkeeper leases shows who holds them"
+		return "; run `seatkeeper leases` to see who holds the seats"
 	case lease.NoFeature:
-		return "; seatkeeper status lists what there is"
+		return "; run `seatkeeper status` to list the licensed features"
 	case client.Unauthenticated:
 		return "; set SEATKEEPER_TOKEN"
 	case client.Unreachable:
-		return "; check --addr or SEATKEEPER_ADDR; seatkeeper doctor finds out why"
+		return "; check --addr or SEATKEEPER_ADDR, or run `seatkeeper doctor` to find the cause"
 	case client.NotLeader:
-		return "; seatkeeper status shows which nodes answer"
+		return "; run `seatkeeper status` to see which nodes are reachable"
 	case client.UnknownOutcome:
-		return "; it may have been done or not: look what is there (seatkeeper leases, license list, policy show), then try again"
+		return "; the request may have taken effect, so check with `seatkeeper leases`, `license list` or `policy show` before you retry"
 	}
 	return ""
 }
@@ -135,7 +135,7 @@ func OfferWait(cmd *cobra.Command, err error) {
 	var r *Refused
 	wait := cmd.Flags().Lookup("wait")
 	if errors.As(err, &r) && r.Reason == string(lease.NoSeats) && wait != nil && !wait.Changed {
-		r.Message += "; --wait 5m waits for one"
+		r.Message += "; add --wait 5m to wait for a free seat"
 	}
 }
 
@@ -145,7 +145,7 @@ func APIError(err error) error {
 	if !errors.As(err, &e) {
 		return err
 	}
-	return Refusal(e.Reason, cmp.Or(e.Message, "no answer"), e.Final)
+	return Refusal(e.Reason, cmp.Or(e.Message, "no response"), e.Final)
 }
 
 // IsUnreachable reports whether err means that no leader could be reached.

@@ -13,7 +13,7 @@ func LeaseIDs(words []string) ([]uint64, error) {
 	for _, part := range config.SplitList(strings.Join(words, ",")) {
 		id, err := strconv.ParseUint(part, 10, 64)
 		if err != nil || id == 0 {
-			return nil, Usagef("%q is no lease id: use the number in the LEASE column", part)
+			return nil, Usagef("%q is not a valid lease ID: use the number in the LEASE column", part)
 		}
 		ids = append(ids, id)
 	}

@@ -100,9 +100,9 @@ func (a *App) NodeNamed(ctx context.Context, name string) (string, error) {
 	i := slices.IndexFunc(answer.Peers, func(p *pb.Peer) bool { return p.Name == name || p.Id == name })
 	switch {
 	case i < 0:
-		return "", Usagef("no member is called %q: seatkeeper members lists them", name)
+		return "", Usagef("no member is called %q: run `seatkeeper members` to list them", name)
 	case answer.Peers[i].ApiAddress == "":
-		return "", Exitf(ExitUnreachable, "nobody knows where the API of %s is: it is not alive; ask it by its address with --addr", name)
+		return "", Exitf(ExitUnreachable, "the API address of %s is unknown because the node is not alive: give its address with --addr", name)
 	}
 	return WithScheme(addresses[0], answer.Peers[i].ApiAddress), nil
 }
@@ -161,7 +161,7 @@ func StatusOf(err error) nodeError {
 	}
 	message := client.PlainMessage(st.Message())
 	if st.Code() == codes.Unimplemented {
-		return nodeError{string(lease.Invalid), "this node is too old to be asked that: upgrade it", true}
+		return nodeError{string(lease.Invalid), "this node is too old to support the request: upgrade it", true}
 	}
 	return nodeError{Message: message}
 }

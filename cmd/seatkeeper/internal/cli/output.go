@@ -25,7 +25,7 @@ func CheckFormat(format string) error {
 			return nil
 		}
 	}
-	return Usagef("output format %q: use -o %s", format, strings.Join(Formats, "|"))
+	return Usagef("unknown output format %q: use -o %s", format, strings.Join(Formats, "|"))
 }
 
 // APIJSON marshals responses exactly as the JSON API does.
@@ -133,6 +133,14 @@ func Millis[T uint32 | uint64](ms T) time.Duration {
 		return d.Round(time.Second)
 	}
 	return d.Round(100 * time.Millisecond)
+}
+
+// Plural formats a count and a noun with a regular plural, such as "1 seat" or "2 seats".
+func Plural[T int | int32 | int64 | uint32 | uint64](n T, noun string) string {
+	if n != 1 {
+		noun += "s"
+	}
+	return fmt.Sprintf("%d %s", n, noun)
 }
 
 func YesNo(b bool) string {

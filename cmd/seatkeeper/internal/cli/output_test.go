@@ -9,3 +9,11 @@ func TestSeatsAreWrittenAsRanges(t *testing.T) {
 		}
 	}
 }
+
+func TestPlural(t *testing.T) {
+	for n, want := range []string{"0 seats", "1 seat", "2 seats"} {
+		if got := Plural(n, "seat"); got != want {
+			t.Errorf("Plural(%d) = %q, want %q", n, got, want)
+		}
+	}
+}

@@ -22,7 +22,7 @@ func WaitFor(ctx context.Context, what string, bound time.Duration, check func(c
 			if errors.Is(ctx.Err(), context.Canceled) {
 				return ctx.Err()
 			}
-			return Exitf(ExitError1, "%s did not happen within %s: %v", what, bound, err)
+			return Exitf(ExitError1, "%s: timed out after %s: %v", what, bound, err)
 		case <-tick.C:
 		}
 	}

@@ -113,7 +113,7 @@ func (c *Agent) Mode() (os.FileMode, error) {
 		n, err := strconv.ParseUint(c.SocketMode, 8, 32)
 		return os.FileMode(n), err
 	}
-	return 0, fmt.Errorf("%q: use \"0600\" (own user), \"0660\" (with agent.socket_group) or \"0666\" (everybody here; callers are known by their user id)", c.SocketMode)
+	return 0, fmt.Errorf("invalid mode %q: use \"0600\" (the agent's user only), \"0660\" (also agent.socket_group) or \"0666\" (all local users, identified by user ID)", c.SocketMode)
 }
 
 // validate calls bad for each setting that would prevent the agent from starting.
@@ -122,7 +122,7 @@ func (c *Agent) validate(bad func(key, format string, args ...any)) {
 		bad("agent.socket_mode", "%v", err)
 	}
 	if c.SocketGroup != "" && c.SocketMode != "0660" {
-		bad("agent.socket_group", "is of use only with agent.socket_mode: \"0660\"")
+		bad("agent.socket_group", "requires agent.socket_mode: \"0660\"")
 	}
 	if c.Listen != "" {
 		if host, err := splitAddress(c.Listen); err != nil {
@@ -132,17 +132,17 @@ func (c *Agent) validate(bad func(key, format string, args ...any)) {
 		}
 	}
 	if c.OnExit != onExitKeep && c.OnExit != onExitReturn {
-		bad("agent.on_exit", "%q: use keep (the seats stay for the next run) or return", c.OnExit)
+		bad("agent.on_exit", "invalid value %q: use keep (hold the seats for the agent's next run) or return (release them)", c.OnExit)
 	}
 	if d, err := time.ParseDuration(c.DefaultTTL); err != nil || d < agent.MinTTL || d > agent.MaxTTL {
-		bad("agent.default_ttl", "%q: use %s to %s", c.DefaultTTL, agent.MinTTL, agent.MaxTTL)
+		bad("agent.default_ttl", "invalid duration %q: use %s to %s", c.DefaultTTL, agent.MinTTL, agent.MaxTTL)
 	}
 	if d, err := time.ParseDuration(c.Rejoin); err != nil || d < time.Second || d > agent.MaxTTL {
-		bad("agent.rejoin", "%q: use 1s to %s", c.Rejoin, agent.MaxTTL)
+		bad("agent.rejoin", "invalid duration %q: use 1s to %s", c.Rejoin, agent.MaxTTL)
 	}
 	for _, f := range fieldsOf("agent.", reflect.ValueOf(*c)) {
 		if f.Value.Kind() == reflect.Int && f.Value.Int() < 1 {
-			bad(f.Key, "%d: must be at least 1", f.Value.Int())
+			bad(f.Key, "%d is out of range: must be at least 1", f.Value.Int())
 		}
 	}
 }

@@ -34,10 +34,10 @@ const (
 func (b *Backups) Interval() (time.Duration, error) {
 	d, err := time.ParseDuration(b.Every)
 	if err != nil {
-		return 0, fmt.Errorf("%q: use a time such as 1h or 30m", b.Every)
+		return 0, fmt.Errorf("invalid duration %q: use a value such as 1h or 30m", b.Every)
 	}
 	if d < minBackupEvery || d > maxBackupEvery {
-		return 0, fmt.Errorf("%v: use %v to %v", d, minBackupEvery, maxBackupEvery)
+		return 0, fmt.Errorf("%v is out of range: use %v to %v", d, minBackupEvery, maxBackupEvery)
 	}
 	return d, nil
 }

@@ -84,10 +84,10 @@ const MinRaftTimeout, MaxRaftTimeout = 100 * time.Millisecond, time.Second
 func (r Raft) Patience() (time.Duration, error) {
 	d, err := time.ParseDuration(r.Timeout)
 	if err != nil {
-		return 0, fmt.Errorf("%q: use a time such as %v", r.Timeout, cluster.DefaultRaftTimeout)
+		return 0, fmt.Errorf("invalid duration %q: use a value such as %v", r.Timeout, cluster.DefaultRaftTimeout)
 	}
 	if d < MinRaftTimeout || d > MaxRaftTimeout {
-		return 0, fmt.Errorf("%v: use %v to %v, the same on all nodes", d, MinRaftTimeout, MaxRaftTimeout)
+		return 0, fmt.Errorf("%v is out of range: use %v to %v, and the same value on all nodes", d, MinRaftTimeout, MaxRaftTimeout)
 	}
 	return d, nil
 }
@@ -268,16 +268,16 @@ func (c *Config) Validate() []Problem {
 		found = append(found, Problem{Key: key, Message: key + ": " + fmt.Sprintf(format, args...)})
 	}
 	if !nodeName.MatchString(c.Name) {
-		bad("name", "%q is no node name: use lower-case letters, digits and dashes, at most 63", c.Name)
+		bad("name", "%q is not a valid node name: use up to 63 lowercase letters, digits and dashes", c.Name)
 	}
 	if c.ClusterName == "" {
-		bad("cluster_name", "must not be empty: nodes with different names never join")
+		bad("cluster_name", "must not be empty: use the same name on all nodes of the cluster")
 	}
 	if c.DataDir == "" {
 		bad("data_dir", "must name a directory for this node's log and state")
 	}
 	if !slices.Contains(logStores, c.LogStore) {
-		bad("log_store", "%q: use one of %s", c.LogStore, strings.Join(logStores, ", "))
+		bad("log_store", "invalid value %q: use one of %s", c.LogStore, strings.Join(logStores, ", "))
 	}
 	c.validateEndpoints(bad)
 	if _, err := c.Raft.Patience(); err != nil {
@@ -293,55 +293,55 @@ func (c *Config) Validate() []Problem {
 	}
 	c.Log.validate(bad)
 	if c.DebugLog != "" && c.DebugLog != "flexnet" {
-		bad("debug_log", "%q: use flexnet, or leave it out", c.DebugLog)
+		bad("debug_log", "invalid value %q: use flexnet, or omit the key", c.DebugLog)
 	}
 	if c.DebugLogFile != "" && c.DebugLog == "" {
-		bad("debug_log_file", "is set without debug_log: flexnet")
+		bad("debug_log_file", "requires debug_log: flexnet")
 	}
 	c.Agent.validate(bad)
 	for _, f := range fieldsOf("limits.", reflect.ValueOf(c.Limits)) {
 		if f.Value.CanInt() && f.Value.Int() < 1 {
-			bad(f.Key, "%d: must be at least 1", f.Value.Int())
+			bad(f.Key, "%d is out of range: must be at least 1", f.Value.Int())
 		}
 	}
 	for _, tenant := range slices.Sorted(maps.Keys(c.Limits.InFlightOf)) {
 		if n := c.Limits.InFlightOf[tenant]; n < 1 {
-			bad("limits.in_flight_of."+tenant, "%d: must be at least 1", n)
+			bad("limits.in_flight_of."+tenant, "%d is out of range: must be at least 1", n)
 		}
 	}
 	c.Notify.validate(bad)
 	c.Tracing.validate(bad)
 	c.History.validate(bad)
 	if n := c.Snapshots.Entries; n < MinSnapshotEntries || n > MaxSnapshotEntries {
-		bad("snapshots.entries", "%d: use %d to %d", n, MinSnapshotEntries, MaxSnapshotEntries)
+		bad("snapshots.entries", "%d is out of range: use %d to %d", n, MinSnapshotEntries, MaxSnapshotEntries)
 	}
 	if n := c.Snapshots.Bytes; n < MinSnapshotBytes || n > MaxSnapshotBytes {
-		bad("snapshots.bytes", "%d: use %d to %d", n, MinSnapshotBytes, MaxSnapshotBytes)
+		bad("snapshots.bytes", "%d is out of range: use %d to %d", n, MinSnapshotBytes, MaxSnapshotBytes)
 	}
 	if n := c.Disk.LowPercent; n < 1 || n > 100 {
-		bad("disk.low_percent", "%d: use 1 to 100", n)
+		bad("disk.low_percent", "%d is out of range: use 1 to 100", n)
 	}
 	if n := c.Disk.LowMiB; n < cluster.MinLowMiB || n > cluster.MaxLowMiB {
-		bad("disk.low_mib", "%d: use %d to %d", n, cluster.MinLowMiB, cluster.MaxLowMiB)
+		bad("disk.low_mib", "%d is out of range: use %d to %d", n, cluster.MinLowMiB, cluster.MaxLowMiB)
 	}
 	if _, err := c.Backups.Interval(); err != nil {
 		bad("backups.every", "%v", err)
 	}
 	if n := c.Backups.Keep; n < 1 || n > maxBackupKeep {
-		bad("backups.keep", "%d: use 1 to %d", n, maxBackupKeep)
+		bad("backups.keep", "%d is out of range: use 1 to %d", n, maxBackupKeep)
 	}
 	if dir := c.Backups.Dir; dir != "" && samePath(dir, c.DataDir) {
-		bad("backups.dir", "%s is data_dir: choose another folder, best on another disk", dir)
+		bad("backups.dir", "%s is the same as data_dir: choose another directory, preferably on another disk", dir)
 	}
 	return found
 }
 
 func (l Log) validate(bad func(key, format string, args ...any)) {
 	if !slices.Contains(LogLevels, l.Level) {
-		bad("log.level", "%q: use one of %s", l.Level, strings.Join(LogLevels, ", "))
+		bad("log.level", "invalid value %q: use one of %s", l.Level, strings.Join(LogLevels, ", "))
 	}
 	if !slices.Contains(logFormats, l.Format) {
-		bad("log.format", "%q: use one of %s", l.Format, strings.Join(logFormats, ", "))
+		bad("log.format", "invalid value %q: use one of %s", l.Format, strings.Join(logFormats, ", "))
 	}
 }
 
@@ -358,15 +358,15 @@ func (c *Config) validateEndpoints(bad func(key, format string, args ...any)) {
 			continue
 		}
 		if other, taken := bound[e.bind]; taken {
-			bad(e.key+".bind", "%s is %s.bind already: give each its own port", e.bind, other)
+			bad(e.key+".bind", "%s is already used by %s.bind: give each endpoint its own port", e.bind, other)
 		}
 		bound[e.bind] = e.key
 		if e.advertise == "" && IsWildcard(host) {
-			bad(e.key+".advertise", "must be set when %s.bind is %s: others cannot dial that", e.key, e.bind)
+			bad(e.key+".advertise", "must be set when %s.bind is %s, because other hosts cannot connect to a wildcard address", e.key, e.bind)
 			continue
 		}
 		if open := c.openTo(e.key, host); open != "" {
-			bad(e.key+".bind", "%s is reachable from other hosts %s, bind to 127.0.0.1, or accept that with insecure: true", e.bind, open)
+			bad(e.key+".bind", "%s is reachable from other hosts %s; or bind to 127.0.0.1; or accept the risk with insecure: true", e.bind, open)
 		}
 		if e.advertise == "" {
 			continue
@@ -376,10 +376,10 @@ func (c *Config) validateEndpoints(bad func(key, format string, args ...any)) {
 		case err != nil:
 			bad(e.key+".advertise", "%v", err)
 		case IsWildcard(host):
-			bad(e.key+".advertise", "%s cannot be dialled: give an address of this host", e.advertise)
+			bad(e.key+".advertise", "%s is a wildcard address that other hosts cannot connect to: use a specific address of this host", e.advertise)
 		default:
 			if open := c.openTo(e.key, host); open != "" {
-				bad(e.key+".advertise", "%s is reachable from other hosts %s, advertise 127.0.0.1, or accept that with insecure: true", e.advertise, open)
+				bad(e.key+".advertise", "%s is reachable from other hosts %s; or advertise 127.0.0.1; or accept the risk with insecure: true", e.advertise, open)
 			}
 		}
 	}
@@ -392,9 +392,9 @@ func (c *Config) openTo(endpoint, host string) string {
 	case c.Insecure || IsLoopback(host) || endpoint == "gossip": // gossip is protected by gossip.key
 		return ""
 	case c.TLS.Cert == "":
-		return "without TLS: set tls.cert, tls.key and tls.ca (seatkeeper tls ca create makes them)"
+		return "without TLS: set tls.cert, tls.key and tls.ca (see `seatkeeper tls`)"
 	case endpoint == "api" && c.TLS.ClientCerts != ClientCertsRequired && !c.ACL.Required:
-		return "by anybody: set acl.required: true (tokens) or tls.client_certs: required"
+		return "without authentication: set acl.required: true (access tokens) or tls.client_certs: required"
 	}
 	return ""
 }
@@ -408,11 +408,11 @@ func (c *Config) validateTLS(bad func(key, format string, args ...any)) {
 		}
 	}
 	if given != 0 && given != 3 {
-		bad("tls", "cert, key and ca go together: give all three or none")
+		bad("tls", "cert, key and ca must be set together: set all three or none")
 	}
 	modes := []string{ClientCertsNone, ClientCertsOptional, ClientCertsRequired}
 	if !slices.Contains(modes, c.TLS.ClientCerts) {
-		bad("tls.client_certs", "%q: use one of %s", c.TLS.ClientCerts, strings.Join(modes, ", "))
+		bad("tls.client_certs", "invalid value %q: use one of %s", c.TLS.ClientCerts, strings.Join(modes, ", "))
 	} else if c.TLS.ClientCerts != ClientCertsNone && given == 0 {
 		bad("tls.client_certs", "%s needs tls.cert, tls.key and tls.ca", c.TLS.ClientCerts)
 	}
@@ -426,18 +426,18 @@ func (g Gossip) GossipKeys() ([][]byte, error) {
 	list := g.Keys
 	if g.Key != "" {
 		if len(list) > 0 {
-			return nil, errors.New("give key or keys, not both")
+			return nil, errors.New("set either gossip.key or gossip.keys, not both")
 		}
 		list = []string{g.Key}
 	}
 	if len(list) > maxGossipKeys {
-		return nil, fmt.Errorf("%d keys: at most %d are of use", len(list), maxGossipKeys)
+		return nil, fmt.Errorf("%d keys are too many: use at most %d", len(list), maxGossipKeys)
 	}
 	var keys [][]byte
 	for _, k := range list {
 		raw, err := base64.StdEncoding.DecodeString(k)
 		if err != nil || len(raw) != GossipKeyBytes {
-			return nil, errors.New("must be base64 of 32 random bytes: try openssl rand -base64 32")
+			return nil, errors.New("must be 32 random bytes in base64: generate a key with `openssl rand -base64 32`")
 		}
 		keys = append(keys, raw)
 	}
@@ -452,16 +452,16 @@ func (c *Config) validateMembership(bad func(key, format string, args ...any)) {
 	} else if len(keys) > 0 {
 		// Valid keys are configured, so gossip may use any address.
 	} else if host, err := splitAddress(c.Gossip.Bind); err == nil && !IsLoopback(host) {
-		bad("gossip.key", "must be set when gossip leaves this host: try openssl rand -base64 32, the same on all nodes")
+		bad("gossip.key", "must be set when gossip.bind is not a loopback address: generate a key with `openssl rand -base64 32` and use it on all nodes")
 	}
 	if c.BootstrapExpect < 0 || c.BootstrapExpect > cluster.MaxBootstrapExpect {
-		bad("bootstrap_expect", "%d: must be 0 (join an existing cluster only) to %d", c.BootstrapExpect, cluster.MaxBootstrapExpect)
+		bad("bootstrap_expect", "%d is out of range: use 1 to %d, or 0 to only join an existing cluster", c.BootstrapExpect, cluster.MaxBootstrapExpect)
 	}
 	if c.BootstrapExpect != 1 && len(c.Join) == 0 {
 		bad("join", "must list gossip addresses of other nodes unless bootstrap_expect is 1")
 	}
 	if c.BootstrapExpect == 1 && len(c.Join) > 0 {
-		bad("join", "is for nodes of one cluster, and bootstrap_expect: 1 founds one of this node alone: set bootstrap_expect to how many nodes there are, or leave join out")
+		bad("join", "cannot be used with bootstrap_expect: 1, which bootstraps a single-node cluster: set bootstrap_expect to the number of nodes, or remove join")
 	}
 	for i, j := range c.Join {
 		if _, err := splitAddress(j); err != nil {
@@ -474,7 +474,7 @@ func (c *Config) validateMembership(bad func(key, format string, args ...any)) {
 func splitAddress(s string) (string, error) {
 	host, port, err := net.SplitHostPort(s)
 	if err != nil {
-		return "", fmt.Errorf("%q is no address: write host:port", s)
+		return "", fmt.Errorf("%q is not a valid address: use host:port", s)
 	}
 	if n, err := strconv.Atoi(port); err != nil || n < 1 || n > 65535 {
 		return "", fmt.Errorf("%q: the port must be 1 to 65535", s)

@@ -56,6 +56,8 @@ func TestConfigInitIsValidAndHoldsTheDefaults(t *testing.T) {
 		switch f.Key {
 		case "client.token", "client.cacert", "client.client_cert", "client.client_key", "client.format":
 			continue // flags and variables rather than a file
+		case "log_store":
+			continue // still accepted, but it has no effect
 		}
 		if !strings.Contains(text, key+":") {
 			t.Errorf("the written file does not mention %s", f.Key)
@@ -91,7 +93,7 @@ func TestTenantsHaveANumberOfTheirOwn(t *testing.T) {
 		"from the file":       {"limits: {in_flight_of: {umbra: 30, acme: 200, 2024: 5}}", "", "2024=5,acme=200,umbra=30"},
 		"from a variable":     {"limits: {in_flight_of: {acme: 200}}", "umbra=30, acme=100", "acme=100,umbra=30"},
 		"without a number":    {"limits: {in_flight_of: {acme: many}}", "", `"many" is not what stands here: want a whole number`},
-		"a variable of words": {"", "acme", `limits.in_flight_of (env SEATKEEPER_LIMITS_IN_FLIGHT_OF): "acme": write NAME=NUMBER, and a comma between two`},
+		"a variable of words": {"", "acme", `limits.in_flight_of (env SEATKEEPER_LIMITS_IN_FLIGHT_OF): invalid item "acme": use a comma-separated list of NAME=NUMBER`},
 	} {
 		env := func(key string) (string, bool) {
 			return map[string]string{"SEATKEEPER_LIMITS_IN_FLIGHT_OF": c.env}[key], true

@@ -115,10 +115,10 @@ func (l *Loaded) readFile() error {
 	fail := func(p Problem) error { return &Error{File: l.File, Problems: []Problem{p}} }
 	data, err := files.ReadLimited(l.File, maxConfigBytes)
 	if errors.Is(err, fs.ErrPermission) {
-		return fail(Problem{Message: files.Message(err) + ": run this as its owner, or give it to the server's user (chown seatkeeper: " + l.File + ")"})
+		return fail(Problem{Message: files.Message(err) + ": run this command as the file's owner, or make the server's user its owner (chown seatkeeper: " + l.File + ")"})
 	}
 	if err != nil {
-		return fail(Problem{Message: files.Message(err) + ": write one with seatkeeper config init"})
+		return fail(Problem{Message: files.Message(err) + ": create a config file with `seatkeeper config init`"})
 	}
 	body, wrong := strictyaml.Decode(data, &l.Config)
 	if wrong != nil {
@@ -217,19 +217,19 @@ func (f field) set(s string) error {
 	case reflect.Int:
 		n, err := strconv.Atoi(s)
 		if err != nil {
-			return fmt.Errorf("%q is no whole number", s)
+			return fmt.Errorf("%q is not a valid integer", s)
 		}
 		f.Value.SetInt(int64(n))
 	case reflect.Float64:
 		x, err := strconv.ParseFloat(s, 64)
 		if err != nil {
-			return fmt.Errorf("%q is no number", s)
+			return fmt.Errorf("%q is not a valid number", s)
 		}
 		f.Value.SetFloat(x)
 	case reflect.Bool:
 		b, err := strconv.ParseBool(s)
 		if err != nil {
-			return fmt.Errorf("%q: use true or false", s)
+			return fmt.Errorf("invalid value %q: use true or false", s)
 		}
 		f.Value.SetBool(b)
 	case reflect.Slice:
@@ -240,13 +240,13 @@ func (f field) set(s string) error {
 			name, value, _ := strings.Cut(part, "=")
 			n, err := strconv.Atoi(value)
 			if err != nil {
-				return fmt.Errorf("%q: write NAME=NUMBER, and a comma between two", part)
+				return fmt.Errorf("invalid item %q: use a comma-separated list of NAME=NUMBER", part)
 			}
 			numbers[name] = n
 		}
 		f.Value.Set(reflect.ValueOf(numbers))
 	default:
-		return fmt.Errorf("cannot be set from text")
+		return fmt.Errorf("cannot be set by a flag or an environment variable")
 	}
 	return nil
 }

@@ -13,7 +13,7 @@ type History struct {
 func (h History) validate(bad func(key, format string, args ...any)) {
 	check := func(key string, mib int) {
 		if mib < 1 || mib > records.MaxHistoryMiB {
-			bad(key, "%d: use 1 to %d", mib, records.MaxHistoryMiB)
+			bad(key, "%d is out of range: use 1 to %d", mib, records.MaxHistoryMiB)
 		}
 	}
 	check("history.usage_mib", h.UsageMiB)

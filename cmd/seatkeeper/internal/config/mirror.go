@@ -42,21 +42,21 @@ func (l *Loaded) CheckMirror() error {
 		bad("mirror.name", "%v", err)
 	}
 	if len(c.Command) == 0 {
-		bad("mirror.command", "is missing: give program and arguments, such as [lmutil, lmstat, -a, -c, 27000@HOST]")
+		bad("mirror.command", "is missing: list the program and its arguments, such as [lmutil, lmstat, -a, -c, 27000@HOST]")
 	}
 	if err := report.Format(c.Format).Check(); err != nil {
 		bad("mirror.format", "%v", err)
 	}
 	if c.Key == "" && len(c.Features) == 0 {
-		bad("mirror.key", "is missing: give a signer key of seatkeeper license keygen, or name installed features in mirror.features")
+		bad("mirror.key", "is missing: give the file of a private signing key from `seatkeeper license keygen`, or list already installed features in mirror.features")
 	}
 	if every, stale := c.Times(); every < time.Second || every > time.Hour {
-		bad("mirror.every", "%q: use 1s to 1h", c.Every)
+		bad("mirror.every", "invalid duration %q: use 1s to 1h", c.Every)
 	} else if stale < 3*every || stale > 12*time.Hour {
-		bad("mirror.stale", "%q: use %v (three times mirror.every) to 12h", c.Stale, 3*every)
+		bad("mirror.stale", "invalid duration %q: use %v (three times mirror.every) to 12h", c.Stale, 3*every)
 	}
 	if c.Headroom < 0 || c.Headroom > 99 {
-		bad("mirror.headroom_percent", "%d: use 0 to 99", c.Headroom)
+		bad("mirror.headroom_percent", "%d is out of range: use 0 to 99", c.Headroom)
 	}
 	l.Log.validate(bad)
 	return l.refused(found)

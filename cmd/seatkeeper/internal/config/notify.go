@@ -37,12 +37,12 @@ func (n Notify) Wanted() bool { return n.URL != "" || len(n.Command) > 0 }
 
 func (n Notify) validate(bad func(key, format string, args ...any)) {
 	if u, err := url.Parse(n.URL); n.URL != "" && (err != nil || u.Hostname() == "" || u.Scheme != "http" && u.Scheme != "https") {
-		bad("notify.url", "write a URL that begins with http:// or https://")
+		bad("notify.url", "must be a URL that starts with http:// or https://")
 	}
 	if n.URL != "" && len(n.Command) > 0 {
-		bad("notify.command", "give notify.url or notify.command, not both")
+		bad("notify.command", "set either notify.url or notify.command, not both")
 	}
 	if len(n.Command) > 0 && n.Command[0] == "" {
-		bad("notify.command", "name the program first, then its arguments")
+		bad("notify.command", "the first item is empty: list the program first, then its arguments")
 	}
 }

@@ -42,22 +42,22 @@ func (o *OIDC) validate(acl ACL, bad func(key, format string, args ...any)) {
 		return
 	}
 	if u, err := url.Parse(o.Issuer); err != nil || u.Host == "" || u.User != nil || u.Scheme != "https" && (u.Scheme != "http" || !IsLoopback(u.Hostname())) {
-		bad("oidc.issuer", "give the provider's https:// address, exactly as it names itself")
+		bad("oidc.issuer", "must be the identity provider's https:// issuer URL, exactly as the provider reports it")
 	}
 	if !acl.Required {
-		bad("oidc.issuer", "needs acl.required: true, or a cluster without tokens would let everybody in")
+		bad("oidc.issuer", "needs acl.required: true, because otherwise a cluster with no access tokens accepts unauthenticated requests")
 	}
 	if o.ClientID == "" {
-		bad("oidc.client_id", "must be the id under which the provider knows this cluster")
+		bad("oidc.client_id", "must be set to this cluster's client ID at the identity provider")
 	}
 	if d, err := time.ParseDuration(o.ValidFor); err != nil || d < time.Minute || d > maxSignIn {
-		bad("oidc.valid_for", "%q: use 1m to %.0fh", o.ValidFor, maxSignIn.Hours())
+		bad("oidc.valid_for", "invalid duration %q: use 1m to %.0fh", o.ValidFor, maxSignIn.Hours())
 	}
 	if !hasRoles || o.RolesClaim == "" {
-		bad("oidc.roles_claim", "nobody could sign in: list values of this claim in oidc.admins, operators, viewers or vendors")
+		bad("oidc.roles_claim", "no user could sign in: list values of this claim in oidc.admins, oidc.operators, oidc.viewers or oidc.vendors")
 	}
 	if len(o.AllTenants) > 0 && o.TenantClaim == "" {
-		bad("oidc.all_tenants", "needs oidc.tenant_claim: without it everybody acts for all tenants")
+		bad("oidc.all_tenants", "needs oidc.tenant_claim, because without it every user has access to all tenants")
 	}
 }
 
@@ -76,7 +76,7 @@ func (o *OIDC) Settings() (signin.Config, error) {
 		return cfg, fmt.Errorf("oidc.ca: %s: %s", o.CA, files.Message(err))
 	}
 	if cfg.Roots = x509.NewCertPool(); !cfg.Roots.AppendCertsFromPEM(pem) {
-		return cfg, fmt.Errorf("oidc.ca: %s holds no certificate: give a PEM file", o.CA)
+		return cfg, fmt.Errorf("oidc.ca: %s contains no certificate: use a PEM file", o.CA)
 	}
 	return cfg, nil
 }

@@ -12,7 +12,7 @@ func TestHalfASignInIsRefused(t *testing.T) {
 		"acl.required":   func(c *Config) { c.ACL.Required = false },
 		"oidc.client_id": func(c *Config) { c.OIDC.ClientID = "" },
 		"1m to 720h":     func(c *Config) { c.OIDC.ValidFor = "0s" },
-		"nobody could":   func(c *Config) { c.OIDC.Viewers = nil },
+		"no user could":  func(c *Config) { c.OIDC.Viewers = nil },
 		"tenant_claim":   func(c *Config) { c.OIDC.AllTenants = []string{"it"} },
 	} {
 		c := Default()

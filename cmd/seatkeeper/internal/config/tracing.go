@@ -32,18 +32,18 @@ const (
 
 func (c *Tracing) validate(bad func(key, format string, args ...any)) {
 	if math.IsNaN(c.SampleRatio) || c.SampleRatio < 0 || c.SampleRatio > 1 {
-		bad("tracing.sample_ratio", "%v: use 0 to 1", c.SampleRatio)
+		bad("tracing.sample_ratio", "%v is out of range: use 0 to 1", c.SampleRatio)
 	}
 	if c.OTLPEndpoint == "" {
 		return
 	}
 	if u, err := url.Parse(c.OTLPEndpoint); err == nil && u.Host != "" {
 		if u.Scheme != "http" && u.Scheme != "https" || u.User != nil {
-			bad("tracing.otlp_endpoint", "write host:port, or a URL with http:// or https:// and no password in it")
+			bad("tracing.otlp_endpoint", "must be host:port, or an http:// or https:// URL without credentials")
 		}
 		return
 	}
 	if _, err := splitAddress(c.OTLPEndpoint); err != nil {
-		bad("tracing.otlp_endpoint", "%v, or a URL", err)
+		bad("tracing.otlp_endpoint", "%v, or use a URL", err)
 	}
 }

@@ -39,7 +39,7 @@ var (
 func Read(text string) (*consumer, error) {
 	c := &consumer{Servers: map[string]bool{}, Vendors: map[string]string{}}
 	if strings.Count(text, "Feature usage info:") > 1 {
-		return nil, fmt.Errorf("the features have several headings, and only the first is read")
+		return nil, fmt.Errorf("the output has several feature headings, but tools read only the first")
 	}
 	labels := map[string]bool{}
 	lines := strings.Split(strings.TrimSuffix(text, "\n"), "\n")
@@ -63,7 +63,7 @@ func Read(text string) (*consumer, error) {
 				_, host, _ := strings.Cut(s, "@")
 				label, _, _ := strings.Cut(host, ".")
 				if labels[label] || regexp.MustCompile(`^\d+$`).MatchString(label) {
-					return nil, fmt.Errorf("line %d: label %q is no name of its own", i+1, label)
+					return nil, fmt.Errorf("line %d: host label %q is duplicated or numeric", i+1, label)
 				}
 				labels[label] = true
 			}
@@ -82,7 +82,7 @@ func Read(text string) (*consumer, error) {
 			}
 		} else if m := reFeature.FindStringSubmatch(l); m != nil {
 			if (m[2] == "1") != (m[3] == "license") || (m[4] == "1") != (m[5] == "license") {
-				return nil, fmt.Errorf("line %d: grammar of %q", i+1, l)
+				return nil, fmt.Errorf("line %d: wrong singular or plural in %q", i+1, l)
 			}
 			c.Features = append(c.Features, SeenFeature{Name: m[1], Issued: number(m[2]), Used: number(m[4])})
 		} else if m := reFree.FindStringSubmatch(l); m != nil {
@@ -93,7 +93,7 @@ func Read(text string) (*consumer, error) {
 			f.Reserved += number(m[1])
 		} else if m := reUser.FindStringSubmatch(l); m != nil {
 			if m[13] == "1" {
-				return nil, fmt.Errorf("line %d: one licence is not counted", i+1)
+				return nil, fmt.Errorf("line %d: a count of 1 must be omitted", i+1)
 			}
 			f.Lines += number(m[13])
 		} else if m := reQueued.FindStringSubmatch(l); m != nil {
@@ -102,12 +102,12 @@ func Read(text string) (*consumer, error) {
 			strings.HasPrefix(l, "Flexible License Manager status on ") || strings.HasPrefix(l, "    License file(s) on ") || strings.HasPrefix(l, "Vendor daemon status (on ") {
 			continue
 		} else {
-			return nil, fmt.Errorf("line %d: no consumer knows %q", i+1, l)
+			return nil, fmt.Errorf("line %d: unrecognized line %q", i+1, l)
 		}
 	}
 	for _, f := range c.Features {
 		if f.Used >= 0 && f.Used != f.Lines+f.Reserved {
-			return nil, fmt.Errorf("%s: %d in use, but its lines come to %d and %d reserved", f.Name, f.Used, f.Lines, f.Reserved)
+			return nil, fmt.Errorf("%s: %d in use, but the user lines add up to %d and the reservations to %d", f.Name, f.Used, f.Lines, f.Reserved)
 		}
 	}
 	return c, nil

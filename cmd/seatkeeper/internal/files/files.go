@@ -20,7 +20,7 @@ func ReadLimited(name string, limit int64) ([]byte, error) {
 		return nil, err
 	}
 	if int64(len(data)) > limit {
-		return nil, fmt.Errorf("is larger than %d bytes", limit)
+		return nil, fmt.Errorf("file is larger than %d bytes", limit)
 	}
 	return data, nil
 }
@@ -38,7 +38,7 @@ func Message(err error) string {
 func WriteNew(name, text string, mode os.FileMode) error {
 	f, err := os.OpenFile(name, os.O_WRONLY|os.O_CREATE|os.O_EXCL, mode)
 	if errors.Is(err, fs.ErrExist) {
-		return fmt.Errorf("%s is there already: move it away or choose another name with --out", name)
+		return fmt.Errorf("%s already exists: move it or choose another name with --out", name)
 	}
 	if err != nil {
 		return err

@@ -141,7 +141,7 @@ func (g *gate) refuse(ctx context.Context, j *job, why error) error {
 	if j.Metadata.Annotations[refusedKey] == why.Error() {
 		return nil
 	}
-	g.log.Warn("seats refused", "pod", j.String(), "error", why)
+	g.log.Warn("booking denied", "pod", j.String(), "error", why)
 	return g.patch(ctx, j, fields{refusedKey: why.Error()}, fields{})
 }
 
@@ -157,7 +157,7 @@ func (g *gate) patch(ctx context.Context, j *job, annotations, spec fields) erro
 	case code == http.StatusConflict, code == http.StatusNotFound: // the watch will deliver the change
 		j.nextRequest = time.Time{}
 	default:
-		g.log.Warn("pod not changed", "pod", j.String(), "error", err)
+		g.log.Warn("failed to update the pod", "pod", j.String(), "error", err)
 	}
 	return nil
 }

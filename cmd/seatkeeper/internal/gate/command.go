@@ -71,7 +71,7 @@ pod's service account. See docs/schedulers.md.`,
 
 func (o options) run(ctx context.Context, a *cli.App) error {
 	if !nameForm.MatchString(o.name) { // no default, because gates with the same name cancel each other's bookings
-		return cli.Usagef("--name %q: name this Kubernetes cluster with 1 to 20 small letters, digits and -", o.name)
+		return cli.Usagef("invalid --name %q: name this Kubernetes cluster with 1 to 20 lowercase letters, digits and dashes", o.name)
 	}
 	kube, err := o.apiServer(a)
 	if err != nil {
@@ -95,7 +95,7 @@ func (o options) run(ctx context.Context, a *cli.App) error {
 		gates.Go(func() error { return g.run(ctx) })
 	}
 	if err = gates.Wait(); statusOf(err) != 0 {
-		return cli.Exitf(cli.ExitNotAllowed, "%w; let the gate list, watch and patch pods", err)
+		return cli.Exitf(cli.ExitNotAllowed, "%w; grant the gate permission to list, watch and patch pods", err)
 	}
 	return cli.APIError(err)
 }
@@ -107,7 +107,7 @@ func (o options) apiServer(a *cli.App) (*kubernetes, error) {
 		o.tokenFile, o.caFile = cmp.Or(o.tokenFile, serviceAccount+"token"), cmp.Or(o.caFile, serviceAccount+"ca.crt")
 	}
 	if u, err := url.Parse(o.server); err != nil || u.Host == "" || u.Scheme != "https" && u.Scheme != "http" {
-		return nil, cli.Usagef("--server %q: outside a pod, give the URL of the API server or of kubectl proxy", o.server)
+		return nil, cli.Usagef("invalid --server %q: when running outside a pod, give the URL of the Kubernetes API server or of kubectl proxy", o.server)
 	}
 	// HTTP/2 pings detect a watch whose connection has silently died.
 	transport := &http.Transport{ForceAttemptHTTP2: true, HTTP2: &http.HTTP2Config{SendPingTimeout: 30 * time.Second}}
@@ -118,7 +118,7 @@ func (o options) apiServer(a *cli.App) (*kubernetes, error) {
 		}
 		transport.TLSClientConfig = &tls.Config{RootCAs: x509.NewCertPool()}
 		if !transport.TLSClientConfig.RootCAs.AppendCertsFromPEM(pem) {
-			return nil, cli.Exitf(cli.ExitConfig, "--server-cacert %s: want a certificate in PEM form", o.caFile)
+			return nil, cli.Exitf(cli.ExitConfig, "--server-cacert %s: the file contains no PEM certificate", o.caFile)
 		}
 	}
 	return &kubernetes{http: &http.Client{Transport: transport}, server: strings.TrimSuffix(o.server, "/"), tokenFile: o.tokenFile}, nil

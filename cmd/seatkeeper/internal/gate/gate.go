@@ -59,7 +59,7 @@ func (g *gate) run(ctx context.Context) error {
 			return err
 		}
 		if err != nil {
-			g.log.Warn("pods wait; trying again", "error", err)
+			g.log.Warn("failed to process pods; retrying", "error", err)
 		}
 		if time.Since(begun) > maxBackoff {
 			pause = pollInterval

@@ -204,7 +204,7 @@ func TestPodsShareTheQueueWithOthers(t *testing.T) {
 }
 
 func TestAPodThatCannotBeServedSaysWhyAndHoldsNobodyUp(t *testing.T) {
-	for seats, why := range map[string]string{"": "write FEATURE", "cad=0": "write FEATURE", "cad=two": "write FEATURE",
+	for seats, why := range map[string]string{"": "list of FEATURE", "cad=0": "list of FEATURE", "cad=two": "list of FEATURE",
 		"cad=3": "too_many_requested", "cad,cad": "twice", "cda": "no_feature"} {
 		bubble(t, func(t *testing.T, w *world) {
 			w.Create("a", seats)

@@ -40,7 +40,7 @@ type statusError struct {
 }
 
 func (e *statusError) Error() string {
-	return fmt.Sprintf("Kubernetes answers %d: %s", e.Code, e.Message)
+	return fmt.Sprintf("the Kubernetes API returned %d: %s", e.Code, e.Message)
 }
 
 func statusOf(err error) int {
@@ -111,7 +111,7 @@ func (k *kubernetes) list(ctx context.Context, namespace string, visit func(*pod
 			return "", err
 		}
 		if page.Kind != "PodList" { // any other JSON would look like an empty list and release all seats
-			return "", fmt.Errorf("%s sends no list of pods: check --server", k.server)
+			return "", fmt.Errorf("%s did not return a list of pods: check --server", k.server)
 		}
 		for _, p := range page.Items {
 			visit(&p)

@@ -61,10 +61,10 @@ func (p *pod) items() (items []*pb.Item, err error) {
 		}
 		feature, version := lease.SplitItem(strings.TrimSpace(name))
 		if err != nil || n < 1 || n > lease.MaxCount || feature == "" {
-			return nil, fmt.Errorf("annotation %s: %.60q: write FEATURE[:VERSION][=COUNT], and a comma between two", seatsKey, part)
+			return nil, fmt.Errorf("annotation %s: invalid item %.60q: use a comma-separated list of FEATURE[:VERSION][=COUNT]", seatsKey, part)
 		}
 		if items = append(items, &pb.Item{Feature: feature, Version: version, Count: int32(n)}); len(items) > lease.MaxItems {
-			return nil, fmt.Errorf("annotation %s: name %d features at most", seatsKey, lease.MaxItems)
+			return nil, fmt.Errorf("annotation %s: too many features: list at most %d", seatsKey, lease.MaxItems)
 		}
 	}
 	return items, nil

@@ -84,7 +84,7 @@ func (c *Client) spawn(program string, args ...string) {
 	c.must(cmd.Start())
 	c.T.Cleanup(func() {
 		if _ = cmd.Wait(); c.T.Failed() {
-			c.T.Logf("%s ends with: %s", program, log.Bytes()[max(0, log.Len()-1000):])
+			c.T.Logf("last log output of %s: %s", program, log.Bytes()[max(0, log.Len()-1000):])
 		}
 	})
 }

@@ -28,10 +28,10 @@ func runReportCommand(ctx context.Context, c *config.Mirror) ([]byte, error) {
 	exit, _ := errors.AsType[*exec.ExitError](err)
 	switch {
 	case len(out.Data) > report.MaxBytes:
-		return nil, fmt.Errorf("%s prints more than %d MiB: let it list fewer features", c.Command[0], report.MaxBytes>>20)
+		return nil, fmt.Errorf("%s printed more than %d MiB: make it list fewer features", c.Command[0], report.MaxBytes>>20)
 	case err == nil:
 	case ctx.Err() != nil:
-		return nil, fmt.Errorf("%s did not end in time", c.Command[0])
+		return nil, fmt.Errorf("%s timed out", c.Command[0])
 	case exit != nil && exit.Exited() && len(out.Data) > 0 && report.Format(c.Format) != report.List:
 		// The command also fails if only one of several servers is down. The output is still safe to use, because
 		// each feature has a header line with its totals.

@@ -69,11 +69,11 @@ func reportToCheck(ctx context.Context, a *cli.App, args []string) (data []byte,
 		return data, report.Format(a.Cfg.Mirror.Format), err
 	case args[0] == "-":
 		if data, err = io.ReadAll(io.LimitReader(a.Stdin, report.MaxBytes+1)); len(data) > report.MaxBytes {
-			err = fmt.Errorf("is larger than %d bytes", report.MaxBytes)
+			err = fmt.Errorf("input is larger than %d bytes", report.MaxBytes)
 		}
 	default:
 		if data, err = files.ReadLimited(args[0], report.MaxBytes); mirrorSection.Match(data) {
-			return nil, "", cli.Usagef("%s is a config file: seatkeeper mirror check --config %[1]s runs its command", args[0])
+			return nil, "", cli.Usagef("%s is a config file, not a report: to check the output of its command, run `seatkeeper mirror check --config %[1]s`", args[0])
 		}
 	}
 	if err != nil {

@@ -53,7 +53,7 @@ func run(ctx context.Context, a *cli.App) error {
 	}
 	c := &a.Cfg.Mirror
 	if _, err := exec.LookPath(c.Command[0]); err != nil {
-		return cli.Exitf(cli.ExitConfig, "mirror.command: %w: write it as [PROGRAM, ARGUMENT, …]", err)
+		return cli.Exitf(cli.ExitConfig, "mirror.command: %w: use the form [PROGRAM, ARGUMENT, …]", err)
 	}
 	cfg := mirror.Config{Logger: seats.Logger(a).With("mirror", c.Name), Name: c.Name, Format: report.Format(c.Format),
 		Features: c.Features, Prefix: c.Prefix, AnyHost: c.AnyHost, Headroom: c.Headroom,
@@ -65,7 +65,7 @@ func run(ctx context.Context, a *cli.App) error {
 			return cli.Exitf(cli.ExitConfig, "mirror.key %s: %s", c.Key, files.Message(err))
 		}
 		if cfg.SignerKey = strings.TrimSpace(string(key)); cfg.SignerKey == "" {
-			return cli.Exitf(cli.ExitConfig, "mirror.key %s is empty: make one with seatkeeper license keygen", c.Key)
+			return cli.Exitf(cli.ExitConfig, "mirror.key %s is empty: create a private signing key with `seatkeeper license keygen`", c.Key)
 		}
 	}
 	conn, err := a.Dial(0)
@@ -80,7 +80,7 @@ func run(ctx context.Context, a *cli.App) error {
 	}
 	ctx, stop := signal.NotifyContext(ctx, cli.StopSignals...)
 	defer stop()
-	cfg.Logger.Info("started; it stands by until no other process is active", "cluster", a.Cfg.Client.Addr)
+	cfg.Logger.Info("started; on standby until no other process is active for this mirror", "cluster", a.Cfg.Client.Addr)
 	return cli.APIError(m.Run(ctx))
 }
 
@@ -100,5 +100,5 @@ func remove(ctx context.Context, a *cli.App, name string) error {
 	if err := m.Remove(ctx); err != nil {
 		return cli.APIError(err)
 	}
-	return a.Print(map[string]string{"removed": name}, func(t *cli.Table) { t.Text("nothing is left of mirror %s", name) })
+	return a.Print(map[string]string{"removed": name}, func(t *cli.Table) { t.Text("removed mirror %s", name) })
 }

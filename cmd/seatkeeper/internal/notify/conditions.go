@@ -54,7 +54,7 @@ func lostNodes(health cluster.Autopilot) (list []condition) {
 	for _, s := range health.Servers {
 		if !s.Healthy {
 			list = append(list, newCondition(kindNodeLost, s.ID,
-				fmt.Sprintf("node %s does not answer or does not keep up; the cluster survives the loss of %d more", s.ID, health.FailureTolerance), lossDelay))
+				fmt.Sprintf("node %s is unreachable or lagging; the cluster's failure tolerance is now %d", s.ID, health.FailureTolerance), lossDelay))
 		}
 	}
 	return list
@@ -77,7 +77,7 @@ func expiringSeats(pools []lease.PoolStatus, today lease.Calendar) (list []condi
 			if left > day {
 				within = fmt.Sprintf("%d days", (left+day-1)/day)
 			}
-			heads[subject] = fmt.Sprintf("a licence of %s for tenant %s ends within %s, after %s: ", p.Vendor, p.Tenant, within, last)
+			heads[subject] = fmt.Sprintf("a license from vendor %s for tenant %s expires within %s (last valid day %s): ", p.Vendor, p.Tenant, within, last)
 			seats := fmt.Sprintf("%d of %d", e.Seats, max(p.Total, e.Seats))
 			if p.Uncounted {
 				seats = "all"

@@ -51,7 +51,7 @@ func Deliver(ctx context.Context, hook config.Notify, n Notice) error {
 		err = runCommand(ctx, hook.Command, n, body)
 	}
 	if err != nil && errors.Is(ctx.Err(), context.DeadlineExceeded) {
-		return fmt.Errorf("the hook took longer than %v", hookTimeout)
+		return fmt.Errorf("the notification webhook or command timed out after %v", hookTimeout)
 	}
 	return err
 }
@@ -59,7 +59,7 @@ func Deliver(ctx context.Context, hook config.Notify, n Notice) error {
 func post(ctx context.Context, to string, n Notice, body []byte) error {
 	req, err := http.NewRequestWithContext(ctx, http.MethodPost, to, bytes.NewReader(body))
 	if err != nil {
-		return errors.New("notify.url is no URL")
+		return errors.New("notify.url is not a valid URL")
 	}
 	req.Close = true
 	req.Header.Set("Content-Type", "application/json")
@@ -75,7 +75,7 @@ func post(ctx context.Context, to string, n Notice, body []byte) error {
 	}
 	defer resp.Body.Close()
 	if resp.StatusCode/100 != 2 {
-		return fmt.Errorf("notify.url answers %d %s", resp.StatusCode, http.StatusText(resp.StatusCode))
+		return fmt.Errorf("notify.url returned %d %s", resp.StatusCode, http.StatusText(resp.StatusCode))
 	}
 	return nil
 }

@@ -62,7 +62,7 @@ func TestACommandGetsTheNoticeAsDataAndNoSecret(t *testing.T) {
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
 	defer cancel()
-	if err := run(ctx, "sleep 600; true"); err == nil || !strings.Contains(err.Error(), "took longer") {
+	if err := run(ctx, "sleep 600; true"); err == nil || !strings.Contains(err.Error(), "timed out after") {
 		t.Errorf("a command that hangs: %v", err)
 	}
 }

@@ -104,7 +104,7 @@ func (n *Notifier) poll(ctx context.Context, hook config.Notify) {
 	}
 	if hook.Wanted() && n.node.Leading() {
 		if err := n.lead(ctx, hook); err != nil && ctx.Err() == nil {
-			n.log.Warn("notices wait for the ledger", "error", err)
+			n.log.Warn("failed to read or store notifications in the replicated state; retrying", "error", err)
 		}
 		return
 	}
@@ -218,14 +218,14 @@ func (n *Notifier) tryDeliver(ctx context.Context, hook config.Notify, notice No
 	switch {
 	case err == nil:
 		a.done = true
-		n.log.Info("notice delivered", "id", notice.ID, "kind", notice.Kind)
+		n.log.Info("notification delivered", "id", notice.ID, "kind", notice.Kind)
 	case time.Since(notice.Time) >= retryPeriod:
 		a.done = true
-		n.log.Error("notice given up after a day", "id", notice.ID, "text", notice.Text, "error", err)
+		n.log.Error("failed to deliver a notification for a day; giving up", "id", notice.ID, "text", notice.Text, "error", err)
 	default:
 		a.pause = min(max(2*a.pause, pollInterval), maxBackoff)
 		a.next = time.Now().Add(a.pause)
-		n.log.Warn("notice not delivered", "id", notice.ID, "again_in", a.pause, "error", err)
+		n.log.Warn("failed to deliver a notification; retrying", "id", notice.ID, "again_in", a.pause, "error", err)
 	}
 	n.tried[notice.ID] = a
 	return a.done
@@ -259,7 +259,7 @@ func (n *Notifier) reportNoLeader(ctx context.Context, hook config.Notify) {
 	}
 	st := n.node.ReadStale(func(*lease.Book) {})
 	n.tryDeliver(ctx, hook, Notice{ID: digest(st.ClusterID, kindNoLeader, st.Epoch.Index), Kind: kindNoLeader, Time: n.leaderless.UTC().Truncate(time.Second),
-		Text: fmt.Sprintf("node %s finds no leader: unless it is cut off, nothing can be checked out; see seatkeeper doctor", n.node.ID())})
+		Text: fmt.Sprintf("node %s cannot find a leader; checkouts are failing unless only this node is disconnected; run `seatkeeper doctor`", n.node.ID())})
 }
 
 func (n *Notifier) store(ctx context.Context, key string, r record, keep time.Duration) error {

@@ -180,10 +180,10 @@ func TestSeatsThatEndAreAnnouncedThreeTimesUnlessRenewed(t *testing.T) {
 		w.install(lease.Entitlement{Feature: "cad", Version: "1", Count: 5, Expiry: end}, lease.Entitlement{Feature: "cad", Version: "1", Count: 5},
 			lease.Entitlement{Feature: "mesh", Version: "1", Count: 2, Expiry: end})
 		w.expect(9 * day)
-		w.expect(23*day, "within 30 days, after 2000-02-09: 5 of 10 seats of cad 1, 2 of 2 seats of mesh 1")
+		w.expect(23*day, "within 30 days (last valid day 2000-02-09): 5 of 10 seats of cad 1, 2 of 2 seats of mesh 1")
 		w.leader = "b"
 		w.install(lease.Entitlement{Feature: "cad", Version: "2", Count: 5, Start: end})
-		w.expect(6*day, "within 7 days, after 2000-02-09: 2 of 2 seats of mesh 1")
+		w.expect(6*day, "within 7 days (last valid day 2000-02-09): 2 of 2 seats of mesh 1")
 		w.expect(9*day, "within a day")
 	})
 }
@@ -207,10 +207,10 @@ func TestLostNodesAndLeadersAreReportedAfterAMinute(t *testing.T) {
 	inWorld(t, func(w *world) {
 		w.health.Servers = []cluster.ServerHealth{{Peer: cluster.Peer{ID: "c"}}}
 		w.expect(lossDelay)
-		w.expect(time.Hour, "node c does not answer")
+		w.expect(time.Hour, "node c is unreachable")
 		w.leader = ""
 		w.expect(lossDelay)
-		w.expect(time.Hour, "node a finds no leader")
+		w.expect(time.Hour, "node a cannot find a leader")
 	})
 }
 

@@ -45,7 +45,7 @@ func sourceDate(a *cli.App) (time.Time, error) {
 	}
 	seconds, err := strconv.ParseInt(text, 10, 64)
 	if err != nil {
-		return time.Time{}, cli.Usagef("SOURCE_DATE_EPOCH=%.40q: want seconds since 1970", text)
+		return time.Time{}, cli.Usagef("invalid SOURCE_DATE_EPOCH=%.40q: use the number of seconds since 1970", text)
 	}
 	return time.Unix(seconds, 0).UTC(), nil
 }

@@ -101,7 +101,7 @@ func runAgent(ctx context.Context, a *cli.App) error {
 	}
 	defer served.close()
 	if err := a.NotifyReady(); err != nil {
-		log.Warn("who started this agent was not told that it is ready", "error", err)
+		log.Warn("failed to notify systemd that the agent is ready", "error", err)
 	}
 	for {
 		select {
@@ -187,7 +187,7 @@ func startAgent(a *cli.App, log *slog.Logger) (*servedAgent, error) {
 		where = append(where, "listen", l.Addr().String(), "token_file", c.TokenPath())
 	}
 	if len(served.servers) == 0 {
-		return fail(cli.Exitf(cli.ExitConfig, "nowhere to listen: set agent.socket, or agent.listen (127.0.0.1:7805)"))
+		return fail(cli.Exitf(cli.ExitConfig, "the agent has no address to listen on: set agent.socket, or set agent.listen to an address such as 127.0.0.1:7805"))
 	}
 	log.Info("ready", where...)
 	return served, nil
@@ -196,7 +196,7 @@ func startAgent(a *cli.App, log *slog.Logger) (*servedAgent, error) {
 // listenSocket creates the Unix socket. It replaces a stale socket that a killed agent left behind.
 func listenSocket(log *slog.Logger, path string, c *config.Agent) (net.Listener, error) {
 	if len(path) > maxSocketPath {
-		return nil, cli.Exitf(cli.ExitConfig, "agent.socket: the path has %d bytes, the system takes %d: choose a shorter one", len(path), maxSocketPath)
+		return nil, cli.Exitf(cli.ExitConfig, "agent.socket: the path is %d bytes long, but the limit is %d: choose a shorter one", len(path), maxSocketPath)
 	}
 	mode, _ := c.Mode() // validated by CheckAgent
 	if err := socketFolder(log, filepath.Dir(path), mode); err != nil {
@@ -204,11 +204,11 @@ func listenSocket(log *slog.Logger, path string, c *config.Agent) (net.Listener,
 	}
 	if info, err := os.Lstat(path); err == nil {
 		if info.Mode()&fs.ModeSocket == 0 {
-			return nil, cli.Exitf(cli.ExitConfig, "agent.socket %s is there and is no socket: choose another path", path)
+			return nil, cli.Exitf(cli.ExitConfig, "agent.socket %s exists and is not a socket: choose another path", path)
 		}
 		if conn, err := net.Dial("unix", path); err == nil {
 			conn.Close()
-			return nil, cli.Exitf(cli.ExitError1, "another agent listens on %s: stop it, or choose another --socket and --state-dir", path)
+			return nil, cli.Exitf(cli.ExitError1, "another agent is listening on %s: stop it, or choose another --socket and --state-dir", path)
 		}
 		if err := os.Remove(path); err != nil {
 			return nil, cli.Exitf(cli.ExitError1, "agent.socket %s: %s", path, files.Message(err))
@@ -239,7 +239,7 @@ func socketFolder(log *slog.Logger, dir string, mode os.FileMode) error {
 		return err
 	}
 	if info, err := os.Stat(dir); err == nil && mode&0o077 != 0 && info.Mode().Perm()&0o011 == 0 {
-		log.Warn("others cannot get to the socket: its folder lets only its owner in", "folder", dir, "mode", fmt.Sprintf("%04o", info.Mode().Perm()), "do", "chmod 755 "+dir)
+		log.Warn("other users cannot reach the socket, because only the owner can enter its directory", "folder", dir, "mode", fmt.Sprintf("%04o", info.Mode().Perm()), "do", "chmod 755 "+dir)
 	}
 	return nil
 }
@@ -276,11 +276,11 @@ func agentToken(file string, mint bool) (string, error) {
 		return "", cli.Exitf(cli.ExitConfig, "agent.token_file %s: %s", file, files.Message(err))
 	}
 	if info, err := os.Stat(file); err == nil && hasFileModes && info.Mode().Perm()&0o077 != 0 {
-		return "", cli.Exitf(cli.ExitConfig, "agent.token_file %s can be read by others: chmod 600 it", file)
+		return "", cli.Exitf(cli.ExitConfig, "agent.token_file %s can be read by other users: restrict it with chmod 600", file)
 	}
 	token := strings.TrimSpace(string(data))
 	if len(token) < 16 {
-		return "", cli.Exitf(cli.ExitConfig, "agent.token_file %s: want a token of 16 characters or more", file)
+		return "", cli.Exitf(cli.ExitConfig, "agent.token_file %s: the token must be at least 16 characters long", file)
 	}
 	return token, nil
 }
@@ -327,7 +327,7 @@ func reloadAgent(a *cli.App, log *slog.Logger, level *slog.LevelVar, keeper *age
 		err = next.CheckAgent()
 	}
 	if err != nil {
-		log.Error("config not reloaded: the old one stays", "error", err)
+		log.Error("failed to reload the config file; keeping the old settings", "error", err)
 		return
 	}
 	level.Set(slogLevel(next.Log.Level))
@@ -345,7 +345,7 @@ func agentClient(a *cli.App) (*http.Client, string, func(*http.Request), error) 
 		}}}, "http://agent", func(*http.Request) {}, nil
 	}
 	if c.Listen == "" {
-		return nil, "", nil, cli.Usagef("which agent? add --socket PATH, or --listen ADDRESS with --token-file")
+		return nil, "", nil, cli.Usagef("no agent address given: add --socket PATH, or --listen ADDRESS with --token-file")
 	}
 	token, err := agentToken(c.TokenPath(), false)
 	if err != nil {

@@ -70,23 +70,23 @@ Exits with 0 if the agent responds and with 69 if it does not.`,
 			resp, err := httpc.Do(req)
 			switch {
 			case isRefusedConn(err):
-				return cli.Exitf(cli.ExitUnreachable, "no agent listens on %s: start seatkeeper agent, or name its --socket", agentAddress(a))
+				return cli.Exitf(cli.ExitUnreachable, "no agent is listening on %s: start `seatkeeper agent`, or give its path with --socket", agentAddress(a))
 			case err != nil:
-				return cli.Exitf(cli.ExitUnreachable, "the agent on %s does not answer: %w", agentAddress(a), err)
+				return cli.Exitf(cli.ExitUnreachable, "the agent on %s does not respond: %w", agentAddress(a), err)
 			}
 			defer resp.Body.Close()
 			data, err := io.ReadAll(io.LimitReader(resp.Body, maxAgentAnswer))
 			if err != nil {
-				return cli.Exitf(cli.ExitUnreachable, "the agent on %s does not answer: %w", agentAddress(a), err)
+				return cli.Exitf(cli.ExitUnreachable, "the agent on %s does not respond: %w", agentAddress(a), err)
 			}
 			if resp.StatusCode != http.StatusOK {
 				var p struct{ Message string }
 				_ = json.Unmarshal(data, &p)
-				return cli.Exitf(cli.ExitError1, "the agent answers %s: %s", resp.Status, p.Message)
+				return cli.Exitf(cli.ExitError1, "the agent returned %s: %s", resp.Status, p.Message)
 			}
 			var st agentStatus
 			if err := json.Unmarshal(data, &st); err != nil {
-				return cli.Exitf(cli.ExitError1, "the agent's answer cannot be read: %w", err)
+				return cli.Exitf(cli.ExitError1, "cannot parse the agent's response: %w", err)
 			}
 			return a.Print(json.RawMessage(data), func(t *cli.Table) { drawAgent(t, &st) })
 		},

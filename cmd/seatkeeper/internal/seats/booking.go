@@ -50,7 +50,7 @@ succeeds, even if the booking already existed.`,
   SEATKEEPER_BOOKING=job-4711 seatkeeper run solver=4 -- solve input.dat`,
 		Args: func(_ *cobra.Command, args []string) error {
 			if len(args) < 2 {
-				return cli.Usagef("write seatkeeper booking create JOB FEATURE --for 10m")
+				return cli.Usagef("missing job or feature: use `seatkeeper booking create JOB FEATURE --for 10m`")
 			}
 			return nil
 		},
@@ -93,7 +93,7 @@ succeeds, even if the booking already existed.`,
 
 func checkBookingSpan(span time.Duration) error {
 	if span < lease.MinBooking || span > lease.MaxBooking {
-		return cli.Usagef("--for %s: a booking lasts %s to %s", span, lease.MinBooking, lease.MaxBooking)
+		return cli.Usagef("--for %s is out of range: a booking lasts %s to %s", span, lease.MinBooking, lease.MaxBooking)
 	}
 	return nil
 }

@@ -79,13 +79,13 @@ in between.`,
 		ValidArgsFunction: a.CompleteFeatures,
 		Args: func(cmd *cobra.Command, args []string) error {
 			if len(args) != 1 {
-				return cli.Usagef("which feature? write seatkeeper borrow FEATURE[:VERSION] --for 72h")
+				return cli.Usagef("expected one feature: use `seatkeeper borrow FEATURE[:VERSION] --for 72h`")
 			}
 			return nil
 		},
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if term <= 0 {
-				return cli.Usagef("for how long? add --for 72h")
+				return cli.Usagef("missing borrow period: add --for with a duration, such as --for 72h")
 			}
 			var held *client.HeldSession
 			if id != (SessionFlags{}) {
@@ -131,8 +131,8 @@ func borrow(ctx context.Context, a *cli.App, f borrowFlags, feature string, coun
 	defer s.Release() // unlock the borrowed seat so that other programs can use it
 	shown := showSeat(s, f.holder())
 	return a.Print(shown, func(t *cli.Table) {
-		t.Text("borrowed %d of %s %s until %s (lease %s)", shown.Count, shown.Feature, shown.Version, cli.LocalTime(shown.Until), shown.Lease)
-		t.Text("seatkeeper run uses it when the cluster cannot be reached; seatkeeper return %s gives it back", itemWord(shown.Feature, ""))
+		t.Text("borrowed %s of %s %s until %s (lease %s)", cli.Plural(shown.Count, "seat"), shown.Feature, shown.Version, cli.LocalTime(shown.Until), shown.Lease)
+		t.Text("`seatkeeper run` now uses the borrowed seat first, online or offline; to release it early, run `seatkeeper return %s`", itemWord(shown.Feature, ""))
 	})
 }
 
@@ -252,7 +252,7 @@ func findBorrowed(a *cli.App, f borrowFlags, feature string) (*client.BorrowedSe
 	case offline.CodeOf(err) != "":
 		return nil, cli.Exitf(cli.ExitNotAllowed, "%w", err)
 	case errors.Is(err, fs.ErrNotExist):
-		return nil, cli.Exitf(cli.ExitError1, "no seat of %s is borrowed on this machine; seatkeeper borrow %s --for 72h does", items[0].Feature, itemWord(items[0].Feature, ""))
+		return nil, cli.Exitf(cli.ExitError1, "no seat of %s is borrowed on this machine: borrow one with `seatkeeper borrow %s --for 72h`", items[0].Feature, itemWord(items[0].Feature, ""))
 	}
 	return nil, err
 }
@@ -308,7 +308,7 @@ func ReturnCommand(a *cli.App) *cobra.Command {
 		Short: "Return borrowed seats early",
 		Args: func(_ *cobra.Command, args []string) error {
 			if all == (len(args) > 0) {
-				return cli.Usagef("return what? name features, or --all")
+				return cli.Usagef("specify either the features to return or --all")
 			}
 			return nil
 		},
@@ -363,11 +363,11 @@ func returnSeats(ctx context.Context, a *cli.App, f borrowFlags, features []stri
 		out.Returned = append(out.Returned, shown)
 	}
 	for name := range left {
-		return cli.Exitf(cli.ExitError1, "no seat of %s is borrowed on this machine; seatkeeper borrow list shows those that are", name)
+		return cli.Exitf(cli.ExitError1, "no seat of %s is borrowed on this machine: run `seatkeeper borrow list` to see the borrowed seats", name)
 	}
 	return a.Print(out, func(t *cli.Table) {
 		for _, s := range out.Returned {
-			t.Text("returned %d of %s %s (lease %s)", s.Count, s.Feature, s.Version, s.Lease)
+			t.Text("returned %s of %s %s (lease %s)", cli.Plural(s.Count, "seat"), s.Feature, s.Version, s.Lease)
 		}
 	})
 }
@@ -446,7 +446,7 @@ func borrowRotateCommand(a *cli.App) *cobra.Command {
 			if err != nil {
 				return cli.APIError(err)
 			}
-			return a.Print(answer, func(t *cli.Table) { t.Text("tokens are signed with key %s from now on", answer.Kid) })
+			return a.Print(answer, func(t *cli.Table) { t.Text("borrow tokens are now signed with key %s", answer.Kid) })
 		},
 	}
 }
@@ -469,7 +469,7 @@ minimum checkout time, the seat stays in use until that time has passed, even
 with --now.`,
 		Args: func(_ *cobra.Command, args []string) error {
 			if (len(args) == 1) == (id != 0) || len(args) > 1 {
-				return cli.Usagef("revoke which lease? name one handle of seatkeeper leases --state borrowed, or --lease")
+				return cli.Usagef("specify either one handle or --lease: run `seatkeeper leases --state borrowed` to list the borrowed seats")
 			}
 			return nil
 		},
@@ -478,7 +478,7 @@ with --now.`,
 			if len(args) == 1 {
 				n, err := strconv.ParseUint(args[0], 10, 32)
 				if err != nil || n == 0 {
-					return cli.Usagef("%q is no handle: use the number in the HANDLE column of seatkeeper leases", args[0])
+					return cli.Usagef("%q is not a valid handle: use the number in the HANDLE column of `seatkeeper leases`", args[0])
 				}
 				req.Handle = uint32(n)
 			}
@@ -497,12 +497,12 @@ with --now.`,
 					return
 				}
 				if l := answer.Lingering; l != nil {
-					t.Text("revoked: the seat of %s (lease %d) stays in use for another %s, because the license sets a linger or minimum checkout time; its borrower may still use it until the token ends (an overdraft)",
+					t.Text("revoked: the seat of %s (lease %d) stays in use for another %s, because the license sets a linger or minimum checkout time; its borrower may still use it until the borrow token expires (an overdraft)",
 						l.Feature, l.Id, cli.Millis(l.GetLingerMs()))
 					return
 				}
 				r := answer.Released
-				t.Text("revoked: the seat of %s (lease %d) is free; its borrower may still use it until the token ends (an overdraft)", r.GetFeature(), r.GetId())
+				t.Text("revoked: the seat of %s (lease %d) is free; its borrower may still use it until the borrow token expires (an overdraft)", r.GetFeature(), r.GetId())
 			})
 		},
 	}

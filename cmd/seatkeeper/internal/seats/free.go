@@ -33,7 +33,7 @@ preview".`,
 				return err
 			}
 			if len(items) > 1 || items[0].Count > 1 || lease.CheckVersion(items[0].Version) != nil {
-				return cli.Usagef("name one feature, such as solver or solver:2026.0")
+				return cli.Usagef("specify exactly one feature, such as solver or solver:2026.0")
 			}
 			c, err := a.Dial(0)
 			if err != nil {
@@ -65,13 +65,13 @@ preview".`,
 // freeSeats returns the largest number of seats that one request for the item could get. Pools are not added up,
 // because a request is served from one pool and draws its license tokens or suite seats from one pool.
 func freeSeats(pools []*pb.PoolStatus, it *pb.Item) (free int64, err error) {
-	err = cli.Refusal(lease.NoFeature, "no licence has the feature "+itemsText([]*pb.Item{it}), true)
+	err = cli.Refusal(lease.NoFeature, "no license includes the feature "+itemsText([]*pb.Item{it}), true)
 	for _, p := range pools {
 		if p.Feature != it.Feature || p.GetTerms().GetSuite() || lease.CompareVersions(p.Version, it.Version) < 0 {
 			continue
 		}
 		if p.Free == nil {
-			return 0, cli.Refusal(client.NotUpgraded, "the leader is too old to say what is free: upgrade it, or use seatkeeper preview", true)
+			return 0, cli.Refusal(client.NotUpgraded, "the leader is too old to report free seats: upgrade it, or use `seatkeeper preview`", true)
 		}
 		seats := int64(*p.Free)
 		if p.Draw != nil {

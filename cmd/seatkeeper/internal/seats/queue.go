@@ -112,7 +112,7 @@ func listQueue(ctx context.Context, a *cli.App, feature string) error {
 				notes, givesUp = append(notes, "booking "+p.Books), "" // only the job scheduler knows when it will give up
 			}
 			if p.Aside {
-				notes = append(notes, "held up by a cap or by seats that it cannot get in time")
+				notes = append(notes, "blocked by a cap, or by seats that will not be free in time")
 			}
 			t.Row(p.Position, itemsText(p.Items), p.User, p.Host, p.Priority, p.Since, givesUp, strings.Join(notes, ", "), p.Handle)
 		}

@@ -81,10 +81,10 @@ while CMD is running and the cluster is reachable.`,
 		Args: func(cmd *cobra.Command, args []string) error {
 			dash := cmd.ArgsLenAtDash()
 			if dash < 0 || dash == len(args) {
-				return cli.Usagef("no command: write seatkeeper run FEATURE -- CMD…")
+				return cli.Usagef("no command given: use `seatkeeper run FEATURE -- CMD…`")
 			}
 			if dash == 0 {
-				return cli.Usagef("no feature named: write seatkeeper run FEATURE -- CMD…")
+				return cli.Usagef("no feature given: use `seatkeeper run FEATURE -- CMD…`")
 			}
 			return nil
 		},
@@ -103,7 +103,7 @@ while CMD is running and the cluster is reachable.`,
 	}
 	// If the user omits "--", the flags of CMD are parsed as flags of "run", so the error mentions it.
 	cmd.SetFlagErrorFunc(func(_ *cobra.Command, err error) error {
-		return cli.Usagef("%w (see seatkeeper help run; CMD and its flags stand behind --)", err)
+		return cli.Usagef("%w (put CMD and its flags after --; see seatkeeper help run)", err)
 	})
 	o.seats.add(cmd)
 	cmd.Flags().DurationVar(&o.wait, "wait", 0, "how long to wait for free seats")
@@ -124,7 +124,7 @@ func runWithSeats(ctx context.Context, a *cli.App, o runOptions, features, comma
 		return err
 	}
 	if o.onLost != "warn" && o.onLost != "term" {
-		return cli.Usagef("--on-lost %q: use warn or term", o.onLost)
+		return cli.Usagef("invalid --on-lost %q: use warn or term", o.onLost)
 	}
 	path, err := findCommand(command[0])
 	if err != nil {
@@ -170,7 +170,7 @@ func runWithSeats(ctx context.Context, a *cli.App, o runOptions, features, comma
 	}
 	env := leaseEnv(session, leases)
 	if until := borrowedUntil(leases); !until.IsZero() {
-		fmt.Fprintf(a.Stderr, "seatkeeper: running on what was borrowed until %s\n", until.Local().Format(time.DateTime))
+		fmt.Fprintf(a.Stderr, "seatkeeper: using seats that are borrowed until %s\n", until.Local().Format(time.DateTime))
 		env = append(env, "SEATKEEPER_BORROWED_UNTIL="+until.UTC().Format(time.RFC3339))
 	}
 	if o.onLost == "warn" {
@@ -229,13 +229,13 @@ func reacquire(ctx context.Context, a *cli.App, s *client.Session, l *client.Lea
 		got, err := s.CheckoutWait(ctx, lease.MaxWait, item)
 		if err == nil {
 			if got[0].ID() != l.ID() && l.Borrowed() == nil { // otherwise leaseChanged has already reported it
-				fmt.Fprintf(a.Stderr, "seatkeeper: took a seat of %s again (lease %d)\n", item.Feature, got[0].ID())
+				fmt.Fprintf(a.Stderr, "seatkeeper: checked out a seat of %s again (lease %d)\n", item.Feature, got[0].ID())
 			}
 			l = got[0]
 			continue
 		}
 		if e := (*client.Error)(nil); errors.As(err, &e) && e.Final && ctx.Err() == nil {
-			fmt.Fprintf(a.Stderr, "seatkeeper: cannot take a seat of %s again: %s\n", item.Feature, cli.OneLine(e.Message))
+			fmt.Fprintf(a.Stderr, "seatkeeper: cannot check out a seat of %s again: %s\n", item.Feature, cli.OneLine(e.Message))
 			return
 		}
 		pause(ctx, retryPause)
@@ -315,7 +315,7 @@ func leaseChanged(a *cli.App, c client.Change, onLost string, signals *signalRel
 			signals.send(cli.TerminateSignal)
 		}
 	case c.From == client.Lost:
-		fmt.Fprintf(a.Stderr, "seatkeeper: the seat of %s (lease %d) is ours again: the cluster kept it\n", l.Feature(), l.ID())
+		fmt.Fprintf(a.Stderr, "seatkeeper: the seat of %s (lease %d) is valid again, because the cluster had not revoked it\n", l.Feature(), l.ID())
 	}
 }
 
@@ -323,16 +323,16 @@ func lostText(reason lease.Reason, onLost string) string {
 	why := string(reason)
 	switch why {
 	case "":
-		why = "the cluster was out of reach for too long"
+		why = "the cluster was unreachable for too long"
 	case string(offline.Expired):
-		why = "it was borrowed, and its time is over or it was returned"
+		why = "the borrow period expired or the seat was returned"
 	case lease.ReleasedTimeout.String():
-		why += ", it was idle for longer than the policy lets a seat be"
+		why += " (the seat was idle for longer than the policy allows)"
 	}
 	if onLost == "term" {
 		return why + "; sending SIGTERM to the command"
 	}
-	return why + "; the command goes on (--on-lost=term would end it)"
+	return why + "; the command keeps running (use --on-lost=term to terminate it)"
 }
 
 // releaseSeats closes the session, even if a signal has canceled ctx.
@@ -340,6 +340,6 @@ func releaseSeats(ctx context.Context, a *cli.App, cl *client.Client) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), returnTimeout)
 	defer cancel()
 	if err := cl.Close(ctx); err != nil {
-		fmt.Fprintf(a.Stderr, "seatkeeper: seats not given back: %s\n", cli.OneLine(err.Error()))
+		fmt.Fprintf(a.Stderr, "seatkeeper: failed to release the seats: %s\n", cli.OneLine(err.Error()))
 	}
 }

@@ -66,7 +66,7 @@ func itemWord(feature, version string) string {
 // number of seats for items without =N.
 func ParseItems(words []string, count int) ([]*pb.Item, error) {
 	if count < 1 || count > lease.MaxCount {
-		return nil, cli.Usagef("-n %d: ask for 1 to %d seats", count, lease.MaxCount)
+		return nil, cli.Usagef("-n %d is out of range: request 1 to %d seats", count, lease.MaxCount)
 	}
 	var items []*pb.Item
 	for _, part := range config.SplitList(strings.Join(words, ",")) {
@@ -75,19 +75,19 @@ func ParseItems(words []string, count int) ([]*pb.Item, error) {
 		if !counted {
 			seats = count
 		} else if err != nil || seats < 1 || seats > lease.MaxCount {
-			return nil, cli.Usagef("%q: write FEATURE=N with 1 to %d seats", part, lease.MaxCount)
+			return nil, cli.Usagef("invalid seat count in %q: use FEATURE=N with N from 1 to %d", part, lease.MaxCount)
 		}
 		feature, version := lease.SplitItem(name)
 		if feature == "" || len(feature) > lease.MaxNameLen {
-			return nil, cli.Usagef("%q is no feature: write FEATURE or FEATURE:VERSION", part)
+			return nil, cli.Usagef("%q is not a valid feature: use FEATURE or FEATURE:VERSION", part)
 		}
 		items = append(items, &pb.Item{Feature: feature, Version: version, Count: int32(seats)})
 	}
 	if len(items) == 0 {
-		return nil, cli.Usagef("no feature named: write FEATURE or FEATURE:VERSION")
+		return nil, cli.Usagef("no feature given: use FEATURE or FEATURE:VERSION")
 	}
 	if len(items) > lease.MaxItems {
-		return nil, cli.Usagef("%d features: ask for at most %d at once", len(items), lease.MaxItems)
+		return nil, cli.Usagef("%d features are too many: request at most %d at once", len(items), lease.MaxItems)
 	}
 	return items, nil
 }
@@ -96,7 +96,7 @@ func ParseItems(words []string, count int) ([]*pb.Item, error) {
 func waitMillis(wait time.Duration) (uint32, error) {
 	const longest = 24 * time.Hour
 	if wait < 0 || wait > longest {
-		return 0, cli.Usagef("--wait %s: use 0s to %s", wait, longest)
+		return 0, cli.Usagef("--wait %s is out of range: use 0s to %s", wait, longest)
 	}
 	return uint32(wait.Milliseconds()), nil
 }
@@ -104,7 +104,7 @@ func waitMillis(wait time.Duration) (uint32, error) {
 // featureArgs requires at least one feature on the command line.
 func featureArgs(cmd *cobra.Command, args []string) error {
 	if len(args) == 0 {
-		return cli.Usagef("no feature named: write %s", cmd.UseLine())
+		return cli.Usagef("no feature given: use `%s`", cmd.UseLine())
 	}
 	return nil
 }
@@ -152,7 +152,7 @@ func checkout(ctx context.Context, a *cli.App, args []string, seats seatFlags, i
 		return err
 	}
 	if seats.partial && wait > 0 {
-		return cli.Usagef("--partial takes what is there and does not wait: leave out one of --partial and --wait")
+		return cli.Usagef("--partial cannot be combined with --wait: omit one of them")
 	}
 	lock, err := lockState(ctx, id, wait)
 	if err != nil {
@@ -212,10 +212,10 @@ func checkout(ctx context.Context, a *cli.App, args []string, seats seatFlags, i
 func drawCheckout(t *cli.Table, answer *pb.CheckoutResponse, s *Session) {
 	drawLeases(t, answer.Leases)
 	for _, r := range answer.Refused {
-		t.Text("not taken: %s (%s)", r.Message, r.Reason)
+		t.Text("not checked out: %s (%s)", r.Message, r.Reason)
 	}
 	if s.file != "" {
-		t.Text("session kept in %s: renew every %s, give back with seatkeeper checkin --state %s",
+		t.Text("session saved in %s: renew every %s, and release the seats with `seatkeeper checkin --state %s`",
 			s.file, cli.Millis(answer.Session.HeartbeatMs), s.file)
 		return
 	}
@@ -223,7 +223,7 @@ func drawCheckout(t *cli.Table, answer *pb.CheckoutResponse, s *Session) {
 	if s.minted {
 		t.Text("secret  %s", answer.Session.Secret)
 	}
-	t.Text("renew every %s: seatkeeper renew --session ID, secret in SEATKEEPER_SESSION_SECRET", cli.Millis(answer.Session.HeartbeatMs))
+	t.Text("renew every %s: run `seatkeeper renew --session ID` with the secret in SEATKEEPER_SESSION_SECRET", cli.Millis(answer.Session.HeartbeatMs))
 }
 
 // drawLeases prints a table of leases with the columns that matter to their holder.
@@ -248,7 +248,7 @@ are revoked with the reason "timeout" instead of being renewed.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if idle < 0 {
-				return cli.Usagef("--idle %s: a time since somebody worked, such as 20m", idle)
+				return cli.Usagef("--idle %s is negative: give the time since the last user activity, such as 20m", idle)
 			}
 			s, err := resumeSession(a, id)
 			if err == nil && s.file != "" && !s.Opened { // a checkout may still be opening the session, so wait for it
@@ -284,7 +284,7 @@ are revoked with the reason "timeout" instead of being renewed.`,
 				return err
 			}
 			if len(answer.Lost) > 0 {
-				return cli.Exitf(cli.ExitError1, "%d lease(s) of this session are gone: check out again", len(answer.Lost))
+				return cli.Exitf(cli.ExitError1, "this session has lost %s: check out again", cli.Plural(len(answer.Lost), "lease"))
 			}
 			return nil
 		},
@@ -302,7 +302,7 @@ func CheckinCommand(a *cli.App) *cobra.Command {
 		Short: "Release the given leases, or release all leases and close the session",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if all && len(args) > 0 {
-				return cli.Usagef("checkin --all takes no lease ids: leave out one of the two")
+				return cli.Usagef("--all cannot be combined with lease IDs: omit one or the other")
 			}
 			ids, err := cli.LeaseIDs(args)
 			if err != nil {
@@ -430,7 +430,7 @@ func previewVerdict(answer *pb.PreviewResponse) error {
 			return cli.Refusal(lease.Reason(i.Reason), fmt.Sprintf("%s: %s", i.Feature, i.Message), i.Final)
 		}
 	}
-	return cli.Exitf(cli.ExitNoSeat, "not all items together: ask for less, or later")
+	return cli.Exitf(cli.ExitNoSeat, "the features are available separately but not together: request fewer seats, or try again later")
 }
 
 // positionText formats the position that a request would have in the wait queue.
@@ -454,7 +454,7 @@ func VerifyCommand(a *cli.App) *cobra.Command {
 				return err
 			}
 			if len(ids) != 1 || token == 0 {
-				return cli.Usagef("name one lease and its fencing token: seatkeeper verify LEASE --token N")
+				return cli.Usagef("specify one lease and its fencing token: use `seatkeeper verify LEASE --token N`")
 			}
 			c, err := a.Dial(0)
 			if err != nil {
@@ -473,7 +473,7 @@ func VerifyCommand(a *cli.App) *cobra.Command {
 				return err
 			}
 			if !answer.Valid {
-				return cli.Exitf(cli.ExitNotAllowed, "lease %d with token %d does not hold its seat: do not let its work through", ids[0], token)
+				return cli.Exitf(cli.ExitNotAllowed, "lease %d with fencing token %d does not hold its seat: reject work from this holder", ids[0], token)
 			}
 			return nil
 		},

@@ -75,12 +75,12 @@ func resumeSession(a *cli.App, f SessionFlags) (*Session, error) {
 	if f.state != "" {
 		s, err := loadState(f)
 		if errors.Is(err, fs.ErrNotExist) {
-			return nil, cli.Exitf(cli.ExitError1, "%s is not there: take a seat first with seatkeeper checkout FEATURE --state %s", f.state, f.state)
+			return nil, cli.Exitf(cli.ExitError1, "%s does not exist: check out a seat first with `seatkeeper checkout FEATURE --state %s`", f.state, f.state)
 		}
 		return s, err
 	}
 	if f.id == "" {
-		return nil, cli.Usagef("which session? add --state FILE, or --session ID with its secret in SEATKEEPER_SESSION_SECRET")
+		return nil, cli.Usagef("no session given: add --state FILE, or --session ID with the secret in SEATKEEPER_SESSION_SECRET")
 	}
 	if _, err := lease.ParseSessionID(f.id); err != nil {
 		return nil, cli.Usagef("%w", err)
@@ -106,12 +106,12 @@ func lockState(ctx context.Context, f SessionFlags, wait time.Duration) (*os.Fil
 		case err == nil:
 			return lock, nil
 		case !errors.Is(err, client.ErrStateInUse):
-			return nil, cli.Exitf(cli.ExitError1, "cannot keep the session in %s: %s", f.state, files.Message(err))
+			return nil, cli.Exitf(cli.ExitError1, "cannot store the session in %s: %s", f.state, files.Message(err))
 		}
 		select {
 		case <-time.After(10 * time.Millisecond):
 		case <-ctx.Done():
-			return nil, cli.Exitf(cli.ExitError1, "%s is in use by another seatkeeper: try again when that has ended", f.state)
+			return nil, cli.Exitf(cli.ExitError1, "%s is in use by another seatkeeper process: try again after it has exited", f.state)
 		}
 	}
 }
@@ -124,7 +124,7 @@ func sessionSecret(a *cli.App, f SessionFlags) (string, error) {
 		if s, ok := a.LookupEnv("SEATKEEPER_SESSION_SECRET"); ok && s != "" {
 			return s, nil
 		}
-		return "", cli.Usagef("no secret for session %s: put it into SEATKEEPER_SESSION_SECRET or a file named by --secret-file", f.id)
+		return "", cli.Usagef("no secret for session %s: set SEATKEEPER_SESSION_SECRET or add --secret-file", f.id)
 	case "-":
 		data, err = io.ReadAll(io.LimitReader(a.Stdin, files.MaxStateBytes))
 	default:
@@ -138,7 +138,7 @@ func sessionSecret(a *cli.App, f SessionFlags) (string, error) {
 
 func loadState(f SessionFlags) (*Session, error) {
 	if f.id != "" {
-		return nil, cli.Usagef("--state holds the session id already: leave out --session")
+		return nil, cli.Usagef("the --state file already contains the session ID: omit --session")
 	}
 	data, err := files.ReadLimited(f.state, files.MaxStateBytes)
 	if err != nil {
@@ -150,10 +150,10 @@ func loadState(f SessionFlags) (*Session, error) {
 	s := &Session{file: f.state}
 	err = json.Unmarshal(data, s)
 	if err == nil && s.Version != 0 {
-		return nil, cli.Exitf(cli.ExitError1, "%s keeps the session of a seatkeeper run, or of a program: name another file", f.state)
+		return nil, cli.Exitf(cli.ExitError1, "%s is the state file of `seatkeeper run` or of an SDK program: use another file", f.state)
 	}
 	if err != nil || s.ID == "" || s.Secret == "" {
-		return nil, cli.Exitf(cli.ExitError1, "%s is no session state: remove it and check out again", f.state)
+		return nil, cli.Exitf(cli.ExitError1, "%s is not a valid session state file: remove it and check out again", f.state)
 	}
 	return s, nil
 }
@@ -187,7 +187,7 @@ func (s *Session) save() error {
 		return err
 	}
 	if err := atomicfile.Write(s.file, append(data, '\n')); err != nil {
-		return cli.Exitf(cli.ExitError1, "cannot keep the session in %s: %s", s.file, files.Message(err))
+		return cli.Exitf(cli.ExitError1, "cannot store the session in %s: %s", s.file, files.Message(err))
 	}
 	return nil
 }
@@ -208,7 +208,7 @@ func (s *Session) explain(err error) error {
 		return err
 	}
 	if cli.ReasonOf(err) == string(lease.SessionUnknown) {
-		e.Err = fmt.Errorf("%w: it was closed or reclaimed; remove %s and check out again", e.Err, s.file)
+		e.Err = fmt.Errorf("%w: the session was closed or has expired; remove %s and check out again", e.Err, s.file)
 	}
 	return err
 }

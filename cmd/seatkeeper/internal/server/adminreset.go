@@ -35,11 +35,11 @@ func confirmReset(dir string) func(id string, digest []byte) error {
 		info, err := os.Lstat(path)
 		switch {
 		case errors.Is(err, fs.ErrNotExist):
-			return errors.New("its data directory holds no proof: run seatkeeper acl bootstrap --reset --data-dir DIR on its machine")
+			return errors.New("its data directory contains no reset file: run `seatkeeper acl bootstrap --reset --data-dir DIR` on its machine")
 		case err != nil:
 			return err
 		case !info.Mode().IsRegular():
-			return fmt.Errorf("%s is no plain file", path)
+			return fmt.Errorf("%s is not a regular file", path)
 		case time.Since(info.ModTime()) > ResetLife:
 			return fmt.Errorf("%s is older than %s: run the command again", path, ResetLife)
 		}
@@ -53,7 +53,7 @@ func confirmReset(dir string) func(id string, digest []byte) error {
 			return err
 		}
 		if len(digest) == 0 || subtle.ConstantTimeCompare(text, []byte(resetLine(id, digest))) != 1 {
-			return fmt.Errorf("%s is for another token: run seatkeeper acl bootstrap --reset --data-dir DIR on its machine", path)
+			return fmt.Errorf("%s authorizes a different access token: run `seatkeeper acl bootstrap --reset --data-dir DIR` on the leader's machine", path)
 		}
 		return os.Remove(path) // delete it before the reset takes effect, so that it works only once
 	}
@@ -63,13 +63,13 @@ func confirmReset(dir string) func(id string, digest []byte) error {
 // matter which user wrote it. The permissions of the directory keep other users out.
 func WriteReset(dir, id string, digest []byte) (path string, err error) {
 	if _, err := os.Stat(filepath.Join(dir, "node-id")); err != nil {
-		return "", cli.Exitf(cli.ExitError1, "%s is not the data directory of a node that has run: give the one in the config of the node that leads (%w)", dir, err)
+		return "", cli.Exitf(cli.ExitError1, "%s is not the data directory of a node: use data_dir from the leader's config file (%w)", dir, err)
 	}
 	path = filepath.Join(dir, ResetFile)
 	_ = os.Remove(path)
 	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o644)
 	if err != nil {
-		return "", cli.Exitf(cli.ExitNotAllowed, "the proof cannot be written: run this as root or as the server's user on the machine of the node that leads (%w)", err)
+		return "", cli.Exitf(cli.ExitNotAllowed, "cannot write the reset file: run this command on the leader's machine as root or as the server's user (%w)", err)
 	}
 	_, err = io.WriteString(f, resetLine(id, digest))
 	return path, errors.Join(err, f.Close())

@@ -61,9 +61,9 @@ func newBackupScheduler(b *config.Backups, node backupSource, log hclog.Logger, 
 	k := &backupScheduler{
 		node: node, dir: b.Dir, every: every, keep: b.Keep, log: log, now: time.Now,
 		written: prometheus.NewGauge(prometheus.GaugeOpts{Namespace: "seatkeeper", Subsystem: "backup",
-			Name: "last_timestamp_seconds", Help: "When this node last wrote a backup by itself, Unix time."}),
+			Name: "last_timestamp_seconds", Help: "Unix time at which this node last wrote an automatic backup."}),
 		failed: prometheus.NewCounter(prometheus.CounterOpts{Namespace: "seatkeeper", Subsystem: "backup",
-			Name: "failures_total", Help: "Backups that this node could not write."}),
+			Name: "failures_total", Help: "Automatic backups that this node failed to write."}),
 	}
 	return k, errors.Join(reg.Register(k.written), reg.Register(k.failed))
 }
@@ -90,7 +90,7 @@ func (k *backupScheduler) writeIfDue(ctx context.Context) {
 		switch name, k.lastErr = k.backUp(ctx); {
 		case k.lastErr != nil:
 			k.failed.Inc()
-			k.log.Error("no backup was written", "dir", k.dir, "error", k.lastErr)
+			k.log.Error("failed to write a backup", "dir", k.dir, "error", k.lastErr)
 			k.retry = k.now().Add(config.BackupRetry)
 		case name != "":
 			k.written.Set(float64(k.now().Unix()))
@@ -167,7 +167,7 @@ func (k *backupScheduler) write(ctx context.Context, name string) (err error) {
 	b, err := k.node.Backup(ctx)
 	if err != nil {
 		if leader := (*cluster.NotLeaderError)(nil); errors.As(err, &leader) {
-			return errors.New("leadership was lost meanwhile; the next leader writes it")
+			return errors.New("this node lost leadership during the backup; the next leader will write it")
 		}
 		return err
 	}
@@ -192,7 +192,7 @@ func (k *backupScheduler) write(ctx context.Context, name string) (err error) {
 		return err
 	}
 	if _, err = fsm.CheckBackup(bufio.NewReaderSize(f, 1<<20)); err != nil {
-		return fmt.Errorf("what was written cannot be read back: %w", err)
+		return fmt.Errorf("failed to verify the written backup: %w", err)
 	}
 	if err = os.Rename(tmp, name); err != nil {
 		return err

@@ -73,7 +73,7 @@ func startupBlocker(ctx context.Context, l *config.Loaded, note string) error {
 		case errors.As(err, &unresolved):
 			return fmt.Errorf("bind address %s does not resolve: %w", bind, unresolved)
 		case errors.Is(err, syscall.EADDRNOTAVAIL):
-			return fmt.Errorf("bind address %s is no address of this machine: bring its network up, or correct the config and restart", bind)
+			return fmt.Errorf("bind address %s is not assigned to this machine: bring up the network interface, or correct the config file and restart", bind)
 		}
 	}
 	if host, _, err := net.SplitHostPort(l.Gossip.Advertise); err == nil && !config.IsLoopback(host) {

@@ -65,7 +65,7 @@ func writeConfig(a *cli.App, file, text string, force bool) error {
 	}
 	f, err := os.OpenFile(file, mode, 0o600)
 	if errors.Is(err, fs.ErrExist) {
-		return cli.Exitf(cli.ExitError1, "%s is there already: choose another name or add --force", file)
+		return cli.Exitf(cli.ExitError1, "%s already exists: choose another name or add --force", file)
 	}
 	if err != nil {
 		return err
@@ -77,7 +77,7 @@ func writeConfig(a *cli.App, file, text string, force bool) error {
 	if err := f.Close(); err != nil {
 		return err
 	}
-	fmt.Fprintf(a.Stderr, "wrote %s: set name, join and trusted_keys, then start seatkeeper server --config %s\n", file, file)
+	fmt.Fprintf(a.Stderr, "wrote %s: set name, join and trusted_keys, then run `seatkeeper server --config %s`", file, file)
 	return nil
 }
 
@@ -116,7 +116,7 @@ func LoadServerConfig(a *cli.App, args []string) (*config.Loaded, error) {
 		file, _ = a.LookupEnv("SEATKEEPER_CONFIG")
 	}
 	if file == "" {
-		return nil, cli.Usagef("no config file: add --config FILE, or write one with seatkeeper config init")
+		return nil, cli.Usagef("no config file: add --config FILE, or create one with `seatkeeper config init`")
 	}
 	l, err := config.Load(file, a.LookupEnv, a.Flags)
 	if err != nil {

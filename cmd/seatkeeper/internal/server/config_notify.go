@@ -23,14 +23,14 @@ func testNotifyCommand(a *cli.App) *cobra.Command {
 				return err
 			}
 			if !l.Notify.Wanted() {
-				return cli.Exitf(cli.ExitConfig, "%s has no hook: set notify.url or notify.command", l.File)
+				return cli.Exitf(cli.ExitConfig, "%s has no destination for notifications: set notify.url or notify.command", l.File)
 			}
 			notice := notify.Notice{ID: rand.Text(), Cluster: l.ClusterName, Kind: "test", Time: time.Now().UTC().Truncate(time.Second),
-				Text: fmt.Sprintf("a test notice from node %s: nothing is wrong", l.Name)}
+				Text: fmt.Sprintf("test notification from node %s: no action is needed", l.Name)}
 			if err := notify.Deliver(cmd.Context(), l.Notify, notice); err != nil {
 				return cli.Exitf(cli.ExitError1, "%w", err)
 			}
-			_, err = fmt.Fprintf(a.Stdout, "notice %s was delivered\n", notice.ID)
+			_, err = fmt.Fprintf(a.Stdout, "notification %s was delivered\n", notice.ID)
 			return err
 		},
 	}

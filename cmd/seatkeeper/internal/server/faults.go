@@ -75,5 +75,5 @@ func checkMTU(ctx context.Context, node *cluster.Node) error {
 	for _, p := range narrow {
 		names = append(names, p.Name)
 	}
-	return fmt.Errorf("only small packets arrive at %s", strings.Join(names, ", "))
+	return fmt.Errorf("only small packets reach %s", strings.Join(names, ", "))
 }

@@ -83,7 +83,7 @@ func askHealth(ctx context.Context, c *config.Config, path string) (string, erro
 	}
 	resp, err := (&http.Client{Transport: transport}).Do(req)
 	if err != nil {
-		return "", cli.Exitf(cli.ExitUnreachable, "no node answers at %s: %w: is the server running with this config?", address, cause(err))
+		return "", cli.Exitf(cli.ExitUnreachable, "no node responds at %s: %w: check that the server is running with this config file", address, cause(err))
 	}
 	defer resp.Body.Close()
 	text, err := io.ReadAll(io.LimitReader(resp.Body, maxHealthAnswer))

@@ -89,7 +89,7 @@ func serve(ctx context.Context, a *cli.App, l *config.Loaded) error {
 	logs := logbuffer.New(log.GetLevel())
 	log.RegisterSink(logs)
 	if runtime.GOOS != "linux" {
-		log.Warn("servers are supported on Linux only: use this one for trials")
+		log.Warn("servers are supported on Linux only: use this node for evaluation, not in production")
 	}
 	if !waitForHost(ctx, a, l, log, stopped) {
 		return nil
@@ -123,7 +123,7 @@ func serve(ctx context.Context, a *cli.App, l *config.Loaded) error {
 		return startError(err)
 	}
 	if err := storage.NoteMount(mountNote(a, l), l.DataDir); err != nil { // common in containers, where volumes are always mounted in time
-		log.Info("the disk of the data directory is not noted: mount it before each start", "error", err)
+		log.Info("cannot record which disk holds the data directory; make sure that it is mounted before each start", "error", err)
 	}
 	var running atomic.Pointer[config.Loaded]
 	running.Store(l)
@@ -160,7 +160,7 @@ func serve(ctx context.Context, a *cli.App, l *config.Loaded) error {
 	go func() { ended <- api.Serve(listener) }()
 	log.Info("ready", "node", node.ID(), "api", config.Advertised(l.API.Bind, l.API.Advertise), "version", cli.BuildVersion())
 	if err := a.NotifyReady(); err != nil {
-		log.Warn("who started this node was not told that it is ready", "error", err)
+		log.Warn("failed to notify systemd that the node is ready", "error", err)
 	}
 
 	for {
@@ -181,7 +181,7 @@ func serve(ctx context.Context, a *cli.App, l *config.Loaded) error {
 			if spent := node.Spent(); spent != nil {
 				return startError(spent)
 			}
-			return cli.Exitf(cli.ExitError1, "this node gave up: %s", reason)
+			return cli.Exitf(cli.ExitError1, "this node stopped after a fatal error: %s", reason)
 		}
 	}
 }
@@ -262,7 +262,7 @@ func listenAPI(address string) (net.Listener, error) {
 	case err == nil:
 		return l, nil
 	case errors.Is(err, syscall.EADDRINUSE):
-		return nil, cli.Exitf(cli.ExitError1, "api.bind %s is in use: stop what uses it, or choose another port", address)
+		return nil, cli.Exitf(cli.ExitError1, "api.bind %s is in use: stop the process that uses it, or choose another port", address)
 	}
 	return nil, cli.Exitf(cli.ExitConfig, "api.bind %s: %w", address, err)
 }
@@ -274,7 +274,7 @@ func startError(err error) error {
 		return cli.Exitf(cli.ExitConfig, "%w", err)
 	}
 	if errors.Is(err, syscall.EADDRINUSE) {
-		return cli.Exitf(cli.ExitError1, "%w: stop what uses the port, or choose another one", err)
+		return cli.Exitf(cli.ExitError1, "%w: stop the process that uses the port, or choose another one", err)
 	}
 	return cli.Exitf(cli.ExitError1, "%w", err)
 }
@@ -289,14 +289,14 @@ func stopNode(ctx context.Context, node *cluster.Node, api *rpc.Server, log hclo
 	}
 	if node.Leading() && len(node.Peers()) > 1 {
 		if err := bounded(TransferTimeout, func(ctx context.Context) error { return node.TransferLeadership(ctx, "") }); err != nil {
-			log.Warn("leadership was not handed on; the others will elect", "error", err)
+			log.Warn("failed to transfer leadership; the other nodes will hold an election", "error", err)
 		}
 	}
 	if err := bounded(DrainTimeout, api.Shutdown); err != nil {
-		log.Warn("requests were cut off", "error", err)
+		log.Warn("aborted requests that did not finish before shutdown", "error", err)
 	}
 	if err := bounded(StopTimeout, node.Shutdown); err != nil {
-		return cli.Exitf(cli.ExitError1, "stopping: %w", err)
+		return cli.Exitf(cli.ExitError1, "failed to stop the node: %w", err)
 	}
 	log.Info("stopped")
 	return nil
@@ -311,14 +311,14 @@ func reload(a *cli.App, l *config.Loaded, log hclog.Logger, api *rpc.Server, nod
 	}
 	node.SetFault(cluster.FaultConfig, err)
 	if err != nil {
-		log.Error("config not reloaded: the old one stays", "error", err)
+		log.Error("failed to reload the config file; keeping the old settings", "error", err)
 		next = l
 	} else if waiting := revertRestartOnly(next, l); len(waiting) > 0 {
-		log.Warn("some settings change at the next start only: restart this node", "keys", strings.Join(waiting, ","))
+		log.Warn("some changed settings take effect only after a restart of this node", "keys", strings.Join(waiting, ","))
 	}
 	if keys != nil {
 		if err := keys.Reload(certs.Paths(next.TLS)); err != nil {
-			log.Error("certificate not reloaded: the old one stays", "error", err)
+			log.Error("failed to reload the certificate; keeping the old one", "error", err)
 			next.TLS = l.TLS
 		}
 		node.SetFault(cluster.FaultCertificate, keys.Check())
@@ -328,7 +328,7 @@ func reload(a *cli.App, l *config.Loaded, log hclog.Logger, api *rpc.Server, nod
 	}
 	if keys, err := next.Gossip.GossipKeys(); err == nil {
 		if err := node.SetGossipKeys(keys); err != nil {
-			log.Error("gossip keys not reloaded: the old ones stay", "error", err)
+			log.Error("failed to reload the gossip keys; keeping the old ones", "error", err)
 		}
 	}
 	log.SetLevel(hclog.LevelFromString(next.Log.Level))
@@ -336,7 +336,7 @@ func reload(a *cli.App, l *config.Loaded, log hclog.Logger, api *rpc.Server, nod
 	node.SetTrustedKeys(next.TrustedKeys)
 	node.SetLowSpace(next.Disk.Low())
 	if err := api.SetLimits(inFlight(&next.Limits)); err != nil {
-		log.Error("limits not reloaded: the old ones stay", "error", err)
+		log.Error("failed to reload the limits; keeping the old ones", "error", err)
 	}
 	log.Info("config reloaded", "log_level", next.Log.Level, "trusted_keys", len(next.TrustedKeys))
 	return next

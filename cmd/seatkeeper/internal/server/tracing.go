@@ -45,27 +45,27 @@ func StartTracing(ctx context.Context, c *config.Tracing, node string, log hclog
 	}
 	exporter, err := otlptracegrpc.New(ctx, options...)
 	if err != nil {
-		log.Warn("nothing is traced: check tracing.otlp_endpoint and the variables OTEL_EXPORTER_OTLP_…", "error", err)
+		log.Warn("failed to start tracing: check tracing.otlp_endpoint and the OTEL_EXPORTER_OTLP_* variables", "error", err)
 		return nil, func() {}
 	}
 	who, err := resource.New(ctx, resource.WithTelemetrySDK(), resource.WithAttributes(attribute.String("service.name", "seatkeeper"),
 		attribute.String("service.instance.id", node), attribute.String("service.version", cli.BuildVersion())), resource.WithFromEnv())
 	if err != nil {
-		log.Warn("a part of OTEL_RESOURCE_ATTRIBUTES is left out: write key=value,key=value", "error", err)
+		log.Warn("ignoring an invalid part of OTEL_RESOURCE_ATTRIBUTES: use the form key=value,key=value", "error", err)
 	}
 	settings := []sdktrace.TracerProviderOption{sdktrace.WithResource(who),
 		sdktrace.WithBatcher(exporter, sdktrace.WithMaxQueueSize(config.TraceQueue))}
 	if os.Getenv("OTEL_TRACES_SAMPLER") == "" {
 		settings = append(settings, sdktrace.WithSampler(sdktrace.ParentBased(sdktrace.TraceIDRatioBased(c.SampleRatio))))
 	}
-	otel.SetErrorHandler(otel.ErrorHandlerFunc(func(err error) { log.Warn("traces are not sent", "error", cli.OneLine(fmt.Sprint(err))) }))
+	otel.SetErrorHandler(otel.ErrorHandlerFunc(func(err error) { log.Warn("failed to send traces", "error", cli.OneLine(fmt.Sprint(err))) }))
 	provider := sdktrace.NewTracerProvider(settings...)
-	log.Info("calls are traced", "sample_ratio", c.SampleRatio)
+	log.Info("tracing enabled", "sample_ratio", c.SampleRatio)
 	return provider.Tracer("github.com/seatkeeper/seatkeeper"), func() {
 		ctx, cancel := context.WithTimeout(context.Background(), config.TraceFlush)
 		defer cancel()
 		if err := provider.Shutdown(ctx); err != nil {
-			log.Debug("the last traces were not sent", "error", err)
+			log.Debug("failed to flush the remaining traces", "error", err)
 		}
 	}
 }
