@@ -57,7 +57,7 @@ func TestInstallationWithComposeIsFollowedOnTheImage(t *testing.T) {
 	h, dir := newHost(t), t.TempDir()
 	shell(t, `cp "$1"/* "$2"`, "../../deploy/compose", dir)
 	key, bin := vendorOf(t, h, dir)
-	p := openPage(t, "One host: containers with compose", dir, "$(hostname -f)", "localhost", "acme+1b2c3d4e+AbCd", key)
+	p := openPage(t, "Docker Compose", dir, "$(hostname -f)", "localhost", "acme+1b2c3d4e+AbCd", key)
 	p.bin = bin
 	p.standIn("sudo", `exec "$@"`)
 	p.standIn("docker", "exit 0")
@@ -135,10 +135,10 @@ func TestInstallationOnKubernetesIsFollowedOnTheImage(t *testing.T) {
 	key, bin := vendorOf(t, h, dir)
 	p := openPage(t, "Kubernetes", dir, "acme+1b2c3d4e+AbCd", key)
 	p.bin = bin
-	p.standIn("kubectl", `[ "$1 $2 $3 $4 $5" = "-n licences create secret generic" ] || exit 0
+	p.standIn("kubectl", `[ "$1 $2 $3 $4 $5" = "-n licenses create secret generic" ] || exit 0
 name=$6; shift 6
 for from; do from=${from#--from-file=}; mkdir -p "cluster/$name" && cp "${from#*=}" "cluster/$name/${from%%=*}"; done`)
-	p.standIn("helm", `[ "$1 $2 $3 $4 $5" = "install seatkeeper deploy/helm/seatkeeper --namespace licences" ] && [ "$6 $7" = "--values values.yaml" ]`)
+	p.standIn("helm", `[ "$1 $2 $3 $4 $5" = "install seatkeeper deploy/helm/seatkeeper --namespace licenses" ] && [ "$6 $7" = "--values values.yaml" ]`)
 	p.run(p.blocks[0])
 	p.run(p.blocks[1])
 	values, err := os.ReadFile(filepath.Join(dir, "values.yaml"))
@@ -152,7 +152,7 @@ for from; do from=${from#--from-file=}; mkdir -p "cluster/$name" && cp "${from#*
 	for i := range int(*set.Replicas) {
 		pod := h.container(fmt.Sprintf("%s-%d", r.set.Name, i))
 		// What the headless service makes of its pods.
-		h.names[pod.name+"."+set.ServiceName+".licences.svc.cluster.local"] = pod.address
+		h.names[pod.name+"."+set.ServiceName+".licenses.svc.cluster.local"] = pod.address
 		pods = append(pods, pod)
 	}
 	spec := set.Template.Spec

@@ -92,7 +92,7 @@ func policyLetsThrough(t *testing.T, policy *networkingv1.NetworkPolicy, ports m
 
 func advertisesItsName(t *testing.T, r *rendered, config nodeConfig) {
 	t.Helper()
-	domain := r.set.Spec.ServiceName + "." + "licences.svc.cluster.local"
+	domain := r.set.Spec.ServiceName + "." + "licenses.svc.cluster.local"
 	var join []string
 	for i := range int(*r.set.Spec.Replicas) {
 		join = append(join, fmt.Sprintf("%s-%d.%s:7802", r.set.Name, i, domain))

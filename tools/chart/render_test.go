@@ -75,7 +75,7 @@ func render(values string) (*rendered, error) {
 	if err := yaml.UnmarshalStrict([]byte(values), &given); err != nil {
 		return nil, err
 	}
-	all, err := util.ToRenderValues(chart, given, common.ReleaseOptions{Name: "seatkeeper", Namespace: "licences", IsInstall: true, Revision: 1}, nil)
+	all, err := util.ToRenderValues(chart, given, common.ReleaseOptions{Name: "seatkeeper", Namespace: "licenses", IsInstall: true, Revision: 1}, nil)
 	if err != nil {
 		return nil, err
 	}

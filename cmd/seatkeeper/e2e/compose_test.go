@@ -139,6 +139,12 @@ func installBlocks(t *testing.T, title string) []string {
 	return shellBlocks(sectionOf(t, "docs/install.md", title))
 }
 
+// containerBlocks are the shell blocks of a section of docs/containers.md.
+func containerBlocks(t *testing.T, title string) []string {
+	t.Helper()
+	return shellBlocks(sectionOf(t, "docs/containers.md", title))
+}
+
 func sectionOf(t *testing.T, document, title string) string {
 	t.Helper()
 	text, err := os.ReadFile("../../../" + document)
@@ -195,16 +201,16 @@ func (f *followed) run(block string) string {
 	cmd.Env = append(dev.WithoutSettings(os.Environ()), "PATH="+f.bin+":"+filepath.Dir(programUnderTest(f.t))+":"+os.Getenv("PATH"))
 	out, err := cmd.CombinedOutput()
 	if err != nil {
-		f.t.Fatalf("the commands of docs/install.md fail: %v\n%s\n%s", err, block, out)
+		f.t.Fatalf("the documented commands fail: %v\n%s\n%s", err, block, out)
 	}
 	return string(out)
 }
 
-// The section of docs/install.md is followed to the letter, but that node's addresses are loopback's
+// The section of docs/containers.md is followed to the letter, but that node's addresses are loopback's
 // and that processes stand for the containers, with their command lines and variables.
 func TestComposeFileAndItsInstallationMakeACluster(t *testing.T) {
 	inFull(t)
-	blocks := installBlocks(t, "One host: containers with compose")
+	blocks := containerBlocks(t, "Docker Compose")
 	if len(blocks) != 3 {
 		t.Fatalf("%d blocks of commands, want 3", len(blocks))
 	}

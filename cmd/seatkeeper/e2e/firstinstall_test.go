@@ -79,6 +79,15 @@ func TestInstallationOfPackagesMakesACluster(t *testing.T) {
 	if out := page.run(replaceAll(blocks[2], moved)); !strings.Contains(out, "cad") || !strings.Contains(out, "node-3") {
 		t.Errorf("the page ends with\n%s", out)
 	}
+	for _, next := range []struct{ page, section, want string }{
+		{"docs/authentication.md", "Manage access tokens", " ann "},
+		{"docs/authentication.md", "Client certificates", "pki/ann-key.pem"},
+		{"docs/tenants.md", "Create a tenant", "\nlab "},
+	} {
+		if out := page.run(shellBlocks(sectionOf(t, next.page, next.section))[0]); !strings.Contains(out, next.want) {
+			t.Errorf("%s, %q: the output lacks %q:\n%s", next.page, next.section, next.want, out)
+		}
+	}
 	// What the Kubernetes section says of a forwarded port: one address, and whoever is there
 	// asks the leader.
 	for i := range 3 {
@@ -92,8 +101,23 @@ func TestInstallationOfPackagesMakesACluster(t *testing.T) {
 	}
 }
 
+func TestTLSPageCreatesTheFilesThatItLists(t *testing.T) {
+	section := sectionOf(t, "docs/tls.md", "Create certificates")
+	dir := t.TempDir()
+	newFollowed(t, dir).run(shellBlocks(section)[0])
+	files, err := os.ReadDir(filepath.Join(dir, "pki"))
+	if err != nil || len(files) != strings.Count(section, "| `pki/") {
+		t.Fatalf("the commands created %v (%v), which are not the listed files", files, err)
+	}
+	for _, file := range files {
+		if !strings.Contains(section, "| `pki/"+file.Name()+"` |") {
+			t.Errorf("docs/tls.md does not list %s", file.Name())
+		}
+	}
+}
+
 func TestInstallationOnKubernetesMakesTheSecretsThatTheChartMounts(t *testing.T) {
-	blocks := installBlocks(t, "Kubernetes")
+	blocks := containerBlocks(t, "Kubernetes")
 	if len(blocks) != 3 {
 		t.Fatalf("%d blocks of commands, want 3", len(blocks))
 	}
@@ -119,7 +143,7 @@ for from; do from=${from#--from-file=}; mkdir -p "cluster/$name" && cp "${from#*
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, name := range []string{"seatkeeper-2.seatkeeper-nodes.licences.svc.cluster.local", "seatkeeper.licences.svc", "localhost", config.DefaultPeerName} {
+	for _, name := range []string{"seatkeeper-2.seatkeeper-nodes.licenses.svc.cluster.local", "seatkeeper.licenses.svc", "localhost", config.DefaultPeerName} {
 		if err := cert.VerifyHostname(name); err != nil {
 			t.Error(err)
 		}
