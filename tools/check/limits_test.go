@@ -48,22 +48,38 @@ const Microsecond, Millisecond, Second, Minute, Hour Duration = 1e3, 1e6, 1e9, 6
 	return new(types.Config).Check(path, set, []*ast.File{file}, nil)
 }
 
-// docs/limits.md has the exported limits of the rules and of the API, because clients and operators
-// meet them, and for whatever else it lists the value that it really has. Those of fsm and cluster
-// are exported for other packages. What can be set is compared by TestEveryConfigKeyIsDocumented.
+// docs/limits.md must list every exported limit of the licensing rules and the API, because clients and
+// operators can reach them, and every value on the page must match the code. The limits of fsm and cluster
+// are exported only for other packages. TestEveryConfigKeyIsDocumented checks the configurable limits.
 func TestEveryLimitIsDocumented(t *testing.T) {
 	page, err := os.ReadFile("docs/limits.md")
 	if err != nil {
 		t.Fatal(err)
 	}
+	limits, _, _ := strings.Cut(string(page), "\n## Cost at the limits\n") // that table has measurements
 	units := map[string]float64{"": 1, "KiB": 1 << 10, "MiB": 1 << 20, "s": 1e9, "min": 60e9, "h": 3600e9, "days": 24 * 3600e9}
+	constants := map[string]string{}
+	for name, row := range limitRows {
+		constants[row] = name
+	}
 	listed := map[string]float64{}
-	for _, m := range regexp.MustCompile("(?m)^\\|.* \\| ([0-9.,]+) ?([A-Za-z]*) \\| `([a-z]+\\.[A-Za-z]+)` \\|$").FindAllStringSubmatch(string(page), -1) {
-		n, err := strconv.ParseFloat(strings.ReplaceAll(m[1], ",", ""), 64)
-		if err != nil || units[m[2]] == 0 {
-			t.Errorf("docs/limits.md: %s is %s %s, which is no number with a unit", m[3], m[1], m[2])
+	for _, m := range regexp.MustCompile(`(?m)^\| ([^|]+) \| ([0-9.,]+) ?([A-Za-z]*) \|[^|]*\|$`).FindAllStringSubmatch(limits, -1) {
+		n, err := strconv.ParseFloat(strings.ReplaceAll(m[2], ",", ""), 64)
+		if err != nil || units[m[3]] == 0 {
+			t.Errorf("docs/limits.md: %q is %s %s, which is not a number with a known unit", m[1], m[2], m[3])
 		}
-		listed[m[3]] = n * units[m[2]]
+		name, ok := constants[m[1]]
+		if !ok {
+			t.Errorf("docs/limits.md: the row %q is repeated or has no constant in limitRows", m[1])
+			continue
+		}
+		listed[name] = n * units[m[3]]
+		delete(constants, m[1])
+	}
+	for name, row := range limitRows {
+		if _, ok := listed[name]; !ok {
+			t.Errorf("docs/limits.md has no row %q for %s", row, name)
+		}
 	}
 	check := types.Config{IgnoreFuncBodies: true, Importer: timeOnly{}, Error: func(error) {}}
 	for _, dir := range limitPackages {
@@ -80,12 +96,12 @@ func TestEveryLimitIsDocumented(t *testing.T) {
 			case there && got != value:
 				t.Errorf("%s is %s in the code, and not what docs/limits.md says", full, c.Val())
 			case !there && strings.HasPrefix(name, "Max") && patterns("lease/... rpc").match(dir):
-				t.Errorf("%s = %s is not in docs/limits.md: add its value and what happens beyond it", full, c.Val())
+				t.Errorf("%s = %s is not in docs/limits.md: add a row to the page and an entry to limitRows", full, c.Val())
 			}
 			delete(listed, full)
 		}
 	}
 	for name := range listed {
-		t.Errorf("docs/limits.md lists %s, which is gone", name)
+		t.Errorf("docs/limits.md lists %s, which no longer exists in the code", name)
 	}
 }
