@@ -128,6 +128,7 @@ packages: build third-party $(TOOLS)/nfpm ## build Debian and RPM packages for a
 	@bin/seatkeeper completion zsh > bin/packages/completion/_seatkeeper
 	@bin/seatkeeper completion fish > bin/packages/completion/seatkeeper.fish
 	@SOURCE_DATE_EPOCH=$(SOURCE_DATE_EPOCH) bin/seatkeeper man bin/packages/man && gzip -n9 bin/packages/man/*.1
+	@deploy/stage-manual.sh docs bin/packages/manual
 	@for arch in amd64 arm64; do \
 	  mkdir -p bin/packages/$$arch && \
 	  CGO_ENABLED=0 GOOS=linux GOARCH=$$arch go build -ldflags '$(LDFLAGS)' -o bin/packages/$$arch/seatkeeper ./cmd/seatkeeper && \

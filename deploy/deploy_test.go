@@ -79,7 +79,7 @@ func TestAlertRulesNameMetricsThatExistAndSayWhatToDo(t *testing.T) {
 		}
 		tried = append(tried, text...)
 	}
-	runbook, err := os.ReadFile("../docs/runbook.md")
+	page, err := os.ReadFile("../docs/monitoring.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -97,8 +97,8 @@ func TestAlertRulesNameMetricsThatExistAndSayWhatToDo(t *testing.T) {
 			if !fires.Match(tried) {
 				t.Errorf("no case of the rules' tests makes %s fire", r.Alert)
 			}
-			if !bytes.Contains(runbook, []byte("**"+r.Alert+"**")) {
-				t.Errorf("RUNBOOK.md does not say what %s wants done", r.Alert)
+			if !bytes.Contains(page, []byte("**"+r.Alert+"**")) {
+				t.Errorf("docs/monitoring.md does not say what to do about %s", r.Alert)
 			}
 		}
 	}
@@ -239,13 +239,16 @@ func TestPackageHasTheAgentsFiles(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, file := range []string{"deploy/systemd/seatkeeper-agent.service", "deploy/systemd/seatkeeper-agent.user.service",
-		"deploy/examples/client.sh", "deploy/examples/sidecar.yaml", "docs/agent.md"} {
+		"deploy/examples/client.sh", "deploy/examples/sidecar.yaml"} {
 		if !strings.Contains(string(text), file) {
 			t.Errorf("nfpm.yaml does not pack %s", file)
 		}
 		if _, err := os.Stat("../" + file); err != nil {
 			t.Error(err)
 		}
+	}
+	if _, err := os.Stat(stageManual(t, "../docs") + "/agent.md"); err != nil || !strings.Contains(string(text), "bin/packages/manual/*.md") {
+		t.Errorf("nfpm.yaml does not pack docs/agent.md (%v)", err)
 	}
 }
 

@@ -1,4 +1,4 @@
-# Debian and RPM packages: make packages. VERSION and ARCH come from the Makefile.
+# Defines the Debian and RPM packages that "make packages" builds. The Makefile sets VERSION and ARCH.
 name: seatkeeper
 arch: ${ARCH}
 platform: linux
@@ -7,16 +7,16 @@ section: net
 priority: optional
 maintainer: Seatkeeper maintainers <maintainers@seatkeeper.example>
 description: |
-  Highly available cluster for floating software licences.
-  Three to five nodes replicate leases of licence seats, so that no seat is issued
-  twice and none is leaked when a client, a node or the network fails. The package has
-  the server, the command line and tools in FlexNet's form (lmstat).
+  Highly available floating license server.
+  Seatkeeper replicates its state across three or five nodes, so a seat is never issued
+  twice and never leaked when a client, a node or the network fails. This package contains
+  the server, the command line and FlexNet-compatible tools such as lmstat.
 homepage: https://github.com/seatkeeper/seatkeeper
-# Where there is no systemd-sysusers, useradd makes the users.
+# On systems without systemd-sysusers, the install script creates the service accounts with useradd.
 overrides:
   deb: {depends: [passwd]}
   rpm: {depends: [/usr/sbin/useradd]}
-# Modes are said, not taken from the files: those of a checkout depend on its umask.
+# File modes are explicit, because the modes in a Git checkout depend on the user's umask.
 contents:
   - src: bin/packages/${ARCH}/seatkeeper
     dst: /usr/bin/seatkeeper
@@ -44,7 +44,7 @@ contents:
   - {dst: /usr/lib/seatkeeper/bin, type: dir}
   - {dst: /usr/share/doc/seatkeeper, type: dir}
   - {dst: /usr/share/doc/seatkeeper/examples, type: dir}
-  # Put this folder first in PATH for scripts that call FlexNet's tools.
+  # Put this directory first in PATH for scripts that call FlexNet's tools.
   - {src: /usr/bin/seatkeeper, dst: /usr/lib/seatkeeper/bin/lmutil, type: symlink}
   - {src: /usr/bin/seatkeeper, dst: /usr/lib/seatkeeper/bin/lmstat, type: symlink}
   - {src: /usr/bin/seatkeeper, dst: /usr/lib/seatkeeper/bin/lmborrow, type: symlink}
@@ -75,15 +75,18 @@ contents:
   - {src: deploy/prometheus/rules.yml, dst: /usr/share/doc/seatkeeper/prometheus-rules.yml, file_info: {mode: 0644}}
   - {src: deploy/grafana/seatkeeper.json, dst: /usr/share/doc/seatkeeper/grafana.json, file_info: {mode: 0644}}
   - {src: bin/third-party.txt, dst: /usr/share/doc/seatkeeper/copyright, file_info: {mode: 0644}}
-  - {src: docs/alarms.md, dst: /usr/share/doc/seatkeeper/alarms.md, file_info: {mode: 0644}}
-  - {src: docs/metrics.md, dst: /usr/share/doc/seatkeeper/metrics.md, file_info: {mode: 0644}}
-  - {src: docs/runbook.md, dst: /usr/share/doc/seatkeeper/RUNBOOK.md, file_info: {mode: 0644}}
-  - {src: docs/agent.md, dst: /usr/share/doc/seatkeeper/agent.md, file_info: {mode: 0644}}
-  - {src: docs/configuration.md, dst: /usr/share/doc/seatkeeper/configuration.md, file_info: {mode: 0644}}
-  - {src: docs/install.md, dst: /usr/share/doc/seatkeeper/install.md, file_info: {mode: 0644}}
+  # The whole manual, as deploy/stage-manual.sh prepares it.
+  - {src: bin/packages/manual/*.md, dst: /usr/share/doc/seatkeeper/, file_info: {mode: 0644}}
+  - {dst: /usr/share/doc/seatkeeper/images, type: dir}
+  - {src: bin/packages/manual/images/*, dst: /usr/share/doc/seatkeeper/images/, file_info: {mode: 0644}}
+  - {dst: /usr/share/doc/seatkeeper/bench, type: dir}
+  - {src: bin/packages/manual/bench/*, dst: /usr/share/doc/seatkeeper/bench/, file_info: {mode: 0644}}
+  # Earlier releases installed these two pages, and their alert rules refer to RUNBOOK.md.
+  - {src: troubleshooting.md, dst: /usr/share/doc/seatkeeper/RUNBOOK.md, type: symlink}
+  - {src: monitoring.md, dst: /usr/share/doc/seatkeeper/alarms.md, type: symlink}
   - {src: deploy/examples/client.sh, dst: /usr/share/doc/seatkeeper/examples/client.sh, file_info: {mode: 0755}}
   - {src: deploy/examples/sidecar.yaml, dst: /usr/share/doc/seatkeeper/examples/sidecar.yaml, file_info: {mode: 0644}}
-  # The scripts of job schedulers are run from here, and documents may be left out of an installation.
+  # Job schedulers run these scripts in place. They are not in /usr/share/doc, because minimal systems omit that directory.
   - {dst: /usr/share/seatkeeper, type: dir}
   - {src: deploy/examples/jobs.sh, dst: /usr/share/seatkeeper/jobs.sh, file_info: {mode: 0644}}
   - {dst: /usr/share/seatkeeper/slurm, type: dir}
@@ -96,7 +99,6 @@ contents:
   - {src: deploy/examples/gridengine/*, dst: /usr/share/seatkeeper/gridengine/, file_info: {mode: 0755}}
   - {dst: /usr/share/seatkeeper/ci, type: dir}
   - {src: deploy/examples/ci/*, dst: /usr/share/seatkeeper/ci/, file_info: {mode: 0644}}
-  - {src: docs/schedulers.md, dst: /usr/share/doc/seatkeeper/schedulers.md, file_info: {mode: 0644}}
 scripts:
   postinstall: deploy/systemd/postinstall.sh
   preremove: deploy/systemd/preremove.sh

@@ -148,7 +148,8 @@ func ofRPM(t *testing.T, file string) map[string]packaged {
 	return files
 }
 
-// inPackages are the files of every package but the manual pages, with modes that are not 0644.
+// inPackages are the files that every package contains besides the manual and the man pages, with their
+// modes. Symbolic links have no mode.
 var inPackages = map[string]string{
 	"usr/bin/seatkeeper": "0755", "usr/lib/seatkeeper/bin/lmutil": "", "usr/lib/seatkeeper/bin/lmstat": "",
 	"usr/lib/seatkeeper/bin/lmborrow": "", "usr/lib/seatkeeper/bin/lmcksum": "", "usr/lib/seatkeeper/bin/lmdiag": "", "usr/lib/seatkeeper/bin/lmdown": "",
@@ -156,13 +157,14 @@ var inPackages = map[string]string{
 	"usr/lib/systemd/system/seatkeeper.service": "0644", "usr/lib/systemd/system/seatkeeper-agent.service": "0644",
 	"usr/lib/systemd/user/seatkeeper-agent.service": "0644", "usr/lib/sysusers.d/seatkeeper.conf": "0644", "usr/lib/systemd/system/seatkeeper-mirror@.service": "0644",
 	"usr/share/bash-completion/completions/seatkeeper": "0644", "usr/share/fish/vendor_completions.d/seatkeeper.fish": "0644",
-	"usr/share/doc/seatkeeper/RUNBOOK.md": "0644", "usr/share/doc/seatkeeper/agent.md": "0644",
-	"usr/share/doc/seatkeeper/copyright": "0644", "usr/share/doc/seatkeeper/alarms.md": "0644",
-	"usr/share/doc/seatkeeper/configuration.md": "0644", "usr/share/doc/seatkeeper/install.md": "0644",
-	"usr/share/doc/seatkeeper/metrics.md": "0644", "usr/share/doc/seatkeeper/grafana.json": "0644", "usr/share/doc/seatkeeper/prometheus-rules.yml": "0644",
+	"usr/share/doc/seatkeeper/RUNBOOK.md": "", "usr/share/doc/seatkeeper/alarms.md": "", "usr/share/doc/seatkeeper/copyright": "0644",
+	"usr/share/doc/seatkeeper/grafana.json": "0644", "usr/share/doc/seatkeeper/prometheus-rules.yml": "0644",
 	"usr/share/doc/seatkeeper/examples/client.sh": "0755", "usr/share/doc/seatkeeper/examples/sidecar.yaml": "0644",
-	"usr/share/doc/seatkeeper/schedulers.md": "0644", "usr/share/seatkeeper/jobs.sh": "0644",
+	"usr/share/seatkeeper/jobs.sh": "0644",
 }
+
+// renamedPages are the symbolic links that keep the paths of pages from earlier releases working.
+var renamedPages = map[string]string{manualDir + "/RUNBOOK.md": "troubleshooting.md", manualDir + "/alarms.md": "monitoring.md"}
 
 // Each package of each machine: these files, this owner, these modes, one date, and a manual
 // page for every command.
@@ -189,6 +191,9 @@ func TestPackagesHoldTheseFilesAndNoOthers(t *testing.T) {
 			for _, page := range pages {
 				want["usr/share/man/man1/"+page+".gz"] = "0644"
 			}
+			for _, name := range filesIn(t, "../docs") {
+				want[manualDir+"/"+name] = "0644"
+			}
 			for folder, mode := range map[string]string{"slurm": "0755", "pbs": "0755", "lsf": "0755", "gridengine": "0755", "ci": "0644"} {
 				files, _ := filepath.Glob("examples/" + folder + "/*")
 				for _, name := range files {
@@ -206,11 +211,15 @@ func holds(t *testing.T, files map[string]packaged, want map[string]string) {
 	date := files["usr/bin/seatkeeper"].date
 	for name, mode := range want {
 		got, ok := files[name]
-		if link := strings.Contains(name, "seatkeeper/bin/lm"); !ok {
+		link := renamedPages[name]
+		if strings.Contains(name, "seatkeeper/bin/lm") {
+			link = "/usr/bin/seatkeeper"
+		}
+		if !ok {
 			t.Errorf("%s is missing", name)
-		} else if link != (got.link == "/usr/bin/seatkeeper") {
-			t.Errorf("%s leads to %q", name, got.link)
-		} else if !link && got.mode != mode {
+		} else if got.link != link {
+			t.Errorf("%s links to %q, want %q", name, got.link, link)
+		} else if link == "" && got.mode != mode {
 			t.Errorf("%s has mode %s, want %s", name, got.mode, mode)
 		}
 	}

@@ -1,0 +1,99 @@
+package deploy_test
+
+import (
+	"io/fs"
+	"os"
+	"os/exec"
+	"path"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+)
+
+// manualDir is where the packages install the manual.
+const manualDir = "usr/share/doc/seatkeeper"
+
+// filesIn returns the paths of all files below dir, relative to dir.
+func filesIn(t *testing.T, dir string) (names []string) {
+	t.Helper()
+	err := fs.WalkDir(os.DirFS(dir), ".", func(name string, d fs.DirEntry, err error) error {
+		if err == nil && !d.IsDir() {
+			names = append(names, name)
+		}
+		return err
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return names
+}
+
+// stageManual prepares the manual in source as "make packages" does, and returns the directory of the copy.
+func stageManual(t *testing.T, source string) string {
+	t.Helper()
+	if _, err := exec.LookPath("sh"); err != nil {
+		t.Skip("sh is missing")
+	}
+	dir := t.TempDir()
+	if out, err := exec.Command("sh", "stage-manual.sh", source, dir).CombinedOutput(); err != nil {
+		t.Fatalf("%v\n%s", err, out)
+	}
+	return dir
+}
+
+// checkLinks verifies that every relative link and image in the pages in dir points to a file in dir.
+// The tests in tools/check verify the anchors, which staging does not change.
+func checkLinks(t *testing.T, dir string) {
+	t.Helper()
+	code := regexp.MustCompile("(?ms)^ *```.*?^ *```$|`[^`]+`")
+	link := regexp.MustCompile(`(?m)\]\(([^)\s]+)[^)]*\)|^\[[^\]]+\]: +(\S+)|\b(?:src|href)="([^"]+)"`)
+	files, checked := filesIn(t, dir), 0
+	for _, page := range files {
+		if path.Ext(page) != ".md" {
+			continue
+		}
+		text, err := os.ReadFile(filepath.Join(dir, page))
+		if err != nil {
+			t.Error(err)
+		}
+		for _, m := range link.FindAllStringSubmatch(code.ReplaceAllString(string(text), ""), -1) {
+			target, _, _ := strings.Cut(m[1]+m[2]+m[3], "#")
+			if target == "" || strings.Contains(target, ":") {
+				continue // a link within the page, or a URL
+			}
+			checked++
+			if !slices.Contains(files, path.Join(path.Dir(page), target)) {
+				t.Errorf("%s links to %s, which is not part of the installed manual", page, target)
+			}
+		}
+	}
+	if checked < 100 {
+		t.Errorf("found only %d links in %s: pages are missing, or the pattern misses links", checked, dir)
+	}
+}
+
+func TestStagedManualHasNoBrokenLinks(t *testing.T) {
+	checkLinks(t, stageManual(t, "../docs"))
+}
+
+func TestPackagesHoldAManualWithoutBrokenLinks(t *testing.T) {
+	checkLinks(t, filepath.Join(unpacked(t), manualDir))
+}
+
+func TestStagingTurnsOnlyLinksToTheSourceTreeIntoText(t *testing.T) {
+	for page, want := range map[string]string{
+		"[a](a.md#x), [b](../lease/DESIGN.md#y) and ![c](images/c.svg)\n": "[a](a.md#x), b (`lease/DESIGN.md` in the source tree) and ![c](images/c.svg)\n",
+		"[x] and [two\nlines](../sdk)\n":                                  "[x] and two\nlines (`sdk` in the source tree)\n",
+		"[`lease/proof`](../lease/proof), [sdk/c](../sdk/c)\n":            "`lease/proof` (in the source tree), `sdk/c` (in the source tree)\n",
+	} {
+		source := t.TempDir()
+		if err := os.WriteFile(filepath.Join(source, "page.md"), []byte(page), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		if got, err := os.ReadFile(filepath.Join(stageManual(t, source), "page.md")); err != nil || string(got) != want {
+			t.Errorf("%q was staged as %q (%v), want %q", page, got, err, want)
+		}
+	}
+}

@@ -1,0 +1,17 @@
+#!/bin/sh
+# Usage: stage-manual.sh SOURCE DESTINATION
+# Copies the manual for packaging. Links that leave the manual's directory have no target once it is
+# installed, so they become plain text that names the file in the source tree.
+set -eu
+
+mkdir -p "$2"
+cp -R "$1/." "$2"
+for page in "$1"/*.md; do
+  # The loop reads the whole page first, because a link's text can span lines. The first substitution
+  # handles links whose text is the path itself, so that the path is not repeated.
+  # shellcheck disable=SC2016 # the backticks are Markdown
+  sed -e ':read' -e '$!N' -e '$!b read' \
+    -e 's|\[`\{0,1\}\([^][`]*\)`\{0,1\}\](\.\./\1)|`\1` (in the source tree)|g' \
+    -e 's|\[\([^][]*\)\](\.\./\([^)#]*\)[^)]*)|\1 (`\2` in the source tree)|g' \
+    "$page" >"$2/${page##*/}"
+done
