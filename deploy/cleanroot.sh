@@ -1,13 +1,13 @@
 #!/usr/bin/env bash
-# A Debian with nothing in it but what every Debian has, to install packages in (root).
-#   cleanroot.sh make FILE.tar [PACKAGE,…]     from the mirror that this machine's apt uses
-#   cleanroot.sh unpack FILE.tar DIR           a machine of its own
+# Builds and unpacks a minimal Debian root file system for testing the packages. Needs root.
+#   cleanroot.sh make FILE.tar [PACKAGE,…]     build it from the mirror that this machine's apt uses
+#   cleanroot.sh unpack FILE.tar DIR           unpack a fresh copy into DIR
 set -euo pipefail
 umask 022
 
 usage() { sed -n '2,4s/^# *//p' "$0" >&2; exit 2; }
 
-# mirror_of prints where this machine's apt has a suite from.
+# mirror_of prints the URL of the mirror from which this machine's apt fetches a suite.
 mirror_of() {
   # shellcheck disable=SC2016 # apt expands it
   apt-get indextargets --format '$(REPO_URI)' 'Created-By: Packages' "Codename: $1" 'Component: main' | sed -n 1p
@@ -20,12 +20,12 @@ make_root() {
   suite=$(. /etc/os-release && echo "$VERSION_CODENAME")
   mirror=$(mirror_of "$suite")
   [ -n "$mirror" ] || { apt-get update -qq && mirror=$(mirror_of "$suite"); }
-  [ -n "$mirror" ] || { echo "apt knows no mirror of $suite: see /etc/apt/sources.list.d" >&2; exit 1; }
+  [ -n "$mirror" ] || { echo "apt has no mirror for $suite: check /etc/apt/sources.list.d" >&2; exit 1; }
   mkdir -p "$(dirname "$file")"
   work=$(mktemp -d "$file.XXXXXX")
-  # shellcheck disable=SC2064 # work is local, and gone by then
+  # shellcheck disable=SC2064 # expand now, because the local variable is gone when the trap runs
   trap "rm -rf --one-file-system '$work'" EXIT
-  # What is made here may be made again: nobody waits for the disk.
+  # Skip syncing to disk, because the result can always be rebuilt.
   mkdir -p "$work/root/etc/dpkg/dpkg.cfg.d"
   echo force-unsafe-io >"$work/root/etc/dpkg/dpkg.cfg.d/unsafe"
   if ! debootstrap --variant=minbase ${with:+--include="$with"} "$suite" "$work/root" "$mirror" >"$work/log" 2>&1; then

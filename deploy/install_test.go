@@ -16,6 +16,9 @@ import (
 	"testing"
 )
 
+// nextSteps matches the instructions that the package prints, and captures the command of the first step.
+var nextSteps = regexp.MustCompile(`Create the configuration file: ([^\r\n]+)\s+2\. Edit the file.*\s+3\. Start the service: systemctl enable --now seatkeeper`)
+
 // The whole life of the package on a machine that has nothing but Debian's required
 // packages: installed by its own dpkg, configured as it says itself, run as its unit
 // says, upgraded under the running node, removed, installed again, purged.
@@ -29,7 +32,7 @@ func TestDebianPackageLivesOnACleanMachine(t *testing.T) {
 	m.hasWhatShellsAndReadersLookFor(t)
 
 	// What the package said last is what its operator does.
-	hint := regexp.MustCompile(`write the config: (.*?); edit it; systemctl enable --now seatkeeper`).FindStringSubmatch(said)
+	hint := nextSteps.FindStringSubmatch(said)
 	if hint == nil {
 		t.Fatalf("the package does not say what comes next:\n%s", said)
 	}
@@ -46,7 +49,7 @@ func TestDebianPackageLivesOnACleanMachine(t *testing.T) {
 	}
 
 	config := m.read("etc/seatkeeper/seatkeeper.yaml")
-	if again := m.install(later(t, deb)); strings.Contains(again, "write the config") {
+	if again := m.install(later(t, deb)); strings.Contains(again, "Create the configuration file") {
 		t.Errorf("an upgrade asks for a config that is there:\n%s", again)
 	}
 	m.installed(t)
@@ -215,7 +218,7 @@ func TestRPMPackageLivesOnACleanMachine(t *testing.T) {
 	before := m.files()
 	m.rpm("--initdb")
 	said := m.rpm("--install", "--force-debian", "--nodeps", file)
-	hint := regexp.MustCompile(`write the config: (.*?); edit it`).FindStringSubmatch(said)
+	hint := nextSteps.FindStringSubmatch(said)
 	if hint == nil {
 		t.Fatalf("the package does not say what comes next:\n%s", said)
 	}

@@ -1,7 +1,8 @@
 #!/bin/sh
-# Stands for the seatkeeper of several machines: "server --config DIR/NAME.yaml" is run by
-# the program, and as the user, of the package that is installed in $MACHINES/NAME, where
-# DIR is seen under the same path. For make test-runbook, in a mount namespace of its own.
+# Replaces the seatkeeper binary in "make test-runbook", to simulate several machines. It runs
+# "server --config DIR/NAME.yaml" in a chroot at $MACHINES/NAME, with the binary and the service account
+# of the package that is installed there. DIR is mounted at the same path inside the chroot, so
+# run this script in its own mount namespace.
 set -eu
 name=$(basename "$3" .yaml)
 root=$MACHINES/$name dir=$(dirname "$3")

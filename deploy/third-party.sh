@@ -1,15 +1,17 @@
 #!/bin/sh
-# third-party.sh [BUILD-FLAG...] PACKAGE...: prints the licence texts of Go and of all modules
-# linked into the packages. It fails if one has none, because it could not be passed on then.
+# Usage: third-party.sh [BUILD-FLAG...] PACKAGE...
+# Prints the license texts of Go and of all modules that are linked into the packages. It fails if a
+# module has no license text, because that module could not be redistributed.
 set -eu
 export LC_ALL=C
 
-# texts NAME DIR: all below DIR, because some modules hold code of others under its own licence.
+# texts NAME DIR prints every license file below DIR, because some modules bundle third-party code
+# under a separate license.
 texts() {
   files=$(cd "$2" && find . -name testdata -prune -o -type f ! -name '*.go' \
     \( -iname 'licen[cs]e*' -o -iname 'copying*' -o -iname 'notice*' -o -iname patents \) -print | sort)
   if [ -z "$files" ]; then
-    echo "$1 has no licence text in $2" >&2
+    echo "$1 has no license text in $2" >&2
     exit 1
   fi
   echo "$files" | while read -r file; do
@@ -22,7 +24,7 @@ modules=$(go list -deps -f '{{with .Module}}{{if not .Main}}{{.Path}}@{{.Version
 echo 'Seatkeeper contains the software below, unchanged. To get the source of a module:'
 echo 'go mod download -json MODULE@VERSION'
 printf '\n======== %s: LICENSE\n\n' "$(go env GOVERSION)"
-# Some distributions move Go's own; the modules that it vendors have the same.
+# Some distributions move Go's LICENSE file. The modules that Go vendors have the same license.
 cat "$(go env GOROOT)/LICENSE" 2>/dev/null || cat "$(go env GOROOT)/src/vendor/golang.org/x/sys/LICENSE"
 echo "$modules" | sort -u | while read -r module dir; do
   [ -z "$module" ] || texts "$module" "$dir"

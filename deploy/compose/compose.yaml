@@ -1,15 +1,15 @@
-# Three nodes in containers on one host: a whole cluster, but not one that outlives its
-# host; for that, run one node on each of three hosts (deb, rpm, or the Helm chart).
-# docs/install.md, "One host: containers with compose", makes the files in secrets/.
+# Runs a three-node cluster on one host. The cluster does not survive the loss of that host. For high
+# availability, run one node on each of three hosts, with the packages or the Helm chart.
+# To create the files in secrets/, follow "Docker Compose" in docs/containers.md.
 name: seatkeeper
 
 x-node: &node
   image: seatkeeper:${SEATKEEPER_VERSION:?set it in .env to the version of the image}
   command: [server, --config, /etc/seatkeeper/seatkeeper.yaml]
-  # A node ends itself when its disk or its log cannot be trusted. on-failure would leave all
-  # nodes down after a restart of Docker, which stops them in order.
+  # A node exits if its disk or its log is unreliable, and must then be restarted. "on-failure" is not
+  # enough: a Docker restart stops the nodes cleanly, so they would all stay down.
   restart: unless-stopped
-  # A stop hands leadership on and answers what is in flight; that takes up to nine seconds.
+  # On a stop, the node transfers leadership and finishes its requests, which takes up to nine seconds.
   stop_grace_period: 20s
   healthcheck:
     test: [CMD, /usr/bin/seatkeeper, health, --config, /etc/seatkeeper/seatkeeper.yaml]
@@ -21,7 +21,7 @@ x-node: &node
   read_only: true
   cap_drop: [ALL]
   security_opt: ["no-new-privileges:true"]
-  # Each connection is a file.
+  # Each connection uses a file descriptor.
   ulimits:
     nofile: 65536
   configs:
@@ -98,7 +98,7 @@ configs:
   seatkeeper:
     file: ./seatkeeper.yaml
 
-# Files that only uid 65532, which the image runs as, has to read.
+# These files must be readable by uid 65532, which the image runs as. No other user needs them.
 secrets:
   gossip.key: {file: ./secrets/gossip.key}
   ca.pem: {file: ./secrets/ca.pem}

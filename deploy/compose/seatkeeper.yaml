@@ -1,4 +1,4 @@
-# The config of all three nodes; what differs between them is in compose.yaml.
+# The configuration that all three nodes share. Per-node settings are in compose.yaml.
 cluster_name: seatkeeper
 data_dir: /var/lib/seatkeeper
 api:

@@ -1,8 +1,8 @@
-# The image for those who build with Docker: docker build --pull -f deploy/image/Dockerfile
-# --build-arg VERSION=… -t seatkeeper:… . — "make image" builds the same without it.
-# No program but the binary: it is static and has its web pages in it; its times are UTC. There
-# are no CA certificates, because nodes trust the cluster's own CA only (tls.ca).
-# The tag names no patch, so each build gets the current one.
+# Builds the container image with Docker. "make image" builds the same image without Docker.
+#   docker build --pull -f deploy/image/Dockerfile --build-arg VERSION=… -t seatkeeper:… .
+# The image contains no program except the static binary, which embeds the dashboard and uses UTC.
+# It has no CA certificates, because nodes trust only the cluster's own CA (tls.ca).
+# The golang tag omits the patch version, so that each build uses the latest patch release.
 FROM golang:1.26 AS build
 WORKDIR /src
 COPY go.mod go.sum ./

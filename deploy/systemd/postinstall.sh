@@ -1,6 +1,6 @@
 #!/bin/sh
-# The user first, then the config's folder is the server's to read. An upgrade does not
-# restart a running node: a rolling upgrade is the operator's, node by node (RUNBOOK.md).
+# Creates the service accounts, and lets the server read its configuration directory. An upgrade does not
+# restart a running node, because the operator must restart the nodes one at a time (see upgrades.md).
 set -e
 if command -v systemd-sysusers >/dev/null 2>&1; then
   systemd-sysusers /usr/lib/sysusers.d/seatkeeper.conf
@@ -14,5 +14,8 @@ if [ -d /run/systemd/system ]; then
   systemctl daemon-reload
 fi
 if [ ! -e /etc/seatkeeper/seatkeeper.yaml ]; then
-  echo "seatkeeper: write the config: seatkeeper config init /etc/seatkeeper/seatkeeper.yaml && chown seatkeeper: /etc/seatkeeper/seatkeeper.yaml; edit it; systemctl enable --now seatkeeper"
+  echo "Seatkeeper is installed but not configured. To start a node:"
+  echo "  1. Create the configuration file: seatkeeper config init /etc/seatkeeper/seatkeeper.yaml && chown seatkeeper: /etc/seatkeeper/seatkeeper.yaml"
+  echo "  2. Edit the file. See /usr/share/doc/seatkeeper/install.md."
+  echo "  3. Start the service: systemctl enable --now seatkeeper"
 fi

@@ -1,5 +1,5 @@
 #!/bin/sh
-# Data and config stay: they may be all that is left of a cluster.
+# Keep the data and the configuration, because they may be the last copy of a cluster.
 set -e
 if [ -d /run/systemd/system ]; then
   systemctl daemon-reload

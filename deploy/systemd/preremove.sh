@@ -1,5 +1,5 @@
 #!/bin/sh
-# $1 is "remove" (deb) or 0 (rpm) when the package goes, else it is an upgrade.
+# $1 is "remove" (deb) or 0 (rpm) when the package is being removed. Any other value means an upgrade.
 set -e
 case "$1" in
 remove | 0)

@@ -1,55 +1,56 @@
-# The defaults are those of a safe cluster: TLS, tokens, a gossip key, three nodes. They
-# need two Secrets, which docs/install.md, "Kubernetes", makes.
+# The defaults create a secure three-node cluster with TLS, access tokens and encrypted gossip.
+# They need two Secrets. To create them, follow "Kubernetes" in docs/containers.md.
 
 image:
   repository: seatkeeper
-  # The chart's appVersion unless given. There is no "latest": nodes of one cluster must
-  # be changed one at a time, and knowingly.
+  # Defaults to the chart's appVersion. The tag "latest" is not allowed, because nodes must be
+  # upgraded deliberately and one at a time.
   tag: ""
   pullPolicy: IfNotPresent
 imagePullSecrets: []
 
-# 3 or 5; 1 only for trying. Always odd: a fourth node makes a majority harder to reach.
+# Use 3 or 5 nodes, or 1 for a trial. The number must be odd, because a fourth node enlarges the
+# quorum without tolerating more failures.
 nodes: 3
 
-# Nodes with different names never join each other; the release's name unless given.
+# Nodes with different cluster names never join each other. Defaults to the release's name.
 clusterName: ""
 clusterDomain: cluster.local
-# "::" where pods have IPv6 addresses only.
+# Use "::" if pods have only IPv6 addresses.
 bindAddress: 0.0.0.0
 
-# Public keys of the vendors whose licence files are accepted.
+# The public keys of the vendors whose license files the cluster accepts.
 trustedKeys: []
 
 gossip:
-  # Secret with the key "gossip.key": base64 of 32 bytes; while the key is replaced one a
-  # line, the first one encrypts. Default: RELEASE-gossip.
+  # The Secret whose entry "gossip.key" holds the gossip key (32 bytes in base64). During a rotation,
+  # list one key per line. Nodes encrypt with the first key. Defaults to RELEASE-gossip.
   existingSecret: ""
 
 tls:
   enabled: true
-  # Secret with tls.crt, tls.key and ca.crt, as cert-manager makes them. The certificate
-  # names *.RELEASE-nodes.NAMESPACE.svc.CLUSTERDOMAIN, RELEASE.NAMESPACE.svc and peerName.
-  # Default: RELEASE-tls. A renewed one is noticed by itself.
+  # The Secret with tls.crt, tls.key and ca.crt, in the form that cert-manager creates. The certificate
+  # must be valid for *.RELEASE-nodes.NAMESPACE.svc.CLUSTERDOMAIN, RELEASE.NAMESPACE.svc and peerName.
+  # Defaults to RELEASE-tls. Nodes load a renewed certificate automatically.
   existingSecret: ""
-  # Must clients show a certificate? none, optional, required.
+  # Whether clients must present a certificate: none, optional or required.
   clientCerts: none
   peerName: node.seatkeeper
 
 acl:
-  # Every call needs a token; the first one is made by: seatkeeper acl bootstrap
+  # Require an access token for every request. Create the first one with "seatkeeper acl bootstrap".
   required: true
 
-# Has to be true to run without TLS, or without both tokens and client certificates.
+# Set this to true to run without TLS, or to require neither access tokens nor client certificates.
 insecure: false
 
-# More of the config file ("seatkeeper config init -" explains it), put over what the
-# chart makes: limits, snapshots, backups, tracing…
+# Additional settings for the configuration file, such as limits, snapshots, backups and tracing.
+# They override the chart's own settings. "seatkeeper config init -" prints all keys.
 config: {}
 
 storage:
   size: 8Gi
-  # The cluster's default class if empty. Local SSDs are best: each commit waits for a disk.
+  # If empty, the default storage class is used. Local SSDs are best, because every commit waits for a disk write.
   className: ""
 
 resources:
@@ -59,8 +60,8 @@ resources:
   limits:
     memory: 1Gi
 
-# Before a pod gets SIGTERM it has so long to vanish from the services' addresses; then
-# the node hands leadership on and answers what is in flight, which takes up to nine seconds.
+# The delay before a pod receives SIGTERM, so that Kubernetes can remove it from the Service endpoints.
+# The node then transfers leadership and finishes its requests, which takes up to nine seconds.
 preStopSeconds: 3
 terminationGracePeriodSeconds: 30
 # How long a new pod must be ready before the next one is restarted.
@@ -72,32 +73,33 @@ service:
 
 networkPolicy:
   enabled: true
-  # Who may reach the API: entries of "from"; empty: everybody.
+  # The clients that may reach the API, as "from" entries of a NetworkPolicy. If empty, all clients may.
   clients: []
-  # More of "egress", for a collector of traces for example. Nodes reach each other and DNS.
+  # Additional "egress" rules, for example for a trace collector. By default, nodes can reach only
+  # each other and DNS.
   extraEgress: []
 
 serviceMonitor:
   enabled: false
   interval: 30s
   labels: {}
-  # Secret with a viewer's token under the key "token".
+  # The Secret whose entry "token" holds an access token with the viewer role.
   tokenSecret: ""
-  # Secret with a client's tls.crt and tls.key, for tls.clientCerts: required. Better give one:
-  # the default is that of the nodes, with which Prometheus could pass for a node.
+  # The Secret with a client's tls.crt and tls.key. Set it if tls.clientCerts is "required". Otherwise
+  # Prometheus uses the nodes' certificate, with which it could impersonate a node.
   certSecret: ""
 
-# Holds pods back until their seats are booked: docs/schedulers.md, "Kubernetes".
+# The gate delays the scheduling of pods until their seats are booked. See "Kubernetes" in docs/schedulers.md.
 gate:
   enabled: false
-  # Of this Kubernetes cluster; no other one that uses the tenant may have it.
+  # A name for this Kubernetes cluster. It must be unique among the Kubernetes clusters that use the tenant.
   name: ""
-  # Where the gate may list, watch and patch pods; empty: everywhere.
+  # The namespaces in which the gate may list, watch and patch pods. If empty, it may do so in all namespaces.
   namespaces: []
   tenant: default
-  # Secret with an operator's token under the key "token".
+  # The Secret whose entry "token" holds an access token with the operator role.
   tokenSecret: ""
-  # Secret with tls.crt and tls.key, if clients must show a certificate.
+  # The Secret with tls.crt and tls.key. Set it if clients must present a certificate.
   certSecret: ""
   resources:
     requests:
@@ -113,7 +115,7 @@ podLabels: {}
 nodeSelector: {}
 tolerations: []
 priorityClassName: ""
-# What replaces the rule that nodes spread over hosts.
+# If set, these constraints replace the default ones, which spread the nodes across hosts and zones.
 topologySpreadConstraints: []
 extraVolumes: []
 extraVolumeMounts: []

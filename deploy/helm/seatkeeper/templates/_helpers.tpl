@@ -1,4 +1,4 @@
-{{/* The release's name; short enough for what is put behind it. */}}
+{{/* The release's name, truncated to leave room for suffixes. */}}
 {{- define "seatkeeper.name" -}}
 {{- if contains .Chart.Name .Release.Name }}{{ .Release.Name | trunc 40 | trimSuffix "-" }}{{ else }}{{ printf "%s-%s" .Release.Name .Chart.Name | trunc 40 | trimSuffix "-" }}{{ end -}}
 {{- end }}
@@ -7,7 +7,7 @@
 {{ include "seatkeeper.name" . }}-nodes
 {{- end }}
 
-{{/* What follows a pod's name in its DNS name. */}}
+{{/* The DNS domain that follows each pod's name. */}}
 {{- define "seatkeeper.domain" -}}
 {{ include "seatkeeper.headless" . }}.{{ .Release.Namespace }}.svc.{{ .Values.clusterDomain }}
 {{- end }}
@@ -17,7 +17,7 @@ app.kubernetes.io/name: {{ .Chart.Name }}
 app.kubernetes.io/instance: {{ .Release.Name }}
 {{- end }}
 
-{{/* Another name than that of the nodes, which services and policies select. */}}
+{{/* The gate has its own name label, so that the nodes' Services and policies do not select it. */}}
 {{- define "seatkeeper.gateSelector" -}}
 app.kubernetes.io/name: {{ .Chart.Name }}-gate
 app.kubernetes.io/instance: {{ .Release.Name }}
@@ -34,7 +34,7 @@ helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version | replace "+" "_" }}
 {{ if contains ":" .Values.bindAddress }}[{{ .Values.bindAddress }}]{{ else }}{{ .Values.bindAddress }}{{ end }}
 {{- end }}
 
-{{/* The config of all nodes; what differs between them comes from the pod's environment. */}}
+{{/* The configuration that all nodes share. Per-node settings come from the pod's environment. */}}
 {{- define "seatkeeper.config" -}}
 cluster_name: {{ .Values.clusterName | default (include "seatkeeper.name" .) }}
 data_dir: /var/lib/seatkeeper/data

@@ -1,8 +1,8 @@
 {{- if and (not .Values.tls.enabled) (not .Values.insecure) }}
-{{- fail "tls.enabled is false: everybody on the network could read and change licences; set insecure: true if that is meant" }}
+{{- fail "tls.enabled is false, so anyone on the network could read and change licenses. Enable TLS, or set insecure: true to accept this risk" }}
 {{- end }}
 {{- if and (not .Values.acl.required) (ne .Values.tls.clientCerts "required") (not .Values.insecure) }}
-{{- fail "nothing says who may use the API: set acl.required: true or tls.clientCerts: required, or insecure: true if that is meant" }}
+{{- fail "the API would have no authentication. Set acl.required: true or tls.clientCerts: required, or set insecure: true to accept this risk" }}
 {{- end }}
 apiVersion: v1
 kind: ConfigMap

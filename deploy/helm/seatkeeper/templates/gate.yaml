@@ -1,11 +1,11 @@
-{{- /* With --reuse-values an older release has no key gate. */}}
+{{- /* The "gate" key is missing if an older release is upgraded with --reuse-values. */}}
 {{- if dig "gate" "enabled" false .Values.AsMap }}
 {{- $name := printf "%s-gate" (include "seatkeeper.name" .) }}
 {{- if and .Values.acl.required (not .Values.gate.tokenSecret) }}
-{{- fail "gate.tokenSecret: name a Secret with an operator's token under the key token" }}
+{{- fail "gate.tokenSecret is required. Set it to a Secret whose entry 'token' holds an access token with the operator role" }}
 {{- end }}
 {{- if and .Values.tls.enabled (eq .Values.tls.clientCerts "required") (not .Values.gate.certSecret) }}
-{{- fail "gate.certSecret: name a Secret with a client certificate, since tls.clientCerts is required" }}
+{{- fail "gate.certSecret is required because clients must present a certificate (tls.clientCerts). Set it to a Secret with tls.crt and tls.key" }}
 {{- end }}
 apiVersion: v1
 kind: ServiceAccount
@@ -80,7 +80,7 @@ spec:
           args:
             - gate
             - kubernetes
-            - --name={{ required "gate.name: name this Kubernetes cluster" .Values.gate.name }}
+            - --name={{ required "gate.name is required. Set it to a unique name for this Kubernetes cluster" .Values.gate.name }}
             - --addr={{ ternary "https" "http" .Values.tls.enabled }}://{{ include "seatkeeper.name" . }}.{{ .Release.Namespace }}.svc:7800
             - {{ printf "--tenant=%s" .Values.gate.tenant | quote }}
             {{- range .Values.gate.namespaces }}
@@ -113,7 +113,7 @@ spec:
             defaultMode: 0440
             sources:
               {{- if .Values.tls.enabled }}
-              # Not the nodes' key.
+              # Mount only the CA certificate, not the nodes' private key.
               - secret:
                   name: {{ .Values.tls.existingSecret | default (printf "%s-tls" (include "seatkeeper.name" .)) }}
                   items: [{key: ca.crt, path: ca.crt}]

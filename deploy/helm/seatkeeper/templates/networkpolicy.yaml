@@ -1,5 +1,5 @@
 {{- if .Values.networkPolicy.enabled }}
-# Raft and gossip are for the nodes themselves; the API is for clients and nodes.
+# Only nodes may reach the Raft and gossip ports. Both clients and nodes may reach the API port.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:

@@ -1,4 +1,4 @@
-# One node at a time: three nodes can do without one, five could do without two.
+# Evict only one node at a time. Three nodes tolerate one missing node, and five would tolerate two.
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:

@@ -1,5 +1,5 @@
 {{- if .Values.serviceMonitor.enabled }}
-# For the Prometheus operator. Each pod is scraped by itself.
+# Tells the Prometheus Operator to scrape each pod individually.
 apiVersion: monitoring.coreos.com/v1
 kind: ServiceMonitor
 metadata:
@@ -10,7 +10,7 @@ metadata:
     {{- toYaml . | nindent 4 }}
     {{- end }}
 spec:
-  # The alert rules ask for job="seatkeeper", whatever the release is called.
+  # The alert rules expect job="seatkeeper", regardless of the release's name.
   jobLabel: app.kubernetes.io/name
   selector:
     matchLabels:

@@ -1,4 +1,4 @@
-# For nodes: they must find each other before they are ready.
+# The headless Service includes pods that are not ready, because nodes must find each other to become ready.
 apiVersion: v1
 kind: Service
 metadata:
@@ -16,7 +16,7 @@ spec:
     - {name: gossip, port: 7802, targetPort: gossip, protocol: TCP}
     - {name: gossip-udp, port: 7802, targetPort: gossip-udp, protocol: UDP}
 ---
-# For clients: any node that is ready.
+# The client Service routes to any node that is ready.
 apiVersion: v1
 kind: Service
 metadata:

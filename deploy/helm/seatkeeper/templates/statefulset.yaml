@@ -7,8 +7,8 @@ metadata:
 spec:
   replicas: {{ .Values.nodes }}
   serviceName: {{ include "seatkeeper.headless" . }}
-  # A new cluster needs all its nodes to begin, so they start together. Changes still go
-  # from pod to pod, the next one when the last is ready: a majority always runs.
+  # Pods start in parallel, because a new cluster needs all its nodes to bootstrap. Updates still replace
+  # one pod at a time and wait until it is ready, so the cluster keeps its quorum.
   podManagementPolicy: Parallel
   updateStrategy:
     type: RollingUpdate
@@ -51,7 +51,7 @@ spec:
       tolerations:
         {{- toYaml . | nindent 8 }}
       {{- end }}
-      # Two nodes on one host are lost together.
+      # Spread the nodes, so that the failure of one host does not take down two of them.
       topologySpreadConstraints:
         {{- if .Values.topologySpreadConstraints }}
         {{- toYaml .Values.topologySpreadConstraints | nindent 8 }}
@@ -91,8 +91,8 @@ spec:
               valueFrom:
                 fieldRef:
                   fieldPath: status.podIP
-            # Names stay when a pod gets another address. Gossip wants the address, and
-            # learns of a new one by itself.
+            # The API and Raft advertise DNS names, which stay the same when a pod gets a new IP address.
+            # Gossip needs the IP address, and learns new addresses automatically.
             - name: SEATKEEPER_API_ADVERTISE
               value: $(SEATKEEPER_NAME).{{ include "seatkeeper.domain" . }}:7800
             - name: SEATKEEPER_RAFT_ADVERTISE
@@ -106,13 +106,13 @@ spec:
             - {name: raft, containerPort: 7801, protocol: TCP}
             - {name: gossip, containerPort: 7802, protocol: TCP}
             - {name: gossip-udp, containerPort: 7802, protocol: UDP}
-          # The probes ask as a node does: a client's certificate may be required.
+          # The probes run "seatkeeper health", which presents the node's certificate in case client certificates are required.
           startupProbe:
             exec:
               command: [/usr/bin/seatkeeper, health, --config, /etc/seatkeeper/seatkeeper.yaml, --live]
             periodSeconds: 2
             timeoutSeconds: 5
-            # Ten minutes, as under systemd: reading a large state takes its time.
+            # Allow ten minutes, as the systemd unit does, because loading a large state is slow.
             failureThreshold: 300
           livenessProbe:
             exec:
