@@ -1,8 +1,9 @@
-# Alert rules for Prometheus. Tried by promtool in the tests of this folder; every metric
-# named here stands in docs/metrics.md, which is compared with what a cluster exposes.
-# All nodes tell the same of pools but for what a follower is behind: take the maximum.
-# The labels job, namespace and cluster keep clusters apart. With a scrape a minute the samples of two
-# nodes are up to a minute apart, which "for" and "offset" allow for.
+# Prometheus alert rules for Seatkeeper. docs/monitoring.md explains each alert, and docs/metrics.md lists the metrics.
+# The tests in this directory check the rules with promtool.
+#
+# All nodes report the same pool metrics, although a follower may lag, so the rules take the maximum over the nodes.
+# The labels job, namespace and cluster tell clusters apart. With a scrape interval of one minute, the samples of two
+# nodes can be up to a minute apart. The "for" and "offset" durations allow for that.
 groups:
   - name: seatkeeper
     rules:
@@ -11,8 +12,8 @@ groups:
         for: 75s
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} does not answer"
-          action: "Look at the node's log; the cluster goes on while a majority is up. RUNBOOK.md, A node is lost."
+          summary: "{{ $labels.instance }} is unreachable"
+          action: "Check the node's log. The cluster keeps serving while a quorum is running. See docs/membership.md#a-node-is-down"
       - alert: SeatkeeperQuorumAtRisk
         expr: |
           max by (job, namespace, cluster) (seatkeeper_cluster_failure_tolerance) == 0
@@ -21,8 +22,8 @@ groups:
         for: 75s
         labels: {severity: critical}
         annotations:
-          summary: "One more lost node stops the cluster"
-          action: "seatkeeper operator autopilot state says which node is lost: bring it back or replace it now. RUNBOOK.md, A node is lost."
+          summary: "The cluster will stop if one more voter fails"
+          action: "Run seatkeeper operator autopilot state to find the failed node, and start or replace it now. See docs/membership.md#a-node-is-down"
       - alert: SeatkeeperMemberUnhealthy
         expr: |
           max by (job, namespace, cluster) (seatkeeper_cluster_healthy) == 0
@@ -31,140 +32,140 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "A member is not healthy by what the leader sees"
-          action: "seatkeeper operator autopilot state says which and since when: it does not answer, or does not keep up. RUNBOOK.md, A node is lost."
+          summary: "The leader reports an unhealthy member"
+          action: "Run seatkeeper operator autopilot state to see which member is unreachable or lagging, and since when. See docs/membership.md#a-node-is-down"
       - alert: SeatkeeperNoLeader
         expr: |
           max by (job, namespace, cluster) (seatkeeper_cluster_is_leader) == 0
           or max by (job, namespace, cluster) (up{job="seatkeeper"}) == 0
-          # Its targets are gone, as pods are. The id is the same if they only got other labels.
+          # The cluster's targets have disappeared, as deleted pods do. Targets that were only relabeled keep their cluster_id.
           or max by (job, namespace, cluster) (last_over_time(seatkeeper_cluster_info[1h]) unless on (cluster_id) seatkeeper_cluster_info)
             unless max by (job, namespace, cluster) (seatkeeper_cluster_is_leader)
           or absent(last_over_time(seatkeeper_cluster_is_leader[1h])) unless on () up{job="seatkeeper"}
         for: 75s
         labels: {severity: critical}
         annotations:
-          summary: "No node leads: nothing can be checked out"
-          action: "seatkeeper status says which nodes answer; a majority must reach each other on the Raft port. RUNBOOK.md, No leader."
+          summary: "The cluster has no leader, so all checkouts fail"
+          action: "Run seatkeeper status to see which nodes are reachable. A quorum of the nodes must reach each other on the Raft port. See docs/troubleshooting.md#no-leader"
       - alert: SeatkeeperLeaderChanges
         expr: sum by (job, namespace, cluster) (increase(seatkeeper_cluster_leaderships_total[10m])) > 3
         labels: {severity: warning}
         annotations:
-          summary: "Leadership changed more than three times in ten minutes"
-          action: "Look for a slow disk, a full CPU or a network that loses packets on the leaders."
+          summary: "The leader changed more than three times in ten minutes"
+          action: "Check the recent leaders for a slow disk, an overloaded CPU or packet loss. See docs/monitoring.md#alerts"
       - alert: SeatkeeperCommitSlow
         expr: histogram_quantile(0.99, sum by (job, namespace, cluster, le) (rate(seatkeeper_cluster_commit_seconds_bucket[5m]))) > 0.25
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "One entry in a hundred takes longer than 0.25 s to commit"
-          action: "Usually the disk: fsync on the leader and on a majority is in each commit."
+          summary: "More than 1% of log entries take longer than 0.25 s to commit"
+          action: "Check the nodes' disks, because every commit waits for an fsync on a quorum of the nodes. See docs/troubleshooting.md#a-disk-is-full-slow-or-failing"
       - alert: SeatkeeperTimeLost
         expr: max by (job, namespace, cluster) (seatkeeper_cluster_lost_seconds) > 10
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: "The leader could not commit for more than ten seconds in its epoch"
-          action: "Leases were lengthened by that time, none was lost. Look at disk and network of the leader."
+          summary: "The current leader was unable to commit for more than ten seconds in total"
+          action: "Check the leader's disk and network. Leases were extended by that time, and none was lost. See docs/monitoring.md#alerts"
       - alert: SeatkeeperNodeBehind
         expr: max by (job, namespace, cluster) (seatkeeper_applied_index offset 1m) - min by (job, namespace, cluster) (seatkeeper_applied_index) > 10000
         for: 2m
         labels: {severity: warning}
         annotations:
-          summary: "A node is more than 10,000 entries behind"
-          action: "seatkeeper status shows which; its disk or network is too slow, or it was just replaced."
+          summary: "A node is more than 10,000 log entries behind"
+          action: "Run seatkeeper status to identify the node. Unless it has just joined, its disk or network is too slow. See docs/monitoring.md#alerts"
       - alert: SeatkeeperLedgersDiffer
         expr: max by (job, namespace, cluster) (seatkeeper_cluster_ledgers_differing) > 0
         labels: {severity: critical}
         annotations:
-          summary: "A node has another ledger than the others"
-          action: "seatkeeper status names it: rebuild it. RUNBOOK.md, A node's ledger differs."
+          summary: "A node's replicated state differs from that of the other nodes"
+          action: "Run seatkeeper status to identify the node, and rebuild it. See docs/troubleshooting.md#the-state-of-a-node-has-diverged"
       - alert: SeatkeeperDiskLow
         expr: seatkeeper_cluster_disk_alarm == 1
         labels: {severity: critical}
         annotations:
           summary: "The data disk of {{ $labels.instance }} is nearly full"
-          action: "Free space: where no node has any, new checkouts are refused before the disks are full."
+          action: "Free some space. If the disks of all nodes are nearly full, new checkouts are refused. See docs/troubleshooting.md#a-disk-is-full-slow-or-failing"
       - alert: SeatkeeperPoolFull
         expr: max by (job, namespace, cluster, tenant, feature, version) (seatkeeper_pool_seats_in_use + seatkeeper_pool_seats_reserved >= seatkeeper_pool_seats and seatkeeper_pool_seats > 0)
         for: 15m
         labels: {severity: info}
         annotations:
           summary: "{{ $labels.feature }} {{ $labels.version }} ({{ $labels.tenant }}) has had no free seat for 15 minutes"
-          action: "seatkeeper leases --feature {{ $labels.feature }} says who holds them."
+          action: "Run seatkeeper leases --feature {{ $labels.feature }} to see who holds the seats. See docs/troubleshooting.md#all-seats-are-in-use"
       - alert: SeatkeeperPoolOverused
         expr: max by (job, namespace, cluster, tenant, feature, version) (seatkeeper_pool_seats_in_use > seatkeeper_pool_seats)
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.feature }} {{ $labels.version }} ({{ $labels.tenant }}) has more seats in use than are licensed now"
-          action: "A licence became smaller or ended, or overdraft is used; nothing more is granted until seats come back."
+          summary: "{{ $labels.feature }} {{ $labels.version }} ({{ $labels.tenant }}) has more seats in use than are currently licensed"
+          action: "Check whether a license shrank or expired, or whether overdraft seats are in use. Wait for seats to be released, or apply a new license. See docs/troubleshooting.md#a-license-must-be-replaced"
       - alert: SeatkeeperRequestsWait
         expr: max by (job, namespace, cluster, tenant, feature, version) (seatkeeper_pool_queued) > 0
         for: 30m
         labels: {severity: info}
         annotations:
-          summary: "Requests have waited for {{ $labels.feature }} ({{ $labels.tenant }}) for half an hour"
-          action: "More seats, a cap, or a linger that is too long."
+          summary: "The wait queue for {{ $labels.feature }} ({{ $labels.tenant }}) has not been empty for 30 minutes"
+          action: "Run seatkeeper queue to list the waiting requests. Consider more seats, a cap per user or a shorter linger time. See docs/troubleshooting.md#all-seats-are-in-use"
       - alert: SeatkeeperLicenceEndsSoon
         expr: max by (job, namespace, cluster, tenant, feature, version) (seatkeeper_pool_seats_ending and seatkeeper_pool_expiry_timestamp_seconds - time() < 14 * 86400)
         labels: {severity: warning}
         annotations:
-          summary: "{{ $value }} seats of {{ $labels.feature }} {{ $labels.version }} ({{ $labels.tenant }}) end in less than 14 days"
-          action: "Ask the vendor for a new file; seatkeeper license apply takes it without a stop."
+          summary: "{{ $value }} seats of {{ $labels.feature }} {{ $labels.version }} ({{ $labels.tenant }}) expire in less than 14 days"
+          action: "Ask the vendor for a new license file, and install it with seatkeeper license apply. No restart is needed. See docs/troubleshooting.md#a-license-must-be-replaced"
       - alert: SeatkeeperCertificateEndsSoon
         expr: min by (job, namespace, cluster, instance, use) (seatkeeper_tls_certificate_expiry_timestamp_seconds) - time() < 14 * 86400
         labels: {severity: warning}
         annotations:
-          summary: "A certificate of {{ $labels.instance }} ({{ $labels.use }}) ends in less than 14 days"
-          action: "Make a new one and reload; nobody is interrupted. RUNBOOK.md, Rotate certificates and keys."
+          summary: "A certificate of {{ $labels.instance }} ({{ $labels.use }}) expires in less than 14 days"
+          action: "Install a new certificate and reload the node. Clients are not interrupted. See docs/tls.md#rotate-certificates"
       - alert: SeatkeeperUpgradeUnfinished
         expr: max by (job, namespace, cluster) (seatkeeper_cluster_log_version_understood) > min by (job, namespace, cluster) (seatkeeper_cluster_log_version_understood)
         for: 1d
         labels: {severity: info}
         annotations:
-          summary: "The nodes have been of different builds for a day"
-          action: "seatkeeper operator upgrade says which node is next. RUNBOOK.md, Upgrade."
+          summary: "The nodes have supported different log versions for a day"
+          action: "Run seatkeeper operator upgrade to see which node to upgrade next. See docs/upgrades.md#upgrade-a-cluster"
       - alert: SeatkeeperOverloaded
         expr: sum by (job, namespace, cluster, class, limit) (rate(seatkeeper_rpc_overloaded_total[5m])) > 1
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "Requests of class {{ $labels.class }} are refused for want of room ({{ $labels.limit }})"
-          action: "A client that asks too often, or limits that are too small for this site: config, limits."
+          summary: "Requests of class {{ $labels.class }} are being refused because of overload (limit: {{ $labels.limit }})"
+          action: "Look for a client that sends too many requests, or raise the limits in the configuration. See docs/troubleshooting.md#the-cluster-is-overloaded"
       - alert: SeatkeeperBackupFails
         expr: increase(seatkeeper_backup_failures_total[30m]) > 1
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} cannot write its backups"
-          action: "Its log says why: the folder, its space, its permissions."
+          action: "Read the node's log for the cause. Check that backups.dir exists, has free space and is writable. See docs/disaster-recovery.md#back-up-the-cluster"
       - alert: SeatkeeperBackupOld
         expr: time() - max by (job, namespace, cluster) (seatkeeper_backup_last_timestamp_seconds > 0) > 86400
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: "The newest backup is more than a day old"
-          action: "The leader's log says why none was written; take one by hand: seatkeeper snapshot save FILE."
+          action: "Read the leader's log for the cause, and take a backup with seatkeeper snapshot save FILE. See docs/disaster-recovery.md#back-up-the-cluster"
       - alert: SeatkeeperAlarm
         expr: |
           max by (job, namespace, cluster, kind) (seatkeeper_alarms_raised)
-          # Older builds name no kind.
+          # Older releases do not report alarms by kind.
           or on (job, namespace, cluster) max by (job, namespace, cluster) (seatkeeper_alarms) > 0
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "The cluster shows an alarm{{ with $labels.kind }}: {{ . }}{{ end }}"
-          action: "seatkeeper status prints it."
+          summary: "The cluster has an active alarm{{ with $labels.kind }}: {{ . }}{{ end }}"
+          action: "Run seatkeeper doctor -q to see the alarm and its fix. See docs/monitoring.md#alarms"
       - alert: SeatkeeperClustersMixed
         expr: count by (job, namespace, cluster) (max by (job, namespace, cluster, cluster_id) (seatkeeper_cluster_info)) > 1
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "Several clusters have the same labels, and hide each other's alerts"
-          action: "Give the targets of each their own label cluster: metrics.md."
+          summary: "Several clusters have the same labels, so they can hide each other's alerts"
+          action: "Give the scrape targets of each cluster their own value of the cluster label. See docs/metrics.md#monitor-several-clusters"
       - alert: SeatkeeperBug
         expr: increase(seatkeeper_rpc_bugs_total[10m]) > 0
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }} met a bug of the server"
-          action: "The log has it, with where it was; please report it."
+          summary: "A request triggered a bug in the server on {{ $labels.instance }}"
+          action: "Find the panic and its stack trace in the node's log, and report it with the output file of seatkeeper debug bundle. See docs/monitoring.md#alerts"

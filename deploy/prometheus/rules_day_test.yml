@@ -1,8 +1,9 @@
-# promtool test rules deploy/prometheus/rules_day_test.yml: alerts that take a day, looked at every five minutes.
+# Run with: promtool test rules deploy/prometheus/rules_day_test.yml
+# These alerts take a day to fire, so the test evaluates the rules only every five minutes.
 rule_files: [rules.yml]
 evaluation_interval: 5m
 tests:
-  - name: a certificate, an upgrade and a backup that were forgotten
+  - name: an expiring certificate, an unfinished upgrade and an old backup
     interval: 5m
     input_series:
       - {series: 'seatkeeper_tls_certificate_expiry_timestamp_seconds{instance="n1", use="node"}', values: '1000000x400'}
@@ -18,14 +19,14 @@ tests:
         alertname: SeatkeeperCertificateEndsSoon
         exp_alerts:
           - exp_labels: {severity: warning, instance: n1, use: node}
-            exp_annotations: {summary: "A certificate of n1 (node) ends in less than 14 days", action: "Make a new one and reload; nobody is interrupted. RUNBOOK.md, Rotate certificates and keys."}
+            exp_annotations: {summary: "A certificate of n1 (node) expires in less than 14 days", action: "Install a new certificate and reload the node. Clients are not interrupted. See docs/tls.md#rotate-certificates"}
       - eval_time: 25h
         alertname: SeatkeeperUpgradeUnfinished
         exp_alerts:
           - exp_labels: {severity: info}
-            exp_annotations: {summary: "The nodes have been of different builds for a day", action: "seatkeeper operator upgrade says which node is next. RUNBOOK.md, Upgrade."}
+            exp_annotations: {summary: "The nodes have supported different log versions for a day", action: "Run seatkeeper operator upgrade to see which node to upgrade next. See docs/upgrades.md#upgrade-a-cluster"}
       - eval_time: 25h
         alertname: SeatkeeperBackupOld
         exp_alerts:
           - exp_labels: {severity: warning}
-            exp_annotations: {summary: "The newest backup is more than a day old", action: "The leader's log says why none was written; take one by hand: seatkeeper snapshot save FILE."}
+            exp_annotations: {summary: "The newest backup is more than a day old", action: "Read the leader's log for the cause, and take a backup with seatkeeper snapshot save FILE. See docs/disaster-recovery.md#back-up-the-cluster"}

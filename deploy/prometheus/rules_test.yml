@@ -1,8 +1,9 @@
-# promtool test rules deploy/prometheus/rules_test.yml; what takes a day is in rules_day_test.yml.
+# Run with: promtool test rules deploy/prometheus/rules_test.yml
+# Alerts that take a day to fire are tested in rules_day_test.yml.
 rule_files: [rules.yml]
 evaluation_interval: 15s
 tests:
-  - name: a healthy cluster is quiet
+  - name: a healthy cluster raises no alerts
     interval: 15s
     input_series:
       - {series: 'up{job="seatkeeper", instance="n1"}', values: '1x40'}
@@ -34,7 +35,7 @@ tests:
       - {eval_time: 9m, alertname: SeatkeeperPoolFull}
       - {eval_time: 9m, alertname: SeatkeeperPoolOverused}
       - {eval_time: 9m, alertname: SeatkeeperLicenceEndsSoon}
-  - name: a node is lost, and with it the margin of three
+  - name: one of three nodes is down, so the quorum is at risk
     interval: 15s
     input_series:
       - {series: 'up{job="seatkeeper", instance="n1"}', values: '1x40'}
@@ -55,18 +56,18 @@ tests:
         alertname: SeatkeeperNodeDown
         exp_alerts:
           - exp_labels: {severity: warning, job: seatkeeper, instance: n3}
-            exp_annotations: {summary: "n3 does not answer", action: "Look at the node's log; the cluster goes on while a majority is up. RUNBOOK.md, A node is lost."}
+            exp_annotations: {summary: "n3 is unreachable", action: "Check the node's log. The cluster keeps serving while a quorum is running. See docs/membership.md#a-node-is-down"}
       - eval_time: 3m
         alertname: SeatkeeperQuorumAtRisk
         exp_alerts:
           - exp_labels: {severity: critical}
-            exp_annotations: {summary: "One more lost node stops the cluster", action: "seatkeeper operator autopilot state says which node is lost: bring it back or replace it now. RUNBOOK.md, A node is lost."}
+            exp_annotations: {summary: "The cluster will stop if one more voter fails", action: "Run seatkeeper operator autopilot state to find the failed node, and start or replace it now. See docs/membership.md#a-node-is-down"}
       - eval_time: 7m
         alertname: SeatkeeperMemberUnhealthy
         exp_alerts:
           - exp_labels: {severity: warning}
-            exp_annotations: {summary: "A member is not healthy by what the leader sees", action: "seatkeeper operator autopilot state says which and since when: it does not answer, or does not keep up. RUNBOOK.md, A node is lost."}
-  - name: one of five lost leaves a margin
+            exp_annotations: {summary: "The leader reports an unhealthy member", action: "Run seatkeeper operator autopilot state to see which member is unreachable or lagging, and since when. See docs/membership.md#a-node-is-down"}
+  - name: one of five nodes is down, and the quorum is not at risk
     interval: 15s
     input_series:
       - {series: 'seatkeeper_cluster_is_leader{instance="n1"}', values: '1x40'}
@@ -75,7 +76,7 @@ tests:
       - {series: 'seatkeeper_cluster_failure_tolerance{instance="n2"}', values: '0x40'}
     alert_rule_test:
       - {eval_time: 5m, alertname: SeatkeeperQuorumAtRisk}
-  - name: a cluster of one has no margin to lose
+  - name: a single-node cluster does not raise the quorum alert
     interval: 15s
     input_series:
       - {series: 'seatkeeper_cluster_is_leader{instance="n1"}', values: '1x40'}
@@ -84,7 +85,7 @@ tests:
       - {series: 'seatkeeper_cluster_healthy{instance="n1"}', values: '1x40'}
     alert_rule_test:
       - {eval_time: 5m, alertname: SeatkeeperQuorumAtRisk}
-  - name: nobody leads
+  - name: the cluster has no leader
     interval: 5s
     input_series:
       - {series: 'seatkeeper_cluster_is_leader{instance="n1"}', values: '1x10 0x40'}
@@ -95,8 +96,8 @@ tests:
         alertname: SeatkeeperNoLeader
         exp_alerts:
           - exp_labels: {severity: critical}
-            exp_annotations: {summary: "No node leads: nothing can be checked out", action: "seatkeeper status says which nodes answer; a majority must reach each other on the Raft port. RUNBOOK.md, No leader."}
-  - name: leadership wanders
+            exp_annotations: {summary: "The cluster has no leader, so all checkouts fail", action: "Run seatkeeper status to see which nodes are reachable. A quorum of the nodes must reach each other on the Raft port. See docs/troubleshooting.md#no-leader"}
+  - name: the leader changes frequently
     interval: 1m
     input_series:
       - {series: 'seatkeeper_cluster_leaderships_total{instance="n1"}', values: '0+1x20'}
@@ -105,8 +106,8 @@ tests:
         alertname: SeatkeeperLeaderChanges
         exp_alerts:
           - exp_labels: {severity: warning}
-            exp_annotations: {summary: "Leadership changed more than three times in ten minutes", action: "Look for a slow disk, a full CPU or a network that loses packets on the leaders."}
-  - name: commits are slow, and time is lost
+            exp_annotations: {summary: "The leader changed more than three times in ten minutes", action: "Check the recent leaders for a slow disk, an overloaded CPU or packet loss. See docs/monitoring.md#alerts"}
+  - name: commits are slow, and the leader was unable to commit for a while
     interval: 1m
     input_series:
       - {series: 'seatkeeper_cluster_commit_seconds_bucket{instance="n1", le="0.25"}', values: '0+50x20'}
@@ -118,13 +119,13 @@ tests:
         alertname: SeatkeeperCommitSlow
         exp_alerts:
           - exp_labels: {severity: warning}
-            exp_annotations: {summary: "One entry in a hundred takes longer than 0.25 s to commit", action: "Usually the disk: fsync on the leader and on a majority is in each commit."}
+            exp_annotations: {summary: "More than 1% of log entries take longer than 0.25 s to commit", action: "Check the nodes' disks, because every commit waits for an fsync on a quorum of the nodes. See docs/troubleshooting.md#a-disk-is-full-slow-or-failing"}
       - eval_time: 15m
         alertname: SeatkeeperTimeLost
         exp_alerts:
           - exp_labels: {severity: warning}
-            exp_annotations: {summary: "The leader could not commit for more than ten seconds in its epoch", action: "Leases were lengthened by that time, none was lost. Look at disk and network of the leader."}
-  - name: a node has another ledger, and has ended
+            exp_annotations: {summary: "The current leader was unable to commit for more than ten seconds in total", action: "Check the leader's disk and network. Leases were extended by that time, and none was lost. See docs/monitoring.md#alerts"}
+  - name: a node's state has diverged, and the node has exited
     interval: 15s
     input_series:
       - {series: 'seatkeeper_cluster_ledgers_differing{instance="n1"}', values: '0x4 1x20'}
@@ -135,8 +136,8 @@ tests:
         alertname: SeatkeeperLedgersDiffer
         exp_alerts:
           - exp_labels: {severity: critical}
-            exp_annotations: {summary: "A node has another ledger than the others", action: "seatkeeper status names it: rebuild it. RUNBOOK.md, A node's ledger differs."}
-  - name: a node is behind, a disk is low, an alarm stands, a bug was met
+            exp_annotations: {summary: "A node's replicated state differs from that of the other nodes", action: "Run seatkeeper status to identify the node, and rebuild it. See docs/troubleshooting.md#the-state-of-a-node-has-diverged"}
+  - name: a lagging node, a nearly full disk, an active alarm, a failed backup and a server bug
     interval: 1m
     input_series:
       - {series: 'seatkeeper_applied_index{instance="n1"}', values: '50000x20'}
@@ -150,28 +151,28 @@ tests:
         alertname: SeatkeeperNodeBehind
         exp_alerts:
           - exp_labels: {severity: warning}
-            exp_annotations: {summary: "A node is more than 10,000 entries behind", action: "seatkeeper status shows which; its disk or network is too slow, or it was just replaced."}
+            exp_annotations: {summary: "A node is more than 10,000 log entries behind", action: "Run seatkeeper status to identify the node. Unless it has just joined, its disk or network is too slow. See docs/monitoring.md#alerts"}
       - eval_time: 8m
         alertname: SeatkeeperDiskLow
         exp_alerts:
           - exp_labels: {severity: critical, instance: n2}
-            exp_annotations: {summary: "The data disk of n2 is nearly full", action: "Free space: where no node has any, new checkouts are refused before the disks are full."}
+            exp_annotations: {summary: "The data disk of n2 is nearly full", action: "Free some space. If the disks of all nodes are nearly full, new checkouts are refused. See docs/troubleshooting.md#a-disk-is-full-slow-or-failing"}
       - eval_time: 8m
         alertname: SeatkeeperAlarm
         exp_alerts:
           - exp_labels: {severity: warning}
-            exp_annotations: {summary: "The cluster shows an alarm", action: "seatkeeper status prints it."}
+            exp_annotations: {summary: "The cluster has an active alarm", action: "Run seatkeeper doctor -q to see the alarm and its fix. See docs/monitoring.md#alarms"}
       - eval_time: 8m
         alertname: SeatkeeperBackupFails
         exp_alerts:
           - exp_labels: {severity: warning, instance: n1}
-            exp_annotations: {summary: "n1 cannot write its backups", action: "Its log says why: the folder, its space, its permissions."}
+            exp_annotations: {summary: "n1 cannot write its backups", action: "Read the node's log for the cause. Check that backups.dir exists, has free space and is writable. See docs/disaster-recovery.md#back-up-the-cluster"}
       - eval_time: 8m
         alertname: SeatkeeperBug
         exp_alerts:
           - exp_labels: {severity: critical, instance: n1}
-            exp_annotations: {summary: "n1 met a bug of the server", action: "The log has it, with where it was; please report it."}
-  - name: pools that are full, overused, waited for, or end soon
+            exp_annotations: {summary: "A request triggered a bug in the server on n1", action: "Find the panic and its stack trace in the node's log, and report it with the output file of seatkeeper debug bundle. See docs/monitoring.md#alerts"}
+  - name: a pool is full, is overused, has a wait queue and expires soon
     interval: 1m
     input_series:
       - {series: 'seatkeeper_pool_seats{tenant="t", vendor="v", feature="cad", version="1"}', values: '10x60'}
@@ -186,27 +187,27 @@ tests:
         alertname: SeatkeeperPoolFull
         exp_alerts:
           - exp_labels: {severity: info, tenant: t, feature: cad, version: "1"}
-            exp_annotations: {summary: "cad 1 (t) has had no free seat for 15 minutes", action: "seatkeeper leases --feature cad says who holds them."}
+            exp_annotations: {summary: "cad 1 (t) has had no free seat for 15 minutes", action: "Run seatkeeper leases --feature cad to see who holds the seats. See docs/troubleshooting.md#all-seats-are-in-use"}
       - eval_time: 40m
         alertname: SeatkeeperPoolOverused
         exp_alerts:
           - exp_labels: {severity: warning, tenant: t, feature: cad, version: "1"}
-            exp_annotations: {summary: "cad 1 (t) has more seats in use than are licensed now", action: "A licence became smaller or ended, or overdraft is used; nothing more is granted until seats come back."}
+            exp_annotations: {summary: "cad 1 (t) has more seats in use than are currently licensed", action: "Check whether a license shrank or expired, or whether overdraft seats are in use. Wait for seats to be released, or apply a new license. See docs/troubleshooting.md#a-license-must-be-replaced"}
       - eval_time: 40m
         alertname: SeatkeeperRequestsWait
         exp_alerts:
           - exp_labels: {severity: info, tenant: t, feature: cad, version: "1"}
-            exp_annotations: {summary: "Requests have waited for cad (t) for half an hour", action: "More seats, a cap, or a linger that is too long."}
+            exp_annotations: {summary: "The wait queue for cad (t) has not been empty for 30 minutes", action: "Run seatkeeper queue to list the waiting requests. Consider more seats, a cap per user or a shorter linger time. See docs/troubleshooting.md#all-seats-are-in-use"}
       - eval_time: 40m
         alertname: SeatkeeperLicenceEndsSoon
         exp_alerts:
           - exp_labels: {severity: warning, tenant: t, feature: cad, version: "1"}
-            exp_annotations: {summary: "5 seats of cad 1 (t) end in less than 14 days", action: "Ask the vendor for a new file; seatkeeper license apply takes it without a stop."}
+            exp_annotations: {summary: "5 seats of cad 1 (t) expire in less than 14 days", action: "Ask the vendor for a new license file, and install it with seatkeeper license apply. No restart is needed. See docs/troubleshooting.md#a-license-must-be-replaced"}
       - eval_time: 40m
         alertname: SeatkeeperOverloaded
         exp_alerts:
           - exp_labels: {severity: warning, class: ask, limit: tenant}
-            exp_annotations: {summary: "Requests of class ask are refused for want of room (tenant)", action: "A client that asks too often, or limits that are too small for this site: config, limits."}
+            exp_annotations: {summary: "Requests of class ask are being refused because of overload (limit: tenant)", action: "Look for a client that sends too many requests, or raise the limits in the configuration. See docs/troubleshooting.md#the-cluster-is-overloaded"}
   - name: a healthy cluster neither hides nor shares the alerts of others
     interval: 1m
     input_series:
@@ -236,7 +237,7 @@ tests:
           - {labels: '{alertname="SeatkeeperNoLeader", cluster="down"}', value: 1}
           - {labels: '{alertname="SeatkeeperNodeDown", cluster="down"}', value: 1}
           - {labels: '{alertname="SeatkeeperNoLeader", cluster="gone"}', value: 1}
-  - name: a busy cluster changes its leader between the scrapes of two nodes, each once a minute
+  - name: a busy cluster changes its leader between the once-a-minute scrapes of two nodes
     interval: 15s
     input_series:
       - {series: 'seatkeeper_cluster_is_leader{job="seatkeeper", cluster="a", instance="a1"}', values: '1 _x3 0 _x3 0 _x3 0 _x3 0'}
@@ -247,7 +248,7 @@ tests:
       - expr: count by (alertname, cluster, kind) (count_over_time(ALERTS{alertstate="firing"}[4m]))
         eval_time: 4m
         exp_samples: []
-  - name: two clusters under the same labels
+  - name: two clusters have the same labels
     interval: 1m
     input_series:
       - {series: 'seatkeeper_cluster_info{job="seatkeeper", cluster="a", instance="a1", cluster_id="1"}', values: '1x20'}
@@ -257,4 +258,4 @@ tests:
         alertname: SeatkeeperClustersMixed
         exp_alerts:
           - exp_labels: {severity: warning, job: seatkeeper, cluster: a}
-            exp_annotations: {summary: "Several clusters have the same labels, and hide each other's alerts", action: "Give the targets of each their own label cluster: metrics.md."}
+            exp_annotations: {summary: "Several clusters have the same labels, so they can hide each other's alerts", action: "Give the scrape targets of each cluster their own value of the cluster label. See docs/metrics.md#monitor-several-clusters"}

@@ -35,13 +35,13 @@ var drillProfile = lease.Profile{Lifespan: 6 * time.Second, Grace: 2 * time.Minu
 // drillHolders hold a seat all the time.
 const drillHolders = 4
 
-// drill is a cluster with TLS and tokens whose operator works through the runbook.
+// drill is a cluster with TLS and tokens on which the operating procedures are tested.
 type drill struct {
 	*secureStory
 	admin map[string]string // the settings of the operator
 }
 
-// The pages of the runbook, one after the other, on one cluster under clients: a node is
+// This test runs the operating procedures of the manual on one cluster under client load: a node is
 // lost and replaced, certificates and the gossip key are rotated, a backup is taken,
 // everything is destroyed and restored, and the nodes are upgraded one by one to a build
 // that knows a command more. Who holds a seat holds the same one at the end, no seat has two
@@ -230,7 +230,7 @@ func (d *drill) changeConfig(n, from *dev.Node, change func(*config.Config)) {
 	}
 }
 
-// loseAndReplace is the page "Replace a node".
+// loseAndReplace follows "Replace a node" in docs/membership.md.
 func (d *drill) loseAndReplace() {
 	d.t.Helper()
 	leader := d.ready(d.admin)

@@ -144,15 +144,30 @@ func (s *site) step(name string, do func()) {
 	s.t.Logf("%s: %.1f s", name, time.Since(began).Seconds())
 }
 
-// blocks are the blocks of commands on a page of the runbook.
-func (s *site) blocks(title string) []string {
-	return shellBlocks(sectionOf(s.t, "docs/runbook.md", title))
+// procedurePages are the pages of the manual whose procedures the site tests follow.
+var procedurePages = []string{"troubleshooting.md", "membership.md", "disaster-recovery.md", "upgrades.md", "tls.md", "authentication.md"}
+
+// section returns the text under a second-level heading, which must be on exactly one of the procedurePages.
+func (s *site) section(title string) string {
+	s.t.Helper()
+	pages := slices.DeleteFunc(slices.Clone(procedurePages), func(page string) bool {
+		return !strings.Contains(string(readAll(s.t, "../../../docs/"+page)), "\n## "+title+"\n")
+	})
+	if len(pages) != 1 {
+		s.t.Fatalf("want exactly one page with the section %q, found %q", title, pages)
+	}
+	return sectionOf(s.t, "docs/"+pages[0], title)
 }
 
-// quote returns the first command in the text of a page that begins with a prefix.
+// blocks returns the shell blocks of a section.
+func (s *site) blocks(title string) []string {
+	return shellBlocks(s.section(title))
+}
+
+// quote returns the first inline command of a section that begins with prefix.
 func (s *site) quote(title, prefix string) string {
 	s.t.Helper()
-	codes := regexp.MustCompile("(?s)```.*?```|`[^`]*`").FindAllString(sectionOf(s.t, "docs/runbook.md", title), -1)
+	codes := regexp.MustCompile("(?s)```.*?```|`[^`]*`").FindAllString(s.section(title), -1)
 	at := slices.IndexFunc(codes, func(code string) bool { return strings.HasPrefix(code, "`"+prefix) })
 	if at < 0 {
 		s.t.Fatalf("%q has no command %q", title, prefix)
@@ -178,10 +193,10 @@ func (s *site) install(changes ...string) {
 	s.sh(adapt(blocks[2]) + "\nseatkeeper checkout cad --user ann --host ws1")
 }
 
-// setUp follows "Set up another machine".
+// setUp follows "Set up a new machine".
 func (s *site) setUp(machine int) {
 	s.t.Helper()
-	s.sh(strings.ReplaceAll(strings.Join(s.blocks("Set up another machine"), "")+
+	s.sh(strings.ReplaceAll(strings.Join(s.blocks("Set up a new machine"), "")+
 		"\nSEATKEEPER_ADDR=$SEATKEEPER_ADDR,https://node-4.example.com:7800", "node-4", fmt.Sprint("node-", machine)))
 }
 

@@ -83,7 +83,7 @@ func copyPair(pair, machine string) string {
 }
 
 func TestSiteGetsNewAddresses(t *testing.T) {
-	const page = "All addresses change"
+	const page = "Change the addresses of all nodes"
 	s := newSite(t)
 	s.install()
 	s.healthy(3)
@@ -153,13 +153,13 @@ func TestSiteReplacesMovesAndRecoversNodes(t *testing.T) {
 		s.healthy(3)
 	})
 	s.step("rebuild", func() {
-		const page = "A node's ledger differs"
+		const page = "The state of a node has diverged"
 		s.sh(on("systemctl stop seatkeeper"+s.blocks(page)[0], 5))
 		s.sh(strings.ReplaceAll(s.quote(page, "seatkeeper operator"), "node-3", "node-5"))
 		s.healthy(3)
 	})
 	s.step("recover", func() {
-		const page = "A majority is lost for good"
+		const page = "Recover from a lost quorum"
 		s.sh(on(s.quote(page, "systemctl disable"), 4, 5))
 		s.sh(on(s.quote(page, "systemctl stop")+s.blocks(page)[0]+strings.Replace(s.blocks(page)[1], "recover", "recover --yes", 1), 1))
 		s.sh(on(s.quote(page, "mv")+";"+s.quote(page, "systemctl enable"), 4, 5))
@@ -176,15 +176,15 @@ func TestSiteOnQuietDays(t *testing.T) {
 	s.until(on(journal, 1), ":{}", 0)
 	s.step("lost tokens", func() {
 		s.lead(2)
-		s.sh(on(s.blocks("The tokens of all admins are lost")[0]+" >/root/admin.token", 2))
+		s.sh(on(s.blocks("Recover from lost admin tokens")[0]+" >/root/admin.token", 2))
 	})
 	s.step("backup by cron", func() {
 		// Cron ends a command at the first % without a backslash.
-		line := regexp.MustCompile(`crontab\n(?:\S+ ){5}((?:\\%|[^%\n])*)`).FindStringSubmatch(sectionOf(t, "docs/runbook.md", "Restore a backup"))
+		line := regexp.MustCompile(`crontab\n(?:\S+ ){5}((?:\\%|[^%\n])*)`).FindStringSubmatch(s.section("Back up the cluster"))
 		s.sh(on(strings.ReplaceAll(line[1], `\%`, "%")+"; seatkeeper snapshot inspect /root/seatkeeper-2*.snap", 2))
 	})
 	s.step("certificate and audit log", func() {
-		const page = "Rotate certificates and keys"
+		const page = "Rotate certificates"
 		s.sh("(cd pki; " + s.quote(page, "seatkeeper tls") + ")\n" + copyPair("pki/node-1", "node-1"))
 		s.sh(on("mv "+auditLog+" /var/log/old;"+s.quote(page, "systemctl"), 1))
 		s.until(on("seatkeeper audit verify /var/log/old "+auditLog, 1), "ok:", 1)
@@ -193,10 +193,10 @@ func TestSiteOnQuietDays(t *testing.T) {
 	})
 	s.step("pages that only look", func() {
 		for page, commands := range map[string][]string{
-			"Who holds all the seats":              {"leases", "usage", "denials", "kill"},
-			"Clients intermittently lose licences": {"monitor"},
-			"A client cannot obtain a licence":     {"policy"},
-			"Upgrade":                              {"operator upgrade", "snapshot"},
+			"All seats are in use":                    {"leases", "usage", "denials", "kill"},
+			"Clients intermittently lose their seats": {"monitor"},
+			"A user was denied a seat":                {"policy"},
+			"Upgrade a cluster":                       {"operator upgrade", "snapshot"},
 		} {
 			for _, command := range commands {
 				s.sh(s.quote(page, "seatkeeper "+command))
@@ -204,7 +204,7 @@ func TestSiteOnQuietDays(t *testing.T) {
 		}
 	})
 	s.step("mixed gossip", func() {
-		setUp, rotate := s.blocks("Set up another machine"), s.quote("The gossip of two clusters has mixed", "seatkeeper")
+		setUp, rotate := s.blocks("Set up a new machine"), s.quote("Two clusters share their gossip", "seatkeeper")
 		s.sh(setUp[0] + "\nsed -i 's/expect: 3/expect: 1/; s/^join/#join/' node-4.yaml" + setUp[1])
 		s.until(on("seatkeeper health --config "+nodeConfig, 4), "\n", 1)
 		s.sh(on(editConfig("s/expect: 1/expect: 0/; s/#join/join/")+"; systemctl restart seatkeeper", 4))

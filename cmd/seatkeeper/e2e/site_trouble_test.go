@@ -20,24 +20,24 @@ func TestSiteFindsCausesByTheRunbook(t *testing.T) {
 	s.healthy(3)
 	s.sh("cp floating.lic FILE; seatkeeper checkout cad -n 4 --user bob --host ws2")
 
-	page := "A client cannot obtain a licence"
+	page := "A user was denied a seat"
 	s.says("seatkeeper checkout cad --user eve", "5 of 5")
 	s.says(s.quote(page, "seatkeeper denials"), "no_seats")
 	s.says(s.quote(page, "seatkeeper doctor -q"), "all 5 seats are taken")
 	s.says(s.quote(page, "seatkeeper doctor FILE"), "FILE: licence L-1 of acme may be applied")
 	s.sh(s.quote(page, "seatkeeper policy show"))
 
-	page = "Who holds all the seats"
+	page = "All seats are in use"
 	s.says(s.quote(page, "seatkeeper leases"), "ws2")
 	s.says(s.quote(page, "seatkeeper kill"), "ws1")
 	s.sh("seatkeeper kill --user bob")
 	s.says(s.quote(page, "seatkeeper usage"), "bob")
 
-	page = "A licence is to be changed"
+	page = "A license must be replaced"
 	s.says(s.quote(page, "seatkeeper license inspect"), "L-1")
 	s.says(s.quote(page, "seatkeeper license apply")+" "+s.quote(page, "--replace")+" && echo done", "done")
 
-	page = "A program behind an agent has no seat"
+	page = "A program that uses the agent has no seat"
 	status := s.quote(page, "seatkeeper agent status")
 	s.sh("mount -t tmpfs none /run; mkdir /run/seatkeeper-agent")
 	s.says(status, "no agent listens")
@@ -45,11 +45,11 @@ func TestSiteFindsCausesByTheRunbook(t *testing.T) {
 	s.says(status+" && echo answers", "answers")
 
 	s.lead(1)
-	s.says("SEATKEEPER_ADDR=https://node-1.example.com:7800 "+s.quote("Clients intermittently lose licences", "seatkeeper monitor"), "leading")
-	s.says(s.quote("Anything else: ask the doctor", "seatkeeper debug bundle")+" && ls", ".tar.gz")
+	s.says("SEATKEEPER_ADDR=https://node-1.example.com:7800 "+s.quote("Clients intermittently lose their seats", "seatkeeper monitor"), "leading")
+	s.says(s.quote("Run the doctor and collect logs", "seatkeeper debug bundle")+" && ls", ".tar.gz")
 
 	s.sh(on("systemctl power-cut", 3))
-	s.says(s.quote("A node is lost", "seatkeeper operator autopilot"), "Failure Tolerance: 0")
+	s.says(s.quote("A node is down", "seatkeeper operator autopilot"), "Failure Tolerance: 0")
 	s.sh(on("systemctl power-cut", 2))
 	s.says(s.quote("No leader", "seatkeeper status")+" || echo exit $?", "exit 2")
 	s.says(s.quote("No leader", "seatkeeper doctor"), "1 of 3 voters answer")
@@ -64,7 +64,7 @@ func TestSiteMendsANodeByTheRunbook(t *testing.T) {
 	s.install()
 	s.healthy(3)
 	s.step("loopback", func() {
-		const page = "The server is reachable by localhost but not by its address"
+		const page = "The server is reachable only on localhost"
 		s.sh(on("cp "+nodeConfig+" /root/config;"+editConfig("/^api:/d")+"; systemctl restart seatkeeper", 2))
 		s.says("seatkeeper doctor -q", "connection refused")
 		s.says(on(s.quote(page, "seatkeeper doctor"), 2), "bound to loopback only: node-2")
@@ -73,7 +73,7 @@ func TestSiteMendsANodeByTheRunbook(t *testing.T) {
 		s.says(s.quote(page, "seatkeeper members"), "node-2.example.com:7800")
 	})
 	s.step("expired certificate", func() {
-		const page = "An expired certificate"
+		const page = "A certificate has expired"
 		s.redateCertificate("node-1", -48*time.Hour)
 		s.says(on("systemctl restart seatkeeper", 1), "has expired")
 		s.says(on(s.quote(page, "seatkeeper doctor")+" --config "+nodeConfig, 1), "expired on")
@@ -82,10 +82,10 @@ func TestSiteMendsANodeByTheRunbook(t *testing.T) {
 		s.healthy(3)
 	})
 	s.step("full disk", func() {
-		const page = "The disk is nearly full, slow, or broken"
+		const page = "A disk is full, slow or failing"
 		s.sh(on("! cat /dev/zero >/var/lib/backups", 3))
 		s.says(on("systemctl restart seatkeeper", 3), "is full")
-		s.says(on(s.quote(page, "seatkeeper doctor")+" --config "+nodeConfig, 3), "FAIL  disk")
+		s.says(on(s.quote(page, "seatkeeper doctor --config"), 3), "FAIL  disk")
 		s.sh(on(s.quote(page, "du")+"; rm /var/lib/backups;"+s.quote(page, "systemctl"), 3))
 		s.healthy(3)
 		s.until(s.quote(page, "seatkeeper doctor -q"), "disk/space", 0)

@@ -154,9 +154,9 @@ var plantedFaults = []plantedFault{
 	// Who may ask.
 	{name: "token missing", plant: func(w *doctorWorld) {
 		for _, n := range w.nodes {
-			n.refuse = clitest.ProblemError(codes.Unauthenticated, "unauthenticated", "this cluster wants a token")
+			n.refuse = clitest.ProblemError(codes.Unauthenticated, "unauthenticated", `this cluster requires an access token; send it as "Authorization: Bearer TOKEN"`)
 		}
-	}, level: doctor.LevelFail, check: "token", what: "wants a token", do: "SEATKEEPER_TOKEN", code: 1},
+	}, level: doctor.LevelFail, check: "token", what: "requires an access token", do: "SEATKEEPER_TOKEN", code: 1},
 	{name: "token of a role that is not enough", plant: func(w *doctorWorld) {
 		w.nodes[0].refuse = clitest.ProblemError(codes.PermissionDenied, "forbidden", "a token with the role viewer may not do this")
 	}, level: doctor.LevelFail, check: "token", what: "role viewer", do: "--role operator", code: 1},
@@ -300,8 +300,8 @@ var plantedFaults = []plantedFault{
 	{name: "disk that fills up", plant: func(w *doctorWorld) {
 		w.nodes[1].who.Disk.FreeBytes, w.nodes[1].who.Disk.NearlyFull = 7<<30, proto.Bool(false)
 	}, level: doctor.LevelWarn, check: "disk/space", what: "7.0 GiB free of 100.0 GiB (7 %)", do: "free space"},
-	{name: "disk that hangs", plant: func(w *doctorWorld) { w.nodes[1].who.Disk.Error = "the disk has not answered for 3s: is it hung?" },
-		level: doctor.LevelFail, check: "disk", what: "is it hung", do: "dmesg", code: 1},
+	{name: "disk that hangs", plant: func(w *doctorWorld) { w.nodes[1].who.Disk.Error = "the disk did not respond within 3s and may be hung" },
+		level: doctor.LevelFail, check: "disk", what: "may be hung", do: "dmesg", code: 1},
 	{name: "too few open files", plant: func(w *doctorWorld) { w.nodes[1].who.Limits.OpenFiles = 1024 },
 		level: doctor.LevelWarn, check: "limits", what: "node-2 can open 1024 files", do: "LimitNOFILE"},
 	{name: "alarm", plant: func(w *doctorWorld) { w.nodes[1].who.Alarms = []string{"the calendar jumped"} },
@@ -568,11 +568,11 @@ func TestDoctorTellsOfAClockThatIsSteered(t *testing.T) {
 	}
 }
 
-// Each finding that the runbook quotes must be, in full, a finding that doctor reports for
+// Each finding that docs/troubleshooting.md quotes must be, in full, a finding that doctor reports for
 // one of the planted faults.
 func TestRunbookQuotesWhatDoctorSays(t *testing.T) {
 	t.Parallel()
-	text, err := os.ReadFile("../../../../docs/runbook.md")
+	text, err := os.ReadFile("../../../../docs/troubleshooting.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -600,13 +600,13 @@ func TestRunbookQuotesWhatDoctorSays(t *testing.T) {
 					}
 				}
 			}
-			t.Errorf("the runbook quotes %q, but for the matching planted faults doctor reports %q", q[3], reported)
+			t.Errorf("docs/troubleshooting.md quotes %q, but for the matching planted faults doctor reports %q", q[3], reported)
 		})
 	}
 }
 
 // withoutExampleValues replaces the numbers, addresses, host name and data directory that
-// differ between the runbook's examples and the test cluster.
+// differ between the page's examples and the test cluster.
 func withoutExampleValues(s string) string {
 	s = strings.NewReplacer("keeper.example.com", "no-such-host.invalid", "/var/lib/seatkeeper", "/d").Replace(s)
 	return regexp.MustCompile(`[0-9]+([.:-][0-9]+)*`).ReplaceAllString(s, "#")
