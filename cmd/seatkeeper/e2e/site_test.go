@@ -91,7 +91,7 @@ func TestSiteGetsNewAddresses(t *testing.T) {
 	s.until(on(journal, 1, 2, 3), " ready:", 3)
 	s.step("from corrected names to a healthy cluster", func() {
 		s.resolveTo("10.9.1")
-		s.until(on(journal, 1, 2, 3), "the name of this node has a new address", 3)
+		s.until(on(journal, 1, 2, 3), "advertised host name resolves to a new address", 3)
 		s.healthy(3)
 	})
 
@@ -189,7 +189,7 @@ func TestSiteOnQuietDays(t *testing.T) {
 		s.sh(on("mv "+auditLog+" /var/log/old;"+s.quote(page, "systemctl"), 1))
 		s.until(on("seatkeeper audit verify /var/log/old "+auditLog, 1), "ok:", 1)
 		s.until(on(journal, 1), "config reloaded", 1)
-		s.until(on(journal, 1), "not reloaded", 0)
+		s.until(on(journal, 1), "failed to reload", 0)
 	})
 	s.step("pages that only look", func() {
 		for page, commands := range map[string][]string{
@@ -208,9 +208,9 @@ func TestSiteOnQuietDays(t *testing.T) {
 		s.sh(setUp[0] + "\nsed -i 's/expect: 3/expect: 1/; s/^join/#join/' node-4.yaml" + setUp[1])
 		s.until(on("seatkeeper health --config "+nodeConfig, 4), "\n", 1)
 		s.sh(on(editConfig("s/expect: 1/expect: 0/; s/#join/join/")+"; systemctl restart seatkeeper", 4))
-		s.until("seatkeeper status", "is of another cluster", 1)
+		s.until("seatkeeper status", "belongs to another cluster", 1)
 		s.sh(rotate)
-		s.until("seatkeeper status", "is of another cluster", 0)
+		s.until("seatkeeper status", "belongs to another cluster", 0)
 
 		keys := s.sh("seatkeeper operator gossip list-keys")
 		s.sh(on("systemctl stop seatkeeper", 3))

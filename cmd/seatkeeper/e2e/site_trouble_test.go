@@ -23,8 +23,8 @@ func TestSiteFindsCausesByTheRunbook(t *testing.T) {
 	page := "A user was denied a seat"
 	s.says("seatkeeper checkout cad --user eve", "5 of 5")
 	s.says(s.quote(page, "seatkeeper denials"), "no_seats")
-	s.says(s.quote(page, "seatkeeper doctor -q"), "all 5 seats are taken")
-	s.says(s.quote(page, "seatkeeper doctor FILE"), "FILE: licence L-1 of acme may be applied")
+	s.says(s.quote(page, "seatkeeper doctor -q"), "no seats available (5 licensed")
+	s.says(s.quote(page, "seatkeeper doctor FILE"), "FILE: license L-1 from acme can be applied")
 	s.sh(s.quote(page, "seatkeeper policy show"))
 
 	page = "All seats are in use"
@@ -40,7 +40,7 @@ func TestSiteFindsCausesByTheRunbook(t *testing.T) {
 	page = "A program that uses the agent has no seat"
 	status := s.quote(page, "seatkeeper agent status")
 	s.sh("mount -t tmpfs none /run; mkdir /run/seatkeeper-agent")
-	s.says(status, "no agent listens")
+	s.says(status, "no agent is listening")
 	s.sh("seatkeeper agent --socket /run/seatkeeper-agent/agent.sock --state-dir agent >agent.log 2>&1 &")
 	s.says(status+" && echo answers", "answers")
 
@@ -52,7 +52,7 @@ func TestSiteFindsCausesByTheRunbook(t *testing.T) {
 	s.says(s.quote("A node is down", "seatkeeper operator autopilot"), "Failure Tolerance: 0")
 	s.sh(on("systemctl power-cut", 2))
 	s.says(s.quote("No leader", "seatkeeper status")+" || echo exit $?", "exit 2")
-	s.says(s.quote("No leader", "seatkeeper doctor"), "1 of 3 voters answer")
+	s.says(s.quote("No leader", "seatkeeper doctor"), "1 of 3 voters reachable")
 	s.sh(on("systemctl boot", 2, 3))
 	s.healthy(3)
 }
