@@ -1,33 +1,33 @@
 #!/bin/sh
-# A program under licence in POSIX shell: three calls to the agent on this machine.
+# An example client of the local agent in POSIX shell. It holds a seat while a command runs.
 #
 #   client.sh FEATURE COMMAND…
 #
-# The seat goes with this shell (pid $$): should it be killed, the agent returns the seat.
-# Needs curl. SEATKEEPER_AGENT_SOCKET names the socket.
+# The seat is tied to this shell's process id, so the agent releases it even if the shell is killed.
+# The script requires curl. Set SEATKEEPER_AGENT_SOCKET if the agent's socket is not at the default path.
 set -eu
 socket=${SEATKEEPER_AGENT_SOCKET:-/run/seatkeeper-agent/agent.sock}
 feature=$1
 shift
 agent() { curl --silent --show-error --fail-with-body --unix-socket "$socket" "$@"; }
 
-# 1. Take a seat, waiting up to a minute for a free one. A job uses what was booked for it.
+# Check out a seat, waiting up to a minute for a free one. Inside a job, use the job's booking.
 booking=$(printf %s "${SEATKEEPER_BOOKING:-}" | sed 's/["\\]/\\&/g')
 job="\"booking\":\"$booking\",\"booking_optional\":true"
 if ! answer=$(agent --data "{\"feature\":\"$feature\",\"pid\":$$,\"wait_ms\":60000,$job}" http://agent/v1/checkout); then
-	echo "no seat of $feature: $answer" >&2
+	echo "cannot check out a seat of $feature: $answer" >&2
 	exit 75
 fi
-# 3. Give it back at the end, whatever the end is.
+# Check the seat in when the script exits, even after an error.
 trap 'agent --data "{\"pid\":$$}" http://agent/v1/checkin >/dev/null' EXIT
 
 "$@"
 
-# 2. Ask whether it is still ours, as often as it matters.
+# Verify that the seat is still valid. A long-running program should do this regularly.
 case $(agent "http://agent/v1/session?pid=$$") in
 *'"valid":true'*) ;;
 *)
-	echo "the seat of $feature was lost while the command ran" >&2
+	echo "the seat of $feature was lost while the command was running" >&2
 	exit 1
 	;;
 esac

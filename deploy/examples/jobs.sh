@@ -1,8 +1,9 @@
 # shellcheck shell=sh
-# What the scripts of all job schedulers share.
+# Settings and functions that the scripts of all job schedulers share.
 #
-# Some schedulers run them with the environment of the job, which its owner chooses. So no setting
-# comes from there: the token must not go to an address or a program of that choice.
+# Some schedulers run the scripts with the job's environment, which the job's owner controls. The scripts
+# therefore take no settings from the environment. Otherwise a user could have the access token sent to
+# their own server or program.
 set -fu
 SETTINGS=/etc/seatkeeper-jobs.env
 PATH=/usr/local/bin:/usr/bin:/bin
@@ -13,13 +14,13 @@ BOOK_FOR=15m
 # shellcheck source=/dev/null
 . "$SETTINGS"
 
-# The statuses of book: the job should be tried again, or it asks for what it cannot have.
+# Return codes of book. LATER means that the job should be requeued, and NEVER that it cannot get its seats.
 LATER=1
 NEVER=2
 
-# ask ARGUMENT… runs a command of Seatkeeper with the settings alone.
+# ask ARGUMENT… runs a Seatkeeper command in an environment that has only the settings.
 ask() {
-	# shellcheck disable=SC2016 # the inner shell expands them
+	# shellcheck disable=SC2016 # the inner shell expands these variables
 	env -i PATH="$PATH" /bin/sh -c 'set -a; . "$0"; exec "$@"' "$SETTINGS" "$PROGRAM" --output table "$@" </dev/null
 }
 
@@ -31,7 +32,8 @@ is_feature() {
 	return 1
 }
 
-# book JOB USER RESOURCES books those of the resources, a list of NAME or NAME=COUNT, that are FEATURES.
+# book JOB USER RESOURCES books a job's seats. RESOURCES is a list of NAME or NAME=COUNT.
+# Names that are not in FEATURES are ignored.
 book() {
 	seats=
 	for resource in $(printf %s "$3" | tr , ' '); do
@@ -42,20 +44,20 @@ book() {
 	[ -n "$seats" ] || return 0
 	answer=$(ask booking create --user="$2" --for "$BOOK_FOR" --wait "$WAIT" -- "$1" "${seats#,}" 2>&1) && return 0
 	printf '%s\n' "$answer" >&2
-	logger -t seatkeeper-jobs -- "$1: $answer" 2>/dev/null # most schedulers drop the output
+	logger -t seatkeeper-jobs -- "$1: $answer" 2>/dev/null # most schedulers discard a script's output
 	case $answer in
 	*' too_many_requested: '* | *' excluded: '* | *' not_included: '*) return "$NEVER" ;;
 	esac
-	return "$LATER" # also for an outage or a wrong token, which must cost nobody a job
+	return "$LATER" # an outage or an invalid access token must not terminate the job
 }
 
-# unbook JOB returns the seats of a job that is over. It does not fail, because schedulers would
-# punish job or host for that, and the booking runs out anyway.
+# unbook JOB releases the seats of a finished job. It always succeeds, because a scheduler would
+# mark the job or the host as failed, and the booking expires anyway.
 unbook() {
 	ask booking cancel --if-exists --take-back -- "$1" >/dev/null || true
 }
 
-# extend reads the names of living jobs, one a line, and extends the bookings that they have.
+# extend reads the names of active jobs from stdin, one per line, and extends their bookings.
 extend() {
 	bookings=$(ask booking list) || return
 	{
@@ -66,7 +68,7 @@ extend() {
 	done
 }
 
-# free_seats FEATURE prints one number: 0 if the cluster gives none.
+# free_seats FEATURE prints the number of free seats, or 0 if the request fails.
 free_seats() {
 	ask free -- "$1" || echo 0
 }

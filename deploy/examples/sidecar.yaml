@@ -1,8 +1,8 @@
-# A program under licence in a pod, with the agent beside it. The two share a folder for
-# the socket. The program holds its seat by an open connection (POST /v1/hold), so it needs
-# no shared process namespace: when its container dies, the connection ends and the seat is
-# free. The agent's state is on a volume that lives as long as the pod, so a restart of its
-# container keeps the seats.
+# A pod that runs a licensed program with the agent as a sidecar. The two containers share a
+# volume for the agent's socket. The program holds its seat by keeping a connection open
+# (POST /v1/hold), so the pod needs no shared process namespace. When the program's container
+# exits, the connection closes and the agent releases the seat. The agent's state is on a volume
+# that lasts as long as the pod, so seats survive a restart of the agent's container.
 apiVersion: v1
 kind: Pod
 metadata:
@@ -13,8 +13,8 @@ spec:
     runAsNonRoot: true
     runAsUser: 10001
     fsGroup: 10001
-  # An init container that always restarts is a sidecar: it is there before the program, and
-  # ends after it.
+  # An init container that always restarts is a sidecar. It starts before the program
+  # and stops after it.
   initContainers:
     - name: agent
       image: seatkeeper:latest
@@ -27,7 +27,7 @@ spec:
           value: /etc/seatkeeper/ca.pem
         - name: SEATKEEPER_TOKEN
           valueFrom: {secretKeyRef: {name: seatkeeper-client, key: token}}
-        # Share groups count by user and host: here a pod is a host.
+        # Seats are shared by user and host. Using the pod's name makes each pod a separate host.
         - name: SEATKEEPER_AGENT_HOST
           valueFrom: {fieldRef: {fieldPath: metadata.name}}
       startupProbe:
@@ -48,7 +48,7 @@ spec:
   containers:
     - name: solver
       image: example/solver:latest
-      # The first line of the answer is the seat; the connection stays open while it solves.
+      # The first line of the response reports the checkout. The connection stays open while the solver runs.
       command: [sh, -c]
       args:
         - |

@@ -1,4 +1,5 @@
 # shellcheck shell=sh
-# Leads the programs of a job to its seats: PBS starts jobs in a login shell. Jobs of csh users
-# and those of "qsub -- PROGRAM" do not read this file, and must set the variable themselves.
+# Sets SEATKEEPER_BOOKING, so that a job's programs use its booked seats. PBS starts each job in a
+# login shell, which reads this file. Jobs that use csh or are submitted with "qsub -- PROGRAM" do
+# not read it, and must set the variable themselves.
 [ -z "${PBS_JOBID:-}" ] || export SEATKEEPER_BOOKING="pbs-$PBS_JOBID"
