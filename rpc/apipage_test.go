@@ -25,25 +25,25 @@ func readText(t *testing.T, name string) string {
 	return string(text)
 }
 
-// comparePage compares rows of docs/api.md, by their first cell, with what the code says.
-func comparePage(t *testing.T, row string, want map[string]string) {
+// comparePage compares the table rows of a page, by their first cell, with what the code says.
+func comparePage(t *testing.T, page, row string, want map[string]string) {
 	t.Helper()
 	listed := map[string]bool{}
-	for _, m := range regexp.MustCompile("(?m)^\\| `"+row).FindAllStringSubmatch(readText(t, "../docs/api.md"), -1) {
+	for _, m := range regexp.MustCompile("(?m)^\\| `"+row).FindAllStringSubmatch(readText(t, "../"+page), -1) {
 		name, got := m[1], strings.Join(m[2:], " ")
 		if is, ok := want[name]; !ok {
-			t.Errorf("docs/api.md lists %s, which is gone", name)
+			t.Errorf("%s lists %s, which is gone", page, name)
 		} else if got != is {
-			t.Errorf("docs/api.md has %q for %s, the code %q", got, name, is)
+			t.Errorf("%s has %q for %s, the code %q", page, got, name, is)
 		}
 		if listed[name] {
-			t.Errorf("docs/api.md lists %s twice", name)
+			t.Errorf("%s lists %s twice", page, name)
 		}
 		listed[name] = true
 	}
 	for name, is := range want {
 		if !listed[name] {
-			t.Errorf("docs/api.md has no row for %s (%s)", name, is)
+			t.Errorf("%s has no row for %s (%s)", page, name, is)
 		}
 	}
 }
@@ -109,7 +109,7 @@ func TestAPIPageHasEveryCallWithItsRoles(t *testing.T) {
 	if len(want) < 55 {
 		t.Fatalf("%d calls found: a pattern misses them", len(want))
 	}
-	comparePage(t, "([A-Z]+ /[^`]+|[A-Z]\\w+\\.\\w+)` \\| [^|]+ \\| ([^|]+) \\|$", want)
+	comparePage(t, "docs/api.md", "([A-Z]+ /[^`]+|[A-Z]\\w+\\.\\w+)` \\| [^|]+ \\| ([^|]+) \\|$", want)
 }
 
 func TestAPIPageHasEveryRole(t *testing.T) {
@@ -120,7 +120,7 @@ func TestAPIPageHasEveryRole(t *testing.T) {
 		}
 		want[role.String()] = ""
 	}
-	comparePage(t, "([a-z]+)` \\| [^|]+ \\| [^|]+ \\|$", want)
+	comparePage(t, "docs/authentication.md", "([a-z]+)` \\| [^|]+ \\| [^|]+ \\|$", want)
 }
 
 func TestAPIPageHasEveryReason(t *testing.T) {
@@ -132,5 +132,5 @@ func TestAPIPageHasEveryReason(t *testing.T) {
 		}
 		want[string(reason)] = fmt.Sprintf("%d %s %s", look.HTTP, apierror.CodeName(look.Code), flexNet)
 	}
-	comparePage(t, "([a-z_]+)` \\| (\\d+) \\| `([A-Z_]+)` \\| (\\S+) \\| [^|]+ \\| [^|]+ \\|$", want)
+	comparePage(t, "docs/errors.md", "([a-z_]+)` \\| (\\d+) \\| `([A-Z_]+)` \\| (\\S+) \\| [^|]+ \\| [^|]+ \\|$", want)
 }

@@ -112,7 +112,7 @@ func indented(page string) (blocks []string) {
 	return blocks
 }
 
-// The page's ten minutes, to the letter but for ports and folders that are the test's own.
+// The page's quick start is run as written, except that the test uses its own ports and directories.
 func TestAgentsPageIsFollowedToTheLetter(t *testing.T) {
 	inFull(t)
 	t.Parallel()
@@ -120,7 +120,7 @@ func TestAgentsPageIsFollowedToTheLetter(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, page, _ := strings.Cut(string(text), "\n## Ten minutes\n")
+	_, page, _ := strings.Cut(string(text), "\n## Quick start\n")
 	page, _, found := strings.Cut(page, "\n## ")
 	blocks := indented(regexp.MustCompile("(?s)```.*?```").ReplaceAllString(page, ""))
 	if !found || len(blocks) != 6 {
@@ -209,7 +209,7 @@ func sameKeys(t *testing.T, where string, want, got any) {
 		a, b := slices.Sorted(maps.Keys(want)), slices.Sorted(maps.Keys(got))
 		b = slices.DeleteFunc(b, func(k string) bool { return k == "cluster_session_id" }) // for operators
 		if !slices.Equal(a, b) {
-			t.Errorf("the page shows %v in %q, the agent answers %v", a, where, b)
+			t.Errorf("the page shows %v in %q, but the response has %v", a, where, b)
 		}
 		for k := range want {
 			sameKeys(t, where+"."+k, want[k], got[k])

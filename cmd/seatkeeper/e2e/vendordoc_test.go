@@ -17,8 +17,8 @@ import (
 	"github.com/seatkeeper/seatkeeper/rpc/client"
 )
 
-// Every file of the page is written and every line typed. Only the port is the test's own, and the
-// module comes from this tree.
+// The test writes every file on the page and runs every command. It uses its own port, and replaces
+// "go mod tidy", which needs the network, with commands that resolve the imports from the module cache.
 func TestVendorsPageIsFollowedToTheLetter(t *testing.T) {
 	inFull(t)
 	t.Parallel()
@@ -33,7 +33,8 @@ func TestVendorsPageIsFollowedToTheLetter(t *testing.T) {
 	dir, port := t.TempDir(), takePorts(t)
 	site := dev.Ready{Addresses: []string{loopback(port)}}
 	ours := strings.NewReplacer("seatkeeper dev ", fmt.Sprintf("seatkeeper dev --port %d ", port), client.DefaultAddress, loopback(port),
-		"go mod tidy", "go work init . "+strconv.Quote(root))
+		"/path/to/seatkeeper", strconv.Quote(root),
+		"go mod tidy", "cat "+strconv.Quote(filepath.Join(root, "go.sum"))+" >go.sum && go list -mod=mod -deps -test . >/dev/null")
 	sh := startShell(t, "SEATKEEPER_ADDR="+loopback(port), "GOFLAGS=-buildvcs=false -vet=off "+os.Getenv("GOFLAGS"))
 	succeeds := func(line string) {
 		t.Helper()
