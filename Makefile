@@ -117,6 +117,11 @@ bench-limits: ## measure how long operations hold the state machine's lock at th
 	go test -c -o bin/lease.test ./lease
 	ulimit -d 1048576 && bin/lease.test -test.run '^$$' -test.bench '^BenchmarkLimits$$' -test.benchtime 5x
 
+.PHONY: screenshots
+screenshots: ## regenerate the dashboard's screenshots in docs/images from a real cluster (needs Chromium)
+	@command -v chromium chromium-browser google-chrome chrome >/dev/null || { echo 'Chromium is missing: apt-get install chromium' >&2; exit 1; }
+	@CGO_ENABLED=0 SEATKEEPER_SCREENSHOTS=$(CURDIR)/docs/images go test -vet=off -count=1 -run '^TestScreenshotsOfTheManual$$' $(E2E)
+
 .PHONY: third-party
 third-party: ## collect the license texts of all linked libraries in bin/third-party.txt
 	@mkdir -p bin && CGO_ENABLED=0 GOOS=linux deploy/third-party.sh ./cmd/seatkeeper > bin/third-party.txt

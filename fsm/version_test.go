@@ -158,7 +158,7 @@ func TestRaisedVersionIsInSnapshotsAndBackups(t *testing.T) {
 	}
 	for name, read := range map[string]func(io.Reader) (*fsm.Backup, error){"ReadBackup": fsm.ReadBackup, "CheckBackup": fsm.CheckBackup} {
 		_, err := read(bytes.NewReader(file.Bytes()))
-		if newer := (*fsm.NewerError)(nil); !errors.As(err, &newer) || !strings.HasPrefix(err.Error(), "the backup needs log version 2 and this build understands 1") {
+		if newer := (*fsm.NewerError)(nil); !errors.As(err, &newer) || !strings.HasPrefix(err.Error(), "the backup needs log version 2, but this build supports only up to 1") {
 			t.Errorf("%s of a backup of log version 2: %v", name, err)
 		}
 	}

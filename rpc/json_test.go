@@ -152,7 +152,7 @@ func TestBadRequestsAreRefusedInOneLine(t *testing.T) {
 		{"version", "/v1/checkout", `{"feature":"cad","version":"2027.1"}`, 409, lease.BadVersion, nil},
 		{"expired", "/v1/checkout", `{"feature":"old"}`, 403, lease.LicenseExpired, nil},
 		{"seq alone", "/v1/checkout", `{"feature":"cad","seq":"1"}`, 400, lease.Invalid, []string{"session_id"}},
-		{"bad session", "/v1/renew", `{"session_id":"xyz","session_secret":"s"}`, 400, lease.Invalid, []string{"session id"}},
+		{"bad session", "/v1/renew", `{"session_id":"xyz","session_secret":"s"}`, 400, lease.Invalid, []string{"session ID"}},
 		{"unknown session", "/v1/renew", `{"session_id":"` + strings.Repeat("ab", 16) + `","session_secret":"s"}`, 404, lease.SessionUnknown, nil},
 		{"lease id zero", "/v1/checkin", `{"session_id":"` + strings.Repeat("ab", 16) + `","session_secret":"s","lease_ids":[0]}`, 400, lease.Invalid, []string{"lease ID"}},
 		{"kill everybody", "/v1/kill", `{}`, 400, lease.Invalid, []string{"no leases selected"}},
@@ -447,7 +447,7 @@ func TestALicenceIsInstalledAheadOfItsTime(t *testing.T) {
 	if got := apply("now", 0); got.status != 200 {
 		t.Fatal(got.status, got.text)
 	}
-	wantRefusal(t, apply("now", later), 403, lease.NotStarted, "another id")
+	wantRefusal(t, apply("now", later), 403, lease.NotStarted, "a different ID")
 	a.checkout(t, "render", "ann")
 	if got := apply("next", later+dayMs); got.status != 200 {
 		t.Error("one that is not in use is not replaced:", got.status, got.text)

@@ -168,7 +168,7 @@ func TestALeaseEndsWithItsBorrowedSeat(t *testing.T) {
 			t.Errorf("lost after %v with %v left", time.Since(began), left)
 		}
 		wantLost(t, lic, "expired")
-		if message := refused(t, client.ErrUnreachable, c.Option()); !strings.Contains(message, "was borrowed until") {
+		if message := refused(t, client.ErrUnreachable, c.Option()); !strings.Contains(message, "the borrowed seat of cad expired at") {
 			t.Error(message)
 		}
 		c.Reconnect()
