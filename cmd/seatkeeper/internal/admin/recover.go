@@ -25,7 +25,8 @@ func recoverCommand(a *cli.App) *cobra.Command {
 		Long: `Makes the node in the config file the only voter of its cluster. The cluster
 continues from that node's state. Use this command only if a majority of the
 voters is permanently lost. Stop the node first. If several nodes survived,
-choose the one with the highest Raft index, which --dry-run shows.
+choose the one with the highest term and then the highest Raft index, which
+--dry-run shows.
 
 Warning: make sure that the other nodes are shut down, and never start them
 again with their old data. The command cannot detect a running node that it
