@@ -109,7 +109,9 @@ func TestLogVersionRisesWithTheLastMember(t *testing.T) {
 		if leader.isMember(d.ID()) {
 			t.Error("it joined")
 		}
-		eventually(t, "the newcomer to give up", func() bool { return ended.saying("the cluster needs log version 2, but this build supports only up to 1") })
+		eventually(t, "the newcomer to give up", func() bool {
+			return ended.saying("the cluster needs log version 2, but this build supports only up to 1")
+		})
 	})
 }
 
