@@ -448,7 +448,7 @@ func agentGarbage(t *testing.T, a *agentProcess) {
 		"a watch without zero": {"/v1/watch?session_id=x", "", 400},
 	} {
 		if status, got := a.ask(t, c.path, c.body); status != c.want || got.Message == "" || got.Code == "" || strings.Contains(got.Message, "\n") ||
-			name == "too large" && !strings.Contains(got.Message, "more than 65536 bytes") {
+			name == "too large" && !strings.Contains(got.Message, "larger than 65536 bytes") {
 			t.Errorf("%s is answered %d %+v, want %d", name, status, got, c.want)
 		}
 	}
@@ -574,14 +574,14 @@ func TestAgentSaysWhatIsWrong(t *testing.T) {
 		want string
 		code int
 	}{
-		"a folder for all":    {[]string{"--state-dir", open}, "can be read by others", cli.ExitError1},
-		"a file for a socket": {[]string{"--socket", file}, "is no socket", cli.ExitConfig},
+		"a folder for all":    {[]string{"--state-dir", open}, "is accessible to other users", cli.ExitError1},
+		"a file for a socket": {[]string{"--socket", file}, "is not a socket", cli.ExitConfig},
 		"a long path":         {[]string{"--socket", "/tmp/" + strings.Repeat("x", 200)}, "choose a shorter one", cli.ExitConfig},
 		"a mode":              {[]string{"--socket-mode", "0777"}, "0600", cli.ExitConfig},
 		"a group":             {[]string{"--socket-mode", "0660", "--socket-group", "nosuchgroup"}, "no such group", cli.ExitConfig},
 		"an open port":        {[]string{"--listen", "0.0.0.0:7805"}, "reachable from other hosts", cli.ExitConfig},
 		"on exit":             {[]string{"--on-exit", "burn"}, "keep", cli.ExitConfig},
-		"nowhere":             {[]string{"--socket", "none"}, "nowhere to listen", cli.ExitConfig},
+		"nowhere":             {[]string{"--socket", "none"}, "no address to listen on", cli.ExitConfig},
 	} {
 		t.Run(name, func(t *testing.T) {
 			state := filepath.Join(t.TempDir(), "s")
@@ -593,7 +593,7 @@ func TestAgentSaysWhatIsWrong(t *testing.T) {
 		})
 	}
 	code, _, stderr := run(t, nil, "agent", "status", "--socket", filepath.Join(dir, "nobody.sock"))
-	if code != cli.ExitUnreachable || !strings.Contains(stderr, "no agent listens") {
+	if code != cli.ExitUnreachable || !strings.Contains(stderr, "no agent is listening") {
 		t.Errorf("without an agent status exits %d: %s", code, stderr)
 	}
 }

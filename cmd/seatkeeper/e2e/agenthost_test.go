@@ -66,8 +66,8 @@ func agentsBesideEachOther(t *testing.T, s *story) {
 		t.Errorf("the first knows what the second keeps: %d %+v", status, got)
 	}
 	for want, args := range map[string][]string{
-		"another agent listens on " + first.socket: {"--socket", first.socket, "--state-dir", filepath.Join(t.TempDir(), "s")},
-		"is used by another agent":                 {"--socket", first.socket + "2", "--state-dir", filepath.Join(first.dir, "state")},
+		"another agent is listening on " + first.socket: {"--socket", first.socket, "--state-dir", filepath.Join(t.TempDir(), "s")},
+		"is used by another agent":                      {"--socket", first.socket + "2", "--state-dir", filepath.Join(first.dir, "state")},
 	} {
 		code, _, stderr := run(t, map[string]string{"SEATKEEPER_ADDR": s.Address()}, append([]string{"agent"}, args...)...)
 		if code != cli.ExitError1 || !strings.Contains(stderr, want) || !strings.Contains(stderr, "--state-dir") {
@@ -200,7 +200,7 @@ func agentReloads(t *testing.T, s *story) {
 	reload("config reloaded")
 	a.must(t, "/v1/checkout", seat)
 	config("sessions: 1, sesions: 2")
-	reload("config not reloaded: the old one stays")
+	reload("failed to reload the config file; keeping the old settings")
 	if !strings.Contains(a.stderr.String(), `did you mean \"agent.sessions\"`) && !strings.Contains(a.stderr.String(), "sesions") {
 		t.Errorf("the log does not name the mistake: %s", a.stderr.String())
 	}

@@ -45,7 +45,7 @@ func TestBackupIsRestoredUnderClients(t *testing.T) {
 		t.Errorf("restore without a word of consent: %d, %s", code, stderr)
 	}
 	code, stdout, stderr := s.cli(t, "snapshot", "restore", "--yes", file)
-	if code != cli.ExitOK || !strings.Contains(stdout, "1 sessions, 1 leases") {
+	if code != cli.ExitOK || !strings.Contains(stdout, "1 session, 1 lease,") {
 		t.Fatalf("restore: %d, %s%s", code, stdout, stderr)
 	}
 	restored := time.Now()
@@ -97,7 +97,7 @@ func save(t *testing.T, s *story, file string) {
 	if left, _ := filepath.Glob(file + ".*"); len(left) > 0 {
 		t.Errorf("left over: %v", left)
 	}
-	if code, _, stderr := s.cli(t, "snapshot", "save", file); code != cli.ExitError1 || !strings.Contains(stderr, "there already") {
+	if code, _, stderr := s.cli(t, "snapshot", "save", file); code != cli.ExitError1 || !strings.Contains(stderr, "already exists") {
 		t.Errorf("save over a file: %d, %s", code, stderr)
 	}
 	if code, _, stderr := s.cli(t, "snapshot", "save", "--force", file); code != cli.ExitOK {

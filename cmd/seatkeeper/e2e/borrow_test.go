@@ -131,9 +131,9 @@ func TestBorrowSurvivesTheLeader(t *testing.T) {
 	var gone seats.Shown
 	v.does(t, &gone, "borrow", "van", "--for", "1h")
 	v.does(t, nil, "borrow", "revoke", "--lease", gone.Lease)
-	v.refused(t, cli.ExitNotAllowed, "has ended or revoked", "borrow", "verify", "van")
-	v.refused(t, cli.ExitNoSeat, "has ended or revoked", "run", "van", "--", "true")
-	v.refused(t, cli.ExitNotAllowed, "has ended or revoked", "borrow", "verify", "van", "--offline") // known from then on
+	v.refused(t, cli.ExitNotAllowed, "was revoked or has expired", "borrow", "verify", "van")
+	v.refused(t, cli.ExitNoSeat, "was revoked or has expired", "run", "van", "--", "true")
+	v.refused(t, cli.ExitNotAllowed, "was revoked or has expired", "borrow", "verify", "van", "--offline") // known from then on
 	v.does(t, nil, "return", "van")
 
 	// The answer to a borrow was lost, as by Ctrl-C.
@@ -168,19 +168,19 @@ func TestJourneyWithABorrowedSeat(t *testing.T) {
 	v := newTraveller(t, "van", 1)
 	var got seats.Shown
 	v.does(t, &got, "borrow", "van", "--for", "1h")
-	if code, _, stderr := v.cli(t, "run", "van", "--", "true"); code != 0 || !strings.Contains(stderr, "running on what was borrowed") {
+	if code, _, stderr := v.cli(t, "run", "van", "--", "true"); code != 0 || !strings.Contains(stderr, "using seats that are borrowed") {
 		t.Errorf("online, with all seats borrowed by ourselves: %d %s", code, stderr)
 	}
 
 	first := start(t, []string{"SEATKEEPER_ADDR=" + v.Address(), "SEATKEEPER_BORROW_FOLDER=" + v.folder}, "run", "van", "--", "sh", "-c", "echo up; while :; do sleep 0.02; done")
 	first.line()
-	v.refused(t, cli.ExitNoSeat, "another program on this machine uses the seat of van", "run", "van", "--", "true")
+	v.refused(t, cli.ExitNoSeat, "another program on this machine is using the borrowed seat of van", "run", "van", "--", "true")
 	first.signal(syscall.SIGTERM)
 	first.exitCode()
 
 	v.powerOff()
 	code, stdout, stderr := v.cli(t, "run", "van", "--wait", "1h", "--", "sh", "-c", "echo $SEATKEEPER_LEASE_ID $SEATKEEPER_FENCING_TOKEN $SEATKEEPER_BORROWED_UNTIL")
-	if code != 0 || strings.TrimSpace(stdout) != got.Lease+" "+got.Token+" "+got.Until || strings.Count(stderr, "\n") != 1 || !strings.Contains(stderr, "running on what was borrowed") {
+	if code != 0 || strings.TrimSpace(stdout) != got.Lease+" "+got.Token+" "+got.Until || strings.Count(stderr, "\n") != 1 || !strings.Contains(stderr, "using seats that are borrowed") {
 		t.Errorf("offline: exit code %d, %q, %q", code, stdout, stderr)
 	}
 	v.does(t, nil, "borrow", "verify", "van", "--offline")
@@ -199,8 +199,8 @@ func TestJourneyWithABorrowedSeat(t *testing.T) {
 		t.Fatal(err)
 	}
 	elapse(t, time.Until(until))
-	v.refused(t, cli.ExitNotAllowed, "was borrowed until", "borrow", "verify", "van", "--offline")
-	v.refused(t, cli.ExitUnreachable, "was borrowed until", "run", "van", "--", "true")
+	v.refused(t, cli.ExitNotAllowed, "the borrowed seat of van expired at", "borrow", "verify", "van", "--offline")
+	v.refused(t, cli.ExitUnreachable, "the borrowed seat of van expired at", "run", "van", "--", "true")
 
 	// Nobody paid for the outage: what was left of the term on the cluster's clock runs on,
 	// and then the seat is free by itself.

@@ -202,7 +202,7 @@ func TestDevClusterServesCommandsAndCurl(t *testing.T) {
 	t.Run("a second cluster on these ports", func(t *testing.T) {
 		port := ready.Addresses[0][strings.LastIndexByte(ready.Addresses[0], ':')+1:]
 		code, _, stderr := run(t, nil, "dev", "--port", port)
-		if code != 1 || strings.Count(stderr, "\n") != 1 || !strings.Contains(stderr, ready.Addresses[0]+" of node-1 is in use") || !strings.Contains(stderr, "--port") {
+		if code != 1 || strings.Count(stderr, "\n") != 1 || !strings.Contains(stderr, ready.Addresses[0]+" for node-1 is in use") || !strings.Contains(stderr, "--port") {
 			t.Errorf("exit code %d, stderr %q", code, stderr)
 		}
 	})
@@ -393,7 +393,7 @@ func testKill(t *testing.T, ready dev.Ready) {
 	state := filepath.Join(t.TempDir(), "s")
 	runAt(ready, t, 0, "checkout", "solver", "--user", "ann", "--host", "h1", "--state", state)
 	runAt(ready, t, 0, "checkout", "solver", "--user", "bob", "--host", "h2")
-	if out := runAt(ready, t, 0, "kill", "--user", "ann", "--dry-run"); !strings.Contains(out, "1 lease(s) would be taken back") {
+	if out := runAt(ready, t, 0, "kill", "--user", "ann", "--dry-run"); !strings.Contains(out, "1 lease would be revoked") {
 		t.Errorf("dry run says %s", out)
 	}
 	if n := inUse(statusAt(ready, t), "solver"); n != 2 {
@@ -417,13 +417,13 @@ func testKill(t *testing.T, ready dev.Ready) {
 		return all.Leases
 	}
 	one := leases()[1]
-	if out := runAt(ready, t, 0, "kill", "--lease", fmt.Sprint(one.Id)); !strings.Contains(out, "1 lease(s) taken back") || !strings.Contains(out, "stay in use, for other sessions share them") {
+	if out := runAt(ready, t, 0, "kill", "--lease", fmt.Sprint(one.Id)); !strings.Contains(out, "1 lease revoked") || !strings.Contains(out, "stay in use, because other sessions share them") {
 		t.Errorf("one of the sessions that share a seat: %s", out)
 	}
-	if out := runAt(ready, t, 0, "kill", fmt.Sprint(leases()[0].Handle), "--dry-run"); !strings.Contains(out, "3 lease(s) would be taken back") {
+	if out := runAt(ready, t, 0, "kill", fmt.Sprint(leases()[0].Handle), "--dry-run"); !strings.Contains(out, "3 leases would be revoked") {
 		t.Errorf("dry run of a shared seat says %s", out)
 	}
-	if out := runAt(ready, t, 0, "kill", fmt.Sprint(leases()[0].Handle)); !strings.Contains(out, "3 lease(s) taken back") || strings.Contains(out, "stay in use") {
+	if out := runAt(ready, t, 0, "kill", fmt.Sprint(leases()[0].Handle)); !strings.Contains(out, "3 leases revoked") || strings.Contains(out, "stay in use") {
 		t.Errorf("a shared seat: %s", out)
 	}
 	if n := inUse(statusAt(ready, t), "solver"); n != 0 {

@@ -72,7 +72,7 @@ func TestDoctorOnRealNodesThatGoWrong(t *testing.T) {
 	}
 	env := map[string]string{"SEATKEEPER_ADDR": d.Address()}
 	eventually(t, "all to be members", func() error {
-		if _, r := clitest.RunDoctor(t, env); r.Failed > 0 || !clitest.HasFinding(r, doctor.LevelOK, "quorum", "all 3 voters answer", "") {
+		if _, r := clitest.RunDoctor(t, env); r.Failed > 0 || !clitest.HasFinding(r, doctor.LevelOK, "quorum", "all voters (3) are reachable", "") {
 			return errors.New(r.String())
 		}
 		return nil
@@ -101,8 +101,8 @@ func TestDoctorOnRealNodesThatGoWrong(t *testing.T) {
 		return r
 	}
 	r := wait("doctor to see the one direction",
-		[4]string{doctor.LevelFail, "reach/raft", "node-2 does not reach node-1 at Raft " + nobody, "one direction is blocked"},
-		[4]string{doctor.LevelFail, "reach/raft", "node-3 does not reach node-1 at Raft " + nobody, "node-3"},
+		[4]string{doctor.LevelFail, "reach/raft", "node-2 cannot reach node-1 at Raft " + nobody, "one direction is blocked"},
+		[4]string{doctor.LevelFail, "reach/raft", "node-3 cannot reach node-1 at Raft " + nobody, "node-3"},
 		[4]string{doctor.LevelOK, "reach", "node-1 reaches node-2: API, Raft", ""})
 	if r.Findings[0].Check != "bind" || r.Findings[0].Level != doctor.LevelWarn {
 		t.Errorf("loopback is not said first:\n%s", r)
@@ -120,14 +120,14 @@ func TestDoctorOnRealNodesThatGoWrong(t *testing.T) {
 	wait("doctor to see the other gossip key and the longer timeout",
 		[4]string{doctor.LevelWarn, "raft/timeout", "200ms on node-1, node-2; 400ms on node-3", "same raft.timeout"},
 		[4]string{doctor.LevelFail, "gossip/key", "on node-1, node-2", "same gossip.key"},
-		[4]string{doctor.LevelFail, "reach/gossip_udp", "node-3 does not reach", "gossip.key and cluster_name"})
+		[4]string{doctor.LevelFail, "reach/gossip_udp", "node-3 cannot reach", "gossip.key and cluster_name"})
 
 	second.Kill()
 	third.Kill()
 	wait("doctor to see that nobody leads",
-		[4]string{doctor.LevelFail, "quorum", "no leader: 1 of 3 voters answer and 2 are needed", "start the missing nodes"},
+		[4]string{doctor.LevelFail, "quorum", "no leader: 1 of 3 voters reachable, but a quorum is 2", "start the missing nodes"},
 		[4]string{doctor.LevelFail, "api", second.API, "systemctl status seatkeeper"},
-		[4]string{doctor.LevelFail, "reach", "is reached by nobody, on no port", "Start it"})
+		[4]string{doctor.LevelFail, "reach", "is unreachable from all other nodes on all ports", "start the node"})
 	first.Kill()
 	if code, r := clitest.RunDoctor(t, env); code != cli.ExitUnreachable || r.Reached != 0 {
 		t.Errorf("exit code %d with no node left, want %d\n%s", code, cli.ExitUnreachable, r)
@@ -154,18 +154,18 @@ func TestDoctorMonitorAndBundleOnASecureCluster(t *testing.T) {
 	mustJSON(t, out, &held)
 
 	// Who may ask.
-	if code, r := clitest.RunDoctor(t, s.settings("ann", "")); code != 1 || !clitest.HasFinding(r, doctor.LevelFail, "token", "wants a token", "SEATKEEPER_TOKEN") {
+	if code, r := clitest.RunDoctor(t, s.settings("ann", "")); code != 1 || !clitest.HasFinding(r, doctor.LevelFail, "token", "requires an access token", "SEATKEEPER_TOKEN") {
 		t.Errorf("without a token: %d\n%s", code, r)
 	}
 	if code, r := clitest.RunDoctor(t, viewer); code != 1 || !clitest.HasFinding(r, doctor.LevelFail, "token", "role viewer", "--role operator") {
 		t.Errorf("with a viewer's: %d\n%s", code, r)
 	}
-	if code, r := clitest.RunDoctor(t, map[string]string{"SEATKEEPER_ADDR": s.Nodes[0].API}); code != cli.ExitUnreachable || !clitest.HasFinding(r, doctor.LevelFail, "tls", "speaks TLS", "https://") {
+	if code, r := clitest.RunDoctor(t, map[string]string{"SEATKEEPER_ADDR": s.Nodes[0].API}); code != cli.ExitUnreachable || !clitest.HasFinding(r, doctor.LevelFail, "tls", "requires TLS", "https://") {
 		t.Errorf("in plain text: %d\n%s", code, r)
 	}
 	_, r := clitest.RunDoctor(t, operator)
-	for _, want := range [][4]string{{doctor.LevelOK, "tls", "valid for", ""}, {doctor.LevelOK, "quorum", "all 3 voters answer", ""}, {doctor.LevelOK, "reach", "node-1 reaches node-2: API, Raft", ""},
-		{doctor.LevelWarn, "token/dates", "of the role client ends in 10 days", "token create --role client"}, {doctor.LevelOK, "version/log", "all nodes understand it", ""}} {
+	for _, want := range [][4]string{{doctor.LevelOK, "tls", "valid for", ""}, {doctor.LevelOK, "quorum", "all voters (3) are reachable", ""}, {doctor.LevelOK, "reach", "node-1 reaches node-2: API, Raft", ""},
+		{doctor.LevelWarn, "token/dates", "(role client) expires in 10 days", "token create --role client"}, {doctor.LevelOK, "version/log", "which all nodes support", ""}} {
 		if !clitest.HasFinding(r, want[0], want[1], want[2], want[3]) {
 			t.Errorf("no %v in\n%s", want, r)
 		}
@@ -208,12 +208,12 @@ func TestDoctorMonitorAndBundleOnASecureCluster(t *testing.T) {
 	searchFor(t, files, secrets)
 	searchFor(t, s.exposed(tokens), secrets)
 	// A second one does not overwrite the first.
-	if _, stderr := s.cli(1, operator, "debug", "bundle", "--output", file); !strings.Contains(stderr, "choose another name") {
+	if _, stderr := s.cli(1, operator, "debug", "bundle", "--output", file); !strings.Contains(stderr, "choose another file name") {
 		t.Errorf("it says %q", stderr)
 	}
 	s.cli(cli.ExitUsage, operator, "debug", "bundle", "-o", "json")
 	other := filepath.Join(t.TempDir(), "c.tar.gz")
-	if _, stderr := s.cli(cli.ExitUnreachable, operator, "debug", "bundle", "--output", other, "--duration", "1s", "--node", "node-1,node-9"); !strings.Contains(stderr, "--node node-9: it does not answer, or there is no such node") {
+	if _, stderr := s.cli(cli.ExitUnreachable, operator, "debug", "bundle", "--output", other, "--duration", "1s", "--node", "node-1,node-9"); !strings.Contains(stderr, "--node node-9: the node is unreachable or does not exist") {
 		t.Errorf("a node that there is not: %q", stderr)
 	}
 }

@@ -42,7 +42,7 @@ func TestDashboardDoorSaysWhatToDo(t *testing.T) {
 		p.do(typeInto("token", text), chromedp.Click(chromedp.CSS("#door button.main")))
 	}
 	for _, c := range []struct{ text, want, do string }{
-		{"letmein", "this is no access token", "Paste the complete token"},
+		{"letmein", "is not a valid access token", "Paste the complete token"},
 		{short, "has expired", "ask an administrator to create a new one"},
 	} {
 		enter(c.text)

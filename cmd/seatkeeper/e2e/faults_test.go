@@ -65,50 +65,50 @@ var removeFourthNode = on("systemctl stop seatkeeper; rm -r /var/lib/seatkeeper"
 var siteFaults = []siteFault{
 	{name: "rotation without chown", plant: `seatkeeper tls cert renew node-3 --dir pki
 		scp pki/node-3-key.pem node-3:/etc/seatkeeper/node-key.pem; scp pki/node-3.pem node-3:/etc/seatkeeper/node.pem;` + on(reloadNode, 3),
-		finding: `FAIL  tls/reload: node node-3.*permission denied.*chown`, alarm: "certificate on its disk", mend: on("chown seatkeeper: /etc/seatkeeper/*", 3)},
+		finding: `FAIL  tls/reload: node node-3.*permission denied.*chown`, alarm: "certificate on disk cannot be loaded", mend: on("chown seatkeeper: /etc/seatkeeper/*", 3)},
 	{name: "MTU hole", plant: on("ip link set eth0 gso_max_segs 1", 1, 2, 3) + "\nip link set node-3 mtu 1000",
-		finding: `FAIL  reach/mtu: small packets from node-1 reach node-3.*one MTU`, not: "firewall|hung", alarm: "(MTU)", mend: "ip link set node-3 mtu 1500"},
+		finding: `FAIL  reach/mtu: small packets from node-1 reach node-3.*the same MTU`, not: "firewall|hung|closed the connection", alarm: "(MTU)", mend: "ip link set node-3 mtu 1500"},
 	{name: "data directory gone", plant: on("mv /var/lib/seatkeeper /var/lib/moved", 3),
-		finding: `FAIL  disk/gone: node node-3.*move it back`, not: "broken disk", alarm: "data directory is gone", mend: on("mv /var/lib/moved /var/lib/seatkeeper", 3)},
+		finding: `FAIL  disk/gone: node node-3.*move it back`, not: "disk has failed", alarm: "data directory is missing", mend: on("mv /var/lib/moved /var/lib/seatkeeper", 3)},
 	{name: "half of the seats end", plant: applyLines("L-2", "mesh", "expiry: never", "expiry: "+dayFromNow(3)), doctor: doctorOnNode,
-		finding: `WARN  licence: 5 of 10 seats of mesh 1.0 end in . days.*ask the vendor`, mend: applyLines("L-3", "mesh", "expiry: never\nstart: "+dayFromNow(4))},
-	{name: "Raft port", doctor: "seatkeeper doctor -q --addr https://node-1.example.com:7801", finding: `FAIL  api: \S+ is a Raft port.*7800`, not: "hung|tls"},
+		finding: `WARN  licence: the license for 5 of 10 seats of mesh 1.0 expires in . days.*ask the vendor`, mend: applyLines("L-3", "mesh", "expiry: never\nstart: "+dayFromNow(4))},
+	{name: "Raft port", doctor: "seatkeeper doctor -q --addr https://node-1.example.com:7801", finding: `FAIL  api: \S+ is a Raft port.*7800`, not: "hung|closed the connection|tls"},
 
-	{name: "gossip port", doctor: "seatkeeper doctor -q --addr https://node-1.example.com:7802", finding: `FAIL  api: \S+ is a gossip port.*7800`, not: "hung|tls"},
-	{name: "plain text to TLS", doctor: "SEATKEEPER_CACERT= seatkeeper doctor -q --addr node-1.example.com:7800", finding: `FAIL  tls: .*speaks TLS.*https://`},
-	{name: "name that is not in the certificate", doctor: "seatkeeper doctor -q --addr https://10.9.0.1:7800", finding: `FAIL  tls/name: .*not for 10.9.0.1.*--host`},
-	{name: "another CA", doctor: "test -d other || seatkeeper tls ca create --dir other; seatkeeper doctor -q --cacert other/ca.pem", finding: `FAIL  tls/chain: .*not trusted.*SEATKEEPER_CACERT`},
+	{name: "gossip port", doctor: "seatkeeper doctor -q --addr https://node-1.example.com:7802", finding: `FAIL  api: \S+ is a gossip port.*7800`, not: "hung|closed the connection|tls"},
+	{name: "plain text to TLS", doctor: "SEATKEEPER_CACERT= seatkeeper doctor -q --addr node-1.example.com:7800", finding: `FAIL  tls: .*requires TLS.*https://`},
+	{name: "name that is not in the certificate", doctor: "seatkeeper doctor -q --addr https://10.9.0.1:7800", finding: `FAIL  tls/name: .*not valid for 10.9.0.1.*--host`},
+	{name: "another CA", doctor: "test -d other || seatkeeper tls ca create --dir other; seatkeeper doctor -q --cacert other/ca.pem", finding: `FAIL  tls/chain: .*does not trust.*SEATKEEPER_CACERT`},
 	{name: "no token", doctor: "SEATKEEPER_TOKEN= seatkeeper doctor -q", finding: `FAIL  token: .*SEATKEEPER_TOKEN`},
 	{name: "key of another pair", plant: "scp pki/node-1-key.pem node-3:/etc/seatkeeper/node-key.pem\n" + on("chown seatkeeper: /etc/seatkeeper/*", 3),
-		finding: `FAIL  tls/reload: node node-3.*does not match.*matching pair`, mend: on(goodFiles, 3)},
+		finding: `FAIL  tls/reload: node node-3.*does not match.*matching certificate and key`, mend: on(goodFiles, 3)},
 	{name: "key that all may read", plant: on("chmod 644 /etc/seatkeeper/node-key.pem", 3), doctor: doctorOnNode, finding: `FAIL  tls/mode: .*chmod 600`, mend: on(goodFiles, 3)},
 	{name: "reload of a bad config", plant: on(addConfig("lgo: {}")+reloadNode, 3),
-		finding: `FAIL  config/reload: node node-3.*lgo.*config validate`, alarm: "config file has a mistake", mend: on(goodFiles+reloadNode, 3)},
+		finding: `FAIL  config/reload: node node-3.*lgo.*config validate`, alarm: "config file is invalid", mend: on(goodFiles+reloadNode, 3)},
 	{name: "trusted_keys missing", plant: on(editConfig("/trusted_keys/d")+reloadNode, 3),
 		finding: `FAIL  config/trusted_keys: .*none on node-3.*same trusted_keys`, alarm: "trusted_keys differ on node-3", mend: on(goodFiles+reloadNode, 3)},
 	{name: "no folder for backups", plant: on(addConfig("backups: {dir: /var/backups}")+restartNode, 3),
-		finding: `FAIL  backup: node node-3.*/var/backups.*create backups.dir`, alarm: "cannot write backups", mend: on("install -d -o seatkeeper /var/backups", 3)},
+		finding: `FAIL  backup: node node-3.*/var/backups.*make sure that backups.dir exists`, alarm: "cannot write backups", mend: on("install -d -o seatkeeper /var/backups", 3)},
 	{name: "another gossip key", plant: on(editConfig("/^gossip/s|key: .*|key: $(head -c 32 /dev/urandom | base64)}|")+reloadNode, 3),
 		finding: `FAIL  gossip/key: .*on node-3.*same gossip.key`, mend: on(goodFiles+restartNode, 3)},
 	{name: "another raft.timeout", plant: on(editConfig("s/timeout: 1s/timeout: 900ms/")+restartNode, 3),
 		finding: `WARN  raft/timeout: .*900ms on node-3.*same raft.timeout`, mend: on(goodFiles+restartNode, 3)},
 	{name: "dead join address", plant: on(editConfig("/^join/s/node-3/node-5/")+restartNode, 3),
-		finding: `WARN  reach/join: .*node-5.*out of join`, mend: on(goodFiles+restartNode, 3)},
-	{name: "few open files", plant: on("ulimit -n 1024"+restartNode, 3), finding: `WARN  limits: node-3 may open 102.*LimitNOFILE`, mend: on(restartNode, 3)},
+		finding: `WARN  reach/join: .*node-5.*remove the address from join`, mend: on(goodFiles+restartNode, 3)},
+	{name: "few open files", plant: on("ulimit -n 1024"+restartNode, 3), finding: `WARN  limits: node-3 can open 102.*LimitNOFILE`, mend: on(restartNode, 3)},
 	{name: "API on loopback", plant: on(editConfig("s/0.0.0.0:7800/127.0.0.1:7800/")+restartNode, 3), doctor: doctorOnNode,
 		finding: `FAIL  bind: bound to loopback only: node-3.*0.0.0.0`, mend: on(goodFiles+restartNode, 3)},
 	{name: "Raft blocked one way", plant: on("ip rule add to 10.9.0.3 dport 7801 prohibit", 2),
-		finding: `FAIL  reach/raft: node-2 does not reach node-3.*one direction is blocked`, mend: on("ip rule del to 10.9.0.3", 2)},
+		finding: `FAIL  reach/raft: node-2 cannot reach node-3.*one direction is blocked`, mend: on("ip rule del to 10.9.0.3", 2)},
 	{name: "gossip under an old address", plant: on(editConfig("/^gossip/s/node-3.example.com/10.9.0.33/")+restartNode, 3),
-		finding: `FAIL  reach/moved: node-3 is at .*10.9.0.33`, not: "firewall", mend: on(goodFiles+restartNode, 3)},
-	{name: "node down", plant: on("systemctl power-cut", 3), finding: `FAIL  reach: node-3\S* is reached by nobody.*Start it`, mend: on(restartNode, 3)},
+		finding: `FAIL  reach/moved: node-3 is now at .*10.9.0.33`, not: "firewall", mend: on(goodFiles+restartNode, 3)},
+	{name: "node down", plant: on("systemctl power-cut", 3), finding: `FAIL  reach: node-3\S* is unreachable from all other nodes.*start the node`, mend: on(restartNode, 3)},
 	{name: "no majority", plant: on("systemctl power-cut", 2, 3), finding: `FAIL  quorum: no leader: 1 of 3.*start the missing`, mend: on(restartNode, 2, 3)},
 	{name: "disk nearly full", plant: on("mount -o remount,size=200m /var/lib; fallocate -l $(($(df --output=avail /var/lib | tail -1) - 10000))K /var/lib/other", 3),
 		finding: `FAIL  disk/space: node-3.*free space`, alarm: "nearly full", mend: on("rm /var/lib/other; mount -o remount,size=20g /var/lib", 3)},
 	{name: "no vote", plant: fourthNode(""), finding: `WARN  quorum/vote: node node-4.*bootstrap_expect.*restart it`, mend: removeFourthNode},
 	{name: "two nodes of one name", plant: fourthNode("s/^name: .*/name: node-3/"),
-		finding: `FAIL  cluster/name: two nodes are called node-3.*name of its own`, alarm: "two nodes are called", mend: removeFourthNode},
-	{name: "all seats taken", plant: "seatkeeper checkout cad -n 4 --user bob --host ws2", finding: `WARN  pool: cad.*all 5 seats.*seatkeeper leases`, mend: "seatkeeper kill --user bob"},
+		finding: `FAIL  cluster/name: two nodes are named node-3.*unique name`, alarm: "two nodes are named", mend: removeFourthNode},
+	{name: "all seats taken", plant: "seatkeeper checkout cad -n 4 --user bob --host ws2", finding: `WARN  pool: cad.*no seats available \(5 licensed.*seatkeeper leases`, mend: "seatkeeper kill --user bob"},
 	{name: "missed heartbeats", plant: applyLines("L-4", "brief", "expiry: never\nprofile: lifespan 1s grace 1s") + strings.Repeat("seatkeeper checkout brief --user eve --host laptop\n", 2),
 		finding: `WARN  clients: .*eve@laptop \(2\).*sleep`},
 }
@@ -238,7 +238,7 @@ func TestDoctorKnowsTheRaftPortAndHTTPSOnAPlainNode(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer d.Stop()
-	for address, want := range map[string]string{d.Nodes[0].Raft: "is a Raft port", "https://" + d.Nodes[0].API: "speaks plain text, and was asked by https"} {
+	for address, want := range map[string]string{d.Nodes[0].Raft: "is a Raft port", "https://" + d.Nodes[0].API: "does not use TLS, but its address has https://"} {
 		eventually(t, want, func() error {
 			if _, r := clitest.RunDoctor(t, map[string]string{"SEATKEEPER_ADDR": address}); r.Failed != 1 || !strings.Contains(r.String(), want) {
 				return fmt.Errorf("it says %s", r)
@@ -255,12 +255,12 @@ func TestANoticeOutlivesItsLeaderAndItsCause(t *testing.T) {
 		on(addConfig(`notify: {command: "tee -a /mnt/hook/tried /mnt/hook/up/got"}`)+reloadNode, 1, 2, 3))
 	s.lead(1)
 	s.sh(applyLines("L-2", "mesh", "expiry: never", "expiry: "+dayFromNow(3)))
-	s.until("seatkeeper status | grep -m1 'notices are not delivered'", "alarm", 1)
+	s.until("seatkeeper status | grep -m1 'cannot deliver notifications'", "alarm", 1)
 	s.sh("seatkeeper license remove L-2\n" + on("systemctl power-cut", 1) + "\nmkdir -m 777 /mnt/hook/up")
 	s.until("grep -m1 licence_ends /mnt/hook/up/got", "5 of 10 seats of mesh", 1)
 	var notice notify.Notice
 	if out := s.sh("grep licence_ends /mnt/hook/tried | sort -u"); json.Unmarshal([]byte(out), &notice) != nil || notice.ID == "" {
 		t.Errorf("the tries are not of one notice:\n%s", out)
 	}
-	s.until(on("seatkeeper config test-notify "+nodeConfig, 2)+"\ncat /mnt/hook/up/got", "a test notice from node node-2", 1)
+	s.until(on("seatkeeper config test-notify "+nodeConfig, 2)+"\ncat /mnt/hook/up/got", "test notification from node node-2", 1)
 }

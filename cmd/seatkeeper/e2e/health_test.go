@@ -26,7 +26,7 @@ func TestHealthSaysWhetherThisHostsNodeIsReady(t *testing.T) {
 	health := func(args ...string) (int, string, string) {
 		return run(t, nil, append([]string{"health", "--config", config}, args...)...)
 	}
-	if code, _, stderr := health(); code != cli.ExitUnreachable || !strings.Contains(stderr, "no node answers at "+address(port)) || strings.Count(stderr, "\n") != 1 {
+	if code, _, stderr := health(); code != cli.ExitUnreachable || !strings.Contains(stderr, "no node responds at "+address(port)) || strings.Count(stderr, "\n") != 1 {
 		t.Errorf("without a node: exit code %d, %q", code, stderr)
 	}
 	node := start(t, nil, "server", "--config", config)

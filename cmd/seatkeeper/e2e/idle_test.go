@@ -46,7 +46,7 @@ func TestAnIdleSeatIsTakenBackEndToEnd(t *testing.T) {
 		t.Fatal(err)
 	}
 	p := start(t, []string{"SEATKEEPER_ADDR=" + s.Address()}, "run", "quick", "--user", "zoe", "--idle-file", stale, "--on-lost=term", "--", "sleep", "60")
-	if code, stderr := p.exitCode(), p.stderr.String(); code == cli.ExitOK || !strings.Contains(stderr, "lost the seat of quick") || !strings.Contains(stderr, "timeout, it was idle") {
+	if code, stderr := p.exitCode(), p.stderr.String(); code == cli.ExitOK || !strings.Contains(stderr, "lost the seat of quick") || !strings.Contains(stderr, "timeout (the seat was idle") {
 		t.Errorf("run with a stale file: %d %s", code, stderr)
 	}
 	// A wait that ends without seats is one denial.

@@ -96,7 +96,7 @@ func TestRunWaitsForItsSeatAgainAfterAnOutageBeyondGrace(t *testing.T) {
 	p.signal(syscall.SIGCONT)
 	p.waitToSay("waiting at position 1")
 	runAt(ready, t, 0, "booking", "cancel", "other")
-	p.waitToSay("took a seat of cad again")
+	p.waitToSay("checked out a seat of cad again")
 	p.signal(syscall.SIGTERM)
 	if code, used := p.exitCode(), inUse(statusAt(ready, t), "cad"); code != cli.ExitSignal+int(syscall.SIGTERM) || used != 0 {
 		t.Errorf("exit code %d, %d seats in use: %s", code, used, p.stderr.String())

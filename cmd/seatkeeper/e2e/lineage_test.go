@@ -188,7 +188,7 @@ func endsForGood(n *dev.Node, t *testing.T, why string) {
 		t.Fatalf("%s runs on", n.Name)
 	}
 	code, last := n.Cmd.ProcessState.ExitCode(), n.LastLog()
-	if code != cli.ExitConfig || !strings.Contains(last, why) || !strings.Contains(last, "move "+n.Dir+" away and start with an empty one") {
+	if code != cli.ExitConfig || !strings.Contains(last, why) || !strings.Contains(last, n.Dir+" can no longer be used: move it away and restart with an empty one") {
 		t.Errorf("%s ends with %d: %s", n.Name, code, last)
 	}
 }

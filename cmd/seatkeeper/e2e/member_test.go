@@ -166,7 +166,7 @@ func (s *story) replace(t *testing.T, old *dev.Node, id, name string) *dev.Node 
 	t.Helper()
 	fresh := s.newNode(t, name)
 	eventually(t, name+" replaces "+old.Name, func() error {
-		if code, stdout, stderr := s.cli(t, "operator", "raft", "replace-peer", old.Name, name); code != cli.ExitOK || !strings.Contains(stdout, "votes in place of "+id) {
+		if code, stdout, stderr := s.cli(t, "operator", "raft", "replace-peer", old.Name, name); code != cli.ExitOK || !strings.Contains(stdout, "has replaced "+id+" as a voter") {
 			return errors.New(stderr + stdout)
 		}
 		return nil

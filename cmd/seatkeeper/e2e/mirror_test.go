@@ -91,12 +91,12 @@ func TestMirrorCheckAccountsForReportsAndMistakes(t *testing.T) {
 		want string
 	}{
 		{[]string{"../../../rpc/mirror/report/testdata/rlmstat.txt"}, 0, "(paint: 3 for ann@ws-01)"},
-		{[]string{write(t, "list", "ann ws1 flow 1\nbob flow\n")}, 1, "line 2: write USER HOST"},
+		{[]string{write(t, "list", "ann ws1 flow 1\nbob flow\n")}, 1, "line 2: expected USER HOST"},
 		{[]string{config("")}, cli.ExitUsage, "is a config file"},
 		{[]string{"--config", config("command: [sh, -c, '" + header + "; exit 241']")}, 0, "unlisted"},
 		{[]string{"--config", config("command: [sh, -c, '" + header + "; echo ann']")}, 1, "line 2 is not understood"},
 		{[]string{"--config", config("format: list, command: [sh, -c, 'echo a b flow 1; echo broken >&2; exit 3']")}, 1, "exit status 3: broken"},
-		{[]string{"--config", config("every: 1s, stale: 3s, command: [sh, -c, 'sleep 600; true']")}, 1, "did not end in time"},
+		{[]string{"--config", config("every: 1s, stale: 3s, command: [sh, -c, 'sleep 600; true']")}, 1, "timed out"},
 		{[]string{"--config", config("command: [sh], stale: 40s")}, cli.ExitConfig, "three times mirror.every"},
 	} {
 		if code, out, stderr := run(t, nil, append([]string{"mirror", "check"}, c.args...)...); code != c.code || !strings.Contains(out+stderr, c.want) {

@@ -27,7 +27,7 @@ func TestPolicySurvivesALeaderKill(t *testing.T) {
 	t.Parallel()
 	s := startStory(t, unshared("cad", 3, patientProfile))
 	file := write(t, "policy.yaml", storyPolicy)
-	if code, stdout, stderr := s.cli(t, "policy", "apply", file); code != cli.ExitOK || !strings.Contains(stdout, "(version 1): 1 group(s), 3 rule(s)") {
+	if code, stdout, stderr := s.cli(t, "policy", "apply", file); code != cli.ExitOK || !strings.Contains(stdout, "(version 1): 1 group, 3 rules") {
 		t.Fatalf("apply: %d, %s%s", code, stdout, stderr)
 	}
 	_, ann := s.sdk(t, "ann", nil, client.SessionConfig{})

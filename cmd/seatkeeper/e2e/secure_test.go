@@ -378,7 +378,7 @@ func TestTokensGuardAClusterThroughTheLossOfItsLeader(t *testing.T) {
 	out, _ := s.cli(0, ann(""), "acl", "bootstrap")
 	admin := keep("admin token", out)
 	s.ready(ann(admin))
-	if _, stderr := s.cli(77, ann(""), "acl", "bootstrap"); !strings.Contains(stderr, "was made before") {
+	if _, stderr := s.cli(77, ann(""), "acl", "bootstrap"); !strings.Contains(stderr, "authentication is already enabled") {
 		t.Errorf("a second bootstrap: %s", stderr)
 	}
 	create := func(args ...string) string {
@@ -394,7 +394,7 @@ func TestTokensGuardAClusterThroughTheLossOfItsLeader(t *testing.T) {
 	s.cli(77, ann(viewer), "checkout", "cad", "--user", "ann")
 	s.cli(77, ann(client), "kill", "--user", "ann")
 	s.cli(77, ann(client), "token", "list")
-	if _, stderr := s.cli(77, ann(client), "checkout", "cad", "--user", "bob"); !strings.Contains(stderr, `you act for user "ann" only`) {
+	if _, stderr := s.cli(77, ann(client), "checkout", "cad", "--user", "bob"); !strings.Contains(stderr, `your credentials are scoped to user "ann"`) {
 		t.Errorf("a checkout for another: %s", stderr)
 	}
 	s.mint("tls", "cert", "create", "bob", "--client")

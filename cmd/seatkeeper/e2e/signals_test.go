@@ -157,7 +157,7 @@ func TestHangupReloadsTrustedKeysAndLogLevel(t *testing.T) {
 		})
 	}
 	reload("nmae: typo\n")
-	logged("config not reloaded")
+	logged("failed to reload the config file")
 	runAt(ready, t, 77, "license", "apply", file)
 
 	text := strings.Replace(string(config), "trusted_keys:\n", "trusted_keys:\n- "+verifier+"\n", 1)
@@ -201,7 +201,7 @@ func TestHangupChangesWhatOneTenantMayHaveInFlight(t *testing.T) {
 	if out := runAt(ready, t, 0, "tenant", "list"); !strings.Contains(out, "in flight 60 (") {
 		t.Errorf("the others have another one, too: %s", out)
 	}
-	if log, err := os.ReadFile(node.Log); err != nil || strings.Contains(string(log), "restart this node") {
+	if log, err := os.ReadFile(node.Log); err != nil || strings.Contains(string(log), "restart of this node") {
 		t.Errorf("something waits for a restart: %v %s", err, log)
 	}
 }

@@ -96,7 +96,7 @@ func TestAPersonSignsInOnceABrowserOnAnyNode(t *testing.T) {
 	p.do(chromedp.Navigate("http://" + s.Nodes[0].API + "/ui/?code=planted&state=guessed"))
 	p.see("#door .error", "was not started in this tab")
 	signIn("eve")
-	p.see("#door .error", "eve has no role here")
+	p.see("#door .error", "eve has no role in this cluster")
 	p.screenshot("door-provider")
 
 	var page string

@@ -167,7 +167,7 @@ func TestInventedNamesDoNotSlowARealTenant(t *testing.T) {
 		t.Errorf("%d invented tenants were answered: %s", n, out)
 	}
 	_, out, _ = s.cli(t, "tenant", "list")
-	for _, want := range []string{"TENANT", "umbra", "strangers: ", "all strangers together 8"} {
+	for _, want := range []string{"TENANT", "umbra", "unknown tenants: ", " 8 for all unknown tenants together"} {
 		if !strings.Contains(out, want) {
 			t.Errorf("tenant list does not say %q:\n%s", want, out)
 		}

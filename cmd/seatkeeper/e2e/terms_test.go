@@ -126,7 +126,7 @@ func TestCommandsSayWhatHappensToASeat(t *testing.T) {
 
 	t.Run("kill with a linger of the policy", func(t *testing.T) {
 		s.expect(t, 0, "run plain --user eve -- true")
-		if out := s.expect(t, 0, "kill --feature plain", "1 lease(s) taken back"); strings.Contains(out, "stay in use") {
+		if out := s.expect(t, 0, "kill --feature plain", "1 lease revoked"); strings.Contains(out, "stay in use") {
 			t.Errorf("the seat is free, but kill says:\n%s", out)
 		}
 		s.waitInUse(t, "plain", 0)

@@ -19,14 +19,14 @@ func TestTopFollowsAClusterOverALeaderChange(t *testing.T) {
 	s := startStory(t, licensed("cad", 10, longProfile), licensed("mesh", 2, longProfile))
 	old := s.leader(t)
 	screen := clitest.OpenTop(t, &top.Cluster{Conn: s.conn})
-	screen.See("leader "+old.Name, "3 of 3 nodes answer", "nobody holds a seat")
+	screen.See("leader "+old.Name, "3 of 3 nodes online", "no seats are checked out")
 	s.checkout(t, "cad", "ann", "ws1")
 	s.checkout(t, "mesh", "kim", "ws2")
 	screen.See("ann", "kim", "1 of 10")
 
 	old.Kill()
 	next := s.leader(t)
-	screen.See("leader "+next.Name, "2 of 3 nodes answer", "ann", "kim")
+	screen.See("leader "+next.Name, "2 of 3 nodes online", "ann", "kim")
 
 	screen.Type("/kim")
 	screen.Until("kim alone", func(string) error {
@@ -37,9 +37,9 @@ func TestTopFollowsAClusterOverALeaderChange(t *testing.T) {
 	})
 	screen.Press(tea.KeyEnter)
 	screen.Type("K")
-	screen.See("back from kim on ws2?")
+	screen.See("Revoke mesh (1 seat) from kim on ws2?")
 	screen.Type("y")
-	screen.See("taken back: mesh from kim on ws2")
+	screen.See("revoked mesh from kim on ws2")
 	s.waitInUse(t, "mesh", 0)
 	if n := s.inUse(t, "cad"); n != 1 {
 		t.Errorf("%d seats of cad in use, want ann's", n)

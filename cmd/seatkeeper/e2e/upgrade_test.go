@@ -261,7 +261,7 @@ func (s *story) refusesDowngrade(t *testing.T, n *dev.Node, next string) {
 		t.Fatal(err)
 	}
 	<-n.Exited
-	if code, line := n.Cmd.ProcessState.ExitCode(), n.LastLog(); code != cli.ExitError1 || !strings.Contains(line, fmt.Sprintf("%s is of log version %d and this build understands %d", n.Dir, nextVersion, thisVersion)) {
+	if code, line := n.Cmd.ProcessState.ExitCode(), n.LastLog(); code != cli.ExitError1 || !strings.Contains(line, fmt.Sprintf("%s uses log version %d, but this build supports only up to %d", n.Dir, nextVersion, thisVersion)) {
 		t.Errorf("the old build ends with %d: %s", code, line)
 	}
 	file := filepath.Join(t.TempDir(), "next.backup")
@@ -270,12 +270,12 @@ func (s *story) refusesDowngrade(t *testing.T, n *dev.Node, next string) {
 	}
 	for _, args := range [][]string{{"inspect", file}, {"restore", "--yes", file}} {
 		code, _, stderr := s.cli(t, append([]string{"snapshot"}, args...)...)
-		if code != cli.ExitError1 || !strings.Contains(stderr, fmt.Sprintf("the backup needs log version %d and this build understands %d", nextVersion, thisVersion)) || strings.Count(stderr, "\n") != 1 {
+		if code != cli.ExitError1 || !strings.Contains(stderr, fmt.Sprintf("the backup needs log version %d, but this build supports only up to %d", nextVersion, thisVersion)) || strings.Count(stderr, "\n") != 1 {
 			t.Errorf("snapshot %s with the old build: %d, %s", args[0], code, stderr)
 		}
 	}
 	code, _, stderr := s.cli(t, "snapshot", "save", file+".2")
-	if code != cli.ExitError1 || !strings.Contains(stderr, "use the build that the cluster runs") {
+	if code != cli.ExitError1 || !strings.Contains(stderr, "use the same seatkeeper version as the cluster") {
 		t.Errorf("snapshot save with the old build: %d, %s", code, stderr)
 	}
 	n.Binary = next

@@ -92,7 +92,7 @@ func TestTenantsHaveANumberOfTheirOwn(t *testing.T) {
 	for name, c := range map[string]struct{ file, env, want string }{
 		"from the file":       {"limits: {in_flight_of: {umbra: 30, acme: 200, 2024: 5}}", "", "2024=5,acme=200,umbra=30"},
 		"from a variable":     {"limits: {in_flight_of: {acme: 200}}", "umbra=30, acme=100", "acme=100,umbra=30"},
-		"without a number":    {"limits: {in_flight_of: {acme: many}}", "", `"many" is not what stands here: want a whole number`},
+		"without a number":    {"limits: {in_flight_of: {acme: many}}", "", `"many" is not valid here: expected a whole number`},
 		"a variable of words": {"", "acme", `limits.in_flight_of (env SEATKEEPER_LIMITS_IN_FLIGHT_OF): invalid item "acme": use a comma-separated list of NAME=NUMBER`},
 	} {
 		env := func(key string) (string, bool) {

@@ -75,7 +75,7 @@ func TestDebugLogSaysWhatIsWrong(t *testing.T) {
 	junk := clitest.WriteFile(t, "junk", "hello\n")
 	for want, args := range map[string][]string{
 		"specify either --data-dir":          nil,
-		"is no data directory":               {"--data-dir", t.TempDir()},
+		"is not a node's data directory":     {"--data-dir", t.TempDir()},
 		"no such file":                       {"--file", "/does/not/exist"},
 		"junk:1: not a valid audit log line": {"--file", junk},
 		"--from 5 is after --to 4":           {"--file", junk, "--from", "5", "--to", "4"},

@@ -374,7 +374,7 @@ var plantedFaults = []plantedFault{
 	{name: "config that a server would not start with", plant: func(w *doctorWorld) {
 		w.args = []string{"--config", w.config(func(c *config.Config) { c.Name = "No Name" })}
 	},
-		level: doctor.LevelFail, check: "config", what: "is no node name", do: "config validate", code: 1},
+		level: doctor.LevelFail, check: "config", what: "is not a valid node name", do: "config validate", code: 1},
 	{name: "key file that everybody may read", plant: func(w *doctorWorld) {
 		_, cert, key := w.cert(w.ca, w.caKey, certs.Kind{Name: "node-1", Peer: config.DefaultPeerName}, 9000*time.Hour, time.Now())
 		if err := os.Chmod(key, 0o644); err != nil {

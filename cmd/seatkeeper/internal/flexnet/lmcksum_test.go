@@ -17,7 +17,7 @@ func TestLmcksumListsAForeignFile(t *testing.T) {
 	}
 	bad := clitest.WriteFile(t, "bad.lic", "SERVER a ANY\nFEATURE cad acme 1.0 \\\n permanent 3 SIGN=00\nUPGRADE cad acme 1.0 2.0 permanent 3\nINCREMENT mesh acme\n")
 	code, out, _ = clitest.Run(t, nil, "lmutil", "lmcksum", "-c", bad)
-	if code != 254 || !strings.HasSuffix(out, "\nFEATURE cad acme 1.0 permanent 3\nUPGRADE cad acme 2.0 permanent 3\nline 5: INCREMENT has 2 of its 5 fields\n") {
+	if code != 254 || !strings.HasSuffix(out, "\nFEATURE cad acme 1.0 permanent 3\nUPGRADE cad acme 2.0 permanent 3\nline 5: INCREMENT has only 2 of its 5 required fields\n") {
 		t.Errorf("%d:\n%s", code, out)
 	}
 	if code, out, _ = clitest.Run(t, nil, "lmcksum", "-c", bad+".gone"); code == 0 {
