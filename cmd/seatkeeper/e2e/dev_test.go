@@ -614,7 +614,7 @@ func TestServersDieWithTheirParent(t *testing.T) {
 func TestDemoTellsItsStoryAndLeavesNothing(t *testing.T) {
 	p := start(t, nil, "demo")
 	out, _ := io.ReadAll(p.stdout)
-	if code := p.exitCode(); code != 0 || !strings.Contains(string(out), "nothing is left behind") {
+	if code := p.exitCode(); code != 0 || !strings.Contains(string(out), "cleaned up: stopped three servers and removed") {
 		t.Fatalf("exit code %d\n%s%s", code, out, p.stderr.String())
 	}
 }
@@ -645,7 +645,7 @@ func TestServerSaysInOneLineWhyItDoesNotStart(t *testing.T) {
 		{"data in use", config(filepath.Join(dir, "n1"), port+dev.PortsPerNode), "in use"},
 		{"no parent directory", config(filepath.Join(dir, "no", "such"), port+dev.PortsPerNode), filepath.Join(dir, "no")},
 		{"data directory is a file", config(notADir, port+dev.PortsPerNode), notADir},
-		{"data of no use, and the API port in use", spent, "its cluster went on; move " + old + " away"},
+		{"data of no use, and the API port in use", spent, "its cluster went on; data directory " + old + " can no longer be used: move it away"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			p := start(t, nil, "server", "--config", c.config)

@@ -67,7 +67,7 @@ var siteFaults = []siteFault{
 		scp pki/node-3-key.pem node-3:/etc/seatkeeper/node-key.pem; scp pki/node-3.pem node-3:/etc/seatkeeper/node.pem;` + on(reloadNode, 3),
 		finding: `FAIL  tls/reload: node node-3.*permission denied.*chown`, alarm: "certificate on disk cannot be loaded", mend: on("chown seatkeeper: /etc/seatkeeper/*", 3)},
 	{name: "MTU hole", plant: on("ip link set eth0 gso_max_segs 1", 1, 2, 3) + "\nip link set node-3 mtu 1000",
-		finding: `FAIL  reach/mtu: small packets from node-1 reach node-3.*the same MTU`, not: "firewall|hung|closed the connection", alarm: "(MTU)", mend: "ip link set node-3 mtu 1500"},
+		finding: `FAIL  reach/mtu: small packets from node-1 reach node-3.*the same MTU`, not: "firewall|hung|closed the connection", alarm: "(MTU mismatch)", mend: "ip link set node-3 mtu 1500"},
 	{name: "data directory gone", plant: on("mv /var/lib/seatkeeper /var/lib/moved", 3),
 		finding: `FAIL  disk/gone: node node-3.*move it back`, not: "disk has failed", alarm: "data directory is missing", mend: on("mv /var/lib/moved /var/lib/seatkeeper", 3)},
 	{name: "half of the seats end", plant: applyLines("L-2", "mesh", "expiry: never", "expiry: "+dayFromNow(3)), doctor: doctorOnNode,

@@ -173,7 +173,7 @@ func TestReloadTakesOtherCertificateFilesAndNamesWhatWaitsForARestart(t *testing
 		}
 		return nil
 	})
-	if log := p.stderr.String(); !strings.Contains(log, "restart this node: keys=limits.connections\n") {
+	if log := p.stderr.String(); !strings.Contains(log, "restart of this node: keys=limits.connections\n") {
 		t.Errorf("it does not name what waits, and that alone: %s", log)
 	}
 	conn, err := tls.Dial("tcp", fmt.Sprintf("127.0.0.1:%d", port), &tls.Config{InsecureSkipVerify: true})

@@ -171,7 +171,7 @@ func TestOldDataComeBackAfterATakeoverAndAreRefused(t *testing.T) {
 	}
 	configure(old, t, func(c *config.Config) { c.Join = []string{old.Gossip} })
 	for range 2 {
-		endsForGood(old, t, "restored in its place")
+		endsForGood(old, t, "replaced from a backup")
 	}
 }
 

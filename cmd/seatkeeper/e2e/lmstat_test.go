@@ -120,7 +120,7 @@ func TestLmstatOfARichCluster(t *testing.T) {
 	if strings.Count(out, " "+eve[1]+")") != 1 {
 		t.Errorf("eve's handle %s is on another line too:\n%s", eve[1], out)
 	}
-	if code, out, _ := s.cli(t, "lmutil", "lmremove", "-c", flexList(s), "-h", "shared", "node-1", "7800", eve[1]); code != cli.ExitError1 || !strings.Contains(out, "place in the queue") {
+	if code, out, _ := s.cli(t, "lmutil", "lmremove", "-c", flexList(s), "-h", "shared", "node-1", "7800", eve[1]); code != cli.ExitError1 || !strings.Contains(out, "is a queue entry") {
 		t.Errorf("lmremove of a place in the queue: %d %s", code, out)
 	}
 

@@ -134,10 +134,10 @@ func TestOperatorsCancelWaitersAndAdminsLiftFences(t *testing.T) {
 	says(labAdmin, cli.ExitUsage, "operator lift-fence --yes --tenant lab", "no fence was lifted")
 	wantWords(t, "a request without a tenant", post(labAdmin, "/v1/operator/lift-fence", `{"accept_double_use":true}`), "400", "none applies to lab")
 	wantWords(t, "an empty request", post(admin, "/v1/operator/lift-fence", `{}`), "400", "twice")
-	says(admin, 0, "status", "checkouts of cad, mesh wait")
+	says(admin, 0, "status", "checkouts of cad, mesh are blocked")
 	says(admin, 0, "operator lift-fence --yes --feature mesh", "twice")
 	says(user, 0, "checkout mesh")
-	says(admin, 0, "status", "checkouts of cad wait", "lifted the fence")
+	says(admin, 0, "status", "checkouts of cad are blocked", "lifted the fence")
 	says(admin, 0, "operator lift-fence --yes --all-tenants", "all tenants")
 	says(user, cli.ExitNoSeat, "checkout cad --user bob", "no_seats")
 

@@ -61,7 +61,7 @@ func TestLostAdminTokenIsReplacedByWhoHasTheMachine(t *testing.T) {
 		if n == leads {
 			continue
 		}
-		refused("run seatkeeper acl bootstrap --reset", "--reset", "--data-dir", n.Dir)
+		refused("run `seatkeeper acl bootstrap --reset", "--reset", "--data-dir", n.Dir)
 		if _, err := os.Stat(filepath.Join(n.Dir, server.ResetFile)); err == nil {
 			t.Errorf("%s keeps the proof", n.Name)
 		}
@@ -79,7 +79,7 @@ func TestLostAdminTokenIsReplacedByWhoHasTheMachine(t *testing.T) {
 		_, err := s.access().AclBootstrap(t.Context(), &pb.AclBootstrapRequest{TokenId: id, TokenDigest: sum, ResetAdmin: true})
 		return err
 	}
-	if err := ask(mine, mySum); err == nil || !strings.Contains(err.Error(), "another token") {
+	if err := ask(mine, mySum); err == nil || !strings.Contains(err.Error(), "a different access token") {
 		t.Errorf("a stranger's reset: %v", err)
 	}
 	if err := ask("", nil); err == nil {
@@ -120,7 +120,7 @@ func TestLostAdminTokenIsReplacedByWhoHasTheMachine(t *testing.T) {
 		}
 		log = append(log, one...)
 	}
-	for _, want := range []string{"an admin token is made by reset", "asked for by reset and refused"} {
+	for _, want := range []string{"creating an admin token by reset", "refused a request to reset the admin token"} {
 		if !strings.Contains(string(log), want) {
 			t.Errorf("no log says %q", want)
 		}

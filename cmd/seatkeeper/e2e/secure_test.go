@@ -398,7 +398,7 @@ func TestTokensGuardAClusterThroughTheLossOfItsLeader(t *testing.T) {
 		t.Errorf("a checkout for another: %s", stderr)
 	}
 	s.mint("tls", "cert", "create", "bob", "--client")
-	if _, stderr := s.cli(77, s.settings("bob", client), "checkout", "cad"); !strings.Contains(stderr, "use both of one user") {
+	if _, stderr := s.cli(77, s.settings("bob", client), "checkout", "cad"); !strings.Contains(stderr, "use a token and a certificate of the same user") {
 		t.Errorf("ann's token with bob's certificate: %s", stderr)
 	}
 	s.curl(ann(client))

@@ -19,6 +19,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/dev"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/seats"
 	"github.com/seatkeeper/seatkeeper/lease/license"
+	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
 // A dev cluster of one node is enough for what one process does with its signals.
@@ -198,8 +199,10 @@ func TestHangupChangesWhatOneTenantMayHaveInFlight(t *testing.T) {
 		}
 		return nil
 	})
-	if out := runAt(ready, t, 0, "tenant", "list"); !strings.Contains(out, "in flight 60 (") {
-		t.Errorf("the others have another one, too: %s", out)
+	var list pb.TenantListResponse
+	mustJSON(t, runAt(ready, t, 0, "tenant", "list", "-o", "json"), &list)
+	if got := list.GetLimits().GetInFlight(); got != 60 {
+		t.Errorf("the limit of the other tenants is %d, want 60", got)
 	}
 	if log, err := os.ReadFile(node.Log); err != nil || strings.Contains(string(log), "restart of this node") {
 		t.Errorf("something waits for a restart: %v %s", err, log)

@@ -167,12 +167,12 @@ func TestInventedNamesDoNotSlowARealTenant(t *testing.T) {
 		t.Errorf("%d invented tenants were answered: %s", n, out)
 	}
 	_, out, _ = s.cli(t, "tenant", "list")
-	for _, want := range []string{"TENANT", "umbra", "unknown tenants: ", " 8 for all unknown tenants together"} {
+	for _, want := range []string{"TENANT", "umbra", "unknown tenants: "} {
 		if !strings.Contains(out, want) {
 			t.Errorf("tenant list does not say %q:\n%s", want, out)
 		}
 	}
-	if code, out, _ = s.cli(t, "tenant", "show", "umbra"); code != cli.ExitOK || !strings.Contains(out, "tenant umbra: 0 of 3 seats in use") || !strings.Contains(out, "lic-umbra") {
+	if code, out, _ = s.cli(t, "tenant", "show", "umbra"); code != cli.ExitOK || !strings.Contains(out, "tenant umbra: 0 of 3 seats in use") || !strings.Contains(out, "lic-umbra") || !strings.Contains(out, " 8 for all unknown tenants together") {
 		t.Errorf("tenant show: %d\n%s", code, out)
 	}
 	if code, _, stderr = s.cli(t, "tenant", "show", "nobody"); code != cli.ExitError1 || !strings.Contains(stderr, "seatkeeper tenant list") {

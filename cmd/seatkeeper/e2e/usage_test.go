@@ -197,7 +197,7 @@ func verifyAuditsOf(t *testing.T, s *story) {
 	if err := os.WriteFile(forged, bytes.Replace(data, []byte(`"user":"ann"`), []byte(`"user":"abe"`), 1), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if code, out, stderr := s.cli(t, "audit", "verify", forged); code != cli.ExitError1 || !strings.Contains(stderr, "was changed") {
+	if code, out, stderr := s.cli(t, "audit", "verify", forged); code != cli.ExitError1 || !strings.Contains(stderr, "was modified") {
 		t.Errorf("audit verify of a forged log: %d %s%s", code, out, stderr)
 	}
 }
