@@ -58,7 +58,7 @@ function summaryTiles(app) {
   const nodes = new Rows(chips, (n) => n.id, nodeChip);
   const share = bar();
   const denied = h('a', { href: '#denials?days=1&only=true', hidden: true });
-  const [leader, seats, state] = [tile('Leader', chips), tile('Available seats', share.el), tile('Alerts', denied)];
+  const [leader, seats, state] = [tile('Leader', chips), tile('Available seats', share.el), tile('Alert summary', denied)];
 
   function drawLeader({ status, stale } = app.frame) {
     const led = !stale && status.leader;
