@@ -94,7 +94,7 @@ func writeBundle(ctx context.Context, a *cli.App, output string, only []string, 
 	for _, name := range unknown {
 		b.Missing("nodes/"+name, errNotAsked)
 	}
-	fmt.Fprintf(a.Stderr, "collecting from %s for %s…\n", countOf(len(nodes), "node"), duration)
+	fmt.Fprintf(a.Stderr, "collecting from %s for %s…\n", cli.Plural(len(nodes), "node"), duration)
 	names := d.collect(ctx, b, nodes, duration)
 	folder := strings.TrimSuffix(filepath.Base(output), ".tar.gz")
 	err = errors.Join(ctx.Err(), b.Write(f, folder, names, time.Now()), f.Close())
@@ -103,7 +103,7 @@ func writeBundle(ctx context.Context, a *cli.App, output string, only []string, 
 		return err
 	}
 	fmt.Fprintf(a.Stdout, "%s: %s from %s, %d missing; review the contents before you send it\n", output,
-		countOf(len(b.Files), "file"), countOf(len(nodes), "node"), len(b.Errors))
+		cli.Plural(len(b.Files), "file"), cli.Plural(len(nodes), "node"), len(b.Errors))
 	switch {
 	case len(unknown) > 0:
 		return cli.Exitf(cli.ExitUnreachable, "--node %s: %w", strings.Join(unknown, ", "), errNotAsked)

@@ -302,16 +302,8 @@ func (d *Doctor) leading() *pb.ExamineResponse {
 	return nil
 }
 
-// countOf formats a count with its noun, as in "1 day" or "2 days".
-func countOf(n int, noun string) string {
-	if n != 1 {
-		noun += "s"
-	}
-	return fmt.Sprintf("%d %s", n, noun)
-}
-
 // days formats a duration in whole days, rounded down.
-func days(d time.Duration) string { return countOf(int(d.Hours()/24), "day") }
+func days(d time.Duration) string { return cli.Plural(int(d.Hours()/24), "day") }
 
 func (r *Report) String() string {
 	var b strings.Builder

@@ -79,7 +79,7 @@ func (d *Doctor) checkLicense(ctx context.Context, l *pb.License, served map[str
 				"wait for the start date, or check the nodes' clocks")
 		}
 	}
-	d.ok("licence", l.Id, "license %s from %s is installed with %s", l.Id, l.Vendor, countOf(len(l.Features), "feature"))
+	d.ok("licence", l.Id, "license %s from %s is installed with %s", l.Id, l.Vendor, cli.Plural(len(l.Features), "feature"))
 }
 
 // checkExpiry reports seats that have expired, or that expire soon and have not been renewed.
@@ -113,7 +113,7 @@ func (d *Doctor) checkPool(p *pb.PoolStatus) {
 	switch {
 	case p.Uncounted:
 	case p.OverUse > 0:
-		d.warn("pool", what, fmt.Sprintf("%s: usage exceeds the license by %s", what, countOf(int(p.OverUse), "seat")), fmt.Sprintf(who, p.Feature)+"; the excess leases remain valid until they are released")
+		d.warn("pool", what, fmt.Sprintf("%s: usage exceeds the license by %s", what, cli.Plural(int(p.OverUse), "seat")), fmt.Sprintf(who, p.Feature)+"; the excess leases remain valid until they are released")
 	case p.Total > 0 && p.InUse+p.Reserved+p.HeldBack >= p.Total:
 		taken := fmt.Sprintf("%d in use, %d reserved", p.InUse, p.Reserved)
 		if p.HeldBack > 0 {
