@@ -134,7 +134,7 @@ func (b *Book) refuseNotIncluded(x *poolRules, who matched, uses []usage) *Refus
 		n += u.seats + u.reused
 	}
 	if x.couldFill(who.is, n) == n {
-		return refuse(ReservedForOthers, "feature %s: requested %s, but the policy lets %s use only reserved seats (%d free); try again later, or wait in the queue",
+		return refuse(ReservedForOthers, "feature %s: requested %s, but the policy lets %s use only reserved seats (%d free); try again later",
 			x.feature, seatsText(uses[0].seats), nameOf(who.Principal), b.ownReserved(x, who, uses[0].seats))
 	}
 	return refuse(NotIncluded, "feature %s: the policy limits it to certain users or hosts, and %s is not included", x.feature, nameOf(who.Principal))
@@ -176,7 +176,7 @@ func (b *Book) admitByCap(req *request, x *poolRules, rule uint16, uses []usage)
 			x.feature, t.subjectText(int(rule), req.who.Principal), seatsText(limit), held)}
 	}
 	if claimed := b.capClaimsAhead(req, uses[0].pool, share); held+claimed+n > limit {
-		return denial{cap: rule + 1, Refusal: refuse(MaxReached, "feature %s: the policy limits %s to %s (%d in use or booked, %d held for earlier requests); try again later, or wait in the queue",
+		return denial{cap: rule + 1, Refusal: refuse(MaxReached, "feature %s: the policy limits %s to %s (%d in use or booked, %d held for earlier requests); try again later",
 			x.feature, t.subjectText(int(rule), req.who.Principal), seatsText(limit), held, claimed)}
 	}
 	return denial{}

@@ -236,10 +236,10 @@ func (b *Book) refuseItem(req *request, it Item, pools []uint32, met *obstacles)
 	case req.books != nil:
 		return refuse(NoSeats, "feature %s: not enough free seats to book %d (%s); try again later", it.Feature, it.Count, b.usageText(req, pools))
 	case met.most > 0:
-		return refuse(NoSeats, "feature %s: requested %s, but only %d %s available (%s); request fewer, or wait in the queue",
+		return refuse(NoSeats, "feature %s: requested %s, but only %d %s available (%s); request fewer, or try again later",
 			it.Feature, seatsText(it.Count), met.most, isOrAre(met.most), b.usageText(req, pools))
 	}
-	return refuse(NoSeats, "feature %s: no free seat (%s); try again later, or wait in the queue", it.Feature, b.usageText(req, pools))
+	return refuse(NoSeats, "feature %s: no free seat (%s); try again later", it.Feature, b.usageText(req, pools))
 }
 
 // heldBy returns the slot of the session's lease for an item, or 0 if it has none.

@@ -237,7 +237,13 @@ func (b *Book) liftFence(c LiftFence) Reply {
 		}
 	}
 	if len(lifted) == 0 {
-		return Reply{Refusal: refuse(Invalid, "no fence was lifted, because none applies to %s", cmp.Or(c.Feature, c.Tenant, "this cluster"))}
+		scope := "this cluster"
+		if c.Feature != "" {
+			scope = "feature " + c.Feature + " of tenant " + c.Tenant
+		} else if c.Tenant != "" {
+			scope = "tenant " + c.Tenant
+		}
+		return Reply{Refusal: refuse(Invalid, "no fence was lifted, because none applies to %s", scope)}
 	}
 	if c.Tenant == "" {
 		b.FenceUntil, b.UnknownSince = b.Now(), 0

@@ -170,9 +170,9 @@ func (w *world) tooLarge(mention string, c lease.Command) {
 
 func TestExpandedSizeIsBounded(t *testing.T) {
 	w := newWorld(t)
-	w.tooLarge("10001 lines", install("default", "L", append(packageLines(10, 1000), feature("cad", 1))...))
+	w.tooLarge("10001 entries", install("default", "L", append(packageLines(10, 1000), feature("cad", 1))...))
 	w.must(install("default", "L", packageLines(1, 1000)...))
-	w.tooLarge("1001000 license lines", policyFor("default", rulesPerUser(lease.RuleMax, "pkg", 1001)...))
+	w.tooLarge("1001000 license entries", policyFor("default", rulesPerUser(lease.RuleMax, "pkg", 1001)...))
 	w.must(policyFor("default", rulesPerUser(lease.RuleMax, "pkg", 1000)...))
 	w.tooLarge("does not fit the tenant's policy", install("default", "M", packageLines(1, 1)...))
 
@@ -180,7 +180,7 @@ func TestExpandedSizeIsBounded(t *testing.T) {
 	for i := range 3 {
 		apply(t, w.Book, install("default", fmt.Sprint("L", i), packageLines(10, 1000)...))
 	}
-	w.tooLarge("30001 license lines", install("default", "M", feature("cad", 1)))
+	w.tooLarge("30001 license entries", install("default", "M", feature("cad", 1)))
 	w.must(install("other", "M", feature("cad", 1)))
 }
 

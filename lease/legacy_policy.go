@@ -21,7 +21,7 @@ func (b *Book) forbidsV4(pool uint32, who matched, n, charged int) *Refusal {
 	}
 	if x.notIncluded(who.is) && !x.fillsOwn(who.is, n, charged) {
 		if own := x.couldFill(who.is, n+charged); own > 0 && own == n+charged {
-			return refuse(ReservedForOthers, "feature %s: requested %s, but the policy lets %s use only reserved seats (%d free); try again later, or wait in the queue", x.feature, seatsText(n), nameOf(who.Principal), b.ownReserved(x, who, n))
+			return refuse(ReservedForOthers, "feature %s: requested %s, but the policy lets %s use only reserved seats (%d free); try again later", x.feature, seatsText(n), nameOf(who.Principal), b.ownReserved(x, who, n))
 		}
 		return refuse(NotIncluded, "feature %s: the policy limits it to certain users or hosts, and %s is not included", x.feature, nameOf(who.Principal))
 	}

@@ -122,7 +122,7 @@ func sizeOfPolicy(p *Policy, licences []*Licence) (size policySize) {
 func (s policySize) refuse(tolerated policySize, legacy bool) *Refusal {
 	switch {
 	case s.reach > max(MaxPolicyReach, tolerated.reach):
-		return refuse(Invalid, "the rules of the policy would apply to %d license lines in total, counting each component of a package; the limit is %d, so combine rules by using groups", s.reach, MaxPolicyReach)
+		return refuse(Invalid, "the rules of the policy would apply to %d license entries in total, counting each component of a package; the limit is %d, so combine rules by using groups", s.reach, MaxPolicyReach)
 	case legacy:
 	case s.most.site > max(MaxReservations, tolerated.most.site):
 		return refuse(Invalid, "feature %s would have %d reservations, including those of its packages; the limit is %d, so reserve seats for groups instead", s.siteFeature, s.most.site, MaxReservations)
@@ -160,10 +160,10 @@ func (t *tables) checkLicenceSize(x *Licence) *Refusal {
 	}
 	lines := countLines(x)
 	if lines > max(MaxLicenceLines, replaced) {
-		return refuse(Invalid, "license %s has %d lines, counting each component of a package; the limit is %d, so ask the vendor to split it", x.ID, lines, MaxLicenceLines)
+		return refuse(Invalid, "license %s has %d entries, counting each component of a package; the limit is %d, so ask the vendor to split it", x.ID, lines, MaxLicenceLines)
 	}
 	if total := countLines(after...); total > MaxTenantLines && lines > replaced {
-		return refuse(Invalid, "with license %s, tenant %s would have %d license lines, counting each component of a package; the limit is %d, so remove expired licenses first", x.ID, x.Tenant, total, MaxTenantLines)
+		return refuse(Invalid, "with license %s, tenant %s would have %d license entries, counting each component of a package; the limit is %d, so remove expired licenses first", x.ID, x.Tenant, total, MaxTenantLines)
 	}
 	at, found := t.findPolicy(x.Tenant)
 	if !found {

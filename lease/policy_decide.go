@@ -44,10 +44,10 @@ func (b *Book) refuseReserved(pool uint32, who matched, n, booked, available int
 	}
 	x := b.rulesOf(pool)
 	if available > 0 {
-		return refuse(ReservedForOthers, "feature %s: the request needs %s, but only %d %s available (%d reserved for others: %s); request fewer, or wait in the queue",
+		return refuse(ReservedForOthers, "feature %s: the request needs %s, but only %d %s available (%d reserved for others: %s); request fewer, or try again later",
 			x.feature, countText(n, "free seat"), available, isOrAre(available), others, x.reservedForText())
 	}
-	return refuse(ReservedForOthers, "feature %s: the free seats (%d) are reserved for others (%s); try again later, or wait in the queue", x.feature, free, x.reservedForText())
+	return refuse(ReservedForOthers, "feature %s: the free seats (%d) are reserved for others (%s); try again later", x.feature, free, x.reservedForText())
 }
 
 // Reservation describes the unused part of a reservation.

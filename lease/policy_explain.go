@@ -289,7 +289,11 @@ func (e *explainer) evaluateRule(i int) (Severity, string) {
 	for n, x := range list {
 		severity, now := e.evaluateFeature(i, x, n == 0)
 		if x.otherLines > 0 && severity == FindingOK {
-			severity, now = FindingWarning, fmt.Sprintf("the rule also applies to %s in the same pool; to separate them, use different variants, as `seatkeeper license import --options` does", countText(x.otherLines, "other license line"))
+			others := fmt.Sprintf("%d other license entries", x.otherLines)
+			if x.otherLines == 1 {
+				others = "1 other license entry"
+			}
+			severity, now = FindingWarning, fmt.Sprintf("the rule also applies to %s in the same pool; to separate them, use different variants, as `seatkeeper license import --options` does", others)
 		}
 		if now != "" && x.feature != s.name {
 			now = "component " + x.feature + ": " + now
@@ -325,7 +329,10 @@ func (e *explainer) evaluateFeature(i int, x reach, describe bool) (Severity, st
 		case before+r.Seats > total:
 			return FindingWarning, fmt.Sprintf("this and earlier rules reserve %s, but the license has only %d, so later rules get what is left", seatsText(before+r.Seats), total)
 		case charged-min(held, r.Seats) > total-r.Seats:
-			return FindingWarning, fmt.Sprintf("other users currently hold %s, so only %d of %d can be reserved until they check in", seatsText(charged-held), max(0, total-charged), r.Seats)
+			if charged >= total {
+				return FindingWarning, fmt.Sprintf("other users currently hold %s, so no free seat can be reserved until they check in", seatsText(charged-held))
+			}
+			return FindingWarning, fmt.Sprintf("other users currently hold %s, so only %d of %d can be reserved until they check in", seatsText(charged-held), total-charged, r.Seats)
 		case x.draw.Suite:
 			return FindingWarning, fmt.Sprintf("this does not reserve seats of the suite %s, which others can use up with any component; reserve %s instead", x.draw.Of, x.draw.Of)
 		case x.draw.Of != "":
@@ -351,6 +358,9 @@ func (e *explainer) evaluateFeature(i int, x reach, describe bool) (Severity, st
 			return FindingOK, fmt.Sprintf("matching users currently hold %s, and keep their leases until they check in", seatsText(held))
 		}
 	case RuleMaxOverdraft:
+		if r.Seats > 0 && overdraft == 0 {
+			return FindingWarning, "the rule has no effect, because the license allows no overdraft"
+		}
 		if r.Seats > overdraft {
 			return FindingWarning, fmt.Sprintf("the license allows an overdraft of only %s, which applies instead", seatsText(overdraft))
 		}

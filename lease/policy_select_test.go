@@ -53,6 +53,8 @@ func TestARuleFollowsTheLinesOfAPool(t *testing.T) {
 	w.refused(lease.MaxReached, as(checkout(2, "hook", 1), "ann", "b"))
 	w.must(as(checkout(2, "rope", 1), "ann", "b"))
 	w.equal("for the line of hook itself", w.ExplainPolicy(w.Policy(""))[0].Severity, lease.FindingWarning)
+	w.equal("finding", w.ExplainPolicy(w.Policy(""))[0].Now,
+		"component hook: the rule also applies to 1 other license entry in the same pool; to separate them, use different variants, as `seatkeeper license import --options` does")
 	w.wait(2 * time.Second)
 	w.must(as(checkout(2, "hook", 1), "ann", "b"))
 }

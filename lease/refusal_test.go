@@ -14,7 +14,7 @@ func TestARefusalExplainsSeatsHeldForEarlierRequests(t *testing.T) {
 	large.Wait = time.Minute
 	w.refused(lease.InQueue, large)
 	w.equal("refusal", w.do(checkout(3, "cad", 1)).Refusal.Message,
-		"feature cad: no free seat (1 of 3 in use, 2 held for earlier requests, 1 request in the queue); try again later, or wait in the queue")
+		"feature cad: no free seat (1 of 3 in use, 2 held for earlier requests, 1 request in the queue); try again later")
 }
 
 func TestARefusalDistinguishesSuitesFromPackages(t *testing.T) {
@@ -35,4 +35,28 @@ func TestTheAlarmForALiftedFenceNamesFeaturesAndAdministrators(t *testing.T) {
 	alarms := w.Alarms("default")
 	w.equal("alarm", alarms[len(alarms)-1],
 		"ann, bob lifted the fence for cad, mesh of tenant default after a restore or recovery, so seats may be in use twice for another 4m0s")
+}
+
+func TestLiftFenceNamesTheTenantThatHasNoFence(t *testing.T) {
+	w := newWorld(t, feature("cad", 1))
+	for scope, c := range map[string]lease.LiftFence{
+		"this cluster":                  {},
+		"tenant lab":                    {Tenant: "lab"},
+		"feature cad of tenant lab":     {Tenant: "lab", Feature: "cad"},
+		"feature cad of tenant default": {Feature: "cad"},
+	} {
+		w.equal("refusal", w.do(c).Refusal.Message, "no fence was lifted, because none applies to "+scope)
+	}
+}
+
+func TestPolicyFindingsDoNotSayOnlyZero(t *testing.T) {
+	w := newWorld(t, feature("cad", 1))
+	w.must(checkout(1, "cad", 1))
+	for want, r := range map[string]lease.Rule{
+		"the rule has no effect, because the license allows no overdraft":                        rule(lease.RuleMaxOverdraft, "cad", lease.Subject{}, 2),
+		"other users currently hold 1 seat, so no free seat can be reserved until they check in": rule(lease.RuleReserve, "cad", user("vip"), 1),
+	} {
+		list := w.ExplainPolicy(lease.Policy{Rules: []lease.Rule{r}})
+		w.equal("finding", list[len(list)-1].Now, want)
+	}
 }

@@ -24,7 +24,7 @@ func Warnings(document []byte) (list []string) {
 		}
 	}
 	if lines := l.ExpandedLines(); lines > lease.MaxLicenceLines {
-		list = append(list, fmt.Sprintf("the license has %d lines, counting each component of a package; servers refuse more than %d, so split it", lines, lease.MaxLicenceLines))
+		list = append(list, fmt.Sprintf("the license has %d entries, counting each component of a package; servers refuse more than %d, so split it", lines, lease.MaxLicenceLines))
 	}
 	return list
 }

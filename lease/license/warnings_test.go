@@ -25,7 +25,7 @@ func TestWarningsNameMisspelledTermsAndOversizedLicenses(t *testing.T) {
 		{document(1, 0) + "#@max-lease-time: 5m\nborrow-reclaim: off\n#@attribute: A=b\n# note: text\n", ""},
 		{document(1, 0) + "#@max-lease-tme: 5m\n", `"#@max-lease-tme" is not a known key`},
 		{document(100, 100), ""},
-		{document(101, 100), "has 10100 lines"},
+		{document(101, 100), "has 10100 entries"},
 	} {
 		if _, err := license.Parse([]byte(c.document)); err != nil {
 			t.Fatal(err)

@@ -3,7 +3,7 @@ package check_test
 // limitRows maps each constant that docs/limits.md documents to the first cell of its row.
 var limitRows = map[string]string{
 	"lease.MaxItems":            "Features in one checkout",
-	"lease.MaxCount":            "Seats of one feature in a checkout or a license line",
+	"lease.MaxCount":            "Seats of one feature in a checkout or a license entry",
 	"lease.MaxUncounted":        "Seats of an uncounted feature in one checkout",
 	"lease.MaxNameLen":          "Length of a name, in bytes",
 	"decode.SecretBytes":        "Length of a session secret, in bytes",
@@ -59,9 +59,9 @@ var limitRows = map[string]string{
 	"signin.maxPerPerson":       "SSO sign-ins per person",
 
 	"license.MaxFileBytes":    "Size of a license file",
-	"lease.MaxEntitlements":   "License lines per file",
-	"lease.MaxLicenceLines":   "Expanded license lines per file",
-	"lease.MaxTenantLines":    "Expanded license lines in all files of a tenant",
+	"lease.MaxEntitlements":   "License entries per file",
+	"lease.MaxLicenceLines":   "Expanded license entries per file",
+	"lease.MaxTenantLines":    "Expanded license entries in all files of a tenant",
 	"lease.MaxSeats":          "Seats per pool",
 	"lease.MaxSeatNumber":     "Highest seat number, including overdraft seats",
 	"lease.MaxLifespan":       "Lease TTL (`lifespan`)",
@@ -73,8 +73,8 @@ var limitRows = map[string]string{
 	"lease.MaxGraceDays":      "Grace days after a license expires",
 	"lease.MaxCost":           "Cost of one seat, in license tokens",
 	"lease.MaxComponents":     "Features per package",
-	"lease.MaxAttributes":     "Attributes per license line",
-	"lease.MaxSupersedes":     "Features that one license line can supersede",
+	"lease.MaxAttributes":     "Attributes per license entry",
+	"lease.MaxSupersedes":     "Features that one license entry can supersede",
 	"lease.MaxZone":           "Time zone offset from UTC, in minutes",
 	"license.MaxRequestBytes": "Size of the request file for `license sign --for`",
 	"license.maxSources":      "Files in one FlexNet import",

@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/clitest"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/dev"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/notify"
@@ -214,7 +215,7 @@ func TestDoctorFindsNothingOnHealthySites(t *testing.T) {
 			if c.nodes == 1 {
 				s.sh("SEATKEEPER_ADDR=${SEATKEEPER_ADDR%%,*}")
 			}
-			clean := regexp.MustCompile(fmt.Sprintf(`^(%s, \d+ ok; %d nodes answered\n){4}$`, nothingFound, c.nodes))
+			clean := regexp.MustCompile(fmt.Sprintf(`^(%s, \d+ ok; %s answered\n){4}$`, nothingFound, cli.Plural(c.nodes, "node")))
 			eventually(t, "four clean reports", func() error {
 				out := s.sh(doctors)
 				if t.Log(out); !clean.MatchString(out) {

@@ -132,7 +132,7 @@ func TestOperatorsCancelWaitersAndAdminsLiftFences(t *testing.T) {
 	says(labAdmin, cli.ExitNotAllowed, "operator lift-fence --yes --tenant default")
 	says(labAdmin, cli.ExitNotAllowed, "operator lift-fence --yes --all-tenants")
 	says(labAdmin, cli.ExitUsage, "operator lift-fence --yes --tenant lab", "no fence was lifted")
-	wantWords(t, "a request without a tenant", post(labAdmin, "/v1/operator/lift-fence", `{"accept_double_use":true}`), "400", "none applies to lab")
+	wantWords(t, "a request without a tenant", post(labAdmin, "/v1/operator/lift-fence", `{"accept_double_use":true}`), "400", "none applies to tenant lab")
 	wantWords(t, "an empty request", post(admin, "/v1/operator/lift-fence", `{}`), "400", "twice")
 	says(admin, 0, "status", "checkouts of cad, mesh are blocked")
 	says(admin, 0, "operator lift-fence --yes --feature mesh", "twice")

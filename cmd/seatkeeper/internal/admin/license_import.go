@@ -144,8 +144,8 @@ func writeImportReport(a *cli.App, m *license.Import, file string) error {
 		}
 	}
 	n := m.Summary()
-	_, err := fmt.Fprintf(out, "%d lines: %d imported, %d not needed, %d replaced by others, %d rejected, %d unknown; %d comments\n", len(m.Account),
-		n[license.Imported], n[license.NotNeeded], n[license.Replaced], n[license.NotTaken], n[license.NotKnown], m.Comments)
+	_, err := fmt.Fprintf(out, "%s: %d imported, %d not needed, %d replaced by others, %d rejected, %d unknown; %s\n", cli.Plural(len(m.Account), "line"),
+		n[license.Imported], n[license.NotNeeded], n[license.Replaced], n[license.NotTaken], n[license.NotKnown], cli.Plural(m.Comments, "comment"))
 	return err
 }
 

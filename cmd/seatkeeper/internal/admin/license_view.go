@@ -58,7 +58,7 @@ func featureTerms(f *pb.LicenseFeature) string {
 		terms = append(terms, fmt.Sprintf("%d of %s a seat", k.Cost, k.Feature))
 	}
 	line := f.Lineage
-	addIf(f.GraceDays > 0, "%d days of grace", f.GraceDays)
+	addIf(f.GraceDays > 0, "%s of grace", cli.Plural(f.GraceDays, "day"))
 	addIf(f.Overdraft > 0, "overdraft %d", f.Overdraft)
 	addIf(f.BorrowHours > 0, "borrow %dh", f.BorrowHours)
 	addIf(f.LingerMs > 0, "linger %s", cli.Millis(f.LingerMs))

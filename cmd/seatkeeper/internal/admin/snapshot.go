@@ -200,15 +200,20 @@ func confirmRestore(a *cli.App, info SnapshotInfo, yes bool) error {
 	}
 	in, ok := a.Stdin.(*os.File)
 	if !ok || !cli.IsTerminal(in) {
-		return cli.Usagef("a restore discards all changes made since the backup: add --yes to confirm")
+		return cli.Usagef("a restore discards all changes made since the backup, including changes to licenses and policies: add --yes to confirm")
 	}
-	fmt.Fprintf(a.Stderr, "The backup from %s (%s ago) will replace the state of the cluster. Sessions and leases created since then will be lost.\nType yes to continue: ",
-		info.MadeAt.Local().Format("2006-01-02 15:04:05"), time.Since(info.MadeAt).Round(time.Second))
+	fmt.Fprint(a.Stderr, restorePrompt(info.MadeAt))
 	answer, _ := bufio.NewReader(in).ReadString('\n')
 	if strings.TrimSpace(answer) != "yes" {
 		return cli.Exitf(cli.ExitError1, "nothing was changed")
 	}
 	return nil
+}
+
+func restorePrompt(madeAt time.Time) string {
+	return fmt.Sprintf("The backup from %s (%s ago) will replace the state of all tenants, including their licenses and policies.\n"+
+		"Sessions, leases, license changes and policy changes since then will be lost.\nType yes to continue: ",
+		madeAt.Local().Format("2006-01-02 15:04:05"), time.Since(madeAt).Round(time.Second))
 }
 
 func restoreSnapshot(ctx context.Context, a *cli.App, info SnapshotInfo, forceID bool) error {

@@ -134,7 +134,12 @@ func remedy(reason lease.Reason, message string) string {
 func OfferWait(cmd *cobra.Command, err error) {
 	var r *Refused
 	wait := cmd.Flags().Lookup("wait")
-	if errors.As(err, &r) && r.Reason == string(lease.NoSeats) && wait != nil && !wait.Changed {
+	if !errors.As(err, &r) || wait == nil || wait.Changed {
+		return
+	}
+	exit, _ := errors.AsType[*ExitError](err)
+	byPolicy := r.Reason == string(lease.MaxReached) || r.Reason == string(lease.ReservedForOthers)
+	if r.Reason == string(lease.NoSeats) || byPolicy && exit != nil && exit.Code == ExitNoSeat {
 		r.Message += "; add --wait 5m to wait for a free seat"
 	}
 }

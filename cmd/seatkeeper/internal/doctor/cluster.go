@@ -395,6 +395,9 @@ func (d *Doctor) checkLag(w *pb.ExamineResponse) {
 	behind := max(int64(leader.RaftState.CommitIndex)-int64(s.AppliedIndex), 0)
 	const do = "check the node's disk and its network connection to the leader; after a restart, it catches up from a snapshot"
 	text := fmt.Sprintf("%s is %d entries behind the leader", w.Name, behind)
+	if behind == 1 {
+		text = w.Name + " is 1 entry behind the leader"
+	}
 	switch silent := time.Duration(s.LastContactMs) * time.Millisecond; {
 	case behind > LagFail:
 		d.Fail("lag", w.Name, text, do)

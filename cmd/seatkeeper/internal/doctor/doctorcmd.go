@@ -105,5 +105,5 @@ func drawReport(t *cli.Table, r *Report) {
 			t.Text("      do: %s", x.Do)
 		}
 	}
-	t.Text("%d failed, %d warnings, %d ok; %d nodes answered", r.Failed, r.Warnings, r.OK, r.Reached)
+	t.Text("%d failed, %s, %d ok; %s answered", r.Failed, cli.Plural(r.Warnings, "warning"), r.OK, cli.Plural(r.Reached, "node"))
 }

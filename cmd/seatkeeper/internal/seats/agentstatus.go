@@ -102,8 +102,8 @@ func agentAddress(a *cli.App) string {
 
 func drawAgent(t *cli.Table, st *agentStatus) {
 	g := st.Agent
-	t.Text("agent %s, pid %d on %s, since %s; %d of %d sessions, %d leases, %d lost, %d resuming; on exit: %s",
-		g.Version, g.PID, g.Host, g.Since, g.Sessions, g.MaxSessions, g.Leases, g.Lost, g.Resuming, g.OnExit)
+	t.Text("agent %s, pid %d on %s, since %s; %d of %d sessions, %s, %d lost, %d resuming; on exit: %s",
+		g.Version, g.PID, g.Host, g.Since, g.Sessions, g.MaxSessions, cli.Plural(g.Leases, "lease"), g.Lost, g.Resuming, g.OnExit)
 	if len(st.Sessions) == 0 {
 		return
 	}

@@ -427,10 +427,20 @@ func previewVerdict(answer *pb.PreviewResponse) error {
 	}
 	for _, i := range answer.Items {
 		if !i.Granted {
-			return cli.Refusal(lease.Reason(i.Reason), fmt.Sprintf("%s: %s", i.Feature, i.Message), i.Final)
+			return cli.Refusal(lease.Reason(i.Reason), withFeature(i.Feature, i.Message), i.Final)
 		}
 	}
 	return cli.Exitf(cli.ExitNoSeat, "the features are available separately but not together: request fewer seats, or try again later")
+}
+
+// withFeature prefixes a message with the name of the feature, unless the message already names it.
+func withFeature(feature, message string) string {
+	for word := range strings.FieldsSeq(message) {
+		if rest, ok := strings.CutPrefix(word, feature); ok && strings.Trim(rest, ":;,") == "" {
+			return message
+		}
+	}
+	return feature + ": " + message
 }
 
 // positionText formats the position that a request would have in the wait queue.
