@@ -5,9 +5,10 @@ import (
 	"slices"
 )
 
-// Every request for seats goes through admit. This includes checkouts, bookings, borrowing and its renewal,
-// queued requests, previews, and bookings that move to another pool. The planner (checkout_plan.go) works out
-// what a request would use of each pool, admit decides whether that is allowed, and post (post.go) counts it.
+// Every request for seats goes through admit. These requests are checkouts, bookings, borrows and
+// their renewals, queued requests, previews, and bookings that move to another pool. The planner
+// (checkout_plan.go) works out what a request would use of each pool, admit decides whether that use
+// is allowed, and post (post.go) adds it to the policy's counters.
 
 // usage is what one item of a request takes from one pool. An item that costs license tokens or a suite seat
 // has a second usage, for the pool that pays.
@@ -19,7 +20,8 @@ type usage struct {
 	// reused is how many seats the item gets that are already in use, because they are shared, lingering or
 	// held by the same session.
 	reused int
-	// group is the charge or draw that the item joins or already has, if any.
+	// group is the record of seats in use that the item joins or already has,
+	// if any.
 	group seatGroup
 	// pays is true for the usage of the paying pool. held is true if the session already has the lease.
 	pays, held bool
@@ -40,7 +42,8 @@ type denial struct {
 // detailed message.
 var notFree = refuse(NoSeats, "not enough seats are free")
 
-// admit decides whether a request may have u in addition to what its earlier items use. It changes no state.
+// admit decides whether a request may take the seats in u, in addition to those that its earlier items
+// use. It changes no state.
 func (b *Book) admit(req *request, u usage, earlier []plan) denial {
 	if !u.held && !req.moves {
 		if r := b.refuseFenced(b.pools.At(u.pool).feature()); r != nil {
@@ -101,11 +104,11 @@ func (b *Book) admitByPolicy(req *request, x *poolRules, u usage, earlier []plan
 		if u.seats > 0 && who.is.has(x.tenant.who[rule]) {
 			uses := b.usesUnder(x, u, earlier, func(y *poolRules) bool { return slices.Contains(y.rules[RuleMax], rule) })
 			d := b.admitByCap(req, x, rule, uses)
-			if d.Refusal != nil && d.Final { // waiting for another cap would not help
+			if d.Refusal != nil && d.Final { // waiting for another MAX limit would not help
 				return d
 			}
-			// If the request is already waiting for one of the caps, report that cap, so that it keeps its
-			// position.
+			// If the request is already waiting for one of the MAX rules, report that rule, so that the
+			// request keeps its position among the rule's waiters.
 			if first.Refusal == nil || d.cap != 0 && d.cap == b.claimedCap(req) {
 				first = d
 			}
@@ -114,8 +117,8 @@ func (b *Book) admitByPolicy(req *request, x *poolRules, u usage, earlier []plan
 	return first
 }
 
-// usesUnder returns u together with the request's earlier usages of the same feature, limited to pools for
-// which applies returns true.
+// usesUnder returns the usage u and the request's earlier usages of the same feature. The applies
+// function selects which pools to include.
 func (b *Book) usesUnder(x *poolRules, u usage, earlier []plan, applies func(*poolRules) bool) []usage {
 	uses := []usage{u}
 	for i := range earlier {
@@ -154,7 +157,8 @@ func (b *Book) admitByCap(req *request, x *poolRules, rule uint16, uses []usage)
 	if b.outsideReservations(req, x, uses) == 0 {
 		return denial{}
 	}
-	// Reserved seats count toward the cap once they are in use, so include the reserved seats of this request.
+	// Reserved seats count toward the MAX limit once they are in use, so include this request's reserved
+	// seats.
 	n := 0
 	for _, u := range uses {
 		n += u.seats
@@ -183,7 +187,8 @@ func (b *Book) admitByCap(req *request, x *poolRules, rule uint16, uses []usage)
 }
 
 // outsideReservations returns how many seats of the given usages are not covered by the principal's
-// reservations. Booked and reused seats already count toward reservations, so it subtracts them first.
+// reservations. Booked and reused seats already count toward reservations, so outsideReservations
+// subtracts them first.
 func (b *Book) outsideReservations(req *request, x *poolRules, uses []usage) int {
 	n, counted := 0, 0
 	for _, u := range uses {

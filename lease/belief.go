@@ -29,10 +29,11 @@ type Belief struct {
 	over          bool
 }
 
-// Confirm records a response to a request that was sent at the time sent. remaining is the time until the
-// lease's deadline, and grace is the grace period after it. Confirm keeps the later expiry, so responses may
-// arrive in any order. It ignores a response with no time remaining, which does not show how much of the grace
-// period is left. It has no effect after End.
+// Confirm records a response from the cluster. The arguments are the time at which the request was
+// sent, the time left until the lease's deadline, and the grace period. Confirm keeps the later
+// expiry, so responses may arrive in any order. Confirm ignores a response with no time remaining,
+// because such a response does not show how much of the grace period is left. Confirm has no effect
+// after End.
 func (b *Belief) Confirm(sent Instant, remaining, grace time.Duration) {
 	if b.over || remaining <= 0 {
 		return

@@ -27,14 +27,14 @@ type Book struct {
 	// The remaining fields are derived from the tables, and reindex rebuilds them.
 	sessionSlots, leaseSlots, groupSlots, poolSlots table.Numbers
 	sessionByID                                     table.Index
-	groupByShare                                    table.Index // shared charges by share key
+	groupByShare                                    table.Index // shared groups of seats, by share key
 	leaseByHandle                                   table.Index
-	crowds                                          crowds // for share keys that have several charges
+	crowds                                          crowds // for share keys that have several groups of seats
 	poolsByFeature                                  map[featureKey][]uint32
 	drawers                                         map[featureKey][]uint32 // pools by the feature that pays for them
 	state                                           []poolState             // by pool slot
-	drawByHolder                                    table.Index             // draws on suites by their holder
-	drawOf                                          map[uint32]uint32       // charge slot to draw slot; never iterated
+	drawByHolder                                    table.Index             // suite seats in use, by their holder
+	drawOf                                          map[uint32]uint32       // maps seats in use to their payment, by slot; never iterated
 	drawSlots                                       table.Numbers
 	dueLeases                                       table.DueByPool[Time]
 	dueSessions                                     table.Due[Time] // sessions without a lease
@@ -71,14 +71,14 @@ type poolState struct {
 	valid     bool           // an entitlement is currently valid
 	inGrace   int            // seats of total that have expired but are in their grace days
 	graceEnd  Calendar       // when the first of those grace periods ends
-	most      int            // the most seats that a single paying pool can cover
+	most      int            // the most seats that a single license token or suite pool can pay for
 	packages  []string       // the packages that currently provide seats
 	lines     []*Entitlement // the valid entitlements as signed; for a component, that of its package
 	ends      []End
 	licence   string // ID of the first license with a line for this pool, valid or not
 	allLines  int    // number of license lines for this pool, valid or not
-	// signed is the total count of the valid license lines, even if the paying pools cannot cover that many
-	// seats. expiring lists when those lines end.
+	// signed is the total count of the valid license lines, even if the license tokens or suite seats
+	// cannot pay for that many seats. expiring lists when those lines end.
 	signed   int
 	expiring []expiringSeats
 	// For a feature that costs license tokens or suite seats, paidOverdraft is how many seats beyond total the
@@ -88,8 +88,8 @@ type poolState struct {
 	// Each recount allocates origin and sources again, because earlier responses still refer to the old values.
 	origin  *Origin
 	sources []Source
-	// siblings lists all pools of the same feature and vendor. If there is only one, siblings is nil, and over
-	// and heldBack are 0. See holdBack.
+	// siblings lists all pools of the same feature and vendor. If the feature has only one pool, siblings
+	// is nil, and the over and heldBack fields are 0. See holdBack.
 	siblings       *siblings
 	over, heldBack int
 }
@@ -281,7 +281,7 @@ func (b *Book) reindex() error {
 	b.indexReclaimed()
 	b.reindexQueue()
 	b.reindexBookings()
-	toServe := b.toServe // rebuilding must not mark more waitlists for service
+	toServe := b.toServe // rebuilding must not schedule more waitlists to be served
 	b.recount()
 	b.compilePolicies()
 	b.rebuildWaitlists() // the policy's overdraft affects which pools a request can wait for

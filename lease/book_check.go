@@ -19,8 +19,8 @@ func (b *Book) Check() error {
 	return b.checkRules()
 }
 
-// checkIndexes verifies that every session, lease and shared charge is indexed. It is unnecessary right after
-// reindex.
+// checkIndexes verifies that every session, lease and shared group of seats is indexed. The check is
+// unnecessary right after reindex.
 func (b *Book) checkIndexes() (err error) {
 	b.eachSession(func(i uint32, s *sessionRow) bool {
 		if b.findSession(s.ID) != i {

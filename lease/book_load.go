@@ -45,7 +45,7 @@ func (l *Loader) Lease(slot uint32, r LeaseRecord) {
 	l.b.setRequestedVersion(slot, r.RequestedVersion)
 }
 
-// Group adds a charge at the given slot.
+// Group adds a group of seats in use at the given slot.
 func (l *Loader) Group(slot uint32, r GroupRecord) {
 	l.fresh("charge", slot, r.Pool != 0, l.b.groups.Edit(l.b.gen, slot).Pool == 0)
 	if r.N > maxMembers {

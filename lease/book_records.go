@@ -22,12 +22,14 @@ type Header struct {
 	AnchorTime       Time
 	// HeldSince is when the wall clock was first seen to be implausibly far ahead, or 0 if it is not ahead.
 	HeldSince Time
-	// FenceUntil blocks checkouts of all features until that time. A FenceRecord extends it for one feature.
+	// FenceUntil blocks checkouts of all features until the given cluster time. A FenceRecord extends it
+	// for one feature.
 	FenceUntil Time
 	// UnknownSince is when the ledger was last restored without knowing what happened after the backup, or 0 if
 	// that never happened. The fences of licenses that are installed later count from this time.
 	UnknownSince Time
-	// ServedTo is the last waiter that was tried before serving the queue was interrupted; see resumeMark.
+	// ServedTo is the last waiter that a command tried to serve before its work budget ran out; see
+	// resumeMark.
 	ServedTo Turn
 	// All future fencing tokens are greater than Floor. High is the highest fencing token issued so far.
 	Floor, High Token
@@ -48,7 +50,8 @@ type SessionRecord struct {
 	Principal   Principal
 	InstanceID  string
 	Incarnation uint64
-	// Seq is the last sequence number that the session used, and Last is the result of that request.
+	// Seq is the last sequence number that the session used, and Last is the result of the request
+	// with that number.
 	Seq  uint64
 	Last Done
 	// Renewed is the time of the last heartbeat. The deadlines of the session's leases are computed from it.
@@ -62,8 +65,8 @@ type SessionRecord struct {
 	Leases      uint32
 	Ephemeral   bool
 	Closed      bool
-	// Lost lists the leases that the session has lost. The first Told of them were already reported to the
-	// client.
+	// Lost lists the leases that the session has lost. Told is how many of them, from the start of the
+	// list, were already reported to the client.
 	Lost []Lost
 	Told int
 }
@@ -105,8 +108,8 @@ type LeaseRecord struct {
 	RequestedVersion string
 }
 
-// maxMembers bounds the leases of one charge. It allows for the sessions that share the seats, plus one lease
-// whose session was replaced.
+// maxMembers bounds the leases that share one group of seats. The limit allows for the sessions that
+// share the seats, plus one lease whose session was replaced.
 const maxMembers = MaxShareSessions + 1
 
 // GroupRecord is a charge: the seats that are held by one lease, or by several leases that share them. It has
@@ -139,7 +142,7 @@ type SeatRecord struct {
 type tables struct {
 	Header
 	clusterSeed ClusterSeed
-	// owners and extras are indexed by session slot, and largeGroups by charge slot.
+	// owners and extras are indexed by session slot, and largeGroups by group slot.
 	sessions    table.Rows[sessionRow]
 	owners      table.Rows[owner]
 	extras      table.Rows[*sessionExtra]
@@ -156,7 +159,8 @@ type tables struct {
 	overdrawn []Overdrawn
 	draws     table.Rows[DrawRecord] // license tokens and suite seats that pay for leases
 	places    table.Rows[*PlaceRecord]
-	// toServe lists the pools whose waitlists must be served. Snapshots call this field "stirred".
+	// toServe lists the pools whose waitlists must be served. In snapshots, toServe is named
+	// "stirred".
 	toServe []uint32
 	// fences is sorted by tenant and feature. Every change replaces the slice.
 	fences       []FenceRecord
@@ -194,8 +198,8 @@ func (f *Frozen) Header() Header { return f.t.Header }
 // Licences returns the installed licenses, sorted by tenant and ID.
 func (f *Frozen) Licences() []*Licence { return f.t.licences }
 
-// Sessions calls yield for each session in slot order. As with Leases, Groups and Pools, the record is valid
-// only until yield returns, but the data that it points to may be kept.
+// Sessions calls yield for each session in slot order. The record is valid only until yield returns,
+// but the data that it points to may be kept. The same holds for Leases, Groups and Pools.
 func (f *Frozen) Sessions(yield func(slot uint32, r *SessionRecord) bool) {
 	var x SessionRecord
 	f.t.eachSession(func(i uint32, r *sessionRow) bool {
@@ -220,7 +224,7 @@ func (f *Frozen) Leases(yield func(slot uint32, r *LeaseRecord) bool) {
 	})
 }
 
-// Groups calls yield for each charge in slot order.
+// Groups calls yield for each group of seats in use in slot order.
 func (f *Frozen) Groups(yield func(slot uint32, r *GroupRecord) bool) {
 	var x GroupRecord
 	f.t.eachGroup(func(i uint32, r *groupRow) bool {

@@ -19,7 +19,7 @@ type sessionRow struct {
 	Incarnation, Seq uint64
 	Renewed          Time
 	Rev              uint64
-	granted          Ref // the lease that request Seq was granted, if doneGranted is set
+	granted          Ref // the lease granted to the last request, if doneGranted is set
 	First, Tail      uint32
 	span             uint32 // index into spans: the session's longest TTL and grace period
 	Leases           uint16
@@ -31,8 +31,8 @@ type sessionFlags uint8
 const (
 	ephemeral sessionFlags = 1 << iota
 	closed
-	// doneGranted means that request Seq was a checkout that got exactly one lease, which is the usual case.
-	// All other results are stored in sessionExtra.
+	// doneGranted means that the session's last request was a checkout that got exactly one lease, which
+	// is the usual case. All other results are stored in sessionExtra.
 	doneGranted
 )
 
@@ -42,8 +42,8 @@ func (r *sessionRow) closed() bool    { return r.flags&closed != 0 }
 // sessionExtra holds the fields that few sessions need. It is immutable, so a change replaces the whole value.
 type sessionExtra struct {
 	done *Done
-	// lost lists the leases that the session has lost. The first told of them were already reported to the
-	// client.
+	// lost lists the leases that the session has lost. The told field is how many of them, from the start
+	// of the list, were already reported to the client.
 	lost []Lost
 	told int
 }
@@ -244,8 +244,8 @@ func (b *Book) setRequestedVersion(slot uint32, version string) {
 	}
 }
 
-// groupRow is the stored form of a GroupRecord and takes 16 bytes. Nearly all charges have one member and one
-// seat. Larger ones store their members and seats in a largeGroup.
+// groupRow is the stored form of a GroupRecord and takes 16 bytes. Nearly all groups have one lease
+// and one seat. Larger groups store their leases and seats in a largeGroup.
 type groupRow struct {
 	Pool   uint32 // zero if the slot is free
 	member [1]uint32
@@ -254,11 +254,12 @@ type groupRow struct {
 	many   bool // the members and seats are stored in largeGroups
 }
 
-// largeGroup holds the members and seats of a charge that has more than one of either. It is immutable.
+// largeGroup holds the leases and seats of a group that has several leases or several seats. It is
+// immutable.
 type largeGroup struct{ members, seats []uint32 }
 
-// members returns the lease slots of a charge. The caller must not modify the result of members or seats, or
-// keep it after the charge changes.
+// members returns the slots of the leases that share a group of seats. The caller must not modify the
+// slices that members and seats return, or keep them after the group changes.
 func (t *tables) members(slot uint32) []uint32 {
 	switch g := t.groups.At(slot); {
 	case g.many:
@@ -281,7 +282,8 @@ func (t *tables) seats(slot uint32) []uint32 {
 	}
 }
 
-// setGroup replaces the members and seats of a charge. It copies both slices.
+// setGroup replaces the leases and seat numbers of a group. It copies both
+// slices.
 func (b *Book) setGroup(slot uint32, members, seats []uint32) {
 	var m, s [1]uint32
 	copy(m[:], members)

@@ -9,10 +9,10 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease/internal/table"
 )
 
-// A booking holds seats for a job until a fixed time. A scheduler creates it when it decides to start the job,
-// and the job's checkout refers to the booking to turn its seats into leases. This guarantees that seats which
-// the scheduler saw as free are still available when the job starts. Nobody else can use the booked seats in
-// the meantime.
+// A booking holds seats for a job until a fixed time. A scheduler creates a booking when it decides to
+// start the job, and the job's checkout refers to the booking to turn its seats into leases. Seats
+// that the scheduler saw as free are therefore still available when the job starts. Nobody else can
+// use the booked seats in the meantime.
 //
 // If one of the job's leases ends before the booking does, its seats return to the booking. When the booking
 // ends, the job keeps its leases and the unused seats become free.
@@ -76,8 +76,8 @@ type BookingRecord struct {
 	Lines      []BookedLine
 }
 
-// BookedLine is one item of a booking. It holds Item.Count seats of a pool, and the job's leases have Used of
-// them.
+// BookedLine is one item of a booking. The line holds Item.Count seats of a pool, and Used is how many
+// of them the job has checked out.
 type BookedLine struct {
 	Item Item
 	Pool uint32
@@ -93,9 +93,9 @@ func (l *BookedLine) digest(booking uint64) uint64 {
 	return Ref{ID(where), Token(l.Item.Count)<<32 | Token(l.Used)}.mix()
 }
 
-// BookedLease records which seats of a lease come from a booking. If the booked line holds the license tokens
-// that pay for the lease, Seats counts tokens. Leases that share seats all refer to the same line, and together
-// they use as much of it as the largest of them.
+// BookedLease records which seats of a lease come from a booking. If the booked line holds the license
+// tokens that pay for the lease, Seats counts tokens. Leases that share seats refer to the same booked
+// line, and together they count as the largest of those leases.
 type BookedLease struct {
 	Booking     uint32 // the booking's slot
 	Number      uint64 // the booking's number, or 0; if the slot now has another number, the booking has ended
@@ -389,8 +389,8 @@ func (b *Book) ListBookings(tenant string, limit int) []Booking {
 	return list
 }
 
-// BookingsAfter is like ListBookings, but returns only bookings whose number is greater than number. last is
-// the number to pass for the next page, or 0 if there are no more bookings.
+// BookingsAfter is like ListBookings, but returns only bookings whose number is greater than the given
+// one. The result last is the number to pass for the next page, or 0 on the last page.
 func (b *Book) BookingsAfter(tenant string, number uint64, limit int) (out []Booking, last uint64) {
 	var slots []uint32
 	b.bookings.All(func(i uint32, r **BookingRecord) bool {

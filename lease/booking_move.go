@@ -17,9 +17,9 @@ func (b *Book) rebook() {
 	}
 }
 
-// rebookTenant moves a tenant's bookings out of pools that no longer have enough seats. This is needed because
-// a new license may provide the same feature in a different pool. The job's leases stay in the old pool, but
-// when they end, their seats return to the booking in its new pool.
+// rebookTenant moves a tenant's bookings out of pools that no longer have enough seats. A new license
+// may, for example, provide the same feature in a different pool. The job's leases stay in the old
+// pool, but when they end, their seats return to the booking in its new pool.
 func (b *Book) rebookTenant(tenant string) {
 	for _, slot := range b.bookingsOf(tenant) {
 		for k, line := range b.bookingAt(slot).Lines {
@@ -48,9 +48,9 @@ func (b *Book) moveLine(slot uint32, k int) {
 	*b.bookings.Edit(b.gen, slot) = &record
 }
 
-// poolForLine chooses a pool and a paying pool for a booked line, whose seats the caller has removed from the
-// counters. If the line's license is gone and no pool admits it, the line overbooks a pool and so gets the next
-// seats that are freed there.
+// poolForLine chooses the pool for one item of a booking, and the pool that pays for it. The caller
+// must have removed the item's seats from the counters. If the item's license is gone and no pool has
+// room, the item overbooks a pool and gets the next seats that are freed there.
 func (b *Book) poolForLine(r *BookingRecord, line BookedLine) (pool, payer uint32) {
 	pools, _ := b.bookable(r.Tenant, line.Item)
 	// Prefer a pool of the same vendor that is holding back seats for the job's own leases, because those seats

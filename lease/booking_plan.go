@@ -6,7 +6,8 @@ import (
 	"time"
 )
 
-// bookingsFenced refuses a booking request while any of the tenant's features is fenced after a restore.
+// bookingsFenced refuses a booking request while any of the tenant's features is blocked after a
+// restore.
 func (b *Book) bookingsFenced(tenant string) *Refusal {
 	left := b.FenceLeft(tenant)
 	if left <= 0 {
@@ -30,8 +31,8 @@ func (b *Book) planBookingReclaiming(req *request) (lines []BookedLine, refusal 
 	return lines, refusal
 }
 
-// planBooking plans a booking like a checkout that shares no seats. If it returns a refusal, lines holds the
-// items before the refused one.
+// planBooking plans a booking like a checkout that shares no seats. After a refusal, the result lines
+// holds the items that precede the refused item.
 func (b *Book) planBooking(req *request) (lines []BookedLine, refusal *Refusal) {
 	if b.legacy() {
 		return b.planBookingV4(req)
@@ -78,8 +79,8 @@ func (x *poolRules) mayExempt(known Principal) bool {
 	return false
 }
 
-// mayMatch reports whether matching the subject depends on a field that is missing from the partly known
-// principal.
+// mayMatch reports whether a rule's subject depends on a user, host or project that a booking leaves
+// unspecified.
 func (s Subject) mayMatch(known Principal) bool {
 	switch s.Type {
 	case Everybody:

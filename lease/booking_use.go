@@ -37,8 +37,9 @@ func (b *Book) bookerOf(req *request) matched {
 	return b.match(req.Tenant, b.bookingAt(slot).Only)
 }
 
-// bookedIn returns the line of the request's booking that has unused seats in a pool. Seats is how many the
-// request's earlier items leave, and is 0 if there is no such line.
+// bookedIn returns the line of the request's booking that has unused seats in a pool. In the result,
+// Seats is how many booked seats remain after the request's earlier items, or 0 if there is no such
+// line.
 func (b *Book) bookedIn(pool uint32, req *request, earlier []plan) BookedLease {
 	slot, _ := b.bookingOf(req)
 	if slot == 0 {
@@ -83,9 +84,9 @@ func (b *Book) bookedFirst(pools []uint32, req *request) []uint32 {
 	return pools
 }
 
-// planBooked sets p.booked to the booked seats that the plan's shared or lingering seats already use. It
-// returns how many more seats the plan may take from that booked line, and whether the line holds license
-// tokens.
+// planBooked records in a plan which booked seats its shared or lingering seats already use.
+// planBooked returns how many more seats the plan may take from the booking, and whether the booking
+// holds license tokens instead of seats.
 func (b *Book) planBooked(p *plan, offered BookedLease) (left int, tokens bool) {
 	switch {
 	case p.group != 0:
@@ -103,8 +104,8 @@ func (b *Book) planBooked(p *plan, offered BookedLease) (left int, tokens bool) 
 	return left, line != nil && b.paysInTokens(line, p.pool)
 }
 
-// takeBooked covers as much of a usage as possible from the plan's booking, and returns how many of the usage's
-// new seats are covered. Seats that replace a lingering lease also come from the booking.
+// takeBooked takes as many of an item's new seats as possible from the booking, and returns how many
+// it took. Seats that replace a lingering lease also come from the booking.
 func (p *plan) takeBooked(left int, u usage) int {
 	have := int(p.booked.Seats)
 	if p.taken = min(left, u.seats); p.group == 0 {
@@ -132,7 +133,8 @@ func (b *Book) bookedPayerOf(p *plan) uint32 {
 	return 0
 }
 
-// bookedLine returns the line that x refers to, or nil if its booking has ended.
+// bookedLine returns the booking item that a lease uses, or nil if its booking
+// has ended.
 func (b *Book) bookedLine(x BookedLease) *BookedLine {
 	if r := b.bookingAt(x.Booking); r != nil && r.Number == x.Number {
 		return &r.Lines[x.Line]
@@ -148,7 +150,7 @@ func (b *Book) bookedLease(slot uint32) BookedLease {
 	return BookedLease{}
 }
 
-// bookedOfCharge returns the booked seats that the leases of a charge use together.
+// bookedOfCharge returns the booked seats that a group of seat-sharing leases uses.
 func (b *Book) bookedOfCharge(charge uint32) (largest BookedLease) {
 	for _, slot := range b.members(charge) {
 		if x := b.bookedLease(slot); x.Seats > largest.Seats {
@@ -158,13 +160,15 @@ func (b *Book) bookedOfCharge(charge uint32) (largest BookedLease) {
 	return largest
 }
 
-// useBooked records that a lease uses booked seats. Call it before adding the lease to its charge.
+// useBooked records that a lease uses booked seats. Call useBooked before adding the lease to its
+// group of seats.
 func (b *Book) useBooked(lease, charge uint32, x BookedLease) {
 	*b.bookedLeases.Edit(b.gen, lease) = x
 	b.moveBooked(x, max(0, int(x.Seats)-int(b.bookedOfCharge(charge).Seats)))
 }
 
-// returnBooked returns seats to their booking after a lease has left its charge.
+// returnBooked returns seats to their booking after a lease has left its group
+// of seats.
 func (b *Book) returnBooked(lease, charge uint32) {
 	x := b.bookedLease(lease)
 	if x.Number == 0 {
@@ -199,9 +203,9 @@ func (b *Book) bookedPart(lease uint32) BookedLease {
 	return BookedLease{}
 }
 
-// LeasesToTakeBack returns the leases on a booking's seats that depend on heartbeats and that the policy allows
-// an operator to kill. If such leases remain after the job has finished, their processes were killed before
-// they could check in.
+// LeasesToTakeBack returns a booking's leases that an operator may kill under the policy. Only leases
+// that depend on heartbeats are included. If such leases remain after the job has finished, their
+// processes were killed before they could check in.
 func (b *Book) LeasesToTakeBack(tenant, booking string) (refs []Ref) {
 	own := b.booking.byID[featureKey{cmp.Or(tenant, DefaultTenant), booking}]
 	if own == 0 {

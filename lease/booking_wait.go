@@ -8,17 +8,18 @@ import (
 	"time"
 )
 
-// A booking can wait in the queue if no seats are free. Its queue entry is an ordinary one, except that it is
-// looked up by booking ID, so the scheduler does not have to store anything. The ledger opens a session for the
-// entry. Nobody has the secret of that session, and it ends with the entry.
+// A booking can wait in the queue if no seats are free. Its queue entry is an ordinary one, except
+// that it is looked up by booking ID, so the scheduler does not have to store anything. The ledger
+// opens a session for the entry. Nobody has the secret of that session, and the session ends with the
+// entry.
 
 // MaxBookingWait is how long a waiting booking stays in the queue after the scheduler last asked for it. It
 // equals the default TTL plus grace period.
 const MaxBookingWait = 4 * time.Minute
 
-// HoldBooking creates a booking that lasts for the duration For, or sets an existing booking to expire after
-// that duration. Without Items it creates nothing, and only extends the booking or queue entry with the given
-// ID.
+// HoldBooking creates a booking, or changes the expiry of an existing one. In both cases the booking
+// expires after the duration in For. Without Items HoldBooking creates nothing, and only extends the
+// booking or queue entry with the given ID.
 type HoldBooking struct {
 	MakeBooking
 	// Wait is how long the booking waits in the queue if no seats are free, at most MaxBookingWait. A command
@@ -108,7 +109,8 @@ func (b *Book) bookOrWait(c *HoldBooking, place uint32) Reply {
 	return Reply{Refusal: why.Refusal}
 }
 
-// bookingAskedBy returns the booking that a queue entry is waiting for, with span as its duration.
+// bookingAskedBy returns the booking that a queue entry is waiting for. The span argument sets the
+// booking's duration.
 func (b *Book) bookingAskedBy(place uint32, span time.Duration) MakeBooking {
 	p := b.placeAt(place)
 	owner := b.owner(p.Session)
@@ -140,7 +142,8 @@ func (b *Book) unusedSessionID(k featureKey) SessionID {
 	return SessionID(sum[:])
 }
 
-// whyBookingWaits is whyWaits for a booking. short is the index of the refused item.
+// whyBookingWaits determines why a booking must wait in the queue. short is the
+// index of the refused item.
 func (b *Book) whyBookingWaits(req *request, short int, refusal *Refusal) waitReason {
 	if b.legacy() {
 		short, refusal = b.decidingBookingRefusalV4(req, short, refusal)
@@ -153,8 +156,9 @@ func (b *Book) whyBookingWaits(req *request, short int, refusal *Refusal) waitRe
 	return why
 }
 
-// serveBooking is servePlace for a waiting booking. The scheduler may have stopped, so the new booking expires
-// when the queue entry would have, unless the scheduler extends it.
+// serveBooking tries to grant the seats of a booking that waits in the queue. The new booking expires
+// when its queue entry would have, because the scheduler may have stopped. A running scheduler extends
+// the booking.
 func (b *Book) serveBooking(place uint32) bool {
 	c := b.bookingAskedBy(place, b.placeDue(place).Sub(b.Now()))
 	req := b.bookingRequest(&c, place)

@@ -5,9 +5,9 @@ import (
 	"time"
 )
 
-// Borrowing creates a lease that its holder may use offline until a fixed date. The seat stays in use for that
-// whole period. It is freed earlier only if the holder returns it, or if an operator reclaims it and accepts
-// that it may be used twice.
+// Borrowing creates a lease that its holder may use offline until a fixed date. The seat stays in use
+// for that whole period. The holder can return the seat earlier. An operator can also reclaim the seat
+// earlier, at the risk that it is used twice.
 
 // Limits of a borrowed lease.
 const (
@@ -16,15 +16,15 @@ const (
 	DefaultBorrow = 168 * time.Hour
 	// MinBorrow is the shortest borrow period. Network latency would use up most of a shorter one.
 	MinBorrow = time.Second
-	// MaxOverdrawn limits how many borrowed leases of one tenant can be reclaimed before their borrow period
-	// ends. Each of them raises an alarm.
+	// MaxOverdrawn limits how many borrowed leases of one tenant can be reclaimed before their borrow
+	// period ends. Each such lease raises an alarm.
 	MaxOverdrawn = 1000
 )
 
-// Borrow takes seats as Checkout does, but the lease lasts for the duration For regardless of what happens to
-// the session. If the session already holds the seats, its existing lease becomes a borrowed one. The holder
-// gets a borrow token (see Reply.Lent) that is bound to the instance ID, or else to the user and host. The
-// request must therefore include a host or an instance ID.
+// Borrow takes seats as Checkout does, but the lease lasts for the borrow period in For, regardless of
+// what happens to the session. If the session already holds the seats, its existing lease becomes a
+// borrowed one. The holder gets a borrow token (see Reply.Lent) that is bound to the instance ID, or
+// else to the user and host. The request must therefore include a host or an instance ID.
 type Borrow struct {
 	Tenant     string
 	Session    SessionRef
@@ -36,7 +36,7 @@ type Borrow struct {
 	Ephemeral bool
 }
 
-// RenewBorrow extends a borrowed lease so that it lasts at least for the duration For from now.
+// RenewBorrow extends a borrowed lease so that at least the duration in For remains.
 type RenewBorrow struct {
 	Ref
 	For time.Duration
@@ -45,9 +45,9 @@ type RenewBorrow struct {
 // ReturnEarly releases a borrowed lease. The node that proposes it must have verified the borrow token.
 type ReturnEarly struct{ Ref }
 
-// RevokeBorrow revokes a borrowed lease. The holder may be offline and unaware of this, so the seats stay in
-// use until the borrow period ends (quarantine). AtOnce frees the seats immediately instead. They may then be
-// used twice until the period ends, which is recorded as an overdraft.
+// RevokeBorrow revokes a borrowed lease. The holder may be offline and unaware of this, so the seats
+// stay in use until the borrow period ends (quarantine). AtOnce frees the seats immediately instead.
+// The seats may then be used twice until the period ends, and the ledger records this as an overdraft.
 type RevokeBorrow struct {
 	Tenant string
 	ID     ID
@@ -104,8 +104,8 @@ func (b *Book) borrow(index uint64, c Borrow) Reply {
 	return r
 }
 
-// pinBorrowed pins a lease to the end of its borrow period. That end is never earlier than one that the holder was
-// promised before.
+// pinBorrowed makes a lease end when its borrow period does. The new end is never earlier than one
+// that the holder was already promised.
 func (b *Book) pinBorrowed(slot uint32, held bool, term time.Duration) {
 	p := Pin{Kind: PinBorrowed, End: b.Now().Add(term), Until: b.Calendar() + Calendar(term.Milliseconds())}
 	switch was := b.pinAt(slot); {
@@ -129,8 +129,8 @@ func (b *Book) lent(slot uint32) *Lent {
 // there are several, it returns the lowest ID.
 func (b *Book) licenceOf(pool uint32) string { return b.state[pool].licence }
 
-// milderBorrowRefusal returns the refusal that is easier for the caller to resolve. It prefers one that waiting
-// resolves, and then one that a shorter borrow period resolves.
+// milderBorrowRefusal returns the refusal that is easier for the caller to resolve. A refusal that
+// goes away by waiting comes first, followed by one that a shorter borrow period avoids.
 func milderBorrowRefusal(r, s *Refusal) *Refusal {
 	order := []Reason{Invalid, BorrowOff, BorrowTooLong, BorrowNoneLeft}
 	if r == nil || slices.Index(order, s.Reason) > slices.Index(order, r.Reason) {
@@ -139,7 +139,8 @@ func milderBorrowRefusal(r, s *Refusal) *Refusal {
 	return r
 }
 
-// borrowedLease returns the slot of the borrowed lease that r refers to, or a refusal if there is none.
+// borrowedLease returns the slot of the borrowed lease with the given reference, or a refusal if there
+// is none.
 func (b *Book) borrowedLease(r Ref) (uint32, *Refusal) {
 	slot := b.borrowedSlot(r)
 	if slot == 0 {

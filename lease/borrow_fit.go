@@ -5,7 +5,8 @@ import (
 	"time"
 )
 
-// refuseBorrow is the part of admit for a request that borrows u or extends a borrowed lease.
+// refuseBorrow checks the borrowing limits for a request that borrows seats or extends a
+// borrowed lease. Only admit calls it.
 func (b *Book) refuseBorrow(req *request, u usage) *Refusal {
 	p := b.pools.At(u.pool)
 	hours, lowWater, refusal := b.borrowAllowed(u.pool, req.who, u.pays)
@@ -134,9 +135,9 @@ func (st *poolState) sortTerms() {
 	}
 }
 
-// licensedAt returns how many of today's seats are still licensed on a date. Grace days and lines that start
-// later do not count, because a borrow token cannot prove them. If payable is true, the result is also limited
-// to what the paying pools can cover today.
+// licensedAt returns how many of today's seats are still licensed on a date. Grace days and lines that
+// start later do not count, because a borrow token cannot prove them. If payable is true, the result
+// is also limited to what the license tokens or suite seats can pay for today.
 func (st *poolState) licensedAt(date Calendar, payable bool) int {
 	seats := st.signed
 	if ended, _ := slices.BinarySearchFunc(st.expiring, date+1, func(x expiringSeats, d Calendar) int { return int(x.end - d) }); ended > 0 {

@@ -45,8 +45,8 @@ func (c RotateBorrowKey) String() string { return "new borrow key " + c.Kid }
 // GoString omits the private key from %#v output.
 func (c RotateBorrowKey) GoString() string { return c.String() }
 
-// signingKey returns the key that signs borrow tokens, or nil if there is none. After restoring a backup that
-// has no keys, the last key in the list may be a public key from the replaced ledger, which can only verify.
+// signingKey returns the key that signs borrow tokens, or nil if there is none. After a backup without
+// keys is restored, the last key may be a public key from the replaced ledger. Such a key cannot sign.
 func (t *tables) signingKey() *BorrowKey {
 	if n := len(t.keys); n > 0 && t.keys[n-1].Seed != [32]byte{} {
 		return t.keys[n-1]
@@ -103,8 +103,8 @@ func (b *Book) BorrowKeys() []BorrowKey {
 	return out
 }
 
-// BorrowSeed returns the private key of the current signing key if its ID is kid. Use it only for signing, and
-// do not log or store it.
+// BorrowSeed returns the private key of the current signing key if that key has the given ID. Use the
+// private key only for signing, and do not log or store it.
 func (b *Book) BorrowSeed(kid string) (seed [32]byte, ok bool) {
 	if k := b.signingKey(); k != nil && k.Kid == kid {
 		return k.Seed, true
@@ -134,9 +134,10 @@ func (l *Loader) Overdrawn(o Overdrawn) {
 	l.b.overdrawn = append(l.b.overdrawn, o)
 }
 
-// keepKeys carries the borrow keys over from old, the ledger that a restore replaces. If known is true, old is
-// a later state of the same cluster, so its keys and overdrawn seats replace those of the backup. Otherwise
-// only its public keys are added, so that its borrow tokens can still be verified.
+// keepKeys carries the borrow keys over from the ledger that a restore replaces. If the replaced
+// ledger is a later state of the same cluster (known is true), its keys and its records of reclaimed
+// borrowed seats replace those of the backup. Otherwise only the replaced ledger's public keys are
+// added, so that its borrow tokens can still be verified.
 func (b *Book) keepKeys(old *Book, known bool) {
 	if known {
 		b.keys, b.overdrawn = old.keys, old.overdrawn

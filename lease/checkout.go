@@ -19,7 +19,8 @@ type request struct {
 	who  matched
 	// books is the booking that the request creates, or nil for an ordinary checkout.
 	books *MakeBooking
-	// moves is true if an existing booking is moving to another pool. The queue and fences do not block it.
+	// moves is true if an existing booking is moving to another pool. Waiting requests and the checkout
+	// block after a restore do not apply to such a move.
 	moves bool
 }
 
@@ -181,8 +182,9 @@ func (b *Book) sessionOfCheckout(c *Checkout) (slot uint32, replay bool, refusal
 	return slot, replay, refusal
 }
 
-// sameItems reports whether a duplicate checkout requests the same items that the session's last request was
-// granted. For a lease that has ended since then, it can compare at most the feature name.
+// sameItems reports whether a duplicate checkout requests the same items that the session's last
+// request was granted. For a lease that has ended since then, sameItems can compare at most the
+// feature name.
 func (b *Book) sameItems(session uint32, items []Item) bool {
 	last := b.lastResult(session)
 	if last.Refusal != nil {

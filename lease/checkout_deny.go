@@ -82,7 +82,8 @@ func refusalIfAllRefused(plans []plan) *Refusal {
 	return first
 }
 
-// preferTemporary returns next if only next is temporary or old is nil. Otherwise it returns old.
+// preferTemporary chooses between two refusals. It keeps the old refusal, unless that is nil or
+// only the next refusal is temporary.
 func preferTemporary(old, next *Refusal) *Refusal {
 	if old == nil || next != nil && old.Final && !next.Final {
 		return next
@@ -137,9 +138,9 @@ func (d *Draw) costText() string {
 	return fmt.Sprintf("a seat costs %s from %s", countText(d.Cost, "license token"), d.Of)
 }
 
-// heldForWaiters returns how many free seats of a pool a request cannot have because earlier requests are
-// waiting for them. Building a message must not change the ledger, so it returns 0 if claimsAhead would first have
-// to update the claims. That is never the case when claims caused the refusal.
+// heldForWaiters returns how many free seats of a pool a request cannot have because earlier requests
+// are waiting for them. Building a message must not change the ledger, so heldForWaiters returns 0 if
+// the waiters' claims are out of date. The claims are always up to date when they caused the refusal.
 func (b *Book) heldForWaiters(pool uint32, req *request) int {
 	if b.waiting(pool) == 0 || b.unbooked(pool) == 0 || len(b.queue.changed) > 0 || b.limitedByPayer(pool) {
 		return 0

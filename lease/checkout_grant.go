@@ -60,13 +60,13 @@ func (b *Book) grant(index uint64, session uint32, who matched, p *plan) uint32 
 		b.reindexGroup(b.groupOf(slot))
 	}
 	b.events = append(b.events, b.leaseEvent(Granted, slot))
-	// A grant can unblock waiters in two ways. Booked seats may fill a reservation, which then holds back fewer
-	// free seats. A waiting session may also be able to share the new seats.
+	// A grant can unblock waiters in two ways. Booked seats may fill a reservation, so that the
+	// reservation holds fewer free seats. A waiting session may also be able to share the new seats.
 	if b.queue.n > 0 && (p.booked.Seats != 0 || p.seats > 0 && b.groups.At(charge).Shared) {
 		b.markForService(p.pool)
 		b.markForService(b.payerOf(charge))
 	}
-	if p.lingers != 0 && p.group != 0 { // the new lease has joined the charge, so the seats stay in use
+	if p.lingers != 0 && p.group != 0 { // the new lease has joined the group, so the seats stay in use
 		b.release(p.lingers, ReleasedLingerOver)
 	}
 	if p.replaces != 0 {
@@ -81,7 +81,7 @@ func (b *Book) grant(index uint64, session uint32, who matched, p *plan) uint32 
 	return slot
 }
 
-// chargeSeats adds the n lowest-numbered free seats to a charge.
+// chargeSeats adds the n lowest-numbered free seats to a group of seats in use.
 func (b *Book) chargeSeats(charge uint32, n int) {
 	if n == 0 {
 		return
@@ -99,9 +99,9 @@ func (b *Book) chargeSeats(charge uint32, n int) {
 	b.updateHeldBack(g.Pool)
 }
 
-// issueToken returns the fencing token for a new lease on the first n seats of a charge. The token is the Raft
-// index, raised if necessary to exceed every earlier token of those seats. It is stored on the seats and on the
-// seats that pay for them.
+// issueToken returns the fencing token for a new lease on the first n seats of a group. The token is
+// the Raft index, raised if necessary to exceed every earlier token of those seats. The token is
+// stored on those seats, and on the license tokens or suite seats that pay for them.
 func (b *Book) issueToken(index uint64, charge uint32, n uint32) Token {
 	used := [2]struct {
 		pool  uint32

@@ -3,11 +3,12 @@ package lease
 // drawPlan describes the license tokens or suite seats that an item takes from its paying pool.
 type drawPlan struct {
 	pool  uint32 // the paying pool, or 0 if the item costs nothing
-	slot  uint32 // the shared suite draw to join; if 0, grant finds or creates the draw
-	want  int    // the number of seats that the draw needs in total
-	extra int    // the number of free seats to add to the draw
-	// takesOver is a suite draw whose lingering leases end before the item is granted. freed is the lingering
-	// lease in the item's own pool that ends this way, whether for this item or for an earlier one.
+	slot  uint32 // the shared suite seats to join; if 0, grant finds or creates them
+	want  int    // the number of seats that the payment needs in total
+	extra int    // the number of free seats to add to the payment
+	// takesOver identifies suite seats that the item takes over by ending the lingering leases on them.
+	// freed is the one of those leases that is in the item's own pool. An earlier item of the request may
+	// be the one that ends it.
 	takesOver, freed uint32
 }
 
@@ -48,7 +49,7 @@ func (b *Book) planPayment(p *plan, req *request, left int, earlier []plan) deni
 			return denial{Refusal: refusal}
 		}
 		if have := b.covered(found.group.draw(), payers[i], earlier); have > 0 {
-			if b.shares(x.Share.By, req.who.Principal) { // an unshared draw may end together with the reused lease
+			if b.shares(x.Share.By, req.who.Principal) { // an unshared payment may end together with the reused lease
 				p.draw.slot, p.replaces = found.group.draw(), found.replaces
 			}
 			return pay(payers[i], found.group.draw(), have)
@@ -70,8 +71,8 @@ func (b *Book) planPayment(p *plan, req *request, left int, earlier []plan) deni
 	return best
 }
 
-// reusedDraw returns the draw that pays for the seats that a plan reuses, or 0. For a suite draw that the
-// session already has or can share, use findDrawFor instead.
+// reusedDraw returns the payment (license tokens or suite seats) for the seats that a plan reuses, or
+// 0. To find suite seats that the session already has or can share, use findDrawFor.
 func (b *Book) reusedDraw(p *plan) uint32 {
 	switch {
 	case b.pools.At(p.pool).Draw.Suite:

@@ -9,7 +9,7 @@ type plan struct {
 	item     Item
 	pool     uint32
 	held     uint32 // the session's existing lease for this item, if any
-	group    uint32 // the charge whose seats the item shares, if any
+	group    uint32 // the group of seats that the item shares, if any
 	alone    bool   // do not share the seats, even if the license allows it
 	seats    int    // the number of free seats to take
 	lingers  uint32 // the principal's lingering lease that the item reuses, if any
@@ -18,20 +18,22 @@ type plan struct {
 	booked   BookedLease
 	// taken is how many seats or license tokens the item takes from its booking.
 	taken int
-	// uses holds the usages that admit accepted, first for pool and then for the paying pool.
+	// uses holds what the item takes from its own pool, followed by what it takes from the
+	// pool that pays for it.
 	uses    [2]usage
 	refusal *Refusal
 	cap     uint16 // see denial.cap
 }
 
-// planCheckout decides where the seats of each item of a checkout or booking would come from. It stops at the
-// first refusal unless the checkout is partial. It stores the plans in buffer if they fit.
+// planCheckout decides where the seats of each item of a checkout or booking would come from. It stops
+// at the first refusal unless the checkout is partial. To avoid an allocation, planCheckout uses the
+// caller's buffer if the plans fit.
 func (b *Book) planCheckout(req *request, buffer []plan) ([]plan, *Refusal) {
 	if b.legacy() {
 		return b.planCheckoutV4(req, buffer)
 	}
-	// Check for fences first. After a restore, a feature or booking may be unknown only because the backup
-	// predates it.
+	// First check whether a restore blocks checkouts. After a restore, a feature or booking may be unknown
+	// only because the backup predates it.
 	for _, it := range req.Items {
 		if r := b.refuseFenced(featureKey{req.Tenant, it.Feature}); r != nil {
 			return nil, r
@@ -155,7 +157,8 @@ func (b *Book) choosePool(req *request, it Item, earlier []plan) plan {
 	return refused
 }
 
-// planInPool works out what an item would use of p.pool and of the paying pool, and checks both with admit.
+// planInPool works out what an item would use of the plan's pool and of the pool that pays for it, and
+// checks both with admit.
 func (b *Book) planInPool(p *plan, req *request, earlier []plan) denial {
 	line := b.bookedFor(p.pool, req, earlier)
 	if req.books == nil {
@@ -176,8 +179,8 @@ func (b *Book) planInPool(p *plan, req *request, earlier []plan) denial {
 	return d
 }
 
-// admitPlan completes a plan after its reused seats have been chosen. line is what the request's booking has
-// available for the item.
+// admitPlan completes a plan after its reused seats have been chosen. The line argument holds the
+// booked seats that are available to the item.
 func (b *Book) admitPlan(p *plan, req *request, line BookedLease, earlier []plan) denial {
 	own := usage{pool: p.pool, group: seatGroup(p.group), reused: min(p.item.Count, b.reusedSeats(p))}
 	own.seats = p.item.Count - own.reused
@@ -190,9 +193,9 @@ func (b *Book) admitPlan(p *plan, req *request, line BookedLease, earlier []plan
 	if b.pools.At(p.pool).Draw.Of == "" || d.Refusal != nil && d.Final {
 		return d
 	}
-	// A policy refusal in the paying pool takes precedence over a lack of seats, as one in the item's own pool
-	// does. Otherwise a request that is waiting for a cap on license tokens would block free seats in the
-	// queue.
+	// Report a policy refusal before a lack of seats, even if the refusal comes from the pool that pays
+	// for the item. Otherwise a request that is waiting for a MAX limit on license tokens would block free
+	// seats in the queue.
 	paid := b.planPayment(p, req, left, earlier)
 	if d.Refusal == nil || paid.Refusal != nil && (paid.Final || d.Reason == NoSeats && paid.Reason != NoSeats) {
 		return paid
@@ -296,8 +299,9 @@ func (b *Book) fittingPools(tenant string, it Item) ([]uint32, *Refusal) {
 	return nil, refuse(NoFeature, "no license of tenant %s has the feature %s", tenant, it.Feature)
 }
 
-// refuseKnownName explains why a name that appears in a license cannot be checked out. Either the name is a
-// package or suite, or the license tokens that it costs are not licensed. It returns nil in all other cases.
+// refuseKnownName explains why a name that appears in a license cannot be checked out. Either the name
+// is a package or suite, or the license tokens that it costs are not licensed. refuseKnownName returns
+// nil in all other cases.
 func (b *Book) refuseKnownName(tenant, feature string, pools []uint32) *Refusal {
 	if parts := b.componentsOf(tenant, feature); parts != "" {
 		kind := "package"

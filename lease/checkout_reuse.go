@@ -27,15 +27,15 @@ func (b *Book) planReuse(p *plan, req *request, booked bool, earlier []plan) *Re
 			return refusal
 		}
 	}
-	if p.group == 0 && lingers != 0 && b.lingerSeats(lingers) > 0 { // the lingering lease ends, and the job gets its own charge
+	if p.group == 0 && lingers != 0 && b.lingerSeats(lingers) > 0 { // the lingering lease ends, and the job gets its own seats
 		p.lingers = lingers
 	}
 	return nil
 }
 
-// planSharing finds the charge whose seats an item can share, if any. The processes of a job share with each
-// other first, and use the job's booked seats before any others. Sessions outside the job cannot share booked
-// seats.
+// planSharing finds the seats in use that an item can share, if any. The processes of a job share with
+// each other first, and use the job's booked seats before any others. Sessions outside the job cannot
+// share booked seats.
 func (b *Book) planSharing(p *plan, req *request, booked bool) *Refusal {
 	who := req.who.Principal
 	key := shareKeyOf(p.pool, b.pools.At(p.pool).Share.By, who)
@@ -72,8 +72,9 @@ func (b *Book) lingeringFor(pool uint32, req *request) (found uint32) {
 	return found
 }
 
-// planSuiteLingering is planReuse for a component of a suite whose seats are not shared. If the session has no
-// suite seat yet, it takes over one that is only lingering for the same principal.
+// planSuiteLingering looks for lingering seats that an unshared component of a suite can reuse. If the
+// session has no suite seat yet, the session takes over one that is only lingering for the same
+// principal.
 func (b *Book) planSuiteLingering(p *plan, req *request, earlier []plan) {
 	if len(b.compiled.lingering) == 0 || req.who.Principal == (Principal{}) {
 		return
@@ -102,7 +103,8 @@ func (b *Book) planSuiteLingering(p *plan, req *request, earlier []plan) {
 
 func (b *Book) inUse(slot uint32) bool { return !b.lingers(slot) }
 
-// leasesOn lists the leases that a draw pays for.
+// leasesOn lists the leases that one payment of license tokens or suite seats
+// covers.
 func (b *Book) leasesOn(draw uint32) (slots []uint32) {
 	if draw != 0 {
 		for _, charge := range b.draws.At(draw).Charges {
@@ -112,7 +114,8 @@ func (b *Book) leasesOn(draw uint32) (slots []uint32) {
 	return slots
 }
 
-// lingeringOn returns a lingering lease in the given pool that a draw pays for, or 0.
+// lingeringOn returns a lingering lease in the given pool that the given suite seats
+// pay for, or 0.
 func (b *Book) lingeringOn(draw, pool uint32) uint32 {
 	for _, slot := range b.leasesOn(draw) {
 		if b.poolAt(slot) == pool && b.lingers(slot) {

@@ -41,8 +41,8 @@ type Checkout struct {
 	// does not use up the sequence number.
 	Tentative bool
 	// Wait is how long the request waits in the queue if no seats are free, at most MaxWait. It implies
-	// Tentative. If the session already has a queue entry for the same items, a request with Wait keeps that
-	// entry, and a request without Wait gives it up whether or not it succeeds.
+	// Tentative. The session may already have a queue entry for the same items. A request with Wait keeps
+	// that entry, and a request without Wait removes it even if the request is refused.
 	Wait time.Duration
 	// Booking is the ID of the booking whose seats the checkout uses.
 	Booking string
@@ -52,9 +52,9 @@ type Checkout struct {
 	borrow time.Duration
 }
 
-// Renew is a heartbeat, which extends every lease of the session. With a higher incarnation, it also hands the
-// session over to a new process. Held optionally lists the leases that the client thinks it holds, and
-// Reply.Lost reports those that have ended.
+// Renew is a heartbeat, which extends every lease of the session. With a higher incarnation, Renew
+// also hands the session over to a new process. Held optionally lists the leases that the client
+// thinks it holds, and Reply.Lost reports those that have ended.
 type Renew struct {
 	Session SessionRef
 	Held    []Ref
@@ -85,8 +85,8 @@ type ExpireSession struct {
 	Rev uint64
 }
 
-// Kill revokes leases immediately at an operator's request. Their holders find out at their next heartbeat.
-// Until then, only the fencing token protects a resource from them.
+// Kill revokes leases immediately at an operator's request. Their holders find out at their next
+// heartbeat. Until then, only the fencing token protects a resource from those holders.
 type Kill struct {
 	Refs []Ref
 	By   string // who asked, for the audit trail
@@ -112,9 +112,9 @@ type RemoveLicence struct {
 // expired. It also raises all future fencing tokens above those of such leases.
 type Fence struct{}
 
-// Tick advances cluster time when there are no other commands. If the license calendar is holding back a jump
-// of the wall clock, Agreed is the date on which a quorum of nodes agrees, and the calendar accepts it
-// immediately.
+// Tick advances cluster time when there are no other commands. Agreed, if set, is the date on which a
+// quorum of nodes agrees. The license calendar normally delays a large jump of the wall clock, but
+// accepts that date immediately.
 type Tick struct{ Agreed Calendar }
 
 func (Checkout) isCommand()       {}

@@ -6,38 +6,39 @@ package lease
 
 // Each constant names a corrected rule. Its value is the first log version in which the correction applies.
 const (
-	// suitePoolsSortLast sorts a suite's pool after pools that are otherwise equal. Earlier, the order
-	// depended on which pool was created first, which snapshots do not record.
+	// suitePoolsSortLast sorts a suite's pool after pools that are otherwise equal. Before log version
+	// 2, the order depended on which pool was created first, which snapshots do not record.
 	suitePoolsSortLast = 2
-	// reserveFeatureBeforeSuite applies when a feature and a suite have the same name. A RESERVE rule for that name
-	// reserves seats of the feature, and reserves suite seats only if the feature has none that match. Earlier,
-	// it could hold suite seats, which were useless to users who requested the feature.
+	// reserveFeatureBeforeSuite applies when a feature and a suite have the same name. A RESERVE rule for
+	// that name reserves seats of the feature, and reserves suite seats only if the feature has none that
+	// match. Before log version 2, the rule could hold suite seats, which were useless to users who
+	// requested the feature.
 	reserveFeatureBeforeSuite = 2
-	// handleSequence numbers leases and queue entries from one sequence of handles. Earlier, a lease's
-	// handle was its slot, which is reused immediately.
+	// handleSequence numbers leases and queue entries from one sequence of handles. Before log version
+	// 2, a lease's handle was its slot, which is reused immediately.
 	handleSequence = 2
-	// nextSeat lets a session whose shared seat is full replace a silent session or take another seat. Earlier,
-	// the session was refused.
+	// nextSeat lets a session whose shared seat is full replace a silent session or take another seat.
+	// Before log version 2, such a session was refused.
 	nextSeat = 2
 	// lingeringStaysBooked lets only the booking's job reuse a booked seat that is lingering, and the seat
-	// stays booked. Earlier, the seat returned to the booking even though it was leased again, so the booking
-	// held one seat too many.
+	// stays booked. Before log version 4, the seat returned to the booking even though it was leased
+	// again, so the booking held one seat too many.
 	lingeringStaysBooked = 4
 	// rulesSelectLines lets a policy rule apply to the components of a package, select license lines by
-	// attribute, and name a feature that contains a colon. Earlier, rules were matched only against the
-	// PoolKey.
+	// attribute, and name a feature that contains a colon. Before log version 4, rules were matched
+	// only against the PoolKey.
 	rulesSelectLines = 4
-	// displayDefaultsToHost lets sessions without a display share seats by host instead. Earlier, they did not
-	// share.
+	// displayDefaultsToHost lets sessions without a display share seats by host instead. Before log
+	// version 4, such sessions did not share.
 	displayDefaultsToHost = 4
 	// unknownBookingNotRecorded stops recording a booking_unknown refusal as a denial. A process can inherit the
 	// name of a booking that its job never made, and it then retries without the booking.
 	unknownBookingNotRecorded = 4
-	// requestedVersionIsKept stores the version that the client requested with each lease. Earlier, only the
-	// pool's version was known.
+	// requestedVersionIsKept stores the version that the client requested with each lease. Before log
+	// version 4, only the pool's version was known.
 	requestedVersionIsKept = 4
-	// oneAdmissionPath makes every command use admit, post and end. The rules that these functions replace are
-	// in the legacy_*.go files.
+	// oneAdmissionPath makes every command use the same three functions: admit, post and end. The rules
+	// that these functions replace are in the legacy_*.go files.
 	oneAdmissionPath = 5
 )
 

@@ -8,24 +8,28 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease/internal/table"
 )
 
-// A draw is the payment that leases in one pool take from another pool. It consists of the license tokens that
-// a feature costs, or the suite seats that cover a suite's components. A draw's seats count as in use like any
-// others, so the paying pool does not need to know what they pay for.
+// A draw is the payment that leases in one pool take from another pool. It consists of the license
+// tokens that a feature costs, or the suite seats that cover a suite's components. The tokens or suite
+// seats of a draw count as in use like any other seats, so their pool does not need to know what they
+// pay for.
 
-// DrawRecord is a draw: the license tokens or suite seats that pay for one or more charges.
+// DrawRecord is a draw: the license tokens or suite seats that pay for one or more groups
+// of seats.
 type DrawRecord struct {
 	Pool    uint32 // the paying pool; zero if the slot is free
 	Seats   []uint32
-	Charges []uint32 // the charges that it pays for: one for license tokens, or all of a holder's for a suite
+	Charges []uint32 // the groups of seats that it pays for: one for license tokens, or all of a holder's for a suite
 }
 
-// drawMark is set in SeatRecord.Group if the remaining bits are the slot of a draw instead of a charge.
+// drawMark is set in SeatRecord.Group if the seat pays for another feature. The remaining bits are
+// then the slot of a DrawRecord instead of a GroupRecord.
 const drawMark = 1 << 31
 
 // cost returns how many license tokens or suite seats pay for n seats of the feature.
 func (d *Draw) cost(n int) int { return (n*d.Cost + d.Per - 1) / d.Per }
 
-// payers returns the licensed pools that can pay for a seat of p, in the order in which they are tried.
+// payers returns the licensed pools that can pay for a seat of the given pool, in the order in which
+// they are tried.
 func (b *Book) payers(p *PoolRecord) (pools []uint32) {
 	for _, i := range b.poolsByFeature[featureKey{p.Tenant, p.Draw.Of}] {
 		if b.state[i].valid && p.paidBy(b.pools.At(i)) {
@@ -35,8 +39,9 @@ func (b *Book) payers(p *PoolRecord) (pools []uint32) {
 	return pools
 }
 
-// paidBy reports whether pool q can pay for seats of p. A component can be paid for only by the suite that it
-// came from. That suite's key equals the component's, except for the fields that Entitlement.part changes.
+// paidBy reports whether the pool q can pay for seats of the pool p. Only a component's own suite can
+// pay for the component. That suite's key equals the component's, except for the fields that
+// Entitlement.part changes.
 func (p *PoolRecord) paidBy(q *PoolRecord) bool {
 	if !p.Draw.Suite {
 		return q.Tenant == p.Tenant && q.Vendor == p.Vendor && q.Feature == p.Draw.Of && q.Draw.Of == "" && !q.Suite
@@ -80,12 +85,13 @@ func (b *Book) holderHash(k holderKey) uint64 {
 
 func (b *Book) drawHash(slot uint32) uint64 { return b.holderHash(b.holderKeyAt(slot)) }
 
-// findDraw returns the slot of the holder's draw on a suite, or 0 if it has none.
+// findDraw returns the slot of the record of a holder's suite seats, or 0 if the
+// holder has none.
 func (b *Book) findDraw(k holderKey) uint32 {
 	return b.drawByHolder.Find(b.holderHash(k), func(slot uint32) bool { return b.holderKeyAt(slot) == k })
 }
 
-// eachDraw visits the draws in slot order.
+// eachDraw visits the payments of license tokens and suite seats in slot order.
 func (t *tables) eachDraw(yield func(slot uint32, d *DrawRecord) bool) {
 	t.draws.All(func(i uint32, d *DrawRecord) bool { return d.Pool == 0 || yield(i, d) })
 }
@@ -121,8 +127,8 @@ func (b *Book) coveredFirst(pools []uint32, it Item, req *request, earlier []pla
 	return pools
 }
 
-// payForCharge creates, joins or enlarges the draw that pays for a charge. The caller must already have added
-// the new lease to the charge.
+// payForCharge takes the license tokens or suite seats that pay for a group of seats. It creates,
+// joins or enlarges a DrawRecord. The caller must already have added the new lease to the group.
 func (b *Book) payForCharge(charge, session uint32, who matched, plan drawPlan) {
 	suite := b.pools.At(b.groups.At(charge).Pool).Draw.Suite
 	slot := b.drawOf[charge]
@@ -147,7 +153,8 @@ func (b *Book) payForCharge(charge, session uint32, who matched, plan drawPlan) 
 	}
 }
 
-// drawToJoin returns the suite draw that a session's new charge joins, or 0 if the charge needs a new draw.
+// drawToJoin returns the suite seats in use that also pay for a session's new lease, or 0 if the lease
+// needs a new payment.
 func (b *Book) drawToJoin(session uint32, plan drawPlan) uint32 {
 	who := b.principalOf(session)
 	switch {
@@ -159,7 +166,7 @@ func (b *Book) drawToJoin(session uint32, plan drawPlan) uint32 {
 	return b.findDraw(b.holderKeyOf(plan.pool, session, who))
 }
 
-// indexDraw adds a suite draw to the index by holder.
+// indexDraw adds a record of suite seats in use to the index by holder.
 func (b *Book) indexDraw(slot uint32) {
 	if k := b.holderKeyAt(slot); k.session != 0 {
 		b.drawByHolder.Add(b.holderHash(k), slot, b.drawHash)
@@ -168,9 +175,9 @@ func (b *Book) indexDraw(slot uint32) {
 	}
 }
 
-// shrinkDraw shrinks the draw that pays for a charge to the size that is still needed, and removes the draw if
-// it has no charges left. The caller must have subtracted the draw with postDraw and removed the lease from the
-// charge, but must not have freed the lease's seats yet.
+// shrinkDraw frees the license tokens or suite seats that a group of seats no longer needs. It removes
+// the DrawRecord if that pays for nothing else. Call shrinkDraw after subtracting the payment with
+// postDraw and removing the lease from its group, but before freeing the lease's seats.
 func (b *Book) shrinkDraw(charge, session uint32, who matched) {
 	slot := b.drawOf[charge]
 	if slot == 0 {
@@ -196,7 +203,8 @@ func (b *Book) shrinkDraw(charge, session uint32, who matched) {
 	}
 }
 
-// need returns the number of seats that a charge needs, which is the count of its largest lease.
+// need returns the number of seats that a group of seat-sharing leases needs, which is the count
+// of its largest lease.
 func (b *Book) need(charge uint32) (n int) {
 	for _, m := range b.members(charge) {
 		n = max(n, int(b.leases.At(m).Count))
@@ -204,7 +212,8 @@ func (b *Book) need(charge uint32) (n int) {
 	return n
 }
 
-// drawNeed returns the number of seats that a draw needs to pay for its charges.
+// drawNeed returns how many license tokens or suite seats a payment needs for
+// the leases that it covers.
 func (b *Book) drawNeed(d *DrawRecord) (n int) {
 	for _, g := range d.Charges {
 		n = max(n, b.pools.At(b.groups.At(g).Pool).Draw.cost(b.need(g)))
@@ -212,7 +221,8 @@ func (b *Book) drawNeed(d *DrawRecord) (n int) {
 	return n
 }
 
-// fitDraw takes or frees seats until the draw has exactly as many as it needs.
+// fitDraw takes or frees license tokens or suite seats until a payment has
+// exactly as many as it needs.
 func (b *Book) fitDraw(slot uint32) {
 	d := b.draws.Edit(b.gen, slot)
 	p := b.pools.Edit(b.gen, d.Pool)
@@ -236,7 +246,7 @@ func (b *Book) fitDraw(slot uint32) {
 	b.updateHeldBack(d.Pool)
 }
 
-// indexDraws rebuilds the indexes of draws.
+// indexDraws rebuilds the indexes of license token and suite payments.
 func (b *Book) indexDraws() {
 	b.drawByHolder, b.drawOf = table.NewIndex(), map[uint32]uint32{}
 	b.drawSlots = table.Numbers{}
@@ -266,7 +276,8 @@ func (b *Book) uncounted(p *PoolRecord) bool {
 	return false
 }
 
-// payerOf returns the pool that pays for a charge, or 0 if the charge costs nothing.
+// payerOf returns the pool that pays for a group of seats, or 0 if the seats cost
+// nothing.
 func (b *Book) payerOf(charge uint32) uint32 {
 	if slot := b.drawOf[charge]; slot != 0 {
 		return b.draws.At(slot).Pool

@@ -2,7 +2,8 @@ package lease
 
 import "fmt"
 
-// checkDraws verifies that every charge with a cost is paid for, and that a suite seat covers only one holder.
+// checkDraws verifies that every seat with a cost is paid for, and that a suite seat covers only one
+// holder.
 func (b *Book) checkDraws() (err error) {
 	paid := 0
 	b.eachDraw(func(i uint32, d *DrawRecord) bool {
@@ -59,10 +60,12 @@ func (b *Book) checkDraws() (err error) {
 	return err
 }
 
-// Draws calls yield for each draw in slot order.
+// Draws calls yield for each payment of license tokens or suite seats, in slot
+// order.
 func (f *Frozen) Draws(yield func(slot uint32, d *DrawRecord) bool) { f.t.eachDraw(yield) }
 
-// Draw adds a draw at the given slot. Pools, charges and leases may be added before or after it.
+// Draw adds a payment of license tokens or suite seats at the given slot. The pools, groups and
+// leases that it refers to may be added in any order.
 func (l *Loader) Draw(slot uint32, d DrawRecord) {
 	to := l.b.draws.Edit(l.b.gen, slot)
 	l.fresh("draw", slot, d.Pool != 0, to.Pool == 0)
@@ -73,7 +76,8 @@ func (l *Loader) Draw(slot uint32, d DrawRecord) {
 	*to = d
 }
 
-// checkDraws verifies that every draw refers only to pools and charges that exist.
+// checkDraws verifies that every DrawRecord refers only to pools and groups of
+// seats that exist.
 func (l *Loader) checkDraws() {
 	seen := map[uint32]bool{}
 	l.b.eachDraw(func(i uint32, d *DrawRecord) bool {

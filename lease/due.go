@@ -1,8 +1,8 @@
 package lease
 
-// profileOf returns the TTL and grace period of a lease. They come from the policy at the time of the grant, or
-// else from the pool. They never change, because a later policy must not end a lease earlier than its holder
-// was promised.
+// profileOf returns the TTL and grace period of a lease. They come from the policy at the time of the
+// grant, or else from the pool. The two durations never change, because a later policy must not end a
+// lease earlier than its holder was promised.
 func (b *Book) profileOf(slot uint32) Profile {
 	if p := b.profiles.At(slot); p != nil && p.Lifespan > 0 {
 		return *p
@@ -30,9 +30,9 @@ func (b *Book) sessionDue(slot uint32) Time {
 	return s.Renewed.Add(span.Lifespan).Add(span.Grace)
 }
 
-// These constants bound how many outdated keys of an expiry index are corrected in one step. correctStep equals
-// the most commands that a log entry can hold. Fewer than 1,000 corrections per second keep up with a million
-// leases.
+// These constants bound how many outdated keys of an expiry index are corrected in one step.
+// correctStep equals the most commands that a log entry can hold. A million leases need fewer than
+// 1,000 corrections per second.
 const (
 	correctStep = 512
 	// dueStep keeps each call to DueStep, which blocks other work on the ledger, down to a few milliseconds.

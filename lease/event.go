@@ -10,8 +10,8 @@ const (
 	Granted EventKind = iota + 1
 	Ended
 	Denied
-	// Queued means that a request joined the wait queue, and Dequeued that it left. If it left because it got
-	// its seats, the same log entry also has a Granted event.
+	// Queued means that a request joined the wait queue, and Dequeued that it left. If the request got its
+	// seats, the same log entry also has a Granted event.
 	Queued
 	Dequeued
 )
@@ -81,7 +81,8 @@ func (b *Book) TakeEvents() []Event {
 	return taken
 }
 
-// SwapEvents is like TakeEvents but avoids the copy. The argument becomes the ledger's next event buffer.
+// SwapEvents is like TakeEvents but avoids the copy. The caller passes in a slice that it no longer
+// needs, and the ledger reuses that slice for new events.
 func (b *Book) SwapEvents(used []Event) (taken []Event) {
 	taken, b.events = b.events, used[:0]
 	return taken

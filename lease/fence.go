@@ -12,14 +12,14 @@ import (
 // A restored ledger does not know about leases that were granted after the backup. Each feature is therefore
 // fenced, which means that it grants no seats until the longest possible lease of that feature has expired.
 
-// unknownFence is the minimum fence if the state after the backup is unknown. The lost cluster may have had
-// licenses that the backup does not contain.
+// unknownFence is the minimum time for which a restore blocks checkouts if the state after the backup
+// is unknown. The lost cluster may have had licenses that the backup does not contain.
 var unknownFence = DefaultProfile.Lifespan + DefaultProfile.Grace
 
-// FenceRecord is the fence of one feature.
+// FenceRecord blocks checkouts of one feature after a restore.
 type FenceRecord struct {
-	// Tenant and Feature are empty in the record that is stored when the cluster-wide fence (Header.FenceUntil)
-	// is lifted.
+	// Tenant and Feature are empty if the record says that the cluster-wide fence (Header.FenceUntil) was
+	// lifted.
 	Tenant, Feature string
 	Until           Time
 	// Lifted is true if an administrator ended the fence early. The record is kept so that an alarm can report
@@ -30,8 +30,9 @@ type FenceRecord struct {
 
 func (f FenceRecord) key() featureKey { return featureKey{f.Tenant, f.Feature} }
 
-// LiftFence ends the fences of a feature, of a tenant if Feature is empty, or of the cluster if both are empty.
-// A seat may then be used twice until the time at which the fence would have ended.
+// LiftFence allows checkouts again after a restore. It applies to one feature, to a tenant if Feature
+// is empty, or to the cluster if Tenant is empty too. A seat may then be used twice until the time at
+// which the fence would have ended.
 type LiftFence struct {
 	Tenant, Feature string
 	By              string // who asked, for the audit trail
@@ -43,7 +44,8 @@ func (b *Book) findFence(k featureKey) (int, bool) {
 	return slices.BinarySearchFunc(b.fences, k, func(f FenceRecord, k featureKey) int { return compareFeatures(f.key(), k) })
 }
 
-// fenceOf returns when the fence of a feature ends.
+// fenceOf returns when checkouts of a feature are allowed again after a
+// restore.
 func (b *Book) fenceOf(k featureKey) Time {
 	switch at, found := b.findFence(k); {
 	case !found:
@@ -55,8 +57,8 @@ func (b *Book) fenceOf(k featureKey) Time {
 	}
 }
 
-// payerFenceOf returns the earliest time at which at least one pool of a feature is no longer blocked by the
-// fence of the feature that pays for it.
+// payerFenceOf returns when, after a restore, license tokens or suite seats can first pay for a
+// feature again. If several pools could pay, the earliest time applies.
 func (b *Book) payerFenceOf(k featureKey) (end Time) {
 	for n, i := range b.serving(k) {
 		payer := b.pools.At(i).Draw.Of
@@ -70,7 +72,8 @@ func (b *Book) payerFenceOf(k featureKey) (end Time) {
 	return end
 }
 
-// refuseFenced refuses a request for a feature that is still fenced.
+// refuseFenced refuses a request for a feature that is still blocked after a
+// restore.
 func (b *Book) refuseFenced(k featureKey) *Refusal {
 	if len(b.fences) == 0 && b.FenceUntil <= b.Now() {
 		return nil
@@ -85,8 +88,8 @@ func (b *Book) refuseFenced(k featureKey) *Refusal {
 	return r
 }
 
-// FenceLeft returns the remaining time of a tenant's longest fence, or 0 if it has none. An empty tenant means
-// all tenants.
+// FenceLeft returns how much longer a restore blocks any of a tenant's features, or 0 if none is
+// blocked. An empty tenant means all tenants.
 func (b *Book) FenceLeft(tenant string) time.Duration {
 	end := b.FenceUntil
 	if tenant != "" && b.liftedAll(tenant) {
@@ -154,8 +157,8 @@ func (b *Book) indexFences() {
 // leaseTimes maps each feature to how long leases that were lost in a restore may still be in use.
 type leaseTimes map[featureKey]time.Duration
 
-// cover raises the time of a pool's feature, and of the feature that pays for it, to at least the profile's TTL
-// plus grace period.
+// cover makes a pool's feature stay blocked for at least the profile's TTL plus grace period. The same
+// applies to the feature that pays for the pool.
 func (t leaseTimes) cover(p *PoolRecord, profile Profile) {
 	for _, k := range [...]featureKey{p.feature(), {p.Tenant, p.Draw.Of}} {
 		if k.feature != "" {
@@ -164,8 +167,9 @@ func (t leaseTimes) cover(p *PoolRecord, profile Profile) {
 	}
 }
 
-// coverLedger raises the times to cover every lease that b's licenses and policies allow. It also covers b's
-// live leases from earlier policies and the remaining time of b's own fences.
+// coverLedger makes each feature stay blocked for the longest lease that the given ledger's licenses
+// and policies allow. It also allows for that ledger's live leases from earlier policies, and for the
+// remaining time of its fences.
 func (t leaseTimes) coverLedger(b *Book) {
 	(&Frozen{b.tables}).Pools(func(i uint32, p *PoolRecord) bool {
 		t.cover(p, p.Profile)
@@ -189,7 +193,8 @@ func (t leaseTimes) coverLedger(b *Book) {
 	}
 }
 
-// startFences replaces all fences. Every feature is fenced for at least minimum.
+// startFences replaces all fences. Every feature is blocked for at least the
+// given minimum duration.
 func (b *Book) startFences(times leaseTimes, minimum time.Duration) {
 	var fences []FenceRecord
 	for k, longest := range times {
@@ -201,8 +206,9 @@ func (b *Book) startFences(times leaseTimes, minimum time.Duration) {
 	b.setFences(fences)
 }
 
-// fenceNewPools fences the pools that a license adds after a restore in which the later state was unknown. The
-// lost cluster may have granted leases under the same license.
+// fenceNewPools blocks checkouts in the pools of a license that is installed after a restore. It
+// applies only if the state after the backup is unknown. The lost cluster may have granted leases
+// under the same license.
 func (b *Book) fenceNewPools(pools []uint32) {
 	if b.UnknownSince == 0 {
 		return
@@ -252,8 +258,8 @@ func (b *Book) liftFence(c LiftFence) Reply {
 	return Reply{}
 }
 
-// fencedFeatures returns the features that a LiftFence applies to. If it names a feature, the result includes
-// the features that pay for it.
+// fencedFeatures returns the features that a LiftFence applies to. If the command names a feature, the
+// result includes the features that pay for it.
 func (b *Book) fencedFeatures(c LiftFence) (list []featureKey) {
 	if c.Feature != "" {
 		times := leaseTimes{}

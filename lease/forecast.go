@@ -20,8 +20,9 @@ func (b *Book) LingerAfterKill(id ID) time.Duration {
 	return max(0, b.pinAfter(slot, killed, matched{}).End.Sub(b.Now()))
 }
 
-// BookingWait returns the time until all leases on the seats of a checkout's booking expire, assuming that none
-// is renewed. It returns 0 if the booking could not serve the checkout even then.
+// BookingWait returns the time until all leases on the seats of a checkout's booking expire, assuming
+// that none is renewed. BookingWait returns 0 if the booking could not serve the checkout even after
+// those leases expire.
 func (b *Book) BookingWait(c Checkout) time.Duration {
 	if c.Booking == "" || b.legacy() {
 		return 0

@@ -7,9 +7,10 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease/internal/table"
 )
 
-// A handle is a short number that people use to refer to a lease or a queue entry. Both take their handles from
-// one increasing sequence, which wraps around only after a long time. A handle copied from a listing therefore
-// refers to the same lease or to nothing, and never to someone else's seat.
+// A handle is a short number that people use to refer to a lease or a queue entry. Leases and queue
+// entries take their handles from one increasing sequence, which wraps around only after a long time.
+// A handle copied from a listing therefore refers to the same lease or to nothing, and never to
+// someone else's seat.
 
 const (
 	firstHandle = 101

@@ -19,9 +19,10 @@ const (
 	reclaimedOffline       // an operator reclaimed a borrowed lease before its borrow period ended
 )
 
-// end ends a lease before it expires. Every command that does so calls end, so that the same license terms
-// apply to all of them. A borrowed seat stays in use for its offline holder, and the linger and minimum
-// checkout times keep seats in use for a while. In all other cases the seats are freed immediately.
+// end ends a lease before it expires. Every command that ends a lease early calls end, so that the
+// same license terms apply to all commands. A borrowed seat stays in use for its offline holder, and
+// the linger and minimum checkout times keep seats in use for a while. In all other cases the seats
+// are freed immediately.
 func (b *Book) end(slot uint32, c cause, why Release, who matched) Released {
 	l, pin := b.leases.At(slot), b.pinAt(slot)
 	out := Released{Ref: Ref{l.id(slot), l.Token}, Feature: b.pools.At(b.poolAt(slot)).Feature, Count: int(l.Count), Reason: why}
@@ -43,7 +44,8 @@ func (b *Book) end(slot uint32, c cause, why Release, who matched) Released {
 	return out
 }
 
-// pinAfter returns the pin that would keep the seats of a lease in use if the lease ended now.
+// pinAfter returns why and for how long a lease's seats would stay in use if the lease ended
+// now.
 func (b *Book) pinAfter(slot uint32, c cause, who matched) Pin {
 	kept := Pin{Kind: PinLingering, End: b.chargedUntil(slot, c, who)}
 	switch pin := b.pinAt(slot); {
@@ -73,8 +75,9 @@ func (b *Book) termsOf(slot uint32) Terms {
 // StricterBound returns the lower of two bounds on lease time, where 0 means no bound.
 func StricterBound(a, b time.Duration) time.Duration { return min(cmp.Or(a, b), cmp.Or(b, a)) }
 
-// chargedUntil returns the time until which the seats of a lease would stay in use if it ended now. The
-// license's linger and minimum checkout times always apply, and the policy's apply only to a check-in.
+// chargedUntil returns the time until which the seats of a lease would stay in use if it ended now.
+// The license's linger and minimum checkout times always apply, and the policy's times apply only to a
+// check-in.
 func (b *Book) chargedUntil(slot uint32, c cause, who matched) Time {
 	terms := b.termsOf(slot)
 	linger, least := terms.LingerMin, terms.MinCheckout
@@ -89,8 +92,8 @@ func (b *Book) chargedUntil(slot uint32, c cause, who matched) Time {
 	return max(b.Now().Add(linger), b.leases.At(slot).Granted.Add(least))
 }
 
-// reclaim ends a lease at an operator's request. It adds the lease to r.Released, or to r.Leases if its seats
-// stay in use.
+// reclaim ends a lease at an operator's request. The lease is added to the reply's Released list, or
+// to its Leases list if the seats stay in use.
 func (b *Book) reclaim(slot uint32, c cause, r *Reply) {
 	l := *b.leases.At(slot)
 	running := b.pinAt(slot) == nil && !b.legacy()
@@ -113,7 +116,8 @@ func (b *Book) reclaim(slot uint32, c cause, r *Reply) {
 
 func (b *Book) matchHolder(slot uint32) matched { return b.matchSession(b.leases.At(slot).Session) }
 
-// told returns x as it is reported to the client, without the fields that track an unaware holder.
+// told returns a lost lease as it is reported to the client, without the internal fields Count and
+// Until.
 func (x Lost) told() Lost { return Lost{Ref: x.Ref, Feature: x.Feature, Reason: x.Reason} }
 
 // unaware lists the leases that an operator reclaimed and that the session has not been told about.

@@ -5,8 +5,8 @@ import "slices"
 // This file plans bookings for log versions 1 to 4, in which booked seats do not count toward caps or
 // reservations.
 
-// planBookingV4 finds a pool with enough seats for each item. If it returns a refusal, lines holds the items
-// before the refused one.
+// planBookingV4 finds a pool with enough seats for each item. After a refusal, the result lines holds
+// the items that precede the refused item.
 func (b *Book) planBookingV4(req *request) (lines []BookedLine, refusal *Refusal) {
 	if r := b.bookingsFenced(req.Tenant); r != nil {
 		return nil, r
@@ -45,8 +45,8 @@ func (b *Book) planBookingV4(req *request) (lines []BookedLine, refusal *Refusal
 	return lines, nil
 }
 
-// bookFrom reports whether n seats of a pool can be booked in addition to the items planned before,
-// and which pool would pay for them.
+// bookFrom reports whether n seats of a pool can be booked after the booking's earlier items. It
+// also returns which pool would pay for them.
 func (b *Book) bookFrom(req *request, pool uint32, n int, before []BookedLine) (_, payer uint32, ok bool) {
 	if slices.ContainsFunc(before, func(l BookedLine) bool { return l.Pool == pool }) {
 		return pool, 0, n <= b.available(pool, req) // a duplicate item, which planBookingV4 refuses
@@ -102,8 +102,9 @@ func (b *Book) jobForbidden(who matched, lines []BookedLine) *Refusal {
 	return nil
 }
 
-// cappedWithBookings temporarily refuses an item if its job would exceed a cap once the other booked jobs under
-// that cap have checked out their seats. It scans all bookings, but only if a cap applies.
+// cappedWithBookings temporarily refuses an item that could exceed a MAX limit. It assumes that all
+// other booked jobs under that limit check out their seats. The check scans all bookings, but only if
+// a MAX rule applies.
 func (b *Book) cappedWithBookings(who matched, line *BookedLine) *Refusal {
 	for _, pool := range [...]uint32{line.Pool, line.Payer} {
 		x := b.rulesOf(pool)
@@ -126,8 +127,8 @@ func (b *Book) cappedWithBookings(who matched, line *BookedLine) *Refusal {
 	return nil
 }
 
-// bookedUnderCap counts the booked seats of a feature that are not checked out and that count toward the same
-// cap as the seats of the given principal.
+// bookedUnderCap counts a feature's booked seats that are not checked out yet. It includes only
+// bookings that share a MAX limit with the given principal.
 func (b *Book) bookedUnderCap(feature featureKey, rule uint16, with Principal) (seats int) {
 	for _, pool := range b.poolsByFeature[feature] {
 		x := b.rulesOf(pool)
@@ -152,10 +153,10 @@ func (b *Book) bookedUnderCap(feature featureKey, rule uint16, with Principal) (
 	return seats
 }
 
-// rebookV4 moves booked seats out of pools that no longer have a valid license, into pools that can serve the
-// same items and have enough unreserved seats. It runs when licenses change and when a license line starts or
-// expires, because the new license may provide the seats in a different pool. Seats that the job has checked
-// out stay where they are.
+// rebookV4 moves booked seats out of pools that no longer have a valid license. The new pool must
+// serve the same items and have enough unreserved seats. It runs when licenses change and when a
+// license line starts or expires, because the new license may provide the seats in a different pool.
+// Seats that the job has checked out stay where they are.
 func (b *Book) rebookV4() {
 	var slots []uint32
 	b.bookings.All(func(slot uint32, r **BookingRecord) bool {
@@ -209,9 +210,9 @@ func (b *Book) rebookItem(r *BookingRecord, k int) {
 	b.postBookedLine(r, l, 1)
 }
 
-// decidingBookingRefusalV4 is decidingRefusalV4 for a booking whose item at index short lacks seats. It looks
-// for a refusal that free seats would not resolve. If that refusal is final, it also returns the index of its
-// item.
+// decidingBookingRefusalV4 chooses the refusal to report for a booking in which one item lacks seats.
+// It looks for a refusal that free seats would not resolve. For a final refusal, the function also
+// returns the index of its item.
 func (b *Book) decidingBookingRefusalV4(req *request, short int, decides *Refusal) (int, *Refusal) {
 	if !queueHelps(decides) {
 		return short, decides

@@ -9,8 +9,9 @@ import (
 // This file plans checkouts for log versions 1 to 4. The behavior of the legacy_*.go files must not change,
 // because a cluster runs these rules during a rolling upgrade and whenever it replays an old log.
 
-// planCheckoutV4 decides where the seats of each item would come from. It stops at the first refusal unless the
-// checkout is partial. It stores the plans in buffer if they fit.
+// planCheckoutV4 decides where the seats of each item would come from. It stops at the first refusal
+// unless the checkout is partial. To avoid an allocation, planCheckoutV4 uses the caller's buffer if
+// the plans fit.
 func (b *Book) planCheckoutV4(req *request, buffer []plan) ([]plan, *Refusal) {
 	if left := b.FenceUntil.Sub(b.Now()); left > 0 {
 		r := refuse(Overloaded, "the cluster was restored from a backup or recovered without a quorum; checkouts resume in %v", left.Round(time.Second))
@@ -110,8 +111,8 @@ func (b *Book) planHeldV4(req *request, it Item, held uint32) plan {
 	return p
 }
 
-// planInPoolV4 plans an item in one pool. If that fails, it adds the reason to met. The returned plan is empty
-// if the request may not borrow from the pool.
+// planInPoolV4 plans an item in one pool. If the pool cannot serve the item, the reason is added to
+// the collected obstacles. The returned plan is empty if the request may not borrow from the pool.
 func (b *Book) planInPoolV4(req *request, it Item, pool uint32, earlier []plan, met *obstacles) (p plan, ok bool) {
 	who, record := req.who, b.pools.At(pool)
 	p = plan{item: it, pool: pool, seats: it.Count, lingers: b.lingeringForV4(pool, who.Principal)}
@@ -208,8 +209,8 @@ func (b *Book) bookedBefore(earlier []plan, pool uint32) (n int) {
 	return n
 }
 
-// planSharingV4 chooses the charge whose seats an item shares. If there is none, the item takes its own seats.
-// It returns a refusal if the principal has too many sessions.
+// planSharingV4 chooses the seats in use that an item shares. If there are none, the item takes its
+// own seats. It returns a refusal if the principal has too many sessions.
 func (b *Book) planSharingV4(p *plan, req *request, earlier []plan) *Refusal {
 	share := b.pools.At(p.pool).Share
 	switch {
@@ -226,13 +227,14 @@ func (b *Book) planSharingV4(p *plan, req *request, earlier []plan) *Refusal {
 		try := *p
 		try.seats = p.item.Count - len(b.seats(p.group))
 		if try.seats > 0 && b.planDrawV4(&try, req, earlier) != nil {
-			p.group, p.replaces = 0, 0 // that charge's paying pool is too small; another may pay for a separate seat
+			p.group, p.replaces = 0, 0 // too few tokens for the shared seat; another pool may pay for a separate seat
 		}
 	}
 	return refusal
 }
 
-// planSharingV1 is planSharingV4 for log version 1, in which a share key has only one charge.
+// planSharingV1 is planSharingV4 for log version 1, in which a share key has only one group
+// of seats.
 func (b *Book) planSharingV1(p *plan, who Principal) *Refusal {
 	share := b.pools.At(p.pool).Share
 	p.group = b.findGroup(shareKeyOf(p.pool, share.By, who))
@@ -244,8 +246,8 @@ func (b *Book) planSharingV1(p *plan, who Principal) *Refusal {
 	return nil
 }
 
-// drawFullV1 reports whether a draw is already shared by the maximum number of other sessions, under the rules
-// of log version 1. Lingering leases do not count.
+// drawFullV1 reports whether a suite seat is already shared by the maximum number of other sessions,
+// under the rules of log version 1. Lingering leases do not count.
 func (b *Book) drawFullV1(slot, session uint32) bool {
 	d := b.draws.At(slot)
 	rule := b.pools.At(d.Pool).Share
@@ -326,7 +328,8 @@ func (b *Book) planDrawV4(p *plan, req *request, earlier []plan) *Refusal {
 	return refusal
 }
 
-// drawFromV4 plans to grow a draw on pool i from have seats to want seats.
+// drawFromV4 plans to take more license tokens or suite seats from one pool.
+// have is the current size of the payment, and want is the size that it needs.
 func (b *Book) drawFromV4(p *plan, i uint32, want, have int, req *request, earlier []plan) *Refusal {
 	p.draw = drawPlan{pool: i, want: want, extra: max(0, want-have)}
 	if p.draw.extra == 0 {
@@ -356,8 +359,8 @@ func (b *Book) drawFromV4(p *plan, i uint32, want, have int, req *request, earli
 	return notFree
 }
 
-// bookedPayer returns the pool and the number of license tokens that a booking holds for the seats in x. It
-// returns 0 if x has no booked seats or they cost no tokens.
+// bookedPayer returns the pool and the number of license tokens that a booking holds for a lease's
+// seats. It returns 0 if the lease has no booked seats or they cost no tokens.
 func (b *Book) bookedPayer(x BookedLease) (pool uint32, tokens int) {
 	if x.Seats == 0 {
 		return 0, 0

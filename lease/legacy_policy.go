@@ -8,9 +8,10 @@ import (
 
 // This file applies the policy and the borrowing limits for log versions 1 to 4.
 
-// forbidsV4 returns a refusal if the policy does not let a principal take n more seats of a pool. charged is
-// how many lingering or shared seats the principal would use in addition. EXCLUDE rules are checked first, and
-// seats that are reserved for the principal are exempt from MAX and INCLUDE rules.
+// forbidsV4 returns a refusal if the policy does not let a principal take n more seats of a pool. The
+// charged argument counts the lingering or shared seats that the principal would also use. EXCLUDE
+// rules are checked first, and seats that are reserved for the principal are exempt from MAX and
+// INCLUDE rules.
 func (b *Book) forbidsV4(pool uint32, who matched, n, charged int) *Refusal {
 	x := b.rulesOf(pool)
 	if x == nil {
@@ -35,8 +36,8 @@ func (b *Book) forbidsV4(pool uint32, who matched, n, charged int) *Refusal {
 	return nil
 }
 
-// fillsOwn reports whether the principal's reservations cover all of the n new seats and all of the charged
-// seats that it reuses.
+// fillsOwn reports whether the principal's reservations cover all of a request's seats, both new and
+// reused.
 func (x *poolRules) fillsOwn(is *subjects, n, charged int) bool {
 	if len(x.rules[RuleReserve]) == 0 || n+charged == 0 {
 		return false
@@ -48,7 +49,8 @@ func (x *poolRules) fillsOwn(is *subjects, n, charged int) bool {
 	return x.shortWith(c, -charged)-x.shortWith(c, n) == n+charged
 }
 
-// capped returns a refusal if n more seats would exceed one of the given caps.
+// capped returns a refusal if n more seats would exceed one of the given MAX
+// limits.
 func (x *poolRules) capped(caps []uint16, n int, who matched) *Refusal {
 	for _, i := range caps {
 		if !who.is.has(x.tenant.who[i]) {
@@ -67,8 +69,8 @@ func (x *poolRules) capped(caps []uint16, n int, who matched) *Refusal {
 	return nil
 }
 
-// forbidTogetherV4 refuses a plan if the policy forbids it in combination with the seats of the same feature
-// that earlier items take, directly or as payment.
+// forbidTogetherV4 checks an item against the policy together with the request's earlier items. It
+// counts the seats of the same feature that those items take, directly or as payment.
 func (b *Book) forbidTogetherV4(who matched, before []plan, p *plan) {
 	if p.refusal != nil || p.held != 0 || p.seats == 0 {
 		return
@@ -85,8 +87,8 @@ func (b *Book) forbidTogetherV4(who matched, before []plan, p *plan) {
 	p.refusal = b.forbidsWithV4(newSeats{p.pool, p.seats}, who, others)
 }
 
-// forbidsWithV4 returns a refusal if the policy forbids the seats t in combination with other seats of the same
-// feature. Each rule counts only the pools that it applies to.
+// forbidsWithV4 returns a refusal if the policy forbids an item's new seats in combination with the
+// request's other seats of the same feature. Each rule counts only the pools that it applies to.
 func (b *Book) forbidsWithV4(t newSeats, who matched, others []newSeats) *Refusal {
 	x := b.rulesOf(t.pool)
 	if x == nil || len(others) == 0 {
@@ -191,7 +193,7 @@ func (b *Book) borrowedInPool(pool uint32) int {
 	return 0
 }
 
-// borrowedInCharge returns how many seats of a charge are borrowed. A shared seat counts once.
+// borrowedInCharge returns how many seats of a group are borrowed. A shared seat counts once.
 func (b *Book) borrowedInCharge(charge uint32) (n int) {
 	for _, slot := range b.members(charge) {
 		if p := b.pinAt(slot); p != nil && p.Kind == PinBorrowed {

@@ -28,8 +28,8 @@ func (b *Book) markAllForService() {
 	b.toServe = all
 }
 
-// serveQueueV4 grants free seats to waiting requests. Pools that one command does not reach stay marked for the
-// next. The first pool rotates with the log index, so that none starves.
+// serveQueueV4 grants free seats to waiting requests. Pools that one command does not reach are served
+// by the next command. The first pool rotates with the log index, so that none starves.
 func (b *Book) serveQueueV4(index uint64) {
 	b.updateClaims()
 	for left := serveWorkV4; len(b.toServe) > 0 && left > 0 && b.Now() >= b.FenceUntil; {
@@ -46,7 +46,7 @@ func (b *Book) serveQueueV4(index uint64) {
 	}
 }
 
-// serveWaitlistV4 serves a waitlist in order until no free seat is left, and then serves only entries that need
+// serveWaitlistV4 serves a waitlist in order. Once no seat is free, it serves only entries that need
 // no free seat. It returns the remaining work budget; see serveWorkV4.
 func (b *Book) serveWaitlistV4(index uint64, pool uint32, work int) int {
 	last := claim{priority: math.MaxInt}
@@ -86,8 +86,9 @@ func (b *Book) serveWaitlistV4(index uint64, pool uint32, work int) int {
 	return work
 }
 
-// claimsAheadV4 returns how many seats of the pool are claimed by waiters that the checkout must not delay.
-// These are the waiters ahead of its queue entry, or ahead of where a new entry with its priority would go.
+// claimsAheadV4 returns how many seats of the pool are claimed by waiters that the checkout must not
+// delay. Those waiters are ahead of the checkout's queue entry. A checkout without an entry is placed
+// according to its priority.
 func (b *Book) claimsAheadV4(pool uint32, req *request) (seats, places int) {
 	b.updateClaims()
 	l := b.queue.waitlists[pool]
@@ -116,9 +117,10 @@ func (b *Book) claimsAheadV4(pool uint32, req *request) (seats, places int) {
 	return seats, places
 }
 
-// decidingRefusalV4 plans the items after the first one that lacked seats. If one of them has a final refusal,
-// the caller can report it now instead of when seats are freed, and its plan is the last one returned. A
-// refusal that free seats would not resolve, such as a cap, lets other requests overtake this one.
+// decidingRefusalV4 plans the items after the first one that lacked seats. If a later item has a final
+// refusal, the caller can report it without waiting for free seats. That item's plan is then the last
+// one returned. A refusal that free seats would not resolve, such as a MAX limit, lets other requests
+// overtake this one.
 func (b *Book) decidingRefusalV4(req *request, plans []plan, first *Refusal) ([]plan, *Refusal) {
 	decides, all := first, plans
 	if !queueHelps(first) {

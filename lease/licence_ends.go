@@ -34,15 +34,16 @@ type term struct {
 
 func (t *term) begins() Calendar { return cmp.Or(t.start, t.issued) }
 
-// termSeats counts the seats of a term. spare is how many of them have not yet been counted as the renewal of
-// another term.
+// termSeats counts the seats of license lines that have the same dates. spare is how many of those
+// seats are not yet counted as the renewal of older lines.
 type termSeats struct {
 	term
 	key          *PoolKey
 	seats, spare int
 }
 
-// continues reports whether t takes over without a gap when old expires, and covers the same versions.
+// continues reports whether these license lines take over without a gap when the old lines expire, and
+// cover the same versions.
 func (t *termSeats) continues(old *termSeats) bool {
 	return t.start <= old.graceEnd && (t.end == 0 || t.end > old.end) && t.serves(old)
 }
@@ -85,13 +86,13 @@ func (b *Book) countEnds(lines []termSeats) {
 			return cmp.Or(cmp.Compare(x.end, y.end), CompareVersions(y.key.Version, x.key.Version))
 		})
 		for _, old := range ending {
-			// ending is sorted by date, so a line that starts too early to renew old cannot renew any later
-			// term either.
+			// The expiring lines are sorted by date. A line that starts too early to renew the current one
+			// cannot renew a later one either.
 			for len(terms) > 0 && (terms[0].spare == 0 || terms[0].begins() < old.end-RenewalOverlapDays*msPerDay) {
 				terms = terms[1:]
 			}
-			// Expired lines must use up their renewals too. Otherwise those renewals would count for a second
-			// line.
+			// Match renewals to lines that have already expired too. Otherwise those renewals would be
+			// counted for another line.
 			if seats := takeRenewals(old, terms); seats > 0 && !replacedByUncounted(old, uncounted) && shouldReport(old, begun) {
 				b.state[old.pool].addEnd(old, seats)
 			}
@@ -99,8 +100,8 @@ func (b *Book) countEnds(lines []termSeats) {
 	}
 }
 
-// takeRenewals matches the seats of old with spare seats of newer terms, and returns how many of old's seats
-// are not renewed.
+// takeRenewals matches expiring seats with the unmatched seats of newer license lines. It returns how
+// many of the expiring seats are not renewed.
 func takeRenewals(old *termSeats, recent []*termSeats) (left int) {
 	left = old.seats
 	for _, t := range recent {
@@ -114,16 +115,16 @@ func takeRenewals(old *termSeats, recent []*termSeats) (left int) {
 	return left
 }
 
-// replacedByUncounted reports whether an uncounted license line of any age continues to provide the feature after old
-// expires, at no additional cost.
+// replacedByUncounted reports whether an uncounted license line replaces the expiring lines at no
+// additional cost. The uncounted line may be of any age.
 func replacedByUncounted(old *termSeats, uncounted []*termSeats) bool {
 	return slices.ContainsFunc(uncounted, func(t *termSeats) bool {
 		return t.continues(old) && (t.key.Draw.Of == "" || t.key.Draw.Of == old.key.Draw.Of)
 	})
 }
 
-// shouldReport reports whether the expiry of old should be reported. That is the case if it lies in the future, or if
-// no later license line has replaced it.
+// shouldReport reports whether the expiry of some license lines deserves a warning. A future expiry
+// always does. A past expiry does only if no later license line has replaced the expired ones.
 func shouldReport(old *termSeats, begun []*termSeats) bool {
 	if old.standing != Expired {
 		return old.standing != Superseded

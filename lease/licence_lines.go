@@ -127,8 +127,8 @@ func standing(x *Licence, e *Entitlement, before map[vendorFeature]Calendar, now
 	return e.StandingAt(now)
 }
 
-// Standings returns the current status of each entitlement of the installed license that has the tenant, vendor
-// and ID of l. It returns nil if no such license is installed.
+// Standings returns the current status of each entitlement of the installed license with the given
+// license's tenant, vendor and ID. It returns nil if no such license is installed.
 func (b *Book) Standings(l *Licence) []Standing {
 	at, found := b.findLicence(l)
 	if !found {

@@ -24,9 +24,10 @@ func (x *Licence) poolKey(e *Entitlement) PoolKey {
 // feature returns the pool's key in Book.poolsByFeature.
 func (k *PoolKey) feature() featureKey { return featureKey{k.Tenant, k.Feature} }
 
-// compare defines the order in which the pools of a feature are used. The lowest matching version comes first,
-// which leaves newer seats for requests that need them. Within a version, pools that cost no license tokens or
-// suite seats come first, because other features need those too. Different pools never compare as equal.
+// compare defines the order in which the pools of a feature are used. The lowest matching version
+// comes first, which leaves newer seats for requests that need them. Within a version, pools that cost
+// no license tokens or suite seats come first, because other features need the tokens and suite seats
+// too. Different pools never compare as equal.
 func (k *PoolKey) compare(o *PoolKey) int {
 	return cmp.Or(k.compareWithoutSuite(o), compareBool(k.Suite, o.Suite))
 }

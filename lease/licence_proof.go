@@ -17,7 +17,8 @@ type Origin struct {
 	End Calendar
 }
 
-// Include updates o to describe the given license line if o is empty or the line expires later.
+// Include makes the Origin describe the given license line, if the Origin is empty or the line
+// expires later.
 func (o *Origin) Include(x *Licence, line *Entitlement) {
 	if o.Licence == "" || o.End != 0 && (line.Expiry == 0 || line.Expiry > o.End) {
 		*o = Origin{Licence: x.ID, Customer: cmp.Or(x.Customer, x.Tenant), Variant: line.Variant, End: line.Expiry}
@@ -53,8 +54,8 @@ type Backing struct {
 	// seats were licensed. InUse is the number of seats in use in the pool.
 	LeftOver bool
 	InUse    int
-	// Borrowed is set for a borrowed lease. It counts the pool's borrowed seats now, and on each date within
-	// the borrow period on which a license line expires.
+	// Borrowed is set for a borrowed lease. The list gives the number of borrowed seats in the pool now,
+	// and on each date within the borrow period when a license line expires.
 	Borrowed []BorrowedSeats
 }
 
@@ -149,6 +150,6 @@ func (l *Loader) ClusterSeed(seed ClusterSeed) {
 	l.b.clusterSeed = seed
 }
 
-// Generation returns a number that increases with each restore or recovery, because each of them raises the
+// Generation returns a number that increases with each restore or recovery, because both raise the
 // minimum fencing token.
 func (b *Book) Generation() uint64 { return uint64(b.Floor) / generation }

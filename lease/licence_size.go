@@ -5,18 +5,20 @@ import (
 	"strings"
 )
 
-// Limits on the expanded size of licenses and policies. Other limits bound the lines of a file, the components
-// of a package and the rules of a policy separately, but not the product of those numbers. A node checks these
-// limits before it proposes a change, and from log version 5 the ledger checks them too.
+// Limits on the expanded size of licenses and policies. Other limits apply separately to the lines of
+// a file, the components of a package and the rules of a policy. The limits here apply to the product
+// of those numbers. A node checks these limits before it proposes a change, and from log version 5 the
+// ledger checks them too.
 const (
 	// MaxLicenceLines bounds the lines of one license, counting each component of a package as a line.
-	// Installing the license may create a pool for each.
+	// Installing the license may create a pool for each line.
 	MaxLicenceLines = 10_000
-	// MaxTenantLines bounds the lines of all licenses of a tenant, counted in the same way. Every change
-	// of one of these licenses visits them all.
+	// MaxTenantLines bounds the lines of all licenses of a tenant, including package components. Every
+	// license change visits all of the tenant's lines.
 	MaxTenantLines = 30_000
-	// MaxPolicyReach bounds the number of pairs of a policy rule and a license line that the rule names,
-	// directly or through a package. Rules for all features are compiled only once, so they do not count.
+	// MaxPolicyReach bounds the total number of license lines that a policy's rules name, directly or
+	// through a package. A line counts once for each rule. Rules for all features are compiled only once,
+	// so they do not count.
 	MaxPolicyReach = 1_000_000
 )
 
@@ -117,8 +119,8 @@ func sizeOfPolicy(p *Policy, licences []*Licence) (size policySize) {
 	return size
 }
 
-// refuse returns a refusal if the size exceeds both a limit and the tolerated size. Before log version 5,
-// excess reservations are ignored instead of refused.
+// refuse returns a refusal if the size exceeds a limit, unless the size is within the tolerated size
+// that the caller passes. Before log version 5, excess reservations are ignored instead of refused.
 func (s policySize) refuse(tolerated policySize, legacy bool) *Refusal {
 	switch {
 	case s.reach > max(MaxPolicyReach, tolerated.reach):
@@ -149,9 +151,9 @@ func siteRules(p *Policy) []Rule {
 	return slices.DeleteFunc(slices.Clone(p.Rules), func(r Rule) bool { return r.ofMirror() })
 }
 
-// checkLicenceSize refuses a license that is too large, alone or with the other licenses and the policy of
-// its tenant. State from an earlier release may exceed the limits, so a replacement that does not add to
-// the excess is accepted.
+// checkLicenceSize refuses a license that is too large, alone or with the other licenses and the
+// policy of its tenant. State from an earlier release may exceed the limits, so a replacement license
+// is accepted if it exceeds them no further.
 func (t *tables) checkLicenceSize(x *Licence) *Refusal {
 	before := t.licencesOf(x.Tenant)
 	after, replaced := append(slices.Clone(before), x), 0

@@ -31,12 +31,14 @@ type Terms struct {
 	Draw Draw
 }
 
-// Draw makes a feature consume seats of another pool. Every Per seats of the feature cost Cost seats of the
-// feature named Of, which belongs to the same tenant and vendor.
+// Draw makes a feature consume seats of another pool. Of names the paying feature, which belongs to
+// the same tenant and vendor. Cost is how many of its seats are taken, and Per is how many seats that
+// payment buys.
 //
-// With license tokens (Suite is false), each checkout pays separately unless it shares a seat. For example,
-// with Cost 5 and Per 1, a checkout of two seats takes ten tokens. With a suite, one payment covers all
-// components that a session, or a group of sharing sessions, holds. Its size is set by the largest component.
+// With license tokens (Suite is false), each checkout pays separately unless it shares a seat. For
+// example, with Cost 5 and Per 1, a checkout of two seats takes ten tokens. With a suite, one payment
+// covers all components that a session, or a group of sharing sessions, holds. The largest component
+// determines the size of that payment.
 type Draw struct {
 	Of        string
 	Cost, Per int

@@ -219,8 +219,9 @@ func (b *Book) componentsOf(tenant, name string) string {
 	return strings.Join(parts, ", ")
 }
 
-// dropUnusedPools removes the pools of a tenant that have no entitlement, no seat in use and no booking. That
-// discards the last fencing token of each of their seats, so it raises Floor to keep future tokens higher.
+// dropUnusedPools removes the pools of a tenant that have no entitlement, no seat in use and no
+// booking. Removing a pool discards the last fencing token of each seat, so dropUnusedPools raises
+// Header.Floor to keep future tokens higher.
 func (b *Book) dropUnusedPools(tenant string) {
 	drop := map[uint32]bool{}
 	for _, i := range b.poolsOf(tenant) {

@@ -1,8 +1,9 @@
 package lease
 
-// TryLicence previews the installation of x, which replaces any installed license with the same ID. It returns
-// the tenant's resulting pools and the status of x's entitlements. It installs x in a temporary ledger that
-// contains only the licenses, so it refuses the same licenses as InstallLicence and does not change b.
+// TryLicence previews the installation of a license, which replaces any installed license with the
+// same ID. It returns the tenant's resulting pools and the status of the license's entitlements. The
+// preview uses a temporary ledger that contains only the licenses. TryLicence therefore refuses the
+// same licenses as InstallLicence, but changes nothing.
 func (b *Book) TryLicence(x Licence) ([]PoolStatus, []Standing, *Refusal) {
 	if r := b.checkLicenceSize(&x); r != nil {
 		return nil, nil, r

@@ -11,8 +11,8 @@ import (
 const (
 	MaxNoteKey  = 256
 	MaxNoteText = 2048
-	// MaxNotes is the limit for one tenant. MaxAllNotes is the overall limit, from which the cluster's own
-	// notes are exempt so that tenants cannot block them.
+	// MaxNotes is the limit for one tenant. MaxAllNotes is the limit for all tenants together. The
+	// cluster's own notes are exempt, so that tenants cannot crowd them out.
 	MaxNotes    = 1024
 	MaxAllNotes = 12 * MaxNotes
 	// MaxNoteTime is longer than a year, so that a note can last as long as an annual license.
@@ -26,8 +26,8 @@ type Note struct {
 	Tenant, Key, Text, Author string
 }
 
-// SetNote stores a note for the duration Keep, replacing any note with the same tenant and key. If Keep is 0,
-// it removes that note.
+// SetNote stores a note and replaces any note with the same tenant and key. Keep is how long the note
+// is stored, and 0 removes that note.
 type SetNote struct {
 	Note
 	Keep time.Duration

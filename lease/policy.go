@@ -17,7 +17,7 @@ type Policy struct {
 	// FoldCase makes the names of users, hosts, groups and other subjects case-insensitive, like FlexNet's
 	// GROUPCASEINSENSITIVE ON. Feature names are always case-sensitive.
 	FoldCase bool
-	// FoldCaseOf lists vendors for whose rules and groups the subjects and members are case-insensitive.
+	// FoldCaseOf lists the vendors whose rules and groups match names case-insensitively.
 	FoldCaseOf []string
 	Groups     []PolicyGroup
 	Rules      []Rule
@@ -181,8 +181,9 @@ const (
 	// MaxReservations bounds the reservations of one feature, including those of its packages, because a
 	// checkout may have to go through all of them.
 	MaxReservations = 256
-	// MaxMirrorReservations bounds the additional reservations that mirrors make for one feature. They are
-	// counted separately, so that a large site policy cannot prevent a mirror from reserving seats.
+	// MaxMirrorReservations bounds the additional reservations that mirrors make for one feature. These
+	// reservations are counted separately, so that a large site policy cannot prevent a mirror from
+	// reserving seats.
 	MaxMirrorReservations = 64
 	// MaxLinger bounds a policy's linger and minimum checkout times. With more than a month, a seat would
 	// effectively be lost.
@@ -195,8 +196,8 @@ const (
 	MaxPriority = 1000
 )
 
-// Check validates the policy on its own and returns the first problem. Book.ExplainPolicy also checks the
-// policy against the installed licenses.
+// Check validates the policy without reference to any license, and returns the first problem.
+// Book.ExplainPolicy also checks the policy against the installed licenses.
 func (p *Policy) Check() *Refusal {
 	if found := p.Faults(); len(found) > 0 {
 		return refuse(Invalid, "%s", found[0].Message)

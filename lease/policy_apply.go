@@ -6,7 +6,8 @@ import (
 	"slices"
 )
 
-// AnyVersion as ApplyPolicy.Expected replaces the active policy regardless of its version.
+// AnyVersion is the value of ApplyPolicy.Expected that replaces the active policy
+// regardless of its version.
 const AnyVersion = ^uint64(0)
 
 // ApplyPolicy atomically replaces a tenant's policy. If the new policy equals the active one, nothing changes

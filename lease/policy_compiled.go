@@ -27,7 +27,7 @@ type tenantRules struct {
 	packages  map[string]*packageFeatures // the packages that rules name
 	reserves  map[string][]uint16         // RESERVE rules by the features that they may apply to
 	every     []uint16                    // rules that apply to all features
-	underCaps map[string]map[capShare]int // by feature: the seats that count toward each cap
+	underCaps map[string]map[capShare]int // by feature: the seats that count toward each MAX limit
 	reserved  map[reservedName]*reservations
 	// priorities lists the groups that have a queue priority.
 	priorities []groupPriority
@@ -101,9 +101,10 @@ func (b *Book) compilePolicies() {
 	}
 }
 
-// compilePolicy compiles the policy of one tenant and recounts the seats under its caps and reservations. It
-// visits the tenant's pools and bookings, and the charges of pools that have caps or reservations. The caller
-// must then call groupSiblings, because the overdraft may have changed.
+// compilePolicy compiles the policy of one tenant and recounts the seats under its MAX limits and
+// reservations. It visits the tenant's pools and bookings, and the seats in use in pools that have MAX
+// rules or reservations. The caller must then call groupSiblings, because the overdraft may have
+// changed.
 func (b *Book) compilePolicy(p *Policy) {
 	if b.compiled.tenants == nil {
 		b.compiled.tenants = map[string]*tenantRules{}
@@ -131,8 +132,8 @@ func (b *Book) compilePolicy(p *Policy) {
 	t.setRecounting(false)
 }
 
-// setRecounting begins or ends a recount of the tenant's seats. During a recount, the unfilled reservations are
-// computed once at the end instead of after each charge.
+// setRecounting begins or ends a recount of the tenant's seats. During a recount, the unfilled
+// reservations are computed once at the end instead of after each group of seats.
 func (t *tenantRules) setRecounting(on bool) {
 	for _, x := range t.reserved {
 		if x.counting = on; !on && len(x.held) > 0 {
@@ -219,8 +220,9 @@ func (b *Book) matchSession(session uint32) matched {
 	return b.match(own.tenant(), own.principal())
 }
 
-// holderOfCharge returns the principal whose caps and reservations a charge counts toward, which is that of its
-// first lease. This is usually the command's own principal, who, and then it is not matched again.
+// holderOfCharge returns the principal whose MAX limits and reservations a group of seats counts
+// toward. That is the principal of the group's first lease. It is usually the command's own principal,
+// which is then not matched against the policy again.
 func (b *Book) holderOfCharge(x *poolRules, charge uint32, who matched) matched {
 	first := b.principalOf(b.leases.At(b.members(charge)[0]).Session)
 	if who.is != nil && first == who.Principal {
@@ -245,10 +247,10 @@ func (b *Book) priority(tenant string, who matched) int {
 	return most
 }
 
-// borrowAllowed returns the policy's limits on borrowing from a pool. maxHours is the longest borrow period, or
-// 0 for no limit. lowWater is the rule that keeps seats available for online use, or nil. If the pool only pays
-// for the borrowed feature, rules for all features are skipped, so that they cannot override a rule for that
-// feature.
+// borrowAllowed returns the policy's limits on borrowing from a pool. maxHours is the longest borrow
+// period, or 0 for no limit. lowWater is the rule that keeps seats available for online use, or nil.
+// For a pool that only pays for the borrowed feature, rules for all features are skipped. They could
+// otherwise override a rule for the borrowed feature.
 func (b *Book) borrowAllowed(pool uint32, who matched, pays bool) (maxHours int, lowWater *Rule, refusal *Refusal) {
 	x := b.rulesOf(pool)
 	if x == nil {

@@ -18,7 +18,8 @@ func (x *poolRules) couldFill(is *subjects, n int) (own int) {
 	return own
 }
 
-// subjectText describes the subject of a rule in a message to the principal who.
+// subjectText describes the subject of a rule in a message to the given
+// principal.
 func (t *tenantRules) subjectText(rule int, who Principal) string {
 	if per := t.policy.Rules[rule].Per; per != Everybody {
 		return "each " + per.String()

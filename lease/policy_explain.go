@@ -103,8 +103,8 @@ type Finding struct {
 	// Rule and Group are the index of the rule or group. Each is -1 if it does not apply.
 	Rule, Group int
 	Severity    Severity
-	// Means describes the rule or group in plain English. Now describes its effect on the current licenses and
-	// leases.
+	// Means describes the rule or group in plain English. The Now field describes the effect of the rule
+	// or group on the current licenses and leases.
 	Means, Now string
 }
 

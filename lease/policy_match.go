@@ -19,9 +19,9 @@ func (s *subjects) has(n uint16) bool { return s[n/64]>>(n%64)&1 != 0 }
 // everybody is the number of the subject that matches every principal.
 const everybody = 0
 
-// matcher finds the subjects that a principal matches. It looks up plain names and networks in maps. It
-// compares a wildcard pattern only if the pattern has a pair of adjacent characters in common with the
-// principal's name.
+// matcher finds the subjects that a principal matches. It looks up plain names and networks in maps. A
+// wildcard pattern is tried only if it has two adjacent characters in common with the principal's
+// name.
 type matcher struct {
 	number  map[subjectKey]uint16
 	indexes []*nameIndex
@@ -160,7 +160,8 @@ func (m *matcher) of(who Principal) *subjects {
 	return &set
 }
 
-// collect adds the subjects in this index that the principal matches to set.
+// collect finds the subjects in this index that the principal matches, and adds
+// them to the given set.
 func (m *nameIndex) collect(who *Principal, set *subjects) {
 	var text [lastSubject + 1]string
 	text[SubjectUser], text[SubjectHost], text[SubjectDisplay] = who.User, who.Host, who.Display
@@ -191,7 +192,8 @@ func (m *nameIndex) collect(who *Principal, set *subjects) {
 	}
 }
 
-// compare adds the subjects whose wildcard pattern matches text to set. An empty text matches no pattern.
+// compare finds the subjects whose wildcard pattern matches a text, and adds them to the given set. An
+// empty text matches no pattern.
 func (m *nameIndex) compare(t SubjectType, text string, set *subjects) {
 	if text == "" || m.globs[t] == nil {
 		return

@@ -7,13 +7,14 @@ import (
 	"slices"
 )
 
-// A reservation holds a number of seats for a subject, in the pools that its rule applies to. The seats in use
-// are counted by class, which is the set of reservations that a seat could fill, given its pool and its holder.
-// These counts alone determine how far the reservations are filled: each seat fills at most one reservation,
-// and as many as possible are filled. The unfilled part of a reservation holds free seats for its subject.
+// A reservation holds a number of seats for a subject, in the pools that its rule applies to. The
+// seats in use are counted by class. A seat's class is the set of reservations that the seat could
+// fill, given its pool and its holder. These counts alone determine how far the reservations are
+// filled: each seat fills at most one reservation, and as many as possible are filled. The unfilled
+// part of a reservation holds free seats for its subject.
 //
-// Because the result is derived, snapshots store nothing about it, and a restored ledger computes the same
-// result.
+// The filling of reservations is derived data, so snapshots do not store it and a restored ledger
+// computes the same result.
 
 // class is a bit set of the reservations of one feature.
 type class [(MaxReservations + MaxMirrorReservations) / 64]uint64
@@ -89,7 +90,8 @@ func (x *poolRules) classOf(is *subjects) (c class) {
 	return c
 }
 
-// recountUnfilled recomputes unfilled and short.
+// recountUnfilled recomputes the unfilled seats of each reservation and their
+// sum.
 func (x *reservations) recountUnfilled() {
 	x.unfilled = fill(x.want, x.held)
 	x.short, x.stale = 0, false
@@ -98,8 +100,8 @@ func (x *reservations) recountUnfilled() {
 	}
 }
 
-// settled brings unfilled and short up to date. They are computed on demand, so that a command that
-// ends many leases computes them once.
+// settled brings the counts of unfilled reserved seats up to date. The counts are computed on
+// demand, so that a command that ends many leases computes them once.
 func (x *reservations) settled() *reservations {
 	if x.stale {
 		x.recountUnfilled()
@@ -110,7 +112,8 @@ func (x *reservations) settled() *reservations {
 // shortfall returns the total number of reserved seats that are not filled.
 func (x *reservations) shortfall() int { return x.settled().short }
 
-// shortOf returns what the shortfall would be if the seats in held were in use.
+// shortOf returns how many reserved seats would be unfilled if the given seats
+// were in use.
 func (x *reservations) shortOf(held map[class]int) (short int) {
 	for _, left := range fill(x.want, held) {
 		short += left
@@ -118,7 +121,8 @@ func (x *reservations) shortOf(held map[class]int) (short int) {
 	return short
 }
 
-// shortWith returns what the shortfall would be if n more seats of class c were in use.
+// shortWith returns how many reserved seats would be unfilled if n more seats of the
+// given class were in use.
 func (x *reservations) shortWith(c class, n int) int {
 	more := maps.Clone(x.held)
 	more[c] += n
@@ -172,9 +176,9 @@ func fill(want []int, held map[class]int) []int {
 	if !spare || open.empty() || len(f.list) == 1 {
 		return f.left
 	}
-	// Then improve the result along augmenting paths. A failed search has visited a set of reservations from
-	// which no later search can succeed either. Skipping that set means that all failed searches together visit
-	// each reservation only once.
+	// Then improve the result along augmenting paths. If a search fails, no later search can succeed
+	// through the reservations that it visited. Later searches skip those reservations, so the failed
+	// searches visit each reservation only once in total.
 	f.credits = make([][]credit, len(want))
 	for _, c := range direct {
 		f.credit(c.share, c.reservation, c.seats)
@@ -206,8 +210,9 @@ type filling struct {
 type share struct {
 	class
 	choice, left int
-	// rank numbers the shares, starting at 1, in the order in which they first filled a reservation. It decides
-	// which reservations stay unfilled, so changing it would change the results of existing log entries.
+	// rank numbers the shares, starting at 1, in the order in which they first filled a reservation. The
+	// rank decides which reservations stay unfilled, so changing it would change the results of existing
+	// log entries.
 	rank int
 }
 
@@ -226,8 +231,8 @@ func (f *filling) credit(s, r, n int) {
 	f.credits[r][at].seats += n
 }
 
-// place assigns up to n seats of share s to reservations and returns how many it assigned. It may displace the
-// seats of another share if those can fill a different reservation (an augmenting path).
+// place assigns up to n seats of one class to reservations and returns how many it assigned. It may
+// displace the seats of another class if those can fill a different reservation (an augmenting path).
 func (f *filling) place(s, n int, seen *class) int {
 	for r := range f.list[s].each {
 		if seen.has(r) {
@@ -294,8 +299,9 @@ func (b *Book) reservationOrder(k featureKey) []uint32 {
 	return list
 }
 
-// sizeReservationsIn computes how many seats of these pools each reservation gets. The reservations in met already
-// have seats in other pools and get none. It returns met plus the reservations that these pools can fill.
+// sizeReservationsIn computes how many seats of these pools each reservation gets. The met argument
+// lists reservations that already have seats in other pools, and those get none here. The result is
+// met plus the reservations that these pools can fill.
 func (b *Book) sizeReservationsIn(pools []uint32, met class) class {
 	if len(pools) == 0 {
 		return met
@@ -332,8 +338,9 @@ func (x *reservations) hasOtherPools(pool uint32) bool {
 	return len(x.pools) > 1 || len(x.pools) == 1 && x.pools[0] != pool
 }
 
-// markOtherVersions marks the waitlists of a feature's other pools for service after the free seats of one pool
-// have changed. A reservation may now be filled, or may hold its seats in a different pool.
+// markOtherVersions schedules the waitlists of a feature's other pools to be served, after the free
+// seats of one pool have changed. A reservation may now be filled, or may hold its seats in a
+// different pool.
 func (b *Book) markOtherVersions(pool uint32) {
 	x := b.rulesOf(pool)
 	if x == nil || b.queue.n == 0 || !x.hasOtherPools(pool) || x.shortfall() == 0 {
@@ -346,8 +353,8 @@ func (b *Book) markOtherVersions(pool uint32) {
 	}
 }
 
-// wantedByReservations returns how many seats of a pool the unfilled reservations need, after they have taken
-// the free seats of the pools that come earlier in reservationOrder.
+// wantedByReservations returns how many seats of a pool the unfilled reservations need. The
+// reservations first take the free seats of the pools that come earlier in reservationOrder.
 func (b *Book) wantedByReservations(pool uint32) int {
 	x := b.rulesOf(pool)
 	if x == nil || x.shortfall() == 0 {

@@ -15,9 +15,9 @@ type selector struct {
 	keyed            bool
 }
 
-// SplitSelector parses NAME or NAME:KEY=VALUE. A name may contain colons. keyed reports whether s is more than
-// a plain name. It is also true for the common mistakes "cad:2026.0" and "cad:VERSION", which have an empty
-// value.
+// SplitSelector parses NAME or NAME:KEY=VALUE. A name may contain colons. The result keyed is true if
+// the text is more than a plain name. keyed is also true for the common mistakes "cad:2026.0" and
+// "cad:VERSION", which have an empty value.
 func SplitSelector(s string) (name, key, value string, keyed bool) {
 	x := selectorOf(s)
 	return x.name, x.key, x.value, x.keyed
@@ -80,8 +80,8 @@ func (s selector) selectsLine(vendor string, line *Entitlement, feature string) 
 		(s.name == line.Feature || s.name == feature) && s.matchesAttribute(line)
 }
 
-// Selects reports whether the rule selects a vendor's license line. This includes a rule that names a component
-// of the line together with one of the line's attributes.
+// Selects reports whether the rule selects a vendor's license line. A rule also selects the line if it
+// names one of the line's components and one of the line's attributes.
 func (r *Rule) Selects(vendor string, line *Entitlement) bool {
 	s := selectorOf(r.Feature)
 	return s.selectsLine(vendor, line, line.Feature) ||

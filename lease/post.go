@@ -1,8 +1,8 @@
 package lease
 
-// post adds n seats of a pool to the counters of their holder's caps and reservations. A negative n subtracts
-// seats. It is the only function that writes these counters, and it handles leases, the license tokens and
-// suite seats that pay for them, and booked seats.
+// post adds n seats of a pool to the counters of their holder's MAX limits and reservations. A
+// negative n subtracts seats. No other function writes these counters. The seats may belong to a lease
+// or a booking, or may be license tokens or suite seats that pay for a lease.
 func (b *Book) post(pool uint32, n int, who matched, booking bool) {
 	x := b.rulesOf(pool)
 	for _, rule := range x.rules[RuleMax] {
@@ -46,8 +46,9 @@ func (x *poolRules) countsHolders() bool {
 	return x != nil && len(x.rules[RuleMax])+len(x.rules[RuleReserve]) > 0
 }
 
-// postCharge adds a charge to the counters (sign 1) or subtracts it (sign -1). Code that changes a
-// charge subtracts it first and adds it afterward.
+// postCharge adds a group of seats to the counters of MAX limits and reservations (sign 1), or
+// subtracts it (sign -1). Code that changes a group must subtract it first and add it again
+// afterward.
 func (b *Book) postCharge(slot uint32, sign int, who matched) {
 	pool := b.groups.At(slot).Pool
 	if x := b.rulesOf(pool); x.countsHolders() && len(b.members(slot)) > 0 {
@@ -55,7 +56,8 @@ func (b *Book) postCharge(slot uint32, sign int, who matched) {
 	}
 }
 
-// postDraw is postCharge for a draw.
+// postDraw is like postCharge, but counts the license tokens or suite seats
+// that pay for leases.
 func (b *Book) postDraw(slot uint32, sign int, who matched) {
 	if slot == 0 {
 		return
@@ -66,7 +68,8 @@ func (b *Book) postDraw(slot uint32, sign int, who matched) {
 	}
 }
 
-// postBookedLine is postCharge for the unused seats of one line of a booking.
+// postBookedLine is like postCharge, but counts the unused seats of one line of
+// a booking.
 func (b *Book) postBookedLine(r *BookingRecord, l *BookedLine, sign int) {
 	for _, pool := range [...]uint32{l.Pool, l.Payer} {
 		if pool == 0 {

@@ -9,8 +9,8 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease/internal/table"
 )
 
-// pinnedSeats counts the seats of a pool that cannot be freed before a known time, such as borrowed and
-// lingering seats. It includes the seats that pay for pinned leases in other pools.
+// pinnedSeats counts the seats of a pool that cannot be freed before a known time, such as borrowed
+// and lingering seats. It includes the seats that pay for such leases in other pools.
 type pinnedSeats struct {
 	// borrowedUntil is keyed by the expiry date in the borrow token. borrowed and all are keyed by cluster
 	// time.
@@ -22,21 +22,22 @@ type pinnedSeats struct {
 	borrowedCharges int
 }
 
-// pinEnd is a filter for pins. It reports whether a pin is counted, and returns the end time to count it under.
+// pinEnd selects among leases that have a fixed end. It reports whether to count a lease, and under
+// which end time.
 type pinEnd func(p *Pin) (end int64, counted bool)
 
 func borrowedUntil(p *Pin) (int64, bool) { return int64(p.Until), p.Kind == PinBorrowed }
 func borrowedEnd(p *Pin) (int64, bool)   { return int64(p.End), p.Kind == PinBorrowed }
 func fixedEnd(p *Pin) (int64, bool)      { return int64(p.End), p.Kind != PinOffered }
 
-// pinnedStep is a number of seats that are pinned until the time end.
+// pinnedStep is a number of seats that stay in use until a fixed time.
 type pinnedStep struct {
 	end   int64
 	seats int
 }
 
-// pinnedSteps returns how many seats of a charge or draw are pinned until which time, latest first. A seat that
-// several leases share counts once.
+// pinnedSteps groups the seats of a seatGroup by the fixed time until which they stay in use, latest
+// first. A seat that several leases share counts once.
 func (b *Book) pinnedSteps(g seatGroup, endOf pinEnd) (steps []pinnedStep) {
 	if g == 0 {
 		return nil
@@ -78,8 +79,9 @@ func seatsAfter(steps []pinnedStep, t int64) (seats int) {
 	return seats
 }
 
-// postPins adds the pinned seats of a charge and its draw to the counters (sign 1) or subtracts them (sign -1).
-// Only setPin needs to call it, because a lease is never pinned while it joins or leaves its charge.
+// postPins adds a group's borrowed or otherwise pinned seats, and their payment, to the counters (sign
+// 1), or subtracts them (sign -1). Only setPin needs to call postPins, because a lease has no fixed
+// end while it joins or leaves its group.
 func (b *Book) postPins(charge uint32, sign int) {
 	b.postPinsOf(b.groups.At(charge).Pool, seatGroup(charge), sign)
 	if draw := b.drawOf[charge]; draw != 0 {
@@ -123,7 +125,7 @@ func (b *Book) borrowedAt(pool uint32, date Calendar) int {
 	return 0
 }
 
-// indexPins rebuilds the counters of pinned seats.
+// indexPins rebuilds the counters of seats that stay in use until a fixed time.
 func (b *Book) indexPins() {
 	b.pinned = map[uint32]*pinnedSeats{}
 	b.pins.All(func(slot uint32, pin **Pin) bool {
@@ -144,7 +146,8 @@ func (b *Book) indexPins() {
 	})
 }
 
-// checkPinned verifies the counters of pinned seats by recounting them.
+// checkPinned verifies the counters of seats that stay in use until a fixed
+// time, by recounting them.
 func (b *Book) checkPinned() error {
 	fresh := *b
 	fresh.indexPins()

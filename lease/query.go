@@ -36,8 +36,9 @@ type PoolStatus struct {
 	// OverUse is how many seats are in use beyond Total plus the allowed overdraft. Their leases stay valid
 	// until they are released.
 	OverUse int
-	// HeldBack is how many seats of Total are unavailable because other pools of the feature have that many
-	// seats in use beyond their totals. This happens after a license is replaced while its seats are in use.
+	// HeldBack is how many seats of Total are unavailable because other pools of the feature are over
+	// their totals by that many seats. Seats are held back after a license is replaced while its seats are
+	// in use.
 	HeldBack int
 	// Drawn is how many of the seats in use pay for other features, as license tokens or suite seats.
 	Drawn int
@@ -149,9 +150,9 @@ func (b *Book) expiringIn(pool uint32) (n int) {
 	return n
 }
 
-// Leases returns one page of the live leases that match f, in slot order. The page has at most limit leases,
-// and a limit below 1 counts as 1. Pass 0 as cursor for the first page, and the returned next for each
-// following page. next is 0 after the last page.
+// Leases returns one page of the live leases that match the filter, in slot order. The page has at
+// most limit leases, and a limit below 1 counts as 1. Pass 0 as the cursor for the first page. The
+// result next is the cursor for the following page, or 0 after the last page.
 func (b *Book) Leases(f Filter, cursor uint64, limit int) (leases []Lease, next uint64) {
 	limit = max(limit, 1)
 	add := func(slot uint32) bool {
@@ -212,8 +213,8 @@ func (b *Book) matches(slot uint32, f Filter) bool {
 		(f.ID == 0 || f.ID == l.id(slot)) && (f.Handle == 0 || f.Handle == b.handleOf(slot)) && (f.Search == "" || b.matchesSearch(slot, f.Search))
 }
 
-// Verify returns the live lease that r refers to, provided that the fencing token matches and the grace period
-// is not over.
+// Verify returns the live lease with the given reference, provided that the fencing token matches and
+// the grace period is not over.
 func (b *Book) Verify(r Ref) (Lease, bool) {
 	slot := b.findLease(r.ID)
 	if slot == 0 || b.leases.At(slot).Token != r.Token || b.leaseDue(slot) <= b.Now() || !b.stillHeld(slot) {

@@ -8,9 +8,9 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease/internal/table"
 )
 
-// This file implements the wait queue. A session creates a queue entry (a Place) for a list of items. The entry
-// holds no seats. Instead, it has a claim for the requested number of seats on the waitlist of every pool that
-// could serve an item that the session does not hold yet.
+// This file implements the wait queue. A session creates a queue entry (a Place) for a list of items.
+// The entry holds no seats. Instead, the entry claims seats for each item that the session does not
+// hold yet. The claim appears on the waitlist of every pool that could serve the item.
 //
 // All waitlists are ordered by priority and then by arrival. A later request may take only the free seats that
 // earlier claims leave over, so it never delays an earlier one. An entry is served when all of its items are
@@ -30,8 +30,8 @@ const (
 	MaxPlacesPerSession = 16
 	// MaxWait bounds the deadline of a queue entry. A client that wants to wait longer repeats its request.
 	MaxWait = 24 * time.Hour
-	// serveWork bounds how many items of waiting requests one command plans, which keeps the command down to a
-	// few milliseconds. The next command continues where it stopped.
+	// serveWork bounds how many items of waiting requests one command plans, which keeps the command down
+	// to a few milliseconds. The next command continues where the previous one stopped.
 	serveWork = 2048
 )
 
@@ -57,11 +57,11 @@ type PlaceRecord struct {
 	Profile Profile
 	// Short is the index of the item that could not be granted on the last attempt.
 	Short int
-	// Aside is true if the request is blocked by a limit of its own, such as a cap, or cannot be served before
-	// its deadline. The entry then does not keep free seats from later requests.
+	// Aside is true if the request is blocked by a limit of its own, such as a MAX rule, or cannot be
+	// served before its deadline. The entry then does not keep free seats from later requests.
 	Aside bool
-	// Cap is the index plus one of the MAX rule that the request is waiting for, or 0. The entry keeps its turn
-	// at that cap.
+	// Cap is the index plus one of the MAX rule that the request is waiting for, or 0. The entry keeps its
+	// turn among the waiters for that rule.
 	Cap uint16
 	// Cancelled is true if an operator removed the request from the queue. The entry is kept only so that the
 	// client, which keeps repeating its request, can be refused.
@@ -86,8 +86,8 @@ type Place struct {
 	Since     Calendar
 	// Remaining is the time until the entry's deadline.
 	Remaining time.Duration
-	// Aside is true if the request is blocked by a limit of its own, such as a cap, and does not delay other
-	// requests.
+	// Aside is true if the request is blocked by a limit of its own, such as a MAX rule, and does not
+	// delay other requests.
 	Aside   bool
 	Booking string
 	// Books is the ID of the waiting booking, or empty for a waiting checkout.
@@ -133,8 +133,8 @@ type queueState struct {
 	// ofTenant holds the entries of each tenant, and bookingsOfTenant holds those that are waiting bookings.
 	ofTenant, bookingsOfTenant slotsByTenant
 	cancelled                  int // how many of the n entries are cancelled
-	// capWaiters holds the claims on each cap, in queue order. capOf maps each entry to the cap that it waits
-	// for.
+	// capWaiters holds the claims on each MAX limit, in queue order. capOf maps each entry to the limit
+	// that it waits for.
 	capWaiters map[capKey][]claim
 	capOf      map[uint32]capKey
 	// heldByWaiters counts, for each pool, the seats held by sessions that are also waiting. holdings has the
@@ -198,9 +198,9 @@ func (b *Book) enqueue(req *request, plans []plan, refusal *Refusal) Reply {
 	return b.takePlace(req, why)
 }
 
-// mayWaitForCap reports whether a checkout that a cap has refused may join the queue. It may join only while
-// each waitlist is less than half full, so that one user cannot crowd out the others. Otherwise the checkout is
-// refused and the client must retry.
+// mayWaitForCap reports whether a checkout that a MAX rule has refused may join the queue. The
+// checkout may join only while each waitlist is less than half full, so that one user cannot crowd out
+// the others. Otherwise the checkout is refused and the client must retry.
 func (b *Book) mayWaitForCap(req *request, plans []plan) bool {
 	if len(plans) == 0 || plans[len(plans)-1].cap == 0 {
 		return false
@@ -215,10 +215,10 @@ type waitReason struct {
 	item int
 }
 
-// whyWaits determines why a request must wait, by also planning the items after the first refused one. If one
-// of them has a final refusal, the caller can report it now instead of when seats are freed, and its plan is
-// the last one returned. A refusal that free seats would not resolve, such as a cap, takes precedence over a
-// lack of seats.
+// whyWaits determines why a request must wait, by also planning the items after the first refused one.
+// If a later item has a final refusal, the caller can report it without waiting for free seats. That
+// item's plan is then the last one returned. A refusal that free seats would not resolve, such as a
+// MAX limit, takes precedence over a lack of seats.
 func (b *Book) whyWaits(req *request, plans []plan, first *Refusal) ([]plan, waitReason) {
 	if b.legacy() {
 		plans, first = b.decidingRefusalV4(req, plans, first)

@@ -35,9 +35,9 @@ func (b *Book) cancelWaiter(c CancelWaiter) Reply {
 	return Reply{Place: &shown}
 }
 
-// refuseCancelled refuses a repeated request whose queue entry an operator has cancelled. The SDK waits with
-// requests that have no sequence number, and then sends a final one that has one. Only that final request
-// removes the entry.
+// refuseCancelled refuses a repeated request whose queue entry an operator has cancelled. While the
+// SDK waits, it sends requests without a sequence number. Its final request has a sequence number.
+// Only that final request removes the entry.
 func (b *Book) refuseCancelled(req *request) *Refusal {
 	slot := b.placeFor(req.slot, req)
 	if slot == 0 || !b.placeAt(slot).Cancelled || req.Wait == 0 {

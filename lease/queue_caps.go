@@ -2,8 +2,8 @@ package lease
 
 import "slices"
 
-// Requests that wait for the same cap are served first in, first out. Each of them claims part of the cap, and
-// later requests may use only what is left.
+// Requests that wait for the same MAX limit (cap) are served first in, first out. Each request claims
+// part of the limit, and later requests may use only what is left.
 
 // capKey identifies one counter of a MAX rule for one feature.
 type capKey struct {
@@ -17,7 +17,8 @@ func (b *Book) capped(pool uint32, rule uint16) bool {
 	return x != nil && slices.Contains(x.rules[RuleMax], rule)
 }
 
-// claimCap adds a queue entry to the waiters for its cap, if that cap applies to the pool.
+// claimCap adds a queue entry to the waiters for its MAX rule, if that rule applies to the
+// pool.
 func (b *Book) claimCap(p *PlaceRecord, pool uint32, x *claim) {
 	if p.Cap == 0 || !b.capped(pool, p.Cap-1) {
 		return
@@ -33,8 +34,8 @@ func (b *Book) claimCap(p *PlaceRecord, pool uint32, x *claim) {
 	b.queue.capWaiters[key] = slices.Insert(b.queue.capWaiters[key], at, *x)
 }
 
-// unclaimCap removes a queue entry from the waiters for its cap. If mark is true, the next waiter's pools are
-// marked for service.
+// unclaimCap removes a queue entry from the waiters for its MAX rule. If mark is true, the next
+// waiter's pools are scheduled to be served.
 func (b *Book) unclaimCap(place uint32, mark bool) {
 	key, found := b.queue.capOf[place]
 	if !found {
@@ -57,8 +58,8 @@ func (b *Book) claimedCap(req *request) uint16 {
 	return 0
 }
 
-// capClaimsAhead returns how many seats under a cap are claimed by earlier waiters. To avoid a deadlock, a
-// session may overtake a waiter that needs the seats that this session holds.
+// capClaimsAhead returns how many seats under a MAX limit are claimed by earlier waiters. To avoid a
+// deadlock, a session may overtake a waiter that needs the seats that this session holds.
 func (b *Book) capClaimsAhead(req *request, pool uint32, share capShare) (seats int) {
 	b.updateClaims()
 	feature := b.pools.At(pool).feature()
@@ -82,9 +83,10 @@ func (b *Book) capClaimsAhead(req *request, pool uint32, share capShare) (seats 
 	return seats
 }
 
-// reviewCaps runs after seats of a pool were granted or booked. Waiters under the same caps may no longer fit,
-// so it marks them to be tried again, which makes them give up their claims on seats. It skips the queue
-// entries for which served returns true, because they belong to the request that got the seats.
+// reviewCaps runs after seats of a pool were granted or booked. Waiters under the same MAX limits may
+// no longer fit, so reviewCaps schedules them to be tried again. A waiter that no longer fits then
+// gives up its claims on seats. The served function identifies the queue entries of the request that
+// got the seats, which are skipped.
 func (b *Book) reviewCaps(pool uint32, who matched, served func(*PlaceRecord) bool) {
 	x := b.rulesOf(pool)
 	if b.queue.n == 0 || x == nil || b.legacy() {
@@ -115,7 +117,8 @@ func (b *Book) reviewCaps(pool uint32, who matched, served func(*PlaceRecord) bo
 	}
 }
 
-// countsUnder reports whether a principal's seats count toward the given counter of a cap.
+// countsUnder reports whether a principal's seats count toward the given counter of a MAX
+// rule.
 func (t *tenantRules) countsUnder(share capShare, who Principal) bool {
 	// Matching every entry of a waitlist is slow, so first rule out other users by name.
 	if r := &t.policy.Rules[share.rule]; r.Who.Type == SubjectUser && !isPattern(r.Who.Name) &&
@@ -125,7 +128,8 @@ func (t *tenantRules) countsUnder(share capShare, who Principal) bool {
 	return t.capShareOf(share.rule, &who) == share && t.match.of(who).has(t.who[share.rule])
 }
 
-// capMayAdmit reports whether it is worth trying to serve a queue entry that waits for a cap.
+// capMayAdmit reports whether it is worth trying to serve a queue entry that waits for a MAX
+// limit.
 func (b *Book) capMayAdmit(pool uint32, x *claim) bool {
 	key, rules := b.queue.capOf[x.place], b.rulesOf(pool)
 	if rules.underCaps[key.capShare] >= rules.tenant.policy.Rules[key.rule].Seats && b.pinned[pool] == nil {
@@ -134,8 +138,8 @@ func (b *Book) capMayAdmit(pool uint32, x *claim) bool {
 	return b.queue.capWaiters[key][0].place == x.place || b.queue.holdings[b.placeAt(x.place).Session] != nil
 }
 
-// capInReach reports whether an item could fit under a cap by a deadline, assuming that all seats that are not
-// pinned beyond the deadline are released.
+// capInReach reports whether an item could fit under a MAX limit by a deadline. It assumes that every
+// seat is released, except those with a fixed end after the deadline.
 func (b *Book) capInReach(req *request, it Item, rule uint16, by deadline) bool {
 	for pool, need := range b.claimsOf(req.Tenant, it, req.books != nil) {
 		if !b.capped(pool, rule) {
@@ -153,7 +157,8 @@ func (b *Book) capInReach(req *request, it Item, rule uint16, by deadline) bool 
 	return false
 }
 
-// pinnedUnderCap returns how many seats of a pool count toward a cap and are pinned beyond a deadline.
+// pinnedUnderCap returns how many seats of a pool count toward a MAX limit and must stay in use beyond
+// a deadline.
 func (b *Book) pinnedUnderCap(pool uint32, share capShare, by deadline) (seats int) {
 	if b.seatsBy(pool, by) == b.seatsOf(pool) {
 		return 0

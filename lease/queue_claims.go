@@ -9,8 +9,8 @@ import "slices"
 //   - The waiter is blocked by a cap. It then claims part of that cap instead of seats.
 //   - The waiter needs seats that the requesting session holds, so the two would wait for each other.
 
-// deadline is the time at which a waiting request gives up. With the zero deadline, pinned seats count as
-// available.
+// deadline is the time at which a waiting request gives up. With the zero deadline, even borrowed and
+// lingering seats count as available.
 type deadline struct {
 	at Time
 	// rolling is true for a waiting booking. Its scheduler keeps extending a short deadline, so only borrowed
@@ -44,8 +44,8 @@ func (b *Book) inReach(pool uint32, x *claim) bool {
 	return b.pinned[pool] == nil || x.by.at == 0 || x.need <= b.seatsBy(pool, x.by)
 }
 
-// decideClaims records in a queue entry why it is waiting, and whether it claims seats or a cap in the
-// meantime.
+// decideClaims records in a queue entry why it is waiting, and whether it claims seats or part of a
+// MAX limit in the meantime.
 func (b *Book) decideClaims(p *PlaceRecord, req *request, why waitReason) {
 	by := b.deadlineOfPlace(p)
 	servable := b.everServable(req, by) && !b.waitsInsideBooking(req)
@@ -55,7 +55,7 @@ func (b *Book) decideClaims(p *PlaceRecord, req *request, why waitReason) {
 	}
 }
 
-// claimsLess reports whether changing a queue entry from old to p may unblock other requests.
+// claimsLess reports whether a change to a queue entry may unblock other requests.
 func (b *Book) claimsLess(old, p *PlaceRecord) bool {
 	return p.Aside && !old.Aside || old.Cap != 0 && p.Cap != old.Cap || !b.legacy() && p.Until < old.Until && len(b.pinned) > 0
 }
@@ -79,8 +79,9 @@ func (b *Book) waitsInsideBooking(req *request) bool {
 	})
 }
 
-// everServable reports whether a request could get all of its items if every seat that is not pinned beyond its
-// deadline were freed. A request that could not must not block free seats.
+// everServable reports whether a request could get all of its items by its deadline. It assumes that
+// every seat is freed, except those with a fixed end after the deadline. A request that can never be
+// served must not block free seats.
 func (b *Book) everServable(req *request, by deadline) bool {
 	least := map[string]int{} // the minimum that the items need of each feature, whichever pools serve them
 	for _, it := range req.Items {
@@ -115,9 +116,9 @@ func (b *Book) everServable(req *request, by deadline) bool {
 	return true
 }
 
-// price returns how many license tokens n seats of a pool cost. The cost of a suite component is 0, because one
-// suite seat pays for all components. ok is false if the principal could not get n seats even if all seats that
-// can be freed by the deadline were free.
+// price returns how many license tokens n seats of a pool cost. The cost of a suite component is 0,
+// because one suite seat pays for all components. ok is false if the principal cannot get that many
+// seats by the deadline, even in the best case.
 func (b *Book) price(pool uint32, who matched, n int, by deadline) (tokens int, ok bool) {
 	p := b.pools.At(pool)
 	if n > min(b.largestCheckout(pool), b.mostFor(who, by, pool)) {
@@ -171,8 +172,8 @@ func (b *Book) turnOf(req *request) claim {
 	return claim{priority: b.priority(req.Tenant, req.who), ticket: b.Places + 1}
 }
 
-// stalledBy returns, for each pool in which a session holds seats, the first claim that cannot be satisfied
-// until this session or another waiting session releases seats.
+// stalledBy finds the waiters that could deadlock with a session. For each pool in which the session
+// holds seats, it returns the first claim that needs seats held by this or another waiting session.
 func (b *Book) stalledBy(session uint32) (stalls map[uint32]claim) {
 	for pool, held := range b.holdingsOf(session) {
 		l := b.queue.waitlists[pool]

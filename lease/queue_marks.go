@@ -2,11 +2,12 @@ package lease
 
 import "slices"
 
-// A command marks the waitlists that it may have affected, and serveQueue serves them before the command
-// returns. The marks are part of the replicated state, because a snapshot may be taken before all marked
-// waitlists have been served.
+// A command flags (marks) the waitlists that it may have affected, and serveQueue serves those
+// waitlists before the command returns. The marks are part of the replicated state, because a snapshot
+// may be taken before all marked waitlists have been served.
 
-// A mark in toServe is the slot of a pool, optionally combined with these flags.
+// Each element of toServe is the slot of a pool, optionally combined with these
+// flags.
 const (
 	// reviewMark means that every waiter must be tried again, because its claims may have to change.
 	reviewMark = 1 << 31
@@ -14,7 +15,8 @@ const (
 	resumeMark = 1 << 30
 )
 
-// unfitPlaces is the mark for the queue entries that no pool can serve; see queueState.unfit.
+// unfitPlaces is the element of toServe that stands for the queue entries that no pool can
+// serve; see queueState.unfit.
 const unfitPlaces = 0
 
 // markForService records that seats of a pool may have become available to its waitlist.
@@ -24,7 +26,7 @@ func (b *Book) markForService(pool uint32) {
 	}
 }
 
-// markForReviewOf marks a pool so that every one of its waiters is tried again.
+// markForReviewOf schedules every waiter of a pool to be tried again.
 func (b *Book) markForReviewOf(pool uint32) {
 	if b.queue.waitlists[pool] != nil {
 		b.addMark(pool | reviewMark)
@@ -37,8 +39,9 @@ func (b *Book) addMark(mark uint32) {
 	}
 }
 
-// markAfterReturn marks a pool for service after one of its seats was released. A cap counts all versions of a
-// feature together, so if the pool has a cap, the feature's other pools are marked too.
+// markAfterReturn schedules a pool's waitlist to be served after one of its seats was released. A MAX
+// rule counts all versions of a feature together, so if the pool has such a rule, the feature's other
+// pools are scheduled too.
 func (b *Book) markAfterReturn(pool uint32) {
 	b.markForService(pool)
 	if x := b.rulesOf(pool); b.queue.n > 0 && x != nil && len(x.rules[RuleMax]) > 0 {
@@ -49,7 +52,7 @@ func (b *Book) markAfterReturn(pool uint32) {
 	}
 }
 
-// markWaitlistsOf marks all pools that a queue entry waits for.
+// markWaitlistsOf schedules all waitlists of a queue entry to be served.
 func (b *Book) markWaitlistsOf(slot uint32) {
 	for _, pool := range b.queue.poolsOf[slot] {
 		b.markForService(pool)
@@ -78,8 +81,9 @@ func (b *Book) markForReview(places []uint32) {
 	}
 }
 
-// reviewDeadlines rechecks the waiters that are affected when a lease is pinned or unpinned. Seats that are
-// pinned beyond a waiter's deadline can make it impossible to serve, which changes what it may claim.
+// reviewDeadlines rechecks the waiters that are affected when a lease gains or loses a fixed end. If
+// seats stay in use beyond a waiter's deadline, the waiter may become impossible to serve and must
+// give up its claims.
 func (b *Book) reviewDeadlines(pool uint32, pin *Pin) {
 	if pool == 0 || pin == nil || pin.Kind == PinOffered || b.queue.n == 0 || b.legacy() {
 		return

@@ -6,8 +6,8 @@ import (
 	"slices"
 )
 
-// serveQueue grants free seats to the waiters on the marked waitlists. If it uses up the work budget of one
-// command (serveWork), the next command continues with the same waiter.
+// serveQueue grants free seats to the waiters on the waitlists that commands have flagged. If it uses
+// up the work budget of one command (serveWork), the next command continues with the same waiter.
 func (b *Book) serveQueue(index uint64) {
 	if b.legacy() {
 		b.serveQueueV4(index)
@@ -24,13 +24,14 @@ func (b *Book) serveQueue(index uint64) {
 	}
 }
 
-// A round tries the waiters of all marked waitlists in one combined order. Waiters in different pools compete
-// for caps, reservations and license tokens, so serving the pools one after another would let a later waiter
-// overtake an earlier one.
+// A round tries the waiters of all flagged waitlists in one combined order. Waiters in different pools
+// compete for MAX limits, reservations and license tokens, so serving the pools one after another
+// would let a later waiter overtake an earlier one.
 type round struct {
 	b     *Book
 	after claim // the waiter that was tried last
-	// marks holds the waitlists of this round. later holds those that were marked after the round began.
+	// marks holds the waitlists of this round. The later field holds the waitlists that were flagged
+	// after the round began.
 	marks, later markSet
 	// next holds the next waiter to try on each waitlist. order is a heap of those waiters, and may contain
 	// outdated entries.
@@ -92,8 +93,8 @@ func (r *round) serve(index uint64, work int) int {
 	return work
 }
 
-// try serves one waiter if possible. It reports whether that freed seats, which happens when the waiter
-// reuses a larger lingering lease.
+// try serves one waiter if possible. It reports whether serving the waiter freed seats, which happens
+// when the waiter reuses a larger lingering lease.
 func (r *round) try(index uint64, place uint32) (freed bool) {
 	b := r.b
 	pools := slices.Clone(b.queue.poolsOf[place])
@@ -124,7 +125,7 @@ func (r *round) interrupt() {
 }
 
 // workToTry estimates what it costs to plan a waiter's request. Overlapping reservations and
-// thousands of caps make planning slower.
+// thousands of MAX rules make planning slower.
 func (b *Book) workToTry(place uint32) int {
 	perItem := 1
 	for _, pool := range b.queue.poolsOf[place] {
@@ -135,7 +136,7 @@ func (b *Book) workToTry(place uint32) int {
 	return perItem * len(b.placeAt(place).Items)
 }
 
-// markSet holds marks in the order in which they were first added.
+// markSet holds flagged waitlists in the order in which they were first added.
 type markSet struct {
 	list []uint32
 	has  map[uint32]bool
@@ -150,7 +151,7 @@ func (s *markSet) add(mark uint32) {
 	}
 }
 
-// candidate is the next waiter of one marked waitlist.
+// candidate is the next waiter of one flagged waitlist.
 type candidate struct {
 	claim
 	mark uint32

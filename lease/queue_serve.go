@@ -5,8 +5,9 @@ import (
 	"slices"
 )
 
-// nextToTry returns the next claim on a pool whose queue entry might be served now, or might have to give up
-// its claims. It is only an optimization that skips hopeless waiters, and admit makes the actual decision.
+// nextToTry returns the next claim on a pool whose queue entry might be served now, or might have to
+// give up its claims. The function is only an optimization that skips waiters that cannot be served.
+// admit makes the actual decision.
 func (b *Book) nextToTry(pool uint32, after claim, review bool) (claim, bool) {
 	l := b.queue.waitlists[pool]
 	if l == nil {
@@ -172,9 +173,10 @@ func (b *Book) yieldPlace(req *request) {
 	b.markWaitlistsOf(slot)
 }
 
-// A lease that is granted from the queue is an offer, which expires one TTL after the grant. It becomes an
-// ordinary lease when the client renews its session or repeats the checkout. Otherwise the seats go to the next
-// waiter. An offer does not extend the client's session or its other leases.
+// A lease that is granted from the queue is an offer, which expires one TTL after the grant. It
+// becomes an ordinary lease when the client renews its session or repeats the checkout. If the offer
+// expires, the seats go to the next waiter. An offer does not extend the client's session or its other
+// leases.
 
 // PinOffered marks a lease that was granted from the queue and that its client has not accepted yet.
 const PinOffered PinKind = 60

@@ -17,10 +17,12 @@ type claim struct {
 	ticket   uint64
 	place    uint32
 	need     int
-	// retry is true if the entry should be tried again when seats of this pool become free. That is the case if
-	// the entry last failed on this pool, or has let others overtake it. aside is a copy of PlaceRecord.Aside.
+	// retry is true if the entry should be tried again when seats of this pool become free. retry is set
+	// if the entry last failed on this pool, or has let others overtake it. aside is a copy of
+	// PlaceRecord.Aside.
 	retry, aside bool
-	// capped is true if the entry waits for a cap that applies to this pool.
+	// capped is true if the entry waits for a MAX rule that applies to this
+	// pool.
 	capped bool
 	by     deadline
 }
@@ -105,7 +107,8 @@ func (b *Book) claimsOf(tenant string, it Item, books bool) iter.Seq2[uint32, in
 	}
 }
 
-// leaveWaitlists removes a queue entry from all waitlists. If mark is true, it marks them for service.
+// leaveWaitlists removes a queue entry from all waitlists. If mark is true, those waitlists are
+// scheduled to be served.
 func (b *Book) leaveWaitlists(slot uint32, mark bool) {
 	p := b.placeAt(slot)
 	for _, pool := range b.queue.poolsOf[slot] {
@@ -130,7 +133,8 @@ func (b *Book) outdateClaims(session uint32) {
 	}
 }
 
-// updateClaims recomputes outdated claims. It must run before waitlists are read.
+// updateClaims recomputes outdated claims. updateClaims must run before waitlists
+// are read.
 func (b *Book) updateClaims() {
 	if len(b.queue.changed) == 0 {
 		return // read-only queries also call this method, and they must not write

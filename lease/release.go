@@ -41,9 +41,9 @@ func (b *Book) checkIn(c CheckIn) Reply {
 	return r
 }
 
-// leasesToReturn finds the leases that a check-in releases. Leases that the session does not hold are reported
-// as lost and left unchanged. The same goes for borrowed leases, because only the holder of the borrow token
-// may return them, and that may be another process.
+// leasesToReturn finds the leases that a check-in releases. Leases that the session does not hold are
+// reported as lost and left unchanged. Borrowed leases are also left unchanged, because only the
+// holder of the borrow token may return them, and that may be another process.
 func (b *Book) leasesToReturn(session uint32, s *sessionRow, c CheckIn) (slots []uint32, lost []Lost) {
 	if len(c.Refs) == 0 || c.Close {
 		b.eachLeaseOf(s, func(slot uint32, _ *leaseRow) {
@@ -68,7 +68,8 @@ func (b *Book) leasesToReturn(session uint32, s *sessionRow, c CheckIn) (slots [
 	return slots, lost
 }
 
-// borrowedBy reports whether r refers to a lease that the session has borrowed.
+// borrowedBy reports whether a reference names a lease that the session has
+// borrowed.
 func (b *Book) borrowedBy(session uint32, r Ref) bool {
 	if slot := b.findLease(r.ID); r.Token == 0 && slot != 0 && !b.legacy() { // a check-in may omit the fencing token
 		r.Token = b.leases.At(slot).Token
@@ -77,9 +78,9 @@ func (b *Book) borrowedBy(session uint32, r Ref) bool {
 	return slot != 0 && b.leases.At(slot).Session == session
 }
 
-// expire reclaims a lease if its grace period is over and its session has not sent a heartbeat since the leader
-// proposed the command. Heartbeats are ignored for a pinned lease, whose end is fixed. Otherwise a client could
-// keep the seats of such a lease just by sending heartbeats.
+// expire reclaims a lease if its grace period is over and its session has not sent a heartbeat since
+// the leader proposed the command. Heartbeats are ignored for a lease with a fixed end, such as a
+// borrowed one. Otherwise a client could keep the seats of such a lease just by sending heartbeats.
 func (b *Book) expire(c Expire) Reply {
 	slot := b.findLease(c.ID)
 	if slot == 0 {
@@ -195,8 +196,9 @@ func (b *Book) unlink(s *sessionRow, l *leaseRow) {
 	s.Leases--
 }
 
-// shrinkCharge frees the seats of a charge that no remaining member needs, and removes the charge if it has no
-// members left. who and job are the principal and booking number of the member that left.
+// shrinkCharge frees the seats of a group that no remaining lease needs, and removes the group if it
+// has no leases left. The who and job arguments are the principal and booking number of the lease that
+// left.
 func (b *Book) shrinkCharge(charge uint32, who Principal, job uint64) {
 	g := b.groups.Edit(b.gen, charge)
 	p := b.pools.Edit(b.gen, g.Pool)

@@ -6,14 +6,14 @@ import (
 	"time"
 )
 
-// MaxRenewMany bounds the sessions in one RenewMany. It is enough for one host or relay, keeps the command to a
-// third of the maximum log entry size, and keeps applying it below two milliseconds.
+// MaxRenewMany bounds the sessions in one RenewMany. The limit is enough for one host or relay. A
+// command of that size fills a third of a log entry and is applied in under two milliseconds.
 const MaxRenewMany = 4096
 
-// RenewMany renews many sessions in one command, for agents and relays that send heartbeats on behalf of other
-// processes. The sessions are handled independently and in order, so a refusal for one does not affect the
-// others. The results (Reply.Renewed) are only summaries. If one has News set, the client must send a Renew for
-// the details.
+// RenewMany renews many sessions in one command, for agents and relays that send heartbeats on behalf
+// of other processes. The sessions are handled independently and in order, so a refusal for one does
+// not affect the others. The results (Reply.Renewed) are only summaries. If a result has News set, the
+// client must send a Renew for the details.
 type RenewMany struct{ Sessions []Heartbeat }
 
 // Heartbeat identifies one session in a RenewMany. Its fields have the same meaning as in SessionRef.
@@ -25,10 +25,10 @@ type Heartbeat struct {
 
 func (RenewMany) isCommand() {}
 
-// RenewAt is a compact form of RenewMany that the leader creates with Locate. It identifies sessions by slot
-// instead of by ID, so it needs a third of the bytes and replicas need no lookup. It gives the same results as
-// the RenewMany would, with one exception. If a session ended after Locate and was reopened with the same ID,
-// RenewAt may report it as unknown.
+// RenewAt is a compact form of RenewMany that the leader creates with Locate. It identifies sessions
+// by slot instead of by ID, so it needs a third of the bytes and replicas need no lookup. A RenewAt
+// gives the same results as the original RenewMany, with one exception. If a session ended after
+// Locate and was reopened with the same ID, RenewAt may report it as unknown.
 type RenewAt struct{ Sessions []SessionAt }
 
 // SessionAt identifies a session by its slot, which is the same on all replicas. Mark distinguishes the session
@@ -77,7 +77,8 @@ func (r *sessionRow) mark() uint64 {
 	return binary.LittleEndian.Uint64(r.ID[:8]) ^ bits.RotateLeft64(binary.LittleEndian.Uint64(r.ID[8:]), 32) ^ binary.LittleEndian.Uint64(r.Digest[:8])
 }
 
-// marked returns the session that x refers to, or nil if that session no longer exists.
+// marked returns the session that a SessionAt refers to, or nil if that session no
+// longer exists.
 func (b *Book) marked(x SessionAt) *sessionRow {
 	if s := b.sessions.At(x.Slot); s != nil && s.ID != (SessionID{}) && s.mark() == x.Mark {
 		return s
@@ -93,8 +94,8 @@ type Renewed struct {
 	// leases, has been granted leases from the queue, or may have lost leases in a restore.
 	News   bool
 	Leases int // the number of leases that the session holds
-	// Remaining and Grace are the shortest TTL and the shortest grace period among the session's leases. They
-	// do not apply to pinned leases.
+	// Remaining and Grace are the shortest TTL and the shortest grace period among the session's leases.
+	// The two values do not apply to leases with a fixed end, such as borrowed ones.
 	Remaining, Grace time.Duration
 	// Heartbeat is the renewal interval.
 	Heartbeat time.Duration
@@ -103,9 +104,9 @@ type Renewed struct {
 	HeldSum uint64
 }
 
-// SumRefs returns an order-independent checksum of a set of leases. With it, a client can check in eight bytes
-// that it and the cluster agree on its leases. It detects accidents such as a restored backup, but does not
-// protect against an attacker.
+// SumRefs returns an order-independent checksum of a set of leases. The eight-byte checksum lets a
+// client verify that it has the same leases as the cluster. The checksum detects accidents such as a
+// restored backup, but does not protect against an attacker.
 func SumRefs(refs func(yield func(Ref) bool)) (sum uint64) {
 	for r := range refs {
 		sum += r.mix()
@@ -154,8 +155,8 @@ func tooMany(sessions int) Reply {
 	return Reply{Refusal: refuse(Invalid, "the heartbeat has %d sessions, but the limit is %d", sessions, MaxRenewMany)}
 }
 
-// renewOne renews one session of a RenewMany or RenewAt. If against is not empty, it refuses the session for that
-// reason instead.
+// renewOne renews one session of a RenewMany or RenewAt. If the caller passes a reason in against, the
+// session is refused for that reason instead.
 func (b *Book) renewOne(slot uint32, against Reason, incarnation uint64) Renewed {
 	if against != "" {
 		return Renewed{Reason: against}
@@ -170,7 +171,7 @@ func (b *Book) renewed(slot uint32, s *sessionRow) Renewed {
 	span := b.spanOf(s)
 	r := Renewed{Leases: int(s.Leases), Remaining: span.Lifespan, Grace: span.Grace}
 	b.eachLeaseOf(s, func(slot uint32, l *leaseRow) {
-		if b.pinAt(slot) != nil { // heartbeats do not extend a pinned lease
+		if b.pinAt(slot) != nil { // heartbeats do not extend a lease with a fixed end
 			if !b.stillHeld(slot) {
 				r.Leases--
 			}
@@ -184,8 +185,8 @@ func (b *Book) renewed(slot uint32, s *sessionRow) Renewed {
 	})
 	r.Heartbeat = r.Remaining / HeartbeatFraction
 	extra := b.extra(slot)
-	// A restored ledger does not know about leases that were granted after the backup. Until the fence ends,
-	// every client must therefore send a Renew that lists its leases.
+	// A restored ledger does not know about leases that were granted after the backup. While the restore
+	// blocks checkouts, every client must therefore send a Renew that lists its leases.
 	r.News = len(extra.lost) > extra.told || len(b.offersOf(s)) > 0 || b.mayHaveLostLeases(slot)
 	return r
 }

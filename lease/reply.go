@@ -91,9 +91,9 @@ type Lost struct {
 	Ref
 	Feature string
 	Reason  Release
-	// Count and Until are set if an operator killed the lease and its holder has not been told yet. The holder
-	// may then still be using Count seats until the time Until. They appear in snapshots and are zero in
-	// responses.
+	// Count and Until are set if an operator killed the lease and its holder has not been told yet. Count
+	// is how many seats the holder may still be using, and Until is when that use must stop. Both fields
+	// appear in snapshots and are zero in responses.
 	Count int
 	Until Time
 }

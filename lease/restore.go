@@ -5,25 +5,29 @@ import (
 	"time"
 )
 
-// restoreGrantsGap is added to the count of grants on a restore, so that new lease IDs cannot collide with unknown
-// ones from after the backup. It is more than a cluster grants between a backup and its restore. The 40 bits
-// that a lease ID has for this count allow 4,000 restores.
+// restoreGrantsGap is added to the count of grants on a restore, so that new lease IDs cannot collide
+// with unknown ones from after the backup. The gap exceeds the number of leases that a cluster grants
+// between a backup and its restore. The 40 bits that a lease ID has for this count allow 4,000
+// restores.
 const restoreGrantsGap = 1 << 28
 
-// Resume prepares b, which was loaded from a backup, to replace the ledger old:
+// Resume prepares a ledger that was loaded from a backup to replace the current
+// ledger, old:
 //
 //   - Cluster time and the license calendar continue from the later of the two ledgers, so they never go back.
 //   - Every session in the backup is renewed, because its client may have been promised more time since then.
 //   - Each feature is fenced until every lease that either ledger may have granted has expired (fence.go).
 //   - Fencing tokens and lease IDs continue above the highest ones that either ledger issued.
 //
-// known is true if old is a later state of the cluster that the backup came from. In that case, leases that
-// have ended since the backup stay ended, because their seats may have new holders. Bookings, borrowed leases
-// and the stored results of requests are taken from old. If known is false, the fence lasts at least for the
-// default TTL plus grace period, and leases that nobody renews expire as usual.
+// The known argument is true if the replaced ledger is a later state of the cluster that the backup
+// came from. In that case, leases that have ended since the backup stay ended, because their seats may
+// have new holders. Bookings, borrowed leases and the stored results of requests are taken from the
+// replaced ledger. If known is false, checkouts are blocked for at least the default TTL plus grace
+// period, and leases that nobody renews expire as usual.
 func (b *Book) Resume(old *Book, known bool) { b.resume(old, known && old.Now() >= b.Now(), 0) }
 
-// resume implements Resume and Recover. If chosen is not 0, it is the minimum fence instead of unknownFence.
+// resume implements Resume and Recover. A nonzero chosen duration replaces unknownFence as the minimum
+// time for which checkouts are blocked.
 func (b *Book) resume(old *Book, known bool, chosen time.Duration) {
 	fence := max(0, b.FenceUntil.Sub(b.Now()), old.FenceUntil.Sub(old.Now()), chosen)
 	if !known && chosen == 0 {
@@ -78,17 +82,19 @@ func (b *Book) resume(old *Book, known bool, chosen time.Duration) {
 	old.settleReservations()
 }
 
-// Recover prepares b, the ledger of a surviving node, for use after the cluster has lost its quorum. The lost
-// nodes may have committed later entries, so b is treated like a backup of unknown age. All sessions are
-// renewed, fencing tokens and lease IDs are raised, and checkouts are fenced.
+// Recover prepares the ledger of a surviving node for use after the cluster has lost its quorum. The
+// lost nodes may have committed later entries, so this ledger is treated like a backup of unknown age.
+// All sessions are renewed, fencing tokens and lease IDs are raised, and checkouts are blocked for a
+// while.
 //
-// fence is the minimum duration of the fence, and each feature is fenced for at least its own longest TTL plus
-// grace period. If fence is 0, the minimum is the default TTL plus grace period, which allows for licenses that
-// only the lost nodes knew about.
+// The fence argument is the minimum time for which checkouts are blocked. Each feature is also blocked
+// for at least its own longest TTL plus grace period. If fence is 0, the minimum is the default TTL
+// plus grace period, which allows for licenses that only the lost nodes knew about.
 func (b *Book) Recover(fence time.Duration) { b.resume(NewBook(), false, max(0, fence)) }
 
-// restoreBookings replaces the backup's bookings with those of the later ledger if known is true. Otherwise it
-// shifts their expiry by moved, the change in cluster time, so that none expires early.
+// restoreBookings adjusts the backup's bookings. If the later state of the cluster is known, its
+// bookings replace the backup's. Otherwise each booking's expiry is shifted by the change in cluster
+// time, so that none expires early.
 func (b *Book) restoreBookings(later *Book, known bool, moved Time) {
 	(&Frozen{b.tables}).Bookings(func(slot uint32, r *BookingRecord) bool {
 		switch now := later.bookingAt(later.booking.byID[featureKey{r.Tenant, r.ID}]); {
@@ -133,8 +139,8 @@ func (b *Book) copyBookings(later *Book) {
 	}
 }
 
-// restorePools creates those of the given pools of old that b does not have, because their licenses were
-// installed after the backup.
+// restorePools copies the given pools from the replaced ledger if the backup lacks them. That happens
+// when their licenses were installed after the backup.
 func (b *Book) restorePools(old *Book, pools []uint32) {
 	added := false
 	for _, i := range pools {
@@ -147,7 +153,8 @@ func (b *Book) restorePools(old *Book, pools []uint32) {
 	}
 }
 
-// samePool returns the slot in b of a pool of another ledger, or 0 if b does not have that pool.
+// samePool finds this ledger's slot for a pool of another ledger. It returns 0 if this ledger
+// does not have the pool.
 func (b *Book) samePool(other *Book, pool uint32) uint32 {
 	if pool == 0 {
 		return 0
@@ -195,8 +202,8 @@ func (b *Book) dropEnded(later *Book) {
 	}
 }
 
-// endMissing ends all queue entries, and the leases that the restored ledger next does not have, so that their
-// events appear in the usage records.
+// endMissing ends all queue entries, and the leases that the restored ledger lacks. Their events then
+// appear in the usage records.
 func (b *Book) endMissing(next *Book) {
 	b.endAllPlaces()
 	var gone []uint32
@@ -226,6 +233,6 @@ func (b *Book) fence() Reply {
 	return Reply{}
 }
 
-// generation is added to the minimum fencing token on a restore. It is more than the number of log entries that
-// a cluster can write between a backup and its restore.
+// generation is added to the minimum fencing token on a restore. The value exceeds the number of log
+// entries that a cluster can write between a backup and its restore.
 const generation = 1 << 32

@@ -2,13 +2,14 @@ package lease
 
 import "encoding/binary"
 
-// restoreBorrowed recreates the leases that were borrowed in old after the backup was taken. Their borrow
-// tokens are valid for days, which is too long for a fence. They are recreated regardless of the backup's
-// licenses, policies and bookings.
+// restoreBorrowed recreates the leases that were borrowed after the backup was taken. Their borrow
+// tokens are valid for days, and checkouts cannot be blocked for that long. The leases are recreated
+// regardless of the backup's licenses, policies and bookings.
 //
-// If sameIDs is true, old is a later state of the backup's cluster, and each lease keeps its ID, so that its
-// borrow token can still return or renew it. Otherwise the lease is quarantined under a new ID. moved is how
-// far the cluster time of old is behind that of b.
+// If sameIDs is true, the replaced ledger is a later state of the backup's cluster, and each lease
+// keeps its ID, so that its borrow token can still return or renew it. Otherwise the lease gets a new
+// ID and only keeps its seats in use. The moved argument is how far the replaced ledger's cluster time
+// is behind this ledger's.
 func (b *Book) restoreBorrowed(old *Book, moved Time, sameIDs bool) {
 	var lent []uint32
 	old.pins.All(func(i uint32, p **Pin) bool {
@@ -48,8 +49,9 @@ func (b *Book) restoreBorrowed(old *Book, moved Time, sameIDs bool) {
 	}
 }
 
-// copyBorrowed recreates borrowed leases of old in their original slots, which must be given in ascending
-// order. The slots are free in b, because dropEnded has removed the leases that old does not have.
+// copyBorrowed recreates borrowed leases of the replaced ledger in their original slots, which must be
+// given in ascending order. The slots are free, because dropEnded has removed the leases that the
+// replaced ledger does not have.
 func (b *Book) copyBorrowed(old *Book, slots []uint32) {
 	var skipped []uint32
 	for _, slot := range slots {
@@ -80,8 +82,8 @@ func (b *Book) copyBorrowed(old *Book, slots []uint32) {
 	}
 }
 
-// regrantBorrowed grants a session the seats that a borrowed lease has in old. It skips admit, because the borrower is
-// using the seats whether or not the rules allow it.
+// regrantBorrowed grants a session the seats that a borrowed lease has in the replaced ledger. It
+// skips admit, because the borrower is using the seats whether or not the rules allow it.
 func (b *Book) regrantBorrowed(old *Book, slot, session uint32) (kept uint32) {
 	l := old.leases.At(slot)
 	pool := b.findPool(old.pools.At(old.poolAt(slot)).PoolKey)
@@ -114,8 +116,8 @@ func (b *Book) regrantBorrowed(old *Book, slot, session uint32) (kept uint32) {
 	return kept
 }
 
-// shareOn returns the charge that holds a seat if another session of the principal can share it. Otherwise it
-// returns 0.
+// shareOn returns the group that holds a seat, if another session of the principal can share it.
+// Otherwise it returns 0.
 func (b *Book) shareOn(pool, seat uint32, who Principal) uint32 {
 	g := b.groupOn(pool, seat)
 	if g == 0 || g.draw() != 0 || !b.groups.At(uint32(g)).Shared || b.shareKeyAt(uint32(g)) != shareKeyOf(pool, b.pools.At(pool).Share.By, who) {

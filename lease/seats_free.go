@@ -2,14 +2,14 @@ package lease
 
 import "slices"
 
-// available returns how many seats of a pool a request may take. It starts from the free seats and subtracts
-// those that are reserved or booked for others, and those that earlier waiters claim. Claims do not apply to
-// seats that are reserved or booked for this request, because the earlier waiters could not get those.
+// available returns how many seats of a pool a request may take. It starts from the free seats and
+// subtracts those that are reserved or booked for others, and those that earlier waiters claim.
+// Earlier waiters cannot claim seats that are reserved or booked for this request.
 func (b *Book) available(pool uint32, req *request) int {
 	return b.availableWith(pool, req, int(b.bookedIn(pool, req, nil).Seats))
 }
 
-// availableWith is like available, for a request whose booking holds booked seats of the pool.
+// availableWith is like available, for a request whose booking holds seats of the pool.
 func (b *Book) availableWith(pool uint32, req *request, booked int) int {
 	free := b.freeSeats(pool)
 	if req.who.is == nil && b.queue.n == 0 && len(b.booking.kept) == 0 {
@@ -60,9 +60,10 @@ func (b *Book) freeForAnybody(pool uint32) int {
 // unbooked returns how many free seats of the pool are not booked.
 func (b *Book) unbooked(pool uint32) int { return max(0, b.freeSeats(pool)-b.booked(pool)) }
 
-// mostFor returns how many seats a principal could claim in the given pools of one feature, if all seats that
-// can be freed by a deadline were free. Seats that are reserved for others do not count. Neither do pools whose
-// INCLUDE rules leave out the principal, because there it can get only its own reserved seats.
+// mostFor returns how many seats a principal could claim in the given pools of one feature, if all
+// seats that can be freed by a deadline were free. Seats that are reserved for others do not count.
+// Pools whose INCLUDE rules leave out the principal do not count either, because the principal can get
+// only its own reserved seats there.
 func (b *Book) mostFor(who matched, by deadline, pools ...uint32) (most int) {
 	var rules *poolRules
 	seats := map[class]int{}

@@ -61,8 +61,8 @@ func (b *Book) reindexLingering() {
 	})
 }
 
-// lingeringMember returns a lingering lease of a charge, or 0 if there is none. Nobody is using such a lease, so a
-// new session can replace it when the shared seat is full.
+// lingeringMember returns a lingering lease among the leases that share a seat, or 0 if there is none.
+// Nobody is using such a lease, so a new session can replace it when the shared seat is full.
 func (b *Book) lingeringMember(charge uint32) uint32 {
 	members := b.members(charge)
 	if i := slices.IndexFunc(members, b.lingers); i >= 0 {
@@ -80,7 +80,7 @@ func (b *Book) lingers(slot uint32) bool {
 // lingerSeats returns how many seats become free for a request that reuses a lingering lease.
 func (b *Book) lingerSeats(slot uint32) int {
 	if len(b.members(b.leases.At(slot).Group)) > 1 {
-		return 0 // the seats stay with the shared charge, which the request joins
+		return 0 // the seats stay with the shared group, which the request joins
 	}
 	return len(b.seats(b.leases.At(slot).Group))
 }

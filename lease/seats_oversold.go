@@ -74,9 +74,10 @@ func (b *Book) updateHeldBack(pool uint32) {
 	b.holdBack(st.siblings)
 }
 
-// holdBack decides which pools hold back seats for their over-capacity siblings. It uses pools of the same
-// version first, then higher versions, which could also serve those holders, and then lower versions. It marks
-// a pool for service if the pool holds back fewer seats than before.
+// holdBack decides which pools hold back seats because another pool of the feature is over capacity.
+// It uses pools of the same version first, then higher versions, which could also serve those holders,
+// and then lower versions. If a pool holds back fewer seats than before, its waitlist is scheduled to
+// be served.
 func (b *Book) holdBack(k *siblings) {
 	share, debt := make([]int, len(k.pools)), 0
 	for at := 0; at < len(k.pools) && k.over > 0; {
@@ -132,9 +133,9 @@ func (b *Book) checkHeldBack() (err error) {
 	return err
 }
 
-// oversoldAlarms returns the alarm texts for a pool that has more seats in use than are licensed. Seats that
-// other pools compensate for by holding back seats get a separate text. reported counts the held-back seats
-// that earlier calls have reported, so that none is reported twice.
+// oversoldAlarms returns the alarm texts for a pool that has more seats in use than are licensed.
+// Excess seats get a separate text if other pools hold back seats for them. The reported map counts
+// the held-back seats of earlier calls, so that none is reported twice.
 func (b *Book) oversoldAlarms(pool uint32, p *PoolRecord, reported map[*siblings]int) (list []string) {
 	st := &b.state[pool]
 	over, heldBack := int(p.Charged)-st.total, 0

@@ -4,23 +4,25 @@ import (
 	"fmt"
 )
 
-// A pinned lease ends at a fixed time. Heartbeats do not extend it, and closing its session does not end it.
-// The session's row is kept for as long as the lease exists, because it stores the principal. If the session is
-// closed, clients can no longer use it.
+// A pinned lease ends at a fixed time. Heartbeats do not extend such a lease, and closing its session
+// does not end it. The session's row is kept for as long as the lease exists, because the row stores
+// the principal. If the session is closed, clients can no longer use it.
 //
-// Pins are stored in a separate table, so that they add no memory to ordinary leases.
+// These fixed ends (pins) are stored in a separate table, so that they add no memory
+// to ordinary leases.
 
 // PinKind is the reason why a lease has a fixed end.
 type PinKind uint8
 
 // Kinds of pins.
 const (
-	// PinBorrowed marks a lease that its holder may use offline, with a borrow token, until the pin ends.
+	// PinBorrowed marks a lease that its holder may use offline, with a borrow token, until the borrow
+	// period ends.
 	PinBorrowed PinKind = iota + 1
 	// PinLingering marks a lease that was checked in but whose seats stay in use for the linger time.
 	PinLingering
-	// PinReplaced marks a lease whose session stopped sending heartbeats and was replaced on a shared seat by
-	// another session. The old holder may still be using the seat until the pin ends.
+	// PinReplaced marks a lease whose session stopped sending heartbeats and was replaced on a shared seat
+	// by another session. The old holder may still be using the seat until its grace period ends.
 	PinReplaced
 	// PinKilled marks a lease that an operator killed, but whose seats stay in use for a while because the
 	// license requires it. Nobody can reuse the seats, because the old holder may still be running.
@@ -45,7 +47,7 @@ type PinRecord struct {
 	Pin
 }
 
-// pinAt returns the pin of a lease, or nil if it has none.
+// pinAt returns the fixed end of a lease, or nil if it has none.
 func (t *tables) pinAt(slot uint32) *Pin {
 	if p := t.pins.At(slot); p != nil {
 		return *p
@@ -53,7 +55,7 @@ func (t *tables) pinAt(slot uint32) *Pin {
 	return nil
 }
 
-// pin gives a live lease a fixed end, replacing any previous pin.
+// pin gives a live lease a fixed end, replacing any previous one.
 func (b *Book) pin(slot uint32, p Pin) {
 	b.forgetPin(slot)
 	kept := p
@@ -73,7 +75,8 @@ func (b *Book) pin(slot uint32, p Pin) {
 	b.outdateClaims(b.leases.At(slot).Session)
 }
 
-// unpin removes the pin of a lease, so that its session's heartbeats extend it again.
+// unpin removes the fixed end of a lease, so that its session's heartbeats extend it
+// again.
 func (b *Book) unpin(slot uint32) {
 	b.forgetPin(slot)
 	b.reindexDue(slot)
@@ -87,7 +90,8 @@ func (b *Book) forgetPin(slot uint32) {
 	}
 }
 
-// setPin replaces the pin of a lease, and updates the counters of offers and pinned seats.
+// setPin replaces the fixed end of a lease, and updates the counters of offers and pinned
+// seats.
 func (b *Book) setPin(slot uint32, p *Pin) {
 	charge, was := b.leases.At(slot).Group, b.pinAt(slot)
 	b.postPins(charge, -1)
@@ -105,8 +109,8 @@ func (b *Book) setPin(slot uint32, p *Pin) {
 	}
 }
 
-// reindexDue removes a lease from the expiry index and inserts it again. This is needed because a pin can make
-// a lease end earlier, which the lazily updated index would not notice.
+// reindexDue removes a lease from the expiry index and inserts it again. A new fixed end can be
+// earlier than the old deadline, which the lazily updated index would not notice.
 func (b *Book) reindexDue(slot uint32) {
 	pool := b.poolAt(slot)
 	b.dueLeases.Remove(pool, slot)
@@ -121,8 +125,8 @@ func (b *Book) stillHeld(slot uint32) bool {
 	return p == nil || p.Kind == PinOffered || p.Kind == PinBorrowed && !p.Revoked
 }
 
-// allPinned reports whether all leases of a session are pinned, so that closing the session affects none of
-// them.
+// allPinned reports whether all leases of a session have a fixed end, so that closing the session
+// affects none of them.
 func (b *Book) allPinned(s *sessionRow) bool {
 	pinned := true
 	b.eachLeaseOf(s, func(slot uint32, _ *leaseRow) { pinned = pinned && b.pinAt(slot) != nil })
@@ -164,12 +168,12 @@ func (b *Book) dueReason(slot uint32) Release {
 	return ReleasedTimeout
 }
 
-// Pins calls yield for each pinned lease in slot order.
+// Pins calls yield for each lease with a fixed end, in slot order.
 func (f *Frozen) Pins(yield func(r *PinRecord) bool) {
 	f.t.pins.All(func(i uint32, p **Pin) bool { return *p == nil || yield(&PinRecord{i, **p}) })
 }
 
-// Pin adds the pin of a lease that was added earlier.
+// Pin adds the fixed end of a lease that was added earlier.
 func (l *Loader) Pin(r PinRecord) {
 	x := l.b.leases.At(r.Slot)
 	switch {
@@ -185,8 +189,8 @@ func (l *Loader) Pin(r PinRecord) {
 	}
 }
 
-// checkPins verifies that every pin belongs to a live lease, and that every lease of a closed session is
-// pinned.
+// checkPins verifies that every Pin belongs to a live lease, and that every lease of a closed session
+// has a fixed end.
 func (b *Book) checkPins() (err error) {
 	b.pins.All(func(i uint32, p **Pin) bool {
 		if l := b.leases.At(i); *p != nil && (l == nil || l.free()) {
@@ -203,8 +207,8 @@ func (b *Book) checkPins() (err error) {
 	return err
 }
 
-// keepPins copies the pins from the later ledger for the leases that both ledgers have, because an offline
-// holder relies on the last expiry that it was given. Call it before dropEnded.
+// keepPins copies the fixed ends of leases from the later ledger, for the leases that both ledgers
+// have. An offline holder relies on the last expiry that it was given. Call keepPins before dropEnded.
 func (b *Book) keepPins(later *Book) {
 	b.eachLease(func(slot uint32, l *leaseRow) bool {
 		if !later.hasLease(Ref{l.id(slot), l.Token}, b.sessions.At(l.Session).ID) {
@@ -220,8 +224,8 @@ func (b *Book) keepPins(later *Book) {
 	})
 }
 
-// movePins shifts the end of all pins when a restore changes the cluster time. Nobody knows how much real time
-// has passed since the backup, so each pin keeps its full remaining time.
+// movePins shifts the fixed ends of all leases when a restore changes the cluster time. Nobody knows
+// how much real time has passed since the backup, so each lease keeps its full remaining time.
 func (b *Book) movePins(by Time) {
 	var slots []uint32
 	b.pins.All(func(i uint32, p **Pin) bool {

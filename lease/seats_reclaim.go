@@ -5,15 +5,15 @@ import (
 	"time"
 )
 
-// Before a request is denied for lack of seats, the ledger reclaims expired leases. It does so only in the
-// pools that can help the request, starts with the lease that expired first, and stops as soon as the request
-// fits. The leader expires the leases of other pools separately, so that one request does not have to do all of
-// that work.
+// Before a request is denied for lack of seats, the ledger reclaims expired leases. The ledger
+// reclaims only in pools that can help the request. It starts with the lease that expired first, and
+// stops as soon as the request fits. The leader expires the leases of other pools separately, so that
+// one request does not have to do all of that work.
 
 const (
-	// maxReclaim bounds how much one command reclaims, measured in items that are planned again. It keeps the
-	// command, which blocks all others, down to a few milliseconds. If the limit is reached, the client is told
-	// to retry, and the leases reclaimed so far stay reclaimed.
+	// maxReclaim bounds how many items one command may plan again while it reclaims leases. A command
+	// blocks all others, so the limit keeps it down to a few milliseconds. If the limit is reached, the
+	// client is told to retry, and the leases reclaimed so far stay reclaimed.
 	maxReclaim = 1024
 	// reclaimRetry is how long the client should wait before retrying, so that other log entries can be
 	// applied.
@@ -27,9 +27,9 @@ func reclaimBacklog() *Refusal {
 	return r
 }
 
-// reclaimFor removes expired leases, then expired bookings and then expired queue entries, one at a time, until
-// enough returns true. It returns false if it reached maxReclaim first. The order depends only on the
-// replicated state, so all replicas remove the same records.
+// reclaimFor removes expired leases, then expired bookings and then expired queue entries, one at a
+// time, until the enough callback returns true. It returns false if it reached maxReclaim first. The
+// order depends only on the replicated state, so all replicas remove the same records.
 func (b *Book) reclaimFor(req *request, enough func() bool) (all bool) {
 	pools := b.poolsToReclaim(req)
 	for left := maxReclaim; left > 0; {
@@ -82,8 +82,9 @@ func (b *Book) endOverduePlace(pools []uint32, asks SessionID) bool {
 	return false
 }
 
-// poolsToReclaim returns the pools in which freeing seats may help a request. These are the pools of the
-// requested features, the pools that pay for them, and the pools that either of those pays for.
+// poolsToReclaim returns the pools in which freeing seats may help a request. The result has the pools
+// of the requested features, the pools that pay for those, and all other pools that any of them pays
+// for.
 func (b *Book) poolsToReclaim(req *request) (pools []uint32) {
 	add := func(feature string) {
 		k := featureKey{req.Tenant, feature}

@@ -133,8 +133,8 @@ func (b *Book) forgetSession(slot uint32) {
 	b.sessionSlots.Put(slot)
 }
 
-// heartbeat extends the deadlines of all the session's leases. A session that has never had a lease keeps the
-// revision unleasedRev, because that is how such sessions are recognized.
+// heartbeat extends the deadlines of all the session's leases. A session that has never had a lease
+// keeps the revision unleasedRev, because that value is how such sessions are recognized.
 func (b *Book) heartbeat(s *sessionRow) {
 	s.Renewed = b.Now()
 	if s.Rev != unleasedRev {
@@ -182,9 +182,9 @@ func (b *Book) renew(c Renew) Reply {
 	return r
 }
 
-// reportLost returns the leases that a session has lost. It forgets a loss that was already reported, unless
-// the client still lists the lease in held. A lease in held that the ledger does not know is reported without a
-// reason.
+// reportLost returns the leases that a session has lost. It forgets a loss that was already reported,
+// unless the client still lists the lease as held. A listed lease that the ledger does not know is
+// reported without a reason.
 func (b *Book) reportLost(slot uint32, held []Ref) (lost []Lost) {
 	believed := func(r Ref) bool {
 		for _, h := range held {
@@ -215,8 +215,8 @@ func (b *Book) reportLost(slot uint32, held []Ref) (lost []Lost) {
 	return lost
 }
 
-// holds reports whether r refers to a lease that the session holds. A zero fencing token matches any lease with
-// that ID.
+// holds reports whether a reference names a lease that the session holds. A zero fencing token matches
+// any lease with that ID.
 func (b *Book) holds(session uint32, r Ref) bool {
 	slot := b.findLease(r.ID)
 	if slot == 0 {

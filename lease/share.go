@@ -6,21 +6,23 @@ import (
 	"time"
 )
 
-// Sessions with the same share key share a seat, up to the number of sessions that the license allows. A new
-// session joins the group with the most seats that is not full. If all are full, it replaces the session that
-// has been silent the longest, provided that this session's TTL has passed. Otherwise it takes another seat.
-// Ties go to the lowest seat number, so that all replicas choose the same group.
+// Sessions with the same share key share a seat, up to the number of sessions that the license allows.
+// A new session joins the group with the most seats that is not full. If all groups are full, the new
+// session replaces the longest-silent session whose TTL has passed. If there is no such session, the
+// new session takes another seat. Ties go to the lowest seat number, so that all replicas choose the
+// same group.
 //
-// Sessions share either a charge or, for a suite, the draw that pays for all of its components. The type
-// seatGroup covers both.
+// Sessions share either the seats of a feature (a charge) or the suite seats that pay for all of a
+// suite's components (a draw). The type seatGroup covers both.
 
-// seatGroup identifies the charge or draw that holds a seat. As in SeatRecord.Group, it is the slot of a
-// charge, or the slot of a draw combined with drawMark.
+// seatGroup identifies the GroupRecord or DrawRecord that holds a seat. As in SeatRecord.Group, the
+// value is the record's slot, with drawMark set for a DrawRecord.
 type seatGroup uint32
 
 func groupOfDraw(slot uint32) seatGroup { return seatGroup(slot | drawMark) }
 
-// draw returns the slot of the draw that g refers to, or 0 if g is a charge.
+// draw returns the slot of the DrawRecord that g refers to, or 0 if g refers to
+// a GroupRecord.
 func (g seatGroup) draw() uint32 {
 	if g&drawMark == 0 {
 		return 0
@@ -28,8 +30,8 @@ func (g seatGroup) draw() uint32 {
 	return uint32(g &^ drawMark)
 }
 
-// groupOf returns the group through which a lease shares seats. That is its draw for a suite component, and its
-// charge otherwise.
+// groupOf returns the group through which a lease shares seats. A suite component shares its suite
+// seats, and any other lease shares its own seats.
 func (b *Book) groupOf(lease uint32) seatGroup {
 	charge := b.leases.At(lease).Group
 	if b.pools.At(b.groups.At(charge).Pool).Draw.Suite {
@@ -38,7 +40,7 @@ func (b *Book) groupOf(lease uint32) seatGroup {
 	return seatGroup(charge)
 }
 
-// groupOn returns the charge or draw that holds a seat of a pool, or 0 if the seat is free.
+// groupOn returns the group that holds a seat of a pool, or 0 if the seat is free.
 func (b *Book) groupOn(pool, seat uint32) seatGroup {
 	if s := b.pools.At(pool).Seats.At(seat); s != nil {
 		return seatGroup(s.Group)
@@ -60,9 +62,9 @@ type sharer struct {
 	stays Time
 }
 
-// sharers appends the sessions that share a group to list, leaving out replaced leases. In a charge, every
-// other lease counts. In a draw, a session counts once regardless of how many components it uses, and lingering
-// leases do not count.
+// sharers appends the sessions that share a group to the given list, leaving out replaced leases. On
+// an ordinary seat, each remaining lease counts. On a suite seat, a session counts once regardless of
+// how many components it uses, and lingering leases do not count.
 func (b *Book) sharers(list []sharer, g seatGroup) []sharer {
 	slot := g.draw()
 	if slot == 0 {
@@ -89,9 +91,9 @@ func (b *Book) sharers(list []sharer, g seatGroup) []sharer {
 	return list
 }
 
-// replaceableFrom returns the time from which another session may replace a lease on a shared seat. A lingering
-// lease can be replaced immediately, an ordinary lease once its TTL has passed, and any other pinned lease
-// never.
+// replaceableFrom returns the time from which another session may replace a lease on a shared seat. A
+// lingering lease can be replaced immediately, and an ordinary lease once its TTL has passed. Other
+// leases with a fixed end can never be replaced.
 func (b *Book) replaceableFrom(slot uint32) Time {
 	switch p := b.pinAt(slot); {
 	case p == nil:
@@ -172,8 +174,9 @@ func (b *Book) countSharers(k shareKey) (n int, x sharer) {
 	return n, x
 }
 
-// sessionsExceeded returns the refusal for a principal that has reached the license's limit on total sessions.
-// stays is the earliest time at which one of its n sessions can be replaced.
+// sessionsExceeded returns the refusal for a principal that has reached the license's limit on total
+// sessions. The stays argument is the earliest time at which one of the principal's sessions can be
+// replaced.
 func (b *Book) sessionsExceeded(pool uint32, who Principal, n int, stays Time) *Refusal {
 	until := ""
 	if stays < Never {
@@ -202,9 +205,10 @@ func (b *Book) evictSharer(slot uint32) {
 	}
 }
 
-// replaceLease ends the use of a lease whose share of a seat another session has taken. A lingering lease is
-// released. A silent holder may keep working until its grace period ends, so its lease is pinned until then. A
-// charge keeps only one such lease, with the largest count and the latest end of all that were replaced.
+// replaceLease ends a lease after another session has taken its place on a shared seat. A lingering
+// lease is released. A silent holder may keep working until its grace period ends, so its lease keeps
+// the seat in use until then. A group of seats keeps only one replaced lease, which gets the largest
+// count and the latest end of all replaced leases.
 func (b *Book) replaceLease(slot uint32) {
 	if b.lingers(slot) {
 		b.release(slot, b.dueReason(slot))

@@ -18,8 +18,8 @@ type crowds struct {
 	of map[shareKey]*table.Due[Time]
 	// seats holds, for each pool, the table of heap positions that all heaps of that pool share.
 	seats map[uint32]*table.Positions
-	// jobs counts a principal's groups for each booking, in pools that limit the total sessions. The job field
-	// of its keys is 0.
+	// jobs counts a principal's groups for each booking, in pools that limit the total sessions. The job
+	// field of the map's keys is 0.
 	jobs map[shareKey]map[uint64]int
 }
 
@@ -117,8 +117,8 @@ func (b *Book) countAllJobGroups() {
 	})
 }
 
-// eachOtherJob visits the other share keys of k's principal. These are the keys for its seats from other
-// bookings, and the key for its seats outside of any booking.
+// eachOtherJob visits the other share keys of the same principal. A principal has one key for each
+// booking, and one for seats outside any booking.
 func (b *Book) eachOtherJob(k shareKey, visit func(other shareKey)) {
 	own := k.job
 	if k.job = 0; own != 0 {
@@ -185,7 +185,7 @@ func (b *Book) reindexGroup(g seatGroup) {
 		return
 	}
 	c := b.crowds.of[b.shareKeyOfLease(pool, b.members(charge)[0])]
-	if seat := b.seatsAt(g)[0]; c != nil && c.Has(seat) { // an unshared charge is not in the heap
+	if seat := b.seatsAt(g)[0]; c != nil && c.Has(seat) { // an unshared group is not in the heap
 		from, _ := b.openFrom(pool, g)
 		c.Move(seat, from)
 	}
@@ -205,14 +205,14 @@ func (b *Book) correctShareHeapKeys() {
 	}
 }
 
-// sharedByDraw reports whether a pool belongs to a suite component. Sessions share such a pool's seats through
-// the draw that pays for them.
+// sharedByDraw reports whether a pool belongs to a suite component. Sessions share such a pool's seats
+// through the suite seat that pays for them.
 func (b *Book) sharedByDraw(pool uint32) bool {
 	return b.pools.At(pool).Draw.Suite && b.corrects(nextSeat)
 }
 
-// groupIndexed reports whether a group is indexed under its share key, with a heap key that is not later than
-// the time at which it can be joined.
+// groupIndexed reports whether a group is indexed under its share key. The group's heap key must also
+// not be later than the time at which a session can join.
 func (b *Book) groupIndexed(k shareKey, g seatGroup) bool {
 	c := b.crowds.of[k]
 	if c == nil {
@@ -230,18 +230,20 @@ func (b *Book) drawIndexed(k holderKey, slot uint32) bool {
 	return b.groupIndexed(k.share, groupOfDraw(slot))
 }
 
-// findGroup returns the slot of the only charge with the given share key, or 0.
+// findGroup returns the slot of the only group of seats with the given share
+// key, or 0.
 func (b *Book) findGroup(k shareKey) uint32 {
 	return b.groupByShare.Find(b.shareHash(k), func(slot uint32) bool { return b.shareKeyAt(slot) == k })
 }
 
-// shareKeyAt returns the share key of a shared charge, which is the same for all of its members.
+// shareKeyAt returns the share key of a shared group of seats. All leases of the group have the
+// same key.
 func (b *Book) shareKeyAt(slot uint32) shareKey {
 	return b.shareKeyOfLease(b.groups.At(slot).Pool, b.members(slot)[0])
 }
 
-// shareKeyOfLease returns the share key of a lease in pool, which is the lease's own pool or the suite that
-// pays for it.
+// shareKeyOfLease returns the share key of a lease in the given pool. That pool is either the lease's
+// own pool or the suite that pays for it.
 func (b *Book) shareKeyOfLease(pool, lease uint32) shareKey {
 	k := shareKeyOf(pool, b.pools.At(pool).Share.By, b.principalOf(b.leases.At(lease).Session))
 	k.job = b.bookedLease(lease).Number

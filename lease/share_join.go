@@ -2,8 +2,8 @@ package lease
 
 import "slices"
 
-// planSuiteSharing is planSharing for a suite component. The item joins a charge that belongs to the suite draw
-// that its session shares.
+// planSuiteSharing is like planSharing, for a component of a suite. The item joins seats that the
+// session's shared suite seat already pays for.
 func (b *Book) planSuiteSharing(p *plan, session uint32, who Principal, earlier []plan) *Refusal {
 	for _, payer := range b.payers(b.pools.At(p.pool)) {
 		x, refusal := b.findDrawFor(payer, session, who, earlier)
@@ -26,9 +26,10 @@ func (b *Book) planSuiteSharing(p *plan, session uint32, who Principal, earlier 
 	return nil
 }
 
-// chargeOn finds a charge in pool that a draw pays for and that another session can join. If leaves is not 0,
-// it is a lease whose session is about to be replaced and therefore does not count. lingers is a lingering lease
-// that must end to make room, or 0.
+// chargeOn finds a group of component seats that another session can join, among the groups that the
+// given suite seats pay for. The leaves argument is a lease that does not count because its session is
+// about to be replaced, or 0. The result lingers is a lingering lease that must end to make room, or
+// 0.
 func (b *Book) chargeOn(draw, pool, leaves uint32) (charge, lingers uint32) {
 	most := b.pools.At(pool).Share.MaxSessions
 	for _, g := range b.draws.At(draw).Charges {
@@ -55,8 +56,8 @@ func (b *Book) chargeOn(draw, pool, leaves uint32) (charge, lingers uint32) {
 	return charge, lingers
 }
 
-// findDrawFor finds the suite draw that a session already has or can share. It returns the zero opening if the
-// session needs a new draw.
+// findDrawFor finds the suite seats that a session already has or can share. It returns the zero
+// opening if the session needs new suite seats.
 func (b *Book) findDrawFor(pool, session uint32, who Principal, earlier []plan) (opening, *Refusal) {
 	by := b.pools.At(pool).Share.By
 	if b.corrects(nextSeat) && b.shares(by, who) {
@@ -67,7 +68,7 @@ func (b *Book) findDrawFor(pool, session uint32, who Principal, earlier []plan) 
 			if d := &earlier[i].draw; d.pool == pool && d.slot != 0 {
 				return opening{group: groupOfDraw(d.slot)}, nil
 			} else if d.pool == pool {
-				return opening{}, nil // the earlier item creates the draw
+				return opening{}, nil // the earlier item takes the suite seat
 			}
 		}
 		return b.findOpening(shareKeyOf(pool, by, who), who)
@@ -83,7 +84,8 @@ func (b *Book) findDrawFor(pool, session uint32, who Principal, earlier []plan) 
 	return x, nil
 }
 
-// drawHeld returns the suite draw that pays for the components that a session is using, or 0 if there is none.
+// drawHeld returns the suite seats that pay for the components that a session is using, or 0 if there
+// are none.
 func (b *Book) drawHeld(pool, session uint32) (slot uint32) {
 	if session == 0 {
 		return 0

@@ -14,10 +14,10 @@ import (
 // one up. Tenants without a license therefore share one limit on the memory that they can use.
 
 const (
-	// MaxUnleased bounds the sessions of a tenant that have never had a lease. Such sessions exist so that a
-	// duplicate of a refused request gets the same response, and a client can open one with every request. At
-	// the limit they take 16 MB. In normal use, reaching it takes 400 refused clients per second for four
-	// minutes. All tenants without a license share one such limit.
+	// MaxUnleased bounds the sessions of a tenant that have never had a lease. Such sessions exist so that
+	// a duplicate of a refused request gets the same response, and a client can open one with every
+	// request. At the limit these sessions take 16 MB. In normal use, reaching the limit takes 400 refused
+	// clients per second for four minutes. All tenants without a license share one such limit.
 	MaxUnleased = 100_000
 	// unleasedRetry is how long a client should wait when MaxUnleased is reached. The oldest sessions expire
 	// continuously, and the limit never blocks a request that gets a seat.
@@ -89,8 +89,9 @@ func (b *Book) CountsOf(tenant string) (sessions, leases int) {
 	return sessions, leases
 }
 
-// Tenants returns the tenants that have a license, seats in use or a policy, plus those named in also, sorted
-// by name. unlicensed holds the totals of all other tenants. It costs about as much as listing the pools.
+// Tenants returns the tenants that have a license, seats in use or a policy, sorted by name. The also
+// argument names further tenants to include. The result unlicensed holds the totals of all other
+// tenants. The call costs about as much as listing the pools.
 func (b *Book) Tenants(also []string) (list []TenantStatus, unlicensed Strangers) {
 	by := map[string]*TenantStatus{}
 	of := func(name string) *TenantStatus {
@@ -182,8 +183,9 @@ func (b *Book) dropTenantIfUnused(tenant string, u *tenantUse) {
 	}
 }
 
-// refuseUnleased returns a refusal if MaxUnleased has been reached. It is called before opening a session for a
-// request that got no seat. The refusal is not stored, so the request has no effect.
+// refuseUnleased returns a refusal if MaxUnleased has been reached. refuseUnleased is called before
+// opening a session for a request that got no seat. The refusal is not stored, so the request has no
+// effect.
 func (b *Book) refuseUnleased(tenant string) *Refusal {
 	n, whose := b.unlicensed, "tenants without a license have"
 	if b.Licensed(tenant) {
@@ -296,7 +298,8 @@ func (t *tables) licencesOf(tenant string) []*Licence {
 	return t.licences[from:to:to]
 }
 
-// eachChargeIn visits the charges of a pool in no particular order.
+// eachChargeIn visits the groups of seats in use in a pool, in no particular
+// order.
 func (b *Book) eachChargeIn(pool uint32, visit func(charge uint32)) {
 	for slot := range b.dueLeases.SlotsOf(pool) {
 		if charge := b.leases.At(slot).Group; b.members(charge)[0] == slot {
@@ -305,7 +308,8 @@ func (b *Book) eachChargeIn(pool uint32, visit func(charge uint32)) {
 	}
 }
 
-// eachDrawOf visits the draws of a tenant in no particular order.
+// eachDrawOf visits a tenant's payments of license tokens and suite seats, in
+// no particular order.
 func (b *Book) eachDrawOf(tenant string, visit func(draw uint32)) {
 	for _, pool := range b.poolsOf(tenant) {
 		if b.pools.At(pool).Draw.Of == "" {

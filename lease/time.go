@@ -5,8 +5,9 @@ import (
 	"time"
 )
 
-// Time is cluster time, in nanoseconds since the cluster's first log entry. All lease deadlines use it. It
-// deliberately cannot be converted to a calendar date, because it stops during an outage and never catches up.
+// Time is cluster time, in nanoseconds since the cluster's first log entry. All lease deadlines use
+// it. Cluster time deliberately cannot be converted to a calendar date, because it stops during an
+// outage and never catches up.
 type Time int64
 
 // Never is later than any Time that a cluster can reach.
@@ -55,20 +56,21 @@ const (
 	// CalendarSlack is how far the wall clock may get ahead of the date that cluster time predicts. It allows
 	// for short outages and clock corrections.
 	CalendarSlack = 5 * time.Minute
-	// CalendarHold is how long, in cluster time, a wall clock must stay further ahead than CalendarSlack before
-	// the calendar follows it. This gives an operator time to see the alarm.
+	// CalendarHold is how long, in cluster time, the calendar waits before it follows a wall clock that is
+	// more than CalendarSlack ahead. The delay gives an operator time to see the alarm.
 	CalendarHold = time.Hour
-	// calendarDrift lets the wall clock run permanently faster than cluster time by one part in 100. Cluster
-	// time is deliberately slow, because of its safety margin and the time lost at each leader change. Without
-	// this allowance, it would use up CalendarSlack in two days and raise the alarm.
+	// calendarDrift lets the wall clock run permanently faster than cluster time by one part in 100.
+	// Cluster time is deliberately slow, because of its safety margin and the time lost at each leader
+	// change. Without this allowance, the drift would use up CalendarSlack in two days and raise the
+	// alarm.
 	calendarDrift = 100
 	// calendarStep is how often, in cluster time, Header.Anchor is adjusted for that drift.
 	calendarStep = time.Minute
 )
 
-// advanceCalendar makes the license calendar follow the wall clock while that clock is plausible. The calendar
-// never goes back, so setting a clock back cannot revive an expired license. A jump forward is held back for a
-// while, so that one wrong clock cannot expire all licenses.
+// advanceCalendar makes the license calendar follow the wall clock while that clock is plausible. The
+// calendar never goes back, so setting a clock back cannot revive an expired license. A jump forward
+// is delayed for a while, so that one wrong clock cannot expire all licenses.
 func (b *Book) advanceCalendar(passed time.Duration, wall Calendar) {
 	h := &b.Header
 	if h.Calendar == 0 {
@@ -87,7 +89,7 @@ func (b *Book) advanceCalendar(passed time.Duration, wall Calendar) {
 		h.HeldSince = max(h.Now, 1)
 		fallthrough
 	default:
-		// While the jump is held back, advance the calendar at the rate of cluster time.
+		// While the jump is delayed, advance the calendar at the rate of cluster time.
 		ms := Calendar(h.Now/Time(time.Millisecond)) - Calendar((h.Now-Time(passed))/Time(time.Millisecond))
 		h.Calendar = max(h.Calendar, min(h.Calendar+ms, plausible))
 		if h.Now.Sub(h.HeldSince) >= CalendarHold {
@@ -96,8 +98,9 @@ func (b *Book) advanceCalendar(passed time.Duration, wall Calendar) {
 	}
 }
 
-// acceptAgreedDate accepts a jump of the calendar that was being held back. One clock may be wrong, but if a
-// quorum of nodes agrees on the date, the jump means that the cluster was shut down for that long.
+// acceptAgreedDate accepts a jump of the calendar that was being delayed. One clock may be wrong, but
+// if a quorum of nodes agrees on the date, the jump means that the cluster was shut down for that
+// long.
 func (b *Book) acceptAgreedDate(date Calendar) {
 	if b.HeldSince == 0 || date <= b.Header.Calendar {
 		return

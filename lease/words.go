@@ -115,8 +115,8 @@ type ShareRule struct {
 	// MaxSessions is how many sessions can share one seat, from 1 to MaxShareSessions. A further session takes
 	// another seat.
 	MaxSessions int
-	// Total limits the sessions of one user (as defined by By) across all of that user's seats. It ranges from
-	// MaxSessions to MaxShareTotal, and 0 means no limit.
+	// Total limits the sessions of one user (as defined by By) across all of that user's seats. The limit
+	// ranges from MaxSessions to MaxShareTotal, and 0 means no limit.
 	Total int
 }
 
@@ -153,8 +153,8 @@ type Entitlement struct {
 	GraceDays int
 	// Issued is the issue date that Supersedes compares. If it is 0, the license's issue date applies.
 	Issued Calendar
-	// Supersedes lists features of the same tenant and vendor. From Start on, entitlements for those features
-	// no longer count if they were issued before this one.
+	// Supersedes lists features of the same tenant and vendor. Once this entitlement starts, entitlements
+	// for those features that were issued earlier no longer count.
 	Supersedes []string
 	// Zone is the UTC offset, in minutes, in which the license file gave its dates. Start and Expiry are
 	// already absolute times, so Zone is needed only to display them as they were written.
@@ -170,7 +170,8 @@ type Licence struct {
 	ID, Vendor, Tenant string
 	// Customer is the buyer's name. It is only displayed, and may be empty.
 	Customer string
-	// Cluster is the key or ID of the only cluster that may use the license. If it is empty, any cluster may.
+	// Cluster is the key or ID of the only cluster that may use the license. If the field is empty, any
+	// cluster may use the license.
 	Cluster      string
 	Issued       Calendar
 	Entitlements []Entitlement
@@ -243,11 +244,11 @@ func (s State) String() string {
 	return "lost"
 }
 
-// Release is the reason why a lease ended. The numbers match those in RLM's report log, so that existing log
-// analyzers understand them.
+// Release is the reason why a lease ended. The numbers match those in RLM's report log, so that
+// existing log analyzers understand these reasons.
 type Release uint8
 
-// Release reasons. Every lease that has ended has exactly one.
+// Release reasons. Every lease that has ended has exactly one reason.
 const (
 	ReleasedNormal          Release = 1
 	ReleasedClientExit      Release = 2
