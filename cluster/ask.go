@@ -18,13 +18,15 @@ import (
 const (
 	// askTimeout limits one query to another node. A member that takes longer counts as unreachable.
 	askTimeout = time.Second
-	// askRoundTrips is how many round trips a query needs, including the TCP and TLS handshakes. It extends
-	// askTimeout when the Raft timeout is long, because the nodes may then be far apart.
+	// askRoundTrips is how many round trips a query needs, including the TCP and TLS handshakes. The query
+	// timeout grows with this number when the Raft timeout is long, because the nodes may then be far
+	// apart.
 	askRoundTrips = 4
 )
 
-// asker sends queries to other nodes (see transport.Dialer.Ask). The simulator's transport does not implement it,
-// so a simulated cluster never raises its log version automatically and compares digests only through Parts.Digest.
+// asker sends queries to other nodes (see transport.Dialer.Ask). The simulator's transport does not
+// implement it, so a simulated cluster never raises its log version automatically. A simulated cluster
+// compares digests only through Parts.Digest.
 type asker interface {
 	Ask(ctx context.Context, to raft.Server, q transport.Question) (transport.Answer, error)
 }
@@ -43,8 +45,8 @@ type report struct {
 	err error
 }
 
-// askMembers queries every server in the Raft configuration, including non-voters, for its build information. If
-// upTo is not 0, it also requests the state digest at that index.
+// askMembers queries every server in the Raft configuration, including non-voters, for its build
+// information. If upTo is a nonzero log index, the query also requests the state hash at that index.
 func (n *Node) askMembers(ctx context.Context, upTo uint64) []report {
 	servers := n.configuration().Servers
 	reports := make([]report, len(servers))
@@ -79,8 +81,9 @@ func questionFrom(self Member) transport.Question {
 	return transport.Question{From: self.ID, ClusterID: self.ClusterID, Recoveries: self.Recoveries}
 }
 
-// senderOf returns what a query reveals about its sender. Nodes address only their own members by server ID, so
-// byID implies that the sender counts this node as a member.
+// senderOf returns what a query reveals about its sender. The byID argument is true if the query was
+// addressed to this node's server ID. Nodes address only members of their own cluster that way, so
+// such a sender counts this node as a member.
 func senderOf(q transport.Question, byID bool) transport.Answer {
 	return transport.Answer{ID: q.From, ClusterID: q.ClusterID, Recoveries: q.Recoveries, KnowsAsker: byID}
 }
@@ -90,8 +93,8 @@ func shortAnswer(m Member, knowsAsker bool) transport.Answer {
 	return transport.Answer{ID: m.ID, ClusterID: m.ClusterID, Recoveries: m.Recoveries, KnowsAsker: knowsAsker}
 }
 
-// fullAnswer extends shortAnswer with this node's build, wall clock and faults, and with its digest if q requests
-// it.
+// fullAnswer extends shortAnswer with this node's build, wall clock and faults, and with its state
+// hash if the query requests one.
 func (n *Node) fullAnswer(q transport.Question) transport.Answer {
 	a := shortAnswer(n.self(), n.isMember(q.From))
 	a.LogVersion, a.Build, a.Wall = n.fsm.Understands(), n.cfg.Version, n.clocks.Wall().UnixMilli()
@@ -115,9 +118,9 @@ func (n *Node) respond(q transport.Question, byID bool, reply func(transport.Ans
 	n.exitIfOutdated(senderOf(q, byID))
 }
 
-// startingResponder responds to queries while the node starts, using information from the data directory. It
-// ignores queries addressed to this node's ID, because a response without a digest would count as agreeing with any
-// state.
+// startingResponder responds to queries while the node starts, using information from the data
+// directory. It ignores queries addressed to this node's ID, because a response without a state hash
+// would count as agreeing with any state.
 func startingResponder(cfg Config, self Member, members []raft.Server) transport.Responder {
 	return func(q transport.Question, byID bool, reply func(transport.Answer)) {
 		if !byID {

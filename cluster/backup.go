@@ -14,16 +14,17 @@ import (
 )
 
 const (
-	// resumeTimeout limits the wait for a new epoch after a restore. It allows for several elections.
+	// resumeTimeout limits the wait for the leader to serve again after a restore. It allows for
+	// several elections.
 	resumeTimeout = 5 * time.Second
-	// pieceTimeout limits the commit of one chunk of a backup. That normally takes milliseconds, but a disk may be
-	// slow.
+	// pieceTimeout limits the commit of one chunk of a backup. A commit normally takes milliseconds, but a
+	// disk may be slow.
 	pieceTimeout = 5 * time.Second
-	// restoreTimeout limits the final entry of a restore. It is extended by the time needed to load the backup at
-	// loadRate.
+	// restoreTimeout limits the wait for the final log entry of a restore. The timeout is extended by the
+	// time needed to load the backup at loadRate.
 	restoreTimeout = 10 * time.Second
-	// loadRate is how many bytes of a backup even a busy machine loads per second. The final entry of a restore
-	// completes only when the whole backup is loaded.
+	// loadRate is how many bytes of a backup a node is assumed to load per second, even if it is busy. The
+	// final entry of a restore completes only when the whole backup is loaded.
 	loadRate = 4 << 20
 )
 
@@ -197,7 +198,7 @@ func (n *Node) discardStaged(e *epoch) {
 	_, _ = e.proposer.submit(ctx, fsm.RestorePart{})
 }
 
-// awaitEpoch waits up to resumeTimeout for this node to serve in the epoch that follows a restore.
+// awaitEpoch waits up to resumeTimeout for this node to serve as leader again after a restore.
 func (n *Node) awaitEpoch(ctx context.Context, restored uint64) {
 	ctx, cancel := context.WithTimeout(ctx, resumeTimeout)
 	defer cancel()

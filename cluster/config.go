@@ -39,17 +39,17 @@ const (
 	// DefaultSnapshotInterval is how often Raft checks the snapshot threshold. At full load, a few thousand entries
 	// are written in that time.
 	DefaultSnapshotInterval = 10 * time.Second
-	// DefaultTrailingLogs is how many entries are kept after a snapshot. It must exceed the number of uncommitted
-	// entries that a leader can hold. Otherwise a follower whose log has diverged would need a snapshot that Raft
-	// cannot install, and would never catch up.
+	// DefaultTrailingLogs is how many entries are kept after a snapshot. The number must exceed the number
+	// of uncommitted entries that a leader can hold. Otherwise a follower whose log has diverged would
+	// need a snapshot that Raft cannot install, and would never catch up.
 	DefaultTrailingLogs = 10240
 	// MaxEntriesInFlight is the maximum for Config.EntriesInFlight. It is a tenth of DefaultTrailingLogs.
 	MaxEntriesInFlight = 1024
 	// DefaultEntriesInFlight lets one entry be written to disk while the next is sent. A higher value would only
 	// make batches smaller.
 	DefaultEntriesInFlight = 2
-	// DefaultMaxQueue is how many commands may wait for a batch: eight full entries. In a longer queue, clients
-	// would time out before their commands were proposed.
+	// DefaultMaxQueue is how many commands may wait to be proposed. It is enough to fill eight log
+	// entries. In a longer queue, clients would time out before their commands were proposed.
 	DefaultMaxQueue = 8 * fsm.MaxBatch
 	// DefaultTick is how often the leader looks for expired leases, and how often it advances cluster time when the
 	// cluster is idle.
@@ -60,12 +60,13 @@ const (
 	// MaxBootstrapExpect allows the usual three to five nodes, plus two for a rolling replacement. In a larger
 	// cluster, every write would wait for too many disks.
 	MaxBootstrapExpect = 7
-	// DefaultWatchdog is how long a leader may fail to commit its entries before it assumes that its disk is hung
-	// and exits. (A leader that lost its quorum would have stepped down much earlier.) The value is far above any
-	// normal fsync time, and low enough that even short lease TTLs do not run out in the meantime.
+	// DefaultWatchdog is how long a leader may fail to commit its entries. After that time, the leader
+	// assumes that its disk is hung and exits. (A leader that lost its quorum would have stepped down much
+	// earlier.) The value is far above any normal fsync time, and low enough that even short lease TTLs do
+	// not run out in the meantime.
 	DefaultWatchdog = 4 * time.Second
-	// watchdogElections is the minimum watchdog timeout, in election timeouts. It keeps a leader from exiting only
-	// because its followers were slow.
+	// watchdogElections is the minimum watchdog timeout, in election timeouts. The minimum keeps a leader
+	// from exiting only because its followers were slow.
 	watchdogElections = 10
 	// ReadTimeout limits the leadership check of Read and Backup.
 	ReadTimeout = 5 * time.Second
@@ -80,7 +81,8 @@ const (
 	gossipKeyLen = 32
 )
 
-// Config holds the settings of one node. For the fields after Fatal, a zero value selects the default.
+// Config holds the settings of one node. For the fields that are declared after Fatal, a zero value
+// selects the default.
 type Config struct {
 	// Name is the node's human-readable name. It may contain letters, digits, '.', '_' and '-'.
 	Name string
@@ -143,8 +145,8 @@ type Config struct {
 	Fatal func(reason string)
 
 	// HeartbeatTimeout is how long a follower waits to hear from the leader. ElectionTimeout is how long a
-	// candidate waits for votes, and LeaderLeaseTimeout is how long a leader waits to hear from a quorum. Both
-	// default to HeartbeatTimeout.
+	// candidate waits for votes, and LeaderLeaseTimeout is how long a leader waits to hear from a quorum.
+	// ElectionTimeout and LeaderLeaseTimeout default to HeartbeatTimeout.
 	HeartbeatTimeout, ElectionTimeout, LeaderLeaseTimeout time.Duration
 	CommitTimeout, SnapshotInterval                       time.Duration
 	SnapshotThreshold, TrailingLogs                       uint64
@@ -156,7 +158,7 @@ type Config struct {
 
 var nodeName = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]*$`)
 
-// withDefaults returns c with defaults in place of zero values.
+// withDefaults returns the config with defaults in place of zero values.
 func (c Config) withDefaults() Config {
 	set := func(d *time.Duration, v time.Duration) {
 		if *d == 0 {

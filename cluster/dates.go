@@ -19,8 +19,8 @@ const (
 	// dateInterval is how often the leader compares the clocks. A quartz clock drifts by less than a millisecond in
 	// that time.
 	dateInterval = 10 * time.Second
-	// dateTolerance is the largest difference at which two clocks still agree. It is negligible for license dates,
-	// but much longer than a query takes.
+	// dateTolerance is the largest difference at which two clocks still agree. The tolerance is negligible
+	// for license dates, but much longer than a query takes.
 	dateTolerance = time.Minute
 )
 
@@ -30,8 +30,8 @@ type dates struct {
 	wrong atomic.Pointer[[]string] // alarms about wrong clocks
 }
 
-// date returns the wall-clock time to put in proposals. While this node is the leader, that is its own clock
-// corrected to the median of the voters' clocks.
+// date returns the wall-clock time to put in proposals. While this node is the leader, the result is
+// its own clock, corrected to the median of the voters' clocks.
 func (n *Node) date() time.Time { return n.clocks.Wall().Add(time.Duration(n.dates.off.Load())) }
 
 // watchDates compares the voters' clocks while this node is the leader. The state machine holds back large jumps of

@@ -2,10 +2,11 @@
 // hashicorp/raft, discovers other nodes through gossip, and batches the commands of many clients into few log
 // entries.
 //
-// A node's server ID consists of its name and its incarnation, a random value stored in its data directory. An
-// epoch is one period of leadership. A newly elected leader commits a Lead entry, and does not propose commands,
-// timestamp them or serve requests until that entry is applied. Each epoch runs a clock, a proposer, a leadership
-// verifier, an expiration loop and a watchdog under one context. They all stop before the next epoch begins.
+// A node's server ID consists of its name and its incarnation, a random value stored in its data
+// directory. An epoch is one period of leadership. A newly elected leader first commits a Lead entry,
+// which announces the new leader. It does not propose commands or serve requests until that entry is
+// applied. Each period of leadership runs a clock, a proposer, a leadership verifier, an expiration
+// loop and a watchdog under one context. These tasks all stop before the next period begins.
 //
 // A node never reports more than it knows. A proposal is either applied, certainly not in the log, or of unknown
 // outcome (see ErrUnknown). The result of a read is returned only after a quorum has confirmed that the node was
@@ -17,8 +18,9 @@
 // Subpackages manage the data directory (storage), the node-to-node ports (transport), and the usage history and
 // log files (records).
 //
-// There are two ways to create a node. Start opens a real data directory and real ports. New takes its dependencies
-// as arguments, which lets the simulator supply its own disks, networks and clocks and run whole clusters on
-// virtual time. For that reason the package has no package-level state, starts no goroutine that outlives Shutdown,
-// opens no socket outside Start, and never waits without a deadline. DESIGN.md explains the design.
+// There are two ways to create a node. Start opens a real data directory and real ports. New takes its
+// dependencies as arguments, which lets the simulator supply its own disks, networks and clocks and
+// run whole clusters on virtual time. To support the simulator, the package has no package-level
+// state, starts no goroutine that outlives Shutdown, opens no socket outside Start, and never waits
+// without a deadline. DESIGN.md explains the design.
 package cluster

@@ -14,7 +14,8 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// leadRetry is the delay before a failed Lead entry is proposed again.
+// leadRetry is the delay before a new leader proposes its first entry (the Lead
+// entry) again after a failure.
 const leadRetry = 50 * time.Millisecond
 
 // epoch is one period during which this node is the leader. All of its tasks run under one context. establish
@@ -31,9 +32,10 @@ type epoch struct {
 	minLatency minLatency
 }
 
-// followLeadership starts and stops epochs as Raft reports leadership changes, until the node stops. Raft keeps
-// only the newest notification, so two consecutive "true" values mean that leadership was lost and regained. That
-// also starts a new epoch.
+// followLeadership starts and stops this node's leader tasks whenever Raft reports a change of
+// leadership. It runs until the node stops. Raft keeps only the newest notification, so two
+// consecutive "true" values mean that leadership was lost and regained. In that case the tasks are
+// restarted.
 func (n *Node) followLeadership(ctx context.Context) {
 	var e *epoch
 	for {
@@ -55,15 +57,15 @@ func (n *Node) followLeadership(ctx context.Context) {
 	}
 }
 
-// establish starts an epoch. It does not wait for the Lead entry to commit, so that the caller can notice a loss of
-// leadership in the meantime.
+// establish starts a period of leadership. It does not wait for the leader's first entry to commit, so
+// that the caller can notice a loss of leadership in the meantime.
 func (n *Node) establish(ctx context.Context) *epoch {
 	ctx, cancel := context.WithCancel(ctx)
 	e := &epoch{cancel: cancel}
 	e.tasks.Go(func() { n.runWatchdog(ctx, &e.progress) })
 	e.tasks.Go(func() {
-		// Request the other members' digests while the Lead entry commits, so that the check does not slow down
-		// failover. The digests are compared once this node has applied all earlier entries.
+		// Request the other members' state hashes while this leader's first entry commits, so that the check
+		// does not slow down failover. The hashes are compared once this node has applied all earlier entries.
 		asking, asked := context.WithCancel(ctx)
 		defer asked()
 		answers := n.pollDigests(asking)
@@ -77,7 +79,8 @@ func (n *Node) establish(ctx context.Context) *epoch {
 	return e
 }
 
-// revoke ends an epoch and waits until all of its tasks have stopped.
+// revoke ends a period of leadership and waits until all of its tasks have
+// stopped.
 func (n *Node) revoke(e *epoch) {
 	if e == nil {
 		return
@@ -115,7 +118,8 @@ func (n *Node) proposeLead(ctx context.Context, e *epoch) (base lease.Time, ok b
 func (n *Node) tryLead(ctx context.Context, e *epoch) (fsm.Outcome, error) {
 	id := n.fsm.Status().ClusterID
 	if id == "" {
-		// Only the first Lead entry sets the cluster ID. Later entries cannot change it.
+		// Only the first leader's Lead entry sets the cluster ID. Later entries cannot
+		// change it.
 		id = n.newClusterID
 	}
 	lead := fsm.Lead{Node: n.id, APIAddress: n.cfg.APIAddress, ClusterID: id, Version: n.cfg.Version}
@@ -148,7 +152,7 @@ func (n *Node) tryLead(ctx context.Context, e *epoch) (fsm.Outcome, error) {
 	}
 }
 
-// serve starts the epoch's background tasks, which run until ctx is done, and makes the epoch available to
+// serve starts the leader's background tasks, which run until ctx is done, and begins to accept
 // requests.
 func (n *Node) serve(ctx context.Context, e *epoch, c clock) {
 	e.proposer = &proposer{
@@ -183,8 +187,9 @@ func (n *Node) serve(ctx context.Context, e *epoch, c clock) {
 	n.log.Info("leading", "epoch", e.Index, "term", e.Term)
 }
 
-// restartEpoch makes this leader end epoch e and begin a new one. That is needed after a restore, to rebase the
-// clock, and after state divergence, to wait for a quorum to agree again.
+// restartEpoch ends the given period of leadership and begins a new one on the same leader. After a
+// restore, the restart resets the base of the cluster clock. After state divergence, it makes the
+// leader wait for a quorum to agree again.
 func (n *Node) restartEpoch(e *epoch) {
 	select {
 	case n.epochOver <- e:
@@ -192,7 +197,8 @@ func (n *Node) restartEpoch(e *epoch) {
 	}
 }
 
-// stillLeads reports whether ended is the current epoch e and this node is still the Raft leader.
+// stillLeads reports whether the period of leadership that ended is the current one, and this
+// node is still the Raft leader.
 func (n *Node) stillLeads(ended, e *epoch) bool {
 	return ended == e && e != nil && n.raft.State() == raft.Leader
 }

@@ -24,15 +24,18 @@ func systemClocks() Clocks {
 	return Clocks{Mono: func() time.Duration { return time.Since(start) }, Wall: time.Now}
 }
 
-// clock computes the cluster time that the leader proposes during one epoch:
+// clock computes the cluster time that the leader proposes during one period of
+// leadership:
 //
 //	c = base + (mono-anchor)·(1-ρ) - lost
 //
-// Here ρ is the allowed clock drift. The clock never advances faster than real time since the epoch's Lead entry,
-// and never gets more than MaxStep ahead of the last committed time. Time beyond that limit is dropped permanently,
-// because catching up later could expire a lease sooner than its holder expects.
+// Here ρ is the allowed clock drift. The clock never advances faster than real time since the leader's
+// first entry, and never gets more than MaxStep ahead of the last committed time. Time beyond that
+// limit is dropped permanently, because catching up later could expire a lease sooner than its holder
+// expects.
 //
-// A clock is not safe for concurrent use. The proposer owns it.
+// The clock type is not safe for concurrent use. Only the proposer uses the
+// clock.
 type clock struct {
 	base      lease.Time    // cluster time at the Lead entry
 	anchor    time.Duration // monotonic reading taken after the Lead entry was applied
@@ -41,14 +44,14 @@ type clock struct {
 	last      lease.Time    // latest value that stamp returned
 }
 
-// newClock starts the clock of an epoch. The caller must read mono after it has received base, so that the time in
-// between is dropped instead of counted twice.
+// newClock starts the cluster clock of a new leader. The caller must take the monotonic reading after
+// it has received the base time, so that the time in between is dropped instead of counted twice.
 func newClock(base lease.Time, mono time.Duration) clock {
 	return clock{base: base, anchor: mono, committed: base, last: base}
 }
 
-// read returns the cluster time at the monotonic reading mono. It drops any time that is more than MaxStep past the
-// last commit.
+// read returns the cluster time for a reading of the monotonic clock. It drops any time that is more
+// than MaxStep past the last commit.
 func (c *clock) read(mono time.Duration) lease.Time {
 	t := c.base.Add(lease.Shorten(max(mono-c.anchor, 0)) - c.lost)
 	if limit := c.committed.Add(MaxStep); t > limit {
@@ -58,15 +61,17 @@ func (c *clock) read(mono time.Duration) lease.Time {
 	return t
 }
 
-// stamp returns the cluster time to propose at the monotonic reading mono.
+// stamp returns the cluster time to propose for a reading of the monotonic
+// clock.
 func (c *clock) stamp(mono time.Duration) lease.Time {
 	c.last = max(c.last, c.read(mono))
 	return c.last
 }
 
-// commit records that an entry with cluster time t was seen to be committed at the monotonic reading mono. It reads
-// the clock before it moves the limit, to drop the time during which the entry was stuck. Otherwise every entry
-// stamped during one outage would advance cluster time by another MaxStep.
+// commit records that an entry was committed. t is the entry's cluster time, and mono is the monotonic
+// clock reading at which the commit was seen. commit reads the clock before it moves the MaxStep
+// limit, so that the time during which the entry was stuck is dropped. Otherwise every entry stamped
+// during one outage would advance cluster time by another MaxStep.
 func (c *clock) commit(t lease.Time, mono time.Duration) {
 	c.read(mono)
 	c.committed = max(c.committed, t)

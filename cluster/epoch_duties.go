@@ -9,13 +9,13 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// expireBatch is how many expirations are proposed at a time. It is half an entry, which leaves room for client
-// commands when thousands of leases expire at once.
+// expireBatch is how many expirations are proposed at a time. The batch fills half a log entry, which
+// leaves room for client commands when thousands of leases expire at once.
 const expireBatch = fsm.MaxBatch / 2
 
-// expire runs the epoch's periodic work. On every tick it advances cluster time if no other entry did, and proposes
-// the expirations that are due. The state machine validates each expiration again, so a late or duplicate one is
-// harmless.
+// expire runs the leader's periodic work. On every tick it advances cluster time if no other entry
+// did, and proposes the expirations that are due. The state machine validates each expiration again,
+// so a late or duplicate one is harmless.
 func (n *Node) expire(ctx context.Context, e *epoch) {
 	ticker := time.NewTicker(n.cfg.Tick)
 	defer ticker.Stop()
@@ -55,14 +55,15 @@ func (n *Node) submitDue(ctx context.Context, e *epoch, cmds []lease.Command) bo
 	return true
 }
 
-// transferStuck is how long Raft may reject entries because of a leadership transfer that this node is not waiting
-// for. A transfer normally ends within one election timeout, so a longer one will never end.
+// transferStuck is how long Raft may stay in a leadership transfer after this node has stopped waiting
+// for it. Raft rejects all entries during a transfer. A transfer normally ends within one election
+// timeout, so one that lasts this long is stuck.
 const transferStuck = 5 * time.Second
 
-// runWatchdog exits the process if this leader cannot make progress. That happens when its entries do not commit
-// (Raft does not depose a leader whose disk is hung), or when Raft is stuck in a leadership transfer. Applying
-// older entries, as after a restart, counts as progress. The watchdog counts ticks instead of reading the clock, so
-// that a suspended process does not exit when it resumes.
+// runWatchdog exits the process if this leader cannot make progress. A leader is stuck if its entries
+// do not commit, or if a leadership transfer never ends. Raft itself does not depose a leader whose
+// disk is hung. Applying older entries, as after a restart, counts as progress. The watchdog counts
+// ticks instead of reading the clock, so that a suspended process does not exit when it resumes.
 func (n *Node) runWatchdog(ctx context.Context, p *progress) {
 	const every = 500 * time.Millisecond
 	ticker := time.NewTicker(every)

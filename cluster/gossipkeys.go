@@ -40,8 +40,9 @@ func (n *Node) SetGossipKeys(configured [][]byte) error {
 	return storage.ForgetGossipKeys(n.cfg.DataDir)
 }
 
-// ChangeGossipKeys switches this node to the keys with the given IDs, saves them for the next start, and returns
-// the IDs in use. fresh is an optional new key that ids may refer to. If ids is empty, nothing changes.
+// ChangeGossipKeys switches this node to the keys with the given IDs, saves them for the next start,
+// and returns the IDs in use. The fresh argument is an optional new key, whose ID may be in the list.
+// If the list is empty, nothing changes.
 func (n *Node) ChangeGossipKeys(ids []string, fresh []byte) (inUse []string, err error) {
 	n.configured.mu.Lock()
 	defer n.configured.mu.Unlock()

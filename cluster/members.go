@@ -148,8 +148,8 @@ func (n *Node) membershipChanges(term uint64, members []Member, goal uint64) (ch
 	return append(changes, n.promotionsWithoutGossip(term, members, want-voters, goal)...)
 }
 
-// wantedVoters returns the target number of voters, which is the highest bootstrap_expect among the members. That
-// lets a cluster grow without restarting its existing nodes.
+// wantedVoters returns the target number of voters, which is the highest bootstrap_expect among the
+// members. Using the highest value lets a cluster grow without restarting its existing nodes.
 func (n *Node) wantedVoters(members []Member) int {
 	want := n.cfg.BootstrapExpect
 	for _, m := range members {
@@ -160,8 +160,8 @@ func (n *Node) wantedVoters(members []Member) int {
 	return want
 }
 
-// promotionsWithoutGossip returns promotions for non-voters that have caught up but are unknown to gossip, because
-// an operator added them or the gossip port is blocked.
+// promotionsWithoutGossip returns promotions for non-voters that have caught up but are unknown to
+// gossip. Gossip may not know a node if an operator added it, or if the gossip port is blocked.
 func (n *Node) promotionsWithoutGossip(term uint64, members []Member, missing int, goal uint64) (changes []memberChange) {
 	for _, s := range n.configuration().Servers {
 		report := slices.ContainsFunc(members, func(m Member) bool { return m.ID == string(s.ID) })
@@ -203,7 +203,8 @@ type waitingNode struct {
 	Why string
 }
 
-// waitingNodes returns the discovered nodes that cannot become members, in the same order as members.
+// waitingNodes returns the discovered nodes that cannot become members, in the order of the given
+// list.
 func (n *Node) waitingNodes(members []Member, servers map[string]raft.Server) (list []waitingNode) {
 	for _, m := range members {
 		if _, known := servers[m.ID]; known || m.ID == n.id || m.ID == "" || m.RaftAddress == "" {

@@ -55,9 +55,10 @@ func (n *Node) publishSelf(ctx context.Context) {
 	}
 }
 
-// chooseFounders returns the nodes that should bootstrap the cluster. It returns nil if too few nodes are present
-// or if one already belongs to a cluster. Every node picks the lowest IDs, so all nodes choose the same set. If two
-// nodes share a name, which usually means that a config file was copied, trouble describes the problem.
+// chooseFounders returns the nodes that should bootstrap the cluster. It returns nil if too few nodes
+// are present or if one already belongs to a cluster. Every node picks the lowest IDs, so all nodes
+// choose the same set. If two nodes share a name, which usually means that a config file was copied,
+// the result trouble describes the problem.
 func chooseFounders(members []Member, expect int) (founders []Member, trouble string) {
 	var can []Member
 	for _, m := range members {

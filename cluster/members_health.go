@@ -75,7 +75,7 @@ func (s *stability) update(id string, healthy bool, now time.Time) time.Time {
 	return was.since
 }
 
-// reset clears the recorded health changes at the end of an epoch.
+// reset clears the recorded health changes when leadership ends.
 func (s *stability) reset() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -115,7 +115,8 @@ func (n *Node) Autopilot() (Autopilot, error) {
 	return a, nil
 }
 
-// refusedForVersion returns the nodes that withoutTooOld prevents from joining.
+// refusedForVersion returns the nodes that cannot join because their build is
+// too old; see withoutTooOld.
 func (n *Node) refusedForVersion() (list []WaitingServer) {
 	refused := n.tooOld.Load()
 	if refused == nil {
@@ -129,8 +130,8 @@ func (n *Node) refusedForVersion() (list []WaitingServer) {
 	return list
 }
 
-// whyNoVote explains why a member is not a voter. The remedy, if any, follows the first "; ", where doctor splits
-// the text.
+// whyNoVote explains why a member is not a voter. If there is a remedy, it follows the first "; " in
+// the text. The doctor command splits the text there.
 func (n *Node) whyNoVote(h ServerHealth, a Autopilot) string {
 	dead := slices.IndexFunc(a.Servers, func(s ServerHealth) bool { return s.Voter && !n.inContact(s.ID) })
 	switch want := n.wantedVoters(n.gossiped()); {

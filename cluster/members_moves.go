@@ -59,9 +59,9 @@ func (n *Node) addressChanges() (changes []memberChange) {
 	servers := n.configuration().Servers
 	for _, s := range servers {
 		to := string(n.locator.MovedTo(s))
-		// Raft does not allow two servers at one address, so two servers that swapped addresses would block each
-		// other. Until the address is free, write it with a leading zero in the port, which Raft treats as a
-		// different address.
+		// Raft does not allow two servers at one address, so two servers that swapped addresses would block
+		// each other. Until the address is free, record the address with a leading zero in the port, which
+		// Raft treats as a different address.
 		for slices.ContainsFunc(servers, func(o raft.Server) bool { return o.ID != s.ID && string(o.Address) == to }) {
 			host, port, _ := net.SplitHostPort(to)
 			to = net.JoinHostPort(host, "0"+port)

@@ -12,8 +12,8 @@ import (
 	"github.com/seatkeeper/seatkeeper/cluster/storage"
 )
 
-// maxBehind is how many entries a server may lag when ReplacePeer promotes it. That many are normally in transit
-// under load, and they replay in milliseconds.
+// maxBehind is how many entries a server may lag when ReplacePeer promotes it. That many entries are
+// normally in transit under load, and they replay in milliseconds.
 const maxBehind = 64
 
 // Replacement reports the progress of ReplacePeer.
@@ -23,9 +23,10 @@ type Replacement struct {
 	Step     string // human-readable description of the step just taken or being waited for
 }
 
-// AddPeer adds a server as a non-voter and returns its ID. ref is the server ID or name of a node known to gossip.
-// For a node that gossip cannot see, ref must be the server ID and address must be its Raft address. The server is
-// promoted once it has caught up, if the cluster has too few voters. Adding an existing member has no effect.
+// AddPeer adds a server as a non-voter and returns its ID. The ref argument is the server ID or name
+// of a node known to gossip. For a node that gossip cannot see, ref must be the server ID and address
+// must be its Raft address. The server is promoted once it has caught up, if the cluster has too few
+// voters. Adding an existing member has no effect.
 func (n *Node) AddPeer(ctx context.Context, ref, address string) (id string, err error) {
 	if n.current.Load() == nil {
 		return "", n.notLeader()
@@ -67,8 +68,8 @@ func (n *Node) AddPeer(ctx context.Context, ref, address string) (id string, err
 	return m.ID, nil
 }
 
-// findLiveNode finds a live node in gossip by server ID or name. It ignores the server with the ID exclude, which
-// may have the same name.
+// findLiveNode finds a live node in gossip by server ID or name. The exclude argument is the ID of a
+// server to ignore, which may have the same name.
 func (n *Node) findLiveNode(ref, exclude string) (found Member, err error) {
 	for _, m := range n.gossiped() {
 		switch {
@@ -87,9 +88,9 @@ func (n *Node) findLiveNode(ref, exclude string) (found Member, err error) {
 	return found, err
 }
 
-// ReplacePeer replaces the dead member old with the server next. Each call performs one step. Call it again with
-// the returned IDs and with begun set until the result is Done, even if a step has an unknown outcome. Any leader
-// can continue a replacement.
+// ReplacePeer replaces a dead member with a new server. Each call performs one step. Until the result
+// is Done, call ReplacePeer again with the returned IDs and with begun set to true. Do so even if a
+// step has an unknown outcome. Any leader can continue a replacement.
 //
 // Every step preserves quorum: the new server joins as a non-voter, is promoted when it has caught up, and only
 // then is the old one removed. The old server is removed first only if both have the same address, as when a node
@@ -169,8 +170,8 @@ func (n *Node) deadMember(ref string, begun bool) (string, error) {
 	return ref, nil
 }
 
-// addSuccessor adds the new server as a non-voter. If the old server has the same address, it removes that one
-// instead, and a later call adds the new server.
+// addSuccessor adds the new server as a non-voter. If the old server has the same address,
+// addSuccessor removes the old server instead, and a later call adds the new server.
 func (n *Node) addSuccessor(ctx context.Context, r *Replacement, m Member, servers map[string]raft.Server) error {
 	if old, there := servers[r.Old]; there && string(old.Address) == m.RaftAddress {
 		r.Step = fmt.Sprintf("removed %s from the cluster so that %s can join at the same address", r.Old, m.ID)
@@ -244,7 +245,8 @@ func (e electorate) live() (live int) {
 	return live
 }
 
-// checkRemoval returns an error if the voters in contact would not form a quorum after id is removed.
+// checkRemoval returns an error if removing the given server would leave too few reachable voters for
+// a quorum.
 func (e electorate) checkRemoval(id string) error {
 	answers, votes := e[id]
 	if !votes {
@@ -260,7 +262,8 @@ func (e electorate) checkRemoval(id string) error {
 	return nil
 }
 
-// checkNewVoter returns an error if the voters in contact would not form a quorum after id is promoted.
+// checkNewVoter returns an error if promoting the given server would leave too few reachable voters
+// for a quorum.
 func (e electorate) checkNewVoter(id string) error {
 	if all, live := len(e)+1, e.live()+1; live < majority(all) {
 		return fmt.Errorf("cannot promote %s to voter: only %d of %d voters would be reachable, and a quorum needs %d; start the nodes that are down first", id, live, all, majority(all))

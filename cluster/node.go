@@ -43,9 +43,9 @@ type Parts struct {
 	storedOrigin storage.Origin
 	// Digest, if not nil, requests another node's state digest. It is for transports that do not support queries.
 	Digest func(ctx context.Context, id raft.ServerID, upTo uint64) (fsm.Digest, error)
-	// HandOver, if not nil, is called after an entry is encoded and before it is passed to Raft. The simulator uses
-	// it to inject scheduling delays. If it returns a stray entry from an earlier epoch, that entry is passed to
-	// Raft first.
+	// HandOver, if not nil, is called after an entry is encoded and before it is passed to Raft. The
+	// simulator uses it to inject scheduling delays. If HandOver returns an entry from an earlier period
+	// of leadership, that entry is passed to Raft first.
 	HandOver func(entry []byte) (stray []byte)
 	// Close, if not nil, closes the parts after Raft has stopped. Raft has already closed the transport by then.
 	Close func() error
@@ -73,7 +73,8 @@ type Node struct {
 	applies      applies          // recorded only when tracing is on
 	storedOrigin storage.Origin   // read from the data directory at startup
 
-	// current is the epoch in which this node serves as leader, or nil.
+	// current is this node's current period of leadership, or nil if the node
+	// is not serving as leader.
 	current        atomic.Pointer[epoch]
 	stopping       atomic.Bool
 	joinAlarms     atomic.Pointer[[]string] // set by updateJoinAlarms
@@ -249,7 +250,8 @@ func (n *Node) FSM() *fsm.FSM { return n.fsm }
 // Mark returns the position just after the newest event that this node has applied.
 func (n *Node) Mark() fsm.Mark { return n.fsm.Mark() }
 
-// DequeuedSince returns the events of waiters that left the wait queue since m. See fsm.FSM.DequeuedSince.
+// DequeuedSince returns the events of waiters that left the wait queue since the given position. See
+// fsm.FSM.DequeuedSince.
 func (n *Node) DequeuedSince(m fsm.Mark) (events []lease.Event, to fsm.Mark, whole bool, more <-chan struct{}) {
 	return n.fsm.DequeuedSince(m)
 }
@@ -266,9 +268,9 @@ func (n *Node) EntryTime() time.Duration {
 	return 0
 }
 
-// Leader returns the epoch of the current leader and true. If that leader's Lead entry has not arrived yet, the
-// epoch has no index and its API address comes from gossip. If there is no leader, Leader returns the last known
-// epoch and false.
+// Leader returns the current leader's period of leadership (epoch) and true. If that leader's first
+// entry has not arrived yet, the result has no index and its API address comes from gossip. If there
+// is no leader, Leader returns the last known one and false.
 func (n *Node) Leader() (fsm.Epoch, bool) {
 	last := n.fsm.Status().Epoch
 	if e := n.current.Load(); e != nil {

@@ -36,8 +36,9 @@ var (
 	ErrStopped = errors.New("node is stopping")
 )
 
-// NotLeaderError is returned by a node that is not the leader or is not ready to serve yet. Nothing was applied.
-// Leader is the last epoch that the node knows of, and its APIAddress may be empty.
+// NotLeaderError is returned by a node that is not the leader or is not ready to serve yet. Nothing
+// was applied. The Leader field describes the last leader that the node knows of, and its APIAddress
+// may be empty.
 type NotLeaderError struct{ Leader fsm.Epoch }
 
 func (e *NotLeaderError) Error() string {
@@ -47,8 +48,9 @@ func (e *NotLeaderError) Error() string {
 	return fmt.Sprintf("this node is not the leader: send the request to %s at %s", e.Leader.Node, e.Leader.APIAddress)
 }
 
-// outcomeError maps a Raft error to an outcome. Only the errors listed here occur before an entry can reach the
-// log, so any other error is an unknown outcome. For ErrEnqueueTimeout, this depends on BatchApplyCh being off.
+// outcomeError maps a Raft error to an outcome. Only the errors listed here occur before an entry can
+// reach the log, so any other error is an unknown outcome. ErrEnqueueTimeout is such an early error
+// only because Raft's BatchApplyCh option is off.
 func outcomeError(err error) error {
 	switch {
 	case errors.Is(err, raft.ErrNotLeader):

@@ -33,16 +33,18 @@ func (n *Node) Propose(ctx context.Context, cmd lease.Command) (applied Applied,
 	return applied, nil
 }
 
-// ProposeAsync queues commands consecutively, so that they usually share a log entry, and returns immediately. If
-// it returns an error, nothing was queued and answered is never called.
+// ProposeAsync queues commands consecutively, so that they usually share a log entry, and returns
+// immediately. If it returns an error, nothing was queued and the answered callback is never called.
 //
-// answered receives each command's outcome exactly once, as Propose would have returned it. Outcomes of consecutive
-// commands arrive together, with answers[0] belonging to cmds[first]. answered must not block. It is called from
-// other goroutines, or before ProposeAsync returns for commands that are rejected immediately.
+// The answered callback receives each command's outcome exactly once, as Propose would have returned
+// it. Outcomes of consecutive commands arrive together, and first is the index of the first of those
+// commands. The callback must not block. It is called from other goroutines, or before ProposeAsync
+// returns for commands that are rejected immediately.
 //
-// There is no deadline. To stop waiting, call giveUp. Commands that are still queued then fail with ErrNotApplied,
-// and commands already in an entry fail with ErrUnknown. Both errors wrap cause. An earlier outcome may still be
-// delivered after giveUp returns.
+// There is no deadline. To stop waiting, call the returned giveUp function. Commands that are still
+// queued then fail with ErrNotApplied, and commands already in an entry fail with ErrUnknown. Both
+// errors wrap the cause that was passed to giveUp. An earlier outcome may still be delivered after
+// giveUp returns.
 func (n *Node) ProposeAsync(cmds []lease.Command, answered func(first int, answers []Proposed)) (giveUp func(cause error), err error) {
 	e := n.current.Load()
 	if e == nil || n.stopping.Load() {
@@ -66,8 +68,8 @@ func (n *Node) ProposeAsync(cmds []lease.Command, answered func(first int, answe
 	return func(cause error) { e.proposer.giveUp(w, cause) }, nil
 }
 
-// failedProposals counts commands that failed with err and returns the error to give to their caller. It adds the
-// new leader, or the members that need an upgrade, to the error.
+// failedProposals counts failed commands in the metrics, and returns the error to give to their
+// caller. It adds the new leader, or the members that need an upgrade, to the error.
 func (n *Node) failedProposals(err error, count int) error {
 	if v, ok := errors.AsType[*VersionError](err); ok {
 		err = n.versionError(v.What, v.Needs)

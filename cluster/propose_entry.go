@@ -28,9 +28,9 @@ const entryOverhead = 256
 // maxCommandBytes is the space in an entry that is available for commands.
 const maxCommandBytes = fsm.MaxEntryBytes - entryOverhead
 
-// proposer batches commands into log entries during one epoch. It runs one goroutine for each entry that may be in
-// flight. That goroutine builds the entry, waits for it to commit and responds to the callers, which keeps
-// goroutine switches to a minimum.
+// proposer batches commands into log entries during one period of leadership. It runs one goroutine
+// for each entry that may be in flight. That goroutine builds the entry, waits for it to commit and
+// responds to the callers, which keeps goroutine switches to a minimum.
 type proposer struct {
 	epoch      fsm.Epoch
 	raft       applier
@@ -48,10 +48,11 @@ type proposer struct {
 	full       *atomic.Pointer[fullError]        // set while low disk space blocks commands that take seats
 	tracer     trace.Tracer                      // nil if tracing is off
 	applies    *applies                          // apply times of recent entries, recorded only when tracing is on
-	over       func()                            // called when an entry starts a new epoch in the same term; may be nil
+	over       func()                            // called when an entry starts a new period of leadership in the same term; may be nil
 
-	// making is a semaphore that is held while an entry is built and passed to Raft, which keeps entries in queue
-	// order. It is a channel instead of a mutex because Raft may block for a long time.
+	// making is a semaphore that is held while an entry is built and passed to Raft, which keeps entries
+	// in queue order. The semaphore is a channel instead of a mutex because Raft may block for a long
+	// time.
 	making chan struct{}
 
 	mu    sync.Mutex // guards clock and updates to minLatency
@@ -61,7 +62,7 @@ type proposer struct {
 // progress holds the counters that the watchdog monitors.
 type progress struct {
 	inFlight     atomic.Int64  // entries passed to Raft that have no outcome yet
-	committed    atomic.Uint64 // entries of this epoch that were applied
+	committed    atomic.Uint64 // entries of this leader that were applied
 	transferring atomic.Uint64 // entries refused because of a leadership transfer
 }
 
@@ -184,8 +185,8 @@ func (p *proposer) answer(batch []*call, out fsm.Outcome, err error) {
 	p.queue.endEntry(len(batch))
 }
 
-// outcomeOf waits for the future and returns the outcome of its entry. It can block indefinitely, so any wait for a
-// goroutine that calls it must have a deadline.
+// outcomeOf waits for the future and returns the outcome of its entry. outcomeOf can block
+// indefinitely, so any wait for a goroutine that calls it must have a deadline.
 func outcomeOf(f raft.ApplyFuture) (fsm.Outcome, error) {
 	if err := f.Error(); err != nil {
 		return fsm.Outcome{}, outcomeError(err)

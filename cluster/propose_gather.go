@@ -7,8 +7,8 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// A log entry costs every node about as much as 30 commands, so commands are delayed briefly to form larger
-// batches.
+// A log entry has an overhead on every node equal to about 30 commands, so commands are delayed
+// briefly to form larger batches.
 const (
 	// maxGather is how long a heartbeat may wait for other commands. The delay is safe because a client measures
 	// its lease from when it sent the heartbeat, and the shortest TTL is one second.
@@ -19,9 +19,9 @@ const (
 	// Heartbeats are delayed only if at least gatherThreshold of them arrived within the last maxGather. With
 	// fewer, batching saves little.
 	gatherThreshold = 4
-	// With at least regroupThreshold concurrent calls, commands other than heartbeats wait up to maxRegroupDelay
-	// after an entry completes. The callers of that entry are about to send their next commands, which can then
-	// share one entry.
+	// If at least regroupThreshold calls are concurrent, commands other than heartbeats are delayed by up
+	// to maxRegroupDelay after an entry completes. The callers of the completed entry are about to send
+	// their next commands, which can then share one entry.
 	maxRegroupDelay  = 2 * time.Millisecond
 	regroupThreshold = 16
 	// concurrencyWindow is the period over which peak concurrency is measured. A peak is remembered for up to two
@@ -47,7 +47,8 @@ type batching struct {
 	next   int
 	urgent time.Time // arrival time of the oldest queued call that is not a heartbeat
 	over   time.Time // when the last entry completed
-	// most is the peak concurrency in the window that began at since. before is the peak in the previous window.
+	// most is the peak concurrency in the window that began at the time in the since field. The before
+	// field is the peak in the previous window.
 	most, before int
 	since        time.Time
 }
@@ -75,17 +76,18 @@ func (g *batching) recordConcurrency(now time.Time, calls int) {
 // size returns the recent peak number of concurrent calls.
 func (g *batching) size() int { return max(g.most, g.before) }
 
-// recordEntry records that a new entry contains taken calls. If that is well below the recent peak concurrency, it
-// lowers the peak. Otherwise, after a burst, every single call would wait for others that never arrive.
+// recordEntry records how many calls a new entry contains. If that number is well below the recent
+// peak concurrency, the peak is lowered. Otherwise, after a burst, every single call would wait for
+// others that never arrive.
 func (g *batching) recordEntry(taken, inFlight int) {
 	if concurrency := g.size(); inFlight == 0 && concurrency >= regroupThreshold && 8*taken < 7*concurrency {
 		g.most, g.before = taken, 0
 	}
 }
 
-// wait returns how much longer the queued calls should wait. urgent is the number of them that are not heartbeats.
-// If no entry is in flight and nearly all recent callers are already queued, no more calls are expected and wait
-// returns 0.
+// wait returns how much longer the queued calls should wait. The urgent argument counts the queued
+// calls that are not heartbeats. If no entry is in flight and nearly all recent callers are already
+// queued, no more calls are expected and wait returns 0.
 func (g *batching) wait(now time.Time, waiting, urgent, inFlight int) time.Duration {
 	concurrency := g.size()
 	if inFlight == 0 && 8*waiting >= 7*concurrency {
@@ -111,10 +113,10 @@ func (g *batching) wait(now time.Time, waiting, urgent, inFlight int) time.Durat
 // windows.
 const minLatencyWindow = 5 * time.Second
 
-// minLatency tracks the lowest commit latency among recent entries. That approximates the network and disk latency
-// regardless of load, because a busy CPU delays many entries but not every one of thousands. BBR estimates
-// round-trip time in the same way (Cardwell et al., "BBR: Congestion-Based Congestion Control", 2016). Only get may
-// be called concurrently with other methods.
+// minLatency tracks the lowest commit latency among recent entries. The minimum approximates the
+// network and disk latency regardless of load, because a busy CPU delays many entries but not every
+// one of thousands. BBR estimates round-trip time in the same way (Cardwell et al., "BBR:
+// Congestion-Based Congestion Control", 2016). Only get may be called concurrently with other methods.
 type minLatency struct {
 	since         time.Time
 	least, before time.Duration // minimums of the current and the previous window; 0 if it had no entry

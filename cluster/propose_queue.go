@@ -124,8 +124,8 @@ func (q *queue) yieldToCallers() {
 	}
 }
 
-// await blocks until the queue is signaled, ctx is done, or wait has elapsed. If wait is not positive, there is no
-// timeout.
+// await blocks until the queue is signaled, ctx is done, or the timeout passes. If the wait argument
+// is not positive, there is no timeout.
 func (q *queue) await(ctx context.Context, timer *time.Timer, wait time.Duration) {
 	var late <-chan time.Time
 	if wait > 0 {
@@ -139,9 +139,10 @@ func (q *queue) await(ctx context.Context, timer *time.Timer, wait time.Duration
 	}
 }
 
-// take removes and returns the calls for the next entry, and the number of calls left. If no entry is due, it
-// returns the delay instead. A second concurrent entry must have at least as many calls as are already in flight.
-// Each entry costs every node a write and an fsync, so a small entry next to a large one only slows both down.
+// take removes and returns the calls for the next entry, and the number of calls left. If no entry is
+// due, it returns the delay instead. While an entry is in flight, another one is built only if it
+// would hold at least as many calls as are already in flight. Each entry costs every node a write and
+// an fsync, so a small entry next to a large one only slows both down.
 func (q *queue) take() (batch []*call, left int, wait time.Duration) {
 	q.mu.Lock()
 	defer q.mu.Unlock()

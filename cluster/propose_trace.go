@@ -22,7 +22,8 @@ type traced struct {
 	queued time.Time
 }
 
-// emitSpans creates the spans for the traced commands of an entry that was passed to Raft at start.
+// emitSpans creates the spans for the traced commands of an entry. The start argument is when the
+// entry was passed to Raft.
 func (p *proposer) emitSpans(batch []*call, start time.Time, bytes int, out fsm.Outcome, err error) {
 	end := time.Now()
 	for _, c := range batch {

@@ -16,9 +16,9 @@ import (
 // verifyRetry is the delay between leadership checks within one round.
 const verifyRetry = 2 * time.Millisecond
 
-// Read performs a linearizable read. It calls fn once with the replicated state, and returns a nil error if that
-// state included every write that any node acknowledged before the call. After an error, fn may have run, but its
-// results must be discarded. fn must not retain the Book.
+// Read performs a linearizable read. It calls fn once with the replicated state. A nil error means
+// that the state included every write that any node acknowledged before the call. After an error, fn
+// may have run, but its results must be discarded. fn must not retain the Book.
 func (n *Node) Read(ctx context.Context, fn func(*lease.Book)) (fsm.Status, error) {
 	e := n.current.Load()
 	if e == nil || n.stopping.Load() {
@@ -49,11 +49,11 @@ type leaderChecker interface {
 	CurrentTerm() uint64
 }
 
-// verifier lets the concurrent readers of one epoch share leadership checks. A check must start after the read that
-// it confirms, so a reader that arrives during a check waits for the next one.
+// verifier lets concurrent readers share leadership checks. A check must start after the read that it
+// confirms, so a reader that arrives during a check waits for the next one.
 type verifier struct {
 	term      uint64
-	ctx       context.Context // the epoch's context
+	ctx       context.Context // canceled when leadership ends
 	raft      leaderChecker
 	mark      func() uint64
 	confirmed func(mark uint64) bool
@@ -71,8 +71,9 @@ type round struct {
 	err  error
 }
 
-// verify returns nil if this node was still the epoch's leader at some point after the call began. It returns
-// errEpochOver if leadership was lost, and an error that wraps ErrUnknown if the check did not complete.
+// verify returns nil if this node was still the leader, without interruption, at some point after the
+// call began. It returns errEpochOver if leadership was lost, and an error that wraps ErrUnknown if
+// the check did not complete.
 func (v *verifier) verify(ctx context.Context) error {
 	v.mu.Lock()
 	if v.next == nil {
@@ -112,9 +113,9 @@ func (v *verifier) run() {
 	}
 }
 
-// check performs one round. Raft's VerifyLeader alone is not sufficient (see votersSince), so check repeats it
-// until a quorum has responded to requests sent after the round began, or until Raft reports that this node is not
-// the leader.
+// check performs one round. Raft's VerifyLeader alone is not sufficient (see votersSince), so check
+// repeats the call until a quorum has responded to requests sent after the round began. The loop also
+// ends if Raft reports that this node is not the leader.
 func (v *verifier) check() error {
 	mark := v.mark()
 	for {
@@ -141,9 +142,11 @@ func (v *verifier) check() error {
 	}
 }
 
-// votersSince reports whether a quorum of voters, including this node, has responded to a request that was sent in
-// term after mark. Raft's VerifyLeader is weaker: it also counts non-voters, and responses to requests sent before
-// the check began. After a process pause, such responses may predate a new leader's writes.
+// votersSince reports whether a quorum of voters, including this node, has responded to a recent
+// request. A request is recent if it was sent in the given term and after the point that the mark
+// argument identifies. Raft's VerifyLeader is weaker: it also counts non-voters, and responses to
+// requests sent before the check began. After a process pause, such responses may predate a new
+// leader's writes.
 func (n *Node) votersSince(term, mark uint64) bool {
 	voters, yes := 0, 0
 	for _, s := range n.configuration().Servers {

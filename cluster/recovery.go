@@ -13,8 +13,8 @@ import (
 	"github.com/seatkeeper/seatkeeper/fsm"
 )
 
-// recoveryIndexJump is added to the log index during a recovery. It puts the index above any entry that the lost
-// nodes could have written, so their logs can never appear to match.
+// recoveryIndexJump is added to the log index during a recovery. The jump puts the index above any
+// entry that the lost nodes could have written, so their logs can never appear to match.
 const recoveryIndexJump = 1 << 32
 
 // RecoverOptions are the options of OpenRecovery.
@@ -65,9 +65,9 @@ type RecoveredMember struct {
 // Recovery is a prepared recovery from quorum loss, performed on the data directory of a stopped node. The node
 // becomes the only voter, and the cluster continues from that node's state.
 //
-// Raft's own RecoverCluster keeps the server ID and the log index. If the old nodes came back, they could become
-// leader and overwrite the recovered node, or join with logs that only appear to match. Recovery prevents that by
-// giving the node a new server ID and a much higher log index.
+// Raft's own RecoverCluster keeps the server ID and the log index. If the old nodes came back, they
+// could become leader and overwrite the recovered node, or join with logs that only appear to match.
+// Recovery prevents both problems by giving the node a new server ID and a much higher log index.
 type Recovery struct {
 	Plan RecoveryPlan
 	opts RecoverOptions

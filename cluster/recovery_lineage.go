@@ -15,8 +15,9 @@ import (
 )
 
 const (
-	// searchTimeout limits two searches: for a recovered cluster before a node with data starts, and for a
-	// surviving quorum before a recovery. It equals gossip's timeout for an unresponsive address.
+	// searchTimeout limits how long a node searches for other nodes. A node with data searches for a
+	// recovered cluster before it starts, and a recovery first searches for a surviving quorum. It equals
+	// gossip's timeout for an unresponsive address.
 	searchTimeout = 2 * time.Second
 	// formerInterval is how often a recovered node announces the recovery to the former members.
 	formerInterval = time.Second
@@ -31,9 +32,9 @@ func (n *Node) origin() storage.Origin {
 	return n.storedOrigin
 }
 
-// outdated returns the reason why self must never serve again, or "". A node is outdated if another node shows that
-// the cluster was recovered without it, or was replaced by a restore from a backup. Outdated nodes could otherwise
-// form a second cluster together.
+// outdated returns the reason why this node must never serve again, or "". A node is outdated if
+// another node shows that the cluster was recovered without it, or was replaced by a restore from a
+// backup. Outdated nodes could otherwise form a second cluster together.
 func outdated(self Member, others ...transport.Answer) string {
 	for _, a := range others {
 		if self.ClusterID != "" && a.ClusterID == self.ClusterID && a.Recoveries > self.Recoveries && !a.KnowsAsker {
@@ -43,9 +44,10 @@ func outdated(self Member, others ...transport.Answer) string {
 	return ""
 }
 
-// askRecovered asks each node that gossips a higher recovery count whether it counts self as a member. If it does,
-// self is not outdated and only needs to catch up. That happens when a cluster restores another cluster's backup
-// and then its own again. A node that does not respond is treated as not knowing self.
+// askRecovered queries each node that reports more recoveries than this node knows of. If such a node
+// still counts this node as a member, this node is not outdated and only needs to catch up. That case
+// arises when a cluster restores another cluster's backup and then its own again. A node that does not
+// respond is treated as not knowing this node.
 func askRecovered(ctx context.Context, ask asker, self Member, members []Member) (answers []transport.Answer) {
 	for _, m := range members {
 		if outdated(self, shortAnswer(m, false)) == "" {

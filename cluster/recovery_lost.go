@@ -13,9 +13,9 @@ import (
 	"github.com/seatkeeper/seatkeeper/cluster/transport"
 )
 
-// A recovery permanently shuts down the old cluster, so that cluster must really have lost its quorum. The recover
-// command checks this. The recovered node checks again at its first start, because the other nodes may have come
-// back in between.
+// A recovery permanently shuts down the old cluster, so that cluster must really have lost its quorum.
+// The recover command checks that the quorum is lost. The recovered node checks again at its first
+// start, because the other nodes may have come back in between.
 
 // presence describes what was found at a server's Raft address.
 type presence struct {
@@ -23,8 +23,8 @@ type presence struct {
 	connects         bool
 }
 
-// isOf reports whether the responder is the server ID or another server of the same cluster. Nodes of the first
-// release report only their server ID.
+// isOf reports whether the responder is the server with the given ID, or another server of the same
+// cluster. Nodes of the first release report only their server ID.
 func (p presence) isOf(id, clusterID string) bool {
 	return p.ID != "" && (p.ID == id || p.ClusterID == clusterID)
 }
@@ -53,9 +53,10 @@ func recoveredSince(before Member, found []presence) string {
 	return outdated(before, answers...)
 }
 
-// checkFirstStart invalidates a recovered node that has never served if the old cluster has regained its quorum, or
-// if another node has recovered it. That is safe because this node has not granted any seats. Merely waiting would
-// be unsafe, because this node would take over the next time the others are down.
+// checkFirstStart checks a recovered node that has never served. It invalidates the node if the old
+// cluster has regained its quorum, or if another node has recovered that cluster. Invalidating is safe
+// because this node has not granted any seats. Merely waiting would be unsafe, because this node would
+// take over the next time the others are down.
 func checkFirstStart(cfg Config, id string, found storage.Origin) error {
 	voters, err := storage.LostVoters(cfg.DataDir)
 	if err != nil || len(voters) == 0 {

@@ -17,13 +17,14 @@ const snapshotCheckInterval = time.Second
 // limit on entries alone would allow hundreds of megabytes, all of which are read at every start.
 const maxTrailing = 64 << 20
 
-// snapshotBySize triggers a snapshot when the log written since the last one exceeds both SnapshotBytes and the
-// size of that snapshot. Raft itself only counts entries, which hold up to 512 commands each, so a replay could
-// otherwise take very long. The second condition keeps snapshots from more than doubling the bytes written. Each
-// node raises its threshold by a random 0 to 50%, so that the nodes do not all take snapshots at once.
+// snapshotBySize triggers a snapshot when the log written since the last one exceeds both
+// SnapshotBytes and the size of that snapshot. Raft itself only counts entries, which hold up to 512
+// commands each, so a replay could otherwise take very long. Comparing with the snapshot's size keeps
+// snapshots from more than doubling the bytes written. Each node raises its threshold by a random 0 to
+// 50%, so that the nodes do not all take snapshots at once.
 //
-// A change of lineage triggers a snapshot immediately. At its next start, the node needs its lineage to check
-// whether the cluster was recovered without it.
+// A recovery or restore that changes the cluster's lineage ID triggers a snapshot immediately. At its
+// next start, the node needs that ID to check whether the cluster was recovered without it.
 func (n *Node) snapshotBySize(ctx context.Context, snapshots raft.SnapshotStore) {
 	ticker := time.NewTicker(snapshotCheckInterval)
 	defer ticker.Stop()
@@ -72,7 +73,7 @@ func newestSnapshot(snapshots raft.SnapshotStore) raft.SnapshotMeta {
 // growth measures the entries applied since the last snapshot.
 type growth struct {
 	from, to    uint64 // indexes
-	had, bytes  int64  // log bytes not yet in a snapshot, at the indexes from and to
+	had, bytes  int64  // log bytes not yet in a snapshot, at those two indexes
 	trailingSet bool   // keepTrailing was called halfway to Raft's snapshot threshold
 }
 
@@ -91,10 +92,10 @@ func (g *growth) entriesIn(bytes int64) uint64 {
 	return uint64(float64(bytes) * float64(g.entries()) / float64(max(1, g.bytes-g.had)))
 }
 
-// keepTrailing sets how many entries Raft keeps after the next snapshot: TrailingLogs, or as many bytes as the
-// state has if that is more. While a snapshot is sent over a slow link, the leader takes newer ones. The entries
-// that follow the sent snapshot must still exist when it arrives, or the follower would need one snapshot after
-// another.
+// keepTrailing sets how many entries Raft keeps after the next snapshot. The number is at least
+// TrailingLogs, and large enough for the kept log to be as large as the state. While a snapshot is
+// sent over a slow link, the leader takes newer ones. The entries that follow the sent snapshot must
+// still exist when it arrives, or the follower would need one snapshot after another.
 func (n *Node) keepTrailing(log growth, state int64) {
 	if log.entries() == 0 {
 		return

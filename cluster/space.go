@@ -21,15 +21,16 @@ const (
 	MinLowMiB = 16
 	// MaxLowMiB is larger than any disk. With this value, only the percentage matters.
 	MaxLowMiB = 1 << 30
-	// reserveFraction is the fraction of the low-space thresholds that is reserved for heartbeats and check-ins.
+	// reserveFraction sets the reserve: the last part of the free space, which only heartbeats and
+	// check-ins may use. It is a fraction of the low-space thresholds.
 	reserveFraction = 0.25
 	// spaceHysteresis is the factor by which free space must exceed a threshold to clear the alarm. It prevents
 	// flapping.
 	spaceHysteresis = 1.2
 	// spaceInterval is how often free space is checked.
 	spaceInterval = time.Second
-	// spaceTransferInterval is the minimum time between leadership transfers caused by low disk space. It lets all
-	// nodes learn how full the other disks are, so that leadership does not bounce back.
+	// spaceTransferInterval is the minimum time between leadership transfers caused by low disk space. The
+	// pause lets all nodes learn how full the other disks are, so that leadership does not bounce back.
 	spaceTransferInterval = 30 * time.Second
 	// spaceToStart is the free space that a node needs to start. A 512 KiB entry is written to disk several times,
 	// so a node with less space would fail at its first write.
@@ -49,8 +50,8 @@ const (
 	full                // below reserveFraction of LowSpace
 )
 
-// classify returns how full a disk is. The level drops below the previous level, was, only when free space exceeds
-// the threshold by the factor spaceHysteresis.
+// classify returns how full a disk is. The was argument is the previous level. The result is lower
+// than that only if free space exceeds the threshold by the factor spaceHysteresis.
 func (l LowSpace) classify(was fullness, free, total uint64) fullness {
 	below := func(level fullness, part float64) bool {
 		if was >= level {

@@ -31,8 +31,8 @@ func Start(cfg Config) (*Node, error) {
 	return n, nil
 }
 
-// assemble opens a node's dependencies in order and starts the node. It adds everything that it opens to opened,
-// even if it fails.
+// assemble opens a node's dependencies in order and starts the node. Everything that assemble opens is
+// added to the given cleanup list, even after a failure.
 func assemble(cfg Config, opened *closers) (*Node, error) {
 	dir, err := storage.Open(cfg.DataDir, cfg.Name, cfg.Logger)
 	if err != nil {

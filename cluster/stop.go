@@ -20,7 +20,8 @@ const (
 	// drainTimeout limits the wait for entries in flight. Without a quorum, Raft fails them within its leader lease
 	// timeout.
 	drainTimeout = time.Second
-	// leaveTimeout limits the gossip leave announcement. The other nodes detect the departure even without it.
+	// leaveTimeout limits the gossip leave announcement. The other nodes detect the departure even without
+	// the announcement.
 	leaveTimeout = time.Second
 	// stopTimeout limits the wait for Raft to stop, which takes longer only if a disk is hung.
 	stopTimeout = 5 * time.Second
@@ -73,9 +74,9 @@ func (n *Node) shutdown(ctx context.Context) error {
 	return n.closeAll()
 }
 
-// endTasks waits for the node's background tasks. After a failed write, Raft's main loop has exited, and a task
-// that has just called Raft would block forever. In that case endTasks stops Raft to release the task, and returns
-// the shutdown future. Otherwise it returns nil.
+// endTasks waits for the node's background tasks. After a failed write, Raft's main loop has exited,
+// and a task that has just called Raft would block forever. In that case endTasks stops Raft to
+// release the task, and returns the shutdown future. If no task is blocked, endTasks returns nil.
 func (n *Node) endTasks() (stop raft.Future) {
 	ended := make(chan struct{})
 	go func() {

@@ -14,9 +14,10 @@ import (
 // tokensInterval is how often a node checks whether the access tokens have changed.
 const tokensInterval = time.Second
 
-// Access returns the access tokens known to this node (see fsm.FSM.Access). Raft applies the log only once there is
-// a leader, so until the node has caught up, Access returns the tokens saved in the data directory. Without them, a
-// node that starts without a quorum would either skip authentication or lock the operator out.
+// Access returns the access tokens known to this node (see fsm.FSM.Access). Raft applies the log only
+// once there is a leader, so until the node has caught up, Access returns the tokens saved in the data
+// directory. Without the saved tokens, a node that starts without a quorum would either skip
+// authentication or lock the operator out.
 func (n *Node) Access() (*access.Table, lease.Calendar) {
 	if g := n.savedTokens.Load(); g != nil {
 		if n.fsm.Status().AppliedIndex < g.Index {

@@ -70,8 +70,9 @@ func (n *Node) watchVersions(ctx context.Context) {
 	}
 }
 
-// raiseVersion commits the highest log version that all members have just reported. A member with an older build
-// that is downgraded or added at the same moment exits when it reaches the entry.
+// raiseVersion commits the highest log version that all members have just reported. A member may be
+// downgraded or added with an older build at the same moment. Such a member exits when it reaches the
+// entry.
 func (n *Node) raiseVersion(ctx context.Context, e *epoch, at uint32, reports []report) {
 	raise := fsm.RaiseVersion{Version: n.fsm.Understands()}
 	for _, r := range reports {
@@ -93,7 +94,8 @@ func (n *Node) raiseVersion(ctx context.Context, e *epoch, at uint32, reports []
 	n.log.Info("raised the log version, which all members now support", "from", at, "to", raise.Version)
 }
 
-// membersBehind describes each member that prevents the log version from reaching need.
+// membersBehind describes each member that prevents the log version from reaching the
+// needed version.
 func (n *Node) membersBehind(need uint32) (out []string) {
 	reports := n.buildReports.Load()
 	if reports == nil {
@@ -147,8 +149,8 @@ func (n *Node) versionAlarms() (out []string) {
 	return out
 }
 
-// withoutTooOld filters out the changes that would add a server that does not support the cluster's log version,
-// and raises an alarm for each such server.
+// withoutTooOld drops each membership change that would add a server whose build does not support the
+// cluster's log version. It raises an alarm for each such server.
 func (n *Node) withoutTooOld(ctx context.Context, changes []memberChange) (out []memberChange) {
 	at := n.fsm.LogVersion()
 	var refused []string
@@ -174,9 +176,9 @@ func (n *Node) withoutTooOld(ctx context.Context, changes []memberChange) (out [
 	return out
 }
 
-// failIfTooOld stops this node if a query shows that its cluster, or the cluster that it is joining, uses a log
-// version that this build does not support. Otherwise the node would fail later, at the first entry that it cannot
-// read.
+// failIfTooOld stops this node if a query shows that the cluster uses a log version that this build
+// does not support. The check also applies to a cluster that the node is joining. Otherwise the node
+// would fail later, at the first entry that it cannot read.
 func (n *Node) failIfTooOld(q transport.Question) {
 	own := n.fsm.Status().ClusterID
 	if q.LogVersion > n.fsm.Understands() && (own == "" || own == q.ClusterID) {
@@ -208,7 +210,7 @@ func (n *Node) raiseVersionNow(ctx context.Context, e *epoch) {
 // makeClusterKey generates the cluster key as soon as the log version supports it. The key is not generated on
 // first use, because backups taken before then would not contain it.
 func (n *Node) makeClusterKey(ctx context.Context, e *epoch) {
-	if n.asker == nil || !n.fsm.NeedsClusterKey() { // skipped without an asker, so that simulations stay deterministic
+	if n.asker == nil || !n.fsm.NeedsClusterKey() { // skipped if the transport cannot query members, so that simulations stay deterministic
 		return
 	}
 	var cmd lease.SetClusterKey

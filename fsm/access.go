@@ -10,9 +10,9 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease/access"
 )
 
-// CreateToken adds an access token. First marks the initial admin token, which enables authentication. Reset
-// marks an admin token that replaces lost ones. The command contains only the token's digest. The FSM handles
-// it without passing it to the ledger.
+// CreateToken adds an access token. The First field marks the initial admin token, which enables
+// authentication. The Reset field marks an admin token that replaces lost ones. The command contains
+// only the token's digest. The FSM handles this command without passing it to the ledger.
 type CreateToken struct {
 	lease.Foreign
 	Token        access.Token

@@ -10,9 +10,9 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// This file defines the audit log, which describes applied entries as one JSON object per line. It is meant for
-// people and for independent checkers that share no code with this package. 64-bit numbers are encoded as
-// strings. The audit log contains neither session secrets nor their digests.
+// This file defines the audit log, which describes applied entries as one JSON object per line. The
+// log is meant for people and for independent checkers that share no code with this package. 64-bit
+// numbers are encoded as strings. The audit log contains neither session secrets nor their digests.
 
 // AuditEntry is one applied entry.
 type AuditEntry struct {
@@ -22,7 +22,8 @@ type AuditEntry struct {
 	NowNS      int64 `json:"now_ns,string"`
 	StampNS    int64 `json:"stamp_ns,string"`
 	CalendarMS int64 `json:"calendar_ms,string"`
-	// Epoch is the epoch in which the entry was proposed. For a Lead entry, it is the epoch that the entry starts.
+	// Epoch is the period of leadership in which the entry was proposed. For a new leader's first entry
+	// (Lead), it is the period that the entry starts.
 	Epoch uint64 `json:"epoch,string"`
 	Stale bool   `json:"stale"`
 	Hash  string `json:"hash"`
@@ -33,7 +34,7 @@ type AuditEntry struct {
 	Commands  []AuditCommand `json:"commands"`
 }
 
-// AuditLead is the content of a Lead entry.
+// AuditLead is the content of a new leader's first entry.
 type AuditLead struct {
 	Node       string `json:"node"`
 	APIAddress string `json:"api_address"`
@@ -41,7 +42,8 @@ type AuditLead struct {
 	Version    string `json:"version"`
 }
 
-// AuditCommand is one command and its result. Commands in a stale entry have no results.
+// AuditCommand is one command and its result. The commands in an entry from a deposed
+// leader have no results.
 type AuditCommand struct {
 	Kind        string          `json:"kind"`
 	Tenant      string          `json:"tenant,omitempty"`
@@ -79,8 +81,9 @@ type AuditCommand struct {
 	LogVersion uint32 `json:"log_version,omitempty"`
 	// Policy is the policy that an apply_policy command applied.
 	Policy *AuditPolicy `json:"policy,omitempty"`
-	// Events lists, in order, all changes that the command made to leases and queue entries. It is set only if Result
-	// does not show them all, for example when the command also reclaimed seats or granted them to a waiter.
+	// Events lists, in order, all changes that the command made to leases and queue entries. The list is
+	// set only if Result does not show them all, for example when the command also reclaimed seats or
+	// granted them to a waiter.
 	Events []AuditEvent `json:"events,omitempty"`
 }
 
@@ -95,8 +98,8 @@ type AuditRestore struct {
 	Size      uint64 `json:"size,string"`
 }
 
-// AuditRenewal is one session of a renew_many command and its result. In a stale entry, only Session and
-// Incarnation are set.
+// AuditRenewal is one session of a renew_many command and its result. In an entry from a deposed
+// leader, only Session and Incarnation are set.
 type AuditRenewal struct {
 	Session     string `json:"session"`
 	Incarnation uint64 `json:"incarnation,string,omitempty"`
@@ -189,7 +192,8 @@ type AuditReleased struct {
 	Reason  string `json:"reason"`
 }
 
-// AuditSnapshot describes the whole state. It replaces earlier entries that are no longer in the log.
+// AuditSnapshot describes the whole state. The description stands in for earlier entries that are no
+// longer in the log.
 type AuditSnapshot struct {
 	Index      uint64         `json:"index,string"`
 	Term       uint64         `json:"term,string"`

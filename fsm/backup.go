@@ -149,7 +149,8 @@ func readBackup(r io.Reader, understands uint32, state func(io.Reader, *Backup) 
 	return b, nil
 }
 
-// readBackupHeader reads the header into b. The result foreign is true if the file is not a backup.
+// readBackupHeader reads the header into the given Backup. The result foreign is true if the file
+// is not a backup.
 func readBackupHeader(in io.Reader, b *Backup, understands uint32) (foreign bool, err error) {
 	head := make([]byte, len(backupMagic)+4)
 	if _, err := io.ReadFull(in, head); err != nil || string(head[:len(backupMagic)]) != backupMagic {
@@ -195,7 +196,8 @@ func (s *checksumReader) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// sum verifies the trailing checksum. It returns ErrDamaged on a mismatch, and the earlier error err otherwise.
+// sum verifies the trailing checksum. It returns ErrDamaged on a mismatch, and otherwise the earlier
+// error that the caller passed in.
 func (s *checksumReader) sum(err error) (sum [32]byte, _ error) {
 	if _, rerr := io.ReadFull(s.r, sum[:]); rerr != nil || string(s.h.Sum(nil)) != string(sum[:]) {
 		return sum, ErrDamaged

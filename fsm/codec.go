@@ -16,8 +16,8 @@ import (
 
 // Limits of one log entry.
 const (
-	// MaxBatch is the maximum number of commands in one entry. It is large enough for all waiting commands to
-	// share one fsync, and small enough for an entry to be applied quickly.
+	// MaxBatch is the maximum number of commands in one entry. The limit is large enough for all waiting
+	// commands to share one fsync, and small enough for an entry to be applied quickly.
 	MaxBatch = 512
 	// MaxEntryBytes limits an entry to a size that Raft's transport and log stores handle well.
 	MaxEntryBytes = 512 << 10
@@ -37,18 +37,19 @@ var CRCTable = crc32.MakeTable(crc32.Castagnoli)
 // ErrCorrupt is wrapped by decoding errors. It means that the entry differs from the one that was proposed.
 var ErrCorrupt = errors.New("corrupt log entry")
 
-// Lead is the content of the entry that starts an epoch.
+// Lead is the content of the entry with which a new leader announces itself.
 type Lead struct{ Node, APIAddress, ClusterID, Version string }
 
-// EncodeLead encodes the log entry that starts an epoch. cal is the new leader's wall-clock time.
+// EncodeLead encodes the log entry with which a new leader announces itself. The cal argument is
+// the new leader's wall-clock time.
 func EncodeLead(l Lead, cal lease.Calendar) ([]byte, error) {
 	return seal(&logv1.Entry{Calendar: int64(cal), Lead: &logv1.Lead{
 		Node: l.Node, ApiAddress: l.APIAddress, ClusterId: l.ClusterID, Version: l.Version,
 	}})
 }
 
-// EncodeBatch encodes up to MaxBatch commands as one log entry. The entry carries the cluster time and the
-// proposer's wall-clock time, and is valid only in the given epoch.
+// EncodeBatch encodes up to MaxBatch commands as one log entry. The entry carries the cluster time and
+// the proposer's wall-clock time, and is valid only in the given period of leadership (epoch).
 func EncodeBatch(epoch uint64, stamp lease.Time, cal lease.Calendar, cmds []lease.Command) ([]byte, error) {
 	if len(cmds) > MaxBatch {
 		return nil, fmt.Errorf("%d commands exceed the limit of %d per log entry", len(cmds), MaxBatch)
@@ -104,7 +105,7 @@ func fromRef(r *logv1.Ref) lease.Ref {
 	return lease.Ref{ID: lease.ID(r.GetId()), Token: lease.Token(r.GetToken())}
 }
 
-// toRefs appends rs to an empty list, reusing its capacity.
+// toRefs appends lease references to an empty list, reusing its capacity.
 func toRefs(list []*logv1.Ref, rs []lease.Ref) []*logv1.Ref {
 	list = slices.Grow(list, len(rs))
 	for _, r := range rs {
@@ -144,7 +145,8 @@ func toPrincipal(p lease.Principal) *logv1.Principal {
 	return x
 }
 
-// FillPrincipal copies p into the protobuf message that log entries, snapshots and the history use.
+// FillPrincipal copies a principal into the protobuf message that log entries, snapshots and the
+// history use.
 func FillPrincipal(x *logv1.Principal, p lease.Principal) {
 	x.User, x.Host, x.Ip, x.Display, x.VendorDefined, x.Project = p.User, p.Host, p.IP, p.Display, p.VendorDefined, p.Project
 }
@@ -249,8 +251,8 @@ type renewBuffers struct {
 	places []lease.SessionAt
 }
 
-// commandIn is like fromCommand but stores the sessions of a batch renewal in buffers. The result is valid only
-// until the next call with the same buffers.
+// commandIn is like fromCommand but stores the sessions of a batch renewal in reusable buffers. The
+// result is valid only until the next call with the same buffers.
 func commandIn(buffers *renewBuffers, pb *logv1.Command) lease.Command {
 	switch k := pb.GetKind().(type) {
 	case *logv1.Command_Checkout:

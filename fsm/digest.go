@@ -10,8 +10,9 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// maxDigests is how many past state hashes are kept. Nodes compare hashes that are half a second old, which is
-// about a thousand entries at full load. A healthy follower lags by at most as many again.
+// maxDigests is how many past state hashes are kept. Nodes compare hashes that are half a second old,
+// which is about a thousand entries at full load. A healthy follower lags by at most another thousand
+// entries.
 const maxDigests = 4096
 
 // Digest is the state hash after one entry.
@@ -35,7 +36,8 @@ func (d *digests) add(x Digest) {
 	d.next = (d.next + 1) % maxDigests
 }
 
-// upTo returns the newest digest at or before index. If all digests are newer, it returns the oldest.
+// upTo returns the newest state hash at or before a log index. If all hashes are newer, it returns
+// the oldest.
 func (d *digests) upTo(index uint64) Digest {
 	at := func(i int) Digest { return d.kept[(d.next+i)%len(d.kept)] }
 	after := sort.Search(len(d.kept), func(i int) bool { return at(i).Index > index })
@@ -51,8 +53,8 @@ func (f *FSM) Digest(upTo uint64) Digest {
 	return f.digests.upTo(upTo)
 }
 
-// maxHashBuffer is the size of the largest hash buffer that is kept for reuse. It is more than twice the size
-// needed for an entry full of renewals.
+// maxHashBuffer is the size of the largest hash buffer that is kept for reuse. The limit is more than
+// twice the size needed for an entry full of renewals.
 const maxHashBuffer = 256 << 10
 
 // extendHash adds an entry and its results to the state hash. Including the results detects replicas that
@@ -78,7 +80,8 @@ func (f *FSM) extendHash(l *raft.Log, replies []lease.Reply, events []lease.Even
 	}
 }
 
-// widerHashVersion is the log version from which the state hash includes appendSideEffects.
+// widerHashVersion is the log version from which the state hash includes events and
+// bookings; see appendSideEffects.
 const widerHashVersion = 5
 
 // appendSideEffects encodes the changes that an entry's replies do not show: its events, such as grants from

@@ -24,8 +24,8 @@ type message interface {
 	MarshalToSizedBufferVTStrict(buf []byte) (int, error)
 }
 
-// appendMessage appends a message of size bytes to buf. Its strings must be valid UTF-8, which holds for
-// strings that the API has validated or that come from the ledger.
+// appendMessage appends a message of the given size to a buffer. The message's strings must be valid
+// UTF-8. Strings that the API has validated or that come from the ledger always are.
 func appendMessage(buf []byte, m message, size int) ([]byte, error) {
 	buf = slices.Grow(buf, size)[:len(buf)+size]
 	_, err := m.MarshalToSizedBufferVTStrict(buf[len(buf)-size:])
@@ -85,7 +85,8 @@ func JoinBatch(epoch uint64, stamp lease.Time, cal lease.Calendar, cmds []Encode
 	return finish(buf)
 }
 
-// finish writes the version and checksum into the space reserved at the start of buf.
+// finish writes the version and checksum into the space reserved at the start of an
+// encoded entry.
 func finish(buf []byte) ([]byte, error) {
 	if len(buf) > MaxEntryBytes {
 		return nil, fmt.Errorf("a log entry of %d bytes exceeds the limit of %d", len(buf), MaxEntryBytes)
@@ -109,7 +110,8 @@ func packSessions(buf []byte, list []lease.Heartbeat) []byte {
 	return buf
 }
 
-// unpackSessions decodes the sessions of a RenewMany. It reuses the memory of scratch if that is large enough.
+// unpackSessions decodes the sessions of a RenewMany. To avoid an allocation, the result is stored in
+// the caller's slice if it fits.
 func unpackSessions(scratch []lease.Heartbeat, buf []byte) (list []lease.Heartbeat, ok bool) {
 	if len(buf)%packedSession != 0 {
 		return nil, false
@@ -142,9 +144,9 @@ func packPlaces(buf []byte, list []lease.SessionAt) []byte {
 	return buf
 }
 
-// Weight returns the minimum number of bytes that a command counts toward the size limit of an entry. A RenewAt
-// is smaller than the equivalent RenewMany but takes as long to apply. Counting it at the larger size limits
-// how long one entry holds the state lock.
+// Weight returns the minimum number of bytes that a command counts toward the size limit of an entry.
+// A RenewAt is smaller than the equivalent RenewMany but takes as long to apply. Counting a RenewAt at
+// the larger size limits how long one entry holds the state lock.
 func Weight(cmd lease.Command) int {
 	if at, ok := cmd.(lease.RenewAt); ok {
 		return len(at.Sessions) * packedSession
@@ -152,7 +154,8 @@ func Weight(cmd lease.Command) int {
 	return 0
 }
 
-// unpackPlaces decodes the sessions of a RenewAt. It reuses the memory of scratch if that is large enough.
+// unpackPlaces decodes the sessions of a RenewAt. To avoid an allocation, the result is stored in the
+// caller's slice if it fits.
 func unpackPlaces(scratch []lease.SessionAt, buf []byte) (list []lease.SessionAt, ok bool) {
 	if len(buf) == 0 {
 		return nil, true

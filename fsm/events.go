@@ -67,9 +67,9 @@ func (f *FSM) Mark() Mark {
 	return Mark{f.events.next, f.events.gaps}
 }
 
-// DequeuedSince returns the Dequeued events since m and the position after them. The more channel is closed
-// when further events arrive. It returns whole == false if events were missed, because the reader was too slow
-// or the state was replaced.
+// DequeuedSince returns the Dequeued events since the given position, and the position after them. The
+// returned channel is closed when further events arrive. The result whole is false if events were
+// missed, because the reader was too slow or the state was replaced.
 func (f *FSM) DequeuedSince(m Mark) (events []lease.Event, to Mark, whole bool, more <-chan struct{}) {
 	f.mu.RLock()
 	defer f.mu.RUnlock()

@@ -15,7 +15,8 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease/access"
 )
 
-// Epoch is one period of leadership, identified by the index of its Lead entry.
+// Epoch is one period of leadership, identified by the index of the leader's
+// first entry (the Lead entry).
 type Epoch struct {
 	Index, Term      uint64
 	Node, APIAddress string
@@ -25,11 +26,12 @@ type Epoch struct {
 type Outcome struct {
 	Index, Term uint64
 	Now         lease.Time
-	// Stale is set if the entry belonged to another epoch or term and therefore changed nothing.
+	// Stale is set if the entry belonged to another period of leadership or Raft term, and
+	// therefore changed nothing.
 	Stale   bool
-	Epoch   Epoch         // the current epoch after the entry
+	Epoch   Epoch         // the current period of leadership after the entry
 	Replies []lease.Reply // one per command
-	// Steps holds the number of events that the entry had produced after each command. It is set only if
+	// Steps holds a running total of the entry's events, with one element per command. It is set only if
 	// Options.Observe is set.
 	Steps []int
 	// StateHash is the hash chain over all entries that had an effect, including this one.
@@ -40,8 +42,8 @@ type Outcome struct {
 type Status struct {
 	ClusterID string
 	Epoch     Epoch
-	// AppliedIndex and AppliedTerm identify the last entry that had an effect. That excludes stale entries from
-	// a deposed leader and Raft's internal entries.
+	// AppliedIndex and AppliedTerm identify the last entry that had an effect. Entries from a deposed
+	// leader and Raft's internal entries do not count.
 	AppliedIndex, AppliedTerm uint64
 	// StateHash is equal on all nodes that have the same AppliedIndex.
 	StateHash [32]byte
@@ -50,9 +52,9 @@ type Status struct {
 	// LogVersion determines which commands the log may contain. Every member has confirmed that it
 	// supports this version.
 	LogVersion uint32
-	// Recoveries counts how often the cluster was recovered after losing quorum or was replaced by a new
-	// cluster restored from a backup. Lineage identifies the most recent such event. Data written before that
-	// event is treated as belonging to a different cluster.
+	// Recoveries counts two kinds of event: a recovery after quorum loss, and the replacement of the
+	// cluster by a new one that restored a backup. Lineage identifies the most recent such event. Data
+	// written before that event is treated as belonging to a different cluster.
 	Recoveries uint64
 	Lineage    string
 }
@@ -62,12 +64,13 @@ type Options struct {
 	// Fatal is called when an entry or snapshot is corrupt or unsupported. It should not return, because the
 	// node's state would diverge if it continued. The default panics.
 	Fatal func(error)
-	// Observe, if set, is called after every entry with the lock held. The simulator uses it to check invariants. It
-	// must not retain any part of e, whose memory is reused for the next entry. It may retain the events.
+	// Observe, if set, is called after every entry with the lock held. The simulator uses it to check
+	// invariants. The callback must not retain any part of the decoded entry, whose memory is reused for
+	// the next entry. The callback may retain the events.
 	Observe func(l *raft.Log, e *logv1.Entry, o Outcome, b *lease.Book, events []lease.Event)
-	// Step, if set, is called after each command of an entry with the lock held. It lets tests check the effect
-	// of a single command, which cannot be isolated once the whole entry has been applied. It must not retain
-	// any part of pb.
+	// Step, if set, is called after each command of an entry with the lock held. It lets tests check the
+	// effect of a single command, which cannot be isolated once the whole entry has been applied. The
+	// callback must not retain any part of the decoded command.
 	Step func(l *raft.Log, pb *logv1.Command, r lease.Reply, b *lease.Book, events []lease.Event)
 	// Named makes Observe and Step receive each RenewAt as the equivalent RenewMany, with session IDs.
 	Named bool
@@ -96,7 +99,7 @@ type FSM struct {
 	tokens   atomic.Pointer[access.Table]
 	today    atomic.Int64  // copy of book's calendar date, for access token expiry
 	replaced []lease.Event // events already collected in this entry, including from a ledger that a restore replaced
-	reported int           // how many events in replaced have been passed to Step
+	reported int           // how many of the collected events have been passed to Step
 	unsaved  atomic.Int64
 
 	// These buffers are reused for each entry.
@@ -139,7 +142,8 @@ func (f *FSM) Apply(l *raft.Log) any {
 	return o
 }
 
-// applyEntry applies an entry. named holds its commands in the form to pass to Options.Step.
+// applyEntry applies an entry. The named argument holds the entry's commands in the form to
+// pass to Options.Step.
 func (f *FSM) applyEntry(l *raft.Log, e *logv1.Entry, named []*logv1.Command) Outcome {
 	o := Outcome{Index: l.Index, Term: l.Term}
 	f.events.last = nil
@@ -203,9 +207,9 @@ func (f *FSM) applyCommand(l *raft.Log, cmd lease.Command) lease.Reply {
 	return f.book.Apply(l.Index, cmd)
 }
 
-// named returns an entry's commands in the form that Options.Named selects. It must run before the entry is
-// applied, because the entry may close one of the sessions. The result is only for observers: every replica
-// applies the original commands.
+// named returns an entry's commands in the form that observers receive; see Options.Named. The method
+// must run before the entry is applied, because the entry may close one of the sessions. The result is
+// only for observers: every replica applies the original commands.
 func (f *FSM) named(e *logv1.Entry) []*logv1.Command {
 	if !f.opts.Named || !slices.ContainsFunc(e.Commands, func(pb *logv1.Command) bool { return pb.GetRenewAt() != nil }) {
 		return e.Commands
@@ -241,8 +245,8 @@ func (f *FSM) reportStep(l *raft.Log, pb *logv1.Command, r lease.Reply) {
 	f.reported = len(f.replaced)
 }
 
-// beginEpoch starts the epoch of a new leader. It does not advance cluster time, because the new leader
-// continues from the last committed time.
+// beginEpoch starts a new leader's period of leadership. It does not advance cluster time, because the
+// new leader continues from the last committed time.
 func (f *FSM) beginEpoch(l *raft.Log, e *logv1.Entry) {
 	f.status.Epoch = Epoch{Index: l.Index, Term: l.Term, Node: e.Lead.Node, APIAddress: e.Lead.ApiAddress}
 	if f.status.ClusterID == "" {
@@ -284,9 +288,9 @@ func (f *FSM) statusLocked() Status {
 	return s
 }
 
-// Due returns up to limit expiration commands that are due, for the leader to propose. It also corrects
-// outdated keys in the deadline index, which does not affect any response. It releases the lock between steps
-// so that entries can be applied.
+// Due returns up to limit expiration commands that are due, for the leader to propose. Due also
+// corrects outdated keys in the deadline index, which does not affect any response. Due releases the
+// lock between steps so that entries can be applied.
 func (f *FSM) Due(limit int) []lease.Command {
 	for {
 		f.mu.Lock()

@@ -66,8 +66,9 @@ func sessionRecord(slot uint32, s *lease.SessionRecord) *logv1.SnapshotRecord {
 	return new(sessionMessage).of(slot, s)
 }
 
-// sessionMessage, groupMessage and leaseMessage are reusable buffers for the records that a snapshot can
-// contain millions of. The record returned by the of method is valid only until the next call.
+// sessionMessage, groupMessage and leaseMessage are reusable buffers for the records that a snapshot
+// can contain millions of. The record returned by the method named "of" is valid only until the next
+// call.
 type sessionMessage struct {
 	record    logv1.SnapshotRecord
 	kind      logv1.SnapshotRecord_Session
@@ -183,8 +184,9 @@ func fromNote(x *logv1.Note) lease.Note {
 	return lease.Note{Tenant: x.GetTenant(), Key: x.GetKey(), Text: x.GetText(), Author: x.GetAuthor()}
 }
 
-// resetForReuse clears a session, group or lease record so that the next record can be decoded into it. That is
-// safe because the ledger retains none of their memory. It returns nil for other kinds of records.
+// resetForReuse clears a session, group or lease record so that the next record can be decoded into
+// it. Reuse is safe because the ledger retains no memory of such records. resetForReuse returns nil
+// for other kinds of records.
 func resetForReuse(rec *logv1.SnapshotRecord) *logv1.SnapshotRecord {
 	switch k := rec.Kind.(type) {
 	case *logv1.SnapshotRecord_Session:

@@ -12,12 +12,12 @@ import (
 	logv1 "github.com/seatkeeper/seatkeeper/fsm/proto/seatkeeper/log/v1"
 )
 
-// Recovery describes how to recover a cluster that has lost quorum, using the state of one surviving node. It
-// cannot be a log entry, because there is no quorum to commit it. The recovered state is saved as a snapshot,
-// and all nodes that join later start from that snapshot.
+// Recovery describes how to recover a cluster that has lost quorum, using the state of one surviving
+// node. A recovery cannot be a log entry, because there is no quorum to commit it. The recovered state
+// is saved as a snapshot, and all nodes that join later start from that snapshot.
 type Recovery struct {
-	// Index and Term are the log position of that snapshot. They must be higher than any position that the lost
-	// nodes may have reached.
+	// Index and Term are the log position of the recovered snapshot. Both must be higher than any position
+	// that the lost nodes may have reached.
 	Index, Term uint64
 	// Lineage is a unique ID for this recovery.
 	Lineage string
@@ -25,7 +25,8 @@ type Recovery struct {
 	Fence time.Duration
 }
 
-// Recover turns the current state into the starting state of a recovered cluster with a new lineage.
+// Recover turns the current state into the starting state of a recovered cluster with a new lineage
+// ID, which distinguishes it from the old cluster.
 func (f *FSM) Recover(r Recovery) {
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -22,8 +22,8 @@ import (
 
 // Limits of a restore.
 const (
-	// MaxPart is the size of the backup chunk in one entry. It is well below MaxEntryBytes, so that heartbeats
-	// fit in the same entry and no single entry occupies a slow follower for long.
+	// MaxPart is the size of the backup chunk in one entry. The size is well below MaxEntryBytes, so that
+	// heartbeats fit in the same entry and no single entry occupies a slow follower for long.
 	MaxPart = 256 << 10
 	// MaxBackup limits the size of a backup. During a restore, every node holds the backup in memory in
 	// addition to the old and the new state. A million leases need about a third of this limit.
@@ -40,9 +40,9 @@ type RestorePart struct {
 	Data   []byte
 }
 
-// Restore replaces the state with the staged backup, adjusted by lease.Book.Resume. It starts a new epoch, so
-// entries that were proposed earlier but not yet applied have no effect. The FSM handles this command without
-// passing it to the ledger.
+// Restore replaces the state with the staged backup, adjusted by lease.Book.Resume. A restore starts a
+// new period of leadership, so entries that were proposed earlier but not yet applied have no effect.
+// The FSM handles this command without passing it to the ledger.
 type Restore struct {
 	lease.Foreign
 	Sum  [32]byte
@@ -55,7 +55,8 @@ type Restore struct {
 	By          string // the requester, for the audit log
 }
 
-// stage holds the chunks of a backup received so far. It is discarded when the epoch ends.
+// stage holds the chunks of a backup received so far. The chunks are discarded when the
+// period of leadership ends.
 type stage struct {
 	sum   [32]byte
 	parts [][]byte // the chunks are never modified
@@ -101,9 +102,9 @@ func notStaged(format string, args ...any) *lease.Refusal {
 	return &lease.Refusal{Reason: lease.Invalid, Message: "not restored: " + fmt.Sprintf(format, args...), Final: true}
 }
 
-// restore replaces the ledger with the staged backup. If the backup is incomplete, every node refuses the
-// command. If it is complete but unreadable, a newer build must have written it. This node then stops, because
-// other nodes may have restored it.
+// restore replaces the ledger with the staged backup. If the backup is incomplete, every node refuses
+// the command. If the backup is complete but unreadable, a newer build must have written it. This node
+// then stops, because other nodes may have restored it.
 func (f *FSM) restore(l *raft.Log, c Restore) *lease.Refusal {
 	if f.stage.sum != c.Sum || f.stage.size != c.Size {
 		return notStaged("the upload is incomplete (%d of %d bytes are staged)", f.stage.size, c.Size)
@@ -167,7 +168,8 @@ func fromRestore(x *logv1.Restore) Restore {
 	return r
 }
 
-// Fence returns the remaining time of the longest fence after a restore, or 0 if there is no fence.
+// Fence returns how much longer checkouts of any feature are blocked after a restore, or 0 if none
+// are blocked.
 func (f *FSM) Fence() (left time.Duration) {
 	f.mu.RLock()
 	defer f.mu.RUnlock()

@@ -176,7 +176,7 @@ func writePool(w *recordWriter, slot uint32, p *lease.PoolRecord) bool {
 }
 
 // readSnapshot decodes and verifies a whole snapshot without touching the current state. It returns a
-// *NewerError if the snapshot's log version is higher than understands.
+// *NewerError if the snapshot's log version is higher than this node supports.
 func readSnapshot(in io.Reader, understands uint32) (st Status, book *lease.Book, staged stage, tokens *access.Table, err error) {
 	crc := crc32.New(CRCTable)
 	r := &recordReader{r: bufio.NewReaderSize(in, 64<<10), crc: crc}
@@ -301,8 +301,8 @@ func (r *recordReader) checksum() error {
 	return nil
 }
 
-// SnapshotWhole reports whether the checksum of a snapshot of size bytes matches. It does not check
-// the content.
+// SnapshotWhole reports whether the checksum of a snapshot of the given size matches. It does not
+// check the content.
 func SnapshotWhole(in io.Reader, size int64) bool {
 	sum, want := crc32.New(CRCTable), make([]byte, crc32.Size)
 	if _, err := io.CopyN(sum, in, size-crc32.Size); err != nil {

@@ -13,9 +13,10 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// FirstVersion is the log version that every build supports and that a cluster starts with. LatestVersion is
-// the highest version that this build supports. It increases by one when a release writes something that the
-// previous release cannot read, or when a rule produces different results.
+// FirstVersion is the log version that every build supports and that a cluster starts with.
+// LatestVersion is the highest version that this build supports. LatestVersion increases by one when a
+// release writes something that the previous release cannot read, or when a rule produces different
+// results.
 const FirstVersion = 1
 
 // since maps each kind of command to the first log version in which it may be proposed. The keys are the field
@@ -109,9 +110,9 @@ type ToldVersion struct {
 	Build   string
 }
 
-// raise applies a RaiseVersion. As a last safeguard, a node that does not support the new version stops here,
-// before it reaches an entry that it cannot read. This happens only if the node was not asked or reported a
-// wrong version.
+// raise applies a RaiseVersion. As a last safeguard, a node that does not support the new version
+// stops here, before it reaches an entry that it cannot read. A node stops this way only if the node
+// was not asked or reported a wrong version.
 func (f *FSM) raise(l *raft.Log, c RaiseVersion) {
 	if c.Version > f.opts.Understands {
 		f.opts.Fatal(fmt.Errorf("log index %d: %w", l.Index, &NewerError{"the cluster", c.Version, f.opts.Understands}))

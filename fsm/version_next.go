@@ -9,13 +9,14 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// Upgrade tests use a build with the "nextversion" tag to simulate a future release. It has one extra command.
+// Upgrade tests use a build with the "nextversion" tag to simulate a future release. That build has
+// one extra command.
 
 // LatestVersion is the highest log version that this build supports.
 const LatestVersion = lease.LatestLogVersion + 1
 
-// noteKind is the field number of the Note command. It is deliberately missing from log.proto, so that a normal
-// build treats it like a command from a future release.
+// noteKind is the field number of the Note command. The number is deliberately missing from log.proto,
+// so that a normal build treats it like a command from a future release.
 const noteKind = 139
 
 func init() { since[noteKind] = LatestVersion }

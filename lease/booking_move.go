@@ -17,9 +17,9 @@ func (b *Book) rebook() {
 	}
 }
 
-// rebookTenant moves a tenant's bookings out of pools that no longer have enough seats. A new license
-// may, for example, provide the same feature in a different pool. The job's leases stay in the old
-// pool, but when they end, their seats return to the booking in its new pool.
+// rebookTenant moves a tenant's bookings out of pools that no longer have enough seats. The move is
+// needed because a new license may provide the same feature in a different pool. The job's leases stay
+// in the old pool, but when they end, their seats return to the booking in its new pool.
 func (b *Book) rebookTenant(tenant string) {
 	for _, slot := range b.bookingsOf(tenant) {
 		for k, line := range b.bookingAt(slot).Lines {

@@ -32,7 +32,7 @@ type auditLog struct {
 
 	reopening atomic.Bool
 
-	// Owned by write.
+	// Only the write method uses the following fields.
 	run    map[string]string // fields of the run line
 	last   chain             // chain hash of the last line
 	failed bool              // the last write failed
@@ -76,8 +76,9 @@ func (a *auditLog) reopen() {
 	a.out.add(nil, 0) // wake the writer
 }
 
-// followRotation switches to the file that is now at the log's path. The new file starts its own hash chain, so it
-// can be verified alone. Its run line contains the final hash of the old file.
+// followRotation switches to the file that is now at the log's path. The new file starts its own hash
+// chain, so it can be verified alone. The {"run": …} line at the start of the new file contains the
+// final hash of the old file.
 func (a *auditLog) followRotation() {
 	path := a.file.Name()
 	held, _ := a.file.Stat()
@@ -128,7 +129,7 @@ func (a *auditLog) addObject(v any) {
 
 func (a *auditLog) addLine(line []byte) { a.out.add(line, len(line)+1) }
 
-// write writes one batch from the spool.
+// write writes one batch of queued lines.
 func (a *auditLog) write(b batch[[]byte]) {
 	if a.reopening.Swap(false) {
 		a.followRotation()

@@ -23,7 +23,8 @@ const chainKey = `,"chain":"`
 // chain is one SHA-256 hash in the hash chain.
 type chain [sha256.Size]byte
 
-// next returns the hash that follows c for a line. The line must not include its newline.
+// next returns the hash for the line that follows this hash in the chain. The line must
+// not include its newline.
 func (c chain) next(line []byte) chain {
 	h := sha256.New()
 	h.Write(c[:])
@@ -31,7 +32,8 @@ func (c chain) next(line []byte) chain {
 	return chain(h.Sum(nil))
 }
 
-// appendChained advances the chain, and appends the JSON object in line with its chain field and a newline.
+// appendChained advances the hash chain by one line. It appends the line's JSON object to the buffer,
+// with the chain field added and a final newline.
 func (c *chain) appendChained(buf, line []byte) []byte {
 	*c = c.next(line)
 	buf = append(append(buf, line[:len(line)-1]...), chainKey...)
@@ -87,9 +89,10 @@ type AuditError struct {
 
 func (e *AuditError) Error() string { return fmt.Sprintf("line %d: %s", e.Line, e.What) }
 
-// VerifyAudit verifies that no line of an audit log was changed, removed or inserted, and that no entry appears
-// with two different state hashes. If entry is not nil, it is called with each entry's index and its line without
-// the chain field. A last line without a newline is ignored, because it is still being written.
+// VerifyAudit verifies that no line of an audit log was changed, removed or inserted, and that no
+// entry appears with two different state hashes. The optional entry callback receives each entry's
+// index and its line without the chain field. A last line without a newline is ignored, because it is
+// still being written.
 func VerifyAudit(in io.Reader, entry func(index uint64, object []byte) error) (r AuditReport, err error) {
 	lines := bufio.NewReaderSize(in, 1<<20)
 	var before chain

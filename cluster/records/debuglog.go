@@ -22,10 +22,11 @@ const (
 	debugPlaceEvery = time.Second
 )
 
-// debugLog writes license events in the format of FlexNet's debug log. Each line is written exactly once, even
-// across restarts. The file debuglog.place records the last entry written and the log's size at that point, and
-// replayed entries are compared with the lines after that position. If the node receives a snapshot instead of
-// entries, the log's unmatched OUT lines are reconciled with the active leases.
+// debugLog writes license events in the format of FlexNet's debug log. Each line is written exactly
+// once, even across restarts. The file debuglog.place records the last entry written and the log's
+// size at that point. Replayed entries are compared with the lines after that position. If the node
+// receives a snapshot instead of entries, the logged checkouts that have no check-in are reconciled
+// with the active leases.
 type debugLog struct {
 	log       hclog.Logger
 	placePath string
@@ -36,7 +37,7 @@ type debugLog struct {
 	minute lease.Calendar // minute of the last queued entry
 	behind bool           // entries were dropped, so the next item must reconcile the log
 
-	// Owned by the writer.
+	// Only the writer goroutine uses the following fields.
 	file    *os.File
 	text    *debugText
 	place   debugPlace
@@ -97,7 +98,8 @@ func openDebugLog(path, dataDir string, zone *time.Location, log hclog.Logger) (
 	return d, nil
 }
 
-// observe queues the events of an applied entry. b is the state after the entry.
+// observe queues the events of an applied entry. The Book is the state after the
+// entry.
 func (d *debugLog) observe(index uint64, date lease.Calendar, events []lease.Event, b *lease.Book) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -123,8 +125,8 @@ func (d *debugLog) restored(s fsm.Status, b *lease.Book) {
 	}
 }
 
-// catchUp queues the list of active leases in place of dropped entries. The caller must hold mu. Listing the leases
-// is expensive, so catchUp skips it while the spool is overflowing.
+// catchUp queues the list of active leases in place of dropped entries. The caller must hold mu.
+// Listing the leases is expensive, so catchUp does nothing while the write queue is overflowing.
 func (d *debugLog) catchUp(date lease.Calendar, b *lease.Book) {
 	d.behind = d.out.overflowing() || !d.out.add(debugItem{index: d.seen, date: date, live: b.LiveUsage(""), balance: true}, 1)
 }
@@ -138,7 +140,7 @@ func (d *debugLog) persist() {
 	d.out.flush(true)
 }
 
-// write writes one batch from the spool.
+// write writes one batch of queued items.
 func (d *debugLog) write(b batch[debugItem]) {
 	for i := range b.items {
 		d.writeItem(&b.items[i])

@@ -33,7 +33,8 @@ func newDebugText(zone *time.Location, p debugPlace) *debugText {
 	return &debugText{zone: zone, clock: p.Clock, stamp: p.Stamp}
 }
 
-// advance moves the clock to date and writes any TIMESTAMP lines that are due.
+// advance moves the clock to the given date and writes any TIMESTAMP lines that
+// are due.
 func (t *debugText) advance(date lease.Calendar, mayStart bool) {
 	at := date.Time().In(t.zone)
 	_, offset := at.Zone()
@@ -59,8 +60,8 @@ func (t *debugText) line(daemon, text string) {
 	t.buf = fmt.Appendf(t.buf, "%d:%02d:%02d (%s) %s\n", s/3600, s/60%60, s%60, daemon, text)
 }
 
-// lines formats the events that occurred at date. If mayStart is true, the output may include the TIMESTAMP line
-// for this process's start.
+// lines formats the events that occurred at the given date. If mayStart is true, the output may
+// include the TIMESTAMP line for this process's start.
 func (t *debugText) lines(date lease.Calendar, events []lease.Event, mayStart bool) []byte {
 	t.buf = t.buf[:0]
 	t.advance(date, mayStart)

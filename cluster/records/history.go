@@ -46,8 +46,9 @@ func openHistory(dataDir string, size HistorySize, log hclog.Logger) (h *History
 	return h, nil
 }
 
-// adoptDenials migrates the denials that earlier releases stored in the usage files, together with their mark and
-// gap records. The originals are kept, so an interrupted migration loses nothing.
+// adoptDenials migrates the denials that earlier releases stored in the usage files, together with the
+// records that track progress and gaps. The originals are kept, so an interrupted migration loses
+// nothing.
 func (h *History) adoptDenials() {
 	to := h.denials
 	fresh := to.applied == 0

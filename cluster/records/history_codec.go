@@ -81,8 +81,8 @@ type recordMaker struct {
 	principal logv1.Principal
 }
 
-// record returns the history record for an event, or nil if the event is not recorded. The result refers to e and
-// is valid only until the next call.
+// record returns the history record for an event, or nil if the event is not recorded. The result
+// refers to the event and is valid only until the next call.
 func (m *recordMaker) record(e *lease.Event, index uint64, place uint32) *logv1.HistoryRecord {
 	m.made = logv1.HistoryRecord{Index: index, Place: place, Date: int64(e.Date)}
 	fsm.FillPrincipal(&m.principal, e.Principal)

@@ -15,11 +15,11 @@ import (
 // Query filters usage and denial records. Empty fields match everything.
 type Query struct {
 	Tenant, Feature, User, Host, Project string
-	// From and To select a time range. A record matches if it ended (or was denied) at or after From, and began
-	// before To. 0 means no limit.
+	// The From and To fields select a time range. A record matches if it ended (or was denied) at or after
+	// From, and began before To. 0 means no limit.
 	From, To lease.Calendar
-	// ByEnd compares To with a lease's end instead of its start, so that each usage record belongs to exactly one
-	// of several consecutive ranges.
+	// ByEnd compares the end of the time range (To) with a lease's end instead of its start, so that each
+	// usage record belongs to exactly one of several consecutive ranges.
 	ByEnd bool
 	// Before is the pagination cursor: only older records are returned. The zero value starts at the newest record.
 	Before usage.DenialID
@@ -121,9 +121,9 @@ func (h *History) Denials(q Query) (page DenialPage) {
 	return page
 }
 
-// scanBackwards calls fn with the records of each file, newest file first, until fn returns false or the files are
-// older than from. It skips files whose first record is not older than before. It reports whether the scanned range
-// has no missing records.
+// scanBackwards calls fn with the records of each file, newest file first, until fn returns false or
+// the files are older than the start date. It skips files that begin at or after the pagination cursor
+// (before). scanBackwards reports whether the scanned range has no missing records.
 func (h *series) scanBackwards(from lease.Calendar, before usage.DenialID, fn func([]*logv1.HistoryRecord) bool) (complete bool) {
 	h.out.flush(false)
 	segments := h.files()
@@ -164,12 +164,12 @@ type decodedSegment struct {
 	timer   *time.Timer
 }
 
-// decodedFor is how long decoded records stay cached. It is short because they take several times the file's size
-// in memory.
+// decodedFor is how long decoded records stay cached. The time is short because the records take
+// several times the file's size in memory.
 const decodedFor = 5 * time.Second
 
-// decode reads the records of a file. whole means that the file is no longer written to, so the result may be
-// cached.
+// decode reads the records of a file. If whole is true, the file is no longer written to, so the
+// result may be cached.
 func (h *series) decode(number int, whole bool) (records []*logv1.HistoryRecord, err error) {
 	d := &h.decoded
 	d.mu.Lock()

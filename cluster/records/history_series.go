@@ -22,8 +22,9 @@ import (
 
 // Limits of a node's history of usage and denials.
 const (
-	// A series is split into at least historySegments files of at most about historySegment bytes. Files are kept
-	// small because old records are deleted one file at a time, and a query loads a whole file into memory.
+	// Each history is split into at least historySegments files, and a file has at most about
+	// historySegment bytes. Files are kept small because old records are deleted one file at a time, and a
+	// query loads a whole file into memory.
 	historySegment  = 4 << 20
 	historySegments = 16
 	// historyPending limits the events queued for a slow disk. Further events are dropped, and the history records
@@ -32,8 +33,8 @@ const (
 	// historyDelay batches the events of many entries into one write. The delay loses nothing, because a query
 	// flushes first and entries are replayed after a crash.
 	historyDelay = 100 * time.Millisecond
-	// historyBuffer is the largest write buffer that is kept for reuse. It is more than twice what one write needs
-	// when 20,000 leases finish per second.
+	// historyBuffer is the largest write buffer that is kept for reuse. The limit is more than twice what
+	// one write needs when 20,000 leases finish per second.
 	historyBuffer = 1 << 20
 )
 
@@ -53,7 +54,7 @@ type series struct {
 	segments []segment
 	decoded  decodedSegment
 
-	// Owned by the writer.
+	// Only the writer goroutine uses the following fields.
 	last     usage.DenialID // ID of the newest record
 	file     *os.File
 	unserved usage.Unserved
@@ -206,7 +207,7 @@ func (h *series) persist(date lease.Calendar) {
 	h.out.flush(true)
 }
 
-// write writes one batch from the spool.
+// write writes one batch of queued items.
 func (h *series) write(b batch[historyItem]) {
 	if b.dropped > 0 {
 		b.items = append(b.items, historyItem{index: b.lastDropped.index, date: b.lastDropped.date, gap: true})
@@ -229,8 +230,8 @@ func gapRecord(index uint64, date lease.Calendar) *logv1.HistoryRecord {
 	return &logv1.HistoryRecord{Index: index, Date: int64(date), Kind: &logv1.HistoryRecord_Gap{Gap: true}}
 }
 
-// store calls produce, and appends the records that it adds to the current file in one write. Only the writer
-// modifies h.segments, so store reads it without the lock.
+// store collects records from the produce callback and appends them to the current file in one write.
+// Only the writer modifies the list of files, so store reads that list without the lock.
 func (h *series) store(sync bool, produce func(add func(*logv1.HistoryRecord))) {
 	buf, current := h.buf[:0], h.segments[len(h.segments)-1]
 	produce(func(r *logv1.HistoryRecord) {
@@ -267,7 +268,8 @@ func (h *series) store(sync bool, produce func(add func(*logv1.HistoryRecord))) 
 // denials, and each resulting record needs its own position.
 const placesPerEvent = 1024
 
-// makeRecords calls add with the records for an entry's events. add must not retain them.
+// makeRecords passes the records for an entry's events to a callback. The callback must
+// not retain them.
 func (h *series) makeRecords(it historyItem, add func(*logv1.HistoryRecord)) {
 	for i := range it.events {
 		e, place := &it.events[i], uint32(i)*placesPerEvent

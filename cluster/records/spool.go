@@ -5,10 +5,11 @@ import (
 	"time"
 )
 
-// closeTimeout limits the wait for a spool's last write, so that a hung disk cannot block shutdown.
+// closeTimeout limits the wait for the last background write, so that a hung disk cannot block
+// shutdown.
 const closeTimeout = time.Second
 
-// batch holds the items that a spool has collected for one write.
+// batch holds the items that were queued for one write.
 type batch[T any] struct {
 	items       []T
 	size        int
@@ -110,8 +111,8 @@ func (s *spool[T]) flush(sync bool) {
 	}
 }
 
-// close writes and syncs the queued items, and reports whether that finished within closeTimeout. If it did not,
-// the file is still in use.
+// close writes and syncs the queued items, and reports whether that finished within closeTimeout. If
+// the write did not finish, the file is still in use.
 func (s *spool[T]) close() bool {
 	close(s.stop)
 	select {

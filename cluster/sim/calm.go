@@ -28,14 +28,15 @@ const (
 // electionBound returns the time limit for a leader to start serving.
 func (w *world) electionBound() time.Duration { return electionTimeouts * w.cfg.RaftTimeout }
 
-// seatBound returns the time limit for granting a vanished holder's seat to another client. It allows for one
-// election, the holder's TTL and grace period on a slow clock, the cluster time lost in the election, the
-// expiration loop's ticks, and one retry.
+// seatBound returns the time limit for granting a vanished holder's seat to another client. The limit
+// allows for one election, the holder's TTL and grace period on a slow clock, the cluster time lost in
+// the election, the expiration loop's ticks, and one retry.
 func (w *world) seatBound(p lease.Profile) time.Duration {
 	held := p.Lifespan + p.Grace
 	if w.cfg.Ruled {
-		// A borrowed seat is held until its borrow period expires. A waiter that has vanished, or that a late
-		// duplicate request queued, may be granted the seat once more and hold it for one TTL.
+		// A borrowed seat is held until its borrow period expires. A waiter may have vanished, or may exist
+		// only because of a late duplicate request. Such a waiter can still be granted the seat and hold it
+		// for one TTL.
 		held = max(held, longestBorrow, maxDuplicateDelay+longestWait) + slow.Lifespan
 	}
 	return w.electionBound() + held + 2*held/lease.MarginParts + cluster.MaxStep + 3*cluster.DefaultTick + retryEvery + answerWithin
@@ -101,9 +102,10 @@ func (w *world) violated(letter, format string, args ...any) {
 	w.fail(letter, format, args...)
 }
 
-// serveWaiters starts one new client per pool that waits for all of the pool's seats. In a ruled world, further
-// clients compete with it in the wait queue. The earlier clients have vanished without checking in, so every seat
-// must be freed by expiration alone, and no waiter may starve.
+// serveWaiters starts one new client per pool that waits for all of the pool's seats. If Config.Ruled
+// is set, further clients compete with that client in the wait queue. The earlier clients have
+// vanished without checking in, so every seat must be freed by expiration alone, and no waiter may
+// starve.
 func (w *world) serveWaiters() {
 	var pools []lease.PoolStatus
 	if c := w.target(true).current(); c != nil {

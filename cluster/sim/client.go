@@ -15,10 +15,10 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// client simulates one workstation that runs one session after another. Its network delays, loses and duplicates
-// messages, its clock drifts, and it sometimes sleeps. It follows the SDK's protocol: it measures deadlines from
-// when a request was sent, sends one heartbeat for all leases, retries with the same sequence number, and resumes a
-// session with a higher incarnation.
+// client simulates one workstation that runs one session after another. Its network delays, loses and
+// duplicates messages, its clock drifts, and it sometimes sleeps. The client follows the SDK's
+// protocol: it measures deadlines from when a request was sent, sends one heartbeat for all leases,
+// retries with the same sequence number, and resumes a session with a higher incarnation.
 type client struct {
 	w          *world
 	n          int
@@ -43,11 +43,12 @@ type session struct {
 	incarnation uint64
 	seq         uint64
 	held        map[lease.ID]*holding
-	// returning holds the leases that the application has released. A response that was already in flight must not
-	// revive them. Each check-in repeats them until the cluster has responded.
+	// returning holds the leases that the application has released. A response that was already in flight
+	// must not revive those leases. Each check-in lists them again until the cluster has responded.
 	returning map[lease.ID]lease.Ref
 	returned  map[lease.ID]bool
-	// inSync is true if held matches the cluster's last listing, so a batched heartbeat is sufficient.
+	// inSync is true if the client's held leases match the cluster's last listing. In that case a
+	// batched heartbeat is sufficient.
 	inSync bool
 	// closing is true once the application is closing the session. Leases in later responses are then ignored.
 	closing bool
@@ -134,8 +135,8 @@ func (c *client) run(ctx context.Context) {
 	}
 }
 
-// incarnation simulates one run of the application's process. It returns true if the application crashed and will
-// restart with the session from its state file.
+// incarnation simulates one run of the application's process. The result is true if the application
+// crashed and will restart with the session from its state file.
 func (c *client) incarnation(ctx context.Context, s *session) (again bool) {
 	run, stop := context.WithCancel(ctx)
 	var beat sync.WaitGroup
@@ -198,7 +199,8 @@ func (c *client) sleep(s *session) {
 	}
 }
 
-// heartbeats renews the session until ctx is done. The first renewal adopts the leases of an earlier incarnation.
+// heartbeats renews the session until ctx is done. The first renewal adopts the leases of the
+// session's previous process.
 func (c *client) heartbeats(ctx context.Context, s *session) {
 	for {
 		every := usual.Lifespan / lease.HeartbeatFraction
@@ -334,8 +336,8 @@ func (c *client) checkout(ctx context.Context, s *session) {
 	}
 }
 
-// checkin releases one lease or, if end is true, releases all leases and closes the session. The application stops
-// using a seat before it sends the check-in.
+// checkin releases one lease or, if the end argument is true, releases all leases and closes the
+// session. The application stops using a seat before it sends the check-in.
 func (c *client) checkin(ctx context.Context, s *session, end bool) {
 	c.w.mu.Lock()
 	s.closing = s.closing || end

@@ -13,10 +13,10 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// disk is a node's in-memory log, stable and snapshot store. A write is durable once it returns, unless the disk is
-// set to lie about syncs. A crash forks the disk: the next run gets the durable content, while the dying process
-// keeps writing to a copy that is never read. Power can also fail during a write, in which case none, half or all
-// of the write survives.
+// disk is a node's in-memory log, stable and snapshot store. A write is durable once it returns,
+// unless the disk is set to lie about syncs. A crash splits the disk into two copies. The restarted
+// process gets the durable content, while the dying process keeps writing to a copy that is never
+// read. Power can also fail during a write, in which case none, half or all of the write survives.
 type disk struct {
 	mu        sync.Mutex
 	low, high uint64
@@ -48,17 +48,19 @@ func (o outcome) String() string {
 	return [...]string{"nothing", "half", "all but the acknowledgement"}[o]
 }
 
-// parts returns how many of a write's n parts survive.
+// parts returns how many parts of an interrupted write survive, out of n.
 func (o outcome) parts(n int) int { return [...]int{0, n / 2, n}[o] }
 
-// powerFail is a power failure scheduled for write number at.
+// powerFail is a power failure scheduled for a particular write, whose number
+// is in the at field.
 type powerFail struct {
 	at      int
 	outcome outcome
 	then    func() // called without any lock
 }
 
-// lieLength is how many writes a lying disk caches before it makes them durable.
+// lieLength is how many writes a disk that fakes its syncs caches before it
+// makes them durable.
 const lieLength = 40
 
 type diskSnapshot struct {
@@ -107,8 +109,8 @@ func (d *disk) disarm() { d.mu.Lock(); defer d.mu.Unlock(); d.armed = nil }
 
 func (d *disk) written() int { d.mu.Lock(); defer d.mu.Unlock(); return d.writes }
 
-// write performs one write of n parts, where do(k) writes the first k parts. If power fails during the write,
-// anything that the dying process writes afterward is discarded.
+// write performs one write that has n parts. The do callback writes as many of the parts as it is told
+// to. If power fails during the write, anything that the dying process writes afterward is discarded.
 func (d *disk) write(n int, do func(k int)) {
 	d.wait()
 	d.mu.Lock()
@@ -151,7 +153,7 @@ func (d *disk) covers(i uint64) bool {
 	return len(d.snaps) > 0 && d.snaps[len(d.snaps)-1].meta.Index >= i
 }
 
-// hang blocks writes until t.
+// hang blocks writes until the given time.
 func (d *disk) hang(t time.Time) {
 	d.mu.Lock()
 	defer d.mu.Unlock()

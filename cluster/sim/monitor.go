@@ -16,8 +16,9 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// monitor checks every entry that any node applies. It keeps its own model of epochs, cluster time, fencing tokens,
-// renewals and request effects, built from the commands and their responses.
+// monitor checks every entry that any node applies. It keeps its own model of leadership periods,
+// cluster time, fencing tokens, renewals and request effects, built from the commands and their
+// responses.
 type monitor struct {
 	w *world
 	// first holds, for each index, the result on the first node that applied it. All other nodes must match it.
@@ -27,10 +28,10 @@ type monitor struct {
 
 	epochIndex, epochTerm uint64
 	now                   lease.Time
-	base                  lease.Time    // cluster time at the current Lead entry
+	base                  lease.Time    // cluster time at the current leader's first entry
 	baseReal              time.Duration // real time at which the first node applied that entry
 	stampReal             time.Duration // real time of the last timestamp; used only if wall clocks are accurate
-	epochStart            lease.Time    // cluster time at which the epoch began, with a Lead entry or a restore
+	epochStart            lease.Time    // cluster time at which the current leader took over, or a restore happened
 
 	tokens   map[seat]lease.Token
 	sessions map[lease.SessionID]*account
@@ -136,7 +137,8 @@ func (m *monitor) step(l *raft.Log, s *step) {
 	m.bookingsServed(l, s)
 }
 
-// epoch checks invariant C5: an entry takes effect only if it belongs to the current epoch and term.
+// epoch checks invariant C5: an entry takes effect only if it belongs to the current period of
+// leadership and Raft term.
 func (m *monitor) epoch(l *raft.Log, e *logv1.Entry, o fsm.Outcome) {
 	if e.Lead != nil {
 		m.epochIndex, m.epochTerm = l.Index, l.Term
@@ -172,7 +174,7 @@ func (m *monitor) time(l *raft.Log, e *logv1.Entry, o fsm.Outcome) {
 		m.w.fail("C2", "entry %d: T moved by %v in %v of real time since the epoch began", l.Index, o.Now.Sub(m.base), real-m.baseReal)
 	}
 	if m.w.wallOK && e.Lead == nil {
-		// Wall clocks are accurate in this world, so the entry's date is the real time at which it was stamped.
+		// Wall clocks are accurate in this run, so the entry's date is the real time at which it was stamped.
 		stamped := time.Duration(e.Calendar)*time.Millisecond - time.Duration(m.w.start.UnixMilli())*time.Millisecond
 		if o.Now > m.now && m.stampReal != 0 && o.Now.Sub(m.now) > stamped-m.stampReal+rounding {
 			m.w.fail("C2/C4", "entry %d: T moved by %v in %v of real time between two stamps", l.Index, o.Now.Sub(m.now), stamped-m.stampReal)
@@ -235,7 +237,8 @@ func (m *monitor) renewedMany(l *raft.Log, pb *logv1.RenewMany, answers []lease.
 
 func sessionID(s *logv1.SessionRef) (id lease.SessionID) { copy(id[:], s.Id); return id }
 
-// account returns a session's model and checks invariant I2: requests from an older incarnation have no effect.
+// account returns a session's model and checks invariant I2: requests from a session's earlier process
+// have no effect.
 func (m *monitor) account(s *logv1.SessionRef) *account {
 	id := sessionID(s)
 	a := m.session(id)

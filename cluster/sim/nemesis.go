@@ -130,8 +130,8 @@ func (w *world) isolate(n *node) (undo func()) {
 	return func() { set(false) }
 }
 
-// deafTransfer makes the leader transfer leadership while its incoming traffic is blocked. Its successor then
-// starts serving long before the old leader notices.
+// deafTransfer makes the leader transfer leadership while its incoming traffic is blocked. The new
+// leader then starts serving long before the old leader notices.
 func (w *world) deafTransfer() (undo func()) {
 	n := w.leader()
 	set := func(cut bool) {
@@ -327,9 +327,10 @@ func (w *world) readAt(ctx context.Context, n *node) {
 
 func (w *world) setStrays(on bool) { w.mu.Lock(); defer w.mu.Unlock(); w.strays = on }
 
-// strayEntry occasionally saves an entry and returns it later, to be proposed again in another epoch. It also
-// returns the entry just before a Lead entry. At that point the entry's epoch is still the latest in the log, and
-// only the Raft term shows that it is stale.
+// strayEntry occasionally saves an entry and returns it later, to be proposed again under another
+// leader. The saved entry is also returned just before a new leader's first entry. At that point the
+// saved entry's leader is still the latest in the log, so only the Raft term shows that the entry is
+// stale.
 func (w *world) strayEntry(entry []byte) []byte {
 	w.mu.Lock()
 	defer w.mu.Unlock()

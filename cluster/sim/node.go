@@ -121,7 +121,8 @@ func (n *node) start() {
 	}
 }
 
-// store returns the node's current disk. A crash replaces the disk with a fork.
+// store returns the node's current disk. A crash replaces the disk with a copy
+// of its durable content.
 func (n *node) store() *disk { n.mu.Lock(); defer n.mu.Unlock(); return n.disk }
 
 // losePower schedules a power failure during the kth disk write from now.
@@ -229,8 +230,9 @@ func (n *node) resume() {
 	n.stoppedUntil, n.slowHandOver, n.wallStep = time.Time{}, 0, 0
 }
 
-// handOver delays an encoded entry before it reaches Raft, as a scheduling delay would, so it may arrive in a later
-// epoch. Sometimes it also returns an entry from an earlier epoch, as a deposed leader might propose.
+// handOver delays an encoded entry before it reaches Raft, as a scheduling delay would, so the entry
+// may arrive after leadership has changed. Sometimes handOver also returns an old entry, as a deposed
+// leader might propose.
 func (n *node) handOver(entry []byte) (stray []byte) {
 	n.mu.Lock()
 	d := n.slowHandOver
@@ -255,8 +257,8 @@ func (n *node) propose(ctx context.Context, cmd lease.Command) (cluster.Applied,
 	return a, err
 }
 
-// asking returns the Parts.Digest function for the process at endpoint e. It requests another node's state digest
-// over the faulty network.
+// asking returns the Parts.Digest function for one node's process. The function requests another
+// node's state hash over the faulty network.
 func (n *node) asking(e *endpoint) func(ctx context.Context, id raft.ServerID, upTo uint64) (fsm.Digest, error) {
 	return func(ctx context.Context, id raft.ServerID, upTo uint64) (fsm.Digest, error) {
 		ctx, cancel := context.WithTimeout(ctx, rpcTimeout)

@@ -34,9 +34,9 @@ const (
 	scriptSnapshot = 12                      // entries between two snapshots
 )
 
-// RunPoint runs the script with one power failure, restarts the node, finishes the script and checks all
-// invariants. writes is the number of disk writes that the node made during the script. RunPoint must be called in
-// a synctest bubble.
+// RunPoint runs the script with one power failure, restarts the node, finishes the script and checks
+// all invariants. The result writes is the number of disk writes that the node made during the script.
+// RunPoint must be called in a synctest bubble.
 func RunPoint(p CrashPoint) (r *Report, writes int) {
 	w := newWorld(Config{Seed: p.Seed, Nodes: 3, Clients: scriptClients, Length: time.Hour, snapshotEvery: scriptSnapshot})
 	w.boot()
@@ -75,7 +75,7 @@ func RunPoint(p CrashPoint) (r *Report, writes int) {
 	return w.sum(), writes
 }
 
-// target returns the leader if leader is true, and a follower otherwise.
+// target returns the leader if its argument is true, and a follower otherwise.
 func (w *world) target(leader bool) *node {
 	for _, n := range w.nodes {
 		if c := n.current(); c != nil && c.Leading() == leader {

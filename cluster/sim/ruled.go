@@ -10,18 +10,19 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// A ruled world (Config.Ruled) exercises the license rules. It has more complex licenses, a policy that changes
-// while seats are in use, and clients that queue, book, borrow and make partial checkouts. Its operator also
-// revokes borrowed seats, cancels bookings and restores backups.
+// A simulation with Config.Ruled set (a "ruled world") exercises the license rules. Such a simulation
+// has more complex licenses, a policy that changes while seats are in use, and clients that queue,
+// book, borrow and make partial checkouts. Its operator also revokes borrowed seats, cancels bookings
+// and restores backups.
 
-// ruledFeatures lists the items that clients request in a ruled world. Each feature has a fixed count, so that a
-// repeated checkout matches the held lease.
+// ruledFeatures lists the items that clients request if Config.Ruled is set. Each feature has a fixed
+// count, so that a repeated checkout matches the held lease.
 var ruledFeatures = []lease.Item{
 	{Feature: "cad", Count: 1}, {Feature: "mesh", Count: 1}, {Feature: "shared", Count: 1}, {Feature: "solver", Count: 2},
 	{Feature: "field", Count: 1}, {Feature: "units", Count: 2}, {Feature: "draft", Count: 1}, {Feature: "paint", Count: 1}, {Feature: "post", Count: 2},
 }
 
-// Parameters of a ruled world.
+// Parameters of a simulation with Config.Ruled set.
 const (
 	draftCost = 2 // license tokens (the feature "units") per seat of "draft"
 	postPer   = 1 // seats of "post" that one suite seat covers; the same as for "paint"
@@ -32,7 +33,7 @@ const (
 	longestWait   = 40 * time.Second
 )
 
-// ruledEntitlements returns the additional entitlements of a ruled world.
+// ruledEntitlements returns the entitlements that Config.Ruled adds.
 func ruledEntitlements() []lease.Entitlement {
 	field := lease.Entitlement{Feature: "field", Version: "1", Count: 3, Serial: "5", Profile: quick}
 	field.BorrowHours = 24
@@ -48,7 +49,8 @@ func ruledEntitlements() []lease.Entitlement {
 	}
 }
 
-// license returns the world's license, with count seats of the feature "cad".
+// license returns the simulation's license, with the given number of seats of
+// the feature "cad".
 func (w *world) license(count int) lease.Licence {
 	l := simLicense(count)
 	if w.cfg.Ruled {
@@ -58,7 +60,8 @@ func (w *world) license(count int) lease.Licence {
 	return l
 }
 
-// Groups that every policy defines. Members of urgent have priority in the wait queue.
+// Groups that every policy defines. Members of the group "urgent" have priority in the
+// wait queue.
 var (
 	urgent = lease.PolicyGroup{Name: "urgent", Members: []string{"user1"}, Priority: 2}
 	even   = lease.PolicyGroup{Name: "even", Members: []string{"user0", "user2"}}
@@ -117,7 +120,8 @@ func drawPolicy(rnd *rand.Rand) lease.Policy {
 	return p
 }
 
-// firstRules installs the borrow key and the initial policy of a ruled world.
+// firstRules installs the borrow key and the initial policy if Config.Ruled is
+// set.
 func (w *world) firstRules() {
 	key := lease.RotateBorrowKey{Kid: "first", Public: [32]byte{1}, Seed: [32]byte{2}, IfNone: true}
 	for _, cmd := range []lease.Command{key, lease.ApplyPolicy{Policy: plainPolicy(), Expected: lease.AnyVersion}} {
@@ -126,8 +130,8 @@ func (w *world) firstRules() {
 	}
 }
 
-// rule simulates the operator of a ruled world, who changes the policy, revokes borrowed seats, cancels bookings
-// and occasionally restores a backup.
+// rule simulates an operator if Config.Ruled is set. The operator changes the policy, revokes borrowed
+// seats, cancels bookings and occasionally restores a backup.
 func (w *world) rule(ctx context.Context) {
 	rnd := stream(w.cfg.Seed, 5)
 	var backup []byte

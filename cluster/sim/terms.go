@@ -11,9 +11,10 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// promises is the monitor's model of the earliest and latest time at which each lease and queue entry may end. It
-// is built from commands, responses and events. It uses only a policy's times and overdraft. Which client gets a
-// seat does not depend on faults, so the model in package lease checks that instead.
+// promises is the monitor's model of the earliest and latest time at which each lease and queue entry
+// may end. The model is built from commands, responses and events, and uses only the times and
+// overdraft of a policy. It does not check which client gets a seat. That choice does not depend on
+// faults, so the tests of package lease check it.
 type promises struct {
 	policy lease.Policy
 	seats  map[string]int // licensed seats by feature
@@ -22,8 +23,8 @@ type promises struct {
 	fences map[string]lease.Time // end of the fence after a restore, by feature
 	// waiting holds the bookings in the wait queue, by ticket.
 	waiting map[uint64]waitingBooking
-	// lived is each feature's seat time according to the log entries. used is its seat time according to the usage
-	// records.
+	// lived is each feature's seat time according to the log entries. The used field is each feature's
+	// seat time according to the usage records.
 	lived, used map[string]time.Duration
 	// idle holds, by ticket, when each queue entry was first seen past its deadline.
 	idle map[uint64]lease.Time
@@ -60,7 +61,7 @@ type commandEffects struct {
 	dues     map[lease.ID]lease.Time // expiration times before the command
 	may      map[lease.ID]bool       // leases that the command may end early
 	gaveUp   map[lease.SessionID]bool
-	kept     map[uint32]lease.Time // by charge: how long a replaced lease keeps its seats in use
+	kept     map[uint32]lease.Time // by group of seats: how long a replaced lease keeps its seats in use
 	restored bool
 }
 
@@ -182,7 +183,7 @@ func (r *promises) most(feature string) int {
 	return r.seats[feature] + allowed
 }
 
-// newTerm returns the term of a lease that is granted now.
+// newTerm returns the expiry conditions of a lease that is granted now.
 func (m *monitor) newTerm(feature string) term {
 	t := term{profile: m.profiles[feature]}
 	if x := m.promised.find(lease.RuleProfile, feature); x != nil {
@@ -225,7 +226,8 @@ func (m *monitor) borrowed(l *raft.Log, c *logv1.Borrow, r lease.Reply) {
 	m.lent(id, time.Duration(c.Term))
 }
 
-// lent records that a borrower was told that it may use a lease for d.
+// lent records that a borrower was told that it may use a lease for the given
+// duration.
 func (m *monitor) lent(id lease.ID, d time.Duration) {
 	t := m.promised.terms[id]
 	t.kind, t.end = borrowed, max(t.end, m.now.Add(d))
@@ -301,9 +303,9 @@ func (m *monitor) checkLeaseEnd(e lease.Event) {
 	}
 }
 
-// checkReplaced checks the leases that lost their share of a seat to another session of the same user and host.
-// That is allowed only after missed heartbeats, and the seat must stay in use for as long as the old holder may
-// still rely on it.
+// checkReplaced checks the leases that lost their share of a seat to another session of the same user
+// and host. A replacement is allowed only after missed heartbeats, and the seat must stay in use for
+// as long as the old holder may still rely on it.
 func (m *monitor) checkReplaced(s *step) {
 	m.promised.now.kept = map[uint32]lease.Time{}
 	for _, x := range s.view.leases {
@@ -327,8 +329,8 @@ func (m *monitor) checkReplaced(s *step) {
 	}
 }
 
-// coveredByOther reports whether another replaced lease keeps the seat in use at least until due. In that case the
-// lease may end early.
+// coveredByOther reports whether another replaced lease keeps the seat in use at least until the given
+// time. If so, the replaced lease in the event may end early.
 func (m *monitor) coveredByOther(e lease.Event, due lease.Time) bool {
 	return m.promised.now.kept[e.Charge] >= due
 }
@@ -341,8 +343,8 @@ func (m *monitor) regranted(e lease.Event) bool {
 	})
 }
 
-// afterRestore loads the policy, license and leases of a restored backup into the model. A lease that has ended
-// must not reappear, unless it is kept in quarantine for a borrower.
+// afterRestore loads the policy, license and leases of a restored backup into the model. A lease that
+// has ended must not reappear, unless it keeps the seats of an offline borrower in use.
 func (m *monitor) afterRestore(s *step) {
 	m.promised.policy = s.policy
 	for _, p := range s.view.pools {
@@ -380,20 +382,21 @@ func (m *monitor) afterRestore(s *step) {
 	clear(m.promised.idle)
 }
 
-// late returns how long something has been overdue in the current epoch. Earlier epochs do not count, because a
-// leader's pending proposals are lost when its epoch ends.
+// late returns how long something has been overdue in the current period of leadership. Earlier
+// periods do not count, because a leader's pending proposals are lost when its leadership ends.
 func (m *monitor) late(due lease.Time) time.Duration { return m.now.Sub(max(due, m.epochStart)) }
 
-// maxReclaimDelay is how much cluster time within one epoch may pass before an expired lease or queue entry is
-// removed. In the worst case, the leader's expiration loop has just proposed earlier expirations and waits three
-// ticks for them. It then waits one tick for its ticker, and three more for a Tick command if nothing else was
-// committed. Only then does it queue the expiration. Cluster time is never faster than the leader's clock, so that
-// is at most seven ticks, and the entry with the expiration adds at most one MaxStep. A new epoch looks for
-// expirations one tick after it begins.
+// maxReclaimDelay is how much cluster time under one leader may pass before an expired lease or queue
+// entry is removed. In the worst case, the leader's expiration loop has just proposed earlier
+// expirations and waits three ticks for them. The loop then waits one tick for its ticker, and three
+// more for a Tick command if nothing else was committed. Only then does the loop queue the expiration.
+// Cluster time is never faster than the leader's clock, so these waits take at most seven ticks. The
+// entry with the expiration adds at most one MaxStep. A new leader looks for expirations one tick
+// after it takes over.
 const maxReclaimDelay = 7*cluster.DefaultTick + cluster.MaxStep
 
-// fenceHolds checks invariant D1: after a restore, no lease is granted before the fence ends, except those that the
-// restore itself keeps for borrowers.
+// fenceHolds checks invariant D1: after a restore, no lease is granted while checkouts are blocked.
+// Leases that the restore itself keeps for borrowers are exempt.
 func (m *monitor) fenceHolds(l *raft.Log, s *step) {
 	for _, e := range s.events {
 		if end := m.promised.fences[e.Feature]; e.Kind == lease.Granted && m.now < end && !m.promised.terms[e.Lease.ID].revoked {

@@ -12,7 +12,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// This file contains the additional client actions of a ruled world.
+// This file contains the client actions that Config.Ruled adds.
 
 // token is a borrow token. Its holder uses the seats offline, regardless of the session, until the token expires on
 // the holder's own clock. The holder is not told about revocations.
@@ -24,7 +24,8 @@ type token struct {
 	belief  lease.Belief
 }
 
-// ruledAction performs one random client action of a ruled world.
+// ruledAction performs one random client action of those that Config.Ruled
+// adds.
 func (c *client) ruledAction(ctx context.Context, s *session) {
 	switch p := c.intn(100); {
 	case p < 40:
@@ -62,7 +63,8 @@ func (c *client) numberedCheckout(s *session, items []lease.Item) lease.Checkout
 	}
 }
 
-// asked sends a checkout and records its result. answered is false if the outcome is unknown.
+// asked sends a checkout and records its result. The result answered is false if the outcome
+// is unknown.
 func (c *client) asked(ctx context.Context, s *session, cmd lease.Checkout) (refusal *lease.Refusal, answered bool) {
 	var sent lease.Instant
 	a, err := c.call(ctx, func() lease.Command {
@@ -246,9 +248,10 @@ func (c *client) borrowLonger(ctx context.Context) {
 	}
 }
 
-// renewBatched sends a batched heartbeat (RenewMany), as an agent does for its clients. The response does not list
-// leases, so it only confirms those from the last full heartbeat, and only if the cluster's checksum shows the same
-// set. A seat that is being borrowed is not part of that set.
+// renewBatched sends a batched heartbeat (RenewMany), as an agent does for its clients. The response
+// does not list leases, so it can confirm only the leases from the last full heartbeat. It confirms
+// them only if the cluster's checksum shows the same set. A seat that is being borrowed is not part of
+// that set.
 func (c *client) renewBatched(ctx context.Context, s *session) (every time.Duration, ok bool) {
 	if !c.w.cfg.Ruled || !c.chance(40) {
 		return 0, false
@@ -315,8 +318,8 @@ func (w *world) hasToken(r lease.Ref) bool {
 	return slices.ContainsFunc(w.tokens, func(t *token) bool { return t.ref == r })
 }
 
-// tokenInUse reports whether a borrow token's holder is awake and considers it valid, and no operator has revoked
-// it with immediate effect.
+// tokenInUse reports whether a borrow token is in use. Its holder must be awake and consider it valid,
+// and no operator may have revoked it with immediate effect.
 func (w *world) tokenInUse(t *token) bool {
 	return !w.killed[t.ref.ID] && time.Until(t.c.asleepUntil) <= 0 && t.belief.State(t.c.now()) != lease.Gone
 }

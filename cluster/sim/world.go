@@ -73,8 +73,8 @@ type Report struct {
 	// Virtual is the run's duration in virtual time.
 	Virtual time.Duration
 
-	// Counters of ruled worlds: queued checkouts, grants from the wait queue, bookings, borrows, policy changes and
-	// restored backups.
+	// Counters for runs with Config.Ruled set: queued checkouts, grants from the wait queue, bookings,
+	// borrows, policy changes and restored backups.
 	Queued, Offered, Booked, Borrowed, Policies, Restored int
 	// BookedAfterWait counts the bookings that were served from the queue.
 	BookedAfterWait int
@@ -110,9 +110,10 @@ type world struct {
 	acked   uint64          // highest index acknowledged to any client
 	acks    map[uint64]uint64
 	abort   context.CancelFunc
-	strays  bool // entries from earlier epochs are proposed again
+	strays  bool // entries from earlier leaders are proposed again
 	stray   []byte
-	// strayEpoch is the epoch in which stray was created. handed counts the entries passed to Raft.
+	// strayEpoch is the period of leadership in which the saved stray entry was created. handed
+	// counts the entries passed to Raft.
 	strayEpoch uint64
 	handed     int
 }
@@ -197,17 +198,19 @@ func (w *world) fail(letter, format string, args ...any) {
 	}
 }
 
-// note adds a formatted line to the trail. The caller must hold w.mu.
+// note adds a formatted line to the report's list of recent events. The caller
+// must hold w.mu.
 func (w *world) note(format string, args ...any) {
 	w.trace(line(fmt.Sprintf("%10.3fs ", w.real().Seconds()) + fmt.Sprintf(format, args...)))
 }
 
-// line is a trail event that is already formatted.
+// line is an event in Report.Trail that is already formatted.
 type line string
 
 func (l line) String() string { return string(l) }
 
-// trace adds an event to the trail, which is formatted only if the trail is printed. The caller must hold w.mu.
+// trace adds an event to Report.Trail. The event is formatted only if the trail is printed. The caller
+// must hold w.mu.
 func (w *world) trace(x fmt.Stringer) {
 	w.report.Trail = append(w.report.Trail, x)
 	if n := len(w.report.Trail) - trailLength; n > 0 && len(w.report.Violations) == 0 {

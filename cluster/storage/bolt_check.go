@@ -54,9 +54,9 @@ var (
 	little = binary.LittleEndian
 )
 
-// readBolt returns the records of every bucket in key order, and the ID of the newest transaction. For the bucket
-// named large, it returns only the keys and reads one page at a time to save memory. An error describes the
-// corruption that was found.
+// readBolt returns the records of every bucket in key order, and the ID of the newest transaction. The
+// large argument names a bucket for which readBolt returns only the keys. That bucket is read one page
+// at a time to save memory. An error describes the corruption that was found.
 func readBolt(path, large string) (buckets map[string][]boltPair, txid uint64, err error) {
 	f, err := os.Open(path)
 	if err != nil {
@@ -200,8 +200,8 @@ func (r *boltReader) pageBuffer(depth, size int) []byte {
 	return r.buffers[depth][:size]
 }
 
-// walk appends the pairs in the subtree at page id, in order. floor is the parent's key for this page, and no key
-// in the subtree may be lower.
+// walk appends the pairs in the subtree at the given page, in order. The floor argument is the
+// parent's key for this page, and no key in the subtree may be lower.
 func (r *boltReader) walk(id uint64, depth int, floor []byte, pairs *[]boltPair) error {
 	if depth > boltDepth {
 		return errors.New("its page tree is too deep")
@@ -271,7 +271,8 @@ func (r *boltReader) leafPairs(page []byte, id uint64, floor []byte, pairs *[]bo
 	return nil
 }
 
-// boltSpan extracts a key and its value from a page. pos is relative to the element at offset at.
+// boltSpan extracts a key and its value from a page. The key's position (pos) is relative to the
+// offset of its element in the page.
 func boltSpan(page []byte, at, count int, pos, ksize, vsize uint32) (key, value []byte, ok bool) {
 	from := uint64(at) + uint64(pos)
 	mid := from + uint64(ksize)

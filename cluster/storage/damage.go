@@ -28,7 +28,7 @@ func (e *DamageError) Error() string {
 		e.File, e.What, dataDirOf(e.File), id)
 }
 
-// dataDirOf returns the data directory that contains file.
+// dataDirOf returns the data directory that contains the given file.
 func dataDirOf(file string) string {
 	dir := filepath.Dir(file)
 	for d := dir; d != filepath.Dir(d); d = filepath.Dir(d) {

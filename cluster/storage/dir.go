@@ -39,9 +39,10 @@ type Dir struct {
 	lock *os.File
 }
 
-// Open opens or creates the data directory of the named node. The server ID includes an incarnation that is stored
-// in the directory. A node with an emptied directory is therefore a new server, and cannot vote as the old server
-// whose log and votes it has lost. Errors include *DamageError and *SpentError.
+// Open opens or creates the data directory of the named node. The server ID includes a random value
+// (the incarnation) that is stored in the directory. A node with an emptied directory is therefore a
+// new server, and cannot vote as the old server whose log and votes it has lost. Errors include
+// *DamageError and *SpentError.
 func Open(dir, name string, log hclog.Logger) (*Dir, error) {
 	d := &Dir{path: dir}
 	err := d.openWritable(name, log)

@@ -18,7 +18,8 @@ import (
 
 var incarnationForm = regexp.MustCompile(`^[0-9a-f]{8}$`)
 
-// SplitID splits a server ID into the node name and the incarnation.
+// SplitID splits a server ID into the node name and its random suffix, the
+// incarnation.
 func SplitID(id string) (name, incarnation string, ok bool) {
 	i := strings.LastIndexByte(id, '-')
 	if i < 0 || !incarnationForm.MatchString(id[i+1:]) {
@@ -27,9 +28,10 @@ func SplitID(id string) (name, incarnation string, ok bool) {
 	return id[:i], id[i+1:], true
 }
 
-// ensureIncarnation returns the node's incarnation, and generates one if the directory is empty. It first creates
-// the log, which contains the incarnation, and then the human-readable node-id file. If only one of the two exists,
-// the directory has lost data and is rejected, unless its initialization was merely interrupted.
+// ensureIncarnation returns the random part of the server ID (the incarnation), and generates one if
+// the directory is empty. It first creates the log, which contains the incarnation, and then the
+// human-readable node-id file. If only one of the two files exists, the directory has lost data and is
+// rejected. The exception is a directory whose initialization was interrupted.
 func ensureIncarnation(dir string) (string, error) {
 	logPath, idPath := filepath.Join(dir, logFile), filepath.Join(dir, idFile)
 	incarnation, err := readIncarnation(idPath)
@@ -136,8 +138,8 @@ func (d *Dir) Members() ([]raft.Server, error) {
 	return nil, nil
 }
 
-// originEntries is how many entries are searched for the first Lead entry, which contains the cluster ID. That
-// entry is preceded only by a configuration entry and one empty entry per election.
+// originEntries is how many entries are searched for the first leader's Lead entry, which contains the
+// cluster ID. That entry is preceded only by a configuration entry and one empty entry per election.
 const originEntries = 10000
 
 // Origin identifies the cluster that a node's data belongs to. See fsm.Status.

@@ -13,13 +13,13 @@ import (
 )
 
 const (
-	// maxMoved entries and maxMovedBytes limit one bolt transaction. That is enough to amortize the transaction's
-	// cost, and small enough not to delay a vote for long.
+	// maxMoved and maxMovedBytes limit the entries and bytes in one bolt transaction. The limits are large
+	// enough to amortize the transaction's cost, and small enough not to delay a vote for long.
 	maxMoved      = 256
 	maxMovedBytes = 4 << 20
-	// Background moves are throttled unless a writer is waiting for them. They move maxThrottled entries at a time
-	// and then sleep throttleFactor times as long as that took, so an append competes for the disk with at most one
-	// short transaction.
+	// Moving entries to bolt in the background is throttled unless a writer is waiting. Each step moves
+	// maxThrottled entries and then sleeps throttleFactor times as long as the step took. An append
+	// therefore competes for the disk with at most one short transaction.
 	maxThrottled   = 64
 	throttleFactor = 7
 )
@@ -29,10 +29,11 @@ const (
 // in the background. The journal file has two halves that are written alternately. Only one goroutine may write at
 // a time.
 //
-// Only ordinary appends use the journal. Before any other write (an append larger than one half, a truncation, or
-// the first entry after a snapshot), all entries are moved to bolt and a record marks the journal as empty, so that
-// deleted entries cannot reappear. Old entries can be deleted without this step as long as bolt keeps a newer
-// entry, because only entries after bolt's last one are replayed.
+// Only ordinary appends use the journal. The other writes are truncations, appends larger than half
+// the journal, and the first entry after a snapshot. Before any of these, all entries are moved to
+// bolt and the journal is marked as empty, so that deleted entries cannot reappear. Old entries can be
+// deleted without emptying the journal as long as bolt keeps a newer entry, because only entries after
+// bolt's last one are replayed.
 type journal struct {
 	bolt    raft.LogStore
 	file    journalMedium // nil if the log is read-only
@@ -68,8 +69,8 @@ func (f journalOnDisk) Sync() error {
 	return syncData(f.File)
 }
 
-// newJournal resumes the journal described by st. It first moves the entries that bolt lacks into bolt. If file is
-// nil, the journal is read-only and nothing is moved.
+// newJournal resumes the journal from its parsed state. It first moves the entries that bolt lacks
+// into bolt. If the file argument is nil, the journal is read-only and nothing is moved.
 func newJournal(bolt raft.LogStore, file journalMedium, st journalState, onError func(error)) (j *journal, err error) {
 	j = &journal{bolt: bolt, file: file, onError: onError, size: st.size, seq: st.seq, empty: st.empty, half: st.half, used: st.used}
 	j.changed.L = &j.mu
@@ -164,8 +165,9 @@ func (j *journal) DeleteRange(lo, hi uint64) error {
 	return j.bolt.DeleteRange(lo, hi)
 }
 
-// sizeOf returns an upper bound on the size of a record that holds logs, without its padding. A half consists of
-// whole pages, so the padding never decides whether a record fits.
+// sizeOf returns an upper bound on the size of a record that holds the given entries, without its
+// padding. Each half of the journal consists of whole pages, so the padding never decides whether a
+// record fits.
 func sizeOf(logs []*raft.Log) (size int64) {
 	for _, l := range logs {
 		size += int64(len(l.Data)+len(l.Extensions)) + 64
@@ -200,8 +202,8 @@ func (j *journal) append(logs []*raft.Log) error {
 	return nil
 }
 
-// freeOtherHalf waits until all entries of the inactive half are in bolt, then starts moving those of the active
-// half.
+// freeOtherHalf waits until all entries of the journal's inactive half are in bolt, then starts moving
+// those of the active half.
 func (j *journal) freeOtherHalf() error {
 	if err := j.waitForBolt(); err != nil {
 		return err
@@ -234,8 +236,8 @@ func (j *journal) waitForBolt() error {
 	return j.failed
 }
 
-// moveToBolt moves the n oldest entries to bolt. It sleeps between batches until hurry is closed. If hurry is nil,
-// it does not sleep.
+// moveToBolt moves the n oldest entries to bolt. It sleeps between batches until the hurry channel is
+// closed. With a nil channel, moveToBolt does not sleep.
 func (j *journal) moveToBolt(n int, hurry <-chan struct{}) (err error) {
 	for n > 0 && err == nil {
 		most := maxMoved

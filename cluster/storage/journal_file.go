@@ -17,8 +17,9 @@ import (
 const (
 	// journalFile holds the newest log entries until they are moved to bolt. See journal.
 	journalFile = "raft.journal"
-	// journalHalf is the size of each of the file's two halves. It is part of the file format. One half holds about
-	// a second of writes at full load, and at most both halves are moved to bolt after a crash.
+	// journalHalf is the size of each of the file's two halves. The size is part of the file format. One
+	// half holds about a second of writes at full load, and at most both halves are moved to bolt after a
+	// crash.
 	journalHalf = 4 << 20
 	// journalPage is the alignment of records. No disk sector holds parts of two records, so a power failure during
 	// a write cannot corrupt an older record.
@@ -144,9 +145,10 @@ func readJournal(path string) (journalState, error) {
 	return parseJournal(file, journalHalf)
 }
 
-// parseJournal parses a journal file whose halves have the given size. A torn last record is not an error here,
-// because only the high-water mark shows whether it was acknowledged. A valid record after a torn one is
-// corruption, because each record is synced before the next is written.
+// parseJournal parses a journal file whose halves have the given size. A torn last record is not an
+// error here, because only the log's separate high-water mark file shows whether the record was
+// acknowledged. A valid record after a torn one is corruption, because each record is synced before
+// the next is written.
 func parseJournal(file []byte, size int64) (st journalState, err error) {
 	if int64(len(file)) != 2*size {
 		return st, fmt.Errorf("it has %d bytes instead of %d", len(file), 2*size)
@@ -174,15 +176,15 @@ func parseJournal(file []byte, size int64) (st journalState, err error) {
 	return st, nil
 }
 
-// read parses the consecutive records at the start of one half.
+// read parses the consecutive records at the start of one half of the journal.
 func (st *journalState) read(file []byte, half int64) error {
 	for at := half; at < int64(len(file)); {
 		r, ok := recordAt(file, at)
 		if !ok || r.seq != st.seq+1 && at > half {
 			return nil // the rest of the half is older or incomplete
 		}
-		// A power failure while the older half was being overwritten can leave some of its records behind. Discard
-		// those. If bolt does not have their entries, the caller detects the gap.
+		// A power failure while the older half was being overwritten can leave some of its records behind.
+		// Discard those records. If bolt does not have their entries, the caller detects the gap.
 		if st.empty = len(r.logs) == 0; st.empty || r.seq != st.seq+1 {
 			st.logs = nil
 		}
@@ -198,8 +200,8 @@ func (st *journalState) read(file []byte, half int64) error {
 	return nil
 }
 
-// createJournal atomically creates an empty journal whose first record has the number seq. The file is filled with
-// zeros in advance, so that later syncs write only data and no file metadata.
+// createJournal atomically creates an empty journal whose first record has the given sequence number.
+// The file is filled with zeros in advance, so that later syncs write only data and no file metadata.
 func createJournal(path string, seq uint64) (journalState, error) {
 	if err := os.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) { // the disk may not have room for two journals
 		return journalState{}, fmt.Errorf("%s cannot be recreated: %w", path, withoutPath(err))

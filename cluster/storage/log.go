@@ -19,14 +19,15 @@ import (
 // sumLen is the size of the CRC-32C that is appended to each entry's extensions and to each stored value.
 const sumLen = 4
 
-// Log implements Raft's log store and stable store with bolt and a journal. Every record has a checksum, because
-// bolt does not verify the data that it reads. Log also keeps a high-water mark, because both bolt and the journal
-// silently roll back one write if their newest write is corrupt.
+// Log implements Raft's log store and stable store with bolt and a journal. Every record has a
+// checksum, because bolt does not verify the data that it reads. Log also keeps a high-water mark of
+// what has reached the disk, because both bolt and the journal silently roll back one write if their
+// newest write is corrupt.
 //
 // Log never lets Raft continue after an error. See OnFailure.
 type Log struct {
-	// Applied is the index of the last entry that the state machine is known to have applied. The node advances it,
-	// and it is saved with the high-water mark.
+	// Applied is the index of the last entry that the state machine is known to have applied. The node
+	// advances this index, and the log saves it with the high-water mark.
 	Applied atomic.Uint64
 
 	bolt    *raftboltdb.BoltStore
@@ -35,9 +36,9 @@ type Log struct {
 	path    string
 	id      string // server ID, for messages
 
-	// fail reports why the node must stop. It is nil until the node is running. Once it is set, an error that would
-	// make Raft panic terminates the calling goroutine instead, and the process exits shortly afterward with a
-	// one-line message.
+	// fail reports why the node must stop. The function is nil until the node is running. From then on, an
+	// error that would make Raft panic terminates the calling goroutine instead. The process exits shortly
+	// afterward with a one-line message.
 	fail     atomic.Pointer[func(reason string)]
 	stopping func() bool // reports whether the node is shutting down; set before fail
 
@@ -46,7 +47,7 @@ type Log struct {
 
 	txid atomic.Uint64 // ID of bolt's newest transaction; background moves also advance it
 
-	mu     sync.Mutex // serializes writes, so that the mark matches what is on disk
+	mu     sync.Mutex // serializes writes, so that the high-water mark matches what is on disk
 	mark   mark
 	marks  *marks // nil on a read-only store
 	broken error  // first write error; all later writes fail with it
@@ -151,12 +152,14 @@ func (c *Log) StoreLogs(logs []*raft.Log) error {
 	})
 }
 
-// maxDeleteBatch is how many old entries one bolt transaction deletes. That takes a few milliseconds.
+// maxDeleteBatch is how many old entries one bolt transaction deletes. Such a transaction takes a few
+// milliseconds.
 const maxDeleteBatch = 512
 
-// DeleteRange deletes the entries from lo to hi, inclusive. Compaction after a snapshot deletes tens of thousands
-// of old entries, so it works in small batches with pauses in between, and an append waits for at most one short
-// transaction. If the node is shutting down, the rest is left for the next compaction.
+// DeleteRange deletes the entries from lo to hi, inclusive. Compaction after a snapshot deletes tens
+// of thousands of old entries, so DeleteRange works in small batches with pauses in between. An append
+// then waits for at most one short transaction. If the node is shutting down, the rest is left for the
+// next compaction.
 func (c *Log) DeleteRange(lo, hi uint64) error {
 	first, last, err := c.ends()
 	if err != nil {
@@ -203,7 +206,8 @@ func (c *Log) set(key, value []byte) error {
 	return c.countTransaction(c.bolt.Set(key, sealValue(key, value)))
 }
 
-// countTransaction increments the transaction ID if err is nil, and returns err.
+// countTransaction increments the transaction ID if the transaction succeeded.
+// It returns the given error unchanged.
 func (c *Log) countTransaction(err error) error {
 	if err == nil {
 		c.txid.Add(1)
@@ -286,14 +290,15 @@ func (c *Log) saveMark() {
 	c.marks.write(*m)
 }
 
-// OnFailure makes storage errors stop the node by calling fail, instead of being returned to Raft. stopping must
-// report whether the node is shutting down.
+// OnFailure makes storage errors stop the node through the fail callback, instead of being returned to
+// Raft. The stopping callback must report whether the node is shutting down.
 func (c *Log) OnFailure(fail func(reason string), stopping func() bool) {
 	c.stopping = stopping // the atomic store below makes this visible to other goroutines
 	c.fail.Store(&fail)
 }
 
-// failOrReturn stops the node if it is running. During startup it returns err instead.
+// failOrReturn stops the node if it is running. During startup it returns the given
+// error instead.
 func (c *Log) failOrReturn(err error) error {
 	if fail := c.fail.Load(); fail != nil {
 		(*fail)(err.Error())

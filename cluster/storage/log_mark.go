@@ -11,9 +11,9 @@ import (
 	"github.com/seatkeeper/seatkeeper/fsm"
 )
 
-// mark is the log's high-water mark, which records what is known to have reached the disk. It is written after
-// every log write but never synced, so it costs almost nothing. After a power failure the mark may be older than
-// the log, in which case it detects fewer losses, but it is never newer.
+// mark is the log's high-water mark, which records what is known to have reached the disk. The mark is
+// written after every log write but never synced, so it costs almost nothing. After a power failure
+// the mark may be older than the log, but never newer. An older mark merely detects fewer losses.
 type mark struct {
 	seq     uint64 // sequence number of this mark
 	txid    uint64 // bolt's newest transaction
@@ -22,8 +22,8 @@ type mark struct {
 	journal uint64 // the journal's newest record
 }
 
-// markSlot is the size of each of the two slots in the mark file. The slots are written alternately, so a torn
-// write leaves the other one intact.
+// markSlot is the size of each of the two slots in the high-water mark file. The slots are written
+// alternately, so a torn write leaves the other one intact.
 const markSlot = 64
 
 func (m mark) encode() []byte {
@@ -47,8 +47,9 @@ func decodeMark(b []byte) (mark, bool) {
 	return mark{little.Uint64(b), little.Uint64(b[8:]), little.Uint64(b[16:]), little.Uint64(b[24:]), little.Uint64(b[36:])}, true
 }
 
-// marks manages the mark file. Once both slots exist, it writes them through a memory map if the system supports
-// one. That saves a system call per log write, and the mark still survives a process crash.
+// marks manages the high-water mark file. Once both slots exist, it writes them through a memory map
+// if the system supports one. The memory map saves a system call per log write, and the mark still
+// survives a process crash.
 type marks struct {
 	file   *os.File
 	placed [2]bool
@@ -56,7 +57,8 @@ type marks struct {
 	tried  bool   // mapping was attempted; it is not retried
 }
 
-// write stores a mark in its slot. Errors are ignored, because an outdated mark only detects fewer losses.
+// write stores a high-water mark in its slot. Errors are ignored, because an outdated mark only
+// detects fewer losses.
 func (f *marks) write(m mark) {
 	place := m.seq % 2
 	if f.mem != nil && f.copy(m.encode(), place*markSlot) {
@@ -71,8 +73,8 @@ func (f *marks) write(m mark) {
 	}
 }
 
-// copy writes b to the memory map. It returns false after a memory fault, which a full file system or an unreadable
-// page can cause.
+// copy writes bytes to the memory map. It returns false after a memory fault, which a full file system
+// or an unreadable page can cause.
 func (f *marks) copy(b []byte, at uint64) (done bool) {
 	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
 	defer func() {
@@ -96,8 +98,8 @@ func (f *marks) Close() error {
 	return f.file.Close()
 }
 
-// readMark returns the newest valid mark. If there is none, it returns the zero mark, which any log satisfies. A
-// full-size file without a valid mark is corrupt.
+// readMark returns the newest valid high-water mark. If there is none, it returns the zero mark, which
+// any log satisfies. A full-size file without a valid mark is corrupt.
 func readMark(path string) (mark, error) {
 	b, err := os.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) {

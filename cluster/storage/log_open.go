@@ -67,7 +67,8 @@ func openLog(dir, id string, snaps *Snapshots, readOnly bool) (*Log, error) {
 	return c, nil
 }
 
-// openEntries sets c.entries according to the layout, and imports a raft-wal log if necessary.
+// openEntries selects the store for log entries according to the directory's layout, and
+// imports a raft-wal log if necessary.
 func (c *Log) openEntries(dir string, st logState, readOnly bool) (err error) {
 	c.entries = boltEntries{c.bolt, c}
 	switch {

@@ -15,8 +15,8 @@ import (
 // loop blocks on the disk, as it would without the queue.
 const maxUnwritten = 64
 
-// cachedEntries is how many recent entries stay in memory for followers that lag slightly. They take 64 MiB at
-// worst, and usually a few MiB.
+// cachedEntries is how many recent entries stay in memory for followers that lag slightly. The cached
+// entries take 64 MiB at worst, and usually a few MiB.
 const cachedEntries = 128
 
 var errRefused = errors.New("cannot append to the log: the node is stopping")
@@ -25,17 +25,19 @@ var errRefused = errors.New("cannot append to the log: the node is stopping")
 // Practice", section 10.2.1). Raft stores an entry before it sends it, so ParallelLog only queues a leader's
 // commands, and a background goroutine writes the queue.
 //
-// As a result, Raft counts this node toward the quorum before the entry is on its disk. Two rules keep that safe:
-// the state machine does not apply a queued entry (WaitUntilDurable), and followers are not told that a queued
-// entry is committed (CapCommit). A crash therefore loses nothing that a client has seen. Until it crashes, this
-// node refuses to vote for a candidate that lacks the entry, just as if the entry were on disk.
+// Because of the queue, Raft counts this node toward the quorum before the entry is on its disk. Two
+// rules keep that safe: the state machine does not apply a queued entry (WaitUntilDurable), and
+// followers are not told that a queued entry is committed (CapCommit). A crash therefore loses nothing
+// that a client has seen. Until it crashes, this node refuses to vote for a candidate that lacks the
+// entry, just as if the entry were on disk.
 //
 // All other entries (the first entry of a term, membership changes, and everything that a follower stores) wait for
 // the queue to drain and are written synchronously.
 type ParallelLog struct {
 	raft.LogStore
-	// leads reports whether this node is the leader. It is nil until Raft is running. The result cannot change
-	// during a store, because Raft's main loop both stores entries and changes the node's role.
+	// leads reports whether this node is the leader. The function is nil until Raft is running. The result
+	// cannot change while entries are being stored, because Raft's main loop both stores entries and
+	// changes the node's role.
 	leads    atomic.Pointer[func() bool]
 	refusing atomic.Bool
 
@@ -51,7 +53,8 @@ type ParallelLog struct {
 	cache [cachedEntries]raft.Log
 }
 
-// NewParallelLog wraps inner. All writes are synchronous until SetLeading is called.
+// NewParallelLog wraps a log store. All writes are synchronous until SetLeading is
+// called.
 func NewParallelLog(inner raft.LogStore) *ParallelLog {
 	p := &ParallelLog{LogStore: inner}
 	p.changed.L, p.more.L = &p.mu, &p.mu
@@ -61,9 +64,9 @@ func NewParallelLog(inner raft.LogStore) *ParallelLog {
 // SetLeading sets the function that reports whether this node is the leader.
 func (p *ParallelLog) SetLeading(leads func() bool) { p.leads.Store(&leads) }
 
-// RefuseWrites makes all writes fail from now on, including one in progress. If Raft's main loop is blocked in a
-// write during shutdown, it then steps down and fails the entries in flight, instead of committing entries that
-// would never be applied.
+// RefuseWrites makes all writes fail from now on, including one in progress. Raft's main loop may be
+// blocked in a write during shutdown. The failed write makes it step down and fail the entries in
+// flight, instead of committing entries that would never be applied.
 func (p *ParallelLog) RefuseWrites() { p.refusing.Store(true) }
 
 // LastIndex returns the last index of the log, including queued entries, or 0 if the log is empty.
@@ -137,8 +140,8 @@ func (p *ParallelLog) writeThrough(logs []*raft.Log) error {
 	return err
 }
 
-// writeQueue writes queued entries until Flush is called. It is one long-lived goroutine, because a new goroutine
-// for each write would have to grow its stack every time.
+// writeQueue writes queued entries until Flush is called. The writer is one long-lived goroutine,
+// because a new goroutine for each write would have to grow its stack every time.
 func (p *ParallelLog) writeQueue() {
 	p.mu.Lock()
 	defer p.mu.Unlock()

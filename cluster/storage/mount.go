@@ -18,8 +18,9 @@ type mountNote struct {
 	MountPoint string `json:"mount_point"`
 }
 
-// NoteMount records the mount point of the data directory dir in the file note. It does nothing if dir is on the
-// root file system or on the same file system as note.
+// NoteMount records the data directory's mount point in a separate file, whose path is the note
+// argument. Nothing is recorded if the directory is on the root file system, or on the same file
+// system as that file.
 func NoteMount(note, dir string) error {
 	point := mountPointOf(dir)
 	if point == "" || sameDevice(dir, filepath.Dir(note)) {
@@ -32,8 +33,8 @@ func NoteMount(note, dir string) error {
 	return writeSynced(note, string(text)+"\n")
 }
 
-// CheckMount returns an error if the disk that NoteMount recorded is not mounted. It does so even if the bare mount
-// point contains data, because that may be an old copy.
+// CheckMount returns an error if the disk that NoteMount recorded is not mounted. CheckMount fails
+// even if the bare mount point contains data, because that may be an old copy.
 func CheckMount(note, dir string) error {
 	text, err := os.ReadFile(note)
 	if errors.Is(err, fs.ErrNotExist) {

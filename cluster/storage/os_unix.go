@@ -18,8 +18,8 @@ func mapFile(f *os.File, size int) ([]byte, error) {
 
 func unmapFile(mem []byte) error { return syscall.Munmap(mem) }
 
-// keepOwner recursively gives dir the same owner as the file like, if the process runs as root. Files that root
-// creates in a data directory must belong to the server's user.
+// keepOwner gives a directory and its contents the same owner as a reference file, if the process runs
+// as root. Files that root creates in a data directory must belong to the server's user.
 func keepOwner(dir, like string) error {
 	info, err := os.Stat(like)
 	if err != nil {

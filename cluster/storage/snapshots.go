@@ -39,9 +39,9 @@ type Snapshots struct {
 	files *raft.FileSnapshotStore
 	dir   string // directory that contains the snapshots
 	id    string // server ID, for messages
-	// whole holds the snapshots that check has verified, so that Open does not verify them again. The newest
-	// snapshot is opened several times during startup. The state's own checksum is still verified when it is
-	// restored.
+	// whole holds the snapshots that were verified at startup, so that Open does not verify them again.
+	// The newest snapshot is opened several times during startup. The state's own checksum is still
+	// verified when it is restored.
 	whole map[string]*raft.SnapshotMeta
 }
 
@@ -67,8 +67,8 @@ func (c *Snapshots) Create(v raft.SnapshotVersion, index, term uint64, conf raft
 	return s, nil
 }
 
-// List returns only the newest snapshot. The log does not necessarily reach back to an older one, so restoring that
-// could leave a gap.
+// List returns only the newest snapshot. The log does not necessarily reach back to an older one, so
+// restoring an older snapshot could leave a gap.
 func (c *Snapshots) List() ([]*raft.SnapshotMeta, error) {
 	list, err := c.files.List()
 	return list[:min(1, len(list))], err
@@ -230,8 +230,8 @@ func (c *Snapshots) checkOne(name string) (*raft.SnapshotMeta, error) {
 	return meta, err
 }
 
-// checkSum verifies the state machine's own checksum at the end of a snapshot, which is faster than Raft's check.
-// If it fails, the caller runs Raft's check to get an error message.
+// checkSum verifies the state machine's own checksum at the end of a snapshot, which is faster than
+// Raft's check. If the checksum is wrong, the caller runs Raft's check to get an error message.
 func (c *Snapshots) checkSum(name string) (*raft.SnapshotMeta, bool) {
 	text, err := os.ReadFile(filepath.Join(c.dir, name, snapshotMeta))
 	if err != nil {

@@ -125,8 +125,8 @@ func committedFrames(file []byte) (frames [][]byte, damaged bool) {
 	return frames, false
 }
 
-// readAppend parses the append at the start of b, whose frames start after skip bytes. size is 0 if the append is
-// incomplete.
+// readAppend parses the append at the start of a byte slice. The skip argument is the number of bytes
+// before its first frame. The result size is 0 if the append is incomplete.
 func readAppend(b []byte, skip uint64) (frames [][]byte, size int) {
 	c := fieldReader{rest: b}
 	c.cut(skip)

@@ -1,6 +1,7 @@
-// Package access implements access tokens, their roles and the table that stores them. It is separate from the
-// licensing rules because it does not deal with seats. Like those rules it is deterministic: it reads no clock,
-// does no I/O and generates no random numbers. Callers pass in the time and a token's random bytes.
+// Package access implements access tokens, their roles and the table that stores them. The package is
+// separate from the licensing rules because it does not deal with seats. Like the licensing rules, the
+// package is deterministic: it reads no clock, does no I/O and generates no random numbers. Callers
+// pass in the time and a token's random bytes.
 //
 // Terms:
 //

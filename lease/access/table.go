@@ -12,12 +12,12 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// MaxTokens limits the number of access tokens. Each takes about 300 bytes on every node, and a typical
-// installation has a few dozen. To identify each end user, use client certificates instead.
+// MaxTokens limits the number of access tokens. Each token takes about 300 bytes on every node, and a
+// typical installation has a few dozen. To identify each end user, use client certificates instead.
 const MaxTokens = 10_000
 
-// resetHeadroom is how many admin tokens a reset may create beyond MaxTokens. Without it, an operator who lost
-// the admin token of a full table could never revoke any tokens.
+// resetHeadroom is how many admin tokens a reset may create beyond MaxTokens. Without this headroom,
+// an operator who lost the admin token of a full table could never revoke any tokens.
 const resetHeadroom = 10
 
 // Table holds all access tokens of a cluster. A nil table is empty.
@@ -47,8 +47,8 @@ func (t *Table) Judge(text string, now lease.Calendar) (token *Token, problem st
 	return found, ""
 }
 
-// Create adds an access token. If first is set, the token must be an admin token and the table must be empty.
-// Adding the same token again changes nothing.
+// Create adds an access token. If the first argument is true, the token must be an admin token and the
+// table must be empty. Adding the same token again changes nothing.
 func (t *Table) Create(x Token, first bool, now lease.Calendar) (*Table, *lease.Refusal) {
 	if t == nil {
 		t = &Table{}
@@ -100,7 +100,7 @@ func (t *Table) Reset(x Token, now lease.Calendar) (*Table, *lease.Refusal) {
 	return t.with(x), nil
 }
 
-// with returns a copy of the table with x added.
+// with returns a copy of the table with the given token added.
 func (t *Table) with(x Token) *Table {
 	next := &Table{tokens: maps.Clone(t.tokens)}
 	if next.tokens == nil {
@@ -150,7 +150,8 @@ func (t *Table) Revoke(id string, now lease.Calendar) (*Table, *lease.Refusal) {
 	return next, nil
 }
 
-// isPermanentAdmin reports whether x is a cluster-wide admin token that never expires.
+// isPermanentAdmin reports whether a token is a cluster-wide admin token that never
+// expires.
 func (x *Token) isPermanentAdmin() bool { return x.Role == Admin && x.Tenant == "" && x.Expires == 0 }
 
 // List returns all tokens, the oldest first.

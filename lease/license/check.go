@@ -37,9 +37,10 @@ func Check(l lease.Licence, clusterID string, now lease.Calendar) error {
 	return failf(Expired, "license %s expired after %s (UTC): ask %s for a new one", l.ID, formatLastDay(last), l.Vendor)
 }
 
-// CheckInstall reports whether a license may be installed. Unlike Check, it accepts a license that has not started
-// yet, so that operators can install it in advance. Such a license must not replace one that is currently valid.
-// current holds the status of each entitlement of the installed license with the same ID, if any.
+// CheckInstall reports whether a license may be installed. Unlike Check, it accepts a license that has
+// not started yet, so that operators can install it in advance. Such a license must not replace one
+// that is currently valid. If a license with the same ID is installed, the current argument holds the
+// status of each of its entitlements.
 func CheckInstall(l lease.Licence, clusterID string, now lease.Calendar, current []lease.Standing) error {
 	err := Check(l, clusterID, now)
 	if CodeOf(err) != NotStarted {

@@ -25,11 +25,12 @@
 //
 // # Grammar
 //
-// The first line names the format and its version. It is followed by "key: value" lines: first the header, then
-// one block per feature. Each block starts with its "feature" line. Within the header or a block, keys may
-// appear in any order. A duplicate, unknown or missing key is reported with its line and column. Empty lines
-// and lines that begin with "#" may appear anywhere after the first line. A line must not begin or end with a
-// space, because mail programs alter such lines and would invalidate the signature.
+// The first line names the format and its version. That line is followed by "key: value" lines: first
+// the header, then one block per feature. Each block starts with its "feature" line. Within the header
+// or a block, keys may appear in any order. A duplicate, unknown or missing key is reported with its
+// line and column. Empty lines and lines that begin with "#" may appear anywhere after the first line.
+// A line must not begin or end with a space, because mail programs alter such lines and would
+// invalidate the signature.
 //
 //	license, serial   A name. Serials must be unique within a file. Different vendors may use
 //	                  the same names.
@@ -86,10 +87,10 @@
 //
 // # Dates
 //
-// A date means a whole day at the UTC offset given by tz, regardless of the machine's time zone. A feature is
-// valid from the first instant of its start day to the last instant of its expiry day. It then remains usable
-// for its grace days, which last 24 hours each. tz takes an offset instead of a zone name, so that expiry does
-// not depend on a machine's time zone database.
+// A date means a whole day at the UTC offset given by tz, regardless of the machine's time zone. A
+// feature is valid from the first instant of its start day to the last instant of its expiry day. The
+// feature then remains usable for its grace days, which last 24 hours each. tz takes an offset instead
+// of a zone name, so that expiry does not depend on a machine's time zone database.
 //
 // # Signature
 //

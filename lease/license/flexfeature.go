@@ -184,7 +184,8 @@ func (l *flexAttributes) take(w flexWord) error {
 	return l.set(key, value, keyed, w)
 }
 
-// bareWord handles a word without a key. It is either a positional value of the old FlexNet format or unknown.
+// bareWord handles a word without a key. Such a word is either a positional value of the old FlexNet
+// format or unknown.
 func (l *flexAttributes) bareWord(w flexWord) error {
 	const shortestKey = 8
 	switch {

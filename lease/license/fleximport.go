@@ -47,8 +47,8 @@ const (
 // passed by mistake.
 const maxSources = 64
 
-// MaxImportBytes limits the total size of the files in one import. It is about ten times the size of the
-// license files of a hundred vendors.
+// MaxImportBytes limits the total size of the files in one import. The limit is about ten times the
+// size of the license files of a hundred vendors.
 const MaxImportBytes = 16 << 20
 
 // Note is a remark in the import report, with the position that it refers to.
@@ -87,9 +87,9 @@ type Import struct {
 	Comments int
 }
 
-// ImportFlexNet converts FlexNet license files into license documents. The whole import fails only if the files
-// are too large or grant no seats. In the latter case the import report is still returned. FlexNet signatures
-// are not verified, because the vendors' keys are not available.
+// ImportFlexNet converts FlexNet license files into license documents. The whole import fails only if
+// the files are too large or grant no seats. If the files grant no seats, the import report is still
+// returned. FlexNet signatures are not verified, because the vendors' keys are not available.
 func ImportFlexNet(sources []Source, o ImportOptions) (Import, error) {
 	size := 0
 	for _, s := range sources {
@@ -237,9 +237,9 @@ func (m *importer) vendorLine(a *LineAccount, words []flexWord) {
 	}
 }
 
-// replaceSuperseded drops lines that a later-issued line supersedes. The document also keeps the "supersedes"
-// key, for two reasons. It must apply to licenses that are already installed, and if the superseding line
-// starts in the future, both lines are needed until then.
+// replaceSuperseded drops lines that a later-issued line supersedes. The document also keeps the
+// "supersedes" key, which must apply to licenses that are already installed. The key is also needed if
+// the superseding line starts in the future, because both lines are kept in that case.
 func (m *importer) replaceSuperseded() {
 	type latest struct {
 		issued lease.Calendar
@@ -352,8 +352,8 @@ func (f *flexFeature) overlaps(x *flexFeature) bool {
 	return (x.e.Expiry == 0 || f.e.Start < x.e.Expiry) && (f.e.Expiry == 0 || x.e.Start < f.e.Expiry)
 }
 
-// upgrade moves seats from older versions to the version of each UPGRADE line. It takes them from the preceding
-// lines, starting with the nearest.
+// upgrade moves seats from older versions to the version of each UPGRADE line. The seats are taken
+// from the preceding lines, starting with the nearest.
 func (m *importer) upgrade() {
 	for n, up := range m.features {
 		if up.from == "" || up.gone {

@@ -68,8 +68,8 @@ func flexLines(file []byte) (lines []flexLine, comments int) {
 	return cutLines(legacyText(decodeText(file)), (*flexLexer).nextOfLicence)
 }
 
-// cutLines splits text into logical lines. A "#" at the start of a word begins a comment. The next function
-// returns the index of the physical line that continues the current line, or 0.
+// cutLines splits text into logical lines. A "#" at the start of a word begins a comment. The callback
+// named next returns the index of the physical line that continues the current line, or 0.
 func cutLines(text string, next func(l *flexLexer, physical []string) int) (lines []flexLine, comments int) {
 	physical := strings.Split(text, "\n")
 	for i := 0; i < len(physical); i++ {
@@ -139,8 +139,9 @@ var (
 // minWords is the minimum number of words in each kind of line that grants seats.
 var minWords = map[string]int{"FEATURE": 6, "INCREMENT": 6, "UPGRADE": 7, "PACKAGE": 4}
 
-// nextOfLicence finds the continuation of a license line. Since version 7, FlexNet needs no backslash, so a
-// line continues until the next one starts. Only text after the last attribute is excluded.
+// nextOfLicence finds the continuation of a license line. Since version 7, FlexNet needs no backslash,
+// so a line continues until the next one starts. Text after the line's last attribute is not part of
+// the line.
 func (l *flexLexer) nextOfLicence(physical []string) int {
 	least := 0
 	if len(l.words) > 0 {

@@ -87,8 +87,9 @@ func (m *importer) selectors() []lease.Rule {
 	return slices.CompactFunc(rules, func(a, b lease.Rule) bool { return a.Feature == b.Feature })
 }
 
-// keepSelectedApart moves a line into a separate pool, by changing its variant, if a rule selects it but not
-// every line of its pool. Lines selected by the same rules stay in one pool.
+// keepSelectedApart gives a license line its own pool if a rule selects that line but not the rest of
+// its pool. It does so by changing the line's variant. Lines selected by the same rules stay in one
+// pool.
 func (m *importer) keepSelectedApart() {
 	type pool struct{ vendor, feature, version, variant string }
 	pools := map[pool][]*flexFeature{}

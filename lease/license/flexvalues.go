@@ -13,8 +13,8 @@ import (
 
 var flexMonths = []string{"jan", "feb", "mar", "apr", "may", "jun", "jul", "aug", "sep", "oct", "nov", "dec"}
 
-// flexDate parses a date of the form d-mmm-yyyy. "permanent" and the year 0 mean that the line never expires.
-// If the year has only two digits, note says which century was assumed.
+// flexDate parses a date of the form d-mmm-yyyy. "permanent" and the year 0 mean that the line never
+// expires. If the year has only two digits, the returned note says which century was assumed.
 func flexDate(s string) (day time.Time, never bool, note string, err error) {
 	bad := fmt.Errorf("%q is not a valid date: use a date such as 31-dec-2027, or permanent", printable(s))
 	if strings.EqualFold(s, "permanent") {

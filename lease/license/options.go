@@ -328,8 +328,8 @@ func (r *optionsReader) rule(l *OptionsLine, o option, words []flexWord, fail fa
 	r.OfRule = append(r.OfRule, len(r.Lines))
 }
 
-// maxOptionNumber limits the numbers in an options file. As a number of seconds, it is about eleven days more
-// than the longest duration that a policy accepts.
+// maxOptionNumber limits the numbers in an options file. Read as seconds, the limit is about eleven
+// days more than the longest duration that a policy accepts.
 const maxOptionNumber = 3_600_000
 
 // validate checks the complete policy and reports each problem at its source line. Some problems, such as an

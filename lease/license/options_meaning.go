@@ -47,8 +47,9 @@ func beginsOption(text string, before []flexWord) bool {
 	return slices.Contains(effectiveKeywords, words[0])
 }
 
-// mayRestrict reports whether a line with an unknown keyword might be a mistyped restriction. That is the case
-// if it contains a type such as USER, or if its keyword resembles one that affects who gets a seat.
+// mayRestrict reports whether a line with an unknown keyword might be a mistyped restriction. A line
+// is suspect if it contains a type such as USER, or if its keyword resembles one that affects who gets
+// a seat.
 func mayRestrict(words []flexWord) bool {
 	keyword := strings.ToUpper(words[0].text)
 	return slices.ContainsFunc(words, func(w flexWord) bool { _, ok := subjectType(w.text); return ok }) ||
@@ -68,7 +69,8 @@ func differingLetters(a, b string) (n int) {
 	return n + len(b)
 }
 
-// rewriteRules replaces each rule with the rules that rewrite returns. They keep the original's source line.
+// rewriteRules replaces each rule with the rules that the rewrite function returns. The new rules keep
+// the original's source line.
 func (r *optionsReader) rewriteRules(rewrite func(x lease.Rule, line int) []lease.Rule) {
 	rules, lines := r.Policy.Rules, r.OfRule
 	r.Policy.Rules, r.OfRule = nil, nil

@@ -44,9 +44,9 @@ func (v VendorNames) Candidates(file string, rules []lease.Rule) (vendors []stri
 	return vendors
 }
 
-// Merge returns a copy of old in which the vendor's rules and groups are replaced by those of its options file.
-// An empty vendor selects the rules that have no vendor. The file's rules and groups keep their indexes. The
-// second result lists the old rules that no longer apply.
+// Merge returns a copy of the old policy, with the vendor's rules and groups replaced by those of its
+// options file. An empty vendor selects the rules that have no vendor. The file's rules and groups
+// keep their indexes. The second result lists the old rules that no longer apply.
 func (v VendorNames) Merge(old, file lease.Policy, vendor string) (p lease.Policy, removed []lease.Rule) {
 	p = lease.Policy{Tenant: old.Tenant, Groups: slices.Clone(file.Groups), Rules: slices.Clone(file.Rules)}
 	var kept []lease.Rule
@@ -71,8 +71,8 @@ func (v VendorNames) Merge(old, file lease.Policy, vendor string) (p lease.Polic
 	return p, removed
 }
 
-// replaces reports whether a vendor's options file replaces an existing rule. It does so if an options file can
-// express the rule and the rule applies to no other vendor.
+// replaces reports whether a vendor's options file replaces an existing rule. A rule is replaced if an
+// options file can express it and it applies to no other vendor.
 func (v VendorNames) replaces(vendor string, r lease.Rule) bool {
 	switch r.Kind {
 	case lease.RuleProfile, lease.RuleMinCheckout, lease.RuleMinKill, lease.RuleSoftLimit:
@@ -89,8 +89,9 @@ func (v VendorNames) replaces(vendor string, r lease.Rule) bool {
 	return r.Feature == "" || v.has(vendor, r)
 }
 
-// mergeGroups adds the retained old groups to the policy built from an options file. If a group in the file has
-// the same name as a retained group, the vendor's name is appended to its name.
+// mergeGroups adds the retained old groups to the policy built from an options file. If a group in the
+// file has the same name as a retained group, the file's group is renamed by appending the vendor's
+// name.
 func mergeGroups(p *lease.Policy, old []lease.PolicyGroup, kept []lease.Rule, foldCase bool, vendor string) {
 	inUse := func(g lease.PolicyGroup) bool {
 		return slices.ContainsFunc(kept, func(r lease.Rule) bool {

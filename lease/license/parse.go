@@ -17,8 +17,8 @@ const (
 	// comment. That is safe because an attribute neither grants nor restricts anything.
 	attributeKey = "#@attribute"
 
-	// The keys of these terms have the same prefix in a signed file. Sign adds it. An earlier SDK skips
-	// the term, and the server still enforces it.
+	// In a signed file, the keys in prefixedTerms also start with "#@". Sign adds that prefix. An
+	// earlier SDK skips the term, and the server still enforces it.
 	termPrefix       = "#@"
 	maxLeaseTimeKey  = "max-lease-time"
 	borrowReclaimKey = "borrow-reclaim"

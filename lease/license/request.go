@@ -36,8 +36,8 @@ func ParseKeyName(name string) (public ed25519.PublicKey, ok bool) {
 	return raw[:ed25519.PublicKeySize], true
 }
 
-// ClusterName returns the value to compare with the "cluster" line of a license. That is the cluster's key if
-// the line names a key and the cluster has one, and the cluster's ID otherwise.
+// ClusterName returns the value to compare with the "cluster" line of a license. If the line names a
+// key and the cluster has one, the value is the cluster's key. Otherwise it is the cluster's ID.
 func ClusterName(line, id, key string) string {
 	if strings.HasPrefix(line, keyPrefix) && key != "" {
 		return key

@@ -9,9 +9,9 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// GenerateKey creates a key pair for a vendor. The vendor keeps the private signing key (signerKey) secret.
-// Customers add the public key (verifierKey) to trusted_keys. It returns a BadKey error if the vendor name
-// contains anything other than letters, digits and "_".
+// GenerateKey creates a key pair for a vendor. The vendor keeps the private signing key (signerKey)
+// secret. Customers add the public key (verifierKey) to trusted_keys. GenerateKey returns a BadKey
+// error if the vendor name contains anything other than letters, digits and "_".
 func GenerateKey(vendor string) (signerKey, verifierKey string, err error) {
 	if err := checkVendor(vendor); err != nil {
 		return "", "", failf(BadKey, "%v", err)

@@ -151,7 +151,8 @@ func formatZone(minutes int) string {
 	return fmt.Sprintf("%c%02d:%02d", sign, minutes/60, minutes%60)
 }
 
-// zoned converts the start of a UTC day to the start of the same date in a zone that is minutes ahead of UTC.
+// zoned converts the start of a UTC day to the start of the same date in a zone that is the given
+// number of minutes ahead of UTC.
 func zoned(c lease.Calendar, minutes int) lease.Calendar {
 	if c == 0 {
 		return 0

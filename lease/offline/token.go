@@ -24,8 +24,8 @@ const (
 const (
 	// MaxToken is the maximum size of a borrow token in bytes. A token with all claims set has about 1,500.
 	MaxToken = 8 << 10
-	// Leeway is how far a holder's clock may lag behind the cluster's calendar when a borrow token is issued.
-	// It does not extend the token's expiry.
+	// Leeway is how far a holder's clock may lag behind the cluster's calendar when a borrow token is
+	// issued. The leeway does not extend the token's expiry.
 	Leeway = lease.CalendarSlack
 )
 
@@ -170,7 +170,7 @@ func (c *Claims) At(now time.Time) error {
 	return nil
 }
 
-// For returns an error unless the token is bound to h.
+// For returns an error unless the token is bound to the given holder.
 func (c *Claims) For(h Holder) error {
 	switch {
 	case c.InstanceID != "":

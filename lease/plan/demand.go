@@ -15,10 +15,11 @@ type millis = lease.Calendar
 const (
 	hour = millis(time.Hour / time.Millisecond)
 	day  = 24 * hour
-	// retryWithin is the longest gap after which a session's next try still counts as a retry.
+	// retryWithin is the longest gap after which a session's next checkout still counts as a
+	// retry.
 	retryWithin = millis(usage.ServedWithin / time.Millisecond)
-	// restartWithin is the same limit for a user who retries from a new session. After a longer gap, the user
-	// is assumed to have done other work instead of waiting.
+	// restartWithin is like retryWithin, but applies to a user who retries from a new session. After a
+	// longer gap, the user is assumed to have done other work instead of waiting.
 	restartWithin = hour / 6
 )
 
@@ -99,7 +100,7 @@ func newDemand(in *Input, s stock, linger func(*lease.UsageRecord) millis) *dema
 	return d
 }
 
-// singleTries creates one request for each try in the records.
+// singleTries creates one request for each checkout attempt in the records.
 func singleTries(in *Input, s stock, linger func(*lease.UsageRecord) millis) []request {
 	type waitEnd struct {
 		session lease.SessionID
@@ -166,7 +167,8 @@ func singleTries(in *Input, s stock, linger func(*lease.UsageRecord) millis) []r
 	return list
 }
 
-// joinTries merges retries. It appends a request to an unserved request that the same requester made shortly before.
+// joinTries merges retries. A request counts as a retry if the same requester made an unserved request
+// shortly before, and the two are joined.
 func joinTries[K comparable](list []request, within millis, requesterOf func(*request) (K, bool)) []request {
 	unserved := map[K]int{}
 	joined := list[:0]

@@ -75,8 +75,8 @@ const (
 	forPause
 )
 
-// seededRand returns the random generator for one decision. It is the same in every replay, so the results for
-// two seat counts differ only because of the seats.
+// seededRand returns the random generator for one decision. The generator is the same in every replay,
+// so the results for two seat counts differ only because of the seats.
 func seededRand(request, try, purpose int) *rand.PCG {
 	const spread = 0x9e3779b97f4a7c15 // adjacent seeds would produce correlated first values
 	return rand.NewPCG(uint64(request)*spread, uint64(try<<2|purpose)*spread)
@@ -108,7 +108,8 @@ func (h *habits) queues(person int, d *rand.PCG) bool {
 	return queued
 }
 
-// pause returns how long a request waits after failed try n before it retries, or giveUp.
+// pause returns how long a request waits after its nth failed checkout before it retries,
+// or giveUp.
 func (h *habits) pause(person, n int, d *rand.PCG) millis {
 	if len(h.all.pauses) == 0 {
 		return giveUp
@@ -121,9 +122,9 @@ func (h *habits) pause(person, n int, d *rand.PCG) millis {
 	return pause
 }
 
-// patience returns how long a request is willing to wait in the queue, given that it waits longer than least. A
-// recorded wait that ended with a seat is only a lower bound, so patience then samples again from the longer
-// waits. This is equivalent to sampling the Kaplan-Meier estimate.
+// patience returns how long a request is willing to wait in the queue. The result is longer than the
+// given minimum, least. A recorded wait that ended with a seat is only a lower bound, so patience then
+// samples again from the longer waits. The method is equivalent to sampling the Kaplan-Meier estimate.
 func (h *habits) patience(person int, least millis, d *rand.PCG) millis {
 	longer := func(waits []try) []try {
 		return waits[sort.Search(len(waits), func(i int) bool { return waits[i].waited > least }):]

@@ -30,7 +30,8 @@ func stockOf(feature string, pools []lease.PoolStatus) (s stock, err error) {
 
 func (s stock) newest() *lease.PoolStatus { return &s[len(s)-1] }
 
-// counted returns the number of purchased seats in a pool, which is 0 for an uncounted pool.
+// counted returns the number of purchased seats in a pool. It returns 0 for an uncounted
+// pool.
 func counted(p *lease.PoolStatus) int {
 	if p.Uncounted {
 		return 0
@@ -45,7 +46,8 @@ func (s stock) licensed() (seats int) {
 	return seats
 }
 
-// item returns the checkout item for a request. A version above the newest licensed version is lowered to it.
+// item returns the checkout item for a request. A version above the newest licensed version is
+// replaced by the newest licensed version.
 func (s stock) item(version string, count int) lease.Item {
 	if lease.CompareVersions(version, s.newest().Version) > 0 {
 		version = s.newest().Version

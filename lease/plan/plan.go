@@ -44,10 +44,11 @@ type Input struct {
 // Outcome is the result of replaying the demand with one seat count.
 type Outcome struct {
 	Seats, Peak int
-	// Refused counts the requests whose first try found no free seat. GaveUp counts those of them
-	// that never got a seat.
+	// Refused counts the requests whose first checkout found no free seat. GaveUp counts those of
+	// them that never got a seat.
 	Refused, GaveUp, PeopleRefused int
-	// RefusedByPolicy counts the requests whose first try was denied by an exclusion or a cap.
+	// RefusedByPolicy counts the requests whose first checkout was denied by an EXCLUDE or MAX
+	// rule.
 	RefusedByPolicy              int
 	HoursWaited, SeatHoursUnused float64
 }
@@ -146,8 +147,8 @@ func countsAround(licensed int) (counts []int) {
 	return counts
 }
 
-// smallest returns the smallest seat count that is enough, or 0 if there is none. It tries all of the sorted
-// counts and then searches between or above them.
+// smallest returns the smallest seat count that is enough, or 0 if there is none. It first tries the
+// given counts, which are sorted, and then searches between or above them.
 func smallest(counts []int, enough func(seats int) bool) int {
 	low, high := 0, 0 // low is too few seats; high is enough
 	for _, n := range counts {

@@ -10,8 +10,9 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease/usage"
 )
 
-// action is a scheduled step of a request. Actions in the same millisecond run in the order of these constants.
-// That order reproduces the records, because a try that got a seat must have come before one that did not.
+// action is a scheduled step of a request. Actions in the same millisecond run in the order of these
+// constants. That order reproduces the records, because a checkout that got a seat must have come
+// before one that did not.
 type action uint8
 
 const (
@@ -65,8 +66,8 @@ type requestState struct {
 // maxDrawnTries limits the simulated retries after the recorded ones, because some clients never give up.
 const maxDrawnTries = 1000
 
-// yieldEvery is how many commands a replay applies before it yields the CPU to real checkouts. That takes less
-// than a millisecond.
+// yieldEvery is how many commands a replay applies before it yields the CPU to real checkouts.
+// Applying that many takes less than a millisecond.
 const yieldEvery = 256
 
 // replay is one run of a demand through a ledger.
@@ -81,8 +82,9 @@ type replay struct {
 	charges       usage.Charges
 	refusedPeople map[int]bool
 	outcome       Outcome
-	// satisfiedUntil holds, for each user, the end of a replayed lease that the user was denied in reality. The
-	// user would not have made another request before then, so the replay skips those requests.
+	// satisfiedUntil holds, for each user, the end of a lease that the replay granted but the real cluster
+	// denied. The user would not have made another request before then, so the replay skips those
+	// requests.
 	satisfiedUntil []millis
 }
 
@@ -107,7 +109,8 @@ func (d *demand) replay(ctx context.Context, s stock, seats int, policy lease.Po
 	return p.outcome, err
 }
 
-// runUntil performs all steps that are scheduled before next, and then advances the time to next.
+// runUntil performs all steps that are scheduled before the given step, and then advances the
+// time to that step.
 func (p *replay) runUntil(ctx context.Context, next step) error {
 	for len(p.agenda) > 0 && p.agenda[0].before(next) && ctx.Err() == nil {
 		s := p.agenda[0]

@@ -9,9 +9,9 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease/license"
 )
 
-// ClockLeeway is how long a license is still accepted after it has expired according to the program's clock, if
-// the cluster's calendar says that it is valid. A wrong time zone on the client therefore does not cost a seat,
-// and stopping the cluster's clock extends a license by at most one day.
+// ClockLeeway is how long after its expiry, by the program's clock, a license is still accepted. The
+// cluster's calendar must still show the license as valid. A wrong time zone on the client therefore
+// does not cost a seat, and stopping the cluster's clock extends a license by at most one day.
 const ClockLeeway = 24 * time.Hour
 
 // Want describes what the program requested and which lease it received. Version, Session, User and Host are
@@ -30,8 +30,9 @@ type Seat struct {
 	Seats                    []int
 	// BoundTo is the cluster's key if one of the seat's licenses is bound to that key.
 	BoundTo string
-	// MaxLeaseTime is the vendor's bound on how long a program may use the seat after it sent its last
-	// confirmed heartbeat. It is 0 if there is none, and does not apply to a borrowed seat.
+	// MaxLeaseTime limits how long a program may use the seat, counted from when it sent its last
+	// confirmed heartbeat. The vendor sets this limit. It is 0 if there is no limit, and does not
+	// apply to a borrowed seat.
 	MaxLeaseTime time.Duration
 }
 
@@ -41,8 +42,9 @@ func (v *Verifier) Check(s *Statement, w Want, now time.Time) (Seat, error) {
 	return seat, err
 }
 
-// check implements Check. It rejects entitlements that had already expired at the date past. For a borrowed
-// seat, until is the end of the borrow period; otherwise it is 0.
+// check implements Check. It rejects entitlements that had already expired by the date in the past
+// argument. For a borrowed seat, the until argument is the end of the borrow period; for other seats
+// it is 0.
 func (v *Verifier) check(s *Statement, w Want, past, until lease.Calendar) (Seat, lease.Terms, error) {
 	l, err := s.find(w.Ref)
 	if err == nil {
@@ -142,8 +144,8 @@ func (c *chain) cover(p *Pool, n int) (licensed, error) {
 }
 
 // coverTerm handles entitlements that expire during a borrow period. After each expiry, the remaining
-// entitlements must still cover the seats that are borrowed at that time. If the server does not report that
-// number, it is assumed to be need. Grace days are not counted.
+// entitlements must still cover the seats that are borrowed at that time. If the server does not
+// report that number, the need argument is used instead. Grace days are not counted.
 func (c *chain) coverTerm(p *Pool, lines []*lease.Entitlement, n, need int) error {
 	for _, ending := range lines {
 		if ending.Expiry == 0 || ending.Expiry >= c.until {

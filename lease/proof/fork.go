@@ -6,11 +6,12 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// maxFormer limits how many earlier histories a Mark remembers. A small number is enough because restores are rare.
+// maxFormer limits how many earlier values of Position.History a client remembers. A small number is
+// enough because restores are rare.
 const maxFormer = 16
 
-// Position is the point in the cluster's log at which a response was produced. It is zero if the node lost
-// leadership before it signed the response.
+// Position is the point in the cluster's log at which a response was produced. The Position is zero if
+// the node lost leadership before it signed the response.
 type Position struct {
 	// History is an identifier that changes with each restore and recovery. A new cluster that restores a
 	// backup starts a new log, so indexes are comparable only within one history.
@@ -30,11 +31,13 @@ type Mark struct {
 	Former []string `json:"former,omitempty"`
 }
 
-// Next returns the mark updated with the position of a response. If a single cluster cannot have produced that
-// position, Next returns the unchanged mark and a *lease.Refusal with the reason Forked.
+// Next records the log position of a response and returns the updated Mark. If a single cluster cannot
+// have produced that position, Next returns the unchanged Mark and a *lease.Refusal with the reason
+// Forked.
 //
-// asked is the mark from before the request was sent. Responses can arrive out of order, so only a comparison
-// with asked can prove that the cluster went back to an earlier state.
+// The asked argument is the Mark as it was before the request was sent. Responses can arrive out of
+// order, so only a comparison with that earlier Mark can prove that the cluster's state was rolled
+// back.
 func (m Mark) Next(asked Mark, p Position) (Mark, error) {
 	last := m.Latest
 	switch {
@@ -46,7 +49,7 @@ func (m Mark) Next(asked Mark, p Position) (Mark, error) {
 	case last == Position{}:
 		m.Latest = p
 	case p.History != last.History:
-		if asked.Latest != (Position{}) && asked.Latest.History == last.History { // otherwise p may belong to the older history
+		if asked.Latest != (Position{}) && asked.Latest.History == last.History { // otherwise the response may belong to the older history
 			former := m.Former[max(0, len(m.Former)-maxFormer+1):]
 			m = Mark{Latest: p, Former: append(slices.Clone(former), last.History)}
 		}

@@ -97,7 +97,8 @@ func (s *Signer) key(seed lease.ClusterSeed) *key {
 	return k
 }
 
-// Sign creates the proof for a request. It sets at.Run unless at is the zero Position.
+// Sign creates the proof for a request. Sign adds this process's ID (Position.Run) to
+// the given position, unless the position is zero.
 func (s *Signer) Sign(r Request, e Evidence, clusterID string, at Position) Proof {
 	if at != (Position{}) {
 		at.Run = s.run

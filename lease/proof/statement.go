@@ -13,7 +13,8 @@ import (
 const (
 	// MinNonce and MaxNonce limit the length of a nonce in bytes. A shorter nonce could repeat.
 	MinNonce, MaxNonce = 16, 128
-	// MaxKnown limits how many licenses a request can list as known. Any others are sent again.
+	// MaxKnown limits how many licenses a request can list as known. Any other licenses are
+	// sent again.
 	MaxKnown = 256
 	// HashLen is the length of what Hash returns.
 	HashLen = 43
@@ -59,12 +60,13 @@ type Lease struct {
 	Seats  []int       `json:"seats"`
 	// End is when the lease will be reclaimed unless it is renewed.
 	End lease.Calendar `json:"end_ms"`
-	// Pools lists the pool of the lease's seats, followed by the license token or suite pool that it draws on,
-	// if any. It is empty if the lease ended before the statement was created.
+	// Pools lists the pool of the lease's seats, followed by the license token or suite pool that pays for
+	// them, if any. The list is empty if the lease ended before the statement was created.
 	Pools []Pool `json:"pools"`
 }
 
-// Pool is a lease.Backing in a statement.
+// Pool describes, in a statement, the licenses behind a lease's seats in one
+// pool; see lease.Backing.
 type Pool struct {
 	Feature string `json:"feature"`
 	Version string `json:"version"`
@@ -72,7 +74,8 @@ type Pool struct {
 	// InUse is set only if the seat's number is above the pool's current size, because the pool has shrunk.
 	InUse int    `json:"in_use,omitempty"`
 	Lines []Line `json:"lines"`
-	// Borrowed is lease.Backing.Borrowed. Servers of earlier releases omit it.
+	// Borrowed counts the pool's borrowed seats over time; see
+	// lease.Backing.Borrowed. Servers of earlier releases omit it.
 	Borrowed []BorrowedSeats `json:"borrowed,omitempty"`
 }
 
@@ -104,8 +107,9 @@ func Hash[T string | []byte](text T) string {
 	return encoding.EncodeToString(sum[:])
 }
 
-// Holds checks that a verified seat is still held, and by the cluster that its license is bound to. It does not
-// verify the licenses again, so a running program keeps its seat when a license expires or is replaced.
+// Holds checks that a verified seat is still held, and that the statement comes from the cluster to
+// which the license is bound. It does not verify the licenses again, so a running program keeps its
+// seat when a license expires or is replaced.
 func (s *Statement) Holds(seat Seat) error {
 	if seat.BoundTo != "" && seat.BoundTo != s.Key {
 		return notGenuine("license %s is bound to a different cluster than the one now responding", seat.Licence)

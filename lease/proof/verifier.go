@@ -15,9 +15,10 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease/offline"
 )
 
-// Verifier checks proofs against the public keys of a program's vendor. It is safe for concurrent use. Its
-// methods return errors of type *lease.Refusal. The reason is NoSeats if the lease has just ended or its seat
-// is left over from a removed or expired license, and NotGenuine otherwise.
+// Verifier checks proofs against the public keys of a program's vendor. It is safe for concurrent use.
+// Its methods return errors of type *lease.Refusal. The reason is NoSeats if the lease has just ended,
+// or if its seat came from a license that was removed or has expired. Any other failure has the reason
+// NotGenuine.
 type Verifier struct {
 	vendorKeys   []string
 	requireBound bool

@@ -170,7 +170,8 @@ func NearestKey(typed string, of reflect.Type) string {
 	return best
 }
 
-// eachKey recursively visits the keys of a configuration section. The section's path is given by at.
+// eachKey recursively visits the keys of a configuration section. The at argument is the section's
+// path.
 func eachKey(of reflect.Type, at string, visit func(f reflect.StructField, name, at string)) {
 	if of.Kind() == reflect.Slice {
 		of = of.Elem()

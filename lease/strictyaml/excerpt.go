@@ -13,8 +13,8 @@ import (
 // hidden replaces text that may be a secret.
 const hidden = "***"
 
-// keyForm matches keys and short values. Seatkeeper's secrets are longer, so it does not match a secret that
-// was pasted in the wrong place.
+// keyForm matches keys and short values. Seatkeeper's secrets are longer, so the pattern does not
+// match a secret that was pasted in the wrong place.
 var keyForm = regexp.MustCompile(`^[A-Za-z0-9_.-]{1,24}$`)
 
 // Excerpt returns the line that contains a token, with a caret under the token. The result may be logged. If the file

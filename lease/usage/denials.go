@@ -8,8 +8,9 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// ServedWithin is how soon a grant to the same requester must follow a denial to cancel it. Users and job schedulers
-// regard their retries as a single request. The window is an hour because build farms retry minutes apart.
+// ServedWithin is the time within which a grant cancels an earlier denial to the same requester. Users
+// and job schedulers regard their retries as a single request. The window is an hour because build
+// farms retry minutes apart.
 const ServedWithin = time.Hour
 
 // DenialID identifies a denial by its log index and its position among that entry's events.
@@ -134,7 +135,8 @@ func (u *Unserved) unlist(d *unservedDenial) {
 	}
 }
 
-// forget stops tracking denials that are too old or exceed maxUnserved. It runs for every event, so it avoids copying.
+// forget stops tracking denials that are too old or exceed maxUnserved. forget runs for every event,
+// so it avoids copying.
 func (u *Unserved) forget(now lease.Calendar) {
 	n := 0
 	for n < len(u.order) && (u.order[n].gone || u.order[n].date+lease.Calendar(ServedWithin/time.Millisecond) < now || len(u.order)-n >= maxUnserved) {
@@ -162,8 +164,8 @@ type Denial struct {
 	// Served is when the requester later got the seat, or 0 if that did not happen within ServedWithin. A
 	// denial that was served is not counted as a true denial.
 	Served lease.Calendar
-	// Queued is set if the record describes a wait in the queue. The wait lasted from Queued until Date. If
-	// Reason is empty, the wait ended with a grant.
+	// Queued is set if the record describes a wait in the queue. The wait began at the time in Queued and
+	// ended at the time in Date. If Reason is empty, the wait ended with a grant.
 	Queued lease.Calendar
 }
 

@@ -55,9 +55,9 @@ func (by By) Key(p lease.Principal) string {
 	return ""
 }
 
-// clip restricts a record to the range from..to, where 0 means unbounded. ok is false if the record is outside
-// the range. A clipped record's seat time is prorated by date, so adjacent ranges add up to the total even if
-// cluster time stopped during the lease.
+// clip restricts a record to a time range, in which a bound of 0 means no limit. ok is false if the
+// record is outside the range. A clipped record's seat time is prorated by date, so adjacent ranges
+// add up to the total even if cluster time stopped during the lease.
 func clip(r *lease.UsageRecord, from, to lease.Calendar) (start, end lease.Calendar, millis uint64, ok bool) {
 	start, end = r.StartDate, r.EndDate
 	if from != 0 {
@@ -75,15 +75,16 @@ func clip(r *lease.UsageRecord, from, to lease.Calendar) (start, end lease.Calen
 	return start, end, millisUntil(r, end) - millisUntil(r, start), true
 }
 
-// millisUntil returns the part of a record's seat time that falls before date, which must be within the record.
+// millisUntil returns the part of a record's seat time that falls before the given date. The date must
+// be within the record.
 func millisUntil(r *lease.UsageRecord, date lease.Calendar) uint64 {
 	high, low := bits.Mul64(r.SeatMillis(), uint64(date-r.StartDate))
 	share, _ := bits.Div64(high, low, uint64(r.EndDate-r.StartDate))
 	return share
 }
 
-// SumBy totals records by tenant, feature and key. It ignores seat time outside the range from..to, where 0
-// means unbounded.
+// SumBy totals records by tenant, feature and key. It ignores seat time outside the given time range,
+// in which a bound of 0 means no limit.
 func SumBy(records []lease.UsageRecord, by By, from, to lease.Calendar) []Sum {
 	sums := map[sumKey]*Sum{}
 	var order []sumKey
@@ -143,13 +144,14 @@ type Point struct {
 	Mean            float64
 }
 
-// Concurrency returns the seats in use for each feature and each time step between from and to. Steps without
-// usage are included, so that charts have no gaps.
+// Concurrency returns the seats in use for each feature and each time step in the given range. Steps
+// without usage are included, so that charts have no gaps.
 func Concurrency(records []lease.UsageRecord, from, to lease.Calendar, step time.Duration) []Point {
 	return ConcurrencyBy(records, ByFeature, from, to, step)
 }
 
-// ConcurrencyBy is Concurrency for each key within a feature.
+// ConcurrencyBy is like Concurrency, but reports separately on each key within
+// a feature.
 func ConcurrencyBy(records []lease.UsageRecord, by By, from, to lease.Calendar, step time.Duration) []Point {
 	width := max(lease.Calendar(step/time.Millisecond), 1)
 	n := int((to - from + width - 1) / width)
@@ -234,11 +236,11 @@ func sweep(records []lease.UsageRecord, by By, from, to lease.Calendar, visit fu
 // Charges counts the seats that leases use, counting a shared seat once. The zero value is ready to use.
 type Charges struct {
 	Seats   int
-	members map[uint32][]int // seat counts of the leases that share each charge ID
+	members map[uint32][]int // seat counts of the leases that share each group of seats
 }
 
-// Change records the start or end of a lease. Leases with the same charge ID share their seats, so together
-// they use as many seats as the largest of them.
+// Change records the start or end of a lease. Leases with the same group ID (the charge argument)
+// share their seats, so together they use as many seats as the largest of them.
 func (c *Charges) Change(charge uint32, count int, begins bool) {
 	if c.members == nil {
 		c.members = map[uint32][]int{}

@@ -2,24 +2,25 @@ package table
 
 import "math"
 
-// Due is a min-heap that orders slots by deadline. The heap is lazy: a stored key may be earlier than the real
-// deadline, but never later, and it is corrected when it reaches the top. A heartbeat only postpones a
-// deadline, so it does not need to update the heap. Methods call trueKey to get a slot's real deadline. The
-// zero value is an empty heap.
+// Due is a min-heap that orders slots by deadline. The heap is lazy: a stored key may be earlier than
+// the real deadline, but never later, and it is corrected when it reaches the top. A heartbeat only
+// postpones a deadline, so it does not need to update the heap. Methods call their trueKey argument to
+// get a slot's real deadline. The zero value is an empty heap.
 type Due[T ~int64] struct {
 	n int
 	// keys and slots form the heap. They are separate lists because a struct of both would need padding.
 	keys  list[T]
 	slots list[uint32]
-	// pos may be shared with other heaps; see NewDue.
+	// The table of positions may be shared with other heaps; see NewDue.
 	pos *Positions
 }
 
 // Positions maps each slot to its position in a heap plus one. 0 means that the slot is not in any heap.
 type Positions = list[uint32]
 
-// NewDue returns an empty heap that shares pos with other heaps. Otherwise each heap would need its own list
-// with an element for every slot. A slot may be in only one of the heaps that share pos.
+// NewDue returns an empty heap that shares a table of slot positions with other heaps. Otherwise each
+// heap would need its own table with an element for every slot. A slot may be in only one of the heaps
+// that share the table.
 func NewDue[T ~int64](pos *Positions) *Due[T] { return &Due[T]{pos: pos} }
 
 // Len is the number of slots in the heap.
@@ -109,8 +110,8 @@ func (d *Due[T]) Move(slot uint32, key T) {
 	d.down(d.up(i))
 }
 
-// Top returns the slot with the earliest real deadline, if that deadline is at most t. It corrects outdated
-// keys along the way.
+// Top returns the slot with the earliest real deadline, if that deadline is no later than the time t.
+// It corrects outdated keys along the way.
 func (d *Due[T]) Top(t T, trueKey func(slot uint32) T) (slot uint32, ok bool) {
 	d.CorrectKeys(t, d.n, trueKey)
 	if d.n == 0 || *d.keys.at(0) > t {
@@ -139,8 +140,9 @@ func (d *Due[T]) Earliest(t T, trueKey func(slot uint32) T) (slot uint32, ok boo
 	return best.slot, ok
 }
 
-// CorrectKeys corrects up to n outdated keys at the top of the heap. It stops when the top key is later than t
-// or is already correct, and returns the unused part of n.
+// CorrectKeys corrects up to n outdated keys at the top of the heap. It stops when the top key is
+// already correct or is later than the time t. The result is how many of the n corrections were not
+// needed.
 func (d *Due[T]) CorrectKeys(t T, n int, trueKey func(slot uint32) T) int {
 	for ; n > 0 && d.n > 0; n-- {
 		e := d.entry(0)
@@ -157,8 +159,9 @@ func (d *Due[T]) CorrectKeys(t T, n int, trueKey func(slot uint32) T) int {
 	return n
 }
 
-// DueBy returns up to limit slots whose real deadline is at most t. The corrections argument limits how many
-// outdated keys it corrects. If it reaches that limit first, done is false and slots may be incomplete.
+// DueBy returns up to limit slots whose real deadline is no later than the time t. The corrections
+// argument limits how many outdated keys it corrects. If DueBy reaches that limit first, done is false
+// and the result may be incomplete.
 func (d *Due[T]) DueBy(t T, limit, corrections int, trueKey func(slot uint32) T) (slots []uint32, done bool) {
 	slots, corrected := d.findDue(t, limit, corrections, trueKey)
 	return slots, len(slots) == limit || corrected < corrections
@@ -183,7 +186,8 @@ func (d *Due[T]) findDue(t T, limit, corrections int, trueKey func(slot uint32) 
 	return slots, len(early)
 }
 
-// Walk visits the slots whose stored key is at most t, in no particular order.
+// Walk visits the slots whose stored key is no later than the time t, in no
+// particular order.
 func (d *Due[T]) Walk(t T, visit func(slot uint32) bool) {
 	keepGoing := true
 	var from func(i int)

@@ -66,7 +66,8 @@ func (d *DueByPool[T]) syncPool(pool uint32) {
 	d.first.Move(pool, *d.heaps[pool].keys.at(0))
 }
 
-// Top returns the lease in the given pools that is most overdue at t. Ties go to the lowest slot.
+// Top returns the lease in the given pools that is most overdue at the time t. Ties go to the
+// lowest slot.
 func (d *DueByPool[T]) Top(t T, pools []uint32, trueKey func(slot uint32) T) (slot, pool uint32, ok bool) {
 	var best dueEntry[T]
 	for _, p := range pools {
@@ -83,7 +84,8 @@ func (d *DueByPool[T]) Top(t T, pools []uint32, trueKey func(slot uint32) T) (sl
 	return best.slot, pool, ok
 }
 
-// CorrectKeys corrects up to n outdated keys that are at most t. It stops at the first lease that is really due.
+// CorrectKeys corrects up to n outdated keys that are no later than the time t. It stops at the first
+// lease that is really due.
 func (d *DueByPool[T]) CorrectKeys(t T, n int, trueKey func(slot uint32) T) {
 	for n > 0 && d.first.n > 0 {
 		e := d.first.entry(0)
@@ -102,7 +104,7 @@ func (d *DueByPool[T]) CorrectKeys(t T, n int, trueKey func(slot uint32) T) {
 	}
 }
 
-// DueBy is Due.DueBy over all pools.
+// DueBy is like Due.DueBy, but covers the heaps of all pools.
 func (d *DueByPool[T]) DueBy(t T, limit, corrections int, trueKey func(slot uint32) T) (slots []uint32, done bool) {
 	corrected := 0
 	for _, pool := range d.poolsBy(t) {
@@ -116,7 +118,8 @@ func (d *DueByPool[T]) DueBy(t T, limit, corrections int, trueKey func(slot uint
 	return slots, len(slots) == limit || corrected < corrections
 }
 
-// Walk visits the leases whose stored key is at most t, in no particular order.
+// Walk visits the leases whose stored key is no later than the time t, in no
+// particular order.
 func (d *DueByPool[T]) Walk(t T, visit func(slot uint32) bool) {
 	keepGoing := true
 	for _, pool := range d.poolsBy(t) {
@@ -130,7 +133,7 @@ func (d *DueByPool[T]) Walk(t T, visit func(slot uint32) bool) {
 	}
 }
 
-// poolsBy lists the pools whose stored key is at most t.
+// poolsBy lists the pools whose stored key is no later than the time t.
 func (d *DueByPool[T]) poolsBy(t T) (pools []uint32) {
 	d.first.Walk(t, func(pool uint32) bool {
 		pools = append(pools, pool)
@@ -160,7 +163,7 @@ func (d *DueByPool[T]) SlotsOf(pool uint32) iter.Seq[uint32] {
 	}
 }
 
-// WalkPool is Walk for the slots of one pool.
+// WalkPool is like Walk, but visits only the slots of one pool.
 func (d *DueByPool[T]) WalkPool(pool uint32, t T, visit func(slot uint32) bool) {
 	if h := d.heap(pool); h != nil {
 		h.Walk(t, visit)

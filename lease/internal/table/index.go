@@ -29,10 +29,11 @@ type Index struct {
 	n     int
 }
 
-// indexTable is an open-addressing hash table. A cell holds a slot and the last 8 bits of its hash, which are
-// its home position in the table. A cell of 0 is empty. The matching element of marks holds the first 16 bits
-// of the hash. These bits let the index move slots within and between tables without reading their rows, which
-// would cause cache misses. They also mean that a lookup rarely reads a wrong row.
+// indexTable is an open-addressing hash table. A cell holds a slot and the last 8 bits of its hash.
+// Those bits give the slot's preferred (home) position in the table. A cell of 0 is empty. The
+// matching element of marks holds the first 16 bits of the hash. These bits let the index move slots
+// within and between tables without reading their rows, which would cause cache misses. The stored
+// bits also mean that a lookup rarely reads a wrong row.
 type indexTable struct {
 	cells [indexCells]uint32
 	marks [indexCells]uint16
@@ -62,7 +63,8 @@ func (x *Index) Len() int { return x.n }
 
 func (x *Index) tableOf(h uint64) uint32 { return x.dir[h>>(64-x.depth)] }
 
-// Find returns the slot with hash h for which same returns true, or 0 if there is none.
+// Find returns the slot that has the given hash and that the same callback accepts. It
+// returns 0 if there is no such slot.
 func (x *Index) Find(h uint64, same func(slot uint32) bool) uint32 {
 	t, home, mark := x.table[x.tableOf(h)], uint8(h), uint16(h>>(64-markBits))
 	for i := home; t.cells[i] != 0; i++ {
@@ -131,7 +133,8 @@ func (x *Index) put(n, cell uint32, mark uint16) {
 	x.used[n]++
 }
 
-// split distributes the slots of table n, to which hash h belongs, over two tables.
+// split distributes the slots of a full table over two tables. n is the table's
+// number, and h is a hash that belongs to it.
 func (x *Index) split(n uint32, h uint64, hash func(slot uint32) uint64) {
 	if uint(x.local[n]) == x.depth {
 		wide := make([]uint32, 2*len(x.dir))

@@ -52,8 +52,9 @@ func (n *Numbers) Put(x uint32) {
 	}
 }
 
-// SetAside makes Take return the wanted numbers next, if they are free. To do so, it takes all other free
-// numbers below the highest wanted one and returns them. The caller must free them again with Put.
+// SetAside makes Take return the wanted numbers next, if they are free. To do so, SetAside takes every
+// other free number below the highest wanted one. It returns the numbers that it took, and the caller
+// must free them again with Put.
 func (n *Numbers) SetAside(wanted []uint32) (others []uint32) {
 	var mine []uint32
 	for most := slices.Max(append([]uint32{0}, wanted...)); ; {

@@ -24,7 +24,7 @@ func (v *Rows[T]) At(i uint32) *T {
 	return &v.pages[p][i%pageSize]
 }
 
-// Edit returns row i for writing under generation gen.
+// Edit returns row i for writing in the given copy-on-write generation.
 func (v *Rows[T]) Edit(gen uint64, i uint32) *T {
 	p := int(i / pageSize)
 	if v.gen != gen {

@@ -3,7 +3,8 @@ package table
 // Sums adds up amounts by key, such as seats by the time at which they are freed. Add and After take
 // O(log n) time. The zero value is empty.
 //
-// It is a treap whose priorities are hashes of the keys, so it needs no source of randomness.
+// Sums is a treap whose priorities are hashes of the keys, so it needs no source of
+// randomness.
 type Sums[K ~int64] struct{ root *sumNode[K] }
 
 type sumNode[K ~int64] struct {
@@ -24,7 +25,8 @@ func (s *Sums[K]) Add(key K, n int) {
 	s.root = lower.merge(higher)
 }
 
-// After returns the sum of the amounts whose keys are greater than key.
+// After returns the sum of the amounts whose keys are greater than the given
+// key.
 func (s *Sums[K]) After(key K) (sum int) {
 	for n := s.root; n != nil; {
 		if n.key > key {
@@ -36,7 +38,7 @@ func (s *Sums[K]) After(key K) (sum int) {
 	return sum
 }
 
-// Equal reports whether both have the same amount at every key.
+// Equal reports whether two Sums have the same amount at every key.
 func (s *Sums[K]) Equal(other *Sums[K]) bool { return s.root.equal(other.root) }
 
 func (n *sumNode[K]) equal(o *sumNode[K]) bool {
@@ -78,7 +80,8 @@ func (n *sumNode[K]) split(key K) (lower, equal, higher *sumNode[K]) {
 	return n.left, n, n.right
 }
 
-// merge joins two trees. All keys of n must be lower than those of higher.
+// merge joins two trees. All keys in the receiver must be lower than those in
+// the argument.
 func (n *sumNode[K]) merge(higher *sumNode[K]) *sumNode[K] {
 	switch {
 	case n == nil:
