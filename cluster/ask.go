@@ -26,7 +26,7 @@ const (
 
 // asker sends queries to other nodes (see transport.Dialer.Ask). The simulator's transport does not
 // implement it, so a simulated cluster never raises its log version automatically. A simulated cluster
-// compares digests only through Parts.Digest.
+// compares state hashes only through Parts.Digest.
 type asker interface {
 	Ask(ctx context.Context, to raft.Server, q transport.Question) (transport.Answer, error)
 }

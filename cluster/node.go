@@ -270,7 +270,7 @@ func (n *Node) EntryTime() time.Duration {
 
 // Leader returns the current leader's period of leadership (epoch) and true. If that leader's first
 // entry has not arrived yet, the result has no index and its API address comes from gossip. If there
-// is no leader, Leader returns the last known one and false.
+// is no leader, Leader returns the last known epoch and false.
 func (n *Node) Leader() (fsm.Epoch, bool) {
 	last := n.fsm.Status().Epoch
 	if e := n.current.Load(); e != nil {

@@ -16,8 +16,8 @@ import (
 
 const (
 	// searchTimeout limits how long a node searches for other nodes. A node with data searches for a
-	// recovered cluster before it starts, and a recovery first searches for a surviving quorum. It equals
-	// gossip's timeout for an unresponsive address.
+	// recovered cluster before it starts, and a recovery first searches for a surviving quorum. The value
+	// equals gossip's timeout for an unresponsive address.
 	searchTimeout = 2 * time.Second
 	// formerInterval is how often a recovered node announces the recovery to the former members.
 	formerInterval = time.Second

@@ -92,10 +92,10 @@ func (g *growth) entriesIn(bytes int64) uint64 {
 	return uint64(float64(bytes) * float64(g.entries()) / float64(max(1, g.bytes-g.had)))
 }
 
-// keepTrailing sets how many entries Raft keeps after the next snapshot. The number is at least
-// TrailingLogs, and large enough for the kept log to be as large as the state. While a snapshot is
-// sent over a slow link, the leader takes newer ones. The entries that follow the sent snapshot must
-// still exist when it arrives, or the follower would need one snapshot after another.
+// keepTrailing sets how many entries Raft keeps after the next snapshot. Raft keeps TrailingLogs
+// entries, or a log as large as the state if that is more. maxTrailing limits the result. While a
+// snapshot is sent over a slow link, the leader takes newer ones. The entries that follow the sent
+// snapshot must still exist when it arrives, or the follower would need one snapshot after another.
 func (n *Node) keepTrailing(log growth, state int64) {
 	if log.entries() == 0 {
 		return

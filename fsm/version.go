@@ -111,8 +111,8 @@ type ToldVersion struct {
 }
 
 // raise applies a RaiseVersion. As a last safeguard, a node that does not support the new version
-// stops here, before it reaches an entry that it cannot read. A node stops this way only if the node
-// was not asked or reported a wrong version.
+// stops here, before it reaches an entry that it cannot read. A node stops this way only if it was not
+// asked or reported a wrong version.
 func (f *FSM) raise(l *raft.Log, c RaiseVersion) {
 	if c.Version > f.opts.Understands {
 		f.opts.Fatal(fmt.Errorf("log index %d: %w", l.Index, &NewerError{"the cluster", c.Version, f.opts.Understands}))

@@ -224,7 +224,7 @@ func (f *Frozen) Leases(yield func(slot uint32, r *LeaseRecord) bool) {
 	})
 }
 
-// Groups calls yield for each group of seats in use in slot order.
+// Groups calls yield for each group of seats in use, in slot order.
 func (f *Frozen) Groups(yield func(slot uint32, r *GroupRecord) bool) {
 	var x GroupRecord
 	f.t.eachGroup(func(i uint32, r *groupRow) bool {

@@ -18,8 +18,8 @@ import (
 const MaxBookingWait = 4 * time.Minute
 
 // HoldBooking creates a booking, or changes the expiry of an existing one. In both cases the booking
-// expires after the duration in For. Without Items HoldBooking creates nothing, and only extends the
-// booking or queue entry with the given ID.
+// expires after the duration in the For field. Without Items, HoldBooking creates nothing, and only
+// extends the booking or queue entry with the given ID.
 type HoldBooking struct {
 	MakeBooking
 	// Wait is how long the booking waits in the queue if no seats are free, at most MaxBookingWait. A command

@@ -21,10 +21,11 @@ const (
 	MaxOverdrawn = 1000
 )
 
-// Borrow takes seats as Checkout does, but the lease lasts for the borrow period in For, regardless of
-// what happens to the session. If the session already holds the seats, its existing lease becomes a
-// borrowed one. The holder gets a borrow token (see Reply.Lent) that is bound to the instance ID, or
-// else to the user and host. The request must therefore include a host or an instance ID.
+// Borrow takes seats as Checkout does, but the lease lasts for the borrow period in the For field,
+// regardless of what happens to the session. If the session already holds the seats, its existing
+// lease becomes a borrowed one. The holder gets a borrow token (see Reply.Lent) that is bound to the
+// instance ID, or else to the user and host. The request must therefore include a host or an instance
+// ID.
 type Borrow struct {
 	Tenant     string
 	Session    SessionRef
@@ -36,7 +37,7 @@ type Borrow struct {
 	Ephemeral bool
 }
 
-// RenewBorrow extends a borrowed lease so that at least the duration in For remains.
+// RenewBorrow extends a borrowed lease so that at least the duration in the For field remains.
 type RenewBorrow struct {
 	Ref
 	For time.Duration

@@ -82,8 +82,8 @@ func refusalIfAllRefused(plans []plan) *Refusal {
 	return first
 }
 
-// preferTemporary chooses between two refusals. It keeps the old refusal, unless that is nil or
-// only the next refusal is temporary.
+// preferTemporary chooses between two refusals. The old refusal wins, unless it is nil or the
+// next refusal is the only temporary one.
 func preferTemporary(old, next *Refusal) *Refusal {
 	if old == nil || next != nil && old.Final && !next.Final {
 		return next

@@ -7,8 +7,8 @@ type drawPlan struct {
 	want  int    // the number of seats that the payment needs in total
 	extra int    // the number of free seats to add to the payment
 	// takesOver identifies suite seats that the item takes over by ending the lingering leases on them.
-	// freed is the one of those leases that is in the item's own pool. An earlier item of the request may
-	// be the one that ends it.
+	// freed is the lingering lease that ends this way in the item's own pool, whether for this item or for
+	// an earlier one.
 	takesOver, freed uint32
 }
 

@@ -154,7 +154,7 @@ func (b *Book) bookedUnderCap(feature featureKey, rule uint16, with Principal) (
 }
 
 // rebookV4 moves booked seats out of pools that no longer have a valid license. The new pool must
-// serve the same items and have enough unreserved seats. It runs when licenses change and when a
+// serve the same items and have enough unreserved seats. rebookV4 runs when licenses change and when a
 // license line starts or expires, because the new license may provide the seats in a different pool.
 // Seats that the job has checked out stay where they are.
 func (b *Book) rebookV4() {

@@ -329,7 +329,8 @@ func (b *Book) planDrawV4(p *plan, req *request, earlier []plan) *Refusal {
 }
 
 // drawFromV4 plans to take more license tokens or suite seats from one pool.
-// have is the current size of the payment, and want is the size that it needs.
+// The have argument is the current size of the payment, and the want argument
+// is the size that it needs.
 func (b *Book) drawFromV4(p *plan, i uint32, want, have int, req *request, earlier []plan) *Refusal {
 	p.draw = drawPlan{pool: i, want: want, extra: max(0, want-have)}
 	if p.draw.extra == 0 {

@@ -31,9 +31,9 @@ type Terms struct {
 	Draw Draw
 }
 
-// Draw makes a feature consume seats of another pool. Of names the paying feature, which belongs to
-// the same tenant and vendor. Cost is how many of its seats are taken, and Per is how many seats that
-// payment buys.
+// Draw makes a feature consume seats of another pool. The Of field names the paying feature, which
+// belongs to the same tenant and vendor. Cost is how many seats of the paying feature are taken, and
+// Per is how many seats that payment buys.
 //
 // With license tokens (Suite is false), each checkout pays separately unless it shares a seat. For
 // example, with Cost 5 and Per 1, a checkout of two seats takes ten tokens. With a suite, one payment

@@ -27,7 +27,7 @@ type Note struct {
 }
 
 // SetNote stores a note and replaces any note with the same tenant and key. Keep is how long the note
-// is stored, and 0 removes that note.
+// is stored. If Keep is 0, the existing note is removed.
 type SetNote struct {
 	Note
 	Keep time.Duration

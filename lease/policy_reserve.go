@@ -9,9 +9,9 @@ import (
 
 // A reservation holds a number of seats for a subject, in the pools that its rule applies to. The
 // seats in use are counted by class. A seat's class is the set of reservations that the seat could
-// fill, given its pool and its holder. These counts alone determine how far the reservations are
-// filled: each seat fills at most one reservation, and as many as possible are filled. The unfilled
-// part of a reservation holds free seats for its subject.
+// fill, given its pool and its holder. The counts by class alone determine how far the reservations
+// are filled: each seat fills at most one reservation, and as many as possible are filled. The
+// unfilled part of a reservation holds free seats for its subject.
 //
 // The filling of reservations is derived data, so snapshots do not store it and a restored ledger
 // computes the same result.

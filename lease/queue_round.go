@@ -30,8 +30,8 @@ func (b *Book) serveQueue(index uint64) {
 type round struct {
 	b     *Book
 	after claim // the waiter that was tried last
-	// marks holds the waitlists of this round. The later field holds the waitlists that were flagged
-	// after the round began.
+	// marks holds the waitlists of this round, and later holds those that were flagged after the round
+	// began.
 	marks, later markSet
 	// next holds the next waiter to try on each waitlist. order is a heap of those waiters, and may contain
 	// outdated entries.

@@ -133,8 +133,8 @@ func (b *Book) outdateClaims(session uint32) {
 	}
 }
 
-// updateClaims recomputes outdated claims. updateClaims must run before waitlists
-// are read.
+// updateClaims recomputes outdated claims, and must run before waitlists are
+// read.
 func (b *Book) updateClaims() {
 	if len(b.queue.changed) == 0 {
 		return // read-only queries also call this method, and they must not write

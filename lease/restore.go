@@ -12,7 +12,7 @@ import (
 const restoreGrantsGap = 1 << 28
 
 // Resume prepares a ledger that was loaded from a backup to replace the current
-// ledger, old:
+// ledger:
 //
 //   - Cluster time and the license calendar continue from the later of the two ledgers, so they never go back.
 //   - Every session in the backup is renewed, because its client may have been promised more time since then.

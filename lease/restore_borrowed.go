@@ -3,8 +3,8 @@ package lease
 import "encoding/binary"
 
 // restoreBorrowed recreates the leases that were borrowed after the backup was taken. Their borrow
-// tokens are valid for days, and checkouts cannot be blocked for that long. The leases are recreated
-// regardless of the backup's licenses, policies and bookings.
+// tokens are valid for days, which is too long to block checkouts. The leases are recreated regardless
+// of the backup's licenses, policies and bookings.
 //
 // If sameIDs is true, the replaced ledger is a later state of the backup's cluster, and each lease
 // keeps its ID, so that its borrow token can still return or renew it. Otherwise the lease gets a new

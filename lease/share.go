@@ -205,7 +205,7 @@ func (b *Book) evictSharer(slot uint32) {
 	}
 }
 
-// replaceLease ends a lease after another session has taken its place on a shared seat. A lingering
+// replaceLease handles a lease whose place on a shared seat another session has taken. A lingering
 // lease is released. A silent holder may keep working until its grace period ends, so its lease keeps
 // the seat in use until then. A group of seats keeps only one replaced lease, which gets the largest
 // count and the latest end of all replaced leases.

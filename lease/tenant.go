@@ -183,9 +183,8 @@ func (b *Book) dropTenantIfUnused(tenant string, u *tenantUse) {
 	}
 }
 
-// refuseUnleased returns a refusal if MaxUnleased has been reached. refuseUnleased is called before
-// opening a session for a request that got no seat. The refusal is not stored, so the request has no
-// effect.
+// refuseUnleased returns a refusal if MaxUnleased has been reached. The ledger calls it before opening
+// a session for a request that got no seat. The refusal is not stored, so the request has no effect.
 func (b *Book) refuseUnleased(tenant string) *Refusal {
 	n, whose := b.unlicensed, "tenants without a license have"
 	if b.Licensed(tenant) {

@@ -23,8 +23,8 @@ const chainKey = `,"chain":"`
 // chain is one SHA-256 hash in the hash chain.
 type chain [sha256.Size]byte
 
-// next returns the hash for the line that follows this hash in the chain. The line must
-// not include its newline.
+// next returns the next hash of the chain, computed from this hash and a line. The line
+// must not include its newline.
 func (c chain) next(line []byte) chain {
 	h := sha256.New()
 	h.Write(c[:])

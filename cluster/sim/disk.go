@@ -59,8 +59,8 @@ type powerFail struct {
 	then    func() // called without any lock
 }
 
-// lieLength is how many writes a disk that fakes its syncs caches before it
-// makes them durable.
+// lieLength is how many writes are cached before they become durable, on a disk
+// that lies about syncs.
 const lieLength = 40
 
 type diskSnapshot struct {

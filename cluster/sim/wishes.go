@@ -24,8 +24,8 @@ type token struct {
 	belief  lease.Belief
 }
 
-// ruledAction performs one random client action of those that Config.Ruled
-// adds.
+// ruledAction performs one of the client actions that Config.Ruled adds, chosen
+// at random.
 func (c *client) ruledAction(ctx context.Context, s *session) {
 	switch p := c.intn(100); {
 	case p < 40:

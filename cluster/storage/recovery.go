@@ -229,8 +229,8 @@ func finishRecovery(dir string) (kept string, err error) {
 	return kept, errors.Join(os.RemoveAll(ready), atomicfile.SyncDir(dir))
 }
 
-// swapIn replaces one file. It moves the old file out of the way (to away), and then moves the new
-// file (from) into its place (to). It skips steps that are already done.
+// swapIn replaces one file. It moves the old file from the path "to" to the path "away", and then puts
+// the new file in its place. It skips steps that are already done.
 func swapIn(from, to, away string) error {
 	if _, err := os.Lstat(from); errors.Is(err, fs.ErrNotExist) {
 		return nil

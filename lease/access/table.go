@@ -47,8 +47,8 @@ func (t *Table) Judge(text string, now lease.Calendar) (token *Token, problem st
 	return found, ""
 }
 
-// Create adds an access token. If the first argument is true, the token must be an admin token and the
-// table must be empty. Adding the same token again changes nothing.
+// Create adds an access token. If the argument named first is true, the token must be an admin token
+// and the table must be empty. Adding the same token again changes nothing.
 func (t *Table) Create(x Token, first bool, now lease.Calendar) (*Table, *lease.Refusal) {
 	if t == nil {
 		t = &Table{}

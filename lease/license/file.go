@@ -15,8 +15,8 @@ const (
 	// MaxFileBytes limits the size of a signed file after normalization. One log entry of 512 KiB must hold
 	// both the file and its parsed entitlements, which are never larger than the file.
 	MaxFileBytes = 256 << 10
-	// maxRawBytes limits the size of a file before normalization. The limit allows for a byte order mark,
-	// and for CRLF line endings in a file whose lines are all one character long.
+	// maxRawBytes limits the size of a file before normalization. The limit allows for the worst case: a
+	// byte order mark, and a CRLF line ending after every character.
 	maxRawBytes = 2*MaxFileBytes + len(utf8BOM)
 	// maxLineBytes keeps lines below the 998 characters that mail can carry unbroken
 	// (RFC 5322), with room for the ">" of a quoted reply.

@@ -18,7 +18,7 @@ const (
 	attributeKey = "#@attribute"
 
 	// In a signed file, the keys in prefixedTerms also start with "#@". Sign adds that prefix. An
-	// earlier SDK skips the term, and the server still enforces it.
+	// earlier SDK skips such a line, but the server still enforces its term.
 	termPrefix       = "#@"
 	maxLeaseTimeKey  = "max-lease-time"
 	borrowReclaimKey = "borrow-reclaim"

@@ -108,8 +108,8 @@ func (h *habits) queues(person int, d *rand.PCG) bool {
 	return queued
 }
 
-// pause returns how long a request waits after its nth failed checkout before it retries,
-// or giveUp.
+// pause returns how long a request waits before it retries after failed checkout number
+// n, counted from 0. The result may be giveUp.
 func (h *habits) pause(person, n int, d *rand.PCG) millis {
 	if len(h.all.pauses) == 0 {
 		return giveUp

@@ -42,8 +42,8 @@ func (v *Verifier) Check(s *Statement, w Want, now time.Time) (Seat, error) {
 	return seat, err
 }
 
-// check implements Check. It rejects entitlements that had already expired by the date in the past
-// argument. For a borrowed seat, the until argument is the end of the borrow period; for other seats
+// check implements Check. It rejects entitlements that had already expired by a cutoff date (the past
+// argument). For a borrowed seat, the until argument is the end of the borrow period; for other seats
 // it is 0.
 func (v *Verifier) check(s *Statement, w Want, past, until lease.Calendar) (Seat, lease.Terms, error) {
 	l, err := s.find(w.Ref)

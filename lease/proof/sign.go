@@ -97,7 +97,7 @@ func (s *Signer) key(seed lease.ClusterSeed) *key {
 	return k
 }
 
-// Sign creates the proof for a request. Sign adds this process's ID (Position.Run) to
+// Sign creates the proof for a request. It adds this process's ID (Position.Run) to
 // the given position, unless the position is zero.
 func (s *Signer) Sign(r Request, e Evidence, clusterID string, at Position) Proof {
 	if at != (Position{}) {

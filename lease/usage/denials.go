@@ -135,8 +135,8 @@ func (u *Unserved) unlist(d *unservedDenial) {
 	}
 }
 
-// forget stops tracking denials that are too old or exceed maxUnserved. forget runs for every event,
-// so it avoids copying.
+// forget stops tracking denials that are too old or exceed maxUnserved. The method runs for every
+// event, so it avoids copying.
 func (u *Unserved) forget(now lease.Calendar) {
 	n := 0
 	for n < len(u.order) && (u.order[n].gone || u.order[n].date+lease.Calendar(ServedWithin/time.Millisecond) < now || len(u.order)-n >= maxUnserved) {

@@ -63,8 +63,8 @@ func (x *Index) Len() int { return x.n }
 
 func (x *Index) tableOf(h uint64) uint32 { return x.dir[h>>(64-x.depth)] }
 
-// Find returns the slot that has the given hash and that the same callback accepts. It
-// returns 0 if there is no such slot.
+// Find returns the slot with the given hash, or 0 if there is none. The callback
+// confirms that a slot's row matches.
 func (x *Index) Find(h uint64, same func(slot uint32) bool) uint32 {
 	t, home, mark := x.table[x.tableOf(h)], uint8(h), uint16(h>>(64-markBits))
 	for i := home; t.cells[i] != 0; i++ {
