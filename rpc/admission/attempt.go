@@ -10,8 +10,8 @@ import (
 // of them.
 type Attempt struct {
 	t *Ticket
-	// wake signals that Step should be called. It runs under the gate's lock or from a timer, so it must not block or
-	// call the gate.
+	// wake signals that Step should be called. The callback runs under the gate's lock or from a timer, so it must not
+	// block or call the gate.
 	wake func()
 
 	mu    sync.Mutex // a wake-up can arrive while the previous step is still running
@@ -21,7 +21,8 @@ type Attempt struct {
 	over  bool
 }
 
-// NewAttempt prepares an admission attempt. The attempt calls wake when Step should be called. wake must not block.
+// NewAttempt prepares an admission attempt. The attempt runs the wake callback when Step should be called. The
+// callback must not block.
 func (t *Ticket) NewAttempt(wake func()) *Attempt { return &Attempt{t: t, wake: wake} }
 
 // Begin starts the attempt. Its results have the same meaning as those of Step.
@@ -59,8 +60,8 @@ func (a *Attempt) enqueue() (known bool, err error) {
 	return false, nil
 }
 
-// Step continues the attempt after a wake-up. If known is true, the attempt is over, and a nil err means that the
-// request was admitted.
+// Step continues the attempt after a wake-up. It reports whether the attempt is over. A finished attempt without an
+// error means that the request was admitted.
 func (a *Attempt) Step() (known bool, err error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()

@@ -10,8 +10,8 @@ const (
 	Reading Class = iota
 	// Asking is the class of requests for new seats, such as checkouts and bookings.
 	Asking
-	// Keeping is the class of renewals, check-ins and operator actions. It has the highest priority, because a refused
-	// heartbeat can lose a lease and a refused check-in leaves a seat in use.
+	// Keeping is the class of renewals, check-ins and operator actions. This class has the highest priority, because a
+	// refused heartbeat can lose a lease and a refused check-in leaves a seat in use.
 	Keeping
 	classes
 )

@@ -16,14 +16,15 @@ const (
 	// for renewals.
 	askingShare = 0.75
 	// queueFactor is the length of a tenant's admission queue, as a multiple of its in-flight limit. A queue of that
-	// length drains well within the wait timeout. keepQueueFactor is the same for renewals. It is larger because
-	// heartbeats arrive in bursts, and a late heartbeat is better than a refused one.
+	// length drains well within the wait timeout. keepQueueFactor is the corresponding multiple for renewals. The renewal
+	// queue is longer because heartbeats arrive in bursts, and a late heartbeat is better than a refused one.
 	queueFactor     = 2
 	keepQueueFactor = 4
-	// readInterval prevents reads from starving. In one of this many admissions, a queued read goes ahead of checkouts.
+	// readInterval prevents reads from starving. Once in every readInterval admissions, a queued read goes ahead of
+	// checkouts.
 	readInterval = 8
-	// localCommitTime is the longest commit time to expect when all nodes are close together. If distant nodes or slow
-	// disks make commits take longer, the slots next to a quiet tenant grow in proportion, up to in_flight_shared. The
+	// localCommitTime is the longest commit time to expect when all nodes are close together. Distant nodes or slow disks
+	// make commits take longer. The limit in_flight_beside_quiet then grows in proportion, up to in_flight_shared. The
 	// extra requests wait for I/O, so they do not increase the CPU load.
 	localCommitTime = 2 * time.Millisecond
 	// UnknownTenants is the name of the bucket that all unknown tenants share. No real tenant has this name.
@@ -66,15 +67,15 @@ type bucket struct {
 	// of counts each client's checkouts and reads. Renewals are not counted.
 	of      map[Client]clientUsage
 	clients activity[Client]
-	// throttled has one element for each slot that is temporarily kept empty, naming the client that last used it. See
-	// throttle.
+	// throttled has one element for each slot that is temporarily kept empty. The element names the client that last used
+	// the slot. See throttle.
 	throttled []Client
 }
 
 // clientUsage counts one client's checkouts and reads. requests includes both running and queued ones.
 type clientUsage struct{ requests, running int }
 
-// New creates a gate. A request stays in its admission queue for at most wait.
+// New creates a gate. The wait argument limits how long a request stays in its admission queue.
 func New(limits Limits, wait time.Duration, entryTime func() time.Duration, m *metrics.API) *Gate {
 	a := &Gate{wait: wait, entryTime: entryTime, metrics: m, tenants: make(map[string]*bucket),
 		refusals:         make(map[string]uint64),
@@ -97,7 +98,7 @@ func (a *Gate) SetLimits(limits Limits) {
 	}
 }
 
-// nodeLimit returns the number of requests in flight on the node at which requests of class c are refused.
+// nodeLimit returns the node-wide in-flight limit for requests of the given class.
 func (a *Gate) nodeLimit(c Class) int {
 	all := a.limits.Load().MaxInFlight
 	if c == Keeping {
@@ -112,9 +113,9 @@ func (a *Gate) clientIsFull(r *bucket, c Client) bool {
 	return r.of[c].requests >= a.limits.Load().ClientInFlight && r.asks >= a.threshold(r)
 }
 
-// enterOrQueue admits a request, queues it or refuses it. It returns a waiter if the request was queued, the name of a
-// limit if it was refused, and neither if it was admitted. wake is called with the lock held when the request leaves
-// the queue.
+// enterOrQueue admits a request, queues it or refuses it. For a queued request it returns the queue entry, and for a
+// refused one the name of the limit. For an admitted request it returns neither. The wake callback runs with the lock
+// held when the request leaves the queue.
 func (a *Gate) enterOrQueue(t *Ticket, wake func()) (w *waiter, limit string) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -158,9 +159,10 @@ func (r *bucket) waiting(slotGroup int) int {
 	return r.queues[Asking].n + r.queues[Reading].n
 }
 
-// evictFor makes space for t in a full queue and reports whether it succeeded. It evicts the newest request of the
-// client with the most queued requests. Failing that, it evicts a read in favor of a checkout, or a request of a client
-// that has been refused less often. As a result, no client is refused forever.
+// evictFor makes space for a request in a full queue and reports whether it succeeded. It evicts the newest request of
+// the client with the most queued requests. If no client has an excess of queued requests, a read is evicted in favor
+// of a checkout. The last choice is a request of a client that has been refused less often, so that no client is
+// refused forever.
 func (a *Gate) evictFor(r *bucket, t *Ticket) bool {
 	l := &r.queues[t.Class]
 	w := l.lastOfLongest(len(l.waiters(t.client)) + 2)
@@ -179,8 +181,8 @@ func (a *Gate) evictFor(r *bucket, t *Ticket) bool {
 	return true
 }
 
-// threshold returns a tenant's in-flight limit for each slot group. Requests within the limit are always served,
-// immediately or after queuing, whatever other tenants do.
+// threshold returns a tenant's in-flight limit for renewals, and separately for checkouts and reads. Requests within
+// the limit are always served, immediately or after queuing, whatever other tenants do.
 func (a *Gate) threshold(r *bucket) int {
 	if r.tenant == UnknownTenants {
 		return a.limits.Load().InFlightStrangers
@@ -188,7 +190,8 @@ func (a *Gate) threshold(r *bucket) int {
 	return a.limits.Load().of(r.tenant)
 }
 
-// allowed returns how many of a tenant's requests in a slot group may run at once under the current contention.
+// allowed returns how many of a tenant's requests of one group (renewals, or checkouts and reads) may run at once under
+// the current contention.
 func (a *Gate) allowed(r *bucket, slotGroup int) int {
 	most := a.threshold(r)
 	switch {
@@ -200,7 +203,7 @@ func (a *Gate) allowed(r *bucket, slotGroup int) int {
 	return min(most, a.limits.Load().InFlightShared)
 }
 
-// besideQuiet returns how many checkouts and reads may run at once while another tenant or client is quiet.
+// besideQuiet returns how many checkouts and reads may run at once while another tenant or client is lightly loaded.
 func (a *Gate) besideQuiet() int {
 	limits := a.limits.Load()
 	longer := max(1, int(a.entryTime()/localCommitTime))
@@ -213,8 +216,8 @@ func (a *Gate) fits(r *bucket, t *Ticket) bool {
 	return r.running[slotGroup] < a.allowed(r, slotGroup) && r.waiting(slotGroup) == 0 && (slotGroup != Asking.slotGroup() || a.mayEnter(r, t.client))
 }
 
-// mayEnter reports whether a client may run one more checkout or read. While another client of the tenant is quiet, a
-// busy client has the same limit as a tenant next to a quiet tenant.
+// mayEnter reports whether a client may run one more checkout or read. While another client of the same tenant is
+// lightly loaded, a busy client is held to the InFlightBesideQuiet limit.
 func (a *Gate) mayEnter(r *bucket, c Client) bool {
 	return r.clients.isQuiet(c) || !r.clients.besideQuiet(c) || r.of[c].running+r.throttledSlots(c) < a.besideQuiet()
 }
@@ -259,14 +262,14 @@ func (a *Gate) countRunning(r *bucket, t *Ticket, n int) {
 	}
 }
 
-// dropIfEmpty deletes a bucket that has no running or queued requests.
+// dropIfEmpty deletes the admission state of a tenant that has no running or queued requests.
 func (a *Gate) dropIfEmpty(r *bucket) {
 	if r.requests == 0 {
 		delete(a.tenants, r.tenant)
 	}
 }
 
-// letWaitersIn admits queued requests while the bucket has free slots.
+// letWaitersIn admits queued requests while the tenant has free slots.
 func (a *Gate) letWaitersIn(r *bucket) {
 	now := time.Now()
 	a.active.advance(now)
@@ -287,8 +290,8 @@ func (a *Gate) letWaitersIn(r *bucket) {
 	}
 }
 
-// nextWaiter removes and returns the next request from a slot group's queues. It returns nil if no queued request may
-// run.
+// nextWaiter removes and returns the next request from the queues of one group (renewals, or checkouts and reads). It
+// returns nil if no queued request may run.
 func (a *Gate) nextWaiter(r *bucket, slotGroup int) *waiter {
 	if slotGroup == Keeping.slotGroup() {
 		return r.queues[Keeping].pop(func(Client) bool { return true })

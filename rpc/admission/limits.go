@@ -11,17 +11,17 @@ import (
 
 // Default values of Limits.
 const (
-	// DefaultInFlight is how many requests a tenant may have in flight. That many are always served, whatever other
-	// tenants do.
+	// DefaultInFlight is how many requests a tenant may have in flight. Requests within this limit are always served,
+	// whatever other tenants do.
 	DefaultInFlight = 60
 	// DefaultInFlightShared is how many of a tenant's requests run at once while another tenant is active. The rest are
-	// queued. A tenant that uses all its slots makes every log entry large and keeps the CPUs busy. With this limit it
-	// still fills its batches, but other tenants wait only a third as long.
+	// queued. A tenant that uses all its slots makes every log entry large and keeps the CPUs busy. With this limit a
+	// busy tenant still fills its batches, but other tenants wait only a third as long.
 	DefaultInFlightShared = 16
 	// DefaultInFlightBesideQuiet is how many of a tenant's checkouts and reads run at once while another tenant is
-	// quiet, which means that it has at most 8 in flight. The quiet tenant then gets almost the latency of an idle
-	// node. The same limit applies to a busy client next to a quiet client of the same tenant. These slots are
-	// throttled when the CPUs are busy (see throttle), and there are more of them when commits are slow (see
+	// quiet. A quiet tenant is one with at most 8 checkouts and reads in flight. The quiet tenant then gets almost the
+	// latency of an idle node. The same limit applies to a busy client next to a quiet client of the same tenant. Freed
+	// slots stay empty briefly when the CPUs are busy (see throttle). The limit grows when commits are slow (see
 	// localCommitTime).
 	DefaultInFlightBesideQuiet = 4
 	// DefaultClientInFlight is how many requests one client may have in flight while its tenant is at its limit. It is
@@ -33,13 +33,13 @@ const (
 	// DefaultMaxInFlight limits the requests of all tenants together, so that using many tenant names cannot bypass the
 	// per-tenant limit.
 	DefaultMaxInFlight = 4096
-	// DefaultWait is how long a request stays in the admission queue before it is refused. That is long enough to serve
-	// everything that a tenant may have in flight. It is shorter than the SDK's two-second timeout, so that clients do
-	// not conclude that the node is down.
+	// DefaultWait is how long a request stays in the admission queue before it is refused. The wait is long enough to
+	// serve everything that a tenant may have in flight. The wait is also shorter than the SDK's two-second timeout, so
+	// that clients do not conclude that the node is down.
 	DefaultWait = 1500 * time.Millisecond
 	// DefaultInFlightStrangers is how many requests of all unknown tenants together run at once. These tenants have no
 	// license, so their requests can only be refused, and a few slots are enough for that. The value is half of
-	// DefaultInFlightShared, so that they cannot slow down a real tenant.
+	// DefaultInFlightShared, so that unknown tenants cannot slow down a real tenant.
 	DefaultInFlightStrangers = 8
 )
 
@@ -83,7 +83,7 @@ func (l *Limits) Validate() error {
 	)
 }
 
-// FillDefault sets a zero limit to fallback. It returns an error if the limit is negative.
+// FillDefault sets a zero limit to the given default. It returns an error if the limit is negative.
 func FillDefault[T int | time.Duration](name string, limit *T, fallback T) error {
 	if *limit < 0 {
 		return fmt.Errorf("rpc: %s is %v, want more than 0", name, *limit)

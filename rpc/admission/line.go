@@ -50,7 +50,7 @@ func (l *fairQueue) push(c Client, w *waiter) {
 	l.n++
 }
 
-// pop removes and returns the oldest request of the next client for which may returns true. It returns nil if there is
+// pop removes and returns the oldest request of the next client that the callback accepts. It returns nil if there is
 // no such client.
 func (l *fairQueue) pop(may func(Client) bool) *waiter {
 	at := slices.IndexFunc(l.order, func(q *clientQueue) bool { return may(q.client) })
@@ -88,7 +88,7 @@ func (l *fairQueue) remove(c Client, w *waiter) {
 }
 
 // lastOfLongest returns the newest request of the client with the most queued requests. It returns nil if that client's
-// count is below least.
+// count is below the given minimum.
 func (l *fairQueue) lastOfLongest(least int) *waiter {
 	var most []*waiter
 	for _, q := range l.order {
@@ -103,7 +103,7 @@ func (l *fairQueue) lastOfLongest(least int) *waiter {
 }
 
 // leastRefused returns the newest request of the client that has been refused least often. It returns nil if every
-// client has been refused at least limit times.
+// client has been refused at least the given number of times.
 func (l *fairQueue) leastRefused(limit int) (least *waiter) {
 	for _, q := range l.order {
 		if w := q.waiters[len(q.waiters)-1]; w.ticket.refused < limit {

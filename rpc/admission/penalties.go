@@ -6,18 +6,19 @@ import (
 )
 
 const (
-	// maxHeld limits the requests that this node holds back. Each one uses a stream and a goroutine, about 10 KiB.
+	// maxHeld limits the requests that this node delays because they were retried too early. Each delayed request uses a
+	// stream and a goroutine, about 10 KiB.
 	maxHeld = 2048
 	// maxPenalties limits how many refused clients are remembered. They use a few MiB at most.
 	maxPenalties = 8192
 	// retryTolerance is how early a client may retry without being held back, because its timer may run slightly fast.
 	retryTolerance = 20 * time.Millisecond
-	// holdJitter spreads out the release of one client's held requests. It equals the jitter of Retry-After.
+	// holdJitter spreads out the release of one client's delayed retries. It equals the jitter of Retry-After.
 	holdJitter = time.Second
 	// penaltyMemory is how long a refused client is remembered after its Retry-After time.
 	penaltyMemory = 10 * time.Second
-	// unknownTenantDivisor sizes the separate penalty table of unknown tenants. Its limits are maxHeld and maxPenalties
-	// divided by this number.
+	// unknownTenantDivisor sizes the separate table of refused clients for unknown tenants. That table's limits are
+	// maxHeld and maxPenalties divided by this number.
 	unknownTenantDivisor = 8
 )
 
@@ -29,11 +30,11 @@ type penalties struct {
 	of    map[penalized]penalty
 	held  int
 	swept time.Time
-	// maxHeld limits held, and max limits the size of the map.
+	// maxHeld limits the number of delayed retries, and max limits the number of clients in the table.
 	maxHeld, max int
 }
 
-// penaltiesOf returns the penalty table for the ticket's tenant.
+// penaltiesOf returns the table of refused clients for the ticket's tenant.
 func (a *Gate) penaltiesOf(t *Ticket) *penalties {
 	if t.Tenant == UnknownTenants {
 		return &a.unknownPenalties
@@ -79,9 +80,9 @@ func (p *penalties) sweep(now time.Time) {
 	}
 }
 
-// holdTime returns how long to hold back a request, and stores the client's refusal count in the ticket. If the client
-// already has held requests, holdTime adds a random delay. Otherwise hundreds of requests that arrived together would
-// be released and refused together again.
+// holdTime returns how long to delay a request that was retried too early, and stores the client's refusal count in the
+// ticket. If the client already has delayed requests, holdTime adds a random delay. Otherwise hundreds of requests that
+// arrived together would be released and refused together again.
 func (a *Gate) holdTime(t *Ticket) time.Duration {
 	a.mu.Lock()
 	defer a.mu.Unlock()

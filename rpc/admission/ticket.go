@@ -12,7 +12,7 @@ import (
 // address.
 type Client struct{ name, host string }
 
-// ClientOf returns the Client that sent req from the address ip.
+// ClientOf identifies the client of a request from the request's fields and its IP address.
 func ClientOf(req any, ip string) Client {
 	if r, ok := req.(interface{ GetSessionId() string }); ok && r.GetSessionId() != "" {
 		return Client{name: r.GetSessionId()}
@@ -34,7 +34,7 @@ type Ticket struct {
 	client Client
 	// refused counts the client's refusals since it was last admitted.
 	refused    int
-	ranBefore  bool      // the request ran before and is waiting for seats, so penalties do not apply
+	ranBefore  bool      // the request ran before and is waiting for seats, so it is not delayed as an early retry
 	bucket     *bucket   // nil unless the request holds a slot
 	admittedAt time.Time // not set for renewals
 }

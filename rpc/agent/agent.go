@@ -15,7 +15,8 @@ import (
 	"github.com/seatkeeper/seatkeeper/rpc/client"
 )
 
-// Reasons why a holder is closed. They are also values of a metric label, so they must not change.
+// Reasons why the agent closes a session. The reasons are also values of a metric label, so they must not
+// change.
 const (
 	whyProcess    = "process ended"
 	whyConnection = "connection closed"
@@ -48,7 +49,7 @@ type Agent struct {
 	set       Settings
 	holders   map[string]*holder
 	processes map[process]*holder
-	// leaving contains the closed holders whose seats are still being released.
+	// leaving contains the closed sessions whose seats are still being released.
 	leaving  map[string]*holder
 	stopping bool
 }
@@ -126,7 +127,8 @@ func (a *Agent) resumeAll(records []record) {
 	}
 }
 
-// resume resumes one session. If the holder's process has exited in the meantime, resume closes the session.
+// resume resumes one session. If the process that owns the session has exited in the meantime, resume closes
+// the session.
 func (a *Agent) resume(h *holder) {
 	known := h.rec.Process.PID != 0
 	dead := known && !h.rec.Process.alive()
@@ -186,7 +188,7 @@ func (a *Agent) resume(h *holder) {
 	}
 }
 
-// startWatching starts the holder's timer and, if the holder has a process, watches for its exit.
+// startWatching starts a session's expiry timer and, if a process owns the session, watches for its exit.
 func (a *Agent) startWatching(h *holder) {
 	h.mu.Lock()
 	rec := h.rec
@@ -205,7 +207,7 @@ func (a *Agent) watchProcess(h *holder, p process) {
 	})
 }
 
-// claim returns the existing holder that a checkout request refers to, or creates a new one.
+// claim returns the existing session holder that a checkout request refers to, or creates a new one.
 func (a *Agent) claim(c caller, k kind, r *checkoutRequest) (h *holder, made bool, err error) {
 	var p process
 	if r.PID != 0 {
@@ -290,7 +292,7 @@ func (a *Agent) checkSessionLimits(c caller) error {
 	return nil
 }
 
-// checkReuse returns an error unless the caller's checkout may be added to this existing holder.
+// checkReuse returns an error unless the caller's checkout may be added to this existing session.
 func (h *holder) checkReuse(c caller, k kind, p process, r *checkoutRequest, principal lease.Principal) error {
 	of := h.rec.Principal
 	switch {
@@ -306,8 +308,8 @@ func (h *holder) checkReuse(c caller, k kind, p process, r *checkoutRequest, pri
 	return nil
 }
 
-// ownedBy reports whether the caller may access the holder. A process owns its sessions even if it has since
-// switched to another user. The method needs no lock, because a holder's user and process never change.
+// ownedBy reports whether the caller may access this session. A process owns its sessions even if it has
+// since switched to another user. The method needs no lock, because a holder's user and process never change.
 func (h *holder) ownedBy(c caller) bool {
 	return c.privileged || h.rec.UID == c.uid || c.process.PID != 0 && h.rec.Process == c.process
 }
@@ -365,12 +367,13 @@ func (a *Agent) visibleTo(c caller) []*holder {
 	return list
 }
 
-// end closes a holder and releases its seats in the background. Only the first call has an effect.
+// end closes a session holder and releases its seats in the background. Only the first call has an effect.
 func (a *Agent) end(h *holder, why string) {
 	a.endIf(h, why, func() bool { return true })
 }
 
-// endIf is like end, but only if should returns true. It calls should with h.mu held.
+// endIf is like end, but closes the session only if the callback returns true. The callback runs with the
+// holder's mutex held.
 func (a *Agent) endIf(h *holder, why string, should func() bool) {
 	h.mu.Lock()
 	if h.over != "" || !should() {
@@ -408,7 +411,8 @@ func (a *Agent) returnSeats(h *holder) {
 	a.drop(h)
 }
 
-// drop deletes a closed holder from the state directory and from a.leaving.
+// drop deletes a closed session from the state directory and from the set of sessions that are being
+// released.
 func (a *Agent) drop(h *holder) {
 	h.disk.Lock()
 	defer h.disk.Unlock()
@@ -445,9 +449,9 @@ func (a *Agent) counts() agentView {
 	return v
 }
 
-// Stop stops the agent and unlocks its state directory. If Settings.ReturnOnExit is set, it releases all
-// seats, and waits for that until ctx is done. Otherwise it leaves the sessions for the agent's next run to
-// resume.
+// Stop stops the agent and unlocks its state directory. If Settings.ReturnOnExit is set, Stop releases all
+// seats, waiting at most until ctx is done. Without that setting, Stop leaves the sessions for the agent's
+// next run to resume.
 func (a *Agent) Stop(ctx context.Context) {
 	a.mu.Lock()
 	a.stopping = true

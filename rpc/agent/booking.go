@@ -14,8 +14,8 @@ import (
 const maxEnviron = 2 << 20
 
 // bookingOf returns the booking that the request names, or else the SEATKEEPER_BOOKING variable of the
-// calling process. If it returns neither, the SDK uses the agent's own variable, which names the job's
-// booking when the agent runs as a sidecar.
+// calling process. If neither is set, the SDK uses the agent's own SEATKEEPER_BOOKING. That variable names
+// the job's booking when the agent runs as a sidecar.
 func bookingOf(c caller, r *checkoutRequest) (id string, optional bool) {
 	if r.Booking != "" {
 		return r.Booking, r.BookingOptional

@@ -76,8 +76,8 @@ func userName(uid int) string {
 	return u.Username
 }
 
-// principal returns the principal for a checkout request. It has the caller's user and the agent's host,
-// unless a trusted caller names others.
+// principal returns the identity to which a checkout is granted. The identity has the caller's user and the
+// agent's host, unless a trusted caller names others.
 func (a *Agent) principal(c caller, r *checkoutRequest) (lease.Principal, error) {
 	p := lease.Principal{User: c.user, Host: a.cfg.Host, Display: r.Display, VendorDefined: r.VendorDefined, Project: r.Project}
 	if r.User != "" && r.User != p.User {
@@ -101,8 +101,8 @@ func (a *Agent) principal(c caller, r *checkoutRequest) (lease.Principal, error)
 	return p, nil
 }
 
-// resolveProcess returns the process with the given PID. Unless the caller is privileged, it must be the
-// calling process or belong to the same user.
+// resolveProcess returns the process with the given PID. Unless the caller is privileged, that process must
+// be the calling process or belong to the same user.
 func (c caller) resolveProcess(pid int) (process, error) {
 	if pid < 0 {
 		return process{}, refuse(lease.Invalid, "pid %d is not a valid process ID", pid)

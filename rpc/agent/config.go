@@ -17,7 +17,7 @@ import (
 // Defaults and limits of the agent.
 const (
 	// DefaultSessions is the number of sessions that fit in one batched heartbeat. A second batch would be
-	// cheap, but more licensed programs than this on one machine suggest a runaway script.
+	// cheap, but so many licensed programs on one machine usually indicate a runaway script.
 	DefaultSessions = lease.MaxRenewMany
 	// DefaultUserSessions prevents one user's runaway script from using up all sessions.
 	DefaultUserSessions = 1024
@@ -38,8 +38,8 @@ const (
 	DefaultTTL = time.Minute
 	MinTTL     = time.Second
 	MaxTTL     = 24 * time.Hour
-	// DefaultRejoin is how long a program has to reconnect its /v1/hold session after the agent restarts. It
-	// is long enough for both the agent and the program to restart.
+	// DefaultRejoin is how long a program has to reconnect its /v1/hold session after the agent restarts. The
+	// time is long enough for both the agent and the program to restart.
 	DefaultRejoin = time.Minute
 
 	// maxBody limits the size of a request body. A checkout of 64 features with long names takes about 20
@@ -100,8 +100,8 @@ type Config struct {
 	Client *client.Client
 	// StateDir is the directory in which sessions and their secrets are saved. It is created with mode 0700.
 	StateDir string
-	// BorrowFolder, if set, is a directory of borrowed seats. A checkout uses a seat from it, instead of
-	// contacting the cluster, if the seat is bound to the caller.
+	// BorrowFolder, if set, is a directory of borrowed seats. If one of those seats is bound to the caller, a
+	// checkout uses it instead of contacting the cluster.
 	BorrowFolder string
 	// Host is the host name that the agent sends with checkouts. If it is empty, this machine's name is used.
 	Host string
@@ -118,7 +118,7 @@ type Config struct {
 	Gatherer   prometheus.Gatherer
 }
 
-// Validate checks c and returns an error with one line for each invalid setting.
+// Validate checks the configuration and returns an error with one line for each invalid setting.
 func (c *Config) Validate() error {
 	var errs []error
 	if c.Client == nil || c.Face == nil || c.Logger == nil || c.Registerer == nil || c.Gatherer == nil {

@@ -54,9 +54,9 @@ func (a *Agent) callerAt(conn net.Conn) (caller, error) {
 // tooManyConnections is the response body for a connection that exceeds a limit.
 const tooManyConnections = `{"code":"RESOURCE_EXHAUSTED","message":"too many connections (agent.connections, agent.connections_per_user): try again later","reason":"overloaded","final":false,"retry_after_ms":1000}` + "\n"
 
-// reject sends an error response to an excess connection and closes it. If maxRejecting such responses are
-// already in progress, it only closes the connection. It reads the start of the request first, because a
-// client that is disconnected while it writes does not read the response.
+// reject sends an error response to an excess connection and closes it. If too many error responses are
+// already in progress, the connection is closed without one. The method reads the start of the request first,
+// because a client that is disconnected while it writes does not read the response.
 func (l *limitListener) reject(conn net.Conn) {
 	if !l.rejecting.enter(0, maxRejecting, 0) {
 		_ = conn.Close()

@@ -9,8 +9,8 @@ type limiter struct {
 	byUser map[int]int
 }
 
-// enter admits one more operation if fewer than max are running in total and fewer than perUser are running
-// for this user. A perUser of 0 means no per-user limit. It reports whether the operation was admitted.
+// enter admits one more operation if both the total and the user's own count are below their limits. A
+// per-user limit of 0 means no limit. It reports whether the operation was admitted.
 func (g *limiter) enter(uid, max, perUser int) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()

@@ -61,7 +61,8 @@ type holder struct {
 	leases  []held
 	// gone lists the leases that were lost while the agent was not running.
 	gone []lostView
-	// On each change, revision is incremented, and changed is closed and replaced.
+	// Each change to the session increments revision, and closes and replaces the channel changed to wake
+	// watchers.
 	revision uint64
 	changed  chan struct{}
 	calls    int // number of requests that are using the holder
@@ -205,9 +206,9 @@ func (h *holder) checkedView() (answer, error) {
 	return a, nil
 }
 
-// viewWithProof is like checkedView. If nonce is not empty, it adds the cluster's proof for that nonce, and
-// the borrow token and proof of each borrowed seat. The agent does not verify them, because only the calling
-// program has the vendor's key.
+// viewWithProof is like checkedView. Given a nonce, it adds the cluster's signed proof of the leases, and the
+// borrow token and proof of each borrowed seat. The agent does not verify the proofs, because only the
+// calling program has the vendor's key.
 func (h *holder) viewWithProof(ctx context.Context, nonce string) (answer, error) {
 	h.mu.Lock()
 	session := h.session
@@ -327,8 +328,8 @@ func (h *holder) checkin(ctx context.Context, ids []uint64) ([]lostView, error) 
 	return released, nil
 }
 
-// arm sets the timer that closes the holder after d, replacing any earlier timer. A d of 0 only stops the
-// timer. The caller must hold mu.
+// arm sets the timer that closes the session after the given duration, replacing any earlier timer. A
+// duration of 0 only stops the timer. The caller must hold mu.
 func (h *holder) arm(d time.Duration, why string) {
 	if h.timer != nil {
 		h.timer.Stop()
@@ -342,8 +343,9 @@ func (h *holder) arm(d time.Duration, why string) {
 	h.timer = time.AfterFunc(d, func() { h.a.endIf(h, why, func() bool { return h.deadline == at }) })
 }
 
-// resetTimer restarts the holder's timer with its full duration. That is the TTL or, for a connection holder
-// without a connection, the time to reconnect after the agent restarted.
+// resetTimer restarts the session's expiry timer with its full duration, which is normally the TTL. For a
+// /v1/hold session that is disconnected after an agent restart, the duration is the time allowed to
+// reconnect.
 func (h *holder) resetTimer() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -387,8 +389,8 @@ func (h *holder) suspend() {
 	}
 }
 
-// use keeps a holder open until done is called, even if it has no leases. done closes the holder if it is
-// empty and no other request is using it.
+// use keeps a session open, even without leases, until the returned function is called. That function closes
+// the session if it has no leases and no other request is using it.
 func (h *holder) use() (done func()) {
 	h.mu.Lock()
 	h.calls++

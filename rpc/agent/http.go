@@ -18,9 +18,9 @@ import (
 	"github.com/seatkeeper/seatkeeper/rpc/client"
 )
 
-// Serve serves the agent's API on l in the background, until the returned server is shut down. If token is
-// not empty, l must be a TCP listener, and callers must send token as a bearer token. Otherwise l must be a
-// Unix socket, and callers are identified by their peer credentials.
+// Serve serves the agent's API in the background, until the returned server is shut down. If a token is
+// given, the listener must use TCP, and callers must send the token as a bearer token. Without a token, the
+// listener must be a Unix socket, and callers are identified by their peer credentials.
 func (a *Agent) Serve(l net.Listener, token string) *http.Server {
 	srv := newServer(a.handler(token), a.bounds)
 	srv.ConnContext = connContext
@@ -105,7 +105,7 @@ func (a *Agent) endpoint(path string, do call) http.Handler {
 	})
 }
 
-// setWriteDeadline starts the time that the caller has to read the response.
+// setWriteDeadline starts the timeout within which the caller must read the response.
 func (a *Agent) setWriteDeadline(w http.ResponseWriter) {
 	_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(a.bounds.answer))
 }
@@ -187,8 +187,8 @@ func (a *Agent) checkoutCall(w http.ResponseWriter, r *http.Request, c caller) (
 	return h.viewWithProof(r.Context(), req.Nonce)
 }
 
-// take finds or creates the holder for a request and performs the checkout. The holder is not closed for
-// being empty until done is called.
+// take finds or creates the holder for a request and performs the checkout. The session stays open, even
+// without leases, until the returned function is called.
 func (a *Agent) take(r *http.Request, c caller, k kind, req *checkoutRequest) (h *holder, done func(), err error) {
 	items, err := req.items()
 	if err != nil {
@@ -361,7 +361,7 @@ func (a *Agent) holdCall(w http.ResponseWriter, r *http.Request, c caller) (any,
 	_ = control.SetWriteDeadline(time.Time{}) // the caller only has to keep the connection open, not read promptly
 	w.Header().Set("Content-Type", "application/x-ndjson")
 	lines := json.NewEncoder(w)
-	for nonce := req.Nonce; ; nonce = "" { // only the first line has a proof
+	for nonce := req.Nonce; ; nonce = "" { // only the first line of the response carries a signed proof
 		h.mu.Lock()
 		changed := h.changed
 		h.mu.Unlock()
@@ -390,8 +390,8 @@ func (h *holder) attach() {
 	h.arm(0, "")
 }
 
-// detach unregisters a /v1/hold connection. After the last one it closes the holder, unless the agent is
-// stopping.
+// detach unregisters a /v1/hold connection. When the last connection is gone, detach closes the session,
+// unless the agent is stopping.
 func (a *Agent) detach(h *holder) {
 	h.mu.Lock()
 	h.conns--

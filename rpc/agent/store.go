@@ -88,7 +88,8 @@ func (s *store) close() { _ = s.lock.Close() }
 
 func (s *store) path(id string) string { return filepath.Join(s.dir, id+".json") }
 
-// load reads all records. It renames invalid files with the suffix ".damaged" and describes them in damaged.
+// load reads all records. It renames invalid files with the suffix ".damaged" and returns a description of
+// each.
 func (s *store) load() (records []record, damaged []string, err error) {
 	files, err := os.ReadDir(s.dir)
 	if err != nil {

@@ -34,14 +34,14 @@ type checkoutRequest struct {
 	// BookingOptional has the same meaning as in client.SessionConfig.
 	BookingOptional bool `json:"booking_optional"`
 	// SessionID names an existing session, or a new one with an ID that the caller generated (32 hexadecimal
-	// digits). It makes the checkout safe to retry after a lost response.
+	// digits). Setting the ID makes the checkout safe to retry after a lost response.
 	SessionID string `json:"session_id"`
 	WaitMS    int64  `json:"wait_ms"`
 	// If PID is set, the seats are released when that process exits. If TTLMS is set, they are released after
 	// that many milliseconds without a renewal. If both are set, the earlier event applies.
 	PID   int   `json:"pid"`
 	TTLMS int64 `json:"ttl_ms"`
-	// Nonce, if set, requests a proof.
+	// Nonce, if set, asks for a signed proof that the cluster granted the seats.
 	Nonce string `json:"nonce"`
 }
 
@@ -258,7 +258,8 @@ func (r *checkoutRequest) wait() (time.Duration, error) {
 	return time.Duration(r.WaitMS) * time.Millisecond, nil
 }
 
-// ttl validates and returns the request's TTL. It returns std if the request has neither a TTL nor a PID.
+// ttl validates and returns the request's TTL. It returns the given default if the request has neither a TTL
+// nor a PID.
 func (r *checkoutRequest) ttl(std time.Duration) (time.Duration, error) {
 	switch {
 	case r.TTLMS == 0 && r.PID == 0:

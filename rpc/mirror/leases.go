@@ -59,8 +59,9 @@ func (m *Mirror) renew(ctx context.Context, v *view) error {
 	return nil
 }
 
-// checkOutMissing checks out a lease for each external checkout that has none. It stops after syncInterval and leaves
-// the rest to the next sync, so that the status note is written on time. The seats are reserved in the meantime.
+// checkOutMissing checks out a lease for each external checkout that has none. After syncInterval it leaves the
+// remaining checkouts to the next sync, so that the mirror publishes its status on time. The seats are reserved in the
+// meantime.
 func (m *Mirror) checkOutMissing(ctx context.Context, v *view, problems map[string]string) error {
 	begun := time.Now()
 	for name, f := range m.mirrored(v) {

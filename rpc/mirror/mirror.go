@@ -19,12 +19,13 @@ import (
 )
 
 const (
-	// syncInterval is the time between heartbeats and between updates of the status note. It is half the TTL of the
-	// shortest built-in profile.
+	// syncInterval is the time between heartbeats and between updates of the mirror's status record. It is half the TTL of
+	// the shortest built-in profile.
 	syncInterval = 10 * time.Second
-	// takeoverAge is the age of the status note at which a standby process takes over.
+	// takeoverAge is how long the active mirror process may go without publishing its status before a standby takes over.
 	takeoverAge = 3 * syncInterval
-	// stopTimeout limits the final update of the status note. Process supervisors typically kill after ten seconds.
+	// stopTimeout limits the final update of the mirror's status record. Process supervisors typically kill after ten
+	// seconds.
 	stopTimeout = 5 * time.Second
 )
 
@@ -36,16 +37,16 @@ type Config struct {
 	// Read fetches a usage report from the server.
 	Read   func(context.Context) ([]byte, error)
 	Format report.Format
-	// Every is the interval between reports. If there is no report for the time Stale, no new seats are granted.
+	// Every is the interval between reports. If the last report is older than Stale, no new seats are granted.
 	Every, Stale time.Duration
-	// SignerKey is the private key that signs a license with the server's seat counts. Without it, Features must name
+	// SignerKey is the private key that signs a license with the server's seat counts. Without a key, Features must name
 	// existing pools.
 	SignerKey string
 	// Features lists the features to mirror, by their names on the third-party server. An empty list means all. Prefix
 	// is prepended to their names in Seatkeeper.
 	Features []string
 	Prefix   string
-	// AnyHost matches holders to jobs by user only, ignoring the host.
+	// AnyHost matches checkouts on the third-party server to jobs by user only, ignoring the host.
 	AnyHost bool
 	// Headroom is the percentage of each feature's seats that is kept free for external checkouts.
 	Headroom int
@@ -115,7 +116,7 @@ func (m *Mirror) Run(ctx context.Context) error {
 	}
 }
 
-// step syncs the cluster if this process is the active one. o is a new observation, or nil.
+// step syncs the cluster if this process is the active one. The observation is nil if there is no new usage report.
 func (m *Mirror) step(ctx context.Context, o *observation) error {
 	if o != nil {
 		if m.failure = o.err; o.err != nil {
@@ -140,8 +141,8 @@ func (m *Mirror) step(ctx context.Context, o *observation) error {
 	return cmp.Or(err, m.writePulse(ctx, m.self))
 }
 
-// elect decides whether this process is active. It takes over if the active process has stopped. It also takes over if
-// the active process gets no reports and this one has just received one.
+// elect decides whether this process is active. A standby takes over if the active process has stopped. A standby that
+// has just received a usage report also takes over from an active process that gets none.
 func (m *Mirror) elect(ctx context.Context, hasReport bool) error {
 	p, err := m.readPulse(ctx)
 	if err != nil {

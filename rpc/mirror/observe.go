@@ -11,16 +11,17 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// observation is a usage report together with the grants that its holders may match. Both maps are keyed by the
-// feature's name in Seatkeeper.
+// observation is a usage report together with the Seatkeeper leases and bookings that its checkouts may match.
+// Both maps are keyed by the feature's name in Seatkeeper.
 type observation struct {
 	features map[string]*report.Feature
 	grants   map[string]map[grant]int
 	err      error
 }
 
-// observe fetches a usage report. It lists the grants both before and after, so that a job that starts or finishes
-// meanwhile is not mistaken for an external checkout. It reads no mutable fields of m, so it can run concurrently.
+// observe fetches a usage report. It lists Seatkeeper's leases and bookings both before and after the fetch, so
+// that a job that starts or finishes meanwhile is not mistaken for an external checkout. It reads no mutable
+// fields of the Mirror, so it can run concurrently.
 func (m *Mirror) observe(ctx context.Context, known []string) *observation {
 	o := &observation{grants: map[string]map[grant]int{}}
 	if o.err = m.addGrants(ctx, o, known); o.err != nil {

@@ -15,7 +15,7 @@ import (
 // grant identifies a lease or booking that this cluster has granted. An empty user or host matches any.
 type grant struct{ id, user, host string }
 
-// externalHolder is a holder on the third-party server that matches no grant.
+// externalHolder is a checkout on the third-party server that matches no Seatkeeper lease or booking.
 type externalHolder struct {
 	report.Holder
 	session string
@@ -24,7 +24,7 @@ type externalHolder struct {
 // owner is a user and host, normalized so that names from both servers can be compared.
 type owner struct{ user, host string }
 
-// match pairs a holder with the owner of the grants that it matched.
+// match pairs a checkout on the third-party server with the owner of the leases or bookings that it matched.
 type match struct {
 	holder report.Holder
 	owner  owner
@@ -40,9 +40,10 @@ func (m *Mirror) ownerOf(user, host string) owner {
 	return owner{strings.ToLower(user[strings.LastIndex(user, `\`)+1:]), strings.ToLower(host)}
 }
 
-// findExternal matches a feature's holders against the grants, most specific grants first, and returns the holders that
-// are left over. A checkout that was external before stays external. Otherwise a job that has not yet checked out its
-// seat would hide it. A holder that matched an owner's grants in the previous report has priority for the same grants.
+// findExternal returns the checkouts on the third-party server that match no Seatkeeper lease or booking. The most
+// specific leases and bookings are matched first. A checkout that was external before stays external, or else a job
+// that has not yet checked out its seat would hide it. A checkout that matched an owner's leases or bookings in the
+// previous report has priority for the same ones.
 func (m *Mirror) findExternal(name string, f *feature, grants map[grant]int, known func(session string) bool) (list []externalHolder) {
 	seats := map[owner]int{}
 	for g, n := range grants {
@@ -79,7 +80,8 @@ func (m *Mirror) findExternal(name string, f *feature, grants map[grant]int, kno
 	return list
 }
 
-// session derives the session ID for an external checkout. nth distinguishes holders that are otherwise identical.
+// session derives the session ID for an external checkout. The index nth distinguishes checkouts that are otherwise
+// identical.
 func (m *Mirror) session(feature string, h report.Holder, nth int) string {
 	return m.derive(fmt.Sprintf("%q %d %d", []string{feature, h.User, h.Host, h.Display, h.Handle}, h.Count, nth))
 }

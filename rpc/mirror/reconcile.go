@@ -91,8 +91,8 @@ func (m *Mirror) selects(name string) bool {
 	return ok && (len(m.cfg.Features) == 0 || slices.Contains(m.cfg.Features, foreign))
 }
 
-// updateFeatures updates the set of mirrored features from the cluster, the configuration and the observation o, which
-// may be nil.
+// updateFeatures updates the set of mirrored features from the cluster, the configuration and the new usage report, if
+// there is one.
 func (m *Mirror) updateFeatures(v *view, o *observation) {
 	expected := slices.Collect(maps.Keys(v.licensed))
 	for _, name := range m.cfg.Features {
@@ -176,7 +176,7 @@ func (m *Mirror) diagnose(v *view, problems map[string]string) {
 }
 
 // capacity returns the feature's seats on the third-party server, including any overdraft in use. If the server has
-// reported no total, it returns ours.
+// reported no total, capacity returns the seat count that Seatkeeper already has.
 func (f *feature) capacity(ours int) int {
 	if f.listed == nil || f.listed.Total == report.NoTotal {
 		return ours
@@ -215,8 +215,8 @@ func (m *Mirror) reservations(v *view) map[string]int32 {
 	return seats
 }
 
-// reserve sends the reservations that differ from those in v, and stores the result in v. If seats is nil, it only
-// fetches the current reservations.
+// reserve sends the reservations that have changed, and stores the result in the mirror's copy of the cluster state. If
+// no seat counts are given, it only fetches the current reservations.
 func (m *Mirror) reserve(ctx context.Context, v *view, seats map[string]int32) error {
 	maps.DeleteFunc(seats, func(name string, n int32) bool { return v.reserved[name] == n })
 	if seats != nil && len(seats) == 0 {

@@ -59,7 +59,7 @@ func (s *Service) Denials(ctx context.Context, r *pb.DenialsRequest) (*pb.Denial
 	return answer, nil
 }
 
-// eachDenial calls visit for each matching denial, without collecting the denials in memory.
+// eachDenial runs the callback for each matching denial, without collecting the denials in memory.
 func (s *Service) eachDenial(q records.Query, visit func(*usage.Denial)) (complete bool) {
 	accept := q.Accept
 	q.Accept = func(d *usage.Denial) bool {

@@ -55,7 +55,7 @@ type rankedLease struct {
 	lease *lease.Lease
 }
 
-// ranking collects the first leases in a sort order, up to the number keep.
+// ranking collects a fixed number of leases that come first in a sort order.
 type ranking struct {
 	rankOf     func(*lease.Lease) rank
 	descending bool
@@ -110,7 +110,7 @@ func (r *ranking) trim() {
 	}
 }
 
-// Leases searches, sorts and counts the leases that match f.
+// Leases searches, sorts and counts the leases that match the filter.
 func (s *Service) Leases(ctx context.Context, r *pb.LeasesRequest, f lease.Filter, size int) (page LeasePage, err error) {
 	if r.GetOffset() > maxOffset {
 		return page, apierror.Invalid(fmt.Sprintf("offset is %d, but the maximum is %d; use page_token to continue", r.GetOffset(), maxOffset))
@@ -149,8 +149,8 @@ func (s *Service) Leases(ctx context.Context, r *pb.LeasesRequest, f lease.Filte
 	return page, nil
 }
 
-// eachLease calls visit for each lease that matches f. It releases the state machine's lock after each page, so that
-// log entries can be applied in between.
+// eachLease runs the callback for each lease that matches the filter. It releases the state machine's lock after each
+// page, so that log entries can be applied in between.
 func (s *Service) eachLease(ctx context.Context, f lease.Filter, visit func(*lease.Lease)) error {
 	if err := s.leaseSlots.take(ctx); err != nil {
 		return err

@@ -38,7 +38,7 @@ type planJob struct {
 	err      error
 }
 
-// planFunc computes a plan. It calls progress after each seat count that it has simulated.
+// planFunc computes a plan. The progress callback runs after each simulated seat count.
 type planFunc func(ctx context.Context, r *pb.PlanRequest, progress func()) (*pb.PlanResponse, error)
 
 // poll starts the plan unless it is already running, and waits up to planWait for the result.

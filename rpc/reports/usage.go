@@ -55,7 +55,7 @@ func usagePB(rs []lease.UsageRecord) []*pb.UsageRecord {
 	return out
 }
 
-// records returns the usage records of the past and active leases that match q, and the current date.
+// records returns the usage records of the past and active leases that match the query, and the current date.
 func (s *Service) records(q records.Query) (records []lease.UsageRecord, now lease.Calendar, complete bool, err error) {
 	current, err := s.current()
 	if err != nil {

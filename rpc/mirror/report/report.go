@@ -184,8 +184,9 @@ func (r *Report) addHolder(name string, h Holder) (Fate, string) {
 func (h Holder) Name() string { return strings.TrimSuffix(h.User+"@"+h.Host, "@") }
 
 // balance adjusts the holders so that their seats add up to InUse. Missing seats go to the user Unlisted. A surplus
-// arises because processes that share a seat each have their own line. It is removed first from lines with the same
-// user and host, then the same host, then the same user, and finally from the last lines.
+// arises because processes that share a seat each have their own line. The surplus is removed first from lines that
+// repeat a user and host. Next come lines that repeat a host, then lines that repeat a user, and finally the last
+// lines.
 func (f *Feature) balance() {
 	excess := -f.InUse
 	for _, h := range f.Holders {

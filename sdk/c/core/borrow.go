@@ -8,10 +8,10 @@ import (
 	"github.com/seatkeeper/seatkeeper/rpc/client"
 )
 
-// borrow converts the seat to a borrowed one and keeps its handle valid. The Go SDK does this in two steps:
-// it invalidates the lease, and the next checkout finds the borrowed seat. Other threads must not see a lost
-// seat in between, so borrow bridges the gap for every seat that shares the lease. The bridge lasts no longer
-// than the old lease or the borrow period.
+// borrow converts the seat to a borrowed one and keeps its handle valid. The Go SDK borrows in two steps: it
+// invalidates the lease, and the next checkout finds the borrowed seat. Other threads must not see a lost
+// seat in between, so every seat that shares the lease is reported as valid during the gap. That extra
+// validity lasts no longer than the old lease or the borrow period.
 func (s *seat) borrow(term time.Duration) error {
 	l, err := s.granted()
 	if err != nil {

@@ -53,7 +53,7 @@ log, and raises the alarm fence_lifted.`,
 				if err != nil {
 					return cli.APIError(err)
 				}
-				if me.Tenant != "" { // the server would lift only that tenant's fences
+				if me.Tenant != "" { // with a tenant set, the server would lift the fences of that tenant only
 					return cli.Refusal(lease.Forbidden, "no fence was lifted, because the access token is scoped to one tenant: use --tenant "+me.Tenant, true)
 				}
 				req.Tenant = ""
@@ -85,7 +85,8 @@ func fenceScope(r *pb.LiftFenceRequest) string {
 	return "all features of all tenants"
 }
 
-// confirmLift prints a warning and asks for confirmation. If stdin is not a terminal, it requires --yes instead.
+// confirmLift prints a warning and asks for confirmation. If stdin is not a terminal, the user must pass --yes
+// instead.
 func confirmLift(a *cli.App, scope string, yes bool) error {
 	fmt.Fprintf(a.Stderr, "seatkeeper: warning: seats of %s may be in use twice if the fence is lifted, because programs may still hold leases that the cluster has forgotten\n", scope)
 	if yes {

@@ -129,7 +129,7 @@ waiting for seats, use "seatkeeper queue cancel".`,
 	return cmd
 }
 
-// drawKilled prints the result of a kill or of its dry run.
+// drawKilled prints the leases that were revoked, or that would be revoked in a dry run.
 func drawKilled(t *cli.Table, killed []*pb.LeaseEntry, dryRun bool) {
 	drawEntries(t, killed)
 	kept, lingering, longest := 0, 0, uint32(0)
@@ -168,18 +168,19 @@ func stillShared(killed []*pb.LeaseEntry) (n int) {
 	return n
 }
 
-// StaysLent reports whether a kill leaves the lease's seats in use because they are borrowed. The borrower may be
-// offline and unaware of the kill. It works on a lease listed either before or after the kill.
+// StaysLent reports whether a lease's seats stay in use after revocation because they are borrowed. The borrower
+// may be offline and unaware of the revocation. The result is the same before and after the lease is revoked.
 func StaysLent(l *pb.LeaseEntry) bool {
 	return l.State == lease.Borrowed.String() || l.State == lease.Quarantined.String()
 }
 
-// InUseUntil returns a phrase to print after the name of a lease for which StaysLent is true.
+// InUseUntil returns a phrase that says how long the seats of a revoked, borrowed lease stay in use.
 func InUseUntil(l *pb.LeaseEntry) string {
 	return "stays in use until " + cli.LocalTime(l.GetUntil()) + ", because the borrower may be offline"
 }
 
-// readKill fills in the selectors of req from the arguments and flags. At least one selector is required.
+// readKill fills in the request's selectors, which choose the leases to revoke, from the arguments and flags. At
+// least one selector is required.
 func readKill(req *pb.KillRequest, args []string, handles []uint, ids []string) error {
 	for _, h := range args {
 		n, err := strconv.ParseUint(h, 10, 32)

@@ -171,7 +171,8 @@ license dates against this host's clock.`,
 	return cmd
 }
 
-// verifierKeys returns the public keys in given. Each item is a key or the name of a file that contains one.
+// verifierKeys returns the public keys that the user specified. Each item is a key or the name of a file that
+// contains one.
 func verifierKeys(given []string) ([]string, error) {
 	var keys []string
 	for _, k := range given {

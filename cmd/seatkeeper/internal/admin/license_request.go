@@ -12,8 +12,8 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// An upgraded cluster generates its key about a second after its last node restarts. A script may ask for the key
-// sooner, so "license request" polls for it.
+// An upgraded cluster generates the key that identifies it in licenses about a second after its last node
+// restarts. A script may ask for the key sooner, so "license request" polls for it.
 const (
 	keyTimeout = 10 * time.Second
 	keyPoll    = 100 * time.Millisecond

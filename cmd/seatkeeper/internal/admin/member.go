@@ -126,8 +126,8 @@ func replacePeer(ctx context.Context, a *cli.App, old, next string, timeout time
 	}
 }
 
-// removePeer removes a member. If the outcome of the request is unknown, it checks the member list instead. That list
-// is reliable, because a new leader responds only after applying everything committed earlier.
+// removePeer removes a member. If the outcome of the request is unknown, removePeer checks the member list instead.
+// The member list is reliable, because a new leader responds only after applying everything committed earlier.
 func removePeer(ctx context.Context, c *cli.Conn, ref string) (*pb.RemovePeerResponse, error) {
 	members := func() ([]*pb.ServerHealth, error) {
 		state, err := c.Client.Membership().AutopilotState(ctx, &pb.AutopilotStateRequest{})

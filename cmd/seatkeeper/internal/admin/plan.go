@@ -120,7 +120,8 @@ func runPlan(ctx context.Context, a *cli.App, req *pb.PlanRequest) error {
 	return printRows(a, answer, rows, slices.Concat(planSummary(a, answer), answer.Notes, notesOf(answer.Truncated))...)
 }
 
-// money is an amount to print. It is not a string, so csvCell does not escape a negative amount as a formula.
+// money is an amount to print. Amounts are not strings, because CSV output would escape the string of a
+// negative amount as if it were a formula.
 type money float64
 
 func (m money) String() string { return fmt.Sprintf("%.2f", float64(m)) }

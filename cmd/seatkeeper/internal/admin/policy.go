@@ -316,7 +316,7 @@ func drawChecked(t *cli.Table, name string, list []checkResult) {
 	}
 }
 
-// checkPolicy combines the lines of the file with the cluster's findings about them, in file order.
+// checkPolicy lists the lines of a policy file in order, together with the problems that the cluster found in them.
 func checkPolicy(a *cli.App, command *cobra.Command, src *policyfile.Source, account []license.OptionsLine, offline bool) ([]checkResult, error) {
 	findings, err := findings(a, command, src, offline)
 	if err != nil {

@@ -19,7 +19,7 @@ import (
 
 const (
 	allVendors = "*"
-	// vendorRulesVersion is the first log version in which a rule can name a vendor.
+	// vendorRulesVersion is the first version of the Raft log format in which a policy rule can name a vendor.
 	vendorRulesVersion = 4
 )
 
@@ -41,8 +41,8 @@ type mergedOptions struct {
 	removed      []lease.Rule
 }
 
-// mergeOptions merges src, which was read from an options file, with the parts of the current policy that the file
-// does not replace.
+// mergeOptions merges the rules from a FlexNet options file with the parts of the current policy that the file does
+// not replace.
 func mergeOptions(ctx context.Context, a *cli.App, file, vendor string, src *policyfile.Source) (m mergedOptions, err error) {
 	c, err := a.Dial(0)
 	if err != nil {
@@ -98,8 +98,8 @@ func (m mergedOptions) report(a *cli.App, removed string) {
 	}
 }
 
-// refuseTooNew returns an error if the policy needs a newer log version than the cluster has. An older leader would
-// drop the fields that it does not know, so one vendor's rules would apply to all vendors.
+// refuseTooNew returns an error if the policy needs a newer Raft log format than the cluster uses. An older leader
+// would drop the fields that it does not know, so one vendor's rules would apply to all vendors.
 func refuseTooNew(ctx context.Context, cluster pb.ClusterClient, tenant string, p lease.Policy) error {
 	entry, err := fsm.EncodeCommand(lease.ApplyPolicy{Policy: p})
 	if err != nil || entry.Needs() == fsm.FirstVersion {
@@ -116,7 +116,8 @@ func isOfFile(src *policyfile.Source, rule, group int) bool {
 	return rule >= 0 && rule < len(src.OfRule) || group >= 0 && group < len(src.OfGroup)
 }
 
-// ofFile drops the findings about rules and groups that mergeOptions added.
+// ofFile keeps only the findings about the imported options file, and drops those about rules and groups from the
+// current policy.
 func ofFile(src *policyfile.Source, findings []*pb.PolicyFinding) []*pb.PolicyFinding {
 	return slices.DeleteFunc(slices.Clone(findings), func(f *pb.PolicyFinding) bool {
 		return int(f.Rule) >= len(src.OfRule) || int(f.Group) >= len(src.OfGroup)

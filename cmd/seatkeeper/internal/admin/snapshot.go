@@ -193,7 +193,7 @@ See docs/disaster-recovery.md.`,
 	return cmd
 }
 
-// confirmRestore asks for confirmation. If stdin is not a terminal, it requires --yes instead.
+// confirmRestore asks for confirmation. If stdin is not a terminal, the user must pass --yes instead.
 func confirmRestore(a *cli.App, info SnapshotInfo, yes bool) error {
 	if yes {
 		return nil

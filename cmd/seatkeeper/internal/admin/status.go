@@ -20,8 +20,8 @@ import (
 )
 
 // The timeouts of "status" are short, because it is often used on a cluster that has no leader. StatusTimeout allows
-// for one hanging node (client.DefaultAttemptTimeout) and an election. After that, StaleTimeout limits the request
-// for any node's local state.
+// for one hanging node (client.DefaultAttemptTimeout) and an election. StaleTimeout limits the fallback request,
+// which asks any node for its local state.
 const (
 	StatusTimeout = 4 * time.Second
 	StaleTimeout  = time.Second

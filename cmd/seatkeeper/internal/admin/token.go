@@ -28,8 +28,8 @@ type NewToken struct {
 	Expires     string `json:"expires"`
 }
 
-// MintToken generates an access token locally. The request that creates it carries only a digest of the secret, and
-// can safely be retried if its outcome is unknown.
+// MintToken generates an access token locally. The request that registers the token carries only a digest of the
+// secret, and can safely be retried if its outcome is unknown.
 func MintToken() (text, id string, digest []byte) {
 	var name [access.IDBytes]byte
 	var secret [access.SecretBytes]byte

@@ -11,7 +11,8 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// logVersion formats the log version that a node supports. It returns "-" for an unreachable node, which reports 0.
+// logVersion formats the newest Raft log format that a node supports. It returns "-" for an unreachable node, which
+// reports 0.
 func logVersion(v uint32) string {
 	if v == 0 {
 		return "-"

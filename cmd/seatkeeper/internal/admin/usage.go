@@ -46,8 +46,8 @@ func (f *historyFlags) span(now time.Time) (from, to string, err error) {
 	return from, to, err
 }
 
-// printRows prints rows as a table or as CSV, or v as JSON or YAML, depending on the output format. The first row is
-// the header.
+// printRows prints a report in the selected output format. Tables and CSV show rows, of which the first is the
+// header. JSON and YAML show the value v.
 func printRows(a *cli.App, v any, rows [][]any, notes ...string) error {
 	if a.Cfg.Client.Format != "csv" {
 		return a.Print(v, func(t *cli.Table) {
@@ -75,7 +75,7 @@ func printRows(a *cli.App, v any, rows [][]any, notes ...string) error {
 }
 
 // csvCell formats a CSV cell and guards against CSV injection (see OWASP). Clients choose their own user and host
-// names, and a spreadsheet evaluates text that starts like a formula. A leading apostrophe prevents that.
+// names, and a spreadsheet evaluates text that starts like a formula. A leading apostrophe prevents the evaluation.
 func csvCell(v any) string {
 	text := fmt.Sprint(v)
 	if _, ok := v.(string); ok && len(text) > 1 && strings.ContainsAny(text[:1], "=+-@\t\r") {

@@ -17,7 +17,7 @@ func CheckBegun(cfg config.TLS, now time.Time) error {
 		if !now.Before(c.NotBefore) {
 			continue
 		}
-		if _, err := Open(cfg, hclog.NewNullLogger()); err != nil { // if Open succeeds, c is a future CA that is not needed yet
+		if _, err := Open(cfg, hclog.NewNullLogger()); err != nil { // if the TLS files load, this certificate is a future CA that is not needed yet
 			return fmt.Errorf("the certificate of %q is not valid until %s, but the system clock reads %s",
 				c.Subject.CommonName, c.NotBefore.Format(time.RFC3339), now.UTC().Format(time.RFC3339))
 		}

@@ -37,7 +37,7 @@ type Files struct {
 	stamp     [3]fileStamp
 	pair      tls.Certificate
 	roots     *x509.CertPool
-	// reloadErr is the error that kept the last Reload from switching to new paths.
+	// reloadErr is the reason why the last Reload could not switch to new certificate paths.
 	reloadErr error
 }
 
@@ -56,8 +56,8 @@ func Open(cfg config.TLS, log hclog.Logger) (*Files, error) {
 // Paths returns the paths of the certificate, the key and the CA.
 func Paths(c config.TLS) [3]string { return [3]string{c.Cert, c.Key, c.CA} }
 
-// Reload loads the files immediately from paths, which may differ from the current ones. If a file is unusable, the
-// old certificates stay in use and the old paths continue to be watched.
+// Reload loads the files immediately from the given paths, which may be new. If a file is unusable, the old
+// certificates stay in use and the old paths continue to be watched.
 func (f *Files) Reload(paths [3]string) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -72,8 +72,8 @@ func (f *Files) Reload(paths [3]string) error {
 	return err
 }
 
-// Check reloads the configured files and returns an error if they are unusable. It reads them even if they look
-// unchanged, because a fileStamp does not detect a change of owner or mode.
+// Check reloads the configured files and returns an error if they are unusable. It reads the files even if they
+// look unchanged, because change detection misses a new owner or file mode.
 func (f *Files) Check() error {
 	f.current()
 	f.mu.Lock()
@@ -158,9 +158,9 @@ func (f *Files) stamps() (s [3]fileStamp) {
 	return s
 }
 
-// current returns the certificate and CA pool, reloading them if a file has changed. If the files are inconsistent,
-// for example because the new key has not been copied yet, it keeps the old ones and tries again after the next
-// change.
+// current returns the certificate and CA pool, reloading them if a file has changed. The files can be inconsistent,
+// for example if the new key has not been copied yet. The old certificate then stays in use until a file changes
+// again.
 func (f *Files) current() (tls.Certificate, *x509.CertPool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()

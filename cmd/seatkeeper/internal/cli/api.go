@@ -27,8 +27,8 @@ type Conn struct {
 	History pb.HistoryClient
 }
 
-// Dial returns a connection to the configured cluster without sending anything. Each call may take CallTimeout plus
-// wait.
+// Dial returns a connection to the configured cluster without sending anything. The timeout of each call is
+// CallTimeout plus the given time to wait for seats.
 func (a *App) Dial(wait time.Duration) (*Conn, error) {
 	return DialCluster(a.Cfg.Client, CallTimeout+wait)
 }

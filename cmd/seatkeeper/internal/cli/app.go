@@ -36,9 +36,9 @@ type App struct {
 	// Reloads receives the reload signals that have arrived since the process started. It is nil if the command does
 	// not support reloading.
 	Reloads chan os.Signal
-	// started is true once the command line has been parsed. Any error before that is a usage error.
+	// started is true once the command line has been parsed. An error before parsing has finished is a usage error.
 	started bool
-	// status is the text that NotifyStatus last sent.
+	// status is the status line that was last sent to systemd.
 	status string
 }
 
@@ -103,7 +103,8 @@ func (a *App) AddGlobalFlags(root *cobra.Command) {
 		[]string{"table", "json", "yaml"}, cobra.ShellCompDirectiveNoFileComp))
 }
 
-// SettingFlag is a flag that overrides a config key. It stores its value in Into[Key].
+// SettingFlag is a flag that overrides a config key. The flag's value is stored in the map Into, under the config
+// key.
 type SettingFlag struct {
 	Into map[string]string
 	Key  string

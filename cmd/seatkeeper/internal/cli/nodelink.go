@@ -107,8 +107,8 @@ func (a *App) NodeNamed(ctx context.Context, name string) (string, error) {
 	return WithScheme(addresses[0], answer.Peers[i].ApiAddress), nil
 }
 
-// firstReachable returns the first address at which a node responds, even with an error. If no node responds, it
-// returns addresses[0], so that the caller's own request reports the cause.
+// firstReachable returns the first address at which a node responds, even with an error. If no node responds, the
+// result is the first address, so that the caller's own request reports the cause.
 func firstReachable(ctx context.Context, c config.Client, addresses []string) string {
 	for _, address := range addresses {
 		l, err := LinkNode(c, address)
@@ -126,7 +126,7 @@ func firstReachable(ctx context.Context, c config.Client, addresses []string) st
 	return addresses[0]
 }
 
-// WithScheme returns address with an https:// prefix if like uses TLS.
+// WithScheme adds https:// to an address if the reference address, like, uses TLS.
 func WithScheme(like, address string) string {
 	if _, secure, err := client.HostPort(like); err == nil && secure {
 		return "https://" + address

@@ -31,8 +31,8 @@ func CheckFormat(format string) error {
 // APIJSON marshals responses exactly as the JSON API does.
 var APIJSON = protojson.MarshalOptions{UseProtoNames: true, EmitUnpopulated: true}
 
-// Print writes v, an API message or a struct with JSON tags, in the selected output format. For the table format it
-// calls draw instead.
+// Print writes v, an API message or a struct with JSON tags, in the selected output format. The table format is
+// produced by the draw callback.
 func (a *App) Print(v any, draw func(*Table)) error {
 	format := "table"
 	if a.Cfg != nil {
@@ -151,7 +151,7 @@ func YesNo(b bool) string {
 }
 
 // Printable replaces non-printable characters, such as terminal control codes and bidirectional overrides, with
-// U+FFFD. Use it for names that come from untrusted clients.
+// U+FFFD. Use Printable for names that come from untrusted clients.
 func Printable(s string) string {
 	return strings.Map(func(r rune) rune {
 		if unicode.IsPrint(r) {

@@ -7,9 +7,9 @@ import (
 	"slices"
 )
 
-// ReloadsFromTheStart starts catching reload signals if args run a server or an agent. Call it first, because an
-// uncaught SIGHUP terminates the process. A signal that arrives before the process can reload is buffered. For all
-// other commands it returns nil, because they must exit when their terminal closes.
+// ReloadsFromTheStart starts catching reload signals if args run a server or an agent. Call this function first,
+// because an uncaught SIGHUP terminates the process. A signal that arrives before the process can reload is
+// buffered. For all other commands the result is nil, because those commands must exit when their terminal closes.
 func ReloadsFromTheStart(args []string) chan os.Signal {
 	if len(args) == 0 || args[0] != "server" && args[0] != "agent" || slices.Contains(args, "status") {
 		return nil

@@ -9,11 +9,11 @@ import (
 )
 
 const (
-	// RepeatEvery is the minimum interval between identical log messages about one peer. Without it, Raft would log
-	// an unreachable node seven times a second.
+	// RepeatEvery is the minimum interval between identical log messages about one peer. Without this limit, Raft would
+	// log an unreachable node seven times a second.
 	RepeatEvery = 10 * time.Second
-	// maxRepeats limits how many message and peer pairs are remembered. It is several times what is needed for four
-	// messages about each of seven nodes.
+	// maxRepeats limits how many message and peer pairs are remembered. The limit is several times what is needed for
+	// four messages about each of seven nodes.
 	maxRepeats = 256
 )
 
@@ -35,8 +35,8 @@ type repeatFilter struct {
 
 func NewRepeats() *repeatFilter { return &repeatFilter{now: time.Now, last: map[string]time.Time{}} }
 
-// Exclude reports whether the logger should drop a message. It does not affect "seatkeeper monitor", which receives
-// every message.
+// Exclude reports whether the logger should drop a message. The filter does not affect "seatkeeper monitor", which
+// receives every message.
 func (r *repeatFilter) Exclude(_ hclog.Level, msg string, args ...any) bool {
 	name, known := repeatedMessages[msg]
 	if !known {

@@ -20,9 +20,9 @@ var (
 	TerminateSignal os.Signal = syscall.SIGTERM
 )
 
-// FromTerminal reports whether the terminal has presumably sent s to the whole foreground process group, including
-// the child process. Forwarding such a signal would deliver it twice, and many programs exit immediately on a second
-// interrupt.
+// FromTerminal reports whether the terminal has presumably sent the signal to the whole foreground process group,
+// including the child process. Forwarding such a signal would deliver it twice, and many programs exit immediately
+// on a second interrupt.
 func FromTerminal(s os.Signal) bool {
 	switch s {
 	case syscall.SIGINT, syscall.SIGQUIT, syscall.SIGWINCH:
@@ -47,7 +47,7 @@ func SignalOf(p *os.ProcessState) (int, bool) {
 	return int(status.Signal()), true
 }
 
-// EndsProcess reports whether s would terminate this process if it were not caught for forwarding.
+// EndsProcess reports whether the signal would terminate this process if it were not caught for forwarding.
 func EndsProcess(s os.Signal) bool { return s != syscall.SIGWINCH }
 
 func SignalNumber(s os.Signal) int {

@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// WaitFor calls check repeatedly until it returns nil or the timeout bound has passed.
+// WaitFor polls the check function until it returns nil or the timeout passes.
 func WaitFor(ctx context.Context, what string, bound time.Duration, check func(context.Context) error) error {
 	ctx, cancel := context.WithTimeout(ctx, bound)
 	defer cancel()

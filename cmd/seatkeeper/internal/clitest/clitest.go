@@ -15,8 +15,8 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// Timeout limits every wait in a test. It is generous because it only has to catch a hang, and tests must also pass
-// on a busy machine.
+// Timeout limits every wait in a test. The timeout is generous because it only has to catch a hang, and tests must
+// also pass on a busy machine.
 const Timeout = 2 * time.Minute
 
 // Run runs one command line in this process, with env as its whole environment.

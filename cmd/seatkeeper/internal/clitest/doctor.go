@@ -30,8 +30,8 @@ func RunDoctor(t *testing.T, env map[string]string, args ...string) (int, *docto
 	return code, &r
 }
 
-// HasFinding reports whether r has a finding of this level and check whose text contains
-// what and whose remedy contains do.
+// HasFinding reports whether a doctor report has a finding with the given level and check name. The finding's
+// text and remedy must also contain the given substrings.
 func HasFinding(r *doctor.Report, level, check, what, do string) bool {
 	return slices.ContainsFunc(r.Findings, func(x doctor.Finding) bool {
 		return x.Level == level && x.Check == check && strings.Contains(x.What, what) && strings.Contains(x.Do, do)

@@ -57,7 +57,7 @@ func (s *Screen) Text() string {
 	return *s.w.screen
 }
 
-// See waits until the screen shows all of wants.
+// See waits until the screen shows all the given strings.
 func (s *Screen) See(wants ...string) {
 	s.t.Helper()
 	s.Until("see "+strings.Join(wants, ", "), func(text string) error {
@@ -70,7 +70,7 @@ func (s *Screen) See(wants ...string) {
 	})
 }
 
-// Until waits until check accepts the text of the screen.
+// Until waits until the check function accepts the text of the screen.
 func (s *Screen) Until(what string, check func(text string) error) {
 	s.t.Helper()
 	if err := cli.WaitFor(s.t.Context(), what, Timeout, func(context.Context) error { return check(s.Text()) }); err != nil {

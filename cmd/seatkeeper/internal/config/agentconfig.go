@@ -116,7 +116,7 @@ func (c *Agent) Mode() (os.FileMode, error) {
 	return 0, fmt.Errorf("invalid mode %q: use \"0600\" (the agent's user only), \"0660\" (also agent.socket_group) or \"0666\" (all local users, identified by user ID)", c.SocketMode)
 }
 
-// validate calls bad for each setting that would prevent the agent from starting.
+// validate reports, through the callback, each setting that would prevent the agent from starting.
 func (c *Agent) validate(bad func(key, format string, args ...any)) {
 	if _, err := c.Mode(); err != nil {
 		bad("agent.socket_mode", "%v", err)

@@ -151,7 +151,8 @@ type Limits struct {
 	InFlightOf        map[string]int `yaml:"in_flight_of,omitempty"`
 	// InFlightShared is how many of a tenant's requests are processed at once while another tenant is also active.
 	InFlightShared int `yaml:"in_flight_shared"`
-	// InFlightBesideQuiet replaces InFlightShared for checkouts and reads while an active tenant has a light load.
+	// InFlightBesideQuiet is the lower limit on a tenant's concurrent checkouts and reads that applies while another
+	// tenant sends only a few requests.
 	InFlightBesideQuiet int `yaml:"in_flight_beside_quiet"`
 	// InFlightStrangers is the combined limit for all unknown tenants, which have no license and no access token.
 	InFlightStrangers     int `yaml:"in_flight_strangers"`
@@ -167,12 +168,13 @@ type Limits struct {
 type Snapshots struct {
 	// Entries is the number of log entries that triggers a snapshot.
 	Entries int `yaml:"entries"`
-	// Bytes is the log size that triggers a snapshot. If the last snapshot was larger, its size is used instead.
+	// Bytes is the log size that triggers a snapshot. If the last snapshot was larger than Bytes, the size of that
+	// snapshot is the threshold.
 	Bytes int `yaml:"bytes"`
 }
 
 // Disk sets the thresholds for low disk space. The disk of the data directory is nearly full when its free space is
-// below both.
+// below both thresholds.
 type Disk struct {
 	LowPercent int `yaml:"low_percent"`
 	LowMiB     int `yaml:"low_mib"`
@@ -201,7 +203,7 @@ const (
 )
 
 // Limits of the snapshot settings. More frequent snapshots would rewrite the whole state for little gain. With less
-// frequent ones, a restart would spend minutes replaying the log.
+// frequent snapshots, a restart would spend minutes replaying the log.
 const (
 	MinSnapshotEntries = 1000
 	MaxSnapshotEntries = 1_000_000
@@ -261,7 +263,7 @@ var (
 	logStores  = []string{"bolt", "wal"}
 )
 
-// Validate returns the problems that would prevent a server from starting with c, in the order of the config file.
+// Validate returns the problems that would prevent a server from starting, in the order of the config file.
 func (c *Config) Validate() []Problem {
 	var found []Problem
 	bad := func(key, format string, args ...any) {

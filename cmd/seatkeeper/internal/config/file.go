@@ -183,7 +183,7 @@ func fieldsOf(prefix string, v reflect.Value) []field {
 }
 
 // secretFile reads a secret from the file named by the field's environment variable plus the suffix _FILE. Containers
-// usually receive secrets this way, because many tools display a process's environment. For a list, each line of the
+// usually receive secrets in files, because many tools display a process's environment. For a list, each line of the
 // file is one item.
 func (f field) secretFile(lookupEnv func(string) (string, bool)) (source, value string, err error) {
 	name, _ := lookupEnv(f.env + "_FILE")

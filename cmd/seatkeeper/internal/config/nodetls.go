@@ -8,8 +8,8 @@ import (
 )
 
 // UseNodeTLS derives the client settings from the node's own TLS settings, so that commands on a node need only
-// --config. It fills in the node's address, the https scheme and the CA. If client certificates are required, it also
-// uses the node's certificate.
+// --config. The derived settings are the node's address, the https scheme and the CA. If client certificates are
+// required, commands also use the node's certificate.
 func (l *Loaded) UseNodeTLS() {
 	if l.TLS.Cert == "" {
 		return

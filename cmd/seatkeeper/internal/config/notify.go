@@ -5,10 +5,10 @@ import "net/url"
 // Notify sets the destination of notifications, which is either a webhook URL or a command. If neither is set,
 // notifications are disabled.
 type Notify struct {
-	// URL receives each notification in a POST request. It is secret because the webhook URL of a chat service acts
-	// as a password.
+	// URL receives each notification in a POST request. The setting is secret because the webhook URL of a chat
+	// service acts as a password.
 	URL string `yaml:"url" secret:"true"`
-	// Command is run for each notification. It is secret because its arguments may contain a webhook URL.
+	// Command is run for each notification. The setting is secret because its arguments may contain a webhook URL.
 	Command CommandLine `yaml:"command" secret:"true"`
 }
 

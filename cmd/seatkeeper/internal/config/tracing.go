@@ -9,7 +9,7 @@ import (
 // Tracing configures the export of OpenTelemetry traces. The standard OTEL_* environment variables also work, but
 // these settings take precedence.
 type Tracing struct {
-	// OTLPEndpoint is the host:port or URL of a collector for OTLP over gRPC. If neither it nor
+	// OTLPEndpoint is the host:port or URL of a collector for OTLP over gRPC. If neither this setting nor
 	// OTEL_EXPORTER_OTLP_ENDPOINT is set, tracing is disabled and has no overhead.
 	OTLPEndpoint string `yaml:"otlp_endpoint"`
 	// SampleRatio is the fraction of calls, from 0 to 1, for which this node starts a trace. Calls that already

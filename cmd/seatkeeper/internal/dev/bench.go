@@ -200,7 +200,7 @@ func benchMillionCommand(a *cli.App, f *benchFlags) *cobra.Command {
 // millionSnapshots is the number of log entries between snapshots in "bench million". It is a quarter of the default.
 const millionSnapshots = 8192
 
-// benchAggressorsCommand runs the aggressive tenant of "bench surge" in a separate process.
+// benchAggressorsCommand runs the tenant that floods the cluster in "bench surge" in a separate process.
 func benchAggressorsCommand(a *cli.App, f *benchFlags) *cobra.Command {
 	var g bench.Aggression
 	cmd := &cobra.Command{Use: "aggressors", Hidden: true, Args: cobra.NoArgs}
@@ -219,10 +219,10 @@ func benchAggressorsCommand(a *cli.App, f *benchFlags) *cobra.Command {
 	return cmd
 }
 
-// aggressorsWork is the line that the aggressors' process prints when its clients start.
+// aggressorsWork is the line that the flooding process of "bench surge" prints when its clients start.
 const aggressorsWork = "aggressors work"
 
-// watchedText collects a process's output and calls seen when the output contains word.
+// watchedText collects a process's output and runs a callback when a given word appears in it.
 type watchedText struct {
 	strings.Builder
 	word string
@@ -237,7 +237,7 @@ func (w *watchedText) Write(p []byte) (int, error) {
 	return n, err
 }
 
-// surge wraps bench.Surge so that the aggressive clients run in a child process.
+// surge wraps bench.Surge so that the clients that flood the cluster run in a child process.
 type surge struct{ bench.Surge }
 
 func (s surge) Run(ctx context.Context, t *bench.Target, r *load.Report) error {

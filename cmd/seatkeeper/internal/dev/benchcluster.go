@@ -27,7 +27,8 @@ type benchNeeds struct {
 	million *bench.Million // if set, also license the features that "bench million" uses
 }
 
-// benchTarget returns the cluster given by --addr, or else starts a new one. The caller must call end to stop it.
+// benchTarget returns the cluster given by --addr, or else starts a new one. The caller must call the returned
+// function to stop the new cluster.
 func benchTarget(ctx context.Context, a *cli.App, f benchFlags, needs benchNeeds) (t *bench.Target, end func() error, err error) {
 	end = func() error { return nil }
 	if a.Flags["client.addr"] != "" {
@@ -66,7 +67,8 @@ func runningTarget(a *cli.App, f benchFlags, needs benchNeeds) (*bench.Target, e
 	return t, nil
 }
 
-// startBench starts the servers for a benchmark. Even if it fails, it may return a cluster that the caller must stop.
+// startBench starts the servers for a benchmark. Even on error, startBench may return a cluster that the caller must
+// stop.
 func startBench(ctx context.Context, f benchFlags) (*Cluster, error) {
 	binary, err := os.Executable()
 	if err != nil {
@@ -145,7 +147,7 @@ func (d *Cluster) installTenants(ctx context.Context, t *bench.Target, needs ben
 
 // benchLicence returns a license with enough seats for the benchmark.
 func benchLicence(id, vendor, tenant string, t *bench.Target, needs benchNeeds) lease.Licence {
-	// Interrupted cycles leave seats in use until their leases expire.
+	// Interrupted checkout cycles leave seats in use until their leases expire, so the license needs spare seats.
 	const spare = 1000
 	day := lease.Calendar(24 * time.Hour / time.Millisecond)
 	l := lease.Licence{ID: id, Vendor: vendor, Tenant: tenant, Issued: (lease.CalendarOf(time.Now()) - day) / day * day}

@@ -74,8 +74,8 @@ const (
 	DevVendorName  = "acme"
 )
 
-// NewCluster writes the config files for n nodes whose API ports start at port. If dir is empty, it uses a temporary
-// directory. Data from an earlier run in dir is kept.
+// NewCluster writes the config files for a cluster of n nodes, with API ports that start at the given one. If no
+// directory is given, the cluster uses a temporary directory. Data from an earlier run in the same directory is kept.
 func NewCluster(binary, dir string, n, port int) (*Cluster, error) {
 	if n < 1 || n > maxDevNodes {
 		return nil, cli.Usagef("--nodes %d: must be between 1 and %d", n, maxDevNodes)
@@ -147,7 +147,7 @@ func NewGossipKey() (string, error) {
 }
 
 // keep returns the content of a small file in the cluster's directory. If the file does not exist, keep creates it
-// with the result of make.
+// with the text that the callback returns.
 func (d *Cluster) keep(name string, make func() (string, error)) (string, error) {
 	path := filepath.Join(d.Dir, name)
 	data, err := files.ReadLimited(path, files.MaxStateBytes)

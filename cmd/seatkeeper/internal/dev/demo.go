@@ -65,7 +65,8 @@ type demo struct {
 	cluster *Cluster
 	conn    *cli.Conn
 	clients []*demoClient
-	// crashed is the client process that the demo kills. Its command keeps running as long as crashedInput is open.
+	// crashed is the client process that the demo kills. The command that this client runs exits when the pipe
+	// crashedInput is closed.
 	crashed      *exec.Cmd
 	crashedInput io.WriteCloser
 }
@@ -351,7 +352,7 @@ func (s *demo) crashClient(ctx context.Context) error {
 	return nil
 }
 
-// waitRender waits until exactly want render seats are in use.
+// waitRender waits until the given number of seats of the feature "render" are in use.
 func (s *demo) waitRender(ctx context.Context, want int32, bound time.Duration) error {
 	return cli.WaitFor(ctx, fmt.Sprintf("%d render seats in use", want), bound, func(ctx context.Context) error {
 		st, err := s.cluster.StatusNow(ctx, s.conn)

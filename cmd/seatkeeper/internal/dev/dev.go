@@ -104,8 +104,8 @@ func dev(ctx context.Context, a *cli.App, nodes, port int, dir string) (err erro
 	return nil
 }
 
-// startDev starts a cluster and returns once it has a leader, all its nodes and its license. Even if it fails, it may
-// return a cluster that the caller must stop.
+// startDev starts a cluster and returns once it has a leader, all its nodes and its license. Even on error, startDev
+// may return a cluster that the caller must stop.
 func startDev(ctx context.Context, nodes, port int, dir string, features []SampleFeature, portRemedy string) (*Cluster, error) {
 	binary, err := os.Executable()
 	if err != nil {
@@ -127,9 +127,9 @@ func startDev(ctx context.Context, nodes, port int, dir string, features []Sampl
 	return d, d.InstallLicence(ctx, features)
 }
 
-// WaitReady waits until there is a leader, every node is a voter, and the cluster has moved to the newest log version
-// that the nodes support. A new cluster starts at the first release's log version, which assigns lease handles
-// differently.
+// WaitReady waits until there is a leader and every node is a voter. It also waits until the cluster uses the newest
+// Raft log format that the nodes support. A new cluster starts with the first release's format, which assigns lease
+// handles differently.
 func (d *Cluster) WaitReady(ctx context.Context) error {
 	c, err := d.dial(0)
 	if err != nil {

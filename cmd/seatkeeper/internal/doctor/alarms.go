@@ -14,8 +14,8 @@ import (
 
 const mtuAdvice = "use the same MTU on all interfaces, tunnels and switches between the nodes, or lower it on the nodes (ip link set DEV mtu 1400) and allow ICMP; test with ping -M do -s 1472 HOST"
 
-// alarmFindings gives the level, check and advice for each kind of alarm. The default is a warning under the check
-// "alarm".
+// alarmFindings gives the severity, check name and advice for each kind of alarm. The default is a warning under
+// the check "alarm".
 var alarmFindings = map[string]Finding{
 	cluster.FaultCertificate: {Level: LevelFail, Check: "tls/reload", Do: "do not restart the node yet; install a matching certificate and key that the server's user can read (chown seatkeeper: FILES), then run systemctl reload seatkeeper"},
 	cluster.FaultConfig:      {Level: LevelFail, Check: "config/reload", Do: "do not restart the node yet; fix the errors that seatkeeper config validate FILE reports, then run systemctl reload seatkeeper"},

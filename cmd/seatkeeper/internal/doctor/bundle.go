@@ -19,7 +19,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
 )
 
-// These size limits keep a bundle small enough to send and stop it from filling a disk.
+// These size limits keep a support bundle small enough to send and stop it from filling a disk.
 const (
 	MaxBundlePart = 16 << 20
 	MaxBundle     = 128 << 20
@@ -81,8 +81,8 @@ func (b *bundle) addJSON(name string, v any) {
 	b.Add(name, data)
 }
 
-// Missing records that a file could not be collected. This is not fatal, because bundles are usually made of broken
-// clusters.
+// Missing records that a file could not be collected. A missing file is not fatal, because support bundles usually
+// come from broken clusters.
 func (b *bundle) Missing(name string, err error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()

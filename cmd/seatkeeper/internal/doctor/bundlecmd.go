@@ -127,8 +127,8 @@ func (d *Doctor) collect(ctx context.Context, b *bundle, nodes []*Visit, duratio
 
 var errNotAsked = errors.New("the node is unreachable or does not exist (run seatkeeper members to list the nodes)")
 
-// chosen returns the nodes named in only, or all nodes if only is empty. It also returns the names that match no
-// reachable node.
+// chosen returns the nodes with the given names, or all nodes if no names are given. It also returns the names that
+// match no reachable node.
 func chosen(nodes []*Visit, only []string) (list []*Visit, unknown []string) {
 	if len(only) == 0 {
 		return nodes, nil

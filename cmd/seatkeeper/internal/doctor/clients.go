@@ -25,7 +25,7 @@ const (
 )
 
 // clientOf identifies the client that sends a lease's heartbeats. For a checkout on a third-party license server,
-// that is the mirror.
+// the client is the mirror process that reports the checkout.
 func clientOf(r *pb.UsageRecord) string {
 	if strings.HasPrefix(r.Project, mirrors.Project("")) {
 		return r.Project

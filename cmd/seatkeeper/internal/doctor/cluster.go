@@ -22,16 +22,18 @@ const (
 	// wall clock, but leases do not. The cluster itself tolerates five minutes.
 	clockWarn = 2 * time.Second
 	clockFail = time.Minute
-	// RateWarn is the most that NTP may slew a clock. At RateFail, the drift exceeds the safety margin of leases.
+	// RateWarn is the clock drift that triggers a warning, and equals the most that NTP may slew a clock. A drift of
+	// RateFail exceeds the safety margin of leases.
 	RateWarn = 0.0005
 	RateFail = 1.0 / lease.MarginParts
 	// syncWarn and syncFail limit fsync latency, because every commit waits for an fsync on a quorum of nodes.
 	syncWarn = 25 * time.Millisecond
 	syncFail = 250 * time.Millisecond
-	// legacyLowSpace is the fraction of free space below which a disk counts as nearly full, for older nodes that do
-	// not report this themselves.
+	// legacyLowSpace is the fraction of free space below which a disk counts as nearly full. It applies to older nodes,
+	// which do not report a nearly full disk themselves.
 	legacyLowSpace = 0.10
-	// LagWarn entries take a second or two to apply. LagFail is the number of entries between two snapshots.
+	// LagWarn and LagFail limit how many log entries a follower may be behind. Applying LagWarn entries takes a second
+	// or two. LagFail is the number of entries between two snapshots.
 	LagWarn = 5000
 	LagFail = cluster.DefaultSnapshotThreshold
 	// silentWarn is how long a follower may go without hearing from the leader. It is many times the election
@@ -228,7 +230,8 @@ func (d *Doctor) checkVotes(ctx context.Context, api pb.MembershipClient) {
 	}
 }
 
-// leaders returns the node that reports being the leader or, if none does, the leaders that the other nodes name.
+// leaders returns the node that reports being the leader. If there is no such node, it returns the leaders that the
+// other nodes name.
 func (d *Doctor) leaders(nodes []*Visit) (list []string) {
 	for _, v := range nodes {
 		if l := v.Who.RaftState.GetLeader(); l != "" && !slices.Contains(list, l) {

@@ -71,8 +71,8 @@ func (d *Doctor) checkMode(check, file, why string) {
 	}
 }
 
-// checkCertificate runs the same checks on the node's certificate as the server does at startup. It also checks the
-// host names and upcoming expiry dates, which the server does not.
+// checkCertificate runs the same checks on the node's certificate as the server does at startup. Unlike the server,
+// it also checks the host names and warns of upcoming expiry.
 func (d *Doctor) checkCertificate() {
 	t := d.Server.TLS
 	if t.Cert == "" {

@@ -17,22 +17,24 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// These limits apply to one run of doctor. All addresses are visited in parallel, so a round of visits takes only as
-// long as the slowest one.
+// These limits apply to one run of doctor. Doctor contacts all addresses in parallel, so a round takes only as long
+// as the slowest address.
 const (
 	lookupTimeout  = 2 * time.Second
 	connectTimeout = 2 * time.Second
 	healthTimeout  = 2 * time.Second
 	examineTimeout = 6 * time.Second // includes the node's probes of its peers
 	leaderTimeout  = 4 * time.Second
-	// doctorTimeout limits the whole run, which is two rounds of visits followed by the queries to the leader.
+	// doctorTimeout limits the whole run, which is two rounds of contacting nodes, followed by the queries to the
+	// leader.
 	doctorTimeout = 40 * time.Second
 	// clockApart is the interval between the two samples of a node's clock. Each sample is the fastest of clockReads
 	// requests.
 	clockApart   = 1500 * time.Millisecond
 	clockReads   = 5
 	clockTimeout = time.Second
-	// maxVisits limits the number of addresses visited. A cluster usually has up to five nodes, some with two names.
+	// maxVisits limits the number of addresses that doctor contacts. A cluster usually has up to five nodes, some with
+	// two names.
 	maxVisits = 32
 )
 
@@ -106,8 +108,7 @@ func orderOf(check string) int {
 	return slices.Index(checks, first)
 }
 
-// Doctor examines a cluster from this host. If it is given a node's config file, it also examines that node's local
-// setup.
+// Doctor examines a cluster from this host. Given a node's config file, Doctor also examines that node's local setup.
 type Doctor struct {
 	Findings
 	client config.Client
@@ -270,7 +271,7 @@ func (d *Doctor) visitAll(ctx context.Context, addresses []string) {
 	wg.Wait()
 }
 
-// nodes returns one visit for each node that was examined, sorted by node ID.
+// nodes returns the results for each node that was examined, sorted by node ID.
 func (d *Doctor) nodes() []*Visit {
 	var list []*Visit
 	for _, v := range d.visits {

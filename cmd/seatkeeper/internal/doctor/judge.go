@@ -63,9 +63,9 @@ func (d *Doctor) checkVisits() {
 	}
 }
 
-// internalPort returns "Raft" or "gossip" if the address is one of those ports instead of the API port, and ""
-// otherwise. Gossip ports and the Raft ports of older releases do not identify themselves, so they are recognized by
-// their address.
+// internalPort detects an address that points to a node's Raft or gossip port instead of its API port. It returns
+// "Raft", "gossip" or "". Gossip ports and the Raft ports of older releases do not identify themselves, so they are
+// recognized by their address.
 func (d *Doctor) internalPort(v *Visit) string {
 	_, port, _ := net.SplitHostPort(v.address)
 	switch {
@@ -139,8 +139,8 @@ func intermediates(s *tls.ConnectionState) *x509.CertPool {
 	return pool
 }
 
-// timeWithinValidity returns now if the certificate is currently valid, and otherwise the nearest time at which it
-// is. This lets the chain be verified separately from the dates.
+// timeWithinValidity returns the time closest to now at which the certificate is valid. Verifying the chain at that
+// time separates chain errors from date errors.
 func timeWithinValidity(c *x509.Certificate, now time.Time) time.Time {
 	switch {
 	case now.After(c.NotAfter):
@@ -181,8 +181,8 @@ func (d *Doctor) checkValidity(check, node, what, fingerprint string, from, to t
 	return left
 }
 
-// checkResponse reports how a node responded. chain is false if a problem with its certificate has already been
-// reported.
+// checkResponse reports how a node responded. The chain argument is false if a problem with the node's certificate
+// has already been reported.
 func (d *Doctor) checkResponse(v *Visit, chain bool) {
 	switch {
 	case v.Who != nil:

@@ -66,8 +66,8 @@ func (d *Doctor) anyExamined() bool { return len(d.nodes()) > 0 }
 
 const renewAdvice = "ask the vendor for a new license, then run seatkeeper license apply --replace FILE"
 
-// checkLicense checks one installed license. An entry that has not started yet is treated as a renewal, and not
-// reported, if its feature currently has seats.
+// checkLicense checks one installed license. If a feature currently has seats, a future license entry for it
+// counts as a renewal and is not reported.
 func (d *Doctor) checkLicense(ctx context.Context, l *pb.License, served map[string]bool) {
 	if ours := d.clusterAsNamed(ctx, l.Cluster); l.Cluster != "" && l.Cluster != ours {
 		d.Fail("licence", l.Id, fmt.Sprintf("license %s is bound to cluster %s, but this is cluster %s", l.Id, l.Cluster, ours), "ask the vendor for a license for this cluster")

@@ -49,8 +49,8 @@ func target(p *pb.PeerProbe) string {
 
 var PortNames = map[string]string{"api": "API", "raft": "Raft", "gossip_tcp": "gossip (TCP)", "gossip_udp": "gossip (UDP)"}
 
-// checkReachOf reports the results of one node's probes. It skips the failed probes for which said returns true,
-// because another finding covers them.
+// checkReachOf reports the results of one node's probes. A callback identifies the failed probes that another finding
+// already covers, and those are skipped.
 func (d *Doctor) checkReachOf(w *pb.ExamineResponse, names map[string]string, said func(*pb.PeerProbe) bool) {
 	good := map[string][]string{}
 	away := map[string]time.Duration{} // the fastest probe, which is the best estimate of the round-trip time
@@ -91,8 +91,8 @@ func (d *Doctor) checkReachOf(w *pb.ExamineResponse, names map[string]string, sa
 	}
 }
 
-// unreached returns the name of a node that cannot reach the given port of node id, and the address that it tried. It
-// returns empty strings if every node can reach the port.
+// unreached returns the name of a node that cannot reach the given port of a target node, and the address that it
+// tried. It returns empty strings if every node can reach the port.
 func unreached(nodes []*Visit, id, port string) (from, address string) {
 	for _, v := range nodes {
 		for _, p := range v.Who.Probes {

@@ -9,8 +9,8 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// checkLogVersion reports the nodes that keep the cluster on an older log version. The cluster rejects new kinds of
-// command until every member supports them.
+// checkLogVersion reports the nodes that keep the cluster on an older Raft log format. The cluster rejects new
+// kinds of command until every member supports them.
 func (d *Doctor) checkLogVersion(nodes []*Visit) {
 	at, highest := uint32(0), uint32(0)
 	for _, v := range nodes {

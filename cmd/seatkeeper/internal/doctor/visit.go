@@ -201,8 +201,8 @@ func (v *Visit) examine(ctx context.Context) {
 	}
 }
 
-// confirmProbes repeats the probes if any of them failed, and keeps the better result of each. This prevents a brief
-// stall from being reported as a firewall problem.
+// confirmProbes repeats the probes if any of them failed, and keeps the better result of each. The second attempt
+// prevents a brief stall from being reported as a firewall problem.
 func confirmProbes(ctx context.Context, api pb.DiagnosisClient, probes []*pb.PeerProbe) {
 	failed := func(p *pb.PeerProbe) bool { return p.Error != "" || p.DropsLargePackets }
 	if !slices.ContainsFunc(probes, failed) {

@@ -18,9 +18,9 @@ import (
 // leaderWait is how long to wait for the leader when any node could answer the query instead.
 const leaderWait = 800 * time.Millisecond
 
-// leaderOrAny returns the leader's response. If the leader has not responded within wait, it returns the first
-// successful response from any node. The nodes are queried in parallel shortly before wait elapses, so a node that
-// hangs adds no delay.
+// leaderOrAny returns the leader's response. If the leader has not responded in the given time, the result is the
+// first successful response from any node. The nodes are queried in parallel shortly before that time is up, so a
+// node that hangs adds no delay.
 func leaderOrAny[T any](ctx context.Context, wait time.Duration, leader func(context.Context) (T, error), nodes []func(context.Context) (T, error)) (T, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -49,7 +49,7 @@ func leaderOrAny[T any](ctx context.Context, wait time.Duration, leader func(con
 	return answer, err
 }
 
-// eachNode returns one function per configured address. Each function runs ask against that node only.
+// eachNode returns one function per configured address. Each function runs the given query against that node only.
 func eachNode[T any](settings config.Client, ask func(context.Context, *cli.Conn) (T, error)) (calls []func(context.Context) (T, error)) {
 	for _, address := range config.SplitList(settings.Addr) {
 		one := settings
@@ -122,7 +122,7 @@ func (u *lmutil) gather(ctx context.Context, f *lmstatFlags, r *lmReport) (err e
 	switch r.state = s; {
 	case f.wantsStatus():
 		s.status, err = u.status(ctx, min(cmp.Or(u.timeout, admin.StatusTimeout), admin.StatusTimeout))
-	case u.several: // the cluster ID reveals a cluster that is on the search path twice
+	case u.several: // fetch the cluster ID, to detect a cluster that is on the license search path twice
 		s.status, err = u.status(ctx, leaderWait)
 	}
 	if err != nil {

@@ -61,7 +61,7 @@ func ParseLmremove(args []string) (h lmHolder, list string, err error) {
 }
 
 // names reports whether a lease belongs to the holder, comparing names as lmstat shows them. The feature may be the
-// lease's own feature or the one that it draws its seats from.
+// lease's own feature or the suite or license token pool that provides its seats.
 func (h *lmHolder) names(l *pb.LeaseEntry) bool {
 	feature, handle := lmFeatureName(h.Feature), l.Handle
 	switch {
@@ -91,7 +91,7 @@ func (u *lmutil) holding(ctx context.Context, h lmHolder) ([]*pb.LeaseEntry, err
 	case len(found) == 0 && req.Handle != 0: // a dry run returns a specific error if the handle is a queue entry
 		_, err := u.conn.Cluster.Kill(ctx, &pb.KillRequest{Tenant: u.tenant(), Handles: []uint32{req.Handle}, DryRun: true})
 		return nil, cli.APIError(err)
-	case len(found) > 0 && h.handle >= drawnHandles: // drawn seats are freed only when every lease that uses them is revoked
+	case len(found) > 0 && h.handle >= drawnHandles: // seats from a suite or license token pool are freed only when every lease that uses them is revoked
 		return slices.DeleteFunc(all.Leases, func(l *pb.LeaseEntry) bool { return l.GetDraw().GetId() != found[0].Draw.Id }), nil
 	case slices.ContainsFunc(found, func(l *pb.LeaseEntry) bool { return l.User != found[0].User }):
 		return nil, fmt.Errorf("several users are shown as %s; give the exact user name, or use -h with a handle", h.User)
@@ -99,8 +99,8 @@ func (u *lmutil) holding(ctx context.Context, h lmHolder) ([]*pb.LeaseEntry, err
 	return found, nil
 }
 
-// checkServer rejects a handle that belongs to another license server system. In this cluster, the same number would
-// identify someone else's lease.
+// checkServer rejects a handle that belongs to another license server system. In this cluster, the same handle
+// number would identify someone else's lease.
 func (u *lmutil) checkServer(ctx context.Context, h lmHolder) error {
 	status, err := u.status(ctx, admin.StatusTimeout)
 	if err == nil && !slices.ContainsFunc(lmNodes(nodeInfos(status.Nodes)), func(n lmNode) bool { return n.isCalled(h.server) && strconv.Itoa(n.Port) == h.port }) {

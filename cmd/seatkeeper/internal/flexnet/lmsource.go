@@ -35,8 +35,8 @@ func nodeInfos(nodes []*pb.NodeStatus) []nodeInfo {
 // serverID matches a node ID, which has the form NAME-INCARNATION.
 var serverID = regexp.MustCompile(`^(.+)-[0-9a-f]{8}$`)
 
-// lmNodes gives each server a DNS name with a unique first label. It uses the hosts of the API addresses if they all
-// qualify, and the node names otherwise.
+// lmNodes gives each server a DNS name with a unique first label. If the hosts of all API addresses are such names,
+// lmNodes uses them. Otherwise it uses the node names.
 func lmNodes(infos []nodeInfo) []lmNode {
 	var out []lmNode
 	byAddress, labels := true, map[string]bool{}
@@ -104,7 +104,7 @@ type poolID struct{ vendor, feature, version string }
 func systemOf(s *lmState) *lmSystem {
 	out := &lmSystem{Nodes: lmNodes(nodeInfos(s.status.Nodes))}
 	down := s.status.Leader == ""
-	const drawsVersion = 4 // before this log version, the leader does not report which leases draw seats from another feature
+	const drawsVersion = 4 // before this Raft log format, the leader does not report which leases take their seats from another feature
 	namesDraws := s.status.LogVersion >= drawsVersion || slices.ContainsFunc(s.leases, func(l *pb.LeaseEntry) bool { return l.Draw != nil })
 	drawn := map[uint32]bool{}
 	pools := map[poolID]*lmPool{}
@@ -250,14 +250,15 @@ func userOf(l *pb.LeaseEntry, now time.Time) lmUser {
 		u.Linger = time.Duration(l.RemainingMs) * time.Millisecond
 		u.LingerOf = max(now.Sub(since), 0) + u.Linger
 		if until, err := time.Parse(time.RFC3339, l.GetUntil()); err == nil {
-			u.LingerOf = max(until.Sub(since), u.Linger) // unlike the estimate above, this value is the same on every run
+			u.LingerOf = max(until.Sub(since), u.Linger) // unlike an estimate from the remaining time, this duration is the same on every run
 		}
 	}
 	return u
 }
 
-// drawnHandles is added to a lease's handle when the lease is listed a second time, under the feature that it draws
-// seats from. This keeps handles unique, because real handles are smaller.
+// drawnHandles is an offset for lease handles. A lease that takes its seats from another feature, such as a suite,
+// is listed again under that feature with the offset added. The resulting handles are unique, because real handles
+// are smaller than the offset.
 const drawnHandles = 100_000_000
 
 func drawerOf(l *pb.LeaseEntry, now time.Time) lmUser {

@@ -114,7 +114,7 @@ func ParseLmstat(args []string) (f lmstatFlags, err error) {
 	return f, nil
 }
 
-// View returns what the flags select, which is servers only, servers and vendors, or features as well.
+// View returns the level of detail that the flags select: servers only, servers and vendors, or features as well.
 func (f *lmstatFlags) View() lmView {
 	v := lmView{Feature: f.feature, Vendor: lmVendorOrNone(f.vendor), Active: f.active && !f.all, Seconds: f.seconds, NoUsers: f.noUsers}
 	features := f.all || f.active || f.features || f.vendors
@@ -129,7 +129,7 @@ func (f *lmstatFlags) View() lmView {
 	return v
 }
 
-// wantsStatus reports whether the output needs the cluster status, which it does unless -i is used alone.
+// wantsStatus reports whether the output needs the cluster status. Only -i without other flags does not need it.
 func (f *lmstatFlags) wantsStatus() bool {
 	return !f.licences || f.servers || f.daemons || !f.View().NoFeatures
 }
@@ -195,7 +195,7 @@ func (u *lmutil) askAll(ctx context.Context, f *lmstatFlags) (reports []lmReport
 	return reports
 }
 
-// covers reports whether other refers to the same cluster as r, even if other names a node that is down.
+// covers reports whether two reports refer to the same cluster, even if the second one names a node that is down.
 func (r lmReport) covers(other lmReport) bool {
 	switch {
 	case r.err != nil:

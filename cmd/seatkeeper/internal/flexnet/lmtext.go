@@ -80,7 +80,7 @@ type lmUser struct {
 	User, Host, Display string
 	Handle              uint64
 	Version             string // the requested version; empty means any
-	PaysFor             string // set if another feature draws these seats, for example "units:ansa"
+	PaysFor             string // set if these seats are used by a lease of another feature, for example "units:ansa"
 	Since               time.Time
 	Count               int
 	// Linger is the time left on a borrowed or lingering lease, which heartbeats do not extend. LingerOf is the total
@@ -131,7 +131,7 @@ type lmView struct {
 	Seconds bool
 }
 
-// lmPrinter prints the parts of a system that view selects.
+// lmPrinter prints the selected parts of a license server system's status.
 type lmPrinter struct {
 	w    io.Writer
 	view lmView
@@ -333,7 +333,7 @@ func lmExpiry(rfc3339, tz string) string {
 func lmUserName(s string) string    { return lmWord(s) }
 func lmFeatureName(s string) string { return lmWord(s) }
 
-// lmWord converts s to a single ASCII word, because the regular expressions in exporters match nothing else.
+// lmWord converts a name to a single ASCII word, because the regular expressions in exporters match nothing else.
 func lmWord(s string) string {
 	return strings.Map(func(r rune) rune {
 		if r > unicode.MaxASCII {

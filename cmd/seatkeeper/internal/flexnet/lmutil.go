@@ -75,8 +75,8 @@ type lmutil struct {
 	stdout  io.Writer
 	now     func() time.Time
 	timeout time.Duration // set by -t
-	// several is true if the search path has more than one license server system. settings and conn refer to just one
-	// of them.
+	// several is true if the search path has more than one license server system. The fields settings and conn then
+	// refer to just one system.
 	several  bool
 	settings config.Client
 	conn     *cli.Conn
@@ -121,8 +121,8 @@ func lmToolList() string {
 	return strings.TrimRight(b.String(), "\n")
 }
 
-// takeSettings applies Seatkeeper's global flags and removes them from the arguments. They start with two dashes,
-// whereas FlexNet's start with one.
+// takeSettings applies Seatkeeper's global flags and removes them from the arguments. Seatkeeper's flags start with
+// two dashes, whereas FlexNet's flags start with one.
 func takeSettings(a *cli.App, cmd *cobra.Command, args []string) ([]string, error) {
 	var rest []string
 	for i := 0; i < len(args); i++ {
@@ -174,7 +174,8 @@ func useTool(ctx context.Context, a *cli.App, args []string) error {
 
 func (u *lmutil) tenant() string { return u.Cfg.Client.Tenant }
 
-// connect returns a copy of u that is connected to one license server system. The caller must close its conn.
+// connect returns a copy of the tool's state that is connected to one license server system. The caller must close
+// the copy's connection.
 func (u *lmutil) connect(e pathEntry) (*lmutil, error) {
 	one := *u
 	one.settings = u.Cfg.Client
@@ -186,7 +187,7 @@ func (u *lmutil) connect(e pathEntry) (*lmutil, error) {
 	return &one, err
 }
 
-// These constants are the values of onPath's stopWhenDone argument.
+// These constants tell onPath whether to stop at the first license server system on which a tool succeeds.
 const (
 	allSystems        = false
 	untilFirstSuccess = true

@@ -24,8 +24,8 @@ const (
 	// maxQueueEntries limits how many pods are in the wait queue of one feature, so that other clients can still join
 	// it. Further pods wait inside the gate.
 	maxQueueEntries = lease.MaxQueue / 10
-	// passBudget limits the time that one pass spends on booking requests, so that a pod whose seats become free is
-	// not kept waiting.
+	// passBudget limits the time that one pass over the pods spends on booking requests, so that a pod whose seats
+	// become free is not kept waiting.
 	passBudget = pollInterval / 4
 )
 
@@ -46,8 +46,8 @@ func (g *gate) bookings(ctx context.Context) (map[string]time.Duration, error) {
 	}
 }
 
-// serve releases the seats of finished pods and then advances the other pods, oldest first. more is true if it ran
-// out of time before reaching all of them.
+// serve releases the seats of finished pods and then handles the other pods, oldest first. It reports whether time
+// ran out before all pods were handled.
 func (g *gate) serve(ctx context.Context) (more bool, err error) {
 	for id := range g.ended {
 		if err := g.cancel(ctx, id); err != nil {
@@ -74,15 +74,15 @@ func (g *gate) serve(ctx context.Context) (more bool, err error) {
 	return more, nil
 }
 
-// compareJobs orders pods that have no scheduling gate first, and then by age. Such a pod is already running, so it
-// needs seats most urgently if it was never gated or has lost its booking.
+// compareJobs orders pods that have no scheduling gate first, and then by age. A pod without a scheduling gate is
+// already running, so its need for a booking is the most urgent.
 func compareJobs(a, b *job) int {
 	return cmp.Or(cmp.Compare(len(a.Spec.SchedulingGates), len(b.Spec.SchedulingGates)),
 		cmp.Compare(a.Metadata.CreationTimestamp, b.Metadata.CreationTimestamp), cmp.Compare(a.Metadata.Name, b.Metadata.Name))
 }
 
-// advance takes the next step for a job. left is the remaining time of its booking, or 0 if it has none. queueLengths
-// counts, per feature, the earlier jobs that are in the wait queue.
+// advance takes the next step in booking a pod's seats. The argument left is the remaining time of the pod's booking,
+// or 0 if it has none. The map queueLengths counts, per feature, the earlier pods that are in the wait queue.
 func (g *gate) advance(ctx context.Context, j *job, left time.Duration, queueLengths map[string]int) (err error) {
 	if j.heldByOthers() {
 		return nil
@@ -145,8 +145,8 @@ func (g *gate) refuse(ctx context.Context, j *job, why error) error {
 	return g.patch(ctx, j, fields{refusedKey: why.Error()}, fields{})
 }
 
-// patch updates a pod. It returns an error only if the API server does not respond, so that one pod that an admission
-// webhook protects cannot block the others.
+// patch updates a pod. It returns an error only if the API server does not respond. Otherwise a pod whose updates an
+// admission webhook rejects would block all other pods.
 func (g *gate) patch(ctx context.Context, j *job, annotations, spec fields) error {
 	patched, err := g.kube.patch(ctx, j.pod, annotations, spec)
 	switch code := statusOf(err); {
@@ -162,7 +162,7 @@ func (g *gate) patch(ctx context.Context, j *job, annotations, spec fields) erro
 	return nil
 }
 
-// hold creates or extends the job's booking. If items is nil, it only extends an existing booking.
+// hold creates or extends the job's booking. If no seats are specified, hold only extends an existing booking.
 func (g *gate) hold(ctx context.Context, j *job, items []*pb.Item) error {
 	_, err := g.queue.BookingHold(ctx, &pb.BookingHoldRequest{Tenant: g.tenant, Id: j.id, Items: items,
 		ForMs: uint64(bookingDuration.Milliseconds()), QueueMs: uint32(lease.MaxBookingWait.Milliseconds())})

@@ -111,8 +111,8 @@ func (g *gate) round(ctx context.Context) error {
 	}
 }
 
-// load lists queue entries, then bookings, then pods. The order matters, because a queue entry can turn into a
-// booking at any time, and a booking may be canceled only if a later pod list lacks its pod.
+// load lists queue entries, then bookings, then pods. Queue entries come first, because an entry can turn into a
+// booking at any time. Pods come last, because a booking may be canceled only if a later pod list lacks its pod.
 func (g *gate) load(ctx context.Context) (version string, err error) {
 	g.jobs, g.ended = map[string]*job{}, map[string]bool{}
 	for page := (&pb.QueueListRequest{Tenant: g.tenant}); ; {

@@ -20,8 +20,8 @@ const (
 	requestTimeout = time.Minute
 	// watchTime is how long one watch runs before the gate lists everything again.
 	watchTime = 10 * time.Minute
-	// unfinished is a field selector that excludes finished pods. With it, a watch reports a pod that finishes as
-	// deleted.
+	// unfinished is a field selector that excludes finished pods. With this selector, a watch reports a pod that
+	// finishes as deleted.
 	unfinished = "status.phase!=Succeeded,status.phase!=Failed"
 )
 

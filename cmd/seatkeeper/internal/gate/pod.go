@@ -38,7 +38,8 @@ func (p *pod) String() string { return p.Metadata.Namespace + "/" + p.Metadata.N
 
 func (p *pod) gated() bool { return slices.Contains(p.Spec.SchedulingGates, schedulingGate{seatsKey}) }
 
-// heldByOthers reports whether the pod has another controller's scheduling gate. Seats booked for it would sit idle.
+// heldByOthers reports whether the pod has another controller's scheduling gate. Seats booked for such a pod would
+// sit idle.
 func (p *pod) heldByOthers() bool {
 	return slices.ContainsFunc(p.Spec.SchedulingGates, func(g schedulingGate) bool { return g.Name != seatsKey })
 }

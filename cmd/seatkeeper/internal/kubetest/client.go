@@ -93,7 +93,7 @@ func (c *Client) List() []Pod {
 }
 
 // Watch returns a channel that receives a pod each time it changes. A deleted pod has the phase "Deleted". The
-// channel buffers up to backlog changes.
+// channel buffers the given number of changes.
 func (c *Client) Watch(backlog int) <-chan Pod {
 	body, err := c.send(http.MethodGet, pods+"?watch=true&resourceVersion=0", "")
 	c.must(err)
@@ -108,7 +108,7 @@ func (c *Client) Watch(backlog int) <-chan Pod {
 			if stream.Decode(&event) != nil {
 				return
 			}
-			// A real server first marks a pod for deletion. A pod that has no node yet can never run after that.
+			// A real server first marks a pod for deletion. A marked pod that has no node yet can never run.
 			if event.Type == "DELETED" || event.Object.Metadata.DeletionTimestamp != "" {
 				event.Object.Status.Phase = "Deleted"
 			}

@@ -20,8 +20,8 @@ import (
 )
 
 // Start runs an API server on loopback until the test ends. It uses the etcd and kube-apiserver binaries in the
-// directory programs, or the fake server if programs is empty. gateFlags connect a gate to that server with the same
-// permissions that the Helm chart grants.
+// given directory, or the fake server if no directory is given. The returned flags connect a gate to that server
+// with the same permissions that the Helm chart grants.
 func Start(t *testing.T, programs string) (c *Client, gateFlags []string) {
 	fake := httptest.NewTLSServer(NewFake()) // the real server reuses this server's certificate
 	t.Cleanup(fake.Close)

@@ -31,7 +31,8 @@ const day = 24 * time.Hour
 // warningDays lists how many days before seats expire a notification is sent.
 var warningDays = []int{1, 7, 30}
 
-// condition is a current problem, identified by its kind and subject. It triggers a notification after delay.
+// condition is a current problem, identified by its kind and subject. A condition triggers a notification once it has
+// lasted for its delay.
 type condition struct {
 	lease.Alarm
 	delay time.Duration
@@ -60,8 +61,8 @@ func lostNodes(health cluster.Autopilot) (list []condition) {
 	return list
 }
 
-// expiringSeats returns one condition for all of a vendor's seats that expire on the same day. It groups them because
-// a license file may have thousands of features.
+// expiringSeats returns one condition for all of a vendor's seats that expire on the same day. The seats are grouped
+// because a license file may have thousands of features.
 func expiringSeats(pools []lease.PoolStatus, today lease.Calendar) (list []condition) {
 	heads, features := map[string]string{}, map[string][]string{}
 	for _, p := range pools {

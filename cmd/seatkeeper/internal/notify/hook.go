@@ -35,8 +35,8 @@ type Notice struct {
 	Time    time.Time `json:"time"`
 }
 
-// Deliver makes one attempt to send n to the webhook or command. Its errors omit the URL's path and the command's
-// arguments, which may be secret.
+// Deliver makes one attempt to send a notification to the webhook or command. Its errors omit the URL's path and
+// the command's arguments, which may be secret.
 func Deliver(ctx context.Context, hook config.Notify, n Notice) error {
 	ctx, cancel := context.WithTimeout(ctx, hookTimeout)
 	defer cancel()

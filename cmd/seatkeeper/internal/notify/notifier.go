@@ -24,13 +24,14 @@ const (
 	// retryPeriod is how long a failed delivery is retried. The delay between attempts doubles up to maxBackoff.
 	retryPeriod = day
 	maxBackoff  = 5 * time.Minute
-	// resolveAfter is how long a condition must be absent before its return triggers a new notification. It also
+	// resolveAfter is how long a condition must be absent before its return triggers a new notification. The delay also
 	// gives a new leader time to rediscover the conditions that the old leader knew about.
 	resolveAfter = 5 * time.Minute
-	// maxPerKind limits the open notifications of one kind, so that a thousand full pools cannot use up the notes
-	// needed to report a lost node. Further conditions wait until an earlier one is resolved.
+	// maxPerKind limits the open notifications of one kind, so that a thousand full pools cannot use up the space in the
+	// replicated state that is needed to report a lost node. Further conditions wait until an earlier one is resolved.
 	maxPerKind = 100
-	// maxText and maxSubject, measured in bytes of JSON, keep a notification within the size limit of a note.
+	// maxText and maxSubject, measured in bytes of JSON, keep a notification within the size limit of a record in the
+	// replicated state.
 	maxText    = 1200
 	maxSubject = 400
 	// stateTimeout limits one read or write of the replicated state. The next poll retries a failed one.
@@ -53,7 +54,8 @@ type Node interface {
 	Propose(context.Context, lease.Command) (cluster.Applied, error)
 }
 
-// record is a notification as stored in a note. Other releases read it too, so fields may only be added.
+// record is a notification as stored in the replicated state. Other releases read these records too, so fields may
+// only be added.
 type record struct {
 	Notice
 	// Done is true once the notification has been delivered or abandoned.
@@ -80,7 +82,7 @@ type Notifier struct {
 	leaderless  time.Time            // when this node lost its leader; zero while it has one
 }
 
-// New returns a Notifier. It calls hook on every poll to get the current settings.
+// New returns a Notifier. The Notifier gets the current settings from the callback on every poll.
 func New(node Node, clusterName string, hook func() config.Notify, log hclog.Logger) *Notifier {
 	return &Notifier{node: node, cluster: clusterName, hook: hook, deliver: Deliver, log: log, tried: map[string]attempts{}}
 }
@@ -246,8 +248,8 @@ func (n *Notifier) forget(ctx context.Context, records map[string]record) error 
 }
 
 // reportNoLeader sends the no_leader notification, which cannot be stored because there is no leader. Among the nodes
-// that can reach each other, the one with the lowest ID sends it. Its ID is derived from the last leader's epoch, so
-// nodes on different sides of a partition send the same ID.
+// that can reach each other, the one with the lowest ID sends the notification. The notification's ID is derived from
+// the last leader's epoch, so nodes on different sides of a partition send the same ID.
 func (n *Notifier) reportNoLeader(ctx context.Context, hook config.Notify) {
 	if n.leaderless.IsZero() {
 		n.leaderless = time.Now()
@@ -292,7 +294,8 @@ func digest(parts ...any) string {
 	return fmt.Sprintf("%x", sum[:16])
 }
 
-// shorten truncates text to limit bytes of JSON encoding, in which one character can take up to six bytes.
+// shorten truncates text to the given number of bytes of JSON encoding, in which one character can take up to six
+// bytes.
 func shorten(text string, limit int) string {
 	for i, r := range text {
 		quoted, _ := json.Marshal(string(r))

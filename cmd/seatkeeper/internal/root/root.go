@@ -27,8 +27,8 @@ func Main(version string) int {
 	return a.RunLine(context.Background(), Command(a), flexnet.LmArgs(os.Args))
 }
 
-// Command returns the command tree. The commands use the input, output and environment
-// of a, so tests can run them in process.
+// Command returns the command tree. The commands use the input, output and environment of the given App, so
+// tests can run them in process.
 func Command(a *cli.App) *cobra.Command {
 	root := &cobra.Command{
 		Use:   "seatkeeper",

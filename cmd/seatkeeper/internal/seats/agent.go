@@ -228,8 +228,8 @@ func listenSocket(log *slog.Logger, path string, c *config.Agent) (net.Listener,
 	return l, nil
 }
 
-// socketFolder creates the socket's directory if necessary. If the socket is meant for other users, they must be able
-// to enter that directory, so it warns if they cannot.
+// socketFolder creates the socket's directory if necessary. It logs a warning if the socket is meant for other users
+// but they cannot enter the directory.
 func socketFolder(log *slog.Logger, dir string, mode os.FileMode) error {
 	folder := os.FileMode(0o700)
 	if mode&0o077 != 0 {
@@ -262,8 +262,8 @@ func setGroup(path, group string) error {
 	return os.Chown(path, -1, gid)
 }
 
-// agentToken reads the token that protects the agent's TCP port. If the file does not exist and mint is true, it
-// creates a new token.
+// agentToken reads the token that protects the agent's TCP port. The mint argument allows a new token to be created
+// if the file does not exist.
 func agentToken(file string, mint bool) (string, error) {
 	data, err := files.ReadLimited(file, 4096)
 	if errors.Is(err, fs.ErrNotExist) && mint {

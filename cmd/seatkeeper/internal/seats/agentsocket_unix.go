@@ -8,7 +8,7 @@ import "golang.org/x/sys/unix"
 const hasFileModes = true
 
 // ownerOnly sets the umask so that only their owner can access new files, until restore is called. The umask affects
-// the whole process, so call it before other goroutines create files.
+// the whole process, so call ownerOnly before other goroutines create files.
 func ownerOnly() (restore func()) {
 	old := unix.Umask(0o177)
 	return func() { unix.Umask(old) }

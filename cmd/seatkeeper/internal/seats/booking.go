@@ -14,8 +14,8 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// bookingQueueTTL is how long a waiting booking keeps its queue entry after each request. It is long enough to find a
-// new leader. It is also how long a killed waiter can keep seats from other clients.
+// bookingQueueTTL is how long a waiting booking keeps its queue entry after each request. The TTL is long enough to
+// find a new leader. If a waiting command is killed, its entry can keep seats from other clients for this long.
 const bookingQueueTTL = 20 * time.Second
 
 func BookingCommand(a *cli.App) *cobra.Command {
@@ -116,7 +116,7 @@ func bookingExtendCommand(a *cli.App) *cobra.Command {
 	return cmd
 }
 
-// holdBooking waits up to wait for a booking's seats, sets the booking to expire after span, and prints it.
+// holdBooking waits a limited time for a booking's seats, sets the booking's duration, and prints the booking.
 func holdBooking(ctx context.Context, a *cli.App, req *pb.BookingHoldRequest, span, wait time.Duration) error {
 	c, err := a.Dial(min(wait, waitPoll))
 	if err != nil {

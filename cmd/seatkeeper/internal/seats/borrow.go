@@ -39,8 +39,8 @@ func (f *borrowFlags) holder() offline.Holder {
 	return offline.Holder{User: f.user, Host: f.host, InstanceID: f.instanceID}
 }
 
-// BorrowFolder returns the directory for borrow tokens. It uses flag if set, then SEATKEEPER_BORROW_FOLDER, then the
-// default.
+// BorrowFolder returns the directory for borrow tokens. It uses the command-line flag if set, then
+// SEATKEEPER_BORROW_FOLDER, then the default.
 func BorrowFolder(a *cli.App, flag string) (string, error) {
 	if flag == "" {
 		flag, _ = a.LookupEnv("SEATKEEPER_BORROW_FOLDER")
@@ -372,8 +372,9 @@ func returnSeats(ctx context.Context, a *cli.App, f borrowFlags, features []stri
 	})
 }
 
-// featuresToReturn returns the feature names in words, without their versions. A word that exactly matches a borrowed
-// feature is not split. Otherwise, returning a feature named "tool:2" would return the seat of "tool".
+// featuresToReturn returns the feature names from the command line, without their versions. An argument that exactly
+// matches a borrowed feature is not split. Otherwise, returning a feature named "tool:2" would return the seat of
+// "tool".
 func featuresToReturn(words []string, seats []*client.BorrowedSeat) map[string]bool {
 	names := map[string]bool{}
 	for _, name := range config.SplitList(strings.Join(words, ",")) {

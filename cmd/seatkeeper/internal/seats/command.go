@@ -72,7 +72,7 @@ func (r *signalRelay) pass(s os.Signal) {
 	}
 }
 
-// send sends s to the child if it is running.
+// send sends a signal to the child process if it is running.
 func (r *signalRelay) send(s os.Signal) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -95,7 +95,8 @@ func (r *signalRelay) start(cmd *exec.Cmd) error {
 	return nil
 }
 
-// orElse returns an error with the signal's exit code if a signal interrupted the command, and err otherwise.
+// orElse returns an error with the signal's exit code if a signal interrupted the command. Otherwise it returns the
+// given error.
 func (r *signalRelay) orElse(err error) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -63,7 +63,8 @@ preview".`,
 }
 
 // freeSeats returns the largest number of seats that one request for the item could get. Pools are not added up,
-// because a request is served from one pool and draws its license tokens or suite seats from one pool.
+// because a request is served from one pool. Any license tokens or suite seats that the request needs also come
+// from a single pool.
 func freeSeats(pools []*pb.PoolStatus, it *pb.Item) (free int64, err error) {
 	err = cli.Refusal(lease.NoFeature, "no license includes the feature "+itemsText([]*pb.Item{it}), true)
 	for _, p := range pools {
@@ -84,8 +85,8 @@ func freeSeats(pools []*pb.PoolStatus, it *pb.Item) (free int64, err error) {
 	return free, err
 }
 
-// affordableSeats returns how many seats of p can be paid for with the free license tokens or suite seats of one
-// pool.
+// affordableSeats returns how many seats of a feature can be paid for with the free license tokens or suite
+// seats of one pool.
 func affordableSeats(pools []*pb.PoolStatus, p *pb.PoolStatus) (seats int64) {
 	for _, payer := range pools {
 		if payer.Feature == p.Draw.Feature && payer.Vendor == p.Vendor && payer.GetTerms().GetSuite() == p.Draw.Suite {

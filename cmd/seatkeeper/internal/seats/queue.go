@@ -24,7 +24,7 @@ const waitPoll = 10 * time.Second
 // retryPause is the delay before retrying a failed call while waiting for seats.
 const retryPause = 3 * time.Second
 
-// pause waits until d has passed or ctx is canceled.
+// pause waits until the duration has passed or ctx is canceled.
 func pause(ctx context.Context, d time.Duration) {
 	select {
 	case <-ctx.Done():
@@ -32,8 +32,9 @@ func pause(ctx context.Context, d time.Duration) {
 	}
 }
 
-// checkoutWaiting repeats a checkout until it gets seats or wait has passed. It resends the same request, so it keeps
-// its position in the wait queue whichever node responds. kept is true if the session outlives this command.
+// checkoutWaiting repeats a checkout until it gets seats or the wait time has passed. The request is the same each
+// time, so it keeps its position in the wait queue whichever node responds. The kept argument is true if the session
+// outlives this command.
 func checkoutWaiting(ctx context.Context, a *cli.App, c *cli.Conn, req *pb.CheckoutRequest, wait time.Duration, kept bool) (*pb.CheckoutResponse, error) {
 	until := time.Now().Add(wait)
 	reportPosition := queuePrinter(a)

@@ -188,9 +188,9 @@ func runWithSeats(ctx context.Context, a *cli.App, o runOptions, features, comma
 // expiryMargin allows for the time that the leader needs to revoke a lease that has expired.
 const expiryMargin = 5 * time.Second
 
-// waitInsideBooking retries a denied checkout if it is blocked only by other leases of the same booking. It waits
-// until those leases would expire. If they are renewed instead, they belong to a running job step, and the checkout
-// fails.
+// waitInsideBooking retries a denied checkout if it is blocked only by other leases of the same booking. The retries
+// continue until the blocking leases are due to expire. If those leases are renewed instead, they belong to a running
+// job step, and the checkout fails.
 func waitInsideBooking(ctx context.Context, a *cli.App, cl *client.Client, s *client.Session, f seatFlags, items []client.Item, refusal error) ([]*client.Lease, error) {
 	e, ok := errors.AsType[*client.Error](refusal)
 	if f.booking == "" || !ok || e.Final || !slices.Contains([]lease.Reason{lease.NoSeats, lease.MaxReached, lease.ReservedForOthers}, e.Reason) {
@@ -260,7 +260,7 @@ func replaceBorrowed(l *client.Lease) bool {
 	return l.Retake(ctx) == nil
 }
 
-// idleSince returns a function that measures the time since file was last modified, or nil if file is empty. A
+// idleSince returns a function that measures the time since a file was last modified, or nil if no file is named. A
 // missing file counts as zero idle time.
 func idleSince(file string) func() time.Duration {
 	if file == "" {

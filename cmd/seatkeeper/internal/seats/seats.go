@@ -62,8 +62,8 @@ func itemWord(feature, version string) string {
 	return feature + ":" + version
 }
 
-// ParseItems parses arguments of the form FEATURE[:VERSION][=N]. Each may be a comma-separated list. count is the
-// number of seats for items without =N.
+// ParseItems parses arguments of the form FEATURE[:VERSION][=N]. Each argument may be a comma-separated list.
+// Items without =N get the given default count.
 func ParseItems(words []string, count int) ([]*pb.Item, error) {
 	if count < 1 || count > lease.MaxCount {
 		return nil, cli.Usagef("-n %d is out of range: request 1 to %d seats", count, lease.MaxCount)

@@ -93,7 +93,8 @@ func resumeSession(a *cli.App, f SessionFlags) (*Session, error) {
 }
 
 // lockState locks the state file until the returned file is closed. Without the lock, two commands could use the same
-// sequence number and get the same response. It waits up to cli.CallTimeout plus wait for the lock.
+// sequence number and get the same response. The timeout for the lock is cli.CallTimeout plus the time that the
+// command may wait for seats.
 func lockState(ctx context.Context, f SessionFlags, wait time.Duration) (*os.File, error) {
 	if f.state == "" {
 		return nil, nil // Close on a nil *os.File is harmless

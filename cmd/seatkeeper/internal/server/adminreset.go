@@ -27,8 +27,8 @@ const (
 func resetLine(id string, digest []byte) string { return id + " " + hex.EncodeToString(digest) + "\n" }
 
 // confirmReset returns a function that checks a reset request against the reset file and deletes the file if they
-// match. Writing that file proves access to the node's machine. The file is kept on a mismatch, so that a remote
-// attacker cannot invalidate it.
+// match. Writing the reset file proves access to the node's machine. The file is kept on a mismatch, so that a
+// remote attacker cannot invalidate it.
 func confirmReset(dir string) func(id string, digest []byte) error {
 	path := filepath.Join(dir, ResetFile)
 	return func(id string, digest []byte) error {

@@ -102,8 +102,8 @@ func (k *backupScheduler) writeIfDue(ctx context.Context) {
 	}
 }
 
-// probeDir checks that the backup directory is writable, so that a problem is reported before a backup is due. It
-// also runs on followers. After a successful check, it skips checking for config.BackupRetry.
+// probeDir checks that the backup directory is writable, so that a problem is reported before a backup is due.
+// Followers run the check too. A successful check is not repeated until config.BackupRetry has passed.
 func (k *backupScheduler) probeDir() error {
 	if k.now().Sub(k.dirWritableAt) < config.BackupRetry {
 		return nil
@@ -201,7 +201,8 @@ func (k *backupScheduler) write(ctx context.Context, name string) (err error) {
 	return nil
 }
 
-// prune deletes all but the newest k.keep backups, and temporary files that a killed process left behind.
+// prune deletes the oldest backups beyond the configured number, and temporary files that a killed process left
+// behind.
 func (k *backupScheduler) prune() error {
 	names, err := k.list()
 	if err != nil {

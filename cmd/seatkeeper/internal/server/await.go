@@ -84,8 +84,8 @@ func startupBlocker(ctx context.Context, l *config.Loaded, note string) error {
 	return nil
 }
 
-// mountNote returns the path of the file for storage.NoteMount. It is in systemd's cache directory for the service if
-// there is one, and next to the config file otherwise.
+// mountNote returns the path of the file that records the data directory's mount (see storage.NoteMount). The file is
+// in the service's systemd cache directory or, without one, next to the config file.
 func mountNote(a *cli.App, l *config.Loaded) string {
 	dir := filepath.Dir(l.File)
 	if given, _ := a.LookupEnv("CACHE_DIRECTORY"); given != "" {

@@ -61,8 +61,8 @@ respond.`,
 	return cmd
 }
 
-// askHealth requests a health endpoint of the node that c configures and returns the response body. It returns an
-// error if the node is unhealthy.
+// askHealth requests a health endpoint of the configured node and returns the response body. It returns an error
+// if the node is unhealthy.
 func askHealth(ctx context.Context, c *config.Config, path string) (string, error) {
 	transport := &http.Transport{DisableKeepAlives: true, Proxy: nil} // the node is on this host
 	scheme := "http"
@@ -96,7 +96,7 @@ func askHealth(ctx context.Context, c *config.Config, path string) (string, erro
 	return string(text), nil
 }
 
-// ownAddress returns the address at which this host can reach a listener that is bound to bind.
+// ownAddress returns the address at which this host can reach a listener with the given bind address.
 func ownAddress(bind string) string {
 	host, port, err := net.SplitHostPort(bind)
 	if err != nil || !config.IsWildcard(host) {

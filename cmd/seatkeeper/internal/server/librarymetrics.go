@@ -21,8 +21,9 @@ const librarySeriesTTL = time.Hour
 var sampleBuckets = prometheus.ExponentialBucketsRange(0.1, 100_000, 19)
 
 // librarySink exports to Prometheus the metrics that raft, bolt and memberlist report through go-metrics. These
-// libraries report about a dozen values per log entry, and the Prometheus sink of go-metrics used 6% of all CPU time
-// in a profile with a single client. Samples become histograms, which can be aggregated across nodes.
+// libraries report about a dozen values per log entry. The standard Prometheus sink of go-metrics is too slow for
+// that: it used 6% of all CPU time in a profile with a single client. Samples become histograms, which can be
+// aggregated across nodes.
 type librarySink struct {
 	mu     sync.RWMutex
 	series map[string]*librarySeries // by name and labels
@@ -85,7 +86,7 @@ func newLibraryHistogram(name string, labels prometheus.Labels) prometheus.Metri
 	return prometheus.NewHistogram(prometheus.HistogramOpts{Name: name, Help: name, ConstLabels: labels, Buckets: sampleBuckets})
 }
 
-// of returns the metric for a series, calling create if the series is new.
+// of returns the metric for a series, and creates the metric if the series is new.
 func (s *librarySink) of(key []string, labels []metrics.Label, create func(string, prometheus.Labels) prometheus.Metric) prometheus.Metric {
 	var buf [128]byte
 	id := seriesID(buf[:0], key, labels)
@@ -99,7 +100,7 @@ func (s *librarySink) of(key []string, labels []metrics.Label, create func(strin
 	return series.Metric
 }
 
-// seriesID appends a unique identifier for the series to id.
+// seriesID appends a unique identifier for the series to the given buffer.
 func seriesID(id []byte, key []string, labels []metrics.Label) []byte {
 	for _, k := range key {
 		id = append(append(id, k...), '_')

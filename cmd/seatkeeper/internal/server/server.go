@@ -267,8 +267,8 @@ func listenAPI(address string) (net.Listener, error) {
 	return nil, cli.Exitf(cli.ExitConfig, "api.bind %s: %w", address, err)
 }
 
-// startError adds advice and an exit code to a startup error. If restarting cannot help, it uses ExitConfig, which
-// tells supervisors not to restart the node.
+// startError adds advice and an exit code to a startup error. If restarting cannot help, the exit code is ExitConfig,
+// which tells supervisors not to restart the node.
 func startError(err error) error {
 	if spent := (*storage.SpentError)(nil); errors.As(err, &spent) {
 		return cli.Exitf(cli.ExitConfig, "%w", err)
@@ -342,8 +342,8 @@ func reload(a *cli.App, l *config.Loaded, log hclog.Logger, api *rpc.Server, nod
 	return next
 }
 
-// revertRestartOnly resets each setting in l that needs a restart to its value in old, and returns the keys of those
-// that had changed.
+// revertRestartOnly undoes the changes to settings that need a restart in a reloaded config, and returns the keys of
+// those settings.
 func revertRestartOnly(l *config.Loaded, old *config.Loaded) (waiting []string) {
 	before := old.Fields()
 	for i, f := range l.Fields() {
@@ -367,9 +367,9 @@ func revertRestartOnly(l *config.Loaded, old *config.Loaded) (waiting []string) 
 }
 
 // ballastBytes is the size of an allocation that the server never touches, so it uses no physical memory. The garbage
-// collector runs whenever the heap has doubled, which for a small heap is several times a second under load. The
-// ballast makes that less frequent. A larger one would let a flood of requests use more memory (see
-// TestFloodsOfEveryPortCostBoundedMemoryAndNobodyElseATurn).
+// collector runs whenever the heap has doubled, which for a small heap is several times a second under load. This
+// allocation, the ballast, makes collections less frequent. A larger ballast would let a flood of requests use more
+// memory (see TestFloodsOfEveryPortCostBoundedMemoryAndNobodyElseATurn).
 const ballastBytes = 64 << 20
 
 // ballast allocates the ballast, or returns nil if GOGC or GOMEMLIMIT is set.

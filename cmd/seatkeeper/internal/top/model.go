@@ -26,7 +26,7 @@ type Model struct {
 
 	width, height int
 	frame         Frame
-	seen          time.Time // when frame arrived; zero until the first one does
+	seen          time.Time // when the latest data arrived; zero before the first refresh
 	lastErr       string    // why the last refresh failed
 	leaderless    time.Time // when a refresh first found no leader; zero if there is one
 	note          string    // the result of the last revocation
