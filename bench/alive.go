@@ -11,13 +11,14 @@ import (
 )
 
 const (
-	// RowAlive names the row for the heartbeats that keep all sessions of the Million benchmark alive.
+	// RowAlive names the report row for the heartbeats that keep all sessions of the Million benchmark alive.
 	RowAlive = "heartbeats of all leases, batched"
-	// ValueAlive names the leader's CPU use for those heartbeats.
+	// ValueAlive names the report value for the leader's CPU use while it renews all sessions.
 	ValueAlive = "cores of the leader, heartbeats of all leases, batched"
 	// heartbeatEvery is a third of the default profile's TTL.
 	heartbeatEvery = 40 * time.Second
-	// aliveClients is the number of clients that send the heartbeats. It models a few agents or one gateway.
+	// aliveClients is the number of clients that send the heartbeats. These clients model a few agents or one
+	// gateway.
 	aliveClients = 8
 )
 

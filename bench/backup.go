@@ -11,7 +11,7 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// Rows and values of a backup under load.
+// Names of the report rows and values for a backup under load.
 const (
 	RowBackup       = "cycle while a backup is read"
 	ValueBackup     = "backup: bytes"

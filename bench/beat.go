@@ -133,8 +133,8 @@ type streamRenewer struct {
 
 // openStream opens the stream of one client. The stream outlives ctx.
 func openStream(ctx context.Context, m *messages, window int) (*streamRenewer, error) {
-	// A server accepts eight full batches at once from one stream. Stay below that, because the client sends
-	// its whole window before it reads.
+	// A server accepts eight full batches at once from one stream. Stay below that limit, because the client
+	// sends its whole window before it reads.
 	s := &streamRenewer{messages: m, window: min(window, max(1, 4*MaxPerMessage/m.per))}
 	return s, s.open(ctx)
 }

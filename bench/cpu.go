@@ -9,10 +9,10 @@ import (
 	"github.com/seatkeeper/seatkeeper/bench/load"
 )
 
-// CPU time per cycle is the most stable measurement on a busy machine. Other processes increase a cycle's
-// latency but hardly change its CPU time.
+// CPU time per checkout and check-in cycle is the most stable measurement on a busy machine. Other processes
+// increase a cycle's latency but hardly change its CPU time.
 
-// HeartbeatCPU names the value for the CPU time per heartbeat. who is one of the Who constants.
+// HeartbeatCPU names the report value for the CPU time that one group of processes spends per heartbeat.
 func HeartbeatCPU(who, row string, clients int) string {
 	return fmt.Sprintf("processor time of a session renewed, %s, %s, %d clients", who, row, clients)
 }
@@ -22,7 +22,8 @@ func EntryCommands(row string, clients int) string {
 	return fmt.Sprintf("commands an entry, %s, %d clients", row, clients)
 }
 
-// CycleCPU names the value for the CPU time per cycle. who is one of the Who constants.
+// CycleCPU names the report value for the CPU time that one group of processes spends per checkout and
+// check-in.
 func CycleCPU(who string, clients int) string {
 	return fmt.Sprintf("processor time of a cycle, %s, %d clients", who, clients)
 }
@@ -45,11 +46,12 @@ type cpuMeter struct {
 	// If renewals is set, CPU time is divided by the sessions that the leader renewed instead of by operations.
 	renewals bool
 
-	value    map[string]float64 // microseconds for each Who constant; empty if a node was unreachable
+	value    map[string]float64 // microseconds for each group of processes; empty if a node was unreachable
 	commands float64            // mean commands per log entry
 }
 
-// worker wraps w to count its operations. The first worker also triggers the two samples.
+// worker wraps a benchmark client to count its operations. The first client also triggers the CPU samples at
+// the start and the end.
 func (s *cpuMeter) worker(ctx context.Context, w load.Worker, first bool) load.Worker {
 	w = &countedWorker{w, &s.done}
 	if !first {
@@ -101,7 +103,7 @@ func (s *cpuMeter) report(r *load.Report, clients int) {
 	s.each(func(who string, v float64) { r.Add(CycleCPU(who, clients), v, "us") })
 }
 
-// reportHeartbeats is like report, for a heartbeat row.
+// reportHeartbeats adds the CPU time per heartbeat to the report.
 func (s *cpuMeter) reportHeartbeats(r *load.Report, row string, clients int) {
 	s.each(func(who string, v float64) { r.Add(HeartbeatCPU(who, row, clients), v, "us") })
 	r.Add(EntryCommands(row, clients), s.commands, "")

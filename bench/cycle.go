@@ -22,13 +22,15 @@ type Cycle struct {
 	// Clients lists the number of clients for each step. The steps run in order.
 	Clients          []int
 	Warmup, Duration time.Duration
-	// Rate is the number of cycles per second for an open loop. 0 selects a closed loop.
+	// Rate is the fixed number of cycles to start per second (open loop). With 0, each client starts a cycle when
+	// its previous one finishes (closed loop).
 	Rate float64
 	// Via is ViaRaw, ViaPipeline or ViaSDK.
 	Via string
 	// Fresh opens and closes a session in each cycle.
 	Fresh bool
-	// Limits also measures gRPC and the disk on their own, as a baseline. Each of those measurements runs for Probe.
+	// Limits also measures gRPC and the disk on their own, as a baseline. Probe is the duration of each baseline
+	// measurement.
 	Limits bool
 	Probe  time.Duration
 }
@@ -55,8 +57,8 @@ func EchoShare(clients int) string {
 // These values compare a single client's checkout with the baseline.
 const (
 	ValueAloneRatio = "checkout alone / bare steps (medians)"
-	// ValueAloneSum is lower than the time of the same steps run in sequence, because a tight loop of one step
-	// keeps the disk, CPU and threads from going idle.
+	// ValueAloneSum names the sum of a checkout's basic steps, each timed in its own loop. The sum is lower than the
+	// time of the same steps in sequence, because a tight loop keeps the disk, CPU and threads from going idle.
 	ValueAloneSum = "the bare steps, each in a loop of its own (sum of medians)"
 )
 
@@ -169,7 +171,7 @@ func (c Cycle) workers(t *Target, w *Wire, n int) (load.Maker, func(context.Cont
 	}, clients.close, nil
 }
 
-// cycler runs cycles through the raw gRPC client.
+// cycler checks a seat out and in through the raw gRPC client.
 type cycler struct {
 	h     *holder
 	fresh bool
@@ -200,7 +202,7 @@ func (c *cycler) Do(ctx context.Context, m *load.Meter) error {
 
 func (c *cycler) Close(ctx context.Context) { c.h.leave(ctx) }
 
-// sdkCycler runs cycles through an SDK session.
+// sdkCycler checks a seat out and in through an SDK session.
 type sdkCycler struct {
 	*sdkHolder
 	item client.Item

@@ -10,8 +10,9 @@
 //	Surge      the effect of a misbehaving tenant on a quiet one
 //	Million    latency, memory, expiry, restarts and snapshots with a million leases
 //
-// The package only reports measurements. Neither it nor its tests compare them with thresholds, because they
-// depend more on the machine than on the code. It uses only what any client can see: responses and /metrics.
+// The package only reports measurements. Neither the package nor its tests compare measurements with
+// thresholds, because results depend more on the machine than on the code. The benchmarks use only what any
+// client can see: responses and /metrics.
 //
 // Package load describes how latency is measured.
 package bench

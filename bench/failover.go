@@ -25,18 +25,18 @@ type Failover struct {
 	Rest time.Duration
 }
 
-// Rows of a failover.
+// Names of the report rows of the failover benchmark.
 const (
-	// RowFailover is the time from the kill to the first acknowledged checkout that was sent after it. It is
-	// measured by clients that try all nodes without backoff.
+	// RowFailover is the time from killing the leader until a checkout sent after the kill is acknowledged. The
+	// clients that measure this time try all nodes without backoff.
 	RowFailover = "failover"
-	// RowFailoverSDK is the same measurement for SDK clients, which use backoff.
+	// RowFailoverSDK is the failover time for SDK clients, which use backoff.
 	RowFailoverSDK = "failover, SDK"
 	// RowFollows is the time from restarting a killed node until it is a follower again.
 	RowFollows = "failover: killed node started, to following again"
 )
 
-// Values of a failover.
+// Names of the report values of the failover benchmark.
 const (
 	ValueKills    = "kills"
 	ValueLateAck  = "kills after which nobody was served within 10 s"
@@ -51,7 +51,7 @@ const (
 	failoverBound, followBound = 2 * time.Minute, 5 * time.Minute
 )
 
-// Run kills the leader f.Kills times and reports the recovery times.
+// Run kills the leader the configured number of times and reports the recovery times.
 func (f Failover) Run(ctx context.Context, t *Target, r *load.Report) error {
 	switch {
 	case t.Nodes == nil:
@@ -203,7 +203,7 @@ type firstAck struct {
 
 func newFirstAck() *firstAck { return &firstAck{got: make(chan time.Duration, 1)} }
 
-// expect starts the wait. Call it once the killed leader has exited.
+// expect starts waiting for the first acknowledged checkout. Call expect once the killed leader has exited.
 func (a *firstAck) expect(killed time.Time) {
 	a.mu.Lock()
 	defer a.mu.Unlock()

@@ -9,8 +9,8 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// filler fills the cluster with leases. If beats is not nil, it keeps batched heartbeat requests for all sessions. It
-// does not keep the sessions themselves, because a million of them would use more memory than the servers do.
+// filler fills the cluster with leases. It can keep batched heartbeat requests for all sessions. It does not keep the
+// sessions themselves, because a million of them would use more memory than the servers do.
 type filler struct {
 	t    *Target
 	per  int
@@ -26,7 +26,7 @@ func (f *filler) fill(ctx context.Context, n int, feature func(int) string) erro
 	return err
 }
 
-// fillSessions is like fill, but also returns the sessions if keep is set.
+// fillSessions is like fill, but also returns the sessions if asked to keep them.
 func (f *filler) fillSessions(ctx context.Context, n int, feature func(int) string, keep bool) ([]*holder, error) {
 	w, err := f.t.Dial(ctx, connsFor(fillers))
 	if err != nil {

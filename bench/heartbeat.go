@@ -19,7 +19,7 @@ const (
 	FormStreamBatch = "stream-batch" // each client has a stream of batched renewals
 )
 
-// Forms lists all forms in the order in which they are reported.
+// Forms lists all ways of sending heartbeats, in the order in which they are reported.
 var Forms = []string{FormUnary, FormStream, FormBatch, FormStreamBatch}
 
 const (
@@ -41,17 +41,18 @@ type Heartbeat struct {
 	// Sessions is the total number of sessions, which is raised if the clients need more. The sessions are
 	// divided among the clients, and each client cycles through its share.
 	Sessions int
-	// Forms lists the forms to measure, chosen from the package variable Forms.
+	// Forms lists the ways of sending heartbeats to measure, chosen from the package variable Forms.
 	Forms []string
 	// PerMessage is the number of sessions per message in the batched forms. Window is the number of messages
 	// in flight on a stream; an open loop always uses one.
 	PerMessage, Window int
 	Warmup, Duration   time.Duration
-	// Rate is the number of sessions renewed per second for an open loop. 0 selects a closed loop.
+	// Rate is the fixed number of sessions to renew per second (open loop). With 0, each client renews as fast as
+	// it gets responses (closed loop).
 	Rate float64
 }
 
-// RowHeartbeat names the row of one form.
+// RowHeartbeat names the report row for one way of sending heartbeats.
 func RowHeartbeat(form string) string { return "heartbeat " + form }
 
 // LeaderCores names the value for the leader's CPU use during a step.
@@ -70,7 +71,7 @@ func (b Heartbeat) Need() int {
 	return need
 }
 
-// units is how many sessions one message of a form renews.
+// units is how many sessions one heartbeat message renews.
 func (b Heartbeat) units(form string) int {
 	if form == FormBatch || form == FormStreamBatch {
 		return b.PerMessage
@@ -78,7 +79,7 @@ func (b Heartbeat) units(form string) int {
 	return 1
 }
 
-// Run measures every form with every number of clients.
+// Run measures every way of sending heartbeats with every number of clients.
 func (b Heartbeat) Run(ctx context.Context, t *Target, r *load.Report) error {
 	for _, n := range b.Clients {
 		if err := t.validate(n); err != nil {
@@ -143,7 +144,7 @@ func (b Heartbeat) measure(ctx context.Context, t *Target, r *load.Report, p *po
 	return nil
 }
 
-// worker creates client i of a step.
+// worker creates one client of a benchmark step.
 func (b Heartbeat) worker(ctx context.Context, w *Wire, form string, sessions []*holder, i int) (load.Worker, error) {
 	messages := &messages{w: w, i: i, sessions: sessions, per: b.units(form), batched: b.units(form) > 1}
 	window := b.Window
@@ -212,7 +213,7 @@ func (p *pool) size() int {
 	return n
 }
 
-// each calls do for every session, in parallel, and stops at the first error.
+// each runs the callback for every session, in parallel, and stops at the first error.
 func (p *pool) each(ctx context.Context, do func(context.Context, *holder) error) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
@@ -246,7 +247,7 @@ func (p *pool) close(ctx context.Context) {
 	p.w.Close()
 }
 
-// share returns the sessions that client i of n renews. They all belong to one tenant.
+// share returns the sessions that one client renews. These sessions all belong to one tenant.
 func (p *pool) share(i, n int) []*holder {
 	tenants := len(p.byTenant)
 	list := p.byTenant[i%tenants]

@@ -101,7 +101,7 @@ func (h *holder) checkout(ctx context.Context) error {
 	return nil
 }
 
-// checkin releases all of the holder's leases, and closes the session if end is set.
+// checkin releases all of the holder's leases, and optionally closes the session.
 func (h *holder) checkin(ctx context.Context, end bool) error {
 	seats, err := h.seats()
 	if err != nil {
@@ -135,9 +135,9 @@ func (h *holder) heartbeat(ctx context.Context) error {
 	return h.w.reasoned(ctx, err)
 }
 
-// failed converts the error of a call to a load.Reasoned. Unless the server rejected the call as overloaded,
-// its outcome is treated as unknown. The holder then switches to a new session and lets the old session's
-// leases expire.
+// failed converts the error of a call to an error that the report counts by reason. Unless the server
+// rejected the call as overloaded, its outcome is treated as unknown. The holder then switches to a new
+// session and lets the old session's leases expire.
 func (h *holder) failed(ctx context.Context, err error) error {
 	reasoned := h.w.reasoned(ctx, err)
 	if r, ok := reasoned.(*load.Reasoned); ok && r.Reason == overloaded {
@@ -199,7 +199,7 @@ func (s *sdkClients) close(ctx context.Context) {
 	}
 }
 
-// sdkReason converts an SDK error to a load.Reasoned, so that it is counted by reason.
+// sdkReason converts an SDK error to an error that the report counts by reason.
 func sdkReason(err error) error {
 	if err == nil {
 		return nil

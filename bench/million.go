@@ -17,8 +17,8 @@ type Million struct {
 	Leases, PerSession int
 	// Few is the number of leases for the baseline measurement.
 	Few int
-	// Expiring is the number of leases that expire at once, or 0 to skip that measurement. Lifespan and Grace
-	// are the TTL and grace period that the license sets for BurstFeature.
+	// Expiring is the number of leases that expire at once, or 0 to skip that measurement. Lifespan and Grace are the
+	// TTL and grace period that the license sets for those leases.
 	Expiring        int
 	Lifespan, Grace time.Duration
 	// Clients is the number of clients that measure checkout latency in each phase.
@@ -28,13 +28,14 @@ type Million struct {
 	Restart bool
 }
 
-// BatchFeature returns the name of feature i. Each session takes one lease of each of the first PerSession features.
+// BatchFeature returns the name of one of the features that fill the cluster. Each session takes one lease of each
+// of the first PerSession features.
 func BatchFeature(i int) string { return fmt.Sprintf("batch-%d", i) }
 
 // BurstFeature is like BatchFeature, for the features with short-lived leases.
 func BurstFeature(i int) string { return fmt.Sprintf("burst-%d", i) }
 
-// Rows and values of the Million benchmark.
+// Names of the report rows and values of the million-lease benchmark.
 const (
 	RowFew        = "cycle at few leases"
 	RowMany       = "cycle at all leases"
@@ -51,8 +52,8 @@ const (
 	ValueRestart  = "all nodes killed and started: to the next acknowledged checkout"
 	ValueRejoin   = "one follower killed and started: to following again"
 
-	// MillionTenants is the number of tenants that the leases are spread over. It keeps each tenant's
-	// concurrent requests within the server's limit.
+	// MillionTenants is the number of tenants that the leases are spread over. Using this many tenants keeps each
+	// tenant's concurrent requests within the server's limit.
 	MillionTenants = fillers / sharedInTenant
 	// fillers is the number of concurrent checkouts while filling. It is enough to keep the leader's batches full.
 	fillers = 256

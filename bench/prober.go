@@ -25,7 +25,7 @@ type prober struct {
 	h    *holder
 	at   int // index of the node to try next
 	held []*pb.LeaseRef
-	// pending is set while the outcome of the request with sequence number h.seq is unknown.
+	// pending is set while the outcome of the latest request is unknown.
 	pending bool
 }
 

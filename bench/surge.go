@@ -18,16 +18,16 @@ import (
 
 // Surge measures how a misbehaving tenant affects a quiet one.
 type Surge struct {
-	// Quiet is the number of well-behaved clients. Together they send QuietRate cycles per second in an open loop.
+	// Quiet is the number of well-behaved clients. Together they check a seat out and in QuietRate times per second.
 	Quiet     int
 	QuietRate float64
 	// Aggressive is the number of clients of the other tenant. They check out and in as fast as the server
 	// responds, each on its own connection.
 	Aggressive       int
 	Warmup, Duration time.Duration
-	// Aggressors runs the aggressive clients and calls working when they start. If possible, it should use a
-	// separate low-priority process. In production the quiet tenant's clients would have their own machine, so
-	// they should not compete with the aggressors for CPU.
+	// Aggressors runs the aggressive clients and signals through the callback when they start. If possible, those
+	// clients should run in a separate low-priority process. In production the quiet tenant's clients would have their
+	// own machine, so they should not compete with the aggressors for CPU.
 	Aggressors func(ctx context.Context, a Aggression, working func()) (*load.Report, error)
 }
 
@@ -55,14 +55,14 @@ type Aggression struct {
 	Working func()
 }
 
-// Rows and values of a surge.
+// Names of the report rows and values of the surge benchmark.
 const (
 	RowQuietAlone = "quiet tenant alone"
 	RowSixty      = "one tenant, 60 in flight"
 
 	sixty = 60
-	// lead is how much earlier the aggressors start, and how much later they stop, than the quiet tenant. It
-	// ensures that they run during the whole measurement.
+	// lead is how long the misbehaving clients run before and after the quiet tenant's measurement. The margin ensures
+	// that they run during the whole measurement.
 	lead = 500 * time.Millisecond
 )
 
@@ -74,14 +74,14 @@ func RowQuiet(style string) string {
 	return "quiet tenant beside " + style + " ones"
 }
 
-// RowAggressors names the row of the aggressors themselves.
+// RowAggressors names the report row for the misbehaving clients themselves.
 func RowAggressors(style string) string { return style + " aggressors" }
 
-// ServedClients names the value for how many aggressors got a seat at least once.
+// ServedClients names the report value for how many misbehaving clients got a seat at least once.
 func ServedClients(style string) string { return style + " aggressors that were served" }
 
-// Refusals names the value for the number of requests that the servers rejected as overloaded. The SDK retries
-// them, so they do not appear in the aggressors' own row.
+// Refusals names the value for the number of requests that the servers rejected as overloaded. The SDK retries such
+// requests, so they do not appear in the report row of the misbehaving clients.
 func Refusals(style string) string { return "requests refused as overloaded, " + style + " aggressors" }
 
 // QuietRatio names the value for the quiet clients' p99 latency with aggressors, divided by their p99 without.

@@ -32,7 +32,8 @@ type Target struct {
 	Token string
 	// DataDir is a directory on the servers' disk. If it is empty, the disk is not measured.
 	DataDir string
-	// Peer starts a helper process for measuring the Raft round-trip time. If it is nil, that is not measured.
+	// Peer starts a helper process for measuring the Raft round-trip time. If Peer is nil, the round-trip time is not
+	// measured.
 	Peer func() (Peer, error)
 	// Nodes controls the server processes. It is nil if the benchmark did not start them.
 	Nodes Nodes
@@ -81,7 +82,8 @@ func (t *Target) validate(clients int) error {
 	return nil
 }
 
-// tenant returns the tenant of client i. A few clients share one tenant, and more are spread over several.
+// tenant returns the tenant of one client. A small number of clients all use one tenant, and a larger number is spread
+// over several tenants.
 func (t *Target) tenant(i, clients int) string {
 	return t.Tenants[i%min(TenantsFor(clients), len(t.Tenants))]
 }

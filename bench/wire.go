@@ -43,7 +43,7 @@ type Wire struct {
 	leader string
 }
 
-// Dial finds the leader and returns a Wire that uses up to conns connections to it.
+// Dial finds the leader and returns a Wire that uses at most the given number of connections to it.
 func (t *Target) Dial(ctx context.Context, conns int) (*Wire, error) {
 	w := &Wire{target: t, conns: max(conns, 1), byAddr: map[string][]*grpc.ClientConn{}, pipes: map[*grpc.ClientConn]*client.Pipeline{}}
 	if _, err := w.Find(ctx); err != nil {
@@ -71,7 +71,7 @@ func (w *Wire) Close() {
 	clear(w.pipes)
 }
 
-// to returns connection i to one node.
+// to returns one of the connections to a node.
 func (w *Wire) to(address string, i int) (*grpc.ClientConn, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -122,10 +122,10 @@ func (w *Wire) Leader() string {
 	return w.leader
 }
 
-// conn returns connection i to the leader.
+// conn returns one of the connections to the leader.
 func (w *Wire) conn(i int) (*grpc.ClientConn, error) { return w.to(w.Leader(), i) }
 
-// pipe returns the stream that the clients of connection i to the leader share.
+// pipe returns the stream that all clients of one connection to the leader share.
 func (w *Wire) pipe(i int) (*client.Pipeline, error) {
 	cc, err := w.conn(i)
 	if err != nil {
@@ -199,8 +199,8 @@ func (w *Wire) ask(ctx context.Context, address string) (string, error) {
 	return named, nil
 }
 
-// reasoned converts the error of a raw call to a load.Reasoned, so that it is counted by reason. If the leader
-// has changed, it first finds the new one.
+// reasoned converts the error of a raw call to an error that the report counts by reason. If the leader has
+// changed, it first finds the new one.
 func (w *Wire) reasoned(ctx context.Context, err error) error {
 	if err == nil {
 		return nil

@@ -12,7 +12,8 @@ import (
 const (
 	// MaxClients limits the workers in one step, because each has about 100 KiB of histograms.
 	MaxClients = 20_000
-	// MaxRate limits the rate of an open loop. Above it, the load generator itself would be the bottleneck.
+	// MaxRate limits the rate of an open loop. Above this rate, the load generator itself would be the
+	// bottleneck.
 	MaxRate = 5_000_000
 	// drainTime is how long operations that are in flight at the end of a step may take to finish.
 	drainTime = 15 * time.Second
@@ -26,7 +27,8 @@ type Step struct {
 	Clients int
 	// The step runs for Warmup without recording results, and is then measured for Duration.
 	Warmup, Duration time.Duration
-	// Rate is the total number of operations per second for an open loop. 0 selects a closed loop.
+	// Rate is the fixed total number of operations to start per second (open loop). With 0, each client starts an
+	// operation when its previous one finishes (closed loop).
 	Rate float64
 	// Progress, if not nil, counts completed operations, including those in the warm-up.
 	Progress *atomic.Int64
@@ -46,17 +48,17 @@ func (s Step) validate() error {
 
 // Worker is one client. Its methods are never called concurrently.
 type Worker interface {
-	// Do performs one operation. It may use m to time named parts of the operation or to count more than one
-	// unit of work. Errors are counted by reason. Only an error created by Fatal stops the step.
+	// Do performs one operation. It may use the Meter to time named parts of the operation or to count more than
+	// one unit of work. Errors are counted by reason. Only an error created by Fatal stops the step.
 	Do(ctx context.Context, m *Meter) error
 	// Close releases the worker's resources. Its context outlives the step.
 	Close(ctx context.Context)
 }
 
-// Maker creates worker i of a step.
+// Maker creates one client of a load step.
 type Maker func(ctx context.Context, i int) (Worker, error)
 
-// Fatal wraps err so that it stops the step.
+// Fatal wraps an error so that it stops the load step.
 func Fatal(err error) error { return &fatal{err} }
 
 type fatal struct{ error }
@@ -252,8 +254,8 @@ func (s *schedule) next(until time.Time) (time.Time, bool) {
 	return at, at.Before(until)
 }
 
-// left counts the operations that were scheduled before the end but not started, including the current one. It
-// is called once, when the worker stops.
+// left counts the operations that were scheduled before the end but not started, including the current one.
+// left is called once, when the worker stops.
 func (s *schedule) left(until time.Time) int64 {
 	if s.every == 0 {
 		return 0
@@ -265,7 +267,7 @@ func (s *schedule) left(until time.Time) int64 {
 	return n
 }
 
-// waitUntil waits until t. It returns false if the step ends or ctx is done first.
+// waitUntil waits until the given time. It returns false if the step ends or ctx is done first.
 func waitUntil(ctx context.Context, t, until time.Time) bool {
 	d := time.Until(t)
 	if d <= 0 {

@@ -24,8 +24,8 @@ type Machine struct {
 	LoadBefore string `json:"load_before,omitempty"`
 }
 
-// ThisMachine describes the local machine. dir is the servers' data directory. Fields that cannot be determined
-// are left empty.
+// ThisMachine describes the local machine. The argument is the servers' data directory. Fields that cannot be
+// determined are left empty.
 func ThisMachine(dir string) Machine {
 	m := Machine{Cores: runtime.NumCPU(), OS: runtime.GOOS, Arch: runtime.GOARCH, Go: runtime.Version()}
 	m.Kernel, m.FileSystem, m.Memory = system(dir)
@@ -55,7 +55,8 @@ func procField(file, key string) string {
 // pageBytes is roughly the size of the disk write for one small log entry.
 const pageBytes = 4096
 
-// Disk overwrites pages of a file with an fsync after each. That is the minimum cost of a durable response.
+// Disk overwrites pages of a file with an fsync after each. One such write is the minimum cost of a durable
+// response.
 type Disk struct {
 	f    *os.File
 	page []byte
@@ -98,7 +99,7 @@ func (d *Disk) Close() {
 	_ = os.Remove(d.f.Name())
 }
 
-// Repeat calls op repeatedly for the duration d and returns its latencies.
+// Repeat runs an operation repeatedly for the given duration and returns its latencies.
 func Repeat(ctx context.Context, name string, d time.Duration, op func() error) (Row, error) {
 	s := NewSample()
 	for time.Since(s.began) < d && ctx.Err() == nil {

@@ -45,7 +45,7 @@ func (m *Meter) measured(t time.Time) bool { return !t.Before(m.from) && t.Befor
 // Start returns when the current operation started. In an open loop, it returns the scheduled start.
 func (m *Meter) Start() time.Time { return m.start }
 
-// Part records the time from began until now as a named part of the current operation.
+// Part records the time from the given start until now as a named part of the current operation.
 func (m *Meter) Part(name string, began time.Time) {
 	now := time.Now()
 	if !m.measured(now) {
@@ -59,7 +59,7 @@ func (m *Meter) Part(name string, began time.Time) {
 	note(h, now.Sub(began))
 }
 
-// Sent sets the start time of the operation that is about to complete. It is for workers with several requests
+// Sent sets the start time of the operation that is about to complete. Sent is for workers with several requests
 // in flight, and must not be used in an open loop.
 func (m *Meter) Sent(t time.Time) { m.start = t }
 

@@ -25,7 +25,8 @@ type Report struct {
 	Notes []string `json:"notes,omitempty"`
 }
 
-// NewReport starts a report for the current time and machine. dir is the servers' data directory.
+// NewReport starts a report for the current time and machine. The dir argument is the servers' data
+// directory.
 func NewReport(bench, system, version, dir string) *Report {
 	return &Report{Schema: Schema, Bench: bench, System: system, Version: version, Started: time.Now().UTC().Truncate(time.Second),
 		Machine: ThisMachine(dir), Settings: map[string]string{}, Rows: []Row{}}

@@ -9,7 +9,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// system returns the kernel version, the type of the file system that holds dir, and the total memory in bytes.
+// system returns the kernel version, the type of the file system that holds a directory, and the total memory
+// in bytes.
 func system(dir string) (kernel, fileSystem string, memory uint64) {
 	var u unix.Utsname
 	if unix.Uname(&u) == nil {
@@ -31,7 +32,8 @@ func CPU() time.Duration {
 	return time.Duration(u.Utime.Nano() + u.Stime.Nano())
 }
 
-// mountType returns the type of the file system that holds dir, which has the longest matching mount point.
+// mountType returns the type of the file system that holds a directory, by finding the longest matching mount
+// point.
 func mountType(dir string) string {
 	f, err := os.Open("/proc/self/mounts")
 	if err != nil {
@@ -63,12 +65,12 @@ func Pin(cpus []int) error {
 
 // GiveWay gives all threads of this process idle priority (SCHED_IDLE), so that other processes preempt them as
 // soon as they wake up. A high nice value would not be enough, because a thread could still finish its time
-// slice of several milliseconds. Use it for background load whose own speed is not measured.
+// slice of several milliseconds. Use GiveWay for background load whose own speed is not measured.
 func GiveWay() error {
 	return eachThread(func(tid int) error { return unix.SchedSetAttr(tid, &unix.SchedAttr{Policy: unix.SCHED_IDLE}, 0) })
 }
 
-// eachThread calls set for each thread of this process.
+// eachThread runs the callback for each thread of this process.
 func eachThread(set func(tid int) error) error {
 	// A thread created during the first pass may inherit the old setting, so a second pass is needed.
 	for range 2 {

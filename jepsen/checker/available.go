@@ -10,9 +10,10 @@ import (
 	"github.com/seatkeeper/seatkeeper/jepsen/history"
 )
 
-// CheckAvailable is C9. It checks that during and right after each fault, the longest time without a response
-// stays within the limit. It considers only clients that can reach a quorum and have a request pending. If a
-// fault leaves no quorum, the measurement starts when the fault ends. Stale reads do not count as responses.
+// CheckAvailable implements check C9, availability. It checks that during and right after each fault, the longest
+// time without a response stays within the limit. It considers only clients that can reach a quorum and have a
+// request pending. If a fault leaves no quorum, the measurement starts when the fault ends. Stale reads do not count
+// as responses.
 func CheckAvailable(r *Run) Verdict {
 	vb := newVerdictBuilder("C9", "the service stays available")
 	var served []history.Pair
@@ -27,7 +28,7 @@ func CheckAvailable(r *Run) Verdict {
 		w := &r.Faults[i]
 		gap, at, ok := r.longestGap(w, served)
 		if !ok {
-			continue // no client that could be served sent a request; C0 checks for that
+			continue // no client that could be served sent a request; CheckEnough checks for a lack of activity
 		}
 		vb.checked++
 		longest[w.Family] = max(longest[w.Family], gap)
@@ -46,8 +47,8 @@ func CheckAvailable(r *Run) Verdict {
 	return vb.done("longest outage: %s", strings.Join(parts, ", "))
 }
 
-// Gaps returns the longest outage for each fault, in the order of r.Faults. The value is -1 if no client that
-// could be served sent a request.
+// Gaps returns the longest outage for each fault, in the order of the run's faults. The value is -1 if no client
+// that could be served sent a request.
 func Gaps(r *Run) []int64 {
 	var served []history.Pair
 	for _, p := range r.Pairs {
@@ -98,7 +99,8 @@ func (r *Run) longestGap(w *Window, served []history.Pair) (gap, at int64, ok bo
 	return gap, at, ok
 }
 
-// majorityBack returns when the quorum was restored after the last fault that removed it during [from, to].
+// majorityBack returns when the quorum was restored after the last fault that caused a loss of quorum in the given
+// interval.
 func (r *Run) majorityBack(from, to int64) int64 {
 	t := from
 	for i := range r.Faults {
@@ -109,7 +111,8 @@ func (r *Run) majorityBack(from, to int64) int64 {
 	return t
 }
 
-// demand returns the first moment in [from, to] at which a client that can reach a quorum is waiting for a response.
+// demand returns the first moment in the given interval at which a client that can reach a quorum is waiting for a
+// response.
 func (r *Run) demand(from, to int64) (at int64, ok bool) {
 	const longest = int64(60e9) // upper bound on the duration of an operation
 	begin, _ := slices.BinarySearchFunc(r.Pairs, from-longest, func(p history.Pair, t int64) int { return cmp.Compare(p.Invoke.Time, t) })

@@ -7,9 +7,10 @@ import (
 	"github.com/seatkeeper/seatkeeper/jepsen/history"
 )
 
-// CheckBelief is C3. It checks that at any instant of real time, at most one client or share group believes
-// that it holds a seat, and that the seat is licensed. A lease that an operator revoked is ignored from the
-// moment of the operator's request, because only its fencing token protects the seat after that.
+// CheckBelief implements check C3, mutual exclusion. At any instant of real time, at most one client (or
+// group of clients that share seats) may believe that it holds a seat. That seat must be licensed. A lease
+// that an operator revoked is ignored from the moment of the operator's request, because only its fencing
+// token protects the seat after that.
 func CheckBelief(r *Run) Verdict {
 	vb := newVerdictBuilder("C3", "each seat has at most one holder at a time")
 	type seat struct {
@@ -53,7 +54,8 @@ func CheckBelief(r *Run) Verdict {
 	for _, k := range order {
 		list := seats[k]
 		slices.SortStableFunc(list, func(a, b claim) int { return cmp.Compare(a.from, b.from) })
-		// first is the claim that ends last so far. other is the claim that ends last among the other groups.
+		// Among the clients' claims to this seat so far, first is the one that ends last. The variable other is the
+		// claim that ends last among the other groups of clients.
 		var first, other *claim
 		for i := range list {
 			s := &list[i]
@@ -118,7 +120,8 @@ func (r *Run) kills() killed {
 	return k
 }
 
-// of returns the earliest time at which an operator may have revoked a lease that was held since from.
+// of returns the earliest time at which an operator may have revoked a lease that was held since the given
+// time.
 func (k *killed) of(x *history.Lease, from int64) (at int64, ok bool) {
 	at, ok = k.byID[x.ID]
 	for _, op := range k.selectors {

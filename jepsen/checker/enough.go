@@ -8,8 +8,8 @@ import (
 	"github.com/seatkeeper/seatkeeper/jepsen/history"
 )
 
-// CheckEnough is C0. It checks that the run had enough activity for the other verdicts to be meaningful. Its
-// verdict is valid or inconclusive, but never invalid.
+// CheckEnough implements check C0, sufficient activity. It checks that the run had enough activity for the
+// other verdicts to be meaningful. Its verdict is valid or inconclusive, but never invalid.
 func CheckEnough(r *Run) Verdict {
 	vb := newVerdictBuilder("C0", "the run has enough activity")
 	need := func(where, what string, have, want int) {
@@ -62,8 +62,8 @@ func (r *Run) enoughAnswers(need func(where, what string, have, want int)) {
 	}
 }
 
-// enoughFaults checks that each kind of fault took effect, that clients were active during each fault, and
-// that the cluster served requests before the first fault and after the last.
+// enoughFaults checks that each kind of fault took effect and that clients were active during each fault. It
+// also checks that the cluster served requests before the first fault and after the last.
 func (r *Run) enoughFaults(need func(where, what string, have, want int), vb *verdictBuilder) {
 	if len(r.Faults) == 0 {
 		vb.inconclusive("no fault was injected")
@@ -109,7 +109,8 @@ func (r *Run) enoughFaults(need func(where, what string, have, want int), vb *ve
 	need("after the last fault: ", "completed operations", after, r.Require.Healthy)
 }
 
-// tally counts the responses by "f/result", and also by "feature f/result" if they name a feature.
+// tally counts the responses by operation and result, such as "checkout/no_seats". Responses that name a
+// feature are also counted per feature.
 func (r *Run) tally() map[string]int {
 	count := map[string]int{}
 	for _, p := range r.Pairs {

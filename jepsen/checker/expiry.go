@@ -10,12 +10,12 @@ const missed = "missed_heartbeat"
 // rounding is the tolerance for millisecond rounding in responses and for the delay between two clock readings.
 const rounding = int64(3e6)
 
-// CheckExpiry is C10. It checks that no lease is reclaimed early.
+// CheckExpiry implements check C10, lease expiry. It checks that no lease is reclaimed early.
 //
-// In the log, the TTL plus the grace period must have passed since the session's last renewal. This must hold
-// in cluster time, and also in real time, measured from the renewal request to the first response that
-// reflects the expiry. In the responses, no client may be told "missed heartbeat" before the time that an
-// earlier response guaranteed.
+// In the log, the TTL plus the grace period must have passed since the session's last renewal. That period must
+// have passed both in cluster time and in real time. Real time is measured from the renewal request to the
+// first response that reflects the expiry. In the responses, no client may be told "missed heartbeat" before
+// the time that an earlier response guaranteed.
 //
 // If seats are shared, another session of the group may replace a lease during its grace period.
 func CheckExpiry(r *Run) Verdict {
@@ -25,7 +25,7 @@ func CheckExpiry(r *Run) Verdict {
 	return vb.done("%d leases reclaimed in the log, %d reported to clients as lost", inLog, told)
 }
 
-// watched is a lease that C10 tracks.
+// watched is a lease that the expiry check tracks.
 type watched struct {
 	session     string
 	life, grace int64
@@ -64,8 +64,8 @@ func (r *Run) expiryInLog(vb *verdictBuilder) int {
 		}
 	}
 	for _, e := range r.log.Entries {
-		// A lease that was reclaimed to serve a checkout may have ended before the same entry renewed its
-		// session, unless the result of that renewal still lists it.
+		// A log entry can both reclaim a lease for a checkout and renew that lease's session. Unless the renewal's
+		// result still lists the lease, the lease may have ended before the renewal.
 		before, shown := map[string]renewal{}, map[uint64]bool{}
 		clear(joined)
 		renew := func(session string) {

@@ -81,7 +81,7 @@ func DefaultLimits() Limits {
 }
 
 // Require is the minimum activity of a conclusive run. The keys of PerPool and Overall have the form
-// "f/result", as in "checkout/no_seats".
+// "operation/result", as in "checkout/no_seats".
 type Require struct {
 	PerPool  map[string]int `edn:"per-pool,omitempty"`  // in each pool of Test.Pools
 	Overall  map[string]int `edn:"overall,omitempty"`   // in the whole run
@@ -157,8 +157,8 @@ func (f *Facts) healed() int64 {
 	return t
 }
 
-// clockBroken reports whether [from, to] overlaps a fault that suspends the guarantees that depend on clocks.
-// The effect of such a fault can outlast it by one TTL plus grace period.
+// clockBroken reports whether an interval overlaps a clock fault, during which timing guarantees do not apply. The
+// effect of such a fault can outlast it by one TTL plus grace period.
 func (f *Facts) clockBroken(from, to int64) bool {
 	var after int64
 	for i := range f.Pools {
@@ -173,8 +173,8 @@ func (f *Facts) clockBroken(from, to int64) bool {
 	return false
 }
 
-// pool returns the pool of a feature. It returns nil if the feature is unknown, or if it has several versions
-// and version does not select one.
+// pool returns the pool of a feature. It returns nil if the feature is unknown, or if it has several versions and the
+// given version does not select one.
 func (f *Facts) pool(feature, version string) *Pool {
 	var found *Pool
 	for i := range f.Pools {

@@ -12,9 +12,9 @@ type seatKey struct {
 	number           int
 }
 
-// CheckFencing is C4. It checks that each grant of a seat has a higher fencing token than all earlier grants,
-// both in the log and in the responses. It also checks that the mock resource, which sees only tokens, never
-// accepted a token lower than one it had already accepted.
+// CheckFencing implements check C4, on fencing tokens. It checks that each grant of a seat has a higher
+// fencing token than all earlier grants, both in the log and in the responses. It also checks that the mock
+// resource, which sees only tokens, never accepted a token lower than one it had already accepted.
 func CheckFencing(r *Run) Verdict {
 	vb := newVerdictBuilder("C4", "fencing tokens increase")
 	grants := r.tokensInLog(vb)

@@ -51,12 +51,12 @@ func (r *Report) Of(name string) *Verdict {
 	return nil
 }
 
-// plainOnly lists the checkers that understand only checkouts and check-ins, and not reservations, bookings,
-// borrowing or the wait queue.
+// plainOnly lists the checkers that understand only checkouts and check-ins. Those checkers do not support
+// reservations, bookings, borrowing or the wait queue.
 var plainOnly = []string{"C2", "C5", "C10"}
 
-// Judge runs the checkers. C0 comes first in the report but runs last, because it also lists the other
-// checkers that were inconclusive.
+// Judge runs the checkers. The activity check (C0) comes first in the report but runs last, because it also
+// lists the other checkers that were inconclusive.
 func Judge(r *Run, o Options) Report {
 	var rep Report
 	asked := func(name string) bool { return len(o.Only) == 0 || slices.Contains(o.Only, name) }
@@ -85,7 +85,7 @@ func Judge(r *Run, o Options) Report {
 	return rep
 }
 
-// enough runs C0 and inserts its verdict at the start of the report.
+// enough runs the activity check (C0) and inserts its verdict at the start of the report.
 func (rep *Report) enough(r *Run) {
 	v := CheckEnough(r)
 	var unsure []string

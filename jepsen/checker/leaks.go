@@ -16,9 +16,10 @@ type holdInterval struct {
 	certain  bool // a client believes that it holds the seat for the whole interval
 }
 
-// CheckLeaks is C5. It checks that the seats in use are exactly those that clients hold, and that none are in
-// use after all sessions have closed. It starts checking when the faults are over and abandoned leases have
-// had time to expire (the TTL, the grace period, two ticks and an election).
+// CheckLeaks implements check C5, on leaked seats. It checks that the seats in use are exactly those that
+// clients hold, and that none are in use after all sessions have closed. It starts checking when the faults
+// are over and abandoned leases have had time to expire (the TTL, the grace period, two ticks and an
+// election).
 func CheckLeaks(r *Run) Verdict {
 	vb := newVerdictBuilder("C5", "no seat leaks")
 	healed, ok := r.Phases[history.PhaseHealed]
@@ -85,8 +86,8 @@ func usedBy(pair history.Pair, p *Pool) (n int, ok bool) {
 	return n, ok
 }
 
-// heldBounds returns lower and upper bounds for the number of seats that clients hold between asked and
-// answered. A seat that was abandoned less than wait ago may still be in use.
+// heldBounds returns lower and upper bounds for the number of seats that clients hold between a request and
+// its response. A recently abandoned seat may still be in use until the given wait has passed.
 func heldBounds(list []holdInterval, asked, answered, wait int64) (low, high int) {
 	sure, may := map[int]bool{}, map[int]bool{}
 	hidden := 0

@@ -14,15 +14,16 @@ import (
 
 // Limits of the search for a linearization.
 const (
-	// chunk is how many operations of the patched history are searched at a time. The log provides the state
-	// at each chunk boundary, and C1 checks that the boundaries agree with real time.
+	// chunk is how many operations of the history are searched at a time. The log provides the state at each
+	// chunk boundary, and CheckWitness checks that the boundaries agree with real time.
 	chunk = 400
-	// windowOps and windowProcesses limit a window that is searched without the log. Larger windows make the
-	// search too slow.
+	// windowOps and windowProcesses limit a window, a section of the history that is searched without help from
+	// the log. Larger windows make the search too slow.
 	windowOps, windowProcesses = 300, 10
-	// smallWindow is the smallest size that a window is halved to when its search is too hard.
+	// smallWindow is the minimum size of a history window. A window whose search is too hard is halved down to
+	// this size.
 	smallWindow = 16
-	// searchSteps limits the steps of one search.
+	// searchSteps limits the steps of one linearizability search.
 	searchSteps = 60_000
 	// maxPages limits how many visualizations are written.
 	maxPages = 10
@@ -31,10 +32,11 @@ const (
 // forever is the return time of an operation that never got a response.
 const forever = math.MaxInt64 / 2
 
-// CheckLinear is C2. It uses Porcupine to check that the responses for each pool are linearizable, in two
-// ways. The first search covers the whole history, patched with what the log shows about operations without a
-// response and about expired leases. The second is a black-box search that uses only the responses and works
-// on windows of the history. Visualizations of failures are written to dir.
+// CheckLinear implements check C2, linearizability. It uses Porcupine to check that the responses for each
+// pool are linearizable, in two ways. The first search covers the whole history, patched with what the log
+// shows about operations without a response and about expired leases. The second search is a black-box search
+// that uses only the responses and works on windows of the history. Visualizations of failures are written to
+// the given directory.
 func CheckLinear(r *Run, dir string) Verdict {
 	l := &linear{r: r, vb: newVerdictBuilder("C2", "each pool is linearizable"), dir: dir}
 	until := r.firstLicenseChange()
@@ -68,20 +70,20 @@ type linear struct {
 	pages int
 }
 
-// timed is a step with the interval in which it took effect.
+// timed is an operation on a pool, with the interval in which it took effect.
 type timed struct {
 	step
 	call, ret     int64
 	process       int
 	op            int64 // index in the history, or -1 if the step comes only from the log
-	began         int64 // when the request was sent; a window may move call later
-	settled       int64 // when a later response revealed the outcome (windows only)
+	began         int64 // when the request was sent; unlike the call time, never adjusted to fit a window of the history
+	settled       int64 // when a later response revealed the outcome (only in the search without the log)
 	sdk           bool  // sent by the SDK, which releases unreported grants by itself
-	maybeReplayed bool  // the response may repeat the result of an earlier attempt (windows only)
+	maybeReplayed bool  // the response may repeat the result of an earlier attempt (only in the search without the log)
 }
 
 // firstLicenseChange returns when a license first changed while clients were active. Pool sizes are not
-// constant after that, so only C1 checks the rest of the run.
+// constant after a license change, so only CheckWitness checks the rest of the run.
 func (r *Run) firstLicenseChange() int64 {
 	used := false
 	for _, p := range r.Pairs {
@@ -122,7 +124,7 @@ func (l *linear) search(p *Pool, from poolState, ops []timed, name string) Resul
 	return Invalid
 }
 
-// whole searches the patched history one chunk at a time, in log order.
+// whole searches the entire history, completed with facts from the log, one chunk at a time in log order.
 func (l *linear) whole(p *Pool, ops []timed, until int64) int {
 	state := newState(nil)
 	n := 0
@@ -165,8 +167,8 @@ func inTime(ops []timed) bool {
 	return true
 }
 
-// patch builds the steps of each pool from the log. A step takes its time interval from the client operation
-// if there was a response, and otherwise from the time bounds of its log entry.
+// patch builds the list of operations on each pool from the log. An operation with a response takes its time
+// interval from the client's history. Any other operation takes the time bounds of its log entry.
 func (l *linear) patch() map[string][]timed {
 	r := l.r
 	out := map[string][]timed{}
@@ -185,8 +187,8 @@ func (l *linear) patch() map[string][]timed {
 		}
 		here := r.acks[first:next]
 		used := make([]bool, len(here))
-		// For each lease that ends in this entry, count the steps that its feature had before the entry, or
-		// before the restore that removed the lease.
+		// For each lease that ends in this entry, record how many operations its feature already had. The count is
+		// taken before the entry, or before the restore that removed the lease.
 		before := map[uint64]int{}
 		for _, x := range r.log.ended[e.Index] {
 			before[x.ID] = len(out[where[x.ID]])
@@ -227,13 +229,14 @@ func (l *linear) patch() map[string][]timed {
 }
 
 // span returns the interval in which an entry took effect, as far as the responses show. If the responses
-// contradict each other, C1 reports that, and span returns the interval between the two bounds.
+// contradict each other, CheckWitness reports the contradiction, and span returns the interval between the
+// two bounds.
 func (r *Run) span(index uint64) (call, ret int64) {
 	call, ret = r.appliedAfter(index), min(r.appliedBy(index), forever)
 	return min(call, ret), max(call, ret)
 }
 
-// look adds a step for each pool in a status response.
+// look adds a read operation for each pool in a status response.
 func (l *linear) look(out map[string][]timed, a ack) {
 	v, ok := a.pair.Done.Value.(*history.Status)
 	if !ok || v.Stale || v.Result != history.Done {
@@ -245,7 +248,7 @@ func (l *linear) look(out map[string][]timed, a ack) {
 	}
 }
 
-// logged adds the steps for one command in the log.
+// logged adds the pool operations for one command in the log.
 func (r *Run) logged(out map[string][]timed, where map[uint64]string, e *history.Entry, c *history.Command, t timed) {
 	if e.Stale {
 		return
@@ -286,9 +289,9 @@ func (r *Run) logged(out map[string][]timed, where map[uint64]string, e *history
 	}
 }
 
-// reclaimed adds release steps for leases that ended in the entry without an explicit command. Such a lease
-// was reclaimed to serve a checkout or removed by a restore, so its step goes before the entry's other steps
-// for that pool.
+// reclaimed adds release operations for leases that ended in the entry without an explicit command. Such a
+// lease was reclaimed to serve a checkout or removed by a restore, so its release goes before the entry's
+// other operations for that pool.
 func (r *Run) reclaimed(out map[string][]timed, where map[uint64]string, e *history.Entry, before map[uint64]int) {
 	ended := slices.Clone(r.log.ended[e.Index])
 	// Insert at the highest position first, so that no insertion shifts a later one.
@@ -313,7 +316,7 @@ func (r *Run) deniedPool(items []history.Item, reason string) *Pool {
 	return r.pool(items[0].Feature, "")
 }
 
-// byFeature groups ids by feature, in the order in which the features first appear.
+// byFeature groups lease IDs by feature, in the order in which the features first appear.
 func byFeature[T any](list []T, key func(T) (feature string, id uint64), take func(feature string, ids []uint64)) {
 	var order []string
 	ids := map[string][]uint64{}

@@ -9,16 +9,16 @@ import (
 	"github.com/seatkeeper/seatkeeper/jepsen/history"
 )
 
-// CheckOnce is C6. It checks that a request takes effect only once. A linearizability check cannot detect a
-// duplicate grant after a reconnection, because two grants to two different clients form a legal history.
-// This checker therefore counts the requests of each client.
+// CheckOnce implements check C6, deduplication of requests. It checks that a request takes effect only once.
+// A linearizability check cannot detect a duplicate grant after a reconnection, because two grants to two
+// different clients form a legal history. This checker therefore counts the requests of each client.
 //
 // In the log, each combination of session, incarnation and sequence number takes effect once. A session has
 // at most one lease per pool, with the requested count. A logical client, identified by the session's
 // instance ID, gets no more grants than it requested.
 //
-// In the responses, each request gets one lease. It may get a second one only if the first had ended when the
-// restarted client repeated the request.
+// In the responses, each request gets one lease. A request may get a second lease only if the first had ended
+// when the restarted client repeated the request.
 func CheckOnce(r *Run) Verdict {
 	vb := newVerdictBuilder("C6", "each request takes effect once")
 	again := r.onceInResponses(vb)
@@ -116,8 +116,8 @@ func release(list []history.AuditEnded, held map[holder]uint64, where map[uint64
 	}
 }
 
-// perClient checks that no client got more grants than it could have. The limit is one grant for each request
-// that was not definitely refused, plus the legitimate second grants counted in again.
+// perClient checks that no client got more grants than it requested. The limit is one grant for each request
+// that was not definitely refused, plus any legitimate second grants after the first lease had ended.
 func (r *Run) perClient(vb *verdictBuilder, grants map[perClient][]granted, again map[perClient]int) {
 	asked := map[perClient]map[string]bool{}
 	refused := map[perClient]map[string]bool{} // requests with an attempt that was definitely refused
@@ -158,7 +158,7 @@ func (r *Run) perClient(vb *verdictBuilder, grants map[perClient][]granted, agai
 	}
 }
 
-// unreportedLeases describes the leases in list that appear in no checkout response.
+// unreportedLeases describes those of the given leases that appear in no checkout response.
 func (r *Run) unreportedLeases(list []granted) string {
 	told := map[uint64]bool{}
 	for _, p := range r.Pairs {
@@ -177,8 +177,8 @@ func (r *Run) unreportedLeases(list []granted) string {
 	return text
 }
 
-// neverGranted reports whether a result proves that the request got no seats. Fenced does not prove it,
-// because it is also the result when a grant's response was lost and the lease has since ended.
+// neverGranted reports whether a result proves that the request got no seats. The result "fenced" is no such
+// proof, because it also occurs when a grant's response was lost and the lease has since ended.
 func neverGranted(r history.Result) bool { return r.Refused() && r != history.Fenced }
 
 // onceInResponses checks that all responses to one request name the same lease for each feature. The result

@@ -12,12 +12,13 @@ import (
 // expires bookings once per tick, and a failover adds further delay.
 const bookingLate = int64(6e9)
 
-// CheckQueue is R2. It checks that no request delays an older waiter of equal or higher priority, and that no
-// waiter waits while seats are available to it.
+// CheckQueue implements check R2, fairness of the wait queue. It checks that no request delays an older waiter of
+// equal or higher priority, and that no waiter waits while seats are available to it.
 //
-// In the log, after each grant or booking, enough unclaimed seats must remain for all waiters ahead of it. No command
-// may leave a waiter in the queue who could be served without delaying those ahead. In the responses, a request that
-// starts after another client was queued must not be granted while that client is still waiting.
+// In the log, after each grant or booking, enough unclaimed seats must remain for all waiters ahead of the granted
+// request. No command may leave a waiter in the queue who could be served without delaying those ahead. In the
+// responses, a request that starts after another client was queued must not be granted while that client is still
+// waiting.
 //
 // The check ignores waiters that a cap may block, because they claim no seats. It also ignores reserved and
 // booked seats, which the waiters could not get, and requests with several items.
@@ -25,7 +26,7 @@ func CheckQueue(r *Run) Verdict {
 	vb := newVerdictBuilder("R2", "the queue is fair")
 	grants := 0
 	var acc *model.Account
-	// claimed returns how many seats are needed by the waiters that before selects.
+	// claimed returns how many seats are needed by the waiters that the callback selects.
 	claimed := func(feature string, before func(x *model.Place) bool) (n int) {
 		for _, x := range acc.Queue() {
 			if before(x) && !acc.Over(x) && !acc.EverNamed("max", feature, x.User) && !acc.EverNamed("include", feature, x.User) && x.Booking == "" {
@@ -51,7 +52,8 @@ func CheckQueue(r *Run) Verdict {
 			vb.violation("entry %d: %s gets %s, although earlier waiters need %d seats and only %d are free", acc.At.Index, what, feature, n, max(free, 0))
 		}
 	}
-	// ahead selects the queue entries ahead of own. If own is nil, it selects those ahead of a new request by the user.
+	// ahead selects the queue entries that come before a given entry. If no entry is given, it selects those that would
+	// come before a new request by the user.
 	ahead := func(user string, own *model.Place) func(x *model.Place) bool {
 		if own == nil {
 			own = &model.Place{Priority: model.Priority(acc.Policy, user), Ticket: math.MaxUint64}
@@ -108,7 +110,7 @@ type observedWait struct {
 	last            *history.Op
 }
 
-// had adds the leases to shown, and reports whether all of them were already there.
+// had records that the leases have appeared in a response, and reports whether all of them had appeared before.
 func had(shown map[history.Ref]bool, leases []history.Lease) bool {
 	all := len(leases) > 0
 	for _, x := range leases {
@@ -160,7 +162,7 @@ func (r *Run) revocations() (list revocations) {
 	return list
 }
 
-// from reports whether an operator may have revoked a lease of the session between after and before.
+// from reports whether an operator may have revoked a lease of the session in the given interval.
 func (list revocations) from(session string, after, before int64) bool {
 	return slices.ContainsFunc(list, func(x revocation) bool {
 		return (x.session == "" || x.session == session) && x.at >= after && x.at <= before
@@ -209,8 +211,8 @@ func (r *Run) overtaken(acc *model.Account, vb *verdictBuilder) int {
 			delete(first, who)
 		case answer.Result != history.Queued:
 			delete(open, k)
-		// Treat this as the same wait only if the entry cannot have been served in between. A grant could have gone
-		// unnoticed if it expired after one TTL while the client was cut off, or if an operator revoked it.
+		// Two "queued" responses belong to the same wait only if the request cannot have been granted in between. A client
+		// can miss a grant that expired while the client was cut off, or that an operator revoked.
 		case x != nil && p.Done.Time-x.asked < acc.Pools[feature].LifespanNS && !taken.from(p.Invoke.Session, x.asked, p.Done.Time):
 			x.asked, x.last = p.Invoke.Time, p.Done
 		default:

@@ -7,8 +7,9 @@ import (
 	"github.com/seatkeeper/seatkeeper/jepsen/history"
 )
 
-// CheckReplicas is C7. It checks that all nodes have the same chain hash at the same log index. It compares
-// the hashes from running nodes, from their snapshots, and from a fresh replay of their logs (the audit).
+// CheckReplicas implements check C7, agreement between replicas. It checks that all nodes have the same chain
+// hash (a running hash of the applied entries) at the same log index. It compares the hashes from running
+// nodes, from their snapshots, and from a fresh replay of their logs (the audit).
 func CheckReplicas(r *Run) Verdict {
 	vb := newVerdictBuilder("C7", "replicas are equal")
 	type seen struct{ hash, by string }
@@ -67,9 +68,9 @@ func CheckReplicas(r *Run) Verdict {
 	return vb.done("%d hashes of %d nodes compared, %d of them reported by running nodes", compared, len(r.Audits), shown)
 }
 
-// CheckDurable is C8. It checks that every acknowledged write is in the final logs of a quorum, at the index
-// and term given in the response. If a node's log starts after a snapshot, the node counts as having the
-// earlier entries if the snapshot's chain hash matches.
+// CheckDurable implements check C8, durability. It checks that every acknowledged write is in the final logs
+// of a quorum, at the index and term given in the response. Entries that a snapshot has replaced count as
+// present if the snapshot's hash matches the log.
 func CheckDurable(r *Run) Verdict {
 	vb := newVerdictBuilder("C8", "acknowledged writes are durable")
 	majority := len(r.Nodes)/2 + 1

@@ -3,14 +3,14 @@ package checker
 import "math"
 
 // A restore undoes the writes that were acknowledged after the backup was taken. The undone entries stay in
-// the log and their responses stay in the history, so C1, C3, C4, C7, C8, C11 and C12 need no special
-// handling. Leases that a restore removes are listed among the ended leases of its entry. This file has the
-// helpers that the other checkers need.
+// the log and their responses stay in the history, so the checks C1, C3, C4, C7, C8, C11 and C12 need no
+// special handling. Leases that a restore removes are listed among the ended leases of its entry. This file
+// has the helpers that the other checkers need.
 
 // restore describes the log entry at index "at", which restored the state as of index "to".
 type restore struct{ at, to uint64 }
 
-// undone reports whether a restore at or before the index before undid the given entry.
+// undone reports whether a backup restore had undone a log entry by the given log index.
 func (l *Log) undone(entry, before uint64) bool {
 	for _, x := range l.restores {
 		if x.to < entry && entry < x.at && x.at <= before {
@@ -20,7 +20,8 @@ func (l *Log) undone(entry, before uint64) bool {
 	return false
 }
 
-// beforeRestores returns a time such that no operation invoked earlier can have been affected by a restore.
+// beforeRestores returns a cutoff time. Operations that were invoked before the cutoff cannot have been
+// affected by a restore.
 func (r *Run) beforeRestores() int64 {
 	if len(r.log.restores) == 0 {
 		return math.MaxInt64

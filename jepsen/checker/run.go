@@ -15,8 +15,8 @@ type Run struct {
 	Ops     []history.Op
 	Pairs   []history.Pair
 	Beliefs []history.Belief
-	// Audits holds the entries that each node applied. tails also includes the entries that are not known to
-	// be committed.
+	// Audits holds the entries that each node applied. The field tails also includes the entries that are not
+	// known to be committed.
 	Audits []*history.Audit
 	tails  []*history.Audit
 
@@ -101,14 +101,14 @@ func (r *Run) bounds() {
 	}
 }
 
-// appliedBy returns a time by which the entry at index was certainly committed, because a client had received
-// a response that reflects it. It returns MaxInt64 if there is no such response.
+// appliedBy returns a time by which the given log entry was certainly committed, because a client had
+// received a response that reflects it. It returns MaxInt64 if there is no such response.
 func (r *Run) appliedBy(index uint64) int64 {
 	at, _ := slices.BinarySearchFunc(r.acks, index, func(a ack, i uint64) int { return cmp.Compare(a.index, i) })
 	return r.late[at]
 }
 
-// appliedAfter returns a time before which the entry at index had certainly not been proposed.
+// appliedAfter returns a time before which the given log entry had certainly not been proposed.
 func (r *Run) appliedAfter(index uint64) int64 {
 	at, _ := slices.BinarySearchFunc(r.acks, index+1, func(a ack, i uint64) int { return cmp.Compare(a.index, i) })
 	return r.early[at]
@@ -126,8 +126,8 @@ type Log struct {
 	Why   string // why the log is incomplete
 }
 
-// merge combines the audits. If nodes disagree about an entry, it takes the most common version, and C7
-// reports the difference.
+// merge combines the audit logs of all nodes. If nodes disagree about an entry, it takes the most common
+// version, and CheckReplicas reports the difference.
 func merge(audits []*history.Audit) Log {
 	l := Log{at: map[uint64]*history.Entry{}}
 	votes := map[uint64]map[string]int{}
@@ -174,8 +174,8 @@ func merge(audits []*history.Audit) Log {
 	return l
 }
 
-// complete determines which leases ended in each entry. If the node did not report them, it takes them from
-// the model. C1 reports any disagreement between the two.
+// complete determines which leases ended in each entry. If the node did not report those leases, they are
+// taken from the reference model. CheckWitness reports any disagreement between the node and the model.
 func (l *Log) complete() {
 	l.ended = map[uint64][]history.AuditEnded{}
 	house := model.New()
@@ -227,13 +227,14 @@ func sortedAudits(audits []*history.Audit) []*history.Audit {
 	return list
 }
 
-// between reports whether the log has an entry with an index strictly between after and before.
+// between reports whether the log has an entry with an index strictly between the two given ones.
 func (l *Log) between(after, before uint64) bool {
 	at, _ := slices.BinarySearchFunc(l.Entries, after+1, func(e *history.Entry, i uint64) int { return cmp.Compare(e.Index, i) })
 	return at < len(l.Entries) && l.Entries[at].Index < before
 }
 
-// now returns the cluster time after the entry at index. ok is false if the index is outside the log.
+// now returns the cluster time after the given log entry. The second result is false if the index is outside
+// the log.
 func (l *Log) now(index uint64) (ns int64, ok bool) {
 	if e := l.at[index]; e != nil {
 		return e.NowNS, true

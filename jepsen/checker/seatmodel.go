@@ -39,7 +39,7 @@ type step struct {
 	reason         string            // deny
 	// optional is true if it is unknown whether or when the step took effect.
 	optional bool
-	// known holds the leases that were reported to their holders. If it is nil, all were.
+	// known holds the leases that were reported to their holders. If the map is nil, all leases were reported.
 	known map[uint64]bool
 }
 
@@ -87,7 +87,8 @@ func (s poolState) used() (least, most int) {
 	return least, most
 }
 
-// charged returns bounds for the number of seats that one share group uses, and its seat groups.
+// charged returns bounds for the number of seats that one group of sharing clients uses, and that group's
+// sets of leases on the same seats.
 func (s poolState) charged(group string) (least, most int, seatGroups []seatGroup) {
 	largest, unseen := 0, 0
 	for _, t := range s.list {
@@ -111,8 +112,8 @@ func (s poolState) charged(group string) (least, most int, seatGroups []seatGrou
 	return least + max(0, unseen-largest), most, seatGroups
 }
 
-// needs returns an upper bound for the additional seats that a share group needs for a lease of count seats.
-// In the worst case, none of its seat groups has room.
+// needs returns an upper bound for the additional seats that a group of sharing clients needs for a new
+// lease. In the worst case, none of the group's current seats can take another lease.
 func (p *Pool) needs(s poolState, group string, count int) int {
 	_, _, seatGroups := s.charged(group)
 	unseen := 0
@@ -148,7 +149,8 @@ func (s poolState) without(at int) poolState {
 
 func (s poolState) with(t taken) poolState { return newState(append(slices.Clone(s.list), t)) }
 
-// apply executes a step. ok is false if the step's response is impossible in this state.
+// apply executes one operation on the pool. It returns false if the operation's response is impossible in
+// this state.
 func (p *Pool) apply(s poolState, in step) (ok bool, next poolState) {
 	switch in.kind {
 	case stepGrant:
@@ -189,7 +191,7 @@ func (p *Pool) grant(s poolState, in step) (bool, poolState) {
 	}
 	next := fresh.with(taken{in.lease, in.session, in.group, in.count, in.seats, in.token})
 	least, _ := next.used()
-	bad := least > p.Total // C1 checks the limit on sessions per seat, because it knows the heartbeats
+	bad := least > p.Total // CheckWitness checks the limit on sessions per seat, because it knows the heartbeats
 	for _, n := range in.seats {
 		bad = bad || n < 1 || n > p.Total
 		for _, t := range fresh.list {
@@ -224,7 +226,7 @@ func (p *Pool) release(s poolState, in step) (bool, poolState) {
 	return true, next
 }
 
-// force applies the effect of a step even if the step is illegal.
+// force applies the effect of an operation even if the operation is illegal.
 func (p *Pool) force(s poolState, in step) poolState {
 	if ok, next := p.apply(s, in); ok {
 		return next
@@ -240,8 +242,9 @@ func (p *Pool) force(s poolState, in step) poolState {
 	return s
 }
 
-// porcupineModel returns the specification, starting from the given state. After budget steps the model
-// rejects everything, which ends the search, and over returns true.
+// porcupineModel returns the specification, starting from the given state. Once the budget of search steps is
+// used up, the model rejects everything, which ends the search. The returned function reports whether the
+// budget ran out.
 func (p *Pool) porcupineModel(from poolState, budget int) (m porcupine.Model, over func() bool) {
 	left := budget
 	return porcupine.Model{

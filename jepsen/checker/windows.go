@@ -8,12 +8,13 @@ import (
 	"github.com/seatkeeper/seatkeeper/jepsen/history"
 )
 
-// This file is the black-box half of C2. A window is a section of one pool's history, and the pool's state at
-// the start of a window is derived from responses alone. An uncertain event, such as an operation without a
-// response or a possible expiry, may take effect at any later time or never. This way the checker never
-// reports behavior that could have been correct.
+// This file is the black-box half of the linearizability check (C2). A window is a section of one pool's
+// history, and the pool's state at the start of a window is derived from responses alone. An uncertain event,
+// such as an operation without a response or a possible expiry, may take effect at any later time or never.
+// This way the checker never reports behavior that could have been correct.
 
-// maxInWindow limits the uncertain events in one window. More would make the search too slow.
+// maxInWindow limits the uncertain events in one window of the history. More events would make the search too
+// slow.
 const maxInWindow = 24
 
 // view is the state of a pool over time, as derived from responses.
@@ -27,8 +28,8 @@ type view struct {
 	// earliestExpiry is the earliest time at which each lease may expire, according to the responses. A
 	// replayed response guarantees less than the full TTL and grace period.
 	earliestExpiry map[uint64]int64
-	// unanswered holds the requests for which some attempt got no response. A later refusal may be a replay
-	// of that attempt's result, which may have been correct much earlier, and it is not marked as a replay.
+	// unanswered holds the requests for which some attempt got no response. A later refusal of such a request
+	// may be an unmarked replay of the lost result. That result may have been correct much earlier.
 	unanswered map[numbered]bool
 	// broken reports whether a clock fault affects an interval. If it does, no timing guarantee applies.
 	broken func(from, to int64) bool
@@ -38,7 +39,7 @@ type view struct {
 	held     []taken
 	ended    map[uint64]bool
 	open     []timed // operations that started before the window and may still be in progress
-	entered  int     // how many of ops have been added to open
+	entered  int     // how many operations have been added to the in-progress list
 }
 
 // windowCount counts the windows of a pool that were searched, and those that were skipped because they had
@@ -84,8 +85,8 @@ func (l *linear) windows(p *Pool, until int64) (n windowCount) {
 	return n
 }
 
-// expiryBound returns the earliest expiry of a lease that was requested at from and guaranteed for the
-// promised duration.
+// expiryBound returns the earliest time at which a lease may expire, given when it was requested and how long
+// it was guaranteed.
 func (v *view) expiryBound(from, promised int64) int64 {
 	if v.broken(from, from+promised) {
 		return from
@@ -276,7 +277,8 @@ func earlierTry(x *history.Kill, named []uint64) (steps []step) {
 	return steps
 }
 
-// window returns the state before ops[at:at+size], and all operations that may take effect in that window.
+// window returns the state at the start of a window of the history, and all operations that may take effect
+// in that window.
 func (v *view) window(at, size int) (poolState, []timed) {
 	start, end := v.ops[at].call, int64(forever)
 	if at+size < len(v.ops) {
@@ -360,7 +362,7 @@ const (
 	ownLease = "own"
 )
 
-// carry advances the state to the window that starts with ops[at] at the time start.
+// carry advances the pool's state to the start of the next window of the history.
 func (v *view) carry(at int, start int64) {
 	for ; v.next < len(v.byReturn) && v.ops[v.byReturn[v.next]].ret < start; v.next++ {
 		o := v.ops[v.byReturn[v.next]]
@@ -383,7 +385,7 @@ func (v *view) carry(at int, start int64) {
 }
 
 // mayStillEnd reports whether a check-in without a response may have released a lease that still counts as
-// held. A later response to the same session does not settle this unless it lists the lease.
+// held. A later response to the same session resolves the doubt only if it lists the lease.
 func (v *view) mayStillEnd(o timed) bool {
 	return o.kind == stepRelease && o.reason == ownLease && slices.ContainsFunc(v.held, func(x taken) bool { return x.session == o.session })
 }
@@ -410,7 +412,7 @@ func (v *view) carryGrant(o timed) {
 }
 
 // settle records, for each operation without a response, when a later response to the same session reveals
-// its outcome. This works because a session runs its operations in sequence.
+// its outcome. A later response is enough, because a session runs its operations in sequence.
 func (v *view) settle() {
 	first := map[string]int64{} // earliest later response by session
 	for i := len(v.ops) - 1; i >= 0; i-- {

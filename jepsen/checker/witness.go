@@ -9,9 +9,10 @@ import (
 	"github.com/seatkeeper/seatkeeper/jepsen/model"
 )
 
-// CheckWitness is C1. It treats the log as a witness for the order of all completed operations, and checks
-// three things. The log order must agree with real time. Each response must match the result in the log. An
-// independent model that replays the log must compute the same results.
+// CheckWitness implements check C1, which compares the responses with the Raft log. It treats the log as a
+// witness for the order of all completed operations, and checks three things. The log order must agree with real
+// time. Each response must match the result in the log. An independent model that replays the log must compute
+// the same results.
 func CheckWitness(r *Run) Verdict {
 	vb := newVerdictBuilder("C1", "responses match the log and the model")
 	r.realTimeOrder(vb)
@@ -22,7 +23,7 @@ func CheckWitness(r *Run) Verdict {
 		}
 		e := r.log.at[a.index]
 		if e == nil || a.pair.Done.Term != 0 && e.Term != a.pair.Done.Term {
-			continue // C8 reports the missing entry
+			continue // CheckDurable reports the missing entry
 		}
 		vb.checked++
 		matched++
@@ -34,7 +35,7 @@ func CheckWitness(r *Run) Verdict {
 		vb.inconclusive("the log cannot be replayed: %s", r.log.Why)
 		return vb.done("%d responses compared with the log", matched)
 	}
-	if r.Ruled { // R1 to R5 replay this kind of log with model.Account
+	if r.Ruled { // the checks R1 to R5 replay this kind of log with model.Account
 		return vb.done("%d responses compared with the log", matched)
 	}
 	entries, reads := r.replay(vb)

@@ -179,7 +179,7 @@ func (d *Disk) Settle() { d.journal.settle(func(*record) bool { return true }) }
 // Pending returns how many changes have not been synced.
 func (d *Disk) Pending() int { return d.journal.Pending() }
 
-// SetFaults replaces the disk's faults immediately. Blocked operations resume unless f.Hang is set.
+// SetFaults replaces the disk's faults immediately. Blocked operations resume unless the new faults include Hang.
 func (d *Disk) SetFaults(f Faults) { d.gate.set(f) }
 
 // Counts returns the operation counters.

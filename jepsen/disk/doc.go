@@ -5,8 +5,8 @@
 // A journal record is one change: a write, a truncation, or a change to a directory entry. An fsync of a file
 // makes only its contents durable. An fsync of a directory makes only its entries durable.
 //
-// Synced changes survive a power failure, and all others may be lost. This is all that POSIX guarantees. ext4
-// guarantees more, so a program that is correct on this disk is also correct on ext4.
+// Synced changes survive a power failure, and all others may be lost. POSIX guarantees only that synced
+// changes survive. ext4 guarantees more, so a program that is correct on this disk is also correct on ext4.
 //
 // The disk can also be slow, hang, return errors, be full, or ignore fsync. It counts the operations that
 // each fault affects.

@@ -31,7 +31,7 @@ type Counts struct {
 // Touched returns how many operations a fault affected.
 func (c Counts) Touched() uint64 { return c.Delayed + c.Hung + c.Lied + c.Failed + c.NoRoom }
 
-// Minus returns the increase since the earlier reading o.
+// Minus returns the increase since an earlier reading.
 func (c Counts) Minus(o Counts) Counts {
 	return Counts{c.Writes - o.Writes, c.Syncs - o.Syncs, c.Delayed - o.Delayed, c.Hung - o.Hung, c.Lied - o.Lied,
 		c.Failed - o.Failed, c.NoRoom - o.NoRoom}
@@ -86,7 +86,8 @@ func (g *gate) write() syscall.Errno {
 	return 0
 }
 
-// sync applies the faults to an fsync. If lie is true, the fsync must do nothing.
+// sync applies the faults to an fsync. The first result is true if the fsync must report success without
+// doing anything.
 func (g *gate) sync() (lie bool, errno syscall.Errno) {
 	g.syncs.Add(1)
 	f := g.wait()

@@ -23,7 +23,7 @@ func (n *node) WrapChild(_ context.Context, ops fs.InodeEmbedder) fs.InodeEmbedd
 
 func (n *node) path() string { return filepath.Join(n.RootData.Path, n.Path(n.Root())) }
 
-// changeName applies the write faults, opens the directory, and calls do to change its entries.
+// changeName applies the write faults, opens the directory, and runs the callback to change its entries.
 func (n *node) changeName(do func(*dir) syscall.Errno) syscall.Errno {
 	if errno := n.d.gate.write(); errno != 0 {
 		return errno

@@ -32,8 +32,8 @@ const (
 // Loss describes what a power failure discarded.
 type Loss struct {
 	Mode Mode
-	// Pending is the number of unsynced changes. Records is how many of them were rolled back, and Bytes is
-	// the amount of file data in those.
+	// Pending is the number of unsynced changes. Records is how many of them were rolled back, and Bytes is the
+	// amount of file data in the rolled-back changes.
 	Pending, Records int
 	Bytes            int64
 	// Torn is how many bytes of a partial write survived.
@@ -44,7 +44,7 @@ type Loss struct {
 type record struct {
 	undo func(keep int64) error
 	// For a write or truncation, file is the inode whose fsync makes the change durable. For a change to
-	// directory entries, an fsync of any inode in dirs makes it durable.
+	// directory entries, an fsync of any of the affected directories makes it durable.
 	file uint64
 	dirs []uint64
 	// removedDir is the inode of the directory that the change removed, or 0.
@@ -72,7 +72,8 @@ type pinnedFile struct {
 	refs int
 }
 
-// keep pins f and returns a separate descriptor for it, which unpin releases. The caller holds mu.
+// keep holds a file open for the undo log, and returns a separate descriptor that unpin releases. The caller
+// holds mu.
 func (j *journal) keep(f *os.File, ino uint64) (*os.File, error) {
 	k := j.pinned[ino]
 	if k == nil {
@@ -177,7 +178,8 @@ func (j *journal) truncate(f *os.File, ino uint64, length int64) error {
 	return err
 }
 
-// readOld returns up to n existing bytes at off, and the size of the file. f must be readable.
+// readOld returns the existing bytes in a range of a file, and the file's size. The file must be open for
+// reading.
 func readOld(f *os.File, off int64, n int) (old []byte, size int64, err error) {
 	info, err := f.Stat()
 	if err != nil {
@@ -212,7 +214,7 @@ func openDir(path string) (*dir, error) {
 
 func (d *dir) fd() int { return int(d.f.Fd()) }
 
-// made journals the creation of a directory entry. It takes ownership of d.
+// made journals the creation of a directory entry. It takes ownership of the open directory.
 func (j *journal) made(d *dir, name string) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -228,7 +230,7 @@ func (j *journal) bin() string {
 	return strconv.FormatUint(j.nextBin, 10)
 }
 
-// remove removes a directory entry. It takes ownership of d, even if it fails.
+// remove removes a directory entry. It takes ownership of the open directory, even if it fails.
 func (j *journal) remove(d *dir, name string) error {
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -355,8 +357,8 @@ func (j *journal) fail(mode Mode, rng *rand.Rand) (Loss, error) {
 	return loss, errors.Join(errs...)
 }
 
-// firstMultiSector returns the index of the first record at or after i that wrote more than one sector, or i
-// if there is none.
+// firstMultiSector finds the next change that wrote more than one sector, starting at the given index. It
+// returns the starting index if there is no such change.
 func (j *journal) firstMultiSector(i int) int {
 	for k := i; k < len(j.records); k++ {
 		if j.records[k].bytes > sector {

@@ -18,7 +18,7 @@ package history
 type Entry struct {
 	Index uint64 `edn:"index"`
 	Term  uint64 `edn:"term"`
-	// Epoch is the leader epoch in which the entry was proposed. It is 0 in a Lead entry.
+	// Epoch is the leader epoch in which the entry was proposed. Epoch is 0 in the entry that starts a leader's epoch.
 	Epoch uint64 `edn:"epoch,omitempty"`
 	// StampNS is the cluster time that the proposer put into the entry. NowNS is the cluster time after the
 	// entry was applied.
@@ -30,9 +30,9 @@ type Entry struct {
 	CalendarMS int64 `edn:"calendar-ms,omitempty"`
 	// Stale is true if the entry came from a deposed leader and therefore changed nothing.
 	Stale bool `edn:"stale,omitempty"`
-	// Hash is the chain hash after the entry, in hexadecimal.
+	// Hash is the running hash of all entries up to this one, in hexadecimal.
 	Hash string `edn:"hash"`
-	// Told is the hash that the node reported when it first applied this entry. It is set only if it differs from Hash.
+	// Told is the hash that the node reported when it first applied this entry. Told is set only if it differs from Hash.
 	Told     string    `edn:"told,omitempty"`
 	Lead     *Lead     `edn:"lead,omitempty"`
 	Commands []Command `edn:"commands,omitempty"`
@@ -153,8 +153,8 @@ type Renewal struct {
 	News        bool   `edn:"news,omitempty"`         // the session lost a lease and has not been notified yet
 }
 
-// AuditRestore identifies the backup that was restored. It holds the state after the entry at Index, whose
-// chain hash is Hash.
+// AuditRestore identifies the backup that was restored. The backup holds the state after the entry at Index, whose chain
+// hash is Hash.
 type AuditRestore struct {
 	Sum       string `edn:"sum"`
 	Index     uint64 `edn:"index,omitempty"`

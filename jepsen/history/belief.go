@@ -10,8 +10,8 @@ type Belief struct {
 	Client  string // Op.Client
 	Session string
 	Lease   Lease // from the latest response that confirmed it
-	// From is when the first response that confirmed the lease arrived. To is when the client was about to
-	// release the lease, learned that it was lost, or reached its deadline, whichever came first.
+	// From is when the first response that confirmed the lease arrived. To is when the client stopped relying on
+	// the lease, because of a release, a reported loss or the lease's deadline.
 	From, To int64
 	// Op is the history index of the first Believe record. Cause is why the belief ended, and is empty if the
 	// client reached its deadline.
@@ -24,8 +24,8 @@ type believer struct {
 	id              uint64
 }
 
-// Beliefs builds the belief intervals from the observer's records, sorted by From. A belief lasts until its
-// deadline unless a Lost record ends it earlier.
+// Beliefs builds the intervals in which clients believed they held leases, sorted by start time. A belief
+// lasts until its deadline unless a Lost record ends it earlier.
 func Beliefs(ops []Op) []Belief {
 	var out []Belief
 	open := map[believer]int{}

@@ -146,7 +146,7 @@ func appendMap(b []byte, v reflect.Value) []byte {
 	return append(b, '}')
 }
 
-// isKeyword reports whether s can be written as an EDN keyword and parsed again.
+// isKeyword reports whether a string can be written as an EDN keyword and parsed again.
 func isKeyword(s string) bool {
 	if s == "" || s[0] >= '0' && s[0] <= '9' {
 		return false

@@ -225,7 +225,7 @@ func (p *parser) atom() (any, error) {
 	return nil, p.errorf("%.40q is not a valid value", w)
 }
 
-// fill sets v from a parsed EDN or JSON value.
+// fill sets a Go value from a parsed EDN or JSON value.
 func fill(v reflect.Value, x any) error {
 	if x == nil {
 		v.SetZero()
@@ -359,7 +359,7 @@ func fillStruct(v reflect.Value, x any) error {
 		return mismatch(v, x)
 	}
 	op := v.Type() == reflect.TypeFor[Op]()
-	if op { // the type of Value depends on F
+	if op { // the type of the value depends on the kind of operation
 		if f, ok := get("f"); ok {
 			if err := fill(v.FieldByName("F"), f); err != nil {
 				return err

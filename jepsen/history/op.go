@@ -12,8 +12,8 @@ const (
 	Observer Process = -2
 )
 
-// NextProcess returns the process number that the client of p uses after an :info. As in Jepsen, p modulo the
-// number of clients (concurrency) identifies the client.
+// NextProcess returns the process number that a client uses after an operation with an unknown outcome
+// (:info). As in Jepsen, the process number modulo the number of clients identifies the client.
 func NextProcess(p Process, concurrency int) Process { return p + Process(concurrency) }
 
 // Type distinguishes an invocation from the three kinds of completion.
@@ -71,12 +71,12 @@ type Op struct {
 	Process Process `edn:"process"`
 	Type    Type    `edn:"type"`
 	F       F       `edn:"f"`
-	// Value has the type that belongs to F, or is nil.
+	// Value has the type that belongs to the kind of operation, or is nil.
 	Value any `edn:"value"`
 	// Error explains why the operation is a :fail or an :info.
 	Error string `edn:"error,omitempty"`
 
-	// Client names the logical client (a worker), and does not change when the process number does. It is
+	// Client names the logical client (a worker), and does not change when the process number does. The name is
 	// also sent as the session's instance_id, so that it appears in the log.
 	Client string `edn:"client,omitempty"`
 	// Node is the node that responded if that is known, and otherwise the node that the request was sent to.
@@ -88,8 +88,8 @@ type Op struct {
 	Session     string `edn:"session,omitempty"`
 	Incarnation uint64 `edn:"incarnation,omitempty"`
 	Seq         uint64 `edn:"seq,omitempty"`
-	// RaftIndex and Term identify the log entry that applied the request or, for a read, the last entry that
-	// it reflects. They are 0 if there was no response.
+	// RaftIndex and Term identify the log entry that applied the request or, for a read, the last entry that it
+	// reflects. Both fields are 0 if there was no response.
 	RaftIndex uint64 `edn:"raft-index,omitempty"`
 	Term      uint64 `edn:"term,omitempty"`
 	// Transport is how the request was sent: sdk, grpc or http.

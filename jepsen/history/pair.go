@@ -17,9 +17,9 @@ func (p Pair) Failed() bool { return p.Done != nil && p.Done.Type == Fail }
 // Unknown reports whether the outcome is unknown. Such an operation may have taken effect, or may still do so.
 func (p Pair) Unknown() bool { return p.Done == nil || p.Done.Type == Info }
 
-// Pairs matches each client invocation with its completion, in invocation order. It returns an error if a
-// process has two operations in progress, completes an operation that it did not invoke, or continues after
-// an :info, or if times or indexes decrease.
+// Pairs matches each client invocation with its completion, in invocation order. It returns an error if times
+// or indexes decrease. It is also an error for a process to overlap two operations, complete one that it did
+// not invoke, or continue after an unknown outcome.
 func Pairs(ops []Op) ([]Pair, error) {
 	var pairs []Pair
 	open := map[Process]int{} // index in pairs, plus one

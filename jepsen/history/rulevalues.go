@@ -1,13 +1,13 @@
 package history
 
-// Leave removes all queue entries of a session, and releases any seats that the queue granted to it and that
-// it has not collected yet.
+// Leave removes all queue entries of a session. It also releases any seats that were granted from the queue
+// but not collected yet.
 type Leave struct {
 	Result   Result  `edn:"result,omitempty"`
 	Released []Ended `edn:"released,omitempty"`
 }
 
-// Book books seats for the job ID for ForMS milliseconds (FBook), or cancels the booking (FCancel).
+// Book books seats for a job for a limited time (FBook), or cancels the booking (FCancel).
 type Book struct {
 	ID    string `edn:"id"`
 	Items []Item `edn:"items,omitempty"`

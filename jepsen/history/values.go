@@ -168,7 +168,7 @@ type Status struct {
 	Leases        int         `edn:"leases,omitempty"`
 }
 
-// Leases lists the live leases, only those of Feature if it is set. Complete is true if the listing fit on one page.
+// Leases lists the live leases, optionally for one feature only. Complete is true if the listing fit on one page.
 type Leases struct {
 	Feature string `edn:"feature,omitempty"`
 	Stale   bool   `edn:"stale,omitempty"`
@@ -187,9 +187,9 @@ type Verify struct {
 	Valid  bool   `edn:"valid"`
 }
 
-// Write is a write to the mock resource, which must accept it only if its fencing token is at least as high
-// as every token seen before. Order is the position of the write, counted from 1, in the order in which the
-// resource processed writes.
+// Write is a write to the mock resource. The resource must accept a write only if its fencing token is at least as
+// high as every token seen before. Order is the write's position, counted from 1, among all writes that the resource
+// processed.
 type Write struct {
 	Resource string `edn:"resource"`
 	ID       uint64 `edn:"id,omitempty"`
@@ -217,19 +217,19 @@ type Transfer struct {
 	Result Result `edn:"result,omitempty"`
 }
 
-// Believe records that a client believes it holds a lease from At to Until. A later Believe can extend the
-// interval, and a Lost can end it early. At is when the response arrived. Until is the deadline that the
-// client computed, including the grace period. Both are on the harness's clock. Each response that confirms
-// the lease adds a Believe.
+// Believe records that a client believes it holds a lease from At to Until. A later Believe can extend the interval,
+// and a Lost can end it early. At is when the response arrived. Until is the deadline that the client computed,
+// including the grace period. At and Until are on the harness's clock. Each response that confirms the lease adds a
+// Believe.
 type Believe struct {
 	Lease Lease `edn:"lease"`
 	At    int64 `edn:"at"`
 	Until int64 `edn:"until"`
 }
 
-// Lost records that a client stopped believing in a lease at At, before its deadline. Read the clock for At
-// before sending a release, because a later time would make the belief look longer than it was. Cause is one
-// of the constants below or the service's release reason.
+// Lost records that a client stopped believing that it holds a lease at the time At, before the lease's deadline.
+// Read the clock for At before sending a release, because a later time would make the belief look longer than it
+// was. Cause is one of the constants below or the service's release reason.
 type Lost struct {
 	ID    uint64 `edn:"id"`
 	Token uint64 `edn:"token,omitempty"`
@@ -237,14 +237,14 @@ type Lost struct {
 	Cause string `edn:"cause,omitempty"`
 }
 
-// Causes of a Lost that are not release reasons of the service.
+// Causes of a lost lease that are not release reasons of the service.
 const (
 	CauseReleased = "released" // the client is about to release the lease
 	CauseCrashed  = "crashed"  // the client was killed
 )
 
-// Fault is one injected fault. It is recorded twice: by FStart with Bit false, and by FStop with the observed
-// effect. Fault IDs are unique within a run.
+// Fault is one injected fault. A fault is recorded once when it starts, and again with the observed effect when it
+// stops. Fault IDs are unique within a run.
 type Fault struct {
 	ID string `edn:"id"`
 	// Family is the kind of fault, such as partition-halves, kill or power-all.

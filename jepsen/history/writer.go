@@ -17,7 +17,8 @@ type Writer struct {
 	err   error
 }
 
-// NewWriter returns a Writer that writes to w. clock must be monotonic and return the time since the start of the run.
+// NewWriter returns a Writer for a history file. The clock function must be monotonic and return the time since the
+// start of the run.
 func NewWriter(w io.Writer, clock func() time.Duration) *Writer {
 	return &Writer{w: bufio.NewWriterSize(w, 1<<16), clock: clock}
 }

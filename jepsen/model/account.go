@@ -35,8 +35,8 @@ type Hooks struct {
 	// Entry is called before each entry, and Ask before each command takes effect.
 	Entry func(e *history.Entry)
 	Ask   func(c *history.Command)
-	// Granted is called after a lease has been added, and Booked after a booking has been added. The argument
-	// before is the pool's Promised count without the addition.
+	// Granted is called after a lease has been added, and Booked after a booking has been added. The last
+	// argument is the number of seats that were in use, booked or reserved before the addition.
 	Granted func(p *Lease, c *history.Command, before int)
 	Booked  func(x *Booking, feature string, before int)
 	// Ended is called just before a lease is removed.
@@ -64,7 +64,7 @@ type Lease struct {
 	Kind          int
 	End           int64 // expiry in cluster time, unless Kind is Ordinary
 	job           *Booking
-	Booked        int    // how many of the seats come from job
+	Booked        int    // how many of the seats come from a booking
 	Place         *Place // the queue entry that the lease was granted to, if any
 }
 
@@ -250,7 +250,7 @@ func (acc *Account) event(c *history.Command, x *history.AuditEvent) {
 			acc.on.Queued(p)
 		}
 	case history.EventDequeued:
-		// A booking that is granted from the queue expires when its queue entry would have.
+		// A booking that is granted from the queue expires when its queue entry would have expired.
 		if p := acc.places[x.Ticket]; p != nil && p.Books != "" && x.Reason == "" && (acc.Bookings[p.Books] == nil || acc.Bookings[p.Books].Place != p) {
 			acc.addBooking(&Booking{ID: p.Books, User: p.User, Until: p.Until, Place: p}, p.Items)
 		}
@@ -360,8 +360,8 @@ func (acc *Account) Charged(feature string) (n int) {
 	return n
 }
 
-// Kept returns how many seats of a feature are booked but not leased. A booking stops counting late
-// nanoseconds after its deadline, even if the log has not expired it yet.
+// Kept returns how many seats of a feature are booked but not leased. A booking stops counting once it is
+// past its deadline by the given margin, even if the log has not expired it yet.
 func (acc *Account) Kept(feature string, late int64) (n int) {
 	for _, x := range acc.Bookings {
 		if x.Until+late > acc.Now {

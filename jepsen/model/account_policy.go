@@ -92,8 +92,8 @@ func (acc *Account) Held(r *history.PolicyRule, feature string) (n int) {
 	return n
 }
 
-// Unfilled returns how many reserved seats their owners have neither checked out nor booked. Each held seat
-// fills at most one reserved seat, and they are matched so that as many as possible are filled.
+// Unfilled returns how many reserved seats their owners have neither checked out nor booked. Each held seat fills at
+// most one reserved seat. The matching fills as many reserved seats as possible.
 func (acc *Account) Unfilled(feature string) int {
 	list := Rules(acc.Policy, "reserve", feature)
 	if len(list) == 0 {

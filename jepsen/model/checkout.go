@@ -260,7 +260,7 @@ func (h *House) granted(c *history.Command, s *session, tenant string, placement
 	s.remember(c.Seq, done)
 }
 
-// guess finds the pool and seat group of a grant that the model did not predict.
+// guess finds the pool and the shared seats of a grant that the model did not predict.
 func (h *House) guess(it history.Item, tenant string, s *session, x *history.AuditLease) placement {
 	w := placement{item: it, held: h.leases[x.ID]}
 	for _, p := range h.pools {
@@ -318,8 +318,8 @@ func (h *House) seat(s *session, w *placement, x *history.AuditLease) *lease {
 	return t
 }
 
-// token checks that a new fencing token is higher than all earlier tokens of its seats. It must also be no
-// higher than those tokens and the log index require.
+// token checks that a new fencing token is higher than all earlier tokens of its seats. The new token must also
+// be no higher than necessary, given the earlier tokens and the log index.
 func (h *House) token(p *pool, x *history.AuditLease) {
 	low := max(h.at, h.minToken+1)
 	for _, n := range x.Seats {

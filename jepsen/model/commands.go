@@ -67,8 +67,9 @@ func (h *House) renew(c *history.Command) {
 	h.checkLost(c, s)
 }
 
-// renewMany validates a batched heartbeat, one session at a time. Its result does not list lost leases. It
-// only flags sessions that may have lost one, which includes all sessions during the fence after a restore.
+// renewMany validates a batched heartbeat, one session at a time. Its result does not list lost leases. The
+// result only flags sessions that may have lost a lease. While checkouts are blocked after a restore, all
+// sessions are flagged.
 func (h *House) renewMany(c *history.Command) {
 	if !h.expectReason(c, "") {
 		return
@@ -97,8 +98,8 @@ func (h *House) renewMany(c *history.Command) {
 	}
 }
 
-// checkLost validates the lost leases in a heartbeat response. They must be exactly those that were not
-// reported before, and those that the client claims to hold but does not.
+// checkLost validates the lost leases in a heartbeat response. The response must list exactly the losses not
+// reported before, plus the leases that the client wrongly claims to hold.
 func (h *House) checkLost(c *history.Command, s *session) {
 	believed := func(id uint64) bool {
 		return slices.ContainsFunc(c.Refs, func(r history.Ref) bool { return r.ID == id })

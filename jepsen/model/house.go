@@ -29,7 +29,8 @@ const (
 	// standardLife and standardGrace are the default TTL and grace period. A session is remembered for at
 	// least their sum.
 	standardLife, standardGrace = 120 * second, 120 * second
-	// maxWallLeadMS is how far a wall clock may run ahead of cluster time and still advance the license calendar.
+	// maxWallLeadMS is how far a wall clock may run ahead of cluster time and still advance the date used for
+	// license validity.
 	maxWallLeadMS = 5 * 60 * 1000
 	// restoreTokenGap is how much a restore increases the fencing tokens.
 	restoreTokenGap = 1 << 32
@@ -52,8 +53,8 @@ type House struct {
 	leases   map[uint64]*lease
 	seenIDs  map[uint64]bool
 
-	closedUntil  int64               // end of the fence after a restore; no checkouts before it
-	fences       map[featureOf]int64 // end of the fence for each feature
+	closedUntil  int64               // no checkouts are allowed before this time, because of a restore
+	fences       map[featureOf]int64 // for each feature, when checkouts are allowed again after a restore
 	minToken     uint64              // every new fencing token is higher than this
 	topToken     uint64
 	tokensRaised bool // fencing tokens may be higher than the log index
@@ -143,7 +144,7 @@ func (h *House) applyEntry(e *history.Entry) {
 	}
 }
 
-// clock validates and adopts the cluster time and the license calendar after the entry.
+// clock validates and adopts the cluster time and the date used for license validity after the entry.
 func (h *House) clock(e *history.Entry, want int64) {
 	switch {
 	case e.NowNS < h.Now:

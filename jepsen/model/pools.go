@@ -59,10 +59,10 @@ func (p *pool) shareKey(s *session) string {
 	return strings.Join(parts, "\x00")
 }
 
-// join chooses the seat group for a new lease with a share key. It prefers the group with the most seats that
-// has room for another member. Otherwise the new lease replaces the member that is furthest past its
-// deadline. If there is none, join returns no group, and crowded reports whether the key has reached the
-// license's session limit.
+// join chooses the existing seats that a new lease will share. It prefers the group of leases that has the
+// most seats and room for another member. If no group has room, the new lease replaces the member that is
+// furthest past its deadline. If no member is overdue either, join returns no group and reports whether the
+// license's session limit has been reached.
 func (p *pool) join(key string, now int64) (at *seatGroup, replaces *lease, crowded bool) {
 	all := 0
 	var silent *lease
@@ -177,9 +177,9 @@ func (h *House) install(c *history.Command) {
 	h.retirePools()
 }
 
-// retirePools marks the pools that have neither a license nor a lease. The server deletes
-// them whenever a license is installed or removed. The model keeps them, so that it can
-// check that fencing tokens still increase if the license is installed again.
+// retirePools marks the pools that have neither a license nor a lease. The server deletes such pools whenever
+// a license is installed or removed. The model keeps the pools, so that it can check that fencing tokens
+// still increase if the license is installed again.
 func (h *House) retirePools() {
 	for _, p := range h.pools {
 		p.retired = !p.known() && len(p.occupied) == 0
@@ -189,8 +189,8 @@ func (h *House) retirePools() {
 // featureOf names a feature of a tenant.
 type featureOf struct{ tenant, feature string }
 
-// fenceFor refuses all checkouts for at least the minimum time. It also refuses checkouts of each feature for
-// the longest TTL plus grace period that the feature has in any of the states. Retired pools are ignored.
+// fenceFor refuses all checkouts for at least the minimum time. Each feature is also blocked for its longest
+// TTL plus grace period in any of the given states. Retired pools are ignored.
 func (h *House) fenceFor(minimum int64, states ...*House) {
 	fences := map[featureOf]int64{}
 	for _, state := range states {
@@ -207,7 +207,7 @@ func (h *House) fenceFor(minimum int64, states ...*House) {
 	h.closedUntil, h.fences = h.Now+minimum, fences
 }
 
-// fencedUntil returns when the last fence of a tenant ends.
+// fencedUntil returns when all of a tenant's checkouts are allowed again after a restore.
 func (h *House) fencedUntil(tenant string) int64 {
 	end := h.closedUntil
 	for k, until := range h.fences {
@@ -256,7 +256,7 @@ func (h *House) remove(c *history.Command) {
 	}
 }
 
-// fence applies the command that starts the fence after a restore.
+// fence applies the command that temporarily blocks checkouts after a restore.
 func (h *House) fence(c *history.Command) {
 	h.expectReason(c, "")
 	h.fenceFor(standardLife+standardGrace, h)

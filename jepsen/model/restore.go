@@ -10,7 +10,8 @@ import (
 // restored is the release reason of a lease that a restore removed.
 const restored = "removed_by_admin"
 
-// recoveryFence is the minimum fence that the harness chooses when it recovers a cluster: one second.
+// recoveryFence is the minimum time, one second, for which the harness blocks checkouts when it recovers a
+// cluster.
 const recoveryFence = 1e9
 
 // restore returns to the state in a backup, which it rebuilds by replaying the earlier entries. Cluster time,
@@ -63,8 +64,8 @@ func (h *House) recovered(e *history.Entry) {
 	h.epochIndex, h.epochTerm = e.Index, e.Term
 }
 
-// keepOnly removes from the backup's state the leases and sessions that no longer exist in now. It also
-// copies each session's latest sequence number and response from now.
+// keepOnly removes from the backup's state the leases and sessions that no longer exist in the current state.
+// It also copies each session's latest sequence number and response from the current state.
 func (h *House) keepOnly(now *House) {
 	for _, id := range slices.Sorted(maps.Keys(h.leases)) {
 		if t := now.leases[id]; t == nil || t.token != h.leases[id].token || t.session.id != h.leases[id].session.id {

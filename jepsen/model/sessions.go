@@ -47,7 +47,8 @@ type lease struct {
 	count             int
 	session           *session
 	seatGroup         *seatGroup
-	// over is when the lease expires if another session has replaced it in its seat group, and 0 otherwise.
+	// over is the expiry time of a lease whose shared seats another session has taken over. For other leases it
+	// is 0.
 	over int64
 }
 
@@ -95,7 +96,7 @@ func (h *House) enter(c *history.Command) (*session, string) {
 	return s, ""
 }
 
-// order classifies a request by its sequence number as new, repeated (again) or refused.
+// order classifies a request by its sequence number as new, repeated or refused.
 func (s *session) order(seq uint64, kind string) (again bool, refusal string) {
 	if seq == 0 || seq > s.seq {
 		return false, ""
@@ -160,7 +161,7 @@ func (h *House) drop(id uint64, why string) {
 	}
 }
 
-// leave removes an empty seat group from its pool.
+// leave removes an empty group of seat-sharing leases from its pool.
 func (y *seatGroup) leave() {
 	y.pool.seatGroups[y.key] = slices.DeleteFunc(y.pool.seatGroups[y.key], func(x *seatGroup) bool { return x == y })
 }
@@ -171,9 +172,9 @@ func (s *session) tell(id uint64, why string) {
 	s.lostLeases = s.lostLeases[max(0, len(s.lostLeases)-maxLostLeases):]
 }
 
-// replace evicts a lease that is past its deadline from its seat group. The seats stay in use for as long as
-// its client may still believe that it holds them. If a group has several evicted leases, one of them
-// represents all.
+// replace evicts an overdue lease from the seats that it shares. The seats stay in use for as long as its
+// client may still believe that it holds them. If a group has several evicted leases, one of them represents
+// all.
 func (h *House) replace(t *lease) {
 	end := t.dueAt()
 	for _, x := range t.seatGroup.leases {

@@ -202,14 +202,14 @@ func backupRestore(_ context.Context, a *attempt) (*active, error) {
 		if err != nil {
 			return false, fmt.Sprintf("a backup of %d bytes was not restored: %v", backup.Len(), err), nil
 		}
-		wait(ctx, time.Duration(r.CheckoutsWaitMs)*time.Millisecond) // the fence after the restore counts as part of the fault
+		wait(ctx, time.Duration(r.CheckoutsWaitMs)*time.Millisecond) // the time for which checkouts are blocked after the restore counts as part of the fault
 		return r.RaftIndex > r.BackupRaftIndex, fmt.Sprintf("the state at index %d was restored at index %d (%d sessions, %d leases); checkouts were fenced for %d ms",
 			r.BackupRaftIndex, r.RaftIndex, r.Sessions, r.Leases, r.CheckoutsWaitMs), nil
 	}}
 	return f, nil
 }
 
-// All returns the regular fault families. Those that cannot be undone come last.
+// All returns the regular kinds of fault. Faults that cannot be undone come last.
 func All() []Family {
 	var all []Family
 	for _, list := range [][]Family{networkFamilies(), processFamilies(), diskFamilies(), clockFamilies(), clusterFamilies()} {
@@ -218,7 +218,7 @@ func All() []Family {
 	return all
 }
 
-// Named returns the families with the given names, or an error if a name is unknown.
+// Named returns the kinds of fault with the given names, or an error if a name is unknown.
 func Named(names ...string) ([]Family, error) {
 	var list []Family
 	for _, name := range names {

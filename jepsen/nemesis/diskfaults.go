@@ -21,7 +21,7 @@ func diskFamilies() []Family {
 	const long = 8 * time.Second
 	return []Family{
 		diskFault("slow-disk", processFor, true, disk.Faults{WriteDelay: 3 * time.Millisecond, SyncDelay: 80 * time.Millisecond}),
-		// This is longer than the time after which a leader that cannot commit steps down.
+		// The duration of the hang is longer than the time after which a leader that cannot commit steps down.
 		diskFault("hung-disk", 14*time.Second, true, disk.Faults{Hang: true}),
 		diskFault("eio", long, true, disk.Faults{WriteError: true, SyncError: true}),
 		diskFault("full-disk", long, true, disk.Faults{Full: true}),
@@ -104,7 +104,7 @@ type change struct {
 	description string
 }
 
-// damage stops a node, corrupts one of its files and restarts it. When the fault ends, it repairs the file,
+// damage stops a node, corrupts one of its files and restarts it. When the fault ends, the file is repaired,
 // except for bytes that the server has overwritten since.
 func (a *attempt) damage(pattern string, do func(*attempt, string) (change, error)) (*active, error) {
 	x := a.anyFree()

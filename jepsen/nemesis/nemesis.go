@@ -43,7 +43,7 @@ type Family struct {
 	begin func(context.Context, *attempt) (*active, error)
 }
 
-// attempt is the context in which a family prepares one fault.
+// attempt is the context in which one fault is prepared.
 type attempt struct {
 	*World
 	rng *rand.Rand
@@ -61,14 +61,14 @@ type active struct {
 	down        []*node.Node
 	noMajority  bool
 	breaksClock bool
-	// make injects the fault. It is called after the start has been recorded, so that the recorded interval
+	// make injects the fault. The function is called after the start has been recorded, so that the recorded interval
 	// covers all effects.
 	make func(context.Context) error
 	// end undoes the fault, and returns whether it took effect and the evidence.
 	end func(context.Context) (bit bool, proof string, err error)
 }
 
-// errNotNow is returned by a family that has no suitable target at the moment.
+// errNotNow is returned by a kind of fault that has no suitable target at the moment.
 var errNotNow = errors.New("no suitable target is available")
 
 // Event is a line of nemesis.edn.
@@ -122,7 +122,7 @@ func (n *Nemesis) record(f history.F, fault history.Fault) {
 // healWait is the timeout for undoing a fault.
 const healWait = 60 * time.Second
 
-// begin injects one fault of a family, and returns a function that undoes it. Both results are nil if there
+// begin injects one fault of the given kind, and returns a function that undoes it. Both results are nil if there
 // was no suitable target.
 func (n *Nemesis) begin(ctx context.Context, f Family, rng *rand.Rand) (end func() bool, err error) {
 	n.mu.Lock()
@@ -212,8 +212,8 @@ func (n *Nemesis) release(a *active) {
 // recoverWait is how long the cluster may take to become healthy after a fault.
 const recoverWait = 40 * time.Second
 
-// Once injects one fault of each family in sequence, and waits for the cluster to recover after each. It
-// tries a fault up to three times until it takes effect.
+// Once injects one fault of each kind in sequence, and waits for the cluster to recover after each. It tries a
+// fault up to three times until it takes effect.
 func (n *Nemesis) Once(ctx context.Context, families []Family) error {
 	const tries = 3
 	var errs []error
@@ -239,7 +239,7 @@ func (n *Nemesis) Once(ctx context.Context, families []Family) error {
 	return errors.Join(errs...)
 }
 
-// Harmless returns the families that were injected but never took effect.
+// Harmless returns the kinds of fault that were injected but never took effect.
 func (n *Nemesis) Harmless(families []Family) []Family {
 	made, bit := map[string]bool{}, map[string]bool{}
 	for _, e := range n.Events() {
@@ -278,7 +278,7 @@ func (n *Nemesis) waitServed(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, recoverWait)
 	defer cancel()
 	before := n.w.Rec.Answered()
-	for before > 0 && n.w.Rec.Answered() == before { // before is 0 if the run has no clients
+	for before > 0 && n.w.Rec.Answered() == before { // the count of responses is 0 if the run has no clients
 		select {
 		case <-ctx.Done():
 			return fmt.Errorf("no client got a response for %v, although all nodes are healthy", recoverWait)
@@ -288,7 +288,8 @@ func (n *Nemesis) waitServed(ctx context.Context) error {
 	return nil
 }
 
-// Mixed injects random faults, up to atOnce at a time, until ctx is done. It undoes all of them before it returns.
+// Mixed injects random faults, a limited number at a time, until ctx is done. It undoes all of them before it
+// returns.
 func (n *Nemesis) Mixed(ctx context.Context, families []Family, atOnce int) error {
 	families = slices.DeleteFunc(slices.Clone(families), func(f Family) bool {
 		why := f.missing(n.w)

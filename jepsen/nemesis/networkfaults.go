@@ -22,7 +22,8 @@ func (r rules) both(a, b string, rule network.Rule) {
 
 var cut = network.Rule{Cut: true}
 
-// apply returns a fault that applies the rules. It takes effect if any packet is dropped, delayed or duplicated.
+// apply returns a fault that applies the rules. The fault counts as effective if any packet is dropped, delayed
+// or duplicated.
 func (a *attempt) apply(r rules) *active {
 	return &active{
 		make: func(context.Context) error { a.Cluster.Switch.Apply(a.name, r); return nil },
@@ -149,7 +150,7 @@ func partitionHalves(_ context.Context, a *attempt) (*active, error) {
 	return a.apply(r).on(minority, minority), nil
 }
 
-// partitionRing lets every node reach a quorum, but no two nodes reach the same one. With three nodes, it
+// partitionRing lets every node reach a quorum, but no two nodes reach the same quorum. With three nodes, it
 // cuts the link between one pair.
 func partitionRing(_ context.Context, a *attempt) (*active, error) {
 	if len(a.Cluster.Nodes) < 3 {

@@ -200,7 +200,7 @@ func (p *Probe) Applied(n *node.Node) uint64 {
 	return 0
 }
 
-// WaitHealthy waits until the cluster has a leader and every node in want is ready.
+// WaitHealthy waits until the cluster has a leader and every given node is ready.
 func (p *Probe) WaitHealthy(ctx context.Context, within time.Duration, want ...*node.Node) error {
 	began := time.Now()
 	ctx, cancel := context.WithTimeout(ctx, within)

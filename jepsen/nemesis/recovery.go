@@ -17,8 +17,8 @@ import (
 )
 
 // oldNodesReturn recovers the cluster on one node, as if the others were permanently lost, and then restarts
-// the others with their old data. They form a quorum of the old cluster, and neither side has the other in
-// its join list. When the fault ends, the old nodes are wiped and join the recovered cluster.
+// the others with their old data. The restarted nodes form a quorum of the old cluster, and neither side has
+// the other in its join list. When the fault ends, the old nodes are wiped and join the recovered cluster.
 func oldNodesReturn(_ context.Context, a *attempt) (*active, error) {
 	if len(a.free) < len(a.Cluster.Nodes) || len(a.free) < 3 {
 		return nil, errNotNow
@@ -74,7 +74,7 @@ func oldNodesReturn(_ context.Context, a *attempt) (*active, error) {
 	return f.on(a.Cluster.Nodes, a.Cluster.Nodes).withoutQuorum(), nil
 }
 
-// waitVoting waits until all nodes in list are voters. Otherwise the next fault could take down the only voter.
+// waitVoting waits until all given nodes are voters. Otherwise the next fault could take down the only voter.
 func (a *attempt) waitVoting(ctx context.Context, list []*node.Node) error {
 	ctx, cancel := context.WithTimeout(ctx, startWait)
 	defer cancel()
@@ -124,8 +124,8 @@ func (a *attempt) newest() (best *node.Node, index uint64, err error) {
 // recoveryIndexGap is how far a recovery advances the log index.
 const recoveryIndexGap = 1 << 32
 
-// recoverNode makes a stopped node the only voter. Its log continues at index, and the fence lasts for the
-// longest TTL plus grace period of any license.
+// recoverNode makes a stopped node the only voter. The node's log continues at the given index. Checkouts are
+// blocked for the longest TTL plus grace period of any license.
 func recoverNode(x *node.Node, index uint64) error {
 	// Recovery applies the whole log, so the model also needs the entries that the node had
 	// not applied yet when it was killed.

@@ -66,8 +66,8 @@ func slowLink(_ context.Context, a *attempt) (*active, error) {
 	return f.on(one, one), nil
 }
 
-// catchesUp reports whether a node steadily applies the log up to goal. It gives up if the node stalls,
-// because a snapshot would eventually hide the stall.
+// catchesUp reports whether a node steadily applies the log up to the given index. It gives up if the node
+// stalls, because a snapshot would eventually hide the stall.
 func (a *attempt) catchesUp(ctx context.Context, x *node.Node, goal uint64) bool {
 	const atMost, still = 40 * time.Second, 8 * time.Second
 	began, at, last := time.Now(), uint64(0), time.Now()
@@ -84,10 +84,10 @@ func (a *attempt) catchesUp(ctx context.Context, x *node.Node, goal uint64) bool
 	return false
 }
 
-// serveWithoutLeader kills the leader and restarts it when the other nodes serve clients, or when the longest
-// allowed outage has passed.
+// serveWithoutLeader kills the leader. It restarts that node when the other nodes serve clients, or when the
+// longest allowed outage has passed.
 func (a *attempt) serveWithoutLeader(ctx context.Context) (next string, err error) {
-	const atMost, enough = 16 * time.Second, 100 // enough counts responses
+	const atMost, enough = 16 * time.Second, 100 // stop waiting after this time or this many responses
 	leader := a.Probe.LeaderNode()
 	if leader == nil {
 		return "", errNotNow

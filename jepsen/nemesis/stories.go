@@ -14,8 +14,8 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// Stories returns scripted faults that each expose one kind of bug. They are less random than the faults in
-// All, which does not include them.
+// Stories returns scripted faults that each expose one kind of bug. These faults are less random than the
+// regular ones, and All does not return them.
 func Stories() []Family {
 	return []Family{
 		{Name: "pause-leader", For: 1500 * time.Millisecond, begin: func(_ context.Context, a *attempt) (*active, error) {
@@ -112,7 +112,7 @@ func answersLostRestart(_ context.Context, a *attempt) (*active, error) {
 	return f, nil
 }
 
-// all calls do for all nodes concurrently.
+// all runs the callback for all nodes concurrently.
 func (a *attempt) all(do func(*node.Node) error) error {
 	errs := make(chan error, len(a.Cluster.Nodes))
 	for _, x := range a.Cluster.Nodes {
@@ -222,7 +222,7 @@ func emptyDiskVotes(_ context.Context, a *attempt) (*active, error) {
 	const (
 		behind  = 2 * time.Second // minimum time for which the lagging node is cut off
 		missed  = 60              // minimum number of entries that it misses
-		atMost  = 8 * time.Second // timeout for reaching that number
+		atMost  = 8 * time.Second // timeout for missing that many entries
 		elected = 5 * time.Second // time for the lagging and wiped nodes to hold an election
 	)
 	leader, lagging, wiped := a.leaderOfThree()

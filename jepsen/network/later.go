@@ -48,7 +48,7 @@ func newDelayQueue(deliver func(delivery)) *delayQueue {
 	return l
 }
 
-// put schedules a packet for delivery after d. It returns false if the queue is full.
+// put schedules a packet for delivery after the given delay. It returns false if the queue is full.
 func (l *delayQueue) put(d time.Duration, p delivery) bool {
 	l.mu.Lock()
 	if len(l.queue) >= maxWaiting {
@@ -68,7 +68,7 @@ func (l *delayQueue) put(d time.Duration, p delivery) bool {
 	return true
 }
 
-// idle is how long run sleeps when the queue is empty. put wakes it earlier.
+// idle is how long the delivery loop sleeps when the queue is empty. A new packet wakes the loop earlier.
 const idle = time.Hour
 
 func (l *delayQueue) run() {

@@ -88,12 +88,12 @@ func openTUN(name string) (*os.File, error) {
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("TUN device: %w", err), unix.Close(fd))
 	}
-	// Call os.NewFile after TUNSETIFF, because the descriptor cannot be polled before that.
+	// Call os.NewFile after TUNSETIFF, because the descriptor cannot be polled before that ioctl.
 	return os.NewFile(uintptr(fd), "/dev/net/tun"), nil
 }
 
-// Do runs fn on a thread inside the namespace. Sockets and processes that fn creates belong to the namespace,
-// but those created by other goroutines do not.
+// Do runs a function on a thread inside the namespace. Sockets and processes that the function creates belong to
+// the namespace, but those created by other goroutines do not.
 func (n *Namespace) Do(fn func() error) error {
 	errs := make(chan error, 1)
 	go func() {
@@ -130,8 +130,8 @@ func (n *Namespace) enter() error {
 	return nil
 }
 
-// Start starts a process in the namespace, and calls exited after it exits. The process is killed if this
-// process exits first. If before is not nil, it runs on the starting thread, so the process inherits its
+// Start starts a process in the namespace, and runs the exited callback when it exits. The child is killed if
+// the harness exits first. The optional before callback runs on the starting thread, so the child inherits any
 // changes to that thread.
 func (n *Namespace) Start(cmd *exec.Cmd, before func() error, exited func(error)) error {
 	started := make(chan error, 1)

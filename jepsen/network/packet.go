@@ -11,8 +11,8 @@ const MTU = 1500
 // ipv4HeaderLen is the length of a header without options.
 const ipv4HeaderLen = 20
 
-// addresses returns the source and destination of an IPv4 packet. ok is false for any other packet (mostly
-// IPv6 router solicitations), which the switch drops.
+// addresses returns the source and destination of an IPv4 packet. The last result is false for any other
+// packet (mostly IPv6 router solicitations), which the switch drops.
 func addresses(packet []byte) (src, dst netip.Addr, ok bool) {
 	if len(packet) < ipv4HeaderLen || packet[0]>>4 != 4 {
 		return src, dst, false

@@ -36,11 +36,12 @@ type Line struct {
 	free time.Time // when the queued packets will have been sent
 }
 
-// maxLineDelay is the longest that a packet queues for a Line. Further packets are dropped, so that the
-// sender's congestion control adapts to the rate.
+// maxLineDelay is the longest that a packet queues on a link with limited bandwidth. Further packets are
+// dropped, so that the sender's congestion control adapts to the rate.
 const maxLineDelay = 100 * time.Millisecond
 
-// carry returns the queuing and transmission delay of a packet. ok is false if the queue is full.
+// carry returns the queuing and transmission delay of a packet. The second result is false if the queue is
+// full.
 func (l *Line) carry(bytes int) (d time.Duration, ok bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -282,7 +283,8 @@ func (s *Switch) forward(from *port, packet []byte) {
 	}
 }
 
-// applyRules applies the rules to one packet and updates the counters. ok is false if the packet is dropped.
+// applyRules applies the rules to one packet and updates the counters. The last result is false if the packet
+// is dropped.
 func (s *Switch) applyRules(rules []activeRule, bytes int, count *counters) (copies int, delay time.Duration, ok bool) {
 	copies = 1
 	for _, a := range rules {

@@ -20,19 +20,20 @@ var ErrNoClock = errors.New("clock faults are supported only on amd64")
 
 // clock is the skew that is currently applied to the running process.
 type clock struct {
-	table uint64 // address of the table that the patch reads
-	// mono and wall are the current rows of the table.
+	table uint64 // address of the table that the patched clock routine reads
+	// mono and wall are the current skews of the monotonic and the wall clock.
 	mono, wall row
 }
 
-// row is the skew of one clock. It maps t to t + offset + ((t-base)·num >> 32).
+// row is the skew of one clock. It maps a time t to t + offset + ((t-base)·num >> 32).
 type row struct{ base, offset, num int64 }
 
 func (r row) at(t int64) int64 {
 	return t + r.offset + int64(float64(t-r.base)*float64(r.num)/(1<<32))
 }
 
-// next returns a row with a new rate that continues from r at time t without a jump.
+// next returns a clock skew with a new rate, which takes over at the given time without making the clock
+// jump.
 func (r row) next(t int64, rate float64) row {
 	return row{base: t, offset: r.at(t) - t, num: int64(rate * (1 << 32))}
 }

@@ -203,7 +203,8 @@ func (c *Cluster) unexpectedExit(n *Node, e Exit) {
 	}
 }
 
-// writeConfig writes a node's configuration file. expect is the number of nodes that bootstrap the cluster.
+// writeConfig writes a node's configuration file. The expect argument is the number of nodes that bootstrap
+// the cluster.
 func (c *Cluster) writeConfig(n *Node, expect int) error {
 	var join []string
 	for _, other := range c.Nodes {

@@ -70,7 +70,7 @@ func (p Process) Alive() bool {
 	return err == nil && now.Start == p.Start
 }
 
-// OpenLedger creates the ledger of a run.
+// OpenLedger creates the file that lists the resources of a run.
 func OpenLedger(run string) (*Ledger, error) {
 	if err := os.MkdirAll(LedgerDir, 0o700); err != nil {
 		return nil, err
@@ -97,7 +97,7 @@ func (l *Ledger) save() error {
 	return os.Rename(l.path+".tmp", l.path)
 }
 
-// note calls add to record a resource, and saves the ledger.
+// note records a resource through the callback, and saves the list of resources to disk.
 func (l *Ledger) note(add func(*resources)) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -116,7 +116,8 @@ func (l *Ledger) process(pid int) error {
 	})
 }
 
-// Clean removes all resources in the ledger, and then the ledger itself. It is also used at the normal end of a run.
+// Clean removes all resources that the run has recorded, and then the list itself. Clean is also used at the normal
+// end of a run.
 func (l *Ledger) Clean() error {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -141,7 +141,7 @@ func (n *Node) start() error {
 	n.starts++
 	id, err := ProcessOf(cmd.Process.Pid)
 	if errors.Is(err, os.ErrNotExist) {
-		return nil // the process has already exited, which n.ended reports
+		return nil // the process has already exited, and the exit handler reports that
 	}
 	if err != nil {
 		return err
@@ -310,8 +310,8 @@ func (n *Node) Throttled() int {
 	return 0
 }
 
-// StarveMemory limits the node's memory to the given number of bytes, or removes the limit if that is 0. The
-// error wraps EBUSY if the kernel cannot reclaim enough memory.
+// StarveMemory limits the node's memory to the given number of bytes, or removes the limit if the number is
+// 0. The error wraps EBUSY if the kernel cannot reclaim enough memory.
 func (n *Node) StarveMemory(bytes int64) error {
 	value := "-1"
 	if bytes > 0 {
@@ -364,8 +364,9 @@ func (n *Node) Command(args ...string) (out []byte, err error) {
 	return out, err
 }
 
-// BeforeRecovery returns the path of the "debug log" output that is saved before a recovery, after which the
-// node continues at index. The recovery commits the entries in it that were not known to be committed.
+// BeforeRecovery returns the path of the "debug log" output that is saved before a recovery. The recovery is
+// identified by the log index at which the node continues. A recovery commits the saved entries that were not
+// known to be committed.
 func (n *Node) BeforeRecovery(index uint64) string {
 	return filepath.Join(filepath.Dir(n.Config), fmt.Sprintf("before-%d.jsonl", index))
 }

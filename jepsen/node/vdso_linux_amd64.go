@@ -28,7 +28,7 @@ import (
 //	done: ret
 var routine = assemble()
 
-// table is the offset of the two rows in routine, wall clock first.
+// table is the offset of the two clock skew records in the patched routine, wall clock first.
 const table = 104
 
 func assemble() []byte {
@@ -100,8 +100,8 @@ func patchClock(pid int) (*clock, error) {
 	return &clock{table: start + at + table}, nil
 }
 
-// patchArea returns the offset of __vdso_clock_gettime and how many bytes may be overwritten there, which is
-// up to the next function that a Go program calls.
+// patchArea returns the offset of __vdso_clock_gettime and how many bytes may be overwritten there. The area
+// extends to the next function that a Go program calls.
 func patchArea(image []byte) (at, size uint64, err error) {
 	file, err := elf.NewFile(bytes.NewReader(image))
 	if err != nil {
@@ -150,7 +150,7 @@ func vdsoOf(pid int) (start, end uint64, err error) {
 	return 0, 0, fmt.Errorf("process %d has no vDSO", pid)
 }
 
-// write stores the current rows in the process's table.
+// write stores the current clock skews in the patched process's memory.
 func (c *clock) write(pid int) error {
 	mem, err := os.OpenFile(fmt.Sprintf("/proc/%d/mem", pid), os.O_RDWR, 0)
 	if err != nil {
@@ -202,7 +202,7 @@ func (n *Node) stopOutsideVDSO(pid int) (func(), error) {
 }
 
 // outside waits until all threads have stopped, and reports whether all of their program counters are outside
-// [start, end). For a thread in a system call, it uses the return address.
+// the given address range. For a thread in a system call, it uses the return address.
 func outside(pid int, start, end uint64) (bool, error) {
 	tasks, err := os.ReadDir(fmt.Sprintf("/proc/%d/task", pid))
 	if err != nil {

@@ -17,7 +17,8 @@ import (
 	"github.com/seatkeeper/seatkeeper/bench/load"
 )
 
-// results holds all measurements of one comparison. The page is generated from it alone.
+// results holds all measurements of one comparison. The benchmarks page is generated from these results
+// alone.
 type results struct {
 	Began, Ended time.Time
 	Quick        bool

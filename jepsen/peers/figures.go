@@ -6,8 +6,8 @@ import (
 	"strconv"
 )
 
-// The names of the rows and values that the page reads from Seatkeeper's reports. A test in package bench
-// checks that the reports contain them.
+// The names of the rows and values that the benchmarks page reads from Seatkeeper's reports. A test in
+// package bench checks that the reports contain them.
 const (
 	rowFailover       = "failover"
 	valueSteadyCores  = "cores of the leader, heartbeat unary, 64 clients"
@@ -28,7 +28,7 @@ const (
 // quietRows names the report rows for the quiet tenant, one for each kind of competing load.
 var quietRows = []string{"quiet tenant beside polite ones", "quiet tenant beside rude ones", "quiet tenant beside streamed ones", "quiet clients in the tenant of a greedy one"}
 
-// single returns a named value from each Seatkeeper-only run, divided by unit.
+// single returns a named value from each Seatkeeper-only run, converted to the given unit.
 func (r *results) single(run, name string, unit float64) (s spread) {
 	for _, report := range r.Single[run] {
 		if v, ok := report.Find(name); ok {
@@ -38,7 +38,7 @@ func (r *results) single(run, name string, unit float64) (s spread) {
 	return s
 }
 
-// singleRow returns a field of a named row from each Seatkeeper-only run, divided by unit.
+// singleRow returns a field of a named row from each Seatkeeper-only run, converted to the given unit.
 func (r *results) singleRow(run, name string, f field, unit float64) (s spread) {
 	for _, report := range r.Single[run] {
 		if row, ok := report.Row(name, 0); ok {
@@ -57,7 +57,7 @@ func (r *results) setting(run, name string) float64 {
 	return 0
 }
 
-// figure is one row of a table on the page.
+// figure is one row of a table on the benchmarks page.
 type figure struct {
 	what string
 	got  spread

@@ -27,7 +27,7 @@ var colours = []color.Color{
 	color.RGBA{170, 170, 170, 255},
 }
 
-// line is one line of a plot. It has the measurements y at the x axis positions at.
+// line is one line of a plot. It holds the measurements and their positions on the x axis.
 type line struct {
 	title string
 	at    []int

@@ -78,7 +78,7 @@ func stopAll(list []*process) {
 	}
 }
 
-// waitReady polls check until it succeeds, a server exits, or the timeout passes.
+// waitReady polls the check function until it succeeds, a server exits, or the timeout passes.
 func waitReady(ctx context.Context, list []*process, check func(context.Context) error) error {
 	ctx, cancel := context.WithTimeout(ctx, readyTimeout)
 	defer cancel()

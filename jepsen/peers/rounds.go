@@ -23,7 +23,7 @@ func (s spread) median() float64 {
 	return sorted[len(sorted)/2]
 }
 
-// only reduces a spread to its worst value, for figures where a single bad round matters.
+// only reduces the measurements of all rounds to the worst one, for figures where a single bad round matters.
 func (s spread) only(worst func(spread) float64) spread {
 	if len(s) == 0 {
 		return nil
@@ -130,7 +130,8 @@ func (r *results) elections() (n, minutes float64) {
 	return n, minutes
 }
 
-// over divides a by b round by round, which cancels changes in the machine's speed between rounds.
+// over divides one series of measurements by another, round by round, which cancels changes in the machine's
+// speed between rounds.
 func over(a, b spread) spread {
 	var out spread
 	for i := range min(len(a), len(b)) {

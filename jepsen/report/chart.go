@@ -168,8 +168,8 @@ func (c *chart) path(class, d string) {
 	}
 }
 
-// box draws a rectangle. from and to are thousandths of the plot's width, and low and high are fractions of
-// its height. hover, if set, is its tooltip.
+// box draws a rectangle. Horizontal positions are thousandths of the plot's width, and vertical positions are
+// fractions of its height. The last argument is an optional tooltip.
 func (c *chart) box(class string, from, to, low, high float64, hover string) {
 	const thinnest = 0.8
 	fmt.Fprintf(&c.body, `<rect class="%s" x="%s" y="%s" width="%s" height="%s"`, html.EscapeString(class), num(from), num(toY(high)),
@@ -279,8 +279,8 @@ func clockText(s, step float64) string {
 	return fmt.Sprintf("%d:%02d:%02d", int(s)/3600, int(s)/60%60, int(s)%60)
 }
 
-// countTicks returns ticks at round numbers up to about top, spaced by least or more. scale is the value at
-// the full height of the plot.
+// countTicks returns axis ticks at round numbers, given the approximate maximum and the minimum spacing. It
+// also returns the value at the full height of the plot.
 func countTicks(top, least float64) (list []tick, scale float64) {
 	const most = 4
 	top = max(top, least)

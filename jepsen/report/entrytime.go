@@ -18,7 +18,7 @@ type placed struct {
 func placeEntries(r *checker.Run) []placed {
 	list := mergeAudits(r.Audits)
 	anchored := anchor(list, r.Ops)
-	last := -1 // index of the latest anchored entry
+	last := -1 // index of the latest entry whose time is known from a response
 	for i := range list {
 		if !anchored[i] {
 			continue
@@ -77,7 +77,8 @@ func anchor(list []placed, ops []history.Op) []bool {
 	return anchored
 }
 
-// between interpolates the times of the entries between two anchored entries. from may be -1, and to may be len(list).
+// between interpolates the times of the log entries between two entries whose times are known. Either bound may lie
+// just outside the list.
 func between(list []placed, from, to int) {
 	for i := from + 1; i < to; i++ {
 		e := &list[i]

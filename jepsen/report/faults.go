@@ -87,7 +87,8 @@ const (
 	cells    = 1000
 )
 
-// stretches returns the intervals to shade for faults of one category. If merge is set, it merges them into cells.
+// stretches returns the intervals to shade for faults of one category. The intervals can optionally be merged into
+// cells of equal width.
 func stretches(windows []*checker.Window, class string, end int64, merge bool) []drawn {
 	at := func(t int64) float64 { return min(max(float64(t)/float64(max(end, 1)), 0), 1) * cells }
 	var list []drawn

@@ -83,7 +83,7 @@ type work struct {
 	kinds []*kind // the total first, then by descending count
 	rates [4][]float64
 	span  span // the time buckets of rates
-	// perPool counts outcomes by pool and "f result".
+	// perPool counts outcomes by pool, operation and result.
 	perPool map[pool]map[string]int
 	errors  map[string]int
 	classes [4]int

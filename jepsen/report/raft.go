@@ -13,7 +13,7 @@ import (
 // lagBuckets is the number of time buckets in the replication lag chart.
 const lagBuckets = 400
 
-// leadership is one epoch, from its Lead entry to the next.
+// leadership is the period from one leader's first log entry to the next leader's.
 type leadership struct {
 	node     string
 	term     uint64

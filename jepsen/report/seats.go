@@ -16,7 +16,7 @@ const seatBuckets = 600
 type usage struct {
 	pool                          pool
 	committed, believed, capacity *series
-	// fromStatus is true if committed comes from status responses, because there is no log.
+	// fromStatus is true if the count of used seats comes from status responses, because there is no log.
 	fromStatus bool
 }
 
@@ -75,7 +75,8 @@ func seatsOverTime(r *checker.Run, log []placed, p *pools, shown []pool) []*usag
 }
 
 // committed computes the used and licensed seats from the log. Command results omit leases that were
-// reclaimed to serve a checkout, so it takes those from the model unless the entry lists them.
+// reclaimed to serve a checkout, so those leases come from the reference model unless the log entry lists
+// them.
 func committed(log []placed, p *pools, byPool map[pool]*usage) {
 	held := map[uint64]history.AuditLease{}
 	in := charges(p)

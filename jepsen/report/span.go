@@ -32,7 +32,8 @@ func newSeries(s span) *series {
 	return &series{span: s, mean: make([]float64, s.n), peak: make([]float64, s.n)}
 }
 
-// set changes the value at time t. If t is before the previous change, it uses the time of that change.
+// set changes the value at the given time. A time before the previous change is treated as the time of that
+// change.
 func (s *series) set(t int64, v float64) {
 	s.hold(min(max(t, s.at), s.end))
 	s.value, s.any = v, true
@@ -40,7 +41,7 @@ func (s *series) set(t int64, v float64) {
 	s.peak[b] = max(s.peak[b], v)
 }
 
-// hold extends the current value until t.
+// hold extends the current value until the given time.
 func (s *series) hold(t int64) {
 	width := float64(s.end) / float64(s.n)
 	for first, last, b := s.bucket(s.at), s.bucket(t), 0; first+b <= last; b++ {

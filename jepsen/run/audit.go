@@ -41,7 +41,7 @@ func readApplied(r io.Reader, node string) (*history.Audit, error) {
 
 // whole returns a node's final log, preceded by the entries that a snapshot has compacted away. It takes
 // those entries from the audit log that the node wrote while it ran. Later audit entries are omitted, because
-// the final log shows what was durable, but any hash mismatch between the two is recorded.
+// the final log shows what was durable. Any hash mismatch between the two logs is recorded.
 func whole(final, reported *history.Audit) *history.Audit {
 	if len(final.Entries) == 0 {
 		return final
@@ -57,8 +57,8 @@ func whole(final, reported *history.Audit) *history.Audit {
 }
 
 // recovered extends a node's audit log with the entries that the node had not applied when it was killed for
-// a recovery. It also adds a record of the recovery itself, which is the state that the node reported at
-// index when it restarted.
+// a recovery. It also adds a record of the recovery itself, which is the state that the node reported at the
+// given index when it restarted.
 func recovered(reported, was *history.Audit, index uint64) *history.Audit {
 	list := slices.Clone(reported.Entries)
 	for _, e := range was.Entries {
@@ -76,9 +76,9 @@ func recovered(reported, was *history.Audit, index uint64) *history.Audit {
 	return &history.Audit{Node: reported.Node, Entries: list}
 }
 
-// markHashMismatches sets Told in each entry whose hash in the audit log differs from its hash in the
-// replayed log. It skips entries that differ in more than the hash, because those were lost by a disk that
-// ignored fsync and were then replaced.
+// markHashMismatches marks each entry whose hash in the audit log differs from its hash in the replayed log.
+// It skips entries that differ in more than the hash, because a disk that ignored fsync lost those entries
+// and others replaced them.
 func markHashMismatches(final, reported []history.Entry) {
 	at := map[uint64]*history.Entry{}
 	for i := range final {
@@ -124,7 +124,7 @@ func convertEntry(e map[string]any) map[string]any {
 	e["wall_ms"] = e["calendar_ms"]
 	delete(e, "calendar_ms")
 	if e["lead"] != nil {
-		delete(e, "epoch") // a Lead entry starts a new epoch
+		delete(e, "epoch") // a new leader's first entry starts a new epoch
 	}
 	commands, _ := e["commands"].([]any)
 	for _, c := range commands {

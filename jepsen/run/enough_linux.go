@@ -11,8 +11,8 @@ import (
 // maxExtraLoad limits how long the workload continues after the last fault to collect enough responses.
 const maxExtraLoad = 90 * time.Second
 
-// untilEnough continues the workload until it has as many responses as C0 requires. On a busy machine, a run
-// with few faults would otherwise end before its small pools have had enough operations.
+// untilEnough continues the workload until it has as many responses as the activity check (C0) requires. On a
+// busy machine, a run with few faults would otherwise end before its small pools have had enough operations.
 func (w *world) untilEnough(ctx context.Context) error {
 	for end := time.Now().Add(maxExtraLoad); ctx.Err() == nil && time.Now().Before(end); sleep(ctx, healedFor) {
 		lacks, err := w.lacks()

@@ -22,13 +22,13 @@ type Mutant struct {
 type Scene struct {
 	Name string
 	Crew workload.Crew
-	// Ruled selects the rules workload and its pools.
+	// Ruled selects the workload and pools that test the wait queue, bookings, borrowing and policies.
 	Ruled bool
 	// Rate is the number of operations per second for each worker.
 	Rate float64
 	// Warm and After are how long the workload runs before and after the faults.
 	Warm, After time.Duration
-	// Term, if set, is how long a lease lasts without a heartbeat. One third of it is the grace period.
+	// Term, if set, is how long a lease lasts without a heartbeat. One third of that time is the grace period.
 	Term time.Duration
 	// Plenty makes the pools so large that no checkout is refused for lack of seats.
 	Plenty bool
@@ -46,7 +46,7 @@ var (
 	// staleReads cuts the leader off from its peers, but not from its clients.
 	staleReads = &Scene{Name: "stale-reads", Crew: workload.Crew{GRPC: 4, HTTP: 4, Readers: 12}, Rate: 12, Warm: 2 * time.Second, Term: 3 * time.Second, After: time.Second,
 		Faults: []string{"partition-leader", "partition-leader", "partition-leader", "partition-leader"}, Last: 3 * time.Second}
-	// In lateBeats, most clients let their leases expire.
+	// lateBeats is a scenario in which most clients let their leases expire.
 	lateBeats = &Scene{Name: "late-beats", Crew: workload.Crew{GRPC: 3, Late: 8}, Rate: 4, Warm: 12 * time.Second, Term: 3 * time.Second}
 	// restarted restarts all nodes from snapshots while clients retry their requests.
 	restarted = &Scene{Name: "restarted", Crew: workload.Crew{GRPC: 6, HTTP: 3, Reconnect: 3, Readers: 2}, Rate: 10, Warm: 3 * time.Second, Term: 3 * time.Second, After: 5 * time.Second,

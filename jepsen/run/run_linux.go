@@ -31,8 +31,8 @@ type Config struct {
 	Env   []string
 	Nodes int
 	Seed  uint64
-	// Families are the faults to inject. If Mixed is 0, each is injected once. Otherwise they are injected at
-	// random for that duration.
+	// Families are the faults to inject. By default, each kind of fault is injected once. If Mixed is set, faults are
+	// injected at random for that duration.
 	Families []nemesis.Family
 	Mixed    time.Duration
 	// AtOnce is how many faults may overlap if Mixed is set.
@@ -43,7 +43,7 @@ type Config struct {
 	Bug string
 	// Idle starts no workers, so the run has no client activity.
 	Idle bool
-	// Ruled selects the rules workload.
+	// Ruled selects the rules workload, which uses the wait queue, bookings, borrowing and policies.
 	Ruled bool
 	// Scene, if set, replaces the normal run with a short scenario that has its own workers and faults.
 	Scene *Scene
@@ -60,8 +60,8 @@ const (
 	warmFor = 5 * time.Second
 	// healedFor is the minimum time that the workload continues after the last fault.
 	healedFor = 6 * time.Second
-	// quietFor is longer than the TTL, the grace period, two ticks and an election together, so all abandoned
-	// leases have expired after it.
+	// quietFor is how long clients request no new leases, so that all abandoned leases expire. It is longer than the
+	// TTL, the grace period, two of the leader's expiry checks and an election together.
 	quietFor = maxTerm + 8*time.Second
 	// closeWait is the timeout for closing all sessions.
 	closeWait = 60 * time.Second
@@ -252,7 +252,7 @@ func (w *world) begin(ctx context.Context) (*workload.Workers, error) {
 	}
 	w.file, w.began = file, time.Now()
 	w.writer = history.NewWriter(file, func() time.Duration { return time.Since(w.began) })
-	concurrency := cfg.Workers() + 1 // one more for the final Observer
+	concurrency := cfg.Workers() + 1 // one more for the client that performs the final reads
 	w.rec = workload.NewRecorder(w.writer, concurrency)
 	w.describe(cfg, concurrency)
 	if err := writeEDN(w.cfg.Dir, testFile, &w.test); err != nil {

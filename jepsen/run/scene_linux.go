@@ -25,8 +25,8 @@ const (
 	settleFor = 500 * time.Millisecond
 )
 
-// scene runs a short scenario: load, faults, and more load, without closing the sessions. If cfg.Early is
-// set, it stops as soon as one of the selected checkers fails.
+// scene runs a short scenario: load, faults, and more load, without closing the sessions. If the Early option
+// is set, the scenario stops as soon as one of the selected checkers fails.
 func (w *world) scene(ctx context.Context, nem *nemesis.Nemesis, stop func() error) error {
 	s := w.cfg.Scene
 	acting, seen := context.WithCancel(ctx)
@@ -57,8 +57,9 @@ func (w *world) scene(ctx context.Context, nem *nemesis.Nemesis, stop func() err
 	return errors.Join(append(errs, ctx.Err())...)
 }
 
-// checkPeriodically checks the partial history until ctx is done, and calls seen if a checker fails. The
-// final verdict still comes from the stored files. It skips C8, which needs the final logs.
+// checkPeriodically checks the partial history until ctx is done, and runs the callback if a checker fails.
+// The final verdict still comes from the stored files. The durability check (C8) is skipped, because it needs
+// the final logs.
 func (w *world) checkPeriodically(ctx context.Context, seen func()) {
 	only := slices.DeleteFunc(slices.Clone(w.cfg.Only), func(name string) bool { return name == "C8" })
 	if len(only) == 0 {
@@ -99,7 +100,8 @@ func (w *world) partialRun() (*checker.Run, error) {
 	if err != nil {
 		return nil, err
 	}
-	// Use only entries up to the last acknowledged one, because ops contains the requests for all of those.
+	// Use only log entries up to the last acknowledged one, because the history so far contains the requests for
+	// all such entries.
 	var last uint64
 	for i := range ops {
 		last = max(last, ops[i].RaftIndex)
@@ -158,7 +160,7 @@ func (t *Trial) Of(name string) checker.Verdict {
 	return t.Verdicts[i]
 }
 
-// Try runs a scenario and checks it with the checkers in only. cfg provides the directory, the bug, and
+// Try runs a scenario and checks it with the named checkers. The config provides the directory, the bug, and
 // whether to stop at the first failure. The scenario sets the rest.
 func Try(ctx context.Context, cfg Config, s *Scene, only ...string) (*Trial, error) {
 	began := time.Now()

@@ -56,7 +56,7 @@ func Judge(dir string) (*checker.Report, error) {
 	return judge(r, dir, nil)
 }
 
-// judge runs the checkers in only, or all of them if only is empty.
+// judge runs the named checkers, or all checkers if none are named.
 func judge(r *checker.Run, dir string, only []string) (*checker.Report, error) {
 	report := checker.Judge(r, checker.Options{Dir: dir, Only: only})
 	return &report, errors.Join(writeEDN(dir, resultsFile, &report), page.WriteFile(dir, r, &report, page.Extra{}))

@@ -52,7 +52,7 @@ type sdkAPI struct {
 // attemptTimeout is shorter than the SDK's default, because the harness uses TTLs of a few seconds.
 const attemptTimeout = time.Second
 
-// sdkConfig returns the SDK configuration for connecting from p.
+// sdkConfig returns the SDK configuration for connecting from the given network namespace.
 func sdkConfig(p Place, addresses []string) client.Config {
 	return client.Config{Addresses: addresses, AttemptTimeout: attemptTimeout, RetryInterval: time.Second,
 		Dial: func(ctx context.Context, hostPort string) (net.Conn, error) { return p.Dial(ctx, "tcp", hostPort) }}
@@ -180,8 +180,8 @@ func get[T proto.Message](ctx context.Context, a *httpAPI, path string, q url.Va
 // maxAnswer limits the size of a response body.
 const maxAnswer = 16 << 20
 
-// call sends one request. If there is no response, the outcome is unknown if a connection was established,
-// and otherwise the request certainly had no effect.
+// call sends one request. Without a response, the outcome is unknown once a connection has been established.
+// If the connection failed, the request certainly had no effect.
 func (a *httpAPI) call(ctx context.Context, method, path string, body []byte, answer proto.Message) error {
 	node := a.node
 	if node == "" {
@@ -231,7 +231,7 @@ func httpError(resp *http.Response, data []byte) error {
 		return &client.Error{Reason: client.UnknownOutcome, Message: fmt.Sprintf("HTTP %d: %.200s", resp.StatusCode, data)}
 	}
 	e := &client.Error{Message: body.Message, Final: body.Final, RetryAfter: time.Duration(body.RetryAfterMS) * time.Millisecond, Position: body.Position}
-	// The type of e.Reason is defined in a package that the harness must not import.
+	// The type of the error's reason is defined in a package that the harness must not import.
 	setReason(e, body.Reason)
 	return e
 }

@@ -16,8 +16,8 @@ type borrower struct {
 	c *client.Client
 	// ask is a borrow request that has no definite response yet.
 	ask *pb.BorrowRequest
-	// seat is the borrowed lease, or nil. session is the session that borrowed it, under which the belief is
-	// recorded. until is the end of the borrow period on the history's clock.
+	// seat is the borrowed lease, or nil. The field session names the session that borrowed the seat, under
+	// which the history records its use. The field until is the end of the borrow period on the history's clock.
 	seat    *history.Lease
 	session string
 	token   string
@@ -112,15 +112,15 @@ func (x *borrower) borrow(ctx context.Context) {
 	}
 	x.ask = nil
 	l := leaseOf(answer.Lease)
-	delete(x.h.held, l.ID) // the belief now lasts until the borrow period ends
+	delete(x.h.held, l.ID) // the client now relies on the lease until the borrow period ends
 	x.seat, x.session, x.token = &l, r.SessionId, answer.Token
 	x.until = 0
 	x.believe(sent, &l)
 	x.leaveSession(ctx)
 }
 
-// believe records how long the borrower uses its seat, which is the remaining time in the response, counted
-// from when the request was sent.
+// believe records how long the borrower uses its seat. That period is the remaining time in the response,
+// counted from when the request was sent.
 func (x *borrower) believe(sent int64, l *history.Lease) {
 	x.until = max(x.until, sent+l.RemainingMS*1e6)
 	x.recording.observe(history.FBelieve, x.session, &history.Believe{Lease: *l, At: x.rec.Now(), Until: x.until})

@@ -71,7 +71,7 @@ type Config struct {
 	Crew
 	// Pools maps each feature of the plain workload to its relative request frequency.
 	Pools map[string]int
-	// Guarded is the feature whose holders write to the Resource.
+	// Guarded is the feature whose holders write to the mock resource that checks fencing tokens.
 	Guarded string
 	// Tenants are the tenants that surge workers use. They request each tenant's CrowdFeature.
 	Tenants []string
@@ -85,7 +85,8 @@ type Config struct {
 	Queued, Booked, Borrowed string
 }
 
-// Crew is the number of workers of each kind. Late workers are used only in mutant scenarios.
+// Crew is the number of workers of each kind. Late workers, which send heartbeats after their leases expire, are
+// used only in scenarios with a deliberate bug.
 type Crew struct {
 	SDK, GRPC, HTTP, Reconnect, Crash, Fenced, Readers, Surge, Late int
 	// Agents is the number of applications that share one SDK client, which batches their heartbeats.
@@ -218,20 +219,21 @@ func (w *worker) think(ctx context.Context) {
 	w.waitBriefly(ctx, time.Duration(w.rng.ExpFloat64()*mean))
 }
 
-// A worker that insists on a seat retries every askEvery, for up to retryFor.
+// A worker that insists on a seat retries at a fixed interval, for a limited time.
 const (
 	askEvery = 50 * time.Millisecond
 	retryFor = 500 * time.Millisecond
 )
 
-// retryUntil calls enough repeatedly until it returns true, retryFor has passed, or Load mode ends.
+// retryUntil repeats the callback until it returns true, the retry period has passed, or the workers stop
+// generating load.
 func (w *worker) retryUntil(ctx context.Context, enough func() bool) {
 	for began := time.Now(); !enough() && time.Since(began) < retryFor && ctx.Err() == nil && w.control.Mode() == Load; {
 		w.waitBriefly(ctx, askEvery)
 	}
 }
 
-// waitBriefly waits for d, but at most one second. It returns early if Control wakes the worker.
+// waitBriefly waits for the given duration, but at most one second. It returns early if Control wakes the worker.
 func (w *worker) waitBriefly(ctx context.Context, d time.Duration) {
 	t := time.NewTimer(min(max(d, time.Millisecond), time.Second))
 	defer t.Stop()
@@ -242,7 +244,7 @@ func (w *worker) waitBriefly(ctx context.Context, d time.Duration) {
 	}
 }
 
-// newStorm reports whether Control.Storm has been called since the worker last checked.
+// newStorm reports whether all workers have been told to reconnect since the worker last checked.
 func (w *worker) newStorm() bool {
 	n := w.control.storm.Load()
 	if n == w.storms {

@@ -29,8 +29,8 @@ type holder struct {
 	held             map[uint64]*hold
 	nextHeartbeat    client.Instant
 	bug              string
-	// These fields apply to the next checkout. queue is how long it may stay in the wait queue, wait is how
-	// long the server may delay its response, and booking names the booking to use.
+	// These fields apply to the next checkout. The field queue limits the checkout's time in the wait queue, and wait
+	// limits how long the server may delay its response. The field booking names the booking to use.
 	queue, wait time.Duration
 	booking     string
 	// again is a request with an unknown outcome, which must be retried.
@@ -71,7 +71,7 @@ func (h *holder) newSession() {
 	h.nextHeartbeat = 0
 }
 
-// loseAll records that the client no longer believes in any of its leases. Call it before sending a request
+// loseAll records that the client no longer believes that it holds any lease. Call loseAll before sending a request
 // that may free a seat.
 func (h *holder) loseAll(cause string) {
 	for _, id := range h.ids() {
@@ -109,8 +109,8 @@ func (h *holder) sweep() {
 	}
 }
 
-// confirm records a lease from the response to a request that was sent at the time sent. It ignores a lease
-// that the client is checking in, even if the cluster has not processed the check-in yet.
+// confirm records a lease from the response to a request that was sent at the given time. It ignores a lease that
+// the client is checking in, even if the cluster has not processed the check-in yet.
 func (h *holder) confirm(sent client.Instant, l *pb.Lease) {
 	if h.returning(l.Id) {
 		return
@@ -320,7 +320,7 @@ func (h *holder) resume(ctx context.Context) error {
 	return h.renew(ctx)
 }
 
-// checkin releases the given leases, or all leases if there are no IDs. If end is true, it also closes the session.
+// checkin releases the given leases, or all leases if there are no IDs. It can also close the session.
 func (h *holder) checkin(ctx context.Context, end bool, ids ...uint64) error {
 	h.seq++
 	r := &pb.CheckinRequest{SessionId: h.id, SessionSecret: h.secret, Incarnation: h.incarnation, Seq: h.seq, Close: end, Tenant: h.tenant}

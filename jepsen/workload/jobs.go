@@ -15,7 +15,7 @@ type job struct {
 	*worker
 	h *holder
 	c *client.Client
-	// ask is the current booking, or nil. sure is true once the cluster has acknowledged it.
+	// ask is the current booking, or nil. The field sure is true once the cluster has acknowledged the booking.
 	ask  *history.Book
 	sure bool
 	uses int // checkouts left

@@ -7,8 +7,8 @@ import (
 	"github.com/seatkeeper/seatkeeper/jepsen/history"
 )
 
-// lateWithin is the longest that a late client waits after its lease has expired before it sends a heartbeat.
-// It covers the whole tick in which the leader notices the expiry.
+// lateWithin is the maximum delay between a lease's expiry and the heartbeat that a late client sends for it. The
+// delay covers the whole interval in which the leader notices the expiry.
 const lateWithin = time.Second
 
 // runLate is a client that sleeps until its lease has expired and then sends a heartbeat anyway. The heartbeat races

@@ -11,9 +11,9 @@ import (
 const reconnectLeases = 3
 
 // runReconnect is a client that loses its connection while it holds or requests seats, and then repeats the
-// request. It must end up with the seats only once. It repeats the request in one of three ways: on a new
-// connection with the same sequence number, on a new connection with a new sequence number, or as a restarted
-// application.
+// request. The client must end up with the seats only once. It repeats the request in one of three ways: on a
+// new connection with the same sequence number, on a new connection with a new sequence number, or as a
+// restarted application.
 func runReconnect(ctx context.Context, w *worker) error {
 	a, err := w.api()
 	if err != nil {
@@ -138,7 +138,7 @@ func (w *worker) fencedStep(ctx context.Context, h *holder, resource *Resource, 
 		w.sleep(ctx, callTimeout)
 		w.write(h, resource, held, n)
 	case k < 9:
-		_ = h.renew(ctx) // renew early, so that a short run has enough renewals for C0
+		_ = h.renew(ctx) // renew early, so that a short run has enough renewals for the activity check
 	default:
 		w.write(h, resource, held, n)
 	}

@@ -27,7 +27,7 @@ type Count struct {
 	Result history.Result
 }
 
-// NewRecorder returns a Recorder that writes to w, for up to concurrency workers.
+// NewRecorder returns a Recorder that writes the history of at most the given number of workers.
 func NewRecorder(w *history.Writer, concurrency int) *Recorder {
 	return &Recorder{w: w, concurrency: concurrency, counts: map[Count]int{}}
 }
@@ -98,8 +98,8 @@ type outcome struct {
 	session     string
 }
 
-// do records an invocation, runs call, and records the completion. The value that call returns must include
-// the request's fields. If call returns a refusal, do adds the reason to the value.
+// do records an invocation, runs the operation, and records its completion. The value that the operation
+// returns must include the request's fields. If the operation is refused, the reason is added to that value.
 func (v *recording) do(op history.Op, call func() outcome) outcome {
 	op.Process, op.Type, op.Client, op.Transport = v.process, history.Invoke, v.client, v.transport
 	v.r.w.Append(op)

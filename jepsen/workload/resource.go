@@ -14,7 +14,8 @@ type Resource struct {
 	last    string
 }
 
-// Write attempts a write. order is the position of this write among all that the resource has processed.
+// Write attempts a write. The result order is the position of this write among all that the resource has
+// processed.
 func (r *Resource) Write(token uint64, data string) (accepted bool, order, highest uint64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -23,8 +23,8 @@ type application struct {
 	believed map[*client.Lease]int64 // the last recorded deadline of each lease
 }
 
-// sampleEvery is how often the application polls its leases. A renewal is recorded up to this much late, and
-// never early.
+// sampleEvery is how often the application polls its leases. A renewal is recorded up to one interval late,
+// and never early.
 const sampleEvery = 100 * time.Millisecond
 
 func newApplication(w *worker) (*application, error) {
@@ -37,7 +37,7 @@ func newApplicationOf(w *worker, c *client.Client) *application {
 	return &application{w: w, c: c, believed: map[*client.Lease]int64{}}
 }
 
-// open opens the session. If file is set, the session is saved to and resumed from that state file.
+// open opens the session. If a state file is named, the session is saved to that file and resumed from it.
 func (a *application) open(ctx context.Context, file string) error {
 	s, err := a.c.OpenSession(ctx, client.SessionConfig{InstanceID: a.w.name, StateFile: file, Principal: principal(a.w.name)})
 	if err != nil {
@@ -77,8 +77,8 @@ func (a *application) note(l *client.Lease) {
 		a.believed[l] = until
 		a.w.recording.observe(history.FBelieve, a.s.ID().String(), &history.Believe{Lease: heldOf(l), At: a.w.rec.Now(), Until: until})
 	case until == at && before > at+slack:
-		// The cluster revoked the lease at some point since the last sample. Record the earliest possible
-		// time, because only that is certain.
+		// The cluster revoked the lease at some point since the last sample. Record the earliest possible time,
+		// because the lease is known to have been valid only until then.
 		delete(a.believed, l)
 		a.w.recording.observe(history.FLost, a.s.ID().String(), &history.Lost{ID: uint64(l.ID()), Token: uint64(l.Token()), At: at - int64(sampleEvery), Cause: string(l.Reason())})
 	}
@@ -89,8 +89,8 @@ func heldOf(l *client.Lease) history.Lease {
 		Seats: l.Seats(), Token: uint64(l.Token())}
 }
 
-// endBelief records that the application has stopped using a lease. Call it before sending a request that
-// releases the lease.
+// endBelief records that the application has stopped using a lease. Call endBelief before sending a request
+// that releases the lease.
 func (a *application) endBelief(l *client.Lease, cause string) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -289,7 +289,7 @@ func runCrash(ctx context.Context, w *worker) error {
 	return nil
 }
 
-// runUntilCrash runs the application once. ended is true if it must not be restarted.
+// runUntilCrash runs the application once. The result ended is true if the application must not be restarted.
 func (w *worker) runUntilCrash(ctx context.Context, file string) (ended bool, err error) {
 	a, err := newApplication(w)
 	if err != nil {

@@ -15,7 +15,7 @@ func sorted[V any](m map[string]V) []string { return slices.Sorted(maps.Keys(m))
 // maxHeld limits the leases that one worker of the plain workload holds.
 const maxHeld = 3
 
-// runHeld is a worker of the plain workload that manages its own session with a holder.
+// runHeld is a worker of the plain workload that manages its own session without the SDK's session logic.
 func runHeld(ctx context.Context, w *worker) error {
 	a, err := w.api()
 	if err != nil {
@@ -65,7 +65,7 @@ func (w *worker) seatsStep(ctx context.Context, h *holder) {
 	case k == 86:
 		h.kill(ctx, w.feature())
 	case k < 98 && len(ids) > 0:
-		_ = h.renew(ctx) // renew early, so that a short run has enough renewals for C0
+		_ = h.renew(ctx) // renew early, so that a short run has enough renewals for the activity check
 	}
 }
 
@@ -240,7 +240,8 @@ type Observer struct {
 	api       api
 }
 
-// NewObserver returns an Observer that connects from p, which must be unaffected by faults.
+// NewObserver returns an Observer that connects from the given network namespace, which must be unaffected by
+// faults.
 func NewObserver(rec *Recorder, p Place, addresses []string) *Observer {
 	next := 0
 	return &Observer{recording: rec.recording("observer", "http"), api: newHTTP(p, addresses, func(n int) int { next++; return next % n })}

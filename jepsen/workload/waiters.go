@@ -141,8 +141,8 @@ func (x *waiter) pause(ctx, call context.Context) {
 	x.waitBriefly(ctx, 100*time.Millisecond+time.Duration(x.rng.Int64N(int64(300*time.Millisecond))))
 }
 
-// leave leaves the queue. If that fails or its outcome is unknown, it abandons the session, along with any
-// seats that are later granted to it.
+// leave leaves the queue. If the request fails or its outcome is unknown, the worker abandons the session,
+// along with any seats that are later granted to it.
 func (x *waiter) leave(ctx context.Context) {
 	ask := history.Leave{}
 	h := x.h
@@ -209,7 +209,7 @@ func (w *worker) sdkReturn(ctx context.Context, a *application, l *client.Lease)
 	a.checkin(ctx, l)
 }
 
-// refuseRule implements refuse for the operations of the rules workload.
+// refuseRule stores a refusal as the result of a queue, booking, borrow or policy operation.
 func refuseRule(value any, result history.Result) any {
 	switch v := value.(type) {
 	case *history.Leave:

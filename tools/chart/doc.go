@@ -1,4 +1,4 @@
-// Package chart holds the Helm chart and the compose file against the programs that read
-// them: Helm's own engine, the types of Kubernetes, compose's own loader, and seatkeeper. It
-// is a module of its own, because their dependencies are many and ours are few.
+// Package chart tests the Helm chart and the Compose file with the programs that read them: Helm's engine,
+// the Kubernetes API types, the Compose loader and seatkeeper. The package is a separate module, to keep
+// those many dependencies out of the main module.
 package chart

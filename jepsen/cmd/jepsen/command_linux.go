@@ -130,11 +130,12 @@ func (c *cli) ready() error {
 	return err
 }
 
-// With -workload both, the rules workload gets 1/rulesShare of the duration of a long run.
+// With "-workload both", rulesShare divides the duration of a long run to give the time for the rules
+// workload (queueing, bookings, borrowing and policies).
 const rulesShare = 4
 
 // ruledFaults are the default faults for the rules workload. They cover each category, except for restores
-// and recoveries, which R1 to R5 do not support.
+// and recoveries, which the checks R1 to R5 do not support.
 const ruledFaults = "kill,pause,partition-leader,partition-ring,power-all,power-one-torn,hung-disk,full-disk,clock-jump,transfer,membership,delay,loss,client-cut,half-open,retry-storm"
 
 // runs performs one run for each selected workload.

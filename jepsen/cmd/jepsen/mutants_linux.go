@@ -30,9 +30,9 @@ type mutantRow struct {
 	code                                          int
 }
 
-// mutants runs the scenario of each mutant, whose checker must fail. It also runs each scenario once without
-// a mutant, where the checker must pass, because a failure would otherwise prove nothing. It returns 0 on
-// success, 1 if a mutant was missed, and 2 if the result is inconclusive.
+// mutants runs the scenario of each mutant (a deliberate bug), in which the mutant's checker must fail. Each
+// scenario also runs once without a mutant, and must then pass, because a failure would otherwise prove
+// nothing. The exit code is 0 on success, 1 if a mutant was missed, and 2 if the result is inconclusive.
 func (c *cli) mutants(ctx context.Context) int {
 	if err := c.ready(); err != nil {
 		return c.fail("%v", err)
@@ -87,7 +87,7 @@ func worst(rows []mutantRow) int {
 	return code
 }
 
-// try runs a scenario until it is conclusive, up to trials times.
+// try runs a scenario until it is conclusive, with a limited number of attempts.
 func (c *cli) try(ctx context.Context, name string, s *run.Scene, m run.Mutant, only ...string) (*run.Trial, error) {
 	var t *run.Trial
 	for n := range trials {
@@ -117,7 +117,7 @@ func (c *cli) try(ctx context.Context, name string, s *run.Scene, m run.Mutant, 
 	return t, nil
 }
 
-// control runs a scenario without a mutant, with the checkers of all mutants in list that use it.
+// control runs a scenario without a mutant, with the checkers of all given mutants that use the scenario.
 func (c *cli) control(ctx context.Context, s *run.Scene, list []run.Mutant) (rows []mutantRow) {
 	var names []string
 	for _, m := range list {

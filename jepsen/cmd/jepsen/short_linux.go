@@ -18,11 +18,13 @@ var fixedFaults = []string{"kill", "partition-leader", "pause", "power-one-torn"
 const (
 	// rotatingCount is how many other faults a short run adds. Each costs about ten seconds.
 	rotatingCount = 4
-	// fixedAttempts limits the runs of the fixed faults alone. A busy machine can make one inconclusive.
+	// fixedAttempts limits the reruns that inject only the fixed set of faults. A busy machine can make a run
+	// inconclusive.
 	fixedAttempts = 3
 )
 
-// rotatingFaults chooses faults that are not fixed. They keep the order of a full run.
+// rotatingFaults chooses the extra faults that the seed adds to a short run. The faults keep the order of a
+// full run.
 func rotatingFaults(seed uint64) []string {
 	var others []string
 	for _, f := range nemesis.All() {
@@ -52,9 +54,9 @@ func (c *cli) short(ctx context.Context) int {
 	})
 }
 
-// shortRuns runs the fixed and the rotating faults together. If that is inconclusive, the fixed
-// faults alone decide, because some of the others do not take effect on every machine. An
-// invalid run is never repeated.
+// shortRuns injects the fixed faults and the faults chosen by the seed in one run. If that run is
+// inconclusive, a run with only the fixed faults decides, because some other faults do not take effect on
+// every machine. An invalid run is never repeated.
 func (c *cli) shortRuns(ctx context.Context, run func(faults []string) int) int {
 	rotating := rotatingFaults(c.seed)
 	fmt.Fprintf(c.out, "Rotating faults: %s (to repeat: make jepsen-short SEED=%d)\n", strings.Join(rotating, ", "), c.seed)

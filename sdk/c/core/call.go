@@ -39,7 +39,8 @@ const (
 // maxOptions limits the options of seatkeeper_open. It leaves ample room for repeated vendor keys.
 const maxOptions = 256
 
-// maxMillis is ten years. Longer durations are clamped to it, so that adding durations cannot overflow.
+// maxMillis is ten years. Longer durations are clamped to ten years, so that adding durations cannot
+// overflow.
 const maxMillis = 10 * 365 * 24 * 60 * 60 * 1000
 
 func duration(millis int64) time.Duration {
@@ -141,8 +142,8 @@ func executeForSeat(c *C.call, s *seat) error {
 	return nil
 }
 
-// readStrings reads a NULL-terminated array of strings. It stops after maxOptions+1 entries, which is enough
-// for the caller to reject an array that is too long or not terminated.
+// readStrings reads a NULL-terminated array of strings. It stops one entry past the option limit, so that the
+// caller can reject an array that is too long or not terminated.
 func readStrings(next **C.char) (list []string) {
 	for next != nil && *next != nil && len(list) <= maxOptions {
 		list = append(list, C.GoString(*next))
@@ -151,7 +152,8 @@ func readStrings(next **C.char) (list []string) {
 	return list
 }
 
-// writeString copies text into buffer and adds a NUL. If text is too long, it is cut at a character boundary.
+// writeString copies a string into a C buffer and adds a NUL. A string that is too long is cut at a character
+// boundary.
 func writeString(buffer []C.char, text string) {
 	text = strings.ToValidUTF8(text[:min(len(text), len(buffer)-1)], "")
 	for i := range len(text) {

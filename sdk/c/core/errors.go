@@ -43,8 +43,8 @@ var lossMessages = map[string]string{
 
 // loss returns an error that explains why a lease is no longer valid.
 func loss(l *client.Lease) error {
-	// The reason is empty if the lease has become valid again since the caller checked. That happens only
-	// after missed heartbeats.
+	// The reason is empty if the lease has become valid again since the caller checked. A lease can become valid
+	// again only after missed heartbeats.
 	reason := cmp.Or(string(l.Reason()), lease.ReleasedMissedHeartbeat.String())
 	why := cmp.Or(lossMessages[reason], strings.ReplaceAll(reason, "_", " "))
 	return &client.Error{Reason: lease.Reason(reason), Message: "the seat of " + l.Feature() + " was lost: " + why}

@@ -35,7 +35,7 @@ func parseOptions(options []string) (set settings, err error) {
 	for i, option := range options {
 		name, value, ok := strings.Cut(option, "=")
 		if !ok || !utf8.ValidString(option) {
-			return set, invalid("option %d must be a UTF-8 string of the form name=value", i+1) // do not quote it; it may hold a secret
+			return set, invalid("option %d must be a UTF-8 string of the form name=value", i+1) // do not quote the option, because it may hold a secret
 		}
 		switch field := fields[name].(type) {
 		case *string:

@@ -99,7 +99,7 @@ func (s *seat) wait(known state, timeout time.Duration) (state, error) {
 // any seat without having to wait for that seat's callback.
 var callbackTurn = make(chan struct{}, 1)
 
-// watch calls callback with the current state and then with each new state, until the seat is closed.
+// watch reports the seat's current state and each later change to the callback, until the seat is closed.
 func (s *seat) watch(callback func(state)) {
 	s.watched.Store(true)
 	for now, _ := s.state(); s.ctx.Err() == nil; now, _ = s.wait(now, -1) {

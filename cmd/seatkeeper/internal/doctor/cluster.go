@@ -126,7 +126,7 @@ func (d *Doctor) checkIdentity(nodes []*Visit) {
 	}
 	for _, v := range nodes {
 		for _, p := range v.Who.Probes {
-			// checkQuorum reports nodes that have not joined a cluster yet.
+			// A node that has not joined a cluster yet is reported by checkQuorum, not here.
 			foreign := p.ClusterId != v.Who.ClusterId && p.ClusterId != "" && v.Who.ClusterId != ""
 			if p.Port == "api" && p.Error == "" && (p.AnsweredId != p.Id || foreign) {
 				d.Fail("cluster", v.Who.Name, fmt.Sprintf("%s expected %s at %s, but found %s of cluster %s", v.Who.Name, p.Id, p.Address, p.AnsweredId, p.ClusterId),
