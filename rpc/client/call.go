@@ -14,6 +14,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/rpc/client/internal/route"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
+	"github.com/seatkeeper/seatkeeper/rpc/proto/wire"
 )
 
 // plan is the retry policy of one call.
@@ -42,6 +43,8 @@ type plan struct {
 	passed           []string
 	// starting makes the call give up after startupTimeout if every address refuses the connection.
 	starting bool
+	// urgent marks a heartbeat or an operator's request, whose connection a busy node should accept first.
+	urgent bool
 }
 
 // try sends one request over cc, which enforces the attempt's timeout. It must pass opts to the gRPC call.
@@ -76,16 +79,19 @@ func (c *Client) do(ctx context.Context, p plan, send try) (answer, error) {
 	if p.attempt == 0 {
 		p.attempt = c.cfg.AttemptTimeout
 	}
+	if p.urgent {
+		c.established.Store(true)
+	}
 	s := &search{c: c, plan: p, lap: route.Lap{Cluster: p.cluster, Passed: slices.Clip(p.passed)}}
 	for {
-		addr, ok := c.reach(ctx, &s.lap, min(p.attempt, c.cfg.AttemptTimeout))
+		addr, forward, ok := s.next(ctx)
 		if !ok {
 			if again, cause := s.nextLap(ctx); !again {
 				return s.giveUp(cause)
 			}
 			continue
 		}
-		sent, v := c.attempt(ctx, addr, p.attempt, send)
+		sent, v := c.attempt(ctx, addr, forward, p.attempt, send)
 		if c.routes.Foreign(v.cluster, p.cluster) || s.passOver(v) {
 			continue
 		}
@@ -93,8 +99,11 @@ func (c *Client) do(ctx context.Context, p plan, send try) (answer, error) {
 		s.answer.queued = s.answer.queued || v.err != nil && v.err.ticket != 0
 		switch {
 		case v.kind == done:
-			c.routes.Answered(addr)
+			s.succeeded(addr)
 			return s.answer, nil
+		case v.kind == refused && v.err.Reason == lease.InQueue: // the program will ask this node again
+			s.succeeded(addr)
+			return s.answer, v.err
 		case v.kind == refused, v.kind == busy && p.returnBusy:
 			return s.answer, v.err
 		}
@@ -103,7 +112,7 @@ func (c *Client) do(ctx context.Context, p plan, send try) (answer, error) {
 			return s.giveUp(ctx.Err())
 		}
 		if v.kind == notHere {
-			s.lap.Target = c.follow(ctx, v.cluster, v.leader, &s.asked)
+			s.redirected(ctx, addr, forward, v)
 		}
 	}
 }
@@ -137,8 +146,9 @@ func (c *Client) pause(ctx context.Context, hint time.Duration, n int, limit tim
 // forwardKey is the metadata key that asks a follower to forward the request to the leader.
 const forwardKey = "x-seatkeeper-forward"
 
-// attempt sends a request once, to one node, with a timeout.
-func (c *Client) attempt(ctx context.Context, addr string, timeout time.Duration, send try) (Instant, verdict) {
+// attempt sends a request once, to one node, with a timeout. If forward is true, it asks the node to forward the
+// request to the leader.
+func (c *Client) attempt(ctx context.Context, addr string, forward bool, timeout time.Duration, send try) (Instant, verdict) {
 	if timeout == 0 {
 		timeout = c.cfg.AttemptTimeout
 	}
@@ -150,10 +160,10 @@ func (c *Client) attempt(ctx context.Context, addr string, timeout time.Duration
 	if c.cfg.Token != "" {
 		ctx = metadata.AppendToOutgoingContext(ctx, "authorization", "Bearer "+c.cfg.Token)
 	}
-	if c.cfg.Forward {
+	if forward {
 		ctx = metadata.AppendToOutgoingContext(ctx, forwardKey, "1")
 	}
-	one := &oneTry{link: k, limit: timeout, until: time.Now().Add(timeout), identify: c.mayMeetSeveral()}
+	one := &oneTry{link: k, limit: timeout, until: time.Now().Add(timeout), identify: c.mayMeetSeveral(), forward: forward}
 	defer one.end()
 	var via peer.Peer // set once the request has been handed to a connection
 	sent := c.now()
@@ -166,7 +176,7 @@ func (c *Client) attempt(ctx context.Context, addr string, timeout time.Duration
 	}
 	switch {
 	case err == nil || v.kind == refused || len(status.Convert(err).Details()) > 0:
-		c.links.noteHeard(k, c.now())
+		c.links.noteHeard(addr, k, v.kind == notHere && v.leader == "", c.now())
 	case ctx.Err() == nil && one.over():
 		v.silent = true
 		c.links.retireSilent(addr, k, sent)
@@ -184,6 +194,7 @@ type oneTry struct {
 	// identify asks the node to report its cluster ID, which Invoke stores in cluster.
 	identify bool
 	cluster  string
+	forward  bool // the node is asked to forward the request
 }
 
 // Invoke sends a unary request.
@@ -235,7 +246,8 @@ type oneLap struct{}
 // Invoke implements [grpc.ClientConnInterface], so that you can pass a Client to any generated gRPC client.
 // The call is retried and redirected like the SDK's own requests.
 func (c *Client) Invoke(ctx context.Context, method string, args, reply any, opts ...grpc.CallOption) error {
-	p := plan{once: !repeatable(method, args), attempt: max(operatorAttempt, c.cfg.AttemptTimeout), laps: c.cfg.RetryCount, tryOtherClusters: isSeatMethod(method)}
+	p := plan{once: !wire.Repeatable(args), attempt: max(operatorAttempt, c.cfg.AttemptTimeout), laps: c.cfg.RetryCount, tryOtherClusters: isSeatMethod(method)}
+	p.urgent = !requestsSeats(method)
 	if ctx.Value(oneLap{}) != nil {
 		p.laps = 1
 	}
@@ -257,22 +269,13 @@ func (c *Client) NewStream(context.Context, *grpc.StreamDesc, string, ...grpc.Ca
 	return nil, errors.New("seatkeeper client: streams are not supported")
 }
 
-// repeatable reports whether the request is idempotent.
-func repeatable(method string, args any) bool {
-	switch r := args.(type) {
-	case *pb.CheckoutRequest:
-		return r.Seq != 0 && r.SessionId != ""
-	case *pb.BorrowRequest:
-		return r.Seq != 0 && r.SessionId != ""
-	case *pb.RotateBorrowKeyRequest:
-		return false
-	case *pb.LicenseApplyRequest, *pb.LicenseRemoveRequest, *pb.TransferLeadershipRequest, *pb.RemovePeerRequest,
-		*pb.QueueCancelRequest, *pb.LiftFenceRequest:
-		return false
-	case interface{ GetTokenDigest() []byte }: // creating an access token is idempotent only if the client generated it
-		return len(r.GetTokenDigest()) > 0
+// requestsSeats reports whether a method asks for new seats, as a program does when it starts.
+func requestsSeats(method string) bool {
+	switch method {
+	case pb.Seats_Checkout_FullMethodName, pb.Seats_Preview_FullMethodName, pb.Borrowing_Borrow_FullMethodName, pb.Queue_BookingHold_FullMethodName:
+		return true
 	}
-	return method != ""
+	return false
 }
 
 // reasonIs reports whether err is an *Error with the given reason.

@@ -83,7 +83,7 @@ func TestTheCAIsReadAgainForEachConnection(t *testing.T) {
 		}
 	}
 	write(oldText)
-	creds, err := Config{CACert: file}.credentials()
+	creds, err := newTLSCredentials(Config{CACert: file}, func() bool { return false })
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -6,6 +6,7 @@ import (
 	"math"
 	"math/rand/v2"
 	"sync"
+	"sync/atomic"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
@@ -20,7 +21,7 @@ import (
 // a later version. A Count of 0 means 1, and an empty Version matches any version.
 type Item = lease.Item
 
-// Client connects to one or more Seatkeeper clusters. It keeps one connection per node, which all of its
+// Client connects to one or more Seatkeeper clusters. It keeps one connection per cluster, which all of its
 // sessions share. It is safe for concurrent use.
 type Client struct {
 	cfg    Config
@@ -32,6 +33,10 @@ type Client struct {
 	batcher *batcher
 	// examiner verifies proofs. It is nil unless Config.VendorKeys is set.
 	examiner *proofcheck.Examiner
+
+	// established is true once the client has been served, or has made an urgent request. Its TLS handshakes
+	// then ask to go before those of programs that are just starting.
+	established *atomic.Bool
 
 	ctx    context.Context // canceled by Close
 	cancel context.CancelFunc
@@ -56,14 +61,14 @@ func New(cfg Config) (*Client, error) {
 	if err != nil {
 		return nil, badConfig(err)
 	}
-	creds := insecure.NewCredentials()
+	creds, established := insecure.NewCredentials(), new(atomic.Bool)
 	if endpoints[0].Secure {
-		if creds, err = cfg.credentials(); err != nil {
+		if creds, err = newTLSCredentials(cfg, established.Load); err != nil {
 			return nil, badConfig(err)
 		}
 	}
 	c := &Client{cfg: cfg, now: cfg.Clock, jitter: cfg.Jitter, links: newLinks(creds, cfg.Dial),
-		membersNext: map[string]Instant{}, sessions: map[*Session]bool{}}
+		established: established, membersNext: map[string]Instant{}, sessions: map[*Session]bool{}}
 	if c.examiner, err = cfg.examiner(); err != nil {
 		return nil, badConfig(err)
 	}

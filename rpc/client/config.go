@@ -12,8 +12,6 @@ import (
 	"strings"
 	"time"
 
-	"google.golang.org/grpc/credentials"
-
 	"github.com/seatkeeper/seatkeeper/lease/proof"
 	"github.com/seatkeeper/seatkeeper/rpc/client/internal/route"
 )
@@ -113,9 +111,9 @@ type Config struct {
 	// detect forks. The default is seatkeeper/clusters.json in the user's configuration directory.
 	MarkFile string
 
-	// Forward asks followers to forward requests to the leader instead of redirecting the client. Set it if
-	// the client reaches the cluster through a load balancer or a forwarded port, and cannot connect to the
-	// nodes' own addresses. Forwarding adds a network hop.
+	// Forward makes the client use only the configured addresses, and ask followers to forward its requests to
+	// the leader. It is rarely needed, because a client that cannot reach the leader falls back to forwarding
+	// by itself.
 	Forward bool
 
 	// CheckInterval is the longest time between two heartbeats. It can make heartbeats more frequent than the
@@ -315,14 +313,6 @@ func (c Config) withDefaults() Config {
 		c.RetryCount = max(c.RetryCount, MinRetryCount)
 	}
 	return c
-}
-
-// credentials returns the TLS credentials from Config.TLS or from the certificate files.
-func (c Config) credentials() (credentials.TransportCredentials, error) {
-	if c.TLS != nil {
-		return credentials.NewTLS(c.TLS), nil
-	}
-	return tlsFileCredentials(c.CACert, c.ClientCert, c.ClientKey)
 }
 
 // HostPort parses an address in any format that Config.Addresses accepts. It returns the address as host:port

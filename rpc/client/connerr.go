@@ -22,6 +22,14 @@ var noServerPattern = regexp.MustCompile(`(?i)connection refused|actively refuse
 // disconnectPattern matches a connection that was closed during a request.
 var disconnectPattern = regexp.MustCompile(`error reading from server|transport is closing|connection is (closing|draining)|keepalive ping failed`)
 
+// notGRPCPattern matches the errors that result from a proxy or web server that cannot pass gRPC to a node. It does
+// not match statuses such as 502, with which a suitable proxy reports that the nodes are down.
+var notGRPCPattern = regexp.MustCompile(`http2: frame too large|tls: no application protocol|missing selected ALPN|` +
+	`unexpected HTTP status code received from server: (200|30\d|40[045]|415|50[15])`)
+
+// isNotGRPCError reports whether the address is served by something that does not speak gRPC.
+func isNotGRPCError(message string) bool { return notGRPCPattern.MatchString(message) }
+
 // isCertificateError reports whether the TLS handshake was rejected by either side.
 func isCertificateError(message string) bool { return certificatePattern.MatchString(message) }
 
@@ -54,6 +62,11 @@ func simplifyConnError(message string) string {
 	switch {
 	case strings.Contains(message, "error reading server preface: EOF"), strings.Contains(message, "error reading server preface: read tcp"):
 		return "the server closed the connection: if it uses TLS, add https:// to its address"
+	case isNotGRPCError(message):
+		return "the address responds, but not with gRPC (" + notGRPCPattern.FindString(message) + "): check the port, and if a proxy or load balancer is in between, " +
+			"configure it to pass TCP or gRPC through, for example with grpc_pass in nginx"
+	case strings.Contains(message, "remote error: tls: internal error"):
+		return "the server refused the connection because too many clients are connecting at once (limits.connections): try again later"
 	case strings.Contains(message, "first record does not look like a TLS handshake"):
 		return "the server does not use TLS: remove https:// from its address"
 	case strings.Contains(message, "certificate required"):

@@ -209,6 +209,10 @@ func classify(err error, onWire bool) verdict {
 // classifyCode classifies a gRPC status that has no Seatkeeper error details. Such a status comes from the
 // transport, a proxy or another kind of server.
 func classifyCode(code codes.Code, e *Error, onWire bool) verdict {
+	if isNotGRPCError(e.Message) {
+		e.Reason = Unreachable
+		return verdict{kind: notHere, err: e}
+	}
 	final := map[codes.Code]lease.Reason{
 		codes.InvalidArgument: lease.Invalid, codes.OutOfRange: lease.Invalid, codes.Unimplemented: NotUpgraded,
 		codes.NotFound: lease.Invalid, codes.FailedPrecondition: lease.Invalid, codes.AlreadyExists: lease.Invalid,

@@ -1,9 +1,13 @@
 package client
 
 import (
+	"context"
+	"net"
 	"strings"
 	"testing"
 	"time"
+
+	"google.golang.org/grpc/codes"
 
 	"github.com/seatkeeper/seatkeeper/lease"
 )
@@ -52,4 +56,40 @@ func TestForwardedClientDoesNotFollowTheLeadersAddress(t *testing.T) {
 			t.Error("it went to the leader's address")
 		}
 	})
+}
+
+// A TCP load balancer keeps a connection on its node, even if that node is cut off from the leader.
+func TestAConnectionThatKeepsReportingNoLeaderIsReplaced(t *testing.T) {
+	for outage, wantDials := range map[time.Duration]int{800 * time.Millisecond: 1, time.Hour: 2} {
+		bubble(t, func(t *testing.T) {
+			f := newFake(t, "node-1:7800")
+			cutOff, dials := false, 0
+			f.before = func(string, any) (err error) {
+				f.set(func() {
+					if cutOff && dials == 1 {
+						err = problem(codes.Unavailable, NotLeader, false, 0)
+					}
+				})
+				return err
+			}
+			cfg := f.config("balancer:7800")
+			cfg.Dial = func(ctx context.Context, address string) (net.Conn, error) {
+				if address != "balancer:7800" {
+					<-ctx.Done()
+					return nil, ctx.Err()
+				}
+				f.set(func() { dials++ })
+				return f.dial(ctx, "node-1:7800")
+			}
+			_, s := f.open(t, cfg, SessionConfig{})
+			take(t, s, "cad")
+			time.Sleep(2 * pipelineAfter)
+			f.set(func() { cutOff = true })
+			defer time.AfterFunc(outage, func() { f.set(func() { cutOff = false }) }).Stop()
+			take(t, s, "mesh")
+			if f.set(func() {}); dials != wantDials {
+				t.Errorf("without a leader for %v: %d connections, want %d", outage, dials, wantDials)
+			}
+		})
+	}
 }

@@ -188,7 +188,7 @@ func (s *Session) beatFor(ctx context.Context, nonce string) (*pb.RenewResponse,
 	req.Nonce, req.KnownLicenses = cmp.Or(nonce, challenge.Nonce), challenge.Known
 	adopting := s.resuming
 	p := s.plan(0)
-	p.retryTLS = true
+	p.retryTLS, p.urgent = true, true
 	p.starting = adopting && s.cfg.Remember == nil // an agent (which sets Remember) keeps trying for running programs
 	s.mu.Unlock()
 	var resp *pb.RenewResponse

@@ -10,6 +10,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/backoff"
 	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/connectivity"
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/keepalive"
 	"google.golang.org/grpc/status"
@@ -36,7 +37,16 @@ const (
 	// downloaded at 20 MB/s with a round-trip time of 50 ms. It is fixed because gRPC's dynamic windows cost
 	// one ping per response on a quiet connection.
 	window = 1 << 20
+	// readBuffer is small, because most responses are small and a process may have many clients.
+	readBuffer = 8 << 10
+	// leaderlessLimit is how long a connection may keep responding that there is no leader before it is
+	// replaced. Behind a load balancer, the new connection may reach a node that has a leader. The limit is
+	// longer than an ordinary election, which must not make every client reconnect.
+	leaderlessLimit = 1500 * time.Millisecond
 )
+
+// never is an instant before all others.
+const never Instant = math.MinInt64
 
 // link is the gRPC connection to one address.
 type link struct {
@@ -46,6 +56,9 @@ type link struct {
 	watched bool // true while a watch goroutine is running
 	// heard is when the last response arrived on the connection.
 	heard Instant
+	// leaderlessSince is when the node began to respond that it has no leader, or never.
+	leaderlessSince Instant
+	dropPlanned     bool // see dropIfUnused
 	// pipeline is the stream that sessions share, or nil if none is open.
 	pipeline *Pipeline
 	// called is the time of the last session request, and calls counts those requests. No pipeline is opened
@@ -84,6 +97,7 @@ func newLinks(creds credentials.TransportCredentials, dial func(context.Context,
 		grpc.WithDisableServiceConfig(),
 		grpc.WithUserAgent("seatkeeper-go"),
 		grpc.WithStaticStreamWindowSize(window), grpc.WithStaticConnWindowSize(window),
+		grpc.WithReadBufferSize(readBuffer),
 		grpc.WithUnaryInterceptor(refuseOversized),
 		grpc.WithDefaultCallOptions(grpc.ForceCodecV2(wire.NewCodec(nil)), grpc.MaxCallRecvMsgSize(wire.MaxAnswer)),
 		grpc.WithConnectParams(grpc.ConnectParams{MinConnectTimeout: connectTimeout,
@@ -113,7 +127,7 @@ func (l *links) take(addr string) (*link, error) {
 		if err != nil {
 			return nil, err
 		}
-		k = &link{cc: cc, heard: math.MinInt64, unaryUntil: math.MinInt64}
+		k = &link{cc: cc, heard: never, leaderlessSince: never, unaryUntil: never}
 		l.byAddr[addr] = k
 	}
 	k.users++
@@ -130,41 +144,89 @@ func (l *links) put(k *link) {
 	}
 }
 
-func (l *links) noteHeard(k *link, now Instant) {
+// noteHeard records a response on the connection to addr. leaderless is true if the node said that it has no
+// leader. If it keeps saying so, the connection is retired.
+func (l *links) noteHeard(addr string, k *link, leaderless bool, now Instant) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	k.heard = max(k.heard, now)
+	switch {
+	case !leaderless:
+		k.leaderlessSince = never
+	case k.leaderlessSince == never:
+		k.leaderlessSince = now
+	case now.Sub(k.leaderlessSince) >= leaderlessLimit:
+		l.retire(addr, k)
+	}
 }
 
-// retireSilent makes the next request to addr open a new connection if k has received no response since sent.
-// After a silent network failure, TCP would keep retransmitting on the old connection for minutes. Requests
-// that are still waiting on k are not affected.
+// retire makes the next request to addr open a new connection. Requests that are still waiting on k are not
+// affected. The caller must hold mu.
+func (l *links) retire(addr string, k *link) {
+	if l.byAddr[addr] != k {
+		return
+	}
+	delete(l.byAddr, addr)
+	if k.retired = true; k.users == 0 {
+		go k.cc.Close()
+	}
+}
+
+// inUse reports whether the connection to addr is open and has carried a response.
+func (l *links) inUse(addr string) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	k := l.byAddr[addr]
+	return k != nil && k.heard != never && k.cc.GetState() == connectivity.Ready
+}
+
+// retireSilent retires k if it has received no response since sent. After a silent network failure, TCP would
+// keep retransmitting on the old connection for minutes.
 func (l *links) retireSilent(addr string, k *link, sent Instant) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if k.heard < sent && l.byAddr[addr] == k {
-		delete(l.byAddr, addr)
-		k.retired = true
+	if k.heard < sent {
+		l.retire(addr, k)
 	}
 }
 
 // keepOnly retires the connections to all addresses for which known returns false.
 func (l *links) keepOnly(known func(addr string) bool) {
 	l.mu.Lock()
-	var idle []*link
+	defer l.mu.Unlock()
 	for addr, k := range l.byAddr {
-		if known(addr) {
-			continue
-		}
-		delete(l.byAddr, addr)
-		k.retired = true
-		if k.users == 0 {
-			idle = append(idle, k)
+		if !known(addr) {
+			l.retire(addr, k)
 		}
 	}
-	l.mu.Unlock()
-	for _, k := range idle {
-		_ = k.cc.Close()
+}
+
+// settle retires the connections that are not needed now that the node at addr serves the client, because each
+// one costs another node memory. It keeps those for which otherCluster returns true. leader is the address of
+// a leader that the client tried to reach before it fell back to forwarding, or "".
+func (l *links) settle(addr, leader string, otherCluster func(addr string) bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for a, k := range l.byAddr {
+		switch {
+		case a == addr || otherCluster(a):
+		case a != leader && !k.watched:
+			l.retire(a, k)
+		case !k.dropPlanned: // another call may be waiting for this connection, or the leader may just be far away
+			k.dropPlanned = true
+			time.AfterFunc(connectTimeout, func() { l.dropIfUnused(a, k, a == leader) })
+		}
+	}
+}
+
+// dropIfUnused retires a connection that has never carried a response, unless it is an open connection to the
+// leader.
+func (l *links) dropIfUnused(addr string, k *link, toLeader bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	k.dropPlanned = false
+	if k.heard == never && k.users == 0 && !(toLeader && k.cc.GetState() == connectivity.Ready) {
+		l.retire(addr, k)
 	}
 }
 

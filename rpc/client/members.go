@@ -39,12 +39,13 @@ func (c *Client) follow(ctx context.Context, cluster, leader string, asked *[]st
 	return e.HostPort
 }
 
-// refreshMembers fetches the member list of a cluster. It tries the configured addresses first, starting with
-// those that need no new connection. If none responds, it tries the members that it discovered earlier,
-// because all of the configured nodes may have been replaced.
+// refreshMembers fetches the member list of a cluster. It starts with the addresses that need no new
+// connection, and continues with the other configured addresses. If none responds, it tries the members that it
+// discovered earlier, because all of the configured nodes may have been replaced.
 func (c *Client) refreshMembers(ctx context.Context, cluster string) {
 	c.planMembers(cluster, membersRetry)
 	var near, slow []string
+	learnt := c.routes.Learnt(cluster)
 	for _, addr := range c.routes.Configured {
 		if c.routes.Foreign(c.routes.ClusterAt(addr), cluster) {
 			continue
@@ -55,9 +56,12 @@ func (c *Client) refreshMembers(ctx context.Context, cluster string) {
 			slow = append(slow, addr)
 		}
 	}
-	for _, addr := range slices.Concat(near, slow, c.routes.Learnt(cluster)) {
+	if i := slices.IndexFunc(learnt, c.links.inUse); i >= 0 {
+		near, learnt = append(near, learnt[i]), slices.Delete(learnt, i, i+1)
+	}
+	for _, addr := range slices.Concat(near, slow, learnt) {
 		var answer *pb.StatusPeersResponse
-		_, v := c.attempt(ctx, addr, 0, func(ctx context.Context, cc grpc.ClientConnInterface, opts ...grpc.CallOption) (err error) {
+		_, v := c.attempt(ctx, addr, false, 0, func(ctx context.Context, cc grpc.ClientConnInterface, opts ...grpc.CallOption) (err error) {
 			answer, err = pb.NewClusterClient(cc).StatusPeers(ctx, &pb.StatusPeersRequest{}, opts...)
 			return err
 		})

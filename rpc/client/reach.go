@@ -18,16 +18,26 @@ const connectStagger = 250 * time.Millisecond
 // to connect, reach also connects to the following addresses and picks the first that is ready, so that
 // unresponsive nodes do not cost one timeout each. This is safe for any request, because nothing has been
 // sent yet. When only slow addresses remain, reach waits up to timeout for any of them.
-func (c *Client) reach(ctx context.Context, l *route.Lap, timeout time.Duration) (addr string, ok bool) {
+//
+// If moreLaps is true, reach does not wait long for discovered members. They are unreachable from behind a load
+// balancer, and otherwise the next round finds them connected.
+func (c *Client) reach(ctx context.Context, l *route.Lap, timeout time.Duration, moreLaps bool) (addr string, ok bool) {
+	optional := func(addr string) bool { return moreLaps && !slices.Contains(c.routes.Configured, addr) }
 	for {
-		addr, ok = c.routes.Next(l, c.now())
+		if addr, ok = c.routes.Next(l, c.now()); !ok {
+			if i := slices.IndexFunc(l.Slow, c.links.dialEnded); i < 0 {
+				l.Slow = slices.DeleteFunc(l.Slow, optional)
+			}
+		}
 		wait := connectStagger
 		switch {
 		case ok && c.links.dialEnded(addr):
 			return addr, true
 		case ok:
 			l.Slow = append(l.Slow, addr)
-			c.links.connect(addr)
+			if began := c.links.connect(addr); !began && optional(addr) {
+				wait = 0
+			}
 		case len(l.Slow) == 0:
 			return "", false
 		case len(l.Slow) == 1:
@@ -62,19 +72,33 @@ func connecting(s connectivity.State) bool {
 	return s == connectivity.Idle || s == connectivity.Connecting
 }
 
-// connect starts connecting to addr. One goroutine watches the attempt, however many calls wait for it.
-func (l *links) connect(addr string) {
+// connect starts connecting to addr. One goroutine watches the attempt, however many calls wait for it. It
+// returns false if an attempt was already under way.
+func (l *links) connect(addr string) (began bool) {
 	k, err := l.take(addr)
 	if err != nil {
-		return // the client is closed
+		return false // the client is closed
 	}
 	defer l.put(k)
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if !k.watched {
+	if began = !k.watched; began {
 		k.watched = true
 		go l.watch(k)
 	}
+	return began
+}
+
+// connects reports whether there is an open connection to addr. If there is none, it starts one and waits up to
+// connectStagger for it.
+func (l *links) connects(ctx context.Context, addr string) bool {
+	if !l.dialEnded(addr) && l.connect(addr) {
+		l.await(ctx, []string{addr}, connectStagger)
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	k := l.byAddr[addr]
+	return k != nil && k.cc.GetState() == connectivity.Ready
 }
 
 // watch waits until the connection is ready, has failed or is closed, and then wakes the callers of await.

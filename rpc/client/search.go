@@ -27,11 +27,14 @@ type search struct {
 	last   *Error
 	led    bool // the last error was a redirect to a known leader
 	hint   time.Duration
-	asked  []string // clusters whose member list this call has refreshed
-	// tries counts the attempts of the current round, and certificates counts those that failed with a
-	// certificate error.
-	tries, certificates int
-	tried               []string // addresses that were tried in any round
+	// follower is the last node that redirected this round, until it is asked to forward. leader is the address
+	// that it named. fellBack is the follower while the current attempt asks it to forward.
+	follower, leader, fellBack string
+	asked                      []string // clusters whose member list this call has refreshed
+	// tries counts the attempts of the current round, and misconfigured counts those that failed because of a
+	// certificate or an unsuitable proxy.
+	tries, misconfigured int
+	tried                []string // addresses that were tried in any round
 	// mayRecover is true if any attempt failed for a reason other than a refused connection or a missing
 	// network. firstLap is when the first round finished.
 	mayRecover bool
@@ -52,8 +55,8 @@ func (s *search) note(addr string, v verdict) {
 	}
 	s.hint = max(s.hint, v.err.RetryAfter)
 	s.tries++
-	if v.kind == notHere && isCertificateError(v.err.Message) {
-		s.certificates++
+	if v.kind == notHere && (isCertificateError(v.err.Message) || isNotGRPCError(v.err.Message)) {
+		s.misconfigured++
 	}
 	s.mayRecover = s.mayRecover || v.err.Reason != Unreachable || !isNoServerError(v.err.Message)
 	if v.kind == busy {
@@ -75,8 +78,8 @@ func (s *search) nextLap(ctx context.Context) (again bool, cause error) {
 	switch {
 	case p.laps > 0 && s.laps >= p.laps, s.allPassed():
 		return false, nil
-	case !p.retryTLS && s.tries > 0 && s.certificates == s.tries:
-		return false, nil // retrying cannot fix a certificate error
+	case !p.retryTLS && s.tries > 0 && s.misconfigured == s.tries:
+		return false, nil // retrying cannot help until someone changes the setup
 	case p.starting && p.laps == 0 && !s.mayRecover:
 		if time.Since(s.firstLap) >= startupTimeout {
 			return false, nil
@@ -87,7 +90,7 @@ func (s *search) nextLap(ctx context.Context) (again bool, cause error) {
 		return false, err
 	}
 	s.lap = route.Lap{Cluster: p.cluster, Passed: s.lap.Passed}
-	s.hint, s.tries, s.certificates = 0, 0, 0
+	s.hint, s.tries, s.misconfigured, s.follower = 0, 0, 0, ""
 	return true, nil
 }
 

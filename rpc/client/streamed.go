@@ -28,7 +28,7 @@ const (
 // when possible, and as unary calls otherwise.
 func (c *Client) seatsOver(cc grpc.ClientConnInterface) seatsCalls {
 	one, ok := cc.(*oneTry)
-	if !ok || c.cfg.Forward { // followers cannot forward streams to the leader
+	if !ok || one.forward { // followers cannot forward streams to the leader
 		return pb.NewSeatsClient(cc)
 	}
 	return &sharedSeats{c: c, one: one}

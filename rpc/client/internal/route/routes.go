@@ -18,6 +18,18 @@ const timeoutCooldown = 3 * time.Second
 // reporting a dead leader within this time, so a leader that is still reported is probably alive.
 const NamedRest = time.Second
 
+// forwardingPeriod is how long the client keeps asking a node for forwarding before it tries to reach the
+// leader again.
+const forwardingPeriod = 5 * time.Minute
+
+// fallback records that a node forwarded a request because the client could not reach the leader.
+type fallback struct {
+	leader string
+	since  lease.Instant // the first fallback for this leader
+	until  lease.Instant // when the client stops asking for forwarding at once
+	sticks bool
+}
+
 // Table holds what the client knows about node addresses. It is safe for concurrent use.
 type Table struct {
 	// Configured lists the addresses from the client's configuration. It never changes.
@@ -32,12 +44,14 @@ type Table struct {
 	cluster map[string]string
 	// silent maps each address whose last attempt timed out to the end of its cooldown.
 	silent map[string]lease.Instant
+	// fallbacks is indexed by the address of the forwarding node.
+	fallbacks map[string]fallback
 }
 
 // New returns a table for the configured addresses.
 func New(configured []string) *Table {
 	return &Table{Configured: configured, members: map[string][]string{}, leader: map[string]string{},
-		cluster: map[string]string{}, silent: map[string]lease.Instant{}}
+		cluster: map[string]string{}, silent: map[string]lease.Instant{}, fallbacks: map[string]fallback{}}
 }
 
 // Lap is one round of attempts, in which each address is tried at most once.
@@ -78,7 +92,7 @@ func (t *Table) Next(l *Lap, now lease.Instant) (addr string, ok bool) {
 	responsive := func(a string) bool { _, silent := t.silent[a]; return !silent }
 	target, leader := l.Target, cmp.Or(t.leader[l.Cluster], t.leader[""])
 	l.Target = ""
-	if take(target, func(a string) bool { return responsive(a) || now >= t.silent[a].Add(NamedRest-timeoutCooldown) }) || take(leader, responsive) {
+	if take(target, func(a string) bool { return t.rested(a, now) }) || take(leader, responsive) {
 		return addr, true
 	}
 	order := append([]string{leader}, t.all()...)
@@ -88,6 +102,41 @@ func (t *Table) Next(l *Lap, now lease.Instant) (addr string, ok bool) {
 	anyResponsive := slices.ContainsFunc(order, func(a string) bool { return fits(a) && responsive(a) })
 	ok = pick(responsive) || pick(func(a string) bool { return !anyResponsive || now >= t.silent[a] })
 	return addr, ok
+}
+
+// rested reports whether an address that is reported as the leader may be tried. The caller must hold mu.
+func (t *Table) rested(addr string, now lease.Instant) bool {
+	until, silent := t.silent[addr]
+	return !silent || now >= until.Add(NamedRest-timeoutCooldown)
+}
+
+// MayFollow reports whether the round has a redirect target that is worth trying.
+func (t *Table) MayFollow(l *Lap, now lease.Instant) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return l.Target != "" && !slices.Contains(l.tried, l.Target) && t.rested(l.Target, now)
+}
+
+// FellBack records that the node at addr forwarded a request, because the client could not reach leader. One
+// fallback may only mean that the leader has just failed. If the same leader is still unreachable when nodes
+// would have stopped reporting a failed one, the client asks for forwarding at once from then on.
+func (t *Table) FellBack(addr, leader string, now lease.Instant) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	f, known := t.fallbacks[addr]
+	if !known || f.leader != leader {
+		f = fallback{leader: leader, since: now}
+	}
+	f.sticks, f.until = now.Sub(f.since) >= timeoutCooldown, now.Add(forwardingPeriod)
+	t.fallbacks[addr] = f
+}
+
+// Forwards reports whether requests to addr should ask for forwarding without waiting for a redirect.
+func (t *Table) Forwards(addr string, now lease.Instant) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	f := t.fallbacks[addr]
+	return f.sticks && now < f.until
 }
 
 // all returns the configured addresses followed by the discovered members. The caller must hold mu.
@@ -160,6 +209,7 @@ func (t *Table) Answered(addr string) {
 	defer t.mu.Unlock()
 	t.leader[""], t.leader[t.cluster[addr]] = addr, addr
 	delete(t.silent, addr)
+	maps.DeleteFunc(t.fallbacks, func(_ string, f fallback) bool { return f.leader == addr })
 }
 
 // Failed records a failed attempt on addr. silent is true if the attempt timed out.
@@ -188,6 +238,7 @@ func (t *Table) Learn(cluster string, members []string) {
 	t.members[cluster] = members
 	all := t.all()
 	maps.DeleteFunc(t.silent, func(a string, _ lease.Instant) bool { return !slices.Contains(all, a) })
+	maps.DeleteFunc(t.fallbacks, func(a string, _ fallback) bool { return !slices.Contains(all, a) })
 	maps.DeleteFunc(t.cluster, func(a, _ string) bool { return !slices.Contains(all, a) })
 }
 

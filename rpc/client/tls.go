@@ -1,0 +1,99 @@
+package client
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"fmt"
+	"net"
+	"os"
+	"slices"
+	"sync"
+
+	"google.golang.org/grpc/credentials"
+
+	"github.com/seatkeeper/seatkeeper/rpc/proto/wire"
+)
+
+// cachedSessions is the number of server names for which a TLS session is kept for resumption.
+const cachedSessions = 16
+
+// tlsCredentials performs the client's TLS handshakes. It resumes earlier sessions, and reads the PEM files again
+// for each connection, because a long-running program can outlive its certificates.
+type tlsCredentials struct {
+	credentials.TransportCredentials
+	caFile, certFile, keyFile string
+	priority                  func() bool // reports whether to ask the node for priority
+
+	mu       sync.Mutex
+	settings *tls.Config
+	pair     tls.Certificate
+}
+
+// newTLSCredentials uses Config.TLS or the certificate files. Without a CA file it uses the system's roots.
+func newTLSCredentials(cfg Config, priority func() bool) (credentials.TransportCredentials, error) {
+	t := &tlsCredentials{caFile: cfg.CACert, certFile: cfg.ClientCert, keyFile: cfg.ClientKey, priority: priority,
+		settings: &tls.Config{MinVersion: tls.VersionTLS12}}
+	if cfg.TLS != nil {
+		t.settings = cfg.TLS.Clone()
+	}
+	// A resumed session keeps its first identity, so a caller that chooses certificates must bring its own cache.
+	if t.settings.ClientSessionCache == nil && t.settings.GetClientCertificate == nil {
+		t.settings.ClientSessionCache = tls.NewLRUClientSessionCache(cachedSessions)
+	}
+	if err := cmp.Or(t.loadPair(), t.loadRoots()); err != nil {
+		return nil, err
+	}
+	t.TransportCredentials = credentials.NewTLS(t.settings)
+	return t, nil
+}
+
+func (t *tlsCredentials) loadPair() error {
+	if t.certFile == "" {
+		return nil
+	}
+	pair, err := tls.LoadX509KeyPair(t.certFile, t.keyFile)
+	if err != nil {
+		return fmt.Errorf("cannot load the client certificate: %w", err)
+	}
+	if !slices.EqualFunc(pair.Certificate, t.pair.Certificate, bytes.Equal) {
+		t.pair = pair
+		t.settings.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return &pair, nil }
+		t.settings.ClientSessionCache = tls.NewLRUClientSessionCache(cachedSessions) // forget the old identity
+	}
+	return nil
+}
+
+func (t *tlsCredentials) loadRoots() error {
+	if t.caFile == "" {
+		return nil
+	}
+	pem, err := os.ReadFile(t.caFile)
+	if err != nil {
+		return fmt.Errorf("cannot read the CA certificate: %w", err)
+	}
+	roots := x509.NewCertPool()
+	if !roots.AppendCertsFromPEM(pem) {
+		return fmt.Errorf("CA certificate file %s contains no PEM certificate", t.caFile)
+	}
+	t.settings.RootCAs = roots
+	return nil
+}
+
+// ClientHandshake implements credentials.TransportCredentials. If the files cannot be loaded, for example
+// because only one of a pair has been replaced so far, it uses the last valid ones.
+func (t *tlsCredentials) ClientHandshake(ctx context.Context, authority string, conn net.Conn) (net.Conn, credentials.AuthInfo, error) {
+	t.mu.Lock()
+	_, _ = t.loadPair(), t.loadRoots()
+	settings := t.settings.Clone()
+	t.mu.Unlock()
+	if t.priority() {
+		settings.NextProtos = append(slices.Clip(settings.NextProtos), "h2", wire.PriorityALPN)
+	}
+	return credentials.NewTLS(settings).ClientHandshake(ctx, authority, conn)
+}
+
+// Clone implements credentials.TransportCredentials.
+func (t *tlsCredentials) Clone() credentials.TransportCredentials { return t }
