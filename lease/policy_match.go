@@ -34,6 +34,8 @@ type nameIndex struct {
 	globs   [lastSubject + 1]*globs              // names with wildcards, by subject type
 	nets    map[netip.Prefix][]uint16            // a single address is stored as a full-length prefix
 	lengths []int                                // the prefix lengths that occur in nets
+	// addressGlobs is true if a name with wildcards is meant for IP addresses.
+	addressGlobs bool
 }
 
 type globFor struct {
@@ -127,6 +129,7 @@ func (m *nameIndex) addName(t SubjectType, name string, subject uint16) {
 			m.globs[t] = &globs{}
 		}
 		m.globs[t].add(globFor{pairsOf(name), name, subject})
+		m.addressGlobs = m.addressGlobs || t == SubjectInternet || t == SubjectHost && mayMatchAddress(name)
 		return
 	}
 	if a, err := netip.ParseAddr(name); err == nil && address {
@@ -138,6 +141,18 @@ func (m *nameIndex) addName(t SubjectType, name string, subject uint16) {
 	if list := m.plain[t][name]; !slices.Contains(list, subject) {
 		m.plain[t][name] = append(list, subject)
 	}
+}
+
+// mayMatchAddress reports whether a host pattern could match an IP address without matching every host.
+func mayMatchAddress(pattern string) bool {
+	only := func(chars string) bool { return strings.Trim(pattern, chars) == "" }
+	return !only("*") && (only("0123456789.*?") || strings.Contains(pattern, ":"))
+}
+
+// PolicyUsesAddresses reports whether a rule or a host group of the tenant's policy depends on the client's IP address.
+func (b *Book) PolicyUsesAddresses(tenant string) bool {
+	t := b.compiled.tenants[tenant]
+	return t != nil && slices.ContainsFunc(t.match.indexes, func(m *nameIndex) bool { return len(m.nets) > 0 || m.addressGlobs })
 }
 
 func (m *nameIndex) addNetwork(network netip.Prefix, subject uint16) {

@@ -57,12 +57,11 @@ func (h *queueService) BookingHold(ctx context.Context, r *pb.BookingHoldRequest
 // awaitBooking sleeps until the booking leaves the wait queue or the wait times out, then proposes cmd again.
 func (h *queueService) awaitBooking(ctx context.Context, cmd lease.HoldBooking, place *lease.Place, wait time.Duration) (none cluster.Applied, err error) {
 	ticket := ticketOf(ctx)
-	if !h.s.waiters.enter(ticket.Tenant) {
-		return none, tooManyWaiters()
+	endWait, err := h.s.beginWait(ctx)
+	if err != nil {
+		return none, err
 	}
-	defer h.s.waiters.leave(ticket.Tenant)
-	h.s.metrics.Waiting.Inc()
-	defer h.s.metrics.Waiting.Dec()
+	defer endWait()
 	woken := h.s.watch.add(place.Session)
 	defer h.s.watch.remove(place.Session, woken)
 	var waits bool // the booking may have been granted before the watch began

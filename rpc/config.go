@@ -11,15 +11,17 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"go.opentelemetry.io/otel/trace"
 
+	"github.com/seatkeeper/seatkeeper/cluster"
 	"github.com/seatkeeper/seatkeeper/lease/license"
 	"github.com/seatkeeper/seatkeeper/rpc/admission"
 	"github.com/seatkeeper/seatkeeper/rpc/diagnosis"
+	"github.com/seatkeeper/seatkeeper/rpc/listener"
 	"github.com/seatkeeper/seatkeeper/rpc/signin"
 )
 
 // Limits of the API. The Default constants are the defaults of Config fields. The other limits are fixed.
 const (
-	// DefaultConnections is the maximum number of open connections. Each one uses about 20 KiB.
+	// DefaultConnections is the maximum number of open connections. It limits memory, not the number of clients.
 	DefaultConnections = 10_000
 	// DefaultRequestTimeout limits one request, not counting the time that it waits for seats. It allows for a leader
 	// election or a slow disk.
@@ -27,6 +29,10 @@ const (
 	// DefaultStatusWait is how long a status request waits for the other nodes to report, so that one slow node cannot
 	// block the response.
 	DefaultStatusWait = 500 * time.Millisecond
+	// DefaultLeaderlessAfter is how long a node may have no leader before it drains its clients' connections. It is ten
+	// election timeouts, and an ordinary election takes two to four.
+	DefaultLeaderlessAfter = LeaderlessTimeouts * cluster.DefaultRaftTimeout
+	LeaderlessTimeouts     = 10
 	// DefaultWaiters is the maximum number of requests that wait for seats at once. The limit is needed because each of
 	// them repeats its checkout while it waits. One tenant may use at most three quarters of it.
 	DefaultWaiters = 1000
@@ -79,6 +85,11 @@ type Config struct {
 	Pipelines      int           // maximum number of Pipeline streams
 	RequestTimeout time.Duration // timeout of a request, not counting its wait for seats
 	StatusWait     time.Duration // how long a status request waits for the other nodes
+
+	// LeaderlessAfter is how long the node may have no leader before it drains its clients' connections.
+	LeaderlessAfter time.Duration
+	// TrustedProxies may report a client's address with X-Forwarded-For or the PROXY protocol.
+	TrustedProxies listener.Proxies
 
 	// TLS configures client connections and must offer "h2" and "http/1.1". If it is nil, the server uses plain text.
 	// PeerTLS is called for each new connection to another node. PeerName is the DNS name that identifies a certificate
@@ -133,6 +144,7 @@ func (c *Config) Validate() error {
 		admission.FillDefault("Pipelines", &c.Pipelines, DefaultPipelines),
 		admission.FillDefault("AdmitWait", &c.AdmitWait, admission.DefaultWait),
 		admission.FillDefault("RequestTimeout", &c.RequestTimeout, DefaultRequestTimeout),
+		admission.FillDefault("LeaderlessAfter", &c.LeaderlessAfter, DefaultLeaderlessAfter),
 		admission.FillDefault("StatusWait", &c.StatusWait, DefaultStatusWait),
 	); err != nil {
 		return err

@@ -2,10 +2,9 @@
 // passes it to the node (or redirects the caller to the leader) and encodes the response. It contains no licensing
 // rules. Those belong in package lease.
 //
-// One port serves all protocols, and the first bytes of a connection select one. The HTTP/2 preface selects gRPC. An
-// HTTP/1 method selects the JSON API, health checks and metrics. Anything else closes the connection. Over TLS,
-// browsers can also use the JSON API with HTTP/2. A JSON request is converted to the equivalent gRPC message and passes
-// through the same interceptor in process, so both protocols get the same checks.
+// One port serves gRPC, the JSON API, the dashboard, health checks and metrics. The content type of a request selects
+// gRPC or JSON. A JSON request is converted to the equivalent gRPC message and passes through the same interceptor in
+// process, so both protocols get the same checks.
 //
 // A call passes through the packages listener, gateway (JSON only), auth, admission and decode, in that order. The
 // interceptor in intercept.go runs the checks, and the handlers in this package respond.

@@ -2,17 +2,12 @@ package rpc
 
 import (
 	"context"
-	"crypto/tls"
-	"net"
+	"errors"
+	"fmt"
 	"strings"
-	"sync"
+	"time"
 
 	"google.golang.org/grpc"
-	"google.golang.org/grpc/backoff"
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/connectivity"
-	"google.golang.org/grpc/credentials/insecure"
-	"google.golang.org/grpc/keepalive"
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
@@ -20,6 +15,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoregistry"
 
 	"github.com/seatkeeper/seatkeeper/cluster"
+	"github.com/seatkeeper/seatkeeper/fsm"
 	"github.com/seatkeeper/seatkeeper/rpc/apierror"
 	"github.com/seatkeeper/seatkeeper/rpc/auth"
 	"github.com/seatkeeper/seatkeeper/rpc/listener"
@@ -27,176 +23,177 @@ import (
 	"github.com/seatkeeper/seatkeeper/rpc/proto/wire"
 )
 
-// maxPeerConns limits the cached connections to other nodes. A typical cluster has five nodes, but their addresses
-// change when nodes are replaced.
-const maxPeerConns = 16
+const (
+	// leaderPoll is how often a forwarded call checks whether the leader has changed.
+	leaderPoll = 50 * time.Millisecond
+	// handoverGrace is how long a call that cannot be repeated still waits for a former leader. A leader that is alive
+	// responds within this time, and its response is better than an unknown outcome.
+	handoverGrace = 250 * time.Millisecond
+	// electionWait is how long a forwarded call is retried after it has failed. It covers an ordinary election, and is
+	// shorter than the time that the SDK waits for one node.
+	electionWait = 1500 * time.Millisecond
+)
 
-// peerConns caches one connection for each API address of the other nodes.
-type peerConns struct {
-	tls   func() *tls.Config // nil for plain text
-	reach func(ctx context.Context, address string) (net.Conn, error)
+// errLeaderUnreachable means that a call was not forwarded, or that the supposed leader turned it down.
+var errLeaderUnreachable = fmt.Errorf("this node cannot reach the leader, so the request was %w", cluster.ErrNotApplied)
 
-	mu     sync.Mutex
-	conns  map[string]*grpc.ClientConn
-	closed bool
-}
-
-func newPeerConns(tls func() *tls.Config) *peerConns {
-	tcp := &net.Dialer{Timeout: peerDialBound}
-	return &peerConns{tls: tls, conns: make(map[string]*grpc.ClientConn),
-		reach: func(ctx context.Context, address string) (net.Conn, error) {
-			return tcp.DialContext(ctx, "tcp", address)
-		}}
-}
-
-// dial connects to another node. It performs the TLS handshake itself, instead of leaving that to gRPC, so that each
-// new connection uses the current certificate.
-func (p *peerConns) dial(ctx context.Context, address string) (net.Conn, error) {
-	conn, err := p.reach(ctx, address)
-	if err != nil || p.tls == nil {
-		return conn, err
+// forward calls the leader on behalf of the caller. If the leader changes before it has responded, forward repeats the
+// call when that is safe. If this node has become the leader, forward calls local instead.
+func (s *Server) forward(ctx context.Context, method string, req any, local func() (any, error)) (any, error) {
+	if _, known := s.otherLeader(); !known {
+		return nil, &cluster.NotLeaderError{} // fail at once, so that the client tries another node
 	}
-	settings := p.tls().Clone()
-	settings.NextProtos = []string{"h2"}
-	secure := tls.Client(conn, settings)
-	if err := secure.HandshakeContext(ctx); err != nil {
-		conn.Close()
-		return nil, err
+	wait, began := waitOf(req), time.Now()
+	if wait > 0 {
+		conn := listener.PeerOf(ctx)
+		if !conn.Hold() {
+			return nil, tooManyLongCalls()
+		}
+		defer conn.Release()
 	}
-	return secure, nil
-}
-
-func (p *peerConns) to(address string) (*grpc.ClientConn, error) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.closed {
-		return nil, cluster.ErrStopped
-	}
-	if c := p.conns[address]; c != nil {
-		return c, nil
-	}
-	if len(p.conns) >= maxPeerConns {
-		p.dropAll()
-	}
-	// Nodes always connect directly, without a proxy. The backoff and keepalive are short because with the defaults,
-	// gRPC can take two minutes to reconnect to a node that was down, and TCP as long to notice a broken link.
-	c, err := grpc.NewClient("passthrough:///"+address, grpc.WithNoProxy(),
-		grpc.WithConnectParams(grpc.ConnectParams{MinConnectTimeout: listener.HandshakeTimeout,
-			Backoff: backoff.Config{BaseDelay: peerRetry / 4, Multiplier: 1.6, Jitter: 0.2, MaxDelay: peerRetry}}),
-		grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: peerPing, Timeout: peerPingTimeout, PermitWithoutStream: true}),
-		grpc.WithContextDialer(p.dial), grpc.WithTransportCredentials(insecure.NewCredentials()),
-		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(wire.MaxAnswer), grpc.ForceCodecV2(wire.NewCodec(nil))))
-	if err != nil {
-		return nil, err
-	}
-	p.conns[address] = c
-	return c, nil
-}
-
-// drop closes a connection, so that the next call opens a new one.
-func (p *peerConns) drop(address string, c *grpc.ClientConn) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.conns[address] == c {
-		delete(p.conns, address)
-		_ = c.Close()
-	}
-}
-
-// status fetches another node's own status. If an established connection times out, status closes it. After a network
-// partition, TCP's backoff could otherwise delay retransmission for as long as the partition lasted.
-func (p *peerConns) status(ctx context.Context, address string) (*pb.StatusResponse, error) {
-	conn, err := p.to(address)
-	if err != nil {
-		return nil, err
-	}
-	wasReady := conn.GetState() == connectivity.Ready
-	st, err := pb.NewClusterClient(conn).Status(ctx, &pb.StatusRequest{Stale: true})
-	if wasReady && status.Code(err) == codes.DeadlineExceeded {
-		p.drop(address, conn)
-	}
-	return st, err
-}
-
-func (p *peerConns) dropAll() {
-	for address, c := range p.conns {
-		_ = c.Close()
-		delete(p.conns, address)
-	}
-}
-
-func (p *peerConns) close() {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.closed = true
-	p.dropAll()
-}
-
-// ready waits until the connection is established. If it returns false, no request has been sent.
-func ready(ctx context.Context, c *grpc.ClientConn) bool {
-	ctx, cancel := context.WithTimeout(ctx, peerDialBound)
+	ctx, cancel := context.WithTimeout(ctx, s.cfg.RequestTimeout+wait)
 	defer cancel()
-	c.Connect()
+	var giveUp <-chan time.Time
+	failure := errLeaderUnreachable
+	result := func(reply any, err error) (any, error) {
+		if err != nil && failure == cluster.ErrUnknown {
+			return nil, failure // a refusal of the retry does not prove that the first attempt had no effect
+		}
+		return reply, err
+	}
 	for {
-		state := c.GetState()
-		if state == connectivity.Ready {
-			return true
+		reply, err := s.forwardOnce(ctx, method, req)
+		switch {
+		case errors.Is(err, cluster.ErrUnknown) && wire.Repeatable(req):
+			failure = cluster.ErrUnknown
+		case !errors.Is(err, errLeaderUnreachable):
+			return result(reply, err)
+		case failure == errLeaderUnreachable:
+			failure = err // it may carry the ticket of a queue entry
 		}
-		if state == connectivity.Idle {
-			c.Connect()
+		if giveUp == nil {
+			giveUp = time.After(electionWait)
 		}
-		if !c.WaitForStateChange(ctx, state) {
-			return false
+		select {
+		case <-time.After(leaderPoll):
+		case <-giveUp:
+			return nil, failure
+		case <-ctx.Done():
+			return nil, failure
+		case <-s.stopping:
+			return nil, failure
+		}
+		shortenWait(req, wait-time.Since(began))
+		if s.cfg.Node.Leading() {
+			if reply, err := local(); !missedLeader(err) {
+				return result(reply, err)
+			}
 		}
 	}
 }
 
-// forward calls the leader on behalf of the caller. It marks the call as forwarded, and a node never forwards a marked
-// call again.
-func (s *Server) forward(ctx context.Context, method string, req any) (any, error) {
-	epoch, ok := s.cfg.Node.Leader()
-	if !ok || epoch.APIAddress == "" || epoch.Node == s.cfg.Node.ID() {
-		return nil, &cluster.NotLeaderError{}
-	}
+// forwardOnce sends a call to the current leader. It returns errLeaderUnreachable if the call was certainly not applied.
+func (s *Server) forwardOnce(ctx context.Context, method string, req any) (any, error) {
 	reply, err := newReply(method)
 	if err != nil {
 		return nil, err
 	}
+	grace := handoverGrace
+	if _, transfers := req.(*pb.TransferLeadershipRequest); transfers {
+		grace = s.cfg.RequestTimeout // the former leader responds after the change
+	} else if wire.Repeatable(req) {
+		grace = 0
+	}
+	err = s.withLeader(ctx, grace, func(ctx context.Context, leader *grpc.ClientConn) error {
+		return leader.Invoke(ctx, method, req, reply)
+	})
+	if err != nil {
+		return nil, err
+	}
+	return reply, nil
+}
+
+// withLeader runs call on a connection to the leader, with the caller's identity in its context. The call is marked as
+// forwarded, and a node never forwards a marked call again. The context is canceled grace after the leader changes.
+func (s *Server) withLeader(ctx context.Context, grace time.Duration, call func(context.Context, *grpc.ClientConn) error) error {
+	epoch, known := s.otherLeader()
+	if !known {
+		return errLeaderUnreachable
+	}
 	conn, err := s.peers.to(epoch.APIAddress)
 	if err != nil {
-		return nil, cluster.ErrNotApplied
+		return errLeaderUnreachable
 	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	defer time.AfterFunc(leaderPoll, func() { s.cancelOnLeaderChange(ctx, cancel, epoch.Node, grace) }).Stop()
 	if !ready(ctx, conn) {
-		return nil, cluster.ErrNotApplied
+		return errLeaderUnreachable
 	}
 	at := s.auth.CallerAt(ctx)
 	out := metadata.Join(auth.HopMetadata(ctx), metadata.Pairs(auth.CallerIPKey, at.IP, auth.CallerNameKey, at.Name))
 	ctx, span := s.forwarding(ctx, epoch.APIAddress, out)
-	err = conn.Invoke(metadata.NewOutgoingContext(ctx, out), method, req, reply)
-	endSpan(span, status.Convert(err))
-	if err == nil {
-		return reply, nil
+	err = call(metadata.NewOutgoingContext(ctx, out), conn)
+	st, fromGRPC := status.FromError(err)
+	endSpan(span, st)
+	if err == nil || !fromGRPC {
+		return err
 	}
-	if problem, _ := apierror.Details(status.Convert(err)); problem == nil {
-		// The error did not come from the leader, so the request may or may not have been applied.
-		return nil, cluster.ErrUnknown
+	switch problem, _ := apierror.Details(st); {
+	case problem == nil:
+		return cluster.ErrUnknown // the error did not come from the leader
+	case problem.GetReason() != string(apierror.NotLeader):
+		return err
+	case problem.GetTicket() != 0:
+		return &apierror.PlacedError{Err: errLeaderUnreachable, Ticket: problem.GetTicket()}
 	}
-	return nil, err
+	return errLeaderUnreachable // never pass on a redirect, because the caller may be unable to follow it
 }
 
-// forwardUnknown forwards a call whose access token this node does not know, so that the leader can validate the token.
-// The client certificate is checked here, because the leader sees only this node's certificate.
-func (s *Server) forwardUnknown(ctx context.Context, method string, req any, who auth.Caller) (any, error) {
-	err := s.auth.HoldToCertificate(ctx, &who)
-	if err == nil {
-		err = who.Bind(auth.Rules[method], req)
+// cancelOnLeaderChange calls cancel grace after the given node has stopped being the leader. It returns when ctx is
+// done. A leader that is frozen or cut off sends no response, and TCP would take many seconds to notice.
+func (s *Server) cancelOnLeaderChange(ctx context.Context, cancel context.CancelFunc, leader string, grace time.Duration) {
+	poll := time.NewTicker(leaderPoll)
+	defer poll.Stop()
+	for lastSeen := time.Now(); ; {
+		if epoch, known := s.cfg.Node.Leader(); known && epoch.Node == leader {
+			lastSeen = time.Now()
+		} else if time.Since(lastSeen) >= grace {
+			cancel()
+		}
+		select {
+		case <-poll.C:
+		case <-ctx.Done():
+			return
+		}
 	}
-	if err != nil {
-		return nil, err
+}
+
+// otherLeader returns the leader's epoch if another node is the leader.
+func (s *Server) otherLeader() (fsm.Epoch, bool) {
+	epoch, known := s.cfg.Node.Leader()
+	return epoch, known && epoch.APIAddress != "" && epoch.Node != s.cfg.Node.ID()
+}
+
+// missedLeader reports whether a call failed only because it did not reach the leader.
+func missedLeader(err error) bool {
+	return isNotLeader(err) || errors.Is(err, cluster.ErrNotApplied)
+}
+
+func isNotLeader(err error) bool {
+	_, is := errors.AsType[*cluster.NotLeaderError](err)
+	return is
+}
+
+// shortenWait reduces the time that a repeated request waits for seats to what is left of its original wait.
+func shortenWait(req any, left time.Duration) {
+	ms := uint32(max(left.Milliseconds(), 1))
+	switch r := req.(type) {
+	case *pb.CheckoutRequest:
+		r.WaitMs = min(r.WaitMs, ms)
+	case *pb.BookingHoldRequest:
+		r.WaitMs = min(r.WaitMs, ms)
 	}
-	ctx, cancel := context.WithTimeout(ctx, s.cfg.RequestTimeout+waitOf(req))
-	defer cancel()
-	return s.forward(ctx, method, req)
 }
 
 // newReply returns an empty response message for a method named "/package.Service/Method".
@@ -215,37 +212,4 @@ func newReply(method string) (proto.Message, error) {
 		return nil, err
 	}
 	return t.New().Interface(), nil
-}
-
-// statusOfPeers fetches the status of the other members concurrently, waiting at most StatusWait, and returns the
-// responses by node ID. It does not wait for a node that refuses connections. A node that recovers is seen again within
-// peerRetry.
-func (s *Server) statusOfPeers(ctx context.Context, peers []cluster.Peer) map[string]*pb.NodeStatus {
-	ctx, cancel := context.WithTimeout(ctx, s.cfg.StatusWait)
-	defer cancel()
-	out := auth.HopMetadata(ctx)
-	ctx = metadata.NewOutgoingContext(ctx, out)
-	var (
-		mu    sync.Mutex
-		wg    sync.WaitGroup
-		found = make(map[string]*pb.NodeStatus, len(peers))
-	)
-	for _, p := range peers {
-		if p.ID == s.cfg.Node.ID() || p.APIAddress == "" {
-			continue
-		}
-		wg.Go(func() {
-			st, err := s.polled.status(ctx, p.APIAddress)
-			if err != nil {
-				return
-			}
-			mu.Lock()
-			defer mu.Unlock()
-			for _, n := range st.GetNodes() {
-				found[n.GetId()] = n
-			}
-		})
-	}
-	wg.Wait()
-	return found
 }

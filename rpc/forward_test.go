@@ -1,113 +1,125 @@
 package rpc
 
 import (
+	"bytes"
 	"context"
-	"errors"
+	"fmt"
 	"net"
-	"sync/atomic"
+	"net/http"
+	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
-	"google.golang.org/grpc"
-	"google.golang.org/grpc/codes"
-	grpchealth "google.golang.org/grpc/health"
-	healthpb "google.golang.org/grpc/health/grpc_health_v1"
-	"google.golang.org/grpc/status"
-	"google.golang.org/grpc/test/bufconn"
+	"github.com/seatkeeper/seatkeeper/lease"
+	"github.com/seatkeeper/seatkeeper/rpc/apierror"
+	"github.com/seatkeeper/seatkeeper/rpc/auth"
+	sdk "github.com/seatkeeper/seatkeeper/rpc/client"
 )
 
-// cutConn swallows what is written after the next cut.
-type cutConn struct {
-	net.Conn
-	cuts   *atomic.Int32
-	before int32
-}
-
-func (c cutConn) Write(p []byte) (int, error) {
-	if c.cuts.Load() > c.before {
-		return len(p), nil
+func TestCurlIsForwardedWhereARedirectWouldFail(t *testing.T) {
+	_, follower := startPair(t)
+	for name, change := range map[string]func(*http.Request){
+		"with an access token": func(r *http.Request) { r.Header.Set("Authorization", "Bearer anything") },
+		"to another address":   func(r *http.Request) { r.Host = "localhost:13001" },
+		"through a proxy":      func(r *http.Request) { r.Header.Set("X-Forwarded-For", "10.0.0.1") },
+	} {
+		for forward, want := range map[string]int{"": http.StatusOK, "0": http.StatusTemporaryRedirect} {
+			r, _ := http.NewRequest(http.MethodPost, "http://"+follower.addr+"/v1/checkout", strings.NewReader(`{"feature":"cad"}`))
+			r.Header = http.Header{"User-Agent": {"curl/8.5.0"}, "X-Seatkeeper-Forward": {forward}}
+			change(r)
+			resp, err := noRedirect(t).Do(r)
+			if err != nil {
+				t.Fatal(err)
+			}
+			if resp.Body.Close(); resp.StatusCode != want {
+				t.Errorf("%s, with X-Seatkeeper-Forward %q: %d, want %d", name, forward, resp.StatusCode, want)
+			}
+		}
 	}
-	return c.Conn.Write(p)
 }
 
-// gRPC waits for up to two minutes between attempts to connect, and TCP as long after a cut.
-func TestAnotherNodeIsReachedAsSoonAsItIsBack(t *testing.T) {
-	for _, trouble := range []string{"it was down", "the path was cut"} {
-		t.Run(trouble, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				l := bufconn.Listen(1 << 16)
-				node := grpc.NewServer()
-				healthpb.RegisterHealthServer(node, grpchealth.NewServer())
-				go func() { _ = node.Serve(l) }()
-				defer node.Stop()
-				var away atomic.Bool
-				var cuts atomic.Int32
-				peers := newPeerConns(nil)
-				defer peers.close()
-				peers.reach = func(ctx context.Context, _ string) (net.Conn, error) {
-					if away.Load() {
-						return nil, errors.New("no route to host")
-					}
-					c, err := l.DialContext(ctx)
-					return cutConn{c, &cuts, cuts.Load()}, err
+func TestAForwardedCallLeavesAFrozenLeaderWhenAnotherIsElected(t *testing.T) {
+	const session = `"session_id":"0123456789abcdef0123456789abcdef","session_secret":"0123456789abcdef0123456789abcdef","seq":1,`
+	for _, c := range []struct {
+		name, session string
+		electSelf     bool
+		want          int
+	}{
+		{"a repeatable call goes to the new leader", session, false, http.StatusOK},
+		{"a repeatable call is served locally", session, true, http.StatusOK},
+		{"another call is not repeated", "", false, apierror.Forms[apierror.UnknownOutcome].HTTP},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			frozen, follower := startPair(t)
+			frozen.node.set(func() { frozen.node.hold = make(chan struct{}) })
+			elected := startAPI(t, newFakeNode(t), nil)
+			go func() {
+				for held := 0; held == 0 && t.Context().Err() == nil; frozen.node.set(func() { held = frozen.node.held }) {
+					time.Sleep(time.Millisecond)
 				}
-				ask := func() error {
-					conn, err := peers.to("n2:7800")
-					if err != nil {
-						return err
+				n := follower.node
+				n.set(func() {
+					if n.epoch.Node, n.epoch.APIAddress = "n3-00000003", elected.addr; c.electSelf {
+						n.epoch.Node, n.leading = n.id, true
 					}
-					ctx, cancel := context.WithTimeout(t.Context(), DefaultRequestTimeout)
-					defer cancel()
-					if !ready(ctx, conn) {
-						return errors.New("no connection")
-					}
-					_, err = healthpb.NewHealthClient(conn).Check(ctx, &healthpb.HealthCheckRequest{})
-					return err
-				}
-				if trouble == "the path was cut" {
-					if err := ask(); err != nil {
-						t.Fatal(err)
-					}
-				}
-				away.Store(true)
-				cuts.Add(1)
-				for range 60 {
-					if ask() == nil {
-						t.Fatal("a node that is away has answered")
-					}
-					time.Sleep(time.Second)
-				}
-				away.Store(false)
-				if err := ask(); err != nil {
-					t.Errorf("the node is back, and is not reached: %v", err)
-				}
-			})
+				})
+			}()
+			before := elected.node.commands()
+			got := follower.post(t, "/v1/checkout", fmt.Sprintf(`{%s"feature":"cad"}`, c.session), auth.ForwardKey, "1")
+			if got.status != c.want || c.want != http.StatusOK && elected.node.commands() != before {
+				t.Errorf("%d %s, want %d", got.status, got.text, c.want)
+			}
 		})
 	}
 }
 
-// A short cut is over before keepalive notices it.
-func TestStatusReachesANodeRightAfterAShortCut(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		l, node := bufconn.Listen(1<<16), grpc.NewServer()
-		go func() { _ = node.Serve(l) }()
-		defer node.Stop()
-		var cuts atomic.Int32
-		peers := newPeerConns(nil)
-		defer peers.close()
-		peers.reach = func(ctx context.Context, _ string) (net.Conn, error) {
-			c, err := l.DialContext(ctx)
-			return cutConn{c, &cuts, cuts.Load()}, err
+// onlyReaches returns an SDK client that can connect to no address except that of one node.
+func onlyReaches(t *testing.T, a *api) *sdk.Client {
+	t.Helper()
+	c, err := sdk.New(sdk.Config{Addresses: []string{"balancer.example.com"}, Dial: func(ctx context.Context, address string) (net.Conn, error) {
+		if address != "balancer.example.com:7800" {
+			<-ctx.Done() // a firewall drops the packets
+			return nil, ctx.Err()
 		}
-		const answered = codes.Unimplemented
-		for i, want := range []codes.Code{answered, codes.DeadlineExceeded, answered} {
-			ctx, cancel := context.WithTimeout(t.Context(), DefaultStatusWait)
-			if _, err := peers.status(ctx, "n2:7800"); status.Code(err) != want {
-				t.Errorf("call %d: %v, want %v", i+1, err, want)
-			}
-			cancel()
-			cuts.Store(1)
+		return new(net.Dialer).DialContext(ctx, "tcp", a.addr)
+	}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = c.Close(context.Background()) })
+	return c
+}
+
+func TestTheSDKNeedsOnlyAFollower(t *testing.T) {
+	leader, follower := startPair(t)
+	c := onlyReaches(t, follower)
+	s, err := c.OpenSession(t.Context(), sdk.SessionConfig{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, feature := range []string{"cad", "solver", "mesh"} {
+		if _, err := s.Checkout(t.Context(), sdk.Item{Feature: feature}); err != nil {
+			t.Fatal(err)
 		}
-	})
+	}
+	if err := s.Close(t.Context()); err != nil {
+		t.Error(err)
+	}
+	var backup bytes.Buffer
+	if err := c.SaveSnapshot(t.Context(), &backup); err != nil {
+		t.Fatal(err)
+	}
+	if direct, err := download(t, leader); err != nil || !bytes.Equal(direct, backup.Bytes()) {
+		t.Errorf("the forwarded backup differs from the leader's: %v", err)
+	}
+	if restored, err := c.RestoreSnapshot(t.Context(), bytes.NewReader(backup.Bytes()), false); err != nil || restored.RaftIndex != 7 {
+		t.Errorf("restore: %v, %v", restored, err)
+	}
+	if _, err := c.RestoreSnapshot(t.Context(), strings.NewReader("not a backup"), false); sdk.ReasonOf(err) != lease.Invalid {
+		t.Errorf("restore of a bad file: %v", err)
+	}
+	got := follower.get(t, "/v1/snapshot")
+	if got.text != backup.String() || got.header.Get("Content-Disposition") != leader.get(t, "/v1/snapshot").header.Get("Content-Disposition") {
+		t.Errorf("over HTTP: %d, %v", got.status, got.header)
+	}
 }

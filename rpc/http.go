@@ -29,12 +29,13 @@ func (s *Server) newHandler(conn grpc.ClientConnInterface) (http.Handler, error)
 	mux.Handle("/metrics", gateway.ReadOnly(s.withRole(auth.MetricsMethod, promhttp.HandlerFor(s.cfg.Gatherer, promhttp.HandlerOpts{}))))
 	mux.Handle(diagnosis.ProfilePath+"{name}", gateway.ReadOnly(s.withRole(pb.Diagnosis_Collect_FullMethodName, http.HandlerFunc(s.diagnosis.ServeProfile))))
 	mux.Handle("/.well-known/jwks.json", gateway.ReadOnly(http.HandlerFunc(s.serveJWKS)))
-	mux.Handle("/v1/snapshot", withBearer(saveOnly(s.operator.serveHTTP)))
+	mux.Handle("/v1/snapshot", withMetadata(saveOnly(s.operator.serveHTTP)))
+	mux.HandleFunc("POST "+ticketKeysPath, s.serveTicketKeys)
 	s.handleNext(mux)
 	mux.Handle("/", api)
 	mux.Handle(console.Path, console.New(mux, s.stopping))
 	mux.Handle("/{$}", gateway.ReadOnly(http.RedirectHandler(console.Path, http.StatusFound)))
-	return gateway.Bounded(s.rejectCrossSite(console.Refusals(gateway.OneSlash(mux)))), nil
+	return gateway.Bounded(s.rejectCrossSite(console.Refusals(gateway.OneSlash(gateway.ForwardByDefault(mux, s.ownAddress))))), nil
 }
 
 // rejectCrossSite refuses cross-origin browser requests that would change state. Until authentication is enabled, it
@@ -54,20 +55,31 @@ func (s *Server) rejectCrossSite(next http.Handler) http.Handler {
 	})
 }
 
-// withBearer copies the Authorization header into gRPC metadata, so that HTTP-only endpoints can authenticate like any
-// other call.
-func withBearer(next http.Handler) http.Handler {
-	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if values := r.Header.Values("Authorization"); len(values) > 0 {
-			r = r.WithContext(metadata.NewIncomingContext(r.Context(), metadata.MD{"authorization": values}))
+// ownAddress returns the API address that this node advertises.
+func (s *Server) ownAddress() string {
+	for _, p := range s.cfg.Node.Peers() {
+		if p.ID == s.cfg.Node.ID() {
+			return p.APIAddress
 		}
-		next.ServeHTTP(w, r)
+	}
+	return ""
+}
+
+// withMetadata copies headers into gRPC metadata, so that HTTP-only endpoints can authenticate and forward like any
+// other call.
+func withMetadata(next http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		md := metadata.MD{}
+		for _, key := range []string{"authorization", auth.ForwardKey, auth.ForwardedForKey} {
+			md.Set(key, r.Header.Values(key)...)
+		}
+		next.ServeHTTP(w, r.WithContext(metadata.NewIncomingContext(r.Context(), md)))
 	})
 }
 
 // withRole serves next only to callers that are authorized to call method.
 func (s *Server) withRole(method string, next http.Handler) http.Handler {
-	return withBearer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	return withMetadata(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if _, err := s.auth.Authenticate(r.Context(), method, nil); err != nil {
 			gateway.WriteError(w, r, s.errorStatus(err).Err())
 			return

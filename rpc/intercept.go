@@ -2,7 +2,6 @@ package rpc
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"runtime/debug"
 	"strings"
@@ -16,7 +15,6 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/seatkeeper/seatkeeper/cluster"
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/rpc/admission"
 	"github.com/seatkeeper/seatkeeper/rpc/apierror"
@@ -39,6 +37,9 @@ func (s *Server) intercept(ctx context.Context, req any, info *grpc.UnaryServerI
 	start := time.Now()
 	s.metrics.InFlight.Inc()
 	defer s.metrics.InFlight.Dec()
+	conn := listener.PeerOf(ctx)
+	conn.Begin()
+	defer conn.End()
 	if s.tracing(info.FullMethod) {
 		var span trace.Span
 		ctx, span = s.beginSpan(ctx, info.FullMethod)
@@ -60,9 +61,13 @@ func (s *Server) intercept(ctx context.Context, req any, info *grpc.UnaryServerI
 	s.sendClusterID(ctx)
 	resp, err = serve(ctx, req, info.FullMethod, next)
 	if err == nil {
+		conn.Served()
 		compress(ctx, info.FullMethod, resp)
 		s.metrics.Answered(info.FullMethod, nil, time.Since(start))
 		return resp, nil
+	}
+	if missedLeader(err) {
+		s.sendElsewhere(conn)
 	}
 	st := s.errorStatus(err)
 	s.metrics.Answered(info.FullMethod, st, time.Since(start))
@@ -93,6 +98,10 @@ func (s *Server) reportPanic(method string, bug any, stack []byte) error {
 // interceptStream is the interceptor for all streams. Operator streams do their own authentication and metrics, because
 // HTTP callers reach them without passing through here.
 func (s *Server) interceptStream(service any, stream grpc.ServerStream, info *grpc.StreamServerInfo, next grpc.StreamHandler) (err error) {
+	conn := listener.PeerOf(stream.Context())
+	conn.Begin()
+	defer conn.End()
+	stream = withReadCredit(stream)
 	defer func() {
 		if bug := recover(); bug != nil {
 			err = s.reportPanic(info.FullMethod, bug, debug.Stack())
@@ -112,6 +121,9 @@ func (s *Server) interceptStream(service any, stream grpc.ServerStream, info *gr
 	}
 	var st *status.Status
 	if err != nil {
+		if missedLeader(err) {
+			s.sendElsewhere(conn)
+		}
 		st = s.errorStatus(err)
 		err = st.Err()
 	}
@@ -139,17 +151,36 @@ func (s *Server) unknownMethod(_ any, stream grpc.ServerStream) error {
 	return st.Err()
 }
 
-// serve runs one call through authentication and admission control, with a timeout. It forwards the call to the leader
-// if that is necessary and the caller asked for it.
+// serve runs one call on this node. It forwards the call to the leader if that is necessary and the caller asked for it.
+// The leader also validates an access token that this node does not know yet.
 func (s *Server) serve(ctx context.Context, req any, method string, next grpc.UnaryHandler) (any, error) {
 	who, err := s.auth.Authenticate(ctx, method, req)
-	var notLeader *cluster.NotLeaderError
-	if errors.As(err, &notLeader) && auth.AsksForward(ctx) {
-		return s.forwardUnknown(ctx, method, req, who)
+	var resp any
+	if err == nil {
+		resp, err = s.serveLocally(ctx, req, method, who, next)
+	} else if isNotLeader(err) && auth.AsksForward(ctx) {
+		// The leader sees only this node's certificate, so the client's certificate is checked here.
+		if err := s.auth.HoldToCertificate(ctx, &who); err != nil {
+			return nil, err
+		}
+		if err := who.Bind(auth.Rules[method], req); err != nil {
+			return nil, err
+		}
 	}
-	if err != nil {
-		return nil, err
+	if !isNotLeader(err) || !auth.AsksForward(ctx) {
+		return resp, err
 	}
+	return s.forward(ctx, method, req, func() (any, error) {
+		who, err := s.auth.Authenticate(ctx, method, req)
+		if err != nil {
+			return nil, err
+		}
+		return s.serveLocally(ctx, req, method, who, next)
+	})
+}
+
+// serveLocally runs an authenticated call through admission control and its handler, with a timeout.
+func (s *Server) serveLocally(ctx context.Context, req any, method string, who auth.Caller, next grpc.UnaryHandler) (any, error) {
 	tenant, err := decode.Tenant(req)
 	if err != nil {
 		return nil, err
@@ -172,12 +203,7 @@ func (s *Server) serve(ctx context.Context, req any, method string, next grpc.Un
 	if err := s.auth.CheckSessions(who, req); err != nil {
 		return nil, err
 	}
-	resp, err := next(a, req)
-	if errors.As(err, &notLeader) && auth.AsksForward(ctx) {
-		t.Leave() // the leader applies its own admission control
-		return s.forward(ctx, method, req)
-	}
-	return resp, err
+	return next(a, req)
 }
 
 // admittedCall is the context of an admitted call. It carries the caller and the admission ticket.

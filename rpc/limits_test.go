@@ -138,21 +138,6 @@ func TestConnectionsAreCapped(t *testing.T) {
 	}
 }
 
-func TestAConnectionBeyondTheCapIsClosedWhereAllAreUsed(t *testing.T) {
-	a := startAPI(t, newFakeNode(t), func(c *Config) { c.Connections = 3 })
-	for i := range 3 {
-		if _, err := pb.NewSeatsClient(a.dial(t)).Checkout(t.Context(), &pb.CheckoutRequest{Feature: "cad", User: fmt.Sprint(i)}); err != nil {
-			t.Fatal(err)
-		}
-	}
-	if !closed(dialTCP(t, a)) {
-		t.Error("a connection over the cap stays open")
-	}
-	if n := openConns(a); n != 3 {
-		t.Errorf("%d are open, want those that are used", n)
-	}
-}
-
 func TestIdleGRPCConnectionIsNotSniffedForLong(t *testing.T) {
 	a := startAPI(t, newFakeNode(t), nil)
 	c := dialTCP(t, a)

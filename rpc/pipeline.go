@@ -66,6 +66,10 @@ func (h *seats) Pipeline(stream grpc.BidiStreamingServer[pb.PipelineRequest, pb.
 			return apierror.Overloaded("this connection has reached its limit of pipeline streams")
 		}
 	}
+	if !conn.Hold() {
+		return tooManyLongCalls()
+	}
+	defer conn.Release()
 	defer s.pipelines.Add(-1)
 	if s.pipelines.Add(1) > int64(s.cfg.Pipelines) {
 		return apierror.Overloaded("this node has reached its limit of pipeline streams (limits.pipelines)")

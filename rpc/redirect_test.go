@@ -229,15 +229,16 @@ func TestForwardIsOneHopOnly(t *testing.T) {
 		first.node.epoch.Node, first.node.epoch.APIAddress = second.node.id, second.addr
 	})
 	got := second.post(t, "/v1/checkout", `{"feature":"cad"}`, "X-Seatkeeper-Forward", "1")
-	if got.status != http.StatusTemporaryRedirect || got.body["reason"] != string(apierror.NotLeader) {
+	if got.status != http.StatusServiceUnavailable || got.body["reason"] != string(apierror.NotLeader) {
 		t.Fatal(got.status, got.text)
 	}
 	if n := requestsTo(t, second, "Checkout"); n != 1 {
 		t.Errorf("the call came back: %d calls to the node that was asked once", n)
 	}
 	ctx := metadata.AppendToOutgoingContext(context.Background(), auth.ForwardKey, "1", auth.HopKey, "1")
+	before := requestsTo(t, first, "Checkout")
 	_, err := pb.NewSeatsClient(second.dial(t)).Checkout(ctx, &pb.CheckoutRequest{Feature: "cad"})
-	if status.Code(err) != codes.Unavailable || requestsTo(t, first, "Checkout") != 1 {
+	if status.Code(err) != codes.Unavailable || requestsTo(t, first, "Checkout") != before {
 		t.Error("a call that has made its hop is forwarded:", err)
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/fsm"
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/rpc/apierror"
+	"github.com/seatkeeper/seatkeeper/rpc/listener"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
@@ -38,14 +39,34 @@ func (h *seats) checkoutOrWait(ctx context.Context, cmd lease.Checkout, wait, ke
 	if wait <= 0 || !keepsWaiting(applied, err) {
 		return applied, err
 	}
-	tenant := ticketOf(ctx).Tenant
-	if !h.s.waiters.enter(tenant) {
-		return applied, h.stillQueued(x, applied, tooManyWaiters())
+	endWait, full := h.s.beginWait(ctx)
+	if full != nil {
+		return applied, h.stillQueued(x, applied, full)
 	}
-	defer h.s.waiters.leave(tenant)
-	h.s.metrics.Waiting.Inc()
-	defer h.s.metrics.Waiting.Dec()
+	defer endWait()
 	return h.await(ctx, x, applied, err)
+}
+
+// beginWait reserves what a request needs in order to wait for seats, and returns a function that releases it.
+func (s *Server) beginWait(ctx context.Context) (end func(), err error) {
+	tenant, conn := ticketOf(ctx).Tenant, listener.PeerOf(ctx)
+	if !s.waiters.enter(tenant) {
+		return nil, apierror.Overloaded("too many requests are already waiting for seats on this node (limits.waiting)")
+	}
+	if !conn.Hold() {
+		s.waiters.leave(tenant)
+		return nil, tooManyLongCalls()
+	}
+	s.metrics.Waiting.Inc()
+	return func() {
+		s.metrics.Waiting.Dec()
+		conn.Release()
+		s.waiters.leave(tenant)
+	}, nil
+}
+
+func tooManyLongCalls() error {
+	return apierror.Overloaded("this node has no connection to spare for another waiting request or stream (limits.connections); try again later")
 }
 
 // askOnce proposes a waiting checkout once. It sets a timeout of its own, because the deadline of ctx covers the whole
@@ -116,10 +137,6 @@ type waiterLimit struct {
 	mu  sync.Mutex
 	all int
 	of  map[string]int
-}
-
-func tooManyWaiters() error {
-	return apierror.Overloaded("too many requests are already waiting for seats on this node")
 }
 
 func newWaiterLimit(most int) *waiterLimit { return &waiterLimit{most: most, of: map[string]int{}} }

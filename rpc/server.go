@@ -34,26 +34,29 @@ import (
 
 // Server serves the API of one node.
 type Server struct {
-	cfg       Config
-	metrics   *metrics.API
-	admission *admission.Gate
-	auth      auth.Authenticator
-	known     knownTenants
-	peers     *peerConns
-	polled    *peerConns // separate connections for status requests, which close them on a timeout
-	waiters   *waiterLimit
-	watch     *watch
-	pipelines atomic.Int64
-	clusterID atomic.Pointer[clusterIDCopy]
-	streamed  *semaphore.Weighted // limits the heartbeats and check-ins in flight on pipelines
-	pipes     pipeTimes
-	grpc      *grpc.Server
-	http      *http.Server
-	operator  *operatorService
-	diagnosis *diagnosis.Service
-	reports   *reports.Service
-	trusted   atomic.Pointer[[]string] // the vendors' public keys
-	signer    *proof.Signer
+	cfg        Config
+	metrics    *metrics.API
+	admission  *admission.Gate
+	auth       auth.Authenticator
+	known      knownTenants
+	peers      *peerConns
+	polled     *peerConns // separate connections for status requests, which close them on a timeout
+	waiters    *waiterLimit
+	watch      *watch
+	pipelines  atomic.Int64
+	clusterID  atomic.Pointer[clusterIDCopy]
+	streamed   *semaphore.Weighted // limits the heartbeats and check-ins in flight on pipelines
+	pipes      pipeTimes
+	grpc       *grpc.Server // serves connections that carry only gRPC
+	mixed      *grpc.Server // serves the gRPC calls that arrive through http
+	tickets    ticketKeys
+	leaderless atomic.Bool // the node has had no leader for Config.LeaderlessAfter
+	http       *http.Server
+	operator   *operatorService
+	diagnosis  *diagnosis.Service
+	reports    *reports.Service
+	trusted    atomic.Pointer[[]string] // the vendors' public keys
+	signer     *proof.Signer
 
 	stopOnce sync.Once
 	stopping chan struct{} // closed by Shutdown, which makes waiting requests return
@@ -87,7 +90,7 @@ func New(cfg Config) (*Server, error) {
 		cfg:       cfg,
 		metrics:   m,
 		admission: admission.New(cfg.Limits, cfg.AdmitWait, cfg.Node.EntryTime, m),
-		auth:      auth.Authenticator{Node: cfg.Node, TokensRequired: cfg.TokensRequired, BindUser: cfg.BindUser, PeerName: cfg.PeerName},
+		auth:      auth.Authenticator{Node: cfg.Node, TokensRequired: cfg.TokensRequired, BindUser: cfg.BindUser, PeerName: cfg.PeerName, Proxies: cfg.TrustedProxies},
 		known:     knownTenants{node: cfg.Node},
 		peers:     newPeerConns(cfg.PeerTLS),
 		polled:    newPeerConns(cfg.PeerTLS),
@@ -100,9 +103,13 @@ func New(cfg Config) (*Server, error) {
 	}
 	s.SetTrustedKeys(cfg.TrustedKeys)
 	s.reports = reports.New(cfg.Node, policyOf)
-	s.grpc = s.newGRPC()
+	// Reused workers keep their grown stacks. A new goroutine for each call would have to grow its stack twice before it
+	// reaches the state machine. When all workers are busy, a call gets its own goroutine.
+	s.grpc = s.newGRPC(grpc.NumStreamWorkers(streamWorkers))
+	s.mixed = s.newGRPC() // a separate server, because GracefulStop does not support calls from ServeHTTP
 	s.operator = newOperatorService(s)
 	pb.RegisterOperatorServer(s.grpc, s.operator) // not on the JSON gateway, which has no streams
+	pb.RegisterOperatorServer(s.mixed, s.operator)
 	s.diagnosis = s.newDiagnosis()
 	if book := cfg.Diagnosis.Log; book != nil {
 		for _, c := range book.Metrics() {
@@ -113,7 +120,7 @@ func New(cfg Config) (*Server, error) {
 	}
 	local := gateway.NewInProcess(s.intercept)
 	signIn := signin.New(cfg.SignIn, cfg.Node, callerOf, cfg.Logger)
-	for _, r := range []grpc.ServiceRegistrar{s.grpc, local} {
+	for _, r := range []grpc.ServiceRegistrar{s.grpc, s.mixed, local} {
 		pb.RegisterSeatsServer(r, &seats{s: s})
 		pb.RegisterClusterServer(r, &clusterService{s: s})
 		pb.RegisterAccessServer(r, &accessService{s: s})
@@ -132,14 +139,15 @@ func New(cfg Config) (*Server, error) {
 		return nil, err
 	}
 	s.http = &http.Server{
-		Handler:           handler,
+		Handler:           s.routeByContentType(handler),
 		ReadHeaderTimeout: headerTimeout,
 		IdleTimeout:       idleTimeout,
 		MaxHeaderBytes:    MaxHeader,
 		ConnContext:       listener.WithPeer,
 		ErrorLog:          log.New(httpLog{cfg.Logger}, "", 0),
-		HTTP2:             &http.HTTP2Config{MaxConcurrentStreams: MaxStreams, WriteByteTimeout: gateway.WriteTimeout},
-		Protocols:         new(http.Protocols),
+		HTTP2: &http.HTTP2Config{MaxConcurrentStreams: MaxStreams, WriteByteTimeout: gateway.WriteTimeout,
+			SendPingTimeout: grpcPing, PingTimeout: grpcPingTimeout, MaxReceiveBufferPerStream: streamWindow},
+		Protocols: new(http.Protocols),
 	}
 	s.http.Protocols.SetHTTP1(true)
 	s.http.Protocols.SetUnencryptedHTTP2(true) // the listener has already terminated TLS
@@ -181,8 +189,8 @@ func (s *Server) SetLimits(l admission.Limits) error {
 	return nil
 }
 
-func (s *Server) newGRPC() *grpc.Server {
-	g := grpc.NewServer(
+func (s *Server) newGRPC(options ...grpc.ServerOption) *grpc.Server {
+	g := grpc.NewServer(append(options,
 		grpc.ForceServerCodecV2(wire.NewCodec(decode.ChecksUTF8)),
 		grpc.UnaryInterceptor(s.intercept),
 		grpc.StreamInterceptor(s.interceptStream),
@@ -196,14 +204,11 @@ func (s *Server) newGRPC() *grpc.Server {
 		// connection, and the reply costs an extra wake-up.
 		grpc.StaticStreamWindowSize(streamWindow),
 		grpc.StaticConnWindowSize(connWindow),
-		// Reused workers keep their grown stacks. A new goroutine for each call would have to grow its stack twice
-		// before it reaches the state machine. When all workers are busy, a call gets its own goroutine.
-		grpc.NumStreamWorkers(streamWorkers),
 		grpc.KeepaliveParams(keepalive.ServerParameters{
 			MaxConnectionIdle: grpcIdleTimeout, Time: grpcPing, Timeout: grpcPingTimeout}),
 		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{
 			MinTime: grpcMinPing, PermitWithoutStream: true}),
-	)
+	)...)
 	healthpb.RegisterHealthServer(g, &health{s: s})
 	reflection.Register(g)
 	return g
@@ -212,7 +217,8 @@ func (s *Server) newGRPC() *grpc.Server {
 // Serve accepts connections from l until Shutdown is called, then returns nil. It takes ownership of l and may be
 // called only once.
 func (s *Server) Serve(l net.Listener) error {
-	capped := listener.New(l, s.cfg.Connections, s.cfg.TLS, s.metrics)
+	capped := listener.New(l, listener.Config{Connections: s.cfg.Connections, TLS: s.cfg.TLS, PeerName: s.cfg.PeerName,
+		TrustedProxies: s.cfg.TrustedProxies, Metrics: s.metrics})
 	s.mu.Lock()
 	if s.listener != nil {
 		s.mu.Unlock()
@@ -226,6 +232,11 @@ func (s *Server) Serve(l net.Listener) error {
 	default:
 	}
 
+	go s.watchLeader(capped)
+	if s.cfg.TLS != nil {
+		s.tickets.start(capped.SetTicketKeys)
+		go s.shareTicketKeys()
+	}
 	err := capped.Serve(s.cfg.Logger, s.grpc.Serve, s.http.Serve)
 	select {
 	case <-s.stopping:
@@ -260,6 +271,7 @@ func (s *Server) Shutdown(ctx context.Context) error {
 		l.CloseAll() // includes connections that have not yet sent their first bytes
 	}
 	s.grpc.Stop()
+	s.mixed.Stop()
 	_ = s.http.Close()
 	s.peers.close()
 	s.polled.close()

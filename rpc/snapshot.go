@@ -8,13 +8,16 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"strconv"
 	"time"
 
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/metadata"
 
 	"github.com/seatkeeper/seatkeeper/cluster"
 	"github.com/seatkeeper/seatkeeper/fsm"
 	"github.com/seatkeeper/seatkeeper/rpc/apierror"
+	"github.com/seatkeeper/seatkeeper/rpc/auth"
 	"github.com/seatkeeper/seatkeeper/rpc/gateway"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
@@ -25,6 +28,8 @@ const (
 	// snapshotChunk is the size of one message. It is large enough to keep a link busy, but small compared with a
 	// connection's buffers.
 	snapshotChunk = 64 << 10
+	// backupIndexKey is the response header in which the leader tells a forwarding node the Raft index of a backup.
+	backupIndexKey = "x-seatkeeper-backup-index"
 )
 
 // backups is the part of the node that creates and restores backups.
@@ -48,12 +53,17 @@ func newOperatorService(s *Server) *operatorService {
 	return &operatorService{s: s, saves: make(chan struct{}, maxSaves)}
 }
 
-// answer authenticates the caller, runs work, updates the metrics and converts any error to a gRPC status.
-func (o *operatorService) answer(ctx context.Context, method string, work func(ctx context.Context) error) error {
+// answer authenticates the caller, runs work, updates the metrics and converts any error to a gRPC status. If this node
+// is not the leader and the caller asked for forwarding, answer runs forward instead.
+func (o *operatorService) answer(ctx context.Context, method string, work func(ctx context.Context) error,
+	forward func(context.Context, *grpc.ClientConn) error) error {
 	start := time.Now()
 	who, err := o.s.auth.Authenticate(ctx, method, nil)
 	if err == nil {
 		err = work(context.WithValue(ctx, callerKey{}, who))
+	}
+	if isNotLeader(err) && auth.AsksForward(ctx) {
+		err = o.s.withLeader(ctx, handoverGrace, forward)
 	}
 	switch {
 	case errors.Is(err, cluster.ErrBadBackup):
@@ -70,8 +80,8 @@ func (o *operatorService) answer(ctx context.Context, method string, work func(c
 	return st.Err()
 }
 
-// save writes a backup to w in chunks. It calls begin before the first chunk.
-func (o *operatorService) save(ctx context.Context, begin func(fsm.BackupHeader), w io.Writer) error {
+// save writes a backup to w in chunks. It calls begin with the backup's Raft index before the first chunk.
+func (o *operatorService) save(ctx context.Context, begin func(index string), w io.Writer) error {
 	select {
 	case o.saves <- struct{}{}:
 		defer func() { <-o.saves }()
@@ -82,7 +92,7 @@ func (o *operatorService) save(ctx context.Context, begin func(fsm.BackupHeader)
 	if err != nil {
 		return err
 	}
-	begin(b.Header)
+	begin(strconv.FormatUint(b.Header.Index, 10))
 	_, err = b.WriteTo(chunked{w})
 	return err
 }
@@ -101,9 +111,15 @@ func (c chunked) Write(p []byte) (n int, err error) {
 
 // SnapshotSave implements pb.OperatorServer.
 func (o *operatorService) SnapshotSave(_ *pb.SnapshotSaveRequest, stream grpc.ServerStreamingServer[pb.SnapshotSaveResponse]) error {
-	return o.answer(stream.Context(), pb.Operator_SnapshotSave_FullMethodName, func(ctx context.Context) error {
-		return o.save(ctx, func(fsm.BackupHeader) {}, o.sender(stream))
-	})
+	begin := func(index string) { _ = stream.SetHeader(metadata.Pairs(backupIndexKey, index)) }
+	return o.download(stream.Context(), begin, o.sender(stream))
+}
+
+// download writes a backup to w, whether it comes from this node or from the leader.
+func (o *operatorService) download(ctx context.Context, begin func(index string), w io.Writer) error {
+	return o.answer(ctx, pb.Operator_SnapshotSave_FullMethodName,
+		func(ctx context.Context) error { return o.save(ctx, begin, w) },
+		func(ctx context.Context, leader *grpc.ClientConn) error { return forwardSave(ctx, leader, begin, w) })
 }
 
 // sender returns a writer that sends each write as one message. A write fails if the client stops reading.
@@ -143,11 +159,11 @@ func (o *operatorService) within(limit time.Duration, step func() error) error {
 
 // SnapshotRestore implements pb.OperatorServer.
 func (o *operatorService) SnapshotRestore(stream grpc.ClientStreamingServer[pb.SnapshotRestoreRequest, pb.SnapshotRestoreResponse]) error {
+	in := &receiver{o: o, stream: stream}
 	return o.answer(stream.Context(), pb.Operator_SnapshotRestore_FullMethodName, func(ctx context.Context) error {
 		if !o.s.cfg.Node.Leading() {
 			return &cluster.NotLeaderError{} // refuse before the client uploads the backup
 		}
-		in := &receiver{o: o, stream: stream}
 		first, err := in.next()
 		if err != nil && !errors.Is(err, io.EOF) { // Restore rejects an empty upload
 			return err
@@ -161,6 +177,11 @@ func (o *operatorService) SnapshotRestore(stream grpc.ClientStreamingServer[pb.S
 			RaftIndex: r.Index, BackupRaftIndex: r.Backup.Index, Sha256: hex.EncodeToString(r.Sum[:]), ClusterId: r.Backup.ClusterID,
 			Sessions: uint32(r.Backup.Sessions), Leases: uint32(r.Backup.Leases), CheckoutsWaitMs: apierror.MillisUp(r.Fence),
 		})
+	}, func(ctx context.Context, leader *grpc.ClientConn) error {
+		if in.began {
+			return errLeaderUnreachable // this node lost its leadership and has consumed part of the upload
+		}
+		return forwardRestore(ctx, leader, in)
 	})
 }
 
@@ -169,9 +190,11 @@ type receiver struct {
 	o      *operatorService
 	stream grpc.ClientStreamingServer[pb.SnapshotRestoreRequest, pb.SnapshotRestoreResponse]
 	left   []byte
+	began  bool
 }
 
 func (r *receiver) next() (m *pb.SnapshotRestoreRequest, err error) {
+	r.began = true
 	got := make(chan *pb.SnapshotRestoreRequest, 1)
 	err = r.o.within(gateway.BodyTimeout, func() error {
 		m, err := r.stream.Recv()
@@ -204,20 +227,18 @@ func (r *receiver) Read(p []byte) (int, error) {
 // its checksum.
 func (o *operatorService) serveHTTP(w http.ResponseWriter, r *http.Request) {
 	began := false
-	err := o.answer(r.Context(), pb.Operator_SnapshotSave_FullMethodName, func(ctx context.Context) error {
-		return o.save(ctx, func(h fsm.BackupHeader) {
-			began = true
-			w.Header().Set("Content-Type", "application/octet-stream")
-			w.Header().Set("Content-Disposition", fmt.Sprintf(`attachment; filename="seatkeeper-%d.backup"`, h.Index))
-			w.Header().Set("Cache-Control", "no-store")
-		}, writerFunc(func(p []byte) (int, error) {
-			n, err := w.Write(p)
-			if err != nil {
-				return n, fmt.Errorf("%w: %w", cluster.ErrNotApplied, err)
-			}
-			return n, nil
-		}))
-	})
+	err := o.download(r.Context(), func(index string) {
+		began = true
+		w.Header().Set("Content-Type", "application/octet-stream")
+		w.Header().Set("Content-Disposition", fmt.Sprintf(`attachment; filename="seatkeeper-%s.backup"`, index))
+		w.Header().Set("Cache-Control", "no-store")
+	}, writerFunc(func(p []byte) (int, error) {
+		n, err := w.Write(p)
+		if err != nil {
+			return n, fmt.Errorf("%w: %w", cluster.ErrNotApplied, err)
+		}
+		return n, nil
+	}))
 	switch {
 	case err == nil:
 	case began:

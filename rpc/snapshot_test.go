@@ -153,7 +153,7 @@ func TestBackupsAreTheLeadersBusiness(t *testing.T) {
 			t.Errorf("%v", err)
 		}
 	}
-	got := callWith(t, noRedirect(t), http.MethodGet, "http://"+a.addr+"/v1/snapshot", "")
+	got := callWith(t, noRedirect(t), http.MethodGet, "http://"+a.addr+"/v1/snapshot", "", "X-Seatkeeper-Forward", "0")
 	if got.status != http.StatusTemporaryRedirect || got.header.Get("Location") != "http://n2:7800/v1/snapshot" {
 		t.Errorf("%d to %s", got.status, got.header.Get("Location"))
 	}

@@ -296,7 +296,7 @@ func TestHalfCloseOverTLSEndsTheAnswerOnly(t *testing.T) {
 	if err := errors.Join(err, unregistered); err != nil {
 		t.Fatal(err)
 	}
-	l := listener.New(socket, 1, &tls.Config{Certificates: []tls.Certificate{p.sign("node-1", true)}}, m)
+	l := listener.New(socket, listener.Config{Connections: 1, TLS: &tls.Config{Certificates: []tls.Certificate{p.sign("node-1", true)}}, Metrics: m})
 	defer l.CloseAll()
 	defer l.Close()
 	read := make(chan string, 1)

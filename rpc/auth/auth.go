@@ -3,6 +3,7 @@
 package auth
 
 import (
+	"cmp"
 	"context"
 	"crypto/x509"
 	"fmt"
@@ -18,6 +19,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/lease/access"
 	"github.com/seatkeeper/seatkeeper/rpc/apierror"
+	"github.com/seatkeeper/seatkeeper/rpc/decode"
 	"github.com/seatkeeper/seatkeeper/rpc/listener"
 )
 
@@ -37,14 +39,18 @@ type Authenticator struct {
 	TokensRequired bool
 	BindUser       bool
 	PeerName       string
+	Proxies        listener.Proxies
 }
 
 // Caller identifies the sender of a request.
 type Caller struct {
 	// Name identifies the caller in the audit log.
 	Name string
-	// IP is the connection's remote address. Headers such as X-Forwarded-For are ignored, because anyone can set them.
+	// IP is the client's address. It is the connection's remote address, unless a trusted proxy or another node reported
+	// it. It is empty if the call came through an intermediary that cannot vouch for the address.
 	IP string
+	// relayed is true if the call came through a proxy or another node.
+	relayed bool
 	// Token is the caller's validated access token. It is nil while authentication is disabled.
 	Token *access.Token
 	// User is the user that the caller's access token or certificate is restricted to. If it is empty, the caller may
@@ -100,7 +106,30 @@ func (a *Authenticator) Authenticate(ctx context.Context, method string, req any
 	if conn := listener.PeerOf(ctx); conn != nil && !conn.Accepted.Load() {
 		conn.Accepted.Store(true)
 	}
-	return who, who.Bind(r, req)
+	if err := who.Bind(r, req); err != nil {
+		return who, err
+	}
+	if r.Acts && who.relayed && who.IP == "" {
+		return who, a.checkUnknownOrigin(req)
+	}
+	return who, nil
+}
+
+// checkUnknownOrigin refuses a request from an unknown address if the tenant's policy has a rule about addresses.
+// Granting the request could bypass that rule.
+func (a *Authenticator) checkUnknownOrigin(req any) error {
+	tenant, err := decode.Tenant(req)
+	if err != nil {
+		return err
+	}
+	var usesAddresses bool
+	a.Node.ReadStale(func(b *lease.Book) { usesAddresses = b.PolicyUsesAddresses(tenant) })
+	if !usesAddresses {
+		return nil
+	}
+	return apierror.Forbidden("the policy has rules about IP addresses, but the client's address is unknown: either a trusted proxy " +
+		"sent no X-Forwarded-For or PROXY header, or a node forwarded the request from another address than its gossip address; " +
+		"configure the proxy to send the header, or enable TLS so that nodes recognize each other")
 }
 
 // validateToken checks the access token of a call and returns its record.
@@ -127,29 +156,35 @@ func (a *Authenticator) Recheck(ctx context.Context) error {
 	return err
 }
 
-// CallerAt identifies a caller by its certificate, or by its address if it has none. For a call that another node
-// forwarded, it returns the original caller.
+// CallerAt identifies a caller by its certificate, or by its address if it has none. For a call that another node or a
+// trusted proxy passed on, it returns the original caller.
 func (a *Authenticator) CallerAt(ctx context.Context) Caller {
 	conn := listener.PeerOf(ctx)
 	if conn == nil {
 		return Caller{Name: "anonymous@"}
 	}
-	who := Caller{IP: conn.IP, Name: "anonymous@" + conn.IP}
+	ip := a.Proxies.ClientIP(conn.IP, func() []string { return metadata.ValueFromIncomingContext(ctx, ForwardedForKey) })
+	who := Caller{IP: ip, Name: "anonymous@" + cmp.Or(ip, conn.IP), relayed: ip != conn.IP}
 	if conn.Cert != nil {
 		who.Name = "cert:" + conn.Cert.Subject.CommonName
 	}
-	if Hopped(ctx) && a.isMember(conn) {
-		if ip, name := metadataOf(ctx, CallerIPKey), metadataOf(ctx, CallerNameKey); name != "" {
-			who.IP, who.Name = ip, name
+	if !Hopped(ctx) {
+		return who
+	}
+	who.IP, who.relayed = "", true // the connection's address is that of the forwarding node
+	if a.IsMember(conn) {
+		conn.Node.Store(true)
+		if name := metadataOf(ctx, CallerNameKey); name != "" {
+			who.IP, who.Name = metadataOf(ctx, CallerIPKey), name
 		}
 	}
 	return who
 }
 
-// isMember reports whether a connection comes from another cluster node. With TLS it checks the certificate. Without
+// IsMember reports whether a connection comes from another cluster node. With TLS it checks the certificate. Without
 // TLS it checks the source address, so any process on a node's host passes, but such a process could impersonate the
 // node anyway.
-func (a *Authenticator) isMember(conn *listener.Peer) bool {
+func (a *Authenticator) IsMember(conn *listener.Peer) bool {
 	if a.PeerName != "" {
 		return conn.Cert != nil && a.isNode(conn.Cert)
 	}
@@ -256,6 +291,8 @@ func bearer(ctx context.Context) (string, error) {
 const (
 	ForwardKey = "x-seatkeeper-forward" // "1" asks a follower to forward instead of redirecting
 	HopKey     = "x-seatkeeper-hop"     // marks a call between nodes, which must not be passed on again
+	// ForwardedForKey lists the addresses that proxies have seen. It is read only from trusted proxies.
+	ForwardedForKey = "x-forwarded-for"
 	// These keys carry the original caller's address and name. They are trusted only from cluster nodes.
 	CallerIPKey   = "x-seatkeeper-caller-ip"
 	CallerNameKey = "x-seatkeeper-caller-bin" // the -bin suffix allows non-ASCII names

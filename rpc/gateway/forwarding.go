@@ -7,17 +7,23 @@ import (
 	"github.com/seatkeeper/seatkeeper/rpc/auth"
 )
 
-// forwardByDefault enables forwarding to the leader for requests without an X-Seatkeeper-Forward header. Most HTTP
-// libraries either do not follow a 307 for a request with a body, or drop the access token when they do. curl and Go
-// can follow it, so their non-GET requests are still redirected, which saves the follower work.
-func forwardByDefault(next http.Handler) http.Handler {
+// ForwardByDefault asks for forwarding to the leader on behalf of a request that has no X-Seatkeeper-Forward header,
+// unless a redirect is known to work for it. ownAddress returns the API address that this node advertises.
+func ForwardByDefault(next http.Handler, ownAddress func() string) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		product, _, _ := strings.Cut(r.UserAgent(), "/")
-		follows := product == "curl" || product == "Go-http-client"
-		if r.Header.Get(auth.ForwardKey) == "" && (r.Method == http.MethodGet || !follows) {
+		if r.Header.Get(auth.ForwardKey) == "" && !followsRedirects(r, ownAddress) {
 			r = r.Clone(r.Context())
 			r.Header.Set(auth.ForwardKey, "1")
 		}
 		next.ServeHTTP(w, r)
 	})
+}
+
+// followsRedirects reports whether a request can be redirected. Most HTTP libraries do not follow a 307 for a request
+// with a body, but curl and Go do. Even they drop the access token on the way. A client that came through a proxy, or
+// that used another address than the advertised one, may be unable to reach the leader's address.
+func followsRedirects(r *http.Request, ownAddress func() string) bool {
+	product, _, _ := strings.Cut(r.UserAgent(), "/")
+	return (product == "curl" || product == "Go-http-client") && r.Method != http.MethodGet && r.Method != http.MethodHead &&
+		r.Header.Get("Authorization") == "" && r.Header.Get(auth.ForwardedForKey) == "" && strings.EqualFold(r.Host, ownAddress())
 }

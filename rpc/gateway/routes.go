@@ -34,7 +34,7 @@ func NewRoutes(conn grpc.ClientConnInterface) (http.Handler, error) {
 		runtime.WithWriteContentLength(),
 	)
 	ctx := context.Background()
-	return headAsGet(forwardByDefault(api)), errors.Join(
+	return headAsGet(api), errors.Join(
 		pb.RegisterSeatsHandlerClient(ctx, api, seatsClient{pb.NewSeatsClient(conn)}),
 		pb.RegisterClusterHandlerClient(ctx, api, pb.NewClusterClient(conn)),
 		pb.RegisterAccessHandlerClient(ctx, api, pb.NewAccessClient(conn)),
@@ -62,7 +62,8 @@ func OneSlash(next http.Handler) http.Handler {
 	})
 }
 
-// passedHeader selects the HTTP headers that become gRPC metadata. X-Forwarded-For is deliberately not one of them.
+// passedHeader selects the HTTP headers that become gRPC metadata. The gateway adds Authorization and
+// X-Forwarded-For by itself.
 func passedHeader(name string) (string, bool) {
 	for _, known := range []string{auth.ForwardKey, "traceparent", "tracestate"} {
 		if strings.EqualFold(name, known) {

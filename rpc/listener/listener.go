@@ -1,5 +1,5 @@
-// Package listener serves the API's single port. It limits the number of connections, terminates TLS, and routes each
-// connection to the gRPC or HTTP server based on its TLS ClientHello and first bytes.
+// Package listener serves the API's single port. It limits the number of connections and of concurrent TLS handshakes,
+// terminates TLS, and routes each connection to the gRPC or HTTP server based on its first bytes.
 package listener
 
 import (
@@ -7,40 +7,74 @@ import (
 	"crypto/tls"
 	"errors"
 	"net"
+	"runtime"
 	"sync"
 	"time"
 
 	"github.com/seatkeeper/seatkeeper/rpc/metrics"
 )
 
-// acceptPause is the delay after a failed Accept. It keeps the accept loop from spinning while the process has no file
-// descriptors left.
-const acceptPause = 50 * time.Millisecond
+const (
+	// acceptPause is the delay after a failed Accept. It keeps the accept loop from spinning while the process has no
+	// file descriptors left.
+	acceptPause = 50 * time.Millisecond
+	// transientShare divides the connection limit. One in this many connections is reserved for clients that connect,
+	// make a call and are disconnected again.
+	transientShare = 8
+	// firstCallGrace is how long a new connection is safe from eviction while it has made no authenticated call.
+	firstCallGrace = time.Second
+	// evictionSearch limits the connections that one search for an eviction examines.
+	evictionSearch = 64
+)
 
-// Listener keeps at most max connections open. At the limit, it closes the oldest connection that has had no
-// authenticated call, so that unauthenticated clients cannot lock others out. If there is no such connection, it closes
-// the new one immediately, instead of leaving the client waiting in the accept backlog.
+// Config configures a Listener.
+type Config struct {
+	// Connections is the maximum number of open connections.
+	Connections int
+	// TLS is nil for plain text. PeerName is the server name that other nodes ask for in their TLS handshake.
+	TLS      *tls.Config
+	PeerName string
+	// TrustedProxies may announce a client's address with the PROXY protocol.
+	TrustedProxies Proxies
+	Metrics        *metrics.API
+}
+
+// Listener keeps the number of open connections within a limit, but does not turn clients away when it reaches that
+// limit. Most connections are resident, which means that they stay open between calls. The remaining ones are transient:
+// the listener closes each of them gracefully after its calls, so that any number of clients can take turns.
 type Listener struct {
-	socket  net.Listener
-	max     int
-	tls     *tls.Config // nil for plain text
-	metrics *metrics.API
+	cfg        Config
+	socket     net.Listener
+	resident   int         // number of connections that may stay open between calls
+	tls        *tls.Config // nil for plain text
+	handshakes *handshakeQueue
+	freed      chan struct{} // signals that a connection was closed
 
-	mu     sync.Mutex
-	open   map[*trackedConn]struct{}
-	unused list.List // open connections that had no authenticated call when last checked, oldest first
-	closed bool
+	mu       sync.Mutex
+	open     list.List // all connections, oldest first
+	unused   list.List // connections that had no authenticated call when last checked, oldest first
+	draining map[*trackedConn]struct{}
+	held     int  // connections with a long call; see Peer.Hold
+	budget   int  // connections that may still be sent elsewhere before the next Rebalance
+	sweeping bool // a sweep is scheduled
+	closed   bool
 }
 
-// New creates a Listener that takes ownership of l. If tls is nil, connections use plain text.
-func New(l net.Listener, max int, tls *tls.Config, m *metrics.API) *Listener {
-	return &Listener{socket: l, max: max, tls: recordALPN(tls), metrics: m, open: make(map[*trackedConn]struct{})}
+// New creates a Listener that takes ownership of socket.
+func New(socket net.Listener, cfg Config) *Listener {
+	l := &Listener{cfg: cfg, socket: socket, resident: cfg.Connections - max(1, cfg.Connections/transientShare),
+		freed: make(chan struct{}, 1), draining: make(map[*trackedConn]struct{}), budget: rebalanceBatch,
+		// Handshakes may use half of the CPUs. The other half stays free for Raft and for connected clients.
+		handshakes: newHandshakeQueue(max(1, runtime.GOMAXPROCS(0)/2), cfg.Metrics.HandshakesQueued)}
+	l.tls = l.withHandshakeQueue(cfg.TLS)
+	return l
 }
 
-// accept returns the next connection that fits within the limit. It fails only when the listener is closed.
+// accept returns the next connection. At the limit it waits until there is room, and further clients wait in the
+// kernel's backlog. It fails only when the listener is closed.
 func (l *Listener) accept() (*trackedConn, error) {
 	for {
-		c, err := l.socket.Accept()
+		socket, err := l.socket.Accept()
 		if errors.Is(err, net.ErrClosed) {
 			return nil, err
 		}
@@ -48,121 +82,127 @@ func (l *Listener) accept() (*trackedConn, error) {
 			time.Sleep(acceptPause)
 			continue
 		}
-		conn := l.track(c)
-		if conn == nil {
-			if idle := l.oldestUnused(); idle != nil {
-				_ = idle.Close()
-				conn = l.track(c)
+		for {
+			c, err := l.track(socket)
+			if err != nil {
+				_ = socket.Close()
 			}
-			l.metrics.ConnectionsRefused.Inc()
+			if c != nil || err != nil {
+				return c, err
+			}
+			l.makeRoom()
 		}
-		if conn != nil {
-			return conn, nil
-		}
-		_ = c.Close()
 	}
 }
 
-// oldestUnused returns the oldest connection that has had no authenticated call, or nil. It removes the connections
-// that it skips from l.unused, so none is examined twice.
-func (l *Listener) oldestUnused() *trackedConn {
+// track adds a connection to the open ones. It returns nil if the limit is reached.
+func (l *Listener) track(socket net.Conn) (*trackedConn, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	for {
-		first := l.unused.Front()
-		if first == nil {
-			return nil
+	if l.closed {
+		return nil, net.ErrClosed
+	}
+	if l.open.Len() >= l.cfg.Connections {
+		return nil, nil
+	}
+	c := newConn(l, socket)
+	c.openEntry, c.unusedEntry = l.open.PushBack(c), l.unused.PushBack(c)
+	if c.transient = l.open.Len() > l.resident; c.transient {
+		l.scheduleSweep()
+	}
+	l.cfg.Metrics.Connections.Set(float64(l.open.Len()))
+	return c, nil
+}
+
+// makeRoom evicts a connection if it can, and then waits briefly for any connection to close.
+func (l *Listener) makeRoom() {
+	if c := l.evictable(); c != nil {
+		l.cfg.Metrics.ConnectionsRefused.Inc()
+		if !l.handshakes.refuse(&c.turn) { // a refused handshake sends a TLS alert and then closes itself
+			c.abort()
 		}
-		c := l.unused.Remove(first).(*trackedConn)
-		if c.unusedEntry = nil; !c.addr.Accepted.Load() {
+	}
+	timer := time.NewTimer(sweepInterval)
+	defer timer.Stop()
+	select {
+	case <-l.freed:
+	case <-timer.C:
+	}
+}
+
+// evictable returns the oldest connection that may be closed for a newer one, or nil. That is either a new client that
+// is still waiting for its handshake, or a connection that had time for an authenticated call and made none. Evicting
+// these lets seat holders and operators in, however many other connections arrive.
+func (l *Listener) evictable() *trackedConn {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for e, skipped := l.unused.Front(), 0; e != nil && skipped < evictionSearch; {
+		c := e.Value.(*trackedConn)
+		e = e.Next()
+		switch queued, priority, since := l.handshakes.state(&c.turn); {
+		case c.addr.Accepted.Load():
+			l.markUsed(c)
+		case queued && !priority, !queued && min(time.Since(c.opened), time.Since(since)) >= firstCallGrace:
+			l.markUsed(c)
 			return c
+		default:
+			skipped++
 		}
+	}
+	return nil
+}
+
+// markUsed removes a connection from the candidates for eviction. The caller must hold mu.
+func (l *Listener) markUsed(c *trackedConn) {
+	if c.unusedEntry != nil {
+		l.unused.Remove(c.unusedEntry)
+		c.unusedEntry = nil
 	}
 }
 
-func (l *Listener) track(c net.Conn) *trackedConn {
+// forget removes a closed connection. It may be called more than once.
+func (l *Listener) forget(c *trackedConn) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.closed || len(l.open) >= l.max {
-		return nil
+	if c.openEntry == nil {
+		return
 	}
-	conn := &trackedConn{Conn: c, l: l, addr: &Peer{Addr: c.RemoteAddr(), IP: ipOf(c.RemoteAddr())}}
-	if l.tls != nil {
-		conn.secure = tls.Server(c, l.tls)
-		conn.Conn = conn.secure
+	l.open.Remove(c.openEntry)
+	c.openEntry = nil
+	l.markUsed(c)
+	delete(l.draining, c)
+	l.cfg.Metrics.Connections.Set(float64(l.open.Len()))
+	select {
+	case l.freed <- struct{}{}:
+	default:
 	}
-	l.open[conn] = struct{}{}
-	conn.unusedEntry = l.unused.PushBack(conn)
-	l.metrics.Connections.Set(float64(len(l.open)))
-	return conn
 }
 
 // Close stops accepting connections. Open connections are not affected.
-func (l *Listener) Close() error { return l.socket.Close() }
+func (l *Listener) Close() error {
+	l.mu.Lock()
+	l.closed = true
+	l.mu.Unlock()
+	return l.socket.Close()
+}
 
 // Connections returns the number of open connections.
 func (l *Listener) Connections() int {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return len(l.open)
+	return l.open.Len()
 }
 
 // CloseAll closes all open connections and rejects any new ones.
 func (l *Listener) CloseAll() {
 	l.mu.Lock()
 	l.closed = true
-	left := make([]*trackedConn, 0, len(l.open))
-	for c := range l.open {
-		left = append(left, c)
+	left := make([]*trackedConn, 0, l.open.Len())
+	for e := l.open.Front(); e != nil; e = e.Next() {
+		left = append(left, e.Value.(*trackedConn))
 	}
 	l.mu.Unlock()
 	for _, c := range left {
-		_ = c.Close()
+		c.abort()
 	}
-}
-
-type trackedConn struct {
-	net.Conn
-	l           *Listener
-	addr        *Peer
-	unusedEntry *list.Element // element of Listener.unused, or nil
-	secure      *tls.Conn     // nil for plain text
-	unread      []byte        // bytes that were read to detect the protocol and must be replayed
-	// offersHTTP1 is true if the TLS ClientHello offered HTTP/1.1. Browsers and curl offer it, but gRPC clients rarely
-	// do.
-	offersHTTP1 bool
-}
-
-func (c *trackedConn) Read(p []byte) (int, error) {
-	if len(c.unread) == 0 {
-		return c.Conn.Read(p)
-	}
-	n := copy(p, c.unread)
-	c.unread = c.unread[n:]
-	return n, nil
-}
-
-// CloseWrite half-closes the connection, so that a client that is still sending can read the error response. Without
-// it, net/http closes the connection while an oversized request is still unread, and the client sees a reset.
-func (c *trackedConn) CloseWrite() error {
-	if w, ok := c.Conn.(interface{ CloseWrite() error }); ok {
-		return w.CloseWrite()
-	}
-	return nil
-}
-
-// RemoteAddr returns the connection's *Peer. Both the gRPC and the HTTP server pass this address to their handlers,
-// which is how PeerOf finds it.
-func (c *trackedConn) RemoteAddr() net.Addr { return c.addr }
-
-func (c *trackedConn) Close() error {
-	c.l.mu.Lock()
-	delete(c.l.open, c)
-	if c.unusedEntry != nil {
-		c.l.unused.Remove(c.unusedEntry)
-		c.unusedEntry = nil
-	}
-	c.l.metrics.Connections.Set(float64(len(c.l.open)))
-	c.l.mu.Unlock()
-	return c.Conn.Close()
 }

@@ -6,47 +6,132 @@ import (
 	"net"
 	"net/netip"
 	"sync/atomic"
+	"time"
 
 	"google.golang.org/grpc/peer"
 )
 
-// Peer describes the remote end of a connection and counts its requests in flight.
+// Peer describes the remote end of a connection and counts its requests in flight. Its methods do nothing if it is nil,
+// as it is for a call that did not arrive through a Listener.
 type Peer struct {
 	net.Addr
-	IP        string // empty if the address is not an IP address
-	InFlight  atomic.Int64
+	InFlight  atomic.Int64 // calls that are subject to admission control
 	Pipelines atomic.Int64
 	Accepted  atomic.Bool // true once a call on the connection has been authenticated
+	Node      atomic.Bool // true once the connection is known to come from another node; it is then never drained
+
 	// These fields are set before the first request.
-	Secure bool              // the connection uses TLS
-	Cert   *x509.Certificate // the verified client certificate, or nil
+	IP      string            // from the socket or from a trusted proxy's PROXY header; empty if it is not an IP address
+	Secure  bool              // the connection uses TLS
+	Resumed bool              // the TLS session was resumed from a ticket
+	Cert    *x509.Certificate // the verified client certificate, or nil
+
+	conn     *trackedConn
+	calls    atomic.Int64 // requests and streams of any kind
+	unserved atomic.Int64 // age of the connection when a series of calls that need the leader began to fail, or 0
 }
+
+// Begin records that a request or stream has started. The caller must call End when it has finished.
+func (p *Peer) Begin() {
+	if p != nil {
+		p.calls.Add(1)
+	}
+}
+
+// End records that a request or stream has finished.
+func (p *Peer) End() {
+	if p != nil {
+		p.calls.Add(-1)
+	}
+}
+
+// Leaving reports whether an HTTP/1 connection should be closed after the current response.
+func (p *Peer) Leaving() bool { return p != nil && (p.conn.transient || p.conn.leaving.Load()) }
+
+// Hold reserves the connection for a call that may last for minutes. It returns false if such calls already occupy all
+// resident connections, because the remaining connections are needed for heartbeats. Otherwise the caller must call
+// Release when the call has finished.
+func (p *Peer) Hold() bool {
+	if p == nil {
+		return true
+	}
+	c, l := p.conn, p.conn.l
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if c.holds == 0 {
+		if l.held >= l.resident && !p.Node.Load() {
+			return false
+		}
+		l.held++
+	}
+	c.holds++
+	return true
+}
+
+// Release undoes a successful Hold.
+func (p *Peer) Release() {
+	if p == nil {
+		return
+	}
+	c, l := p.conn, p.conn.l
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if c.holds--; c.holds == 0 {
+		l.held--
+	}
+}
+
+// Served records that a call succeeded.
+func (p *Peer) Served() {
+	if p != nil && p.unserved.Load() != 0 {
+		p.unserved.Store(0)
+	}
+}
+
+// SendElsewhere records that a call failed because it did not reach the leader. If calls have been failing in this way
+// for the given time, the connection is drained, so that a load balancer can send the client to another node.
+func (p *Peer) SendElsewhere(after time.Duration) {
+	if p == nil {
+		return
+	}
+	age := max(time.Since(p.conn.opened), 1)
+	p.unserved.CompareAndSwap(0, int64(age))
+	if since := time.Duration(p.unserved.Load()); since != 0 && age-since >= after {
+		l := p.conn.l
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		l.sendElsewhere(p.conn)
+	}
+}
+
+// peerKey is the context key for the Peer of a connection that net/http serves.
+type peerKey struct{}
 
 // WithPeer adds an HTTP connection's Peer to the context of its requests.
 func WithPeer(ctx context.Context, c net.Conn) context.Context {
-	return peer.NewContext(ctx, &peer.Peer{Addr: c.RemoteAddr()})
+	return context.WithValue(ctx, peerKey{}, c.RemoteAddr())
 }
 
 // PeerOf returns the remote end of the connection that a call arrived on, or nil if there is none.
 func PeerOf(ctx context.Context) *Peer {
 	if p, ok := peer.FromContext(ctx); ok {
-		conn, _ := p.Addr.(*Peer)
-		return conn
+		if conn, ok := p.Addr.(*Peer); ok {
+			return conn
+		}
 	}
-	return nil
+	conn, _ := ctx.Value(peerKey{}).(*Peer)
+	return conn
 }
 
 func ipOf(a net.Addr) string {
 	if a == nil {
 		return ""
 	}
-	host, _, err := net.SplitHostPort(a.String())
+	addr, err := netip.ParseAddrPort(a.String())
 	if err != nil {
 		return ""
 	}
-	addr, err := netip.ParseAddr(host)
-	if err != nil {
-		return ""
-	}
-	return addr.Unmap().WithZone("").String()
+	return canonical(addr.Addr()).String()
 }
+
+func canonical(a netip.Addr) netip.Addr { return a.Unmap().WithZone("") }

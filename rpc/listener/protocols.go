@@ -1,6 +1,7 @@
 package listener
 
 import (
+	"errors"
 	"io"
 	"net"
 	"slices"
@@ -11,16 +12,16 @@ import (
 )
 
 const (
-	// sniffTimeout is how long a new connection may take to send its first bytes.
+	// sniffTimeout is how long a new connection may take to send its first bytes, after any TLS handshake.
 	sniffTimeout = 10 * time.Second
-	// sniffBytes is enough bytes to distinguish the HTTP/2 preface from every HTTP/1 method. No request headers are
-	// needed, so a client can connect long before its first call.
+	// sniffBytes is enough bytes to distinguish the HTTP/2 preface from every HTTP/1 method.
 	sniffBytes   = 4
 	http2Preface = "PRI "
 )
 
-// Serve passes gRPC connections to serveGRPC and other HTTP connections to serveHTTP, and closes all others. It returns
-// when the listener is closed and both functions have returned.
+// Serve passes connections that carry only gRPC to serveGRPC and other HTTP connections to serveHTTP, and closes all
+// others. The connections of serveHTTP can also carry gRPC calls. Serve returns when the listener is closed and both
+// functions have returned.
 func (l *Listener) Serve(log hclog.Logger, serveGRPC, serveHTTP func(net.Listener) error) error {
 	closed := make(chan struct{})
 	grpc, http := &branch{l, make(chan net.Conn), closed}, &branch{l, make(chan net.Conn), closed}
@@ -38,8 +39,11 @@ func (l *Listener) Serve(log hclog.Logger, serveGRPC, serveHTTP func(net.Listene
 			switch isGRPC, err := c.sniff(); {
 			case err == nil && isGRPC:
 				grpc.handOver(c)
-			case err == nil && (string(c.unread[:sniffBytes]) == http2Preface || looksLikeHTTP(c.unread)):
+			case err == nil && (c.frames != nil || looksLikeHTTP(c.unread)):
 				http.handOver(c)
+			case errors.Is(err, errUntrustedProxy):
+				log.Warn("closed a connection", "from", c.addr.IP, "error", errUntrustedProxy)
+				_ = c.Close()
 			default:
 				log.Debug("closed a connection that is neither gRPC nor HTTP", "from", c.RemoteAddr(), "error", err)
 				_ = c.Close()
@@ -48,25 +52,36 @@ func (l *Listener) Serve(log hclog.Logger, serveGRPC, serveHTTP func(net.Listene
 	}
 }
 
-// sniff completes the TLS handshake, if any, and detects the protocol from the first bytes.
-func (c *trackedConn) sniff() (isGRPC bool, err error) {
-	_ = c.SetReadDeadline(time.Now().Add(sniffTimeout))
+// sniff reads any PROXY header, completes any TLS handshake, and detects the protocol from the first bytes.
+func (c *trackedConn) sniff() (onlyGRPC bool, err error) {
+	_ = c.SetDeadline(time.Now().Add(HandshakeTimeout))
+	if c.l.cfg.TrustedProxies.trusts(c.addr.IP) {
+		if err := c.readProxyHeader(); err != nil {
+			return false, err
+		}
+	}
 	if c.secure != nil {
 		if err := c.handshake(); err != nil {
 			return false, err
 		}
 	}
+	_ = c.SetDeadline(time.Now().Add(sniffTimeout))
 	c.unread = make([]byte, sniffBytes)
 	if _, err := io.ReadFull(c.Conn, c.unread); err != nil {
 		return false, err
 	}
-	isGRPC = string(c.unread) == http2Preface
-	if isGRPC && c.offersHTTP1 {
-		if isGRPC, err = c.firstCallIsGRPC(); err != nil {
+	if looksLikeProxyHeader(c.unread) {
+		return false, errUntrustedProxy
+	}
+	if string(c.unread) == http2Preface {
+		if onlyGRPC, err = c.carriesOnlyGRPC(); err != nil {
 			return false, err
 		}
+		c.writing.Lock()
+		c.frames = new(frameTracker)
+		c.writing.Unlock()
 	}
-	return isGRPC, c.SetReadDeadline(time.Time{})
+	return onlyGRPC, c.SetDeadline(time.Time{})
 }
 
 func looksLikeHTTP(head []byte) bool {

@@ -8,49 +8,77 @@ import (
 	"io"
 	"net"
 	"slices"
+	"strconv"
 	"time"
+
+	"github.com/seatkeeper/seatkeeper/rpc/proto/wire"
 )
 
 // connKey is the context key for the connection during its TLS handshake.
 type connKey struct{}
 
-// recordALPN returns a copy of settings that records which protocols each client offers. A client that offers only
-// HTTP/2 is a gRPC client, so its frames need not be inspected.
-func recordALPN(settings *tls.Config) *tls.Config {
+// preSharedKey is the TLS extension with which a client asks to resume a session.
+const preSharedKey = 41
+
+// withHandshakeQueue returns a copy of settings that makes each handshake wait for its turn. The wait begins after the
+// ClientHello has arrived, and the turn ends when the server has computed its response. A slow client therefore never
+// occupies a turn.
+func (l *Listener) withHandshakeQueue(settings *tls.Config) *tls.Config {
 	if settings == nil {
 		return nil
 	}
-	recording := settings.Clone()
-	recording.GetConfigForClient = func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
-		if c, ok := hello.Context().Value(connKey{}).(*trackedConn); ok {
-			c.offersHTTP1 = slices.Contains(hello.SupportedProtos, "http/1.1")
+	queued := settings.Clone()
+	queued.GetConfigForClient = func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
+		c := hello.Context().Value(connKey{}).(*trackedConn)
+		c.offersHTTP1 = slices.Contains(hello.SupportedProtos, "http/1.1")
+		ctx, cancel := context.WithTimeout(hello.Context(), handshakeWait)
+		defer cancel()
+		if err := l.handshakes.enter(ctx, &c.turn, l.hasPriority(hello)); err != nil {
+			return nil, err // the client receives the alert "internal error"
 		}
+		c.socket.beforeWrite = l.handshakes.leave
 		if settings.GetConfigForClient == nil {
 			return nil, nil
 		}
 		return settings.GetConfigForClient(hello)
 	}
-	return recording
+	return queued
 }
+
+// hasPriority reports whether a handshake goes before those of new clients. That applies to other nodes, to resumed
+// sessions, and to clients that say that they hold seats or act for an operator.
+func (l *Listener) hasPriority(hello *tls.ClientHelloInfo) bool {
+	return hello.ServerName != "" && hello.ServerName == l.cfg.PeerName ||
+		slices.Contains(hello.Extensions, preSharedKey) || slices.Contains(hello.SupportedProtos, wire.PriorityALPN)
+}
+
+// SetTicketKeys sets the keys of TLS session tickets. The first key encrypts new tickets, and all keys decrypt.
+func (l *Listener) SetTicketKeys(keys [][32]byte) { l.tls.SetSessionTicketKeys(keys) }
 
 // handshake completes the TLS handshake within HandshakeTimeout, whether the client is slow to read or to write. It
 // runs before protocol detection, so the servers see only plain text and learn about TLS from the connection's Peer.
 func (c *trackedConn) handshake() error {
-	ctx, cancel := context.WithTimeout(context.Background(), HandshakeTimeout)
-	defer cancel()
-	err := c.secure.HandshakeContext(context.WithValue(ctx, connKey{}, c))
-	if err == nil {
-		c.addr.Secure = true
-		if chain := c.secure.ConnectionState().PeerCertificates; len(chain) > 0 {
-			c.addr.Cert = chain[0]
-		}
-		return nil
-	}
-	c.l.metrics.HandshakesFailed.Inc()
+	err := c.secure.HandshakeContext(context.WithValue(context.Background(), connKey{}, c))
+	c.socket.flushHook()
 	var plain tls.RecordHeaderError
-	if errors.As(err, &plain) && plain.Conn != nil && looksLikeHTTP(plain.RecordHeader[:]) {
+	switch {
+	case err == nil:
+		state := c.secure.ConnectionState()
+		if c.addr.Secure, c.addr.Resumed = true, state.DidResume; len(state.PeerCertificates) > 0 {
+			c.addr.Cert = state.PeerCertificates[0]
+		}
+		c.l.cfg.Metrics.Handshakes.WithLabelValues(strconv.FormatBool(state.DidResume)).Inc()
+		return nil
+	case errors.Is(err, errHandshakeRefused):
+		c.l.cfg.Metrics.HandshakesRefused.Inc()
+		return err
+	case !errors.As(err, &plain) || plain.Conn == nil:
+	case looksLikeHTTP(plain.RecordHeader[:]):
 		rejectPlainHTTP(plain.Conn)
+	case looksLikeProxyHeader(plain.RecordHeader[:]):
+		err = errUntrustedProxy
 	}
+	c.l.cfg.Metrics.HandshakesFailed.Inc()
 	c.linger()
 	return fmt.Errorf("TLS: %w", err)
 }
@@ -58,6 +86,8 @@ func (c *trackedConn) handshake() error {
 const (
 	// HandshakeTimeout is the time limit for a TLS handshake.
 	HandshakeTimeout = 10 * time.Second
+	// handshakeWait is how much of that time a handshake may spend in the queue.
+	handshakeWait = 8 * time.Second
 	// lingerTime and lingerBytes limit how much is read from a client after its handshake has failed. The client may
 	// believe that the handshake succeeded and already be sending a request. Closing immediately would reset the
 	// connection, and the client would miss the TLS alert that explains the failure.
@@ -66,13 +96,11 @@ const (
 )
 
 func (c *trackedConn) linger() {
-	tcp, ok := c.secure.NetConn().(interface{ CloseWrite() error })
-	if !ok || tcp.CloseWrite() != nil {
+	if c.socket.CloseWrite() != nil {
 		return
 	}
-	raw := c.secure.NetConn()
-	_ = raw.SetReadDeadline(time.Now().Add(lingerTime))
-	_, _ = io.CopyN(io.Discard, raw, lingerBytes)
+	_ = c.socket.SetReadDeadline(time.Now().Add(lingerTime))
+	_, _ = io.CopyN(io.Discard, &c.socket, lingerBytes)
 }
 
 // rejectPlainHTTP tells a client that sent plain HTTP to a TLS port to use https.

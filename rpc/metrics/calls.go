@@ -22,6 +22,10 @@ type API struct {
 	Waiting            prometheus.Gauge
 	Connections        prometheus.Gauge
 	ConnectionsRefused prometheus.Counter
+	ConnectionsDrained *prometheus.CounterVec
+	Handshakes         *prometheus.CounterVec
+	HandshakesQueued   prometheus.Gauge
+	HandshakesRefused  prometheus.Counter
 	HandshakesFailed   prometheus.Counter
 	Bugs               prometheus.Counter
 	Renewed            prometheus.Counter
@@ -53,7 +57,16 @@ func NewAPI(r prometheus.Registerer) (*API, error) {
 		Connections: prometheus.NewGauge(prometheus.GaugeOpts{Namespace: ns, Subsystem: sub,
 			Name: "connections", Help: "Open connections."}),
 		ConnectionsRefused: prometheus.NewCounter(prometheus.CounterOpts{Namespace: ns, Subsystem: sub,
-			Name: "connections_refused_total", Help: "Connections closed because the connection limit was reached."}),
+			Name: "connections_refused_total", Help: "Connections that were closed before their first authenticated call because the connection limit was reached."}),
+		ConnectionsDrained: prometheus.NewCounterVec(prometheus.CounterOpts{Namespace: ns, Subsystem: sub,
+			Name: "connections_drained_total", Help: "Connections that were closed gracefully. The reason is limit (too many connections) or no_leader (the client's calls did not reach the leader)."},
+			[]string{"reason"}),
+		Handshakes: prometheus.NewCounterVec(prometheus.CounterOpts{Namespace: ns, Subsystem: sub,
+			Name: "tls_handshakes_total", Help: "Completed TLS handshakes, by whether they resumed an earlier session."}, []string{"resumed"}),
+		HandshakesQueued: prometheus.NewGauge(prometheus.GaugeOpts{Namespace: ns, Subsystem: sub,
+			Name: "tls_handshakes_queued", Help: "TLS handshakes that are waiting for their turn."}),
+		HandshakesRefused: prometheus.NewCounter(prometheus.CounterOpts{Namespace: ns, Subsystem: sub,
+			Name: "tls_handshakes_refused_total", Help: "TLS handshakes refused because too many clients were connecting at once."}),
 		HandshakesFailed: prometheus.NewCounter(prometheus.CounterOpts{Namespace: ns, Subsystem: sub,
 			Name: "tls_handshakes_failed_total", Help: "Failed TLS handshakes, for example because a client used plain text or had a missing or invalid certificate."}),
 		Bugs: prometheus.NewCounter(prometheus.CounterOpts{Namespace: ns, Subsystem: sub,
@@ -79,7 +92,8 @@ func NewAPI(r prometheus.Registerer) (*API, error) {
 	m.Queued = prometheus.NewGaugeVec(prometheus.GaugeOpts{Namespace: ns, Subsystem: sub,
 		Name: "queued", Help: "API calls waiting for a concurrency slot, by class."}, []string{"class"})
 	for _, c := range []prometheus.Collector{m.requests, m.refused, m.seconds, m.InFlight, m.Waiting,
-		m.Connections, m.ConnectionsRefused, m.HandshakesFailed, m.Bugs, m.Renewed, m.Streams, m.SlowStreams, m.Overloaded, m.Queued, m.Held, m.Rests, m.Tenants, m.Strangers} {
+		m.Connections, m.ConnectionsRefused, m.ConnectionsDrained, m.Handshakes, m.HandshakesQueued, m.HandshakesRefused, m.HandshakesFailed,
+		m.Bugs, m.Renewed, m.Streams, m.SlowStreams, m.Overloaded, m.Queued, m.Held, m.Rests, m.Tenants, m.Strangers} {
 		if err := r.Register(c); err != nil {
 			return nil, err
 		}

@@ -20,6 +20,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/rpc"
 	"github.com/seatkeeper/seatkeeper/rpc/admission"
 	"github.com/seatkeeper/seatkeeper/rpc/diagnosis"
+	"github.com/seatkeeper/seatkeeper/rpc/listener"
 )
 
 // Config is the whole config file. It holds the server's settings and, under Client, the settings of CLI commands on
@@ -38,8 +39,10 @@ type Config struct {
 	BootstrapExpect int      `yaml:"bootstrap_expect"`
 	Join            []string `yaml:"join"`
 	TrustedKeys     []string `yaml:"trusted_keys"`
-	Log             Log      `yaml:"log"`
-	Audit           Audit    `yaml:"audit"`
+	// TrustedProxies lists the addresses and networks of the proxies that may report a client's IP address.
+	TrustedProxies []string `yaml:"trusted_proxies"`
+	Log            Log      `yaml:"log"`
+	Audit          Audit    `yaml:"audit"`
 	// DebugLog is "flexnet" to write a log in the format of FlexNet's debug log, or empty for none. DebugLogFile is
 	// the path of that log and defaults to DATA_DIR/debug.log.
 	DebugLog     string    `yaml:"debug_log"`
@@ -292,6 +295,9 @@ func (c *Config) Validate() []Problem {
 		if _, err := license.VendorOf(k); err != nil {
 			bad(fmt.Sprintf("trusted_keys[%d]", i), "%v", err)
 		}
+	}
+	if _, err := listener.ParseProxies(c.TrustedProxies); err != nil {
+		bad("trusted_proxies", "%v", err)
 	}
 	c.Log.validate(bad)
 	if c.DebugLog != "" && c.DebugLog != "flexnet" {

@@ -165,6 +165,10 @@ api:
   bind: {{.API.Bind}}
   # advertise: node-1.example.com:7800
 
+# The addresses or networks of the load balancers that may report a client's IP address with
+# X-Forwarded-For or the PROXY protocol. Policy rules and the audit log then use that address.
+# trusted_proxies: [10.0.0.5, 10.0.1.0/28]
+
 # The address for Raft replication between nodes.
 raft:
   bind: {{.Raft.Bind}}
@@ -279,6 +283,7 @@ limits:
   in_flight_per_connection: {{.Limits.InFlightPerConnection}}
   # The combined limit for all tenants.
   in_flight: {{.Limits.InFlight}}
+  # The limit for open connections. It bounds memory. Further clients reconnect for each heartbeat.
   connections: {{.Limits.Connections}}
   # The limit for checkouts that are waiting for a seat (wait_ms).
   waiting: {{.Limits.Waiting}}

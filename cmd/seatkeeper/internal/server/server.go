@@ -31,6 +31,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/rpc"
 	"github.com/seatkeeper/seatkeeper/rpc/admission"
 	"github.com/seatkeeper/seatkeeper/rpc/diagnosis"
+	apilistener "github.com/seatkeeper/seatkeeper/rpc/listener"
 	"github.com/seatkeeper/seatkeeper/rpc/logbuffer"
 )
 
@@ -135,6 +136,8 @@ func serve(ctx context.Context, a *cli.App, l *config.Loaded) error {
 		Diagnosis: diagnosis.Process{APIBind: l.API.Bind, Settings: func() []diagnosis.Setting { return running.Load().Settings() }, Log: logs},
 		Tracer:    tracer, Registerer: registry, Gatherer: registry, Logger: log.Named("api"),
 	}
+	served.LeaderlessAfter = rpc.LeaderlessTimeouts * settings.HeartbeatTimeout
+	served.TrustedProxies, _ = apilistener.ParseProxies(l.TrustedProxies) // Validate has already checked the list
 	served.Diagnosis.CheckFiles = fileChecker(node, l.DataDir, keys)
 	if keys != nil {
 		served.TLS, served.PeerTLS, served.PeerName = keys.API(), keys.DialNode, l.TLS.NodeName()

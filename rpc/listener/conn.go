@@ -1,0 +1,111 @@
+package listener
+
+import (
+	"container/list"
+	"crypto/tls"
+	"net"
+	"sync"
+	"sync/atomic"
+	"time"
+)
+
+// trackedConn is an open connection, as the gRPC and HTTP servers see it. They read and write plain text.
+type trackedConn struct {
+	replayConn // reads from secure, or from socket if there is no TLS
+	socket     socketConn
+	secure     *tls.Conn // nil for plain text
+	l          *Listener
+	addr       Peer
+	opened     time.Time
+	transient  bool // the connection was opened while all resident connections were taken
+	turn       handshakeTurn
+	// offersHTTP1 is true if the TLS ClientHello offered HTTP/1.1. Browsers and curl offer it, but gRPC clients rarely
+	// do.
+	offersHTTP1 bool
+
+	// Listener.mu guards these fields.
+	openEntry, unusedEntry *list.Element // elements of Listener.open and Listener.unused, or nil
+	holds                  int           // long calls; see Peer.Hold
+	drained                time.Time     // when the client was asked to disconnect
+	quietSince             time.Time     // since when a draining connection has been seen without activity
+
+	leaving atomic.Bool // the client was asked to disconnect
+	wrote   atomic.Bool // data was written since the last sweep
+
+	writing sync.Mutex
+	frames  *frameTracker // nil unless the connection uses HTTP/2
+}
+
+func newConn(l *Listener, socket net.Conn) *trackedConn {
+	c := &trackedConn{l: l, opened: time.Now()}
+	c.addr.Addr, c.addr.IP, c.addr.conn = socket.RemoteAddr(), ipOf(socket.RemoteAddr()), c
+	c.socket.Conn = socket
+	c.Conn = &c.socket
+	if l.tls != nil {
+		c.secure = tls.Server(&c.socket, l.tls)
+		c.Conn = c.secure
+	}
+	return c
+}
+
+// RemoteAddr returns the connection's *Peer. Both the gRPC and the HTTP server pass this address to their handlers,
+// which is how PeerOf finds it.
+func (c *trackedConn) RemoteAddr() net.Addr { return &c.addr }
+
+func (c *trackedConn) Close() error {
+	c.l.forget(c)
+	return c.Conn.Close()
+}
+
+// abort closes the connection without TLS's closing message, which can block if the client does not read.
+func (c *trackedConn) abort() {
+	c.l.forget(c)
+	c.l.handshakes.refuse(&c.turn)
+	_ = c.socket.Close()
+}
+
+// replayConn is a connection whose first bytes were read to detect the protocol, and must be read again.
+type replayConn struct {
+	net.Conn
+	unread []byte
+}
+
+func (c *replayConn) Read(p []byte) (int, error) {
+	if len(c.unread) == 0 {
+		return c.Conn.Read(p)
+	}
+	n := copy(p, c.unread)
+	if c.unread = c.unread[n:]; len(c.unread) == 0 {
+		c.unread = nil // release the buffer
+	}
+	return n, nil
+}
+
+// CloseWrite half-closes the connection, so that a client that is still sending can read the error response. Without
+// it, net/http closes the connection while an oversized request is still unread, and the client sees a reset.
+func (c *replayConn) CloseWrite() error {
+	if w, ok := c.Conn.(interface{ CloseWrite() error }); ok {
+		return w.CloseWrite()
+	}
+	return nil
+}
+
+// socketConn is the connection below TLS.
+type socketConn struct {
+	replayConn
+	// beforeWrite, if set, is called once before the next write. Only the TLS handshake uses it.
+	beforeWrite func()
+}
+
+func (c *socketConn) Write(p []byte) (int, error) {
+	c.flushHook()
+	return c.Conn.Write(p)
+}
+
+// flushHook calls beforeWrite if it is still pending.
+func (c *socketConn) flushHook() {
+	if hook := c.beforeWrite; hook != nil {
+		c.beforeWrite = nil
+		hook()
+	}
+}

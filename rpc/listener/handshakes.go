@@ -1,0 +1,121 @@
+package listener
+
+import (
+	"container/list"
+	"context"
+	"errors"
+	"sync"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+)
+
+const (
+	// newClientShare guarantees new clients one in this many handshakes, because any client can claim priority.
+	newClientShare = 8
+	// longQueue is the waiting time from which the handshake queue counts as overloaded.
+	longQueue = time.Second
+)
+
+var errHandshakeRefused = errors.New("too many clients are connecting")
+
+// handshakeQueue limits the TLS handshakes that use a CPU at the same time. A handshake costs as much as dozens of
+// heartbeats, and happens before admission control. Without the queue, a burst of connections would put thousands of
+// handshakes ahead of Raft's goroutines, and the other nodes would elect a new leader.
+type handshakeQueue struct {
+	length prometheus.Gauge
+
+	mu              sync.Mutex
+	free            int
+	priority, other list.List // waiting turns, oldest first
+	served          int       // turns taken from either list
+	takeNewest      bool
+}
+
+// handshakeTurn is one connection's entry in the queue. handshakeQueue.mu guards its fields.
+type handshakeTurn struct {
+	in     *list.List // nil unless the turn is waiting
+	entry  *list.Element
+	since  time.Time // when the wait began, or when it ended
+	result chan error
+}
+
+func newHandshakeQueue(concurrency int, length prometheus.Gauge) *handshakeQueue {
+	return &handshakeQueue{free: concurrency, length: length}
+}
+
+// enter waits until the handshake may proceed. If it returns nil, the caller must call leave.
+func (q *handshakeQueue) enter(ctx context.Context, t *handshakeTurn, priority bool) error {
+	q.mu.Lock()
+	if q.free > 0 {
+		q.free--
+		q.mu.Unlock()
+		return nil
+	}
+	result := make(chan error, 1)
+	*t = handshakeTurn{in: &q.other, since: time.Now(), result: result}
+	if priority {
+		t.in = &q.priority
+	}
+	t.entry = t.in.PushBack(t)
+	q.length.Inc()
+	q.mu.Unlock()
+	defer context.AfterFunc(ctx, func() { q.refuse(t) })()
+	return <-result
+}
+
+// leave passes the caller's slot on to the next waiting handshake.
+func (q *handshakeQueue) leave() {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if next := q.next(); next != nil {
+		q.finish(next.Value.(*handshakeTurn), nil)
+	} else {
+		q.free++
+	}
+}
+
+// next chooses the handshake to run next, or returns nil if none is waiting. The caller must hold mu.
+func (q *handshakeQueue) next() *list.Element {
+	q.served++
+	from := &q.priority
+	if from.Len() == 0 || q.served%newClientShare == 0 && q.other.Len() > 0 {
+		from = &q.other
+	}
+	oldest := from.Front()
+	if oldest == nil || time.Since(oldest.Value.(*handshakeTurn).since) < longQueue {
+		return oldest
+	}
+	// In a long queue, the oldest clients may have given up, and serving only them could waste every handshake. So
+	// every other handshake goes to the newest client, which is certainly still waiting.
+	if q.takeNewest = !q.takeNewest; q.takeNewest {
+		return from.Back()
+	}
+	return oldest
+}
+
+// refuse makes a waiting handshake fail. It returns false if the handshake is not waiting.
+func (q *handshakeQueue) refuse(t *handshakeTurn) bool {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if t.in == nil {
+		return false
+	}
+	q.finish(t, errHandshakeRefused)
+	return true
+}
+
+// finish removes a turn from the queue and wakes its handshake. The caller must hold mu.
+func (q *handshakeQueue) finish(t *handshakeTurn, err error) {
+	t.in.Remove(t.entry)
+	t.result <- err
+	*t = handshakeTurn{since: time.Now()}
+	q.length.Dec()
+}
+
+// state reports whether a handshake is waiting, whether it has priority, and when it last entered or left the queue.
+func (q *handshakeQueue) state(t *handshakeTurn) (queued, priority bool, since time.Time) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return t.in != nil, t.in == &q.priority, t.since
+}

@@ -1,0 +1,100 @@
+package listener
+
+import (
+	"bufio"
+	"bytes"
+	"errors"
+	"fmt"
+	"net/netip"
+	"slices"
+	"strings"
+
+	"github.com/pires/go-proxyproto"
+)
+
+const (
+	// MaxProxies limits the entries of a list of trusted proxies. Each call is compared with all of them.
+	MaxProxies = 256
+	// proxyHeaderBuffer is the size of the buffer for reading a PROXY header. It fits any header of version 1.
+	proxyHeaderBuffer = 256
+)
+
+// Proxies lists the networks of the proxies that are trusted to report their clients' addresses.
+type Proxies []netip.Prefix
+
+// ParseProxies parses a list of IP addresses and networks.
+func ParseProxies(entries []string) (Proxies, error) {
+	if len(entries) > MaxProxies {
+		return nil, fmt.Errorf("%d entries exceed the limit of %d: combine addresses into networks", len(entries), MaxProxies)
+	}
+	var list Proxies
+	for _, entry := range entries {
+		network, err := netip.ParsePrefix(entry)
+		if a, notAddress := netip.ParseAddr(entry); notAddress == nil {
+			network, err = canonical(a).Prefix(canonical(a).BitLen())
+		}
+		if err != nil || network.Addr().Is4In6() {
+			return nil, fmt.Errorf("%.60q is not an IP address or a network: use a form such as 10.0.0.5 or 10.0.0.0/24", entry)
+		}
+		list = append(list, network.Masked())
+	}
+	return list, nil
+}
+
+func (p Proxies) trusts(ip string) bool {
+	if len(p) == 0 {
+		return false
+	}
+	a, err := netip.ParseAddr(ip)
+	return err == nil && slices.ContainsFunc(p, func(network netip.Prefix) bool { return network.Contains(a) })
+}
+
+// ClientIP returns the address of the client behind a connection from ip. forwardedFor returns the request's
+// X-Forwarded-For headers. Each proxy appends to that header, so ClientIP reads it from the right and stops at the first
+// address that is not a trusted proxy. The client may have written anything to the left of that address.
+//
+// The result is empty if a trusted proxy did not say who its client is.
+func (p Proxies) ClientIP(ip string, forwardedFor func() []string) string {
+	if !p.trusts(ip) {
+		return ip
+	}
+	for _, entry := range slices.Backward(strings.Split(strings.Join(forwardedFor(), ","), ",")) {
+		entry = strings.TrimSpace(entry)
+		a, err := netip.ParseAddr(strings.Trim(entry, "[]"))
+		if withPort, noPort := netip.ParseAddrPort(entry); noPort == nil { // some proxies add the client's port
+			a, err = withPort.Addr(), nil
+		}
+		if err != nil {
+			return ""
+		}
+		if ip = canonical(a).String(); !p.trusts(ip) {
+			return ip
+		}
+	}
+	return ""
+}
+
+// readProxyHeader reads the PROXY header, if the connection has one, and takes the client's address from it.
+func (c *trackedConn) readProxyHeader() error {
+	in := bufio.NewReaderSize(c.socket.Conn, proxyHeaderBuffer)
+	header, err := proxyproto.Read(in)
+	if err != nil && !errors.Is(err, proxyproto.ErrNoProxyProtocol) {
+		return fmt.Errorf("PROXY protocol: %w", err)
+	}
+	rest, _ := in.Peek(in.Buffered())
+	c.socket.unread = bytes.Clone(rest)
+	if err == nil && header.Command.IsProxy() { // a proxy's own health checks use the command LOCAL
+		if source, _, ok := header.TCPAddrs(); ok {
+			c.addr.IP = ipOf(source)
+		}
+	}
+	return nil
+}
+
+// looksLikeProxyHeader reports whether the first bytes of a connection are those of a PROXY header.
+func looksLikeProxyHeader(head []byte) bool {
+	return bytes.HasPrefix(head, proxyproto.SIGV1[:sniffBytes]) || bytes.HasPrefix(head, proxyproto.SIGV2[:sniffBytes])
+}
+
+// errUntrustedProxy means that a connection began with a PROXY header, but did not come from a trusted proxy.
+var errUntrustedProxy = errors.New("the connection uses the PROXY protocol, but its source is not in trusted_proxies")

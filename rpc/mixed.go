@@ -1,0 +1,138 @@
+package rpc
+
+import (
+	"context"
+	"encoding/binary"
+	"io"
+	"net/http"
+	"sync"
+	"time"
+
+	"google.golang.org/grpc"
+
+	"github.com/seatkeeper/seatkeeper/rpc/gateway"
+	"github.com/seatkeeper/seatkeeper/rpc/listener"
+)
+
+// routeByContentType serves the connections that net/http handles. It passes gRPC calls to the gRPC server and all other
+// requests to next, so that a proxy can send both over one HTTP/2 connection.
+func (s *Server) routeByContentType(next http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		conn := listener.PeerOf(r.Context())
+		conn.Begin()
+		defer conn.End()
+		if r.ProtoMajor == 2 && listener.IsGRPC(r.Header.Get("Content-Type")) {
+			body := newPacedBody(r.Body)
+			r = r.WithContext(context.WithValue(r.Context(), pacedBodyKey{}, body))
+			r.Body = body
+			s.mixed.ServeHTTP(&timedWriter{w, http.NewResponseController(w)}, r)
+			return
+		}
+		if r.ProtoMajor == 1 && conn.Leaving() {
+			w.Header().Set("Connection", "close")
+		}
+		next.ServeHTTP(w, r)
+	})
+}
+
+// timedWriter limits how long a client may refuse to read a gRPC response. Unlike grpc-go's own transport, net/http
+// blocks the handler until the response has been sent.
+type timedWriter struct {
+	http.ResponseWriter
+	conn *http.ResponseController
+}
+
+func (w *timedWriter) Write(p []byte) (int, error) {
+	defer w.conn.SetWriteDeadline(time.Time{})
+	return chunked{writerFunc(func(p []byte) (int, error) {
+		_ = w.conn.SetWriteDeadline(time.Now().Add(gateway.WriteTimeout))
+		return w.ResponseWriter.Write(p)
+	})}.Write(p)
+}
+
+func (w *timedWriter) Flush() {
+	defer w.conn.SetWriteDeadline(time.Time{})
+	_ = w.conn.SetWriteDeadline(time.Now().Add(gateway.WriteTimeout))
+	_ = w.conn.Flush()
+}
+
+// messagePrefix is the size of the compression flag and the length that precede each gRPC message.
+const messagePrefix = 5
+
+// pacedBody is the request body of a gRPC call that net/http serves. grpc.Server.ServeHTTP reads a body into memory as
+// fast as the client sends it, without flow control. pacedBody restores the flow control by releasing one message for
+// each one that the handler asks for.
+type pacedBody struct {
+	body   io.ReadCloser
+	credit chan struct{} // holds a value for each message that may be read
+	closed chan struct{}
+	once   sync.Once
+	left   int // bytes of the current message that have not been read
+}
+
+type pacedBodyKey struct{}
+
+func newPacedBody(body io.ReadCloser) *pacedBody {
+	b := &pacedBody{body: body, credit: make(chan struct{}, 2), closed: make(chan struct{})}
+	// A unary call reads its message and then the end of the body, without passing through withReadCredit.
+	b.grant()
+	b.grant()
+	return b
+}
+
+func (b *pacedBody) grant() {
+	select {
+	case b.credit <- struct{}{}:
+	default:
+	}
+}
+
+// Read fills p as far as the current message allows, because gRPC keeps a whole buffer for each read, however short.
+func (b *pacedBody) Read(p []byte) (int, error) {
+	if b.left > 0 {
+		n, err := io.ReadFull(b.body, p[:min(len(p), b.left)])
+		b.left -= n
+		return n, err
+	}
+	if len(p) < messagePrefix {
+		return 0, io.ErrShortBuffer
+	}
+	select {
+	case <-b.credit:
+	case <-b.closed:
+		return 0, http.ErrBodyReadAfterClose
+	}
+	n, err := io.ReadFull(b.body, p[:messagePrefix])
+	if err != nil {
+		return n, err
+	}
+	size := binary.BigEndian.Uint32(p[1:])
+	if size > gateway.MaxBody {
+		return n, io.EOF // gRPC refuses the message when it sees the length
+	}
+	b.left = int(size)
+	return n, nil
+}
+
+func (b *pacedBody) Close() error {
+	b.once.Do(func() { close(b.closed) })
+	return b.body.Close()
+}
+
+// withReadCredit makes each RecvMsg of a stream release a message from its pacedBody, if it has one.
+func withReadCredit(stream grpc.ServerStream) grpc.ServerStream {
+	if body, ok := stream.Context().Value(pacedBodyKey{}).(*pacedBody); ok {
+		return &pacedStream{stream, body}
+	}
+	return stream
+}
+
+type pacedStream struct {
+	grpc.ServerStream
+	body *pacedBody
+}
+
+func (s *pacedStream) RecvMsg(m any) error {
+	s.body.grant()
+	return s.ServerStream.RecvMsg(m)
+}
