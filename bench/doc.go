@@ -4,15 +4,16 @@
 // the server processes if the benchmark started them. Each benchmark is a struct of settings with a Run method
 // that adds rows, values and notes to a load.Report:
 //
+//	Fleet      separate programs with their own TLS connections: starts, cost per program, storms and reconnects
 //	Cycle      checkout and check-in, compared with the limits of gRPC and the disk
 //	Heartbeat  renewals, sent as unary calls, on streams and in batches
 //	Failover   the time from killing the leader under load to the next acknowledged checkout
 //	Surge      the effect of a misbehaving tenant on a quiet one
 //	Million    latency, memory, expiry, restarts and snapshots with a million leases
 //
-// The package only reports measurements. Neither the package nor its tests compare measurements with
-// thresholds, because results depend more on the machine than on the code. The benchmarks use only what any
-// client can see: responses and /metrics.
+// The package only reports measurements. Neither it nor its tests compare them with thresholds, because they
+// depend more on the machine than on the code. It uses only what any client can see: responses and /metrics. The
+// exception is Fleet, which reads the resource use of the servers that it started from the operating system.
 //
 // Package load describes how latency is measured.
 package bench

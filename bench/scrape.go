@@ -3,12 +3,15 @@ package bench
 import (
 	"bufio"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/seatkeeper/seatkeeper/bench/load"
 )
 
 // maxMetrics limits how much of a /metrics response is read. A real one has about 100 KiB.
@@ -21,14 +24,22 @@ type samples map[string]float64
 func (t *Target) scrape(ctx context.Context, address string) (samples, error) {
 	ctx, cancel := context.WithTimeout(ctx, callBound)
 	defer cancel()
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+address+"/metrics", nil)
+	scheme, web := "http://", http.DefaultClient
+	if t.TLS != nil {
+		config, err := t.TLS.Config()
+		if err != nil {
+			return nil, err
+		}
+		scheme, web = "https://", &http.Client{Transport: &http.Transport{TLSClientConfig: config, DisableKeepAlives: true}}
+	}
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, scheme+address+"/metrics", nil)
 	if err != nil {
 		return nil, err
 	}
 	if t.Token != "" {
 		req.Header.Set("Authorization", "Bearer "+t.Token)
 	}
-	resp, err := http.DefaultClient.Do(req)
+	resp, err := web.Do(req)
 	if err != nil {
 		return nil, err
 	}
@@ -54,6 +65,17 @@ func parseMetrics(r io.Reader) (samples, error) {
 		}
 	}
 	return s, lines.Err()
+}
+
+// nodeUsage samples node i directly if it is a local process, and otherwise through its metrics.
+func (t *Target) nodeUsage(ctx context.Context, i int) (load.Usage, error) {
+	if t.PID != nil {
+		if u, err := load.ProcessUsage(t.PID(t.Addresses[i])); !errors.Is(err, errors.ErrUnsupported) {
+			return u, err
+		}
+	}
+	s, err := t.scrape(ctx, t.Addresses[i])
+	return load.Usage{Memory: s[metricRSS], CPU: time.Duration(s[metricCPU] * float64(time.Second)), Connections: int(s[metricConns])}, err
 }
 
 // usage measures a node's CPU use between two samples, in cores.
@@ -88,6 +110,7 @@ const (
 	metricDiskAlarm = "seatkeeper_cluster_disk_alarm"
 	metricDiskFree  = "seatkeeper_cluster_disk_free_ratio"
 	metricHeap      = "go_memstats_heap_alloc_bytes"
+	metricConns     = "seatkeeper_rpc_connections"
 	metricRefused   = "seatkeeper_rpc_refused_total"
 	metricRenewed   = "seatkeeper_rpc_heartbeats_total"
 	// metricOverloaded has the labels class and limit.

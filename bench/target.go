@@ -30,6 +30,10 @@ type Target struct {
 	Feature string
 	// Token is the access token that is sent with every call.
 	Token string
+	// ProgramToken, if not empty, is the access token that the programs of the Fleet benchmark use instead.
+	ProgramToken string
+	// TLS is nil if the cluster does not use TLS. Only the Fleet benchmark supports it.
+	TLS *TLSFiles
 	// DataDir is a directory on the servers' disk. If it is empty, the disk is not measured.
 	DataDir string
 	// Peer starts a helper process for measuring the Raft round-trip time. If Peer is nil, the round-trip time is not
@@ -37,6 +41,8 @@ type Target struct {
 	Peer func() (Peer, error)
 	// Nodes controls the server processes. It is nil if the benchmark did not start them.
 	Nodes Nodes
+	// PID returns the process ID of the server with the given address. It is nil if the benchmark did not start them.
+	PID func(address string) int
 	// Progress, if not nil, is called at the start of every step.
 	Progress Progress
 }
@@ -139,6 +145,22 @@ func (t *Target) term(ctx context.Context) (uint64, error) {
 		return 0, err
 	}
 	return s.Term, nil
+}
+
+// LeaderVersion returns the release that the leader runs.
+func (t *Target) LeaderVersion(ctx context.Context) (string, error) {
+	w, err := t.Dial(ctx, 1)
+	if err != nil {
+		return "", err
+	}
+	defer w.Close()
+	s, err := w.status(ctx)
+	for _, n := range s.GetNodes() {
+		if n.Role == "leader" {
+			return n.Version, nil
+		}
+	}
+	return "unknown", err
 }
 
 // watch displays the progress of a step until the returned function is called.

@@ -10,6 +10,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/backoff"
 	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
@@ -92,7 +93,15 @@ func (w *Wire) to(address string, i int) (*grpc.ClientConn, error) {
 }
 
 func (t *Target) connect(address string) (*grpc.ClientConn, error) {
-	opts := []grpc.DialOption{grpc.WithTransportCredentials(insecure.NewCredentials()), grpc.WithUserAgent("seatkeeper-bench"),
+	creds := insecure.NewCredentials()
+	if t.TLS != nil {
+		config, err := t.TLS.Config()
+		if err != nil {
+			return nil, err
+		}
+		creds = credentials.NewTLS(config)
+	}
+	opts := []grpc.DialOption{grpc.WithTransportCredentials(creds), grpc.WithUserAgent("seatkeeper-bench"),
 		// Use fixed windows like the SDK. Dynamic windows cost a ping for each response on a quiet connection.
 		grpc.WithStaticStreamWindowSize(window), grpc.WithStaticConnWindowSize(window),
 		grpc.WithDefaultCallOptions(grpc.ForceCodecV2(wire.NewCodec(nil))), // the same codec as the SDK

@@ -4,6 +4,9 @@
 // A Worker is one client that performs operations in sequence. A Step is a period of load with a fixed number
 // of clients, and a Row holds its results. A Report holds all rows for one system and describes the machine.
 //
+// A Fleet simulates separate programs instead, each with its own connection. It spreads them over load processes, so
+// that none reaches its limit of open files. A Cluster measures what those programs cost the servers.
+//
 // In a closed loop, each client sends its next request when it gets the previous response. A slow server
 // therefore receives fewer requests, so the results show throughput but not the latency that users would see
 // under a fixed load.

@@ -28,6 +28,7 @@ type benchFlags struct {
 	dir                string
 	serverCPUs, myCPUs []int
 	settings           []string // additional environment variables for the servers
+	binary             string   // the servers' binary; empty means this one
 }
 
 // addOwn registers the flags that configure the cluster and CPU pinning.
@@ -78,7 +79,7 @@ depend on the machine, so compare the ratios within one run.`,
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
 	f.addOwn(cmd)
-	cmd.AddCommand(benchCycleCommand(a, &f), benchHeartbeatCommand(a, &f), benchFailoverCommand(a, &f),
+	cmd.AddCommand(benchFleetCommand(a, &f), benchProgramsCommand(a), benchCycleCommand(a, &f), benchHeartbeatCommand(a, &f), benchFailoverCommand(a, &f),
 		benchSurgeCommand(a, &f), benchMillionCommand(a, &f), benchAggressorsCommand(a, &f), benchEchoCommand(a))
 	return cmd
 }
@@ -283,6 +284,11 @@ func measure(a *cli.App, cmd *cobra.Command, f benchFlags, needs benchNeeds, b b
 	t.Peer = func() (bench.Peer, error) { return startEcho(ctx) }
 	r := load.NewReport(cmd.Name(), "seatkeeper", cli.BuildVersion(), t.DataDir)
 	r.Settings = benchSettings(cmd, t)
+	if f.binary != "" {
+		if r.Version, err = t.LeaderVersion(ctx); err != nil {
+			return err
+		}
+	}
 	if cli.IsTerminal(a.Stderr) {
 		t.Progress = NewStepBar(a.Stderr).step
 	}
@@ -292,15 +298,19 @@ func measure(a *cli.App, cmd *cobra.Command, f benchFlags, needs benchNeeds, b b
 		}
 		return cli.APIError(err)
 	}
-	return a.Print(r, func(out *cli.Table) { DrawBench(out, r) })
+	if err := a.Print(r, func(out *cli.Table) { DrawBench(out, r) }); err != nil || needs.verdict == nil {
+		return err
+	}
+	return needs.verdict(r)
 }
 
 // benchSettings returns the values of the benchmark's flags, including defaults.
 func benchSettings(cmd *cobra.Command, t *bench.Target) map[string]string {
 	s := map[string]string{"nodes": strconv.Itoa(len(t.Addresses)), "tenants": strconv.Itoa(len(t.Tenants))}
 	for _, name := range []string{"clients", "duration", "warmup", "rate", "via", "fresh", "form", "sessions", "per-message", "window", "kills", "quiet", "quiet-rate",
-		"aggressive", "leases", "few", "per-session", "expiring", "lifespan", "log-store", "server-cpus", "client-cpus"} {
-		if flag := cmd.Flags().Lookup(name); flag != nil && flag.Value.String() != "[]" {
+		"aggressive", "leases", "few", "per-session", "expiring", "lifespan", "log-store", "server-cpus", "client-cpus",
+		"phases", "programs", "idle", "hold", "storm-holders", "storm-callers", "storm-duration", "connections", "profile", "server-binary"} {
+		if flag := cmd.Flags().Lookup(name); flag != nil && flag.Value.String() != "[]" && flag.Value.String() != "" {
 			s[name] = strings.Trim(flag.Value.String(), "[]")
 		}
 	}

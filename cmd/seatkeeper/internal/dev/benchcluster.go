@@ -1,6 +1,7 @@
 package dev
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -25,6 +26,10 @@ type benchNeeds struct {
 	tenants int            // the minimum number of tenants
 	own     bool           // the benchmark kills servers, so it must start its own
 	million *bench.Million // if set, also license the features that "bench million" uses
+	secure  bool           // the benchmark supports TLS, and its own cluster uses TLS and access tokens
+	profile lease.Profile  // the feature's lease profile; zero means the default
+	// verdict, if not nil, decides from the printed report whether the command fails.
+	verdict func(*load.Report) error
 }
 
 // benchTarget returns the cluster given by --addr, or else starts a new one. The caller must call the returned
@@ -39,7 +44,7 @@ func benchTarget(ctx context.Context, a *cli.App, f benchFlags, needs benchNeeds
 	for i := range max(needs.tenants, bench.TenantsFor(needs.clients), 1) {
 		t.Tenants = append(t.Tenants, fmt.Sprintf("tenant-%d", i+1))
 	}
-	d, err := startBench(ctx, f)
+	d, err := startBench(ctx, f, needs.secure)
 	if d != nil {
 		end = d.Stop
 	}
@@ -47,7 +52,13 @@ func benchTarget(ctx context.Context, a *cli.App, f benchFlags, needs benchNeeds
 		return nil, end, err
 	}
 	t.Addresses, t.DataDir, t.Nodes = config.SplitList(d.Address()), d.Dir, benchNodes{d}
-	return t, end, d.installTenants(ctx, t, needs)
+	t.PID = benchNodes{d}.pid
+	if err := d.installTenants(ctx, t, needs); err != nil || !needs.secure {
+		return t, end, err
+	}
+	t.TLS, t.Token = &bench.TLSFiles{CACert: d.caCert}, d.token
+	t.ProgramToken, err = d.clientToken(ctx, t.Tenants[0])
+	return t, end, err
 }
 
 func runningTarget(a *cli.App, f benchFlags, needs benchNeeds) (*bench.Target, error) {
@@ -59,17 +70,20 @@ func runningTarget(a *cli.App, f benchFlags, needs benchNeeds) (*bench.Target, e
 		t.Tenants = []string{a.Cfg.Client.Tenant}
 	}
 	for _, address := range config.SplitList(a.Cfg.Client.Addr) {
-		if strings.HasPrefix(address, "https://") {
-			return nil, cli.Usagef("bench does not support TLS: %s", address)
+		if rest, ok := strings.CutPrefix(address, "https://"); ok {
+			if !needs.secure {
+				return nil, cli.Usagef("this benchmark does not support TLS (%s); only bench fleet does", address)
+			}
+			c := a.Cfg.Client
+			address, t.TLS = rest, &bench.TLSFiles{CACert: c.CACert, ClientCert: c.ClientCert, ClientKey: c.ClientKey}
 		}
 		t.Addresses = append(t.Addresses, strings.TrimPrefix(address, "http://"))
 	}
 	return t, nil
 }
 
-// startBench starts the servers for a benchmark. Even on error, startBench may return a cluster that the caller must
-// stop.
-func startBench(ctx context.Context, f benchFlags) (*Cluster, error) {
+// startBench starts the servers for a benchmark. Even if it fails, it may return a cluster that the caller must stop.
+func startBench(ctx context.Context, f benchFlags, secure bool) (*Cluster, error) {
 	binary, err := os.Executable()
 	if err != nil {
 		return nil, err
@@ -86,7 +100,7 @@ func startBench(ctx context.Context, f benchFlags) (*Cluster, error) {
 			return nil, err
 		}
 	}
-	d, err := NewCluster(binary, dir, f.nodes, port)
+	d, err := NewCluster(cmp.Or(f.binary, binary), dir, f.nodes, port)
 	if err != nil {
 		if temporary {
 			os.RemoveAll(dir)
@@ -100,8 +114,18 @@ func startBench(ctx context.Context, f benchFlags) (*Cluster, error) {
 	if err := d.checkPorts("--port"); err != nil {
 		return d, err
 	}
+	if secure {
+		if err := d.secure(); err != nil {
+			return d, err
+		}
+	}
 	if err := d.Start(); err != nil {
 		return d, err
+	}
+	if secure {
+		if err := d.bootstrapACL(ctx); err != nil {
+			return d, err
+		}
 	}
 	return d, d.WaitReady(ctx)
 }
@@ -155,7 +179,7 @@ func benchLicence(id, vendor, tenant string, t *bench.Target, needs benchNeeds) 
 		l.Entitlements = append(l.Entitlements, lease.Entitlement{Feature: feature, Version: "1.0", Count: min(seats, lease.MaxCount),
 			Serial: fmt.Sprintf("%s-%d", id, len(l.Entitlements)+1), Profile: p})
 	}
-	grant(t.Feature, needs.seats+spare, lease.DefaultProfile)
+	grant(t.Feature, needs.seats+spare, cmp.Or(needs.profile, lease.DefaultProfile))
 	if m := needs.million; m != nil {
 		// These leases must not expire before the benchmark finishes.
 		for i := range m.PerSession {
@@ -177,6 +201,14 @@ func (b benchNodes) find(address string) (*Node, error) {
 		return nil, errors.New(address + " is not one of the servers that this benchmark started")
 	}
 	return b.d.Nodes[i], nil
+}
+
+func (b benchNodes) pid(address string) int {
+	n, err := b.find(address)
+	if err != nil {
+		return 0
+	}
+	return n.PID()
 }
 
 func (b benchNodes) Kill(address string) error {

@@ -72,7 +72,7 @@ func valueText(v load.Value) string {
 			return fmt.Sprintf("%.0f MiB", v.Value/(1<<20))
 		}
 		return fmt.Sprintf("%.0f bytes", v.Value)
-	case "clients", "times", "requests":
+	case "clients", "times", "requests", "connections":
 		return fmt.Sprintf("%.0f", v.Value)
 	}
 	return fmt.Sprintf("%.2f %s", v.Value, v.Unit)

@@ -35,6 +35,8 @@ type Cluster struct {
 	temporary bool
 	Nodes     []*Node
 	Vendor    devVendor
+	// caCert and token are the CA certificate's path and the admin token. They are empty unless secure was called.
+	caCert, token string
 }
 
 // devVendor is the fictional vendor that signs the sample license.
@@ -216,7 +218,13 @@ func (d *Cluster) Address() string {
 // newClient creates a client for this cluster. It ignores the environment, because any certificates or access tokens
 // set there belong to another cluster.
 func (d *Cluster) newClient(timeout time.Duration) (*client.Client, error) {
-	return cli.NewClientOf(client.Config{Addresses: config.SplitList(d.Address()), CallTimeout: timeout})
+	addresses := config.SplitList(d.Address())
+	if d.caCert != "" {
+		for i, a := range addresses {
+			addresses[i] = "https://" + a
+		}
+	}
+	return cli.NewClientOf(client.Config{Addresses: addresses, CACert: d.caCert, Token: d.token, CallTimeout: timeout})
 }
 
 func (d *Cluster) dial(timeout time.Duration) (*cli.Conn, error) {

@@ -1,0 +1,340 @@
+package bench
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"os/exec"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/seatkeeper/seatkeeper/bench/load"
+)
+
+// The phases of the Fleet benchmark.
+const (
+	PhaseHold      = "hold"
+	PhaseReconnect = "reconnect"
+	PhaseStart     = "start"
+	PhaseStorm     = "storm"
+)
+
+// Phases lists the phases in the order in which they run. Memory is measured first, because a node does not return
+// memory immediately after other load. The storm is last, because it leaves leases behind.
+var Phases = []string{PhaseHold, PhaseReconnect, PhaseStart, PhaseStorm}
+
+// Names of the rows and values of the Fleet benchmark. Package load names those that other systems have too.
+const (
+	RowRenewed      = "first renewal after the leader kill"
+	RowStormHolders = "storm, start of the holders"
+	RowStorm        = "storm, checkout on a new connection"
+	RowStormExit    = "storm, last renewal and exit"
+
+	ValueAllRenewed     = "time from the leader kill until every holder has renewed"
+	ValueKillElections  = "elections after the leader kill"
+	ValueStormElections = "elections during the storm"
+	ValueStormGranted   = "storm responses with status 200"
+	ValueStormRefused   = "storm responses with another status"
+	ValueStormFailed    = "storm connection errors"
+	ValueNoSeat         = "programs that got no seat"
+	ValueLostSeat       = "programs that lost their seat"
+)
+
+// oneSourceAddress is the number of programs that can connect from one address without a shortage of ports.
+const oneSourceAddress = 10_000
+
+// Fleet measures separate programs, each of which has its own SDK client and connection.
+type Fleet struct {
+	// Phases selects the phases to run.
+	Phases []string
+	// Programs is the number of holders in the hold and reconnect phases. Holders start at Rate per second.
+	Programs int
+	Rate     float64
+	// Idle is how long the cluster is measured without programs, and Hold is how long it is measured with them.
+	Idle, Hold time.Duration
+	// RenewWithin limits the wait for renewals after the leader kill. It should be the TTL plus the grace period.
+	RenewWithin time.Duration
+	// Clients is the number of programs that start at the same time in the start phase.
+	Clients          int
+	Warmup, Duration time.Duration
+	// In the storm phase, StormHolders programs hold seats while StormCallers make requests for StormDuration.
+	StormHolders, StormCallers int
+	StormDuration              time.Duration
+	// Command returns the command of a load process, which must pass OpenPrograms to load.ServePrograms.
+	Command func(context.Context) *exec.Cmd
+}
+
+// Has reports whether a phase is selected.
+func (f Fleet) Has(phase string) bool { return slices.Contains(f.Phases, phase) }
+
+// Validate checks the settings. Its errors name the flags of "seatkeeper bench fleet".
+func (f Fleet) Validate() error {
+	if len(f.Phases) == 0 {
+		return fmt.Errorf("--phases is empty; choose from %s", strings.Join(Phases, ", "))
+	}
+	for _, p := range f.Phases {
+		if !slices.Contains(Phases, p) {
+			return fmt.Errorf("--phases: unknown phase %q; choose from %s", p, strings.Join(Phases, ", "))
+		}
+	}
+	for _, c := range []struct {
+		flag     string
+		n, limit int
+	}{
+		{"programs", f.Programs, load.MaxPrograms}, {"clients", f.Clients, load.MaxClients},
+		{"storm-holders", f.StormHolders, load.MaxPrograms}, {"storm-callers", f.StormCallers, load.MaxClients},
+	} {
+		if c.n < 1 || c.n > c.limit {
+			return fmt.Errorf("--%s %d: must be between 1 and %d", c.flag, c.n, c.limit)
+		}
+	}
+	switch {
+	case !(f.Rate >= 1 && f.Rate <= load.MaxRate):
+		return fmt.Errorf("--rate %g: must be between 1 and %d", f.Rate, load.MaxRate)
+	case min(f.Idle, f.Hold, f.Duration, f.StormDuration) <= 0:
+		return errors.New("--idle, --hold, --duration and --storm-duration must be positive")
+	case f.Warmup < 0:
+		return errors.New("--warmup must not be negative")
+	}
+	return nil
+}
+
+// FleetFailure returns an error if the report of a Fleet shows that a program got no seat or lost one.
+func FleetFailure(r *load.Report) error {
+	none, _ := r.Find(ValueNoSeat)
+	lost, _ := r.Find(ValueLostSeat)
+	if none.Value+lost.Value == 0 {
+		return nil
+	}
+	return fmt.Errorf("not every program kept a seat: %.0f got none and %.0f lost theirs; the report lists the reasons", none.Value, lost.Value)
+}
+
+// fleetRun is a run of the Fleet benchmark.
+type fleetRun struct {
+	Fleet
+	t        *Target
+	r        *load.Report
+	programs *load.Fleet
+	// wire stays connected to every node, so that it also works while they are at their connection limit.
+	wire         *Wire
+	noSeat, lost int64
+}
+
+// Run runs the selected phases. A program without a seat is a result and not an error; see FleetFailure.
+func (f Fleet) Run(ctx context.Context, t *Target, r *load.Report) error {
+	if err := errors.Join(f.Validate(), t.validate(f.Clients)); err != nil {
+		return err
+	}
+	if f.Has(PhaseReconnect) && t.Nodes == nil {
+		return errors.New("the reconnect phase kills the leader, so the benchmark must start its own servers")
+	}
+	run := &fleetRun{Fleet: f, t: t, r: r}
+	most := f.mostAtOnce()
+	var err error
+	run.programs, err = load.StartFleet(r, most, func() *exec.Cmd { return f.Command(ctx) }, ProgramSettings{
+		Addresses: t.Addresses, TLS: t.TLS, Token: cmp.Or(t.ProgramToken, t.Token), Tenant: t.Tenants[0], Feature: t.Feature,
+		SpreadSources: t.Nodes != nil && most > oneSourceAddress})
+	if err != nil {
+		return err
+	}
+	defer run.programs.Close()
+	if run.wire, err = t.Dial(ctx, 1); err != nil {
+		return err
+	}
+	defer run.wire.Close()
+	for _, a := range t.Addresses {
+		_, _ = run.wire.ask(t.signed(ctx), a)
+	}
+	for _, phase := range []func(context.Context) error{run.holders, run.starts, run.storm} {
+		if err := phase(ctx); err != nil {
+			return err
+		}
+	}
+	r.Add(ValueNoSeat, float64(run.noSeat), "clients")
+	r.Add(ValueLostSeat, float64(run.lost), "clients")
+	return nil
+}
+
+// mostAtOnce returns the largest number of programs and callers that any selected phase runs.
+func (f Fleet) mostAtOnce() (most int) {
+	size := map[string]int{PhaseHold: f.Programs, PhaseReconnect: f.Programs, PhaseStart: f.Clients, PhaseStorm: f.StormHolders + f.StormCallers}
+	for _, p := range f.Phases {
+		most = max(most, size[p])
+	}
+	return most
+}
+
+// holders runs the hold and reconnect phases, which share their programs.
+func (f *fleetRun) holders(ctx context.Context) error {
+	if !f.Has(PhaseHold) && !f.Has(PhaseReconnect) {
+		return nil
+	}
+	cluster := load.Cluster{Nodes: len(f.t.Addresses), Usage: f.t.nodeUsage, Leader: f.leader}
+	var idle load.Interval
+	var err error
+	if f.Has(PhaseHold) {
+		_, finished := f.t.watch("idle cluster", f.Idle, 0)
+		idle, err = cluster.Watch(ctx, f.Idle)
+		finished()
+		if err != nil {
+			return err
+		}
+		idle.ReportIdle(f.r, f.t.Nodes != nil)
+	}
+	holders, err := f.startHolders(load.RowHold, f.Programs)
+	if err != nil || holders == 0 {
+		return err
+	}
+	if f.Has(PhaseHold) {
+		_, finished := f.t.watch("holding seats", f.Hold, 0)
+		err := f.programs.HoldFor(ctx, cluster, idle, int64(holders), f.Hold)
+		finished()
+		if err != nil {
+			f.r.Notes = append(f.r.Notes, "the cost per program is unknown: "+err.Error())
+		}
+	}
+	if f.Has(PhaseReconnect) {
+		return f.reconnect(ctx, holders)
+	}
+	return f.exitHolders(load.RowExit, holders)
+}
+
+// startHolders returns the number of programs that got a seat.
+func (f *fleetRun) startHolders(name string, n int) (int, error) {
+	_, finished := f.t.watch(fmt.Sprintf("starting %d programs", n), time.Duration(float64(n)/f.Rate)*time.Second, 0)
+	defer finished()
+	row, err := f.programs.Hold(name, n, f.Rate)
+	f.noSeat += row.Failed()
+	return int(row.Count), err
+}
+
+func (f *fleetRun) exitHolders(name string, n int) error {
+	_, finished := f.t.watch(fmt.Sprintf("ending %d programs", n), 0, 0)
+	defer finished()
+	row, err := f.programs.Exit(name, n)
+	f.lost += row.Failed()
+	return err
+}
+
+// reconnect kills the leader and waits for every holder's next renewal. The node stays down until the holders
+// have exited.
+func (f *fleetRun) reconnect(ctx context.Context, holders int) error {
+	leader, err := f.wire.Find(ctx)
+	if err != nil {
+		return err
+	}
+	countElections := f.elections(ctx, ValueKillElections)
+	if err := f.t.Nodes.Kill(leader); err != nil {
+		return err
+	}
+	_, finished := f.t.watch("waiting for renewals after the leader kill", 0, 0)
+	row, err := f.programs.Renewals(RowRenewed, holders, f.RenewWithin)
+	finished()
+	if err != nil {
+		return err
+	}
+	if row.Failed() == 0 {
+		f.r.Add(ValueAllRenewed, row.Latency.Max/1e6, "s")
+	}
+	f.r.Notes = append(f.r.Notes, "a holder renews when its next heartbeat is due, so the renewals after the leader kill are spread over one heartbeat interval (a third of the TTL)")
+	countElections()
+	if err := f.exitHolders(load.RowExit, holders); err != nil {
+		return err
+	}
+	return f.restart(ctx, leader)
+}
+
+// restart starts a node and waits until it has rejoined the cluster.
+func (f *fleetRun) restart(ctx context.Context, address string) error {
+	if err := f.t.Nodes.Start(address); err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(f.t.signed(ctx), findLeader)
+	defer cancel()
+	for {
+		_, err := f.wire.ask(ctx, address)
+		if err == nil {
+			return nil
+		}
+		if !load.Sleep(ctx, askLeader) {
+			return fmt.Errorf("%s did not rejoin the cluster after its restart: %w", address, err)
+		}
+	}
+}
+
+func (f *fleetRun) starts(context.Context) error {
+	if !f.Has(PhaseStart) {
+		return nil
+	}
+	_, finished := f.t.watch(load.RowStarts, f.Warmup+f.Duration, 0)
+	defer finished()
+	row, err := f.programs.Starts(load.RowStarts, f.Clients, f.Warmup, f.Duration)
+	f.noSeat += row.Failed()
+	f.r.Notes = append(f.r.Notes, "a program start creates a client, connects and checks out a seat; at the maximum rate, each program also checks in and disconnects, which counts toward the rate but not the latency")
+	return err
+}
+
+func (f *fleetRun) storm(ctx context.Context) error {
+	if !f.Has(PhaseStorm) {
+		return nil
+	}
+	holders, err := f.startHolders(RowStormHolders, f.StormHolders)
+	if err != nil {
+		return err
+	}
+	leader, err := f.wire.Find(ctx)
+	if err != nil {
+		return err
+	}
+	countElections := f.elections(ctx, ValueStormElections)
+	_, finished := f.t.watch("connection storm", f.StormDuration, 0)
+	row, err := f.programs.Storm(RowStorm, f.StormCallers, leader, f.StormDuration)
+	finished()
+	if err != nil {
+		return err
+	}
+	countElections()
+	var refused int64
+	for reason, n := range row.Errors {
+		if strings.HasPrefix(reason, httpReason) {
+			refused += n
+		}
+	}
+	f.r.Add(ValueStormGranted, float64(row.Count), "requests")
+	f.r.Add(ValueStormRefused, float64(refused), "requests")
+	f.r.Add(ValueStormFailed, float64(row.Failed()-refused), "requests")
+	return f.exitHolders(RowStormExit, holders)
+}
+
+// elections returns a function that reports the number of Raft terms that have begun since this call.
+func (f *fleetRun) elections(ctx context.Context, name string) (report func()) {
+	before, errBefore := f.term(ctx)
+	return func() {
+		after, err := f.term(ctx)
+		if err = cmp.Or(errBefore, err); err != nil {
+			f.r.Notes = append(f.r.Notes, fmt.Sprintf("the number of %s is unknown: %v", name, err))
+			return
+		}
+		f.r.Add(name, float64(after-before), "times")
+	}
+}
+
+func (f *fleetRun) term(ctx context.Context) (uint64, error) {
+	if _, err := f.wire.Find(ctx); err != nil {
+		return 0, err
+	}
+	s, err := f.wire.status(ctx)
+	return s.GetTerm(), err
+}
+
+// leader returns the leader's position in the target's addresses.
+func (f *fleetRun) leader(ctx context.Context) (int, error) {
+	address, err := f.wire.Find(ctx)
+	i := slices.Index(f.t.Addresses, address)
+	if err == nil && i < 0 {
+		err = fmt.Errorf("the leader (%s) is not among the given addresses; list every node in --addr", address)
+	}
+	return i, err
+}

@@ -1,0 +1,56 @@
+package load
+
+import (
+	"fmt"
+	"net"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"syscall"
+	"time"
+
+	"golang.org/x/sys/unix"
+)
+
+// ProcessUsage samples a process on this machine. Unlike a request for metrics, it costs the process nothing and
+// works when the process accepts no more connections. Every socket counts as a connection.
+func ProcessUsage(pid int) (Usage, error) {
+	dir := "/proc/" + strconv.Itoa(pid)
+	var u Usage
+	if _, err := fmt.Sscanf(procField(dir+"/status", "VmRSS"), "%f kB", &u.Memory); err != nil {
+		return u, fmt.Errorf("process %d is not running", pid)
+	}
+	u.Memory *= 1024
+	// This is the clock that clock_getcpuclockid(3) returns. /proc counts CPU time only in steps of 10 ms.
+	var cpu unix.Timespec
+	if err := unix.ClockGettime(int32(^pid<<3|2), &cpu); err != nil {
+		return u, err
+	}
+	u.CPU = time.Duration(cpu.Nano())
+	files, err := os.ReadDir(dir + "/fd")
+	for _, f := range files {
+		if target, _ := os.Readlink(filepath.Join(dir, "fd", f.Name())); strings.HasPrefix(target, "socket:") {
+			u.Connections++
+		}
+	}
+	return u, err
+}
+
+// loopbackBytes returns the bytes that the loopback interface has carried, or 0 if that is unknown.
+func loopbackBytes() (n float64) {
+	_, _ = fmt.Sscan(procField("/proc/self/net/dev", "lo"), &n)
+	return n
+}
+
+// LoopbackDialer returns a dialer for program i that connects from one of 64 loopback addresses. A single source
+// address has only about 28,000 ports, and finding a free one becomes slow when half of them are in use.
+func LoopbackDialer(i int) *net.Dialer {
+	return &net.Dialer{
+		LocalAddr: &net.TCPAddr{IP: net.IPv4(127, 0, 0, byte(1+i%64))},
+		Control: func(_, _ string, c syscall.RawConn) error {
+			// Choose the port when connecting, so that connections to different nodes can share it.
+			return c.Control(func(fd uintptr) { _ = unix.SetsockoptInt(int(fd), unix.IPPROTO_IP, unix.IP_BIND_ADDRESS_NO_PORT, 1) })
+		},
+	}
+}

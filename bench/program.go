@@ -1,0 +1,198 @@
+package bench
+
+import (
+	"bytes"
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"os"
+	"slices"
+	"sync/atomic"
+	"syscall"
+	"time"
+
+	"github.com/seatkeeper/seatkeeper/bench/load"
+	"github.com/seatkeeper/seatkeeper/rpc/client"
+)
+
+// TLSFiles names the PEM files with which clients connect. Any of them may be empty.
+type TLSFiles struct{ CACert, ClientCert, ClientKey string }
+
+// Config returns a configuration without a session cache, so that every connection needs a full handshake.
+func (f *TLSFiles) Config() (*tls.Config, error) {
+	c := &tls.Config{MinVersion: tls.VersionTLS12}
+	if f.CACert != "" {
+		pem, err := os.ReadFile(f.CACert)
+		if err != nil {
+			return nil, fmt.Errorf("cannot read the CA certificate: %w", err)
+		}
+		if c.RootCAs = x509.NewCertPool(); !c.RootCAs.AppendCertsFromPEM(pem) {
+			return nil, fmt.Errorf("%s contains no PEM certificate", f.CACert)
+		}
+	}
+	if f.ClientCert != "" {
+		pair, err := tls.LoadX509KeyPair(f.ClientCert, f.ClientKey)
+		if err != nil {
+			return nil, fmt.Errorf("cannot load the client certificate: %w", err)
+		}
+		c.Certificates = []tls.Certificate{pair}
+	}
+	return c, nil
+}
+
+// ProgramSettings tells a load process how its programs reach the cluster.
+type ProgramSettings struct {
+	Addresses              []string // as host:port
+	TLS                    *TLSFiles
+	Token, Tenant, Feature string
+	// SpreadSources makes the programs connect from several loopback addresses.
+	SpreadSources bool
+}
+
+// sdkPrograms implements load.System with the Go SDK.
+type sdkPrograms struct {
+	ProgramSettings
+	scheme string
+	http   *http.Client
+}
+
+// OpenPrograms returns the system that the load processes of the Fleet benchmark run.
+func OpenPrograms(s ProgramSettings) (load.System, error) {
+	transport := &http.Transport{DisableKeepAlives: true}
+	p := &sdkPrograms{s, "http://", &http.Client{Transport: transport, Timeout: client.DefaultCallTimeout}}
+	if s.TLS == nil {
+		return p, nil
+	}
+	var err error
+	p.scheme = "https://"
+	transport.TLSClientConfig, err = s.TLS.Config()
+	return p, err
+}
+
+// Start creates a client with the SDK's default settings and checks out a seat.
+func (p *sdkPrograms) Start(ctx context.Context, i int) (load.Program, error) {
+	cfg := client.Config{Token: p.Token, Tenant: p.Tenant}
+	// Rotate the addresses, so that the results do not depend on which node happens to be the leader.
+	first := i % len(p.Addresses)
+	for _, a := range slices.Concat(p.Addresses[first:], p.Addresses[:first]) {
+		cfg.Addresses = append(cfg.Addresses, p.scheme+a)
+	}
+	if p.TLS != nil {
+		cfg.CACert, cfg.ClientCert, cfg.ClientKey = p.TLS.CACert, p.TLS.ClientCert, p.TLS.ClientKey
+	}
+	if p.SpreadSources {
+		cfg.Dial = func(ctx context.Context, address string) (net.Conn, error) {
+			return load.LoopbackDialer(i).DialContext(ctx, "tcp", address)
+		}
+	}
+	c, err := client.New(cfg)
+	if err != nil {
+		return nil, sdkReason(err)
+	}
+	program := &sdkProgram{client: c}
+	if err := program.checkout(ctx, i, p.Feature); err != nil {
+		program.Exit(ctx)
+		return nil, sdkReason(err)
+	}
+	return program, nil
+}
+
+// Request checks out a seat over a new HTTP connection, as a job script with curl does. It never checks the seat in.
+func (p *sdkPrograms) Request(ctx context.Context, i int, address string) error {
+	body, err := json.Marshal(map[string]string{"feature": p.Feature, "tenant": p.Tenant, "user": fmt.Sprintf("job-%d", i), "host": "bench"})
+	if err != nil {
+		return err
+	}
+	req, err := http.NewRequestWithContext(ctx, http.MethodPost, p.scheme+address+"/v1/checkout", bytes.NewReader(body))
+	if err != nil {
+		return err
+	}
+	if p.Token != "" {
+		req.Header.Set("Authorization", "Bearer "+p.Token)
+	}
+	resp, err := p.http.Do(req)
+	if err != nil {
+		return connectionReason(err)
+	}
+	defer resp.Body.Close()
+	const maxBody = 4096
+	text, err := io.ReadAll(io.LimitReader(resp.Body, maxBody))
+	if err != nil {
+		return connectionReason(err)
+	}
+	if resp.StatusCode != http.StatusOK {
+		return &load.Reasoned{Reason: fmt.Sprintf("%s%d", httpReason, resp.StatusCode), Err: errors.New(string(bytes.Join(bytes.Fields(text), []byte(" "))))}
+	}
+	return nil
+}
+
+// httpReason is the prefix of the reason for an HTTP status code.
+const httpReason = "http_"
+
+// connectionReason classifies an HTTP request that got no response.
+func connectionReason(err error) error {
+	reason := "connection_failed"
+	switch {
+	case os.IsTimeout(err):
+		reason = "connection_timeout"
+	case errors.Is(err, syscall.ECONNREFUSED):
+		reason = "connection_refused"
+	case errors.Is(err, syscall.ECONNRESET), errors.Is(err, syscall.EPIPE), errors.Is(err, io.EOF):
+		reason = "connection_closed"
+	}
+	return &load.Reasoned{Reason: reason, Err: err}
+}
+
+// sdkProgram implements load.Program.
+type sdkProgram struct {
+	client *client.Client
+	lease  *client.Lease
+	// lost is the first loss of the seat. The lease itself forgets a loss if it becomes active again.
+	lost atomic.Pointer[client.Change]
+}
+
+func (p *sdkProgram) checkout(ctx context.Context, i int, feature string) error {
+	cfg := client.SessionConfig{OnStateChange: func(c client.Change) {
+		if c.To == client.Lost {
+			p.lost.CompareAndSwap(nil, &c)
+		}
+	}}
+	cfg.Principal.User, cfg.Principal.Host = fmt.Sprintf("user-%d", i), fmt.Sprintf("host-%d", i)
+	session, err := p.client.OpenSession(ctx, cfg)
+	if err != nil {
+		return err
+	}
+	leases, err := session.Checkout(ctx, client.Item{Feature: feature, Count: 1})
+	if err == nil {
+		p.lease = leases[0]
+	}
+	return err
+}
+
+func (p *sdkProgram) Remaining() time.Duration { return p.lease.Remaining() }
+
+func (p *sdkProgram) Lost() error {
+	reason := p.lease.Reason()
+	if c := p.lost.Load(); c != nil {
+		reason = c.Reason
+	} else if p.lease.Valid() {
+		return nil
+	}
+	return &load.Reasoned{Reason: "lost", Err: fmt.Errorf("the program lost its seat (%s)", reason)}
+}
+
+func (p *sdkProgram) Confirm(ctx context.Context) error {
+	return sdkReason(p.lease.Session().Renew(ctx))
+}
+
+func (p *sdkProgram) Exit(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, callBound)
+	defer cancel()
+	_ = p.client.Close(ctx)
+}

@@ -1,0 +1,153 @@
+package dev
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"os/exec"
+	"runtime"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/seatkeeper/seatkeeper/bench"
+	"github.com/seatkeeper/seatkeeper/bench/load"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
+	"github.com/seatkeeper/seatkeeper/lease"
+	"github.com/seatkeeper/seatkeeper/lease/license"
+)
+
+// fleetFlags holds the flags of "bench fleet" that configure the cluster that it starts.
+type fleetFlags struct {
+	connections     int
+	profile, binary string
+}
+
+func benchFleetCommand(a *cli.App, f *benchFlags) *cobra.Command {
+	var b bench.Fleet
+	var own fleetFlags
+	cmd := &cobra.Command{
+		Use:   "fleet",
+		Short: "Measure many separate programs, each with its own TLS connection",
+		Long: `Simulate a site where every seat belongs to a separate program. Each program has its own
+Go SDK client, and therefore its own connection. Without --addr, the command starts a
+cluster with TLS, access tokens and otherwise default settings.
+
+The selected phases run in this order:
+
+  hold       Measure the idle cluster, start --programs at --rate per second, and report
+             the memory, connections and CPU that each program costs each node.
+  reconnect  Kill the leader, and wait until each of those programs has renewed its seat.
+  start      Start and end programs as fast as possible, --clients at a time.
+  storm      While --storm-holders programs hold seats, --storm-callers repeatedly open a
+             new HTTPS connection to the leader and check out a seat. They neither resume
+             TLS sessions nor check in. On Linux, selecting this phase pins the servers
+             to CPU 0 and the clients to CPU 1 for the whole run, unless you choose CPUs.
+
+With --addr, list the address of every node. The reconnect phase is then unavailable, and
+the access token must be allowed to check out seats and to read the status and metrics.
+
+The command exits with 1 if a program got no seat or lost its seat. A holder that cannot
+renew its seat at the end counts as having lost it. The storm's callers may be refused.`,
+		Example: `  seatkeeper bench fleet --programs 15000 --phases hold,reconnect
+  seatkeeper bench fleet --programs 5000 --connections 1000 --phases reconnect
+  seatkeeper bench fleet --phases storm --server-binary /usr/bin/seatkeeper`,
+		Args: cobra.NoArgs,
+	}
+	p := cmd.Flags()
+	p.StringSliceVar(&b.Phases, "phases", []string{bench.PhaseHold, bench.PhaseReconnect, bench.PhaseStart}, "phases to run: hold, reconnect, start or storm; with --addr, the default omits reconnect")
+	p.IntVar(&b.Programs, "programs", 2000, "number of programs that hold a seat in the hold and reconnect phases")
+	p.Float64Var(&b.Rate, "rate", 100, "number of holders to start per second")
+	p.DurationVar(&b.Idle, "idle", 10*time.Second, "measurement time for the idle cluster")
+	p.DurationVar(&b.Hold, "hold", 40*time.Second, "measurement time after all programs have started; use at least a third of the TTL")
+	p.IntVar(&b.Clients, "clients", 32, "number of programs that start at the same time in the start phase")
+	p.DurationVar(&b.Duration, "duration", 10*time.Second, "measurement time of the start phase")
+	p.DurationVar(&b.Warmup, "warmup", 2*time.Second, "warm-up time of the start phase, which is not measured")
+	p.IntVar(&b.StormHolders, "storm-holders", 500, "number of programs that hold a seat during the storm")
+	p.IntVar(&b.StormCallers, "storm-callers", 3000, "number of concurrent callers in the storm")
+	p.DurationVar(&b.StormDuration, "storm-duration", 45*time.Second, "duration of the storm")
+	p.IntVar(&own.connections, "connections", 0, "limits.connections of the servers (default: the server's default)")
+	p.StringVar(&own.profile, "profile", "default", "lease profile of the seats: "+strings.Join(license.ProfileNames(), ", "))
+	p.StringVar(&own.binary, "server-binary", "", "seatkeeper binary to run the servers with (default: this one)")
+	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
+		if err := b.Validate(); err != nil {
+			return cli.Usagef("%w", err)
+		}
+		if len(f.tenants) > 1 {
+			return cli.Usagef("--tenants: the programs of this benchmark belong to one tenant; use --tenant")
+		}
+		var err error
+		if a.Flags["client.addr"] != "" {
+			err = fleetOnRunning(cmd, &b)
+		} else {
+			err = own.apply(cmd, f, &b)
+		}
+		if err != nil {
+			return err
+		}
+		self, err := os.Executable()
+		if err != nil {
+			return err
+		}
+		b.Command = func(ctx context.Context) *exec.Cmd {
+			process := exec.CommandContext(ctx, self, "bench", "programs")
+			process.Env = WithoutSettings(os.Environ())
+			return process
+		}
+		// The storm's callers keep every seat that they get, so the license is as large as possible.
+		return measure(a, cmd, *f, benchNeeds{seats: lease.MaxCount, profile: lease.Profiles[own.profile], secure: true,
+			own: b.Has(bench.PhaseReconnect), verdict: bench.FleetFailure}, b)
+	}
+	return cmd
+}
+
+// fleetOnRunning adapts the benchmark to a cluster that it did not start.
+func fleetOnRunning(cmd *cobra.Command, b *bench.Fleet) error {
+	for _, name := range []string{"connections", "profile", "server-binary"} {
+		if cmd.Flags().Changed(name) {
+			return cli.Usagef("--%s configures the servers that the benchmark starts, so it cannot be combined with --addr", name)
+		}
+	}
+	if !cmd.Flags().Changed("phases") {
+		// The flag shares this slice, so the report's settings show the change.
+		b.Phases = slices.DeleteFunc(b.Phases, func(p string) bool { return p == bench.PhaseReconnect })
+	}
+	return nil
+}
+
+// apply validates the flags and configures the cluster that the benchmark will start.
+func (own fleetFlags) apply(cmd *cobra.Command, f *benchFlags, b *bench.Fleet) error {
+	profile, ok := lease.Profiles[own.profile]
+	if !ok {
+		return cli.Usagef("--profile: unknown profile %q; choose from %s", own.profile, strings.Join(license.ProfileNames(), ", "))
+	}
+	b.RenewWithin = profile.Lifespan + profile.Grace
+	if b.Has(bench.PhaseReconnect) && f.nodes < 3 {
+		return cli.Usagef("the reconnect phase kills the leader, so it needs at least 3 nodes; raise --nodes or omit the phase from --phases")
+	}
+	if cmd.Flags().Changed("connections") {
+		if own.connections < 1 {
+			return cli.Usagef("--connections %d: must be 1 or more", own.connections)
+		}
+		f.settings = []string{fmt.Sprintf("SEATKEEPER_LIMITS_CONNECTIONS=%d", own.connections)}
+	}
+	if cmd.Flags().Changed("server-binary") {
+		var err error
+		if f.binary, err = exec.LookPath(own.binary); err != nil {
+			return cli.Usagef("--server-binary: %w", err)
+		}
+	}
+	if b.Has(bench.PhaseStorm) && len(f.serverCPUs)+len(f.myCPUs) == 0 && runtime.GOOS == "linux" && runtime.NumCPU() > 1 {
+		f.serverCPUs, f.myCPUs = []int{0}, []int{1}
+	}
+	return nil
+}
+
+// benchProgramsCommand is a load process of "bench fleet".
+func benchProgramsCommand(a *cli.App) *cobra.Command {
+	return &cobra.Command{Use: "programs", Hidden: true, Args: cobra.NoArgs, RunE: func(cmd *cobra.Command, _ []string) error {
+		return load.ServePrograms(cmd.Context(), os.Stdin, a.Stdout, bench.OpenPrograms)
+	}}
+}
