@@ -107,9 +107,9 @@ peers-build:
 	@cd jepsen/peers && CGO_ENABLED=0 go build -o $(CURDIR)/bin/peers .
 
 .PHONY: bench
-bench: build peers-build ## benchmark against etcd and Redis and write docs/benchmarks.md; QUICK=1 for a trial, RESUME=1 to continue (needs redis-server)
-	@command -v redis-server >/dev/null || { echo 'redis-server is missing; install it with apt-get install redis-server' >&2; exit 1; }
-	@bin/peers compare $(if $(RESUME),-resume) -seatkeeper bin/seatkeeper \
+bench: build peers-build ## benchmark against etcd and Redis and write docs/benchmarks.md; SECTIONS=fleet,throughput and ROUNDS=2 for less, QUICK=1 for a trial, RESUME=1 to continue (needs redis-server)
+	@$(if $(findstring throughput,$(or $(SECTIONS),throughput)),command -v redis-server >/dev/null,true) || { echo 'redis-server is missing; install it with apt-get install redis-server' >&2; exit 1; }
+	@bin/peers compare $(if $(RESUME),-resume) $(if $(SECTIONS),-sections $(SECTIONS)) $(if $(ROUNDS),-rounds $(ROUNDS)) -seatkeeper bin/seatkeeper \
 	  $(if $(QUICK),-quick -keep bin/bench-quick.json -out bin/bench-quick.md -plots bin/bench-quick,-keep bin/bench.json -out docs/benchmarks.md -plots docs/bench)
 
 .PHONY: bench-limits

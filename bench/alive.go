@@ -82,7 +82,7 @@ func (t *Target) watchResident(ctx context.Context) *residentPeak {
 	p.wg.Go(func() {
 		for ctx.Err() == nil {
 			p.most = math.Max(p.most, t.resident(ctx))
-			pause(ctx, every)
+			load.Sleep(ctx, every)
 		}
 	})
 	return p

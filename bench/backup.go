@@ -33,7 +33,7 @@ func (m Million) backup(ctx context.Context, t *Target, r *load.Report) error {
 	}
 	came := make(chan answer, 1)
 	go func() {
-		pause(ctx, m.Warmup)
+		load.Sleep(ctx, m.Warmup)
 		began := time.Now()
 		n, err := w.readBackup(ctx)
 		came <- answer{n, time.Since(began), err}

@@ -313,7 +313,7 @@ func TestMetricsAreRead(t *testing.T) {
 // The page of the comparison is another module, which knows the reports by their names only.
 func TestThePageLooksForNamesThatReportsHave(t *testing.T) {
 	var text string
-	for _, file := range []string{"figures.go", "page.go"} {
+	for _, file := range []string{"figures.go", "page.go", "fleetpage.go"} {
 		part, err := os.ReadFile("../jepsen/peers/" + file)
 		if err != nil {
 			t.Fatal(err)
@@ -321,7 +321,8 @@ func TestThePageLooksForNamesThatReportsHave(t *testing.T) {
 		text += string(part)
 	}
 	names := []string{ValueAloneSum, RowFailover, LeaderCores(RowHeartbeat(FormUnary), 64), ValueAloneRatio, ValueAlive, ValueKills, ValueGrowth, ValueExpiry,
-		ValueRestart, ValueHeap, ValueRSS, ValueSnapshot, ValueSixtyMean, ServedClients(StylePolite)}
+		ValueRestart, ValueHeap, ValueRSS, ValueSnapshot, ValueSixtyMean, ServedClients(StylePolite),
+		ValueAllRenewed, ValueKillElections, ValueStormElections, ValueStormGranted, ValueStormRefused, ValueStormFailed, ValueLostSeat}
 	for _, style := range Styles {
 		names = append(names, RowQuiet(style))
 		if QuietRatio(style) != "p99, "+RowQuiet(style)+" / alone" || QuietRefused(style) != "refused or failed, "+RowQuiet(style) {

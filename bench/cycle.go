@@ -190,7 +190,7 @@ func (c *cycler) Do(ctx context.Context, m *load.Meter) error {
 		if refused && r.Reason == overloaded && ctx.Err() == nil {
 			// Retry, because the cycle is complete only when the seat has been checked in.
 			m.Error("checkin_overloaded")
-			pause(ctx, r.Pause)
+			load.Sleep(ctx, r.Pause)
 			continue
 		}
 		if err == nil {
@@ -226,10 +226,3 @@ func (c *sdkCycler) Do(ctx context.Context, m *load.Meter) error {
 }
 
 func (c *sdkCycler) Close(ctx context.Context) { _ = c.s.Close(ctx) }
-
-func pause(ctx context.Context, d time.Duration) {
-	select {
-	case <-ctx.Done():
-	case <-time.After(d):
-	}
-}

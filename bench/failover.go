@@ -80,7 +80,7 @@ func (f Failover) Run(ctx context.Context, t *Target, r *load.Report) error {
 			return fmt.Errorf("kill %d of %d: %w", i+1, f.Kills, err)
 		}
 		done.Add(1)
-		pause(ctx, f.Rest)
+		load.Sleep(ctx, f.Rest)
 	}
 	for _, row := range []load.Row{k.raw.Row(RowFailover, f.Clients), k.sdk.Row(RowFailoverSDK, f.Clients), k.follows.Row(RowFollows, f.Clients)} {
 		row.PerSecond = 0 // the rate of kills is not meaningful
@@ -167,7 +167,7 @@ func (w *Wire) waitFollows(ctx context.Context, address string) error {
 				last = "its role is " + n.Role
 			}
 		}
-		pause(bounded, 20*time.Millisecond)
+		load.Sleep(bounded, 20*time.Millisecond)
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
@@ -305,7 +305,7 @@ func (l *failoverLoad) work(ctx context.Context, c *sdkCycler) {
 		leases, err := c.s.Checkout(ctx, c.item)
 		if err != nil {
 			l.sdk.failed(sdkReason(err))
-			pause(ctx, proberPause)
+			load.Sleep(ctx, proberPause)
 			continue
 		}
 		l.sdk.acked(sent)

@@ -75,7 +75,7 @@ func renewAll(ctx context.Context, w *Wire, holders []*holder) error {
 // waitGone waits until no seat of a feature is in use.
 func (w *Wire) waitGone(ctx context.Context, feature string) time.Time {
 	for ctx.Err() == nil {
-		pause(ctx, 200*time.Millisecond)
+		load.Sleep(ctx, 200*time.Millisecond)
 		s, err := w.status(ctx)
 		if err != nil {
 			continue

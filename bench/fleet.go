@@ -322,9 +322,6 @@ func (f *fleetRun) elections(ctx context.Context, name string) (report func()) {
 }
 
 func (f *fleetRun) term(ctx context.Context) (uint64, error) {
-	if _, err := f.wire.Find(ctx); err != nil {
-		return 0, err
-	}
 	s, err := f.wire.status(ctx)
 	return s.GetTerm(), err
 }

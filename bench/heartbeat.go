@@ -268,7 +268,7 @@ func retry(ctx context.Context, do func(context.Context) error) error {
 		if !ok || r.Reason != overloaded && r.Reason != notLeader && r.Reason != unknownOutcome {
 			return err
 		}
-		pause(ctx, max(r.Pause, askLeader))
+		load.Sleep(ctx, max(r.Pause, askLeader))
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}

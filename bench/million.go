@@ -219,7 +219,7 @@ func (f *filler) collected(ctx context.Context, since time.Time) (samples, error
 		if time.Now().After(deadline) {
 			return nil, fmt.Errorf("the leader did not run a garbage collection within %s", collectBound)
 		}
-		pause(ctx, 200*time.Millisecond)
+		load.Sleep(ctx, 200*time.Millisecond)
 		if ctx.Err() != nil {
 			return nil, ctx.Err()
 		}
@@ -271,7 +271,7 @@ func (m Million) restart(ctx context.Context, t *Target, r *load.Report) error {
 			r.Add(ValueRestart, time.Since(began).Seconds(), "s")
 			return nil
 		}
-		pause(ctx, proberPause)
+		load.Sleep(ctx, proberPause)
 	}
 	return fmt.Errorf("after a restart no checkout was acknowledged within %s", restartBound)
 }

@@ -44,7 +44,7 @@ func (p *prober) work(ctx context.Context, first *firstAck) {
 			if taking {
 				first.failed(err)
 			}
-			pause(ctx, proberPause)
+			load.Sleep(ctx, proberPause)
 		case taking:
 			first.acked(sent)
 		}

@@ -55,7 +55,7 @@ type ProgramSettings struct {
 	SpreadSources bool
 }
 
-// sdkPrograms implements load.System with the Go SDK.
+// sdkPrograms implements load.System and load.Caller with the Go SDK.
 type sdkPrograms struct {
 	ProgramSettings
 	scheme string

@@ -187,7 +187,7 @@ func (s Surge) withAggressors(ctx context.Context, quiet *Target, r *load.Report
 	case <-working:
 	case <-ctx.Done():
 	}
-	pause(ctx, s.Warmup+lead)
+	load.Sleep(ctx, s.Warmup+lead)
 	rows, err := s.quiet(ctx, quiet, RowQuiet(style))
 	got := <-came
 	if got.err != nil {

@@ -31,11 +31,15 @@ type Program interface {
 	Exit(ctx context.Context)
 }
 
-// System is the client side of the system under test, as a load process uses it. Its methods must time out on their
-// own, and should return a *Reasoned when they fail.
+// System is the client side of the system under test, as a load process uses it. Its methods, and those of Program
+// and Caller, must time out on their own. They should return a *Reasoned when they fail.
 type System interface {
 	// Start starts program i and returns once it holds a seat.
 	Start(ctx context.Context, i int) (Program, error)
+}
+
+// Caller is implemented by a System that supports Fleet.Storm.
+type Caller interface {
 	// Request makes one request of a connection storm to the given address.
 	Request(ctx context.Context, i int, address string) error
 }
@@ -106,7 +110,11 @@ func ServePrograms[S any](ctx context.Context, in io.Reader, out io.Writer, open
 		case doStarts:
 			p.starts(ctx, o, result)
 		case doStorm:
-			p.storm(ctx, o, result)
+			caller, ok := system.(Caller)
+			if !ok {
+				return errors.New("this system does not support a connection storm")
+			}
+			storm(ctx, caller, o, result)
 		case doHold:
 			p.hold(ctx, o, result)
 		case doRenewals:
@@ -158,10 +166,10 @@ func (p *programs) starts(ctx context.Context, o order, result *outcome) {
 	})
 }
 
-func (p *programs) storm(ctx context.Context, o order, result *outcome) {
+func storm(ctx context.Context, caller Caller, o order, result *outcome) {
 	repeat(ctx, o, result, func(i int) (time.Duration, error) {
 		began := time.Now()
-		err := p.system.Request(ctx, i, o.Address)
+		err := caller.Request(ctx, i, o.Address)
 		return time.Since(began), err
 	})
 }

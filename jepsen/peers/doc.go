@@ -6,6 +6,7 @@
 // loopback. They keep their data on the same disk, with fsync enabled and otherwise default settings.
 //
 //	peers run -system etcd|redis …        benchmark one system and print a report
+//	peers fleet …                         benchmark etcd with separate programs, as "seatkeeper bench fleet" does
 //	peers compare …                       benchmark all systems, write docs/benchmarks.md and the plots
 //	peers builds BEFORE AFTER cycle …     alternate between two Seatkeeper builds and print the ratios
 package main

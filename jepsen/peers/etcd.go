@@ -13,7 +13,6 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.etcd.io/etcd/server/v3/embed"
-	"go.uber.org/zap"
 
 	"github.com/seatkeeper/seatkeeper/bench/load"
 )
@@ -39,12 +38,20 @@ func etcdMember(ctx context.Context, args []string) error {
 	client := flags.String("client", "", "")
 	peer := flags.String("peer", "", "")
 	cluster := flags.String("cluster", "", "")
+	certs := flags.String("certs", "", "")
+	web := flags.String("http", "", "")
 	if err := flags.Parse(args); err != nil {
 		return err
 	}
 	cfg := embed.NewConfig() // the default settings, which enable fsync
 	cfg.Name, cfg.Dir, cfg.InitialCluster, cfg.LogLevel = *name, *dir, *cluster, "error"
-	clientURL, peerURL := url.URL{Scheme: "http", Host: *client}, url.URL{Scheme: "http", Host: *peer}
+	clientURL, peerURL := url.URL{Scheme: scheme(*certs), Host: *client}, url.URL{Scheme: scheme(*certs), Host: *peer}
+	if *certs != "" {
+		cfg.ClientTLSInfo, cfg.PeerTLSInfo = memberTLS(*certs), memberTLS(*certs)
+		cfg.ClientTLSInfo.TrustedCAFile = "" // otherwise etcd requires client certificates
+		// etcd recommends a separate port for HTTP. With TLS on a shared port, it serves gRPC through a slower path.
+		cfg.ListenClientHttpUrls = []url.URL{{Scheme: "https", Host: *web}}
+	}
 	cfg.ListenClientUrls, cfg.AdvertiseClientUrls = []url.URL{clientURL}, []url.URL{clientURL}
 	cfg.ListenPeerUrls, cfg.AdvertisePeerUrls = []url.URL{peerURL}, []url.URL{peerURL}
 	e, err := embed.StartEtcd(cfg)
@@ -60,31 +67,47 @@ func etcdMember(ctx context.Context, args []string) error {
 	}
 }
 
-// startEtcd starts three members.
-func startEtcd(ctx context.Context, o options) (*peer, error) {
-	addresses, err := freeAddresses(2 * members)
+func scheme(certs string) string {
+	if certs == "" {
+		return "http"
+	}
+	return "https"
+}
+
+// startMembers starts three members with their data in dir. They use TLS unless certs, the directory of the
+// certificates, is empty.
+func startMembers(ctx context.Context, dir, certs string) (*etcd, error) {
+	addresses, err := freeAddresses(3 * members)
 	if err != nil {
 		return nil, err
 	}
-	clients, peers := addresses[:members], addresses[members:]
+	e := &etcd{endpoints: addresses[:members], certs: certs}
+	peers, web := addresses[members:2*members], addresses[2*members:]
 	var initial []string
 	for i, p := range peers {
-		initial = append(initial, fmt.Sprintf("m%d=http://%s", i+1, p))
+		initial = append(initial, fmt.Sprintf("m%d=%s://%s", i+1, scheme(certs), p))
 	}
-	var list []*process
 	for i := range members {
 		name := fmt.Sprintf("m%d", i+1)
-		p, err := self(o.dir, name, "etcd-member", "-name", name, "-dir", filepath.Join(o.dir, name),
-			"-client", clients[i], "-peer", peers[i], "-cluster", strings.Join(initial, ","))
+		p, err := self(dir, name, "etcd-member", "-name", name, "-dir", filepath.Join(dir, name), "-certs", certs,
+			"-client", e.endpoints[i], "-http", web[i], "-peer", peers[i], "-cluster", strings.Join(initial, ","))
 		if err != nil {
-			stopAll(list)
+			stopAll(e.processes)
 			return nil, err
 		}
-		list = append(list, p)
+		e.processes = append(e.processes, p)
 	}
-	e := &etcd{endpoints: clients}
-	if err := waitReady(ctx, list, e.find); err != nil {
-		stopAll(list)
+	if err := waitReady(ctx, e.processes, e.find); err != nil {
+		stopAll(e.processes)
+		return nil, err
+	}
+	return e, nil
+}
+
+// startEtcd starts a cluster without TLS for the throughput benchmarks.
+func startEtcd(ctx context.Context, o options) (*peer, error) {
+	e, err := startMembers(ctx, o.dir, "")
+	if err != nil {
 		return nil, err
 	}
 	return &peer{
@@ -92,9 +115,9 @@ func startEtcd(ctx context.Context, o options) (*peer, error) {
 		steps: []step{
 			{"cycle, lease per checkout", false, clientsOf(e.leader, newLeaseEach)},
 			{"cycle, lease per session", false, clientsOf(e.leader, newLeaseOnce)},
-			{"cycle, lease per session, all members", false, clientsOf(clients, newLeaseOnce)},
+			{"cycle, lease per session, all members", false, clientsOf(e.endpoints, newLeaseOnce)},
 			{"heartbeat unary", true, clientsOf(e.leader, newKeepAlive)},
-			{"heartbeat unary, all members", true, clientsOf(clients, newKeepAlive)},
+			{"heartbeat unary, all members", true, clientsOf(e.endpoints, newKeepAlive)},
 			{"heartbeat stream", true, clientsOf(e.leader, newKeepAliveStream)},
 		},
 		notes: []string{
@@ -104,7 +127,7 @@ func startEtcd(ctx context.Context, o options) (*peer, error) {
 			"each client has its own seat key, so clients never conflict; this favors etcd, because a real pool would need a search for a free seat",
 			"the leader serves a KeepAlive from memory, without replicating it or writing it to disk",
 		},
-		close: func() { stopAll(list) },
+		close: func() { stopAll(e.processes) },
 	}, nil
 }
 
@@ -112,17 +135,14 @@ func startEtcd(ctx context.Context, o options) (*peer, error) {
 type etcd struct {
 	endpoints []string
 	leader    []string // the leader's endpoint only
-}
-
-func dialEtcd(endpoints ...string) (*clientv3.Client, error) {
-	return clientv3.New(clientv3.Config{Endpoints: endpoints, DialTimeout: 5 * time.Second,
-		Logger: zap.NewNop()}) // otherwise each failed attempt is logged while the members start
+	certs     string   // the directory of the certificates, or empty without TLS
+	processes []*process
 }
 
 // find finds the leader, because requests to other members need an extra hop.
 func (e *etcd) find(ctx context.Context) error {
 	for _, endpoint := range e.endpoints {
-		c, err := dialEtcd(endpoint)
+		c, err := dialEtcd(e.certs, endpoint)
 		if err != nil {
 			return err
 		}
@@ -162,7 +182,7 @@ func clientsOf(endpoints []string, make func(*etcdClient) load.Worker) func(cont
 			}
 		}
 		for range (n + clientsPerConn - 1) / clientsPerConn {
-			c, err := dialEtcd(endpoints...)
+			c, err := dialEtcd("", endpoints...)
 			if err != nil {
 				end()
 				return nil, nil, err

@@ -105,16 +105,19 @@ func (r *results) latencyFigures() []figure {
 		{"Median checkout latency with one client (µs)", alone},
 		{"That latency as a ratio to its basic steps run in sequence (gRPC echo, fsync, Raft round trip, fsync)", r.value(runCycle, valueAloneRatio)},
 		{"That latency as a ratio to the sum of those steps, each measured separately", over(alone, r.value(runCycle, valueAloneSum))},
-		{"Mean checkout latency with 60 requests in flight (ms)", r.single("surge", valueSixtyMean, 1000)},
+		r.electionsFigure(),
 	}
 }
 
-func (r *results) failoverFigures() []figure {
+func (r *results) electionsFigure() figure {
 	elections, minutes := r.elections()
+	return figure{fmt.Sprintf("Elections during %.0f minutes of full load", minutes), spread{elections}}
+}
+
+func (r *results) failoverFigures() []figure {
 	return []figure{
 		{fmt.Sprintf("Median failover time over %.0f kills (s)", r.single("failover", valueKills, 1).median()), r.singleRow("failover", rowFailover, p50, 1e6)},
 		{"p95 failover time (s)", r.singleRow("failover", rowFailover, p95, 1e6)},
-		{fmt.Sprintf("Elections during %.0f minutes of full load without a kill", minutes), spread{elections}},
 	}
 }
 
@@ -126,7 +129,9 @@ func (r *results) fairnessFigures() (list []figure) {
 	}
 	return append(list,
 		figure{"Quiet requests that were refused or failed, in the worst run", refused.only(slices.Max)},
-		figure{"SDK clients of the busy tenant that were served, in the worst run", r.single("surge", valuePoliteServed, 1).only(slices.Min)})
+		figure{"SDK clients of the busy tenant that were served, in the worst run", r.single("surge", valuePoliteServed, 1).only(slices.Min)},
+		figure{"Mean checkout latency with 60 requests in flight (ms)", r.single("surge", valueSixtyMean, 1000)},
+		r.electionsFigure())
 }
 
 func (r *results) growthFigures() []figure {

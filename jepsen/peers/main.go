@@ -27,13 +27,18 @@ func main() {
 	}
 }
 
-// commands maps names to subcommands. etcd-member is internal: the program runs it to start an etcd server.
+// commands maps names to subcommands. The program runs the last three itself, as child processes.
 var commands = map[string]func(context.Context, []string) error{
-	"run":         runPeer,
-	"compare":     compare,
-	"etcd-member": etcdMember,
-	"builds":      compareBuilds,
+	"run":           runPeer,
+	"compare":       compare,
+	"fleet":         etcdFleet,
+	"builds":        compareBuilds,
+	"etcd-member":   etcdMember,
+	"etcd-programs": serveEtcdPrograms,
+	"with-loopback": withLoopback,
 }
+
+var errUsage = errors.New("usage: peers run|fleet|compare|builds [flags]; add -h to list a command's flags")
 
 func run(ctx context.Context, args []string) error {
 	if len(args) > 0 {
@@ -41,7 +46,7 @@ func run(ctx context.Context, args []string) error {
 			return command(ctx, args[1:])
 		}
 	}
-	return errors.New("usage: peers run|compare|builds [flags]; add -h to list a command's flags")
+	return errUsage
 }
 
 // options configures the benchmark of one system.

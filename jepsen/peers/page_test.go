@@ -1,6 +1,7 @@
 package main
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
 	"slices"
@@ -39,7 +40,7 @@ func TestRatiosAreTakenWithinTheirRound(t *testing.T) {
 	// The machine is twice as fast in the second round, and the better variant of etcd
 	// is another one: the ratio is 5 and 4.
 	r := &results{Rounds: []map[string]*load.Report{round(1000, 100, 200), round(2000, 500, 400)}}
-	text := string(page(r, "bench"))
+	text := string(page(saved{"throughput": r}, "", "bench"))
 	for _, want := range []string{
 		"| Seatkeeper, unary, 64 clients | 1500 | 4.50 (4.00..5.00) |",
 		"| Seatkeeper, Go SDK, 64 clients | 4500 | 13.5 (12.0..15.0) |",
@@ -56,7 +57,7 @@ func TestRatiosAreTakenWithinTheirRound(t *testing.T) {
 }
 
 func TestThePageSaysWhatIsSlower(t *testing.T) {
-	text := string(page(&results{Rounds: []map[string]*load.Report{round(100, 100, 200)}}, "bench"))
+	text := string(page(saved{"throughput": {Rounds: []map[string]*load.Report{round(100, 100, 200)}}}, "", "bench"))
 	for line, want := range map[string]bool{
 		"unary, 64 clients: slower than etcd":                       true,
 		"Go SDK, 64 clients: slower than etcd":                      false,
@@ -72,7 +73,7 @@ func TestPageAndPlotsAreMadeFromResultsAlone(t *testing.T) {
 	r := &results{Rounds: []map[string]*load.Report{round(1000, 100, 200)}, Commands: []string{"seatkeeper bench cycle"}, Single: map[string][]*load.Report{
 		"surge": {surged(1, 0), surged(9, 2), surged(2, 0)},
 	}}
-	text := string(page(r, "docs/bench"))
+	text := string(page(saved{"throughput": r, "failover": r, "fairness": r, "leases": r}, "", "docs/bench"))
 	for _, want := range []string{"retry immediately | 2.00 (1.00..9.00) |", "refused or failed, in the worst run | 2.00 |", "](docs/bench/surge.svg)", "seatkeeper bench cycle"} {
 		if !strings.Contains(text, want) {
 			t.Errorf("%q is missing in the page", want)
@@ -82,7 +83,7 @@ func TestPageAndPlotsAreMadeFromResultsAlone(t *testing.T) {
 		t.Errorf("a format that does not fit what is said: %q", text[max(0, i-40):i+20])
 	}
 	dir := t.TempDir()
-	if err := drawPlots(r, dir); err != nil {
+	if err := errors.Join(drawThroughput(r, dir), drawSurge(r, dir)); err != nil {
 		t.Fatal(err)
 	}
 	files, _ := filepath.Glob(dir + "/*.svg")
@@ -111,5 +112,43 @@ func TestMedianIsOfAllRounds(t *testing.T) {
 		if got := each.s.median(); got != each.want || !slices.Equal(before, each.s) {
 			t.Errorf("median of %v is %v, want %v", before, got, each.want)
 		}
+	}
+}
+
+// fleetReport returns a report in which an idle node uses 50 MB, and each program costs the leader the given amounts.
+func fleetReport(starts, bytes, micros float64) *load.Report {
+	r := &load.Report{Rows: []load.Row{{Name: load.RowStarts, Clients: 32, PerSecond: starts}}}
+	r.Add(load.ValueIdleMemory, 50e6, "bytes")
+	r.Add(load.MemoryPerProgram(load.Leader), bytes, "bytes")
+	r.Add(load.CPUPerProgram(load.Leader), micros, "us/s")
+	return r
+}
+
+func TestFleetSectionComparesAndDerivesSizing(t *testing.T) {
+	r := &results{Rounds: []map[string]*load.Report{{runFleet: fleetReport(900, 30_000, 8), runEtcdFleet: fleetReport(600, 60_000, 4)}}}
+	text := string(page(saved{"fleet": r}, "", "bench"))
+	for _, want := range []string{
+		"| Maximum program starts per second | 900 | 600 | 1.50 |",
+		"| Memory per program, leader (KB) | 30.0 | 60.0 | 0.50 |",
+		"| 10000 | 350 | 0.08 |",
+		"| Storm: elections | unknown |",
+		"could not create a network namespace",
+	} {
+		if !strings.Contains(text, want) {
+			t.Errorf("want %q in\n%s", want, text)
+		}
+	}
+}
+
+func TestSectionsThatWereNotMeasuredKeepTheirText(t *testing.T) {
+	throughput := func(rate float64) *results {
+		return &results{Rounds: []map[string]*load.Report{round(rate, 100, 200)}}
+	}
+	fairness := &results{Single: map[string][]*load.Report{"surge": {surged(7, 0)}}}
+	old := page(saved{"throughput": throughput(1000), "fairness": fairness}, "", "bench")
+	got := page(saved{"throughput": throughput(2000)}, string(old), "bench")
+	want := page(saved{"throughput": throughput(2000), "fairness": fairness}, "", "bench")
+	if string(got) != string(want) {
+		t.Errorf("got\n%s\nwant\n%s", got, want)
 	}
 }

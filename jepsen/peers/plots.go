@@ -34,10 +34,7 @@ type line struct {
 	y     []spread
 }
 
-func drawPlots(r *results, dir string) error {
-	if err := os.MkdirAll(dir, 0o755); err != nil {
-		return err
-	}
+func drawThroughput(r *results, dir string) error {
 	for _, each := range []struct {
 		file, title, y string
 		list           []series
@@ -66,7 +63,7 @@ func drawPlots(r *results, dir string) error {
 			return err
 		}
 	}
-	return drawSurge(r, dir)
+	return nil
 }
 
 // drawSurge plots the latency of the quiet tenant.

@@ -23,12 +23,12 @@ func (s spread) median() float64 {
 	return sorted[len(sorted)/2]
 }
 
-// only reduces the measurements of all rounds to the worst one, for figures where a single bad round matters.
-func (s spread) only(worst func(spread) float64) spread {
+// only reduces a spread to one value, such as the worst one for figures where a single bad round matters.
+func (s spread) only(pick func(spread) float64) spread {
 	if len(s) == 0 {
 		return nil
 	}
-	return spread{worst(s)}
+	return spread{pick(s)}
 }
 
 func (s spread) String() string {
@@ -124,7 +124,7 @@ func (r *results) elections() (n, minutes float64) {
 		count(round[runSDK])
 		count(round[runHeartbeat])
 	}
-	for _, report := range slices.Concat(r.Single["steady"], r.Single["surge"]) {
+	for _, report := range r.Single["surge"] {
 		count(report)
 	}
 	return n, minutes

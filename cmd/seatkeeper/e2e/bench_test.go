@@ -6,8 +6,11 @@ import (
 	"encoding/json"
 	"os"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"testing"
+
+	"golang.org/x/sys/unix"
 
 	"github.com/seatkeeper/seatkeeper/bench"
 	"github.com/seatkeeper/seatkeeper/bench/load"
@@ -76,10 +79,76 @@ func TestBenchSurgeRunsAggressorsInAProcessOfTheirOwn(t *testing.T) {
 	}
 }
 
+// smallFleet runs every phase of "bench fleet" briefly.
+var smallFleet = []string{"--programs", "12", "--idle", "50ms", "--hold", "50ms", "--clients", "2", "--duration", "1s", "--warmup", "0",
+	"--storm-holders", "3", "--storm-callers", "3", "--storm-duration", "1s"}
+
+func TestBenchFleetRunsEveryPhaseOverTLS(t *testing.T) {
+	inFull(t)
+	r := benchReport(t, append([]string{"fleet", "--phases", strings.Join(bench.Phases, ","), "--profile", "ci", "--server-cpus", firstCPU(t)}, smallFleet...)...)
+	for name, want := range map[string]int64{load.RowHold: 12, bench.RowRenewed: 12, load.RowExit: 12, bench.RowStormExit: 3} {
+		if row, _ := r.Row(name, 0); row.Count != want {
+			t.Errorf("%s: %+v, want %d programs", name, row, want)
+		}
+	}
+	for _, name := range []string{load.RowStarts, bench.RowStorm} {
+		if row, _ := r.Row(name, 0); row.Count < 1 {
+			t.Errorf("%s: nothing succeeded: %+v", name, row)
+		}
+	}
+	for _, name := range []string{bench.ValueKillElections, load.ValueIdleMemory, load.ValueIdleCPU, load.ConnectionsPerProgram(load.AllNodes)} {
+		if v, _ := r.Find(name); v.Value <= 0 {
+			t.Errorf("%s: %v, want a positive value", name, v.Value)
+		}
+	}
+}
+
+// firstCPU returns a CPU that this process may use, because a container may not have CPUs 0 and 1.
+func firstCPU(t *testing.T) string {
+	t.Helper()
+	var set unix.CPUSet
+	if err := unix.SchedGetaffinity(0, &set); err != nil {
+		t.Fatal(err)
+	}
+	cpu := 0
+	for !set.IsSet(cpu) {
+		cpu++
+	}
+	return strconv.Itoa(cpu)
+}
+
+func TestBenchFleetFailsIfAProgramGetsNoSeat(t *testing.T) {
+	inFull(t)
+	var ready dev.Ready
+	port, err := dev.FreePorts(1)
+	if err != nil {
+		t.Fatal(err)
+	}
+	cluster := start(t, nil, "dev", "--nodes", "1", "--port", strconv.Itoa(port), "--data-dir", t.TempDir(), "-o", "json")
+	if err := json.NewDecoder(cluster.stdout).Decode(&ready); err != nil {
+		t.Fatal(err)
+	}
+	// The sample license has 10 seats of cad.
+	p := start(t, nil, append([]string{"bench", "fleet", "--addr", ready.Addresses[0], "--feature", "cad", "--phases", "hold"}, smallFleet...)...)
+	out := new(strings.Builder)
+	_, _ = p.stdout.WriteTo(out)
+	<-p.exited
+	if code := p.cmd.ProcessState.ExitCode(); code != cli.ExitError1 || !strings.Contains(p.stderr.String(), "2 got none") || !strings.Contains(out.String(), "no_seats 2") {
+		t.Errorf("exit code %d, want 1 and a report of two programs without a seat:\n%s%s", code, out, p.stderr.String())
+	}
+}
+
 func TestBenchRefusesWhatItCannotDo(t *testing.T) {
 	for name, args := range map[string][]string{
 		"kill somebody else's servers": {"bench", "failover", "--addr", "127.0.0.1:1"},
 		"TLS":                          {"bench", "cycle", "--addr", "https://127.0.0.1:1"},
+		"reconnect with --addr":        {"bench", "fleet", "--phases", "reconnect", "--addr", "127.0.0.1:1"},
+		"a server setting with --addr": {"bench", "fleet", "--connections", "5", "--addr", "127.0.0.1:1"},
+		"reconnect with one node":      {"bench", "fleet", "--nodes", "1"},
+		"an unknown phase":             {"bench", "fleet", "--phases", "drizzle"},
+		"an unknown profile":           {"bench", "fleet", "--profile", "moon"},
+		"no programs":                  {"bench", "fleet", "--programs", "0"},
+		"a missing server binary":      {"bench", "fleet", "--server-binary", filepath.Join(t.TempDir(), "missing")},
 		"a benchmark that is none":     {"bench", "sprint"},
 		"a number that is none":        {"bench", "cycle", "--clients", "many"},
 	} {

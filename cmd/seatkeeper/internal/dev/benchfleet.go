@@ -6,7 +6,6 @@ import (
 	"os"
 	"os/exec"
 	"runtime"
-	"slices"
 	"strings"
 	"time"
 
@@ -111,8 +110,7 @@ func fleetOnRunning(cmd *cobra.Command, b *bench.Fleet) error {
 		}
 	}
 	if !cmd.Flags().Changed("phases") {
-		// The flag shares this slice, so the report's settings show the change.
-		b.Phases = slices.DeleteFunc(b.Phases, func(p string) bool { return p == bench.PhaseReconnect })
+		b.Phases = []string{bench.PhaseHold, bench.PhaseStart}
 	}
 	return nil
 }

@@ -72,6 +72,8 @@ func valueText(v load.Value) string {
 			return fmt.Sprintf("%.0f MiB", v.Value/(1<<20))
 		}
 		return fmt.Sprintf("%.0f bytes", v.Value)
+	case "bytes/s":
+		return fmt.Sprintf("%.0f bytes/s", v.Value)
 	case "clients", "times", "requests", "connections":
 		return fmt.Sprintf("%.0f", v.Value)
 	}

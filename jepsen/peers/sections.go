@@ -1,0 +1,165 @@
+package main
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// section is a part of the page that can be measured on its own.
+type section struct {
+	name string
+	// runs returns the section's commands.
+	runs  func(c *comparison) schedule
+	write func(m *markdown, r *results, plots string)
+	// draw, if not nil, writes the section's plots to a directory.
+	draw func(r *results, dir string) error
+}
+
+// schedule lists the commands of a section.
+type schedule struct {
+	// single holds the commands that measure only Seatkeeper. They run first, in order.
+	single []command
+	// round holds the commands that run once in every round.
+	round []command
+	// isolated runs each command in its own network namespace, if the machine allows that.
+	isolated bool
+}
+
+// command is one run of a benchmark. The page finds its report by the name.
+type command struct {
+	name string
+	args []string
+}
+
+// sections lists the sections in the order of the page.
+var sections = []section{
+	{"fleet", (*comparison).fleet, (*markdown).fleet, nil},
+	{"throughput", (*comparison).throughput, (*markdown).throughput, drawThroughput},
+	{"failover", (*comparison).failover, (*markdown).failover, nil},
+	{"fairness", (*comparison).fairness, (*markdown).fairness, drawSurge},
+	{"leases", (*comparison).leases, (*markdown).leases, nil},
+}
+
+func sectionNames() (names []string) {
+	for _, s := range sections {
+		names = append(names, s.name)
+	}
+	return names
+}
+
+// chooseSections returns the sections that a comma-separated list names, in the order of the page.
+func chooseSections(list string) ([]section, error) {
+	names := strings.Split(list, ",")
+	for _, name := range names {
+		if !slices.Contains(sectionNames(), name) {
+			return nil, fmt.Errorf("unknown section %q; choose from %s", name, strings.Join(sectionNames(), ", "))
+		}
+	}
+	return slices.DeleteFunc(slices.Clone(sections), func(s section) bool { return !slices.Contains(names, s.name) }), nil
+}
+
+// Names of the runs of a round.
+const (
+	runFleet     = "fleet"
+	runEtcdFleet = "etcd, fleet"
+	runCycle     = "cycle"
+	runSDK       = "cycle, Go SDK"
+	runHeartbeat = "heartbeat"
+	runEtcd      = "etcd"
+	runRedis     = "redis"
+)
+
+// plan holds the sizes and durations of the benchmarks.
+type plan struct {
+	rounds             int
+	clients, beatCount string
+	duration, warmup   string // for each step of the cycle benchmark
+	beatTime, beatWarm string // for each step of the heartbeat benchmark
+	probe              string
+	sessions           string
+	singleTime         string // for each step of the Seatkeeper-only benchmarks
+	surgeTime          string // for each step of the surge benchmark
+
+	kills, leases, fall        string
+	steadyRate, steadySessions string
+	expiryLife                 string
+
+	programs, startRate                   string
+	idleTime, holdTime, startTime         string
+	reconnectProfile                      string
+	stormHolders, stormCallers, stormTime string
+}
+
+var (
+	// The programs of the full plan start over 36 s, which is the mean heartbeat interval of the default profile.
+	// Their heartbeats are therefore spread evenly while CPU use is measured.
+	fullPlan = plan{rounds: 3, clients: "1,64,256", beatCount: "1,64", duration: "4s", warmup: "1s", beatTime: "3s", beatWarm: "1s", probe: "1500ms",
+		sessions: "20000", kills: "50", leases: "1000000", fall: "100000", steadySessions: "100000", steadyRate: "2500", singleTime: "10s", surgeTime: "10s", expiryLife: "30s",
+		programs: "5000", startRate: "140", idleTime: "20s", holdTime: "40s", startTime: "5s", reconnectProfile: "default",
+		stormHolders: "500", stormCallers: "3000", stormTime: "45s"}
+	quickPlan = plan{rounds: 2, clients: "1,64", beatCount: "64", duration: "1500ms", warmup: "500ms", beatTime: "1500ms", beatWarm: "500ms", probe: "500ms",
+		sessions: "2000", kills: "5", leases: "50000", fall: "10000", steadySessions: "5000", steadyRate: "125", singleTime: "2s", surgeTime: "1s", expiryLife: "10s",
+		programs: "200", startRate: "100", idleTime: "2s", holdTime: "2s", startTime: "1500ms", reconnectProfile: "ci",
+		stormHolders: "50", stormCallers: "100", stormTime: "2s"}
+)
+
+// ours returns the command line of one of Seatkeeper's benchmarks.
+func (c *comparison) ours(bench string, args ...string) []string {
+	return append([]string{c.seatkeeper, "bench", bench, "-o", "json"}, args...)
+}
+
+func (c *comparison) fleet() schedule {
+	p := c.plan
+	shape := []string{"--programs", p.programs, "--rate", p.startRate, "--idle", p.idleTime, "--hold", p.holdTime, "--duration", p.startTime, "--warmup", p.warmup}
+	return schedule{isolated: true,
+		single: []command{
+			{"storm", c.ours("fleet", "--phases", "storm", "--storm-holders", p.stormHolders, "--storm-callers", p.stormCallers, "--storm-duration", p.stormTime)},
+			{"reconnect", c.ours("fleet", "--phases", "reconnect", "--programs", p.programs, "--rate", p.startRate, "--profile", p.reconnectProfile)},
+		},
+		round: []command{
+			{runFleet, append(c.ours("fleet", "--phases", "hold,start"), shape...)},
+			{runEtcdFleet, append([]string{c.self, "fleet"}, shape...)},
+		}}
+}
+
+func (c *comparison) throughput() schedule {
+	p := c.plan
+	cycle := func(args ...string) []string {
+		return c.ours("cycle", append(args, "--clients", p.clients, "--duration", p.duration, "--warmup", p.warmup)...)
+	}
+	peer := func(system string) []string {
+		return []string{c.self, "run", "-system", system, "-clients", p.clients, "-duration", p.duration, "-warmup", p.warmup,
+			"-heartbeats", p.beatCount, "-heartbeat-duration", p.beatTime}
+	}
+	return schedule{round: []command{
+		{runCycle, cycle("--probe", p.probe)},
+		{runSDK, cycle("--via", "sdk", "--limits=false")},
+		{runEtcd, peer("etcd")},
+		{runHeartbeat, c.ours("heartbeat", "--clients", p.beatCount, "--duration", p.beatTime, "--warmup", p.beatWarm, "--sessions", p.sessions)},
+		{runRedis, peer("redis")},
+	}}
+}
+
+func (c *comparison) failover() schedule {
+	return schedule{single: []command{{"failover", c.ours("failover", "--kills", c.plan.kills)}}}
+}
+
+// repeats is how often the fairness and leases benchmarks run. A single p99 depends on a few samples, and is noisy on
+// a shared machine.
+const repeats = 3
+
+func (c *comparison) fairness() schedule {
+	p := c.plan
+	return schedule{single: slices.Repeat([]command{
+		{"surge", c.ours("surge", "--duration", p.surgeTime, "--warmup", p.warmup, "--server-cpus", "0", "--client-cpus", "1")},
+	}, repeats)}
+}
+
+func (c *comparison) leases() schedule {
+	p := c.plan
+	return schedule{single: slices.Repeat([]command{
+		{"steady", c.ours("heartbeat", "--form", "unary", "--clients", "64", "--sessions", p.steadySessions, "--rate", p.steadyRate, "--duration", p.singleTime, "--warmup", p.warmup)},
+		{"million", c.ours("million", "--leases", p.leases, "--expiring", p.fall, "--duration", p.singleTime, "--warmup", p.warmup, "--lifespan", p.expiryLife)},
+	}, repeats)}
+}
