@@ -4,8 +4,10 @@ import (
 	"context"
 	"errors"
 	"maps"
+	"net"
 	"os"
 	"os/exec"
+	"runtime"
 	"strings"
 	"testing"
 	"time"
@@ -118,5 +120,28 @@ func TestCostPerProgramIsTheDifferenceFromIdle(t *testing.T) {
 		if got, _ := r.Find(name); got.Value != want {
 			t.Errorf("%s: %v, want %v", name, got.Value, want)
 		}
+	}
+}
+
+func TestLoopbackDialerUsesSeveralSourceAddresses(t *testing.T) {
+	if runtime.GOOS != "linux" {
+		t.Skip("only Linux has many loopback addresses")
+	}
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer l.Close()
+	sources := map[string]bool{}
+	for i := range 3 {
+		c, err := LoopbackDialer(i).Dial("tcp", l.Addr().String())
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer c.Close()
+		sources[c.LocalAddr().(*net.TCPAddr).IP.String()] = true
+	}
+	if len(sources) != 3 {
+		t.Errorf("three programs connected from %v", sources)
 	}
 }
