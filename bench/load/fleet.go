@@ -168,5 +168,6 @@ func (f *Fleet) HoldFor(ctx context.Context, c Cluster, idle Interval, holders i
 		return err
 	}
 	busy.reportCost(f.report, idle, leader, holders)
+	f.report.Notes = append(f.report.Notes, "the cost per program is the difference from the idle cluster; it includes the one-time growth of each node's heap, so use several thousand programs")
 	return nil
 }

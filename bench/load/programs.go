@@ -77,7 +77,7 @@ func (o *outcome) note(took time.Duration, err error) {
 	}
 	reason := "error"
 	if r, ok := errors.AsType[*Reasoned](err); ok {
-		reason = r.Reason
+		reason, err = r.Reason, r.Err
 	}
 	if o.Errors == nil {
 		o.Errors, o.Example = map[string]int64{}, err.Error()

@@ -90,6 +90,7 @@ func (m *markdown) sizing(r *results) {
 Any node can become the leader, so size every node for that role. An idle node uses %s MB of memory. Each connected program adds %s KB, and
 %s µs of CPU time per second for its heartbeats. The table extrapolates these figures to programs that all keep a connection open, which
 requires a [`+"`limits.connections`"+`](configuration.md) of at least their number. Leave spare memory and CPU for program starts and failovers.
+The memory estimates for large fleets are somewhat high, because the measured cost includes the one-time growth of the heap after a node starts.
 
 | Connected programs | Memory of the leader (MB) | CPU for heartbeats (cores) |
 |---|---|---|`, short(idle/1e6), short(memory/1e3), short(cpu))
