@@ -182,8 +182,11 @@ func (r Recovered) writeState(d *Dir) error {
 // checkState verifies that the written snapshot restores to the intended state.
 func (r Recovered) checkState(d *Dir) error {
 	list, err := d.Snapshots.List()
-	if err != nil || len(list) != 1 {
+	if err != nil {
 		return fmt.Errorf("cannot find the new snapshot: %w", err)
+	}
+	if len(list) != 1 {
+		return fmt.Errorf("cannot find the new snapshot: expected 1 snapshot, found %d", len(list))
 	}
 	_, state, err := d.Snapshots.Open(list[0].ID)
 	if err != nil {

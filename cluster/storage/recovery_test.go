@@ -84,3 +84,20 @@ func cutRecoveryShort(t *testing.T, original string, cut int, r Recovered, old c
 		t.Errorf("%s is left: %v", recoveryReady, err)
 	}
 }
+
+func TestMissingSnapshotOfARecoveryIsExplained(t *testing.T) {
+	d, err := Open(filepath.Join(t.TempDir(), "data"), "n", hclog.NewNullLogger())
+	must(t, err)
+	defer d.Close()
+	if err := recovered(t).checkState(d); err == nil || !strings.HasSuffix(err.Error(), "expected 1 snapshot, found 0") {
+		t.Errorf("got %v, want the number of snapshots", err)
+	}
+}
+
+func TestOversizedSnapshotMetadataIsExplained(t *testing.T) {
+	huge := raft.Server{ID: raft.ServerID(strings.Repeat("n", maxSnapshotMeta))}
+	_, err := snapshotHead(&raft.SnapshotMeta{Configuration: raft.Configuration{Servers: []raft.Server{huge}}})
+	if err == nil || !strings.HasSuffix(err.Error(), fmt.Sprintf("the limit is %d", maxSnapshotMeta)) {
+		t.Errorf("got %v, want the limit", err)
+	}
+}

@@ -124,8 +124,11 @@ func snapshotHead(m *raft.SnapshotMeta) ([]byte, error) {
 		Configuration   raft.Configuration
 		ConfigurationAt uint64
 	}{m.Version, m.Index, m.Term, m.Configuration, m.ConfigurationIndex})
-	if err != nil || len(body) > maxSnapshotMeta {
-		return nil, fmt.Errorf("cannot encode snapshot metadata (%d bytes): %w", len(body), err)
+	if err != nil {
+		return nil, fmt.Errorf("cannot encode snapshot metadata: %w", err)
+	}
+	if len(body) > maxSnapshotMeta {
+		return nil, fmt.Errorf("cannot encode snapshot metadata: it has %d bytes, and the limit is %d", len(body), maxSnapshotMeta)
 	}
 	head := append([]byte(snapshotMagic), little.AppendUint32(nil, uint32(len(body)))...)
 	head = append(head, body...)
