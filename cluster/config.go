@@ -25,8 +25,8 @@ const (
 	// DefaultRaftTimeout is Raft's heartbeat and election timeout. It is short enough for fast failover on a local
 	// network, and long enough that a slow fsync does not trigger an election.
 	DefaultRaftTimeout = 200 * time.Millisecond
-	// DefaultCommitTimeout is how long an idle leader waits before it sends the commit index to followers. Each
-	// such update costs two messages.
+	// DefaultCommitTimeout is how long an idle leader waits before it sends the commit index to followers. The
+	// transport drops the update if the index has not changed.
 	DefaultCommitTimeout = 50 * time.Millisecond
 	// DefaultSnapshotThreshold is the number of log entries that triggers a snapshot. Replaying that many
 	// single-command entries takes about a second.

@@ -14,7 +14,7 @@ import (
 // attacker can consume. The largest cluster needs about a tenth of each.
 const (
 	// maxRaftPeers limits the connections that have sent a greeting. Each of up to eight peers keeps raftPool idle
-	// connections and a few active ones. Raft allocates 300 KiB of buffers per connection.
+	// connections, a few active ones and queryPoolSize for queries. Raft allocates 300 KiB per connection.
 	maxRaftPeers = 256
 	// maxRaftUngreeted limits the connections that have not sent a greeting yet. A real peer sends its greeting
 	// immediately, so at the limit the oldest connection is closed, and idle connections cannot lock peers out.

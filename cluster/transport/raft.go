@@ -129,6 +129,7 @@ type stream struct {
 	responder atomic.Pointer[Responder] // nil until the node can respond to queries
 	metrics   *Metrics
 	rate      rateLimit
+	queries   queryPool
 	peers     chan net.Conn // connections that have sent a valid greeting, for Accept
 	done      chan struct{} // closed when the accept loop exits
 
@@ -150,6 +151,7 @@ func (s *stream) Addr() net.Addr { return s.advertise }
 // Close stops listening and closes all connections, including active ones.
 func (s *stream) Close() error {
 	err := s.Listener.Close()
+	s.queries.close()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, conn := range slices.Concat(s.ungreeted, slices.Collect(maps.Keys(s.greeted)), slices.Collect(maps.Keys(s.dialed))) {

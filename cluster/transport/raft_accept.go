@@ -9,7 +9,6 @@ import (
 	"net"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 )
 
@@ -63,11 +62,13 @@ func (s *stream) awaitGreeting(conn net.Conn) {
 	}()
 }
 
-// readGreeting completes the TLS handshake, if there is one, and reads the first line.
+// readGreeting completes the TLS handshake, if there is one, and reads the first line. If that line is a query, it
+// serves the connection until the peer has no more queries.
 func (s *stream) readGreeting(raw net.Conn) (*greeted, error) {
 	conn := raw
+	var accept *tls.Config
 	if s.TLS != nil {
-		_, accept := s.TLS()
+		_, accept = s.TLS()
 		conn = tls.Server(raw, accept) // the first Read performs the handshake
 	}
 	if err := conn.SetDeadline(time.Now().Add(raftIOTimeout)); err != nil {
@@ -83,8 +84,11 @@ func (s *stream) readGreeting(raw net.Conn) (*greeted, error) {
 		s.log.Debug("closed a connection that sent no valid greeting", "from", raw.RemoteAddr(), "error", err)
 		return nil, io.EOF
 	}
-	if question, ok := strings.CutPrefix(strings.TrimSuffix(string(line), "\n"), questionGreeting); ok {
-		s.serveQuestion(conn, question)
+	if first := string(line); strings.HasPrefix(first, questionGreeting) {
+		if s.serveQuestion(conn, first) && s.promote(raw, true) {
+			s.serveMoreQuestions(conn, r, accept)
+			s.dropGreeted(raw)
+		}
 		return nil, errAsked
 	}
 	id, ok := strings.CutPrefix(strings.TrimSuffix(string(line), "\n"), greeting)
@@ -95,13 +99,7 @@ func (s *stream) readGreeting(raw net.Conn) (*greeted, error) {
 		s.warnOfWrongID(id)
 		return nil, io.EOF
 	}
-	gone := sync.OnceFunc(func() {
-		s.mu.Lock()
-		defer s.mu.Unlock()
-		delete(s.greeted, raw)
-		s.updateGauge()
-	})
-	return &greeted{Conn: conn, r: r, gone: gone}, conn.SetDeadline(time.Time{})
+	return &greeted{Conn: conn, r: r, gone: func() { s.dropGreeted(raw) }}, conn.SetDeadline(time.Time{})
 }
 
 // warnOfWrongID logs that a peer expected a different server at this address. It logs each ID once.
@@ -138,7 +136,7 @@ func (s *stream) promote(conn net.Conn, greeted bool) bool {
 	return stay
 }
 
-// errAsked indicates that a connection carried a query or path probe, which has been handled.
+// errAsked indicates that a connection carried queries or a path probe, which have been handled.
 var errAsked = errors.New("answered")
 
 // dropUngreeted removes a connection that is being closed from the waiting list.
@@ -146,6 +144,14 @@ func (s *stream) dropUngreeted(conn net.Conn) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.ungreeted = slices.DeleteFunc(s.ungreeted, func(c net.Conn) bool { return c == conn })
+	s.updateGauge()
+}
+
+// dropGreeted unregisters a peer's connection that is being closed.
+func (s *stream) dropGreeted(conn net.Conn) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	delete(s.greeted, conn)
 	s.updateGauge()
 }
 

@@ -4,11 +4,14 @@ import (
 	"bufio"
 	"cmp"
 	"context"
+	"crypto/tls"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"net"
+	"strings"
+	"time"
 
 	"github.com/hashicorp/raft"
 
@@ -18,6 +21,7 @@ import (
 // Nodes query each other for their build, wall clock and state digest on the Raft port, where TLS authenticates
 // both sides. Gossip would be unreliable for this, and the API would need an access token. A query addressed to a
 // different server ID gets only the responder's ID and cluster. Older builds neither send nor read the last fields.
+// A connection can carry further queries (see raft_reuse.go).
 //
 //	> seatkeeper-version 1 SERVER-ID CLUSTER-ID LOG-VERSION INDEX RECOVERIES ASKING-ID
 //	< {"id":"…","cluster":"…","recoveries":1,"knows":true,"log_version":2,"build":"…","wall":…,"index":…,"hash":"…"}
@@ -65,32 +69,58 @@ func (s Answer) Digest() (d fsm.Digest, ok bool) {
 	return d, copy(d.Hash[:], s.Hash) == len(d.Hash)
 }
 
-// Ask sends a query to one server and waits for the response until ctx is done.
+// Ask sends a query to one server on a new connection, and waits for the response until ctx is done.
 func (d Dialer) Ask(ctx context.Context, to raft.Server, q Question) (Answer, error) {
-	raw, err := d.connect(ctx, string(to.Address))
+	c, err := d.dialQuery(ctx, to)
 	if err != nil {
-		return Answer{}, describeNetError(err)
-	}
-	defer context.AfterFunc(ctx, func() { raw.Close() })()
-	deadline, _ := ctx.Deadline()
-	conn, err := d.sendGreeting(raw, fmt.Sprintf("%s%s %s %d %d %d %s\n", questionGreeting,
-		to.ID, cmp.Or(q.ClusterID, noCluster), q.LogVersion, q.UpTo, q.Recoveries, q.From), deadline)
-	if err != nil {
-		return Answer{}, describeNetError(err)
-	}
-	defer conn.Close()
-	if err := conn.SetDeadline(deadline); err != nil {
 		return Answer{}, err
 	}
-	line, err := bufio.NewReader(io.LimitReader(conn, maxAnswer)).ReadBytes('\n')
+	defer c.raw.Close()
+	return c.ask(ctx, q)
+}
+
+// queryConn is an outgoing connection that carries one query at a time.
+type queryConn struct {
+	to       raft.Server
+	raw      net.Conn
+	conn     net.Conn    // raw, or TLS over raw
+	settings *tls.Config // nil without TLS
+	r        *bufio.Reader
+	opened   time.Time
+}
+
+func (d Dialer) dialQuery(ctx context.Context, to raft.Server) (*queryConn, error) {
+	raw, err := d.connect(ctx, string(to.Address))
+	if err != nil {
+		return nil, describeNetError(err)
+	}
+	c := &queryConn{to: to, raw: raw, opened: time.Now()}
+	c.conn, c.settings = d.client(raw)
+	c.r = bufio.NewReaderSize(c.conn, maxAnswer)
+	return c, nil
+}
+
+// ask sends one query and reads the response. After an error, the connection must not be used again, because a late
+// response would be mistaken for the response to the next query.
+func (c *queryConn) ask(ctx context.Context, q Question) (Answer, error) {
+	defer context.AfterFunc(ctx, func() { c.raw.Close() })()
+	deadline, _ := ctx.Deadline()
+	if err := c.conn.SetDeadline(deadline); err != nil {
+		return Answer{}, err
+	}
+	if _, err := fmt.Fprintf(c.conn, "%s%s %s %d %d %d %s\n", questionGreeting,
+		c.to.ID, cmp.Or(q.ClusterID, noCluster), q.LogVersion, q.UpTo, q.Recoveries, q.From); err != nil {
+		return Answer{}, describeNetError(err)
+	}
+	line, err := c.r.ReadSlice('\n')
 	if errors.Is(err, io.EOF) {
 		return Answer{}, errors.New("the connection was closed without a response, possibly by a different server or an older build")
 	}
-	if err != nil {
+	if err != nil && !errors.Is(err, bufio.ErrBufferFull) {
 		return Answer{}, describeNetError(err)
 	}
 	var answer Answer
-	if err := json.Unmarshal(line, &answer); err != nil {
+	if err != nil || json.Unmarshal(line, &answer) != nil {
 		return Answer{}, errors.New("invalid response")
 	}
 	return answer, nil
@@ -132,16 +162,38 @@ type Responder func(q Question, byID bool, reply func(Answer))
 // SetResponder sets the function that handles queries.
 func (r *Raft) SetResponder(respond Responder) { r.stream.responder.Store(&respond) }
 
-func (s *stream) serveQuestion(conn net.Conn, line string) {
+// serveQuestion responds to one line if it is a valid query. It reports whether a response was sent.
+func (s *stream) serveQuestion(conn net.Conn, line string) (answered bool) {
 	var id string
 	var q Question
+	line, ok := strings.CutPrefix(strings.TrimSuffix(line, "\n"), questionGreeting)
 	fields, _ := fmt.Sscanf(line, "%s %s %d %d %d %s", &id, &q.ClusterID, &q.LogVersion, &q.UpTo, &q.Recoveries, &q.From)
 	respond := s.responder.Load()
-	if fields < 3 || respond == nil {
-		return
+	if !ok || fields < 3 || respond == nil {
+		return false
 	}
 	if id != s.id && id != string(Anybody) {
 		s.warnOfWrongID(id)
 	}
-	(*respond)(q, id == s.id, func(a Answer) { _ = json.NewEncoder(conn).Encode(a) })
+	(*respond)(q, id == s.id, func(a Answer) { answered = json.NewEncoder(conn).Encode(a) == nil })
+	return answered
+}
+
+// serveMoreQuestions responds to further queries on a connection until it fails, stays idle for too long, or would
+// need a new TLS handshake. settings are the TLS settings that the connection was accepted with.
+func (s *stream) serveMoreQuestions(conn net.Conn, r *bufio.Reader, settings *tls.Config) {
+	for conn.SetDeadline(time.Now().Add(queryIdleTimeout)) == nil {
+		line, err := r.ReadSlice('\n')
+		if err != nil {
+			return
+		}
+		if s.TLS != nil {
+			if _, current := s.TLS(); !handshakeCurrent(conn, settings, current) {
+				return
+			}
+		}
+		if conn.SetDeadline(time.Now().Add(raftIOTimeout)) != nil || !s.serveQuestion(conn, string(line)) {
+			return
+		}
+	}
 }

@@ -27,13 +27,20 @@ func (d Dialer) connect(ctx context.Context, address string) (net.Conn, error) {
 	return (&net.Dialer{KeepAliveConfig: keepAlive}).DialContext(ctx, "tcp", address)
 }
 
+// client starts TLS on an outgoing connection if it is configured, and returns the settings that it used. The first
+// Write performs the handshake.
+func (d Dialer) client(raw net.Conn) (net.Conn, *tls.Config) {
+	if d.TLS == nil {
+		return raw, nil
+	}
+	dial, _ := d.TLS()
+	return tls.Client(raw, dial), dial
+}
+
 // sendGreeting starts TLS if it is configured, and sends the connection's first line. It closes the connection on
 // error.
 func (d Dialer) sendGreeting(conn net.Conn, line string, deadline time.Time) (_ net.Conn, err error) {
-	if d.TLS != nil {
-		dial, _ := d.TLS()
-		conn = tls.Client(conn, dial) // the first Write performs the handshake
-	}
+	conn, _ = d.client(conn)
 	if err = conn.SetDeadline(deadline); err == nil {
 		_, err = io.WriteString(conn, line)
 	}

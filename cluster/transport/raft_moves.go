@@ -83,8 +83,3 @@ func (r *Raft) Locate(s raft.Server) raft.Server {
 	}
 	return s
 }
-
-// Ask is Dialer.Ask for a server that may have moved.
-func (r *Raft) Ask(ctx context.Context, to raft.Server, q Question) (Answer, error) {
-	return r.Dialer.Ask(ctx, r.Locate(to), q)
-}

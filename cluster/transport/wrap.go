@@ -11,9 +11,10 @@ import (
 // decides promotions, and the newest request that it responded to, which confirms reads. Requests are numbered in
 // the order they are sent, because a response only proves that this node was the leader when the request was sent.
 type Acks struct {
-	mu    sync.Mutex
-	sent  uint64
-	peers map[raft.ServerID]Ack
+	mu     sync.Mutex
+	sent   uint64
+	peers  map[raft.ServerID]Ack
+	failed map[raft.ServerID]uint64 // the value of sent when a request to the server last failed
 }
 
 type Ack struct {
@@ -21,6 +22,23 @@ type Ack struct {
 	sent  uint64    // sequence number of that request
 	Index uint64    // highest log index known to match the leader's in that term
 	At    time.Time // when the acknowledgment arrived
+}
+
+// fail records that a request to server ID got no response.
+func (a *Acks) fail(id raft.ServerID) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if a.failed == nil {
+		a.failed = make(map[raft.ServerID]uint64)
+	}
+	a.failed[id] = a.sent
+}
+
+// failedSince reports whether a request to server ID has failed since the request with number sent was sent.
+func (a *Acks) failedSince(id raft.ServerID, sent uint64) bool {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return a.failed[id] >= sent
 }
 
 // next returns the sequence number for a request that is about to be sent.
@@ -86,10 +104,11 @@ func (a *Acks) Index(id raft.ServerID, term uint64) uint64 {
 	return 0
 }
 
-// wrapped changes a Raft transport in four ways:
+// wrapped changes a Raft transport in five ways:
 //   - It records acknowledgments.
 //   - It caps the commit index that is sent to followers.
 //   - It limits messages to a size that a slow link can deliver in time.
+//   - It drops commit index updates that tell a follower nothing new (see pipeline.redundant).
 //   - It ignores Raft's fast-path heartbeat handler, as the Transport contract allows. That handler runs
 //     concurrently with the main loop and can make nodes commit different data (hashicorp/raft#695).
 type wrapped struct {
@@ -137,7 +156,9 @@ func (t *wrapped) AppendEntries(id raft.ServerID, target raft.ServerAddress, req
 	req.LeaderCommitIndex = t.capCommit(req.LeaderCommitIndex)
 	req.Entries = fitMessage(req.Entries)
 	err := t.Transport.AppendEntries(id, target, req, resp)
-	if err == nil && resp.Success {
+	if err != nil {
+		t.acks.fail(id)
+	} else if resp.Success {
 		t.acks.record(id, sent, req)
 	}
 	return err
@@ -176,13 +197,39 @@ type pipeline struct {
 
 	mu   sync.Mutex
 	sent map[*raft.AppendEntriesRequest]uint64
+	last struct { // the newest acknowledged request
+		req  *raft.AppendEntriesRequest
+		sent uint64
+		at   time.Time
+	}
 }
 
+// commitRepeat is how often an unchanged commit index is sent again, to check that the pipeline still works. It is
+// longer than the default tick, because each tick is such a check.
+const commitRepeat = 1500 * time.Millisecond
+
+// redundant reports whether req only repeats the commit index that the follower has already acknowledged. Raft
+// sends such a request after every commit timeout. A follower that restarts forgets the commit index, but its
+// restart also makes a heartbeat fail, so the next request is sent.
+func (p *pipeline) redundant(req *raft.AppendEntriesRequest) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	last := p.last.req
+	return last != nil && len(req.Entries) == 0 && req.Term == last.Term &&
+		req.PrevLogEntry == last.PrevLogEntry+uint64(len(last.Entries)) && req.LeaderCommitIndex == last.LeaderCommitIndex &&
+		time.Since(p.last.at) < commitRepeat && !p.acks.failedSince(p.id, p.last.sent)
+}
+
+// AppendEntries sends a request unless it is redundant. A dropped request has no future and no response, so it never
+// counts as contact with the follower. Raft reads responses only from Consumer.
 func (p *pipeline) AppendEntries(req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
+	req.LeaderCommitIndex = p.capCommit(req.LeaderCommitIndex)
+	if p.redundant(req) {
+		return nil, nil
+	}
 	p.mu.Lock()
 	p.sent[req] = p.acks.next()
 	p.mu.Unlock()
-	req.LeaderCommitIndex = p.capCommit(req.LeaderCommitIndex)
 	req.Entries = fitMessage(req.Entries)
 	f, err := p.inner.AppendEntries(req, resp)
 	if err != nil {
@@ -209,6 +256,9 @@ func (p *pipeline) forward() {
 			sent := p.forget(f.Request())
 			if f.Error() == nil && f.Response().Success {
 				p.acks.record(p.id, sent, f.Request())
+				p.mu.Lock()
+				p.last.req, p.last.sent, p.last.at = f.Request(), sent, time.Now()
+				p.mu.Unlock()
 			}
 			select {
 			case p.out <- f:
