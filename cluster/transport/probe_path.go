@@ -1,10 +1,12 @@
 package transport
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
 	"io"
+	"net"
 	"os"
 	"time"
 )
@@ -16,8 +18,8 @@ import (
 const (
 	pathProbe         = "path\n"
 	pathProbeResponse = "seatkeeper raft\n"
-	// pathProbePadding is enough to fill the first packet, even with jumbo frames.
-	pathProbePadding = 10 << 10
+	// maxProbePadding is enough to fill the first packet, even with jumbo frames.
+	maxProbePadding = 10 << 10
 	// largeWait is how much longer a large probe may take than a small one. TCP retransmits a lost packet twice in
 	// that time. It must be less than raftIOTimeout, after which the other node closes the connection.
 	largeWait = time.Second
@@ -50,6 +52,18 @@ func sendSmallProbe(ctx context.Context, address string) (answer string, arrived
 	return string(got), !errors.Is(err, os.ErrDeadlineExceeded)
 }
 
+// probePadding returns how many bytes fill one packet on every interface that could lead to a peer. Nodes probe each
+// other regularly, so a larger probe would only add traffic.
+func probePadding(interfaces []net.Interface, loopback bool) int {
+	mtu := 0
+	for _, i := range interfaces {
+		if i.Flags&net.FlagUp != 0 && (i.Flags&net.FlagLoopback != 0) == loopback {
+			mtu = max(mtu, i.MTU)
+		}
+	}
+	return cmp.Or(min(mtu, maxProbePadding), maxProbePadding)
+}
+
 // DropsLargePackets reports whether a small packet reaches a Raft port while a full-size packet sent before it does
 // not. That indicates an MTU black hole: the path has a smaller MTU than its endpoints and drops large packets
 // silently.
@@ -62,7 +76,9 @@ func DropsLargePackets(ctx context.Context, address string) bool {
 	}
 	defer large.Close()
 	_ = large.SetDeadline(time.Now().Add(reachTimeout))
-	if _, err := large.Write(append([]byte(pathProbe), make([]byte, pathProbePadding)...)); err != nil {
+	interfaces, _ := net.Interfaces() // without the list, the probe gets the maximum size
+	padding := probePadding(interfaces, addrOf(large.RemoteAddr()).IsLoopback())
+	if _, err := large.Write(append([]byte(pathProbe), make([]byte, padding)...)); err != nil {
 		return false
 	}
 	if _, arrived := sendSmallProbe(ctx, address); !arrived {
