@@ -104,20 +104,16 @@ func (d Dialer) dialQuery(ctx context.Context, to raft.Server) (*queryConn, erro
 // response would be mistaken for the response to the next query.
 func (c *queryConn) ask(ctx context.Context, q Question) (Answer, error) {
 	defer context.AfterFunc(ctx, func() { c.raw.Close() })()
-	deadline, _ := ctx.Deadline()
-	if err := c.conn.SetDeadline(deadline); err != nil {
-		return Answer{}, err
-	}
 	if _, err := fmt.Fprintf(c.conn, "%s%s %s %d %d %d %s\n", questionGreeting,
 		c.to.ID, cmp.Or(q.ClusterID, noCluster), q.LogVersion, q.UpTo, q.Recoveries, q.From); err != nil {
-		return Answer{}, describeNetError(err)
+		return Answer{}, describeNetError(cmp.Or(ctx.Err(), err))
 	}
 	line, err := c.r.ReadSlice('\n')
 	if errors.Is(err, io.EOF) {
 		return Answer{}, errors.New("the connection was closed without a response, possibly by a different server or an older build")
 	}
 	if err != nil && !errors.Is(err, bufio.ErrBufferFull) {
-		return Answer{}, describeNetError(err)
+		return Answer{}, describeNetError(cmp.Or(ctx.Err(), err))
 	}
 	var answer Answer
 	if err != nil || json.Unmarshal(line, &answer) != nil {
