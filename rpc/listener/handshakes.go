@@ -4,6 +4,7 @@ import (
 	"container/list"
 	"context"
 	"errors"
+	"runtime"
 	"sync"
 	"time"
 
@@ -15,6 +16,8 @@ const (
 	newClientShare = 8
 	// longQueue is the waiting time from which the handshake queue counts as overloaded.
 	longQueue = time.Second
+	// maxRest limits the pause between two handshakes in one slot.
+	maxRest = 10 * time.Millisecond
 )
 
 var errHandshakeRefused = errors.New("too many clients are connecting")
@@ -62,6 +65,16 @@ func (q *handshakeQueue) enter(ctx context.Context, t *handshakeTurn, priority b
 	q.mu.Unlock()
 	defer context.AfterFunc(ctx, func() { q.refuse(t) })()
 	return <-result
+}
+
+// restAndLeave passes the caller's slot on after a pause that is as long as the handshake took, so that handshakes use at
+// most half of each CPU. If one handshake woke the next directly, Go's scheduler would keep running them, and would
+// rarely get to goroutines that the network or the disk has woken, such as Raft's.
+func (q *handshakeQueue) restAndLeave(took time.Duration) {
+	time.AfterFunc(min(took, maxRest), func() {
+		runtime.Gosched() // let everything that is already runnable go first
+		q.leave()
+	})
 }
 
 // leave passes the caller's slot on to the next waiting handshake.

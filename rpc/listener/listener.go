@@ -64,8 +64,7 @@ type Listener struct {
 func New(socket net.Listener, cfg Config) *Listener {
 	l := &Listener{cfg: cfg, socket: socket, resident: cfg.Connections - max(1, cfg.Connections/transientShare),
 		freed: make(chan struct{}, 1), draining: make(map[*trackedConn]struct{}), budget: rebalanceBatch,
-		// Handshakes may use half of the CPUs. The other half stays free for Raft and for connected clients.
-		handshakes: newHandshakeQueue(max(1, runtime.GOMAXPROCS(0)/2), cfg.Metrics.HandshakesQueued)}
+		handshakes: newHandshakeQueue(runtime.GOMAXPROCS(0), cfg.Metrics.HandshakesQueued)}
 	l.tls = l.withHandshakeQueue(cfg.TLS)
 	return l
 }

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"io"
 	"net"
+	"runtime"
 	"slices"
 	"sync"
 	"time"
@@ -49,6 +50,7 @@ func (l *Listener) Serve(log hclog.Logger, serveGRPC, serveHTTP func(net.Listene
 				_ = c.Close()
 			}
 		}()
+		runtime.Gosched() // accept a burst of connections in turns with other work
 	}
 }
 

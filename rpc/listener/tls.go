@@ -36,7 +36,8 @@ func (l *Listener) withHandshakeQueue(settings *tls.Config) *tls.Config {
 		if err := l.handshakes.enter(ctx, &c.turn, l.hasPriority(hello)); err != nil {
 			return nil, err // the client receives the alert "internal error"
 		}
-		c.socket.beforeWrite = l.handshakes.leave
+		began := time.Now()
+		c.socket.beforeWrite = func() { l.handshakes.restAndLeave(time.Since(began)) }
 		if settings.GetConfigForClient == nil {
 			return nil, nil
 		}
