@@ -67,7 +67,7 @@ func New(cfg Config) (*Client, error) {
 			return nil, badConfig(err)
 		}
 	}
-	c := &Client{cfg: cfg, now: cfg.Clock, jitter: cfg.Jitter, links: newLinks(creds, cfg.Dial),
+	c := &Client{cfg: cfg, now: cfg.Clock, jitter: cfg.Jitter, links: newLinks(creds, cfg.Dialer()),
 		established: established, membersNext: map[string]Instant{}, sessions: map[*Session]bool{}}
 	if c.examiner, err = cfg.examiner(); err != nil {
 		return nil, badConfig(err)

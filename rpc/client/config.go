@@ -24,6 +24,7 @@ const (
 	EnvCACert       = "SEATKEEPER_CACERT"
 	EnvClientCert   = "SEATKEEPER_CLIENT_CERT"
 	EnvClientKey    = "SEATKEEPER_CLIENT_KEY"
+	EnvProxy        = "SEATKEEPER_PROXY"
 	EnvForward      = "SEATKEEPER_FORWARD"       // 1 or true
 	EnvBorrowFolder = "SEATKEEPER_BORROW_FOLDER" // read by BorrowFolder
 	EnvBooking      = "SEATKEEPER_BOOKING"       // read by OpenSession
@@ -90,6 +91,11 @@ type Config struct {
 	CACert, ClientCert, ClientKey string
 	// TLS, if not nil, is the TLS configuration. It cannot be combined with the three files.
 	TLS *tls.Config
+	// Proxy is the URL of an HTTP proxy through which the client makes all connections, in the form
+	// http[s]://[USER:PASSWORD@]HOST[:PORT], or ProxyNone to never use a proxy. If it is empty, the client
+	// connects directly. If that fails for an https address, it falls back to the proxy in HTTPS_PROXY, unless
+	// NO_PROXY excludes the address. WithEnv reads those two variables.
+	Proxy string
 
 	// VendorKeys lists the vendor's public keys (the contents of VENDOR.verifier.key), which you embed in
 	// your program. If it is set, the client accepts a seat only if the cluster proves that it comes from a
@@ -145,8 +151,12 @@ type Config struct {
 	// Jitter returns random numbers in [0,1) for retry and heartbeat delays. If it is nil, math/rand/v2 is
 	// used.
 	Jitter func() float64
-	// Dial opens a connection to host:port. If it is nil, the client uses TCP.
+	// Dial opens a connection to host:port. If it is nil, the client uses TCP. If Proxy is a URL, Dial opens
+	// the connection to the proxy. Setting Dial disables the fallback to HTTPS_PROXY.
 	Dial func(ctx context.Context, hostPort string) (net.Conn, error)
+
+	// httpsProxy and noProxy are the values of HTTPS_PROXY and NO_PROXY that WithEnv found.
+	httpsProxy, noProxy string
 }
 
 // FromEnv returns a client that is configured entirely by environment variables, such as SEATKEEPER_ADDR.
@@ -184,6 +194,8 @@ func (c Config) withEnv(lookup func(string) (string, bool)) (Config, error) {
 	}
 	text(&c.Token, EnvToken)
 	text(&c.Tenant, EnvTenant)
+	text(&c.Proxy, EnvProxy)
+	c.httpsProxy, c.noProxy = eitherCase(lookup, "HTTPS_PROXY"), eitherCase(lookup, "NO_PROXY")
 	if v, _ := lookup(EnvForward); v != "" && !c.Forward {
 		on, err := strconv.ParseBool(strings.TrimSpace(v))
 		if err != nil {
@@ -236,7 +248,8 @@ func vendorFirst(prefix string, lookup func(string) (string, bool)) func(string)
 // Validate checks c and returns an error with one line for each invalid setting.
 func (c Config) Validate() error {
 	_, err := c.endpoints()
-	errs := []error{err}
+	_, proxyErr := c.chosenProxy()
+	errs := []error{err, proxyErr}
 	if len(c.Addresses) > maxAddresses {
 		errs = append(errs, fmt.Errorf("too many addresses (%d): at most %d are allowed", len(c.Addresses), maxAddresses))
 	}

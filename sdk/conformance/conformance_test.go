@@ -12,6 +12,8 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+
+	"github.com/seatkeeper/seatkeeper/internal/proxytest"
 )
 
 const native = runtime.GOOS + "-" + runtime.GOARCH
@@ -71,6 +73,17 @@ var scenarios = []struct {
 		d.expect("show brief", m.shown("brief", false))
 		d.exit()
 	}},
+	{"the proxy option reaches a server that has no direct route", func(m *machine) {
+		away := serverAway(m.t)
+		routes := map[string]string{strings.TrimPrefix(away, "SEATKEEPER_ADDR="): m.Addresses[0]}
+		for _, address := range m.Addresses {
+			routes[address] = address
+		}
+		d := m.startWith([]string{m.VerifierKey, proxytest.Start(m.t, routes).Authorized()}, away, "SEATKEEPER_PROXY=none")
+		d.do("take draw")
+		d.expect("show draw", m.shown("draw", false))
+		d.exit()
+	}},
 	{"a borrowed seat works without network", func(m *machine) {
 		d := m.start()
 		d.do("take draw", "borrow draw")
@@ -92,7 +105,7 @@ var scenarios = []struct {
 		m.command("license", "keygen", "acme", "--out", vendor)
 		key, err := os.ReadFile(vendor + ".verifier.key")
 		must(m.t, err)
-		d := m.startWithKey(strings.TrimSpace(string(key)))
+		d := m.startWith([]string{strings.TrimSpace(string(key))})
 		d.expect("take draw", "not_genuine")
 		d.exit()
 	}},

@@ -1,8 +1,9 @@
 // Package conformance_test installs the packages that "make sdk" builds and runs the same
 // scenarios with each of them against real servers. Run it with "make sdk-test".
 //
-// Each language has a driver, which opens a session with the vendor key of its argument, reads
-// lines "COMMAND FEATURE" and answers each with a line: "ok", a value, or "REASON: message".
+// Each language has a driver. Its arguments are a vendor key and, optionally, a proxy URL. It opens
+// a session, reads lines "COMMAND FEATURE" and answers each with a line: "ok", a value, or
+// "REASON: message".
 //
 //	take, queue        check out, without and with waiting
 //	cancel             queue, read one more line, then cancel as the language does

@@ -65,13 +65,13 @@ type driver struct {
 }
 
 func (m *machine) start(settings ...string) *driver {
-	return m.startWithKey(m.VerifierKey, settings...)
+	return m.startWith([]string{m.VerifierKey}, settings...)
 }
 
-func (m *machine) startWithKey(key string, settings ...string) *driver {
+func (m *machine) startWith(args []string, settings ...string) *driver {
 	var complaints strings.Builder
 	t, cmd := m.t, m.program("driver", settings...)
-	cmd.Args, cmd.Stderr = append(cmd.Args, key), &complaints
+	cmd.Args, cmd.Stderr = append(cmd.Args, args...), &complaints
 	in, err := cmd.StdinPipe()
 	must(t, err)
 	out, err := cmd.StdoutPipe()

@@ -26,7 +26,7 @@ func parseOptions(options []string) (set settings, err error) {
 	fields := map[string]any{
 		"servers": &servers, "env_prefix": &c.EnvPrefix, "token": &c.Token, "tenant": &c.Tenant,
 		"ca_cert": &c.CACert, "client_cert": &c.ClientCert, "client_key": &c.ClientKey,
-		"forward": &c.Forward, "timeout_ms": &c.CallTimeout,
+		"proxy": &c.Proxy, "forward": &c.Forward, "timeout_ms": &c.CallTimeout,
 		"vendor_key": &c.VendorKeys, "require_bound": &c.RequireBound, "refuse_forked": &c.RefuseForked,
 		"application": &s.Application, "state_file": &s.StateFile, "borrow_folder": &s.BorrowFolder,
 		"user": &s.Principal.User, "host": &s.Principal.Host, "project": &s.Principal.Project,

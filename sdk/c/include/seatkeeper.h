@@ -125,6 +125,9 @@ SEATKEEPER_API const seatkeeper_error *seatkeeper_last_error(void);
  *     ca_cert        PEM file of the CA that signed the servers' certificates.
  *     client_cert    PEM file of the client certificate, for mutual TLS.
  *     client_key     PEM file of the client certificate's private key.
+ *     proxy          URL of an HTTP proxy to connect through, such as "http://user:pw@proxy:3128",
+ *                    or "none". By default, https addresses fall back to HTTPS_PROXY if a direct
+ *                    connection fails.
  *     forward        Boolean. Ask followers to forward requests to the leader instead of
  *                    redirecting. Set it if the servers are behind a load balancer.
  *     timeout_ms     How long a call tries to reach the cluster. The default is 30000.

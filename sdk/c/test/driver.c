@@ -55,10 +55,11 @@ static bool run(const char *command, const char *feature) {
 }
 
 int main(int argc, char **argv) {
-    char key[256], command[64], feature[64];
-    snprintf(key, sizeof key, "vendor_key=%s", argv[argc - 1]);
-    session =
-        seatkeeper_open((const char *[]){"application=sdktest", "user=Zoë 李", key, NULL}, NULL);
+    char key[256], proxy[256], command[64], feature[64];
+    snprintf(key, sizeof key, "vendor_key=%s", argv[1]);
+    snprintf(proxy, sizeof proxy, "proxy=%s", argc > 2 ? argv[2] : "");
+    const char *options[] = {"application=sdktest", "user=Zoë 李", key, proxy, NULL};
+    session = seatkeeper_open(options, NULL);
 #ifdef _WIN32
     atexit(seatkeeper_close_all);
 #endif

@@ -62,9 +62,11 @@ static std::string run(const seatkeeper::session &session, const std::string &co
     return "ok";
 }
 
-int main(int, char **argv) {
-    seatkeeper::session session(
-        {{"application", "sdktest"}, {"user", "Zoë 李"}, {"vendor_key", argv[1]}});
+int main(int argc, char **argv) {
+    seatkeeper::session session({{"application", "sdktest"},
+                                 {"user", "Zoë 李"},
+                                 {"vendor_key", argv[1]},
+                                 {"proxy", argc > 2 ? argv[2] : ""}});
     for (std::string command, feature; std::cin >> command >> feature;) {
         try {
             std::cout << run(session, command, feature) << std::endl;

@@ -56,6 +56,12 @@ public sealed class SessionOptions
     public string? ClientKey { get; init; }
 
     /// <summary>
+    /// The URL of an HTTP proxy to connect through, or "none" to disable the fallback to HTTPS_PROXY. Defaults to
+    /// SEATKEEPER_PROXY.
+    /// </summary>
+    public string? Proxy { get; init; }
+
+    /// <summary>
     /// Whether followers forward requests to the leader instead of redirecting the client. Enable it if the servers are
     /// behind a load balancer.
     /// </summary>
@@ -103,6 +109,7 @@ public sealed class SessionOptions
         $"ca_cert={CaCert}",
         $"client_cert={ClientCert}",
         $"client_key={ClientKey}",
+        $"proxy={Proxy}",
         $"forward={Forward}",
         $"user={User}",
         $"host={Host}",

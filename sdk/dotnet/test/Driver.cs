@@ -2,7 +2,8 @@
 using Seatkeeper;
 
 Console.OutputEncoding = new System.Text.UTF8Encoding(false);
-var session = new Session(new() { Application = "sdktest", User = "Zoë 李", VendorKeys = [args[0]] });
+var proxy = args.Length > 1 ? args[1] : null;
+var session = new Session(new() { Application = "sdktest", User = "Zoë 李", VendorKeys = [args[0]], Proxy = proxy });
 var seats = new Dictionary<string, Seat>();
 var hour = TimeSpan.FromHours(1);
 

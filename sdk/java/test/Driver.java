@@ -20,8 +20,8 @@ class Driver {
 
   public static void main(String[] args) throws Exception {
     var output = new PrintStream(System.out, true, UTF_8);
-    var session =
-        new Session(new Options().application("sdktest").user("Zoë 李").vendorKey(args[0]));
+    var options = new Options().application("sdktest").user("Zoë 李").vendorKey(args[0]);
+    var session = new Session(args.length > 1 ? options.proxy(args[1]) : options);
     while (input.hasNext()) {
       try {
         output.println(run(session, input.next(), input.next()));

@@ -47,6 +47,11 @@ export interface SessionOptions {
   /** The PEM file of the client certificate's private key. Defaults to SEATKEEPER_CLIENT_KEY. */
   clientKey?: string;
   /**
+   * The URL of an HTTP proxy to connect through, or "none" to disable the fallback to HTTPS_PROXY.
+   * Defaults to SEATKEEPER_PROXY.
+   */
+  proxy?: string;
+  /**
    * Whether followers forward requests to the leader instead of redirecting the client. Enable it
    * if the servers are behind a load balancer.
    */

@@ -8,6 +8,7 @@ const session = new Session({
   application: "sdktest",
   user: "Zoë 李",
   vendorKeys: [process.argv[2]],
+  proxy: process.argv[3],
 });
 const seats: Record<string, Seat> = {};
 const lines = createInterface(process.stdin)[Symbol.asyncIterator]();

@@ -10,7 +10,8 @@ from datetime import timedelta
 from seatkeeper import Seat, SeatkeeperError, Session, State
 
 HOUR = timedelta(hours=1)
-session = Session(application="sdktest", user="Zoë 李", vendor_keys=[sys.argv[1]])
+proxy = sys.argv[2] if len(sys.argv) > 2 else ""
+session = Session(application="sdktest", user="Zoë 李", vendor_keys=[sys.argv[1]], proxy=proxy)
 seats: dict[str, Seat] = {}
 
 

@@ -47,16 +47,25 @@ func ConnOf(cl *client.Client) *Conn {
 
 // NewClient creates an SDK client from the client settings.
 func NewClient(c config.Client, timeout time.Duration) (*client.Client, error) {
-	cfg := client.Config{
-		Addresses: config.SplitList(c.Addr), Token: c.Token, Tenant: c.Tenant,
-		CACert: c.CACert, ClientCert: c.ClientCert, ClientKey: c.ClientKey, CallTimeout: timeout,
-	}
-	// FlexNet's LM_A_* settings have no config keys, so they are read from the environment.
-	cfg, err := cfg.WithEnv()
+	cfg, err := SDKConfig(c)
 	if err != nil {
-		return nil, BadSettings(err)
+		return nil, err
 	}
+	cfg.CallTimeout = timeout
 	return NewClientOf(cfg)
+}
+
+// SDKConfig converts the client settings to the SDK's configuration.
+func SDKConfig(c config.Client) (client.Config, error) {
+	// FlexNet's LM_A_* settings and HTTPS_PROXY have no config keys, so they are read from the environment.
+	cfg, err := client.Config{
+		Addresses: config.SplitList(c.Addr), Token: c.Token, Tenant: c.Tenant,
+		CACert: c.CACert, ClientCert: c.ClientCert, ClientKey: c.ClientKey, Proxy: c.Proxy,
+	}.WithEnv()
+	if err != nil {
+		return cfg, BadSettings(err)
+	}
+	return cfg, nil
 }
 
 func NewClientOf(cfg client.Config) (*client.Client, error) {

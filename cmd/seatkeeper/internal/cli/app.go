@@ -95,6 +95,7 @@ func (a *App) AddGlobalFlags(root *cobra.Command) {
 		{"cacert", "", "client.cacert", "CA certificate file for verifying the servers (env SEATKEEPER_CACERT)"},
 		{"client-cert", "", "client.client_cert", "client certificate file (env SEATKEEPER_CLIENT_CERT)"},
 		{"client-key", "", "client.client_key", "key file of the client certificate (env SEATKEEPER_CLIENT_KEY)"},
+		{"proxy", "", "client.proxy", "URL of an HTTP proxy to connect through, or none to ignore HTTPS_PROXY (env SEATKEEPER_PROXY)"},
 		{"output", "o", "client.format", "output format: table, json or yaml (env SEATKEEPER_FORMAT)"},
 	} {
 		f.VarP(&SettingFlag{Into: a.Flags, Key: g.key}, g.name, g.short, g.help)

@@ -3,6 +3,7 @@ package cli
 import (
 	"context"
 	"crypto/tls"
+	"net"
 	"slices"
 	"time"
 
@@ -45,12 +46,19 @@ func LinkNode(c config.Client, address string) (*nodeLink, error) {
 		}
 		creds = credentials.NewTLS(settings)
 	}
-	cc, err := grpc.NewClient("passthrough:///"+hostPort, grpc.WithTransportCredentials(creds), grpc.WithNoProxy(), grpc.WithDisableServiceConfig(),
+	cc, err := grpc.NewClient("passthrough:///"+hostPort, grpc.WithTransportCredentials(creds), grpc.WithContextDialer(NodeDialer(c, address)), grpc.WithDisableServiceConfig(),
 		grpc.WithConnectParams(grpc.ConnectParams{MinConnectTimeout: nodeLinkTimeout}))
 	if err != nil {
 		return nil, err
 	}
 	return &nodeLink{address: hostPort, Cc: cc, token: c.Token}, nil
+}
+
+// NodeDialer returns a function that connects to the node at address as the SDK would, using a proxy if the settings
+// call for one.
+func NodeDialer(c config.Client, address string) func(ctx context.Context, hostPort string) (net.Conn, error) {
+	cfg, _ := client.Config{Addresses: []string{address}, Proxy: c.Proxy}.WithEnv() // its errors are about other settings
+	return cfg.Dialer()
 }
 
 func (l *nodeLink) Close() { _ = l.Cc.Close() }

@@ -195,6 +195,7 @@ type Client struct {
 	CACert     string `yaml:"cacert" env:"SEATKEEPER_CACERT"`
 	ClientCert string `yaml:"client_cert" env:"SEATKEEPER_CLIENT_CERT"`
 	ClientKey  string `yaml:"client_key" env:"SEATKEEPER_CLIENT_KEY"`
+	Proxy      string `yaml:"proxy" env:"SEATKEEPER_PROXY" secret:"true"` // the URL may contain a password
 	Format     string `yaml:"format" env:"SEATKEEPER_FORMAT"`
 }
 

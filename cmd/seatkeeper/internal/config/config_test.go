@@ -54,7 +54,7 @@ func TestConfigInitIsValidAndHoldsTheDefaults(t *testing.T) {
 	for _, f := range l.Fields() {
 		key := f.Key[strings.LastIndexByte(f.Key, '.')+1:]
 		switch f.Key {
-		case "client.token", "client.cacert", "client.client_cert", "client.client_key", "client.format":
+		case "client.token", "client.cacert", "client.client_cert", "client.client_key", "client.proxy", "client.format":
 			continue // flags and variables rather than a file
 		case "log_store":
 			continue // still accepted, but it has no effect

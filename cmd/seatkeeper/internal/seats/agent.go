@@ -29,7 +29,6 @@ import (
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/files"
 	"github.com/seatkeeper/seatkeeper/rpc/agent"
 	"github.com/seatkeeper/seatkeeper/rpc/apierror"
-	"github.com/seatkeeper/seatkeeper/rpc/client"
 )
 
 // agentStopTimeout limits how long a stopping agent spends releasing seats. Most supervisors kill a process after ten
@@ -135,15 +134,14 @@ func startAgent(a *cli.App, log *slog.Logger) (*servedAgent, error) {
 	c := &a.Cfg.Agent
 	registry := prometheus.NewRegistry()
 	registry.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
-	sdk, err := client.Config{Addresses: config.SplitList(a.Cfg.Client.Addr), Token: a.Cfg.Client.Token, Tenant: a.Cfg.Client.Tenant,
-		CACert: a.Cfg.Client.CACert, ClientCert: a.Cfg.Client.ClientCert, ClientKey: a.Cfg.Client.ClientKey,
-		BatchHeartbeats: true}.WithEnv()
+	sdk, err := cli.SDKConfig(a.Cfg.Client)
 	if err != nil {
-		return nil, cli.BadSettings(err)
+		return nil, err
 	}
-	cl, err := client.New(sdk)
+	sdk.BatchHeartbeats = true
+	cl, err := cli.NewClientOf(sdk)
 	if err != nil {
-		return nil, cli.BadSettings(err)
+		return nil, err
 	}
 	host := c.Host
 	if host == "" {

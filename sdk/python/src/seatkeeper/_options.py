@@ -35,6 +35,8 @@ class Options(TypedDict, total=False):
             SEATKEEPER_CLIENT_CERT.
         client_key: The PEM file of the client certificate's private key. Defaults to
             SEATKEEPER_CLIENT_KEY.
+        proxy: The URL of an HTTP proxy to connect through, or "none" to disable the fallback to
+            HTTPS_PROXY. Defaults to SEATKEEPER_PROXY.
         forward: Whether followers forward requests to the leader instead of redirecting the client.
             Enable it if the servers are behind a load balancer.
         user: The user name to check out seats for. Defaults to the user of this process.
@@ -62,6 +64,7 @@ class Options(TypedDict, total=False):
     ca_cert: str | PathLike[str]
     client_cert: str | PathLike[str]
     client_key: str | PathLike[str]
+    proxy: str
     forward: bool
     user: str
     host: str

@@ -112,6 +112,14 @@ public final class Options {
   }
 
   /**
+   * Sets the URL of an HTTP proxy to connect through, or "none" to disable the fallback to
+   * HTTPS_PROXY. Defaults to SEATKEEPER_PROXY.
+   */
+  public Options proxy(String url) {
+    return set("proxy", url);
+  }
+
+  /**
    * Sets whether followers forward requests to the leader instead of redirecting the client. Enable
    * it if the servers are behind a load balancer.
    */

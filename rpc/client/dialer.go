@@ -1,0 +1,66 @@
+package client
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"net"
+	"strings"
+
+	"github.com/seatkeeper/seatkeeper/rpc/client/internal/proxy"
+)
+
+// ProxyNone is the value of Config.Proxy that disables all proxies, including the fallback to HTTPS_PROXY.
+const ProxyNone = "none"
+
+// Dialer returns the function with which a client with this configuration opens its connections. It applies the proxy
+// settings, but does not perform the TLS handshake with the node. Use it for your own connections to the nodes.
+//
+// If a proxy was involved in a failure, the error has a method Proxy() string, which returns the proxy's URL without
+// its credentials.
+func (c Config) Dialer() func(ctx context.Context, hostPort string) (net.Conn, error) {
+	tcp := &net.Dialer{Timeout: connectTimeout}
+	return c.dialerOver(func(ctx context.Context, hostPort string) (net.Conn, error) {
+		return tcp.DialContext(ctx, "tcp", hostPort)
+	})
+}
+
+func (c Config) dialerOver(tcp proxy.DialFunc) proxy.DialFunc {
+	if c.Dial != nil {
+		tcp = c.Dial
+	}
+	timeout := c.withDefaults().AttemptTimeout
+	server, err := c.chosenProxy()
+	switch {
+	case err != nil:
+		return func(context.Context, string) (net.Conn, error) { return nil, err }
+	case server != nil:
+		return proxy.Always(server, tcp, timeout).Dial
+	case c.Proxy != "" || c.Dial != nil || c.httpsProxy == "":
+		return tcp
+	}
+	// Without TLS, a proxy that the user did not choose for this purpose could read the access token.
+	if list, err := c.endpoints(); err != nil || !list[0].Secure {
+		return tcp
+	}
+	return proxy.Fallback(c.httpsProxy, c.noProxy, tcp, timeout)
+}
+
+// chosenProxy returns the proxy that c.Proxy names, or nil if it names none.
+func (c Config) chosenProxy() (*proxy.Server, error) {
+	if c.Proxy == "" || strings.EqualFold(c.Proxy, ProxyNone) {
+		return nil, nil
+	}
+	server, err := proxy.Parse(c.Proxy)
+	if err != nil {
+		return nil, fmt.Errorf("the proxy setting (%s) is neither a valid URL nor %q: %w", EnvProxy, ProxyNone, err)
+	}
+	return server, nil
+}
+
+// eitherCase returns the value of an environment variable that is conventionally accepted in upper or lower case.
+func eitherCase(lookup func(string) (string, bool), name string) string {
+	upper, _ := lookup(name)
+	lower, _ := lookup(strings.ToLower(name))
+	return strings.TrimSpace(cmp.Or(upper, lower))
+}
