@@ -34,7 +34,8 @@ func (s *Server) newHandler(conn grpc.ClientConnInterface) (http.Handler, error)
 	s.handleNext(mux)
 	mux.Handle("/", api)
 	mux.Handle(console.Path, console.New(mux, s.stopping))
-	mux.Handle("/{$}", gateway.ReadOnly(http.RedirectHandler(console.Path, http.StatusFound)))
+	mux.Handle("/{$}", gateway.ReadOnly(http.HandlerFunc(console.Redirect)))
+	mux.Handle("/ui", gateway.ReadOnly(http.HandlerFunc(console.Redirect)))
 	return gateway.Bounded(s.rejectCrossSite(console.Refusals(gateway.OneSlash(gateway.ForwardByDefault(mux, s.ownAddress))))), nil
 }
 

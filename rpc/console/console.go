@@ -9,6 +9,7 @@ import (
 	"io/fs"
 	"mime"
 	"net/http"
+	"net/url"
 	"path"
 	"time"
 )
@@ -98,6 +99,14 @@ func (c *Console) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	h.Set("Cache-Control", "no-cache") // always revalidate; the response is 304 unless the binary has changed
 	h.Set("ETag", f.tag)
 	http.ServeContent(w, r, name, time.Time{}, bytes.NewReader(f.data))
+}
+
+// Redirect sends a browser from / or /ui to the dashboard. The location is relative, so that it is also correct if a
+// reverse proxy serves the node under a subpath. http.Redirect would make it absolute.
+func Redirect(w http.ResponseWriter, r *http.Request) {
+	to := url.URL{Path: Path[1:], RawQuery: r.URL.RawQuery}
+	w.Header().Set("Location", to.String())
+	w.WriteHeader(http.StatusFound)
 }
 
 func secure(h http.Header) {

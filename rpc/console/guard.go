@@ -2,6 +2,7 @@ package console
 
 import (
 	"errors"
+	"fmt"
 	"net"
 	"net/http"
 	"net/netip"
@@ -19,6 +20,10 @@ var origins = http.NewCrossOriginProtection()
 // ErrForeign is returned by CheckOrigin when a page on another site requests a change.
 var ErrForeign = errors.New("cross-site requests are not allowed to make changes")
 
+// errHostChanged explains the likely cause if a request has the dashboard's header, but its Origin and Host differ.
+// Browsers send Sec-Fetch-Site only over HTTPS, so over plain HTTP the check needs the Host that the browser sent.
+var errHostChanged = fmt.Errorf("%w; if a reverse proxy serves this page, enable HTTPS on it or make it pass on the Host header (in nginx: proxy_set_header Host $http_host)", ErrForeign)
+
 // CheckOrigin returns ErrForeign if r is a write request that a browser sent from any page other than the node's own
 // dashboard. Requests from other clients, such as curl, the SDKs and other nodes, are allowed.
 func CheckOrigin(r *http.Request) error {
@@ -27,6 +32,9 @@ func CheckOrigin(r *http.Request) error {
 		return nil
 	}
 	if origins.Check(r) != nil {
+		if r.Header.Get("Sec-Fetch-Site") == "" && r.Header.Get(Header) != "" {
+			return errHostChanged
+		}
 		return ErrForeign
 	}
 	browser := r.Header.Get("Sec-Fetch-Site") != "" || r.Header.Get("Origin") != ""

@@ -2,6 +2,7 @@ package console
 
 import (
 	"context"
+	"errors"
 	"net"
 	"net/http"
 	"net/http/httptest"
@@ -31,6 +32,26 @@ func TestAPageOfAnotherNameIsNotTheNodesOwn(t *testing.T) {
 		r = r.WithContext(context.WithValue(r.Context(), http.LocalAddrContextKey, c.at))
 		if err := CheckHost(r); (err == nil) != c.ok {
 			t.Errorf("%s at %s: %v", c.host, c.at, err)
+		}
+	}
+}
+
+func TestOriginCheckBehindAReverseProxy(t *testing.T) {
+	for name, c := range map[string]struct {
+		host, origin, site string
+		want               error
+	}{
+		"HTTPS, Host replaced":        {"nodes", "https://tools.test", "same-origin", nil},
+		"HTTPS, another site":         {"nodes", "https://other.test", "cross-site", ErrForeign},
+		"plain HTTP, Host passed on":  {"tools.test:8080", "http://tools.test:8080", "", nil},
+		"plain HTTP, Host replaced":   {"nodes", "http://tools.test:8080", "", errHostChanged},
+		"plain HTTP, another website": {"tools.test:8080", "http://other.test", "", errHostChanged},
+	} {
+		r := httptest.NewRequest(http.MethodPost, "/v1/kill", nil)
+		r.Host = c.host
+		r.Header = http.Header{"Origin": {c.origin}, "Sec-Fetch-Site": {c.site}, Header: {"1"}}
+		if err := CheckOrigin(r); !errors.Is(err, c.want) {
+			t.Errorf("%s: %v", name, err)
 		}
 	}
 }

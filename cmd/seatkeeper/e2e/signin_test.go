@@ -21,7 +21,7 @@ import (
 
 // startProvider runs a real OpenID provider that knows the dashboards of a story, and returns its
 // issuer. It has no groups, so the given name stands for the group and the family name for the tenant.
-func startProvider(t *testing.T, s *story) string {
+func startProvider(t *testing.T, s *story, otherPages ...string) string {
 	t.Helper()
 	binary := filepath.Join(t.TempDir(), "provider")
 	if out, err := exec.Command("go", "build", "-C", "../../../tools/provider", "-o", binary, ".").CombinedOutput(); err != nil {
@@ -33,6 +33,7 @@ func startProvider(t *testing.T, s *story) string {
 	for _, n := range s.Nodes {
 		cmd.Args = append(cmd.Args, "http://"+n.API+"/ui/")
 	}
+	cmd.Args = append(cmd.Args, otherPages...)
 	out, err := cmd.StdoutPipe()
 	if err = cmp.Or(err, cmd.Start()); err != nil {
 		t.Fatal(err)

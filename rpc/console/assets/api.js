@@ -1,7 +1,11 @@
 // The API client. Requests go to the page's own origin, and followers forward them to the leader. The access token is
 // sent only in the Authorization header.
 
-const STORE = 'seatkeeper-token';
+// ROOT is the path at which the API is served. It is '/' unless a reverse proxy serves the node under a subpath.
+const ROOT = new URL('..', location.href).pathname;
+
+// Each subpath has its own key, so that an access token is not sent to another cluster behind the same proxy.
+const STORE = ROOT === '/' ? 'seatkeeper-token' : `seatkeeper-token:${ROOT}`;
 
 // The access token is kept in localStorage, so all tabs share it. A cookie would also be sent to other ports of the
 // same host.
@@ -59,7 +63,7 @@ const TIMEOUT = 12_000;
 export async function call(method, path, params, body) {
   let resp;
   try {
-    resp = await fetch(path + query(params), {
+    resp = await fetch(`..${path}${query(params)}`, {
       method, headers: headers(body ? { 'Content-Type': 'application/json' } : {}), body: body && JSON.stringify(body),
       cache: 'no-store', credentials: 'omit', redirect: 'error', signal: AbortSignal.timeout(TIMEOUT),
     });

@@ -4,7 +4,7 @@ import { get, post, token } from './api.js';
 
 // PENDING is the sessionStorage key that holds the sign-in state while the user is at the identity provider.
 const PENDING = 'seatkeeper-signin';
-const redirect = `${location.origin}/ui/`;
+const redirect = new URL('.', location.href).href;
 
 /** @param {unknown} err */
 const failure = (err) => `Sign-in failed: ${err instanceof Error ? err.message : err}.`;

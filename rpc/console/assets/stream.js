@@ -26,7 +26,7 @@ const PROBE = 1000;
 // After the computer wakes from sleep, the browser's idle connections are dead, and each would cost one failed retry.
 // Sending a request with a short timeout on all of them at once closes them together.
 const closeDeadConnections = () => Promise.allSettled(Array.from({ length: CONNECTIONS },
-  () => fetch('/ui/icon.svg', { method: 'HEAD', cache: 'no-store', credentials: 'omit', signal: AbortSignal.timeout(PROBE) })));
+  () => fetch('icon.svg', { method: 'HEAD', cache: 'no-store', credentials: 'omit', signal: AbortSignal.timeout(PROBE) })));
 
 // Windows counts the visible dashboard windows for this node that were opened before this one.
 class Windows {
@@ -117,7 +117,7 @@ export class Stream {
     const over = new AbortController();
     const opening = setTimeout(() => over.abort(), OPENING);
     try {
-      const resp = await fetch(`/ui/events?${new URLSearchParams({ tenant: this.tenant, once: String(once) })}`,
+      const resp = await fetch(`events?${new URLSearchParams({ tenant: this.tenant, once: String(once) })}`,
         { headers: headers({ Accept: 'text/event-stream' }), cache: 'no-store', credentials: 'omit', signal: AbortSignal.any([stopped, over.signal]) });
       if (status(resp) >= 400 || !resp.body) throw await toProblem(resp);
       clearTimeout(opening);

@@ -1,0 +1,72 @@
+//go:build linux
+
+package e2e
+
+import (
+	"errors"
+	"net/http"
+	"net/http/httptest"
+	"net/http/httputil"
+	"net/url"
+	"strings"
+	"testing"
+
+	"github.com/chromedp/chromedp"
+)
+
+// The proxy behaves like nginx with "location /licenses/ { proxy_pass http://node/; }". It removes the prefix, replaces
+// the Host header, and rewrites nothing in the responses.
+func TestDashboardUnderASubpath(t *testing.T) {
+	inFull(t)
+	t.Parallel()
+	p := openBrowser(t)
+	s := startLogged(t, licensed("cad", 3, longProfile))
+	node := &url.URL{Scheme: "http", Host: s.Nodes[0].API}
+	forward := &httputil.ReverseProxy{Rewrite: func(r *httputil.ProxyRequest) { r.SetURL(node) },
+		ErrorHandler: func(w http.ResponseWriter, _ *http.Request, _ error) { w.WriteHeader(http.StatusBadGateway) }}
+	routes := http.NewServeMux()
+	routes.Handle("/licenses/", http.StripPrefix("/licenses", forward))
+	routes.Handle("/other-cluster/", http.StripPrefix("/other-cluster", forward))
+	routes.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path != "/favicon.ico" { // the browser may ask for this by itself
+			t.Errorf("the page requested %s, which is outside its subpath", r.URL)
+		}
+		http.NotFound(w, r)
+	})
+	proxy := httptest.NewServer(routes)
+	defer proxy.Close()
+	defer proxy.CloseClientConnections()
+	defer p.leave()
+
+	issuer := startProvider(t, s, proxy.URL+"/licenses/ui/")
+	s.mustTake(t, "cad", "ann")
+	for _, start := range []string{"/licenses/", "/licenses/ui"} {
+		p.do(chromedp.Navigate(proxy.URL + start + "?tenant=default"))
+		p.see("#link", "Live")
+		p.waitFor("the dashboard's URL", `location.pathname + location.search === '/licenses/ui/?tenant=default'`)
+	}
+	p.leave()
+
+	_, admin, _ := s.cli(t, "acl", "bootstrap")
+	turnOnSignIn(t, s, issuer)
+	eventually(t, "all nodes to be back", func() error {
+		code, out, stderr := run(t, map[string]string{"SEATKEEPER_ADDR": s.Address(), "SEATKEEPER_TOKEN": strings.TrimSpace(admin)}, "status")
+		if code != 0 || strings.Contains(out, "unreachable") {
+			return errors.New(out + stderr)
+		}
+		return nil
+	})
+	const signedOut = `document.getElementById('door')?.open`
+	p.do(chromedp.Navigate(proxy.URL + "/licenses/ui/#allocations"))
+	p.waitFor("the sign-in dialog", signedOut)
+	p.do(chromedp.Click(chromedp.ID("provider")))
+	p.waitFor("the provider's form", `document.readyState === 'complete' && document.getElementById('password')`)
+	p.do(typeInto("username", "zoë"), typeInto("password", "pw"), chromedp.Click(chromedp.CSS("button")))
+	p.see("tbody tr", "ann")
+	p.do(chromedp.Click(chromedp.CSS(`tbody tr button.kill`)), chromedp.WaitVisible(chromedp.ID("kill")))
+	p.confirmKill()
+	p.waitFor("the lease to be revoked", `!document.querySelector('tbody tr button.kill')`)
+
+	p.do(chromedp.Navigate(proxy.URL + "/other-cluster/ui/"))
+	p.waitFor("another subpath to ask for its own access token", signedOut)
+}
