@@ -41,6 +41,11 @@ var profiles = map[string]struct {
 
 // Collect implements pb.DiagnosisServer.
 func (d *Service) Collect(r *pb.CollectRequest, stream grpc.ServerStreamingServer[pb.CollectResponse]) error {
+	if to, err := d.relayFor(stream.Context()); err != nil {
+		return err
+	} else if to != nil {
+		return relayStream(d.api, to, r, stream, to.Collect)
+	}
 	write := func(p []byte) (int, error) {
 		m := &pb.CollectResponse{Data: append([]byte(nil), p...)}
 		if err := d.api.Within(gateway.WriteTimeout, func() error { return stream.Send(m) }); err != nil {
@@ -134,6 +139,11 @@ func (b *boundedWriter) Write(p []byte) (n int, err error) {
 
 // Monitor implements pb.DiagnosisServer.
 func (d *Service) Monitor(r *pb.MonitorRequest, stream grpc.ServerStreamingServer[pb.MonitorResponse]) error {
+	if to, err := d.relayFor(stream.Context()); err != nil {
+		return err
+	} else if to != nil {
+		return relayStream(d.api, to, r, stream, to.Monitor)
+	}
 	logs := d.process.Log
 	if logs == nil {
 		return apierror.Invalid("this node does not support log monitoring")

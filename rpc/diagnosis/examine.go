@@ -27,7 +27,12 @@ import (
 const apiProbeBound = 2 * time.Second
 
 // Clock implements pb.DiagnosisServer.
-func (d *Service) Clock(context.Context, *pb.ClockRequest) (*pb.ClockResponse, error) {
+func (d *Service) Clock(ctx context.Context, r *pb.ClockRequest) (*pb.ClockResponse, error) {
+	if to, err := d.relayFor(ctx); err != nil {
+		return nil, err
+	} else if to != nil {
+		return relayCall(ctx, to, r, to.Clock)
+	}
 	if d.node == nil {
 		return nil, errNoNode
 	}
@@ -37,6 +42,11 @@ func (d *Service) Clock(context.Context, *pb.ClockRequest) (*pb.ClockResponse, e
 
 // Examine implements pb.DiagnosisServer.
 func (d *Service) Examine(ctx context.Context, r *pb.ExamineRequest) (*pb.ExamineResponse, error) {
+	if to, err := d.relayFor(ctx); err != nil {
+		return nil, err
+	} else if to != nil {
+		return relayCall(ctx, to, r, to.Examine)
+	}
 	if d.node == nil {
 		return nil, errNoNode
 	}

@@ -147,7 +147,7 @@ func chosen(nodes []*Visit, only []string) (list []*Visit, unknown []string) {
 
 // collectCluster collects the cluster-wide status, members and licenses.
 func (d *Doctor) collectCluster(ctx context.Context, b *bundle) {
-	c, err := cli.DialCluster(d.client, collectTimeout)
+	c, err := d.dial(d.client, collectTimeout)
 	if err != nil {
 		b.Missing("status.json", err)
 		return
@@ -183,6 +183,11 @@ func collectNode(ctx context.Context, b *bundle, v *Visit, duration time.Duratio
 	}
 	defer link.Close()
 	api := pb.NewDiagnosisClient(link.Cc)
+	ctx = addressedTo(ctx, v.Who.Id)
+	if reachesOthers(link.With(ctx), api, v.Who.Id) {
+		b.Missing(folder, errNoRelay)
+		return
+	}
 	part := func(file, name string, seconds time.Duration) {
 		data, err := collectPart(link.With(ctx), api, name, seconds)
 		if err != nil {
@@ -206,6 +211,19 @@ func collectNode(ctx context.Context, b *bundle, v *Visit, duration time.Duratio
 	}
 	profile.Wait()
 	part("metrics-end.txt", "metrics", 0)
+}
+
+// reachesOthers reports whether requests for the node with the given ID are answered by other nodes, which happens if
+// older nodes are behind a load balancer. Profiles and logs do not name their node, so it asks for the clock instead.
+func reachesOthers(ctx context.Context, api pb.DiagnosisClient, id string) bool {
+	ctx, cancel := context.WithTimeout(ctx, collectTimeout)
+	defer cancel()
+	for range clockReads {
+		if c, err := api.Clock(ctx, &pb.ClockRequest{}); err == nil && c.Id != id {
+			return true
+		}
+	}
+	return false
 }
 
 func collectPart(ctx context.Context, api pb.DiagnosisClient, part string, seconds time.Duration) ([]byte, error) {

@@ -25,8 +25,7 @@ const (
 	healthTimeout  = 2 * time.Second
 	examineTimeout = 6 * time.Second // includes the node's probes of its peers
 	leaderTimeout  = 4 * time.Second
-	// doctorTimeout limits the whole run, which is two rounds of contacting nodes, followed by the queries to the
-	// leader.
+	// doctorTimeout limits the whole run, which is three rounds of visits followed by the queries to the leader.
 	doctorTimeout = 40 * time.Second
 	// clockApart is the interval between the two samples of a node's clock. Each sample is the fastest of clockReads
 	// requests.
@@ -150,8 +149,10 @@ func (d *Doctor) Examine(ctx context.Context) *Report {
 	if d.Server != nil {
 		local.Go(func() { d.checkConfig(ctx) })
 	}
-	d.visitAll(ctx, d.addresses())
-	d.visitAll(ctx, d.membersFound())
+	d.visitAll(ctx, d.addresses(), nil)
+	addresses, members := d.membersFound()
+	d.visitAll(ctx, addresses, members)
+	d.visitThroughOthers(ctx)
 	local.Wait()
 	d.checkOwnDisk(ctx)
 	d.checkVisits()
@@ -193,7 +194,23 @@ func (d *Doctor) dialCluster() (*cli.Conn, error) {
 	}
 	settings := d.client
 	settings.Addr = cmp.Or(strings.Join(addresses, ","), settings.Addr)
-	return cli.DialCluster(settings, leaderTimeout)
+	return d.dial(settings, leaderTimeout)
+}
+
+// dial connects to the cluster. If a member's address is known to be unreachable, it asks for forwarding from the
+// start, so that no time is spent on a redirect to that address.
+func (d *Doctor) dial(settings config.Client, timeout time.Duration) (*cli.Conn, error) {
+	cfg, err := cli.SDKConfig(settings)
+	if err != nil {
+		return nil, err
+	}
+	cfg.CallTimeout = timeout
+	cfg.Forward = cfg.Forward || slices.ContainsFunc(d.visits, d.hidden)
+	c, err := cli.NewClientOf(cfg)
+	if err != nil {
+		return nil, err
+	}
+	return cli.ConnOf(c), nil
 }
 
 func (d *Doctor) report() *Report {
@@ -239,20 +256,24 @@ func (d *Doctor) addresses() []string {
 	return append(list, own, bound)
 }
 
-// membersFound returns the API addresses of all members that the visited nodes reported.
-func (d *Doctor) membersFound() (list []string) {
+// membersFound returns the API addresses of all members that the visited nodes reported, and the ID of the
+// member at each.
+func (d *Doctor) membersFound() (list []string, members map[string]string) {
+	members = map[string]string{}
 	for _, v := range d.visits {
 		for _, m := range v.Who.GetRaftState().GetMembers() {
 			if m.ApiAddress != "" {
-				list = append(list, cli.WithScheme(v.given, m.ApiAddress))
+				address := cli.WithScheme(v.given, m.ApiAddress)
+				list, members[address] = append(list, address), m.Id
 			}
 		}
 	}
-	return list
+	return list, members
 }
 
-// visitAll visits, in parallel, the addresses that have not been visited yet.
-func (d *Doctor) visitAll(ctx context.Context, addresses []string) {
+// visitAll visits, in parallel, the addresses that have not been visited yet. members maps the addresses that
+// nodes reported to member IDs.
+func (d *Doctor) visitAll(ctx context.Context, addresses []string, members map[string]string) {
 	var wg sync.WaitGroup
 	for _, a := range addresses {
 		hostPort, secure, err := client.HostPort(a)
@@ -264,19 +285,26 @@ func (d *Doctor) visitAll(ctx context.Context, addresses []string) {
 		if slices.ContainsFunc(d.visits, seen) || len(d.visits) >= maxVisits {
 			continue
 		}
-		v := &Visit{given: a, address: hostPort, secure: secure, client: d.client, Apart: d.apart}
+		v := &Visit{given: a, address: hostPort, secure: secure, client: d.client, Apart: d.apart, member: members[a]}
 		d.visits = append(d.visits, v)
 		wg.Go(func() { v.run(ctx) })
 	}
 	wg.Wait()
 }
 
-// nodes returns the results for each node that was examined, sorted by node ID.
+// nodes returns one visit for each node that was examined, sorted by node ID. It prefers the visit to the node's own
+// address, because another address may be a load balancer.
 func (d *Doctor) nodes() []*Visit {
 	var list []*Visit
 	for _, v := range d.visits {
-		if v.Who != nil && !slices.ContainsFunc(list, func(o *Visit) bool { return o.Who.Id == v.Who.Id }) {
+		if v.Who == nil {
+			continue
+		}
+		switch i := slices.IndexFunc(list, func(o *Visit) bool { return o.Who.Id == v.Who.Id }); {
+		case i < 0:
 			list = append(list, v)
+		case v.address == list[i].Who.Api.GetAdvertise():
+			list[i] = v
 		}
 	}
 	slices.SortFunc(list, func(a, b *Visit) int { return strings.Compare(a.Who.Id, b.Who.Id) })
@@ -285,8 +313,8 @@ func (d *Doctor) nodes() []*Visit {
 
 // node returns the self-report of the node with the given ID, or nil if it did not respond.
 func (d *Doctor) node(id string) *pb.ExamineResponse {
-	for _, v := range d.visits {
-		if v.Who != nil && v.Who.Id == id {
+	for _, v := range d.nodes() {
+		if v.Who.Id == id {
 			return v.Who
 		}
 	}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
+	"github.com/seatkeeper/seatkeeper/rpc/client"
 )
 
 func DoctorCommand(a *cli.App) *cobra.Command {
@@ -18,7 +19,8 @@ func DoctorCommand(a *cli.App) *cobra.Command {
 		Long: `Check every node of the cluster and report each problem with a suggested fix. Each node
 also probes the other nodes, which reveals network paths that are blocked in only one
 direction. The command works even if nodes are down or there is no leader, and it
-finishes within 40 seconds.
+finishes within 40 seconds. One reachable address, such as a load balancer, is enough:
+nodes that this host cannot reach are examined through the others.
 
 On a node, add --config FILE to also check its configuration, keys, host names and disk,
 whether or not the node is running. Pass license files as arguments to check whether the
@@ -75,6 +77,9 @@ func newDoctor(a *cli.App, files []string) (*Doctor, error) {
 	a.Cfg = cfg
 	if err := cli.CheckFormat(cfg.Client.Format); err != nil {
 		return nil, err
+	}
+	if err := (client.Config{Proxy: cfg.Client.Proxy}).Validate(); err != nil {
+		return nil, cli.Usagef("%w", err)
 	}
 	d.client = cfg.Client
 	if t := cfg.TLS; t.Cert != "" { // on a node, default to the node's own TLS files

@@ -35,6 +35,11 @@ func (d *Doctor) checkVisits() {
 	for _, v := range d.visits {
 		host, _, _ := net.SplitHostPort(v.address)
 		switch {
+		case v.relayTo != "":
+			continue // reported with the member's own address
+		case d.hidden(v):
+			d.checkHidden(v)
+			continue
 		case v.lookupErr != nil:
 			d.Fail("name", v.address, fmt.Sprintf("the name %s does not resolve on this host", host), "add the name to DNS or /etc/hosts, or use another address")
 			continue

@@ -104,7 +104,7 @@ func (d *Doctor) checkHistory(nodes []*Visit) {
 		switch {
 		case trouble == "":
 		case whole >= 0:
-			d.warn("history", name, what, "query another node for that period with --addr "+nodes[whole].given)
+			d.warn("history", name, what, "query another node for that period with --addr "+nodes[whole].ownAddress())
 		case strings.Contains(trouble, "damaged"):
 			d.warn("history", name, what, "check the node's disk; no reachable node has the complete history")
 		default:

@@ -27,6 +27,11 @@ type Visit struct {
 	secure  bool
 	client  config.Client
 	Apart   time.Duration // the interval between the two clock samples
+	// member is the ID of the member that advertises the address. It is empty if the user gave the address.
+	member string
+	// relayTo is the ID of the member to examine through the address. If it is empty, whichever node responds is
+	// examined.
+	relayTo string
 
 	resolved  []string
 	lookupErr error
@@ -80,17 +85,25 @@ func (v *Visit) name() string {
 	return v.address
 }
 
+// ownAddress returns an address that leads to the examined node and no other.
+func (v *Visit) ownAddress() string {
+	if own := v.Who.Api.GetAdvertise(); own != "" {
+		return cli.WithScheme(v.given, own)
+	}
+	return v.given
+}
+
 func (v *Visit) run(ctx context.Context) {
 	host, _, _ := net.SplitHostPort(v.address)
 	if net.ParseIP(host) == nil {
 		lookup, cancel := context.WithTimeout(ctx, lookupTimeout)
 		v.resolved, v.lookupErr = net.DefaultResolver.LookupHost(lookup, host)
 		cancel()
-		if v.lookupErr != nil {
-			return
-		}
 	}
-	if v.connect(ctx); v.dialErr != nil || v.settings != nil {
+	if v.connect(ctx); v.dialErr == nil || viaProxy(v.dialErr) {
+		v.lookupErr = nil // a proxy resolves the name itself
+	}
+	if v.unreachable() || v.settings != nil {
 		return
 	}
 	if v.tlsErr == nil {
@@ -110,7 +123,7 @@ func (v *Visit) run(ctx context.Context) {
 func (v *Visit) connect(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, connectTimeout)
 	defer cancel()
-	conn, err := (&net.Dialer{}).DialContext(ctx, "tcp", v.address)
+	conn, err := cli.NodeDialer(v.client, v.given)(ctx, v.address)
 	if v.dialErr = err; err != nil {
 		return
 	}
@@ -134,7 +147,9 @@ func (v *Visit) connect(ctx context.Context) {
 func (v *Visit) askHealth(ctx context.Context, secure bool) (*HealthSeen, error) {
 	ctx, cancel := context.WithTimeout(ctx, healthTimeout)
 	defer cancel()
-	direct := &http.Transport{Proxy: nil, DisableKeepAlives: true}
+	dial := cli.NodeDialer(v.client, v.given)
+	direct := &http.Transport{DisableKeepAlives: true,
+		DialContext: func(ctx context.Context, _, address string) (net.Conn, error) { return dial(ctx, address) }}
 	scheme := "http"
 	if secure {
 		scheme = "https"
@@ -182,35 +197,47 @@ func (v *Visit) examine(ctx context.Context) {
 	}
 	defer link.Close()
 	api := pb.NewDiagnosisClient(link.Cc)
-	v.First = readClock(link.With(ctx), api)
+	start := time.Now()
+	v.Who, v.whoErr = examineNode(link.With(ctx), api, v.relayTo)
+	v.took = time.Since(start)
+	if v.whoErr != nil {
+		return
+	}
+	// Behind a load balancer, each request can reach another node, so the remaining ones name the node.
+	v.First = readClock(link.With(ctx), api, v.Who.Id)
 	apart := time.NewTimer(v.Apart)
 	defer apart.Stop()
-	start := time.Now()
-	bounded, cancel := context.WithTimeout(link.With(ctx), examineTimeout)
-	v.Who, v.whoErr = api.Examine(bounded, &pb.ExamineRequest{Probe: true})
-	cancel()
-	v.took = time.Since(start)
-	confirmProbes(link.With(ctx), api, v.Who.GetProbes())
-	if v.First == nil || v.whoErr != nil {
+	confirmProbes(link.With(ctx), api, v.Who)
+	if v.First == nil {
 		return
 	}
 	select {
 	case <-apart.C:
-		v.Second = readClock(link.With(ctx), api)
+		v.Second = readClock(link.With(ctx), api, v.Who.Id)
 	case <-ctx.Done():
 	}
 }
 
-// confirmProbes repeats the probes if any of them failed, and keeps the better result of each. The second attempt
-// prevents a brief stall from being reported as a firewall problem.
-func confirmProbes(ctx context.Context, api pb.DiagnosisClient, probes []*pb.PeerProbe) {
+// examineNode examines the node with the given ID, or whichever node responds if id is empty.
+func examineNode(ctx context.Context, api pb.DiagnosisClient, id string) (*pb.ExamineResponse, error) {
+	ctx, cancel := context.WithTimeout(addressedTo(ctx, id), examineTimeout)
+	defer cancel()
+	who, err := api.Examine(ctx, &pb.ExamineRequest{Probe: true})
+	if err == nil && id != "" && who.Id != id {
+		return nil, errNoRelay
+	}
+	return who, err
+}
+
+// confirmProbes repeats the probes if any of them failed, and keeps the better result of each. This prevents a brief
+// stall from being reported as a firewall problem.
+func confirmProbes(ctx context.Context, api pb.DiagnosisClient, who *pb.ExamineResponse) {
+	probes := who.Probes
 	failed := func(p *pb.PeerProbe) bool { return p.Error != "" || p.DropsLargePackets }
 	if !slices.ContainsFunc(probes, failed) {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, examineTimeout)
-	defer cancel()
-	again, _ := api.Examine(ctx, &pb.ExamineRequest{Probe: true}) // if this fails, the first results are kept
+	again, _ := examineNode(ctx, api, who.Id) // if this fails, the first results are kept
 	for i, p := range probes {
 		for _, o := range again.GetProbes() {
 			if target(o) == target(p) && o.Port == p.Port && !failed(o) && (failed(p) || o.TookUs < p.TookUs) {
@@ -221,8 +248,8 @@ func confirmProbes(ctx context.Context, api pb.DiagnosisClient, probes []*pb.Pee
 }
 
 // readClock reads the node's clocks several times and returns the fastest response, which is the most accurate.
-func readClock(ctx context.Context, api pb.DiagnosisClient) (best *ClockRead) {
-	ctx, cancel := context.WithTimeout(ctx, clockTimeout)
+func readClock(ctx context.Context, api pb.DiagnosisClient, id string) (best *ClockRead) {
+	ctx, cancel := context.WithTimeout(addressedTo(ctx, id), clockTimeout)
 	defer cancel()
 	for range clockReads {
 		before := time.Now()
@@ -231,7 +258,7 @@ func readClock(ctx context.Context, api pb.DiagnosisClient) (best *ClockRead) {
 			return best
 		}
 		half := time.Since(before) / 2
-		if best == nil || half < best.Half {
+		if c.Id == id && (best == nil || half < best.Half) {
 			best = &ClockRead{wall: time.Unix(0, c.WallNs), Mono: time.Duration(c.MonoNs), At: before.Add(half), Half: half}
 		}
 	}
@@ -257,11 +284,22 @@ func (v *Visit) rate() (rate, uncertainty float64, ok bool) {
 	return theirs.Seconds() / ours.Seconds(), (v.First.Half + v.Second.Half).Seconds() / ours.Seconds(), true
 }
 
+// viaProxy reports whether a connection error involves a proxy.
+func viaProxy(err error) bool {
+	var failure interface{ Proxy() string }
+	return errors.As(err, &failure)
+}
+
+// plainError returns the message of a failed call to a node.
+func plainError(err error) string { return cli.StatusOf(err).Message }
+
 // explainDialError describes why the connection to an address failed and suggests a fix.
 func explainDialError(v *Visit) (what, do string) {
 	host, port, _ := net.SplitHostPort(v.address)
 	var timeout net.Error
 	switch err := v.dialErr; {
+	case viaProxy(err):
+		return err.Error(), "check the proxy settings (see docs/proxies.md)"
 	case strings.Contains(err.Error(), "refused"):
 		return fmt.Sprintf("nothing is listening on %s (connection refused)", v.address),
 			fmt.Sprintf("on that host, run systemctl status seatkeeper and then seatkeeper doctor --config FILE; if the node is running, api.bind is probably 127.0.0.1 or uses a port other than %s", port)

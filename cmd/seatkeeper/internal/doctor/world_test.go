@@ -45,6 +45,7 @@ type doctorNode struct {
 	refuse  error         // instead of an examination
 	old     bool          // a version that cannot be examined
 	closed  bool          // nothing listens
+	relays  bool          // serves calls that are addressed to other nodes
 	silent  bool          // takes connections and never answers
 	foreign bool          // a web server of somebody else
 	stalled atomic.Bool   // its next probes all time out
@@ -54,7 +55,8 @@ type doctorNode struct {
 	born    time.Time
 }
 
-func (n *doctorNode) Examine(context.Context, *pb.ExamineRequest) (*pb.ExamineResponse, error) {
+func (n *doctorNode) Examine(ctx context.Context, _ *pb.ExamineRequest) (*pb.ExamineResponse, error) {
+	n = n.addressee(ctx)
 	if n.old {
 		return nil, status.Error(codes.Unimplemented, "unknown service seatkeeper.v1.Diagnosis")
 	}
@@ -68,7 +70,8 @@ func (n *doctorNode) Examine(context.Context, *pb.ExamineRequest) (*pb.ExamineRe
 	return n.who, n.refuse
 }
 
-func (n *doctorNode) Clock(context.Context, *pb.ClockRequest) (*pb.ClockResponse, error) {
+func (n *doctorNode) Clock(ctx context.Context, _ *pb.ClockRequest) (*pb.ClockResponse, error) {
+	n = n.addressee(ctx)
 	mono := time.Duration(float64(time.Since(n.born)) * n.fast)
 	return &pb.ClockResponse{Id: n.who.Id, WallNs: time.Now().Add(n.ahead).UnixNano(), MonoNs: uint64(mono)}, nil
 }
