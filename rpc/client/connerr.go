@@ -17,7 +17,7 @@ var timeoutPattern = regexp.MustCompile(`context (deadline exceeded|canceled)`)
 
 // noServerPattern matches the immediate errors that Unix and Windows report if nothing listens at
 // an address or the network is down.
-var noServerPattern = regexp.MustCompile(`(?i)connection refused|actively refused it|no such host|network is unreachable|unreachable network|no route to host`)
+var noServerPattern = regexp.MustCompile(`(?i)connection refused|actively refused it|no such host|network is unreachable|unreachable network|no route to host|the proxy .* is not reachable \((the connection was refused|its name does not resolve|there is no route)`)
 
 // disconnectPattern matches a connection that was closed during a request.
 var disconnectPattern = regexp.MustCompile(`error reading from server|transport is closing|connection is (closing|draining)|keepalive ping failed`)
@@ -43,7 +43,7 @@ func isMessageTooLarge(message string) bool { return strings.Contains(message, "
 func describeConnError(addresses []string, message string) string {
 	where := strings.Join(addresses, ", ")
 	switch {
-	case where == "", isCertificateError(message):
+	case where == "", isCertificateError(message), strings.Contains(message, " the proxy http"):
 	case timeoutPattern.MatchString(message):
 		return "no response from " + where
 	case isNoServerError(message):

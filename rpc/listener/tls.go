@@ -33,7 +33,8 @@ func (l *Listener) withHandshakeQueue(settings *tls.Config) *tls.Config {
 		c.offersHTTP1 = slices.Contains(hello.SupportedProtos, "http/1.1")
 		ctx, cancel := context.WithTimeout(hello.Context(), handshakeWait)
 		defer cancel()
-		if err := l.handshakes.enter(ctx, &c.turn, l.hasPriority(hello)); err != nil {
+		err := l.handshakes.enter(ctx, &c.turn, l.hasPriority(hello))
+		if _ = c.SetDeadline(time.Now().Add(HandshakeTimeout)); err != nil {
 			return nil, err // the client receives the alert "internal error"
 		}
 		began := time.Now()
@@ -87,8 +88,9 @@ func (c *trackedConn) handshake() error {
 const (
 	// HandshakeTimeout is the time limit for a TLS handshake.
 	HandshakeTimeout = 10 * time.Second
-	// handshakeWait is how much of that time a handshake may spend in the queue.
-	handshakeWait = 8 * time.Second
+	// handshakeWait is how long a handshake may wait in the queue, in addition to that time. It is long because HTTP
+	// clients such as curl do not retry a failed handshake.
+	handshakeWait = 30 * time.Second
 	// lingerTime and lingerBytes limit how much is read from a client after its handshake has failed. The client may
 	// believe that the handshake succeeded and already be sending a request. Closing immediately would reset the
 	// connection, and the client would miss the TLS alert that explains the failure.
