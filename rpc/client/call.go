@@ -179,7 +179,7 @@ func (c *Client) attempt(ctx context.Context, addr string, forward bool, timeout
 		c.links.noteHeard(addr, k, v.kind == notHere && v.leader == "", c.now())
 	case ctx.Err() == nil && one.over():
 		v.silent = true
-		c.links.retireSilent(addr, k, sent)
+		c.links.retireSilent(addr, k, sent, c.now())
 	}
 	return sent, v
 }

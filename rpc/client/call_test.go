@@ -3,6 +3,7 @@ package client
 import (
 	"context"
 	"errors"
+	"net"
 	"runtime"
 	"slices"
 	"strings"
@@ -580,4 +581,34 @@ func TestGeneratedClientsAreRedirectedAndUnsafeCallsAreNotRepeated(t *testing.T)
 			}
 		})
 	}
+}
+
+// If every timeout abandoned the handshake, a node that is slow because of handshakes would never recover.
+func TestASlowHandshakeEventuallyGetsTimeToFinish(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		f := newFake(t, "node-1:7800")
+		cfg := f.config("node-1:7800")
+		dials := 0
+		cfg.Dial = func(ctx context.Context, address string) (net.Conn, error) {
+			f.set(func() { dials++ })
+			conn, err := f.dial(ctx, address)
+			return &slowToStart{Conn: conn, ready: time.Now().Add(3 * DefaultAttemptTimeout)}, err
+		}
+		_, s := f.open(t, cfg, SessionConfig{})
+		take(t, s, "cad")
+		if f.set(func() {}); dials > 3 {
+			t.Errorf("%d connections", dials)
+		}
+	})
+}
+
+// slowToStart is a connection that delivers nothing before the time ready.
+type slowToStart struct {
+	net.Conn
+	ready time.Time
+}
+
+func (c *slowToStart) Read(p []byte) (int, error) {
+	time.Sleep(time.Until(c.ready))
+	return c.Conn.Read(p)
 }

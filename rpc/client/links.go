@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"maps"
 	"math"
 	"net"
 	"sync"
@@ -20,8 +21,12 @@ import (
 )
 
 const (
-	// connectTimeout limits the TCP and TLS handshakes of one connection attempt.
-	connectTimeout = 3 * time.Second
+	// connectTimeout limits the TCP handshake. handshakeTimeout limits the whole connection attempt, including
+	// the wait for a busy node's TLS handshake. Requests usually give up on it earlier; see retireSilent.
+	connectTimeout   = 3 * time.Second
+	handshakeTimeout = 30 * time.Second
+	// maxDoublings limits how often retireSilent doubles its patience with one address.
+	maxDoublings = 3
 	// reconnectMax caps gRPC's backoff between connection attempts, so that the client notices a restarted
 	// node well within one heartbeat interval.
 	reconnectMax = time.Second
@@ -56,6 +61,8 @@ type link struct {
 	watched bool // true while a watch goroutine is running
 	// heard is when the last response arrived on the connection.
 	heard Instant
+	// silentSince is when the first request was sent that has had no response since, or never.
+	silentSince Instant
 	// leaderlessSince is when the node began to respond that it has no leader, or never.
 	leaderlessSince Instant
 	dropPlanned     bool // see dropIfUnused
@@ -78,21 +85,22 @@ func (k *link) NewStream(ctx context.Context, desc *grpc.StreamDesc, method stri
 
 // links keeps one connection per address.
 type links struct {
-	options []grpc.DialOption
-	mu      sync.Mutex
-	byAddr  map[string]*link
-	closed  bool
-	changed chan struct{} // closed and replaced whenever a watched connection attempt succeeds or fails
+	options  []grpc.DialOption
+	mu       sync.Mutex
+	byAddr   map[string]*link
+	silences map[string]int // by address: the connections that were retired for silence since the last response
+	closed   bool
+	changed  chan struct{} // closed and replaced whenever a watched connection attempt succeeds or fails
 }
 
 func newLinks(creds credentials.TransportCredentials, dial func(context.Context, string) (net.Conn, error)) *links {
-	if dial == nil {
-		d := &net.Dialer{Timeout: connectTimeout}
-		dial = func(ctx context.Context, addr string) (net.Conn, error) { return d.DialContext(ctx, "tcp", addr) }
-	}
-	return &links{byAddr: map[string]*link{}, changed: make(chan struct{}), options: []grpc.DialOption{
+	return &links{silences: map[string]int{}, byAddr: map[string]*link{}, changed: make(chan struct{}), options: []grpc.DialOption{
 		grpc.WithTransportCredentials(creds),
-		grpc.WithContextDialer(dial),
+		grpc.WithContextDialer(func(ctx context.Context, addr string) (net.Conn, error) {
+			ctx, cancel := context.WithTimeout(ctx, connectTimeout)
+			defer cancel()
+			return dial(ctx, addr)
+		}),
 		// Ignore service configs from DNS, which could change the retry policy.
 		grpc.WithDisableServiceConfig(),
 		grpc.WithUserAgent("seatkeeper-go"),
@@ -100,7 +108,7 @@ func newLinks(creds credentials.TransportCredentials, dial func(context.Context,
 		grpc.WithReadBufferSize(readBuffer),
 		grpc.WithUnaryInterceptor(refuseOversized),
 		grpc.WithDefaultCallOptions(grpc.ForceCodecV2(wire.NewCodec(nil)), grpc.MaxCallRecvMsgSize(wire.MaxAnswer)),
-		grpc.WithConnectParams(grpc.ConnectParams{MinConnectTimeout: connectTimeout,
+		grpc.WithConnectParams(grpc.ConnectParams{MinConnectTimeout: handshakeTimeout,
 			Backoff: backoff.Config{BaseDelay: initialBackoff, Multiplier: 1.6, Jitter: 0.2, MaxDelay: reconnectMax}}),
 		grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: pingAfter, Timeout: pingTimeout}),
 	}}
@@ -127,7 +135,7 @@ func (l *links) take(addr string) (*link, error) {
 		if err != nil {
 			return nil, err
 		}
-		k = &link{cc: cc, heard: never, leaderlessSince: never, unaryUntil: never}
+		k = &link{cc: cc, heard: never, silentSince: never, leaderlessSince: never, unaryUntil: never}
 		l.byAddr[addr] = k
 	}
 	k.users++
@@ -149,7 +157,8 @@ func (l *links) put(k *link) {
 func (l *links) noteHeard(addr string, k *link, leaderless bool, now Instant) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	k.heard = max(k.heard, now)
+	k.heard, k.silentSince = max(k.heard, now), never
+	delete(l.silences, addr)
 	switch {
 	case !leaderless:
 		k.leaderlessSince = never
@@ -180,12 +189,22 @@ func (l *links) inUse(addr string) bool {
 	return k != nil && k.heard != never && k.cc.GetState() == connectivity.Ready
 }
 
-// retireSilent retires k if it has received no response since sent. After a silent network failure, TCP would
-// keep retransmitting on the old connection for minutes.
-func (l *links) retireSilent(addr string, k *link, sent Instant) {
+// retireSilent handles a request that timed out. It retires k if k has received no response since the request
+// was sent, because after a silent network failure TCP would keep retransmitting for minutes.
+//
+// The cause may also be a busy node, for which a new connection is more work. So each connection to the same
+// address gets twice as long as the last one, until the address responds again.
+func (l *links) retireSilent(addr string, k *link, sent, now Instant) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if k.heard < sent {
+	if k.heard >= sent || k.retired {
+		return
+	}
+	if k.silentSince == never {
+		k.silentSince = sent
+	}
+	if n := l.silences[addr]; n == 0 || now.Sub(k.silentSince) >= min(now.Sub(sent), DefaultAttemptTimeout)<<n {
+		l.silences[addr] = min(n+1, maxDoublings)
 		l.retire(addr, k)
 	}
 }
@@ -199,6 +218,7 @@ func (l *links) keepOnly(known func(addr string) bool) {
 			l.retire(addr, k)
 		}
 	}
+	maps.DeleteFunc(l.silences, func(addr string, _ int) bool { return !known(addr) })
 }
 
 // settle retires the connections that are not needed now that the node at addr serves the client, because each
