@@ -58,7 +58,6 @@ const (
 	grpcPing        = 30 * time.Second // keepalive interval, to detect half-open gRPC connections
 	grpcPingTimeout = 10 * time.Second
 	grpcMinPing     = 5 * time.Second        // clients that ping more often are disconnected
-	readBuffer      = 4 << 10                // small, because thousands of gRPC connections may be idle
 	streamWindow    = 256 << 10              // flow-control window of a call; fits one chunk of a backup
 	connWindow      = 1 << 20                // flow-control window of a connection; 20 MB/s at a 50 ms RTT
 	streamWorkers   = 128                    // reusable handler goroutines; enough for two tenants at their limit

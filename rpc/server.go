@@ -199,7 +199,7 @@ func (s *Server) newGRPC(options ...grpc.ServerOption) *grpc.Server {
 		grpc.MaxHeaderListSize(MaxHeader),
 		grpc.MaxConcurrentStreams(MaxStreams),
 		grpc.ConnectionTimeout(listener.HandshakeTimeout),
-		grpc.ReadBufferSize(readBuffer),
+		grpc.ReadBufferSize(s.readBuffer()),
 		// The flow-control windows are fixed. To size a dynamic window, gRPC sends a ping for each request on a quiet
 		// connection, and the reply costs an extra wake-up.
 		grpc.StaticStreamWindowSize(streamWindow),
@@ -212,6 +212,15 @@ func (s *Server) newGRPC(options ...grpc.ServerOption) *grpc.Server {
 	healthpb.RegisterHealthServer(g, &health{s: s})
 	reflection.Register(g)
 	return g
+}
+
+// readBuffer returns the size of a gRPC connection's read buffer. It is small, because thousands of connections may be
+// idle. TLS has a buffer of its own.
+func (s *Server) readBuffer() int {
+	if s.cfg.TLS != nil {
+		return 0
+	}
+	return 4 << 10
 }
 
 // Serve accepts connections from l until Shutdown is called, then returns nil. It takes ownership of l and may be

@@ -20,6 +20,7 @@ var limitRows = map[string]string{
 	"gateway.MaxBody":           "Size of a request body",
 	"rpc.MaxHeader":             "Size of a request's headers",
 	"rpc.MaxStreams":            "Calls in flight on one gRPC connection",
+	"listener.MaxProxies":       "Entries in `trusted_proxies`",
 	"decode.MaxPage":            "Entries in one page of a list",
 	"rpc.MaxKill":               "Leases that one `kill` can revoke",
 	"offline.MaxToken":          "Size of a borrow token",

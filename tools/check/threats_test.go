@@ -23,6 +23,8 @@ var threatTests = []struct{ test, threat string }{
 	{"TestClusterWithTLSEverywhereRotatesCertificatesAndLosesItsLeader", "A certificate expires or is leaked"},
 	{"TestRedirectToAnUnknownAddressIsNotFollowed", "A malicious redirect steals an access token"},
 	{"TestAForwardedCallIsThatOfItsCaller", "A caller hides its identity behind a node that forwards its request"},
+	{"TestAddressRulesSeeTheClientBehindATrustedProxy", "A client forges its address to bypass a policy rule"},
+	{"TestOnlyNodesGetTheTicketKeys", "An attacker asks a node for its TLS session ticket keys"},
 
 	{"TestStreamsAreJudgedToo", "A request has a missing, wrong, expired or revoked access token"},
 	{"TestRolesMayDoWhatTheTableSays", "A caller exceeds the permissions of its role"},

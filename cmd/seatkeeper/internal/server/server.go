@@ -75,7 +75,7 @@ the system clock.`,
 
 // serve starts a node with a validated config and runs it until it stops.
 func serve(ctx context.Context, a *cli.App, l *config.Loaded) error {
-	defer runtime.KeepAlive(ballast())
+	defer runtime.KeepAlive(tuneCollector())
 	stopped := make(chan os.Signal, 1)
 	signal.Notify(stopped, cli.StopSignals...)
 	defer signal.Stop(stopped)
@@ -369,16 +369,3 @@ func revertRestartOnly(l *config.Loaded, old *config.Loaded) (waiting []string) 
 	return waiting
 }
 
-// ballastBytes is the size of an allocation that the server never touches, so it uses no physical memory. The garbage
-// collector runs whenever the heap has doubled, which for a small heap is several times a second under load. This
-// allocation, the ballast, makes collections less frequent. A larger ballast would let a flood of requests use more
-// memory (see TestFloodsOfEveryPortCostBoundedMemoryAndNobodyElseATurn).
-const ballastBytes = 64 << 20
-
-// ballast allocates the ballast, or returns nil if GOGC or GOMEMLIMIT is set.
-func ballast() []byte {
-	if os.Getenv("GOGC") != "" || os.Getenv("GOMEMLIMIT") != "" {
-		return nil
-	}
-	return make([]byte, ballastBytes)
-}
