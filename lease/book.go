@@ -303,7 +303,7 @@ func (b *Book) indexKeys() error {
 	}
 	duplicates := b.groupByShare.Fill(shared, b.groupHash, func(x, y uint32) bool { return b.shareKeyAt(x) == b.shareKeyAt(y) })
 	if len(duplicates) > 0 && !b.corrects(nextSeat) {
-		return fmt.Errorf("charge %d has the same share key as another charge", duplicates[0])
+		return fmt.Errorf("seat allocation %d has the same share key as another seat allocation", duplicates[0])
 	}
 	for _, duplicate := range duplicates {
 		b.addGroup(b.shareKeyAt(duplicate), seatGroup(duplicate))

@@ -36,7 +36,7 @@ func (b *Book) checkIndexes() (err error) {
 	})
 	b.eachGroup(func(i uint32, g *groupRow) bool {
 		if g.Shared && !b.sharedByDraw(g.Pool) && err == nil && !b.groupIndexed(b.shareKeyAt(i), seatGroup(i)) {
-			err = fmt.Errorf("charge %d cannot be found by its share key", i)
+			err = fmt.Errorf("seat allocation %d cannot be found by its share key", i)
 		}
 		return err == nil
 	})
@@ -67,9 +67,9 @@ func (b *Book) checkLeases() (err error) {
 		case s == nil || s.ID.IsZero():
 			err = fmt.Errorf("lease %d has no live session", id)
 		case g == nil || g.Pool == 0:
-			err = fmt.Errorf("lease %d has no charge", id)
+			err = fmt.Errorf("lease %d has no seat allocation", id)
 		case l.Count < 1 || int(l.Count) > len(b.seats(l.Group)):
-			err = fmt.Errorf("lease %d has a count of %d, but its charge has a size of %d", id, l.Count, len(b.seats(l.Group)))
+			err = fmt.Errorf("lease %d has a count of %d, but its seat allocation has a size of %d", id, l.Count, len(b.seats(l.Group)))
 		case l.Token > b.High || l.Granted > b.Now():
 			err = fmt.Errorf("lease %d has a fencing token or grant time in the future", id)
 		default:
@@ -93,12 +93,12 @@ func (b *Book) checkGroups() (err error) {
 		}
 		p := b.pools.At(g.Pool)
 		if p == nil || p.Feature == "" || len(b.members(i)) == 0 || len(b.members(i)) > maxMembers {
-			err = fmt.Errorf("charge %d has no pool or no member", i)
+			err = fmt.Errorf("seat allocation %d has no pool or no member", i)
 			return false
 		}
 		sharers := len(b.sharers(nil, seatGroup(i)))
 		if !g.Shared && len(b.members(i)) > 1 || g.Shared && sharers > p.Share.MaxSessions || len(b.members(i)) > sharers+1 {
-			err = fmt.Errorf("feature %s: a charge has too many members (sessions: %d, limit: %d, leases: %d)", p.Feature, sharers, p.Share.MaxSessions, len(b.members(i)))
+			err = fmt.Errorf("feature %s: a seat allocation is shared too widely (sessions: %d, limit: %d, leases: %d)", p.Feature, sharers, p.Share.MaxSessions, len(b.members(i)))
 			return false
 		}
 		most := uint32(0)
@@ -107,7 +107,7 @@ func (b *Book) checkGroups() (err error) {
 		for n, m := range b.members(i) {
 			l := b.leases.At(m)
 			if l == nil || l.free() || l.Group != i || slices.Contains(b.members(i)[:n], m) {
-				err = fmt.Errorf("charge %d: member %d is not one of its leases", i, m)
+				err = fmt.Errorf("seat allocation %d: member %d is not one of its leases", i, m)
 				return false
 			}
 			most = max(most, l.Count)
@@ -116,23 +116,23 @@ func (b *Book) checkGroups() (err error) {
 			}
 			k := b.shareKeyOfLease(g.Pool, m)
 			if n > 0 && k != key {
-				err = fmt.Errorf("charge %d is shared by different principals", i)
+				err = fmt.Errorf("seat allocation %d is shared by different users or hosts", i)
 				return false
 			}
 			key = k
 		}
 		if int(most) != len(b.seats(i)) {
-			err = fmt.Errorf("charge %d has a size of %d, but its largest lease has a count of %d", i, len(b.seats(i)), most)
+			err = fmt.Errorf("seat allocation %d has a size of %d, but its largest lease has a count of %d", i, len(b.seats(i)), most)
 		}
 		for _, n := range b.seats(i) {
 			if seat := p.Seats.At(n); seat == nil || seat.Group != i {
-				err = fmt.Errorf("feature %s: seat %d does not point to the charge that holds it", p.Feature, n)
+				err = fmt.Errorf("feature %s: seat %d does not point to the seat allocation that holds it", p.Feature, n)
 			}
 		}
 		return err == nil
 	})
 	if err == nil && members != b.liveLeases {
-		err = fmt.Errorf("lease counts differ: %d in charges, %d live", members, b.liveLeases)
+		err = fmt.Errorf("lease counts differ: %d in seat allocations, %d live", members, b.liveLeases)
 	}
 	return err
 }
@@ -167,7 +167,7 @@ func (b *Book) checkPools() (err error) {
 			return true
 		})
 		if taken != int(p.Charged) || taken != charges[i] {
-			err = fmt.Errorf("feature %s: counts of seats in use differ: %d in the seat table, %d in the counter, %d in charges and draws", p.Feature, taken, p.Charged, charges[i])
+			err = fmt.Errorf("feature %s: counts of seats in use differ: %d in the seat table, %d in the counter, %d in seat allocations and license token allocations", p.Feature, taken, p.Charged, charges[i])
 		}
 		if p.Grants-p.Releases != leases[i] {
 			err = fmt.Errorf("feature %s: grants (%d) minus releases (%d) do not equal the live leases (%d)", p.Feature, p.Grants, p.Releases, leases[i])

@@ -27,7 +27,7 @@ func TestWhatIsThereTwiceIsNotLoaded(t *testing.T) {
 	}{
 		{"whole", func(_, _ *SessionRecord) {}, "<nil>"},
 		{"a session", func(first, second *SessionRecord) { second.ID = first.ID }, "duplicate session"},
-		{"a charge", func(first, second *SessionRecord) { second.Principal = first.Principal }, "has the same share key as another charge"},
+		{"a charge", func(first, second *SessionRecord) { second.Principal = first.Principal }, "has the same share key as another seat allocation"},
 	} {
 		f, load := b.Freeze(), NewLoader(b.Header)
 		for _, x := range f.Licences() {

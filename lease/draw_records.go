@@ -9,7 +9,7 @@ func (b *Book) checkDraws() (err error) {
 	b.eachDraw(func(i uint32, d *DrawRecord) bool {
 		p := b.pools.At(d.Pool)
 		if p == nil || p.Feature == "" || len(d.Charges) == 0 {
-			err = fmt.Errorf("draw %d has no pool or no charge", i)
+			err = fmt.Errorf("license token allocation %d has no pool or no seat allocation", i)
 			return false
 		}
 		var key holderKey
@@ -17,7 +17,7 @@ func (b *Book) checkDraws() (err error) {
 			paid++
 			of := b.pools.At(b.groups.At(g).Pool)
 			if b.drawOf[g] != i || !of.paidBy(p) || !p.Suite && n > 0 {
-				err = fmt.Errorf("draw %d cannot pay for charge %d", i, g)
+				err = fmt.Errorf("license token allocation %d cannot pay for seat allocation %d", i, g)
 				return false
 			}
 			for _, m := range b.members(g) {
@@ -30,14 +30,14 @@ func (b *Book) checkDraws() (err error) {
 			}
 		}
 		if p.Suite && !b.drawIndexed(key, i) {
-			err = fmt.Errorf("draw %d cannot be found by its holder", i)
+			err = fmt.Errorf("license token allocation %d cannot be found by its holder", i)
 		}
 		if need := b.drawNeed(d); need != len(d.Seats) {
-			err = fmt.Errorf("feature %s: a draw has a size of %d, but needs %d", p.Feature, len(d.Seats), need)
+			err = fmt.Errorf("feature %s: a license token allocation has a size of %d, but needs %d", p.Feature, len(d.Seats), need)
 		}
 		for _, n := range d.Seats {
 			if seat := p.Seats.At(n); seat == nil || seat.Group != drawMark|i {
-				err = fmt.Errorf("feature %s: seat %d does not point to the draw that holds it", p.Feature, n)
+				err = fmt.Errorf("feature %s: seat %d does not point to the license token allocation that holds it", p.Feature, n)
 			}
 		}
 		return err == nil
@@ -49,13 +49,13 @@ func (b *Book) checkDraws() (err error) {
 		if b.pools.At(g.Pool).Draw.Of != "" {
 			paid--
 			if b.drawOf[i] == 0 {
-				err = fmt.Errorf("charge %d is not paid for", i)
+				err = fmt.Errorf("seat allocation %d is not paid for", i)
 			}
 		}
 		return err == nil
 	})
 	if err == nil && (paid != 0 || len(b.drawOf) != 0 && b.drawSlots.Unused()) {
-		err = fmt.Errorf("the number of charges that draws pay for is off by %d", paid)
+		err = fmt.Errorf("the number of seat allocations that license token allocations pay for is off by %d", paid)
 	}
 	return err
 }

@@ -12,7 +12,7 @@ import (
 const (
 	// MaxClients limits the workers in one step, because each has about 100 KiB of histograms.
 	MaxClients = 20_000
-	// MaxRate limits the rate of an open loop. Above this rate, the load generator itself would be the
+	// MaxRate limits a fixed request rate. Above this rate, the load generator itself would be the
 	// bottleneck.
 	MaxRate = 5_000_000
 	// drainTime is how long operations that are in flight at the end of a step may take to finish.

@@ -50,8 +50,8 @@
 //	                  such as "lifespan 45s grace 15s" (units ms, s, m, h). Optional.
 //	share             "none", or a rule such as "user+host max 4". Up to 4 sessions with the
 //	                  same user and host then share a seat, and the next session takes another.
-//	                  The fields are user, host, display and vendor. Append "total 8" to limit
-//	                  those sessions across all seats. The default is lease.DefaultShareRule.
+//	                  The fields are user, host, display and vendor. Adding "total 8" limits
+//	                  such a group to 8 sessions across all of its seats. The default is lease.DefaultShareRule.
 //
 // A block that starts with "package" or "suite" defines a bundle and has one "component" line for each
 // feature in it. A package provides seats of each component, multiplied by the package's count. In a suite,

@@ -21,8 +21,8 @@ var classNames = [classes]string{"read", "ask", "keep"}
 // String returns the name of the class in metrics and traces.
 func (c Class) String() string { return classNames[c] }
 
-// slotGroup returns the index of the concurrency slots that the class uses. Checkouts and reads share group 0. Renewals
-// have group 1 to themselves, so that slow checkouts cannot delay heartbeats.
+// slotGroup returns the index of the concurrency slots that the class uses. Checkouts and reads share their slots.
+// Renewals have separate slots, so that slow checkouts cannot delay heartbeats.
 func (c Class) slotGroup() int {
 	if c == Keeping {
 		return 1
