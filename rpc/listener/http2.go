@@ -17,6 +17,8 @@ const (
 	// These HTTP/2 defaults apply until the server announces other values.
 	initialFrameBytes = 16 << 10
 	initialTableBytes = 4 << 10
+	// settingGRPCCore is GRPC_ALLOW_TRUE_BINARY_METADATA, which the gRPC libraries for C++, Python and Ruby send.
+	settingGRPCCore http2.SettingID = 0xfe03
 	// firstCallTimeout is how long an HTTP/2 connection may stay open before its first request.
 	firstCallTimeout = 15 * time.Minute
 )
@@ -46,8 +48,10 @@ func (c *trackedConn) carriesOnlyGRPC() (bool, error) {
 	if !ok {
 		return false, http2.ConnectionError(http2.ErrCodeProtocol)
 	}
-	// Proxies and HTTP libraries disable server push, because they would have to handle it. grpc-go does not.
-	if _, general := settings.Value(http2.SettingEnablePush); general {
+	// Proxies and HTTP libraries disable server push, because they would have to handle it. grpc-go does not. gRPC's C
+	// core does, but identifies itself with a setting of its own.
+	_, grpcCore := settings.Value(settingGRPCCore)
+	if _, general := settings.Value(http2.SettingEnablePush); general && !grpcCore {
 		return false, nil
 	}
 	return c.firstCallIsDirectGRPC(frames, read)
