@@ -16,11 +16,11 @@ import (
 
 	"github.com/seatkeeper/seatkeeper/cluster"
 	"github.com/seatkeeper/seatkeeper/fsm"
+	"github.com/seatkeeper/seatkeeper/rpc/admission"
 	"github.com/seatkeeper/seatkeeper/rpc/apierror"
 	"github.com/seatkeeper/seatkeeper/rpc/auth"
 	"github.com/seatkeeper/seatkeeper/rpc/listener"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
-	"github.com/seatkeeper/seatkeeper/rpc/proto/wire"
 )
 
 const (
@@ -53,6 +53,15 @@ func (s *Server) forward(ctx context.Context, method string, req any, local func
 	}
 	ctx, cancel := context.WithTimeout(ctx, s.cfg.RequestTimeout+wait)
 	defer cancel()
+	if wait > 0 {
+		go func() { // a waiting call must not delay this node's shutdown
+			select {
+			case <-s.stopping:
+				cancel()
+			case <-ctx.Done():
+			}
+		}()
+	}
 	var giveUp <-chan time.Time
 	failure := errLeaderUnreachable
 	result := func(reply any, err error) (any, error) {
@@ -64,7 +73,7 @@ func (s *Server) forward(ctx context.Context, method string, req any, local func
 	for {
 		reply, err := s.forwardOnce(ctx, method, req)
 		switch {
-		case errors.Is(err, cluster.ErrUnknown) && wire.Repeatable(req):
+		case errors.Is(err, cluster.ErrUnknown) && repeatable(method, req):
 			failure = cluster.ErrUnknown
 		case !errors.Is(err, errLeaderUnreachable):
 			return result(reply, err)
@@ -101,7 +110,7 @@ func (s *Server) forwardOnce(ctx context.Context, method string, req any) (any, 
 	grace := handoverGrace
 	if _, transfers := req.(*pb.TransferLeadershipRequest); transfers {
 		grace = s.cfg.RequestTimeout // the former leader responds after the change
-	} else if wire.Repeatable(req) {
+	} else if repeatable(method, req) {
 		grace = 0
 	}
 	err = s.withLeader(ctx, grace, func(ctx context.Context, leader *grpc.ClientConn) error {
@@ -167,6 +176,22 @@ func (s *Server) cancelOnLeaderChange(ctx context.Context, cancel context.Cancel
 			return
 		}
 	}
+}
+
+// repeatable reports whether a call with an unknown outcome may be sent again without the caller's knowledge. A call that
+// selects leases, such as Kill, is not repeatable, because the second attempt could select others.
+func repeatable(method string, req any) bool {
+	switch r := req.(type) {
+	case *pb.RenewRequest, *pb.RenewBatchRequest, *pb.VerifyRequest, *pb.StatusRequest, *pb.BookingHoldRequest:
+		return true
+	case interface {
+		GetSeq() uint64
+		GetSessionId() string
+	}:
+		return r.GetSeq() != 0 && r.GetSessionId() != ""
+	}
+	class, known := admission.MethodClasses[method]
+	return known && class == admission.Reading
 }
 
 // otherLeader returns the leader's epoch if another node is the leader.

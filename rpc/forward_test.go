@@ -10,10 +10,13 @@ import (
 	"testing"
 	"time"
 
+	"google.golang.org/grpc/metadata"
+
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/rpc/apierror"
 	"github.com/seatkeeper/seatkeeper/rpc/auth"
 	sdk "github.com/seatkeeper/seatkeeper/rpc/client"
+	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
 func TestCurlIsForwardedWhereARedirectWouldFail(t *testing.T) {
@@ -88,6 +91,26 @@ func onlyReaches(t *testing.T, a *api) *sdk.Client {
 	}
 	t.Cleanup(func() { _ = c.Close(context.Background()) })
 	return c
+}
+
+func TestAForwardedWaitDoesNotDelayShutdown(t *testing.T) {
+	leader, follower := startPair(t)
+	leader.checkout(t, "mesh", "ann")
+	ctx := metadata.AppendToOutgoingContext(t.Context(), auth.ForwardKey, "1")
+	go pb.NewSeatsClient(follower.dial(t)).Checkout(ctx, &pb.CheckoutRequest{Feature: "mesh", User: "bob", WaitMs: 600_000})
+	eventually(t, "the request waits", func() bool { return metricValue(t, leader, "seatkeeper_rpc_waiting") == 1 })
+	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	defer cancel()
+	if err := follower.Shutdown(ctx); err != nil {
+		t.Error(err)
+	}
+}
+
+func TestCallsThatSelectLeasesAreNotRepeated(t *testing.T) {
+	if repeatable(pb.Cluster_Kill_FullMethodName, &pb.KillRequest{User: "ann"}) ||
+		repeatable(pb.Seats_Checkin_FullMethodName, &pb.CheckinRequest{SessionId: "s"}) {
+		t.Error("a second attempt could release leases that were acquired in between")
+	}
 }
 
 func TestTheSDKNeedsOnlyAFollower(t *testing.T) {

@@ -186,4 +186,10 @@ func TestACallFromAnUnrecognizedNodeCannotBypassAnAddressRule(t *testing.T) {
 	if got := forwarded(); got.status != http.StatusOK {
 		t.Errorf("from a known node: %d %s", got.status, got.text)
 	}
+	// A proxy on that node's host passes on the metadata of a client that pretends to be a node.
+	ctx := metadata.AppendToOutgoingContext(t.Context(), auth.ForwardedForKey, "10.88.0.11",
+		auth.HopKey, "1", auth.CallerIPKey, "10.1.0.1", auth.CallerNameKey, "anonymous@10.1.0.1")
+	if _, err := pb.NewSeatsClient(leader.dial(t)).Checkout(ctx, &pb.CheckoutRequest{Feature: "cad"}); err == nil {
+		t.Error("a client chose its own address")
+	}
 }

@@ -7,6 +7,9 @@ import (
 	"fmt"
 	"net/http"
 
+	"google.golang.org/grpc"
+
+	"github.com/seatkeeper/seatkeeper/cluster"
 	"github.com/seatkeeper/seatkeeper/fsm"
 	"github.com/seatkeeper/seatkeeper/rpc/gateway"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
@@ -15,14 +18,14 @@ import (
 // handleNext adds POST /v1/note for upgrade tests. The endpoint appends a command to the log that builds without the
 // nextversion tag cannot decode. It requires the same role as a leadership transfer.
 func (s *Server) handleNext(mux *http.ServeMux) {
-	mux.Handle("/v1/note", withBearer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	mux.Handle("/v1/note", withMetadata(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		err := s.operator.answer(r.Context(), pb.Cluster_TransferLeadership_FullMethodName, func(ctx context.Context) error {
 			applied, err := s.cfg.Node.Propose(ctx, fsm.Note{Text: r.URL.Query().Get("text")})
 			if err == nil {
 				fmt.Fprintf(w, "{\"raft_index\":\"%d\"}\n", applied.Index)
 			}
 			return err
-		})
+		}, func(context.Context, *grpc.ClientConn) error { return &cluster.NotLeaderError{} })
 		if err != nil {
 			gateway.WriteError(w, r, err)
 		}

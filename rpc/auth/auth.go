@@ -172,7 +172,9 @@ func (a *Authenticator) CallerAt(ctx context.Context) Caller {
 		return who
 	}
 	who.IP, who.relayed = "", true // the connection's address is that of the forwarding node
-	if a.IsMember(conn) {
+	// Without TLS, a proxy on a node's host looks like that node, and passes on whatever its client claims.
+	proxied := a.PeerName == "" && len(metadata.ValueFromIncomingContext(ctx, ForwardedForKey)) > 0
+	if !proxied && a.IsMember(conn) {
 		conn.Node.Store(true)
 		if name := metadataOf(ctx, CallerNameKey); name != "" {
 			who.IP, who.Name = metadataOf(ctx, CallerIPKey), name

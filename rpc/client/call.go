@@ -14,7 +14,6 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/rpc/client/internal/route"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
-	"github.com/seatkeeper/seatkeeper/rpc/proto/wire"
 )
 
 // plan is the retry policy of one call.
@@ -246,7 +245,7 @@ type oneLap struct{}
 // Invoke implements [grpc.ClientConnInterface], so that you can pass a Client to any generated gRPC client.
 // The call is retried and redirected like the SDK's own requests.
 func (c *Client) Invoke(ctx context.Context, method string, args, reply any, opts ...grpc.CallOption) error {
-	p := plan{once: !wire.Repeatable(args), attempt: max(operatorAttempt, c.cfg.AttemptTimeout), laps: c.cfg.RetryCount, tryOtherClusters: isSeatMethod(method)}
+	p := plan{once: !repeatable(args), attempt: max(operatorAttempt, c.cfg.AttemptTimeout), laps: c.cfg.RetryCount, tryOtherClusters: isSeatMethod(method)}
 	p.urgent = !requestsSeats(method)
 	if ctx.Value(oneLap{}) != nil {
 		p.laps = 1
@@ -267,6 +266,24 @@ func (c *Client) Invoke(ctx context.Context, method string, args, reply any, opt
 // cannot be retried on another.
 func (c *Client) NewStream(context.Context, *grpc.StreamDesc, string, ...grpc.CallOption) (grpc.ClientStream, error) {
 	return nil, errors.New("seatkeeper client: streams are not supported")
+}
+
+// repeatable reports whether a request is idempotent, so that it may be sent again if its outcome is unknown.
+func repeatable(request any) bool {
+	switch r := request.(type) {
+	case *pb.CheckoutRequest:
+		return r.Seq != 0 && r.SessionId != ""
+	case *pb.BorrowRequest:
+		return r.Seq != 0 && r.SessionId != ""
+	case *pb.RotateBorrowKeyRequest:
+		return false
+	case *pb.LicenseApplyRequest, *pb.LicenseRemoveRequest, *pb.TransferLeadershipRequest, *pb.RemovePeerRequest,
+		*pb.QueueCancelRequest, *pb.LiftFenceRequest:
+		return false
+	case interface{ GetTokenDigest() []byte }: // creating an access token is idempotent only if the client generated it
+		return len(r.GetTokenDigest()) > 0
+	}
+	return true
 }
 
 // requestsSeats reports whether a method asks for new seats, as a program does when it starts.

@@ -93,16 +93,12 @@ func (l *Listener) stalled(now time.Time) (list []*trackedConn) {
 		}
 	}
 	// Connections that never authenticate must not keep clients that do from becoming resident.
-	for l.open.Len()-len(list) > l.resident && l.unused.Len() > 0 {
-		c := l.unused.Front().Value.(*trackedConn)
-		if !c.addr.Accepted.Load() {
-			if now.Sub(c.opened) < HandshakeTimeout+firstCallGrace {
-				break
-			}
-			l.cfg.Metrics.ConnectionsRefused.Inc()
-			list = append(list, c)
+	for l.open.Len()-len(list) > l.resident {
+		c := l.evictable(HandshakeTimeout, false)
+		if c == nil {
+			break
 		}
-		l.markUsed(c)
+		list = append(list, c)
 	}
 	return list
 }

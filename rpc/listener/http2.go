@@ -78,8 +78,11 @@ func (c *trackedConn) firstCallIsDirectGRPC(frames *http2.Framer, read *bytes.Bu
 				acknowledged = true
 				read.Truncate(before)
 			}
-		case *http2.PingFrame: // the client expects a response now, and net/http is correct for any request
-			called = true
+		case *http2.PingFrame: // a client may keep its connection alive long before its first request
+			read.Truncate(before)
+			if err := frames.WritePing(true, f.Data); err != nil {
+				return false, err
+			}
 		case *http2.MetaHeadersFrame:
 			if !called {
 				called, direct = true, slices.ContainsFunc(f.Fields, namesGRPC) && !slices.ContainsFunc(f.Fields, namesProxy)

@@ -23,6 +23,8 @@ const (
 	transientShare = 8
 	// firstCallGrace is how long a new connection is safe from eviction while it has made no authenticated call.
 	firstCallGrace = time.Second
+	// openCallGrace is added to that time while a call that needs no access token, such as a sign-in, is in progress.
+	openCallGrace = 2 * time.Second
 	// evictionSearch limits the connections that one search for an eviction examines.
 	evictionSearch = 64
 )
@@ -115,11 +117,11 @@ func (l *Listener) track(socket net.Conn) (*trackedConn, error) {
 
 // makeRoom evicts a connection if it can, and then waits briefly for any connection to close.
 func (l *Listener) makeRoom() {
-	if c := l.evictable(); c != nil {
-		l.cfg.Metrics.ConnectionsRefused.Inc()
-		if !l.handshakes.refuse(&c.turn) { // a refused handshake sends a TLS alert and then closes itself
-			c.abort()
-		}
+	l.mu.Lock()
+	c := l.evictable(firstCallGrace, true)
+	l.mu.Unlock()
+	if c != nil && !l.handshakes.refuse(&c.turn) { // a refused handshake sends a TLS alert and then closes itself
+		c.abort()
 	}
 	timer := time.NewTimer(sweepInterval)
 	defer timer.Stop()
@@ -129,20 +131,24 @@ func (l *Listener) makeRoom() {
 	}
 }
 
-// evictable returns the oldest connection that may be closed for a newer one, or nil. That is either a new client that
-// is still waiting for its handshake, or a connection that had time for an authenticated call and made none. Evicting
-// these lets seat holders and operators in, however many other connections arrive.
-func (l *Listener) evictable() *trackedConn {
-	l.mu.Lock()
-	defer l.mu.Unlock()
+// evictable returns the oldest connection that has had the time grace for an authenticated call and has made none, or
+// nil. If shed is true, it may also return a new client that is still waiting for its handshake. Evicting these lets seat
+// holders and operators in, however many other connections arrive. The caller must hold mu.
+func (l *Listener) evictable(grace time.Duration, shed bool) *trackedConn {
 	for e, skipped := l.unused.Front(), 0; e != nil && skipped < evictionSearch; {
 		c := e.Value.(*trackedConn)
 		e = e.Next()
-		switch queued, priority, since := l.handshakes.state(&c.turn); {
+		queued, priority, since := l.handshakes.state(&c.turn)
+		age := min(time.Since(c.opened), time.Since(since))
+		if c.addr.calls.Load() > 0 {
+			age -= openCallGrace
+		}
+		switch {
 		case c.addr.Accepted.Load():
 			l.markUsed(c)
-		case queued && !priority, !queued && min(time.Since(c.opened), time.Since(since)) >= firstCallGrace:
+		case queued && !priority && shed, !queued && age >= grace:
 			l.markUsed(c)
+			l.cfg.Metrics.ConnectionsRefused.Inc()
 			return c
 		default:
 			skipped++

@@ -26,9 +26,10 @@ type Peer struct {
 	Resumed bool              // the TLS session was resumed from a ticket
 	Cert    *x509.Certificate // the verified client certificate, or nil
 
-	conn     *trackedConn
-	calls    atomic.Int64 // requests and streams of any kind
-	unserved atomic.Int64 // age of the connection when a series of calls that need the leader began to fail, or 0
+	conn         *trackedConn
+	calls        atomic.Int64 // requests and streams of any kind
+	unserved     atomic.Int64 // age of the connection when a series of calls that need the leader began to fail, or 0
+	lastUnserved atomic.Int64 // age of the connection at the last such failure
 }
 
 // Begin records that a request or stream has started. The caller must call End when it has finished.
@@ -88,6 +89,9 @@ func (p *Peer) Served() {
 	}
 }
 
+// retryGap is longer than the pause between a client's retries. A failure after a longer gap starts a new series.
+const retryGap = 10 * time.Second
+
 // SendElsewhere records that a call failed because it did not reach the leader. If calls have been failing in this way
 // for the given time, the connection is drained, so that a load balancer can send the client to another node.
 func (p *Peer) SendElsewhere(after time.Duration) {
@@ -95,6 +99,9 @@ func (p *Peer) SendElsewhere(after time.Duration) {
 		return
 	}
 	age := max(time.Since(p.conn.opened), 1)
+	if last := time.Duration(p.lastUnserved.Swap(int64(age))); age-last > retryGap {
+		p.unserved.Store(0)
+	}
 	p.unserved.CompareAndSwap(0, int64(age))
 	if since := time.Duration(p.unserved.Load()); since != 0 && age-since >= after {
 		l := p.conn.l
