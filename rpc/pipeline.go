@@ -11,10 +11,13 @@ import (
 	"time"
 
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 
 	"github.com/seatkeeper/seatkeeper/cluster"
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/rpc/apierror"
+	"github.com/seatkeeper/seatkeeper/rpc/auth"
 	"github.com/seatkeeper/seatkeeper/rpc/gateway"
 	"github.com/seatkeeper/seatkeeper/rpc/listener"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
@@ -57,6 +60,10 @@ var defaultPipeTimes = pipeTimes{tick: time.Second, idle: 10 * time.Minute, unre
 func (h *seats) Pipeline(stream grpc.BidiStreamingServer[pb.PipelineRequest, pb.PipelineResponse]) error {
 	s := h.s
 	if !s.cfg.Node.Leading() {
+		if auth.AsksForward(stream.Context()) {
+			// A proxy asked on behalf of a client that cannot follow a redirect. This code makes SDKs use unary calls.
+			return status.Error(codes.Unimplemented, "a follower cannot forward a pipeline to the leader: send each call separately")
+		}
 		return &cluster.NotLeaderError{}
 	}
 	conn := listener.PeerOf(stream.Context())
