@@ -86,6 +86,8 @@ contents:
   - {src: monitoring.md, dst: /usr/share/doc/seatkeeper/alarms.md, type: symlink}
   - {src: deploy/examples/client.sh, dst: /usr/share/doc/seatkeeper/examples/client.sh, file_info: {mode: 0755}}
   - {src: deploy/examples/sidecar.yaml, dst: /usr/share/doc/seatkeeper/examples/sidecar.yaml, file_info: {mode: 0644}}
+  - {dst: /usr/share/doc/seatkeeper/examples/load-balancers, type: dir}
+  - {src: deploy/load-balancers/*, dst: /usr/share/doc/seatkeeper/examples/load-balancers/, file_info: {mode: 0644}}
   # Job schedulers run these scripts in place. They are not in /usr/share/doc, because minimal systems omit that directory.
   - {dst: /usr/share/seatkeeper, type: dir}
   - {src: deploy/examples/jobs.sh, dst: /usr/share/seatkeeper/jobs.sh, file_info: {mode: 0644}}

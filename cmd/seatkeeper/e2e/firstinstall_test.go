@@ -91,7 +91,7 @@ func TestInstallationOfPackagesMakesACluster(t *testing.T) {
 	// What the Kubernetes section says of a forwarded port: one address, and whoever is there
 	// asks the leader.
 	for i := range 3 {
-		page.run(fmt.Sprintf("export SEATKEEPER_FORWARD=1 SEATKEEPER_ADDR=https://localhost:%d\nseatkeeper checkout cad --user ann --host ws1", port+dev.PortsPerNode*i))
+		page.run(fmt.Sprintf("export SEATKEEPER_ADDR=https://localhost:%d\nseatkeeper checkout cad --user ann --host ws1", port+dev.PortsPerNode*i))
 	}
 	for _, n := range nodes {
 		n.signal(syscall.SIGTERM)
