@@ -177,6 +177,8 @@ func (s *balancedSite) checkRequests(balancer string) {
 
 func (s *balancedSite) checkFaults() {
 	s.lead(1)
+	// Wait until the health checks have followed the transfer, so that this balancer's holders connect to node 1.
+	s.until(s.through("haproxy-leader", `for i in 1 2 3; do curl -sS -o /dev/null -w '%{http_code}' $SEATKEEPER_ADDR/v1/sys/health; done`), "200", 3)
 	for _, name := range s.examples {
 		for i := range holdersPerBalancer {
 			log := fmt.Sprintf("%s.%d.holder", name, i)
