@@ -212,7 +212,7 @@ func (s *balancedSite) checkFaults() {
 func (s *balancedSite) checkHolders(fault string) {
 	s.t.Helper()
 	elapse(s.t, balancedProfile.Lifespan+balancedProfile.Grace+2*time.Second)
-	if out := s.sh("grep -vx started *.holder || true"); strings.Contains(out, "exit code") {
+	if out := s.sh("grep -vx started *.holder || true"); strings.Contains(out, "lost the seat") || strings.Contains(out, "exit code") {
 		s.t.Fatalf("holders lost their seats after %s:\n%s", fault, out)
 	}
 	s.until("seatkeeper leases", " holder ", holdersPerBalancer*len(s.examples))
