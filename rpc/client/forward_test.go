@@ -93,3 +93,40 @@ func TestAConnectionThatKeepsReportingNoLeaderIsReplaced(t *testing.T) {
 		})
 	}
 }
+
+// An address that timed out is avoided for a while, but not in favor of members that the client cannot connect to.
+func TestTheOnlyReachableAddressIsRetriedSoonAfterATimeout(t *testing.T) {
+	for _, firewall := range []string{"drops", "rejects"} {
+		bubble(t, func(t *testing.T) {
+			f := newFake(t, "node-1:7800")
+			stall := false
+			f.before = func(string, any) error {
+				var stalls bool
+				if f.set(func() { stalls, stall = stall, false }); stalls {
+					time.Sleep(DefaultAttemptTimeout + time.Millisecond)
+				}
+				return nil
+			}
+			cfg := f.config("balancer:7800")
+			cfg.Dial = func(ctx context.Context, address string) (net.Conn, error) {
+				if address == "balancer:7800" {
+					return f.dial(ctx, "node-1:7800")
+				}
+				if firewall == "drops" {
+					<-ctx.Done()
+				}
+				return nil, net.ErrClosed
+			}
+			c, s := f.open(t, cfg, SessionConfig{})
+			take(t, s, "cad")
+			time.Sleep(2 * pipelineAfter)
+			c.routes.Learn(c.routes.ClusterAt("balancer:7800"), []string{"node-1:7800", "node-2:7800"})
+			f.set(func() { stall = true })
+			began := time.Now()
+			take(t, s, "mesh")
+			if pause := time.Since(began) - DefaultAttemptTimeout; pause < 0 || pause > time.Second {
+				t.Errorf("a firewall that %s packets: the retry came %v after the timeout", firewall, pause)
+			}
+		})
+	}
+}

@@ -66,6 +66,9 @@ func (s *search) note(addr string, v verdict) {
 		return
 	}
 	s.answer.doubted = s.answer.doubted || v.kind == doubtful
+	if v.err.Reason == Unreachable {
+		s.lap.Unreached = append(s.lap.Unreached, addr)
+	}
 	s.c.routes.Failed(addr, v.silent, s.c.now())
 }
 

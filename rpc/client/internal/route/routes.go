@@ -66,6 +66,8 @@ type Lap struct {
 	Over bool
 	// Slow lists addresses that were picked but have not been tried yet, because they are still connecting.
 	Slow []string
+	// Unreached lists addresses to which the client could not connect in this round.
+	Unreached []string
 
 	tried []string // short, so a linear search is fast enough
 }
@@ -99,7 +101,11 @@ func (t *Table) Next(l *Lap, now lease.Instant) (addr string, ok bool) {
 	pick := func(may func(a string) bool) bool {
 		return slices.ContainsFunc(order, func(a string) bool { return take(a, may) })
 	}
-	anyResponsive := slices.ContainsFunc(order, func(a string) bool { return fits(a) && responsive(a) })
+	// Behind a load balancer, the members' own addresses never time out, because they never connect. They are no
+	// alternative to the one address that works.
+	anyResponsive := slices.ContainsFunc(order, func(a string) bool {
+		return fits(a) && responsive(a) && !slices.Contains(l.Slow, a) && !slices.Contains(l.Unreached, a)
+	})
 	ok = pick(responsive) || pick(func(a string) bool { return !anyResponsive || now >= t.silent[a] })
 	return addr, ok
 }
