@@ -32,6 +32,9 @@ const immutableFlag = 0x10
 // mountWait is the timeout for mounting and unmounting.
 const mountWait = 10 * time.Second
 
+// serverStopWait is how long Unmount waits for the FUSE server to stop.
+const serverStopWait = 2 * time.Second
+
 // New prepares a disk that stores its data in backing/data and will be mounted at mountpoint. It creates both
 // directories if necessary, and keeps any existing data.
 func New(mountpoint, backing string) (*Disk, error) {
@@ -152,7 +155,14 @@ func (d *Disk) Unmount() error {
 		err = fmt.Errorf("unmount %s: %w", d.Mountpoint, err)
 		_ = unix.Unmount(d.Mountpoint, unix.MNT_DETACH)
 	} else {
-		d.server.Wait()
+		// The server stops only when the last copy of the mount is gone. Any process on the machine that has
+		// created a mount namespace in the meantime holds a copy, possibly forever.
+		server, stopped := d.server, make(chan struct{})
+		go func() { server.Wait(); close(stopped) }()
+		select {
+		case <-stopped:
+		case <-time.After(serverStopWait):
+		}
 	}
 	d.server = nil
 	return err
