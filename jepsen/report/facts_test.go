@@ -158,7 +158,7 @@ func TestLagIsBehindTheForemost(t *testing.T) {
 
 func TestFamiliesHaveAColour(t *testing.T) {
 	for name, want := range map[string]string{"partition-ring": "network", "kill": "process", "power-all-torn": "power", "bit-flip-log": "disk",
-		"clock-rate": "clock", "leader-flap": "cluster", "meteor": "other"} {
+		"clock-rate": "clock", "leader-flap": "cluster", "client-delay": "network", "old-nodes-return": "cluster", "connection-limit": "network", "meteor": "other"} {
 		if got := classOfFamily(name); got != want {
 			t.Errorf("%s is %s, must be %s", name, got, want)
 		}

@@ -23,12 +23,12 @@ var faultClasses = []struct {
 	name     string
 	prefixes []string
 }{
-	{"network", []string{"partition", "client-cut", "half-open", "delay", "loss", "retry-storm", "slow-link", "duplicate", "reorder"}},
+	{"network", []string{"partition", "client-", "connection-limit", "half-open", "delay", "loss", "retry-storm", "slow-link", "duplicate", "reorder"}},
 	{"process", []string{"kill", "pause", "freeze", "starve", "rolling-restart"}},
 	{"power", []string{"power"}},
 	{"disk", []string{"slow-disk", "hung-disk", "eio", "full-disk", "lying-fsync", "bit-flip", "truncate", "empty-disk"}},
 	{"clock", []string{"clock", "uptime"}},
-	{"cluster", []string{"transfer", "leader-flap", "membership", "backup", "restore"}},
+	{"cluster", []string{"transfer", "leader-flap", "membership", "backup", "restore", "old-nodes-return"}},
 }
 
 // family summarizes all faults of one kind.
