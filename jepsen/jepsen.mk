@@ -2,7 +2,7 @@
 
 NODES ?= 3
 HOURS ?= 1
-WORKLOAD ?= both
+WORKLOAD ?= all
 
 .PHONY: test-mutants guards
 test-mutants: ## mutation tests: disable each safety check and verify that a test fails; MUTANTS=a,b selects mutants
@@ -15,7 +15,7 @@ jepsen-build: build
 	@CGO_ENABLED=0 go build -o bin/jepsen-harness ./jepsen/cmd/jepsen
 
 .PHONY: jepsen
-jepsen: jepsen-build ## chaos test: inject each fault once into a real cluster; options FAULTS=a,b WORKLOAD=plain|rules|both SEED=n (needs root)
+jepsen: jepsen-build ## chaos test: inject each fault once into a real cluster; options FAULTS=a,b WORKLOAD=plain|rules|balancer|all SEED=n (needs root)
 	@bin/jepsen-harness run -workload $(WORKLOAD) -nodes $(NODES) $(if $(SEED),-seed $(SEED)) $(if $(FAULTS),-faults $(FAULTS))
 
 .PHONY: jepsen-short

@@ -19,6 +19,7 @@
 //	C10  no lease expires early
 //	C11  cluster time advances, never goes backward, and never runs faster than real time
 //	C12  a read reflects every operation that completed before it started
+//	C13  a healthy holder never loses its seat (only in a run with Test.Steady)
 //
 // A run of the rules workload (Test.Ruled) has five more checkers:
 //

@@ -56,6 +56,9 @@ func (r *Run) enoughAnswers(need func(where, what string, have, want int)) {
 	}
 	for i := range r.Pools {
 		p := &r.Pools[i]
+		if p.Feature == r.Steady.Feature {
+			continue // its holders never compete or check in early, and CheckSteady counts them
+		}
 		for _, key := range slices.Sorted(maps.Keys(r.Require.PerPool)) {
 			need("pool "+p.Feature+": ", key, count[p.Feature+" "+key], r.Require.PerPool[key])
 		}

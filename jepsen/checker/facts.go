@@ -20,8 +20,15 @@ type Test struct {
 	Pools       []Pool            `edn:"pools"`
 	// Ruled is true for the rules workload, which uses the wait queue, bookings, borrowing and policies.
 	Ruled   bool    `edn:"ruled,omitempty"`
+	Steady  Steady  `edn:"steady,omitempty"`
 	Limits  Limits  `edn:"limits"`
 	Require Require `edn:"require"`
+}
+
+// Steady describes the clients that must keep their seats for the whole run. It is zero if the run has none.
+type Steady struct {
+	Feature string `edn:"feature"` // no other client uses this feature
+	Holders int    `edn:"holders"`
 }
 
 // Pool holds the license terms of one pool.

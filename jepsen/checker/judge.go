@@ -68,6 +68,9 @@ func Judge(r *Run, o Options) Report {
 			rep.Verdicts = append(rep.Verdicts, c(r))
 		}
 	}
+	if r.Steady.Holders > 0 && asked("C13") {
+		rep.Verdicts = append(rep.Verdicts, CheckSteady(r))
+	}
 	for i, c := range []Checker{CheckPromised, CheckQueue, CheckBorrowed, CheckBooked, CheckPolicy} {
 		if r.Ruled && asked(fmt.Sprint("R", i+1)) {
 			rep.Verdicts = append(rep.Verdicts, c(r))

@@ -52,7 +52,9 @@ func CheckLinear(r *Run, dir string) Verdict {
 		patched += l.whole(p, steps[p.Feature], until)
 		w := l.windows(p, min(until, l.r.beforeRestores()))
 		windows, crowded, vague = windows+w.searched, crowded+w.crowded, vague+w.vague
-		if w.searched <= w.vague {
+		// The steady holders all check out at once, and the history omits their heartbeats, so only the search with
+		// the log can cover their pool.
+		if w.searched <= w.vague && p.Feature != r.Steady.Feature {
 			l.vb.inconclusive("pool %s: too few windows could be checked without the log: %d were searched, %d had more than %d processes, and %d had too many unknown outcomes",
 				p.Feature, w.searched, w.crowded, windowProcesses, w.vague)
 		}

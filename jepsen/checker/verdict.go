@@ -17,7 +17,7 @@ const maxEvidence = 20
 
 // Verdict is the result of one checker, with its evidence.
 type Verdict struct {
-	Name    string `edn:"name"`  // C0 … C12
+	Name    string `edn:"name"`  // C0 … C13
 	Title   string `edn:"title"` // a short description of the guarantee
 	Result  Result `edn:"result"`
 	Summary string `edn:"summary"`

@@ -118,7 +118,9 @@ type Switch struct {
 	mu     sync.Mutex
 	ports  []*port
 	faults map[string]*fault
-	closed bool
+	// firewall holds the rules of Block. It is not a fault, so RemoveAll leaves it in place.
+	firewall fault
+	closed   bool
 }
 
 // NewSwitch returns a switch whose random loss and jitter are determined by the seed.
@@ -177,6 +179,19 @@ func (s *Switch) Apply(name string, rules map[Link]Rule) {
 	s.publish()
 }
 
+// Block permanently drops all packets on the given links, as a firewall would.
+func (s *Switch) Block(links ...Link) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.firewall.rules == nil {
+		s.firewall.rules = map[Link]Rule{}
+	}
+	for _, l := range links {
+		s.firewall.rules[l] = Rule{Cut: true}
+	}
+	s.publish()
+}
+
 // Remove deactivates a fault and returns its counters.
 func (s *Switch) Remove(name string) Counts {
 	s.mu.Lock()
@@ -226,6 +241,9 @@ func (s *Switch) publish() {
 	r := &routes{byAddr: map[netip.Addr]*port{}, rules: map[Link][]activeRule{}}
 	for _, p := range s.ports {
 		r.byAddr[p.addr] = p
+	}
+	for link, rule := range s.firewall.rules {
+		r.rules[link] = []activeRule{{rule, &s.firewall}}
 	}
 	for _, f := range s.faults {
 		for link, rule := range f.rules {

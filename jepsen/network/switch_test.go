@@ -206,3 +206,14 @@ func TestLinksOfOneLineShareWhatItCarries(t *testing.T) {
 		t.Errorf("%d of %d packets lost, %d late: a line holds %v", c.Lost, sent, c.Delayed, maxLineDelay)
 	}
 }
+
+func TestABlockedLinkStaysBlockedWhenFaultsAreRemoved(t *testing.T) {
+	s, a, _ := twoPorts(t)
+	s.Block(Link{"a", "b"})
+	s.RemoveAll()
+	a.out <- packet(addrA, addrB, 1)
+	until(t, "forwarding", func() bool { return s.Total().Cut+s.Total().Passed > 0 })
+	if total := s.Total(); total.Cut != 1 {
+		t.Errorf("the packet was not dropped: %+v", total)
+	}
+}

@@ -29,6 +29,8 @@ type Options struct {
 	// Groups names the client groups. Each group gets its own network namespace.
 	Groups []string
 	Seed   uint64
+	// Connections, if set, is each node's limits.connections.
+	Connections int
 	// Surprise is called for each server process that exits unexpectedly.
 	Surprise func(*Node, Exit)
 	// RestartAfter is the delay before restarting a server that exited unexpectedly. The default is 1 s.
@@ -225,6 +227,9 @@ trusted_keys: [%q]
 snapshots: {entries: 1000}
 insecure: true
 `, n.Name, c.Run, n.DataDir(), bind(APIPort), bind(RaftPort), bind(GossipPort), c.gossipKey, expect, strings.Join(join, ", "), c.verifier)
+	if c.Connections > 0 {
+		text += fmt.Sprintf("limits: {connections: %d}\n", c.Connections)
+	}
 	if c.Audited {
 		text += fmt.Sprintf("audit: {file: %s}\n", n.Audit)
 	}

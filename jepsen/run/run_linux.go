@@ -45,6 +45,9 @@ type Config struct {
 	Idle bool
 	// Ruled selects the rules workload, which uses the wait queue, bookings, borrowing and policies.
 	Ruled bool
+	// Balanced selects the load balancer scenario. Clients can reach only a load balancer, and the nodes allow
+	// fewer connections than there are clients. Families must leave a quorum reachable, as BalancedFaults do.
+	Balanced bool
 	// Scene, if set, replaces the normal run with a short scenario that has its own workers and faults.
 	Scene *Scene
 	// Only names the checkers to run for a scenario. If Early is set, the scenario stops as soon as one of them fails.
@@ -113,16 +116,26 @@ func Execute(ctx context.Context, cfg Config) (err error) {
 	defer logFile.Close()
 	w := &world{cfg: cfg, log: &runLog{file: logFile, console: cfg.Progress, began: time.Now()}}
 	var nem *nemesis.Nemesis
-	w.cluster, err = node.New(node.Options{Run: cfg.Name, Dir: cfg.Dir, Binary: cfg.Binary, Env: cfg.Env, Nodes: cfg.Nodes,
+	options := node.Options{Run: cfg.Name, Dir: cfg.Dir, Binary: cfg.Binary, Env: cfg.Env, Nodes: cfg.Nodes,
 		Groups: []string{"c1", "c2", "c3", "spare"}, Seed: cfg.Seed, Surprise: func(n *node.Node, e node.Exit) {
 			w.log.detail("%s exited unexpectedly: %v: %s", n.Name, e, e.LastLine)
-		}})
-	if err != nil {
+		}}
+	if cfg.Balanced {
+		options.Groups, options.Connections = append(options.Groups, balancerGroup), connectionLimit
+	}
+	if w.cluster, err = node.New(options); err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, w.cluster.Close()) }()
 	if err := w.bootstrap(ctx); err != nil {
 		return err
+	}
+	if cfg.Balanced {
+		stop, failed := w.startBalancer(ctx)
+		if failed != nil {
+			return failed
+		}
+		defer func() { err = errors.Join(err, stop()) }()
 	}
 	working, stopWork := context.WithCancel(ctx)
 	defer stopWork()
@@ -201,12 +214,14 @@ func (w *world) pools() []node.Pool {
 		return ruledPools()
 	case w.cfg.Scene != nil:
 		return w.cfg.Scene.pools()
+	case w.cfg.Balanced:
+		return append(pools(), node.Pool{Feature: keptPool, Count: w.steadyHolders(), Lifespan: lifespan, Grace: grace})
 	}
 	return pools()
 }
 
 func (w *world) tenants() int {
-	if w.cfg.Scene != nil || w.cfg.Ruled {
+	if w.cfg.Scene != nil || w.cfg.Ruled || w.cfg.Balanced {
 		return 0
 	}
 	return tenants
@@ -228,12 +243,6 @@ func (w *world) begin(ctx context.Context) (*workload.Workers, error) {
 	if w.ruled() {
 		cfg.Queued, cfg.Booked, cfg.Borrowed, cfg.Crew = queuedPool, bookedPool, borrowedPool, ruledCrew
 	}
-	switch {
-	case w.cfg.Idle:
-		cfg.Crew = workload.Crew{}
-	case w.cfg.Scene != nil:
-		cfg.Crew = w.cfg.Scene.Crew
-	}
 	if err := os.MkdirAll(cfg.Dir, 0o700); err != nil {
 		return nil, err
 	}
@@ -245,6 +254,15 @@ func (w *world) begin(ctx context.Context) (*workload.Workers, error) {
 	}
 	for _, g := range w.cluster.Groups[:3] {
 		cfg.Places = append(cfg.Places, workload.Place{Name: g.Name, Dial: g.Namespace.DialContext})
+	}
+	if w.cfg.Balanced {
+		w.behindBalancer(&cfg)
+	}
+	switch {
+	case w.cfg.Idle:
+		cfg.Crew = workload.Crew{}
+	case w.cfg.Scene != nil:
+		cfg.Crew = w.cfg.Scene.Crew
 	}
 	file, err := os.Create(filepath.Join(w.cfg.Dir, historyFile))
 	if err != nil {
@@ -268,11 +286,18 @@ const singleFaultOutage = 10 * time.Second
 // describe fills in the parameters of the run for test.edn.
 func (w *world) describe(load workload.Config, concurrency int) {
 	version, _ := w.cluster.Command("version")
-	w.test = checker.Test{Seed: w.cfg.Seed, Name: w.cfg.Name, Started: w.began.UTC().Format(time.RFC3339), Nodes: load.Names, Concurrency: concurrency,
+	w.test = checker.Test{Seed: w.cfg.Seed, Name: w.cfg.Name, Started: w.began.UTC().Format(time.RFC3339), Concurrency: concurrency,
 		Workload: fmt.Sprintf("sdk %d, agents %d, grpc %d, http %d, reconnect %d, crash %d, fenced %d, readers %d, surge %d at %.1f/s each",
 			load.SDK, load.Agents, load.GRPC, load.HTTP, load.Reconnect, load.Crash, load.Fenced, load.Readers, load.Surge, load.Rate),
 		Versions: map[string]string{"seatkeeper": string(version), "go": runtime.Version()},
 		Limits:   checker.DefaultLimits(), Require: checker.DefaultRequire()}
+	for _, n := range w.cluster.Nodes {
+		w.test.Nodes = append(w.test.Nodes, n.Name)
+	}
+	if w.cfg.Balanced {
+		w.test.Steady = checker.Steady{Feature: load.Kept, Holders: load.Steady}
+		w.test.Workload = fmt.Sprintf("behind a load balancer: steady %d, %s", load.Steady, w.test.Workload)
+	}
 	if w.cfg.Mixed == 0 {
 		w.test.Limits.GapNS = int64(singleFaultOutage)
 	}
@@ -311,7 +336,9 @@ func (w *world) phases(ctx context.Context, nem *nemesis.Nemesis, load *workload
 		errs = append(errs, fmt.Errorf("the cluster did not recover after the last fault: %w", err))
 	}
 	w.rec.Phase(history.PhaseHealed)
-	sleep(ctx, healedFor)
+	if !w.cfg.Balanced { // that scenario is meant to be short, and its readers and holders stay active in the next phase
+		sleep(ctx, healedFor)
+	}
 	if !w.cfg.Idle {
 		errs = append(errs, w.untilEnough(ctx))
 	}

@@ -28,6 +28,9 @@ type Place struct {
 	Name string
 	// Dial opens a connection from the namespace.
 	Dial func(ctx context.Context, network, address string) (net.Conn, error)
+	// Defaults makes the workers use the default client settings. Otherwise they use short timeouts, and HTTP
+	// clients ask for redirects.
+	Defaults bool
 }
 
 // api is the part of the service that workers call. Its errors have the type *client.Error.
@@ -54,8 +57,12 @@ const attemptTimeout = time.Second
 
 // sdkConfig returns the SDK configuration for connecting from the given network namespace.
 func sdkConfig(p Place, addresses []string) client.Config {
-	return client.Config{Addresses: addresses, AttemptTimeout: attemptTimeout, RetryInterval: time.Second,
+	cfg := client.Config{Addresses: addresses,
 		Dial: func(ctx context.Context, hostPort string) (net.Conn, error) { return p.Dial(ctx, "tcp", hostPort) }}
+	if !p.Defaults {
+		cfg.AttemptTimeout, cfg.RetryInterval = attemptTimeout, time.Second
+	}
+	return cfg
 }
 
 func newSDK(p Place, addresses []string) (*sdkAPI, error) {
@@ -100,13 +107,15 @@ type httpAPI struct {
 	client    *http.Client
 	// node, if set, receives all requests.
 	node string
+	// redirects asks followers not to forward, in order to check their own responses.
+	redirects bool
 }
 
 // maxHops limits the redirects of one call. A follower redirects to the leader.
 const maxHops = 3
 
 func newHTTP(p Place, addresses []string, pick func(n int) int) *httpAPI {
-	a := &httpAPI{addresses: addresses, pick: pick, transport: &http.Transport{
+	a := &httpAPI{addresses: addresses, pick: pick, redirects: !p.Defaults, transport: &http.Transport{
 		DialContext: p.Dial, IdleConnTimeout: time.Minute, MaxIdleConnsPerHost: 2,
 		TLSNextProto: map[string]func(string, *tls.Conn) http.RoundTripper{},
 	}}
@@ -193,7 +202,9 @@ func (a *httpAPI) call(ctx context.Context, method, path string, body []byte, an
 	if err != nil {
 		return err
 	}
-	req.Header.Set("X-Seatkeeper-Forward", "0") // disable forwarding, to check the node's own response
+	if a.redirects {
+		req.Header.Set("X-Seatkeeper-Forward", "0")
+	}
 	resp, err := a.client.Do(req)
 	if err != nil {
 		reason := client.UnknownOutcome

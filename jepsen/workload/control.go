@@ -73,6 +73,8 @@ type Config struct {
 	Pools map[string]int
 	// Guarded is the feature whose holders write to the mock resource that checks fencing tokens.
 	Guarded string
+	// Kept is the feature of the steady holders. No other worker requests or revokes it.
+	Kept string
 	// Tenants are the tenants that surge workers use. They request each tenant's CrowdFeature.
 	Tenants []string
 	// Bug, if set, is BugReceipt or BugNewRequest. It enables a deliberate client bug, to verify that a
@@ -91,6 +93,8 @@ type Crew struct {
 	SDK, GRPC, HTTP, Reconnect, Crash, Fenced, Readers, Surge, Late int
 	// Agents is the number of applications that share one SDK client, which batches their heartbeats.
 	Agents int
+	// Steady is the number of programs that hold one seat for the whole run, each with its own SDK client.
+	Steady int
 	// These workers make up the rules workload: waiters in the queue (using gRPC, HTTP or SDK sessions), jobs
 	// with bookings, borrowers, and operators who change the policy and revoke borrowed seats.
 	Waiters, HTTPWaiters, SDKWaiters, Jobs, Borrowers, Operators int
@@ -98,7 +102,7 @@ type Crew struct {
 
 // Workers returns the total number of workers.
 func (c Crew) Workers() int {
-	return c.SDK + c.GRPC + c.HTTP + c.Reconnect + c.Crash + c.Fenced + c.Readers + c.Surge + c.Late + c.Agents +
+	return c.SDK + c.GRPC + c.HTTP + c.Reconnect + c.Crash + c.Fenced + c.Readers + c.Surge + c.Late + c.Agents + c.Steady +
 		c.Waiters + c.HTTPWaiters + c.SDKWaiters + c.Jobs + c.Borrowers + c.Operators
 }
 
@@ -131,6 +135,11 @@ type worker struct {
 // agents is the kind of worker that shares one SDK client, and therefore one namespace.
 const agents = "agent"
 
+// steady is the kind of worker that keeps its seat for the whole run.
+const steady = "steady"
+
+func workerName(kind string, i int) string { return fmt.Sprintf("%s-%d", kind, i+1) }
+
 // Workers controls all workers of a run.
 type Workers struct {
 	Control  *Control
@@ -139,11 +148,17 @@ type Workers struct {
 
 	wg     sync.WaitGroup
 	failed chan error
+	// connections counts the connections of each steady holder.
+	connections map[string]*atomic.Int64
 }
 
 // Start starts the workers. They stop after closing their sessions in Closing mode, or when ctx is done.
 func Start(ctx context.Context, cfg Config, rec *Recorder) (*Workers, error) {
 	w := &Workers{Control: &Control{}, Resource: &Resource{Name: cfg.Guarded}, Places: map[string][]string{}, failed: make(chan error, cfg.Workers())}
+	w.connections = map[string]*atomic.Int64{}
+	for i := range cfg.Steady {
+		w.connections[workerName(steady, i)] = new(atomic.Int64)
+	}
 	n := 0
 	agent := sync.OnceValues(func() (*client.Client, error) {
 		c := sdkConfig(cfg.Places[0], cfg.Addresses)
@@ -177,10 +192,11 @@ func Start(ctx context.Context, cfg Config, rec *Recorder) (*Workers, error) {
 			}
 			return newApplicationOf(x, c).run(ctx)
 		}},
+		{steady, "sdk", cfg.Steady, func(ctx context.Context, x *worker) error { return runSteady(ctx, x, w.connections[x.name]) }},
 	}
 	for _, k := range kinds {
 		for i := range k.count {
-			name := fmt.Sprintf("%s-%d", k.name, i+1)
+			name := workerName(k.name, i)
 			x := &worker{cfg: &cfg, control: w.Control, rec: rec, recording: rec.recording(name, k.transport), name: name, number: n,
 				place: cfg.Places[n%len(cfg.Places)], rng: rand.New(rand.NewPCG(cfg.Seed, uint64(n)+1)), wake: make(chan struct{}, 1)}
 			if k.name == agents {

@@ -48,7 +48,8 @@ func command(args []string, stdout, stderr io.Writer) int {
 	f.Float64Var(&s.rate, "rate", 4, "operations per second for each client")
 	f.Float64Var(&s.hours, "hours", 1, "duration of a long run in hours")
 	f.StringVar(&s.only, "mutants", "", "comma-separated mutants to test (default: all)")
-	f.StringVar(&s.workload, "workload", "plain", "client workload: plain, rules (queue, bookings, borrowing, policies), or both in separate runs")
+	f.StringVar(&s.workload, "workload", plain,
+		"client workload: plain, rules (queue, bookings, borrowing, policies), balancer (behind a load balancer), both (plain and rules) or all")
 	f.BoolVar(&s.idle, "idle", false, "start no clients, which makes the run inconclusive")
 	if err := f.Parse(args[1:]); err != nil {
 		return checker.ExitNotConclusive
@@ -130,7 +131,14 @@ func (c *cli) ready() error {
 	return err
 }
 
-// With "-workload both", rulesShare divides the duration of a long run to give the time for the rules
+// The workloads.
+const (
+	plain    = "plain"
+	rules    = "rules"
+	balanced = "balancer"
+)
+
+// With several workloads, rulesShare divides the duration of a long run to give the time for the rules
 // workload (queueing, bookings, borrowing and policies).
 const rulesShare = 4
 
@@ -153,23 +161,45 @@ func (c *cli) runs(ctx context.Context, mixed time.Duration) int {
 			return c.fail("%v", err)
 		}
 	}
-	switch c.workload {
-	case "plain":
-		return c.run(ctx, mixed, families, false)
-	case "rules":
-		return c.run(ctx, mixed, ruled, true)
-	case "both":
-		first := c.run(ctx, mixed-mixed/rulesShare, families, false)
-		if ctx.Err() != nil {
-			return first
-		}
-		fmt.Fprintln(c.out)
-		second := c.run(ctx, mixed/rulesShare, ruled, true)
-		code := worseExitCode(first, second)
-		fmt.Fprintf(c.out, "\nOverall: %s (plain workload %s, rules workload %s)\n", verdicts[code], strings.ToLower(verdicts[first]), strings.ToLower(verdicts[second]))
-		return code
+	type part struct {
+		workload string
+		mixed    time.Duration
+		families []nemesis.Family
 	}
-	return c.fail("-workload must be plain, rules or both, not %q", c.workload)
+	both := []part{{plain, mixed - mixed/rulesShare, families}, {rules, mixed / rulesShare, ruled}}
+	scenario := part{balanced, 0, run.BalancedFaults()}
+	// The load balancer scenario has a fixed schedule, and needs a quorum while one node is down.
+	fits := c.settings.families == "" && mixed == 0 && c.nodes >= 3
+	var parts []part
+	switch c.workload {
+	case plain:
+		return c.run(ctx, mixed, families, plain)
+	case rules:
+		return c.run(ctx, mixed, ruled, rules)
+	case balanced:
+		if !fits {
+			return c.fail("the balancer workload has its own fault schedule and needs at least 3 nodes; use it with \"jepsen run\" and without -faults")
+		}
+		return c.run(ctx, 0, scenario.families, balanced)
+	case "both", "all":
+		if parts = both; c.workload == "all" && fits {
+			parts = append(parts, scenario)
+		}
+	default:
+		return c.fail("-workload must be plain, rules, balancer, both or all, not %q", c.workload)
+	}
+	code := checker.ExitValid
+	var results []string
+	for _, p := range parts {
+		result := c.run(ctx, p.mixed, p.families, p.workload)
+		if code = worseExitCode(code, result); ctx.Err() != nil {
+			return code
+		}
+		results = append(results, p.workload+" workload "+strings.ToLower(verdicts[result]))
+		fmt.Fprintln(c.out)
+	}
+	fmt.Fprintf(c.out, "Overall: %s (%s)\n", verdicts[code], strings.Join(results, ", "))
+	return code
 }
 
 // worseExitCode combines the exit codes of two runs. Invalid takes precedence over inconclusive.
@@ -180,16 +210,16 @@ func worseExitCode(a, b int) int {
 	return max(a, b)
 }
 
-func (c *cli) run(ctx context.Context, mixed time.Duration, families []nemesis.Family, ruled bool) int {
-	name, workload := fmt.Sprintf("seed%d", c.seed), "plain"
-	if ruled {
-		name, workload = name+"-rules", "rules"
+func (c *cli) run(ctx context.Context, mixed time.Duration, families []nemesis.Family, workload string) int {
+	name := fmt.Sprintf("seed%d", c.seed)
+	if workload != plain {
+		name += "-" + workload
 	}
 	cfg, err := c.config(name, families)
 	if err != nil {
 		return c.fail("%v", err)
 	}
-	cfg.Mixed, cfg.Ruled = mixed, ruled
+	cfg.Mixed, cfg.Ruled, cfg.Balanced = mixed, workload == rules, workload == balanced
 	cfg.Progress = func(line string) { fmt.Fprintln(c.out, line) }
 	fmt.Fprintf(c.out, "Running the %s workload on %d nodes with seed %d.\n", workload, c.nodes, c.seed)
 	if err := run.Execute(ctx, cfg); err != nil {

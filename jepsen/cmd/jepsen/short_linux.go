@@ -50,7 +50,7 @@ func (c *cli) short(ctx context.Context) int {
 		if err != nil {
 			return c.fail("%v", err)
 		}
-		return c.run(ctx, 0, families, false)
+		return c.run(ctx, 0, families, plain)
 	})
 }
 
