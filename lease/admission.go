@@ -5,25 +5,24 @@ import (
 	"slices"
 )
 
-// Every request for seats goes through admit. These requests are checkouts, bookings, borrows and
-// their renewals, queued requests, previews, and bookings that move to another pool. The planner
-// (checkout_plan.go) works out what a request would use of each pool, admit decides whether that use
-// is allowed, and post (post.go) adds it to the policy's counters.
+// Every request for seats goes through admit. These requests are checkouts, bookings, borrows and their renewals,
+// queued requests, previews, and bookings that move to another pool. The code in checkout_plan.go works out how many
+// seats a request would take from each pool. admit then decides whether the request may take those seats, and post
+// (post.go) adds them to the policy's counters.
 
-// usage is what one item of a request takes from one pool. An item that costs license tokens or a suite seat
-// has a second usage, for the pool that pays.
+// usage describes the seats that one requested feature takes from one pool. If the feature costs license tokens or a
+// suite seat, a second usage describes that payment.
 type usage struct {
 	pool uint32
-	// seats is how many free seats the item takes, and booked is how many of those come from the request's
-	// booking.
+	// seats is how many free seats the item takes. booked is how many of these were set aside by the request's booking.
 	seats, booked int
 	// reused is how many seats the item gets that are already in use, because they are shared, lingering or
 	// held by the same session.
 	reused int
-	// group is the record of seats in use that the item joins or already has,
-	// if any.
+	// group identifies the seats in use that the item will share or already holds, or is 0.
 	group seatGroup
-	// pays is true for the usage of the paying pool. held is true if the session already has the lease.
+	// pays is true if the seats are license tokens or suite seats that pay for another feature. held is true if the
+	// session already has the lease.
 	pays, held bool
 	// borrowedUntil is the date until which the session's existing lease is borrowed, or 0.
 	borrowedUntil Calendar
@@ -32,7 +31,8 @@ type usage struct {
 // denial is the result of admit. Its Refusal is nil if the usage is allowed.
 type denial struct {
 	*Refusal
-	// cap is the index plus one of the MAX rule that temporarily refuses the request, or 0.
+	// cap identifies the MAX rule that refuses the request for now. The value is the rule's index plus one, or 0 if no
+	// MAX rule refuses the request.
 	cap uint16
 	// most is how many seats the request could get now, if a lack of seats is the only problem.
 	most int
@@ -42,8 +42,8 @@ type denial struct {
 // detailed message.
 var notFree = refuse(NoSeats, "not enough seats are free")
 
-// admit decides whether a request may take the seats in u, in addition to those that its earlier items
-// use. It changes no state.
+// admit decides whether a request may take the given seats in addition to the seats chosen for its earlier items. admit
+// changes no state.
 func (b *Book) admit(req *request, u usage, earlier []plan) denial {
 	if !u.held && !req.moves {
 		if r := b.refuseFenced(b.pools.At(u.pool).feature()); r != nil {
@@ -92,7 +92,8 @@ func (b *Book) admitByPolicy(req *request, x *poolRules, u usage, earlier []plan
 	if at := x.firstRule(RuleExclude, who.is); at >= 0 {
 		return denial{Refusal: refuse(Excluded, "feature %s: the policy excludes %s", x.feature, x.tenant.subjectText(at, who.Principal))}
 	}
-	// A booking specifies only part of its job's principal, so the job may still match an INCLUDE rule later.
+	// A booking gives only some of the job's user, host and project, so the job may still match an INCLUDE rule when it
+	// starts.
 	if x.notIncluded(who.is) && (req.books == nil || !x.mayExempt(who.Principal)) {
 		uses := b.usesUnder(x, u, earlier, func(y *poolRules) bool { return y.notIncluded(who.is) })
 		if b.outsideReservations(req, x, uses) > 0 {
@@ -117,8 +118,8 @@ func (b *Book) admitByPolicy(req *request, x *poolRules, u usage, earlier []plan
 	return first
 }
 
-// usesUnder returns the usage u and the request's earlier usages of the same feature. The applies
-// function selects which pools to include.
+// usesUnder collects all seats of one feature that a request takes, for the current item and for earlier items. An
+// earlier item is included only if the applies function accepts the rules of its pool.
 func (b *Book) usesUnder(x *poolRules, u usage, earlier []plan, applies func(*poolRules) bool) []usage {
 	uses := []usage{u}
 	for i := range earlier {
@@ -186,9 +187,8 @@ func (b *Book) admitByCap(req *request, x *poolRules, rule uint16, uses []usage)
 	return denial{}
 }
 
-// outsideReservations returns how many seats of the given usages are not covered by the principal's
-// reservations. Booked and reused seats already count toward reservations, so outsideReservations
-// subtracts them first.
+// outsideReservations returns how many of the requested seats are not reserved for the requester. Booked and reused
+// seats already count toward reservations, so the function subtracts them first to avoid counting them twice.
 func (b *Book) outsideReservations(req *request, x *poolRules, uses []usage) int {
 	n, counted := 0, 0
 	for _, u := range uses {

@@ -2,8 +2,8 @@ package lease
 
 import "time"
 
-// Instant is a reading of a client's monotonic clock, in nanoseconds since an arbitrary start. It includes the
-// time during which the machine was suspended. It is unrelated to cluster time.
+// Instant is a reading of a client's monotonic clock, in nanoseconds since an arbitrary start. The clock keeps counting
+// while the machine is suspended. An Instant is unrelated to cluster time.
 type Instant int64
 
 // Add returns t+d.
@@ -20,20 +20,19 @@ const MarginParts = 500
 // Shorten subtracts the clock drift margin from d, rounding the result down.
 func Shorten(d time.Duration) time.Duration { return d - (d+MarginParts-1)/MarginParts }
 
-// Belief is the client's side of the lease protocol. It tracks how long the client may assume that it holds a
-// lease. That time ends before the cluster can give the seat to someone else, because the client counts from
-// the moment it sent the request and allows for clock drift. The zero Belief is in the state Gone.
+// Belief tracks how long a client may assume that it still holds a lease. The client counts the TTL from the moment it
+// sent the request, and allows for clock drift. The client therefore stops using a seat before the cluster can give the
+// seat to someone else. The zero Belief is in the state Gone.
 type Belief struct {
 	active, grace Instant
 	confirmed     bool
 	over          bool
 }
 
-// Confirm records a response from the cluster. The arguments are the time at which the request was
-// sent, the time left until the lease's deadline, and the grace period. Confirm keeps the later
-// expiry, so responses may arrive in any order. Confirm ignores a response with no time remaining,
-// because such a response does not show how much of the grace period is left. Confirm has no effect
-// after End.
+// Confirm records a response from the cluster. The arguments are the time at which the request was sent, the time left
+// until the lease's deadline, and the grace period. Confirm keeps the later expiry, so responses may arrive in any
+// order. Confirm ignores a response that reports no time left, because that response does not show how much of the
+// grace period remains. Confirm has no effect after End.
 func (b *Belief) Confirm(sent Instant, remaining, grace time.Duration) {
 	if b.over || remaining <= 0 {
 		return

@@ -12,16 +12,17 @@ import (
 // Book is the ledger, which holds all tenants, pools, sessions and leases of one cluster. It is not safe for
 // concurrent use, so package fsm guards it with a lock.
 //
-// A command costs at most O(log n) for n live leases. The exceptions are license and policy changes, which
-// recount one tenant, and reclaiming expired leases, which happens once per lease.
+// A command costs at most O(log n) for n live leases. Installing a license or policy takes longer, because the tenant's
+// seats are recounted. A command that reclaims expired leases also takes longer, but each lease is reclaimed only once.
 type Book struct {
 	tables
-	// gen is the copy-on-write generation. Only table pages of this generation may be modified in place, and
-	// Freeze starts a new generation.
+	// gen is the current generation number for copy-on-write. A table page from an older generation must be copied
+	// before it is modified. Freeze starts a new generation.
 	gen uint64
 
 	spanUse spanUse
-	// lastRefused is the most recently stored refusal. Sessions that get an equal refusal share it.
+	// lastRefused is the most recently stored refusal. To save memory, sessions that get an identical refusal point to
+	// this copy.
 	lastRefused *sessionExtra
 
 	// The remaining fields are derived from the tables, and reindex rebuilds them.
@@ -29,18 +30,18 @@ type Book struct {
 	sessionByID                                     table.Index
 	groupByShare                                    table.Index // shared groups of seats, by share key
 	leaseByHandle                                   table.Index
-	crowds                                          crowds // for share keys that have several groups of seats
+	crowds                                          crowds // for users or hosts that have several groups of shared seats
 	poolsByFeature                                  map[featureKey][]uint32
-	drawers                                         map[featureKey][]uint32 // pools by the feature that pays for them
+	drawers                                         map[featureKey][]uint32 // pools that cost license tokens or suite seats, by the name of the token or suite
 	state                                           []poolState             // by pool slot
 	drawByHolder                                    table.Index             // suite seats in use, by their holder
-	drawOf                                          map[uint32]uint32       // maps seats in use to their payment, by slot; never iterated
+	drawOf                                          map[uint32]uint32       // maps each group of seats to the license tokens or suite seats that pay for it; never iterated
 	drawSlots                                       table.Numbers
 	dueLeases                                       table.DueByPool[Time]
 	dueSessions                                     table.Due[Time] // sessions without a lease
 	liveSessions, liveLeases                        int
 	tenants                                         map[string]*tenantUse
-	unleased, unlicensed                            int                     // sessions that never had a lease: all, and those of unlicensed tenants
+	unleased, unlicensed                            int                     // sessions that never had a lease, in all tenants and in tenants without a license
 	pinned                                          map[uint32]*pinnedSeats // by pool slot
 	reclaimed                                       map[uint32]bool         // sessions not yet told that an operator killed a lease
 	fenceEnds                                       map[string]Time         // by tenant, including lifted fences
@@ -60,7 +61,7 @@ type Book struct {
 // poolState holds the derived data of one pool.
 type poolState struct {
 	total   int
-	expiry  Calendar // latest expiry of the valid entitlements, or else of the expired ones; 0 means never
+	expiry  Calendar // when the last valid license line expires (or the last one expired); 0 means never
 	zone    int      // UTC offset of expiry; see Entitlement.Zone
 	expired bool     // an entitlement has expired
 	early   bool     // an entitlement is not valid yet
@@ -69,27 +70,28 @@ type poolState struct {
 	// currently valid entitlements.
 	overdraft int
 	valid     bool           // an entitlement is currently valid
-	inGrace   int            // seats of total that have expired but are in their grace days
+	inGrace   int            // seats that have expired but are still usable during their grace days
 	graceEnd  Calendar       // when the first of those grace periods ends
 	most      int            // the most seats that a single license token or suite pool can pay for
 	packages  []string       // the packages that currently provide seats
-	lines     []*Entitlement // the valid entitlements as signed; for a component, that of its package
+	lines     []*Entitlement // the currently valid license lines; a package stands in for its components
 	ends      []End
 	licence   string // ID of the first license with a line for this pool, valid or not
 	allLines  int    // number of license lines for this pool, valid or not
-	// signed is the total count of the valid license lines, even if the license tokens or suite seats
-	// cannot pay for that many seats. expiring lists when those lines end.
+	// signed is the total count of the valid license lines, even if the license tokens or suite seats cannot pay for
+	// that many seats. expiring lists the dates on which the valid license lines expire.
 	signed   int
 	expiring []expiringSeats
-	// For a feature that costs license tokens or suite seats, paidOverdraft is how many seats beyond total the
-	// overdrafts of this pool and its paying pools allow. mostOverdrawn is like most, but includes the
-	// overdraft.
+	// paidOverdraft and mostOverdrawn apply to a feature that costs license tokens or suite seats. paidOverdraft is how
+	// many seats the pool may grant above its total. mostOverdrawn is the most seats that one token or suite pool can
+	// pay for, including its overdraft.
 	paidOverdraft, mostOverdrawn int
-	// Each recount allocates origin and sources again, because earlier responses still refer to the old values.
+	// origin and sources are allocated again whenever the seats are recounted, because earlier responses still point to
+	// the old values.
 	origin  *Origin
 	sources []Source
-	// siblings lists all pools of the same feature and vendor. If the feature has only one pool, siblings
-	// is nil, and the over and heldBack fields are 0. See holdBack.
+	// siblings lists all pools of the same feature and vendor. If the feature has only one pool, siblings is nil and
+	// the next two fields are 0. See holdBack.
 	siblings       *siblings
 	over, heldBack int
 }
@@ -117,7 +119,7 @@ func (b *Book) Now() Time { return b.Header.Now }
 // Calendar returns the current date of the license calendar, which decides whether licenses are valid.
 func (b *Book) Calendar() Calendar { return b.Header.Calendar }
 
-// Apply executes one command. index is the Raft index of the log entry that contains it.
+// Apply executes one command. The index argument is the Raft index of the log entry that contains the command.
 func (b *Book) Apply(index uint64, cmd Command) Reply {
 	r := b.dispatch(index, cmd)
 	if len(b.toServe) > 0 || len(b.queue.changed) > 0 {
@@ -202,7 +204,6 @@ func (b *Book) Freeze() *Frozen {
 // Counts returns the numbers of live sessions and leases.
 func (b *Book) Counts() (sessions, leases int) { return b.liveSessions, b.liveLeases }
 
-// poolAt returns the pool of a live lease.
 func (b *Book) poolAt(slot uint32) uint32 { return b.groups.At(b.leases.At(slot).Group).Pool }
 
 // findLease returns the slot of the live lease with the given ID, or 0 if there is none.
@@ -214,14 +215,15 @@ func (b *Book) findLease(id ID) uint32 {
 	return 0
 }
 
-// The low slotBits bits of a lease ID hold its slot, and the remaining bits hold the count of grants.
+// A lease ID has two parts. The low bits hold the lease's row number in the lease table, and the high bits hold the
+// number of leases granted so far.
 const (
 	slotBits = table.SlotBits
 	maxSlot  = table.MaxSlot
 )
 
-// MaxLeases and MaxSessions bound the size of the ledger. They are safely below the number of slots that an ID
-// can address.
+// MaxLeases and MaxSessions bound the size of the ledger. Both limits are well below the number of table rows that a
+// lease ID can address.
 const (
 	MaxLeases   = 10_000_000
 	MaxSessions = 10_000_000
@@ -281,7 +283,7 @@ func (b *Book) reindex() error {
 	b.indexReclaimed()
 	b.reindexQueue()
 	b.reindexBookings()
-	toServe := b.toServe // rebuilding must not schedule more waitlists to be served
+	toServe := b.toServe // rebuilding the indexes must not cause waiting requests to be retried
 	b.recount()
 	b.compilePolicies()
 	b.rebuildWaitlists() // the policy's overdraft affects which pools a request can wait for
@@ -289,7 +291,6 @@ func (b *Book) reindex() error {
 	return err
 }
 
-// indexKeys builds the indexes of sessions by ID, shared charges by share key, and leases by handle.
 func (b *Book) indexKeys() error {
 	b.sessionByID, b.groupByShare = table.NewIndex(), table.NewIndex()
 	sessions := func(yield func(slot uint32) bool) {

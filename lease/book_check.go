@@ -5,9 +5,9 @@ import (
 	"slices"
 )
 
-// Check verifies that the ledger is consistent and that a snapshot of it would load. It returns the first
-// problem that it finds. It scans the whole ledger, so only tests and the simulator run it after each command.
-// A node checks its ledger after restoring a snapshot.
+// Check verifies that the ledger is consistent and that a snapshot of it would load. It returns the first problem that
+// it finds. Check scans the whole ledger, so only tests and the simulator run it after each command. A node checks its
+// ledger after restoring a snapshot.
 func (b *Book) Check() error {
 	l := Loader{b: b}
 	if l.checkRecords(); l.err != nil {
@@ -19,8 +19,8 @@ func (b *Book) Check() error {
 	return b.checkRules()
 }
 
-// checkIndexes verifies that every session, lease and shared group of seats is indexed. The check is
-// unnecessary right after reindex.
+// checkIndexes verifies that every session, lease and shared group of seats is indexed. The check is unnecessary right
+// after the indexes have been rebuilt.
 func (b *Book) checkIndexes() (err error) {
 	b.eachSession(func(i uint32, s *sessionRow) bool {
 		if b.findSession(s.ID) != i {
@@ -36,7 +36,7 @@ func (b *Book) checkIndexes() (err error) {
 	})
 	b.eachGroup(func(i uint32, g *groupRow) bool {
 		if g.Shared && !b.sharedByDraw(g.Pool) && err == nil && !b.groupIndexed(b.shareKeyAt(i), seatGroup(i)) {
-			err = fmt.Errorf("seat allocation %d cannot be found by its share key", i)
+			err = fmt.Errorf("seat allocation %d is missing from the index of shared seats", i)
 		}
 		return err == nil
 	})
@@ -93,7 +93,7 @@ func (b *Book) checkGroups() (err error) {
 		}
 		p := b.pools.At(g.Pool)
 		if p == nil || p.Feature == "" || len(b.members(i)) == 0 || len(b.members(i)) > maxMembers {
-			err = fmt.Errorf("seat allocation %d has no pool or no member", i)
+			err = fmt.Errorf("seat allocation %d has no pool or no lease", i)
 			return false
 		}
 		sharers := len(b.sharers(nil, seatGroup(i)))
@@ -107,12 +107,12 @@ func (b *Book) checkGroups() (err error) {
 		for n, m := range b.members(i) {
 			l := b.leases.At(m)
 			if l == nil || l.free() || l.Group != i || slices.Contains(b.members(i)[:n], m) {
-				err = fmt.Errorf("seat allocation %d: member %d is not one of its leases", i, m)
+				err = fmt.Errorf("seat allocation %d lists lease %d, which does not belong to it", i, m)
 				return false
 			}
 			most = max(most, l.Count)
 			if len(b.members(i)) == 1 {
-				break // a single member needs no comparison of share keys
+				break // with only one lease, there are no users or hosts to compare
 			}
 			k := b.shareKeyOfLease(g.Pool, m)
 			if n > 0 && k != key {

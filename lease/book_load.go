@@ -2,8 +2,8 @@ package lease
 
 import "fmt"
 
-// Loader builds a Book from the records of a snapshot. It remembers the first invalid record, and Finish
-// returns the error.
+// Loader builds a Book from the records of a snapshot. A Loader remembers the first invalid record, and Finish reports
+// it as an error.
 type Loader struct {
 	b   *Book
 	err error
@@ -47,9 +47,9 @@ func (l *Loader) Lease(slot uint32, r LeaseRecord) {
 
 // Group adds a group of seats in use at the given slot.
 func (l *Loader) Group(slot uint32, r GroupRecord) {
-	l.fresh("charge", slot, r.Pool != 0, l.b.groups.Edit(l.b.gen, slot).Pool == 0)
+	l.fresh("seat allocation", slot, r.Pool != 0, l.b.groups.Edit(l.b.gen, slot).Pool == 0)
 	if r.N > maxMembers {
-		l.fail("charge %d has %d members", slot, r.N)
+		l.fail("seat allocation %d has too many leases (%d)", slot, r.N)
 		return
 	}
 	if l.err == nil {
@@ -73,8 +73,8 @@ func (l *Loader) Seat(pool, number uint32, s SeatRecord) {
 	*l.b.pools.Edit(l.b.gen, pool).Seats.Edit(l.b.gen, number) = s
 }
 
-// Finish builds the indexes and returns the Book. It fails if the records do not form a state that the rules
-// could have produced.
+// Finish builds the indexes and returns the Book. Finish fails if the records are inconsistent or break a licensing
+// rule.
 func (l *Loader) Finish() (*Book, error) {
 	if l.checkRecords(); l.err != nil {
 		return nil, l.err
@@ -88,7 +88,6 @@ func (l *Loader) Finish() (*Book, error) {
 	return l.b, nil
 }
 
-// checkRecords verifies that every record is valid in a snapshot.
 func (l *Loader) checkRecords() {
 	for _, check := range []func(){l.checkPools, l.checkSessions, l.checkGroups, l.checkLeases, l.checkLicences, l.checkDraws, l.checkQueue, l.checkBookings} {
 		if l.err == nil {
@@ -137,12 +136,12 @@ func (l *Loader) checkGroups() {
 	l.b.eachGroup(func(i uint32, g *groupRow) bool {
 		members := l.b.members(i)
 		if p := l.b.pools.At(g.Pool); p == nil || p.Feature == "" || len(members) < 1 || len(members) > maxMembers {
-			l.fail("charge %d has no pool or no member", i)
+			l.fail("seat allocation %d has no pool or no lease", i)
 			return false
 		}
 		for _, m := range members {
 			if x := l.b.leases.At(m); x == nil || x.free() || x.Group != i {
-				l.fail("charge %d: member %d is not one of its leases", i, m)
+				l.fail("seat allocation %d lists lease %d, which does not belong to it", i, m)
 			}
 		}
 		return l.err == nil
@@ -153,7 +152,7 @@ func (l *Loader) checkLeases() {
 	l.b.eachLease(func(i uint32, x *leaseRow) bool {
 		s, g := l.b.sessions.At(x.Session), l.b.groups.At(x.Group)
 		if s == nil || s.ID.IsZero() || g == nil || g.Pool == 0 {
-			l.fail("lease %d has no session or no charge", i)
+			l.fail("lease %d has no session or no seat allocation", i)
 			return false
 		}
 		for _, n := range [...]uint32{x.next(), x.Prev} {

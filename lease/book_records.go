@@ -7,42 +7,44 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease/internal/table"
 )
 
-// This file defines the ledger's records. They are exported only for the snapshot codec in package fsm; other
-// callers use views such as Lease and PoolStatus. Frozen views share the slices in these records, so a slice
-// must be replaced instead of modified.
+// This file defines the ledger's records. The records are exported only so that package fsm can encode snapshots. Other
+// callers use types such as Lease and PoolStatus. Never modify a slice in a record, because read-only copies of the
+// ledger (Frozen) share it. Replace the slice instead.
 
 // Header is the part of the ledger that is not stored in a table.
 type Header struct {
 	// LogVersion selects the version of the rules; see corrections.go.
 	LogVersion uint32
 	Now        Time
-	// Calendar is the current date for license validity. Anchor and AnchorTime are a trusted date and the
-	// cluster time at that date. They are the reference for detecting jumps of the wall clock.
+	// Calendar is the current date, which decides whether licenses are valid. Anchor is the last trusted date, and
+	// AnchorTime is the cluster time on that date. The ledger compares the wall clock with the anchor to detect clock
+	// jumps.
 	Calendar, Anchor Calendar
 	AnchorTime       Time
 	// HeldSince is when the wall clock was first seen to be implausibly far ahead, or 0 if it is not ahead.
 	HeldSince Time
-	// FenceUntil blocks checkouts of all features until the given cluster time. A FenceRecord extends it
-	// for one feature.
+	// FenceUntil blocks checkouts of all features until the given cluster time. A FenceRecord can block a single
+	// feature for longer.
 	FenceUntil Time
-	// UnknownSince is when the ledger was last restored without knowing what happened after the backup, or 0 if
-	// that never happened. The fences of licenses that are installed later count from this time.
+	// UnknownSince is the time of the last restore that had no information about leases granted after the backup, or 0.
+	// If a license is installed after that restore, the period in which its checkouts are blocked also starts at this
+	// time.
 	UnknownSince Time
-	// ServedTo is the last waiter that a command tried to serve before its work budget ran out; see
+	// ServedTo is the last waiting request that a command tried to serve before reaching its work limit. See
 	// resumeMark.
 	ServedTo Turn
 	// All future fencing tokens are greater than Floor. High is the highest fencing token issued so far.
 	Floor, High Token
-	// Grants counts all grants ever made. It makes lease IDs unique.
+	// Grants counts all grants ever made. Each lease ID includes this count, which makes the ID unique.
 	Grants uint64
 	// Places and Bookings count all queue entries and bookings ever created.
 	Places, Bookings uint64
-	// Handles is the current position in the sequence of handles.
+	// Handles is the counter that generates handles, the short numbers of leases and queue entries.
 	Handles uint64
 }
 
-// SessionRecord is a live session, or one that was closed so recently that a duplicate of one of its requests
-// may still arrive.
+// SessionRecord describes a session. The record is kept for a while after the session closes, because a duplicate
+// request may still arrive.
 type SessionRecord struct {
 	ID          SessionID // zero if the slot is free
 	Digest      SecretDigest
@@ -57,21 +59,21 @@ type SessionRecord struct {
 	// Renewed is the time of the last heartbeat. The deadlines of the session's leases are computed from it.
 	Renewed Time
 	Rev     uint64
-	// Lifespan and Grace are the longest TTL and grace period of any lease that the session has had. They
-	// decide how long a silent session is kept.
+	// Lifespan and Grace are the longest TTL and grace period of any lease that the session has had. The two durations
+	// decide how long the session is kept after its heartbeats stop.
 	Lifespan, Grace time.Duration
 	// First and Tail are the slots of the session's first and last lease, and Leases is the number of leases.
 	First, Tail uint32
 	Leases      uint32
 	Ephemeral   bool
 	Closed      bool
-	// Lost lists the leases that the session has lost. Told is how many of them, from the start of the
-	// list, were already reported to the client.
+	// Lost lists the leases that the session has lost. Told is the number of entries at the start of Lost that the
+	// client already knows about.
 	Lost []Lost
 	Told int
 }
 
-// Done is the stored result of a request, from which the ledger responds to duplicates of that request.
+// Done is the stored result of a request. If the request arrives again, the ledger responds with this result.
 type Done struct {
 	Kind     DoneKind
 	Refusal  *Refusal
@@ -82,7 +84,7 @@ type Done struct {
 	Refused []Refused
 }
 
-// DoneKind is the type of request that a Done belongs to.
+// DoneKind says whether a stored result belongs to a checkout or a check-in.
 type DoneKind uint8
 
 // The types of requests that have a sequence number.
@@ -102,18 +104,18 @@ type LeaseRecord struct {
 	Granted        Time
 	Since          Calendar
 	Handle         Handle // 0 before log version 2
-	// Profile is the TTL and grace period that the policy set at the grant. If it is zero, the pool's profile
-	// applies.
+	// Profile is the TTL and grace period that the policy set when the lease was granted. If it is zero, the pool's
+	// profile applies.
 	Profile          Profile
 	RequestedVersion string
 }
 
-// maxMembers bounds the leases that share one group of seats. The limit allows for the sessions that
-// share the seats, plus one lease whose session was replaced.
+// maxMembers bounds the leases that share one group of seats. The limit is one more than the maximum number of sharing
+// sessions, because a new session joins before the session that it replaces is removed.
 const maxMembers = MaxShareSessions + 1
 
-// GroupRecord is a charge: the seats that are held by one lease, or by several leases that share them. It has
-// as many seats as its largest lease requested.
+// GroupRecord describes a group of seats in use, held by one lease or shared by several. The group has as many seats as
+// its largest lease requested.
 type GroupRecord struct {
 	Pool    uint32 // zero if the slot is free
 	Seats   []uint32
@@ -153,14 +155,13 @@ type tables struct {
 	largeGroups table.Rows[*largeGroup]
 	pools       table.Rows[PoolRecord]
 	pins        table.Rows[*Pin] // by lease slot
-	// keys are the keys that sign borrow tokens, and overdrawn the borrowed leases that operators reclaimed
-	// early. Every change replaces the slice.
+	// keys holds the keys that sign borrow tokens. overdrawn lists the borrowed leases that operators reclaimed early.
+	// Both slices are replaced on every change.
 	keys      []*BorrowKey
 	overdrawn []Overdrawn
 	draws     table.Rows[DrawRecord] // license tokens and suite seats that pay for leases
 	places    table.Rows[*PlaceRecord]
-	// toServe lists the pools whose waitlists must be served. In snapshots, toServe is named
-	// "stirred".
+	// toServe lists the pools whose waiting requests must be retried. In snapshots, toServe is named "stirred".
 	toServe []uint32
 	// fences is sorted by tenant and feature. Every change replaces the slice.
 	fences       []FenceRecord
@@ -176,7 +177,6 @@ type tables struct {
 	requestedVersions table.Rows[unique.Handle[string]] // by lease slot
 }
 
-// eachSession, eachGroup and eachLease visit the used slots in order.
 func (t *tables) eachSession(yield func(slot uint32, r *sessionRow) bool) {
 	t.sessions.All(func(i uint32, r *sessionRow) bool { return r.ID.IsZero() || yield(i, r) })
 }
@@ -198,8 +198,8 @@ func (f *Frozen) Header() Header { return f.t.Header }
 // Licences returns the installed licenses, sorted by tenant and ID.
 func (f *Frozen) Licences() []*Licence { return f.t.licences }
 
-// Sessions calls yield for each session in slot order. The record is valid only until yield returns,
-// but the data that it points to may be kept. The same holds for Leases, Groups and Pools.
+// Sessions calls yield for each session in slot order. The record is valid only until yield returns, but the data that
+// it points to may be kept. The records that Leases, Groups and Pools yield have the same lifetime.
 func (f *Frozen) Sessions(yield func(slot uint32, r *SessionRecord) bool) {
 	var x SessionRecord
 	f.t.eachSession(func(i uint32, r *sessionRow) bool {

@@ -11,8 +11,8 @@ import (
 // separate tables, whose pages are allocated only where they are needed. The common rows contain no pointers,
 // so the garbage collector does not scan them.
 
-// sessionRow is the stored form of a SessionRecord, without the owner. It must stay at 96 bytes; see
-// TestRowsFillTheirPages.
+// sessionRow is the stored form of a SessionRecord, without the tenant, principal and instance ID. The row must stay at
+// 96 bytes; see TestRowsFillTheirPages.
 type sessionRow struct {
 	ID               SessionID // zero if the slot is free
 	Digest           SecretDigest
@@ -42,8 +42,8 @@ func (r *sessionRow) closed() bool    { return r.flags&closed != 0 }
 // sessionExtra holds the fields that few sessions need. It is immutable, so a change replaces the whole value.
 type sessionExtra struct {
 	done *Done
-	// lost lists the leases that the session has lost. The told field is how many of them, from the start
-	// of the list, were already reported to the client.
+	// lost lists the leases that the session has lost. The told field is the number of entries at the start of the list
+	// that the client already knows about.
 	lost []Lost
 	told int
 }
@@ -78,7 +78,6 @@ func (t *tables) lastResult(slot uint32) Done {
 	return Done{}
 }
 
-// setLastResult stores the result of the session's last request that had a sequence number.
 func (b *Book) setLastResult(slot uint32, d Done) {
 	s := b.sessions.Edit(b.gen, slot)
 	s.granted, s.flags = Ref{}, s.flags&^doneGranted
@@ -98,8 +97,8 @@ func (b *Book) setLastResult(slot uint32, d Done) {
 	b.setExtra(slot, extra)
 }
 
-// internRefusal reuses the last stored refusal if the new one is equal. This saves memory when many identical
-// requests are refused.
+// internRefusal reuses the last stored refusal if the new one is equal. Sharing one copy saves memory when many
+// identical requests are refused.
 func (b *Book) internRefusal(d Done) *sessionExtra {
 	if last := b.lastRefused; last == nil || *last.done.Refusal != *d.Refusal {
 		kept := d
@@ -128,7 +127,6 @@ func (t *tables) sessionRecord(slot uint32, r *sessionRow) SessionRecord {
 	}
 }
 
-// putSession stores a session record in a free slot.
 func (b *Book) putSession(slot uint32, x *SessionRecord) {
 	r := sessionRow{
 		ID: x.ID, Digest: x.Digest, Incarnation: x.Incarnation, Seq: x.Seq, Renewed: x.Renewed, Rev: x.Rev,
@@ -146,7 +144,6 @@ func (b *Book) putSession(slot uint32, x *SessionRecord) {
 	b.setLost(slot, x.Lost, x.Told)
 }
 
-// clearSession removes the session's data from its slot.
 func (b *Book) clearSession(slot uint32) {
 	s := b.sessions.Edit(b.gen, slot)
 	b.releaseSpan(s.span)
@@ -155,8 +152,8 @@ func (b *Book) clearSession(slot uint32) {
 	b.setExtra(slot, sessionExtra{})
 }
 
-// spanUse counts the references to each span (a session's longest TTL and grace period), so that unused spans
-// can be freed. There are about as many spans as there are profiles in use.
+// spanUse counts how many sessions use each span, so that unused spans can be freed. A span is the longest TTL and
+// grace period of a session's leases. There are about as many spans as there are profiles in use.
 type spanUse struct {
 	at      map[Profile]uint32 // never iterated
 	count   []uint32
@@ -186,7 +183,6 @@ func (b *Book) releaseSpan(i uint32) {
 	}
 }
 
-// extendSpan raises the session's longest TTL and grace period to at least those of p.
 func (b *Book) extendSpan(s *sessionRow, p Profile) {
 	have := b.spanOf(s)
 	if want := (Profile{max(have.Lifespan, p.Lifespan), max(have.Grace, p.Grace)}); want != have {
@@ -196,8 +192,9 @@ func (b *Book) extendSpan(s *sessionRow, p Profile) {
 	}
 }
 
-// leaseRow is the stored form of a LeaseRecord and takes 48 bytes. The slot part of the lease ID is implied by
-// the row's position, so those bits store the slot of the session's next lease instead.
+// leaseRow is the stored form of a LeaseRecord and takes 48 bytes. A lease ID normally ends with the lease's row
+// number, which need not be stored in the row itself. To save space, the row uses those bits to link to the session's
+// next lease.
 type leaseRow struct {
 	grantAndNext   uint64 // zero if the slot is free
 	Token          Token
@@ -258,8 +255,8 @@ type groupRow struct {
 // immutable.
 type largeGroup struct{ members, seats []uint32 }
 
-// members returns the slots of the leases that share a group of seats. The caller must not modify the
-// slices that members and seats return, or keep them after the group changes.
+// members returns the slots of the leases that share a group of seats. The caller must not modify the result, or keep
+// it after the group changes. The same restrictions apply to the result of the seats method.
 func (t *tables) members(slot uint32) []uint32 {
 	switch g := t.groups.At(slot); {
 	case g.many:
@@ -282,8 +279,7 @@ func (t *tables) seats(slot uint32) []uint32 {
 	}
 }
 
-// setGroup replaces the leases and seat numbers of a group. It copies both
-// slices.
+// setGroup replaces the leases and seat numbers of a group. It copies both slices.
 func (b *Book) setGroup(slot uint32, members, seats []uint32) {
 	var m, s [1]uint32
 	copy(m[:], members)

@@ -9,10 +9,9 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease/internal/table"
 )
 
-// A booking holds seats for a job until a fixed time. A scheduler creates a booking when it decides to
-// start the job, and the job's checkout refers to the booking to turn its seats into leases. Seats
-// that the scheduler saw as free are therefore still available when the job starts. Nobody else can
-// use the booked seats in the meantime.
+// A booking holds seats for a job until a fixed time. A scheduler creates a booking when it decides to start the job.
+// The job then names the booking in its checkout and gets leases on the booked seats. Seats that the scheduler saw as
+// free are therefore still available when the job starts. Nobody else can use the booked seats in the meantime.
 //
 // If one of the job's leases ends before the booking does, its seats return to the booking. When the booking
 // ends, the job keeps its leases and the unused seats become free.
@@ -33,14 +32,16 @@ const (
 // ended.
 const BookingUnknown Reason = "booking_unknown"
 
-// MakeBooking books seats for all of its items or for none. Repeating the command returns the existing booking
-// without extending it. The policy applies to the principal in Only as it would to the job's own checkout.
+// MakeBooking books seats for all of its items or for none. Repeating the command returns the existing booking without
+// extending it. The policy is checked for the user, host and project in the Only field, as if they were checking out
+// the seats.
 type MakeBooking struct {
 	// ID is the scheduler's name for the booking, and must be unique within the tenant.
 	Tenant, ID string
 	Items      []Item
 	For        time.Duration
-	// Only restricts who may use the booking. A checkout must match each of User, Host and Project that is set.
+	// Only restricts who may use the booking. If Only sets a user, host or project, a checkout must have the same
+	// value.
 	Only Principal
 	By   string // who asked, for the audit trail
 }
@@ -64,8 +65,8 @@ func (ExpireBooking) isCommand() {}
 
 // BookingRecord is one live booking.
 type BookingRecord struct {
-	// Number is the booking's position among all bookings ever made, starting at 1. It is zero if the slot is
-	// free.
+	// Number is a serial number that counts all bookings ever made, starting at 1. Number is zero in an unused table
+	// row.
 	Number     uint64
 	Tenant, ID string
 	Only       Principal
@@ -76,29 +77,27 @@ type BookingRecord struct {
 	Lines      []BookedLine
 }
 
-// BookedLine is one item of a booking. The line holds Item.Count seats of a pool, and Used is how many
-// of them the job has checked out.
+// BookedLine holds the booked seats of one feature. Item.Count is the number of seats booked in the pool, and Used is
+// how many of them the job has checked out.
 type BookedLine struct {
 	Item Item
 	Pool uint32
 	Used int
-	// Payer is the pool in which the booking also holds the license tokens that the item costs, or 0 if it
-	// costs none.
+	// Payer is the pool that holds the booked license tokens for this feature, or 0 if the feature costs no tokens.
 	Payer uint32
 }
 
-// digest returns a hash of the line's state.
 func (l *BookedLine) digest(booking uint64) uint64 {
 	where := Ref{ID(booking), Token(l.Pool)<<32 | Token(l.Payer)}.mix()
 	return Ref{ID(where), Token(l.Item.Count)<<32 | Token(l.Used)}.mix()
 }
 
-// BookedLease records which seats of a lease come from a booking. If the booked line holds the license
-// tokens that pay for the lease, Seats counts tokens. Leases that share seats refer to the same booked
-// line, and together they count as the largest of those leases.
+// BookedLease records which seats of a lease come from a booking. If the job booked license tokens instead of seats,
+// the Seats field counts tokens. Leases that share seats use the same entry of the booking, and only the largest of
+// them is counted.
 type BookedLease struct {
 	Booking     uint32 // the booking's slot
-	Number      uint64 // the booking's number, or 0; if the slot now has another number, the booking has ended
+	Number      uint64 // the booking's serial number, or 0; no longer matches the slot once the booking has ended
 	Line, Seats uint32
 }
 
@@ -128,7 +127,7 @@ type bookingState struct {
 	kept  map[uint32]int // by pool: booked seats that are not checked out
 	// ofTenant holds the slots of each tenant's bookings.
 	ofTenant slotsByTenant
-	// digest is the sum of the digests of all booked lines.
+	// digest is the sum of the hashes of all entries in all bookings.
 	digest uint64
 }
 
@@ -165,7 +164,7 @@ func (b *Book) makeBooking(c MakeBooking) Reply {
 	if r := b.bookingsFull(c.Tenant); r != nil {
 		return Reply{Refusal: r}
 	}
-	// Plan the booking like a checkout from a new session.
+	// Choose the seats in the same way as for a checkout from a new session.
 	req := b.newRequest(&Checkout{Tenant: c.Tenant, Session: SessionRef{ID: SessionID{1}}, Principal: c.Only, Items: c.Items}, 0)
 	if !b.legacy() {
 		req.books = &c
@@ -215,7 +214,6 @@ func unknownBooking(id string) *Refusal {
 	return refuse(BookingUnknown, "booking %q does not exist; it may have expired or been cancelled", id)
 }
 
-// addBooking creates a booking with the planned lines and returns its slot.
 func (b *Book) addBooking(c *MakeBooking, lines []BookedLine) (slot uint32) {
 	slot = b.booking.slots.Take()
 	b.Bookings++
@@ -262,7 +260,7 @@ func checkBooking(c *MakeBooking) *Refusal {
 	return nil
 }
 
-// seatsKeptBy returns how many seats of a pool a booked line holds that the job has not checked out.
+// seatsKeptBy returns how many seats of a pool are booked by one entry of a booking but not yet checked out.
 func (b *Book) seatsKeptBy(l *BookedLine, pool uint32) (n int) {
 	left := l.Item.Count - l.Used
 	if l.Pool == pool {
@@ -279,7 +277,6 @@ func (b *Book) sameBooking(slot uint32, c *MakeBooking) bool {
 	return x.Only == c.Only && slices.Equal(x.items(), c.Items)
 }
 
-// items returns the items that were requested for the booking.
 func (r *BookingRecord) items() (items []Item) {
 	for _, l := range r.Lines {
 		items = append(items, l.Item)
@@ -343,7 +340,7 @@ func (b *Book) endBooking(slot uint32) {
 			b.markAfterReturn(l.Pool)
 			b.markAfterReturn(l.Payer)
 		}
-		if l.Used > 0 && len(b.compiled.lingering) > 0 && !b.legacy() { // its lingering seats can now be reused outside the job
+		if l.Used > 0 && len(b.compiled.lingering) > 0 && !b.legacy() { // users outside the job can now reuse the job's lingering seats
 			b.markForReviewOf(l.Pool)
 		}
 	}
@@ -389,8 +386,8 @@ func (b *Book) ListBookings(tenant string, limit int) []Booking {
 	return list
 }
 
-// BookingsAfter is like ListBookings, but returns only bookings whose number is greater than the given
-// one. The result last is the number to pass for the next page, or 0 on the last page.
+// BookingsAfter is like ListBookings, but returns only bookings whose number is greater than the given one. The second
+// result is the number to pass for the next page, or 0 on the last page.
 func (b *Book) BookingsAfter(tenant string, number uint64, limit int) (out []Booking, last uint64) {
 	var slots []uint32
 	b.bookings.All(func(i uint32, r **BookingRecord) bool {

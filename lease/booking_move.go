@@ -6,7 +6,6 @@ import (
 	"slices"
 )
 
-// rebook calls rebookTenant for every tenant that has bookings.
 func (b *Book) rebook() {
 	if b.legacy() {
 		b.rebookV4()
@@ -17,9 +16,9 @@ func (b *Book) rebook() {
 	}
 }
 
-// rebookTenant moves a tenant's bookings out of pools that no longer have enough seats. The move is
-// needed because a new license may provide the same feature in a different pool. The job's leases stay
-// in the old pool, but when they end, their seats return to the booking in its new pool.
+// rebookTenant moves a tenant's bookings out of pools that no longer have enough seats. The move is needed because a
+// new license may provide the same feature in a different pool. A running job keeps its leases in the old pool. When
+// those leases end, the booking gets the same number of seats in the new pool.
 func (b *Book) rebookTenant(tenant string) {
 	for _, slot := range b.bookingsOf(tenant) {
 		for k, line := range b.bookingAt(slot).Lines {
@@ -38,7 +37,7 @@ func (b *Book) overbooked(pool uint32) bool { return pool != 0 && b.booked(pool)
 
 func (b *Book) moveLine(slot uint32, k int) {
 	record := *b.bookingAt(slot)
-	record.Lines = slices.Clone(record.Lines) // frozen views share the old slice
+	record.Lines = slices.Clone(record.Lines) // read-only copies of the ledger share the old slice
 	line := &record.Lines[k]
 	b.postBookedLine(&record, line, -1)
 	b.markAfterReturn(line.Pool)
@@ -48,13 +47,13 @@ func (b *Book) moveLine(slot uint32, k int) {
 	*b.bookings.Edit(b.gen, slot) = &record
 }
 
-// poolForLine chooses the pool for one item of a booking, and the pool that pays for it. The caller
-// must have removed the item's seats from the counters. If the item's license is gone and no pool has
-// room, the item overbooks a pool and gets the next seats that are freed there.
+// poolForLine chooses the pool for one item of a booking, and the pool of license tokens that pays for the item. The
+// caller must first subtract the item's seats from the counters. If the item's license is gone and no pool has room,
+// the item is still assigned to a pool. The booking then gets the next seats that become free in that pool.
 func (b *Book) poolForLine(r *BookingRecord, line BookedLine) (pool, payer uint32) {
 	pools, _ := b.bookable(r.Tenant, line.Item)
-	// Prefer a pool of the same vendor that is holding back seats for the job's own leases, because those seats
-	// become free when the leases end.
+	// A new pool may be withholding seats because the job still has leases under the old license. Prefer that pool if
+	// it has the same vendor, because its seats become free when the job's leases end.
 	rank := func(i uint32) int {
 		switch {
 		case line.Item.Count > b.largestCheckout(i):

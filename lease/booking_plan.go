@@ -31,8 +31,8 @@ func (b *Book) planBookingReclaiming(req *request) (lines []BookedLine, refusal 
 	return lines, refusal
 }
 
-// planBooking plans a booking like a checkout that shares no seats. After a refusal, the result lines
-// holds the items that precede the refused item.
+// planBooking chooses the seats for a booking, as it would for a checkout that shares no seats. If an item is refused,
+// planBooking returns the items before it together with the refusal.
 func (b *Book) planBooking(req *request) (lines []BookedLine, refusal *Refusal) {
 	if b.legacy() {
 		return b.planBookingV4(req)
@@ -46,8 +46,8 @@ func (b *Book) planBooking(req *request) (lines []BookedLine, refusal *Refusal) 
 	return lines, refusal
 }
 
-// bookable returns the pools in which an item can be booked, lowest version first. It leaves out the components
-// of suites, because a suite seat belongs to one holder and a booking has no holder yet.
+// bookable returns the pools in which an item can be booked, lowest version first. Components of suites are left out,
+// because a suite seat belongs to one user, who is not known when the booking is made.
 func (b *Book) bookable(tenant string, it Item) ([]uint32, *Refusal) {
 	pools, r := b.fittingPools(tenant, it)
 	if r != nil {
@@ -67,7 +67,7 @@ func (b *Book) bookable(tenant string, it Item) ([]uint32, *Refusal) {
 	return pools, nil
 }
 
-// mayExempt reports whether a RESERVE or INCLUDE rule could match a job whose principal is only partly known.
+// mayExempt reports whether a RESERVE or INCLUDE rule could match a job once its user, host and project are all known.
 func (x *poolRules) mayExempt(known Principal) bool {
 	for _, k := range [...]RuleKind{RuleReserve, RuleInclude} {
 		for _, i := range x.rules[k] {

@@ -47,9 +47,9 @@ func (l *Loader) checkBookings() {
 		names[k] = true
 		for _, x := range r.Lines {
 			if p := b.pools.At(x.Pool); p == nil || p.Feature == "" || checkItem(x.Item) != nil || x.Used < 0 || x.Used > x.Item.Count {
-				l.fail("booking %d has an invalid line", i)
+				l.fail("booking %d has an invalid item", i)
 			} else if payer := b.pools.At(x.Payer); x.Payer != 0 && (p.Draw.Of == "" || p.Draw.Suite || payer == nil || !p.paidBy(payer)) {
-				l.fail("booking %d has the wrong paying pool", i)
+				l.fail("booking %d takes its license tokens from the wrong pool", i)
 			}
 		}
 		return l.err == nil
@@ -57,7 +57,7 @@ func (l *Loader) checkBookings() {
 	(&Frozen{b.tables}).BookedLeases(func(i uint32, x BookedLease) bool {
 		r := b.bookingAt(x.Booking)
 		if r != nil && r.Number == x.Number && int(x.Line) >= len(r.Lines) {
-			l.fail("lease slot %d refers to a line that its booking does not have", i)
+			l.fail("lease slot %d refers to an item that its booking does not have", i)
 		}
 		return l.err == nil
 	})
@@ -97,7 +97,7 @@ func (b *Book) checkBookings() (err error) {
 				kept[l.Payer] += b.pools.At(l.Pool).Draw.cost(l.Item.Count - l.Used)
 			}
 			if l.Used < 0 || l.Used > l.Item.Count || l.Used != used[x.Number][uint32(k)] {
-				err = fmt.Errorf("booking %s: a line counts %d of %d seats as used, but its leases use %d", x.ID, l.Used, l.Item.Count, used[x.Number][uint32(k)])
+				err = fmt.Errorf("booking %s: an item counts %d of %d seats as used, but its leases use %d", x.ID, l.Used, l.Item.Count, used[x.Number][uint32(k)])
 			}
 		}
 		return err == nil

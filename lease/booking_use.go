@@ -7,8 +7,8 @@ import (
 
 // This file tracks how a job's leases take seats from its booking and return them.
 
-// bookingOf returns the slot of the booking that a checkout refers to. It refuses the checkout if the booking
-// does not exist or is for another user, host or project.
+// bookingOf returns the slot of the booking that a checkout refers to. The checkout is refused if the booking does not
+// exist or is for another user, host or project.
 func (b *Book) bookingOf(req *request) (slot uint32, refusal *Refusal) {
 	if req.Booking == "" {
 		return 0, nil
@@ -28,7 +28,7 @@ func (b *Book) bookingOf(req *request) (slot uint32, refusal *Refusal) {
 	return slot, nil
 }
 
-// bookerOf returns the principal for whom the request's booking was made.
+// bookerOf returns the user, host and project that the request's booking was made for.
 func (b *Book) bookerOf(req *request) matched {
 	slot, _ := b.bookingOf(req)
 	if slot == 0 {
@@ -37,9 +37,8 @@ func (b *Book) bookerOf(req *request) matched {
 	return b.match(req.Tenant, b.bookingAt(slot).Only)
 }
 
-// bookedIn returns the line of the request's booking that has unused seats in a pool. In the result,
-// Seats is how many booked seats remain after the request's earlier items, or 0 if there is no such
-// line.
+// bookedIn finds unused seats of a pool in the request's booking. The Seats field of the result is how many booked
+// seats the request's earlier items leave over, or 0 if there are none.
 func (b *Book) bookedIn(pool uint32, req *request, earlier []plan) BookedLease {
 	slot, _ := b.bookingOf(req)
 	if slot == 0 {
@@ -60,7 +59,8 @@ func (b *Book) bookedIn(pool uint32, req *request, earlier []plan) BookedLease {
 	return BookedLease{}
 }
 
-// bookedFor is like bookedIn, but falls back to booked license tokens that can pay for seats of the pool.
+// bookedFor finds unused seats of a pool in the request's booking. If there are none, bookedFor looks for booked
+// license tokens that can pay for seats of the pool.
 func (b *Book) bookedFor(pool uint32, req *request, earlier []plan) BookedLease {
 	if req.Booking == "" {
 		return BookedLease{}
@@ -76,7 +76,7 @@ func (b *Book) bookedFor(pool uint32, req *request, earlier []plan) BookedLease 
 	return line
 }
 
-// bookedFirst moves the pools in which the request's booking has seats to the front.
+// bookedFirst sorts the pools so that those with seats booked for the request come first.
 func (b *Book) bookedFirst(pools []uint32, req *request) []uint32 {
 	slices.SortStableFunc(pools, func(x, y uint32) int {
 		return int(min(1, b.bookedFor(y, req, nil).Seats)) - int(min(1, b.bookedFor(x, req, nil).Seats))
@@ -84,9 +84,9 @@ func (b *Book) bookedFirst(pools []uint32, req *request) []uint32 {
 	return pools
 }
 
-// planBooked records in a plan which booked seats its shared or lingering seats already use.
-// planBooked returns how many more seats the plan may take from the booking, and whether the booking
-// holds license tokens instead of seats.
+// planBooked works out how an item uses the request's booking. If the item reuses shared or lingering seats, planBooked
+// records which of them are already booked. The first result is how many more seats the item may take from the booking.
+// The second result is true if the booking holds license tokens instead of seats.
 func (b *Book) planBooked(p *plan, offered BookedLease) (left int, tokens bool) {
 	switch {
 	case p.group != 0:
@@ -115,13 +115,13 @@ func (p *plan) takeBooked(left int, u usage) int {
 	return min(p.taken, u.seats)
 }
 
-// paysInTokens reports whether a booked line holds the license tokens that pay for a pool's seats, rather than
-// the seats themselves.
+// paysInTokens reports whether an entry of a booking holds license tokens to pay for a pool's seats, instead of holding
+// the seats.
 func (b *Book) paysInTokens(line *BookedLine, pool uint32) bool {
 	return line.Item.Feature != b.pools.At(pool).Feature
 }
 
-// bookedPayerOf returns the pool in which a plan's booking holds its license tokens, or 0.
+// bookedPayerOf returns the pool of the booked license tokens that pay for an item, or 0.
 func (b *Book) bookedPayerOf(p *plan) uint32 {
 	switch line := b.bookedLine(p.booked); {
 	case line == nil:
@@ -133,8 +133,7 @@ func (b *Book) bookedPayerOf(p *plan) uint32 {
 	return 0
 }
 
-// bookedLine returns the booking item that a lease uses, or nil if its booking
-// has ended.
+// bookedLine returns the booking item that a lease uses, or nil if its booking has ended.
 func (b *Book) bookedLine(x BookedLease) *BookedLine {
 	if r := b.bookingAt(x.Booking); r != nil && r.Number == x.Number {
 		return &r.Lines[x.Line]
@@ -150,7 +149,7 @@ func (b *Book) bookedLease(slot uint32) BookedLease {
 	return BookedLease{}
 }
 
-// bookedOfCharge returns the booked seats that a group of seat-sharing leases uses.
+// bookedOfCharge returns the booked seats that are used by a group of leases that share seats.
 func (b *Book) bookedOfCharge(charge uint32) (largest BookedLease) {
 	for _, slot := range b.members(charge) {
 		if x := b.bookedLease(slot); x.Seats > largest.Seats {
@@ -167,8 +166,8 @@ func (b *Book) useBooked(lease, charge uint32, x BookedLease) {
 	b.moveBooked(x, max(0, int(x.Seats)-int(b.bookedOfCharge(charge).Seats)))
 }
 
-// returnBooked returns seats to their booking after a lease has left its group
-// of seats.
+// returnBooked gives a lease's seats back to the booking that they came from. Call returnBooked after removing the
+// lease from its group of seats.
 func (b *Book) returnBooked(lease, charge uint32) {
 	x := b.bookedLease(lease)
 	if x.Number == 0 {
@@ -187,7 +186,7 @@ func (b *Book) moveBooked(x BookedLease, n int) {
 		return
 	}
 	own := *r
-	own.Lines = slices.Clone(r.Lines) // frozen views share the old slice
+	own.Lines = slices.Clone(r.Lines) // read-only copies of the ledger share the old slice
 	l := &own.Lines[x.Line]
 	b.postBookedLine(r, l, -1)
 	l.Used += n
@@ -203,9 +202,9 @@ func (b *Book) bookedPart(lease uint32) BookedLease {
 	return BookedLease{}
 }
 
-// LeasesToTakeBack returns a booking's leases that an operator may kill under the policy. Only leases
-// that depend on heartbeats are included. If such leases remain after the job has finished, their
-// processes were killed before they could check in.
+// LeasesToTakeBack returns the leases that use a booking's seats and that the policy allows an operator to kill. Only
+// leases that depend on heartbeats are included. A lease that remains after the job has finished belongs to a process
+// that was killed before it could check in.
 func (b *Book) LeasesToTakeBack(tenant, booking string) (refs []Ref) {
 	own := b.booking.byID[featureKey{cmp.Or(tenant, DefaultTenant), booking}]
 	if own == 0 {

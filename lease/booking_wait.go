@@ -8,18 +8,18 @@ import (
 	"time"
 )
 
-// A booking can wait in the queue if no seats are free. Its queue entry is an ordinary one, except
-// that it is looked up by booking ID, so the scheduler does not have to store anything. The ledger
-// opens a session for the entry. Nobody has the secret of that session, and the session ends with the
-// entry.
+// A booking can wait in the queue if no seats are free. The booking gets an ordinary queue entry that is looked up by
+// booking ID, so the scheduler does not have to remember the entry. Every queue entry needs a session, so the ledger
+// opens one for a waiting booking. No client has the secret of this session, and the session closes when the booking
+// leaves the queue.
 
-// MaxBookingWait is how long a waiting booking stays in the queue after the scheduler last asked for it. It
-// equals the default TTL plus grace period.
+// MaxBookingWait is how long a waiting booking stays in the queue after the scheduler last asked for it. The value
+// equals the default TTL plus the default grace period.
 const MaxBookingWait = 4 * time.Minute
 
-// HoldBooking creates a booking, or changes the expiry of an existing one. In both cases the booking
-// expires after the duration in the For field. Without Items, HoldBooking creates nothing, and only
-// extends the booking or queue entry with the given ID.
+// HoldBooking creates a booking, or changes the expiry of an existing one. In both cases the booking expires after the
+// duration in the For field. If Items is empty, HoldBooking only extends the existing booking or queue entry with the
+// given ID.
 type HoldBooking struct {
 	MakeBooking
 	// Wait is how long the booking waits in the queue if no seats are free, at most MaxBookingWait. A command
@@ -39,7 +39,7 @@ func (b *Book) holdBooking(c HoldBooking) Reply {
 			if c.Wait == 0 && !b.legacy() {
 				c.Wait = MaxBookingWait
 			}
-		default: // a restore empties the queue, so during a fence the scheduler should retry
+		default: // a restore empties the queue, so tell the scheduler to retry while checkouts are still blocked
 			return Reply{Refusal: cmp.Or(b.bookingsFenced(c.Tenant), unknownBooking(c.ID))}
 		}
 	}
@@ -72,7 +72,7 @@ func checkHold(c *HoldBooking) *Refusal {
 	if c.Wait < 0 {
 		return refuse(Invalid, "the wait time %v must not be negative", c.Wait)
 	}
-	for i, it := range c.Items { // planning would find a duplicate only once seats are free
+	for i, it := range c.Items { // otherwise a duplicate feature would be noticed only once seats are free
 		if slices.ContainsFunc(c.Items[:i], func(x Item) bool { return x.Feature == it.Feature }) {
 			return refuse(Invalid, "feature %s is listed twice; list it once with the total count", it.Feature)
 		}
@@ -80,7 +80,8 @@ func checkHold(c *HoldBooking) *Refusal {
 	return nil
 }
 
-// bookOrWait handles a request for a booking that does not exist yet. place is the booking's queue entry, or 0.
+// bookOrWait handles a request for a booking that does not exist yet. The place argument is the booking's queue entry,
+// or 0 if the booking is not waiting.
 func (b *Book) bookOrWait(c *HoldBooking, place uint32) Reply {
 	if place != 0 {
 		if asked := b.bookingAskedBy(place, c.For); asked.Only != c.Only || !slices.Equal(asked.Items, c.Items) {
@@ -117,8 +118,8 @@ func (b *Book) bookingAskedBy(place uint32, span time.Duration) MakeBooking {
 	return MakeBooking{Tenant: owner.tenant(), ID: p.Books, Items: p.Items, For: span, Only: owner.principal(), By: p.By}
 }
 
-// bookingRequest prepares a booking for planning. If the booking has a queue entry, the request uses its
-// position in the queue.
+// bookingRequest converts a booking to a request for seats. If the booking is already waiting, the request keeps the
+// booking's position in the queue.
 func (b *Book) bookingRequest(c *MakeBooking, place uint32) request {
 	checkout, session := Checkout{Tenant: c.Tenant, Principal: c.Only, Items: c.Items, Ephemeral: true}, uint32(0)
 	if place != 0 {
@@ -132,8 +133,8 @@ func (b *Book) bookingRequest(c *MakeBooking, place uint32) request {
 	return req
 }
 
-// unusedSessionID derives a session ID for a waiting booking. Clients choose their own IDs, so it must skip any
-// that are already in use.
+// unusedSessionID derives a session ID for a waiting booking. A client may already have chosen the same ID, so IDs that
+// are in use are skipped.
 func (b *Book) unusedSessionID(k featureKey) SessionID {
 	sum := sha256.Sum256(fmt.Appendf(nil, "%s\n%s\n%d", k.tenant, k.feature, b.Places))
 	for b.findSession(SessionID(sum[:])) != 0 {
@@ -142,8 +143,7 @@ func (b *Book) unusedSessionID(k featureKey) SessionID {
 	return SessionID(sum[:])
 }
 
-// whyBookingWaits determines why a booking must wait in the queue. short is the
-// index of the refused item.
+// whyBookingWaits determines why a booking must wait in the queue. The short argument is the index of the refused item.
 func (b *Book) whyBookingWaits(req *request, short int, refusal *Refusal) waitReason {
 	if b.legacy() {
 		short, refusal = b.decidingBookingRefusalV4(req, short, refusal)
@@ -156,9 +156,9 @@ func (b *Book) whyBookingWaits(req *request, short int, refusal *Refusal) waitRe
 	return why
 }
 
-// serveBooking tries to grant the seats of a booking that waits in the queue. The new booking expires
-// when its queue entry would have, because the scheduler may have stopped. A running scheduler extends
-// the booking.
+// serveBooking tries to grant the seats of a booking that waits in the queue. The new booking keeps the expiry time of
+// its queue entry, so that the seats are soon freed if the scheduler has stopped. A running scheduler extends the
+// booking.
 func (b *Book) serveBooking(place uint32) bool {
 	c := b.bookingAskedBy(place, b.placeDue(place).Sub(b.Now()))
 	req := b.bookingRequest(&c, place)
@@ -191,7 +191,6 @@ func (b *Book) cancelWaitingBooking(place uint32) Reply {
 	return Reply{Booking: &shown}
 }
 
-// bookingKeyOf returns the tenant and ID of the booking that a queue entry is waiting for.
 func (b *Book) bookingKeyOf(p *PlaceRecord) featureKey {
 	return featureKey{b.owner(p.Session).tenant(), p.Books}
 }

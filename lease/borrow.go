@@ -5,27 +5,26 @@ import (
 	"time"
 )
 
-// Borrowing creates a lease that its holder may use offline until a fixed date. The seat stays in use
-// for that whole period. The holder can return the seat earlier. An operator can also reclaim the seat
-// earlier, at the risk that it is used twice.
+// Borrowing creates a lease that its holder may use offline until a fixed date. The seat stays in use for that whole
+// period. The holder can return the seat earlier. An operator can also reclaim the seat early, but the offline borrower
+// and a new holder may then use it at the same time.
 
 // Limits of a borrowed lease.
 const (
 	// DefaultBorrow is the longest borrow period if a license allows borrowing without giving a number of
 	// hours. It matches the default of FlexNet's BORROW keyword.
 	DefaultBorrow = 168 * time.Hour
-	// MinBorrow is the shortest borrow period. Network latency would use up most of a shorter one.
+	// MinBorrow is the shortest borrow period. Network latency would use up most of a shorter period.
 	MinBorrow = time.Second
-	// MaxOverdrawn limits how many borrowed leases of one tenant can be reclaimed before their borrow
-	// period ends. Each such lease raises an alarm.
+	// MaxOverdrawn limits how many borrowed leases of one tenant can be reclaimed before their borrow period ends. Each
+	// lease that is reclaimed early raises an alarm.
 	MaxOverdrawn = 1000
 )
 
-// Borrow takes seats as Checkout does, but the lease lasts for the borrow period in the For field,
-// regardless of what happens to the session. If the session already holds the seats, its existing
-// lease becomes a borrowed one. The holder gets a borrow token (see Reply.Lent) that is bound to the
-// instance ID, or else to the user and host. The request must therefore include a host or an instance
-// ID.
+// Borrow takes seats as Checkout does, but the lease lasts for the borrow period in the For field, regardless of what
+// happens to the session. If the session already holds the seats, its existing lease becomes a borrowed one. The holder
+// gets a borrow token (see Reply.Lent). The token is bound to the client's instance ID if there is one, and otherwise
+// to the user and host. The request must therefore include a host or an instance ID.
 type Borrow struct {
 	Tenant     string
 	Session    SessionRef
@@ -37,7 +36,7 @@ type Borrow struct {
 	Ephemeral bool
 }
 
-// RenewBorrow extends a borrowed lease so that at least the duration in the For field remains.
+// RenewBorrow extends a borrowed lease so that it stays valid for at least the requested time (For).
 type RenewBorrow struct {
 	Ref
 	For time.Duration
@@ -46,9 +45,9 @@ type RenewBorrow struct {
 // ReturnEarly releases a borrowed lease. The node that proposes it must have verified the borrow token.
 type ReturnEarly struct{ Ref }
 
-// RevokeBorrow revokes a borrowed lease. The holder may be offline and unaware of this, so the seats
-// stay in use until the borrow period ends (quarantine). AtOnce frees the seats immediately instead.
-// The seats may then be used twice until the period ends, and the ledger records this as an overdraft.
+// RevokeBorrow revokes a borrowed lease. An offline holder cannot learn of the revocation, so the seats stay in use
+// until the borrow period ends (quarantine). AtOnce frees the seats immediately instead. With AtOnce, the borrower and
+// a new holder may use the same seats until the borrow period ends, and the ledger records this as an overdraft.
 type RevokeBorrow struct {
 	Tenant string
 	ID     ID
@@ -105,8 +104,8 @@ func (b *Book) borrow(index uint64, c Borrow) Reply {
 	return r
 }
 
-// pinBorrowed makes a lease end when its borrow period does. The new end is never earlier than one
-// that the holder was already promised.
+// pinBorrowed sets a lease to expire at the end of its borrow period. The lease never expires earlier than its holder
+// was already promised.
 func (b *Book) pinBorrowed(slot uint32, held bool, term time.Duration) {
 	p := Pin{Kind: PinBorrowed, End: b.Now().Add(term), Until: b.Calendar() + Calendar(term.Milliseconds())}
 	switch was := b.pinAt(slot); {
@@ -118,8 +117,8 @@ func (b *Book) pinBorrowed(slot uint32, held bool, term time.Duration) {
 	b.pin(slot, p)
 }
 
-// lent returns the data for the lease's borrow token. It also records that the signing key must be kept until
-// that token expires.
+// lent returns the data for the lease's borrow token. The function also records that the signing key must be kept until
+// the borrow token expires.
 func (b *Book) lent(slot uint32) *Lent {
 	g := b.groups.At(b.leases.At(slot).Group)
 	key := b.signingKeyUntil(b.pinAt(slot).Until)
@@ -130,8 +129,8 @@ func (b *Book) lent(slot uint32) *Lent {
 // there are several, it returns the lowest ID.
 func (b *Book) licenceOf(pool uint32) string { return b.state[pool].licence }
 
-// milderBorrowRefusal returns the refusal that is easier for the caller to resolve. A refusal that
-// goes away by waiting comes first, followed by one that a shorter borrow period avoids.
+// milderBorrowRefusal returns the refusal that is easier for the caller to resolve. A refusal that the caller can wait
+// out is the easiest. The next easiest is a refusal that the caller can avoid by borrowing for a shorter time.
 func milderBorrowRefusal(r, s *Refusal) *Refusal {
 	order := []Reason{Invalid, BorrowOff, BorrowTooLong, BorrowNoneLeft}
 	if r == nil || slices.Index(order, s.Reason) > slices.Index(order, r.Reason) {
@@ -140,8 +139,6 @@ func milderBorrowRefusal(r, s *Refusal) *Refusal {
 	return r
 }
 
-// borrowedLease returns the slot of the borrowed lease with the given reference, or a refusal if there
-// is none.
 func (b *Book) borrowedLease(r Ref) (uint32, *Refusal) {
 	slot := b.borrowedSlot(r)
 	if slot == 0 {
@@ -150,8 +147,8 @@ func (b *Book) borrowedLease(r Ref) (uint32, *Refusal) {
 	return slot, nil
 }
 
-// borrowedSlot returns the slot of a borrowed lease, or 0. It builds no message, because every check-in calls
-// it.
+// borrowedSlot returns the slot of a borrowed lease, or 0. Every check-in calls borrowedSlot, so the function avoids
+// the cost of formatting an error message.
 func (b *Book) borrowedSlot(r Ref) uint32 {
 	slot := b.findLease(r.ID)
 	if slot == 0 || b.leases.At(slot).Token != r.Token || b.pinAt(slot) == nil || b.pinAt(slot).Kind != PinBorrowed {

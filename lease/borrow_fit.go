@@ -5,13 +5,13 @@ import (
 	"time"
 )
 
-// refuseBorrow checks the borrowing limits for a request that borrows seats or extends a
-// borrowed lease. Only admit calls it.
+// refuseBorrow checks the borrowing limits for a request that borrows seats or extends a borrowed lease. Only admit
+// calls it.
 func (b *Book) refuseBorrow(req *request, u usage) *Refusal {
 	p := b.pools.At(u.pool)
 	hours, lowWater, refusal := b.borrowAllowed(u.pool, req.who, u.pays)
 	longest := time.Duration(p.BorrowHours) * time.Hour
-	if u.pays { // only the borrowed feature's license line limits the period
+	if u.pays { // the license for the tokens or the suite does not limit the borrow period
 		longest = MaxBorrowHours * time.Hour
 	}
 	if hours > 0 {
@@ -48,12 +48,12 @@ func (b *Book) refuseBorrow(req *request, u usage) *Refusal {
 	return b.refuseBorrowWithin(req, u, pools, lowWater.Seats)
 }
 
-// refuseBorrowWithin checks that the borrowed seats of the given pools never exceed their licensed seats during
-// the requested borrow period. online is how many seats must remain available for online use.
+// refuseBorrowWithin checks that the borrowed seats of the given pools never exceed their licensed seats during the
+// requested borrow period. The online argument is how many seats must stay available to users who do not borrow.
 func (b *Book) refuseBorrowWithin(req *request, u usage, pools []uint32, online int) *Refusal {
 	now, want, feature := b.Calendar(), u.seats+u.reused, b.pools.At(u.pool).Feature
-	// The result can change only on dates when a license line expires or an earlier borrow period for the same
-	// seats ends, so only those dates are checked.
+	// The number of seats left to borrow can change only when a license line expires or an earlier borrow period for
+	// the same seats ends. Only those dates are checked.
 	already := b.pinnedSteps(u.group, borrowedUntil)
 	dates := []Calendar{now, u.borrowedUntil}
 	for _, step := range already {
@@ -88,8 +88,8 @@ func (b *Book) refuseBorrowWithin(req *request, u usage, pools []uint32, online 
 	return nil
 }
 
-// lendableAt is like licensedAt, but also works for the component of a suite. A component has no count of its
-// own, so its seats are limited by the suite's license lines.
+// lendableAt returns how many seats of a pool are licensed on a date. A component of a suite has no separate seat
+// count, so the suite's seats determine the result.
 func (b *Book) lendableAt(pool uint32, date Calendar, payable bool) int {
 	seats := b.state[pool].licensedAt(date, payable)
 	if p := b.pools.At(pool); p.Draw.Suite {
@@ -109,8 +109,8 @@ func (b *Book) someExpireBy(pools []uint32, date Calendar) bool {
 	})
 }
 
-// expiringSeats is a date on which license lines of a pool expire or are superseded. seats is the total count
-// of all lines that have ended by that date.
+// expiringSeats is a date on which license lines of a pool expire or are superseded. The seats field is the total
+// number of seats that have expired by that date.
 type expiringSeats struct {
 	end   Calendar
 	seats int
@@ -127,7 +127,7 @@ func (st *poolState) addTerm(e *Entitlement, end Calendar) {
 	}
 }
 
-// sortTerms sorts st.expiring by date and turns its seat counts into running totals.
+// sortTerms sorts the pool's expiry dates and turns their seat counts into running totals.
 func (st *poolState) sortTerms() {
 	slices.SortFunc(st.expiring, func(x, y expiringSeats) int { return int(x.end - y.end) })
 	for i := 1; i < len(st.expiring); i++ {
@@ -135,9 +135,9 @@ func (st *poolState) sortTerms() {
 	}
 }
 
-// licensedAt returns how many of today's seats are still licensed on a date. Grace days and lines that
-// start later do not count, because a borrow token cannot prove them. If payable is true, the result
-// is also limited to what the license tokens or suite seats can pay for today.
+// licensedAt returns how many of today's seats are still licensed on a date. Grace days and license lines that start
+// later do not count, because a borrow token carries no proof of them. If payable is true, the result is also limited
+// to what the license tokens or suite seats can pay for today.
 func (st *poolState) licensedAt(date Calendar, payable bool) int {
 	seats := st.signed
 	if ended, _ := slices.BinarySearchFunc(st.expiring, date+1, func(x expiringSeats, d Calendar) int { return int(x.end - d) }); ended > 0 {

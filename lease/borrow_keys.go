@@ -2,12 +2,12 @@ package lease
 
 import "slices"
 
-// The keys that sign borrow tokens are part of the replicated state, so they survive leader changes, restarts
-// and restores. They are generated outside the ledger and arrive in a command, because the ledger must be
-// deterministic. The last key in the list is the signing key, provided that it has a private key.
+// The keys that sign borrow tokens are part of the replicated state, so they survive leader changes, restarts and
+// restores. A new key is generated outside the ledger and passed in a command, because the ledger must be
+// deterministic. The last key in the list signs new borrow tokens, unless its private part is missing.
 
-// MaxBorrowKeys bounds the keys that are kept because borrow tokens that they signed are still valid. It allows
-// for weekly rotation with borrow periods of several months.
+// MaxBorrowKeys limits how many old keys are kept to verify borrow tokens that are still valid. The limit is enough for
+// weekly key rotation with borrow periods of several months.
 const MaxBorrowKeys = 32
 
 // BorrowKey is the current signing key for borrow tokens, or an older key whose tokens are still valid.
@@ -45,8 +45,8 @@ func (c RotateBorrowKey) String() string { return "new borrow key " + c.Kid }
 // GoString omits the private key from %#v output.
 func (c RotateBorrowKey) GoString() string { return c.String() }
 
-// signingKey returns the key that signs borrow tokens, or nil if there is none. After a backup without
-// keys is restored, the last key may be a public key from the replaced ledger. Such a key cannot sign.
+// signingKey returns the key that signs borrow tokens, or nil if there is none. If a restored backup had no keys, the
+// list may hold only public keys from before the restore. A public key can verify borrow tokens but cannot sign them.
 func (t *tables) signingKey() *BorrowKey {
 	if n := len(t.keys); n > 0 && t.keys[n-1].Seed != [32]byte{} {
 		return t.keys[n-1]
@@ -129,15 +129,15 @@ func (l *Loader) BorrowKey(k BorrowKey) {
 // Overdrawn adds a record of borrowed seats that an operator freed early.
 func (l *Loader) Overdrawn(o Overdrawn) {
 	if o.Feature == "" || o.Count < 1 || o.End < 0 {
-		l.fail("the record of overdrawn lease %d is incomplete", o.ID)
+		l.fail("the record of borrowed lease %d, which was reclaimed early, is incomplete", o.ID)
 	}
 	l.b.overdrawn = append(l.b.overdrawn, o)
 }
 
-// keepKeys carries the borrow keys over from the ledger that a restore replaces. If the replaced
-// ledger is a later state of the same cluster (known is true), its keys and its records of reclaimed
-// borrowed seats replace those of the backup. Otherwise only the replaced ledger's public keys are
-// added, so that its borrow tokens can still be verified.
+// keepKeys preserves the keys for borrow tokens when a backup is restored. The known argument is true if the current
+// ledger is a later state of the cluster in the backup. If known is true, the current keys and records of reclaimed
+// borrowed seats replace those in the backup. Otherwise only the current public keys are added, so that borrow tokens
+// issued before the restore can still be verified.
 func (b *Book) keepKeys(old *Book, known bool) {
 	if known {
 		b.keys, b.overdrawn = old.keys, old.overdrawn

@@ -7,11 +7,11 @@ import (
 	"unicode/utf8"
 )
 
-// A checkout has three steps. It finds and authenticates the session (session.go), plans where the seats of
-// each item come from (checkout_plan.go), and grants the planned seats (checkout_grant.go). Planning changes no
-// state, so a request gets either all of its items or none.
+// A checkout has three steps. The ledger authenticates the session (session.go), chooses the seats for each requested
+// feature (checkout_plan.go), and grants those seats (checkout_grant.go). Nothing is granted until all seats have been
+// chosen, so a request gets either all of its features or none.
 
-// request is a checkout together with the information about the caller that all steps need.
+// request holds a checkout and the details of its caller, which every step of the checkout needs.
 type request struct {
 	Checkout
 	slot uint32      // the session's slot, or 0 if the session does not exist yet
@@ -19,12 +19,13 @@ type request struct {
 	who  matched
 	// books is the booking that the request creates, or nil for an ordinary checkout.
 	books *MakeBooking
-	// moves is true if an existing booking is moving to another pool. Waiting requests and the checkout
-	// block after a restore do not apply to such a move.
+	// moves is true if an existing booking is moving to another pool. A moving booking does not queue behind waiting
+	// requests, and may move even while checkouts are blocked after a restore.
 	moves bool
 }
 
-// newRequest prepares a checkout for planning. A session keeps the principal that it was opened with.
+// newRequest looks up the caller of a checkout. An existing session keeps the user, host and project from its first
+// request.
 func (b *Book) newRequest(c *Checkout, session uint32) request {
 	req, who := request{Checkout: *c, slot: session}, c.Principal
 	if session != 0 {
@@ -73,7 +74,7 @@ func (b *Book) checkout(index uint64, c Checkout) Reply {
 	return b.grantAll(index, &req, plans)
 }
 
-// grantAll carries out the plans of a checkout and stores the result for duplicate requests.
+// grantAll grants the seats that were chosen for a checkout. The result is stored in case the request arrives again.
 func (b *Book) grantAll(index uint64, req *request, plans []plan) (reply Reply) {
 	slot := req.slot
 	if slot == 0 {
@@ -160,8 +161,8 @@ func checkItem(it Item) *Refusal {
 	return nil
 }
 
-// sessionOfCheckout finds and authenticates the session of a checkout. It returns slot 0 if the checkout may
-// open a new session. replay is true if the request is a duplicate.
+// sessionOfCheckout finds and authenticates the session of a checkout. The returned slot is 0 if the checkout may open
+// a new session. replay is true if the request is a duplicate.
 func (b *Book) sessionOfCheckout(c *Checkout) (slot uint32, replay bool, refusal *Refusal) {
 	if b.findSession(c.Session.ID) == 0 {
 		if c.Session.Seq > 1 {
@@ -182,9 +183,8 @@ func (b *Book) sessionOfCheckout(c *Checkout) (slot uint32, replay bool, refusal
 	return slot, replay, refusal
 }
 
-// sameItems reports whether a duplicate checkout requests the same items that the session's last
-// request was granted. For a lease that has ended since then, sameItems can compare at most the
-// feature name.
+// sameItems reports whether a duplicate checkout asks for the same features, versions and counts as the original. If
+// one of the original leases has ended, only its feature name can be compared, at best.
 func (b *Book) sameItems(session uint32, items []Item) bool {
 	last := b.lastResult(session)
 	if last.Refusal != nil {
@@ -211,8 +211,8 @@ func (b *Book) sameItems(session uint32, items []Item) bool {
 	return true
 }
 
-// replayCheckout responds to a duplicate checkout with the same leases and their current remaining time. It
-// reports leases that have ended in the meantime as lost.
+// replayCheckout responds to a duplicate checkout with the same leases and their current remaining time. Leases that
+// have ended since the original checkout are reported as lost.
 func (b *Book) replayCheckout(slot uint32) Reply {
 	last := b.lastResult(slot)
 	if last.Refusal != nil {
@@ -236,8 +236,8 @@ func (b *Book) replayCheckout(slot uint32) Reply {
 	return r
 }
 
-// checkName refuses a name that is too long, is not valid UTF-8 or contains control characters. It also refuses
-// an empty name unless empty is true.
+// checkName refuses a name that is too long, is not valid UTF-8 or contains control characters. An empty name is
+// refused too, unless the empty argument is true.
 func checkName(what, s string, empty bool) *Refusal {
 	switch {
 	case s == "" && !empty:
@@ -250,7 +250,6 @@ func checkName(what, s string, empty bool) *Refusal {
 	return nil
 }
 
-// printable reports whether s is UTF-8 without control characters.
 func printable(s string) bool {
 	for i := range len(s) {
 		if s[i] < ' ' || s[i] > '~' {

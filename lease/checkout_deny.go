@@ -47,7 +47,6 @@ func (b *Book) recordDenials(req *request, plans []plan, refusal *Refusal) {
 	}
 }
 
-// recordDenial emits one Denied event.
 func (b *Book) recordDenial(req *request, item Item, refusal *Refusal) {
 	if refusal.Reason == BookingUnknown && b.corrects(unknownBookingNotRecorded) {
 		return
@@ -67,8 +66,8 @@ func (b *Book) vendorOf(tenant, feature string) string {
 	return ""
 }
 
-// refusalIfAllRefused returns a refusal if a partial checkout gets none of its items. It picks the first
-// temporary refusal, or the first refusal if all are final.
+// refusalIfAllRefused returns a refusal if a partial checkout gets none of its items. The result is the first temporary
+// refusal, or the first refusal if all are final.
 func refusalIfAllRefused(plans []plan) *Refusal {
 	var first *Refusal
 	for i := range plans {
@@ -82,8 +81,8 @@ func refusalIfAllRefused(plans []plan) *Refusal {
 	return first
 }
 
-// preferTemporary chooses between two refusals. The old refusal wins, unless it is nil or the
-// next refusal is the only temporary one.
+// preferTemporary returns the temporary one of two refusals. If both are temporary or both are final, the old refusal
+// is returned. A nil refusal is ignored.
 func preferTemporary(old, next *Refusal) *Refusal {
 	if old == nil || next != nil && old.Final && !next.Final {
 		return next
@@ -91,7 +90,7 @@ func preferTemporary(old, next *Refusal) *Refusal {
 	return old
 }
 
-// usageText describes, for a refusal message, how full the pools and their paying pools are.
+// usageText returns the part of a refusal message that says how many seats and license tokens are in use.
 func (b *Book) usageText(req *request, pools []uint32) string {
 	used, total, booked, claimed, waiting := 0, 0, 0, 0, 0
 	paid := ""
@@ -117,7 +116,8 @@ func (b *Book) usageText(req *request, pools []uint32) string {
 	return text + paid
 }
 
-// paymentText describes, for a refusal message, the license tokens or suite seats that pay for a pool.
+// paymentText returns the part of a refusal message that says what a seat costs and how many license tokens or suite
+// seats are free.
 func (b *Book) paymentText(req *request, p *PoolRecord) string {
 	total, free, claimed := 0, 0, 0
 	for _, i := range b.payers(p) {
@@ -130,7 +130,6 @@ func (b *Book) paymentText(req *request, p *PoolRecord) string {
 	return text
 }
 
-// costText describes what a seat costs, for use in a message.
 func (d *Draw) costText() string {
 	if d.Suite {
 		return "it needs a seat of the suite " + d.Of
@@ -138,9 +137,10 @@ func (d *Draw) costText() string {
 	return fmt.Sprintf("a seat costs %s from %s", countText(d.Cost, "license token"), d.Of)
 }
 
-// heldForWaiters returns how many free seats of a pool a request cannot have because earlier requests
-// are waiting for them. Building a message must not change the ledger, so heldForWaiters returns 0 if
-// the waiters' claims are out of date. The claims are always up to date when they caused the refusal.
+// heldForWaiters returns how many free seats of a pool a request cannot have because earlier requests are waiting for
+// them. The number of seats held for waiting requests may be out of date, and building a message must not update the
+// ledger. heldForWaiters returns 0 if the number is out of date. The number is always up to date if waiting requests
+// caused the refusal.
 func (b *Book) heldForWaiters(pool uint32, req *request) int {
 	if b.waiting(pool) == 0 || b.unbooked(pool) == 0 || len(b.queue.changed) > 0 || b.limitedByPayer(pool) {
 		return 0
@@ -149,8 +149,8 @@ func (b *Book) heldForWaiters(pool uint32, req *request) int {
 	return min(claimed, b.unbooked(pool)-b.keptByReservations(pool))
 }
 
-// heldBackText describes, for a refusal message, how many seats are held back for leases from an earlier
-// license.
+// heldBackText returns the part of a refusal message that says how many seats are unavailable because leases from an
+// earlier license are still in use.
 func (b *Book) heldBackText(pools []uint32) string {
 	n := 0
 	for _, i := range pools {

@@ -2,7 +2,7 @@ package lease
 
 import "slices"
 
-// grant creates the lease that a plan describes and returns its slot.
+// grant creates a lease on the seats that were chosen for an item, and returns the lease's slot.
 func (b *Book) grant(index uint64, session uint32, who matched, p *plan) uint32 {
 	if p.lingers != 0 && p.group == 0 { // free the lingering seats, so that the new lease can take them
 		b.release(p.lingers, ReleasedLingerOver)
@@ -60,8 +60,8 @@ func (b *Book) grant(index uint64, session uint32, who matched, p *plan) uint32 
 		b.reindexGroup(b.groupOf(slot))
 	}
 	b.events = append(b.events, b.leaseEvent(Granted, slot))
-	// A grant can unblock waiters in two ways. Booked seats may fill a reservation, so that the
-	// reservation holds fewer free seats. A waiting session may also be able to share the new seats.
+	// A grant can let waiting requests proceed in two ways. If the granted seats count toward a reservation, the
+	// reservation holds back fewer free seats. A waiting session may also be able to share the granted seats.
 	if b.queue.n > 0 && (p.booked.Seats != 0 || p.seats > 0 && b.groups.At(charge).Shared) {
 		b.markForService(p.pool)
 		b.markForService(b.payerOf(charge))
@@ -125,7 +125,6 @@ func (b *Book) issueToken(index uint64, charge uint32, n uint32) Token {
 	return t
 }
 
-// link appends a lease to its session's list.
 func (b *Book) link(s *sessionRow, slot uint32, l *leaseRow) {
 	if s.Tail == 0 {
 		s.First = slot
@@ -136,7 +135,6 @@ func (b *Book) link(s *sessionRow, slot uint32, l *leaseRow) {
 	s.Leases++
 }
 
-// leaseEvent returns an event of the given kind for a lease.
 func (b *Book) leaseEvent(k EventKind, slot uint32) Event {
 	l := b.leases.At(slot)
 	s := b.sessions.At(l.Session)
@@ -148,7 +146,7 @@ func (b *Book) leaseEvent(k EventKind, slot uint32) Event {
 	}
 }
 
-// showLease returns the description of a lease that responses contain.
+// showLease describes a lease for use in a response.
 func (b *Book) showLease(slot uint32) Lease {
 	l := b.leases.At(slot)
 	p := b.pools.At(b.groups.At(l.Group).Pool)

@@ -1,19 +1,19 @@
 package lease
 
-// drawPlan describes the license tokens or suite seats that an item takes from its paying pool.
+// drawPlan describes the license tokens or suite seats that will pay for one requested feature.
 type drawPlan struct {
 	pool  uint32 // the paying pool, or 0 if the item costs nothing
-	slot  uint32 // the shared suite seats to join; if 0, grant finds or creates them
+	slot  uint32 // the shared suite seats to use; if 0, they are looked up or taken when the lease is granted
 	want  int    // the number of seats that the payment needs in total
 	extra int    // the number of free seats to add to the payment
-	// takesOver identifies suite seats that the item takes over by ending the lingering leases on them.
-	// freed is the lingering lease that ends this way in the item's own pool, whether for this item or for
-	// an earlier one.
+	// takesOver identifies lingering suite seats that the item reuses. Reusing the suite seats ends all lingering
+	// leases that they pay for. freed is the lingering lease of the requested feature that ends when this item or an
+	// earlier one reuses suite seats.
 	takesOver, freed uint32
 }
 
-// planPayment chooses the pool of license tokens or suite seats that pays for a plan, and checks the payment
-// with admit. left is how many seats or tokens the plan may still take from its booking.
+// planPayment chooses the pool of license tokens or suite seats that pays for an item, and checks that the request may
+// take them. The left argument is how many seats or tokens the item may still take from its booking.
 func (b *Book) planPayment(p *plan, req *request, left int, earlier []plan) denial {
 	x := b.pools.At(p.pool)
 	pay := func(payer, draw uint32, have int) denial {
@@ -49,7 +49,7 @@ func (b *Book) planPayment(p *plan, req *request, left int, earlier []plan) deni
 			return denial{Refusal: refusal}
 		}
 		if have := b.covered(found.group.draw(), payers[i], earlier); have > 0 {
-			if b.shares(x.Share.By, req.who.Principal) { // an unshared payment may end together with the reused lease
+			if b.shares(x.Share.By, req.who.Principal) { // unshared suite seats may be freed when the lingering lease ends
 				p.draw.slot, p.replaces = found.group.draw(), found.replaces
 			}
 			return pay(payers[i], found.group.draw(), have)
@@ -71,8 +71,8 @@ func (b *Book) planPayment(p *plan, req *request, left int, earlier []plan) deni
 	return best
 }
 
-// reusedDraw returns the payment (license tokens or suite seats) for the seats that a plan reuses, or
-// 0. To find suite seats that the session already has or can share, use findDrawFor.
+// reusedDraw returns the license tokens or suite seats that already pay for the seats that an item reuses, or 0. To
+// find suite seats that the session already has or can share, use findDrawFor.
 func (b *Book) reusedDraw(p *plan) uint32 {
 	switch {
 	case b.pools.At(p.pool).Draw.Suite:

@@ -4,7 +4,7 @@ import (
 	"slices"
 )
 
-// plan describes how one item of a checkout would be granted. Building it changes no state.
+// plan describes the seats chosen for one item of a checkout. Choosing the seats changes no state.
 type plan struct {
 	item     Item
 	pool     uint32
@@ -18,16 +18,15 @@ type plan struct {
 	booked   BookedLease
 	// taken is how many seats or license tokens the item takes from its booking.
 	taken int
-	// uses holds what the item takes from its own pool, followed by what it takes from the
-	// pool that pays for it.
+	// uses holds the seats that the item takes, followed by the license tokens or suite seats that pay for them.
 	uses    [2]usage
 	refusal *Refusal
 	cap     uint16 // see denial.cap
 }
 
-// planCheckout decides where the seats of each item of a checkout or booking would come from. It stops
-// at the first refusal unless the checkout is partial. To avoid an allocation, planCheckout uses the
-// caller's buffer if the plans fit.
+// planCheckout decides where the seats of each item of a checkout or booking would come from. It stops at the first
+// refusal unless the checkout is partial. To avoid an allocation, the results are stored in the caller's buffer if they
+// fit.
 func (b *Book) planCheckout(req *request, buffer []plan) ([]plan, *Refusal) {
 	if b.legacy() {
 		return b.planCheckoutV4(req, buffer)
@@ -68,7 +67,8 @@ func (b *Book) planCheckout(req *request, buffer []plan) ([]plan, *Refusal) {
 	return plans, nil
 }
 
-// planItem plans one item, taking the request's earlier items into account. A refused plan uses no seats.
+// planItem chooses the seats for one item, allowing for the seats that the request's earlier items take. A refused item
+// takes no seats.
 func (b *Book) planItem(req *request, it Item, earlier []plan) plan {
 	if b.legacy() {
 		return b.planItemV4(req, it, earlier)
@@ -94,7 +94,7 @@ func plannedIn(earlier []plan, pool uint32) bool {
 	return false
 }
 
-// planHeld plans an item for which the session already has a lease.
+// planHeld handles a request for a feature that the session has already checked out.
 func (b *Book) planHeld(req *request, it Item, held uint32) plan {
 	l := b.leases.At(held)
 	p := plan{item: it, held: held, pool: b.poolAt(held)}
@@ -122,7 +122,7 @@ func (b *Book) admitHeld(req *request, slot uint32) *Refusal {
 	return d.Refusal
 }
 
-// choosePool plans an item in the first pool that admits it.
+// choosePool chooses seats for an item from the first pool that can grant them.
 func (b *Book) choosePool(req *request, it Item, earlier []plan) plan {
 	pools, refusal := b.poolsThatServe(req.Tenant, it, req.books != nil)
 	if refusal != nil {
@@ -138,7 +138,7 @@ func (b *Book) choosePool(req *request, it Item, earlier []plan) plan {
 	for _, pool := range pools {
 		p := plan{item: it, pool: pool}
 		with := earlier
-		if plannedIn(earlier, pool) { // if the item fits here on its own, planItem refuses it as a duplicate
+		if plannedIn(earlier, pool) { // ignore the earlier item, so that planItem can report the feature as listed twice
 			with = nil
 		}
 		d := b.planInPool(&p, req, with)
@@ -157,8 +157,8 @@ func (b *Book) choosePool(req *request, it Item, earlier []plan) plan {
 	return refused
 }
 
-// planInPool works out what an item would use of the plan's pool and of the pool that pays for it, and
-// checks both with admit.
+// planInPool chooses seats for an item from one pool, along with any license tokens or suite seats that they cost. The
+// function then checks that the request may take them.
 func (b *Book) planInPool(p *plan, req *request, earlier []plan) denial {
 	line := b.bookedFor(p.pool, req, earlier)
 	if req.books == nil {
@@ -167,8 +167,8 @@ func (b *Book) planInPool(p *plan, req *request, earlier []plan) denial {
 		}
 	}
 	d := b.admitPlan(p, req, line, earlier)
-	// If the license token pool behind a shared seat cannot pay for more seats, try a separate seat, which
-	// another token pool may pay for.
+	// Enlarging a shared group of seats can fail because its pool of license tokens is exhausted. Try unshared seats
+	// instead, because another pool of license tokens may be able to pay for them.
 	if x := b.pools.At(p.pool); d.Refusal != nil && p.group != 0 && p.lingers == 0 && p.draw.pool != 0 && !x.Draw.Suite && (p.replaces == 0 || x.Share.Total == 0) {
 		alone := plan{item: p.item, pool: p.pool}
 		if b.admitPlan(&alone, req, line, earlier).Refusal == nil {
@@ -179,8 +179,8 @@ func (b *Book) planInPool(p *plan, req *request, earlier []plan) denial {
 	return d
 }
 
-// admitPlan completes a plan after its reused seats have been chosen. The line argument holds the
-// booked seats that are available to the item.
+// admitPlan works out how many free seats an item needs besides the seats that it reuses, and checks that the request
+// may take them. The line argument holds the booked seats that are available to the item.
 func (b *Book) admitPlan(p *plan, req *request, line BookedLease, earlier []plan) denial {
 	own := usage{pool: p.pool, group: seatGroup(p.group), reused: min(p.item.Count, b.reusedSeats(p))}
 	own.seats = p.item.Count - own.reused
@@ -203,12 +203,12 @@ func (b *Book) admitPlan(p *plan, req *request, line BookedLease, earlier []plan
 	return d
 }
 
-// obstacles collects the reasons why the pools that were tried cannot serve an item.
+// obstacles collects the reasons why each pool refused an item.
 type obstacles struct {
 	policy, borrowing, sharing *Refusal
 	full                       bool   // at least one pool has too few free seats
 	most                       int    // the largest count that some pool could serve
-	cap                        uint16 // see denial.cap; belongs to the policy refusal
+	cap                        uint16 // the MAX rule behind the policy refusal; see denial.cap
 }
 
 func (met *obstacles) add(d denial) {
@@ -259,8 +259,8 @@ func (b *Book) heldBy(s *sessionRow, it Item) (held uint32) {
 	return held
 }
 
-// fittingPools returns the pools that are licensed for the item's feature and version, lowest version first. It
-// returns a refusal if no pool could grant the item even with all seats free.
+// fittingPools returns the pools that are licensed for the item's feature and version, lowest version first. The result
+// is a refusal if no pool could grant the item even with all of its seats free.
 func (b *Book) fittingPools(tenant string, it Item) ([]uint32, *Refusal) {
 	all := b.poolsByFeature[featureKey{tenant, it.Feature}]
 	var fit []uint32
@@ -299,9 +299,9 @@ func (b *Book) fittingPools(tenant string, it Item) ([]uint32, *Refusal) {
 	return nil, refuse(NoFeature, "no license of tenant %s has the feature %s", tenant, it.Feature)
 }
 
-// refuseKnownName explains why a name that appears in a license cannot be checked out. Either the name
-// is a package or suite, or the license tokens that it costs are not licensed. refuseKnownName returns
-// nil in all other cases.
+// refuseKnownName explains why a name that appears in a license cannot be checked out. The name may be that of a
+// package or suite, or the feature may cost license tokens that have no valid license. refuseKnownName returns nil in
+// all other cases.
 func (b *Book) refuseKnownName(tenant, feature string, pools []uint32) *Refusal {
 	if parts := b.componentsOf(tenant, feature); parts != "" {
 		kind := "package"
@@ -332,6 +332,6 @@ func (b *Book) largestCheckout(i uint32) int {
 	return b.seatsOf(i)
 }
 
-// MaxUncounted bounds the seats in one checkout of an uncounted feature. The ledger numbers those seats like
-// any others so that it can report usage, and without a bound they could exhaust its memory.
+// MaxUncounted bounds the seats in one checkout of an uncounted feature. The ledger tracks each uncounted seat in order
+// to report usage, so an unlimited checkout could exhaust the server's memory.
 const MaxUncounted = 10_000

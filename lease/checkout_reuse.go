@@ -2,9 +2,9 @@ package lease
 
 import "slices"
 
-// planReuse looks for seats that an item can get although they are in use: seats that it can share, or seats
-// that linger for its principal. booked is true if the request's booking has seats for the item. It returns a
-// refusal if the principal has reached the license's session limit.
+// planReuse looks for shared or lingering seats that an item can use instead of free seats. The booked argument is true
+// if the request's booking has seats for the item. planReuse returns a refusal if the user has reached the license's
+// limit on sessions.
 func (b *Book) planReuse(p *plan, req *request, booked bool, earlier []plan) *Refusal {
 	x, who := b.pools.At(p.pool), req.who.Principal
 	shares := b.shares(x.Share.By, who)
@@ -27,15 +27,15 @@ func (b *Book) planReuse(p *plan, req *request, booked bool, earlier []plan) *Re
 			return refusal
 		}
 	}
-	if p.group == 0 && lingers != 0 && b.lingerSeats(lingers) > 0 { // the lingering lease ends, and the job gets its own seats
+	if p.group == 0 && lingers != 0 && b.lingerSeats(lingers) > 0 { // the lingering lease ends, and the job uses its booked seats instead
 		p.lingers = lingers
 	}
 	return nil
 }
 
-// planSharing finds the seats in use that an item can share, if any. The processes of a job share with
-// each other first, and use the job's booked seats before any others. Sessions outside the job cannot
-// share booked seats.
+// planSharing finds the seats in use that an item can share, if any. A process of a job first tries to share seats with
+// the job's other processes. Otherwise the process takes the job's booked seats, and shares seats outside the job only
+// if none are left. Sessions outside the job cannot share booked seats.
 func (b *Book) planSharing(p *plan, req *request, booked bool) *Refusal {
 	who := req.who.Principal
 	key := shareKeyOf(p.pool, b.pools.At(p.pool).Share.By, who)
@@ -51,8 +51,8 @@ func (b *Book) planSharing(p *plan, req *request, booked bool) *Refusal {
 	return refusal
 }
 
-// lingeringFor returns a lingering lease in a pool that the request can reuse, or 0. Lingering seats that
-// belong to a booking can be reused only by that booking's job, which prefers them to others.
+// lingeringFor returns a lingering lease in a pool that the request can reuse, or 0. Only a booking's job can reuse the
+// lingering seats of that booking. A job reuses its booked lingering seats before any others.
 func (b *Book) lingeringFor(pool uint32, req *request) (found uint32) {
 	if len(b.compiled.lingering) == 0 || req.who.Principal == (Principal{}) {
 		return 0
@@ -72,9 +72,8 @@ func (b *Book) lingeringFor(pool uint32, req *request) (found uint32) {
 	return found
 }
 
-// planSuiteLingering looks for lingering seats that an unshared component of a suite can reuse. If the
-// session has no suite seat yet, the session takes over one that is only lingering for the same
-// principal.
+// planSuiteLingering looks for lingering seats to reuse when a session requests a component of a suite that does not
+// allow sharing. If the session has no suite seat yet, it takes over a suite seat that is lingering for the same user.
 func (b *Book) planSuiteLingering(p *plan, req *request, earlier []plan) {
 	if len(b.compiled.lingering) == 0 || req.who.Principal == (Principal{}) {
 		return
@@ -103,8 +102,7 @@ func (b *Book) planSuiteLingering(p *plan, req *request, earlier []plan) {
 
 func (b *Book) inUse(slot uint32) bool { return !b.lingers(slot) }
 
-// leasesOn lists the leases that one payment of license tokens or suite seats
-// covers.
+// leasesOn lists the leases that are paid for by the given license tokens or suite seats.
 func (b *Book) leasesOn(draw uint32) (slots []uint32) {
 	if draw != 0 {
 		for _, charge := range b.draws.At(draw).Charges {
@@ -114,8 +112,8 @@ func (b *Book) leasesOn(draw uint32) (slots []uint32) {
 	return slots
 }
 
-// lingeringOn returns a lingering lease in the given pool that the given suite seats
-// pay for, or 0.
+// lingeringOn looks among the leases that the given suite seats pay for, and returns one that is lingering in the given
+// pool, or 0.
 func (b *Book) lingeringOn(draw, pool uint32) uint32 {
 	for _, slot := range b.leasesOn(draw) {
 		if b.poolAt(slot) == pool && b.lingers(slot) {
@@ -125,7 +123,7 @@ func (b *Book) lingeringOn(draw, pool uint32) uint32 {
 	return 0
 }
 
-// reusedSeats returns how many shared or lingering seats a plan has found in its pool.
+// reusedSeats returns how many shared or lingering seats were chosen for an item.
 func (b *Book) reusedSeats(p *plan) int {
 	switch {
 	case p.group != 0:

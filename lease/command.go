@@ -2,47 +2,49 @@ package lease
 
 import "time"
 
-// Command is one request to the ledger. A command is self-contained: it includes everything that was determined
-// outside the ledger, such as the caller's identity, secret digests and verified licenses.
+// Command is one request to the ledger. A command includes everything that was determined outside the ledger, such as
+// the caller's identity, hashes of secrets and verified licenses.
 type Command interface{ isCommand() }
 
 // SessionRef identifies a session and proves that the caller may act for it.
 type SessionRef struct {
 	ID     SessionID
 	Digest SecretDigest
-	// Incarnation counts the processes that have run this session, starting at 1. A higher incarnation locks
-	// out all lower ones. 0 means the current incarnation, which suits simple clients such as curl.
+	// Incarnation counts the processes that have run this session, starting at 1. Once a process with a higher number
+	// has used the session, requests with lower numbers are refused. 0 stands for the session's current number, which
+	// suits simple clients such as curl.
 	Incarnation uint64
-	// Seq is the sequence number of a checkout or check-in within one incarnation. A request that repeats the
-	// last number is a duplicate, so it has no further effect and gets the same response. 0 turns off this
-	// duplicate detection.
+	// Seq numbers the checkouts and check-ins that one process sends in this session. A request that repeats the last
+	// number is a duplicate, so it has no further effect and gets the same response. 0 turns off this duplicate
+	// detection.
 	Seq uint64
 }
 
-// Item is one part of a checkout. It requests Count seats of Feature that are licensed for Version or later.
+// Item is one part of a checkout. An Item requests a number of seats of one feature, licensed for the given version or
+// a later one.
 type Item struct {
 	Feature, Version string
 	Count            int
 }
 
-// Checkout requests seats for all of its items, and gets either all or none. If the session does not exist and
-// Seq is at most 1, Checkout opens it. A higher Seq shows that the session existed earlier, so the request is
-// refused with session_unknown.
+// Checkout requests seats for all of its items, and gets either all or none. If the session does not exist and Seq is
+// at most 1, Checkout opens it. If the session does not exist and Seq is higher, the session must have ended, so the
+// request is refused with session_unknown.
 type Checkout struct {
 	Tenant     string
 	Session    SessionRef
 	Principal  Principal
 	InstanceID string
 	Items      []Item
-	// Ephemeral is true if the server generated the session ID for this one request. No duplicate can arrive in
-	// that case, so the ledger forgets the session as soon as it is closed.
+	// Ephemeral is true if the server generated the session ID for this one request. The client cannot repeat a request
+	// with a generated ID, so the ledger forgets the session as soon as it is closed.
 	Ephemeral bool
-	// Tentative is true if the client will retry this request when seats become free. A temporary refusal then
-	// does not use up the sequence number.
+	// Tentative is true if the client will retry this request when seats become free. After a temporary refusal, the
+	// client can then retry with the same sequence number.
 	Tentative bool
-	// Wait is how long the request waits in the queue if no seats are free, at most MaxWait. It implies
-	// Tentative. The session may already have a queue entry for the same items. A request with Wait keeps
-	// that entry, and a request without Wait removes it even if the request is refused.
+	// Wait is how long the request waits in the queue if no seats are free, at most MaxWait. Setting Wait implies
+	// Tentative. If the session is already waiting for the same items, a request with Wait keeps its position in the
+	// queue. A request without Wait removes the session's queue entry for those items, even if the request is refused.
 	Wait time.Duration
 	// Booking is the ID of the booking whose seats the checkout uses.
 	Booking string
@@ -52,9 +54,9 @@ type Checkout struct {
 	borrow time.Duration
 }
 
-// Renew is a heartbeat, which extends every lease of the session. With a higher incarnation, Renew
-// also hands the session over to a new process. Held optionally lists the leases that the client
-// thinks it holds, and Reply.Lost reports those that have ended.
+// Renew is a heartbeat, which extends every lease of the session. If Session.Incarnation is higher than before, Renew
+// also hands the session over to a new process. Held optionally lists the leases that the client thinks it holds, and
+// Reply.Lost reports those that have ended.
 type Renew struct {
 	Session SessionRef
 	Held    []Ref
@@ -71,22 +73,24 @@ type CheckIn struct {
 	Reason  Release
 }
 
-// Expire reclaims a lease whose grace period is over. The leader proposes it, and the ledger checks it again
-// when it is applied, so an early or outdated Expire has no effect.
+// Expire reclaims a lease whose grace period is over. The leader proposes the command, and the ledger checks the expiry
+// again when applying it, so an early or outdated Expire has no effect.
 type Expire struct {
 	Ref
-	// Rev is the session revision that the leader saw. Every renewal increases the revision.
+	// Rev is the session's revision, a counter that increases with every renewal, as the leader saw it when proposing
+	// the command.
 	Rev uint64
 }
 
-// ExpireSession removes a session that has no leases and has been silent for its longest TTL and grace period.
+// ExpireSession removes a session that has no leases and has stopped sending heartbeats. The session is kept for the
+// longest TTL and grace period of any lease that it had.
 type ExpireSession struct {
 	ID  SessionID
 	Rev uint64
 }
 
-// Kill revokes leases immediately at an operator's request. Their holders find out at their next
-// heartbeat. Until then, only the fencing token protects a resource from those holders.
+// Kill revokes leases immediately at an operator's request. A client finds out that its lease was revoked at its next
+// heartbeat. Until that heartbeat, a resource can reject the client only by checking its fencing token.
 type Kill struct {
 	Refs []Ref
 	By   string // who asked, for the audit trail
@@ -100,21 +104,20 @@ type InstallLicence struct {
 	By      string // who asked, for the audit trail
 }
 
-// RemoveLicence uninstalls a license. If more seats are in use than remain licensed, their leases stay valid
-// until they are released. Two vendors may choose the same license ID, and Vendor is required only in that
-// case.
+// RemoveLicence uninstalls a license. Existing leases stay valid until they are released, even if they exceed the
+// remaining licensed seats. Vendor is required only if two vendors have licenses with the same ID.
 type RemoveLicence struct {
 	Tenant, ID, Vendor string
 	By                 string // who asked, for the audit trail
 }
 
-// Fence blocks checkouts after a restore, until every lease that may have been granted since the backup has
-// expired. It also raises all future fencing tokens above those of such leases.
+// Fence blocks checkouts after a restore, until every lease that may have been granted since the backup has expired.
+// The command also ensures that new fencing tokens are higher than any that were issued since the backup.
 type Fence struct{}
 
-// Tick advances cluster time when there are no other commands. Agreed, if set, is the date on which a
-// quorum of nodes agrees. The license calendar normally delays a large jump of the wall clock, but
-// accepts that date immediately.
+// Tick advances cluster time when there are no other commands. Agreed, if set, is the current date according to a
+// quorum of nodes. The ledger normally waits before it trusts a large jump of the wall clock, but accepts the date in
+// Agreed immediately.
 type Tick struct{ Agreed Calendar }
 
 func (Checkout) isCommand()       {}
@@ -128,8 +131,8 @@ func (RemoveLicence) isCommand()  {}
 func (Fence) isCommand()          {}
 func (Tick) isCommand()           {}
 
-// Foreign is embedded by other packages to define their own commands. Such commands go through the Raft log,
-// but the ledger does not apply them.
+// Foreign is embedded by other packages to define their own commands. Commands of other packages go through the Raft
+// log, but the ledger does not apply them.
 type Foreign struct{}
 
 func (Foreign) isCommand() {}

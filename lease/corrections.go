@@ -4,41 +4,42 @@ package lease
 // producing the old result, even a wrong one, until every node supports the new rule. A log entry then raises
 // the version, so all nodes switch at the same point in the log.
 
-// Each constant names a corrected rule. Its value is the first log version in which the correction applies.
+// Each constant names a corrected rule. The value of a constant is the first log version that has the correction.
 const (
-	// suitePoolsSortLast sorts a suite's pool after pools that are otherwise equal. Before log version
-	// 2, the order depended on which pool was created first, which snapshots do not record.
+	// suitePoolsSortLast puts a suite's pool after a feature's pool if the two have the same name and terms. Before log
+	// version 2, the order depended on which pool was created first, which snapshots do not record.
 	suitePoolsSortLast = 2
-	// reserveFeatureBeforeSuite applies when a feature and a suite have the same name. A RESERVE rule for
-	// that name reserves seats of the feature, and reserves suite seats only if the feature has none that
-	// match. Before log version 2, the rule could hold suite seats, which were useless to users who
-	// requested the feature.
+	// reserveFeatureBeforeSuite applies when a feature and a suite have the same name. A RESERVE rule for the shared
+	// name reserves seats of the feature. The rule reserves suite seats only if it matches no seats of the feature.
+	// Before log version 2, the rule could hold suite seats, which were useless to users who requested the feature.
 	reserveFeatureBeforeSuite = 2
-	// handleSequence numbers leases and queue entries from one sequence of handles. Before log version
-	// 2, a lease's handle was its slot, which is reused immediately.
+	// handleSequence numbers leases and queue entries from one sequence of handles. Before log version 2, a lease's
+	// handle was its table row number, which the next lease could reuse immediately.
 	handleSequence = 2
-	// nextSeat lets a session whose shared seat is full replace a silent session or take another seat.
-	// Before log version 2, such a session was refused.
+	// nextSeat applies when a session wants to share a seat that already has the maximum number of sessions. The new
+	// session replaces a session that has stopped sending heartbeats, or takes another seat. Before log version 2, the
+	// new session was refused.
 	nextSeat = 2
-	// lingeringStaysBooked lets only the booking's job reuse a booked seat that is lingering, and the seat
-	// stays booked. Before log version 4, the seat returned to the booking even though it was leased
-	// again, so the booking held one seat too many.
+	// lingeringStaysBooked keeps a booked seat in its booking while the seat lingers, so only the booking's job can
+	// reuse it. Before log version 4, a reused seat was both leased and returned to the booking, so the booking held
+	// one seat too many.
 	lingeringStaysBooked = 4
-	// rulesSelectLines lets a policy rule apply to the components of a package, select license lines by
-	// attribute, and name a feature that contains a colon. Before log version 4, rules were matched
-	// only against the PoolKey.
+	// rulesSelectLines lets a policy rule apply to the components of a package, select license lines by attribute, and
+	// name a feature that contains a colon. Before log version 4, a rule could match only the properties in a pool's
+	// key (PoolKey).
 	rulesSelectLines = 4
-	// displayDefaultsToHost lets sessions without a display share seats by host instead. Before log
-	// version 4, such sessions did not share.
+	// displayDefaultsToHost lets sessions without a display share seats by host instead. Before log version 4, sessions
+	// without a display could not share seats.
 	displayDefaultsToHost = 4
-	// unknownBookingNotRecorded stops recording a booking_unknown refusal as a denial. A process can inherit the
-	// name of a booking that its job never made, and it then retries without the booking.
+	// unknownBookingNotRecorded stops recording a booking_unknown refusal as a denial. A process can inherit the name
+	// of a booking that was never made. The process then retries without the booking, so it is not really denied a
+	// seat.
 	unknownBookingNotRecorded = 4
 	// requestedVersionIsKept stores the version that the client requested with each lease. Before log
 	// version 4, only the pool's version was known.
 	requestedVersionIsKept = 4
-	// oneAdmissionPath makes every command use the same three functions: admit, post and end. The rules
-	// that these functions replace are in the legacy_*.go files.
+	// oneAdmissionPath makes all commands use the same code to allow requests (admit), count seats (post) and end
+	// leases (end). The older rules are in the legacy_*.go files.
 	oneAdmissionPath = 5
 )
 
@@ -51,8 +52,8 @@ func (b *Book) corrects(rule uint32) bool { return b.LogVersion >= rule }
 // legacy reports whether the rules of log versions 1 to 4 apply.
 func (b *Book) legacy() bool { return !b.corrects(oneAdmissionPath) }
 
-// SetLogVersion switches to the rules of another log version. It rebuilds all derived data, as loading a
-// snapshot does, and marks all waiters to be tried again under the new rules.
+// SetLogVersion switches to the rules of another log version. SetLogVersion rebuilds all derived data, as loading a
+// snapshot does. All waiting requests are then retried under the new rules.
 func (b *Book) SetLogVersion(v uint32) error {
 	if v == b.LogVersion {
 		return nil

@@ -8,28 +8,26 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease/internal/table"
 )
 
-// A draw is the payment that leases in one pool take from another pool. It consists of the license
-// tokens that a feature costs, or the suite seats that cover a suite's components. The tokens or suite
-// seats of a draw count as in use like any other seats, so their pool does not need to know what they
-// pay for.
+// Some features are paid for with license tokens, and the components of a suite are paid for with suite seats. The code
+// calls this payment a draw. License tokens and suite seats count as in use like any other seats, so their pool does
+// not need to know what they pay for.
 
-// DrawRecord is a draw: the license tokens or suite seats that pay for one or more groups
-// of seats.
+// DrawRecord holds the license tokens or suite seats that pay for one or more groups of seats.
 type DrawRecord struct {
 	Pool    uint32 // the paying pool; zero if the slot is free
 	Seats   []uint32
-	Charges []uint32 // the groups of seats that it pays for: one for license tokens, or all of a holder's for a suite
+	Charges []uint32 // the groups of seats that are paid for; only suite seats can pay for more than one group
 }
 
-// drawMark is set in SeatRecord.Group if the seat pays for another feature. The remaining bits are
-// then the slot of a DrawRecord instead of a GroupRecord.
+// drawMark is set in SeatRecord.Group if the seat pays for another feature. When this bit is set, the other bits refer
+// to a DrawRecord instead of a GroupRecord.
 const drawMark = 1 << 31
 
 // cost returns how many license tokens or suite seats pay for n seats of the feature.
 func (d *Draw) cost(n int) int { return (n*d.Cost + d.Per - 1) / d.Per }
 
-// payers returns the licensed pools that can pay for a seat of the given pool, in the order in which
-// they are tried.
+// payers returns the pools of license tokens or suite seats that can pay for a seat of the given pool. The pools are
+// listed in order of preference, and all have a valid license.
 func (b *Book) payers(p *PoolRecord) (pools []uint32) {
 	for _, i := range b.poolsByFeature[featureKey{p.Tenant, p.Draw.Of}] {
 		if b.state[i].valid && p.paidBy(b.pools.At(i)) {
@@ -39,9 +37,9 @@ func (b *Book) payers(p *PoolRecord) (pools []uint32) {
 	return pools
 }
 
-// paidBy reports whether the pool q can pay for seats of the pool p. Only a component's own suite can
-// pay for the component. That suite's key equals the component's, except for the fields that
-// Entitlement.part changes.
+// paidBy reports whether the pool q can pay for seats of the pool p. A component can be paid for only by the suite that
+// it belongs to. The pool keys of a suite and its component are equal, except for the fields that Entitlement.part
+// changes.
 func (p *PoolRecord) paidBy(q *PoolRecord) bool {
 	if !p.Draw.Suite {
 		return q.Tenant == p.Tenant && q.Vendor == p.Vendor && q.Feature == p.Draw.Of && q.Draw.Of == "" && !q.Suite
@@ -85,18 +83,16 @@ func (b *Book) holderHash(k holderKey) uint64 {
 
 func (b *Book) drawHash(slot uint32) uint64 { return b.holderHash(b.holderKeyAt(slot)) }
 
-// findDraw returns the slot of the record of a holder's suite seats, or 0 if the
-// holder has none.
+// findDraw returns the record of the suite seats that a holder has, or 0 if the holder has none.
 func (b *Book) findDraw(k holderKey) uint32 {
 	return b.drawByHolder.Find(b.holderHash(k), func(slot uint32) bool { return b.holderKeyAt(slot) == k })
 }
 
-// eachDraw visits the payments of license tokens and suite seats in slot order.
 func (t *tables) eachDraw(yield func(slot uint32, d *DrawRecord) bool) {
 	t.draws.All(func(i uint32, d *DrawRecord) bool { return d.Pool == 0 || yield(i, d) })
 }
 
-// covered returns how many suite seats the holder has, including those planned for the request's earlier items.
+// covered returns how many suite seats the holder has, including those chosen for the request's earlier items.
 func (b *Book) covered(slot, pool uint32, earlier []plan) (have int) {
 	if slot != 0 {
 		have = len(b.draws.At(slot).Seats)
@@ -109,8 +105,8 @@ func (b *Book) covered(slot, pool uint32, earlier []plan) (have int) {
 	return have
 }
 
-// coveredFirst looks for a pool in which the holder's suite seat already covers the item, so that the item
-// costs nothing extra. It moves that pool to the front.
+// coveredFirst moves a pool to the front of the list if the user already holds a suite seat that pays for the item in
+// that pool. The item then costs nothing extra.
 func (b *Book) coveredFirst(pools []uint32, it Item, req *request, earlier []plan) []uint32 {
 	at := slices.IndexFunc(pools, func(i uint32) bool {
 		p := b.pools.At(i)
@@ -153,20 +149,19 @@ func (b *Book) payForCharge(charge, session uint32, who matched, plan drawPlan) 
 	}
 }
 
-// drawToJoin returns the suite seats in use that also pay for a session's new lease, or 0 if the lease
-// needs a new payment.
+// drawToJoin returns suite seats that are already in use and can also pay for a session's new lease. The result is 0 if
+// the lease needs new suite seats.
 func (b *Book) drawToJoin(session uint32, plan drawPlan) uint32 {
 	who := b.principalOf(session)
 	switch {
 	case plan.slot != 0:
 		return plan.slot
 	case b.corrects(nextSeat) && b.shares(b.pools.At(plan.pool).Share.By, who):
-		return b.drawHeld(plan.pool, session) // an earlier item of the request may have created it
+		return b.drawHeld(plan.pool, session) // an earlier item of the request may have taken the suite seats
 	}
 	return b.findDraw(b.holderKeyOf(plan.pool, session, who))
 }
 
-// indexDraw adds a record of suite seats in use to the index by holder.
 func (b *Book) indexDraw(slot uint32) {
 	if k := b.holderKeyAt(slot); k.session != 0 {
 		b.drawByHolder.Add(b.holderHash(k), slot, b.drawHash)
@@ -175,9 +170,9 @@ func (b *Book) indexDraw(slot uint32) {
 	}
 }
 
-// shrinkDraw frees the license tokens or suite seats that a group of seats no longer needs. It removes
-// the DrawRecord if that pays for nothing else. Call shrinkDraw after subtracting the payment with
-// postDraw and removing the lease from its group, but before freeing the lease's seats.
+// shrinkDraw frees the license tokens or suite seats that a group of seats no longer needs. The DrawRecord is removed
+// once it pays for nothing. Before calling shrinkDraw, subtract the payment with postDraw and remove the lease from its
+// group. Free the lease's seats only after shrinkDraw returns.
 func (b *Book) shrinkDraw(charge, session uint32, who matched) {
 	slot := b.drawOf[charge]
 	if slot == 0 {
@@ -203,8 +198,7 @@ func (b *Book) shrinkDraw(charge, session uint32, who matched) {
 	}
 }
 
-// need returns the number of seats that a group of seat-sharing leases needs, which is the count
-// of its largest lease.
+// need returns how many seats a group of sharing leases needs, which is the seat count of the largest lease.
 func (b *Book) need(charge uint32) (n int) {
 	for _, m := range b.members(charge) {
 		n = max(n, int(b.leases.At(m).Count))
@@ -212,8 +206,7 @@ func (b *Book) need(charge uint32) (n int) {
 	return n
 }
 
-// drawNeed returns how many license tokens or suite seats a payment needs for
-// the leases that it covers.
+// drawNeed returns how many license tokens or suite seats are needed to pay for all leases of a DrawRecord.
 func (b *Book) drawNeed(d *DrawRecord) (n int) {
 	for _, g := range d.Charges {
 		n = max(n, b.pools.At(b.groups.At(g).Pool).Draw.cost(b.need(g)))
@@ -221,8 +214,7 @@ func (b *Book) drawNeed(d *DrawRecord) (n int) {
 	return n
 }
 
-// fitDraw takes or frees license tokens or suite seats until a payment has
-// exactly as many as it needs.
+// fitDraw takes or frees license tokens or suite seats until a payment has exactly as many as it needs.
 func (b *Book) fitDraw(slot uint32) {
 	d := b.draws.Edit(b.gen, slot)
 	p := b.pools.Edit(b.gen, d.Pool)
@@ -246,7 +238,6 @@ func (b *Book) fitDraw(slot uint32) {
 	b.updateHeldBack(d.Pool)
 }
 
-// indexDraws rebuilds the indexes of license token and suite payments.
 func (b *Book) indexDraws() {
 	b.drawByHolder, b.drawOf = table.NewIndex(), map[uint32]uint32{}
 	b.drawSlots = table.Numbers{}
@@ -262,8 +253,8 @@ func (b *Book) indexDraws() {
 	})
 }
 
-// uncounted reports whether a pool has unlimited seats. If another pool pays for its seats, that pool must be
-// unlimited too.
+// uncounted reports whether a pool has unlimited seats. A feature that costs license tokens or suite seats is unlimited
+// only if those are unlimited too.
 func (b *Book) uncounted(p *PoolRecord) bool {
 	if !p.Uncounted || p.Draw.Of == "" {
 		return p.Uncounted
@@ -276,8 +267,7 @@ func (b *Book) uncounted(p *PoolRecord) bool {
 	return false
 }
 
-// payerOf returns the pool that pays for a group of seats, or 0 if the seats cost
-// nothing.
+// payerOf returns the pool that pays for a group of seats, or 0 if the seats cost nothing.
 func (b *Book) payerOf(charge uint32) uint32 {
 	if slot := b.drawOf[charge]; slot != 0 {
 		return b.draws.At(slot).Pool

@@ -60,34 +60,32 @@ func (b *Book) checkDraws() (err error) {
 	return err
 }
 
-// Draws calls yield for each payment of license tokens or suite seats, in slot
-// order.
+// Draws calls yield for each payment of license tokens or suite seats, in slot order.
 func (f *Frozen) Draws(yield func(slot uint32, d *DrawRecord) bool) { f.t.eachDraw(yield) }
 
-// Draw adds a payment of license tokens or suite seats at the given slot. The pools, groups and
-// leases that it refers to may be added in any order.
+// Draw adds a payment of license tokens or suite seats at the given slot. The pools, groups and leases that it refers
+// to may be added in any order.
 func (l *Loader) Draw(slot uint32, d DrawRecord) {
 	to := l.b.draws.Edit(l.b.gen, slot)
-	l.fresh("draw", slot, d.Pool != 0, to.Pool == 0)
+	l.fresh("license token allocation", slot, d.Pool != 0, to.Pool == 0)
 	if len(d.Charges) > MaxLeasesPerSession*maxMembers || len(d.Seats) > MaxSeatNumber {
-		l.fail("draw %d has %d charges and %d seats", slot, len(d.Charges), len(d.Seats))
+		l.fail("license token allocation %d is too large (seat allocations: %d, tokens: %d)", slot, len(d.Charges), len(d.Seats))
 		return
 	}
 	*to = d
 }
 
-// checkDraws verifies that every DrawRecord refers only to pools and groups of
-// seats that exist.
+// checkDraws verifies that every DrawRecord refers only to pools and groups of seats that exist.
 func (l *Loader) checkDraws() {
 	seen := map[uint32]bool{}
 	l.b.eachDraw(func(i uint32, d *DrawRecord) bool {
 		if p := l.b.pools.At(d.Pool); p == nil || p.Feature == "" || len(d.Charges) == 0 {
-			l.fail("draw %d has no pool or no charge", i)
+			l.fail("license token allocation %d has no pool or no seat allocation", i)
 			return false
 		}
 		for _, g := range d.Charges {
 			if x := l.b.groups.At(g); x == nil || x.Pool == 0 || seen[g] || l.b.pools.At(x.Pool).Draw.Of == "" {
-				l.fail("draw %d: charge %d does not exist, has no cost or is paid for twice", i, g)
+				l.fail("license token allocation %d pays for seat allocation %d, which does not exist, costs nothing or is already paid for", i, g)
 			}
 			seen[g] = true
 		}
@@ -95,7 +93,7 @@ func (l *Loader) checkDraws() {
 	})
 }
 
-// possible reports whether a valid license could contain d.
+// possible reports whether a valid license could specify this cost.
 func (d *Draw) possible() bool {
 	if d.Of == "" {
 		return *d == Draw{}

@@ -1,8 +1,8 @@
 package lease
 
-// profileOf returns the TTL and grace period of a lease. They come from the policy at the time of the
-// grant, or else from the pool. The two durations never change, because a later policy must not end a
-// lease earlier than its holder was promised.
+// profileOf returns the TTL and grace period of a lease. The durations come from the policy that applied when the lease
+// was granted, or from the pool if the policy set none. The two durations never change, because a later policy must not
+// end a lease earlier than its holder was promised.
 func (b *Book) profileOf(slot uint32) Profile {
 	if p := b.profiles.At(slot); p != nil && p.Lifespan > 0 {
 		return *p
@@ -30,9 +30,9 @@ func (b *Book) sessionDue(slot uint32) Time {
 	return s.Renewed.Add(span.Lifespan).Add(span.Grace)
 }
 
-// These constants bound how many outdated keys of an expiry index are corrected in one step.
-// correctStep equals the most commands that a log entry can hold. A million leases need fewer than
-// 1,000 corrections per second.
+// Heartbeats do not update the index of expiry times, so outdated entries are corrected later. These constants limit
+// how many entries are corrected in one step. correctStep equals the maximum number of commands in a log entry. A
+// million leases need fewer than 1,000 corrections per second.
 const (
 	correctStep = 512
 	// dueStep keeps each call to DueStep, which blocks other work on the ledger, down to a few milliseconds.
@@ -49,8 +49,8 @@ func (b *Book) Due(limit int) []Command {
 	}
 }
 
-// DueStep is like Due, but does a bounded amount of work. If done is false, it has corrected only part of the
-// expiry indexes, and the caller should call it again.
+// DueStep is like Due, but does a bounded amount of work. If done is false, DueStep has not finished looking for
+// expired items, and the caller should call it again.
 func (b *Book) DueStep(limit int) (due []Command, done bool) {
 	leases, done := b.dueLeases.DueBy(b.Now(), limit, dueStep, b.leaseDue)
 	for _, slot := range leases {

@@ -10,8 +10,8 @@ const (
 	Granted EventKind = iota + 1
 	Ended
 	Denied
-	// Queued means that a request joined the wait queue, and Dequeued that it left. If the request got its
-	// seats, the same log entry also has a Granted event.
+	// Queued means that a request joined the wait queue. Dequeued means that a request left the queue. If the request
+	// got its seats, the same log entry also has a Granted event.
 	Queued
 	Dequeued
 )
@@ -52,8 +52,8 @@ type Event struct {
 	// Vendor is the vendor that signed the license. In a Denied event it is the vendor of the requested
 	// feature, or empty if the feature is unknown.
 	Vendor string
-	// Charge identifies the seats of the lease in Granted and Ended events. Leases of one pool that have the
-	// same Charge at the same time share their seats. The number is reused later.
+	// Charge identifies the seats of the lease in Granted and Ended events. Two live leases in the same pool share
+	// their seats if they have the same Charge number. The number is reused later.
 	Charge uint32
 	// Ticket identifies the queue entry in Queued and Dequeued events.
 	Ticket uint64
@@ -62,8 +62,8 @@ type Event struct {
 // Happened returns the number of events that TakeEvents would return.
 func (b *Book) Happened() int { return len(b.events) }
 
-// keptEvents is the capacity of the largest event buffer that TakeEvents keeps for reuse (about 300 KB). It
-// allows two events for each command of a full log entry.
+// keptEvents is the capacity of the largest event buffer that TakeEvents keeps for reuse (about 300 KB). The capacity
+// is enough for two events per command in a full log entry.
 const keptEvents = 1024
 
 // TakeEvents returns the events since the last call, in order. The caller owns the slice.

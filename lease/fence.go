@@ -12,14 +12,14 @@ import (
 // A restored ledger does not know about leases that were granted after the backup. Each feature is therefore
 // fenced, which means that it grants no seats until the longest possible lease of that feature has expired.
 
-// unknownFence is the minimum time for which a restore blocks checkouts if the state after the backup
-// is unknown. The lost cluster may have had licenses that the backup does not contain.
+// unknownFence is the minimum time for which a restore blocks checkouts if the state after the backup is unknown. The
+// minimum is needed because the original cluster may have had licenses that are not in the backup.
 var unknownFence = DefaultProfile.Lifespan + DefaultProfile.Grace
 
 // FenceRecord blocks checkouts of one feature after a restore.
 type FenceRecord struct {
-	// Tenant and Feature are empty if the record says that the cluster-wide fence (Header.FenceUntil) was
-	// lifted.
+	// Tenant and Feature are both empty in the record that shows that an administrator lifted the fence for the whole
+	// cluster.
 	Tenant, Feature string
 	Until           Time
 	// Lifted is true if an administrator ended the fence early. The record is kept so that an alarm can report
@@ -30,9 +30,9 @@ type FenceRecord struct {
 
 func (f FenceRecord) key() featureKey { return featureKey{f.Tenant, f.Feature} }
 
-// LiftFence allows checkouts again after a restore. It applies to one feature, to a tenant if Feature
-// is empty, or to the cluster if Tenant is empty too. A seat may then be used twice until the time at
-// which the fence would have ended.
+// LiftFence allows checkouts again after a restore. The command applies to one feature. If Feature is empty, the
+// command applies to the whole tenant. If Tenant is empty too, the command applies to the whole cluster. After a fence
+// is lifted early, two clients may use the same seat until the fence would have ended.
 type LiftFence struct {
 	Tenant, Feature string
 	By              string // who asked, for the audit trail
@@ -44,8 +44,7 @@ func (b *Book) findFence(k featureKey) (int, bool) {
 	return slices.BinarySearchFunc(b.fences, k, func(f FenceRecord, k featureKey) int { return compareFeatures(f.key(), k) })
 }
 
-// fenceOf returns when checkouts of a feature are allowed again after a
-// restore.
+// fenceOf returns when checkouts of a feature are allowed again after a restore.
 func (b *Book) fenceOf(k featureKey) Time {
 	switch at, found := b.findFence(k); {
 	case !found:
@@ -57,8 +56,8 @@ func (b *Book) fenceOf(k featureKey) Time {
 	}
 }
 
-// payerFenceOf returns when, after a restore, license tokens or suite seats can first pay for a
-// feature again. If several pools could pay, the earliest time applies.
+// payerFenceOf returns when the license tokens or suite seats that a feature costs become available again after a
+// restore. If several pools could pay for the feature, the earliest time applies.
 func (b *Book) payerFenceOf(k featureKey) (end Time) {
 	for n, i := range b.serving(k) {
 		payer := b.pools.At(i).Draw.Of
@@ -72,8 +71,7 @@ func (b *Book) payerFenceOf(k featureKey) (end Time) {
 	return end
 }
 
-// refuseFenced refuses a request for a feature that is still blocked after a
-// restore.
+// refuseFenced refuses a request for a feature that is still blocked after a restore.
 func (b *Book) refuseFenced(k featureKey) *Refusal {
 	if len(b.fences) == 0 && b.FenceUntil <= b.Now() {
 		return nil
@@ -103,7 +101,7 @@ func (b *Book) FenceLeft(tenant string) time.Duration {
 	return max(0, end.Sub(b.Now()))
 }
 
-// liftedAll reports whether the tenant has fence records, but none of its features is still fenced.
+// liftedAll reports whether a restore blocked some of the tenant's features and all of them are available again.
 func (b *Book) liftedAll(tenant string) bool {
 	if len(b.fencesOf(tenant)) == 0 {
 		return false
@@ -154,11 +152,11 @@ func (b *Book) indexFences() {
 	}
 }
 
-// leaseTimes maps each feature to how long leases that were lost in a restore may still be in use.
+// leaseTimes records, for each feature, how long clients may keep using leases that a restore has lost.
 type leaseTimes map[featureKey]time.Duration
 
-// cover makes a pool's feature stay blocked for at least the profile's TTL plus grace period. The same
-// applies to the feature that pays for the pool.
+// cover blocks a pool's feature for at least the given TTL plus grace period. The license tokens or suite seats that
+// the feature costs are blocked for the same time.
 func (t leaseTimes) cover(p *PoolRecord, profile Profile) {
 	for _, k := range [...]featureKey{p.feature(), {p.Tenant, p.Draw.Of}} {
 		if k.feature != "" {
@@ -167,9 +165,8 @@ func (t leaseTimes) cover(p *PoolRecord, profile Profile) {
 	}
 }
 
-// coverLedger makes each feature stay blocked for the longest lease that the given ledger's licenses
-// and policies allow. It also allows for that ledger's live leases from earlier policies, and for the
-// remaining time of its fences.
+// coverLedger blocks each feature for the longest lease time that a ledger's licenses and policies allow. A feature is
+// blocked for longer if a live lease got a longer time from an earlier policy, or if an existing fence ends later.
 func (t leaseTimes) coverLedger(b *Book) {
 	(&Frozen{b.tables}).Pools(func(i uint32, p *PoolRecord) bool {
 		t.cover(p, p.Profile)
@@ -193,8 +190,7 @@ func (t leaseTimes) coverLedger(b *Book) {
 	}
 }
 
-// startFences replaces all fences. Every feature is blocked for at least the
-// given minimum duration.
+// startFences replaces all fences. Every feature is blocked for at least the given minimum duration.
 func (b *Book) startFences(times leaseTimes, minimum time.Duration) {
 	var fences []FenceRecord
 	for k, longest := range times {
@@ -206,9 +202,8 @@ func (b *Book) startFences(times leaseTimes, minimum time.Duration) {
 	b.setFences(fences)
 }
 
-// fenceNewPools blocks checkouts in the pools of a license that is installed after a restore. It
-// applies only if the state after the backup is unknown. The lost cluster may have granted leases
-// under the same license.
+// fenceNewPools blocks checkouts for a license that is installed after a restore, because the original cluster may have
+// granted leases under the same license. The function does nothing if the restore knew what happened after the backup.
 func (b *Book) fenceNewPools(pools []uint32) {
 	if b.UnknownSince == 0 {
 		return
@@ -258,8 +253,8 @@ func (b *Book) liftFence(c LiftFence) Reply {
 	return Reply{}
 }
 
-// fencedFeatures returns the features that a LiftFence applies to. If the command names a feature, the
-// result includes the features that pay for it.
+// fencedFeatures returns the features that a LiftFence applies to. If the command names a feature, the result includes
+// the license tokens or suites that pay for the feature.
 func (b *Book) fencedFeatures(c LiftFence) (list []featureKey) {
 	if c.Feature != "" {
 		times := leaseTimes{}

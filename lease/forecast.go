@@ -20,9 +20,9 @@ func (b *Book) LingerAfterKill(id ID) time.Duration {
 	return max(0, b.pinAfter(slot, killed, matched{}).End.Sub(b.Now()))
 }
 
-// BookingWait returns the time until all leases on the seats of a checkout's booking expire, assuming
-// that none is renewed. BookingWait returns 0 if the booking could not serve the checkout even after
-// those leases expire.
+// BookingWait returns how long a checkout would have to wait for the existing leases on its booked seats to expire. The
+// result assumes that none of the leases is renewed. BookingWait returns 0 if the booking could not serve the checkout
+// even after those leases expire.
 func (b *Book) BookingWait(c Checkout) time.Duration {
 	if c.Booking == "" || b.legacy() {
 		return 0

@@ -7,16 +7,16 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease/internal/table"
 )
 
-// A handle is a short number that people use to refer to a lease or a queue entry. Leases and queue
-// entries take their handles from one increasing sequence, which wraps around only after a long time.
-// A handle copied from a listing therefore refers to the same lease or to nothing, and never to
-// someone else's seat.
+// A handle is a short number that people use to refer to a lease or a queue entry. Leases and queue entries take their
+// handles from one increasing sequence, which wraps around only after a long time. A handle copied from a recent
+// listing may have become invalid, but will not refer to someone else's lease.
 
 const (
 	firstHandle = 101
-	// lastHandle is where the sequence wraps around. At 100 checkouts per second, that takes more than a day.
+	// lastHandle is where the sequence wraps around. At 100 checkouts per second, the sequence lasts more than a day.
 	lastHandle = 9_999_999
-	// handlesPerUse is the minimum number of handles in the sequence per live lease or queue entry.
+	// handlesPerUse keeps most handles free. The sequence grows so that it has at least this many handles for each live
+	// lease or queue entry.
 	handlesPerUse = 4
 	// maxHandleStep is the largest step that nextHandle takes to skip handles that are in use.
 	maxHandleStep = 1 << 10
@@ -32,8 +32,8 @@ func (b *Book) nextHandle() Handle {
 		last = 10*last + 9
 	}
 	length := last - firstHandle + 1
-	// Long-lived leases may occupy a million consecutive handles, so the step doubles to get past them quickly.
-	// The steps are powers of two and the length of the sequence is odd, so the loop can reach every handle.
+	// Long-lived leases may occupy a million consecutive handles, so the search doubles its step size to get past them
+	// quickly. The steps are powers of two and the length of the sequence is odd, so the loop can reach every handle.
 	for step := uint64(1); ; step = min(2*step, maxHandleStep) {
 		b.Handles += step
 		if h := Handle(firstHandle + (b.Handles-1)%length); b.leaseNamed(h) == 0 && b.queue.named[h] == 0 {
@@ -42,8 +42,9 @@ func (b *Book) nextHandle() Handle {
 	}
 }
 
-// assignAllHandles assigns handles to all leases and queue entries when the cluster upgrades to log version 2. The
-// sequence starts above the numbers that listings showed until then, which were lease slots and queue tickets.
+// assignAllHandles assigns handles to all leases and queue entries when the cluster upgrades to log version 2. Before
+// the upgrade, listings showed other numbers (lease slots and queue tickets). The new handles start above those numbers
+// to avoid confusion.
 func (b *Book) assignAllHandles() {
 	shown := uint64(firstHandle - 1)
 	b.eachLease(func(slot uint32, _ *leaseRow) bool {
@@ -71,7 +72,6 @@ func (b *Book) assignAllHandles() {
 	})
 }
 
-// assignHandle gives a new lease its handle.
 func (b *Book) assignHandle(slot uint32) {
 	if h := b.nextHandle(); h != 0 {
 		b.setHandle(slot, h)
@@ -83,7 +83,6 @@ func (b *Book) setHandle(slot uint32, h Handle) {
 	b.leaseByHandle.Add(b.handleHash(slot), slot, b.handleHash)
 }
 
-// freeHandle frees the handle of a lease that ends.
 func (b *Book) freeHandle(slot uint32) {
 	if h := b.handles.At(slot); h != nil && *h != 0 {
 		b.leaseByHandle.Remove(b.handleHash(slot), slot)
@@ -91,7 +90,6 @@ func (b *Book) freeHandle(slot uint32) {
 	}
 }
 
-// indexHandles builds the index of leases by handle.
 func (b *Book) indexHandles() error {
 	b.leaseByHandle = table.NewIndex()
 	if !b.corrects(handleSequence) {
@@ -113,7 +111,6 @@ func (q *queueState) name(h Handle, place uint32) {
 	}
 }
 
-// handleOf returns the handle of a live lease.
 func (b *Book) handleOf(slot uint32) Handle {
 	if !b.corrects(handleSequence) {
 		return Handle(slot)

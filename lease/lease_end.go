@@ -19,10 +19,10 @@ const (
 	reclaimedOffline       // an operator reclaimed a borrowed lease before its borrow period ended
 )
 
-// end ends a lease before it expires. Every command that ends a lease early calls end, so that the
-// same license terms apply to all commands. A borrowed seat stays in use for its offline holder, and
-// the linger and minimum checkout times keep seats in use for a while. In all other cases the seats
-// are freed immediately.
+// The end method ends a lease before it expires. Every command that ends a lease early calls this method, so that the
+// same license terms apply to all commands. A borrowed seat stays in use, because its holder may be offline. A linger
+// time or a minimum checkout time also keeps seats in use for a while. In all other cases the seats are freed
+// immediately.
 func (b *Book) end(slot uint32, c cause, why Release, who matched) Released {
 	l, pin := b.leases.At(slot), b.pinAt(slot)
 	out := Released{Ref: Ref{l.id(slot), l.Token}, Feature: b.pools.At(b.poolAt(slot)).Feature, Count: int(l.Count), Reason: why}
@@ -44,14 +44,13 @@ func (b *Book) end(slot uint32, c cause, why Release, who matched) Released {
 	return out
 }
 
-// pinAfter returns why and for how long a lease's seats would stay in use if the lease ended
-// now.
+// pinAfter returns why and for how long a lease's seats would stay in use if the lease ended now.
 func (b *Book) pinAfter(slot uint32, c cause, who matched) Pin {
 	kept := Pin{Kind: PinLingering, End: b.chargedUntil(slot, c, who)}
 	switch pin := b.pinAt(slot); {
 	case pin != nil && pin.Kind == PinOffered: // the client never used the seats
 		kept.End = 0
-	case pin != nil && pin.Kind != PinBorrowed: // the lease has already ended once
+	case pin != nil && pin.Kind != PinBorrowed: // the lease ended earlier, and its seats are still being kept in use
 		kept = Pin{Kind: pin.Kind, End: min(kept.End, pin.End)}
 	case c == killed, c == reclaimedOffline:
 		kept.Kind = PinKilled
@@ -59,8 +58,8 @@ func (b *Book) pinAfter(slot uint32, c cause, who matched) Pin {
 	return kept
 }
 
-// termsOf returns the vendor's terms for a lease. If another pool pays for the lease, the stricter of the two
-// pools' terms apply.
+// termsOf returns the vendor's terms for a lease. If the lease costs license tokens or suite seats, their terms are
+// included too, and the stricter value of each term applies.
 func (b *Book) termsOf(slot uint32) Terms {
 	t := b.pools.At(b.poolAt(slot)).Terms
 	if payer := b.payerOf(b.leases.At(slot).Group); payer != 0 && !b.legacy() {
@@ -75,9 +74,9 @@ func (b *Book) termsOf(slot uint32) Terms {
 // StricterBound returns the lower of two bounds on lease time, where 0 means no bound.
 func StricterBound(a, b time.Duration) time.Duration { return min(cmp.Or(a, b), cmp.Or(b, a)) }
 
-// chargedUntil returns the time until which the seats of a lease would stay in use if it ended now.
-// The license's linger and minimum checkout times always apply, and the policy's times apply only to a
-// check-in.
+// chargedUntil returns the time until which the seats of a lease would stay in use if it ended now. The linger and
+// minimum checkout times in the license always apply. The times in the policy apply only if the client checks the lease
+// in.
 func (b *Book) chargedUntil(slot uint32, c cause, who matched) Time {
 	terms := b.termsOf(slot)
 	linger, least := terms.LingerMin, terms.MinCheckout
@@ -116,11 +115,10 @@ func (b *Book) reclaim(slot uint32, c cause, r *Reply) {
 
 func (b *Book) matchHolder(slot uint32) matched { return b.matchSession(b.leases.At(slot).Session) }
 
-// told returns a lost lease as it is reported to the client, without the internal fields Count and
-// Until.
+// told returns the description of a lost lease for the client, which omits the internal fields Count and Until.
 func (x Lost) told() Lost { return Lost{Ref: x.Ref, Feature: x.Feature, Reason: x.Reason} }
 
-// unaware lists the leases that an operator reclaimed and that the session has not been told about.
+// unaware lists the leases that an operator has reclaimed but that the client does not yet know are gone.
 func (extra sessionExtra) unaware() []Lost {
 	return slices.DeleteFunc(slices.Clone(extra.lost[extra.told:]), func(x Lost) bool { return x.Count == 0 })
 }

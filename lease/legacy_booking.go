@@ -2,11 +2,11 @@ package lease
 
 import "slices"
 
-// This file plans bookings for log versions 1 to 4, in which booked seats do not count toward caps or
-// reservations.
+// This file chooses the seats for bookings in log versions 1 to 4. In those versions, booked seats do not count toward
+// MAX limits or reservations.
 
-// planBookingV4 finds a pool with enough seats for each item. After a refusal, the result lines holds
-// the items that precede the refused item.
+// planBookingV4 finds a pool with enough seats for each item. If an item is refused, the function returns the items
+// before it together with the refusal.
 func (b *Book) planBookingV4(req *request) (lines []BookedLine, refusal *Refusal) {
 	if r := b.bookingsFenced(req.Tenant); r != nil {
 		return nil, r
@@ -45,8 +45,8 @@ func (b *Book) planBookingV4(req *request) (lines []BookedLine, refusal *Refusal
 	return lines, nil
 }
 
-// bookFrom reports whether n seats of a pool can be booked after the booking's earlier items. It
-// also returns which pool would pay for them.
+// bookFrom reports whether a pool has n seats to book in addition to those of the booking's earlier items. The function
+// also returns the pool of license tokens that would pay for the seats.
 func (b *Book) bookFrom(req *request, pool uint32, n int, before []BookedLine) (_, payer uint32, ok bool) {
 	if slices.ContainsFunc(before, func(l BookedLine) bool { return l.Pool == pool }) {
 		return pool, 0, n <= b.available(pool, req) // a duplicate item, which planBookingV4 refuses
@@ -72,9 +72,8 @@ func (b *Book) bookFrom(req *request, pool uint32, n int, before []BookedLine) (
 	return 0, 0, false
 }
 
-// jobForbidden returns the refusal that the policy would give the booking's job for the last of these lines. It
-// returns nil if the policy allows the line, or if the result depends on details of the job that are not known
-// yet.
+// jobForbidden checks whether the policy would let the job check out the last of the given booked items, and returns a
+// refusal if not. The result is nil if the decision depends on details of the job that are not known yet.
 func (b *Book) jobForbidden(who matched, lines []BookedLine) *Refusal {
 	last := len(lines) - 1
 	for _, pool := range [...]uint32{lines[last].Pool, lines[last].Payer} {
@@ -102,9 +101,8 @@ func (b *Book) jobForbidden(who matched, lines []BookedLine) *Refusal {
 	return nil
 }
 
-// cappedWithBookings temporarily refuses an item that could exceed a MAX limit. It assumes that all
-// other booked jobs under that limit check out their seats. The check scans all bookings, but only if
-// a MAX rule applies.
+// cappedWithBookings temporarily refuses an item that could exceed a MAX limit. The check assumes that all other jobs
+// under the same limit will check out their booked seats. The check scans all bookings, but only if a MAX rule applies.
 func (b *Book) cappedWithBookings(who matched, line *BookedLine) *Refusal {
 	for _, pool := range [...]uint32{line.Pool, line.Payer} {
 		x := b.rulesOf(pool)
@@ -127,8 +125,8 @@ func (b *Book) cappedWithBookings(who matched, line *BookedLine) *Refusal {
 	return nil
 }
 
-// bookedUnderCap counts a feature's booked seats that are not checked out yet. It includes only
-// bookings that share a MAX limit with the given principal.
+// bookedUnderCap counts a feature's booked seats that are not checked out yet. A booking is included only if it counts
+// toward the same MAX limit as the given user or host.
 func (b *Book) bookedUnderCap(feature featureKey, rule uint16, with Principal) (seats int) {
 	for _, pool := range b.poolsByFeature[feature] {
 		x := b.rulesOf(pool)
@@ -167,7 +165,7 @@ func (b *Book) rebookV4() {
 	})
 	for _, slot := range slots {
 		own := *b.bookingAt(slot)
-		own.Lines = slices.Clone(own.Lines) // frozen views share the old slice
+		own.Lines = slices.Clone(own.Lines) // read-only copies of the ledger share the old slice
 		for k := range own.Lines {
 			if b.needsNewPool(own.Lines[k]) {
 				b.rebookItem(&own, k)
@@ -177,13 +175,13 @@ func (b *Book) rebookV4() {
 	}
 }
 
-// needsNewPool reports whether a booked line is unused and its pool or paying pool no longer has a valid
-// license.
+// needsNewPool reports whether an unused item of a booking has lost the license for its seats or for its license
+// tokens.
 func (b *Book) needsNewPool(l BookedLine) bool {
 	return l.Used == 0 && (!b.state[l.Pool].valid || l.Payer != 0 && !b.state[l.Payer].valid)
 }
 
-// rebookItem moves a booked line to another pool. If no pool has room, the line stays where it is.
+// rebookItem moves one item of a booking to another pool. If no pool has room, the item stays where it is.
 func (b *Book) rebookItem(r *BookingRecord, k int) {
 	l := &r.Lines[k]
 	fit, _ := b.bookable(r.Tenant, l.Item)
@@ -210,9 +208,9 @@ func (b *Book) rebookItem(r *BookingRecord, k int) {
 	b.postBookedLine(r, l, 1)
 }
 
-// decidingBookingRefusalV4 chooses the refusal to report for a booking in which one item lacks seats.
-// It looks for a refusal that free seats would not resolve. For a final refusal, the function also
-// returns the index of its item.
+// decidingBookingRefusalV4 chooses the refusal to report for a booking in which one item lacks seats. The function
+// prefers a refusal that would remain even if seats became free. For a final refusal, the function also returns the
+// index of its item.
 func (b *Book) decidingBookingRefusalV4(req *request, short int, decides *Refusal) (int, *Refusal) {
 	if !queueHelps(decides) {
 		return short, decides

@@ -6,12 +6,11 @@ import (
 	"time"
 )
 
-// This file plans checkouts for log versions 1 to 4. The behavior of the legacy_*.go files must not change,
-// because a cluster runs these rules during a rolling upgrade and whenever it replays an old log.
+// This file chooses the seats for checkouts in log versions 1 to 4. The behavior of the legacy_*.go files must not
+// change, because a cluster runs these rules during a rolling upgrade and whenever it replays an old log.
 
-// planCheckoutV4 decides where the seats of each item would come from. It stops at the first refusal
-// unless the checkout is partial. To avoid an allocation, planCheckoutV4 uses the caller's buffer if
-// the plans fit.
+// planCheckoutV4 decides where the seats of each item would come from. It stops at the first refusal unless the
+// checkout is partial. To avoid an allocation, the results are stored in the caller's buffer if they fit.
 func (b *Book) planCheckoutV4(req *request, buffer []plan) ([]plan, *Refusal) {
 	if left := b.FenceUntil.Sub(b.Now()); left > 0 {
 		r := refuse(Overloaded, "the cluster was restored from a backup or recovered without a quorum; checkouts resume in %v", left.Round(time.Second))
@@ -98,7 +97,7 @@ func (b *Book) planItemV4(req *request, it Item, earlier []plan) plan {
 	return last
 }
 
-// planHeldV4 plans an item for which the session already has a lease.
+// planHeldV4 handles a request for a feature that the session has already checked out.
 func (b *Book) planHeldV4(req *request, it Item, held uint32) plan {
 	l := b.leases.At(held)
 	p := plan{item: it, held: held, pool: b.poolAt(held)}
@@ -111,8 +110,8 @@ func (b *Book) planHeldV4(req *request, it Item, held uint32) plan {
 	return p
 }
 
-// planInPoolV4 plans an item in one pool. If the pool cannot serve the item, the reason is added to
-// the collected obstacles. The returned plan is empty if the request may not borrow from the pool.
+// planInPoolV4 chooses seats for an item from one pool. If the pool cannot grant the seats, the function records the
+// reason in its met argument. The result is empty if the request may not borrow from the pool.
 func (b *Book) planInPoolV4(req *request, it Item, pool uint32, earlier []plan, met *obstacles) (p plan, ok bool) {
 	who, record := req.who, b.pools.At(pool)
 	p = plan{item: it, pool: pool, seats: it.Count, lingers: b.lingeringForV4(pool, who.Principal)}
@@ -178,7 +177,8 @@ func (b *Book) planInPoolV4(req *request, it Item, pool uint32, earlier []plan, 
 	return p, false
 }
 
-// plannedBefore returns how many seats of a pool the request's earlier items take, including payments.
+// plannedBefore returns how many seats of a pool the request's earlier items take, either directly or as license tokens
+// or suite seats.
 func plannedBefore(earlier []plan, pool uint32) int {
 	n := drawnBefore(earlier, pool)
 	for i := range earlier {
@@ -189,7 +189,7 @@ func plannedBefore(earlier []plan, pool uint32) int {
 	return n
 }
 
-// drawnBefore returns how many seats of a pool the request's earlier items take as payment.
+// drawnBefore returns how many license tokens or suite seats the request's earlier items take from a pool.
 func drawnBefore(earlier []plan, pool uint32) (n int) {
 	for i := range earlier {
 		if earlier[i].draw.pool == pool {
@@ -209,8 +209,8 @@ func (b *Book) bookedBefore(earlier []plan, pool uint32) (n int) {
 	return n
 }
 
-// planSharingV4 chooses the seats in use that an item shares. If there are none, the item takes its
-// own seats. It returns a refusal if the principal has too many sessions.
+// planSharingV4 looks for seats in use that an item can share. If there are none, the item takes free seats. The
+// function returns a refusal if the user has too many sessions.
 func (b *Book) planSharingV4(p *plan, req *request, earlier []plan) *Refusal {
 	share := b.pools.At(p.pool).Share
 	switch {
@@ -219,7 +219,7 @@ func (b *Book) planSharingV4(p *plan, req *request, earlier []plan) *Refusal {
 	case b.sharedByDraw(p.pool):
 		return b.planSuiteSharing(p, req.slot, req.who.Principal, earlier)
 	case p.lingers != 0 && b.groups.At(b.leases.At(p.lingers).Group).Shared:
-		p.group = b.leases.At(p.lingers).Group // the item replaces its own lingering lease
+		p.group = b.leases.At(p.lingers).Group // the new lease replaces the user's lingering lease
 		return nil
 	}
 	x, refusal := b.findOpening(shareKeyOf(p.pool, share.By, req.who.Principal), req.who.Principal)
@@ -233,8 +233,8 @@ func (b *Book) planSharingV4(p *plan, req *request, earlier []plan) *Refusal {
 	return refusal
 }
 
-// planSharingV1 is planSharingV4 for log version 1, in which a share key has only one group
-// of seats.
+// planSharingV1 looks for seats to share under the rules of log version 1. In that version, sessions that may share
+// seats can have only one group of seats between them.
 func (b *Book) planSharingV1(p *plan, who Principal) *Refusal {
 	share := b.pools.At(p.pool).Share
 	p.group = b.findGroup(shareKeyOf(p.pool, share.By, who))
@@ -281,7 +281,8 @@ func (b *Book) lingeringForV4(pool uint32, who Principal) uint32 {
 	return 0
 }
 
-// planDrawV4 chooses the pool that pays for a plan. It returns a refusal if no pool can pay.
+// planDrawV4 chooses the pool of license tokens or suite seats that pays for an item. The function returns a refusal if
+// no pool can pay.
 func (b *Book) planDrawV4(p *plan, req *request, earlier []plan) *Refusal {
 	x := b.pools.At(p.pool)
 	p.draw = drawPlan{}
@@ -328,9 +329,8 @@ func (b *Book) planDrawV4(p *plan, req *request, earlier []plan) *Refusal {
 	return refusal
 }
 
-// drawFromV4 plans to take more license tokens or suite seats from one pool.
-// The have argument is the current size of the payment, and the want argument
-// is the size that it needs.
+// drawFromV4 checks whether an item can take more license tokens or suite seats from one pool. The have argument is how
+// many the item already has, and the want argument is how many it needs in total.
 func (b *Book) drawFromV4(p *plan, i uint32, want, have int, req *request, earlier []plan) *Refusal {
 	p.draw = drawPlan{pool: i, want: want, extra: max(0, want-have)}
 	if p.draw.extra == 0 {
@@ -340,7 +340,7 @@ func (b *Book) drawFromV4(p *plan, i uint32, want, have int, req *request, earli
 	if r := b.forbidsV4(i, req.who, n, 0); r != nil {
 		return r
 	}
-	// In these log versions, license tokens that were booked directly cannot pay for other features.
+	// In log versions 1 to 4, a job that booked license tokens by name cannot spend them on other features.
 	own := b.bookedBefore(earlier, i)
 	if kept, tokens := b.bookedPayer(p.booked); kept == i {
 		own += tokens
@@ -375,9 +375,9 @@ func (b *Book) bookedPayer(x BookedLease) (pool uint32, tokens int) {
 	return l.Payer, b.seatsKeptBy(l, l.Payer) - b.seatsKeptBy(&after, l.Payer)
 }
 
-// planBookedLingering chooses which of the principal's lingering leases a plan reuses, taking bookings into
-// account. The seats of a booked lease return to its booking, so only that booking's job may reuse it, and the
-// job prefers it to others.
+// planBookedLingering chooses which of the user's lingering leases an item reuses. A lingering lease on booked seats
+// can be reused only by the booking's job, because the seats return to the booking. A job reuses its booked lingering
+// seats before any others.
 func (b *Book) planBookedLingering(p *plan, req *request) {
 	own, _ := b.bookingOf(req)
 	p.lingers = 0

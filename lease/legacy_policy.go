@@ -36,8 +36,7 @@ func (b *Book) forbidsV4(pool uint32, who matched, n, charged int) *Refusal {
 	return nil
 }
 
-// fillsOwn reports whether the principal's reservations cover all of a request's seats, both new and
-// reused.
+// fillsOwn reports whether all seats of a request, both new and reused, are reserved for the requester.
 func (x *poolRules) fillsOwn(is *subjects, n, charged int) bool {
 	if len(x.rules[RuleReserve]) == 0 || n+charged == 0 {
 		return false
@@ -49,8 +48,7 @@ func (x *poolRules) fillsOwn(is *subjects, n, charged int) bool {
 	return x.shortWith(c, -charged)-x.shortWith(c, n) == n+charged
 }
 
-// capped returns a refusal if n more seats would exceed one of the given MAX
-// limits.
+// capped returns a refusal if n more seats would exceed one of the given MAX limits.
 func (x *poolRules) capped(caps []uint16, n int, who matched) *Refusal {
 	for _, i := range caps {
 		if !who.is.has(x.tenant.who[i]) {
@@ -69,8 +67,8 @@ func (x *poolRules) capped(caps []uint16, n int, who matched) *Refusal {
 	return nil
 }
 
-// forbidTogetherV4 checks an item against the policy together with the request's earlier items. It
-// counts the seats of the same feature that those items take, directly or as payment.
+// forbidTogetherV4 checks an item against the policy together with the request's earlier items. The check includes all
+// seats of the same feature that the earlier items take, even those taken as license tokens or suite seats.
 func (b *Book) forbidTogetherV4(who matched, before []plan, p *plan) {
 	if p.refusal != nil || p.held != 0 || p.seats == 0 {
 		return
@@ -94,7 +92,7 @@ func (b *Book) forbidsWithV4(t newSeats, who matched, others []newSeats) *Refusa
 	if x == nil || len(others) == 0 {
 		return nil
 	}
-	// beyond returns how many of the seats that a rule counts are not covered by the principal's reservations.
+	// beyond returns how many of the requested seats fall under a rule and are not reserved for the requester.
 	beyond := func(counts func(*poolRules) bool) (n int) {
 		held := maps.Clone(x.held)
 		for _, o := range append(others, t) {
@@ -163,8 +161,8 @@ func (b *Book) borrowRefusalV4(pool uint32, req *request, n int) *Refusal {
 	return nil
 }
 
-// lendableV4 returns how many seats may be borrowed at once and how many are currently borrowed. It counts all
-// pools that the borrow_low_water rule applies to.
+// lendableV4 returns how many seats may be borrowed at once and how many are currently borrowed. Both numbers include
+// all pools that the borrow_low_water rule applies to.
 func (b *Book) lendableV4(pool uint32, who matched, lowWater *Rule) (most, lent int) {
 	if lowWater == nil {
 		return b.state[pool].total, b.borrowedInPool(pool)
@@ -184,8 +182,8 @@ type newSeats struct {
 	n    int
 }
 
-// borrowedInPool returns how many seats of a pool are borrowed, not counting those that pay for borrowed seats of
-// other pools.
+// borrowedInPool returns how many seats of a pool are borrowed. License tokens and suite seats that pay for borrowed
+// seats are not counted.
 func (b *Book) borrowedInPool(pool uint32) int {
 	if p := b.pinned[pool]; p != nil {
 		return p.borrowedCharges

@@ -8,8 +8,8 @@ import (
 // This file serves the wait queue for log versions 1 to 4.
 
 const (
-	// serveTries bounds the unsuccessful attempts that one command makes on one waitlist. The remaining entries
-	// are tried when their clients repeat their requests.
+	// serveTries limits how many waiting requests of one pool a command may try to serve without success. The other
+	// waiting requests are tried when their clients repeat them.
 	serveTries  = 64
 	serveWorkV4 = serveTries * MaxItems
 )
@@ -28,8 +28,8 @@ func (b *Book) markAllForService() {
 	b.toServe = all
 }
 
-// serveQueueV4 grants free seats to waiting requests. Pools that one command does not reach are served
-// by the next command. The first pool rotates with the log index, so that none starves.
+// serveQueueV4 grants free seats to waiting requests. If a command reaches its work limit, the next command serves the
+// remaining pools. The log index decides which pool is served first, so that no pool is always left until last.
 func (b *Book) serveQueueV4(index uint64) {
 	b.updateClaims()
 	for left := serveWorkV4; len(b.toServe) > 0 && left > 0 && b.Now() >= b.FenceUntil; {
@@ -46,8 +46,9 @@ func (b *Book) serveQueueV4(index uint64) {
 	}
 }
 
-// serveWaitlistV4 serves a waitlist in order. Once no seat is free, it serves only entries that need
-// no free seat. It returns the remaining work budget; see serveWorkV4.
+// serveWaitlistV4 serves the requests that wait for one pool, in order. Once no seat is free, the function serves only
+// requests that can use shared, lingering, booked or reserved seats. The result is how much more work the command may
+// do; see serveWorkV4.
 func (b *Book) serveWaitlistV4(index uint64, pool uint32, work int) int {
 	last := claim{priority: math.MaxInt}
 	for tries := 0; tries < serveTries; {
@@ -86,9 +87,8 @@ func (b *Book) serveWaitlistV4(index uint64, pool uint32, work int) int {
 	return work
 }
 
-// claimsAheadV4 returns how many seats of the pool are claimed by waiters that the checkout must not
-// delay. Those waiters are ahead of the checkout's queue entry. A checkout without an entry is placed
-// according to its priority.
+// claimsAheadV4 returns how many seats of a pool are needed by the requests that are ahead of a checkout in the queue.
+// If the checkout is not in the queue, its priority decides which requests are ahead of it.
 func (b *Book) claimsAheadV4(pool uint32, req *request) (seats, places int) {
 	b.updateClaims()
 	l := b.queue.waitlists[pool]
@@ -117,10 +117,10 @@ func (b *Book) claimsAheadV4(pool uint32, req *request) (seats, places int) {
 	return seats, places
 }
 
-// decidingRefusalV4 plans the items after the first one that lacked seats. If a later item has a final
-// refusal, the caller can report it without waiting for free seats. That item's plan is then the last
-// one returned. A refusal that free seats would not resolve, such as a MAX limit, lets other requests
-// overtake this one.
+// decidingRefusalV4 checks the remaining items of a request after one item found too few free seats. If a later item
+// can never be granted, the caller can refuse the request without waiting for seats. The returned list then ends with
+// the item that can never be granted. If a later item is blocked by something other than a lack of seats, such as a MAX
+// limit, other requests may overtake this request.
 func (b *Book) decidingRefusalV4(req *request, plans []plan, first *Refusal) ([]plan, *Refusal) {
 	decides, all := first, plans
 	if !queueHelps(first) {

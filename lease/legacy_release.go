@@ -2,8 +2,7 @@ package lease
 
 import "time"
 
-// This file ends leases and blocks checkouts after a restore, for log versions 1 to
-// 4.
+// This file holds the rules of log versions 1 to 4 for ending leases and for blocking checkouts after a restore.
 
 // endV4 ends a lease. In these log versions, the linger and minimum checkout times apply only to a check-in.
 func (b *Book) endV4(slot uint32, c cause, why Release, who matched) Released {

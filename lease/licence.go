@@ -163,8 +163,7 @@ func (b *Book) removeLicence(c RemoveLicence) Reply {
 	return Reply{}
 }
 
-// findLicence finds the installed license that a new license would replace, which is the one with the
-// same tenant, vendor and ID.
+// findLicence finds the installed license that has the same tenant, vendor and ID as the given one.
 func (t *tables) findLicence(x *Licence) (int, bool) {
 	return slices.BinarySearchFunc(t.licences, x, compareLicences)
 }

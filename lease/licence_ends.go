@@ -6,8 +6,9 @@ import (
 )
 
 const (
-	// RenewalOverlapDays is how many days before a license line expires its renewal may start. License files do
-	// not say which line renews which, so a line that starts earlier counts as a separate purchase.
+	// RenewalOverlapDays decides which license lines count as renewals, because license files do not say which line
+	// renews which. A new line counts as a renewal if it starts at most this many days before the old line expires. A
+	// line that starts earlier counts as a separate purchase.
 	RenewalOverlapDays = 60
 	// maxEnds bounds the expiry dates that are reported for one pool. Later dates appear as earlier ones pass.
 	maxEnds = 8
@@ -34,8 +35,8 @@ type term struct {
 
 func (t *term) begins() Calendar { return cmp.Or(t.start, t.issued) }
 
-// termSeats counts the seats of license lines that have the same dates. spare is how many of those
-// seats are not yet counted as the renewal of older lines.
+// termSeats counts the seats of license lines that have the same dates. The spare field is how many of the seats have
+// not yet been matched to expiring seats as their renewal.
 type termSeats struct {
 	term
 	key          *PoolKey
@@ -56,8 +57,9 @@ func (t *termSeats) newerThan(old *termSeats) bool {
 	return t.start > old.start || t.issued > old.issued || !old.serves(t)
 }
 
-// countEnds computes the expiry dates (End) of a tenant's pools. All license expiry warnings are based on them.
-// lines holds the term and seats of each license line, in the order of the licenses.
+// countEnds computes the dates on which a tenant's seats expire without a renewal. All license expiry warnings are
+// based on these dates. The lines argument holds the dates and seat count of each license line, in the order of the
+// licenses.
 func (b *Book) countEnds(lines []termSeats) {
 	byFeature, known := map[[2]string][]*termSeats{}, map[term]*termSeats{}
 	for i := range lines {
@@ -74,7 +76,7 @@ func (b *Book) countEnds(lines []termSeats) {
 			known[line.term], byFeature[k] = line, append(byFeature[k], line)
 		}
 	}
-	for _, terms := range byFeature { // each feature has its own pools, so the map order does not matter
+	for _, terms := range byFeature { // no two features share a pool, so the map order does not matter
 		slices.SortStableFunc(terms, func(x, y *termSeats) int {
 			return cmp.Or(cmp.Compare(x.begins(), y.begins()), CompareVersions(x.key.Version, y.key.Version))
 		})
@@ -86,13 +88,13 @@ func (b *Book) countEnds(lines []termSeats) {
 			return cmp.Or(cmp.Compare(x.end, y.end), CompareVersions(y.key.Version, x.key.Version))
 		})
 		for _, old := range ending {
-			// The expiring lines are sorted by date. A line that starts too early to renew the current one
-			// cannot renew a later one either.
+			// The expiring lines are sorted by date. A new line that starts too early to renew this expiring line is
+			// also too early for all later ones.
 			for len(terms) > 0 && (terms[0].spare == 0 || terms[0].begins() < old.end-RenewalOverlapDays*msPerDay) {
 				terms = terms[1:]
 			}
-			// Match renewals to lines that have already expired too. Otherwise those renewals would be
-			// counted for another line.
+			// Match renewals even to lines that have already expired. Otherwise the renewal of an expired line would be
+			// mistaken for the renewal of another line.
 			if seats := takeRenewals(old, terms); seats > 0 && !replacedByUncounted(old, uncounted) && shouldReport(old, begun) {
 				b.state[old.pool].addEnd(old, seats)
 			}
@@ -100,7 +102,7 @@ func (b *Book) countEnds(lines []termSeats) {
 	}
 }
 
-// takeRenewals matches expiring seats with the unmatched seats of newer license lines. It returns how
+// takeRenewals pairs expiring seats with seats of newer license lines, using each new seat only once. The result is how
 // many of the expiring seats are not renewed.
 func takeRenewals(old *termSeats, recent []*termSeats) (left int) {
 	left = old.seats
@@ -115,16 +117,16 @@ func takeRenewals(old *termSeats, recent []*termSeats) (left int) {
 	return left
 }
 
-// replacedByUncounted reports whether an uncounted license line replaces the expiring lines at no
-// additional cost. The uncounted line may be of any age.
+// replacedByUncounted reports whether a license line with unlimited seats takes over from the expiring lines without
+// costing additional license tokens or suite seats. The unlimited line may be older than the expiring lines.
 func replacedByUncounted(old *termSeats, uncounted []*termSeats) bool {
 	return slices.ContainsFunc(uncounted, func(t *termSeats) bool {
 		return t.continues(old) && (t.key.Draw.Of == "" || t.key.Draw.Of == old.key.Draw.Of)
 	})
 }
 
-// shouldReport reports whether the expiry of some license lines deserves a warning. A future expiry
-// always does. A past expiry does only if no later license line has replaced the expired ones.
+// shouldReport reports whether the expiry of some license lines deserves a warning. A future expiry is always reported.
+// A past expiry is reported only if no later license line has replaced the expired lines.
 func shouldReport(old *termSeats, begun []*termSeats) bool {
 	if old.standing != Expired {
 		return old.standing != Superseded
@@ -135,7 +137,7 @@ func shouldReport(old *termSeats, begun []*termSeats) bool {
 func (st *poolState) addEnd(t *termSeats, seats int) {
 	most := MaxSeats
 	if t.standing == Valid || t.standing == InGrace {
-		most = cmp.Or(st.total, most) // the paying pools may limit the seats
+		most = cmp.Or(st.total, most) // there may be too few license tokens or suite seats to pay for all seats
 	}
 	end := End{Seats: min(seats, most), At: t.end, Zone: t.zone}
 	if t.graceEnd > t.end {
@@ -150,7 +152,8 @@ func (st *poolState) addEnd(t *termSeats, seats int) {
 	}
 }
 
-// termOf returns the dates of an entitlement, which all of its lines share. It leaves the pool field 0.
+// termOf returns the dates of an entitlement, which also apply to all components if the entitlement is a package. The
+// pool field of the result is 0.
 func termOf(x *Licence, e *Entitlement, s Standing, superseding map[vendorFeature][]term) term {
 	t := term{start: e.Start, issued: x.issued(e), end: e.Expiry, graceEnd: e.GraceEnd(), zone: e.Zone, standing: s}
 	for _, s := range superseding[vendorFeature{x.Tenant, x.Vendor, e.Feature}] {

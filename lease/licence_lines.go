@@ -5,12 +5,13 @@ import (
 	"strings"
 )
 
-// An installed license expands to lines. A plain entitlement is one line, and a package has one line for each
-// component. Lines are derived and never stored. Every pool either belongs to a line or still has seats checked
-// out.
+// The ledger treats an installed license as a list of license lines, each of which provides seats of one feature. A
+// plain entitlement is one line, and a package has one line for each component. The lines are computed from the license
+// when needed, and are never stored. A pool exists as long as a license line refers to it or some of its seats are
+// checked out or booked.
 
-// eachLine calls visit for each line of a license, in order. pkg is the package that the line comes from, if
-// any. The line is valid only until visit returns.
+// eachLine calls visit for each line of a license, in order. The pkg argument of visit names the package that the line
+// comes from, if any. The line is valid only until visit returns.
 func (x *Licence) eachLine(visit func(line *Entitlement, pkg string)) {
 	for i := range x.Entitlements {
 		x.Entitlements[i].eachLine(visit)
@@ -100,9 +101,9 @@ func (x *Licence) issued(e *Entitlement) Calendar {
 
 type vendorFeature struct{ tenant, vendor, feature string }
 
-// superseded returns a cutoff date for each superseded feature. Lines that were issued before the cutoff do not
-// count. A line supersedes others from its start date until its license is removed, even after it has expired
-// itself.
+// superseded returns a cutoff date for each superseded feature. License lines that were issued before the cutoff
+// provide no seats. A superseding line takes effect on its start date and stays in effect until its license is removed,
+// even after the line has expired.
 func superseded(licences []*Licence, now Calendar) map[vendorFeature]Calendar {
 	before := map[vendorFeature]Calendar{}
 	for _, x := range licences {
@@ -127,8 +128,8 @@ func standing(x *Licence, e *Entitlement, before map[vendorFeature]Calendar, now
 	return e.StandingAt(now)
 }
 
-// Standings returns the current status of each entitlement of the installed license with the given
-// license's tenant, vendor and ID. It returns nil if no such license is installed.
+// Standings returns the current status of each entitlement of an installed license. The license is looked up by tenant,
+// vendor and ID. It returns nil if no such license is installed.
 func (b *Book) Standings(l *Licence) []Standing {
 	at, found := b.findLicence(l)
 	if !found {

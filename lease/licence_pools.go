@@ -21,13 +21,11 @@ func (x *Licence) poolKey(e *Entitlement) PoolKey {
 	return PoolKey{Tenant: x.Tenant, Vendor: x.Vendor, Feature: e.Feature, Version: e.Version, Profile: e.Profile, Share: e.Share, Terms: e.Terms}
 }
 
-// feature returns the pool's key in Book.poolsByFeature.
 func (k *PoolKey) feature() featureKey { return featureKey{k.Tenant, k.Feature} }
 
-// compare defines the order in which the pools of a feature are used. The lowest matching version
-// comes first, which leaves newer seats for requests that need them. Within a version, pools that cost
-// no license tokens or suite seats come first, because other features need the tokens and suite seats
-// too. Different pools never compare as equal.
+// compare defines the order in which the pools of a feature are used. The lowest matching version comes first, which
+// leaves newer seats for requests that need them. Within a version, seats that cost nothing come first, which saves
+// license tokens and suite seats for other features. Different pools never compare as equal.
 func (k *PoolKey) compare(o *PoolKey) int {
 	return cmp.Or(k.compareWithoutSuite(o), compareBool(k.Suite, o.Suite))
 }
@@ -54,7 +52,6 @@ func (b *Book) findPool(k PoolKey) uint32 {
 	return 0
 }
 
-// searchPools finds the position of a key among the sorted pools of its feature.
 func (b *Book) searchPools(list []uint32, k *PoolKey) (at int, found bool) {
 	return slices.BinarySearchFunc(list, 0, func(i uint32, _ int) int { return b.pools.At(i).compare(k) })
 }
@@ -74,7 +71,7 @@ func (b *Book) ensurePool(k PoolKey) (added bool) {
 // maxVersionLen is twice the ten characters that FlexNet allows in a version.
 const maxVersionLen = 20
 
-// CheckVersion verifies that v is a decimal number such as "2026.0". It also accepts the empty string, which
+// CheckVersion verifies that v is a decimal number such as "2026.0". CheckVersion also accepts the empty string, which
 // means any version.
 func CheckVersion(v string) error {
 	if v == "" {

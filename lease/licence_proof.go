@@ -17,8 +17,8 @@ type Origin struct {
 	End Calendar
 }
 
-// Include makes the Origin describe the given license line, if the Origin is empty or the line
-// expires later.
+// Include updates the Origin to the given license line if that line expires later than the current one. An empty Origin
+// is always updated.
 func (o *Origin) Include(x *Licence, line *Entitlement) {
 	if o.Licence == "" || o.End != 0 && (line.Expiry == 0 || line.Expiry > o.End) {
 		*o = Origin{Licence: x.ID, Customer: cmp.Or(x.Customer, x.Tenant), Variant: line.Variant, End: line.Expiry}
@@ -32,8 +32,8 @@ type Source struct {
 	Serial  string
 }
 
-// addSource records that a license line provides seats to the pool. An expired line is not a source, but it can
-// still be the Origin of leases that were granted before it expired.
+// addSource records that a license line provides seats to the pool. An expired line provides no seats, but leases that
+// were granted before the expiry can still name it as their Origin.
 func (st *poolState) addSource(x *Licence, line *Entitlement, s Standing) {
 	if s == NotYet || s == Superseded {
 		return
@@ -44,18 +44,18 @@ func (st *poolState) addSource(x *Licence, line *Entitlement, s Standing) {
 	}
 }
 
-// Backing describes the licenses behind the seats that a lease uses in one pool.
+// Backing describes the licenses that provide a lease's seats in one pool.
 type Backing struct {
 	Feature, Version string
 	Sources          []Source
 	// Highest is the highest seat number that the lease uses.
 	Highest int
-	// LeftOver is true if Highest exceeds the licensed seats, which means that the seat was granted when more
-	// seats were licensed. InUse is the number of seats in use in the pool.
+	// LeftOver is true if the lease's highest seat number exceeds the number of licensed seats. The lease was then
+	// granted at a time when more seats were licensed. InUse is the number of seats in use in the pool.
 	LeftOver bool
 	InUse    int
-	// Borrowed is set for a borrowed lease. The list gives the number of borrowed seats in the pool now,
-	// and on each date within the borrow period when a license line expires.
+	// Borrowed is set only for a borrowed lease. The first entry is the number of seats of the pool that are borrowed
+	// now. Each further entry is for a date in the borrow period when a license line expires.
 	Borrowed []BorrowedSeats
 }
 
@@ -65,8 +65,8 @@ type BorrowedSeats struct {
 	Seats int
 }
 
-// Backings returns the Backing for a lease's own pool, followed by the one for the license tokens or suite
-// seats that pay for it, if any. It returns nil if the lease has ended.
+// Backings returns the licenses that provide a lease's seats. If the lease costs license tokens or suite seats, a
+// second element describes their licenses. The result is nil if the lease has ended.
 func (b *Book) Backings(ref Ref) []Backing {
 	slot := b.findLease(ref.ID)
 	if slot == 0 || b.leases.At(slot).Token != ref.Token {
@@ -100,8 +100,8 @@ func (b *Book) borrowedDuring(pool uint32, pin *Pin) []BorrowedSeats {
 	return list
 }
 
-// Lines returns the expanded lines of the license. A package has one line for each component, and a suite has
-// an additional line for its own seats.
+// Lines returns the expanded lines of the license. A package has one line for each component. A suite has one more line
+// for the suite seats.
 func (x *Licence) Lines() (lines []Entitlement) {
 	x.eachLine(func(line *Entitlement, _ string) { lines = append(lines, *line) })
 	return lines
@@ -118,13 +118,12 @@ func (ClusterSeed) String() string { return "cluster key" }
 // GoString omits the private key from %#v output.
 func (s ClusterSeed) GoString() string { return s.String() }
 
-// SetClusterKey sets the cluster key, which is generated outside the ledger because the ledger must be
-// deterministic. It never replaces an existing key, because licenses may be bound to that key.
+// SetClusterKey sets the cluster key, which is generated outside the ledger because the ledger must be deterministic.
+// The command never replaces an existing key, because licenses may be bound to that key.
 type SetClusterKey struct{ Seed ClusterSeed }
 
 func (SetClusterKey) isCommand() {}
 
-// offerClusterKey sets the cluster key unless the ledger already has one.
 func (b *Book) offerClusterKey(seed ClusterSeed) {
 	if b.clusterSeed == (ClusterSeed{}) {
 		b.clusterSeed = seed
@@ -150,6 +149,6 @@ func (l *Loader) ClusterSeed(seed ClusterSeed) {
 	l.b.clusterSeed = seed
 }
 
-// Generation returns a number that increases with each restore or recovery, because both raise the
-// minimum fencing token.
+// Generation returns a number that increases with each restore or recovery. The number is derived from the minimum
+// fencing token, which every restore or recovery raises.
 func (b *Book) Generation() uint64 { return uint64(b.Floor) / generation }

@@ -5,10 +5,9 @@ import (
 	"strings"
 )
 
-// Limits on the expanded size of licenses and policies. Other limits apply separately to the lines of
-// a file, the components of a package and the rules of a policy. The limits here apply to the product
-// of those numbers. A node checks these limits before it proposes a change, and from log version 5 the
-// ledger checks them too.
+// Limits on the total size of licenses and policies. The lines of a file, the components of a package and the rules of
+// a policy each have a separate limit. Those numbers multiply, so the totals need limits too. A node checks the totals
+// before it proposes a change. From log version 5 on, the ledger checks them again.
 const (
 	// MaxLicenceLines bounds the lines of one license, counting each component of a package as a line.
 	// Installing the license may create a pool for each line.
@@ -16,13 +15,12 @@ const (
 	// MaxTenantLines bounds the lines of all licenses of a tenant, including package components. Every
 	// license change visits all of the tenant's lines.
 	MaxTenantLines = 30_000
-	// MaxPolicyReach bounds the total number of license lines that a policy's rules name, directly or
-	// through a package. A line counts once for each rule. Rules for all features are compiled only once,
-	// so they do not count.
+	// MaxPolicyReach limits how many license lines the rules of a policy apply to in total, including the components of
+	// packages. A line counts once for each rule. Rules for all features are compiled only once, so they do not count.
 	MaxPolicyReach = 1_000_000
 )
 
-// MirrorProjectPrefix is the prefix of the project names under which mirrors reserve seats.
+// MirrorProjectPrefix starts the project name in every reservation that a mirror makes.
 const MirrorProjectPrefix = "mirror:"
 
 func (r *Rule) ofMirror() bool {
@@ -43,7 +41,6 @@ func (n *reservationCount) add(r *Rule, legacy bool) bool {
 	return n.site <= MaxReservations
 }
 
-// expandedLines returns the number of lines that eachLine visits.
 func (e *Entitlement) expandedLines() int {
 	if e.Package.Suite {
 		return len(e.Package.Components) + 1
@@ -60,15 +57,16 @@ func countLines(licences ...*Licence) (n int) {
 	return n
 }
 
-// ExpandedLines returns the number of lines in the license, counting each component of a package.
-// MaxLicenceLines limits it.
+// ExpandedLines returns the number of lines in the license, counting each component of a package. The result must not
+// exceed MaxLicenceLines.
 func (x *Licence) ExpandedLines() int { return countLines(x) }
 
-// policySize is the expanded size of a policy for a given set of licenses.
+// policySize measures how many license lines and reservations a policy involves with a given set of licenses.
 type policySize struct {
 	reach int
-	// most holds the highest reservation counts of any feature. siteFeature and mirrorFeature name the features
-	// that have them, and ties go to the first name in sorted order.
+	// most holds the highest reservation counts of any feature. siteFeature is the feature with the most reservations
+	// from the site's rules, and mirrorFeature is the feature with the most from mirrors. Ties go to the first name in
+	// sorted order.
 	most                       reservationCount
 	siteFeature, mirrorFeature string
 }
@@ -119,8 +117,8 @@ func sizeOfPolicy(p *Policy, licences []*Licence) (size policySize) {
 	return size
 }
 
-// refuse returns a refusal if the size exceeds a limit, unless the size is within the tolerated size
-// that the caller passes. Before log version 5, excess reservations are ignored instead of refused.
+// refuse returns a refusal if the policy exceeds a limit and is also larger than the size that the caller tolerates.
+// Before log version 5, excess reservations are ignored instead of refused.
 func (s policySize) refuse(tolerated policySize, legacy bool) *Refusal {
 	switch {
 	case s.reach > max(MaxPolicyReach, tolerated.reach):
@@ -134,9 +132,9 @@ func (s policySize) refuse(tolerated policySize, legacy bool) *Refusal {
 	return nil
 }
 
-// checkPolicySize refuses a policy that is too large for its tenant's licenses. A policy from an earlier
-// release may already exceed the limits, so a change that affects only the reservations of mirrors is still
-// accepted.
+// checkPolicySize refuses a policy that is too large for its tenant's licenses. A policy from an earlier release may
+// already exceed the limits. Mirrors must still be able to update their reservations in that policy, so their changes
+// are accepted.
 func (t *tables) checkPolicySize(p *Policy) *Refusal {
 	legacy := t.LogVersion < oneAdmissionPath
 	size := sizeOfPolicy(p, t.licencesOf(p.Tenant))
@@ -151,9 +149,9 @@ func siteRules(p *Policy) []Rule {
 	return slices.DeleteFunc(slices.Clone(p.Rules), func(r Rule) bool { return r.ofMirror() })
 }
 
-// checkLicenceSize refuses a license that is too large, alone or with the other licenses and the
-// policy of its tenant. State from an earlier release may exceed the limits, so a replacement license
-// is accepted if it exceeds them no further.
+// checkLicenceSize refuses a license that is too large, alone or with the other licenses and the policy of its tenant.
+// A license from an earlier release may already exceed a limit. Its replacement is accepted unless it exceeds the limit
+// by more.
 func (t *tables) checkLicenceSize(x *Licence) *Refusal {
 	before := t.licencesOf(x.Tenant)
 	after, replaced := append(slices.Clone(before), x), 0

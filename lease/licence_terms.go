@@ -5,19 +5,19 @@ import (
 	"time"
 )
 
-// Terms are the conditions that a license sets for a feature, other than the number of seats. They are part of
-// the PoolKey, so entitlements with different terms go into separate pools and all seats of a pool have the
-// same terms. The zero value holds the defaults.
+// Terms are the conditions that a license sets for a feature, other than the number of seats. Entitlements with
+// different terms go into separate pools, so all seats of a pool have the same terms. The zero value holds the
+// defaults.
 type Terms struct {
-	// Suite is true for the pool of a suite's own seats, which are used only to pay for its components.
+	// Suite is true if the pool holds suite seats, which are used only to pay for the suite's components.
 	Suite bool
 	// Uncounted is true if the number of seats is unlimited. Each use still needs a lease.
 	Uncounted bool
 	// BorrowHours is the longest borrow period. 0 forbids borrowing.
 	BorrowHours int
-	// LingerMin is the minimum time that a seat stays in use after its check-in. IdleFloor is the minimum idle
-	// time before a seat may be reclaimed. MinCheckout is the minimum time that a seat stays in use after its
-	// checkout. A policy cannot set shorter times.
+	// LingerMin is the minimum time that a seat stays in use after its check-in. IdleFloor is the minimum idle time
+	// before a seat may be reclaimed. MinCheckout is the minimum time that a seat stays in use after its checkout. A
+	// policy cannot shorten any of these three times.
 	LingerMin, IdleFloor, MinCheckout time.Duration
 	// MaxLeaseTime bounds the sum of a lease's TTL and grace period, whatever the policy sets. 0 means no
 	// bound.
@@ -31,14 +31,13 @@ type Terms struct {
 	Draw Draw
 }
 
-// Draw makes a feature consume seats of another pool. The Of field names the paying feature, which
-// belongs to the same tenant and vendor. Cost is how many seats of the paying feature are taken, and
-// Per is how many seats that payment buys.
+// Draw is the price of a feature in license tokens or suite seats. The Of field names the token pool or suite, which
+// must belong to the same tenant and vendor. Cost is the number of tokens or suite seats to pay, and Per is how many
+// seats of the feature they buy.
 //
-// With license tokens (Suite is false), each checkout pays separately unless it shares a seat. For
-// example, with Cost 5 and Per 1, a checkout of two seats takes ten tokens. With a suite, one payment
-// covers all components that a session, or a group of sharing sessions, holds. The largest component
-// determines the size of that payment.
+// With license tokens (Suite is false), each checkout pays separately unless it shares a seat. For example, with Cost 5
+// and Per 1, a checkout of two seats takes ten tokens. With a suite, the same suite seats pay for all components that
+// one session or share group holds. The component that needs the most suite seats determines how many are taken.
 type Draw struct {
 	Of        string
 	Cost, Per int
@@ -48,9 +47,9 @@ type Draw struct {
 	Version string
 }
 
-// Package turns an entitlement into a bundle of features. The entitlement has no seats under its own name, and
-// gives each component Count × Component.Count seats instead. If Suite is true, the components share Count
-// seats of the suite. An entitlement without components is not a package.
+// Package turns an entitlement into a bundle of features. The package itself cannot be checked out. Each component gets
+// the package's seat count multiplied by Component.Count. If Suite is true, the components share the package's seats
+// instead. An entitlement without components is not a package.
 type Package struct {
 	Suite      bool
 	Components []Component
@@ -68,20 +67,21 @@ type Component struct {
 const (
 	// MaxBorrowHours is one year. Longer offline use calls for a separate license.
 	MaxBorrowHours = 366 * 24
-	// MaxFloor bounds LingerMin, IdleFloor and MinCheckout. With more than a week, a seat would effectively be
-	// lost.
+	// MaxFloor bounds LingerMin, IdleFloor and MinCheckout. A seat that stayed unavailable for more than a week would
+	// effectively be lost.
 	MaxFloor = 7 * 24 * time.Hour
 	// MaxGraceDays bounds the grace days after a license expires. Three months are enough to notice a missed
 	// renewal.
 	MaxGraceDays = 92
 	// MaxCost bounds the license tokens that one seat costs, because the ledger tracks each token individually.
 	MaxCost = 10_000
-	// MaxComponents bounds the components of a package, so that installing it is fast.
+	// MaxComponents limits the number of components in a package, so that installing a license stays fast.
 	MaxComponents = 1024
 	// MaxAttributes bounds the attributes of one entitlement, because policy rules are compared with each of
 	// them.
 	MaxAttributes = 32
-	// MaxSupersedes bounds the features that one entitlement supersedes, because every recount visits them.
+	// MaxSupersedes limits how many features one entitlement can supersede, because every license change goes through
+	// all of them.
 	MaxSupersedes = 64
 	// MaxZone is the largest offset of a time zone from UTC, in minutes.
 	MaxZone = 14 * 60

@@ -23,20 +23,20 @@ func (b *Book) licencesChanged(tenant string) {
 	c := b.catalogs[tenant]
 	before := c.nextDate
 	b.recountTenant(tenant)
-	if before != 0 && before == b.nextDate && before != c.nextDate { // the next date may now be another tenant's
+	if before != 0 && before == b.nextDate && before != c.nextDate { // another tenant may now have the earliest start or expiry date
 		b.findNextDate()
 	}
 	b.nextDate = earlierDate(b.nextDate, c.nextDate)
 	b.adjustToTotals(tenant)
 	if b.legacy() {
-		tenant = "" // the legacy rules drop the unused pools of all tenants
+		tenant = "" // before log version 5, the unused pools of all tenants are removed
 	}
 	for _, name := range b.tenantsMatching(tenant) {
 		b.dropUnusedPools(name)
 	}
 }
 
-// recountDueTenants recounts the tenants that have an entitlement that just started or ended.
+// recountDueTenants recomputes the seat totals of each tenant whose license has just started or expired.
 func (b *Book) recountDueTenants() {
 	var due []string
 	for tenant, c := range b.catalogs {
@@ -60,7 +60,7 @@ func (b *Book) findNextDate() {
 	}
 }
 
-// adjustToTotals updates the waitlists and bookings of tenants that were recounted.
+// adjustToTotals updates the waiting requests and bookings of tenants whose seat totals have changed.
 func (b *Book) adjustToTotals(tenants ...string) {
 	if b.legacy() {
 		b.rebuildWaitlists()
@@ -92,9 +92,9 @@ func (b *Book) recountTenant(tenant string) {
 	b.groupSiblings(tenant)
 }
 
-// countTotals computes the totals of a tenant's pools from the currently valid entitlements, and the date on
-// which they next change. If a pool has more seats in use than its new total, the existing leases stay valid,
-// and the pool grants no seats until enough have been released.
+// countTotals computes how many seats each of a tenant's pools has now, and the date of the next change. If a pool has
+// more seats in use than its new total, the existing leases stay valid, and the pool grants no seats until enough have
+// been released.
 func (b *Book) countTotals(tenant string) {
 	c, licences, now := b.catalogs[tenant], b.licencesOf(tenant), b.Header.Calendar
 	origins := make([]Origin, len(c.pools))
@@ -143,7 +143,6 @@ func (b *Book) countTotals(tenant string) {
 	b.countEnds(terms)
 }
 
-// add adds one license line to the pool's totals.
 func (st *poolState) add(e *Entitlement, pkg string, s Standing) {
 	switch s {
 	case Expired:
@@ -193,8 +192,8 @@ func (b *Book) boundByPayers(pool uint32) {
 	st.total, st.most = min(st.total, sum), min(most, MaxCount*p.Draw.Per/p.Draw.Cost)
 }
 
-// countPaidOverdraft computes how many seats beyond its total a pool can grant, given the overdraft of the
-// pools that pay for it.
+// countPaidOverdraft computes the overdraft of a feature that costs license tokens or suite seats. The result takes the
+// overdraft of those tokens or suite seats into account.
 func (b *Book) countPaidOverdraft(pool uint32, p *PoolRecord) {
 	st := &b.state[pool]
 	sum, most := 0, 0
@@ -219,9 +218,9 @@ func (b *Book) componentsOf(tenant, name string) string {
 	return strings.Join(parts, ", ")
 }
 
-// dropUnusedPools removes the pools of a tenant that have no entitlement, no seat in use and no
-// booking. Removing a pool discards the last fencing token of each seat, so dropUnusedPools raises
-// Header.Floor to keep future tokens higher.
+// dropUnusedPools removes the pools of a tenant that have no entitlement, no seat in use and no booking. Removing a
+// pool discards the last fencing token of each seat. dropUnusedPools therefore raises the minimum fencing token
+// (Header.Floor), so that new tokens are still higher than the discarded ones.
 func (b *Book) dropUnusedPools(tenant string) {
 	drop := map[uint32]bool{}
 	for _, i := range b.poolsOf(tenant) {

@@ -1,9 +1,9 @@
 package lease
 
-// TryLicence previews the installation of a license, which replaces any installed license with the
-// same ID. It returns the tenant's resulting pools and the status of the license's entitlements. The
-// preview uses a temporary ledger that contains only the licenses. TryLicence therefore refuses the
-// same licenses as InstallLicence, but changes nothing.
+// TryLicence previews the installation of a license, which replaces any installed license with the same ID. The results
+// are the pools that the tenant would have, and the status of each entitlement in the license. The preview uses a
+// temporary ledger that contains only the licenses. TryLicence therefore refuses the same licenses as InstallLicence,
+// but changes nothing.
 func (b *Book) TryLicence(x Licence) ([]PoolStatus, []Standing, *Refusal) {
 	if r := b.checkLicenceSize(&x); r != nil {
 		return nil, nil, r

@@ -11,8 +11,8 @@ import (
 const (
 	MaxNoteKey  = 256
 	MaxNoteText = 2048
-	// MaxNotes is the limit for one tenant. MaxAllNotes is the limit for all tenants together. The
-	// cluster's own notes are exempt, so that tenants cannot crowd them out.
+	// MaxNotes is the limit for one tenant. MaxAllNotes is the limit for all tenants together. Notes that belong to the
+	// cluster itself do not have to fit under MaxAllNotes, so that tenants cannot crowd them out.
 	MaxNotes    = 1024
 	MaxAllNotes = 12 * MaxNotes
 	// MaxNoteTime is longer than a year, so that a note can last as long as an annual license.
@@ -60,7 +60,8 @@ func (c SetNote) Check() *Refusal {
 	return checkName("tenant", c.Tenant, true)
 }
 
-// setNote applies a SetNote command. It also removes expired notes, which readers skip until then.
+// setNote stores or removes a note, and also deletes all expired notes. Readers skip expired notes that have not been
+// deleted yet.
 func (b *Book) setNote(c SetNote) Reply {
 	if refusal := c.Check(); refusal != nil {
 		return Reply{Refusal: refusal}
@@ -108,8 +109,8 @@ func (b *Book) Note(tenant, key string) (Note, bool) {
 	return b.notes[at].Note, true
 }
 
-// moveNotes shifts the expiry of all notes when a restore changes the cluster time, so that each keeps its
-// remaining time.
+// moveNotes adjusts the expiry of all notes when a restore changes the cluster time. Each note keeps the time that it
+// had left.
 func (b *Book) moveNotes(by Time) {
 	b.notes = slices.Clone(b.notes)
 	for i, n := range b.notes {

@@ -7,9 +7,9 @@ import (
 	"time"
 )
 
-// Policy holds a tenant's rules about who may use how many seats. ApplyPolicy replaces it as a whole. As in a
-// FlexNet options file, rules take precedence in the order EXCLUDE, RESERVE, MAX, INCLUDE. An excluded user
-// therefore gets nothing, and MAX and INCLUDE rules do not keep users from their reserved seats.
+// Policy holds a tenant's rules about who may use how many seats. ApplyPolicy replaces the whole policy at once. As in
+// a FlexNet options file, rules take precedence in the order EXCLUDE, RESERVE, MAX, INCLUDE. An excluded user therefore
+// gets nothing, and MAX and INCLUDE rules do not keep users from their reserved seats.
 type Policy struct {
 	Tenant string
 	// Version numbers the tenant's policies, starting at 1. The ledger sets it.
@@ -17,7 +17,7 @@ type Policy struct {
 	// FoldCase makes the names of users, hosts, groups and other subjects case-insensitive, like FlexNet's
 	// GROUPCASEINSENSITIVE ON. Feature names are always case-sensitive.
 	FoldCase bool
-	// FoldCaseOf lists the vendors whose rules and groups match names case-insensitively.
+	// FoldCaseOf lists vendors. Names are case-insensitive in the rules and groups of the listed vendors.
 	FoldCaseOf []string
 	Groups     []PolicyGroup
 	Rules      []Rule
@@ -51,9 +51,9 @@ const (
 	RuleMinCheckout                       // [Time] keeps a seat in use for at least this long after its checkout
 	RuleIdleTimeout                       // [Time] reclaims a lease after its client has been idle for this long
 	RuleMinKill                           // [Time] forbids killing a lease until this long after its checkout
-	RuleMaxOverdraft                      // [Feature, Seats] allows this many seats of the licensed overdraft
+	RuleMaxOverdraft                      // [Feature, Seats] allows this many seats above the licensed count, if the license does
 	RuleSoftLimit                         // [Feature, Seats] raises an alarm if more seats are in use
-	RuleIncludeBorrow                     // [Who] only principals that match such a rule may borrow
+	RuleIncludeBorrow                     // [Who] only principals that match an include_borrow rule may borrow
 	RuleExcludeBorrow                     // [Who] matching principals may not borrow
 	RuleMaxBorrow                         // [Seats] limits the borrow period; Seats is a number of hours
 	RuleBorrowLow                         // [Feature, Seats] this many seats cannot be borrowed
@@ -63,7 +63,7 @@ const (
 // ruleForm describes which fields a kind of rule requires or allows.
 type ruleForm struct {
 	name                      string
-	who, feature, seats, span bool // required fields; seats and span are forbidden unless required
+	who, feature, seats, span bool // which fields are required; a rule may set seats or a duration only if required
 	whoOptional               bool // Who is optional
 }
 
@@ -102,7 +102,7 @@ func RuleKindOf(name string) (k RuleKind, ok bool) {
 	return 0, false
 }
 
-// SubjectType selects the field of a principal that a rule matches.
+// SubjectType says what a rule matches, such as the client's user name, host or project.
 type SubjectType uint8
 
 // The subject types. Their order and names follow FlexNet's options file.
@@ -154,8 +154,8 @@ func (s Subject) String() string {
 // Rule is one rule of a policy.
 type Rule struct {
 	Kind RuleKind
-	// Feature is the name of a feature or package, or empty for all features. The form NAME:KEY=VALUE limits
-	// the rule to the pools of license lines in which KEY has that value.
+	// Feature is the name of a feature or package, or empty for all features. With the form NAME:KEY=VALUE, the rule
+	// applies only to pools that have a license line with the given attribute.
 	Feature string
 	Who     Subject
 	Seats   int
@@ -163,12 +163,12 @@ type Rule struct {
 	Grace   time.Duration // used only by RuleProfile
 	// Vendor limits the rule to the features of one vendor.
 	Vendor string
-	// Per makes a RuleMax count each user (SubjectUser) or host (SubjectHost) separately.
+	// Per makes a MAX rule apply separately to each user (SubjectUser) or each host (SubjectHost).
 	Per SubjectType
 }
 
-// Limits of a policy. They ensure that evaluating a request takes microseconds and that the policy fits in one
-// log entry.
+// Limits of a policy. The limits ensure that a request is evaluated in microseconds and that the policy fits in one log
+// entry.
 const (
 	MaxPolicyRules  = 4096
 	MaxPolicyGroups = 1024
@@ -185,10 +185,10 @@ const (
 	// reservations are counted separately, so that a large site policy cannot prevent a mirror from
 	// reserving seats.
 	MaxMirrorReservations = 64
-	// MaxLinger bounds a policy's linger and minimum checkout times. With more than a month, a seat would
-	// effectively be lost.
+	// MaxLinger bounds a policy's linger and minimum checkout times. A seat that stayed unavailable for more than a
+	// month would effectively be lost.
 	MaxLinger = 30 * 24 * time.Hour
-	// MinIdleTimeout is the minimum idle timeout if the vendor sets none. It matches FlexNet's.
+	// MinIdleTimeout is the minimum idle timeout if the vendor sets none. FlexNet has the same minimum.
 	MinIdleTimeout = 15 * time.Minute
 	// MaxPolicyTime bounds all other durations in a policy.
 	MaxPolicyTime = 30 * 24 * time.Hour
@@ -207,7 +207,8 @@ func (p *Policy) Check() *Refusal {
 
 // PolicyFault is one validation error in a policy.
 type PolicyFault struct {
-	// Rule and Group are the index of the invalid rule or group. Each is -1 if it does not apply.
+	// Rule and Group are the index of the invalid rule or group. Rule is -1 if the error is not about a rule, and Group
+	// is -1 if the error is not about a group.
 	Rule, Group int
 	Message     string
 }
@@ -289,7 +290,6 @@ func (p *Policy) size() (n int) {
 	return n
 }
 
-// fold converts a name to lower case if the policy is case-insensitive.
 func (p *Policy) fold(name string) string {
 	if p.FoldCase {
 		return strings.ToLower(name)

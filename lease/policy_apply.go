@@ -6,16 +6,15 @@ import (
 	"slices"
 )
 
-// AnyVersion is the value of ApplyPolicy.Expected that replaces the active policy
-// regardless of its version.
+// AnyVersion is the value of ApplyPolicy.Expected that replaces the active policy regardless of its version.
 const AnyVersion = ^uint64(0)
 
 // ApplyPolicy atomically replaces a tenant's policy. If the new policy equals the active one, nothing changes
 // and the version stays the same.
 type ApplyPolicy struct {
 	Policy Policy
-	// Expected is the version of the active policy as the sender last saw it (0 if there was none), or
-	// AnyVersion.
+	// Expected is the policy version that the sender expects to replace, or 0 if the sender expects no policy.
+	// AnyVersion skips this check.
 	Expected uint64
 	By       string // who asked, for the audit trail
 }
@@ -81,8 +80,8 @@ func (t *tables) findPolicy(tenant string) (int, bool) {
 	return slices.BinarySearchFunc(t.policies, tenant, func(p *Policy, tenant string) int { return cmp.Compare(p.Tenant, tenant) })
 }
 
-// Policy returns the active policy of a tenant, or of the default tenant if tenant is empty. Its Version is 0
-// if the tenant has no policy. The caller must not modify its slices.
+// Policy returns the active policy of a tenant, or of the default tenant if tenant is empty. If the tenant has no
+// policy, the result has version 0. The caller must not modify the slices in the result.
 func (b *Book) Policy(tenant string) Policy {
 	if tenant == "" {
 		tenant = DefaultTenant

@@ -6,8 +6,8 @@ import (
 	"slices"
 )
 
-// compiledPolicies holds the policies in a form that is fast to evaluate. It is rebuilt when a policy is
-// applied and when pools are added, removed or resized. It is not part of snapshots.
+// compiledPolicies holds the policies in a form that is fast to evaluate. The compiled form is rebuilt when a policy is
+// applied and when pools are added, removed or resized. Snapshots do not include the compiled form.
 type compiledPolicies struct {
 	tenants map[string]*tenantRules
 	pools   []*poolRules // by pool slot; nil if no rule applies to the pool
@@ -21,7 +21,7 @@ type compiledPolicies struct {
 type tenantRules struct {
 	policy    *Policy
 	match     *matcher
-	who       []uint16                    // by rule: the number of its subject
+	who       []uint16                    // for each rule, the number that identifies its user, host or group
 	selectors []selector                  // by rule
 	named     map[string][]uint16         // rules by the feature or package that they name
 	packages  map[string]*packageFeatures // the packages that rules name
@@ -62,8 +62,8 @@ type poolRules struct {
 	feature   string
 	rules     *ruleLists       // shared by pools to which the same rules apply
 	overdraft int              // seats that may be used beyond the total
-	keeps     class            // the reservations that this pool's seats can fill
-	underCaps map[capShare]int // shared by the pools of the feature that have caps
+	keeps     class            // the reservations that can get seats from this pool
+	underCaps map[capShare]int // seats counted toward each MAX limit; shared by the feature's pools
 	*reservations
 }
 
@@ -101,10 +101,9 @@ func (b *Book) compilePolicies() {
 	}
 }
 
-// compilePolicy compiles the policy of one tenant and recounts the seats under its MAX limits and
-// reservations. It visits the tenant's pools and bookings, and the seats in use in pools that have MAX
-// rules or reservations. The caller must then call groupSiblings, because the overdraft may have
-// changed.
+// compilePolicy compiles the policy of one tenant and recounts the seats under its MAX limits and reservations. The
+// work is proportional to the tenant's pools and bookings, plus the seats in use under MAX rules or reservations. The
+// caller must then call groupSiblings, because the overdraft may have changed.
 func (b *Book) compilePolicy(p *Policy) {
 	if b.compiled.tenants == nil {
 		b.compiled.tenants = map[string]*tenantRules{}
@@ -132,8 +131,8 @@ func (b *Book) compilePolicy(p *Policy) {
 	t.setRecounting(false)
 }
 
-// setRecounting begins or ends a recount of the tenant's seats. During a recount, the unfilled
-// reservations are computed once at the end instead of after each group of seats.
+// setRecounting begins or ends a recount of the tenant's seats. During a recount, the unused part of each reservation
+// is computed once at the end, instead of after each group of seats.
 func (t *tenantRules) setRecounting(on bool) {
 	for _, x := range t.reserved {
 		if x.counting = on; !on && len(x.held) > 0 {
@@ -168,8 +167,8 @@ func (b *Book) rulesOf(pool uint32) *poolRules {
 	return b.compiled.pools[pool]
 }
 
-// rulesForSession returns the rules that apply to a pool and the subjects that the session's principal matches.
-// Both are nil if no rule applies to the pool.
+// rulesForSession returns the policy rules for a pool, and the users, hosts and groups in the policy that match a
+// session. Both results are nil if no rule applies to the pool.
 func (b *Book) rulesForSession(pool, session uint32) (*poolRules, *subjects) {
 	x := b.rulesOf(pool)
 	if x == nil {
@@ -178,7 +177,8 @@ func (b *Book) rulesForSession(pool, session uint32) (*poolRules, *subjects) {
 	return x, x.tenant.match.of(b.principalOf(session))
 }
 
-// setting returns the rule of kind k that has the highest precedence for a principal, or nil if none matches.
+// setting returns the rule of the given kind that applies to a client, or nil if none does. If several rules match, the
+// one with the highest precedence wins.
 func (x *poolRules) setting(k RuleKind, is *subjects) *Rule {
 	if x == nil {
 		return nil
@@ -201,8 +201,8 @@ func (x *poolRules) firstRule(k RuleKind, is *subjects) int {
 	return -1
 }
 
-// matched is a principal together with the policy subjects that it matches. Matching may compare many patterns,
-// so a command does it once and passes the result along.
+// matched holds a client's identity and the users, hosts and groups in the policy that match it. Matching may compare
+// many patterns, so a command matches the client once and passes the result along.
 type matched struct {
 	Principal
 	is *subjects // nil if the tenant has no policy
@@ -220,9 +220,9 @@ func (b *Book) matchSession(session uint32) matched {
 	return b.match(own.tenant(), own.principal())
 }
 
-// holderOfCharge returns the principal whose MAX limits and reservations a group of seats counts
-// toward. That is the principal of the group's first lease. It is usually the command's own principal,
-// which is then not matched against the policy again.
+// holderOfCharge returns the holder of the first lease in a group of seats. The whole group counts toward the MAX
+// limits and reservations of this holder. The holder is usually the client that sent the command, so the function
+// reuses that client's policy match if it can.
 func (b *Book) holderOfCharge(x *poolRules, charge uint32, who matched) matched {
 	first := b.principalOf(b.leases.At(b.members(charge)[0]).Session)
 	if who.is != nil && first == who.Principal {
@@ -231,8 +231,8 @@ func (b *Book) holderOfCharge(x *poolRules, charge uint32, who matched) matched 
 	return matched{first, x.tenant.match.of(first)}
 }
 
-// priority returns the queue priority of a principal. It is the highest priority among the principal's groups,
-// or 0 if none of them has one.
+// priority returns a client's priority in the wait queue. The result is the highest priority among the client's groups,
+// or 0 if none of them has a priority.
 func (b *Book) priority(tenant string, who matched) int {
 	t := b.compiled.tenants[tenant]
 	if t == nil || len(t.priorities) == 0 {
@@ -247,17 +247,17 @@ func (b *Book) priority(tenant string, who matched) int {
 	return most
 }
 
-// borrowAllowed returns the policy's limits on borrowing from a pool. maxHours is the longest borrow
-// period, or 0 for no limit. lowWater is the rule that keeps seats available for online use, or nil.
-// For a pool that only pays for the borrowed feature, rules for all features are skipped. They could
-// otherwise override a rule for the borrowed feature.
+// borrowAllowed returns the policy's limits on borrowing from a pool. maxHours is the longest borrow period, or 0 for
+// no limit. lowWater is the rule that keeps seats available for online use, or nil. When checking the license tokens
+// that pay for a borrowed feature, the function skips rules that apply to all features. A general rule could otherwise
+// override a more specific rule for the borrowed feature.
 func (b *Book) borrowAllowed(pool uint32, who matched, pays bool) (maxHours int, lowWater *Rule, refusal *Refusal) {
 	x := b.rulesOf(pool)
 	if x == nil {
 		return 0, nil, nil
 	}
 	lowWater = x.setting(RuleBorrowLow, who.is)
-	if pays && b.pools.At(pool).Suite { // a suite's other rules already apply to its components
+	if pays && b.pools.At(pool).Suite { // the suite's other borrowing rules were already checked for the component
 		return 0, lowWater, nil
 	}
 	applies := func(i uint16) bool { return !pays || x.tenant.policy.Rules[i].Feature != "" }
@@ -275,7 +275,6 @@ func (b *Book) borrowAllowed(pool uint32, who matched, pays bool) (maxHours int,
 	return maxHours, lowWater, nil
 }
 
-// nameOf describes a principal in a message.
 func nameOf(who Principal) string {
 	switch {
 	case who.User == "" && who.Host == "":
@@ -286,8 +285,8 @@ func nameOf(who Principal) string {
 	return who.User + "@" + who.Host
 }
 
-// checkPolicies compiles the policies from scratch and compares the result with the incrementally updated
-// counters. It covers caps, reservations and the index of lingering leases.
+// checkPolicies compiles the policies from scratch and compares the result with the incrementally updated counters. The
+// comparison covers MAX limits, reservations and the index of lingering leases.
 func (b *Book) checkPolicies() error {
 	fresh := *b // the copy only reads the tables and rebuilds the derived data
 	fresh.compilePolicies()

@@ -4,13 +4,13 @@ import (
 	"slices"
 )
 
-// notIncluded reports whether the pool has INCLUDE rules and none of them matches these subjects.
+// notIncluded reports whether the pool has INCLUDE rules and the client matches none of them.
 func (x *poolRules) notIncluded(is *subjects) bool {
 	return len(x.rules[RuleInclude]) > 0 && x.firstRule(RuleInclude, is) < 0
 }
 
-// couldFill returns how many of n seats would be covered by the principal's reservations if no reserved seats
-// were in use.
+// couldFill returns how many of n seats a client could get from its reservations if none of the reserved seats were in
+// use.
 func (x *poolRules) couldFill(is *subjects, n int) (own int) {
 	for r, left := range fill(x.want, map[class]int{x.classOf(is): n}) {
 		own += x.want[r] - left
@@ -18,8 +18,7 @@ func (x *poolRules) couldFill(is *subjects, n int) (own int) {
 	return own
 }
 
-// subjectText describes the subject of a rule in a message to the given
-// principal.
+// subjectText describes whom a rule applies to, for use in a message to the given client.
 func (t *tenantRules) subjectText(rule int, who Principal) string {
 	if per := t.policy.Rules[rule].Per; per != Everybody {
 		return "each " + per.String()
@@ -31,9 +30,9 @@ func (t *tenantRules) subjectText(rule int, who Principal) string {
 	return s.String()
 }
 
-// refuseReserved returns a refusal if a pool has n free seats but the principal cannot get them because they
-// are reserved for others. Otherwise it returns nil. booked is how many of the n seats come from the request's
-// booking.
+// refuseReserved returns a refusal if a pool has n free seats but the principal cannot get them because they are
+// reserved for others. Otherwise it returns nil. The booked argument is how many of the requested seats come from the
+// request's booking.
 func (b *Book) refuseReserved(pool uint32, who matched, n, booked, available int) *Refusal {
 	free := b.freeSeats(pool)
 	if !b.legacy() {
@@ -54,7 +53,7 @@ func (b *Book) refuseReserved(pool uint32, who matched, n, booked, available int
 // Reservation describes the unused part of a reservation.
 type Reservation struct {
 	For Subject
-	// Seats is how many free seats are currently held for the subject, and Of is the size of the reservation.
+	// Seats is how many free seats the reservation currently holds. The Of field is the full size of the reservation.
 	Seats, Of int
 }
 
@@ -77,7 +76,8 @@ func (b *Book) reserved(pool uint32) (list []Reservation) {
 	return list
 }
 
-// reservedForText lists the subjects of the first few unfilled reservations, for use in a message.
+// reservedForText lists whom the free seats are reserved for, for use in a message. Only the first few names are
+// included.
 func (x *poolRules) reservedForText() (names string) {
 	const shown = 3
 	var list []string

@@ -100,7 +100,8 @@ const (
 
 // Finding is the result of checking one rule or group of a policy.
 type Finding struct {
-	// Rule and Group are the index of the rule or group. Each is -1 if it does not apply.
+	// Rule and Group are the index of the rule or group. Rule is -1 if the finding is not about a rule, and Group is -1
+	// if the finding is not about a group.
 	Rule, Group int
 	Severity    Severity
 	// Means describes the rule or group in plain English. The Now field describes the effect of the rule
@@ -144,7 +145,7 @@ func (b *Book) ExplainPolicy(p Policy) []Finding {
 	return list
 }
 
-// explainer compares a policy with the ledger.
+// explainer works out how a policy would affect the current licenses and leases.
 type explainer struct {
 	b       *Book
 	p       *Policy
@@ -153,7 +154,7 @@ type explainer struct {
 	wanted  map[[3]string]int           // seats reserved by earlier rules, keyed by feature, selector and vendor
 	above   map[string]reservationCount // number of earlier reservations, by feature
 	reached map[reachKey]reachList
-	held    map[ruleFeature]int // seats held by the rule's subject; with Rule.Per, by its largest user or host
+	held    map[ruleFeature]int // seats held by matching users; for a per-user or per-host rule, the most that one holds
 }
 
 // ruleFeature is a rule and one feature that it applies to. The feature is "" for a rule that applies to all
@@ -177,7 +178,7 @@ func (e *explainer) evaluateGroup(g *PolicyGroup) (Severity, string) {
 	return FindingOK, ""
 }
 
-// count counts the seats that the subject of each rule currently holds.
+// count adds up, for each rule, the seats that matching users currently hold.
 func (e *explainer) count() {
 	e.t, e.held = e.b.compileTenant(e.p), map[ruleFeature]int{}
 	e.wanted, e.above, e.reached = map[[3]string]int{}, map[string]reservationCount{}, map[reachKey]reachList{}
@@ -213,18 +214,18 @@ func (e *explainer) count() {
 	})
 }
 
-// reach holds the totals of the licensed pools of one feature that a rule applies to.
+// reach sums up the licensed pools that a rule applies to, for one feature.
 type reach struct {
 	feature                          string
 	pools, total, overdraft, charged int
 	otherLines                       int           // license lines in these pools that the rule does not select
-	idleFloor                        time.Duration // the highest of these pools
-	linger, minCheckout              time.Duration // the highest that the vendor signed
-	maxLeaseTime                     time.Duration // the lowest that the vendor signed, or 0
+	idleFloor                        time.Duration // the highest minimum idle time among the pools
+	linger, minCheckout              time.Duration // the highest values in the licenses
+	maxLeaseTime                     time.Duration // the lowest limit in the licenses, or 0
 	draw                             Draw          // the cost of a seat, if another pool pays for any of these pools
 }
 
-// reachKey is the part of a rule that decides to which pools it applies.
+// reachKey holds the fields of a rule that determine which pools the rule applies to.
 type reachKey struct {
 	feature, vendor     string
 	appliesToSuiteSeats bool
@@ -235,8 +236,8 @@ type reachList struct {
 	licensed bool
 }
 
-// reachOf returns the totals for each feature that a rule applies to. licensed reports whether any license
-// contains the name in the rule.
+// reachOf returns the totals for each feature that a rule applies to. The second result reports whether any license
+// contains the feature or package that the rule names.
 func (e *explainer) reachOf(rule int) (list []reach, licensed bool) {
 	r := &e.p.Rules[rule]
 	key := reachKey{r.Feature, r.Vendor, r.Kind.appliesToSuiteSeats()}
@@ -308,8 +309,8 @@ func (e *explainer) evaluateRule(i int) (Severity, string) {
 	return worst, text
 }
 
-// evaluateFeature evaluates a rule for one feature. If describe is false, it may omit the text of a finding that
-// is OK.
+// evaluateFeature evaluates a rule for one feature. If describe is false and there is nothing to warn about, the
+// returned text may be empty.
 func (e *explainer) evaluateFeature(i int, x reach, describe bool) (Severity, string) {
 	r, name, held := &e.p.Rules[i], x.feature, e.held[ruleFeature{uint16(i), x.feature}]
 	total, overdraft, charged := x.total, x.overdraft, x.charged

@@ -7,20 +7,21 @@ import (
 	"strings"
 )
 
-// maxSubjects bounds the distinct subjects of a policy. Each rule and each group can add one.
+// maxSubjects limits how many different users, hosts and groups the rules of a policy can refer to. Each rule and each
+// group can add one.
 const maxSubjects = MaxPolicyRules + MaxPolicyGroups + 1
 
-// subjects is a bit set of the policy subjects that a principal matches.
+// subjects is a bit set with one bit for each user, host or group in a policy. A bit is set if the client matches.
 type subjects [(maxSubjects + 63) / 64]uint64
 
 func (s *subjects) add(n uint16)      { s[n/64] |= 1 << (n % 64) }
 func (s *subjects) has(n uint16) bool { return s[n/64]>>(n%64)&1 != 0 }
 
-// everybody is the number of the subject that matches every principal.
+// everybody is the bit that is set for every client. Rules that name no user, host or group use this bit.
 const everybody = 0
 
-// matcher finds the subjects that a principal matches. It looks up plain names and networks in maps. A
-// wildcard pattern is tried only if it has two adjacent characters in common with the principal's
+// matcher finds the users, hosts and groups in a policy that match a client. It looks up plain names and networks in
+// maps. A wildcard pattern is tried only if a pair of adjacent characters in the pattern also occurs in the client's
 // name.
 type matcher struct {
 	number  map[subjectKey]uint16
@@ -47,8 +48,8 @@ type globFor struct {
 // isPattern reports whether a name contains a wildcard or is a network.
 func isPattern(name string) bool { return strings.ContainsAny(name, "*?/") }
 
-// subjectKey identifies a subject. The same name can appear in both a case-sensitive and a case-insensitive
-// rule, and these are different subjects.
+// subjectKey identifies a user, host or group in a policy. A name gets two different keys if it appears in both a
+// case-sensitive and a case-insensitive rule.
 type subjectKey struct {
 	Subject
 	folded bool
@@ -114,10 +115,9 @@ func (m *matcher) numberOf(s subjectKey) uint16 {
 	return n
 }
 
-// subjectOf returns the number of a rule's subject.
 func (m *matcher) subjectOf(p *Policy, r *Rule) uint16 { return m.number[p.keyOf(r.Who, r.Vendor)] }
 
-// addName records that a name of type t matches the given subject.
+// addName adds a name or pattern to the index, so that clients with a matching name match the given subject.
 func (m *nameIndex) addName(t SubjectType, name string, subject uint16) {
 	address := t == SubjectHost || t == SubjectInternet
 	if network, err := netip.ParsePrefix(name); err == nil && address {
@@ -143,7 +143,8 @@ func (m *nameIndex) addName(t SubjectType, name string, subject uint16) {
 	}
 }
 
-// mayMatchAddress reports whether a host pattern could match an IP address without matching every host.
+// mayMatchAddress reports whether a host pattern could match an IP address. A pattern that matches every host does not
+// count.
 func mayMatchAddress(pattern string) bool {
 	only := func(chars string) bool { return strings.Trim(pattern, chars) == "" }
 	return !only("*") && (only("0123456789.*?") || strings.Contains(pattern, ":"))
@@ -165,7 +166,7 @@ func (m *nameIndex) addNetwork(network netip.Prefix, subject uint16) {
 	}
 }
 
-// of returns the subjects that the principal matches.
+// The of method returns the users, hosts and groups in the policy that match a client.
 func (m *matcher) of(who Principal) *subjects {
 	var set subjects
 	set.add(everybody)
@@ -175,8 +176,7 @@ func (m *matcher) of(who Principal) *subjects {
 	return &set
 }
 
-// collect finds the subjects in this index that the principal matches, and adds
-// them to the given set.
+// collect adds the entries of this index that match a client to the given set.
 func (m *nameIndex) collect(who *Principal, set *subjects) {
 	var text [lastSubject + 1]string
 	text[SubjectUser], text[SubjectHost], text[SubjectDisplay] = who.User, who.Host, who.Display
@@ -207,7 +207,7 @@ func (m *nameIndex) collect(who *Principal, set *subjects) {
 	}
 }
 
-// compare finds the subjects whose wildcard pattern matches a text, and adds them to the given set. An
+// compare tries the wildcard patterns on a text, and adds the subject of each matching pattern to the given set. An
 // empty text matches no pattern.
 func (m *nameIndex) compare(t SubjectType, text string, set *subjects) {
 	if text == "" || m.globs[t] == nil {
@@ -223,16 +223,17 @@ func (m *nameIndex) compare(t SubjectType, text string, set *subjects) {
 	}
 }
 
-// pairs is the set of adjacent character pairs in a text, hashed into 128 bits. A text can match a pattern only
-// if it contains all of the pattern's pairs. This filter rules out most patterns, which makes it fast to apply
-// a new policy to all existing leases.
+// pairs is the set of adjacent character pairs in a text, hashed into 128 bits. A text can match a pattern only if it
+// contains all of the pattern's pairs. Comparing the pairs rules out most patterns cheaply, so a new policy can be
+// applied to all existing leases quickly.
 type pairs [2]uint64
 
-// noPair is a member of every pairs set. Patterns that have no pair of literal characters are indexed under it.
+// noPair is a placeholder that every set of character pairs contains. Patterns without two adjacent literal characters
+// are indexed under this placeholder.
 const noPair = 0
 
-// globs indexes each pattern under one of its character pairs. It picks the pair that has the fewest patterns
-// so far.
+// globs indexes each pattern under one of its character pairs. A new pattern goes under whichever of its pairs has the
+// fewest patterns so far.
 type globs [128][]globFor
 
 func (x *globs) add(g globFor) {
@@ -256,7 +257,6 @@ func pairsOf(s string) (p pairs) {
 	return p
 }
 
-// each visits the pairs of the set in order.
 func (p *pairs) each(yield func(n int) bool) {
 	for i, w := range p {
 		for ; w != 0; w &= w - 1 {

@@ -6,9 +6,9 @@ import (
 	"slices"
 )
 
-// ruleLists holds the rules that apply to a pool by kind, in order of precedence. A rule for the feature
-// precedes one for its package, its vendor or all features. A rule that names a subject precedes one for
-// everybody. Ties go to the first rule in the policy.
+// ruleLists holds the rules that apply to a pool. There is one list for each kind of rule, sorted by precedence. A rule
+// for the feature precedes one for its package, its vendor or all features. A rule that names a user, host or group
+// precedes a rule for everybody. Ties go to the first rule in the policy.
 type ruleLists [lastRuleKind + 1][]uint16
 
 // ruleSet is a set of the rules of one policy.
@@ -93,7 +93,7 @@ func (c *poolCompiler) rulesOfVendor(vendor string) *ruleSet {
 	return set
 }
 
-// rulesOfPackage returns the rules for a package that also apply to the components of the given license line.
+// rulesOfPackage returns the rules that the components of a license line inherit from their package.
 func (c *poolCompiler) rulesOfPackage(vendor string, line *Entitlement) *ruleSet {
 	set := c.byLine[vendorLine{vendor, line}]
 	if set == nil {
@@ -146,8 +146,8 @@ func (r *Rule) generality() (n int) {
 	return n
 }
 
-// join concatenates the rules that name a feature and the rules that it inherits, in that order. Either list
-// may be nil.
+// join returns the rules that name a feature, followed by the rules for its package, its vendor or all features. Either
+// list may be nil.
 func (c *poolCompiler) join(own, inherited *ruleLists) *ruleLists {
 	if own == nil || inherited == nil {
 		return cmp.Or(own, inherited)

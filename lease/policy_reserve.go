@@ -7,14 +7,14 @@ import (
 	"slices"
 )
 
-// A reservation holds a number of seats for a subject, in the pools that its rule applies to. The
-// seats in use are counted by class. A seat's class is the set of reservations that the seat could
-// fill, given its pool and its holder. The counts by class alone determine how far the reservations
-// are filled: each seat fills at most one reservation, and as many as possible are filled. The
-// unfilled part of a reservation holds free seats for its subject.
+// A reservation keeps a number of seats for a user, host, group or project, in the pools that its rule applies to. A
+// seat in use fills a reservation if its pool and its holder both match the rule. The set of reservations that a seat
+// could fill is called the seat's class, and the ledger counts the seats in use per class. Each seat fills at most one
+// reservation, and the ledger assigns the seats so that as many reserved seats as possible are filled. If a reservation
+// is not completely filled, free seats are held back for the remainder.
 //
-// The filling of reservations is derived data, so snapshots do not store it and a restored ledger
-// computes the same result.
+// Snapshots do not store which seats fill which reservation. A restored ledger computes the same assignment from the
+// seat counts.
 
 // class is a bit set of the reservations of one feature.
 type class [(MaxReservations + MaxMirrorReservations) / 64]uint64
@@ -30,7 +30,6 @@ func (c *class) size() (n int) {
 	return n
 }
 
-// and returns the intersection of two sets.
 func (c class) and(o class) *class {
 	for i := range c {
 		c[i] &= o[i]
@@ -38,7 +37,6 @@ func (c class) and(o class) *class {
 	return &c
 }
 
-// each visits the reservations of the set in order.
 func (c *class) each(yield func(r int) bool) {
 	for i, w := range c {
 		for ; w != 0; w &= w - 1 {
@@ -59,12 +57,12 @@ type reservedName struct {
 // reservations holds the reservations of one feature or suite, and counts the seats that fill them.
 type reservations struct {
 	reserve  []uint16      // the RESERVE rules, in policy order
-	pools    []uint32      // the pools that have rules, in the order in which they provide reserved seats
+	pools    []uint32      // the pools that have rules, in the order in which reservations take their seats
 	alike    bool          // all of these pools can fill the same reservations
 	want     []int         // the size of each reservation, limited to the seats that exist
 	held     map[class]int // seats in use that can fill a reservation
-	unfilled []int         // the unfilled seats of each reservation
-	short    int           // the sum of unfilled
+	unfilled []int         // for each reservation, how many of its seats are not in use
+	short    int           // the total number of reserved seats that are not in use
 	stale    bool          // unfilled and short are outdated; see settled
 	counting bool          // a recount is under way; see setRecounting
 }
@@ -80,7 +78,7 @@ func (t *tenantRules) reservationsOf(of reservedName) *reservations {
 	return x
 }
 
-// classOf returns the reservations that a seat of the pool can fill when the principal holds it.
+// classOf returns the reservations that a seat of the pool can count toward when the given client holds the seat.
 func (x *poolRules) classOf(is *subjects) (c class) {
 	for n := range x.keeps.each {
 		if is.has(x.tenant.who[x.reserve[n]]) {
@@ -90,8 +88,7 @@ func (x *poolRules) classOf(is *subjects) (c class) {
 	return c
 }
 
-// recountUnfilled recomputes the unfilled seats of each reservation and their
-// sum.
+// recountUnfilled recomputes how many reserved seats are not in use, for each reservation and in total.
 func (x *reservations) recountUnfilled() {
 	x.unfilled = fill(x.want, x.held)
 	x.short, x.stale = 0, false
@@ -100,8 +97,8 @@ func (x *reservations) recountUnfilled() {
 	}
 }
 
-// settled brings the counts of unfilled reserved seats up to date. The counts are computed on
-// demand, so that a command that ends many leases computes them once.
+// settled updates the counts of reserved seats that are not in use. The counts are computed on demand, so that a
+// command that ends many leases computes them once.
 func (x *reservations) settled() *reservations {
 	if x.stale {
 		x.recountUnfilled()
@@ -109,11 +106,10 @@ func (x *reservations) settled() *reservations {
 	return x
 }
 
-// shortfall returns the total number of reserved seats that are not filled.
+// shortfall returns the total number of reserved seats that are not in use.
 func (x *reservations) shortfall() int { return x.settled().short }
 
-// shortOf returns how many reserved seats would be unfilled if the given seats
-// were in use.
+// shortOf returns how many reserved seats would be left unused if the given seats were in use.
 func (x *reservations) shortOf(held map[class]int) (short int) {
 	for _, left := range fill(x.want, held) {
 		short += left
@@ -121,16 +117,17 @@ func (x *reservations) shortOf(held map[class]int) (short int) {
 	return short
 }
 
-// shortWith returns how many reserved seats would be unfilled if n more seats of the
-// given class were in use.
+// shortWith returns how many reserved seats would be left unused after n more seats are checked out. The class argument
+// lists the reservations that the new seats can count toward.
 func (x *reservations) shortWith(c class, n int) int {
 	more := maps.Clone(x.held)
 	more[c] += n
 	return x.shortOf(more)
 }
 
-// fill assigns the seats in use to reservations so that as many reserved seats as possible are filled. It
-// returns the unfilled seats of each reservation. The result depends only on the counts.
+// fill assigns the seats in use to reservations, so that as many of them as possible count as reserved seats. The
+// result is the number of unused seats in each reservation. The result does not depend on the order in which the seats
+// were checked out.
 func fill(want []int, held map[class]int) []int {
 	f := filling{left: slices.Clone(want), list: make([]share, 0, len(held))}
 	for c, n := range held {
@@ -141,7 +138,7 @@ func fill(want []int, held map[class]int) []int {
 	if len(f.list) == 0 {
 		return f.left
 	}
-	slices.SortFunc(f.list, func(x, y share) int { // classes with the fewest reservations first
+	slices.SortFunc(f.list, func(x, y share) int { // seats that match the fewest reservations come first
 		if x.choice != y.choice {
 			return cmp.Compare(x.choice, y.choice)
 		}
@@ -153,7 +150,7 @@ func fill(want []int, held map[class]int) []int {
 			open.add(r)
 		}
 	}
-	// Start with a greedy pass, in which each class fills its reservations that still have room.
+	// Start with a greedy pass, which assigns seats to any matching reservation that still has room.
 	var direct []credit
 	spare := false
 	for s := range f.list {
@@ -176,9 +173,9 @@ func fill(want []int, held map[class]int) []int {
 	if !spare || open.empty() || len(f.list) == 1 {
 		return f.left
 	}
-	// Then improve the result along augmenting paths. If a search fails, no later search can succeed
-	// through the reservations that it visited. Later searches skip those reservations, so the failed
-	// searches visit each reservation only once in total.
+	// Then improve the assignment with augmenting paths, which move seats between reservations to make room for more.
+	// If a search for a path fails, the reservations that it visited cannot be part of any later path. Later searches
+	// skip those reservations, so the failed searches visit each reservation only once in total.
 	f.credits = make([][]credit, len(want))
 	for _, c := range direct {
 		f.credit(c.share, c.reservation, c.seats)
@@ -198,7 +195,7 @@ func fill(want []int, held map[class]int) []int {
 	return f.left
 }
 
-// filling is the working state of fill.
+// filling holds the working state while seats are assigned to reservations.
 type filling struct {
 	left    []int      // the unfilled seats of each reservation
 	credits [][]credit // by reservation, in the order of share.rank
@@ -206,17 +203,17 @@ type filling struct {
 	ranked  int
 }
 
-// share holds the seats of one class while fill assigns them.
+// share counts the seats in use that match the same set of reservations.
 type share struct {
 	class
 	choice, left int
-	// rank numbers the shares, starting at 1, in the order in which they first filled a reservation. The
-	// rank decides which reservations stay unfilled, so changing it would change the results of existing
-	// log entries.
+	// rank records the order in which each set of seats was first assigned to a reservation, starting at 1. The order
+	// decides which reservations are left with unused seats, so changing it would change the results of existing log
+	// entries.
 	rank int
 }
 
-// credit records how many seats of a share fill a reservation.
+// credit records how many seats from one set are assigned to one reservation.
 type credit struct{ share, reservation, seats int }
 
 func (f *filling) credit(s, r, n int) {
@@ -231,8 +228,8 @@ func (f *filling) credit(s, r, n int) {
 	f.credits[r][at].seats += n
 }
 
-// place assigns up to n seats of one class to reservations and returns how many it assigned. It may
-// displace the seats of another class if those can fill a different reservation (an augmenting path).
+// place assigns up to n seats to matching reservations and returns how many it assigned. To make room, the function may
+// move other seats to a different reservation that they also match (an augmenting path).
 func (f *filling) place(s, n int, seen *class) int {
 	for r := range f.list[s].each {
 		if seen.has(r) {
@@ -257,7 +254,8 @@ func (f *filling) place(s, n int, seen *class) int {
 	return 0
 }
 
-// sizeReservations computes the effective size of each of a tenant's reservations and the overdraft of each pool.
+// sizeReservations computes how many seats each of a tenant's reservations can actually get. The function also computes
+// the overdraft of each pool.
 func (b *Book) sizeReservations(t *tenantRules) {
 	all := b.poolsOf(t.policy.Tenant)
 	done, used := make(map[string]bool, len(t.reserved)), make(map[*reservations]bool, len(t.reserved))
@@ -283,10 +281,10 @@ func (b *Book) sizeReservations(t *tenantRules) {
 	}
 }
 
-// reservationOrder returns the pools of a feature that have rules, in the order in which they provide reserved seats.
-// Higher versions come first, because they can also serve requests for lower versions. Pools that cost license
-// tokens or suite seats come next, because their seats are available only while the paying pool has some. A
-// suite's own pool comes last, because it cannot serve requests for the feature.
+// reservationOrder returns the order in which reservations take seats from a feature's pools. Pools without policy
+// rules are left out. Higher versions come first, because they can also serve requests for lower versions. Pools that
+// cost license tokens or suite seats come after all pools that cost nothing, because the tokens or suite seats may run
+// out. A suite with the same name as the feature comes last, because its seats cannot serve requests for the feature.
 func (b *Book) reservationOrder(k featureKey) []uint32 {
 	list := slices.DeleteFunc(slices.Clone(b.poolsByFeature[k]), func(i uint32) bool { return b.rulesOf(i) == nil })
 	slices.SortStableFunc(list, func(i, j uint32) int {
@@ -299,9 +297,9 @@ func (b *Book) reservationOrder(k featureKey) []uint32 {
 	return list
 }
 
-// sizeReservationsIn computes how many seats of these pools each reservation gets. The met argument
-// lists reservations that already have seats in other pools, and those get none here. The result is
-// met plus the reservations that these pools can fill.
+// sizeReservationsIn computes how many seats of these pools each reservation gets. The met argument lists reservations
+// that already have seats in other pools, and those get none here. The result lists the reservations that have seats
+// either in the other pools or in these.
 func (b *Book) sizeReservationsIn(pools []uint32, met class) class {
 	if len(pools) == 0 {
 		return met
@@ -338,9 +336,8 @@ func (x *reservations) hasOtherPools(pool uint32) bool {
 	return len(x.pools) > 1 || len(x.pools) == 1 && x.pools[0] != pool
 }
 
-// markOtherVersions schedules the waitlists of a feature's other pools to be served, after the free
-// seats of one pool have changed. A reservation may now be filled, or may hold its seats in a
-// different pool.
+// markOtherVersions schedules a retry of the requests that wait for a feature's other pools, after the free seats of
+// one pool have changed. A reservation may no longer need to hold back seats in those pools.
 func (b *Book) markOtherVersions(pool uint32) {
 	x := b.rulesOf(pool)
 	if x == nil || b.queue.n == 0 || !x.hasOtherPools(pool) || x.shortfall() == 0 {
@@ -353,7 +350,7 @@ func (b *Book) markOtherVersions(pool uint32) {
 	}
 }
 
-// wantedByReservations returns how many seats of a pool the unfilled reservations need. The
+// wantedByReservations returns how many seats of a pool are needed for the unused parts of reservations. The
 // reservations first take the free seats of the pools that come earlier in reservationOrder.
 func (b *Book) wantedByReservations(pool uint32) int {
 	x := b.rulesOf(pool)
@@ -373,8 +370,8 @@ func (b *Book) wantedByReservations(pool uint32) int {
 	return short - x.shortOf(seats)
 }
 
-// fillersBefore counts the seats that fill reservations before any free seat of the given pool does. These are
-// the seats in use and the free seats of the pools that come earlier in reservationOrder.
+// fillersBefore counts the seats that reservations use before they take any free seat of the given pool. The count
+// includes the seats in use and the free seats of the pools that come earlier in reservationOrder.
 func (b *Book) fillersBefore(x *poolRules, pool uint32) map[class]int {
 	seats := maps.Clone(x.held)
 	for _, i := range x.pools[:slices.Index(x.pools, pool)] {
@@ -383,14 +380,14 @@ func (b *Book) fillersBefore(x *poolRules, pool uint32) map[class]int {
 	return seats
 }
 
-// keptByReservations returns how many free seats of a pool are held for reservations. This can be fewer than
-// the reservations need, for example if others took the seats before the policy was applied.
+// keptByReservations returns how many free seats of a pool are held for reservations. The result can be less than the
+// reservations need, for example if other users took the seats before the policy was applied.
 func (b *Book) keptByReservations(pool uint32) int {
 	return min(b.wantedByReservations(pool), b.unbooked(pool))
 }
 
-// unreservedFor returns how many of n free seats a principal may take. It may take the unreserved seats and
-// those that are reserved for it.
+// unreservedFor returns how many of n free seats a client may take. A client may take unreserved seats and the seats
+// that are reserved for that client.
 func (b *Book) unreservedFor(pool uint32, who matched, n int) int {
 	x := b.rulesOf(pool)
 	if x == nil || x.shortfall() == 0 {
@@ -401,8 +398,8 @@ func (b *Book) unreservedFor(pool uint32, who matched, n int) int {
 	if own == 0 || x.alike {
 		return room
 	}
-	// The principal must not fill its own reservation with seats that other reservations can get only from this
-	// pool.
+	// Other reservations may be able to get seats only from this pool. The client must leave those seats free, even if
+	// it has a reservation too.
 	seats := maps.Clone(x.held)
 	for _, i := range x.pools {
 		if i != pool {
@@ -415,7 +412,7 @@ func (b *Book) unreservedFor(pool uint32, who matched, n int) int {
 	return min(room, n-(x.shortOf(mine)-x.shortOf(seats)))
 }
 
-// ownReserved returns how many of n more seats would fill the principal's reservations.
+// ownReserved returns how many of n additional seats would come from the client's reservations.
 func (b *Book) ownReserved(x *poolRules, who matched, n int) int {
 	if n <= 0 || x.shortfall() == 0 {
 		return 0

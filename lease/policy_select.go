@@ -15,9 +15,9 @@ type selector struct {
 	keyed            bool
 }
 
-// SplitSelector parses NAME or NAME:KEY=VALUE. A name may contain colons. The result keyed is true if
-// the text is more than a plain name. keyed is also true for the common mistakes "cad:2026.0" and
-// "cad:VERSION", which have an empty value.
+// SplitSelector parses NAME or NAME:KEY=VALUE. A name may contain colons. The last result (keyed) is true if the text
+// is more than a plain name. The common mistakes "cad:2026.0" and "cad:VERSION" also count as keyed, and return an
+// empty value.
 func SplitSelector(s string) (name, key, value string, keyed bool) {
 	x := selectorOf(s)
 	return x.name, x.key, x.value, x.keyed
@@ -42,8 +42,8 @@ func splitAtFirstColon(s string) selector {
 	return selector{name, strings.ToUpper(key), value, keyed}
 }
 
-// needsLines reports whether matching the selector may require a pool's license lines, and not only its
-// PoolKey.
+// needsLines reports whether the selector may depend on individual license lines, instead of only on the pool's vendor
+// and version.
 func (s selector) needsLines() bool { return s.keyed && s.key != "VERSION" && s.key != "VENDOR" }
 
 // matchesTerms matches KEY=VALUE against the vendor, version and variant, which all lines of a pool have in
@@ -72,16 +72,16 @@ func (s selector) matchesAttribute(line *Entitlement) bool {
 	return strings.EqualFold(strings.TrimPrefix(s.value, "0"), lastDay.Format("2-Jan-2006"))
 }
 
-// selectsLine reports whether the selector matches the seats that a license line provides for a feature. The
-// selector can name the line itself, which may be a package, or it can name the feature and an attribute of the
-// line.
+// selectsLine reports whether a rule's selector matches a license line that provides the given feature. A selector
+// matches if it names the line, which may be a package. A selector also matches if it names the feature together with
+// an attribute of the line.
 func (s selector) selectsLine(vendor string, line *Entitlement, feature string) bool {
 	return s.name == line.Feature && s.matchesTerms(vendor, line.Version, line.Variant) ||
 		(s.name == line.Feature || s.name == feature) && s.matchesAttribute(line)
 }
 
-// Selects reports whether the rule selects a vendor's license line. A rule also selects the line if it
-// names one of the line's components and one of the line's attributes.
+// Selects reports whether the rule applies to a vendor's license line. If the line is a package, the rule also applies
+// if it names a component together with an attribute of the package.
 func (r *Rule) Selects(vendor string, line *Entitlement) bool {
 	s := selectorOf(r.Feature)
 	return s.selectsLine(vendor, line, line.Feature) ||
@@ -106,14 +106,14 @@ func variantHas(variant, term string) bool {
 
 func invalidKeyRune(r rune) bool { return (r < 'A' || r > 'Z') && r != '_' }
 
-// appliesToSuiteSeats reports whether a rule of this kind that names a suite applies to the suite's own seats. Rules
-// of other kinds apply to the suite's components.
+// appliesToSuiteSeats reports whether this kind of rule, when it names a suite, applies to the suite seats. The other
+// kinds of rules apply to the suite's components.
 func (k RuleKind) appliesToSuiteSeats() bool {
 	return k == RuleInclude || k == RuleMax || k == RuleReserve || k == RuleMaxOverdraft || k == RuleSoftLimit
 }
 
-// packageFeatures lists the features that a rule for a package may apply to. The lists are sorted and include
-// the package's own name. All rules for the package share them.
+// packageFeatures lists the features that a rule for a package may apply to. The lists are sorted and include the
+// package's own name. All rules for the package share the same lists.
 type packageFeatures struct {
 	all           []string
 	outsideSuites []string // without the components of suites; see RuleKind.appliesToSuiteSeats
@@ -132,8 +132,8 @@ func (t *tenantRules) featuresOf(rule int) []string {
 	}
 }
 
-// indexRules indexes the rules by the name that they select. It takes time proportional to the number of rules
-// plus the number of package components, not to their product.
+// indexRules indexes the rules by the feature or package that they name. The time needed is proportional to the number
+// of rules plus the number of package components, not to their product.
 func (b *Book) indexRules(t *tenantRules) {
 	split := selectorOf
 	if !b.corrects(rulesSelectLines) {
@@ -155,7 +155,8 @@ func (b *Book) indexRules(t *tenantRules) {
 	b.indexReservations(t)
 }
 
-// packagesIn returns the features of each package for which wanted returns true, keyed by package name.
+// packagesIn returns the features of each package, keyed by package name. The wanted function selects which packages to
+// include.
 func packagesIn(licences []*Licence, wanted func(name string) bool) map[string]*packageFeatures {
 	packages := map[string]*packageFeatures{}
 	for _, x := range licences {
@@ -210,15 +211,15 @@ func (b *Book) indexReservations(t *tenantRules) {
 	}
 }
 
-// countedReservations drops the RESERVE rules that exceed a feature's limit from a sorted list. Only a policy
-// that was applied before log version 5 can exceed the limit.
+// countedReservations shortens a sorted list of RESERVE rules to the maximum number that one feature may have. Only a
+// policy that was applied before log version 5 can exceed the limit.
 func (b *Book) countedReservations(t *tenantRules, rules []uint16) []uint16 {
 	var n reservationCount
 	return slices.DeleteFunc(rules, func(i uint16) bool { return !n.add(&t.policy.Rules[i], b.legacy()) })
 }
 
-// rulesDependOnLines reports whether a change of licenses or dates can change the pools to which a
-// tenant's rules apply.
+// rulesDependOnLines reports whether a tenant's rules may apply to different pools after a license is installed, is
+// removed, starts or expires.
 func (b *Book) rulesDependOnLines(t *tenantRules) bool {
 	packages := b.catalogs[t.policy.Tenant].packages
 	return b.corrects(rulesSelectLines) && (len(t.packages) > 0 ||

@@ -32,8 +32,8 @@ func (b *Book) indexProfiles() {
 	})
 }
 
-// boundProfile returns the profile that a rule sets, shortened to the license's maximum lease time. The grace
-// period is shortened before the TTL.
+// boundProfile returns the TTL and grace period that a rule sets, shortened to fit the license's maximum lease time.
+// The grace period is shortened before the TTL.
 func (t *Terms) boundProfile(r *Rule) Profile {
 	if t.MaxLeaseTime == 0 {
 		return Profile{r.Time, r.Grace}
@@ -112,7 +112,8 @@ func (b *Book) overdraft(pool uint32) int {
 	return b.policyOverdraft(pool)
 }
 
-// policyOverdraft returns how much of a pool's own licensed overdraft the policy allows.
+// policyOverdraft returns how many seats above the licensed count both the license and the policy allow in a pool. The
+// result ignores whether enough license tokens or suite seats exist to pay for them.
 func (b *Book) policyOverdraft(pool uint32) int {
 	if x := b.rulesOf(pool); x != nil {
 		return x.overdraft
@@ -120,8 +121,8 @@ func (b *Book) policyOverdraft(pool uint32) int {
 	return 0
 }
 
-// distributeOverdraft divides the seats that each max_overdraft rule allows among a feature's pools. The rule's limit
-// applies to all of its pools together.
+// distributeOverdraft divides the seats that each max_overdraft rule allows among a feature's pools. The limit in a
+// rule applies to the total of all pools that the rule matches.
 func (b *Book) distributeOverdraft(pools []uint32) {
 	left := map[uint16]int{} // by rule
 	for _, i := range pools {

@@ -1,8 +1,8 @@
 package lease
 
-// post adds n seats of a pool to the counters of their holder's MAX limits and reservations. A
-// negative n subtracts seats. No other function writes these counters. The seats may belong to a lease
-// or a booking, or may be license tokens or suite seats that pay for a lease.
+// post counts n more seats of a pool toward the MAX limits and reservations of their holder. A negative n subtracts
+// seats. No other function writes these counters. The seats may belong to a lease or a booking, or may be license
+// tokens or suite seats that pay for a lease.
 func (b *Book) post(pool uint32, n int, who matched, booking bool) {
 	x := b.rulesOf(pool)
 	for _, rule := range x.rules[RuleMax] {
@@ -23,17 +23,17 @@ func (b *Book) post(pool uint32, n int, who matched, booking bool) {
 	if x.held[c] += n; x.held[c] == 0 {
 		delete(x.held, c)
 	}
-	if !x.counting && !x.stale && (x.short > 0 || n < 0) { // adding seats has no effect if all reservations are filled
+	if !x.counting && !x.stale && (x.short > 0 || n < 0) { // more seats change nothing if all reserved seats are already in use
 		x.stale = true
 		b.compiled.stale = append(b.compiled.stale, x.reservations)
 	}
-	if !x.counting && n < 0 && !b.legacy() { // a reservation that was filled may now hold a seat of another version
+	if !x.counting && n < 0 && !b.legacy() { // the reservation has an unused seat again, and may hold it in the pool of another version
 		b.markOtherVersions(pool)
 	}
 }
 
-// settleReservations recomputes the reservations that post has changed. It must run before a command returns,
-// because readers run concurrently and cannot recompute them.
+// settleReservations recomputes the reservations whose seat counts have changed. Every command must call
+// settleReservations before it returns, because readers run concurrently and must not modify the counts.
 func (b *Book) settleReservations() {
 	for _, x := range b.compiled.stale {
 		x.settled()
@@ -56,8 +56,8 @@ func (b *Book) postCharge(slot uint32, sign int, who matched) {
 	}
 }
 
-// postDraw is like postCharge, but counts the license tokens or suite seats
-// that pay for leases.
+// postDraw adds license tokens or suite seats to the counters of MAX limits and reservations (sign 1), or subtracts
+// them (sign -1).
 func (b *Book) postDraw(slot uint32, sign int, who matched) {
 	if slot == 0 {
 		return
@@ -68,8 +68,7 @@ func (b *Book) postDraw(slot uint32, sign int, who matched) {
 	}
 }
 
-// postBookedLine is like postCharge, but counts the unused seats of one line of
-// a booking.
+// postBookedLine adds the unused seats of one item of a booking to the counters (sign 1), or subtracts them (sign -1).
 func (b *Book) postBookedLine(r *BookingRecord, l *BookedLine, sign int) {
 	for _, pool := range [...]uint32{l.Pool, l.Payer} {
 		if pool == 0 {
@@ -83,7 +82,7 @@ func (b *Book) postBookedLine(r *BookingRecord, l *BookedLine, sign int) {
 	b.postBooker(r, l, sign)
 }
 
-// postBooker counts the unused seats of a booked line toward the caps and reservations of the booking's user,
+// postBooker counts the unused seats of a booked item toward the MAX limits and reservations of the booking's user,
 // host and project.
 func (b *Book) postBooker(r *BookingRecord, l *BookedLine, sign int) {
 	for _, pool := range [...]uint32{l.Pool, l.Payer} {

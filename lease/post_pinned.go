@@ -9,21 +9,21 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease/internal/table"
 )
 
-// pinnedSeats counts the seats of a pool that cannot be freed before a known time, such as borrowed
-// and lingering seats. It includes the seats that pay for such leases in other pools.
+// pinnedSeats counts the seats of a pool that cannot be freed before a known time, such as borrowed and lingering
+// seats. The counts include license tokens and suite seats that pay for borrowed or lingering leases.
 type pinnedSeats struct {
-	// borrowedUntil is keyed by the expiry date in the borrow token. borrowed and all are keyed by cluster
-	// time.
+	// borrowedUntil counts borrowed seats by the expiry date in their borrow tokens. The other two counters use the
+	// cluster time at which the seats become free.
 	borrowedUntil table.Sums[int64]
 	borrowed, all table.Sums[int64]
 	groups        map[seatGroup]bool
-	// borrowedCharges counts the borrowed seats, without those that pay for other pools. Only log versions 1 to
-	// 4 use it.
+	// borrowedCharges counts the borrowed seats, without license tokens or suite seats that pay for other features.
+	// Only log versions 1 to 4 use this count.
 	borrowedCharges int
 }
 
-// pinEnd selects among leases that have a fixed end. It reports whether to count a lease, and under
-// which end time.
+// pinEnd is a filter for leases that end at a fixed time. The function returns a lease's end time and whether to count
+// the lease.
 type pinEnd func(p *Pin) (end int64, counted bool)
 
 func borrowedUntil(p *Pin) (int64, bool) { return int64(p.Until), p.Kind == PinBorrowed }
@@ -36,8 +36,8 @@ type pinnedStep struct {
 	seats int
 }
 
-// pinnedSteps groups the seats of a seatGroup by the fixed time until which they stay in use, latest
-// first. A seat that several leases share counts once.
+// pinnedSteps lists the fixed times at which a group's seats become free, latest first, with the number of seats for
+// each time. A seat that several leases share counts once.
 func (b *Book) pinnedSteps(g seatGroup, endOf pinEnd) (steps []pinnedStep) {
 	if g == 0 {
 		return nil
@@ -79,9 +79,9 @@ func seatsAfter(steps []pinnedStep, t int64) (seats int) {
 	return seats
 }
 
-// postPins adds a group's borrowed or otherwise pinned seats, and their payment, to the counters (sign
-// 1), or subtracts them (sign -1). Only setPin needs to call postPins, because a lease has no fixed
-// end while it joins or leaves its group.
+// postPins adds the seats of a group that stay in use until a fixed time to the counters (sign 1), or subtracts them
+// (sign -1). The license tokens or suite seats that pay for the group are counted too. Only setPin needs to call
+// postPins, because a lease never has a fixed end time when it joins or leaves a group.
 func (b *Book) postPins(charge uint32, sign int) {
 	b.postPinsOf(b.groups.At(charge).Pool, seatGroup(charge), sign)
 	if draw := b.drawOf[charge]; draw != 0 {
@@ -146,8 +146,7 @@ func (b *Book) indexPins() {
 	})
 }
 
-// checkPinned verifies the counters of seats that stay in use until a fixed
-// time, by recounting them.
+// checkPinned verifies the counters of seats that stay in use until a fixed time, by recounting them.
 func (b *Book) checkPinned() error {
 	fresh := *b
 	fresh.indexPins()
