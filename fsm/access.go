@@ -10,9 +10,9 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease/access"
 )
 
-// CreateToken adds an access token. The First field marks the initial admin token, which enables
-// authentication. The Reset field marks an admin token that replaces lost ones. The command contains
-// only the token's digest. The FSM handles this command without passing it to the ledger.
+// CreateToken adds an access token. The First field marks the initial admin token, which enables authentication. The
+// Reset field marks an admin token that replaces lost admin tokens. The command contains a hash of the token, never
+// the token itself. The FSM handles this command without passing it to the ledger.
 type CreateToken struct {
 	lease.Foreign
 	Token        access.Token
@@ -27,8 +27,8 @@ type RevokeToken struct {
 	By string
 }
 
-// Access returns the access tokens and the date against which their expiry is checked. It takes no lock,
-// because every API request calls it.
+// Access returns the access tokens, and the cluster's current date for checking their expiry. Every API request calls
+// Access, so it avoids taking a lock.
 func (f *FSM) Access() (*access.Table, lease.Calendar) {
 	return f.tokens.Load(), lease.Calendar(f.today.Load())
 }
@@ -40,7 +40,6 @@ func (f *FSM) createToken(c CreateToken) lease.Reply {
 	return f.storeTokens(f.tokens.Load().Create(c.Token, c.First, f.book.Calendar()))
 }
 
-// storeTokens stores the updated table unless the change was refused.
 func (f *FSM) storeTokens(table *access.Table, refusal *lease.Refusal) lease.Reply {
 	if refusal == nil {
 		f.tokens.Store(table)

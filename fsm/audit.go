@@ -10,24 +10,25 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// This file defines the audit log, which describes applied entries as one JSON object per line. The
-// log is meant for people and for independent checkers that share no code with this package. 64-bit
-// numbers are encoded as strings. The audit log contains neither session secrets nor their digests.
+// This file defines the audit log, which describes applied entries as one JSON object per line. The audit log is meant
+// for people and for independent checkers that share no code with this package. All 64-bit numbers are encoded as
+// strings. The audit log contains neither session secrets nor their hashes.
 
-// AuditEntry is one applied entry.
+// AuditEntry describes one applied Raft log entry.
 type AuditEntry struct {
 	Index uint64 `json:"index,string"`
 	Term  uint64 `json:"term,string"`
-	// NowNS is the cluster time after the entry was applied. StampNS is the proposer's timestamp.
+	// NowNS is the cluster time after the entry was applied. StampNS is the cluster time when the leader proposed the
+	// entry.
 	NowNS      int64 `json:"now_ns,string"`
 	StampNS    int64 `json:"stamp_ns,string"`
 	CalendarMS int64 `json:"calendar_ms,string"`
-	// Epoch is the period of leadership in which the entry was proposed. For a new leader's first entry
-	// (Lead), it is the period that the entry starts.
+	// Epoch identifies the leader that proposed the entry, by the log index where that leader took over. For a new
+	// leader's first entry, Epoch is the index of the entry itself.
 	Epoch uint64 `json:"epoch,string"`
 	Stale bool   `json:"stale"`
 	Hash  string `json:"hash"`
-	// Uncertain is set if the entry is in the log but there is no evidence that this node applied it. Such an
+	// Uncertain is set if the entry is in the log but there is no evidence that this node applied it. An uncertain
 	// entry may not have been committed.
 	Uncertain bool           `json:"uncertain,omitempty"`
 	Lead      *AuditLead     `json:"lead,omitempty"`
@@ -42,8 +43,8 @@ type AuditLead struct {
 	Version    string `json:"version"`
 }
 
-// AuditCommand is one command and its result. The commands in an entry from a deposed
-// leader have no results.
+// AuditCommand is one command and its result. Commands from a leader that had already been replaced are ignored and
+// have no result.
 type AuditCommand struct {
 	Kind        string          `json:"kind"`
 	Tenant      string          `json:"tenant,omitempty"`
@@ -75,15 +76,15 @@ type AuditCommand struct {
 	Result      *AuditResult    `json:"result,omitempty"`
 	// Note is the key of a note that was set or removed.
 	Note string `json:"note,omitempty"`
-	// Access is the ID of an access token that was created or revoked. For a new token, it includes the role.
+	// Access is the ID of an access token that was created or revoked. For a new token, the role follows the ID.
 	Access string `json:"access,omitempty"`
 	// LogVersion is the new log version set by a raise_version command.
 	LogVersion uint32 `json:"log_version,omitempty"`
 	// Policy is the policy that an apply_policy command applied.
 	Policy *AuditPolicy `json:"policy,omitempty"`
-	// Events lists, in order, all changes that the command made to leases and queue entries. The list is
-	// set only if Result does not show them all, for example when the command also reclaimed seats or
-	// granted them to a waiter.
+	// Events lists, in order, all changes that the command made to leases and queue entries. The list is omitted if
+	// the Result field already shows every change. For example, the list is present if the command also reclaimed
+	// seats or granted them to a waiter.
 	Events []AuditEvent `json:"events,omitempty"`
 }
 
@@ -98,8 +99,8 @@ type AuditRestore struct {
 	Size      uint64 `json:"size,string"`
 }
 
-// AuditRenewal is one session of a renew_many command and its result. In an entry from a deposed
-// leader, only Session and Incarnation are set.
+// AuditRenewal is the result for one session in a renew_many command. If the command was ignored because its leader
+// had been replaced, only Session and Incarnation are set.
 type AuditRenewal struct {
 	Session     string `json:"session"`
 	Incarnation uint64 `json:"incarnation,string,omitempty"`
@@ -192,8 +193,8 @@ type AuditReleased struct {
 	Reason  string `json:"reason"`
 }
 
-// AuditSnapshot describes the whole state. The description stands in for earlier entries that are no
-// longer in the log.
+// AuditSnapshot describes the whole replicated state. In the audit log, it replaces the earlier entries that are no
+// longer in the Raft log.
 type AuditSnapshot struct {
 	Index      uint64         `json:"index,string"`
 	Term       uint64         `json:"term,string"`
@@ -217,7 +218,7 @@ type AuditPool struct {
 	InUse   int    `json:"in_use"`
 }
 
-// AuditSession is one session in the ledger, which may already be closed.
+// AuditSession describes one open or closed session in the ledger.
 type AuditSession struct {
 	ID          string          `json:"id"`
 	Tenant      string          `json:"tenant"`
@@ -260,7 +261,7 @@ func Audit(l *raft.Log, e *logv1.Entry, o Outcome, b *lease.Book, events []lease
 	return a
 }
 
-// AuditState describes the whole state, as a line {"snapshot": …, "hash": …}.
+// AuditState describes the whole replicated state as one line of JSON, with the keys "snapshot" and "hash".
 func AuditState(st Status, b *lease.Book) []byte {
 	s := &AuditSnapshot{
 		Index: st.AppliedIndex, Term: st.AppliedTerm, ClusterID: st.ClusterID, Epoch: st.Epoch.Index, EpochTerm: st.Epoch.Term,

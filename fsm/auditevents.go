@@ -32,7 +32,7 @@ type AuditPlace struct {
 	Priority int    `json:"priority,omitempty"`
 }
 
-// AuditPolicy is a policy with the field names that the API uses.
+// AuditPolicy is a policy in the audit log. Its JSON field names are the same as in the API.
 type AuditPolicy struct {
 	IgnoreCase   bool               `json:"ignore_case,omitempty"`
 	IgnoreCaseOf []string           `json:"ignore_case_of,omitempty"`

@@ -45,14 +45,16 @@ type BackupHeader struct {
 	Sessions   int       `json:"sessions"`
 	Leases     int       `json:"leases"`
 	SeatsInUse int       `json:"seats_in_use"`
-	// LogVersion is the log version that a build must support to restore the backup. It is omitted for FirstVersion.
+	// LogVersion is the log version that a build must support to restore the backup. The field is omitted for log
+	// version 1.
 	LogVersion uint32 `json:"log_version,omitempty"`
 }
 
-// Backup is either this node's state, ready to be written, or a backup that has been read.
+// Backup holds either a copy of this node's state that is ready to be written, or the contents of a backup file that
+// was read.
 type Backup struct {
 	Header BackupHeader
-	// Sum is the SHA-256 at the end of a backup that was read.
+	// Sum is the SHA-256 checksum from the end of the file. Sum is set only when a backup is read.
 	Sum [32]byte
 	// LogVersion is the log version that a build must support to restore the backup.
 	LogVersion uint32
@@ -63,7 +65,8 @@ type Backup struct {
 	recoveries uint64
 }
 
-// Backup freezes the current state. The result can be written while later entries are applied.
+// Backup takes a snapshot of the current state. The caller can write the backup while the node continues to apply log
+// entries.
 func (f *FSM) Backup(madeBy, version string, now time.Time) *Backup {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -139,7 +142,7 @@ func readBackup(r io.Reader, understands uint32, state func(io.Reader, *Backup) 
 	if err == nil {
 		err = state(in, b)
 	}
-	// Verify the checksum even after an error, because corruption would be the real cause of that error.
+	// Verify the checksum even after a decoding error, so that a corrupt file is reported as corrupt.
 	if _, rest := io.Copy(io.Discard, in); rest != nil {
 		return nil, rest
 	}
@@ -149,8 +152,8 @@ func readBackup(r io.Reader, understands uint32, state func(io.Reader, *Backup) 
 	return b, nil
 }
 
-// readBackupHeader reads the header into the given Backup. The result foreign is true if the file
-// is not a backup.
+// readBackupHeader reads the header into the given Backup. The first result is true if the file is not a Seatkeeper
+// backup.
 func readBackupHeader(in io.Reader, b *Backup, understands uint32) (foreign bool, err error) {
 	head := make([]byte, len(backupMagic)+4)
 	if _, err := io.ReadFull(in, head); err != nil || string(head[:len(backupMagic)]) != backupMagic {
@@ -196,8 +199,8 @@ func (s *checksumReader) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// sum verifies the trailing checksum. It returns ErrDamaged on a mismatch, and otherwise the earlier
-// error that the caller passed in.
+// sum verifies the checksum at the end of the file, and returns ErrDamaged on a mismatch. If the checksum matches, sum
+// returns the error that the caller passed in.
 func (s *checksumReader) sum(err error) (sum [32]byte, _ error) {
 	if _, rerr := io.ReadFull(s.r, sum[:]); rerr != nil || string(s.h.Sum(nil)) != string(sum[:]) {
 		return sum, ErrDamaged

@@ -97,7 +97,8 @@ func appendLent(buf []byte, x *lease.Lent) []byte {
 	return binary.BigEndian.AppendUint64(buf, uint64(x.Issued))
 }
 
-// putBorrowing writes the snapshot records for leases with a fixed end, borrow keys and reclaimed borrowed seats.
+// putBorrowing writes the snapshot records that borrowing needs. They cover leases with a fixed end time, the signing
+// keys for borrow tokens, and borrowed seats that were reclaimed early.
 func putBorrowing(w *recordWriter, f *lease.Frozen) {
 	f.Pins(func(p *lease.PinRecord) bool { return w.put(pinRecord(p)) })
 	for _, k := range f.BorrowKeys() {

@@ -23,33 +23,33 @@ const (
 	MaxEntryBytes = 512 << 10
 )
 
-// entryVersion is the first byte of every entry. A node stops if it reads an unknown version, because skipping
-// the entry would make its state diverge.
+// entryVersion is the format version in the first byte of every log entry. A node stops if it reads an unknown
+// version, because skipping the entry would make the node's state diverge.
 const entryVersion = 1
 
-// envelope is the size of an entry's header: the version (1 byte) and the CRC-32C of the payload (4 bytes, big
-// endian). The checksum is needed because raft-boltdb does not detect flipped bits.
+// envelope is the size of a log entry's header. The header holds a one-byte version and a four-byte, big-endian
+// CRC-32C of the payload. The checksum is needed because raft-boltdb does not detect flipped bits.
 const envelope = 5
 
-// CRCTable is for CRC-32C, the checksum of entries, snapshots and the files of a data directory.
+// CRCTable is the CRC-32C table. Log entries, snapshots and the files in a data directory all use this checksum.
 var CRCTable = crc32.MakeTable(crc32.Castagnoli)
 
-// ErrCorrupt is wrapped by decoding errors. It means that the entry differs from the one that was proposed.
+// ErrCorrupt means that a log entry was damaged after it was proposed. Decoding errors wrap ErrCorrupt.
 var ErrCorrupt = errors.New("corrupt log entry")
 
-// Lead is the content of the entry with which a new leader announces itself.
+// Lead is the content of a new leader's first log entry, which announces the leader to the other nodes.
 type Lead struct{ Node, APIAddress, ClusterID, Version string }
 
-// EncodeLead encodes the log entry with which a new leader announces itself. The cal argument is
-// the new leader's wall-clock time.
+// EncodeLead encodes a new leader's first log entry. The second argument is the leader's wall-clock time.
 func EncodeLead(l Lead, cal lease.Calendar) ([]byte, error) {
 	return seal(&logv1.Entry{Calendar: int64(cal), Lead: &logv1.Lead{
 		Node: l.Node, ApiAddress: l.APIAddress, ClusterId: l.ClusterID, Version: l.Version,
 	}})
 }
 
-// EncodeBatch encodes up to MaxBatch commands as one log entry. The entry carries the cluster time and
-// the proposer's wall-clock time, and is valid only in the given period of leadership (epoch).
+// EncodeBatch encodes up to MaxBatch commands as one log entry, together with the cluster time and the leader's
+// wall-clock time. The epoch argument identifies the current period of leadership. If that period ends before the
+// entry is applied, the entry is ignored.
 func EncodeBatch(epoch uint64, stamp lease.Time, cal lease.Calendar, cmds []lease.Command) ([]byte, error) {
 	if len(cmds) > MaxBatch {
 		return nil, fmt.Errorf("%d commands exceed the limit of %d per log entry", len(cmds), MaxBatch)
@@ -145,8 +145,8 @@ func toPrincipal(p lease.Principal) *logv1.Principal {
 	return x
 }
 
-// FillPrincipal copies a principal into the protobuf message that log entries, snapshots and the
-// history use.
+// FillPrincipal copies a client's identity into a protobuf message. Log entries, snapshots and the usage history all
+// use this message.
 func FillPrincipal(x *logv1.Principal, p lease.Principal) {
 	x.User, x.Host, x.Ip, x.Display, x.VendorDefined, x.Project = p.User, p.Host, p.IP, p.Display, p.VendorDefined, p.Project
 }
@@ -225,7 +225,6 @@ func toCommand(cmd lease.Command) (*logv1.Command, error) {
 	return pb, nil
 }
 
-// toOther converts the commands whose encoders are in other files.
 func toOther(cmd lease.Command) (*logv1.Command, error) {
 	if pb := toBorrowCommand(cmd); pb != nil {
 		return pb, nil

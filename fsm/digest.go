@@ -10,9 +10,9 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// maxDigests is how many past state hashes are kept. Nodes compare hashes that are half a second old,
-// which is about a thousand entries at full load. A healthy follower lags by at most another thousand
-// entries.
+// maxDigests is how many past state hashes are kept for comparison with other nodes. Nodes compare hashes that are
+// half a second old, and about a thousand entries are applied in that time at full load. A healthy follower lags by at
+// most another thousand entries.
 const maxDigests = 4096
 
 // Digest is the state hash after one entry.
@@ -21,7 +21,8 @@ type Digest struct {
 	Hash  [32]byte // Status.StateHash after that entry
 }
 
-// digests is a ring buffer of recent state hashes in log order. When it is full, next is the index of the oldest.
+// digests is a ring buffer of recent state hashes in log order. When the buffer is full, the "next" field is the
+// position of the oldest hash.
 type digests struct {
 	kept []Digest
 	next int
@@ -44,9 +45,9 @@ func (d *digests) upTo(index uint64) Digest {
 	return at(max(0, after-1))
 }
 
-// Digest returns the state hash at a log index. The result has a lower index if that entry has not been applied
-// yet, and a higher one if its hash is no longer kept. If two nodes have different hashes for the same index,
-// their states have diverged.
+// Digest returns the state hash at a log index. If that entry has not been applied yet, Digest returns the newest
+// hash. If the entry's hash is no longer kept, Digest returns the oldest hash that it has. If two nodes have different
+// hashes for the same index, their states have diverged.
 func (f *FSM) Digest(upTo uint64) Digest {
 	f.mu.RLock()
 	defer f.mu.RUnlock()
@@ -57,8 +58,8 @@ func (f *FSM) Digest(upTo uint64) Digest {
 // twice the size needed for an entry full of renewals.
 const maxHashBuffer = 256 << 10
 
-// extendHash adds an entry and its results to the state hash. Including the results detects replicas that
-// applied the same entry differently.
+// extendHash adds a log entry and its results to the state hash. Because the results are included, the hash reveals
+// replicas that applied the same entry differently.
 func (f *FSM) extendHash(l *raft.Log, replies []lease.Reply, events []lease.Event) {
 	h := sha256.New()
 	h.Write(f.status.StateHash[:])
@@ -80,12 +81,11 @@ func (f *FSM) extendHash(l *raft.Log, replies []lease.Reply, events []lease.Even
 	}
 }
 
-// widerHashVersion is the log version from which the state hash includes events and
-// bookings; see appendSideEffects.
+// widerHashVersion is the first log version whose state hash includes events and bookings; see appendSideEffects.
 const widerHashVersion = 5
 
-// appendSideEffects encodes the changes that an entry's replies do not show: its events, such as grants from
-// the queue, and the pools and seats of all bookings.
+// appendSideEffects adds changes that do not appear in responses to the input of the state hash. The input includes
+// the entry's events, such as grants from the queue, and the pools and seats of all bookings.
 func appendSideEffects(buf []byte, b *lease.Book, replies []lease.Reply, events []lease.Event) []byte {
 	for i := range events {
 		e := &events[i]
@@ -103,8 +103,8 @@ func appendSideEffects(buf []byte, b *lease.Book, replies []lease.Reply, events 
 	return binary.BigEndian.AppendUint64(buf, b.BookingsDigest())
 }
 
-// appendReply encodes the parts of a reply that must be identical on all replicas, even across builds. A node
-// whose state hash differs from the others shuts down.
+// appendReply adds a response to the input of the state hash. Only the fields that must be identical on all replicas
+// and in all builds are included. A node whose state hash differs from the others shuts down.
 func appendReply(buf []byte, r *lease.Reply) []byte {
 	if r.Refusal != nil {
 		buf = append(buf, r.Refusal.Reason...)

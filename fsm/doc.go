@@ -1,7 +1,6 @@
-// Package fsm turns the ledger (lease.Book) into a Raft state machine. It encodes commands as log
-// entries, checks that each entry belongs to the current period of leadership (epoch), applies the
-// commands to the ledger, and writes and reads snapshots. The package is the only link between Raft
-// and the licensing rules.
+// Package fsm turns the ledger (lease.Book) into a Raft state machine. It encodes commands as log entries, applies
+// them to the ledger, and writes and reads snapshots. The package is the only link between Raft and the licensing
+// rules.
 //
 // Terms:
 //
@@ -9,10 +8,10 @@
 //	epoch       one period of leadership, identified by the index of the Lead entry that started it
 //	state hash  a hash chain over all entries that had an effect, and their results
 //
-// Apply is deterministic and handles every entry. It does no I/O, reads no clock and does not depend
-// on map iteration order. If Apply cannot read an entry because of corruption or an unknown version,
-// it stops the node. Skipping the entry would make the replica diverge.
+// Apply is deterministic, and never skips an entry that it cannot read. Apply does no I/O, reads no clock and does not
+// depend on map iteration order. If an entry is corrupt or has an unknown version, Apply stops the node, because
+// continuing would make the replica diverge.
 //
-// Time comes only from the timestamps that the leader puts into entries. Entries from a deposed leader
+// Time comes only from the timestamps that the leader puts into entries. Entries from a leader that has been replaced
 // are ignored, so only one leader's clock is in effect at a time.
 package fsm

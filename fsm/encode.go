@@ -24,16 +24,17 @@ type message interface {
 	MarshalToSizedBufferVTStrict(buf []byte) (int, error)
 }
 
-// appendMessage appends a message of the given size to a buffer. The message's strings must be valid
-// UTF-8. Strings that the API has validated or that come from the ledger always are.
+// appendMessage appends a message of the given size to a buffer. The message's strings must be valid UTF-8. Strings
+// are always valid UTF-8 if they come from the ledger or have passed the API's validation.
 func appendMessage(buf []byte, m message, size int) ([]byte, error) {
 	buf = slices.Grow(buf, size)[:len(buf)+size]
 	_, err := m.MarshalToSizedBufferVTStrict(buf[len(buf)-size:])
 	return buf, err
 }
 
-// frequent reports whether a command is a high-volume one whose strings the API has already validated. Other commands
-// may contain text from files, so they are encoded by the protobuf library, which rejects invalid UTF-8.
+// frequent reports whether a command is a common one, such as a checkout or heartbeat, that may use the fast encoder.
+// The API has already validated the strings in these commands. Other commands may contain text from files, so they are
+// encoded by the protobuf library, which rejects invalid UTF-8.
 func frequent(pb *logv1.Command) bool {
 	switch pb.Kind.(type) {
 	case *logv1.Command_Checkout, *logv1.Command_Renew, *logv1.Command_RenewMany, *logv1.Command_RenewAt, *logv1.Command_CheckIn,
@@ -46,7 +47,7 @@ func frequent(pb *logv1.Command) bool {
 // commandsField is the protobuf field number of Entry.commands.
 const commandsField = 5
 
-// EncodeCommand encodes one command. It fails for a command that has no encoding.
+// EncodeCommand encodes one command. It returns an error if the command's type is unknown.
 func EncodeCommand(cmd lease.Command) (Encoded, error) {
 	pb, err := toCommand(cmd)
 	if err != nil {
@@ -69,7 +70,7 @@ func JoinBatch(epoch uint64, stamp lease.Time, cal lease.Calendar, cmds []Encode
 	if len(cmds) > MaxBatch {
 		return nil, fmt.Errorf("%d commands exceed the limit of %d per log entry", len(cmds), MaxBatch)
 	}
-	const head = 64 // enough for the envelope, epoch, stamp and calendar
+	const head = 64 // enough for the entry's header and its fields other than the commands
 	size := head
 	for _, c := range cmds {
 		size += len(c)
@@ -144,9 +145,9 @@ func packPlaces(buf []byte, list []lease.SessionAt) []byte {
 	return buf
 }
 
-// Weight returns the minimum number of bytes that a command counts toward the size limit of an entry.
-// A RenewAt is smaller than the equivalent RenewMany but takes as long to apply. Counting a RenewAt at
-// the larger size limits how long one entry holds the state lock.
+// Weight returns the minimum size in bytes that a command is assumed to have when a log entry is filled. The size
+// limit of an entry also bounds how long the entry holds the state lock. A RenewAt is smaller than the equivalent
+// RenewMany but takes as long to apply, so it is counted at the size of the RenewMany.
 func Weight(cmd lease.Command) int {
 	if at, ok := cmd.(lease.RenewAt); ok {
 		return len(at.Sessions) * packedSession

@@ -12,8 +12,8 @@ import (
 // This file encodes and decodes entitlements. Protobuf omits zero fields, so adding a field does not change how
 // older entries and snapshots are read.
 
-// toInstall encodes an InstallLicence as the oldest kind of command that can represent all of it. An older
-// build then stops at the unknown kind instead of silently ignoring a field.
+// toInstall encodes an InstallLicence using the oldest command type that supports all of its fields. If the license
+// needs a newer type, an older build stops with an error instead of silently ignoring a field.
 func toInstall(c lease.InstallLicence) *logv1.Command {
 	x := &logv1.InstallLicence{Licence: toLicence(&c.Licence), Replace: c.Replace, By: c.By}
 	switch {
@@ -32,8 +32,8 @@ func toInstall(c lease.InstallLicence) *logv1.Command {
 // lineNeedsVersion5 reports whether builds before log version 5 would ignore a term of the entitlement.
 func lineNeedsVersion5(e lease.Entitlement) bool { return e.MaxLeaseTime != 0 || e.NoBorrowReclaim }
 
-// lineNeedsVersion4 reports whether builds before log version 4 would ignore or reject part of the entitlement,
-// or misread a rule that refers to it.
+// lineNeedsVersion4 reports whether an entitlement requires log version 4. Older builds would ignore or reject part of
+// the entitlement, or misread a policy rule that refers to it.
 func lineNeedsVersion4(e lease.Entitlement) bool {
 	const componentsV3, newInNames = 64, "/:#"
 	return len(e.Attributes) > 0 || len(e.Package.Components) > componentsV3 || strings.ContainsAny(e.Feature, newInNames) ||

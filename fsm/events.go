@@ -6,18 +6,18 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// keepEvents is how many Dequeued events a node keeps for waiting requests. A reader that falls further behind
-// must query the ledger instead.
+// keepEvents is how many Dequeued events a node keeps, so that waiting requests can learn that they have left the
+// queue. A reader that falls more than this many events behind must query the ledger instead.
 const keepEvents = 8 << 10
 
-// ring holds the events of the last entry, and the latest Dequeued events.
+// ring holds all events of the most recent log entry, and a buffer of recent Dequeued events.
 type ring struct {
 	last  []lease.Event
 	kept  []lease.Event // ring buffer of Dequeued events
 	next  uint64        // total number of events added; kept[next%keepEvents] is written next
 	gaps  uint64        // number of times the state was replaced
 	more  chan struct{} // closed when new events are available
-	asked atomic.Bool   // a reader is waiting on the more channel
+	asked atomic.Bool   // true if a reader is waiting for new events
 }
 
 func newRing() ring { return ring{more: make(chan struct{})} }
@@ -41,7 +41,8 @@ func (r *ring) add(events []lease.Event) {
 	}
 }
 
-// gap records that the state was replaced. Queue entries may have disappeared without a Dequeued event.
+// gap records that a snapshot, restore or recovery replaced the state. Queue entries may then have disappeared without
+// a Dequeued event.
 func (r *ring) gap() {
 	r.gaps++
 	r.wake()
@@ -67,9 +68,9 @@ func (f *FSM) Mark() Mark {
 	return Mark{f.events.next, f.events.gaps}
 }
 
-// DequeuedSince returns the Dequeued events since the given position, and the position after them. The
-// returned channel is closed when further events arrive. The result whole is false if events were
-// missed, because the reader was too slow or the state was replaced.
+// DequeuedSince returns the Dequeued events since the given position, and the position to pass to the next call. The
+// returned channel is closed when further events arrive. The boolean result is false if events were missed, because
+// the reader was too slow or the state was replaced.
 func (f *FSM) DequeuedSince(m Mark) (events []lease.Event, to Mark, whole bool, more <-chan struct{}) {
 	f.mu.RLock()
 	defer f.mu.RUnlock()

@@ -22,17 +22,17 @@ type Epoch struct {
 	Node, APIAddress string
 }
 
-// Outcome is the result of one log entry. Apply returns it by value as the Raft response.
+// Outcome is the result of one log entry. Apply returns an Outcome value, not a pointer, as its response to Raft.
 type Outcome struct {
 	Index, Term uint64
 	Now         lease.Time
-	// Stale is set if the entry belonged to another period of leadership or Raft term, and
-	// therefore changed nothing.
+	// Stale is set if the entry was ignored because it was proposed in an earlier period of leadership or a different
+	// Raft term.
 	Stale   bool
 	Epoch   Epoch         // the current period of leadership after the entry
 	Replies []lease.Reply // one per command
-	// Steps holds a running total of the entry's events, with one element per command. It is set only if
-	// Options.Observe is set.
+	// Steps has one element per command, which is the number of events that the entry had produced by the end of that
+	// command. Steps is filled in only if Options.Observe is set.
 	Steps []int
 	// StateHash is the hash chain over all entries that had an effect, including this one.
 	StateHash [32]byte
@@ -42,46 +42,46 @@ type Outcome struct {
 type Status struct {
 	ClusterID string
 	Epoch     Epoch
-	// AppliedIndex and AppliedTerm identify the last entry that had an effect. Entries from a deposed
-	// leader and Raft's internal entries do not count.
+	// AppliedIndex and AppliedTerm identify the last log entry that had an effect. Raft's internal entries and ignored
+	// entries from a former leader do not count.
 	AppliedIndex, AppliedTerm uint64
 	// StateHash is equal on all nodes that have the same AppliedIndex.
 	StateHash [32]byte
 	Now       lease.Time
 	Calendar  lease.Calendar
-	// LogVersion determines which commands the log may contain. Every member has confirmed that it
+	// LogVersion determines which commands the log may contain. Every node in the cluster has confirmed that it
 	// supports this version.
 	LogVersion uint32
-	// Recoveries counts two kinds of event: a recovery after quorum loss, and the replacement of the
-	// cluster by a new one that restored a backup. Lineage identifies the most recent such event. Data
-	// written before that event is treated as belonging to a different cluster.
+	// Recoveries counts how often the cluster was recovered after quorum loss or rebuilt from a backup. Lineage is a
+	// unique ID for the most recent recovery or rebuild. Data from before a recovery or rebuild is treated as
+	// belonging to a different cluster.
 	Recoveries uint64
 	Lineage    string
 }
 
 // Options configures an FSM. The zero value is valid.
 type Options struct {
-	// Fatal is called when an entry or snapshot is corrupt or unsupported. It should not return, because the
-	// node's state would diverge if it continued. The default panics.
+	// Fatal is called when an entry or snapshot is corrupt or unsupported. The callback should not return, because the
+	// node's state would diverge if the node continued. If Fatal is nil, the FSM panics.
 	Fatal func(error)
-	// Observe, if set, is called after every entry with the lock held. The simulator uses it to check
-	// invariants. The callback must not retain any part of the decoded entry, whose memory is reused for
-	// the next entry. The callback may retain the events.
+	// Observe is an optional callback that runs after every log entry, with the FSM's lock held. The simulator uses
+	// Observe to check invariants. The callback must not retain any part of the decoded entry, whose memory is reused
+	// for the next entry. The callback may retain the events.
 	Observe func(l *raft.Log, e *logv1.Entry, o Outcome, b *lease.Book, events []lease.Event)
-	// Step, if set, is called after each command of an entry with the lock held. It lets tests check the
-	// effect of a single command, which cannot be isolated once the whole entry has been applied. The
-	// callback must not retain any part of the decoded command.
+	// Step is an optional callback that runs after each command of a log entry, with the FSM's lock held. Step lets
+	// tests check the effect of a single command before the next command changes the state. The callback must not
+	// retain any part of the decoded command.
 	Step func(l *raft.Log, pb *logv1.Command, r lease.Reply, b *lease.Book, events []lease.Event)
-	// Named makes Observe and Step receive each RenewAt as the equivalent RenewMany, with session IDs.
+	// If Named is true, each RenewAt command is converted to a RenewMany before it is passed to Observe and Step. The
+	// callbacks then see session IDs instead of row numbers.
 	Named bool
-	// Restored, if set, is called after the state was replaced by a snapshot, with the
-	// lock held.
+	// Restored is an optional callback that runs after a snapshot has replaced the state, with the FSM's lock held.
 	Restored func(s Status, b *lease.Book)
-	// Persisting, if set, is called without the lock before a snapshot is written. Once the snapshot is stored,
-	// the entries that it covers are not applied again after a restart.
+	// Persisting is an optional callback that runs before a snapshot is written, without the FSM's lock. Once the
+	// snapshot is stored, a restart no longer replays the log entries that the snapshot covers.
 	Persisting func(s Status)
-	// Understands is the highest log version that this state machine supports. 0 means LatestVersion. Tests use
-	// it to simulate older nodes.
+	// Understands is the highest log version that this state machine supports, or 0 for LatestVersion. Tests set a
+	// lower version to simulate older nodes.
 	Understands uint32
 }
 
@@ -98,7 +98,7 @@ type FSM struct {
 	stage    stage // chunks of a backup that is being restored
 	tokens   atomic.Pointer[access.Table]
 	today    atomic.Int64  // copy of book's calendar date, for access token expiry
-	replaced []lease.Event // events already collected in this entry, including from a ledger that a restore replaced
+	replaced []lease.Event // events collected so far for the current entry, including those from before a restore
 	reported int           // how many of the collected events have been passed to Step
 	unsaved  atomic.Int64
 
@@ -142,8 +142,8 @@ func (f *FSM) Apply(l *raft.Log) any {
 	return o
 }
 
-// applyEntry applies an entry. The named argument holds the entry's commands in the form to
-// pass to Options.Step.
+// applyEntry applies a log entry. The last argument holds the entry's commands as they should be passed to the
+// Options.Step callback.
 func (f *FSM) applyEntry(l *raft.Log, e *logv1.Entry, named []*logv1.Command) Outcome {
 	o := Outcome{Index: l.Index, Term: l.Term}
 	f.events.last = nil
@@ -186,7 +186,8 @@ func (f *FSM) applyEntry(l *raft.Log, e *logv1.Entry, named []*logv1.Command) Ou
 	return o
 }
 
-// applyCommand applies the state machine's own commands and passes all others to the ledger.
+// applyCommand handles the commands for restores, log versions and access tokens, and passes all other commands to the
+// ledger.
 func (f *FSM) applyCommand(l *raft.Log, cmd lease.Command) lease.Reply {
 	switch c := cmd.(type) {
 	case RestorePart:
@@ -207,9 +208,9 @@ func (f *FSM) applyCommand(l *raft.Log, cmd lease.Command) lease.Reply {
 	return f.book.Apply(l.Index, cmd)
 }
 
-// named returns an entry's commands in the form that observers receive; see Options.Named. The method
-// must run before the entry is applied, because the entry may close one of the sessions. The result is
-// only for observers: every replica applies the original commands.
+// named prepares an entry's commands for the Observe and Step callbacks; see Options.Named. The method must run before
+// the entry is applied, because the entry may close a session whose ID is needed. Only the callbacks see the converted
+// commands, and the ledger always gets the original ones.
 func (f *FSM) named(e *logv1.Entry) []*logv1.Command {
 	if !f.opts.Named || !slices.ContainsFunc(e.Commands, func(pb *logv1.Command) bool { return pb.GetRenewAt() != nil }) {
 		return e.Commands
@@ -223,8 +224,8 @@ func (f *FSM) named(e *logv1.Entry) []*logv1.Command {
 	return named
 }
 
-// Located returns the most compact form of a command for proposing. It converts a RenewMany to a RenewAt if all
-// of its sessions are in the ledger, and returns any other command unchanged.
+// Located makes a command as small as possible before the leader proposes it. A RenewMany becomes a RenewAt if all of
+// its sessions are in the ledger. Any other command is returned unchanged.
 func (f *FSM) Located(cmd lease.Command) lease.Command {
 	many, ok := cmd.(lease.RenewMany)
 	if !ok {
@@ -238,15 +239,14 @@ func (f *FSM) Located(cmd lease.Command) lease.Command {
 	return cmd
 }
 
-// reportStep calls Options.Step for one command.
 func (f *FSM) reportStep(l *raft.Log, pb *logv1.Command, r lease.Reply) {
 	f.replaced = append(f.replaced, f.book.TakeEvents()...)
 	f.opts.Step(l, pb, r, f.book, f.replaced[f.reported:])
 	f.reported = len(f.replaced)
 }
 
-// beginEpoch starts a new leader's period of leadership. It does not advance cluster time, because the
-// new leader continues from the last committed time.
+// beginEpoch records that a new leader has taken over. Cluster time does not advance, because the new leader continues
+// from the last committed time.
 func (f *FSM) beginEpoch(l *raft.Log, e *logv1.Entry) {
 	f.status.Epoch = Epoch{Index: l.Index, Term: l.Term, Node: e.Lead.Node, APIAddress: e.Lead.ApiAddress}
 	if f.status.ClusterID == "" {
@@ -256,7 +256,8 @@ func (f *FSM) beginEpoch(l *raft.Log, e *logv1.Entry) {
 	f.book.Advance(f.book.Now(), lease.Calendar(e.Calendar))
 }
 
-// Read calls fn with the current ledger under the read lock. fn must not modify or retain the ledger.
+// Read calls the given function with the current ledger, while holding the read lock. The function must not modify or
+// retain the ledger.
 func (f *FSM) Read(fn func(b *lease.Book)) Status {
 	f.mu.RLock()
 	defer f.mu.RUnlock()
@@ -264,11 +265,12 @@ func (f *FSM) Read(fn func(b *lease.Book)) Status {
 	return f.statusLocked()
 }
 
-// freezing serializes calls of Book.Freeze by readers, which share the FSM's lock.
+// The "freezing" mutex serializes calls of Book.Freeze, because several readers can hold the FSM's read lock at once.
 var freezing sync.Mutex
 
-// Freeze returns a read-only snapshot of the ledger, for use inside a Read callback. It takes constant time, so
-// the caller can compute a report after Read returns without delaying log entries.
+// Freeze returns a read-only snapshot of the ledger, and is meant to be called inside a Read callback. Freeze is a
+// constant-time operation. The caller can compute a report from the snapshot after Read returns, without delaying log
+// entries.
 func Freeze(b *lease.Book) *lease.Frozen {
 	freezing.Lock()
 	defer freezing.Unlock()
@@ -288,9 +290,9 @@ func (f *FSM) statusLocked() Status {
 	return s
 }
 
-// Due returns up to limit expiration commands that are due, for the leader to propose. Due also
-// corrects outdated keys in the deadline index, which does not affect any response. Due releases the
-// lock between steps so that entries can be applied.
+// Due returns commands that remove expired records, such as leases and sessions, for the leader to propose. The number
+// of commands is at most the given limit. Due also updates outdated entries in the expiry index, which does not affect
+// any response. Due releases the lock periodically so that log entries can be applied in the meantime.
 func (f *FSM) Due(limit int) []lease.Command {
 	for {
 		f.mu.Lock()
@@ -306,7 +308,8 @@ func (f *FSM) Due(limit int) []lease.Command {
 // restart would have to replay that many bytes.
 func (f *FSM) Unsaved() int64 { return f.unsaved.Load() }
 
-// Snapshot freezes the current state. The result can be written while later entries are applied.
+// Snapshot takes a read-only copy of the current state. Raft can write the copy to disk while the node continues to
+// apply log entries.
 func (f *FSM) Snapshot() (raft.FSMSnapshot, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -314,8 +317,9 @@ func (f *FSM) Snapshot() (raft.FSMSnapshot, error) {
 	return &snapshot{status: f.statusLocked(), frozen: f.book.Freeze(), stage: f.stage, tokens: f.tokens.Load(), persisting: f.opts.Persisting}, nil
 }
 
-// Restore replaces the state with a snapshot. If that fails, the old state is unchanged. A snapshot with an
-// unsupported log version stops the process, because Raft would otherwise resend it forever.
+// Restore replaces the state with a snapshot. If the snapshot cannot be read, the old state is unchanged. If the
+// snapshot has an unsupported log version, Restore stops the process, because Raft would otherwise resend the snapshot
+// forever.
 func (f *FSM) Restore(r io.ReadCloser) error {
 	defer r.Close()
 	status, book, staged, tokens, err := readSnapshot(r, f.opts.Understands)

@@ -88,8 +88,8 @@ func writeQueue(w *recordWriter, f *lease.Frozen) {
 	f.BookedLeases(func(slot uint32, x lease.BookedLease) bool { return w.put(bookedLeaseRecord(slot, x)) })
 }
 
-// loadQueue passes a queue or booking record to the loader. It returns false if the record is of another kind
-// or has an invalid slot.
+// loadQueue passes a queue or booking record from a snapshot to the loader. It returns false if the record is of
+// another kind or has an invalid row number.
 func loadQueue(load *lease.Loader, rec *logv1.SnapshotRecord) (ok bool) {
 	bad := func(slot uint32) bool { return slot == 0 || slot > lease.MaxLeases }
 	switch k := rec.Kind.(type) {

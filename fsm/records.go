@@ -66,9 +66,9 @@ func sessionRecord(slot uint32, s *lease.SessionRecord) *logv1.SnapshotRecord {
 	return new(sessionMessage).of(slot, s)
 }
 
-// sessionMessage, groupMessage and leaseMessage are reusable buffers for the records that a snapshot
-// can contain millions of. The record returned by the method named "of" is valid only until the next
-// call.
+// sessionMessage, groupMessage and leaseMessage are reusable buffers for encoding snapshot records. Reuse matters
+// because a snapshot can contain millions of these records. The record returned by the "of" method is valid only until
+// the next call.
 type sessionMessage struct {
 	record    logv1.SnapshotRecord
 	kind      logv1.SnapshotRecord_Session
@@ -184,9 +184,8 @@ func fromNote(x *logv1.Note) lease.Note {
 	return lease.Note{Tenant: x.GetTenant(), Key: x.GetKey(), Text: x.GetText(), Author: x.GetAuthor()}
 }
 
-// resetForReuse clears a session, group or lease record so that the next record can be decoded into
-// it. Reuse is safe because the ledger retains no memory of such records. resetForReuse returns nil
-// for other kinds of records.
+// resetForReuse clears a session, group or lease record so that the next record can be decoded into it. Reuse is safe
+// because the ledger keeps no pointers into these records. resetForReuse returns nil for other kinds of records.
 func resetForReuse(rec *logv1.SnapshotRecord) *logv1.SnapshotRecord {
 	switch k := rec.Kind.(type) {
 	case *logv1.SnapshotRecord_Session:
@@ -201,8 +200,8 @@ func resetForReuse(rec *logv1.SnapshotRecord) *logv1.SnapshotRecord {
 	return rec
 }
 
-// loadRecord passes one record to the loader. It checks slots before they are used as indexes, so that a
-// corrupt record cannot make the node allocate unlimited memory.
+// loadRecord passes one snapshot record to the loader. It validates row numbers before they are used as indexes, so
+// that a corrupt record cannot make the node allocate unlimited memory.
 func loadRecord(load *lease.Loader, rec *logv1.SnapshotRecord) error {
 	bad := func(slot uint32) bool { return slot == 0 || slot > lease.MaxLeases }
 	switch k := rec.Kind.(type) {
@@ -269,7 +268,7 @@ func loadRecord(load *lease.Loader, rec *logv1.SnapshotRecord) error {
 	if loadQueue(load, rec) {
 		return nil
 	}
-	return fmt.Errorf("snapshot: a record has an unknown kind or an invalid slot: %T", rec.Kind)
+	return fmt.Errorf("snapshot: a record has an unknown kind or an invalid row number: %T", rec.Kind)
 }
 
 func loadSeats(load *lease.Loader, x *logv1.SeatRecords) error {

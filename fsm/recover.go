@@ -25,8 +25,8 @@ type Recovery struct {
 	Fence time.Duration
 }
 
-// Recover turns the current state into the starting state of a recovered cluster with a new lineage
-// ID, which distinguishes it from the old cluster.
+// Recover turns the current state into the starting state of a recovered cluster. The recovered cluster gets a new
+// lineage ID, so that nodes can tell it apart from the old cluster.
 func (f *FSM) Recover(r Recovery) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -35,7 +35,7 @@ func (f *FSM) Recover(r Recovery) {
 	f.status.Recoveries++
 	f.status.Lineage = r.Lineage
 	f.status.AppliedIndex, f.status.AppliedTerm = r.Index, r.Term
-	f.status.Epoch = Epoch{Index: r.Index, Term: r.Term} // makes all earlier proposals stale
+	f.status.Epoch = Epoch{Index: r.Index, Term: r.Term} // entries that were proposed before the recovery are now ignored
 	h := sha256.New()
 	h.Write(f.status.StateHash[:])
 	h.Write([]byte("recovered " + r.Lineage))

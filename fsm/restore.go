@@ -15,10 +15,11 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// A backup is restored through the log. The leader first proposes the backup in chunks, which are only staged,
-// and then one entry that replaces the state. All replicas therefore switch at the same log index or not at
-// all, even if a leader or disk fails. Raft's own Restore is not used, because it switches the leader first,
-// and a failure at that point would leave the leader's state diverged.
+// A backup is restored through the Raft log. The leader first proposes the backup in chunks, which each node collects
+// in memory. The leader then proposes one entry that replaces the state. All replicas therefore switch at the same log
+// index or not at all, even if a leader or disk fails. The Raft library's Restore function is not used, because it
+// changes the leader's state first. A failure at that point would leave the leader with a different state than the
+// followers.
 
 // Limits of a restore.
 const (
@@ -30,9 +31,9 @@ const (
 	MaxBackup = 512 << 20
 )
 
-// RestorePart stages one chunk of the backup whose checksum is Sum. Chunks must arrive in order. A chunk at
-// offset 0 discards the chunks staged before, so an empty one cancels the restore. The FSM handles this command
-// without passing it to the ledger.
+// RestorePart uploads one chunk of a backup. Sum is the checksum of the whole backup. Chunks must arrive in order. A
+// chunk at offset 0 discards all earlier chunks, so an empty chunk at offset 0 cancels the restore. The FSM handles
+// this command without passing it to the ledger.
 type RestorePart struct {
 	lease.Foreign
 	Sum    [32]byte
@@ -40,9 +41,9 @@ type RestorePart struct {
 	Data   []byte
 }
 
-// Restore replaces the state with the staged backup, adjusted by lease.Book.Resume. A restore starts a
-// new period of leadership, so entries that were proposed earlier but not yet applied have no effect.
-// The FSM handles this command without passing it to the ledger.
+// Restore replaces the state with the backup that RestorePart commands have uploaded. See lease.Book.Resume for how
+// the backup is adjusted. A restore counts as a change of leadership, so entries that were proposed earlier but not
+// yet applied have no effect. The FSM handles this command without passing it to the ledger.
 type Restore struct {
 	lease.Foreign
 	Sum  [32]byte
@@ -55,8 +56,7 @@ type Restore struct {
 	By          string // the requester, for the audit log
 }
 
-// stage holds the chunks of a backup received so far. The chunks are discarded when the
-// period of leadership ends.
+// stage holds the chunks of a backup received so far. The chunks are discarded when a new leader takes over.
 type stage struct {
 	sum   [32]byte
 	parts [][]byte // the chunks are never modified
@@ -79,7 +79,6 @@ func (s *stage) add(p RestorePart) *lease.Refusal {
 	return nil
 }
 
-// each visits the staged pieces in order.
 func (s *stage) each(yield func(RestorePart) bool) {
 	at := uint64(0)
 	for _, data := range s.parts {
@@ -102,9 +101,9 @@ func notStaged(format string, args ...any) *lease.Refusal {
 	return &lease.Refusal{Reason: lease.Invalid, Message: "not restored: " + fmt.Sprintf(format, args...), Final: true}
 }
 
-// restore replaces the ledger with the staged backup. If the backup is incomplete, every node refuses
-// the command. If the backup is complete but unreadable, a newer build must have written it. This node
-// then stops, because other nodes may have restored it.
+// restore replaces the ledger with the uploaded backup. If the upload is incomplete, every node refuses the command.
+// If the backup is complete but unreadable, a newer build must have written it. A node that cannot read the backup
+// stops, because other nodes may have restored it and the states would diverge.
 func (f *FSM) restore(l *raft.Log, c Restore) *lease.Refusal {
 	if f.stage.sum != c.Sum || f.stage.size != c.Size {
 		return notStaged("the upload is incomplete (%d of %d bytes are staged)", f.stage.size, c.Size)
@@ -119,7 +118,7 @@ func (f *FSM) restore(l *raft.Log, c Restore) *lease.Refusal {
 	}
 	old, known := f.book, backup.Header.ClusterID == f.status.ClusterID
 	f.book, f.stage = backup.book, stage{}
-	f.book.Handles = max(f.book.Handles, old.Handles)    // so that leases from an old backup get unused handles
+	f.book.Handles = max(f.book.Handles, old.Handles)    // do not reuse the lease handles that were issued after the backup
 	f.setVersion(max(old.LogVersion, backup.LogVersion)) // never lower the version, because the log may already use it
 	f.book.Resume(old, known)
 	f.tokens.Store(f.tokens.Load().After(backup.tokens, known))
@@ -133,9 +132,9 @@ func (f *FSM) restore(l *raft.Log, c Restore) *lease.Refusal {
 	return nil
 }
 
-// newLineage returns the lineage ID for a cluster that replaces another by restoring its backup. If nodes of
-// the old cluster return, they have the same cluster ID but a different lineage. The lineage is unique because
-// it is derived from the new cluster's own random ID.
+// newLineage returns the lineage ID for a new cluster that restores another cluster's backup. Both clusters then have
+// the same cluster ID, so the lineage ID is what tells their nodes apart. The lineage ID is unique because it is
+// derived from the random ID that the new cluster had before the restore.
 func newLineage(l *raft.Log, c Restore, own string) string {
 	h := sha256.New()
 	h.Write([]byte("taken over by " + own))
@@ -144,7 +143,8 @@ func newLineage(l *raft.Log, c Restore, own string) string {
 	return hex.EncodeToString(h.Sum(nil)[:lineageBytes])
 }
 
-// lineageBytes keeps a lineage ID short, because it must fit in the 512 bytes of gossip metadata.
+// lineageBytes is the length of a lineage ID. The ID must be short to fit in the 512 bytes of metadata that nodes
+// exchange by gossip.
 const lineageBytes = 4
 
 func toPart(p RestorePart) *logv1.RestorePart {
@@ -168,8 +168,8 @@ func fromRestore(x *logv1.Restore) Restore {
 	return r
 }
 
-// Fence returns how much longer checkouts of any feature are blocked after a restore, or 0 if none
-// are blocked.
+// Fence returns the time until the last feature accepts checkouts again after a restore. It returns 0 if no feature is
+// blocked.
 func (f *FSM) Fence() (left time.Duration) {
 	f.mu.RLock()
 	defer f.mu.RUnlock()

@@ -26,7 +26,7 @@ const (
 
 var errNoSnapshot = errors.New("this is not a Seatkeeper snapshot, or this build does not support its format")
 
-// snapshot is a frozen state that is waiting to be written.
+// snapshot is a read-only copy of the state that is waiting to be written.
 type snapshot struct {
 	status Status
 	frozen *lease.Frozen
@@ -48,7 +48,7 @@ func (s *snapshot) Persist(sink raft.SnapshotSink) error {
 	return sink.Close()
 }
 
-// Release does nothing, because the garbage collector frees the frozen pages.
+// Release does nothing, because the garbage collector frees the snapshot's memory.
 func (s *snapshot) Release() {}
 
 // WriteTo writes the state in the snapshot format that Raft stores.
@@ -301,8 +301,8 @@ func (r *recordReader) checksum() error {
 	return nil
 }
 
-// SnapshotWhole reports whether the checksum of a snapshot of the given size matches. It does not
-// check the content.
+// SnapshotWhole reports whether a snapshot's checksum is correct. The caller passes the snapshot's size in bytes. The
+// records in the snapshot are not validated.
 func SnapshotWhole(in io.Reader, size int64) bool {
 	sum, want := crc32.New(CRCTable), make([]byte, crc32.Size)
 	if _, err := io.CopyN(sum, in, size-crc32.Size); err != nil {

@@ -13,14 +13,13 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// FirstVersion is the log version that every build supports and that a cluster starts with.
-// LatestVersion is the highest version that this build supports. LatestVersion increases by one when a
-// release writes something that the previous release cannot read, or when a rule produces different
-// results.
+// FirstVersion is the log version that a new cluster starts with, and every build supports it. LatestVersion is the
+// highest log version that this build supports. LatestVersion increases by one when a release writes something that
+// the previous release cannot read, or when a rule produces different results.
 const FirstVersion = 1
 
-// since maps each kind of command to the first log version in which it may be proposed. The keys are the field
-// numbers of Command.kind in log.proto. Every kind must be listed. Kinds from the first release have version 1.
+// The "since" table maps each kind of command to the first log version that allows it. The keys are the field numbers
+// of Command.kind in log.proto. Every kind of command must be listed. Commands from the first release have version 1.
 var since = map[protowire.Number]uint32{
 	1:   1, // checkout
 	2:   1, // renew
@@ -63,8 +62,8 @@ var since = map[protowire.Number]uint32{
 	152: 5, // lift_fence
 }
 
-// Needs returns the log version that a cluster must have before the command may be proposed. A kind that is
-// missing from the since table can never be proposed.
+// Needs returns the log version that a cluster must have before the command may be proposed. If the command is missing
+// from the "since" table, the result is so high that the command can never be proposed.
 func (e Encoded) Needs() uint32 {
 	_, _, n := protowire.ConsumeTag(e)
 	if n < 0 {
@@ -110,9 +109,9 @@ type ToldVersion struct {
 	Build   string
 }
 
-// raise applies a RaiseVersion. As a last safeguard, a node that does not support the new version
-// stops here, before it reaches an entry that it cannot read. A node stops this way only if it was not
-// asked or reported a wrong version.
+// raise applies a RaiseVersion. As a last safeguard, a node that does not support the new version stops here, before
+// it reaches an entry that it cannot read. The safeguard is needed only if the leader did not ask the node for its
+// version, or the node reported a wrong version.
 func (f *FSM) raise(l *raft.Log, c RaiseVersion) {
 	if c.Version > f.opts.Understands {
 		f.opts.Fatal(fmt.Errorf("log index %d: %w", l.Index, &NewerError{"the cluster", c.Version, f.opts.Understands}))
@@ -129,7 +128,8 @@ func (f *FSM) setVersion(v uint32) {
 	f.version.Store(v)
 }
 
-// LogVersion returns the cluster's current log version. It takes no lock, because every proposal calls it.
+// LogVersion returns the cluster's current log version. The method is called for every proposed command, so it avoids
+// taking a lock.
 func (f *FSM) LogVersion() uint32 { return f.version.Load() }
 
 // Understands returns the highest log version that this state machine supports.
@@ -176,14 +176,14 @@ func fromVersionCommand(pb *logv1.Command) lease.Command {
 	return c
 }
 
-// AuthorsVersion is the first log version in which license and policy changes record who requested them.
-// Earlier builds would omit the name from their audit logs, which must be identical on all nodes.
+// AuthorsVersion is the first log version that records who changed a license or policy. A new log version is needed
+// because audit logs must be identical on all nodes, and earlier builds would omit the name.
 const AuthorsVersion = 4
 
 // clusterKeyVersion is the first log version that supports a cluster key.
 const clusterKeyVersion = 3
 
-// NeedsClusterKey reports whether the log version supports a cluster key but the cluster has none yet.
+// NeedsClusterKey reports whether the cluster has no key yet, although its log version supports one.
 func (f *FSM) NeedsClusterKey() bool {
 	f.mu.RLock()
 	defer f.mu.RUnlock()

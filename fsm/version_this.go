@@ -7,7 +7,8 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// LatestVersion is the highest log version that this build supports; see FirstVersion. Each version added:
+// LatestVersion is the highest log version that this build supports; see FirstVersion. The list below shows what each
+// version added.
 //
 //	1  everything in the first release
 //	2  corrected rules in package lease; licenses that limit a user's total sessions

@@ -13,9 +13,9 @@ import (
 type PoolStatus struct {
 	Tenant, Vendor, Feature, Version string
 	Total, InUse, Reserved, Queued   int
-	// Free is how many seats of Total any user could check out now. It excludes seats that are in use,
-	// reserved, booked or held for waiting requests, and seats that the free license tokens or suite seats
-	// cannot pay for.
+	// Free is how many of the licensed seats any user could check out now. Free excludes seats that are in use,
+	// reserved, booked or held for waiting requests. If a seat costs license tokens or suite seats, Free is also
+	// limited by how many of those are available.
 	Free int
 	// Expiring counts the pool's leases that are in their grace period.
 	Expiring int
@@ -23,8 +23,8 @@ type PoolStatus struct {
 	OverdraftAllowed int
 	// ReservedFor lists the reservations that are holding free seats.
 	ReservedFor []Reservation
-	// Expiry is when the last valid entitlement expires. If none is valid, it is when the last one expired. 0
-	// means never.
+	// Expiry is the latest expiry date among the pool's valid license lines, or 0 if a valid line never expires. If no
+	// line is valid, Expiry is the date when the last line expired.
 	Expiry Calendar
 	// Zone is the UTC offset in which to display Expiry; see Entitlement.Zone.
 	Zone int
@@ -33,26 +33,24 @@ type PoolStatus struct {
 	// Uncounted is true if the feature has unlimited seats, and so does any feature that pays for it. Total is
 	// then only the ledger's technical limit.
 	Uncounted bool
-	// OverUse is how many seats are in use beyond Total plus the allowed overdraft. Their leases stay valid
-	// until they are released.
+	// OverUse is how many seats are in use beyond Total plus the allowed overdraft. The leases on these extra seats
+	// stay valid until they are released.
 	OverUse int
-	// HeldBack is how many seats of Total are unavailable because other pools of the feature are over
-	// their totals by that many seats. Seats are held back after a license is replaced while its seats are
-	// in use.
+	// HeldBack is how many seats this pool withholds because other pools of the feature have too many seats in use.
+	// Seats are withheld after a license is replaced while its seats are in use.
 	HeldBack int
-	// Drawn is how many of the seats in use pay for other features, as license tokens or suite seats.
+	// Drawn is how many of the pool's seats are being spent on other features, as license tokens or suite seats.
 	Drawn int
-	// InGrace is how many seats of Total have expired but are still in their grace days. GraceEnd is when the
-	// first of those grace periods ends.
+	// InGrace is how many seats come from licenses that have expired but are still in their grace days. GraceEnd is
+	// when the first of these licenses stops working.
 	InGrace  int
 	GraceEnd Calendar
-	// LicensedOverdraft is the overdraft in the license, which is the most seats beyond Total that a policy can
-	// allow.
+	// LicensedOverdraft is how many extra seats the license permits beyond Total. A policy cannot allow more.
 	LicensedOverdraft int
 	// Packages lists the packages that provide seats to the pool.
 	Packages []string
-	// Ends lists the next dates on which seats expire without a renewal, earliest first. A date in the past
-	// means that the seats are in their grace days, or that they were the last ones licensed for this version.
+	// Ends lists the next dates when seats expire unless the license is renewed, earliest first. A past date is listed
+	// if the seats are still in their grace days, or if this version has no other licensed seats.
 	Ends []End
 }
 
@@ -107,7 +105,6 @@ func (b *Book) Pools(tenant string) []PoolStatus {
 	return out
 }
 
-// listedPools returns the pools of a tenant that appear in a listing, in display order.
 func (b *Book) listedPools(tenant string) []uint32 {
 	list := slices.DeleteFunc(slices.Clone(b.poolsOf(tenant)), b.obsolete)
 	slices.SortFunc(list, func(i, j uint32) int {
@@ -120,7 +117,7 @@ func (b *Book) listedPools(tenant string) []uint32 {
 	return list
 }
 
-// slotsOfPools returns the pools of a tenant in slot order. An empty tenant means all tenants.
+// slotsOfPools returns the row numbers of a tenant's pools in ascending order. An empty tenant means all tenants.
 func (b *Book) slotsOfPools(tenant string) (slots []uint32) {
 	for _, name := range b.tenantsMatching(tenant) {
 		slots = append(slots, b.poolsOf(name)...)
@@ -134,8 +131,8 @@ func (b *Book) obsolete(i uint32) bool {
 	return !b.state[i].licensed() && b.pools.At(i).Charged == 0 && b.booking.kept[i] == 0
 }
 
-// expiringIn counts the leases of a pool that are in their grace period. It uses the expiry index to skip most
-// leases that are not.
+// expiringIn counts the leases of a pool that are in their grace period. The expiry index lets it skip most of the
+// other leases.
 func (b *Book) expiringIn(pool uint32) (n int) {
 	p := b.pools.At(pool)
 	if p.Charged == 0 {
@@ -150,9 +147,9 @@ func (b *Book) expiringIn(pool uint32) (n int) {
 	return n
 }
 
-// Leases returns one page of the live leases that match the filter, in slot order. The page has at
-// most limit leases, and a limit below 1 counts as 1. Pass 0 as the cursor for the first page. The
-// result next is the cursor for the following page, or 0 after the last page.
+// Leases returns one page of the live leases that match the filter, in table order. The page has at most limit leases,
+// and a limit below 1 counts as 1. Pass 0 as the cursor for the first page. The second result is the cursor for the
+// following page, or 0 after the last page.
 func (b *Book) Leases(f Filter, cursor uint64, limit int) (leases []Lease, next uint64) {
 	limit = max(limit, 1)
 	add := func(slot uint32) bool {
@@ -223,8 +220,8 @@ func (b *Book) Verify(r Ref) (Lease, bool) {
 	return b.showLease(slot), true
 }
 
-// Preview predicts the result of a checkout without changing anything. ok reports whether all items would be
-// granted together. Expired leases that have not been reclaimed yet count as in use.
+// Preview predicts the result of a checkout without changing anything. The second result reports whether all items
+// would be granted together. Expired leases count as in use until they are reclaimed.
 func (b *Book) Preview(c Checkout) (items []PreviewItem, ok bool) {
 	if c.Session.ID.IsZero() {
 		c.Session.ID = SessionID{1} // a placeholder for the session that the checkout would open
@@ -260,8 +257,8 @@ func (b *Book) Preview(c Checkout) (items []PreviewItem, ok bool) {
 	return items, ok
 }
 
-// refuseTogether records a refusal that arises only from the combination of items. It marks the item at which
-// planning failed, or all items if the refusal is about the whole request.
+// refuseTogether updates a preview whose items cannot all be granted together. The refusal is recorded on the item
+// that failed, or on all items if the whole request was refused.
 func refuseTogether(items []PreviewItem, plans []plan, refusal *Refusal) {
 	if n := len(plans); n > 0 && plans[n-1].refusal == refusal {
 		items[n-1].Refusal = refusal

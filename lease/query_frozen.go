@@ -1,10 +1,11 @@
 package lease
 
-// This file implements reports on a frozen view of the ledger. Freezing takes constant time, so a server
-// freezes the ledger while it holds the lock, and computes the report afterward without blocking commands.
+// This file computes reports from a read-only snapshot of the ledger (a Frozen). Taking the snapshot is a
+// constant-time operation. A server therefore holds its lock only briefly, and commands can run while the report is
+// computed.
 
-// withoutIndexes returns a Book that has only the tables. It supports only read-only methods that need no
-// index.
+// withoutIndexes returns a Book that has the tables but no indexes. Callers may use only read-only methods that need
+// no index.
 func (f *Frozen) withoutIndexes() *Book { return &Book{tables: f.t} }
 
 // ExplainPolicy runs [Book.ExplainPolicy] on the frozen view.
@@ -54,5 +55,5 @@ func (f *Frozen) LicencesOf(tenant string) (list []Licence, standings [][]Standi
 // CheckLicenceSize refuses a license that would exceed a size limit once its packages are expanded.
 func (f *Frozen) CheckLicenceSize(x *Licence) *Refusal { return f.t.checkLicenceSize(x) }
 
-// CheckPolicySize refuses a policy that would exceed a size limit with the tenant's current licenses.
+// CheckPolicySize refuses a policy that would exceed a size limit when it is applied to the tenant's current licenses.
 func (f *Frozen) CheckPolicySize(p *Policy) *Refusal { return f.t.checkPolicySize(p) }

@@ -2,8 +2,8 @@ package lease
 
 import "slices"
 
-// UsageRecord describes the use of seats by one lease, from its grant to its end. Every lease that ends
-// produces exactly one.
+// UsageRecord describes how one lease used its seats, from checkout to release. Every lease that ends produces exactly
+// one record.
 type UsageRecord struct {
 	Lease            ID
 	Tenant           string
@@ -15,7 +15,7 @@ type UsageRecord struct {
 	Start, End         Time
 	StartDate, EndDate Calendar
 	Reason             Release
-	// Vendor is the vendor that signed the license. Charge has the same meaning as in Event.
+	// Vendor is the vendor that signed the license. Charge identifies the lease's seats; see Event.Charge.
 	Vendor string
 	Charge uint32
 }
@@ -34,8 +34,8 @@ func (e Event) Usage() UsageRecord {
 	}
 }
 
-// LiveUsage returns usage records for the live leases of a tenant, as if they ended now. Reports add them to
-// the records of finished leases. An empty tenant means all tenants.
+// LiveUsage returns usage records for the live leases of a tenant, as if the leases ended now. Usage reports combine
+// these records with the records of finished leases. An empty tenant means all tenants.
 func (b *Book) LiveUsage(tenant string) []UsageRecord {
 	var out []UsageRecord
 	b.eachLease(func(slot uint32, l *leaseRow) bool {
@@ -47,7 +47,7 @@ func (b *Book) LiveUsage(tenant string) []UsageRecord {
 	return out
 }
 
-// UsageGroups maps principals to the user groups or host groups of their tenant's active policy.
+// UsageGroups looks up which user groups or host groups a client belongs to, according to its tenant's policy.
 type UsageGroups struct {
 	hosts   bool
 	tenants map[string]tenantGroups
@@ -63,7 +63,8 @@ type groupName struct {
 	name    string
 }
 
-// UsageGroups returns a lookup for totaling usage by user group, or by host group if hosts is true.
+// UsageGroups returns a lookup table that usage reports use to find each user's groups. If hosts is true, the table
+// finds host groups instead.
 func (b *Book) UsageGroups(hosts bool) *UsageGroups {
 	g := &UsageGroups{hosts: hosts, tenants: map[string]tenantGroups{}}
 	for _, p := range b.policies {
@@ -83,8 +84,8 @@ func (b *Book) UsageGroups(hosts bool) *UsageGroups {
 	return g
 }
 
-// Of returns the groups that a principal belongs to, in policy order. For a principal that is in no group, it
-// returns one empty name.
+// Of returns the groups that a user or host belongs to, in the order in which the policy defines them. If there are no
+// such groups, the result is a single empty name.
 func (g *UsageGroups) Of(tenant string, who Principal) (names []string) {
 	if t, ok := g.tenants[tenant]; ok {
 		is := t.match.of(who)

@@ -8,21 +8,21 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease/internal/table"
 )
 
-// This file implements the wait queue. A session creates a queue entry (a Place) for a list of items.
-// The entry holds no seats. Instead, the entry claims seats for each item that the session does not
-// hold yet. The claim appears on the waitlist of every pool that could serve the item.
+// This file implements the wait queue. A session creates a queue entry (a Place) for a list of items. A queue entry
+// holds no seats, but records how many seats it still needs from each pool. Each such need is called a claim. A claim
+// appears on the waitlist of every pool that could serve the item.
 //
-// All waitlists are ordered by priority and then by arrival. A later request may take only the free seats that
-// earlier claims leave over, so it never delays an earlier one. An entry is served when all of its items are
-// available at the same time. queue_claims.go decides which claims count.
+// All waitlists are ordered by priority and then by arrival. A request may take only free seats that no earlier waiter
+// needs, so a later request never delays an earlier one. A queue entry is served when all of its items are available
+// at the same time. See queue_claims.go for the cases where a request may overtake an earlier waiter.
 
 // Limits of the wait queue.
 const (
 	// MaxQueue bounds the entries on one pool's waitlist, because freeing a seat may require checking all of
 	// them.
 	MaxQueue = 1000
-	// MaxPlaces is the quota of queue entries for one tenant. A change of the tenant's licenses or policy
-	// rechecks each entry.
+	// MaxPlaces limits the queue entries of one tenant, because every entry is rechecked when the tenant's licenses or
+	// policy change.
 	MaxPlaces = 10_000
 	// maxClusterPlaces bounds the memory that the queue entries of all tenants use.
 	maxClusterPlaces = 1_000_000
@@ -30,8 +30,8 @@ const (
 	MaxPlacesPerSession = 16
 	// MaxWait bounds the deadline of a queue entry. A client that wants to wait longer repeats its request.
 	MaxWait = 24 * time.Hour
-	// serveWork bounds how many items of waiting requests one command plans, which keeps the command down
-	// to a few milliseconds. The next command continues where the previous one stopped.
+	// serveWork limits how many waiting items one command tries to grant, so that the command takes only a few
+	// milliseconds. The next command continues where the previous one stopped.
 	serveWork = 2048
 )
 
@@ -52,22 +52,22 @@ type PlaceRecord struct {
 	Joined     Time
 	JoinedDate Calendar
 	Until      Time
-	// Profile is the longest TTL and grace period among the pools that the entry waits for. The entry expires
-	// if its client is silent for that long.
+	// Profile is the longest TTL and grace period among the pools that the entry waits for. The entry expires if its
+	// client sends nothing for that TTL plus grace period.
 	Profile Profile
 	// Short is the index of the item that could not be granted on the last attempt.
 	Short int
-	// Aside is true if the request is blocked by a limit of its own, such as a MAX rule, or cannot be
-	// served before its deadline. The entry then does not keep free seats from later requests.
+	// Aside is true if later requests may overtake this one and take the free seats. Aside is set if a limit such as a
+	// MAX rule blocks the request, or if the request cannot be served before its deadline.
 	Aside bool
-	// Cap is the index plus one of the MAX rule that the request is waiting for, or 0. The entry keeps its
-	// turn among the waiters for that rule.
+	// Cap identifies the MAX rule that blocks the request, as the rule's index plus one. Cap is 0 if no MAX rule
+	// blocks the request. Requests that one rule blocks are served in queue order.
 	Cap uint16
-	// Cancelled is true if an operator removed the request from the queue. The entry is kept only so that the
-	// client, which keeps repeating its request, can be refused.
+	// Cancelled is true if an operator removed the request from the queue. A waiting client keeps repeating its
+	// request, so the entry is kept until the client has been told.
 	Cancelled bool
-	// Books is the ID of the booking that is created when the entry is served, and By is who requested it. Both
-	// are empty for a waiting checkout.
+	// Books is the ID of the booking to create when the entry is served. By names the caller who requested the
+	// booking. Both fields are empty for a waiting checkout.
 	Books, By string
 }
 
@@ -78,31 +78,31 @@ type Place struct {
 	Tenant  string
 	Items   []Item
 	Session SessionID
-	// Position is the entry's position in the queue, starting at 1. If it is on several waitlists, this is its
-	// worst position.
+	// Position is the entry's position in the queue, starting at 1. If the entry waits for several pools, Position is
+	// the highest of its positions.
 	Position  int
 	Priority  int
 	Principal Principal
 	Since     Calendar
 	// Remaining is the time until the entry's deadline.
 	Remaining time.Duration
-	// Aside is true if the request is blocked by a limit of its own, such as a MAX rule, and does not
-	// delay other requests.
+	// Aside is true if later requests may overtake this one, for example because a MAX rule blocks it.
 	Aside   bool
 	Booking string
 	// Books is the ID of the waiting booking, or empty for a waiting checkout.
 	Books string
 }
 
-// Leave removes one of the session's queue entries. If Ticket is 0, it removes all of them, and also releases
-// any seats that were granted from the queue but not yet accepted.
+// Leave removes one of the session's queue entries. If Ticket is 0, Leave removes all of the session's entries. In
+// that case, Leave also releases seats that were granted from the queue but that the client has not accepted yet.
 type Leave struct {
 	Session SessionRef
 	Ticket  uint64
 }
 
-// Dequeue removes a queue entry whose deadline has passed, or whose client has been silent for a TTL and a
-// grace period. The leader proposes it, and the ledger checks the condition again when the command is applied.
+// Dequeue removes an expired queue entry. An entry expires at its deadline, or when its client has sent nothing for a
+// TTL plus a grace period. The leader proposes this command, and each replica checks the expiry again before it
+// removes the entry.
 type Dequeue struct {
 	Slot   uint32
 	Ticket uint64
@@ -116,29 +116,29 @@ type queueState struct {
 	slots table.Numbers
 	due   table.Due[Time]
 	n     int
-	// of lists the entries of each session, oldest first. poolsOf lists the pools that each entry waits for.
-	// waitlists is keyed by pool. No result depends on the iteration order of these maps.
+	// The "of" map lists the queue entries of each session, oldest first. poolsOf lists the pools that each entry
+	// waits for. The waitlists map is keyed by pool. No result depends on the iteration order of these maps.
 	of        map[uint32][]uint32
 	poolsOf   map[uint32][]uint32
 	waitlists map[uint32]*waitlist
-	// named indexes the entries by handle.
+	// The "named" map finds a queue entry by its handle.
 	named map[Handle]uint32
 	// ofBooking indexes the entries of waiting bookings by tenant and booking ID.
 	ofBooking map[featureKey]uint32
-	// unfit holds the entries that request more seats than any license provides, or whose session already holds
-	// all of their items.
+	// The "unfit" set holds the queue entries that no pool can serve. Such an entry requests more seats than any
+	// license provides, or its session already holds everything that it requests.
 	unfit map[uint32]bool
-	// changed lists the sessions whose leases have changed since their claims were last computed.
+	// The "changed" list holds the sessions that gained or lost leases, and whose waitlist entries must be recomputed.
 	changed []uint32
-	// ofTenant holds the entries of each tenant, and bookingsOfTenant holds those that are waiting bookings.
+	// ofTenant holds all queue entries of each tenant. bookingsOfTenant holds only each tenant's waiting bookings.
 	ofTenant, bookingsOfTenant slotsByTenant
-	cancelled                  int // how many of the n entries are cancelled
-	// capWaiters holds the claims on each MAX limit, in queue order. capOf maps each entry to the limit
-	// that it waits for.
+	cancelled                  int // the number of cancelled queue entries, which are included in n
+	// capWaiters lists the requests that wait for each MAX limit, in queue order. capOf maps each queue entry to the
+	// MAX limit that blocks it.
 	capWaiters map[capKey][]claim
 	capOf      map[uint32]capKey
-	// heldByWaiters counts, for each pool, the seats held by sessions that are also waiting. holdings has the
-	// same counts for each session.
+	// heldByWaiters counts the seats of each pool that waiting sessions already hold. The holdings map breaks these
+	// counts down by session.
 	heldByWaiters map[uint32]int
 	holdings      map[uint32]map[uint32]int
 }
@@ -188,8 +188,8 @@ func queueHelps(r *Refusal) bool {
 	return (r.Reason == NoSeats || r.Reason == ReservedForOthers) && !r.Final
 }
 
-// enqueue adds a refused checkout to the queue, or keeps its existing entry. It denies the checkout if any item
-// has a final refusal.
+// enqueue adds a refused checkout to the queue, unless the checkout is already queued. If any item can never be
+// granted, enqueue denies the checkout instead.
 func (b *Book) enqueue(req *request, plans []plan, refusal *Refusal) Reply {
 	all, why := b.whyWaits(req, plans, refusal)
 	if why.Final {
@@ -198,9 +198,9 @@ func (b *Book) enqueue(req *request, plans []plan, refusal *Refusal) Reply {
 	return b.takePlace(req, why)
 }
 
-// mayWaitForCap reports whether a checkout that a MAX rule has refused may join the queue. The
-// checkout may join only while each waitlist is less than half full, so that one user cannot crowd out
-// the others. Otherwise the checkout is refused and the client must retry.
+// mayWaitForCap reports whether a checkout may join the queue after a MAX rule has refused it. The checkout may join
+// only while each waitlist is less than half full, so that one user cannot crowd out the others. If a waitlist is
+// fuller, the checkout is refused and the client must retry.
 func (b *Book) mayWaitForCap(req *request, plans []plan) bool {
 	if len(plans) == 0 || plans[len(plans)-1].cap == 0 {
 		return false
@@ -215,10 +215,9 @@ type waitReason struct {
 	item int
 }
 
-// whyWaits determines why a request must wait, by also planning the items after the first refused one.
-// If a later item has a final refusal, the caller can report it without waiting for free seats. That
-// item's plan is then the last one returned. A refusal that free seats would not resolve, such as a
-// MAX limit, takes precedence over a lack of seats.
+// whyWaits determines why a request must wait. It also checks the items after the first refused item, so that the
+// caller can deny a hopeless request immediately. If an item can never be granted, the returned list ends with that
+// item. If one item lacks free seats and another is blocked by a limit such as a MAX rule, the limit is reported.
 func (b *Book) whyWaits(req *request, plans []plan, first *Refusal) ([]plan, waitReason) {
 	if b.legacy() {
 		plans, first = b.decidingRefusalV4(req, plans, first)
@@ -245,7 +244,7 @@ func (b *Book) takePlace(req *request, why waitReason) Reply {
 	slot := req.slot
 	place := b.placeFor(slot, req)
 	pools, profile := b.poolsToWaitFor(req)
-	if req.books != nil { // a scheduler sends no heartbeats, so only its requested wait should apply
+	if req.books != nil { // a scheduler sends no heartbeats, so a pool's short TTL must not expire its queue entry
 		profile = DefaultProfile
 	}
 	if place == 0 {
@@ -299,8 +298,8 @@ func (b *Book) takePlace(req *request, why waitReason) Reply {
 	return Reply{Refusal: r, Session: info, Place: &shown}
 }
 
-// poolsToWaitFor returns the pools that could serve or pay for an item of the request, and the longest TTL and
-// grace period among them.
+// poolsToWaitFor returns the pools that a request may need seats or license tokens from. It also returns the longest
+// TTL and grace period of those pools.
 func (b *Book) poolsToWaitFor(req *request) (pools []uint32, longest Profile) {
 	for _, it := range req.Items {
 		for i := range b.claimsOf(req.Tenant, it, req.books != nil) {
@@ -312,7 +311,6 @@ func (b *Book) poolsToWaitFor(req *request) (pools []uint32, longest Profile) {
 	return pools, longest
 }
 
-// queueFull returns a refusal if another queue entry would exceed a limit.
 func (b *Book) queueFull(req *request, pools []uint32) *Refusal {
 	if len(b.queue.of[req.slot]) >= MaxPlacesPerSession {
 		return refuse(Overloaded, "a session can have at most %d waiting requests; open another session", MaxPlacesPerSession)
@@ -334,7 +332,7 @@ func (b *Book) queueFull(req *request, pools []uint32) *Refusal {
 // endPlace removes a queue entry. reason is empty if the request was served.
 func (b *Book) endPlace(slot uint32, reason Reason) {
 	p := *b.placeAt(slot)
-	if p.Cancelled { // its Dequeued event was emitted when it was cancelled
+	if p.Cancelled { // the Dequeued event was already emitted when the entry was cancelled
 		b.queue.cancelled--
 	} else {
 		b.events = append(b.events, b.placeEvent(Dequeued, slot, reason))
@@ -355,7 +353,6 @@ func (b *Book) endPlace(slot uint32, reason Reason) {
 	b.queue.n--
 }
 
-// endPlacesOf removes all queue entries of a session.
 func (b *Book) endPlacesOf(session uint32, reason Reason) {
 	for len(b.queue.of[session]) > 0 {
 		b.endPlace(b.queue.of[session][0], reason)
@@ -370,8 +367,8 @@ func (b *Book) denyPlace(slot uint32, reason Reason) {
 	}
 }
 
-// dropEphemeral removes an ephemeral session that has no leases or queue entries left. The server created such
-// a session for one request, so no client will use it again.
+// dropEphemeral removes an ephemeral session that has no leases or queue entries left. The server creates an ephemeral
+// session for a single request, so no client will use the session again.
 func (b *Book) dropEphemeral(session uint32) {
 	s := b.sessions.At(session)
 	if s.ephemeral() && !s.closed() && s.Leases == 0 && len(b.queue.of[session]) == 0 {
@@ -411,7 +408,6 @@ func (b *Book) dequeue(c Dequeue) Reply {
 	return Reply{}
 }
 
-// expirePlace removes a queue entry that has expired, and records the denial.
 func (b *Book) expirePlace(slot uint32) {
 	session, reason := b.placeAt(slot).Session, NoSeats
 	if b.placeAt(slot).Cap != 0 {
@@ -421,7 +417,6 @@ func (b *Book) expirePlace(slot uint32) {
 	b.dropEphemeral(session)
 }
 
-// placeEvent returns an event of the given kind for a queue entry.
 func (b *Book) placeEvent(k EventKind, slot uint32, reason Reason) Event {
 	p := b.placeAt(slot)
 	it := p.Items[min(p.Short, len(p.Items)-1)]
@@ -443,8 +438,8 @@ func (b *Book) showPlace(slot uint32) Place {
 	}
 }
 
-// Queue returns up to limit of a tenant's queue entries for a feature, in the order in which they will be
-// served. An empty tenant or feature matches all.
+// Queue lists a tenant's queue entries for a feature, in the order in which they will be served. The list has at most
+// limit entries. An empty tenant or feature acts as a wildcard.
 func (b *Book) Queue(tenant, feature string, limit int) []Place {
 	list, _ := b.QueueAfter(tenant, feature, Turn{}, limit)
 	return list
@@ -456,8 +451,8 @@ type Turn struct {
 	Ticket   uint64
 }
 
-// QueueAfter is like Queue, but returns only the entries that come after the given turn. more reports whether
-// there are further entries.
+// QueueAfter is like Queue, but returns only the entries that come after the given position. The second result reports
+// whether the limit cut the list short.
 func (b *Book) QueueAfter(tenant, feature string, after Turn, limit int) (out []Place, more bool) {
 	var slots []uint32
 	last := PlaceRecord{Priority: after.Priority, Ticket: after.Ticket}

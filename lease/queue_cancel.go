@@ -10,8 +10,9 @@ type CancelWaiter struct {
 
 func (CancelWaiter) isCommand() {}
 
-// cancelWaiter applies a CancelWaiter command. A waiting client keeps repeating its checkout and would simply
-// rejoin the queue. Its entry is therefore kept, without any claims, until the client has been refused.
+// cancelWaiter applies a CancelWaiter command. A waiting client keeps repeating its checkout, and would rejoin the
+// queue if its entry were deleted. The cancelled entry therefore stays until the client has been refused, but the
+// entry no longer blocks any seats.
 func (b *Book) cancelWaiter(c CancelWaiter) Reply {
 	shown, found := b.PlaceNamed(c.Tenant, c.Handle)
 	if !found {
@@ -35,9 +36,9 @@ func (b *Book) cancelWaiter(c CancelWaiter) Reply {
 	return Reply{Place: &shown}
 }
 
-// refuseCancelled refuses a repeated request whose queue entry an operator has cancelled. While the
-// SDK waits, it sends requests without a sequence number. Its final request has a sequence number.
-// Only that final request removes the entry.
+// refuseCancelled refuses a repeated request after an operator has cancelled its queue entry. While the SDK waits, it
+// sends requests without a sequence number. The SDK's final request has a sequence number, and only that request
+// removes the cancelled entry.
 func (b *Book) refuseCancelled(req *request) *Refusal {
 	slot := b.placeFor(req.slot, req)
 	if slot == 0 || !b.placeAt(slot).Cancelled || req.Wait == 0 {

@@ -2,10 +2,10 @@ package lease
 
 import "slices"
 
-// Requests that wait for the same MAX limit (cap) are served first in, first out. Each request claims
-// part of the limit, and later requests may use only what is left.
+// Requests that wait for the same MAX limit (cap) are served first in, first out. A request may use only the part of
+// the limit that earlier waiters do not need.
 
-// capKey identifies one counter of a MAX rule for one feature.
+// capKey identifies the seats of one feature that a MAX rule counts together, such as the seats of one user.
 type capKey struct {
 	featureKey
 	capShare
@@ -34,8 +34,8 @@ func (b *Book) claimCap(p *PlaceRecord, pool uint32, x *claim) {
 	b.queue.capWaiters[key] = slices.Insert(b.queue.capWaiters[key], at, *x)
 }
 
-// unclaimCap removes a queue entry from the waiters for its MAX rule. If mark is true, the next
-// waiter's pools are scheduled to be served.
+// unclaimCap removes a queue entry from the list of requests that wait for a MAX limit. If mark is true, unclaimCap
+// also schedules a retry of the next request on that list.
 func (b *Book) unclaimCap(place uint32, mark bool) {
 	key, found := b.queue.capOf[place]
 	if !found {
@@ -50,7 +50,6 @@ func (b *Book) unclaimCap(place uint32, mark bool) {
 	}
 }
 
-// claimedCap returns the Cap field of the request's queue entry, or 0 if it has no entry.
 func (b *Book) claimedCap(req *request) uint16 {
 	if place := b.placeFor(req.slot, req); place != 0 {
 		return b.placeAt(place).Cap
@@ -58,7 +57,7 @@ func (b *Book) claimedCap(req *request) uint16 {
 	return 0
 }
 
-// capClaimsAhead returns how many seats under a MAX limit are claimed by earlier waiters. To avoid a
+// capClaimsAhead returns how many of the seats that a MAX rule allows are needed by earlier waiters. To avoid a
 // deadlock, a session may overtake a waiter that needs the seats that this session holds.
 func (b *Book) capClaimsAhead(req *request, pool uint32, share capShare) (seats int) {
 	b.updateClaims()
@@ -83,10 +82,9 @@ func (b *Book) capClaimsAhead(req *request, pool uint32, share capShare) (seats 
 	return seats
 }
 
-// reviewCaps runs after seats of a pool were granted or booked. Waiters under the same MAX limits may
-// no longer fit, so reviewCaps schedules them to be tried again. A waiter that no longer fits then
-// gives up its claims on seats. The served function identifies the queue entries of the request that
-// got the seats, which are skipped.
+// reviewCaps runs after seats of a pool were granted or booked. The new seats count toward MAX limits, so some waiting
+// requests may now exceed a limit. reviewCaps schedules a retry of those requests, after which they stop blocking free
+// seats. The "served" callback identifies the request that just got the seats, so that reviewCaps can skip it.
 func (b *Book) reviewCaps(pool uint32, who matched, served func(*PlaceRecord) bool) {
 	x := b.rulesOf(pool)
 	if b.queue.n == 0 || x == nil || b.legacy() {
@@ -117,10 +115,9 @@ func (b *Book) reviewCaps(pool uint32, who matched, served func(*PlaceRecord) bo
 	}
 }
 
-// countsUnder reports whether a principal's seats count toward the given counter of a MAX
-// rule.
+// countsUnder reports whether a MAX rule counts a client's seats in the given counter.
 func (t *tenantRules) countsUnder(share capShare, who Principal) bool {
-	// Matching every entry of a waitlist is slow, so first rule out other users by name.
+	// Matching every waiter against the policy is slow, so compare the user names first.
 	if r := &t.policy.Rules[share.rule]; r.Who.Type == SubjectUser && !isPattern(r.Who.Name) &&
 		t.policy.foldFor(r.Vendor, r.Who.Name) != t.policy.foldFor(r.Vendor, who.User) {
 		return false
@@ -128,8 +125,7 @@ func (t *tenantRules) countsUnder(share capShare, who Principal) bool {
 	return t.capShareOf(share.rule, &who) == share && t.match.of(who).has(t.who[share.rule])
 }
 
-// capMayAdmit reports whether it is worth trying to serve a queue entry that waits for a MAX
-// limit.
+// capMayAdmit reports whether a queue entry that a MAX limit has blocked is worth retrying now.
 func (b *Book) capMayAdmit(pool uint32, x *claim) bool {
 	key, rules := b.queue.capOf[x.place], b.rulesOf(pool)
 	if rules.underCaps[key.capShare] >= rules.tenant.policy.Rules[key.rule].Seats && b.pinned[pool] == nil {
@@ -138,8 +134,8 @@ func (b *Book) capMayAdmit(pool uint32, x *claim) bool {
 	return b.queue.capWaiters[key][0].place == x.place || b.queue.holdings[b.placeAt(x.place).Session] != nil
 }
 
-// capInReach reports whether an item could fit under a MAX limit by a deadline. It assumes that every
-// seat is released, except those with a fixed end after the deadline.
+// capInReach reports whether an item could be granted by a deadline without exceeding a MAX limit. It assumes that all
+// seats are released in time, except those that are borrowed or lingering past the deadline.
 func (b *Book) capInReach(req *request, it Item, rule uint16, by deadline) bool {
 	for pool, need := range b.claimsOf(req.Tenant, it, req.books != nil) {
 		if !b.capped(pool, rule) {
@@ -157,8 +153,8 @@ func (b *Book) capInReach(req *request, it Item, rule uint16, by deadline) bool 
 	return false
 }
 
-// pinnedUnderCap returns how many seats of a pool count toward a MAX limit and must stay in use beyond
-// a deadline.
+// pinnedUnderCap counts the seats of a pool that must stay in use past a deadline. Only seats that count toward the
+// given MAX limit are included.
 func (b *Book) pinnedUnderCap(pool uint32, share capShare, by deadline) (seats int) {
 	if b.seatsBy(pool, by) == b.seatsOf(pool) {
 		return 0

@@ -2,19 +2,19 @@ package lease
 
 import "slices"
 
-// This file decides which claims in the queue a request must respect. Free seats should stay idle only for an
-// earlier waiter that can still be served, so a claim does not count in these cases:
+// This file decides when a request may overtake an earlier waiter in the queue. Free seats should stay idle only for
+// an earlier waiter that can still be served. A request may therefore overtake a waiter in these cases:
 //
 //   - The waiter cannot be served before its deadline, because too many seats are borrowed or lingering.
-//   - The waiter is blocked by a cap. It then claims part of that cap instead of seats.
+//   - The waiter is blocked by a MAX rule, so it waits for room under that rule instead of for free seats.
 //   - The waiter needs seats that the requesting session holds, so the two would wait for each other.
 
-// deadline is the time at which a waiting request gives up. With the zero deadline, even borrowed and
-// lingering seats count as available.
+// deadline is the time when a waiting request gives up. A zero deadline means that the request can wait even for
+// borrowed and lingering seats.
 type deadline struct {
 	at Time
-	// rolling is true for a waiting booking. Its scheduler keeps extending a short deadline, so only borrowed
-	// seats count as unavailable to it.
+	// The rolling flag is true for a waiting booking, because the job scheduler keeps extending the booking's
+	// deadline. A booking can therefore wait for lingering seats, but not for borrowed seats.
 	rolling bool
 }
 
@@ -37,15 +37,15 @@ func (b *Book) seatsBy(pool uint32, by deadline) int {
 	return max(0, seats-pinned.all.After(int64(by.at)))
 }
 
-// claimCounts reports whether a claim keeps seats of a pool from later requests.
+// claimCounts reports whether later requests must leave free seats of a pool for the given waiter.
 func (b *Book) claimCounts(pool uint32, x *claim) bool { return !x.aside && b.inReach(pool, x) }
 
 func (b *Book) inReach(pool uint32, x *claim) bool {
 	return b.pinned[pool] == nil || x.by.at == 0 || x.need <= b.seatsBy(pool, x.by)
 }
 
-// decideClaims records in a queue entry why it is waiting, and whether it claims seats or part of a
-// MAX limit in the meantime.
+// decideClaims updates a queue entry after a failed attempt to serve it. It records which item is blocked, and whether
+// the entry waits for free seats or for a MAX limit.
 func (b *Book) decideClaims(p *PlaceRecord, req *request, why waitReason) {
 	by := b.deadlineOfPlace(p)
 	servable := b.everServable(req, by) && !b.waitsInsideBooking(req)
@@ -60,8 +60,8 @@ func (b *Book) claimsLess(old, p *PlaceRecord) bool {
 	return p.Aside && !old.Aside || old.Cap != 0 && p.Cap != old.Cap || !b.legacy() && p.Until < old.Until && len(b.pinned) > 0
 }
 
-// waitsInsideBooking reports whether the request's booking is large enough for all of its items. Such a request
-// is waiting only for other leases of its own job, such as those of a job step that was killed.
+// waitsInsideBooking reports whether the request's booking is large enough for all requested items. If so, the request
+// only has to wait until its job releases other leases, such as those of a killed job step.
 func (b *Book) waitsInsideBooking(req *request) bool {
 	slot, _ := b.bookingOf(req)
 	if slot == 0 || b.legacy() {
@@ -79,11 +79,11 @@ func (b *Book) waitsInsideBooking(req *request) bool {
 	})
 }
 
-// everServable reports whether a request could get all of its items by its deadline. It assumes that
-// every seat is freed, except those with a fixed end after the deadline. A request that can never be
-// served must not block free seats.
+// everServable reports whether a request could get all of its items by its deadline. It assumes that all seats are
+// released in time, except those that are borrowed or lingering past the deadline. A request that can never be served
+// must not block free seats.
 func (b *Book) everServable(req *request, by deadline) bool {
-	least := map[string]int{} // the minimum that the items need of each feature, whichever pools serve them
+	least := map[string]int{} // the fewest seats of each feature that the request could need
 	for _, it := range req.Items {
 		if b.heldBy(req.row, it) != 0 {
 			continue
@@ -116,9 +116,8 @@ func (b *Book) everServable(req *request, by deadline) bool {
 	return true
 }
 
-// price returns how many license tokens n seats of a pool cost. The cost of a suite component is 0,
-// because one suite seat pays for all components. ok is false if the principal cannot get that many
-// seats by the deadline, even in the best case.
+// price returns how many license tokens n seats of a pool cost. The cost of a suite component is 0, because one suite
+// seat pays for all components. The second result is false if the client cannot possibly get n seats by the deadline.
 func (b *Book) price(pool uint32, who matched, n int, by deadline) (tokens int, ok bool) {
 	p := b.pools.At(pool)
 	if n > min(b.largestCheckout(pool), b.mostFor(who, by, pool)) {
@@ -135,8 +134,8 @@ func (b *Book) price(pool uint32, who matched, n int, by deadline) (tokens int, 
 	return cost, ok
 }
 
-// claimsAhead returns how many seats of a pool are claimed by waiters that the request must not delay, and the
-// number of those waiters.
+// claimsAhead returns how many seats of a pool a request must leave for earlier waiters. It also returns the number of
+// those waiters.
 func (b *Book) claimsAhead(pool uint32, req *request) (seats, places int) {
 	if b.legacy() {
 		return b.claimsAheadV4(pool, req)
@@ -155,7 +154,7 @@ func (b *Book) claimsAhead(pool uint32, req *request) (seats, places int) {
 		if !b.claimCounts(pool, x) {
 			continue
 		}
-		if b.stalled(x, stalls) { // the request overtakes this waiter, and so all later ones too
+		if b.stalled(x, stalls) { // overtaking this waiter means overtaking all later waiters too
 			break
 		}
 		seats, places = seats+x.need, places+1
@@ -163,8 +162,8 @@ func (b *Book) claimsAhead(pool uint32, req *request) (seats, places int) {
 	return seats, places
 }
 
-// turnOf returns the request's position in the queue order. If the request has no queue entry, it returns the
-// position that a new entry would get.
+// turnOf returns the request's position in the queue. For a request that is not queued, turnOf returns the position
+// that a new entry would get.
 func (b *Book) turnOf(req *request) claim {
 	if place := b.placeFor(req.slot, req); place != 0 && !b.placeAt(place).Cancelled {
 		return claim{priority: b.placeAt(place).Priority, ticket: b.placeAt(place).Ticket}
@@ -172,8 +171,9 @@ func (b *Book) turnOf(req *request) claim {
 	return claim{priority: b.priority(req.Tenant, req.who), ticket: b.Places + 1}
 }
 
-// stalledBy finds the waiters that could deadlock with a session. For each pool in which the session
-// holds seats, it returns the first claim that needs seats held by this or another waiting session.
+// stalledBy finds the waiters that could deadlock with a session. It looks at each pool where the session holds seats.
+// For each of these pools, it returns the first waiter that needs seats from this session or from another waiting
+// session.
 func (b *Book) stalledBy(session uint32) (stalls map[uint32]claim) {
 	for pool, held := range b.holdingsOf(session) {
 		l := b.queue.waitlists[pool]
@@ -194,13 +194,14 @@ func (b *Book) stalledBy(session uint32) (stalls map[uint32]claim) {
 	return stalls
 }
 
-// stuckSeats returns how many seats of a pool would be held by waiting sessions if the given session were
-// waiting too. held is the number of seats that this session holds.
+// stuckSeats returns how many seats of a pool are held by waiting sessions, counting the given session as waiting. The
+// last argument is the number of seats that the given session holds.
 func (b *Book) stuckSeats(pool, session uint32, held int) int {
 	return b.queue.heldByWaiters[pool] - b.queue.holdings[session][pool] + held
 }
 
-// stalled reports whether a waiter is one of the stalled claims from stalledBy, or is queued behind one.
+// stalled reports whether stalledBy found that a waiter could deadlock, or that an earlier waiter for the same pool
+// could.
 func (b *Book) stalled(x *claim, stalls map[uint32]claim) bool {
 	return len(stalls) > 0 && slices.ContainsFunc(b.queue.poolsOf[x.place], func(pool uint32) bool {
 		first, found := stalls[pool]

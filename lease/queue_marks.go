@@ -2,24 +2,24 @@ package lease
 
 import "slices"
 
-// A command flags (marks) the waitlists that it may have affected, and serveQueue serves those
-// waitlists before the command returns. The marks are part of the replicated state, because a snapshot
-// may be taken before all marked waitlists have been served.
+// When a command may have freed seats, it adds the affected waitlists to a to-do list (toServe). Each element of this
+// list is called a mark. serveQueue works through the list before the command returns. The list is part of the
+// replicated state, because a snapshot may be taken while the list still has elements.
 
-// Each element of toServe is the slot of a pool, optionally combined with these
-// flags.
+// Each element of toServe is a pool's row number, which may be combined with the flags below.
 const (
-	// reviewMark means that every waiter must be tried again, because its claims may have to change.
+	// reviewMark requests a retry of every waiter of the pool, because the reason why each one waits may have changed.
 	reviewMark = 1 << 31
-	// resumeMark means that serving the waitlist was interrupted, and continues after Header.ServedTo.
+	// resumeMark means that a command stopped partway through the waitlist. The next command continues after the
+	// waiter that Header.ServedTo names.
 	resumeMark = 1 << 30
 )
 
-// unfitPlaces is the element of toServe that stands for the queue entries that no pool can
-// serve; see queueState.unfit.
+// unfitPlaces is a special value in toServe. It schedules the removal of the queue entries that no pool can serve; see
+// queueState.unfit.
 const unfitPlaces = 0
 
-// markForService records that seats of a pool may have become available to its waitlist.
+// markForService schedules a retry of a pool's waiters, because seats may have become available.
 func (b *Book) markForService(pool uint32) {
 	if pool != 0 && b.queue.n > 0 && b.queue.waitlists[pool] != nil {
 		b.addMark(pool)
@@ -39,9 +39,9 @@ func (b *Book) addMark(mark uint32) {
 	}
 }
 
-// markAfterReturn schedules a pool's waitlist to be served after one of its seats was released. A MAX
-// rule counts all versions of a feature together, so if the pool has such a rule, the feature's other
-// pools are scheduled too.
+// markAfterReturn schedules a retry of a pool's waiters after a seat of the pool was released. A MAX rule counts all
+// versions of a feature together. If a MAX rule applies, the waiters for the feature's other versions are therefore
+// retried too.
 func (b *Book) markAfterReturn(pool uint32) {
 	b.markForService(pool)
 	if x := b.rulesOf(pool); b.queue.n > 0 && x != nil && len(x.rules[RuleMax]) > 0 {
@@ -52,14 +52,14 @@ func (b *Book) markAfterReturn(pool uint32) {
 	}
 }
 
-// markWaitlistsOf schedules all waitlists of a queue entry to be served.
+// markWaitlistsOf schedules a retry of the waiters in every pool that a queue entry waits for.
 func (b *Book) markWaitlistsOf(slot uint32) {
 	for _, pool := range b.queue.poolsOf[slot] {
 		b.markForService(pool)
 	}
 }
 
-// markForReview marks the waitlists of the given queue entries, so that each entry is tried again.
+// markForReview schedules a retry of the given queue entries, and of all other entries on the same waitlists.
 func (b *Book) markForReview(places []uint32) {
 	if len(places) == 0 {
 		return
@@ -81,9 +81,9 @@ func (b *Book) markForReview(places []uint32) {
 	}
 }
 
-// reviewDeadlines rechecks the waiters that are affected when a lease gains or loses a fixed end. If
-// seats stay in use beyond a waiter's deadline, the waiter may become impossible to serve and must
-// give up its claims.
+// reviewDeadlines rechecks waiting requests when a lease gains or loses a fixed end time, for example by being
+// borrowed. If the seats now stay in use past a request's deadline, the request may be impossible to serve. An
+// impossible request must stop blocking free seats.
 func (b *Book) reviewDeadlines(pool uint32, pin *Pin) {
 	if pool == 0 || pin == nil || pin.Kind == PinOffered || b.queue.n == 0 || b.legacy() {
 		return

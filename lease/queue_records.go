@@ -35,7 +35,6 @@ func (b *Book) reindexQueue() {
 	})
 }
 
-// indexPlace adds a queue entry to the counters and indexes.
 func (b *Book) indexPlace(slot uint32, p *PlaceRecord) {
 	q, tenant := &b.queue, b.owner(p.Session).tenant()
 	q.n++
@@ -51,8 +50,8 @@ func (b *Book) indexPlace(slot uint32, p *PlaceRecord) {
 	}
 }
 
-// emptyQueue removes all queue entries from a ledger that was loaded from a backup. Waiting clients will repeat
-// their requests. It emits no events, because the ledger that is being replaced reports the end of its own
+// emptyQueue removes all queue entries from a ledger that was loaded from a backup. Waiting clients will repeat their
+// requests. emptyQueue emits no events, because the ledger from before the restore reports the removal of its queue
 // entries.
 func (b *Book) emptyQueue() {
 	events := b.events
@@ -60,7 +59,6 @@ func (b *Book) emptyQueue() {
 	b.toServe, b.ServedTo, b.events = nil, Turn{}, events
 }
 
-// endAllPlaces removes all queue entries.
 func (b *Book) endAllPlaces() {
 	b.places.All(func(i uint32, p **PlaceRecord) bool {
 		if *p != nil {
@@ -70,8 +68,8 @@ func (b *Book) endAllPlaces() {
 	})
 }
 
-// acceptAllOffers turns all offered leases into ordinary ones after a restore, because their clients may have
-// accepted them since the backup.
+// acceptAllOffers runs after a restore, and treats every lease that was granted from the queue as accepted. A client
+// may have accepted its lease after the backup was taken.
 func (b *Book) acceptAllOffers() {
 	var offered []uint32
 	b.pins.All(func(i uint32, p **Pin) bool {
@@ -96,7 +94,7 @@ func (f *Frozen) Places(yield func(slot uint32, r *PlaceRecord) bool) {
 // Stirred sets the pools whose waitlists the next command must serve.
 func (l *Loader) Stirred(pools []uint32) { l.b.toServe = slices.Clone(pools) }
 
-// Place adds a queue entry at the given slot.
+// Place loads a queue entry into the given table row.
 func (l *Loader) Place(slot uint32, r PlaceRecord) {
 	l.fresh("queue entry", slot, r.Ticket != 0, l.b.placeAt(slot) == nil)
 	l.b.setPlace(slot, r)
@@ -105,7 +103,7 @@ func (l *Loader) Place(slot uint32, r PlaceRecord) {
 func (l *Loader) checkQueue() {
 	b := l.b
 	if len(b.toServe) > maxClusterPlaces*MaxItems {
-		l.fail("too many pools (%d) are marked for serving their waitlists", len(b.toServe))
+		l.fail("too many pools (%d) have waiting requests that are scheduled for a retry", len(b.toServe))
 	}
 	tickets := map[uint64]bool{}
 	(&Frozen{b.tables}).Places(func(i uint32, p *PlaceRecord) bool {
@@ -116,7 +114,7 @@ func (l *Loader) checkQueue() {
 		case len(p.Items) < 1 || len(p.Items) > MaxItems || p.Short < 0 || p.Short >= len(p.Items) || p.Priority < -MaxPriority || p.Priority > MaxPriority:
 			l.fail("queue entry %d is in an invalid state", i)
 		case p.Ticket > b.Places || tickets[p.Ticket]:
-			l.fail("queue entry %d has an invalid ticket", i)
+			l.fail("queue entry %d has a duplicate or out-of-range ticket number", i)
 		case (p.Handle != 0) != b.corrects(handleSequence):
 			l.fail("queue entry %d must have a handle from log version 2 on, and none before", i)
 		case p.Until < 0 || p.Profile.Lifespan < 0 || p.Profile.Lifespan > MaxLifespan || p.Profile.Grace < 0 || p.Profile.Grace > MaxGrace:
@@ -132,7 +130,7 @@ func (l *Loader) checkQueue() {
 	})
 }
 
-// checkQueue verifies that the queue entries, waitlists and claims are consistent.
+// checkQueue verifies that the queue entries are consistent with the waitlists, indexes and counters.
 func (b *Book) checkQueue() (err error) {
 	n, claims, offers := 0, 0, 0
 	b.places.All(func(i uint32, r **PlaceRecord) bool {
@@ -153,7 +151,7 @@ func (b *Book) checkQueue() (err error) {
 		case p.Handle != 0 && (b.queue.named[p.Handle] != i || b.leaseNamed(p.Handle) != 0):
 			err = fmt.Errorf("handle %d does not uniquely identify queue entry %d", p.Handle, p.Ticket)
 		case !indexed || key > b.placeDue(i):
-			err = fmt.Errorf("queue entry %d is missing from the expiry index, or is indexed too late", p.Ticket)
+			err = fmt.Errorf("queue entry %d is missing from the expiry index, or the index has too late a deadline for it", p.Ticket)
 		case len(b.queue.of[p.Session]) > MaxPlacesPerSession:
 			err = fmt.Errorf("session %s has too many queue entries (%d)", s.ID, len(b.queue.of[p.Session]))
 		case p.Books != "" && (b.queue.ofBooking[b.bookingKeyOf(p)] != i || b.booking.byID[b.bookingKeyOf(p)] != 0):
@@ -175,7 +173,7 @@ func (b *Book) checkQueue() (err error) {
 	for _, l := range b.queue.waitlists {
 		claims -= len(l.claims)
 		if err == nil && (len(l.claims) == 0 || !slices.IsSortedFunc(l.claims, compareClaims)) {
-			err = fmt.Errorf("a waitlist of %d claims is empty or out of order", len(l.claims))
+			err = fmt.Errorf("a pool's list of waiting requests must be sorted and not empty (length: %d)", len(l.claims))
 		}
 	}
 	b.pins.All(func(_ uint32, p **Pin) bool {
@@ -188,7 +186,7 @@ func (b *Book) checkQueue() (err error) {
 		err = b.checkHoldings()
 	}
 	if err == nil && (n != b.queue.n || n > maxClusterPlaces || claims != 0 || offers != b.offers) {
-		err = fmt.Errorf("the queue's counters are wrong (entries: %d, counted: %d; orphaned claims: %d; offers: %d, counted: %d)", n, b.queue.n, -claims, offers, b.offers)
+		err = fmt.Errorf("the queue's counters are wrong (entries: %d, counted: %d; waitlist items without an entry: %d; grants not yet accepted: %d, counted: %d)", n, b.queue.n, -claims, offers, b.offers)
 	}
 	return err
 }
@@ -227,7 +225,7 @@ func (b *Book) checkClaims(slot uint32, p *PlaceRecord, s *sessionRow) error {
 	for _, pool := range b.queue.poolsOf[slot] {
 		l := b.queue.waitlists[pool]
 		if l == nil || !slices.ContainsFunc(l.claims, func(x claim) bool { return x.ticket == p.Ticket && x.need == want[pool] && x.aside == p.Aside }) {
-			return fmt.Errorf("queue entry %d has no matching claim (seats: %d) on the waitlist of pool %d", p.Ticket, want[pool], pool)
+			return fmt.Errorf("queue entry %d needs seats (%d) from pool %d, but is not listed correctly among the requests that wait for that pool", p.Ticket, want[pool], pool)
 		}
 	}
 	if len(want) != len(b.queue.poolsOf[slot]) {

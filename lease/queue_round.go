@@ -6,8 +6,8 @@ import (
 	"slices"
 )
 
-// serveQueue grants free seats to the waiters on the waitlists that commands have flagged. If it uses
-// up the work budget of one command (serveWork), the next command continues with the same waiter.
+// serveQueue grants free seats to waiting requests in the pools that recent commands have affected. One command does
+// only a limited amount of this work (serveWork). The next command continues where the previous one stopped.
 func (b *Book) serveQueue(index uint64) {
 	if b.legacy() {
 		b.serveQueueV4(index)
@@ -24,17 +24,17 @@ func (b *Book) serveQueue(index uint64) {
 	}
 }
 
-// A round tries the waiters of all flagged waitlists in one combined order. Waiters in different pools
-// compete for MAX limits, reservations and license tokens, so serving the pools one after another
-// would let a later waiter overtake an earlier one.
+// A round is one pass over the waiters of all affected pools, in queue order across the pools. Waiters in different
+// pools compete for MAX limits, reservations and license tokens. Serving one pool at a time could therefore let a
+// later waiter overtake an earlier one.
 type round struct {
 	b     *Book
 	after claim // the waiter that was tried last
-	// marks holds the waitlists of this round, and later holds those that were flagged after the round
-	// began.
+	// The "marks" set holds the waitlists that this round serves. The "later" set holds the waitlists that need
+	// another round, because they were affected after this round began.
 	marks, later markSet
-	// next holds the next waiter to try on each waitlist. order is a heap of those waiters, and may contain
-	// outdated entries.
+	// The "next" map holds the next waiter to try on each waitlist. The "order" heap sorts those waiters, and may
+	// contain outdated entries.
 	next  map[uint32]claim
 	order candidates
 }
@@ -93,8 +93,8 @@ func (r *round) serve(index uint64, work int) int {
 	return work
 }
 
-// try serves one waiter if possible. It reports whether serving the waiter freed seats, which happens
-// when the waiter reuses a larger lingering lease.
+// try serves one waiter if possible, and reports whether any seats became free as a result. Seats become free when the
+// waiter takes over a lingering lease that has more seats than the waiter needs.
 func (r *round) try(index uint64, place uint32) (freed bool) {
 	b := r.b
 	pools := slices.Clone(b.queue.poolsOf[place])
@@ -124,8 +124,8 @@ func (r *round) interrupt() {
 	r.b.toServe, r.b.ServedTo = append(r.b.toServe, r.later.list...), Turn{r.after.priority, r.after.ticket}
 }
 
-// workToTry estimates what it costs to plan a waiter's request. Overlapping reservations and
-// thousands of MAX rules make planning slower.
+// workToTry estimates the CPU cost of trying to serve a queue entry. The cost is higher if a pool has overlapping
+// reservations or thousands of MAX rules.
 func (b *Book) workToTry(place uint32) int {
 	perItem := 1
 	for _, pool := range b.queue.poolsOf[place] {
@@ -136,7 +136,7 @@ func (b *Book) workToTry(place uint32) int {
 	return perItem * len(b.placeAt(place).Items)
 }
 
-// markSet holds flagged waitlists in the order in which they were first added.
+// markSet is a set of waitlists to serve, kept in insertion order.
 type markSet struct {
 	list []uint32
 	has  map[uint32]bool
@@ -151,7 +151,7 @@ func (s *markSet) add(mark uint32) {
 	}
 }
 
-// candidate is the next waiter of one flagged waitlist.
+// candidate is the next waiter to try on one waitlist.
 type candidate struct {
 	claim
 	mark uint32

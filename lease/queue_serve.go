@@ -5,9 +5,9 @@ import (
 	"slices"
 )
 
-// nextToTry returns the next claim on a pool whose queue entry might be served now, or might have to
-// give up its claims. The function is only an optimization that skips waiters that cannot be served.
-// admit makes the actual decision.
+// nextToTry returns the next waiter for a pool that is worth retrying. A waiter is worth retrying if it might get its
+// seats now, or might have to let others overtake it. Skipping the other waiters is only an optimization, and the
+// admit method makes the actual decision.
 func (b *Book) nextToTry(pool uint32, after claim, review bool) (claim, bool) {
 	l := b.queue.waitlists[pool]
 	if l == nil {
@@ -55,15 +55,15 @@ func (b *Book) nextToTry(pool uint32, after claim, review bool) (claim, bool) {
 	return claim{}, false
 }
 
-// serveUnfit removes the queue entries that no license can serve any longer, and those whose session already
-// holds all of their items.
+// serveUnfit removes the queue entries that no license can serve any longer. It also removes entries whose session
+// already holds everything that they request.
 func (b *Book) serveUnfit(index uint64) {
 	slots := slices.Sorted(maps.Keys(b.queue.unfit))
 	if !b.legacy() {
 		slices.SortFunc(slots, func(x, y uint32) int { return comparePlaces(b.placeAt(x), b.placeAt(y)) })
 	}
 	for _, slot := range slots {
-		if b.queue.unfit[slot] { // it may have been removed together with an earlier entry
+		if b.queue.unfit[slot] { // this entry may have been removed together with an earlier one
 			b.servePlace(index, slot)
 		}
 	}
@@ -83,8 +83,8 @@ func (b *Book) keepsFor(pool, place uint32) bool {
 	return !c.empty()
 }
 
-// reuses reports whether a session could get a seat of the pool that is already in use, either by sharing it or
-// because it is lingering for the same principal.
+// reuses reports whether a session could get a seat of the pool that is already in use. The session could share the
+// seat, or take over a seat that is lingering for the same user and host.
 func (b *Book) reuses(pool, session uint32) bool {
 	who := b.principalOf(session)
 	switch p := b.pools.At(pool); {
@@ -93,7 +93,7 @@ func (b *Book) reuses(pool, session uint32) bool {
 		if b.canShare(pool, session, who) {
 			return true
 		}
-	case p.Suite: // suite seats are held by draws, not by charges
+	case p.Suite: // a suite's seats are recorded in a DrawRecord instead of a GroupRecord
 		d := b.findDraw(b.holderKeyOf(pool, 0, who))
 		return d != 0 && !b.drawFullV1(d, 0)
 	default:
@@ -133,14 +133,14 @@ func (b *Book) servePlace(index uint64, slot uint32) bool {
 	return b.refusePlace(slot, &req, why)
 }
 
-// refusePlace records why a queue entry cannot be served, and removes the entry if the refusal is final. It
-// reports whether the entry was removed or is now waiting for a different item.
+// refusePlace records why a queue entry cannot be served, and removes the entry if waiting cannot help. It reports
+// whether the entry was removed or is now waiting for a different item.
 func (b *Book) refusePlace(slot uint32, req *request, why waitReason) bool {
 	old := *b.placeAt(slot)
 	p := old
 	if why.Final {
 		p.Short = why.item
-		b.setPlace(slot, p) // so that the Denied event names that item
+		b.setPlace(slot, p) // the Denied event must name the item that was refused
 		b.denyPlace(slot, why.Reason)
 		b.dropEphemeral(p.Session)
 		return true
@@ -159,8 +159,8 @@ func (b *Book) refusePlace(slot uint32, req *request, why waitReason) bool {
 	return p.Short != old.Short
 }
 
-// yieldPlace lets other requests overtake the queue entry of a request that is blocked by a limit of its own
-// rather than by a lack of seats.
+// yieldPlace lets other requests overtake a queued request. It is used when the request is blocked by a limit, such as
+// a MAX rule, rather than by a lack of seats.
 func (b *Book) yieldPlace(req *request) {
 	slot := b.placeFor(req.slot, req)
 	if slot == 0 || b.placeAt(slot).Aside {
@@ -173,15 +173,14 @@ func (b *Book) yieldPlace(req *request) {
 	b.markWaitlistsOf(slot)
 }
 
-// A lease that is granted from the queue is an offer, which expires one TTL after the grant. It
-// becomes an ordinary lease when the client renews its session or repeats the checkout. If the offer
-// expires, the seats go to the next waiter. An offer does not extend the client's session or its other
-// leases.
+// A lease that is granted from the queue is called an offer, and expires one TTL after the grant. An offer becomes an
+// ordinary lease when the client renews its session or repeats the checkout. If an offer expires, the seats go to the
+// next waiter. An offer does not extend the client's session or the session's other leases.
 
 // PinOffered marks a lease that was granted from the queue and that its client has not accepted yet.
 const PinOffered PinKind = 60
 
-// offer grants the items of a queue entry as offers that the client must accept.
+// offer grants the items of a queue entry. The new leases expire after one TTL unless the client accepts them.
 func (b *Book) offer(index uint64, req *request, plans []plan) {
 	for i := range plans {
 		if plans[i].held != 0 {
@@ -192,14 +191,13 @@ func (b *Book) offer(index uint64, req *request, plans []plan) {
 	}
 }
 
-// acceptOffer turns a lease that was offered from the queue into an ordinary one.
 func (b *Book) acceptOffer(slot uint32) {
 	if p := b.pinAt(slot); p != nil && p.Kind == PinOffered {
 		b.unpin(slot)
 	}
 }
 
-// offersOf lists the leases of a session that were offered and not accepted.
+// offersOf lists the leases that a session was granted from the queue but has not accepted yet.
 func (b *Book) offersOf(s *sessionRow) (slots []uint32) {
 	if b.offers == 0 {
 		return nil
@@ -212,7 +210,8 @@ func (b *Book) offersOf(s *sessionRow) (slots []uint32) {
 	return slots
 }
 
-// acceptOffersOf accepts all offers to a session. Call it only if the response shows the client its leases.
+// acceptOffersOf accepts all leases that a session was granted from the queue. Call it only if the response lists the
+// session's leases, so that the client learns about them.
 func (b *Book) acceptOffersOf(s *sessionRow) {
 	for _, slot := range b.offersOf(s) {
 		b.acceptOffer(slot)

@@ -7,8 +7,8 @@ import (
 	"slices"
 )
 
-// waitlist holds the claims on the seats of one pool, in queue order. It is derived from the queue entries, the
-// licenses and the leases of the waiting sessions.
+// waitlist lists the requests that wait for one pool, in queue order. Waitlists are computed from the queue entries,
+// the licenses and the leases of the waiting sessions.
 type waitlist struct{ claims []claim }
 
 // claim is the number of seats that one queue entry needs from one pool.
@@ -17,12 +17,11 @@ type claim struct {
 	ticket   uint64
 	place    uint32
 	need     int
-	// retry is true if the entry should be tried again when seats of this pool become free. retry is set
-	// if the entry last failed on this pool, or has let others overtake it. aside is a copy of
-	// PlaceRecord.Aside.
+	// The retry flag is true if the entry should be tried again when seats of this pool become free. The flag is set
+	// if the entry's last attempt failed in this pool, or if the entry has let others overtake it. The aside flag is a
+	// copy of PlaceRecord.Aside.
 	retry, aside bool
-	// capped is true if the entry waits for a MAX rule that applies to this
-	// pool.
+	// The capped flag is true if a MAX rule that applies to this pool blocks the entry.
 	capped bool
 	by     deadline
 }
@@ -31,8 +30,8 @@ func compareClaims(x, y claim) int {
 	return cmp.Or(cmp.Compare(y.priority, x.priority), cmp.Compare(x.ticket, y.ticket))
 }
 
-// enterWaitlists adds a queue entry to the waitlists of all pools that could serve it, replacing its previous
-// claims.
+// enterWaitlists adds a queue entry to the waitlist of every pool that could serve it. The entry is first removed from
+// any waitlists that it is already on.
 func (b *Book) enterWaitlists(slot uint32) {
 	b.leaveWaitlists(slot, false)
 	p := b.placeAt(slot)
@@ -74,7 +73,8 @@ func (b *Book) enterWaitlists(slot uint32) {
 	}
 }
 
-// poolsThatServe returns the pools that could serve an item of a checkout, or of a booking if books is true.
+// poolsThatServe returns the pools that could serve an item. The "books" argument is true for a booking and false for
+// a checkout.
 func (b *Book) poolsThatServe(tenant string, it Item, books bool) ([]uint32, *Refusal) {
 	if books {
 		return b.bookable(tenant, it)
@@ -82,8 +82,8 @@ func (b *Book) poolsThatServe(tenant string, it Item, books bool) ([]uint32, *Re
 	return b.fittingPools(tenant, it)
 }
 
-// claimsOf yields each pool that could serve or pay for an item, with the number of seats that the item needs
-// from it. It skips pools that are too small for the item, so that their free seats stay available to others.
+// claimsOf yields each pool that an item could take seats or license tokens from, and how many the item needs. Pools
+// that are too small for the item are skipped, so that their free seats stay available to other requests.
 func (b *Book) claimsOf(tenant string, it Item, books bool) iter.Seq2[uint32, int] {
 	return func(yield func(pool uint32, need int) bool) {
 		pools, _ := b.poolsThatServe(tenant, it, books)
@@ -107,8 +107,8 @@ func (b *Book) claimsOf(tenant string, it Item, books bool) iter.Seq2[uint32, in
 	}
 }
 
-// leaveWaitlists removes a queue entry from all waitlists. If mark is true, those waitlists are
-// scheduled to be served.
+// leaveWaitlists removes a queue entry from all waitlists. If mark is true, it also schedules a retry of the remaining
+// waiters on those lists.
 func (b *Book) leaveWaitlists(slot uint32, mark bool) {
 	p := b.placeAt(slot)
 	for _, pool := range b.queue.poolsOf[slot] {
@@ -125,16 +125,16 @@ func (b *Book) leaveWaitlists(slot uint32, mark bool) {
 	delete(b.queue.unfit, slot)
 }
 
-// outdateClaims records that the leases of a session have changed. updateClaims later recomputes the claims of
-// the session's queue entries, once for the whole command.
+// outdateClaims records that the leases of a session have changed. Later, updateClaims recomputes how many seats the
+// session's queue entries still need. Deferring this work means that it is done only once per command.
 func (b *Book) outdateClaims(session uint32) {
 	if len(b.queue.of[session]) > 0 && !slices.Contains(b.queue.changed, session) {
 		b.queue.changed = append(b.queue.changed, session)
 	}
 }
 
-// updateClaims recomputes outdated claims, and must run before waitlists are
-// read.
+// updateClaims recomputes how many seats each queue entry still needs after its session's leases have changed. Call it
+// before reading the waitlists.
 func (b *Book) updateClaims() {
 	if len(b.queue.changed) == 0 {
 		return // read-only queries also call this method, and they must not write
@@ -153,8 +153,9 @@ func (b *Book) updateClaims() {
 	b.queue.changed = nil
 }
 
-// advanceShortItem makes a queue entry wait for its next missing item, if the session got the current item
-// through another request. Otherwise the entry would never be tried again, and its claims would block seats.
+// advanceShortItem handles a session that waited for an item but got it through another request. The session's queue
+// entry then starts to wait for its next missing item. Without this step, the entry would never be retried and would
+// block free seats.
 func (b *Book) advanceShortItem(slot uint32) {
 	p := *b.placeAt(slot)
 	s := b.sessions.At(p.Session)
@@ -168,7 +169,6 @@ func (b *Book) advanceShortItem(slot uint32) {
 	}
 }
 
-// rebuildWaitlists recomputes the claims of all tenants.
 func (b *Book) rebuildWaitlists() {
 	for _, tenant := range slices.Sorted(maps.Keys(b.queue.ofTenant)) {
 		b.rebuildWaitlistsOf(tenant)
@@ -178,8 +178,9 @@ func (b *Book) rebuildWaitlists() {
 	}
 }
 
-// rebuildWaitlistsOf recomputes the claims of a tenant after its totals or policy have changed, and marks all
-// of its queue entries to be tried again. Before log version 5, the caller must call markAllForService instead.
+// rebuildWaitlistsOf rebuilds a tenant's waitlists after its seat counts or policy have changed. It also schedules a
+// retry of all the tenant's queue entries. Before log version 5, the caller must schedule the retry by calling
+// markAllForService.
 func (b *Book) rebuildWaitlistsOf(tenant string) {
 	q := &b.queue
 	slots := slices.SortedFunc(maps.Keys(q.ofTenant[tenant]), func(x, y uint32) int { return comparePlaces(b.placeAt(x), b.placeAt(y)) })
@@ -191,7 +192,7 @@ func (b *Book) rebuildWaitlistsOf(tenant string) {
 		delete(q.capOf, slot)
 		delete(q.poolsOf, slot)
 	}
-	for _, slot := range slots { // in queue order, so each claim is appended to its waitlists
+	for _, slot := range slots { // going in queue order means that every insertion is an append
 		b.enterWaitlists(slot)
 	}
 	if !b.legacy() {
@@ -199,8 +200,8 @@ func (b *Book) rebuildWaitlistsOf(tenant string) {
 	}
 }
 
-// position returns the position of a queue entry, starting at 1. If the entry is on several waitlists, it
-// returns the worst position.
+// position returns the position of a queue entry, starting at 1. If the entry is on several waitlists, the result is
+// the highest of its positions.
 func (b *Book) position(slot uint32) int {
 	p := b.placeAt(slot)
 	most := 0
@@ -211,7 +212,6 @@ func (b *Book) position(slot uint32) int {
 	return most + 1
 }
 
-// waiting returns the number of entries on a pool's waitlist.
 func (b *Book) waiting(pool uint32) int {
 	if l := b.queue.waitlists[pool]; l != nil {
 		return len(l.claims)

@@ -10,7 +10,7 @@ import (
 // Reason is the machine-readable code of a refusal. Programs should compare reasons, never messages.
 type Reason string
 
-// The reasons for which the ledger refuses a command.
+// These are the possible reasons for a refused command.
 const (
 	NoSeats          Reason = "no_seats"           // too few seats are free
 	NoFeature        Reason = "no_feature"         // none of the tenant's licenses includes the feature
@@ -18,7 +18,7 @@ const (
 	LicenseExpired   Reason = "license_expired"    // all matching entitlements have expired
 	NotStarted       Reason = "not_started"        // no matching entitlement is valid yet
 	TooManyRequested Reason = "too_many_requested" // the request is for more seats than are licensed
-	SessionsExceeded Reason = "sessions_exceeded"  // the principal has reached the license's session limit
+	SessionsExceeded Reason = "sessions_exceeded"  // the user already has as many sessions as the license allows
 	Fenced           Reason = "fenced"             // the session was taken over, or no longer holds the lease
 	StaleRequest     Reason = "stale_request"      // the sequence number is lower than the session's last one
 	SessionUnknown   Reason = "session_unknown"    // the session was never opened, was closed or has expired
@@ -26,8 +26,8 @@ const (
 	Invalid          Reason = "invalid"            // the request is malformed
 	Overloaded       Reason = "overloaded"         // a limit has been reached temporarily
 
-	Excluded          Reason = "excluded"            // an EXCLUDE rule matches the principal
-	NotIncluded       Reason = "not_included"        // the principal matches none of the INCLUDE rules
+	Excluded          Reason = "excluded"            // an EXCLUDE rule matches the client
+	NotIncluded       Reason = "not_included"        // the client matches none of the INCLUDE rules
 	MaxReached        Reason = "max_reached"         // the limit of a MAX rule has been reached
 	ReservedForOthers Reason = "reserved_for_others" // the free seats are reserved for others, or the caller's reserved seats are in use
 	TooSoon           Reason = "too_soon"            // the policy does not allow the lease to be killed yet
@@ -36,18 +36,18 @@ const (
 	BorrowTooLong     Reason = "borrow_too_long"     // the borrow period is longer than the license or the policy allows
 )
 
-// The reasons that a client reports when it verifies a license proof. The cluster never returns them.
+// A client reports these reasons when a license proof fails verification. The cluster never returns them.
 const (
 	NotGenuine Reason = "not_genuine" // the vendor did not license this seat for this cluster
 	Forked     Reason = "forked"      // the cluster's state was rolled back, or a copy of the cluster is running
 )
 
-// Refusal is the error type of the ledger. It means that the command was definitely not carried out.
+// Refusal is the error that the ledger returns. A Refusal means that the command was definitely not carried out.
 type Refusal struct {
 	Reason  Reason
 	Message string
-	// Final is true if retrying cannot help, for example because the feature is not licensed. It is false if
-	// the request may succeed later, for example when a seat becomes free.
+	// Final is true if retrying cannot help, for example because the feature is not licensed. Final is false if the
+	// request may succeed later, for example when a seat becomes free.
 	Final bool
 	// RetryAfter is how long to wait before retrying, or 0 if there is no recommendation.
 	RetryAfter time.Duration

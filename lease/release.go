@@ -41,9 +41,9 @@ func (b *Book) checkIn(c CheckIn) Reply {
 	return r
 }
 
-// leasesToReturn finds the leases that a check-in releases. Leases that the session does not hold are
-// reported as lost and left unchanged. Borrowed leases are also left unchanged, because only the
-// holder of the borrow token may return them, and that may be another process.
+// leasesToReturn finds the leases that a check-in releases. Leases that the session does not hold are reported as lost
+// and left unchanged. Borrowed leases are also left unchanged, because returning one requires its borrow token, which
+// another process may have.
 func (b *Book) leasesToReturn(session uint32, s *sessionRow, c CheckIn) (slots []uint32, lost []Lost) {
 	if len(c.Refs) == 0 || c.Close {
 		b.eachLeaseOf(s, func(slot uint32, _ *leaseRow) {
@@ -68,8 +68,6 @@ func (b *Book) leasesToReturn(session uint32, s *sessionRow, c CheckIn) (slots [
 	return slots, lost
 }
 
-// borrowedBy reports whether a reference names a lease that the session has
-// borrowed.
 func (b *Book) borrowedBy(session uint32, r Ref) bool {
 	if slot := b.findLease(r.ID); r.Token == 0 && slot != 0 && !b.legacy() { // a check-in may omit the fencing token
 		r.Token = b.leases.At(slot).Token
@@ -78,9 +76,9 @@ func (b *Book) borrowedBy(session uint32, r Ref) bool {
 	return slot != 0 && b.leases.At(slot).Session == session
 }
 
-// expire reclaims a lease if its grace period is over and its session has not sent a heartbeat since
-// the leader proposed the command. Heartbeats are ignored for a lease with a fixed end, such as a
-// borrowed one. Otherwise a client could keep the seats of such a lease just by sending heartbeats.
+// expire reclaims a lease whose grace period is over. The lease is kept if its session sent a heartbeat after the
+// leader proposed the Expire command. Heartbeats do not protect a lease with a fixed end time, such as a borrowed
+// lease, because a client could otherwise keep the seats forever.
 func (b *Book) expire(c Expire) Reply {
 	slot := b.findLease(c.ID)
 	if slot == 0 {
@@ -129,12 +127,12 @@ func (b *Book) kill(c Kill) Reply {
 	return r
 }
 
-// release ends a lease and frees those of its seats that no other lease shares.
+// release ends a lease and frees its seats, except for seats that another lease shares.
 func (b *Book) release(slot uint32, why Release) Released {
 	return b.releaseMatched(slot, why, b.matchHolder(slot))
 }
 
-// releaseMatched is like release, for a caller that has already matched the holder against the policy.
+// releaseMatched is like release, but the caller passes in the policy rules that match the lease's holder.
 func (b *Book) releaseMatched(slot uint32, why Release, who matched) Released {
 	e := b.leaseEvent(Ended, slot)
 	e.Release = why
@@ -166,7 +164,7 @@ func (b *Book) releaseMatched(slot uint32, why Release, who matched) Released {
 	case ReleasedNormal, ReleasedClientExit, ReleasedDequeued:
 	default:
 		if !held || s.closed() {
-			break // the holder already knows, or has closed its session
+			break // the holder already knows that the lease has ended, or has closed its session
 		}
 		b.rememberLost(l.Session, Lost{Ref: out.Ref, Feature: p.Feature, Reason: why})
 	}
@@ -196,9 +194,9 @@ func (b *Book) unlink(s *sessionRow, l *leaseRow) {
 	s.Leases--
 }
 
-// shrinkCharge frees the seats of a group that no remaining lease needs, and removes the group if it
-// has no leases left. The who and job arguments are the principal and booking number of the lease that
-// left.
+// shrinkCharge runs after a lease has left a group of seats. It frees the seats that the remaining leases do not need,
+// and removes the group if no leases remain. The last two arguments are the holder and the booking number of the lease
+// that left.
 func (b *Book) shrinkCharge(charge uint32, who Principal, job uint64) {
 	g := b.groups.Edit(b.gen, charge)
 	p := b.pools.Edit(b.gen, g.Pool)

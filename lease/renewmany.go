@@ -6,14 +6,14 @@ import (
 	"time"
 )
 
-// MaxRenewMany bounds the sessions in one RenewMany. The limit is enough for one host or relay. A
-// command of that size fills a third of a log entry and is applied in under two milliseconds.
+// MaxRenewMany limits the number of sessions in one RenewMany. The limit is enough for one host or relay. A command
+// with this many sessions fills a third of a log entry and is applied in under two milliseconds.
 const MaxRenewMany = 4096
 
-// RenewMany renews many sessions in one command, for agents and relays that send heartbeats on behalf
-// of other processes. The sessions are handled independently and in order, so a refusal for one does
-// not affect the others. The results (Reply.Renewed) are only summaries. If a result has News set, the
-// client must send a Renew for the details.
+// RenewMany renews many sessions in one command, for agents and relays that send heartbeats on behalf of other
+// processes. The sessions are handled independently and in order, so a refusal for one session does not affect the
+// others. The response has only a summary for each session (Reply.Renewed). If a summary has the News flag set, the
+// client must send a Renew to get the details.
 type RenewMany struct{ Sessions []Heartbeat }
 
 // Heartbeat identifies one session in a RenewMany. Its fields have the same meaning as in SessionRef.
@@ -25,14 +25,16 @@ type Heartbeat struct {
 
 func (RenewMany) isCommand() {}
 
-// RenewAt is a compact form of RenewMany that the leader creates with Locate. It identifies sessions
-// by slot instead of by ID, so it needs a third of the bytes and replicas need no lookup. A RenewAt
-// gives the same results as the original RenewMany, with one exception. If a session ended after
-// Locate and was reopened with the same ID, RenewAt may report it as unknown.
+// RenewAt is a compact form of RenewMany that the leader creates with Locate. RenewAt identifies each session by its
+// table row instead of its ID. The command is therefore a third of the size, and replicas need not look up the
+// sessions.
+//
+// A RenewAt gives the same results as the original RenewMany, with one exception. If a session ended after Locate and
+// was reopened with the same ID, RenewAt may report the session as unknown.
 type RenewAt struct{ Sessions []SessionAt }
 
-// SessionAt identifies a session by its slot, which is the same on all replicas. Mark distinguishes the session
-// from a later one that reuses the slot.
+// SessionAt identifies a session by its table row (Slot), which is the same on all replicas. Mark is a fingerprint of
+// the session, and detects that a later session has reused the row.
 type SessionAt struct {
 	Slot        uint32
 	Mark        uint64
@@ -41,8 +43,8 @@ type SessionAt struct {
 
 func (RenewAt) isCommand() {}
 
-// Locate converts a RenewMany to a RenewAt. It returns false if any session cannot be renewed now. The caller
-// should then propose the RenewMany itself, which reports the reason.
+// Locate converts a RenewMany to a RenewAt. It returns false if any session cannot be renewed now. In that case, the
+// caller should propose the original RenewMany, whose response says why each renewal failed.
 func (b *Book) Locate(c RenewMany) (RenewAt, bool) {
 	if len(c.Sessions) > MaxRenewMany {
 		return RenewAt{}, false
@@ -59,8 +61,8 @@ func (b *Book) Locate(c RenewMany) (RenewAt, bool) {
 	return at, true
 }
 
-// Named converts a RenewAt back to a RenewMany, for observers of the log. A session that has ended gets a zero
-// ID.
+// Named converts a RenewAt back to a RenewMany, for code that inspects the log and needs session IDs. A session that
+// has ended gets a zero ID.
 func (b *Book) Named(c RenewAt) RenewMany {
 	many := RenewMany{Sessions: make([]Heartbeat, len(c.Sessions))}
 	for i, x := range c.Sessions {
@@ -71,8 +73,8 @@ func (b *Book) Named(c RenewAt) RenewMany {
 	return many
 }
 
-// mark returns a value that distinguishes sessions that use the same slot one after another. It is not a secret
-// and does not authenticate anything, because the leader has already verified the session's secret.
+// mark returns a fingerprint that tells a session apart from later sessions in the same table row. The fingerprint
+// need not be secret, because the leader has already authenticated the request.
 func (r *sessionRow) mark() uint64 {
 	return binary.LittleEndian.Uint64(r.ID[:8]) ^ bits.RotateLeft64(binary.LittleEndian.Uint64(r.ID[8:]), 32) ^ binary.LittleEndian.Uint64(r.Digest[:8])
 }
@@ -90,17 +92,17 @@ func (b *Book) marked(x SessionAt) *sessionRow {
 type Renewed struct {
 	// Reason is why the renewal was refused, or empty if it succeeded.
 	Reason Reason
-	// News is true if the client should send a Renew to get the details of a change. The session has lost
-	// leases, has been granted leases from the queue, or may have lost leases in a restore.
+	// News is true if the client should send a Renew to get the details of a change. News is set if the session has
+	// lost leases, was granted leases from the queue, or may have lost leases in a restore.
 	News   bool
 	Leases int // the number of leases that the session holds
-	// Remaining and Grace are the shortest TTL and the shortest grace period among the session's leases.
-	// The two values do not apply to leases with a fixed end, such as borrowed ones.
+	// Remaining and Grace are the shortest TTL and the shortest grace period among the session's leases. The two
+	// values do not apply to leases with a fixed end time, such as borrowed leases.
 	Remaining, Grace time.Duration
 	// Heartbeat is the renewal interval.
 	Heartbeat time.Duration
-	// HeldSum is the SumRefs checksum of the leases that were renewed. If it differs from the client's own
-	// checksum, the client must send a Renew.
+	// HeldSum is a checksum of the leases that were renewed; see SumRefs. If the client computes a different checksum
+	// from its leases, the client must send a Renew.
 	HeldSum uint64
 }
 
@@ -155,8 +157,8 @@ func tooMany(sessions int) Reply {
 	return Reply{Refusal: refuse(Invalid, "the heartbeat has %d sessions, but the limit is %d", sessions, MaxRenewMany)}
 }
 
-// renewOne renews one session of a RenewMany or RenewAt. If the caller passes a reason in against, the
-// session is refused for that reason instead.
+// renewOne renews one session of a RenewMany or RenewAt. If the caller passes a nonempty Reason, the renewal is
+// refused with that reason.
 func (b *Book) renewOne(slot uint32, against Reason, incarnation uint64) Renewed {
 	if against != "" {
 		return Renewed{Reason: against}
@@ -166,12 +168,11 @@ func (b *Book) renewOne(slot uint32, against Reason, incarnation uint64) Renewed
 	return b.renewed(slot, s)
 }
 
-// renewed returns the result of a successful renewal in a RenewMany.
 func (b *Book) renewed(slot uint32, s *sessionRow) Renewed {
 	span := b.spanOf(s)
 	r := Renewed{Leases: int(s.Leases), Remaining: span.Lifespan, Grace: span.Grace}
 	b.eachLeaseOf(s, func(slot uint32, l *leaseRow) {
-		if b.pinAt(slot) != nil { // heartbeats do not extend a lease with a fixed end
+		if b.pinAt(slot) != nil { // heartbeats do not extend a lease that has a fixed end time
 			if !b.stillHeld(slot) {
 				r.Leases--
 			}
@@ -185,8 +186,8 @@ func (b *Book) renewed(slot uint32, s *sessionRow) Renewed {
 	})
 	r.Heartbeat = r.Remaining / HeartbeatFraction
 	extra := b.extra(slot)
-	// A restored ledger does not know about leases that were granted after the backup. While the restore
-	// blocks checkouts, every client must therefore send a Renew that lists its leases.
+	// A restored ledger does not know about leases that were granted after the backup. While checkouts are blocked
+	// after a restore, every client must therefore send a Renew that lists its leases.
 	r.News = len(extra.lost) > extra.told || len(b.offersOf(s)) > 0 || b.mayHaveLostLeases(slot)
 	return r
 }

@@ -6,8 +6,8 @@ import "time"
 type Reply struct {
 	Refusal *Refusal
 	Session SessionInfo
-	// Leases lists the leases that were granted (Checkout) or are currently held (Renew). Their remaining time
-	// is always measured at the time of this response, even if the request is a duplicate.
+	// Leases lists the leases that a Checkout granted, or that the session holds after a Renew. Each lease's remaining
+	// time is always measured from this response, even if the request is a duplicate.
 	Leases []Lease
 	// Lost lists leases that have ended although the client may think that it still holds them.
 	Lost []Lost
@@ -15,15 +15,15 @@ type Reply struct {
 	Released []Released
 	// Renewed has one result for each session of a RenewMany, in the same order.
 	Renewed []Renewed
-	// PolicyVersion is the version of the active policy after an ApplyPolicy. PolicySame is true if the policy
-	// was already active, so that nothing changed.
+	// PolicyVersion is the version of the active policy after an ApplyPolicy. PolicySame is true if the submitted
+	// policy was already active and nothing changed.
 	PolicyVersion uint64
 	PolicySame    bool
-	// Lent holds the extra data for the borrow token after a Borrow or RenewBorrow.
+	// Lent holds the extra data needed to create a borrow token. Only Borrow and RenewBorrow set it.
 	Lent *Lent
 	// Refused are the items that a partial checkout did not get.
 	Refused []Refused
-	// Place is the request's queue entry. It is set if the refusal's reason is InQueue.
+	// Place describes the request's entry in the wait queue. Place is set if the refusal's reason is InQueue.
 	Place *Place
 	// Booking is the booking that was made or cancelled.
 	Booking *Booking
@@ -39,7 +39,7 @@ type SessionInfo struct {
 	Heartbeat time.Duration
 }
 
-// Lease describes a lease in responses and listings. It is a copy of the ledger's private record.
+// Lease describes a lease in responses and listings. Its fields are copied from the ledger's internal record.
 type Lease struct {
 	Ref
 	Handle           Handle
@@ -49,13 +49,15 @@ type Lease struct {
 	// Seats lists the numbers of the lease's seats. Leases that share seats show the same numbers.
 	Seats []int
 	State State
-	// Remaining is the time until the deadline, and is never negative. Grace is the grace period after it.
+	// Remaining is the time until the lease's deadline, and is never negative. Grace is the grace period that follows
+	// the deadline.
 	Remaining, Grace time.Duration
 	Since            Calendar
 	Session          SessionID
 	Principal        Principal
 	InstanceID       string
-	// Rev is the session's revision, which an Expire command for this lease must include.
+	// Rev is a counter that increases with each heartbeat of the session. An Expire command includes Rev, so that the
+	// command fails if the lease was renewed in the meantime.
 	Rev uint64
 	// Deadline is when the lease becomes Expiring unless it is renewed.
 	Deadline Time
@@ -69,17 +71,18 @@ type Lease struct {
 	Sharers int
 	// Overdraft is true if the lease has a seat beyond the licensed count.
 	Overdraft bool
-	// Origin describes the license that provides the seats. All leases of a pool share it, so callers must not
-	// modify it.
+	// Origin describes the license that provides the seats. All leases of a pool point to the same Origin, so callers
+	// must not modify it.
 	Origin *Origin
-	// RequestedVersion is the version that the client requested, or "" for any. Version is the licensed one.
+	// RequestedVersion is the version that the client requested, or "" for any version. The Version field holds the
+	// licensed version.
 	RequestedVersion string
 	// Drawn is nil unless the lease is paid for with license tokens or suite seats.
 	Drawn *Drawn
 }
 
-// Drawn describes the license tokens or suite seats that pay for a lease. Leases whose Drawn has the same ID
-// share that payment.
+// Drawn describes the license tokens or suite seats that pay for a lease. If two leases have the same Drawn.ID, the
+// same tokens or suite seats pay for both.
 type Drawn struct {
 	ID               uint32
 	Feature, Version string
@@ -91,9 +94,9 @@ type Lost struct {
 	Ref
 	Feature string
 	Reason  Release
-	// Count and Until are set if an operator killed the lease and its holder has not been told yet. Count
-	// is how many seats the holder may still be using, and Until is when that use must stop. Both fields
-	// appear in snapshots and are zero in responses.
+	// Count and Until are set if an operator killed the lease and its holder has not been told yet. Count is how many
+	// seats the holder may still be using, and Until is when the holder must stop. Both fields appear in snapshots and
+	// are zero in responses.
 	Count int
 	Until Time
 }

@@ -5,29 +5,27 @@ import (
 	"time"
 )
 
-// restoreGrantsGap is added to the count of grants on a restore, so that new lease IDs cannot collide
-// with unknown ones from after the backup. The gap exceeds the number of leases that a cluster grants
-// between a backup and its restore. The 40 bits that a lease ID has for this count allow 4,000
-// restores.
+// A restore adds restoreGrantsGap to the counter that generates lease IDs. The gap prevents new IDs from colliding
+// with IDs that were issued after the backup. The gap is larger than the number of leases that a cluster grants
+// between a backup and its restore. The counter has 40 bits, which is enough for 4,000 restores.
 const restoreGrantsGap = 1 << 28
 
-// Resume prepares a ledger that was loaded from a backup to replace the current
-// ledger:
+// Resume prepares a ledger that was loaded from a backup to replace the current ledger:
 //
-//   - Cluster time and the license calendar continue from the later of the two ledgers, so they never go back.
-//   - Every session in the backup is renewed, because its client may have been promised more time since then.
-//   - Each feature is fenced until every lease that either ledger may have granted has expired (fence.go).
+//   - Cluster time and the date used for license expiry never go back, because each takes the later value of the two
+//     ledgers.
+//   - Every session in the backup is renewed, because its client may have sent heartbeats after the backup.
+//   - Checkouts of each feature are blocked until all leases from before the restore could have expired (fence.go).
 //   - Fencing tokens and lease IDs continue above the highest ones that either ledger issued.
 //
-// The known argument is true if the replaced ledger is a later state of the cluster that the backup
-// came from. In that case, leases that have ended since the backup stay ended, because their seats may
-// have new holders. Bookings, borrowed leases and the stored results of requests are taken from the
-// replaced ledger. If known is false, checkouts are blocked for at least the default TTL plus grace
-// period, and leases that nobody renews expire as usual.
+// The "known" argument is true if the backup is an earlier state of the current ledger. If so, leases that have ended
+// since the backup are not revived, because their seats may have new holders. Bookings, borrowed leases and the stored
+// results of requests are then copied from the current ledger. If "known" is false, checkouts are blocked for at least
+// the default TTL plus grace period, and leases that nobody renews expire as usual.
 func (b *Book) Resume(old *Book, known bool) { b.resume(old, known && old.Now() >= b.Now(), 0) }
 
-// resume implements Resume and Recover. A nonzero chosen duration replaces unknownFence as the minimum
-// time for which checkouts are blocked.
+// resume implements Resume and Recover. The last argument is the minimum time to block checkouts, or 0 for the default
+// (unknownFence).
 func (b *Book) resume(old *Book, known bool, chosen time.Duration) {
 	fence := max(0, b.FenceUntil.Sub(b.Now()), old.FenceUntil.Sub(old.Now()), chosen)
 	if !known && chosen == 0 {
@@ -46,7 +44,7 @@ func (b *Book) resume(old *Book, known bool, chosen time.Duration) {
 		b.Header.Now, b.Anchor, b.AnchorTime, b.HeldSince = h.Now, h.Anchor, h.AnchorTime, h.HeldSince
 		b.Header.Calendar = h.Calendar
 	}
-	if date = max(date, old.Header.Calendar); b.Header.Calendar < date { // the later date is from the other ledger, so reset the anchor
+	if date = max(date, old.Header.Calendar); b.Header.Calendar < date { // the date and the cluster time come from different ledgers, so link them again
 		b.Header.Calendar, b.Anchor, b.AnchorTime, b.HeldSince = date, date, b.Now(), 0
 	}
 	b.emptyQueue()
@@ -82,19 +80,18 @@ func (b *Book) resume(old *Book, known bool, chosen time.Duration) {
 	old.settleReservations()
 }
 
-// Recover prepares the ledger of a surviving node for use after the cluster has lost its quorum. The
-// lost nodes may have committed later entries, so this ledger is treated like a backup of unknown age.
-// All sessions are renewed, fencing tokens and lease IDs are raised, and checkouts are blocked for a
-// while.
+// Recover prepares the ledger of a surviving node for use after the cluster has lost its quorum. The lost nodes may
+// have committed later entries, so this ledger is treated like a backup of unknown age. All sessions are renewed, the
+// counters for fencing tokens and lease IDs jump ahead, and checkouts are blocked for a while.
 //
-// The fence argument is the minimum time for which checkouts are blocked. Each feature is also blocked
-// for at least its own longest TTL plus grace period. If fence is 0, the minimum is the default TTL
-// plus grace period, which allows for licenses that only the lost nodes knew about.
+// The argument is the minimum time to block checkouts. Each feature is also blocked for at least its longest TTL plus
+// grace period. If the argument is 0, the minimum is the default TTL plus grace period. This default protects leases
+// on licenses that only the lost nodes knew about.
 func (b *Book) Recover(fence time.Duration) { b.resume(NewBook(), false, max(0, fence)) }
 
-// restoreBookings adjusts the backup's bookings. If the later state of the cluster is known, its
-// bookings replace the backup's. Otherwise each booking's expiry is shifted by the change in cluster
-// time, so that none expires early.
+// restoreBookings updates the bookings in a restored backup. If the cluster still has its state from just before the
+// restore, the bookings of that state replace the backup's bookings. Otherwise each booking's expiry is shifted by the
+// change in cluster time, so that no booking expires early.
 func (b *Book) restoreBookings(later *Book, known bool, moved Time) {
 	(&Frozen{b.tables}).Bookings(func(slot uint32, r *BookingRecord) bool {
 		switch now := later.bookingAt(later.booking.byID[featureKey{r.Tenant, r.ID}]); {
@@ -113,8 +110,8 @@ func (b *Book) restoreBookings(later *Book, known bool, moved Time) {
 	b.rebook()
 }
 
-// copyBookings adds the bookings that were made after the backup. The leases of their jobs are lost, so all of
-// their seats start out unused.
+// copyBookings adds the bookings that were made after the backup. The restore loses the leases of the booked jobs, so
+// all seats of these bookings start out unused.
 func (b *Book) copyBookings(later *Book) {
 	var missing []BookingRecord
 	var pools []uint32
@@ -139,8 +136,8 @@ func (b *Book) copyBookings(later *Book) {
 	}
 }
 
-// restorePools copies the given pools from the replaced ledger if the backup lacks them. That happens
-// when their licenses were installed after the backup.
+// restorePools copies the given pools from the ledger that is being replaced, if the backup lacks them. A backup lacks
+// a pool if the pool's license was installed after the backup was taken.
 func (b *Book) restorePools(old *Book, pools []uint32) {
 	added := false
 	for _, i := range pools {
@@ -153,8 +150,8 @@ func (b *Book) restorePools(old *Book, pools []uint32) {
 	}
 }
 
-// samePool finds this ledger's slot for a pool of another ledger. It returns 0 if this ledger
-// does not have the pool.
+// samePool converts a pool's row number in another ledger to its row number in this ledger. It returns 0 if this
+// ledger does not have the pool.
 func (b *Book) samePool(other *Book, pool uint32) uint32 {
 	if pool == 0 {
 		return 0
@@ -162,14 +159,13 @@ func (b *Book) samePool(other *Book, pool uint32) uint32 {
 	return b.findPool(other.pools.At(pool).PoolKey)
 }
 
-// hasLease reports whether the ledger has the given lease and the lease belongs to the given session.
 func (b *Book) hasLease(ref Ref, id SessionID) bool {
 	slot := b.findLease(ref.ID)
 	return slot != 0 && b.leases.At(slot).Token == ref.Token && b.sessions.At(b.leases.At(slot).Session).ID == id
 }
 
-// dropEnded removes the leases and sessions that have ended in the later ledger. It emits no events, because
-// they were emitted when the leases ended.
+// dropEnded removes the leases and sessions that have ended since the backup was taken. It emits no events, because
+// the cluster already reported the end of each lease.
 func (b *Book) dropEnded(later *Book) {
 	var leases, sessions []uint32
 	b.eachLease(func(slot uint32, l *leaseRow) bool {
@@ -202,8 +198,8 @@ func (b *Book) dropEnded(later *Book) {
 	}
 }
 
-// endMissing ends all queue entries, and the leases that the restored ledger lacks. Their events then
-// appear in the usage records.
+// endMissing runs on the ledger that a restore replaces. It ends all queue entries, and all leases that are missing
+// from the restored ledger. Ending these leases ensures that their usage is recorded.
 func (b *Book) endMissing(next *Book) {
 	b.endAllPlaces()
 	var gone []uint32
@@ -233,6 +229,6 @@ func (b *Book) fence() Reply {
 	return Reply{}
 }
 
-// generation is added to the minimum fencing token on a restore. The value exceeds the number of log
-// entries that a cluster can write between a backup and its restore.
+// A restore adds the generation constant to the minimum fencing token, so that new tokens exceed all earlier ones. The
+// constant is larger than the number of log entries that a cluster can write between a backup and its restore.
 const generation = 1 << 32

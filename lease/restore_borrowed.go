@@ -2,14 +2,14 @@ package lease
 
 import "encoding/binary"
 
-// restoreBorrowed recreates the leases that were borrowed after the backup was taken. Their borrow
-// tokens are valid for days, which is too long to block checkouts. The leases are recreated regardless
-// of the backup's licenses, policies and bookings.
+// restoreBorrowed recreates the leases that were borrowed after the backup was taken. A borrow token is valid for
+// days, so the cluster cannot simply block checkouts until the token expires. The leases are recreated even if the
+// backup's licenses, policies or bookings would not allow them.
 //
-// If sameIDs is true, the replaced ledger is a later state of the backup's cluster, and each lease
-// keeps its ID, so that its borrow token can still return or renew it. Otherwise the lease gets a new
-// ID and only keeps its seats in use. The moved argument is how far the replaced ledger's cluster time
-// is behind this ledger's.
+// The sameIDs argument is true if the backup is an earlier state of the ledger that it replaces. If so, each lease
+// keeps its ID, so that the borrower can still return or renew it. If sameIDs is false, each lease gets a new ID and
+// serves only to keep the seats in use. The "moved" argument is this ledger's cluster time minus the old ledger's
+// cluster time.
 func (b *Book) restoreBorrowed(old *Book, moved Time, sameIDs bool) {
 	var lent []uint32
 	old.pins.All(func(i uint32, p **Pin) bool {
@@ -49,9 +49,9 @@ func (b *Book) restoreBorrowed(old *Book, moved Time, sameIDs bool) {
 	}
 }
 
-// copyBorrowed recreates borrowed leases of the replaced ledger in their original slots, which must be
-// given in ascending order. The slots are free, because dropEnded has removed the leases that the
-// replaced ledger does not have.
+// copyBorrowed copies borrowed leases from the old ledger into the same table rows of the restored ledger. The row
+// numbers must be given in ascending order. The rows are free, because dropEnded has already removed the leases that
+// ended after the backup.
 func (b *Book) copyBorrowed(old *Book, slots []uint32) {
 	var skipped []uint32
 	for _, slot := range slots {
@@ -82,8 +82,8 @@ func (b *Book) copyBorrowed(old *Book, slots []uint32) {
 	}
 }
 
-// regrantBorrowed grants a session the seats that a borrowed lease has in the replaced ledger. It
-// skips admit, because the borrower is using the seats whether or not the rules allow it.
+// regrantBorrowed grants a session the same seats that a borrowed lease had before the restore. The usual checkout
+// rules are skipped, because the borrower is already using the seats offline.
 func (b *Book) regrantBorrowed(old *Book, slot, session uint32) (kept uint32) {
 	l := old.leases.At(slot)
 	pool := b.findPool(old.pools.At(old.poolAt(slot)).PoolKey)
@@ -93,7 +93,7 @@ func (b *Book) regrantBorrowed(old *Book, slot, session uint32) (kept uint32) {
 		p.group = b.shareOn(pool, old.seats(l.Group)[0], who)
 	} else if b.shares(rule.By, who) {
 		if p.group = b.findGroup(shareKeyOf(pool, rule.By, who)); p.group != 0 && len(b.members(p.group)) >= rule.MaxSessions {
-			p.group, p.alone = 0, true // the shared seat is full, and its sessions may all check in before the borrow period ends
+			p.group, p.alone = 0, true // the shared seat is full, so the borrowed lease gets a separate seat
 		}
 	}
 	if p.group != 0 {
@@ -116,8 +116,8 @@ func (b *Book) regrantBorrowed(old *Book, slot, session uint32) (kept uint32) {
 	return kept
 }
 
-// shareOn returns the group that holds a seat, if another session of the principal can share it.
-// Otherwise it returns 0.
+// shareOn returns the group of leases on a seat, if the given client can join the group. It returns 0 if the client
+// cannot share the seat.
 func (b *Book) shareOn(pool, seat uint32, who Principal) uint32 {
 	g := b.groupOn(pool, seat)
 	if g == 0 || g.draw() != 0 || !b.groups.At(uint32(g)).Shared || b.shareKeyAt(uint32(g)) != shareKeyOf(pool, b.pools.At(pool).Share.By, who) {

@@ -2,9 +2,9 @@ package lease
 
 import "slices"
 
-// available returns how many seats of a pool a request may take. It starts from the free seats and
-// subtracts those that are reserved or booked for others, and those that earlier waiters claim.
-// Earlier waiters cannot claim seats that are reserved or booked for this request.
+// available returns how many seats of a pool a request may take. The result is the free seats, minus seats that are
+// reserved or booked for others or needed by earlier waiters. Earlier waiters have no right to seats that are reserved
+// or booked for this request.
 func (b *Book) available(pool uint32, req *request) int {
 	return b.availableWith(pool, req, int(b.bookedIn(pool, req, nil).Seats))
 }
@@ -17,7 +17,7 @@ func (b *Book) availableWith(pool uint32, req *request, booked int) int {
 	}
 	unbooked := b.unbooked(pool)
 	open := min(free, booked+b.unreservedFor(pool, req.who, unbooked))
-	if open == 0 || b.limitedByPayer(pool) { // claims are checked in the paying pool instead
+	if open == 0 || b.limitedByPayer(pool) { // waiters are checked later, in the pool of license tokens or suite seats
 		return open
 	}
 	claimed, _ := b.claimsAhead(pool, req)
@@ -60,10 +60,10 @@ func (b *Book) freeForAnybody(pool uint32) int {
 // unbooked returns how many free seats of the pool are not booked.
 func (b *Book) unbooked(pool uint32) int { return max(0, b.freeSeats(pool)-b.booked(pool)) }
 
-// mostFor returns how many seats a principal could claim in the given pools of one feature, if all
-// seats that can be freed by a deadline were free. Seats that are reserved for others do not count.
-// Pools whose INCLUDE rules leave out the principal do not count either, because the principal can get
-// only its own reserved seats there.
+// mostFor returns the most seats that a client could get from the given pools of one feature by a deadline. It assumes
+// that every seat that can be released by the deadline is free. Seats that are reserved for others do not count. If a
+// pool's INCLUDE rules do not match the client, the pool is left out, because the client can use only reserved seats
+// there.
 func (b *Book) mostFor(who matched, by deadline, pools ...uint32) (most int) {
 	var rules *poolRules
 	seats := map[class]int{}
@@ -92,8 +92,8 @@ func (b *Book) mostFor(who matched, by deadline, pools ...uint32) (most int) {
 	return max(0, most-rules.shortOf(seats))
 }
 
-// serving returns the pools that can serve requests for a feature. It leaves out the pool of a suite that has
-// the same name.
+// serving returns the pools that can serve requests for a feature. If a suite has the same name as the feature, the
+// suite's pool is left out.
 func (b *Book) serving(k featureKey) []uint32 {
 	pools := b.poolsByFeature[k]
 	if b.corrects(reserveFeatureBeforeSuite) {
@@ -102,7 +102,7 @@ func (b *Book) serving(k featureKey) []uint32 {
 	return pools
 }
 
-// freeSeats returns how many seats of the pool are neither in use nor held back.
+// freeSeats returns how many seats of the pool are unused, excluding seats withheld to offset overuse in other pools.
 func (b *Book) freeSeats(i uint32) int {
 	return max(0, b.seatsOf(i)-int(b.pools.At(i).Charged)-b.state[i].heldBack)
 }

@@ -5,14 +5,14 @@ import (
 	"slices"
 )
 
-// lingerKey identifies the pool of a lingering seat and the principal that may reuse it.
+// lingerKey identifies the pool of a lingering seat and the client that may reuse the seat.
 type lingerKey struct {
 	pool uint32
 	who  Principal
 }
 
-// lingerKeysOf returns the keys under which a lingering lease is indexed. These are its own pool and, for a
-// suite component, the suite's pool.
+// lingerKeysOf returns the index keys of a lingering lease. Every lease has a key for its pool. A lease of a suite
+// component has a second key for the suite's pool.
 func (b *Book) lingerKeysOf(slot uint32) []lingerKey {
 	l := b.leases.At(slot)
 	keys := []lingerKey{{b.poolAt(slot), b.principalOf(l.Session)}}
@@ -22,7 +22,8 @@ func (b *Book) lingerKeysOf(slot uint32) []lingerKey {
 	return keys
 }
 
-// indexLingering adds a lingering lease to the index by principal, which lists the oldest lease first.
+// indexLingering adds a lease to the index of lingering leases. The index lists each client's leases from oldest to
+// newest.
 func (b *Book) indexLingering(slot uint32) {
 	if b.compiled.lingering == nil {
 		b.compiled.lingering = map[lingerKey][]uint32{}
@@ -37,7 +38,6 @@ func (b *Book) indexLingering(slot uint32) {
 	}
 }
 
-// unindexLingering removes a lease from the index of lingering leases.
 func (b *Book) unindexLingering(slot uint32) {
 	if !b.lingers(slot) {
 		return
@@ -50,7 +50,6 @@ func (b *Book) unindexLingering(slot uint32) {
 	}
 }
 
-// reindexLingering rebuilds the index of lingering leases.
 func (b *Book) reindexLingering() {
 	b.compiled.lingering = nil
 	b.pins.All(func(slot uint32, p **Pin) bool {
@@ -61,8 +60,8 @@ func (b *Book) reindexLingering() {
 	})
 }
 
-// lingeringMember returns a lingering lease among the leases that share a seat, or 0 if there is none.
-// Nobody is using such a lease, so a new session can replace it when the shared seat is full.
+// lingeringMember returns a lingering lease among the leases that share a seat, or 0 if there is none. Nobody is using
+// a lingering lease, so a new session can replace it when the shared seat is full.
 func (b *Book) lingeringMember(charge uint32) uint32 {
 	members := b.members(charge)
 	if i := slices.IndexFunc(members, b.lingers); i >= 0 {
@@ -80,7 +79,7 @@ func (b *Book) lingers(slot uint32) bool {
 // lingerSeats returns how many seats become free for a request that reuses a lingering lease.
 func (b *Book) lingerSeats(slot uint32) int {
 	if len(b.members(b.leases.At(slot).Group)) > 1 {
-		return 0 // the seats stay with the shared group, which the request joins
+		return 0 // other leases share the seats, so the request joins them and no seat is freed
 	}
 	return len(b.seats(b.leases.At(slot).Group))
 }

@@ -2,21 +2,22 @@ package lease
 
 import "fmt"
 
-// When a license is replaced, its seats may move to a different pool because the version or terms have changed.
-// Leases in the old pool stay valid until they are released. Until then, the feature's other pools hold back
-// the same number of seats, so that the pools together never grant more seats than are licensed.
+// When a license is replaced, its seats may move to a different pool because the version or terms have changed. Leases
+// in the old pool stay valid until they are released. For each seat that is still in use in the old pool, the
+// feature's other pools withhold (hold back) one seat. The pools together therefore never grant more seats than are
+// licensed.
 //
 // All data in this file is derived from the seats in use and the licensed totals.
 
-// siblings lists the pools of one feature and vendor, lowest version first. It exists only for features that
-// have more than one pool.
+// siblings lists the pools of one feature and vendor, lowest version first. A feature with only one pool has no such
+// list.
 type siblings struct {
 	pools []uint32
-	over  int // the sum of the seats that each pool has in use beyond its capacity
+	over  int // the total number of seats in use beyond each pool's capacity
 }
 
-// groupSiblings groups a tenant's pools by feature and vendor, and computes how many seats each pool holds back
-// for the others. Call it after pools, totals or overdrafts have changed.
+// groupSiblings groups a tenant's pools by feature and vendor. It then computes how many seats each pool must withhold
+// to offset overuse in the other pools. Call groupSiblings after pools, seat counts or overdrafts have changed.
 func (b *Book) groupSiblings(tenant string) {
 	for _, i := range b.poolsOf(tenant) {
 		st := &b.state[i]
@@ -49,17 +50,17 @@ func (b *Book) groupSiblings(tenant string) {
 	}
 }
 
-// overUse returns how many seats of a pool are in use beyond its capacity.
 func (b *Book) overUse(pool uint32) int {
 	return max(0, int(b.pools.At(pool).Charged)-b.seatsOf(pool))
 }
 
-// spare returns how many seats of a pool are not in use, including those that are held back.
+// spare returns how many seats of a pool are unused, including seats withheld to offset overuse in other pools.
 func (b *Book) spare(pool uint32) int {
 	return max(0, b.seatsOf(pool)-int(b.pools.At(pool).Charged))
 }
 
-// updateHeldBack recomputes the held-back seats after seats of a pool were granted or released.
+// updateHeldBack runs after a grant or release, and recomputes how many seats the feature's pools withhold to offset
+// overuse.
 func (b *Book) updateHeldBack(pool uint32) {
 	st := &b.state[pool]
 	if st.siblings == nil {
@@ -74,10 +75,9 @@ func (b *Book) updateHeldBack(pool uint32) {
 	b.holdBack(st.siblings)
 }
 
-// holdBack decides which pools hold back seats because another pool of the feature is over capacity.
-// It uses pools of the same version first, then higher versions, which could also serve those holders,
-// and then lower versions. If a pool holds back fewer seats than before, its waitlist is scheduled to
-// be served.
+// holdBack decides which pools withhold seats when another pool of the feature has too many seats in use. Pools of the
+// same version withhold seats first. Higher versions come next, because they could serve the same clients, and lower
+// versions come last. If a pool withholds fewer seats than before, its waiting requests are retried.
 func (b *Book) holdBack(k *siblings) {
 	share, debt := make([]int, len(k.pools)), 0
 	for at := 0; at < len(k.pools) && k.over > 0; {
@@ -104,7 +104,7 @@ func (b *Book) holdBack(k *siblings) {
 	}
 }
 
-// checkHeldBack verifies the number of held-back seats by recounting them.
+// checkHeldBack verifies that the pools of each feature withhold the right number of seats to offset overuse.
 func (b *Book) checkHeldBack() (err error) {
 	type name struct {
 		tenant, vendor, feature string
@@ -118,7 +118,7 @@ func (b *Book) checkHeldBack() (err error) {
 		k, held := name{p.Tenant, p.Vendor, p.Feature, p.Suite}, b.state[i].heldBack
 		over[k], spare[k], heldBack[k], n[k] = over[k]+b.overUse(i), spare[k]+b.spare(i), heldBack[k]+held, n[k]+1
 		if held > 0 && held > b.spare(i) {
-			err = fmt.Errorf("feature %s: a pool holds back more seats (%d) than it has spare (%d)", p.Feature, held, b.spare(i))
+			err = fmt.Errorf("feature %s: a pool withholds more seats (%d) than it has unused (%d)", p.Feature, held, b.spare(i))
 		}
 		return err == nil
 	})
@@ -127,15 +127,15 @@ func (b *Book) checkHeldBack() (err error) {
 			want = 0
 		}
 		if want = min(want, spare[k]); err == nil && heldBack[k] != want {
-			err = fmt.Errorf("feature %s: the seats in use beyond capacity (%d) do not match the seats held back (%d)", k.feature, want, heldBack[k])
+			err = fmt.Errorf("feature %s: the number of seats in use beyond the license (%d) differs from the number that other pools withhold to offset them (%d)", k.feature, want, heldBack[k])
 		}
 	}
 	return err
 }
 
-// oversoldAlarms returns the alarm texts for a pool that has more seats in use than are licensed.
-// Excess seats get a separate text if other pools hold back seats for them. The reported map counts
-// the held-back seats of earlier calls, so that none is reported twice.
+// oversoldAlarms returns the alarm messages for a pool that has more seats in use than are licensed. If other pools
+// withhold seats to offset the excess, those seats get a separate message. The map argument counts the withheld seats
+// that earlier calls have reported, so that no seat is reported twice.
 func (b *Book) oversoldAlarms(pool uint32, p *PoolRecord, reported map[*siblings]int) (list []string) {
 	st := &b.state[pool]
 	over, heldBack := int(p.Charged)-st.total, 0

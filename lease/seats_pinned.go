@@ -4,50 +4,49 @@ import (
 	"fmt"
 )
 
-// A pinned lease ends at a fixed time. Heartbeats do not extend such a lease, and closing its session
-// does not end it. The session's row is kept for as long as the lease exists, because the row stores
-// the principal. If the session is closed, clients can no longer use it.
+// A pinned lease ends at a fixed time. Heartbeats do not extend a pinned lease, and closing its session does not end
+// it. The session's record is kept for as long as the lease exists, because the record says who holds the lease.
+// Clients cannot use a closed session, even while its record is kept.
 //
-// These fixed ends (pins) are stored in a separate table, so that they add no memory
-// to ordinary leases.
+// The fixed end times (pins) are stored in a separate table, so that ordinary leases need no extra memory.
 
-// PinKind is the reason why a lease has a fixed end.
+// PinKind is the reason why a lease has a fixed end time.
 type PinKind uint8
 
-// Kinds of pins.
+// These are the reasons why a lease can have a fixed end time.
 const (
-	// PinBorrowed marks a lease that its holder may use offline, with a borrow token, until the borrow
+	// PinBorrowed marks a borrowed lease. The holder of the borrow token may use the seats offline until the borrow
 	// period ends.
 	PinBorrowed PinKind = iota + 1
 	// PinLingering marks a lease that was checked in but whose seats stay in use for the linger time.
 	PinLingering
-	// PinReplaced marks a lease whose session stopped sending heartbeats and was replaced on a shared seat
-	// by another session. The old holder may still be using the seat until its grace period ends.
+	// PinReplaced marks a lease that lost its shared seat to another session after its heartbeats stopped. The old
+	// holder may still be using the seat until the lease's grace period ends.
 	PinReplaced
 	// PinKilled marks a lease that an operator killed, but whose seats stay in use for a while because the
 	// license requires it. Nobody can reuse the seats, because the old holder may still be running.
 	PinKilled
 )
 
-// Pin is the fixed end of a lease.
+// Pin records that a lease ends at a fixed time, and why.
 type Pin struct {
 	Kind PinKind
 	// End is the cluster time at which the lease's seats become free.
 	End Time
 	// Until is the expiry date in the borrow token, or 0 if the lease is not borrowed.
 	Until Calendar
-	// Revoked is true if the borrowed lease was revoked. The holder may be unaware of that, so the seats stay
-	// in use until End (quarantine).
+	// Revoked is true if the borrowed lease was revoked. An offline borrower may not know about the revocation, so the
+	// seats stay in use (quarantined) until the End time.
 	Revoked bool
 }
 
-// PinRecord is a Pin in a snapshot.
+// PinRecord stores a lease's fixed end time in a snapshot.
 type PinRecord struct {
 	Slot uint32 // the lease's slot
 	Pin
 }
 
-// pinAt returns the fixed end of a lease, or nil if it has none.
+// pinAt returns the fixed end time of a lease, or nil for an ordinary lease.
 func (t *tables) pinAt(slot uint32) *Pin {
 	if p := t.pins.At(slot); p != nil {
 		return *p
@@ -55,14 +54,14 @@ func (t *tables) pinAt(slot uint32) *Pin {
 	return nil
 }
 
-// pin gives a live lease a fixed end, replacing any previous one.
+// pin gives a live lease a fixed end time, replacing any previous one.
 func (b *Book) pin(slot uint32, p Pin) {
 	b.forgetPin(slot)
 	kept := p
 	b.setPin(slot, &kept)
 	if p.Kind == PinLingering {
 		b.indexLingering(slot)
-		b.markForService(b.poolAt(slot)) // a waiter with the same principal can reuse the seat
+		b.markForService(b.poolAt(slot)) // a waiting request from the same user and host can reuse the seat
 		if b.sharedByDraw(b.poolAt(slot)) {
 			b.markForService(b.payerOf(b.leases.At(slot).Group)) // another session can now share the suite seat
 		}
@@ -75,8 +74,7 @@ func (b *Book) pin(slot uint32, p Pin) {
 	b.outdateClaims(b.leases.At(slot).Session)
 }
 
-// unpin removes the fixed end of a lease, so that its session's heartbeats extend it
-// again.
+// unpin removes the fixed end time of a lease, so that heartbeats extend the lease again.
 func (b *Book) unpin(slot uint32) {
 	b.forgetPin(slot)
 	b.reindexDue(slot)
@@ -90,8 +88,7 @@ func (b *Book) forgetPin(slot uint32) {
 	}
 }
 
-// setPin replaces the fixed end of a lease, and updates the counters of offers and pinned
-// seats.
+// setPin replaces the fixed end time of a lease, and updates the counters that depend on it.
 func (b *Book) setPin(slot uint32, p *Pin) {
 	charge, was := b.leases.At(slot).Group, b.pinAt(slot)
 	b.postPins(charge, -1)
@@ -109,8 +106,8 @@ func (b *Book) setPin(slot uint32, p *Pin) {
 	}
 }
 
-// reindexDue removes a lease from the expiry index and inserts it again. A new fixed end can be
-// earlier than the old deadline, which the lazily updated index would not notice.
+// reindexDue removes a lease from the expiry index and inserts it again. The index corrects itself only when a
+// deadline moves later, but a new fixed end time can be earlier than the old deadline.
 func (b *Book) reindexDue(slot uint32) {
 	pool := b.poolAt(slot)
 	b.dueLeases.Remove(pool, slot)
@@ -118,22 +115,21 @@ func (b *Book) reindexDue(slot uint32) {
 	b.reindexGroup(b.groupOf(slot))
 }
 
-// stillHeld reports whether a lease's session may still use it. That is not the case once the lease has been
-// checked in, replaced, killed or revoked.
+// stillHeld reports whether a session may still use its lease. A lease is unusable once it has been checked in,
+// killed, revoked or replaced on a shared seat.
 func (b *Book) stillHeld(slot uint32) bool {
 	p := b.pinAt(slot)
 	return p == nil || p.Kind == PinOffered || p.Kind == PinBorrowed && !p.Revoked
 }
 
-// allPinned reports whether all leases of a session have a fixed end, so that closing the session
-// affects none of them.
+// allPinned reports whether all leases of a session have a fixed end time. If so, closing the session affects none of
+// its leases.
 func (b *Book) allPinned(s *sessionRow) bool {
 	pinned := true
 	b.eachLeaseOf(s, func(slot uint32, _ *leaseRow) { pinned = pinned && b.pinAt(slot) != nil })
 	return pinned
 }
 
-// stateOf returns the state of a live lease.
 func (b *Book) stateOf(slot uint32) State {
 	if p := b.pinAt(slot); p != nil {
 		switch {
@@ -168,47 +164,48 @@ func (b *Book) dueReason(slot uint32) Release {
 	return ReleasedTimeout
 }
 
-// Pins calls yield for each lease with a fixed end, in slot order.
+// Pins calls yield for each lease that has a fixed end time, in table order.
 func (f *Frozen) Pins(yield func(r *PinRecord) bool) {
 	f.t.pins.All(func(i uint32, p **Pin) bool { return *p == nil || yield(&PinRecord{i, **p}) })
 }
 
-// Pin adds the fixed end of a lease that was added earlier.
+// Pin loads the fixed end time of a lease. The lease must already be loaded.
 func (l *Loader) Pin(r PinRecord) {
 	x := l.b.leases.At(r.Slot)
 	switch {
 	case x == nil || x.free():
-		l.fail("a pin refers to lease slot %d, which is empty", r.Slot)
+		l.fail("a fixed end time is stored for row %d of the lease table, but the row is empty", r.Slot)
 	case l.b.pinAt(r.Slot) != nil:
-		l.fail("lease slot %d is pinned twice", r.Slot)
+		l.fail("the lease in row %d has two fixed end times", r.Slot)
 	case (r.Kind < PinBorrowed || r.Kind > PinKilled) && r.Kind != PinOffered, r.Revoked && r.Kind != PinBorrowed, r.End < 0:
-		l.fail("lease slot %d has an invalid pin", r.Slot)
+		l.fail("the lease in row %d has an invalid record of its fixed end time", r.Slot)
 	default:
 		kept := r.Pin
 		*l.b.pins.Edit(l.b.gen, r.Slot) = &kept
 	}
 }
 
-// checkPins verifies that every Pin belongs to a live lease, and that every lease of a closed session
-// has a fixed end.
+// checkPins verifies that every Pin belongs to a live lease, and that every lease of a closed session has a fixed end
+// time.
 func (b *Book) checkPins() (err error) {
 	b.pins.All(func(i uint32, p **Pin) bool {
 		if l := b.leases.At(i); *p != nil && (l == nil || l.free()) {
-			err = fmt.Errorf("slot %d is pinned and has no lease", i)
+			err = fmt.Errorf("row %d of the lease table has a fixed end time but no lease", i)
 		}
 		return err == nil
 	})
 	b.eachLease(func(i uint32, l *leaseRow) bool {
 		if err == nil && b.sessions.At(l.Session).closed() && b.pinAt(i) == nil {
-			err = fmt.Errorf("lease %d belongs to a closed session but is not pinned", l.id(i))
+			err = fmt.Errorf("lease %d belongs to a closed session but has no fixed end time", l.id(i))
 		}
 		return err == nil
 	})
 	return err
 }
 
-// keepPins copies the fixed ends of leases from the later ledger, for the leases that both ledgers
-// have. An offline holder relies on the last expiry that it was given. Call keepPins before dropEnded.
+// keepPins updates the fixed end times in a restored backup to their values from just before the restore. An offline
+// borrower relies on the last expiry date that it was given. Leases that exist in only one of the two ledgers are
+// skipped. Call keepPins before dropEnded.
 func (b *Book) keepPins(later *Book) {
 	b.eachLease(func(slot uint32, l *leaseRow) bool {
 		if !later.hasLease(Ref{l.id(slot), l.Token}, b.sessions.At(l.Session).ID) {
@@ -224,8 +221,8 @@ func (b *Book) keepPins(later *Book) {
 	})
 }
 
-// movePins shifts the fixed ends of all leases when a restore changes the cluster time. Nobody knows
-// how much real time has passed since the backup, so each lease keeps its full remaining time.
+// movePins shifts the fixed end times of all leases when a restore changes the cluster time. Nobody knows how much
+// real time has passed since the backup, so each lease keeps its full remaining time.
 func (b *Book) movePins(by Time) {
 	var slots []uint32
 	b.pins.All(func(i uint32, p **Pin) bool {

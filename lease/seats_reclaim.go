@@ -5,31 +5,29 @@ import (
 	"time"
 )
 
-// Before a request is denied for lack of seats, the ledger reclaims expired leases. The ledger
-// reclaims only in pools that can help the request. It starts with the lease that expired first, and
-// stops as soon as the request fits. The leader expires the leases of other pools separately, so that
-// one request does not have to do all of that work.
+// Before a request is denied for lack of seats, the ledger reclaims expired leases in the pools that the request could
+// use. The ledger starts with the lease that expired first, and stops as soon as enough seats are free. The leader
+// reclaims the expired leases of other pools separately, so that one request does not have to do all of the work.
 
 const (
-	// maxReclaim bounds how many items one command may plan again while it reclaims leases. A command
-	// blocks all others, so the limit keeps it down to a few milliseconds. If the limit is reached, the
-	// client is told to retry, and the leases reclaimed so far stay reclaimed.
+	// maxReclaim limits how many times one command retries a requested item while it reclaims expired leases. Commands
+	// run one at a time, so each must finish within a few milliseconds. If the limit is reached, the client is told to
+	// retry, and the seats reclaimed so far stay free.
 	maxReclaim = 1024
 	// reclaimRetry is how long the client should wait before retrying, so that other log entries can be
 	// applied.
 	reclaimRetry = 50 * time.Millisecond
 )
 
-// reclaimBacklog returns the refusal for a request that reached maxReclaim before it could be granted or denied.
 func reclaimBacklog() *Refusal {
 	r := refuse(Overloaded, "the server is still reclaiming a large number of expired leases; try again")
 	r.RetryAfter = reclaimRetry
 	return r
 }
 
-// reclaimFor removes expired leases, then expired bookings and then expired queue entries, one at a
-// time, until the enough callback returns true. It returns false if it reached maxReclaim first. The
-// order depends only on the replicated state, so all replicas remove the same records.
+// reclaimFor removes expired records one at a time, until the callback reports that enough seats are free. Leases are
+// removed first, then bookings, and then queue entries. The result is false if the work limit (maxReclaim) was reached
+// first. The order depends only on the replicated state, so all replicas remove the same records.
 func (b *Book) reclaimFor(req *request, enough func() bool) (all bool) {
 	pools := b.poolsToReclaim(req)
 	for left := maxReclaim; left > 0; {
@@ -54,15 +52,14 @@ func (b *Book) reclaimFor(req *request, enough func() bool) (all bool) {
 				return true
 			}
 		default:
-			left-- // the booking was in other pools, so planning again would not help
+			left-- // the booking held seats in other pools, so retrying the request would not help
 		}
 	}
 	return false
 }
 
-// endOverduePlace removes the first expired queue entry on the waitlists of the given pools, and reports
-// whether it found one. It skips the entries of the requesting session, because the current request may be
-// renewing one of them.
+// endOverduePlace removes the first expired queue entry that waits for one of the given pools, and reports whether it
+// found one. The requesting session's entries are skipped, because the current request may be renewing one of them.
 func (b *Book) endOverduePlace(pools []uint32, asks SessionID) bool {
 	if _, due := b.queue.due.Top(b.Now(), b.placeDue); !due {
 		return false
@@ -82,9 +79,9 @@ func (b *Book) endOverduePlace(pools []uint32, asks SessionID) bool {
 	return false
 }
 
-// poolsToReclaim returns the pools in which freeing seats may help a request. The result has the pools
-// of the requested features, the pools that pay for those, and all other pools that any of them pays
-// for.
+// poolsToReclaim returns the pools where freeing seats may help a request. The result includes the pools of the
+// requested features, and the pools of any license tokens or suite seats that those features cost. The result also
+// includes the pools of other features that spend seats from any of these pools.
 func (b *Book) poolsToReclaim(req *request) (pools []uint32) {
 	add := func(feature string) {
 		k := featureKey{req.Tenant, feature}

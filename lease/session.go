@@ -5,8 +5,9 @@ import (
 	"hash/maphash"
 )
 
-// enterSession finds the session of a request and checks that the request may act for it. A higher incarnation
-// takes over the session, restarts its sequence numbers and locks out the older incarnation.
+// enterSession finds the session that a request names, and checks that the request may use it. A request with a higher
+// incarnation number comes from a newer process, which takes over the session. The takeover restarts the sequence
+// numbers and locks out the older process.
 func (b *Book) enterSession(ref SessionRef) (slot uint32, s *sessionRow, refusal *Refusal) {
 	slot = b.findSession(ref.ID)
 	reason := b.authenticate(slot, ref.Digest, ref.Incarnation)
@@ -24,8 +25,9 @@ func (b *Book) enterSession(ref SessionRef) (slot uint32, s *sessionRow, refusal
 	return 0, nil, refuse(reason, "session %s does not exist, because it was never opened, was closed or has expired; check out again with a new session", ref.ID)
 }
 
-// authenticate returns the reason why a request may not act for the session at slot, or "" if it may. slot is 0
-// if the session was not found. It builds no message, because one batch may have thousands of refusals.
+// authenticate returns the reason why a request may not use a session, or "" if the request is allowed. The slot
+// argument is 0 if the session was not found. No error message is formatted here, because one batch may have thousands
+// of refusals.
 func (b *Book) authenticate(slot uint32, digest SecretDigest, incarnation uint64) Reason {
 	if slot != 0 && subtle.ConstantTimeCompare(b.sessions.At(slot).Digest[:], digest[:]) != 1 {
 		return Forbidden
@@ -47,8 +49,8 @@ func (b *Book) mayAct(slot uint32, incarnation uint64) Reason {
 	return ""
 }
 
-// editSession returns a session's row for modification. If incarnation is higher than the session's, it takes
-// over and the sequence numbers restart.
+// editSession returns a session's record for modification. If the request has a higher incarnation number than the
+// session, the new process takes over the session and the sequence numbers restart.
 func (b *Book) editSession(slot uint32, incarnation uint64) *sessionRow {
 	s := b.sessions.Edit(b.gen, slot)
 	if incarnation > s.Incarnation {
@@ -104,9 +106,10 @@ func (b *Book) addSession(r SessionRecord) uint32 {
 	return slot
 }
 
-// closeSession closes a session that holds no more leases. The ledger keeps the closed session for one TTL and
-// grace period after its last heartbeat, so that a late duplicate of its first request cannot reopen it. An
-// ephemeral session has no duplicates and is removed immediately.
+// closeSession closes a session. Any leases that the session still has must have a fixed end time. The closed session
+// is kept for at least one TTL plus grace period after its last heartbeat, so that a delayed duplicate of its first
+// request cannot reopen it. If the server created the session for a single request and no leases remain, the session
+// is removed immediately, because it cannot receive duplicates.
 func (b *Book) closeSession(slot uint32) {
 	s := b.sessions.Edit(b.gen, slot)
 	if s.Leases == 0 && s.ephemeral() {
@@ -121,7 +124,6 @@ func (b *Book) closeSession(slot uint32) {
 	s.flags |= closed
 }
 
-// forgetSession removes a session and everything that is stored for it.
 func (b *Book) forgetSession(slot uint32) {
 	b.endPlacesOf(slot, Left)
 	s := b.sessions.At(slot)
@@ -133,8 +135,8 @@ func (b *Book) forgetSession(slot uint32) {
 	b.sessionSlots.Put(slot)
 }
 
-// heartbeat extends the deadlines of all the session's leases. A session that has never had a lease
-// keeps the revision unleasedRev, because that value is how such sessions are recognized.
+// heartbeat extends the deadlines of all the session's leases. The heartbeat counter (Rev) stays at unleasedRev until
+// the session gets its first lease, because other code relies on that value to recognize unused sessions.
 func (b *Book) heartbeat(s *sessionRow) {
 	s.Renewed = b.Now()
 	if s.Rev != unleasedRev {
@@ -142,7 +144,6 @@ func (b *Book) heartbeat(s *sessionRow) {
 	}
 }
 
-// sessionInfo returns the information about a session that responses include.
 func (b *Book) sessionInfo(s *sessionRow) SessionInfo {
 	shortest := b.spanOf(s).Lifespan
 	b.eachLeaseOf(s, func(slot uint32, _ *leaseRow) {
@@ -182,9 +183,9 @@ func (b *Book) renew(c Renew) Reply {
 	return r
 }
 
-// reportLost returns the leases that a session has lost. It forgets a loss that was already reported,
-// unless the client still lists the lease as held. A listed lease that the ledger does not know is
-// reported without a reason.
+// reportLost returns the leases that a session has lost. Once a loss has been reported, it is forgotten, unless the
+// client still lists the lease as held. If the client lists a lease that the ledger does not know, the lease is
+// reported as lost without a reason.
 func (b *Book) reportLost(slot uint32, held []Ref) (lost []Lost) {
 	believed := func(r Ref) bool {
 		for _, h := range held {
@@ -226,9 +227,9 @@ func (b *Book) holds(session uint32, r Ref) bool {
 	return l.Session == session && (r.Token == 0 || r.Token == l.Token) && b.stillHeld(slot)
 }
 
-// rememberLost records that a session has lost a lease. It appends to the list without copying it, which is
-// safe because a frozen view never reads past its own length. Copying would take quadratic time when a session
-// loses all of its leases.
+// rememberLost records that a session has lost a lease. It appends to the list in place, because copying the list
+// would take quadratic time when a session loses all of its leases. Appending is safe, because a snapshot of the list
+// has a fixed length and never sees the new elements.
 func (b *Book) rememberLost(slot uint32, x Lost) {
 	extra := b.extra(slot)
 	old, told := extra.lost, extra.told
@@ -247,7 +248,7 @@ func (b *Book) TenantOf(id SessionID) string {
 	return ""
 }
 
-// findSession returns the slot of a live or closed session, or 0 if the session is unknown.
+// findSession returns the table row of a live or closed session, or 0 if the session is unknown.
 func (b *Book) findSession(id SessionID) uint32 {
 	h := maphash.Bytes(b.sessionByID.Seed(), id[:])
 	return b.sessionByID.Find(h, func(slot uint32) bool { return b.sessions.At(slot).ID == id })

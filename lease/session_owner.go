@@ -2,9 +2,9 @@ package lease
 
 import "strings"
 
-// owner packs a session's tenant, principal and instance ID into one string. The fields are separated by a zero
-// byte, which checkName forbids in names. Trailing empty fields are omitted, and the default tenant is stored
-// as an empty field.
+// owner packs a session's tenant, client identity and instance ID into one string. The fields are separated by a zero
+// byte, which cannot occur in a valid name (see checkName). Trailing empty fields are omitted, and the default tenant
+// is stored as an empty field.
 type owner string
 
 const (

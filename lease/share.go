@@ -6,23 +6,24 @@ import (
 	"time"
 )
 
-// Sessions with the same share key share a seat, up to the number of sessions that the license allows.
-// A new session joins the group with the most seats that is not full. If all groups are full, the new
-// session replaces the longest-silent session whose TTL has passed. If there is no such session, the
-// new session takes another seat. Ties go to the lowest seat number, so that all replicas choose the
-// same group.
+// Sessions can share a seat if they match in the fields that the license names, such as user and host. The values of
+// these fields form the session's share key. The license also limits how many sessions share one seat.
 //
-// Sessions share either the seats of a feature (a charge) or the suite seats that pay for all of a
-// suite's components (a draw). The type seatGroup covers both.
+// The sessions that share the same seats form a group. Among the groups that are not full, a new session joins the one
+// with the most seats. If all groups are full, the new session replaces a session whose TTL has passed, starting with
+// the one that expired first. If no session can be replaced, the new session takes another seat. Ties go to the lowest
+// seat number, so that all replicas choose the same group.
+//
+// Sessions share either the seats of one feature (a GroupRecord) or the seats of a whole suite (a DrawRecord). A
+// seatGroup can refer to either kind of record.
 
-// seatGroup identifies the GroupRecord or DrawRecord that holds a seat. As in SeatRecord.Group, the
-// value is the record's slot, with drawMark set for a DrawRecord.
+// seatGroup identifies the GroupRecord or DrawRecord that holds a seat. The value is the record's row number, with the
+// drawMark bit set for a DrawRecord. SeatRecord.Group uses the same encoding.
 type seatGroup uint32
 
 func groupOfDraw(slot uint32) seatGroup { return seatGroup(slot | drawMark) }
 
-// draw returns the slot of the DrawRecord that g refers to, or 0 if g refers to
-// a GroupRecord.
+// draw returns the row number of the DrawRecord that g refers to, or 0 if g refers to a GroupRecord.
 func (g seatGroup) draw() uint32 {
 	if g&drawMark == 0 {
 		return 0
@@ -30,8 +31,8 @@ func (g seatGroup) draw() uint32 {
 	return uint32(g &^ drawMark)
 }
 
-// groupOf returns the group through which a lease shares seats. A suite component shares its suite
-// seats, and any other lease shares its own seats.
+// groupOf returns the share group of a lease. For a suite component, the group is the one that shares the suite's
+// seats. For any other feature, the group is the one that shares the lease's seats.
 func (b *Book) groupOf(lease uint32) seatGroup {
 	charge := b.leases.At(lease).Group
 	if b.pools.At(b.groups.At(charge).Pool).Draw.Suite {
@@ -58,13 +59,14 @@ func (b *Book) seatsAt(g seatGroup) []uint32 {
 // sharer is a session on a shared seat, together with one of its leases on that seat.
 type sharer struct {
 	session, lease uint32
-	// stays is the time until which the session cannot be replaced. It is Never for a borrowed lease.
+	// The "stays" field is the earliest time when another session may replace this one. A borrowed lease is never
+	// replaced.
 	stays Time
 }
 
-// sharers appends the sessions that share a group to the given list, leaving out replaced leases. On
-// an ordinary seat, each remaining lease counts. On a suite seat, a session counts once regardless of
-// how many components it uses, and lingering leases do not count.
+// sharers appends the sessions of a share group to the given list. Leases that another session has replaced are left
+// out. On an ordinary seat, every other lease counts as one session. On a suite seat, a session counts once however
+// many components it uses, and lingering leases do not count.
 func (b *Book) sharers(list []sharer, g seatGroup) []sharer {
 	slot := g.draw()
 	if slot == 0 {
@@ -91,9 +93,9 @@ func (b *Book) sharers(list []sharer, g seatGroup) []sharer {
 	return list
 }
 
-// replaceableFrom returns the time from which another session may replace a lease on a shared seat. A
-// lingering lease can be replaced immediately, and an ordinary lease once its TTL has passed. Other
-// leases with a fixed end can never be replaced.
+// replaceableFrom returns the earliest time when another session may replace a lease on a shared seat. A lingering
+// lease can be replaced immediately, and an ordinary lease can be replaced once its TTL has passed. Other leases, such
+// as borrowed ones, can never be replaced.
 func (b *Book) replaceableFrom(slot uint32) Time {
 	switch p := b.pinAt(slot); {
 	case p == nil:
@@ -115,8 +117,8 @@ func firstReplaceable(list []sharer) (x sharer) {
 	return x
 }
 
-// openFrom returns the time from which another session can join a group, and the lease that it would replace.
-// For a group that is not full, the time is the negative of its number of seats, so that larger groups sort
+// openFrom returns the earliest time when another session can join a share group, and the lease that the session would
+// replace. If the group is not full, the returned time is the negated number of seats, so that larger groups sort
 // first.
 func (b *Book) openFrom(pool uint32, g seatGroup) (from Time, replaces uint32) {
 	var some [maxMembers]sharer
@@ -133,12 +135,12 @@ func (b *Book) openFrom(pool uint32, g seatGroup) (from Time, replaces uint32) {
 
 // opening describes how a new session can join a shared seat.
 type opening struct {
-	group    seatGroup // the group to join, or 0 if the session needs its own seat
-	replaces uint32    // a lease of the session that must be replaced, or 0
+	group    seatGroup // the group to join, or 0 if the session needs a separate seat
+	replaces uint32    // a lease of the session that the new session replaces, or 0
 }
 
-// findOpening finds a shared seat that a new session with the share key k can join. It returns a refusal if the
-// key has reached the license's limit on total sessions.
+// findOpening finds a shared seat that a new session can join. It returns a refusal if the user already has as many
+// sessions as the license allows.
 func (b *Book) findOpening(k shareKey, who Principal) (opening, *Refusal) {
 	if total := b.pools.At(k.pool).Share.Total; total > 0 {
 		if n, x := b.countSharers(k); n >= total {
@@ -156,8 +158,8 @@ func (b *Book) findOpening(k shareKey, who Principal) (opening, *Refusal) {
 	return opening{}, nil
 }
 
-// countSharers counts the sessions of a share key across all of its seats, and returns the one that can be
-// replaced first.
+// countSharers counts the sessions that have the given share key, on all seats. It also returns the session that can
+// be replaced first.
 func (b *Book) countSharers(k shareKey) (n int, x sharer) {
 	x.stays = Never
 	on := uint32(0)                          // the first seat of x
@@ -174,9 +176,8 @@ func (b *Book) countSharers(k shareKey) (n int, x sharer) {
 	return n, x
 }
 
-// sessionsExceeded returns the refusal for a principal that has reached the license's limit on total
-// sessions. The stays argument is the earliest time at which one of the principal's sessions can be
-// replaced.
+// sessionsExceeded returns the refusal for a user who already has as many sessions as the license allows. The last
+// argument is the earliest time when one of the user's sessions can be replaced.
 func (b *Book) sessionsExceeded(pool uint32, who Principal, n int, stays Time) *Refusal {
 	until := ""
 	if stays < Never {
@@ -186,8 +187,8 @@ func (b *Book) sessionsExceeded(pool uint32, who Principal, n int, stays Time) *
 		b.pools.At(pool).Feature, nameOf(who), countText(n, "session"), until)
 }
 
-// evictSharer removes a lease from a shared seat that another session is joining. For a suite, it removes the
-// session's leases of all components.
+// evictSharer removes a lease from a shared seat to make room for another session. On a suite seat, it removes the
+// evicted session's leases for all components of the suite.
 func (b *Book) evictSharer(slot uint32) {
 	g := b.groupOf(slot)
 	if g.draw() == 0 {
@@ -205,10 +206,10 @@ func (b *Book) evictSharer(slot uint32) {
 	}
 }
 
-// replaceLease handles a lease whose place on a shared seat another session has taken. A lingering
-// lease is released. A silent holder may keep working until its grace period ends, so its lease keeps
-// the seat in use until then. A group of seats keeps only one replaced lease, which gets the largest
-// count and the latest end of all replaced leases.
+// replaceLease handles a lease that has lost its shared seat to another session. A lingering lease is released. A
+// holder that stopped sending heartbeats may keep working until its grace period ends, so its lease keeps the seat in
+// use until then. If several leases in one group have been replaced, only the one with the most seats is kept. The
+// kept lease lasts until the latest of their end times.
 func (b *Book) replaceLease(slot uint32) {
 	if b.lingers(slot) {
 		b.release(slot, b.dueReason(slot))
@@ -229,14 +230,13 @@ func (b *Book) replaceLease(slot uint32) {
 	b.pin(slot, Pin{Kind: PinReplaced, End: end})
 }
 
-// replaced reports whether another session has replaced the lease on its shared seat.
 func (b *Book) replaced(slot uint32) bool {
 	p := b.pinAt(slot)
 	return p != nil && p.Kind == PinReplaced
 }
 
-// shareKey holds a pool and the fields of a principal that the pool's ShareRule compares. Sessions with equal
-// keys can share seats.
+// shareKey holds a pool and the client details that decide seat sharing there, such as user and host. Sessions with
+// equal keys can share seats.
 type shareKey struct {
 	pool                        uint32
 	user, host, display, vendor string
@@ -261,9 +261,9 @@ func shareKeyOf(pool uint32, by Mask, p Principal) shareKey {
 	return k
 }
 
-// shares reports whether a principal can share seats under a mask. Every field in the mask must be set, because
-// otherwise unrelated anonymous users would share a seat. Windows and batch jobs have no display, so the host
-// is used instead.
+// shares reports whether a client has supplied every field that the sharing rule compares. Without this check,
+// unrelated anonymous users would share a seat. Windows programs and batch jobs have no display, so their host name is
+// used as the display.
 func (b *Book) shares(by Mask, p Principal) bool {
 	return by != 0 &&
 		(by&MaskUser == 0 || p.User != "") && (by&MaskHost == 0 || p.Host != "") &&

@@ -7,23 +7,24 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease/internal/table"
 )
 
-// Nearly all share keys have only one group of seats, which is found through groupByShare, or through
-// drawByHolder for suites. A key can also have many groups, for example thousands on a build server. Such a key
-// has a heap of its groups, ordered by the time at which another session can join each. Like the expiry index,
-// the heap is updated lazily, so heartbeats do not touch it.
+// This file finds the groups of sessions that share seats, by share key (usually the user and host). Nearly every key
+// has only one group, which is stored in a hash index (groupByShare, or drawByHolder for suites). Some keys have many
+// groups, for example thousands on a build server. The groups of such a key are kept in a heap, ordered by when each
+// group has room for another session. The heap is updated lazily, so heartbeats do not need to modify it.
 
-// crowds holds the heaps of the share keys that have several groups. A heap identifies each group by its first
-// seat.
+// crowds holds one heap for each share key that has several groups of seats. A heap identifies each group by its first
+// seat number.
 type crowds struct {
 	of map[shareKey]*table.Due[Time]
-	// seats holds, for each pool, the table of heap positions that all heaps of that pool share.
+	// The "seats" map holds one table of heap positions for each pool. All heaps of a pool share its table.
 	seats map[uint32]*table.Positions
-	// jobs counts a principal's groups for each booking, in pools that limit the total sessions. The job
-	// field of the map's keys is 0.
+	// The "jobs" map counts how many share groups a user has in each booking. Only pools that limit a user's total
+	// sessions are counted. In the keys of the outer map, the job field is always 0.
 	jobs map[shareKey]map[uint64]int
 }
 
-// firstOpen returns the group of a share key that another session can join first, or 0 if there is none.
+// firstOpen returns the group with the given share key that will be the first to have room for another session. It
+// returns 0 if there is no such group.
 func (b *Book) firstOpen(k shareKey) seatGroup {
 	c := b.crowds.of[k]
 	if c == nil {
@@ -68,7 +69,6 @@ func (b *Book) findOnly(k shareKey) seatGroup {
 	return 0
 }
 
-// addOnly indexes the only group of a share key.
 func (b *Book) addOnly(k shareKey, g seatGroup) {
 	if slot := g.draw(); slot != 0 {
 		b.drawByHolder.Add(b.holderHash(holderKey{share: k}), slot, b.drawHash)
@@ -85,7 +85,6 @@ func (b *Book) dropOnly(k shareKey, g seatGroup) {
 	}
 }
 
-// indexGroup adds a new group to the index by share key.
 func (b *Book) indexGroup(k shareKey, g seatGroup) {
 	b.countJobGroups(k, 1)
 	b.addGroup(k, g)
@@ -117,8 +116,8 @@ func (b *Book) countAllJobGroups() {
 	})
 }
 
-// eachOtherJob visits the other share keys of the same principal. A principal has one key for each
-// booking, and one for seats outside any booking.
+// eachOtherJob visits the share keys that the same user has in other jobs. A user has one key for each booking, and
+// one key for seats outside any booking.
 func (b *Book) eachOtherJob(k shareKey, visit func(other shareKey)) {
 	own := k.job
 	if k.job = 0; own != 0 {
@@ -153,7 +152,8 @@ func (b *Book) addGroup(k shareKey, g seatGroup) {
 	c.Push(b.seatsAt(g)[0], from)
 }
 
-// unindexGroup removes a group that has ended from the index. seat is the group's first seat.
+// unindexGroup removes a share group from the index after its last lease has ended. The last argument is the group's
+// first seat number.
 func (b *Book) unindexGroup(k shareKey, g seatGroup, seat uint32) {
 	b.countJobGroups(k, -1)
 	c := b.crowds.of[k]
@@ -169,8 +169,8 @@ func (b *Book) unindexGroup(k shareKey, g seatGroup, seat uint32) {
 	}
 }
 
-// reindexGroup updates a group's position in its heap after its leases or seats have changed. It is safe to
-// call for a group that has ended.
+// reindexGroup updates a share group's position in its heap after the group's leases or seats have changed. Calling it
+// for a group that no longer exists is safe.
 func (b *Book) reindexGroup(g seatGroup) {
 	if len(b.crowds.of) == 0 {
 		return
@@ -194,7 +194,7 @@ func (b *Book) reindexGroup(g seatGroup) {
 // heapsPerEntry bounds how many heaps correctShareHeapKeys updates for one log entry.
 const heapsPerEntry = 32
 
-// correctShareHeapKeys updates a bounded number of heap keys that heartbeats have made outdated.
+// correctShareHeapKeys updates a limited number of heap entries whose deadlines have been extended by heartbeats.
 func (b *Book) correctShareHeapKeys() {
 	heaps, left := heapsPerEntry, correctStep
 	for k, c := range b.crowds.of { // no result depends on the map order
@@ -205,14 +205,14 @@ func (b *Book) correctShareHeapKeys() {
 	}
 }
 
-// sharedByDraw reports whether a pool belongs to a suite component. Sessions share such a pool's seats
-// through the suite seat that pays for them.
+// sharedByDraw reports whether a pool belongs to a suite component. For a component, sharing is decided on the suite's
+// seats rather than on the component's seats.
 func (b *Book) sharedByDraw(pool uint32) bool {
 	return b.pools.At(pool).Draw.Suite && b.corrects(nextSeat)
 }
 
-// groupIndexed reports whether a group is indexed under its share key. The group's heap key must also
-// not be later than the time at which a session can join.
+// groupIndexed reports whether a share group is correctly indexed. If the group is in a heap, its stored time must not
+// be later than the real time when a session can join.
 func (b *Book) groupIndexed(k shareKey, g seatGroup) bool {
 	c := b.crowds.of[k]
 	if c == nil {
@@ -230,8 +230,8 @@ func (b *Book) drawIndexed(k holderKey, slot uint32) bool {
 	return b.groupIndexed(k.share, groupOfDraw(slot))
 }
 
-// findGroup returns the slot of the only group of seats with the given share
-// key, or 0.
+// findGroup returns the row number of the group with the given share key. It returns 0 unless the key has exactly one
+// group.
 func (b *Book) findGroup(k shareKey) uint32 {
 	return b.groupByShare.Find(b.shareHash(k), func(slot uint32) bool { return b.shareKeyAt(slot) == k })
 }
@@ -242,8 +242,8 @@ func (b *Book) shareKeyAt(slot uint32) shareKey {
 	return b.shareKeyOfLease(b.groups.At(slot).Pool, b.members(slot)[0])
 }
 
-// shareKeyOfLease returns the share key of a lease in the given pool. That pool is either the lease's
-// own pool or the suite that pays for it.
+// shareKeyOfLease returns the share key of a lease in the given pool. For a suite component, the caller may pass the
+// suite's pool instead of the component's pool.
 func (b *Book) shareKeyOfLease(pool, lease uint32) shareKey {
 	k := shareKeyOf(pool, b.pools.At(pool).Share.By, b.principalOf(b.leases.At(lease).Session))
 	k.job = b.bookedLease(lease).Number

@@ -2,8 +2,8 @@ package lease
 
 import "slices"
 
-// planSuiteSharing is like planSharing, for a component of a suite. The item joins seats that the
-// session's shared suite seat already pays for.
+// planSuiteSharing is like planSharing, but for a component of a suite. If the session shares a suite seat, the
+// requested item reuses the component seats that are already checked out under that suite seat.
 func (b *Book) planSuiteSharing(p *plan, session uint32, who Principal, earlier []plan) *Refusal {
 	for _, payer := range b.payers(b.pools.At(p.pool)) {
 		x, refusal := b.findDrawFor(payer, session, who, earlier)
@@ -26,10 +26,9 @@ func (b *Book) planSuiteSharing(p *plan, session uint32, who Principal, earlier 
 	return nil
 }
 
-// chargeOn finds a group of component seats that another session can join, among the groups that the
-// given suite seats pay for. The leaves argument is a lease that does not count because its session is
-// about to be replaced, or 0. The result lingers is a lingering lease that must end to make room, or
-// 0.
+// chargeOn finds component seats that another session can share, among those checked out under the given suite seats.
+// The "leaves" argument is a lease whose session is about to be replaced, or 0. That session does not count toward the
+// sharing limit. The second result is a lingering lease that must end to make room, or 0.
 func (b *Book) chargeOn(draw, pool, leaves uint32) (charge, lingers uint32) {
 	most := b.pools.At(pool).Share.MaxSessions
 	for _, g := range b.draws.At(draw).Charges {
@@ -56,8 +55,8 @@ func (b *Book) chargeOn(draw, pool, leaves uint32) (charge, lingers uint32) {
 	return charge, lingers
 }
 
-// findDrawFor finds the suite seats that a session already has or can share. It returns the zero
-// opening if the session needs new suite seats.
+// findDrawFor finds the suite seats that a session already has or can share. It returns a zero value if the session
+// needs new suite seats.
 func (b *Book) findDrawFor(pool, session uint32, who Principal, earlier []plan) (opening, *Refusal) {
 	by := b.pools.At(pool).Share.By
 	if b.corrects(nextSeat) && b.shares(by, who) {
@@ -84,8 +83,7 @@ func (b *Book) findDrawFor(pool, session uint32, who Principal, earlier []plan) 
 	return x, nil
 }
 
-// drawHeld returns the suite seats that pay for the components that a session is using, or 0 if there
-// are none.
+// drawHeld returns the suite seats that a session is using in the given pool, or 0 if there are none.
 func (b *Book) drawHeld(pool, session uint32) (slot uint32) {
 	if session == 0 {
 		return 0
@@ -98,8 +96,8 @@ func (b *Book) drawHeld(pool, session uint32) (slot uint32) {
 	return slot
 }
 
-// canShare reports whether a session can share seats that are already in use, either in the pool or in the
-// suite that pays for it.
+// canShare reports whether a session can share seats that are already in use. For a suite component, it looks at the
+// suite's seats.
 func (b *Book) canShare(pool, session uint32, who Principal) bool {
 	p, suites := b.pools.At(pool), []uint32{pool}
 	switch {

@@ -10,24 +10,27 @@ import (
 	"time"
 )
 
-// This file tracks the resources of each tenant. A tenant is just a name in a request, so any client can make
-// one up. Tenants without a license therefore share one limit on the memory that they can use.
+// This file tracks the resources of each tenant. A tenant is just a name in a request, so any client can make one up.
+// To prevent memory exhaustion, all tenants without a license share a single limit on their sessions.
 
 const (
-	// MaxUnleased bounds the sessions of a tenant that have never had a lease. Such sessions exist so that
-	// a duplicate of a refused request gets the same response, and a client can open one with every
-	// request. At the limit these sessions take 16 MB. In normal use, reaching the limit takes 400 refused
-	// clients per second for four minutes. All tenants without a license share one such limit.
+	// MaxUnleased limits how many sessions a tenant can have that never got a lease. The ledger keeps a refused
+	// client's session so that a duplicate request gets the same response. Without a limit, a client could add a
+	// session with every request.
+	//
+	// At the limit, these sessions take 16 MB. In normal use, 400 clients per second would have to be refused for four
+	// minutes to reach the limit. All tenants without a license count toward a single shared limit.
 	MaxUnleased = 100_000
-	// unleasedRetry is how long a client should wait when MaxUnleased is reached. The oldest sessions expire
-	// continuously, and the limit never blocks a request that gets a seat.
+	// unleasedRetry is how long a client should wait when MaxUnleased is reached. A short wait is enough, because old
+	// sessions expire continuously. The limit never blocks a request that gets a seat.
 	unleasedRetry = 5 * time.Second
-	// unleasedRev is the revision of a session that has never had a lease. The revision only protects leases
-	// from outdated Expire commands, so the heartbeats of such a session do not increase it.
+	// unleasedRev is the value of the heartbeat counter (Rev) in a session that has never had a lease. The counter
+	// exists to stop an outdated Expire command from ending a renewed lease. A session that has never had a lease has
+	// nothing to protect, so its counter can stay constant.
 	unleasedRev = 1
 )
 
-// tenantUse holds the derived counters of one tenant.
+// tenantUse counts the sessions and pools of one tenant.
 type tenantUse struct {
 	sessions int // live sessions
 	unleased int // live or closed sessions that never had a lease
@@ -37,11 +40,11 @@ type tenantUse struct {
 // TenantStatus describes a tenant in responses and listings.
 type TenantStatus struct {
 	Name string
-	// Licences counts the installed licenses. Pools counts the pools that they provide or that still have seats
-	// in use.
+	// Licences counts the installed licenses. Pools counts the pools that are licensed or still have seats in use.
 	Licences, Pools int
-	// Seats, InUse, Reserved and Queued are totals over all pools of the licensed seats, the seats in use, the
-	// reserved or booked seats, and the waiting requests. Seats does not include uncounted pools.
+	// The next four fields are totals over all of the tenant's pools. Seats counts the licensed seats, except in pools
+	// with unlimited seats. InUse counts the seats in use, Reserved counts the reserved or booked seats, and Queued
+	// counts the waiting requests.
 	Seats, InUse, Reserved, Queued int
 	Uncounted                      bool
 	Leases                         int
@@ -52,14 +55,14 @@ type TenantStatus struct {
 	Policy bool
 }
 
-// Licensed reports whether a tenant has a license or still has seats in use. Any other tenant is only a name
-// that has appeared in requests.
+// Licensed reports whether a tenant has a license or still has seats in use. A tenant with neither is only a name that
+// has appeared in requests.
 func (b *Book) Licensed(tenant string) bool {
 	u := b.tenants[tenant]
 	return u != nil && u.pools > 0
 }
 
-// LicensedTenants returns the tenants for which Licensed is true, in no particular order.
+// LicensedTenants returns the tenants that have a license or still have seats in use, in no particular order.
 func (b *Book) LicensedTenants() (names []string) {
 	for name, u := range b.tenants {
 		if u.pools > 0 {
@@ -73,8 +76,8 @@ func (b *Book) LicensedTenants() (names []string) {
 // tenants without a license.
 func (b *Book) Unleased() (all, unlicensed int) { return b.unleased, b.unlicensed }
 
-// CountsOf returns the numbers of live sessions and leases of a tenant. An empty tenant means all tenants. Its
-// cost depends on the number of pools, not on the number of leases.
+// CountsOf returns how many live sessions and leases a tenant has. An empty tenant means all tenants. The running time
+// depends on the number of pools, not on the number of leases.
 func (b *Book) CountsOf(tenant string) (sessions, leases int) {
 	if tenant == "" {
 		return b.Counts()
@@ -89,9 +92,9 @@ func (b *Book) CountsOf(tenant string) (sessions, leases int) {
 	return sessions, leases
 }
 
-// Tenants returns the tenants that have a license, seats in use or a policy, sorted by name. The also
-// argument names further tenants to include. The result unlicensed holds the totals of all other
-// tenants. The call costs about as much as listing the pools.
+// Tenants returns the tenants that have a license, seats in use or a policy, sorted by name. Tenants named in the
+// argument are always included. The second result holds the totals for all tenants that are not listed. The call costs
+// about as much as listing the pools.
 func (b *Book) Tenants(also []string) (list []TenantStatus, unlicensed Strangers) {
 	by := map[string]*TenantStatus{}
 	of := func(name string) *TenantStatus {
@@ -183,8 +186,9 @@ func (b *Book) dropTenantIfUnused(tenant string, u *tenantUse) {
 	}
 }
 
-// refuseUnleased returns a refusal if MaxUnleased has been reached. The ledger calls it before opening
-// a session for a request that got no seat. The refusal is not stored, so the request has no effect.
+// refuseUnleased returns a refusal if a tenant has too many sessions that never got a lease (MaxUnleased). The ledger
+// calls it before opening a session for a request that got no seat. The refusal is not stored, so the request has no
+// effect.
 func (b *Book) refuseUnleased(tenant string) *Refusal {
 	n, whose := b.unlicensed, "tenants without a license have"
 	if b.Licensed(tenant) {
@@ -217,7 +221,7 @@ func (b *Book) checkTenants() error {
 	}
 	for name, c := range b.catalogs {
 		if u := again.tenants[name]; u == nil || u.pools == 0 || u.pools != len(c.pools) {
-			return fmt.Errorf("tenant %s: its %d indexed pools do not match the table", name, len(c.pools))
+			return fmt.Errorf("tenant %s: the number of pools in the index (%d) does not match the pool table", name, len(c.pools))
 		}
 	}
 	for name, u := range again.tenants {
@@ -242,7 +246,7 @@ func (r *sessionRow) unleasedCount() int {
 	return 0
 }
 
-// slotsByTenant is a set of table slots for each tenant.
+// slotsByTenant holds a set of row numbers for each tenant.
 type slotsByTenant map[string]map[uint32]bool
 
 func (s slotsByTenant) add(tenant string, slot uint32) {
@@ -258,23 +262,23 @@ func (s slotsByTenant) remove(tenant string, slot uint32) {
 	}
 }
 
-// catalog holds the data that is derived from the licenses of one tenant. It lets license changes, policy
-// changes and reports visit only that tenant.
+// catalog holds the data that is computed from the licenses of one tenant. With this data, a report or a change of
+// licenses or policy need not scan other tenants.
 type catalog struct {
-	pools      []uint32                // in slot order
-	packages   map[string]*Entitlement // the last line of each package
+	pools      []uint32                // sorted by row number
+	packages   map[string]*Entitlement // the last license line that defines each package
 	superseded map[vendorFeature]Calendar
-	// nextDate is the next date at which an entitlement starts or ends. 0 means never.
+	// nextDate is the next date when one of the tenant's license lines starts or expires, or 0 if there is none.
 	nextDate Calendar
 	// policyGrace is an upper bound on the grace period that a policy has given to any live lease.
 	policyGrace graceBound
 }
 
-// graceBound is a duration that only narrows a search and never affects a result, so it may differ between
-// replicas.
+// graceBound is an upper bound on grace periods that is used only to speed up a search. The bound never affects a
+// result, so it may differ between replicas.
 type graceBound time.Duration
 
-// poolsOf returns the pools of a tenant in slot order. The caller must not change the slice.
+// poolsOf returns the row numbers of a tenant's pools in ascending order. The caller must not change the slice.
 func (b *Book) poolsOf(tenant string) []uint32 {
 	if c := b.catalogs[tenant]; c != nil {
 		return c.pools
@@ -282,7 +286,8 @@ func (b *Book) poolsOf(tenant string) []uint32 {
 	return nil
 }
 
-// tenantsMatching returns the tenant itself or, for "", the sorted names of all tenants that have pools.
+// tenantsMatching returns a list with only the given tenant. If the tenant is empty, it returns the sorted names of
+// all tenants that have pools.
 func (b *Book) tenantsMatching(tenant string) []string {
 	if tenant != "" {
 		return []string{tenant}
@@ -297,8 +302,7 @@ func (t *tables) licencesOf(tenant string) []*Licence {
 	return t.licences[from:to:to]
 }
 
-// eachChargeIn visits the groups of seats in use in a pool, in no particular
-// order.
+// eachChargeIn visits each GroupRecord that holds seats of a pool, in no particular order.
 func (b *Book) eachChargeIn(pool uint32, visit func(charge uint32)) {
 	for slot := range b.dueLeases.SlotsOf(pool) {
 		if charge := b.leases.At(slot).Group; b.members(charge)[0] == slot {
@@ -307,8 +311,7 @@ func (b *Book) eachChargeIn(pool uint32, visit func(charge uint32)) {
 	}
 }
 
-// eachDrawOf visits a tenant's payments of license tokens and suite seats, in
-// no particular order.
+// eachDrawOf visits each DrawRecord that holds license tokens or suite seats of a tenant, in no particular order.
 func (b *Book) eachDrawOf(tenant string, visit func(draw uint32)) {
 	for _, pool := range b.poolsOf(tenant) {
 		if b.pools.At(pool).Draw.Of == "" {

@@ -5,9 +5,9 @@ import (
 	"time"
 )
 
-// Time is cluster time, in nanoseconds since the cluster's first log entry. All lease deadlines use
-// it. Cluster time deliberately cannot be converted to a calendar date, because it stops during an
-// outage and never catches up.
+// Time is cluster time, in nanoseconds since the cluster's first log entry. All lease deadlines are in cluster time.
+// There is deliberately no conversion to a calendar date, because cluster time stops during an outage and never
+// catches up.
 type Time int64
 
 // Never is later than any Time that a cluster can reach.
@@ -24,8 +24,8 @@ func (t Time) Add(d time.Duration) Time {
 // Sub returns the duration t-u.
 func (t Time) Sub(u Time) time.Duration { return time.Duration(t - u) }
 
-// Calendar is a date and time in Unix milliseconds. It is used for license dates and for times that are shown
-// to people, but never for lease deadlines. Zero means no date.
+// Calendar is a date and time in Unix milliseconds. Calendar values are used for license dates and for display, but
+// never for lease deadlines. Zero means no date.
 type Calendar int64
 
 // CalendarOf converts a wall-clock time to a Calendar.
@@ -34,8 +34,8 @@ func CalendarOf(t time.Time) Calendar { return Calendar(t.UnixMilli()) }
 // Time returns the date as a time.Time in UTC.
 func (c Calendar) Time() time.Time { return time.UnixMilli(int64(c)).UTC() }
 
-// Advance moves cluster time forward to t, and never moves it back. wall is the leader's wall clock, which the
-// license calendar follows if it is plausible.
+// Advance moves cluster time forward to t, and never moves it back. The second argument is the leader's wall-clock
+// time. If that time is plausible, it becomes the date that decides when licenses start and expire.
 func (b *Book) Advance(t Time, wall Calendar) {
 	passed := max(0, t.Sub(b.Now()))
 	b.Header.Now = max(b.Header.Now, t)
@@ -51,26 +51,25 @@ func (b *Book) Advance(t Time, wall Calendar) {
 	}
 }
 
-// Limits of the license calendar.
+// These limits control how the cluster's calendar date follows the leader's wall clock.
 const (
-	// CalendarSlack is how far the wall clock may get ahead of the date that cluster time predicts. It allows
-	// for short outages and clock corrections.
+	// CalendarSlack is how far the wall clock may run ahead of the date expected from the elapsed cluster time. This
+	// tolerance covers short outages and clock corrections.
 	CalendarSlack = 5 * time.Minute
-	// CalendarHold is how long, in cluster time, the calendar waits before it follows a wall clock that is
-	// more than CalendarSlack ahead. The delay gives an operator time to see the alarm.
+	// CalendarHold is how long the cluster waits before it accepts a wall clock that has jumped ahead by more than
+	// CalendarSlack. The delay is measured in cluster time, and gives an operator time to see the alarm.
 	CalendarHold = time.Hour
-	// calendarDrift lets the wall clock run permanently faster than cluster time by one part in 100.
-	// Cluster time is deliberately slow, because of its safety margin and the time lost at each leader
-	// change. Without this allowance, the drift would use up CalendarSlack in two days and raise the
-	// alarm.
+	// calendarDrift allows the wall clock to run 1% faster than cluster time indefinitely. Cluster time runs slightly
+	// slow, because it has a safety margin and loses time at each leader change. Without this allowance, the two
+	// clocks would differ by CalendarSlack within two days and raise a false alarm.
 	calendarDrift = 100
-	// calendarStep is how often, in cluster time, Header.Anchor is adjusted for that drift.
+	// calendarStep is how often, in cluster time, the expected date is corrected for clock drift.
 	calendarStep = time.Minute
 )
 
-// advanceCalendar makes the license calendar follow the wall clock while that clock is plausible. The
-// calendar never goes back, so setting a clock back cannot revive an expired license. A jump forward
-// is delayed for a while, so that one wrong clock cannot expire all licenses.
+// advanceCalendar updates the cluster's calendar date from the wall clock, as long as the clock is plausible. The date
+// never goes back, so setting a clock back cannot revive an expired license. A jump forward is delayed for a while, so
+// that one wrong clock cannot expire all licenses.
 func (b *Book) advanceCalendar(passed time.Duration, wall Calendar) {
 	h := &b.Header
 	if h.Calendar == 0 {
@@ -98,9 +97,8 @@ func (b *Book) advanceCalendar(passed time.Duration, wall Calendar) {
 	}
 }
 
-// acceptAgreedDate accepts a jump of the calendar that was being delayed. One clock may be wrong, but
-// if a quorum of nodes agrees on the date, the jump means that the cluster was shut down for that
-// long.
+// acceptAgreedDate immediately accepts a forward jump of the date that the cluster was delaying. One clock may be
+// wrong, but if a quorum of nodes agrees on the new date, the cluster must have been shut down in the meantime.
 func (b *Book) acceptAgreedDate(date Calendar) {
 	if b.HeldSince == 0 || date <= b.Header.Calendar {
 		return
@@ -109,8 +107,8 @@ func (b *Book) acceptAgreedDate(date Calendar) {
 	b.Advance(b.Now(), date)
 }
 
-// followDrift moves Header.Anchor toward a plausible wall clock that runs slightly faster than cluster time.
-// Each step is bounded, so many small jumps cannot add up to more than calendarDrift allows.
+// followDrift corrects the expected date (Header.Anchor) when the wall clock runs slightly faster than cluster time.
+// Each correction is limited, so many small clock jumps cannot add up to more than calendarDrift allows.
 func (h *Header) followDrift(wall Calendar) {
 	elapsed := h.Now.Sub(h.AnchorTime)
 	if elapsed < calendarStep {

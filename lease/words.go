@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// SessionID identifies a session. The client generates its 128 bits at random.
+// SessionID identifies a session. The client generates the 128-bit ID at random.
 type SessionID [16]byte
 
 func (id SessionID) String() string { return hex.EncodeToString(id[:]) }
@@ -40,8 +40,8 @@ func ParseSessionID(s string) (SessionID, error) {
 // only the digest, so the secret itself stays with the client.
 type SecretDigest [16]byte
 
-// ID identifies a lease and is never reused within a cluster. It combines the lease's slot in the table with a
-// cluster-wide count of grants.
+// ID identifies a lease and is never reused within a cluster. An ID combines the lease's row number with a count of
+// all leases that the cluster has granted.
 type ID uint64
 
 func (id ID) String() string { return strconv.FormatUint(uint64(id), 10) }
@@ -50,10 +50,10 @@ func (id ID) String() string { return strconv.FormatUint(uint64(id), 10) }
 // unique among live leases and queue entries, and a freed handle is not reused for a long time.
 type Handle uint32
 
-// Token is a fencing token, normally the Raft index of the entry that granted the lease. It increases strictly
-// for each seat, so a resource that remembers the highest token it has seen can reject a stale holder
-// (Kleppmann, "How to do distributed locking", 2016). If one log entry grants the same seat twice, the second
-// grant's token is one higher.
+// Token is a fencing token, which is normally the Raft index of the entry that granted the lease. Each new grant of a
+// seat has a higher token, so a resource that remembers the highest token can reject a stale holder (Kleppmann, "How
+// to do distributed locking", 2016). If one log entry grants the same seat twice, the second grant's token is one
+// higher.
 type Token uint64
 
 // Ref identifies a lease by its ID and the fencing token that it was granted with.
@@ -62,8 +62,8 @@ type Ref struct {
 	Token Token
 }
 
-// Principal describes the user and host for which a session runs. Policy rules and seat sharing match on it. It
-// does not identify a session, because several sessions can have the same principal.
+// Principal describes who is running a session, such as the user and host. Policy rules and seat sharing are based on
+// these fields. A Principal does not identify a session, because one user can run several sessions on a host.
 type Principal struct {
 	User, Host, IP, Display, VendorDefined, Project string
 }
@@ -86,8 +86,8 @@ var Profiles = map[string]Profile{
 	"ci":      {Lifespan: 20 * time.Second, Grace: 10 * time.Second},
 }
 
-// Limits of a profile. With a TTL below one second, leases would expire during a leader election. A client that
-// needs more than a day without a heartbeat should borrow the seat.
+// These constants limit the TTL and grace period. With a TTL below one second, leases would expire during a leader
+// election. A client that needs more than a day without a heartbeat should borrow the seat.
 const (
 	MinLifespan = time.Second
 	MaxLifespan = 24 * time.Hour
@@ -97,11 +97,11 @@ const (
 // HeartbeatFraction is the number of heartbeats that a client sends per TTL.
 const HeartbeatFraction = 3
 
-// Mask selects the fields of a principal that must be equal for two leases to share seats. The zero Mask
-// disables sharing.
+// Mask selects the client details, such as user and host, that must be equal for two leases to share seats. The zero
+// Mask disables sharing.
 type Mask uint8
 
-// The fields of a Mask. They correspond to the letters in FlexNet's DUP_GROUP=UHDV.
+// The bits of a Mask correspond to the letters in FlexNet's DUP_GROUP=UHDV.
 const (
 	MaskUser Mask = 1 << iota
 	MaskHost
@@ -109,14 +109,15 @@ const (
 	MaskVendor
 )
 
-// ShareRule lets several sessions share a seat if their principals are equal in the fields that By selects.
+// ShareRule lets several sessions share a seat if they match in certain details, such as user and host. The By field
+// selects those details.
 type ShareRule struct {
 	By Mask
-	// MaxSessions is how many sessions can share one seat, from 1 to MaxShareSessions. A further session takes
-	// another seat.
+	// MaxSessions is how many sessions can share one seat, from 1 to MaxShareSessions. When a seat is full, the next
+	// session takes another seat.
 	MaxSessions int
-	// Total limits the sessions of one user (as defined by By) across all of that user's seats. The limit
-	// ranges from MaxSessions to MaxShareTotal, and 0 means no limit.
+	// Total limits how many sessions one user can have across all seats. Sessions belong to the same user if they
+	// match in the fields that By selects. The limit ranges from MaxSessions to MaxShareTotal, and 0 means no limit.
 	Total int
 }
 
@@ -132,7 +133,7 @@ const (
 // host share a seat.
 var DefaultShareRule = ShareRule{By: MaskUser | MaskHost, MaxSessions: 4}
 
-// Entitlement is one line of a signed license. It grants seats of a feature or package.
+// Entitlement is one line of a signed license, and grants seats of a feature or package.
 type Entitlement struct {
 	Feature string
 	// Version is the highest version that the entitlement covers. Versions compare as decimal numbers.
@@ -145,44 +146,46 @@ type Entitlement struct {
 	Profile Profile
 	Share   ShareRule
 	Terms
-	// Overdraft is how many seats beyond Count a policy may allow. Leases on those seats are flagged. The
-	// overdrafts of a pool's entitlements add up, as their counts do.
+	// Overdraft is how many extra seats a policy may allow beyond the licensed Count. Leases on the extra seats are
+	// flagged as overdraft. If a pool has several entitlements, their overdrafts are added together.
 	Overdraft int
-	// GraceDays is how many 24-hour days the feature stays usable after Expiry. An alarm is raised during that
-	// time.
+	// GraceDays is how many 24-hour days the feature stays usable after Expiry. The cluster raises an alarm during the
+	// grace days.
 	GraceDays int
-	// Issued is the issue date that Supersedes compares. If it is 0, the license's issue date applies.
+	// Issued is the issue date, which decides whether one entitlement supersedes another. If Issued is 0, the
+	// license's issue date applies.
 	Issued Calendar
-	// Supersedes lists features of the same tenant and vendor. Once this entitlement starts, entitlements
-	// for those features that were issued earlier no longer count.
+	// Supersedes lists features whose older entitlements this entitlement replaces, starting on its start date. Only
+	// entitlements of the same tenant and vendor with an earlier issue date are replaced.
 	Supersedes []string
-	// Zone is the UTC offset, in minutes, in which the license file gave its dates. Start and Expiry are
-	// already absolute times, so Zone is needed only to display them as they were written.
+	// Zone is the UTC offset, in minutes, of the dates in the license file. Start and Expiry are absolute times, so
+	// Zone is needed only to display the dates as the vendor wrote them.
 	Zone    int
 	Package Package
 	// Attributes have the form KEY=value, with the key in upper case. Policy rules can select entitlements by
-	// attribute. Unlike Variant, attributes do not put entitlements into separate pools.
+	// attribute. Entitlements that differ only in their attributes share a pool, whereas a different Variant creates a
+	// separate pool.
 	Attributes []string
 }
 
 // Licence is a verified license file, which InstallLicence adds to the ledger.
 type Licence struct {
 	ID, Vendor, Tenant string
-	// Customer is the buyer's name. It is only displayed, and may be empty.
+	// Customer is the buyer's name. The name is used only for display, and may be empty.
 	Customer string
 	// Cluster is the key or ID of the only cluster that may use the license. If the field is empty, any
 	// cluster may use the license.
 	Cluster      string
 	Issued       Calendar
 	Entitlements []Entitlement
-	// Text is the signed file. It is stored so that it can be displayed and backed up.
+	// Text is the signed license file, which is kept for display and backups.
 	Text []byte
 }
 
 // Limits of the ledger.
 const (
-	// MaxItems bounds the features in one checkout. It keeps commands small, because a log entry of at most 512
-	// KiB holds a batch of up to 512 commands.
+	// MaxItems limits the features in one checkout. Commands must be small, because up to 512 of them share one log
+	// entry of at most 512 KiB.
 	MaxItems = 64
 	// MaxCount bounds the seats of one item or entitlement. A larger count is probably a typo.
 	MaxCount = 1_000_000
@@ -200,11 +203,12 @@ const (
 // DefaultTenant is used when a request specifies no tenant.
 const DefaultTenant = "default"
 
-// State is the state of a live lease. It is derived from the lease's deadline and is never stored.
+// State is the state of a live lease. The state is computed from the lease's deadline and is never stored.
 type State uint8
 
-// A lease is Active until its TTL has passed, and then Expiring during its grace period. After that, the leader
-// proposes a command that reclaims it. Gone is used only by clients, for a lease that they may no longer use.
+// A lease is Active until its TTL has passed, and then Expiring during its grace period. When the grace period ends,
+// the leader proposes a command that reclaims the lease. Only clients use the Gone state, which means that the client
+// may no longer use the lease.
 const (
 	Gone State = iota
 	Active

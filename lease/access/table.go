@@ -16,8 +16,8 @@ import (
 // typical installation has a few dozen. To identify each end user, use client certificates instead.
 const MaxTokens = 10_000
 
-// resetHeadroom is how many admin tokens a reset may create beyond MaxTokens. Without this headroom,
-// an operator who lost the admin token of a full table could never revoke any tokens.
+// resetHeadroom is how many admin tokens a reset may create beyond MaxTokens. Without this headroom, an operator who
+// lost the admin token while the table was full could never regain access.
 const resetHeadroom = 10
 
 // Table holds all access tokens of a cluster. A nil table is empty.
@@ -47,8 +47,8 @@ func (t *Table) Judge(text string, now lease.Calendar) (token *Token, problem st
 	return found, ""
 }
 
-// Create adds an access token. If the argument named first is true, the token must be an admin token
-// and the table must be empty. Adding the same token again changes nothing.
+// Create adds an access token. If the "first" argument is true, the token must be an admin token and the table must be
+// empty. Adding the same token again changes nothing.
 func (t *Table) Create(x Token, first bool, now lease.Calendar) (*Table, *lease.Refusal) {
 	if t == nil {
 		t = &Table{}
@@ -76,9 +76,9 @@ func (t *Table) Create(x Token, first bool, now lease.Calendar) (*Table, *lease.
 	return t.with(x), nil
 }
 
-// Reset adds an admin token when all others have been lost. The caller must already have proved access to the
-// leader's machine. Existing tokens are kept, so that they can be listed and revoked. Adding the same token
-// again changes nothing.
+// Reset adds an admin token when all other admin tokens have been lost. The caller must already have verified that the
+// operator has access to the leader's machine. Existing tokens are kept, so that they can be listed and revoked.
+// Adding the same token again changes nothing.
 func (t *Table) Reset(x Token, now lease.Calendar) (*Table, *lease.Refusal) {
 	if t == nil {
 		t = &Table{}
@@ -100,7 +100,6 @@ func (t *Table) Reset(x Token, now lease.Calendar) (*Table, *lease.Refusal) {
 	return t.with(x), nil
 }
 
-// with returns a copy of the table with the given token added.
 func (t *Table) with(x Token) *Table {
 	next := &Table{tokens: maps.Clone(t.tokens)}
 	if next.tokens == nil {
@@ -150,8 +149,6 @@ func (t *Table) Revoke(id string, now lease.Calendar) (*Table, *lease.Refusal) {
 	return next, nil
 }
 
-// isPermanentAdmin reports whether a token is a cluster-wide admin token that never
-// expires.
 func (x *Token) isPermanentAdmin() bool { return x.Role == Admin && x.Tenant == "" && x.Expires == 0 }
 
 // List returns all tokens, the oldest first.
@@ -185,9 +182,9 @@ func Load(list []Token) (*Table, error) {
 	return t, nil
 }
 
-// After returns the table to use after a restore. If the backup comes from the same cluster, the current tokens
-// are kept, because a restore must not bring back revoked tokens. A cluster that replaces another one gets the
-// backup's tokens in addition to its own, so the result may exceed MaxTokens.
+// After returns the access tokens to use after a restore. If the backup comes from the same cluster, the current
+// tokens are kept, because a restore must not bring back revoked tokens. If the backup comes from another cluster, the
+// two sets of tokens are merged, so the result may exceed MaxTokens.
 func (t *Table) After(backup *Table, same bool) *Table {
 	if same && t.Enforced() || !backup.Enforced() {
 		return t

@@ -15,13 +15,13 @@ type Role uint8
 const (
 	// Viewer has read-only access.
 	Viewer Role = 1
-	// Operator can also kill leases, apply policies and manage seats for other users.
+	// Operator has read access, and can also kill leases, apply policies and manage seats for other users.
 	Operator Role = 2
 	// Admin may do everything.
 	Admin Role = 3
-	// Vendor installs and removes licenses, and reads their usage.
+	// The Vendor role can install and remove licenses, and read their usage.
 	Vendor Role = 4
-	// Client checks seats out and in.
+	// The Client role can check seats out and in.
 	Client Role = 5
 )
 

@@ -1,5 +1,5 @@
-// Package flexnet provides FlexNet's error codes and name formats. They are used in logs and command output
-// that programs written for FlexNet parse.
+// Package flexnet provides FlexNet's error codes and name formats. Seatkeeper uses them in logs and command output, so
+// that tools written for FlexNet can parse the text.
 package flexnet
 
 import (
@@ -34,8 +34,8 @@ var errorsByReason = map[string]Error{
 // otherCode is used for reasons that have no FlexNet equivalent.
 const otherCode = -12
 
-// ErrorOf translates a lease.Reason into a FlexNet error. A reason without a FlexNet equivalent gets a generic
-// code, and its own name as the text.
+// ErrorOf translates a lease.Reason into a FlexNet error. If FlexNet has no equivalent, the error has a generic code,
+// and its text is the name of the reason.
 func ErrorOf(reason string) (e Error, known bool) {
 	if e, known = errorsByReason[reason]; known {
 		return e, true
@@ -57,12 +57,13 @@ func Word(s string) string {
 	}, s)
 }
 
-// Host replaces every character of a host name other than letters, digits, dashes and dots with a dash.
+// Host converts a host name to FlexNet's format. Every character except letters, digits, dashes and dots becomes a
+// dash.
 func Host(s string) string {
 	return restrict(s, '-', func(r rune) bool { return r == '-' || r == '.' || alphanumeric(r) })
 }
 
-// Name replaces every character of a vendor or group name other than letters and digits with "_".
+// Name converts a vendor or group name to FlexNet's format. Every character except letters and digits becomes "_".
 func Name(s string) string {
 	return restrict(s, '_', func(r rune) bool { return r == '_' || alphanumeric(r) })
 }

@@ -37,10 +37,10 @@ func Check(l lease.Licence, clusterID string, now lease.Calendar) error {
 	return failf(Expired, "license %s expired after %s (UTC): ask %s for a new one", l.ID, formatLastDay(last), l.Vendor)
 }
 
-// CheckInstall reports whether a license may be installed. Unlike Check, it accepts a license that has
-// not started yet, so that operators can install it in advance. Such a license must not replace one
-// that is currently valid. If a license with the same ID is installed, the current argument holds the
-// status of each of its entitlements.
+// CheckInstall reports whether a license may be installed. Unlike Check, it accepts a license that has not started
+// yet, so that operators can install the license in advance. However, a license that has not started must not replace
+// a valid license. The last argument holds the status of each entitlement in the installed license with the same ID,
+// if there is one.
 func CheckInstall(l lease.Licence, clusterID string, now lease.Calendar, current []lease.Standing) error {
 	err := Check(l, clusterID, now)
 	if CodeOf(err) != NotStarted {

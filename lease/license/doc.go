@@ -25,12 +25,11 @@
 //
 // # Grammar
 //
-// The first line names the format and its version. That line is followed by "key: value" lines: first
-// the header, then one block per feature. Each block starts with its "feature" line. Within the header
-// or a block, keys may appear in any order. A duplicate, unknown or missing key is reported with its
-// line and column. Empty lines and lines that begin with "#" may appear anywhere after the first line.
-// A line must not begin or end with a space, because mail programs alter such lines and would
-// invalidate the signature.
+// The first line names the format and its version. The rest of the file consists of "key: value" lines, which form a
+// header and then one block per feature. Each block starts with its "feature" line. Within the header or a block, keys
+// may appear in any order. A duplicate, unknown or missing key is reported with its line and column. Empty lines and
+// lines that begin with "#" may appear anywhere after the first line. A line must not begin or end with a space,
+// because mail programs alter such lines and would invalidate the signature.
 //
 //	license, serial   A name. Serials must be unique within a file. Different vendors may use
 //	                  the same names.
@@ -53,10 +52,9 @@
 //	                  The fields are user, host, display and vendor. Adding "total 8" limits
 //	                  such a group to 8 sessions across all of its seats. The default is lease.DefaultShareRule.
 //
-// A block that starts with "package" or "suite" defines a bundle and has one "component" line for each
-// feature in it. A package provides seats of each component, multiplied by the package's count. In a suite,
-// the components use the suite's seats: one seat covers all the components that one session or share group
-// uses at the same time.
+// A block that starts with "package" or "suite" defines a bundle of features, and has one "component" line for each
+// feature. Each seat of a package provides separate seats of every component. In a suite, one seat covers all the
+// components that one session or share group uses at the same time.
 //
 //	component         NAME, NAME:VERSION or NAME:VERSION:COUNT. VERSION defaults to the package's
 //	                  version. COUNT is the number of seats per seat of the package.
@@ -82,15 +80,15 @@
 //	variant           Free text. Seats of different variants are kept in separate pools.
 //	#@attribute       KEY=value, which policy rules can use to select the block. Repeatable.
 //
-// A signed file spells two of these keys "#@max-lease-time" and "#@borrow-reclaim", so that
-// earlier SDKs skip them as comments. Sign adds the prefix.
+// In a signed file, the keys max-lease-time and borrow-reclaim have the prefix "#@", so that earlier SDKs skip them as
+// comments. Sign adds the prefix.
 //
 // # Dates
 //
-// A date means a whole day at the UTC offset given by tz, regardless of the machine's time zone. A
-// feature is valid from the first instant of its start day to the last instant of its expiry day. The
-// feature then remains usable for its grace days, which last 24 hours each. tz takes an offset instead
-// of a zone name, so that expiry does not depend on a machine's time zone database.
+// A date means a whole day at the UTC offset given by the "tz" key, regardless of the machine's time zone. A feature
+// is valid from the first instant of its start day to the last instant of its expiry day. After expiry, the feature
+// remains usable for its grace days, which last 24 hours each. The "tz" key takes an offset instead of a zone name, so
+// that expiry does not depend on a machine's time zone database.
 //
 // # Signature
 //
@@ -99,8 +97,8 @@
 // has no byte order mark, LF line endings and one final newline. A file therefore still verifies after Windows
 // or an editor has changed its line endings. Any other change invalidates the signature.
 //
-// Verify parses only the signature line until it has verified the signature. Inspect skips verification, so
-// its result is only suitable for display.
+// Verify checks the signature before it parses any other part of the file. Inspect skips verification, so its result
+// is only suitable for display.
 //
 // The package never reads a clock. Callers pass the date to Check.
 package license

@@ -30,7 +30,7 @@ type Error struct {
 	Code Code
 	// Line and Column start at 1, and Column counts characters. Both are 0 if the error has no position.
 	Line, Column int
-	// Message is a single human-readable line that says what to do. It never contains a key.
+	// Message is a single human-readable line that says what to do. The message never contains a cryptographic key.
 	Message string
 }
 

@@ -12,25 +12,25 @@ import (
 )
 
 const (
-	// MaxFileBytes limits the size of a signed file after normalization. One log entry of 512 KiB must hold
-	// both the file and its parsed entitlements, which are never larger than the file.
+	// MaxFileBytes limits the size of a signed file after normalization. One log entry of 512 KiB must hold both the
+	// file and its parsed form. The parsed form is never larger than the file.
 	MaxFileBytes = 256 << 10
-	// maxRawBytes limits the size of a file before normalization. The limit allows for the worst case: a
-	// byte order mark, and a CRLF line ending after every character.
+	// maxRawBytes limits the size of a file before normalization. In the worst case, a file has a byte order mark and
+	// a CRLF line ending after every character.
 	maxRawBytes = 2*MaxFileBytes + len(utf8BOM)
-	// maxLineBytes keeps lines below the 998 characters that mail can carry unbroken
-	// (RFC 5322), with room for the ">" of a quoted reply.
+	// maxLineBytes keeps lines below the email limit of 998 characters (RFC 5322). The limit leaves room for the ">"
+	// that a quoted reply adds.
 	maxLineBytes = 990
 
 	utf8BOM = "\xef\xbb\xbf"
-	// signatureMark, an em dash and a space, starts the signature line of a signed note.
+	// signatureMark is the em dash and space that start the signature line.
 	signatureMark = "\u2014 "
 	// signatureBytes is the length of a key hash plus an Ed25519 signature.
 	signatureBytes = 4 + 64
 )
 
-// normalise returns the canonical form of a file, which is the form that is signed, verified and stored. It has
-// no byte order mark, LF line endings and exactly one final newline.
+// normalise converts a file to the canonical form that is signed, verified and stored. The canonical form uses LF line
+// endings, ends with exactly one newline and has no byte order mark.
 func normalise(file []byte) (string, error) {
 	if len(file) > maxRawBytes {
 		return "", tooLarge(len(file))
@@ -69,7 +69,7 @@ func lineAndColumn(text string, offset int) (line, column int) {
 	return strings.Count(before, "\n") + 1, utf8.RuneCountInString(before[start:]) + 1
 }
 
-// signature is a parsed signature line. It names the claimed signer and has not been verified.
+// signature is a parsed signature line that has not been verified yet.
 type signature struct {
 	vendor string
 	hash   uint32
@@ -78,8 +78,8 @@ type signature struct {
 // key returns "vendor+hash", the prefix of the signer's public key.
 func (s *signature) key() string { return fmt.Sprintf("%s+%08x", s.vendor, s.hash) }
 
-// split separates normalized text into the document and its signature, which is nil if the text is unsigned. It
-// checks only the syntax of the signature line.
+// split separates normalized text into the document and its signature. The signature is nil if the text is unsigned.
+// Only the syntax of the signature line is checked.
 func split(text string) (document string, sig *signature, err error) {
 	at := 0
 	if !strings.HasPrefix(text, signatureMark) {

@@ -101,8 +101,8 @@ func (m *importer) positional(f *flexFeature, words []flexWord) bool {
 	return true
 }
 
-// flexAttributes parses the words after the positional fields: KEY, KEY=value, or an old-style
-// hexadecimal license key.
+// flexAttributes parses the optional words at the end of a FlexNet license line. Each word is KEY, KEY=value or an
+// old-style hexadecimal license key.
 type flexAttributes struct {
 	account    *LineAccount
 	feature    *flexFeature
@@ -127,8 +127,9 @@ func anyHost(id string) bool {
 	return id == "ANY" || id == "DEMO" || strings.HasPrefix(id, "ID=")
 }
 
-// flexVariant lists the keys that put seats into separate pools in FlexNet. Seatkeeper separates the pools too,
-// but does not enforce the keys. Each value is a note for the import report about what is not enforced.
+// flexVariant lists the FlexNet keys that put seats into separate pools. Seatkeeper also separates these pools, but
+// does not enforce the restrictions that the keys describe. Each map value is the warning that appears in the import
+// report.
 var flexVariant = map[string]string{
 	"HOSTID":        "Seatkeeper does not lock seats to a machine, but a policy rule can (INCLUDE feature HOST name)",
 	"FLOAT_OK":      "Seatkeeper does not support dongles, so these are floating seats",
@@ -143,13 +144,13 @@ var flexVariant = map[string]string{
 // flexSilent lists the keys that need no note in the import report, such as signatures and names.
 var flexSilent = []string{"SIGN", "SIGN2", "AUTH", "V7.1_LK", "V8.1_LK", "CK", "ISSUER", "NOTICE", "SORT", "TS_OK", "ONE_TS_OK", "SN"}
 
-// flexRestricting lists the keys that take effect even in lower case. Other lower-case keys are informational.
+// flexRestricting lists the FlexNet keys that take effect even when they are written in lower case. All other
+// lower-case keys are only informational.
 var flexRestricting = []string{"HOSTID", "START", "ISSUED", "SUPERSEDE", "SUPERSEDE_SIGN", "USER_BASED", "HOST_BASED", "PLATFORMS"}
 
 // oldHostIDs lists the host ID types that the old FlexNet format writes without a "HOSTID=" prefix.
 var oldHostIDs = []string{"ID", "ID_STRING", "HOSTNAME", "USER", "DISPLAY", "INTERNET", "DISK_SERIAL_NUM", "FLEXID", "COMPOSITE"}
 
-// unknownWord returns the error that rejects a line because of an unrecognized word.
 func unknownWord(w flexWord) error {
 	if directive.MatchString(w.text) {
 		return fmt.Errorf("another %s starts in the middle of this line: insert a line break before it", strings.ToUpper(w.text))
@@ -184,8 +185,8 @@ func (l *flexAttributes) take(w flexWord) error {
 	return l.set(key, value, keyed, w)
 }
 
-// bareWord handles a word without a key. Such a word is either a positional value of the old FlexNet
-// format or unknown.
+// bareWord handles a word that is not a KEY or KEY=value. The word is rejected unless it is a positional value from
+// the old FlexNet format.
 func (l *flexAttributes) bareWord(w flexWord) error {
 	const shortestKey = 8
 	switch {
@@ -337,8 +338,8 @@ func (l *flexAttributes) finish(o ImportOptions) {
 	e.Variant = fit(strings.Join(l.variant, " "))
 }
 
-// fit makes a variant printable and short enough. If it changes the text, it appends a digest so that different
-// variants remain distinct.
+// fit makes a variant name printable and shortens it to the maximum name length. If the name has to change, fit
+// appends a hash so that different names remain distinct.
 func fit(s string) string {
 	const room = 100
 	clean := strings.Map(func(r rune) rune {
@@ -356,8 +357,8 @@ func fit(s string) string {
 	return clean + "~" + digest(s)
 }
 
-// identityOf returns the line without its signatures and informational keys. Two lines with the same identity
-// are duplicates.
+// identityOf returns a license line without its signatures and informational keys. Two lines are duplicates if this
+// text is the same.
 func identityOf(keyword string, words []flexWord) string {
 	parts := []string{keyword}
 	for _, w := range words[1:] {
@@ -370,8 +371,8 @@ func identityOf(keyword string, words []flexWord) string {
 	return strings.Join(parts, "\x00")
 }
 
-// serialOf derives a serial from a line's content. The same line gets the same serial in any file, so the
-// ledger never counts it twice.
+// serialOf derives a serial number from a license line's content. The same line gets the same serial number in any
+// file, so its seats are never counted twice.
 func serialOf(sn, identity string) string {
 	serial := "flex-" + digest(identity)
 	if sn != "" && checkName(sn) == nil && len(sn) <= 64 {

@@ -26,19 +26,19 @@ type ImportOptions struct {
 	Zone int
 	// Profile applies to every feature. The zero value selects the default profile.
 	Profile lease.Profile
-	// Policy holds the rules from the site's options files, if available. License lines that those rules treat
-	// differently get separate pools.
+	// Policy holds the rules from the site's options files, if available. If the rules distinguish between license
+	// lines, the import puts those lines into separate pools.
 	Policy *lease.Policy
 }
 
 // Outcome is the result of importing one line.
 type Outcome string
 
-// Possible outcomes. If a line is not imported, its notes give the reason.
+// These are the possible results of importing a line. If a line is not imported, the import report gives the reason.
 const (
 	Imported  Outcome = "imported"   // the line is included in the document
 	NotNeeded Outcome = "not_needed" // Seatkeeper does not need the line
-	Replaced  Outcome = "replaced"   // another line replaces it
+	Replaced  Outcome = "replaced"   // another line replaces this line
 	NotTaken  Outcome = "rejected"   // the line cannot be imported
 	NotKnown  Outcome = "unknown"    // the line does not start with a FlexNet keyword
 )
@@ -71,7 +71,7 @@ type LineAccount struct {
 	Notes   []Note  `json:"notes"`
 }
 
-// Document is the unsigned license of one vendor. Pass it to Sign with a key for that vendor.
+// Document is the unsigned license of one vendor. To sign it, call Sign with that vendor's key.
 type Document struct {
 	Vendor  string
 	Licence lease.Licence
@@ -81,7 +81,7 @@ type Document struct {
 // Import is the result of importing FlexNet files.
 type Import struct {
 	Documents []Document
-	// Account is the import report. It lists every logical line except comments, in order.
+	// Account is the import report, which lists every logical line except comments, in order.
 	Account []LineAccount
 	// Comments counts the lines that are comments.
 	Comments int
@@ -137,12 +137,12 @@ type flexFeature struct {
 	account          *LineAccount
 	e                lease.Entitlement
 	vendor           string
-	first            bool             // set for a FEATURE line; only the first one for each name takes effect
+	first            bool             // true for a FEATURE line, as opposed to INCREMENT or UPGRADE
 	source           int              // index of the file that contains the line
 	rank             int              // value of sort=
 	suite            *lease.ShareRule // SUITE_DUP_GROUP
 	from             string
-	issued           lease.Calendar // ISSUED, or else START, or 0 if the line has neither
+	issued           lease.Calendar // the ISSUED date, the START date if there is no ISSUED, or 0
 	site             bool
 	gone             bool
 	as               string   // describes the package that the line licenses, if any
@@ -154,7 +154,6 @@ func (a *LineAccount) note(w flexWord, format string, args ...any) {
 	a.Notes = append(a.Notes, Note{Line: w.line, Column: w.column, Text: fmt.Sprintf(format, args...)})
 }
 
-// reject marks the line as not imported and records the reason.
 func (a *LineAccount) reject(w flexWord, format string, args ...any) {
 	a.Outcome, a.Became = NotTaken, "not imported"
 	a.note(w, format, args...)
@@ -165,7 +164,6 @@ func (a *LineAccount) start() flexWord { return flexWord{line: a.Line, column: a
 // place returns "file:line", so that notes on other lines can refer to this one.
 func (a *LineAccount) place() string { return fmt.Sprintf("%s:%d", a.File, a.Line) }
 
-// line reads one logical line.
 func (m *importer) line(file string, l flexLine) {
 	head := l.words[0]
 	a := &LineAccount{File: file, Line: l.line, Last: l.last, Column: head.column, Keyword: strings.ToUpper(printable(head.text)), Notes: []Note{}}
@@ -237,9 +235,9 @@ func (m *importer) vendorLine(a *LineAccount, words []flexWord) {
 	}
 }
 
-// replaceSuperseded drops lines that a later-issued line supersedes. The document also keeps the
-// "supersedes" key, which must apply to licenses that are already installed. The key is also needed if
-// the superseding line starts in the future, because both lines are kept in that case.
+// replaceSuperseded drops license lines that a line with a later issue date supersedes. The imported document still
+// gets a "supersedes" key, so that it also replaces licenses that are already installed. If the newer line starts in
+// the future, both lines are kept, and the key takes effect on the start date.
 func (m *importer) replaceSuperseded() {
 	type latest struct {
 		issued lease.Calendar
@@ -263,9 +261,9 @@ func (m *importer) replaceSuperseded() {
 	}
 }
 
-// replaceBySignature retires the lines that a SUPERSEDE_SIGN key names as SIGNATURE or FEATURE:SIGNATURE. If a
-// named line is not in the imported files, the superseding line is rejected. The named line may already be
-// installed, and the seats of both would then be counted.
+// replaceBySignature drops the license lines that a SUPERSEDE_SIGN key lists. The key identifies each old line as
+// SIGNATURE or FEATURE:SIGNATURE. If an old line is not in the imported files, the new line is rejected. The old line
+// might already be installed, and the seats of both lines would then be counted.
 func (m *importer) replaceBySignature() {
 	signed := map[[2]string][]*flexFeature{}
 	for _, f := range m.features {
@@ -308,8 +306,8 @@ func (f *flexFeature) replaced(format string, args ...any) {
 	f.account.Outcome, f.account.Became = Replaced, fmt.Sprintf(format, args...)
 }
 
-// keepFirstFeatures drops duplicate lines. Among FEATURE lines with the same name and overlapping validity, it keeps
-// only the first. As in FlexNet, the lines of a file are ordered by lowest sort= value and then by latest issue date.
+// keepFirstFeatures drops duplicate lines. If several FEATURE lines have the same name and overlapping dates, only the
+// first is kept. As in FlexNet, the lines of a file are ordered by lowest sort= value and then by latest issue date.
 func (m *importer) keepFirstFeatures() {
 	same, counted := map[string]*flexFeature{}, []*flexFeature{}
 	for _, f := range m.features {
@@ -347,7 +345,6 @@ func (m *importer) keepFirstFeatures() {
 	}
 }
 
-// overlaps reports whether there is a time at which both lines are valid.
 func (f *flexFeature) overlaps(x *flexFeature) bool {
 	return (x.e.Expiry == 0 || f.e.Start < x.e.Expiry) && (f.e.Expiry == 0 || x.e.Start < f.e.Expiry)
 }
@@ -454,7 +451,8 @@ func formatImported(header lease.Licence, lines []*flexFeature) []byte {
 	return b.Bytes()
 }
 
-// printableNote shortens a note so that it fits on a comment line. Only quoted input can make a note too long.
+// printableNote shortens a note so that it fits on a comment line. A note can be too long only if it quotes text from
+// the imported file.
 func printableNote(s string) string {
 	const limit = 500
 	if len(s) > limit {
@@ -472,7 +470,7 @@ func (m *Import) Summary() map[Outcome]int {
 	return n
 }
 
-// text summarizes the entitlement that the line became.
+// text describes the imported entitlement in one line for the import report.
 func (f *flexFeature) text() string {
 	e := &f.e
 	return fmt.Sprintf("%s %s, %s, until %s, serial %s%s", e.Feature, e.Version, seatsText(e), formatLastDay(zoned(e.Expiry, -e.Zone)), e.Serial, f.as)
@@ -488,7 +486,7 @@ func seatsText(e *lease.Entitlement) string {
 	return fmt.Sprintf("%d seats", e.Count)
 }
 
-// Keep drops the documents of all other vendors. An empty vendor keeps all documents.
+// Keep removes all documents except those of the given vendor. If the vendor is empty, all documents are kept.
 func (m *Import) Keep(vendor string) {
 	if vendor != "" {
 		m.Documents = slices.DeleteFunc(m.Documents, func(d Document) bool { return d.Vendor != vendor })

@@ -11,8 +11,8 @@ import (
 	"golang.org/x/text/transform"
 )
 
-// This file splits FlexNet license and options files into logical lines of words. The only error it detects is
-// an unclosed quote. Each word records its position for use in messages.
+// This file splits FlexNet license and options files into logical lines, and splits each line into words. The only
+// error detected here is an unclosed quote. Each word records its position for use in messages.
 
 // decodeText converts a file from another program to UTF-8 with LF line endings. Windows saves "Unicode" as
 // UTF-16 with a byte order mark, and some files end their lines with CR alone.
@@ -28,8 +28,8 @@ func decodeText(file []byte) string {
 // zero-width spaces, which come from concatenating files or copying from web pages.
 var plainLines = strings.NewReplacer("\r\r\n", "\n", "\r\n", "\n", "\r", "\n", "\ufeff", "", "\x1a", "", "\u200b", "")
 
-// legacyText maps each invalid UTF-8 byte to a distinct character. In a legacy code page, two lines may differ
-// only in such bytes, and they must not be mistaken for duplicates.
+// legacyText maps each invalid UTF-8 byte to a distinct character. In a file that uses an old code page, two lines may
+// differ only in these bytes. Keeping the bytes distinct prevents the lines from being mistaken for duplicates.
 func legacyText(text string) string {
 	if utf8.ValidString(text) {
 		return text
@@ -59,17 +59,18 @@ type flexLine struct {
 	line, last int // the first and last physical line
 	// openLine and openColumn locate an unclosed quote. They are 0 if there is none.
 	openLine, openColumn int
-	// cut is set if the line ends in a backslash but no continuation line follows.
+	// The "cut" flag is set if the line ends in a backslash but no continuation line follows.
 	cut bool
 }
 
-// flexLines splits a license file into logical lines. It skips empty lines and only counts comments.
+// flexLines splits a license file into logical lines, leaving out empty lines and comments. It also returns the number
+// of comment lines.
 func flexLines(file []byte) (lines []flexLine, comments int) {
 	return cutLines(legacyText(decodeText(file)), (*flexLexer).nextOfLicence)
 }
 
-// cutLines splits text into logical lines. A "#" at the start of a word begins a comment. The callback
-// named next returns the index of the physical line that continues the current line, or 0.
+// cutLines splits text into logical lines. A "#" at the start of a word begins a comment. The callback returns the
+// index of the physical line that continues the current line, or 0 if there is none.
 func cutLines(text string, next func(l *flexLexer, physical []string) int) (lines []flexLine, comments int) {
 	physical := strings.Split(text, "\n")
 	for i := 0; i < len(physical); i++ {
@@ -99,7 +100,6 @@ func cutLines(text string, next func(l *flexLexer, physical []string) int) (line
 	return lines, comments
 }
 
-// isSkipped reports whether a physical line is empty or a comment.
 func isSkipped(text string) bool {
 	text = strings.TrimSpace(text)
 	return text == "" || text[0] == '#'
@@ -128,20 +128,22 @@ func (l *flexLexer) nextOfOptions(physical []string) int {
 }
 
 var (
-	// directive matches the keywords that start a line of a license file.
+	// The "directive" pattern matches the keywords that start a line of a license file.
 	directive = regexp.MustCompile(`(?i)^(SERVER|VENDOR|DAEMON|USE_SERVER|FEATURESET|FEATURE|INCREMENT|UPGRADE|PACKAGE)$`)
-	// licensing matches a line that grants seats, even if its keyword is misspelled or it is commented out.
+	// The "licensing" pattern matches a line that grants seats, even if the line is commented out or its keyword is
+	// misspelled.
 	licensing = regexp.MustCompile(`(?i)^[\s#]*\w+\s+[^\s=]+\s+\w+\s+(([\d.]+\s+){1,2}(permanent|\d+-[a-z]{3}-\d+)\s|([\d.]+\s+)?COMPONENTS=)`)
-	// attributeLike distinguishes a continuation line from the text of an email that surrounds the license.
+	// attributeLike matches text that looks like license attributes. The pattern tells a continuation line apart from
+	// email text around the license.
 	attributeLike = regexp.MustCompile(`(^|[\s\pZ])([A-Za-z][\w.]* ?=|(?i:supersede)\b|(BORROW|CAPACITY|[A-Z]+_[A-Z_]+)\b)|^[\s\pZ]*("|[[:xdigit:]]{8,}\b)`)
 )
 
 // minWords is the minimum number of words in each kind of line that grants seats.
 var minWords = map[string]int{"FEATURE": 6, "INCREMENT": 6, "UPGRADE": 7, "PACKAGE": 4}
 
-// nextOfLicence finds the continuation of a license line. Since version 7, FlexNet needs no backslash,
-// so a line continues until the next one starts. Text after the line's last attribute is not part of
-// the line.
+// nextOfLicence finds the continuation of a license line. Since version 7, FlexNet does not require a backslash, so a
+// license line continues until the next license line starts. Any text after the last attribute is not part of the
+// license line.
 func (l *flexLexer) nextOfLicence(physical []string) int {
 	least := 0
 	if len(l.words) > 0 {

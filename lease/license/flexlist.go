@@ -6,8 +6,8 @@ import (
 	"strings"
 )
 
-// ListedLine is a FEATURE, INCREMENT or UPGRADE line of a FlexNet license file, with its
-// fields as they were written.
+// ListedLine is a FEATURE, INCREMENT or UPGRADE line of a FlexNet license file. The fields hold the original text from
+// the file.
 type ListedLine struct {
 	Keyword, Feature, Vendor, Version, Expiry, Count string
 	// Line is the number of the first physical line. Problem describes a syntax error, or is empty.

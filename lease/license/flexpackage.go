@@ -127,7 +127,7 @@ func (p *flexPackage) take(w flexWord) (err error) {
 	return err
 }
 
-// open attaches each package's components to the FEATURE and INCREMENT lines that license the package.
+// open adds a package's components to each FEATURE or INCREMENT line that grants seats of the package.
 func (m *importer) open() {
 	rejected := map[string]*LineAccount{}
 	for _, a := range m.accounts {

@@ -9,14 +9,15 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// This file matches rules in options files to license lines. Both parsers normalize attributes the same way.
+// This file matches the rules in options files to license lines. Attributes are normalized in the same way in both
+// kinds of file, so that they can be compared.
 
 func isSignature(key string) bool {
 	return strings.HasPrefix(key, "SIGN") || key == "KEY" || key == "AUTH"
 }
 
-// attributeValue normalizes a value so that line wrapping does not affect it. A long signature is
-// replaced by its digest.
+// attributeValue normalizes the value of a license attribute, so that line wrapping does not affect comparisons. A
+// long signature is replaced by its hash.
 func attributeValue(key, value string) string {
 	const longSignature = 24
 	words := strings.Fields(value)
@@ -36,13 +37,14 @@ func (f *flexFeature) keep(key, value string) {
 	}
 }
 
-// selectorKeys lists the keys that a selector may use, in addition to those in flexVariant and flexSilent.
+// selectorKeys lists the attributes that a rule may use to select license lines. The keys in flexVariant and
+// flexSilent are also allowed.
 var selectorKeys = []string{"VENDOR", "KEY", "START", "ISSUED", "DUP_GROUP", "SUITE_DUP_GROUP", "BORROW", "MAX_BORROW_HOURS", "OVERDRAFT", "LINGER",
 	"SUPERSEDE", "ASSET_INFO", "DIST_INFO", "USER_INFO", "VENDOR_INFO"}
 
-// selector parses the part of a rule that selects seats: a feature name, "feature:KEY=VALUE", or the quoted
-// form "feature KEY=VALUE". It rejects a selector that no license line could match, because an exclusion with
-// that selector would silently have no effect.
+// selector parses the part of a rule that says which seats the rule applies to. The accepted forms are a feature name,
+// "feature:KEY=VALUE" and the quoted "feature KEY=VALUE". A selector that could never match a license line is
+// rejected, because an EXCLUDE rule would otherwise silently have no effect.
 func selector(w flexWord) (string, error) {
 	text := strings.TrimSpace(w.text)
 	if name, rest, blank := strings.Cut(text, " "); blank && !strings.Contains(name, "=") {
@@ -87,9 +89,8 @@ func (m *importer) selectors() []lease.Rule {
 	return slices.CompactFunc(rules, func(a, b lease.Rule) bool { return a.Feature == b.Feature })
 }
 
-// keepSelectedApart gives a license line its own pool if a rule selects that line but not the rest of
-// its pool. It does so by changing the line's variant. Lines selected by the same rules stay in one
-// pool.
+// keepSelectedApart moves a license line to a separate pool if a rule applies to that line but not to the rest of the
+// pool. The move is done by changing the line's variant name. Lines that match the same rules stay in one pool.
 func (m *importer) keepSelectedApart() {
 	type pool struct{ vendor, feature, version, variant string }
 	pools := map[pool][]*flexFeature{}

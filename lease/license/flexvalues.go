@@ -79,7 +79,8 @@ func flexCount(s string) (n int, uncounted bool, err error) {
 	return n, n == 0, nil
 }
 
-// flexShare parses the value of DUP_GROUP. The result site is true if all users share one seat.
+// flexShare parses the value of DUP_GROUP. The second result is true for DUP_GROUP=SITE, which lets all users share
+// one seat.
 func flexShare(s string) (rule lease.ShareRule, site bool, err error) {
 	switch strings.ToUpper(s) {
 	case "NONE", "":

@@ -9,10 +9,10 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// Format returns the unsigned document for a license. Equal licenses produce equal bytes. Parse can read the
-// document if the license is within the format's limits and its dates are whole UTC days. Format does not
-// validate the license; Sign does. A zero profile or share rule is omitted, which selects the default. The Text
-// field is ignored.
+// Format returns the unsigned document for a license. Equal licenses produce equal bytes. The document can be read
+// back with Parse if the license is within the format's limits and its dates are whole UTC days. Unlike Sign, Format
+// does not validate the license. If the profile or share rule is the zero value, Format omits it so that the default
+// applies. The Text field is ignored.
 func Format(l lease.Licence) []byte {
 	var b bytes.Buffer
 	formatHeader(&b, &l)

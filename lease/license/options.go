@@ -42,12 +42,12 @@ type Options struct {
 	Policy lease.Policy
 	// Lines are all lines that are neither empty nor comments, in order.
 	Lines []OptionsLine
-	// OfRule and OfGroup map each rule and group of Policy to the index of its source line in Lines. For a
-	// group that is defined on several lines, the first line is used.
+	// OfRule and OfGroup give the source line of each rule and group in Policy, as an index into Lines. For a group
+	// that is defined on several lines, the first line is used.
 	OfRule, OfGroup []int
 }
 
-// Count counts the lines with this fate.
+// Count returns how many lines had the given import result.
 func (o *Options) Count(f Fate) (n int) {
 	for i := range o.Lines {
 		if o.Lines[i].Fate == f {
@@ -89,7 +89,8 @@ func ParseOptions(file []byte) (*Options, error) {
 // wholeFile is shown instead of a line's text when a problem concerns the whole file.
 const wholeFile = "(the whole file)"
 
-// firstBadByte returns the position of the first NUL or invalid UTF-8 byte. If there is none, ok is true.
+// firstBadByte returns the position of the first NUL or invalid UTF-8 byte. The last result is true if the text has no
+// such byte.
 func firstBadByte(text string) (line, column int, ok bool) {
 	line, column = 1, 1
 	for len(text) > 0 {
@@ -114,7 +115,7 @@ type optionsReader struct {
 	lenient    bool           // FQDN_MATCHING is set to lenient
 }
 
-// option describes a keyword: the kind of rule that it creates and the arguments that it takes.
+// option describes the rule that an options file keyword creates, and the arguments that the keyword takes.
 type option struct {
 	kind  lease.RuleKind
 	parts string // one letter per argument: f (feature), n (number), s (seconds), w (type and name)
@@ -158,7 +159,7 @@ const (
 	notUsedSuffix = "_ENTITLEMENT"
 )
 
-// maxShownLine is how many characters of a line a message quotes, which is about two terminal lines.
+// maxShownLine limits how many characters of a line are quoted in a message. The limit is about two terminal lines.
 const maxShownLine = 160
 
 func (r *optionsReader) line(logical flexLine) {
@@ -328,8 +329,8 @@ func (r *optionsReader) rule(l *OptionsLine, o option, words []flexWord, fail fa
 	r.OfRule = append(r.OfRule, len(r.Lines))
 }
 
-// maxOptionNumber limits the numbers in an options file. Read as seconds, the limit is about eleven
-// days more than the longest duration that a policy accepts.
+// maxOptionNumber limits the numbers in an options file. A duration of this many seconds is about eleven days longer
+// than any duration that a policy accepts.
 const maxOptionNumber = 3_600_000
 
 // validate checks the complete policy and reports each problem at its source line. Some problems, such as an

@@ -18,7 +18,8 @@ var groupKeywords = []string{"GROUP", "USER_GROUP", "HOST_GROUP"}
 // effectiveKeywords lists the keywords that affect who gets a seat.
 var effectiveKeywords = slices.Concat(slices.Collect(maps.Keys(options)), groupKeywords, []string{"GROUPCASEINSENSITIVE", "FQDN_MATCHING"})
 
-// everyone holds the special names that make a MAX rule apply to each group, user or host.
+// The "everyone" map holds the special names, such as ALL_USERS, that make a MAX rule apply to each group, user or
+// host.
 var (
 	allGroups = lease.Subject{Type: lease.SubjectGroup, Name: "ALL_GROUPS"}
 	everyone  = map[lease.Subject]bool{allGroups: true, {Type: lease.SubjectUser, Name: "ALL_USERS"}: true, {Type: lease.SubjectHost, Name: "ALL_HOSTS"}: true}
@@ -31,8 +32,8 @@ func subjectType(word string) (lease.SubjectType, bool) {
 	return lease.SubjectTypeOf(strings.ToLower(word))
 }
 
-// beginsOption reports whether the physical line after a backslash starts a new option. Two keywords are
-// ambiguous: GROUP may be the type argument of the previous rule, and "max" may be a user in a group.
+// beginsOption reports whether the physical line after a backslash starts a new option. GROUP is ambiguous, because it
+// may also be an argument of the previous rule. MAX is ambiguous too, because a group may have a member named "max".
 func beginsOption(text string, before []flexWord) bool {
 	words := strings.Fields(strings.ToUpper(text))
 	switch {
@@ -47,9 +48,8 @@ func beginsOption(text string, before []flexWord) bool {
 	return slices.Contains(effectiveKeywords, words[0])
 }
 
-// mayRestrict reports whether a line with an unknown keyword might be a mistyped restriction. A line
-// is suspect if it contains a type such as USER, or if its keyword resembles one that affects who gets
-// a seat.
+// mayRestrict reports whether a line with an unknown keyword might be a mistyped restriction. A line is suspect if it
+// contains a word such as USER or HOST, or if its keyword resembles a real one such as EXCLUDE.
 func mayRestrict(words []flexWord) bool {
 	keyword := strings.ToUpper(words[0].text)
 	return slices.ContainsFunc(words, func(w flexWord) bool { _, ok := subjectType(w.text); return ok }) ||
@@ -69,8 +69,8 @@ func differingLetters(a, b string) (n int) {
 	return n + len(b)
 }
 
-// rewriteRules replaces each rule with the rules that the rewrite function returns. The new rules keep
-// the original's source line.
+// rewriteRules replaces each rule with the rules that the callback returns. The new rules keep the line number of the
+// original rule.
 func (r *optionsReader) rewriteRules(rewrite func(x lease.Rule, line int) []lease.Rule) {
 	rules, lines := r.Policy.Rules, r.OfRule
 	r.Policy.Rules, r.OfRule = nil, nil
@@ -124,8 +124,9 @@ func (r *optionsReader) hostMatching(l *OptionsLine, words []flexWord, fail fail
 	}
 }
 
-// matchShortHostNames makes each host match by both its short and its fully qualified name. A rule for a single
-// host is changed to use a group of both names, so that a cap or reservation counts them together.
+// matchShortHostNames makes rules match a host by both its short name and its fully qualified name. A rule for a
+// single host is changed to use a group that contains both names. A MAX or RESERVE rule then counts the two names as
+// one host.
 func (r *optionsReader) matchShortHostNames() {
 	if !r.lenient {
 		return

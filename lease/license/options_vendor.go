@@ -19,8 +19,9 @@ func (v VendorNames) has(vendor string, r lease.Rule) bool {
 	return slices.Contains(v[vendor], name)
 }
 
-// Candidates returns the vendors that an options file may belong to. A candidate must have every licensed feature that
-// the file mentions. If the file name contains the names of some candidates, only those are returned.
+// Candidates returns the vendors that an options file may belong to. A vendor qualifies if it provides every licensed
+// feature that the file mentions. If the file's name includes the name of a qualifying vendor, only the vendors named
+// there are returned.
 func (v VendorNames) Candidates(file string, rules []lease.Rule) (vendors []string) {
 	for vendor := range v {
 		vendors = append(vendors, vendor)
@@ -36,7 +37,7 @@ func (v VendorNames) Candidates(file string, rules []lease.Rule) (vendors []stri
 	if named := slices.DeleteFunc(slices.Clone(vendors), func(vendor string) bool { return !slices.Contains(words, strings.ToLower(vendor)) }); len(named) > 0 {
 		return named
 	}
-	// A file that mentions only unknown features belongs to a vendor whose license is not installed yet.
+	// If a file mentions only unknown features, assume that its vendor's license is not installed yet.
 	if slices.ContainsFunc(rules, func(r lease.Rule) bool { return r.Feature != "" }) && len(vendors) > 0 &&
 		!slices.ContainsFunc(rules, func(r lease.Rule) bool { return v.has(vendors[0], r) }) {
 		return nil
@@ -44,9 +45,9 @@ func (v VendorNames) Candidates(file string, rules []lease.Rule) (vendors []stri
 	return vendors
 }
 
-// Merge returns a copy of the old policy, with the vendor's rules and groups replaced by those of its
-// options file. An empty vendor selects the rules that have no vendor. The file's rules and groups
-// keep their indexes. The second result lists the old rules that no longer apply.
+// Merge returns a copy of the old policy, with one vendor's rules and groups replaced by those from the vendor's
+// options file. If the vendor is empty, Merge replaces the rules that name no vendor. The rules and groups from the
+// file have the same indexes in the result as in the file. The second result lists the old rules that no longer apply.
 func (v VendorNames) Merge(old, file lease.Policy, vendor string) (p lease.Policy, removed []lease.Rule) {
 	p = lease.Policy{Tenant: old.Tenant, Groups: slices.Clone(file.Groups), Rules: slices.Clone(file.Rules)}
 	var kept []lease.Rule
@@ -71,8 +72,8 @@ func (v VendorNames) Merge(old, file lease.Policy, vendor string) (p lease.Polic
 	return p, removed
 }
 
-// replaces reports whether a vendor's options file replaces an existing rule. A rule is replaced if an
-// options file can express it and it applies to no other vendor.
+// replaces reports whether importing a vendor's options file replaces an existing rule. A rule is replaced if it
+// applies only to that vendor and is of a kind that options files support.
 func (v VendorNames) replaces(vendor string, r lease.Rule) bool {
 	switch r.Kind {
 	case lease.RuleProfile, lease.RuleMinCheckout, lease.RuleMinKill, lease.RuleSoftLimit:
@@ -89,9 +90,8 @@ func (v VendorNames) replaces(vendor string, r lease.Rule) bool {
 	return r.Feature == "" || v.has(vendor, r)
 }
 
-// mergeGroups adds the retained old groups to the policy built from an options file. If a group in the
-// file has the same name as a retained group, the file's group is renamed by appending the vendor's
-// name.
+// mergeGroups adds the groups that are kept from the old policy to the policy built from an options file. If a group
+// in the file has the same name as an old group, the vendor's name is appended to the name of the file's group.
 func mergeGroups(p *lease.Policy, old []lease.PolicyGroup, kept []lease.Rule, foldCase bool, vendor string) {
 	inUse := func(g lease.PolicyGroup) bool {
 		return slices.ContainsFunc(kept, func(r lease.Rule) bool {

@@ -13,12 +13,12 @@ const (
 	formatName    = "seatkeeper-license/"
 	formatVersion = "1"
 	formatLine    = formatName + formatVersion
-	// attributeKey starts with "#" so that earlier SDKs, which reject licenses with unknown keys, treat it as a
-	// comment. That is safe because an attribute neither grants nor restricts anything.
+	// attributeKey starts with "#" so that earlier SDKs treat it as a comment instead of rejecting it as an unknown
+	// key. Ignoring an attribute is safe, because attributes neither grant nor restrict anything.
 	attributeKey = "#@attribute"
 
-	// In a signed file, the keys in prefixedTerms also start with "#@". Sign adds that prefix. An
-	// earlier SDK skips such a line, but the server still enforces its term.
+	// In a signed file, the keys in prefixedTerms also start with "#@". Sign adds that prefix. Earlier SDKs skip these
+	// lines as comments, but the server still enforces them.
 	termPrefix       = "#@"
 	maxLeaseTimeKey  = "max-lease-time"
 	borrowReclaimKey = "borrow-reclaim"
@@ -26,7 +26,8 @@ const (
 
 var prefixedTerms = []string{maxLeaseTimeKey, borrowReclaimKey}
 
-// termOf returns the key if the line sets one of prefixedTerms and lacks the prefix, and "" otherwise.
+// termOf returns the key of a line that starts with one of prefixedTerms. It returns "" for any other line, including
+// a line that already has the "#@" prefix.
 func termOf(line string) string {
 	if name, _, ok := strings.Cut(line, ":"); ok && slices.Contains(prefixedTerms, name) {
 		return name
@@ -120,7 +121,6 @@ var featureKeys = []key[lease.Entitlement]{
 	{name: "variant", optional: true, set: func(e *lease.Entitlement, v string) (err error) { e.Variant, err = parseVariant(v); return err }},
 }
 
-// beginsBlock reports whether a key starts a feature, package or suite block.
 func beginsBlock(key string) bool { return key == "feature" || key == "package" || key == "suite" }
 
 // section tracks the header or feature block that is being parsed.

@@ -20,8 +20,8 @@ const (
 	keyPrefix = "key-"
 )
 
-// KeyName formats a cluster's public key for the "cluster" line of a license. The name ends with a checksum, so
-// that a vendor cannot sign a license for a miscopied key.
+// KeyName formats a cluster's public key for the "cluster" line of a license. The result ends with a checksum, so that
+// a vendor cannot sign a license for a key that was copied incorrectly.
 func KeyName(public ed25519.PublicKey) string {
 	raw := binary.BigEndian.AppendUint32(bytes.Clone(public), crc32.ChecksumIEEE(public))
 	return keyPrefix + base64.RawURLEncoding.EncodeToString(raw)
@@ -36,8 +36,8 @@ func ParseKeyName(name string) (public ed25519.PublicKey, ok bool) {
 	return raw[:ed25519.PublicKeySize], true
 }
 
-// ClusterName returns the value to compare with the "cluster" line of a license. If the line names a
-// key and the cluster has one, the value is the cluster's key. Otherwise it is the cluster's ID.
+// ClusterName returns the value to compare with the "cluster" line of a license. If the license is bound to a key and
+// the cluster has a key, the result is the cluster's key. Otherwise the result is the cluster's ID.
 func ClusterName(line, id, key string) string {
 	if strings.HasPrefix(line, keyPrefix) && key != "" {
 		return key
@@ -51,7 +51,8 @@ func Request(keyName, clusterID string) []byte {
 		"# The vendor runs: seatkeeper license sign DOCUMENT --for THIS-FILE\ncluster: %s\n", clusterID, keyName)
 }
 
-// requestedKey matches the key even if a mail program has quoted the line or wrapped it after the colon.
+// requestedKey finds the cluster key in a license request, even if a mail program has quoted the line or wrapped it
+// after the colon.
 var requestedKey = regexp.MustCompile(`cluster:\W*(` + keyPrefix + `[\w-]*)`)
 
 // ParseRequest extracts the cluster's key name from a license request. The request may be quoted in an email or

@@ -29,8 +29,9 @@ func VendorOf(verifierKey string) (string, error) {
 	return v.Name(), nil
 }
 
-// Sign validates and signs a document, and returns the normalized signed file. Errors are of type *Error. The code is
-// one of Parse's codes, BadKey, or WrongVendor if the key belongs to a different vendor than the document.
+// Sign validates and signs a document, and returns the normalized signed file. Errors are of type *Error. The error
+// code is WrongVendor if the key and the document belong to different vendors. Other possible codes are BadKey and the
+// codes that Parse returns.
 func Sign(document []byte, signerKey string) ([]byte, error) {
 	text, err := normalise(document)
 	if err != nil {
@@ -121,10 +122,10 @@ func open(text string, sig *signature, trusted []note.Verifier) (string, error) 
 	return "", failf(UntrustedKey, "the file is signed by %s, which is not in trusted_keys: add that public key if you trust it, or ask the vendor for another file", sig.key())
 }
 
-// Inspect parses a signed file or an unsigned document without verifying the signature, so the result must not
-// be trusted. signedBy is the "vendor+hash" from the signature line, or empty if the file is unsigned. The
-// license's Text field holds the normalized input. Errors are of type *Error, with BadSignature or one of
-// Parse's codes.
+// Inspect parses a signed file or an unsigned document without verifying the signature, so the result must not be
+// trusted. The second result is the "vendor+hash" from the signature line, or empty if the file is unsigned. The
+// license's Text field holds the normalized input. Errors are of type *Error, and their code is BadSignature or one of
+// the codes that Parse returns.
 func Inspect(file []byte) (l lease.Licence, signedBy string, err error) {
 	text, err := normalise(file)
 	if err != nil {

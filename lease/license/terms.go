@@ -48,7 +48,6 @@ func parseNumber(s, what string, limit int) (int, error) {
 	return n, nil
 }
 
-// parseGrace reads "14 days".
 func parseGrace(s string) (int, error) {
 	n, ok := strings.CutSuffix(s, " "+daysWord)
 	if !ok {
@@ -57,7 +56,7 @@ func parseGrace(s string) (int, error) {
 	return parseNumber(n, "a number of days", lease.MaxGraceDays)
 }
 
-// parseTokens reads "5 of units".
+// parseTokens parses a price in license tokens, such as "5 of units".
 func parseTokens(s string) (lease.Draw, error) {
 	words := strings.Split(s, " ")
 	if len(words) != 3 || words[1] != ofWord {
@@ -73,7 +72,7 @@ func parseTokens(s string) (lease.Draw, error) {
 	return lease.Draw{Of: words[2], Cost: cost, Per: 1}, checkFeature(words[2])
 }
 
-// parseBorrow reads "off" or hours, "96h".
+// parseBorrow parses "off" or a number of hours, such as "96h".
 func parseBorrow(s string) (int, error) {
 	if s == offWord {
 		return 0, nil
@@ -95,7 +94,6 @@ func parseMaxLeaseTime(s string) (time.Duration, error) {
 	return d, err
 }
 
-// parseIsOff reads "on" or "off".
 func parseIsOff(s string) (bool, error) {
 	if s != onWord && s != offWord {
 		return false, fmt.Errorf("%.40q is not a valid value: use %q or %q", s, onWord, offWord)
@@ -103,7 +101,7 @@ func parseIsOff(s string) (bool, error) {
 	return s == offWord, nil
 }
 
-// parseVariant accepts any short text. Only the vendor interprets it.
+// parseVariant accepts any short text as a variant name. The name has a meaning only to the vendor.
 func parseVariant(s string) (string, error) {
 	if len(s) > lease.MaxNameLen {
 		return "", fmt.Errorf("a variant must have 1 to %d bytes", lease.MaxNameLen)
@@ -111,7 +109,6 @@ func parseVariant(s string) (string, error) {
 	return s, nil
 }
 
-// addAttribute reads KEY=value.
 func addAttribute(e *lease.Entitlement, s string) error {
 	key, value, _ := strings.Cut(s, "=")
 	if checkName(key) != nil || value == "" {
@@ -151,8 +148,8 @@ func formatZone(minutes int) string {
 	return fmt.Sprintf("%c%02d:%02d", sign, minutes/60, minutes%60)
 }
 
-// zoned converts the start of a UTC day to the start of the same date in a zone that is the given
-// number of minutes ahead of UTC.
+// zoned converts midnight UTC to midnight on the same date in another time zone. The zone is given as its offset from
+// UTC in minutes.
 func zoned(c lease.Calendar, minutes int) lease.Calendar {
 	if c == 0 {
 		return 0
@@ -174,7 +171,7 @@ func parseNames(s string) ([]string, error) {
 	return names, nil
 }
 
-// addComponent reads one component of a package, "cad", "cad:2026.0" or "cad:2026.0:2".
+// addComponent parses one component of a package, such as "cad", "cad:2026.0" or "cad:2026.0:2".
 func addComponent(e *lease.Entitlement, s string) error {
 	parts := strings.Split(s, ":")
 	c := lease.Component{Feature: parts[0], Count: 1}

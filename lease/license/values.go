@@ -17,8 +17,8 @@ const (
 	neverWord   = "never"
 	noShareWord = "none"
 	dateLayout  = time.DateOnly
-	// firstYear is the earliest year that a date may have. Dates near 1970 must be excluded because Calendar 0
-	// means "no date", and any other earlier date is probably a typo.
+	// firstYear is the earliest year that a license date may have. An earlier date is probably a typo. The limit also
+	// excludes the start of 1970, which the Calendar type uses to mean "no date".
 	firstYear = 2000
 )
 
@@ -54,7 +54,8 @@ func checkFeature(s string) error {
 	return nil
 }
 
-// checkVendor is stricter than checkName, because lmstat parsers match a vendor name with \w+.
+// checkVendor is stricter than checkName, because tools that parse lmstat output match a vendor name with the pattern
+// \w+.
 func checkVendor(s string) error {
 	if s == "" || len(s) > lease.MaxNameLen {
 		return fmt.Errorf("a vendor name must have 1 to %d characters", lease.MaxNameLen)
@@ -67,7 +68,8 @@ func checkVendor(s string) error {
 	return nil
 }
 
-// checkVersion accepts a version that the ledger can compare. It must start with a digit: "0.5", not ".5".
+// checkVersion accepts only decimal numbers as versions. A version must start with a digit, so "0.5" is valid but ".5"
+// is not.
 func checkVersion(s string) error {
 	whole, _, _ := strings.Cut(s, ".")
 	if !isDigits(whole) || lease.CheckVersion(s) != nil {
@@ -137,14 +139,14 @@ func formatLastDay(c lease.Calendar) string {
 	return c.Time().AddDate(0, 0, -1).Format(dateLayout)
 }
 
-// units are the units of a time span, longest first.
+// The "units" list holds the units that a duration may use, longest first.
 var units = []struct {
 	name string
 	span time.Duration
 }{{"h", time.Hour}, {"m", time.Minute}, {"s", time.Second}, {"ms", time.Millisecond}}
 
-// parseSpan parses a duration written as a whole number with a single unit. The syntax is narrow to limit the
-// ways of writing the same duration.
+// parseSpan parses a duration written as a whole number with a single unit. The syntax is strict so that there are few
+// ways to write the same duration.
 func parseSpan(s string, limit time.Duration) (time.Duration, error) {
 	digits := len(s) - len(strings.TrimLeft(s, "0123456789"))
 	n, err := strconv.ParseInt(s[:digits], 10, 64)
@@ -206,8 +208,8 @@ var shareFields = []struct {
 	mask lease.Mask
 }{{"user", lease.MaskUser}, {"host", lease.MaskHost}, {"display", lease.MaskDisplay}, {"vendor", lease.MaskVendor}}
 
-// parseShare parses "none", "user+host max 4" or "user+host max 4 total 8". "none" becomes a rule with no
-// fields and one session per seat, because the zero rule means that no rule was given.
+// parseShare parses "none", "user+host max 4" or "user+host max 4 total 8". The word "none" becomes a rule that allows
+// one session per seat. The zero ShareRule cannot be used for "none", because it selects the default rule.
 func parseShare(s string) (lease.ShareRule, error) {
 	if s == noShareWord {
 		return lease.ShareRule{MaxSessions: 1}, nil

@@ -7,7 +7,8 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// Warnings lists likely mistakes in a document that Sign accepts. It returns nil if the document is invalid.
+// Warnings lists likely mistakes that would not stop Sign from signing a document. It returns nil if the document is
+// invalid.
 func Warnings(document []byte) (list []string) {
 	text, err := normalise(document)
 	if err != nil {

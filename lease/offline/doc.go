@@ -5,8 +5,9 @@
 // and some that are specific to Seatkeeper. The cluster publishes the public keys as a JWK set (RFC 7517) at
 // /.well-known/jwks.json.
 //
-// A borrow token is valid only if its signature, validity period and holder all pass their checks. Tokens that
-// name any algorithm other than EdDSA are rejected, so a sender cannot choose how a token is verified.
+// A borrow token is valid only if its signature is correct, its validity period includes the current time, and its
+// rightful holder presents it. Tokens that name any algorithm other than EdDSA are rejected, so a sender cannot choose
+// how a token is verified.
 //
 // The caller supplies the current time. A user who sets the clock back can extend a borrow token's life;
 // docs/borrow.md describes the countermeasures.

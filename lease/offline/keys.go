@@ -36,7 +36,6 @@ func ParseKeys(data []byte) (Keys, error) {
 	return k, nil
 }
 
-// find returns the public key with the given key ID.
 func (k Keys) find(kid string) (ed25519.PublicKey, bool) {
 	for _, x := range k.Keys {
 		if x.Kid != kid || x.Type != "OKP" || x.Curve != "Ed25519" || x.Algorithm != "" && x.Algorithm != Algorithm || x.Use != "" && x.Use != "sig" {

@@ -16,13 +16,14 @@ import (
 // A borrow token must carry these values.
 const (
 	Algorithm = "EdDSA"
-	// Type is the JWT type. It prevents other JWTs from the same cluster from being accepted as borrow tokens.
+	// Type is the JWT "typ" header of a borrow token. Checking this header prevents other JWTs from the same cluster
+	// from being accepted as borrow tokens.
 	Type   = "seat+jwt"
 	Issuer = "seatkeeper"
 )
 
 const (
-	// MaxToken is the maximum size of a borrow token in bytes. A token with all claims set has about 1,500.
+	// MaxToken is the maximum size of a borrow token in bytes. A token with all claims set has about 1,500 bytes.
 	MaxToken = 8 << 10
 	// Leeway is how far a holder's clock may lag behind the cluster's calendar when a borrow token is
 	// issued. The leeway does not extend the token's expiry.
@@ -40,8 +41,8 @@ type Claims struct {
 	Feature string `json:"feature"`
 	Version string `json:"version"`
 	Count   int    `json:"count"`
-	// InstanceID binds the token to a workload. If it is empty, User and Host bind the token to a user on a
-	// machine. An empty User allows any user on that host.
+	// InstanceID restricts the token to one workload. If InstanceID is empty, the User and Host fields restrict the
+	// token to one user on one machine. An empty User allows any user on that machine.
 	InstanceID string `json:"instance_id,omitempty"`
 	User       string `json:"user,omitempty"`
 	Host       string `json:"host,omitempty"`
@@ -84,7 +85,7 @@ const (
 	InUse        Code = "in_use"        // another program on this machine uses the seat
 )
 
-// Error is the one error type of this package.
+// Error describes why a borrow token cannot be used.
 type Error struct {
 	Code    Code
 	Message string
@@ -145,8 +146,8 @@ func Read(token string, keys Keys) (Claims, error) {
 	return c, nil
 }
 
-// Peek returns the claims of a borrow token without verifying it, for display. ok is false if the
-// claims cannot be parsed.
+// Peek returns the claims of a borrow token for display, without verifying the token. The second result is false if
+// the claims cannot be parsed.
 func Peek(token string) (c Claims, ok bool) {
 	parts := strings.Split(token, ".")
 	if len(token) > MaxToken || len(parts) != 3 {

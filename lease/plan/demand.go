@@ -9,16 +9,16 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease/usage"
 )
 
-// millis is a calendar date or a duration in milliseconds. Cluster time is unsuitable because it stops during outages.
+// millis is a calendar date or a duration in milliseconds. The replay does not use cluster time, because cluster time
+// stops during outages.
 type millis = lease.Calendar
 
 const (
 	hour = millis(time.Hour / time.Millisecond)
 	day  = 24 * hour
-	// retryWithin is the longest gap after which a session's next checkout still counts as a
-	// retry.
+	// A checkout counts as a retry if the same session's previous checkout failed no more than retryWithin earlier.
 	retryWithin = millis(usage.ServedWithin / time.Millisecond)
-	// restartWithin is like retryWithin, but applies to a user who retries from a new session. After a
+	// restartWithin is the time limit for counting a checkout from a new session of the same user as a retry. After a
 	// longer gap, the user is assumed to have done other work instead of waiting.
 	restartWithin = hour / 6
 )
@@ -26,19 +26,19 @@ const (
 type try struct {
 	at, waited millis
 	queued     bool
-	reason     lease.Reason // empty if the try got its seats
+	reason     lease.Reason // empty if the checkout was granted
 }
 
 func (t try) served() bool { return t.reason == "" }
 func (t try) end() millis  { return t.at + t.waited }
 
-// refused reports whether the try was denied or had to wait in the queue.
+// refused reports whether the checkout was denied or had to wait in the queue.
 func (t try) refused() bool { return t.queued || !t.served() }
 
 // work describes how long a request holds its seats and how it releases them.
 type work struct {
 	length millis
-	// returned is false if the lease ended without a check-in. Its seats do not linger in that case.
+	// The "returned" flag is false if the lease ended without a check-in. Seats linger only after a check-in.
 	returned bool
 }
 
@@ -47,7 +47,7 @@ type request struct {
 	person  int
 	session lease.SessionID
 	items   []lease.Item // always one item; the slice is shared by all requests for the same item
-	tries   []try        // as recorded
+	tries   []try        // the recorded checkout attempts
 	work    work
 }
 
@@ -59,12 +59,12 @@ func lacksSeats(r lease.Reason) bool {
 	return r == lease.NoSeats || r == lease.ReservedForOthers || r == lease.TooManyRequested
 }
 
-// byPolicy reports whether a rule caused a denial, regardless of the number of seats.
+// byPolicy reports whether a denial was caused by a rule rather than by a lack of seats.
 func byPolicy(r lease.Reason) bool {
 	return r == lease.Excluded || r == lease.NotIncluded || r == lease.MaxReached || r == lease.SessionsExceeded
 }
 
-// demand holds the requests of a time range, ordered by their first try.
+// demand holds the seat requests in a time range, ordered by the time of their first checkout attempt.
 type demand struct {
 	requests []request
 	people   int
@@ -75,8 +75,8 @@ type demand struct {
 func newDemand(in *Input, s stock, linger func(*lease.UsageRecord) millis) *demand {
 	list := singleTries(in, s, linger)
 	list = joinTries(list, retryWithin, func(r *request) (lease.SessionID, bool) { return r.session, !r.session.IsZero() })
-	// A person retries by restarting the program, which opens a new session. A session that retries by itself
-	// is treated as a separate job, because one user may run many jobs at once.
+	// A person retries by restarting the program, which opens a new session. A session that retries automatically is
+	// not merged with the user's other sessions, because one user may run many jobs at once.
 	list = joinTries(list, restartWithin, func(r *request) ([2]string, bool) {
 		return [2]string{r.who.User, r.who.Host}, r.who.User != "" && len(r.tries) == 1
 	})
@@ -152,7 +152,7 @@ func singleTries(in *Input, s stock, linger func(*lease.UsageRecord) millis) []r
 		switch {
 		case d.Queued != 0 && d.Reason != "":
 			t = wait(d, lease.NoSeats)
-		case waits[waitEnd{d.Session, d.Date}] != nil: // already counted with its lease or as a queue wait
+		case waits[waitEnd{d.Session, d.Date}] != nil: // this denial belongs to a queue wait that is counted separately
 			continue
 		case !lacksSeats(d.Reason) && !byPolicy(d.Reason): // no seat count or policy would prevent this denial
 			continue
@@ -167,8 +167,8 @@ func singleTries(in *Input, s stock, linger func(*lease.UsageRecord) millis) []r
 	return list
 }
 
-// joinTries merges retries. A request counts as a retry if the same requester made an unserved request
-// shortly before, and the two are joined.
+// joinTries merges each retry into the request that it repeats. A request counts as a retry if the same client failed
+// to get seats shortly before.
 func joinTries[K comparable](list []request, within millis, requesterOf func(*request) (K, bool)) []request {
 	unserved := map[K]int{}
 	joined := list[:0]
@@ -198,7 +198,7 @@ func (r *request) retries(earlier *request, within millis) bool {
 	return now.Count == then.Count && 0 <= pause && pause <= within && lease.CompareVersions(then.Version, now.Version) <= 0
 }
 
-// recorded returns the outcome that the records show, without a replay.
+// recorded totals the refusals and waits that really happened, according to the records.
 func (d *demand) recorded() (o Outcome) {
 	people := map[int]bool{}
 	for i := range d.requests {

@@ -1,11 +1,12 @@
-// Package plan estimates how many seats of a feature would have been enough. It reconstructs requests from
-// recorded usage, denials and queue waits, and replays them through a private ledger in simulated time.
-// Sharing, queuing and policy therefore follow the real rules.
+// Package plan estimates how many seats of a feature would have been enough. It reconstructs requests from recorded
+// usage, denials and queue waits, and replays them against a separate ledger in simulated time. Because the replay
+// uses the real ledger code, sharing, queuing and policy rules behave as they do in the cluster.
 //
-// A request is one need for seats. A try is one checkout made for a request, and it may wait in the queue.
+// In this package, a request is one occasion when a user needs seats. A request consists of one or more checkout
+// attempts (tries), and each attempt may wait in the queue.
 //
-// The records do not show how long an abandoned request would have held its seats, or how a successful request
-// would have reacted to a denial. The replay samples both from the recorded behavior of the same user, or of
-// all users if there is none. The random generator is seeded per request, so the same records always produce
-// the same plan.
+// The records do not show how long a user who gave up would have held a seat. They also do not show how a user who got
+// a seat would have reacted to a denial. The replay fills these gaps by sampling the same user's recorded behavior, or
+// the behavior of all users if that user has no records. The random generator has a fixed seed for each request, so
+// the same records always produce the same estimate.
 package plan

@@ -7,16 +7,16 @@ import (
 	"sort"
 )
 
-// giveUp is a special pause length. It means that the user did not retry after a denial.
+// giveUp is a special value for the pause before a retry, and means that the user never retried.
 const giveUp millis = -1
 
 // behavior is the recorded behavior of one user or of all users.
 type behavior struct {
 	works  []work
 	queued []bool     // for each refused request, whether it joined the queue
-	pauses [][]millis // pauses[n] lists the pauses after failed try number n, counted from 0
-	waits  []try      // tries that waited in the queue, shortest wait first
-	// overlaps counts the requests that started while an earlier request still held a seat.
+	pauses [][]millis // pauses[n] lists how long users waited to retry after failed attempt n, counted from 0
+	waits  []try      // checkouts that waited in the queue, shortest wait first
+	// The "overlaps" field counts the requests that started while an earlier request still held a seat.
 	overlaps  int
 	busyUntil millis
 }
@@ -68,15 +68,15 @@ func (c *behavior) learn(r *request) {
 	}
 }
 
-// These constants give each kind of random decision its own seed.
+// These constants give each kind of random decision a different seed.
 const (
 	forWork = iota
 	forQueue
 	forPause
 )
 
-// seededRand returns the random generator for one decision. The generator is the same in every replay,
-// so the results for two seat counts differ only because of the seats.
+// seededRand returns the random generator for one decision. Every replay gets the same random values, so differences
+// between replays come only from the number of seats.
 func seededRand(request, try, purpose int) *rand.PCG {
 	const spread = 0x9e3779b97f4a7c15 // adjacent seeds would produce correlated first values
 	return rand.NewPCG(uint64(request)*spread, uint64(try<<2|purpose)*spread)
@@ -97,8 +97,8 @@ func (h *habits) work(person int, d *rand.PCG) work {
 	return w
 }
 
-// oneAtATime reports whether a user rarely requests a seat while holding one. It is false for a build
-// farm, for example.
+// oneAtATime reports whether a user normally holds only one lease at a time. The result is false for a build farm, for
+// example.
 func (h *habits) oneAtATime(person int) bool {
 	return h.of[person].overlaps*10 < len(h.of[person].works)
 }
@@ -108,8 +108,8 @@ func (h *habits) queues(person int, d *rand.PCG) bool {
 	return queued
 }
 
-// pause returns how long a request waits before it retries after failed checkout number
-// n, counted from 0. The result may be giveUp.
+// pause returns how long a user waits before retrying after failed attempt n, counted from 0. The result is giveUp if
+// the user does not retry.
 func (h *habits) pause(person, n int, d *rand.PCG) millis {
 	if len(h.all.pauses) == 0 {
 		return giveUp
@@ -122,9 +122,9 @@ func (h *habits) pause(person, n int, d *rand.PCG) millis {
 	return pause
 }
 
-// patience returns how long a request is willing to wait in the queue. The result is longer than the
-// given minimum, least. A recorded wait that ended with a seat is only a lower bound, so patience then
-// samples again from the longer waits. The method is equivalent to sampling the Kaplan-Meier estimate.
+// patience returns how long a user is willing to wait in the queue. The result is sampled from the recorded waits that
+// are longer than the given minimum. If the sampled wait ended with a seat, the user might have waited longer, so the
+// method samples again from the longer waits. This procedure is equivalent to sampling from the Kaplan-Meier estimate.
 func (h *habits) patience(person int, least millis, d *rand.PCG) millis {
 	longer := func(waits []try) []try {
 		return waits[sort.Search(len(waits), func(i int) bool { return waits[i].waited > least }):]

@@ -10,7 +10,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// stock holds the pools of the feature being planned, oldest version first.
+// stock holds the pools of the feature whose seat count is being estimated, oldest version first.
 type stock []lease.PoolStatus
 
 func stockOf(feature string, pools []lease.PoolStatus) (s stock, err error) {
@@ -30,8 +30,7 @@ func stockOf(feature string, pools []lease.PoolStatus) (s stock, err error) {
 
 func (s stock) newest() *lease.PoolStatus { return &s[len(s)-1] }
 
-// counted returns the number of purchased seats in a pool. It returns 0 for an uncounted
-// pool.
+// counted returns the number of purchased seats in a pool, or 0 if the pool has unlimited seats.
 func counted(p *lease.PoolStatus) int {
 	if p.Uncounted {
 		return 0
@@ -46,8 +45,8 @@ func (s stock) licensed() (seats int) {
 	return seats
 }
 
-// item returns the checkout item for a request. A version above the newest licensed version is
-// replaced by the newest licensed version.
+// item returns the checkout item for a request. If the requested version is newer than any licensed version, the
+// newest licensed version is used instead.
 func (s stock) item(version string, count int) lease.Item {
 	if lease.CompareVersions(version, s.newest().Version) > 0 {
 		version = s.newest().Version
@@ -55,8 +54,9 @@ func (s stock) item(version string, count int) lease.Item {
 	return lease.Item{Feature: s.newest().Feature, Version: version, Count: count}
 }
 
-// ledger builds a Book with the given number of seats, which never expire. Extra seats go to the newest
-// version, and seats are removed from the oldest version first. Leases in this Book need one heartbeat a day.
+// ledger builds a Book for a replay, with the given number of seats and licenses that never expire. Seats beyond the
+// licensed count are added to the newest version. If there are fewer seats than licensed, the oldest version loses
+// seats first. Leases in this Book need only one heartbeat a day.
 func (s stock) ledger(seats int, policy lease.Policy) (*lease.Book, error) {
 	var setup []lease.Command
 	extra := max(0, seats-s.licensed())
@@ -73,7 +73,8 @@ func (s stock) ledger(seats int, policy lease.Policy) (*lease.Book, error) {
 				Overdraft: min(p.LicensedOverdraft, count), Profile: lease.Profile{Lifespan: lease.MaxLifespan, Grace: lease.MaxGrace},
 			}}}})
 	}
-	// Drop the rules for TTLs and kills, because the records already say when each lease expired or was reclaimed.
+	// Drop the policy rules that set TTLs or restrict killing leases, because the records already say when each lease
+	// ended.
 	policy = withRules(policy, func(k lease.RuleKind) bool { return k != lease.RuleProfile && k != lease.RuleMinKill })
 	policy.Tenant = lease.DefaultTenant
 	if len(policy.Rules)+len(policy.Groups) > 0 { // an empty policy would only slow the replay down
@@ -93,9 +94,9 @@ func withRules(p lease.Policy, keep func(lease.RuleKind) bool) lease.Policy {
 	return p
 }
 
-// lingering returns a function that computes how long a recorded lease lingered after its check-in. That time
-// must be subtracted, because a replay adds linger time according to its own policy. The function asks a
-// ledger, so that the linger rules are not duplicated here.
+// lingering returns a function that computes how long a recorded lease lingered after its check-in. The linger time
+// must be subtracted from the recorded duration, because the replay adds linger time again. The function simulates a
+// checkout and a check-in, so that the linger rules need not be duplicated here.
 func (s stock) lingering(policy lease.Policy) (func(*lease.UsageRecord) millis, error) {
 	s = slices.Clone(s)
 	for i := range s {
@@ -119,7 +120,7 @@ func (s stock) lingering(policy lease.Policy) (func(*lease.UsageRecord) millis, 
 	}, err
 }
 
-// sessionOf returns the session that represents a request. requestOf is its inverse.
+// sessionOf returns the simulated session for a request. requestOf converts the session's ID back to the request.
 func sessionOf(request int) (s lease.SessionRef) {
 	binary.LittleEndian.PutUint64(s.ID[:], uint64(request)+1)
 	return s

@@ -15,14 +15,14 @@ import (
 )
 
 const (
-	// MaxCounts limits how many seat counts a caller can ask one plan to replay.
+	// MaxCounts limits how many different seat counts one call of Make can simulate.
 	MaxCounts = 32
-	// replaysAtOnce is how many replays run in parallel. The default of nine seat counts then takes
-	// exactly three rounds.
+	// replaysAtOnce is how many replays run in parallel. By default nine seat counts are replayed, which takes exactly
+	// three rounds.
 	replaysAtOnce = 3
-	// tolerated is the refusal rate that a recommended seat count must stay below.
+	// A seat count is recommended only if the fraction of refused requests stays below the "tolerated" constant.
 	tolerated = 0.01
-	// fewRefusals is the number of recorded refusals below which estimates of user behavior are unreliable.
+	// If the records have fewer than fewRefusals refusals, the estimates of user behavior are unreliable.
 	fewRefusals = 30
 )
 
@@ -35,17 +35,18 @@ type Input struct {
 	// Pools and Policy are the tenant's current pools and policy.
 	Pools  []lease.PoolStatus
 	Policy lease.Policy
-	// Trial, if set, is replayed instead of Policy.
+	// Trial is an optional policy to simulate instead of the current one.
 	Trial *lease.Policy
-	// Counts lists the seat counts to replay. If it is empty, counts around the licensed count are used.
+	// Counts lists the seat counts to simulate. If the list is empty, Make picks counts near the licensed number of
+	// seats.
 	Counts []int
 }
 
-// Outcome is the result of replaying the demand with one seat count.
+// Outcome is the result of replaying the recorded requests with one seat count.
 type Outcome struct {
 	Seats, Peak int
-	// Refused counts the requests whose first checkout found no free seat. GaveUp counts those of
-	// them that never got a seat.
+	// Refused counts the requests whose first checkout found no free seat. GaveUp counts the refused requests that
+	// never got a seat.
 	Refused, GaveUp, PeopleRefused int
 	// RefusedByPolicy counts the requests whose first checkout was denied by an EXCLUDE or MAX
 	// rule.
@@ -66,8 +67,8 @@ type Result struct {
 	Notes    []string
 }
 
-// Make replays the demand once for each seat count. It calls progress after each replay, possibly from another
-// goroutine. It returns an error if the input is invalid or ctx is done.
+// Make replays the recorded requests once for each seat count. It calls the progress callback after each replay,
+// possibly from another goroutine. Make returns an error if the input is invalid or the context is canceled.
 func Make(ctx context.Context, in Input, progress func()) (*Result, error) {
 	if len(in.Counts) > MaxCounts || slices.ContainsFunc(in.Counts, func(n int) bool { return n < 1 || n > lease.MaxCount }) {
 		return nil, fmt.Errorf("seats: give at most %d counts, each from 1 to %d", MaxCounts, lease.MaxCount)
@@ -81,7 +82,7 @@ func Make(ctx context.Context, in Input, progress func()) (*Result, error) {
 		return nil, err
 	}
 	d := newDemand(&in, s, linger)
-	in.Usage, in.Denials = nil, nil // the garbage collector need not scan them during the replays
+	in.Usage, in.Denials = nil, nil // free the records, so that the garbage collector does not scan them during the replays
 	if len(d.habits.all.works) == 0 {
 		return nil, fmt.Errorf("this node has no usage records for %s in that time range: choose a longer range", in.Feature)
 	}
@@ -147,8 +148,8 @@ func countsAround(licensed int) (counts []int) {
 	return counts
 }
 
-// smallest returns the smallest seat count that is enough, or 0 if there is none. It first tries the
-// given counts, which are sorted, and then searches between or above them.
+// smallest returns the smallest seat count that the callback accepts, or 0 if there is none. The given counts must be
+// sorted. They are tried first, and the search then continues between or above them.
 func smallest(counts []int, enough func(seats int) bool) int {
 	low, high := 0, 0 // low is too few seats; high is enough
 	for _, n := range counts {

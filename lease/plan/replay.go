@@ -10,9 +10,9 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease/usage"
 )
 
-// action is a scheduled step of a request. Actions in the same millisecond run in the order of these
-// constants. That order reproduces the records, because a checkout that got a seat must have come
-// before one that did not.
+// action is one step in the replay of a request, such as a checkout or a check-in. Actions in the same millisecond run
+// in the order of the constants below. Successful checkouts come before refused ones, because they must have happened
+// in that order in reality.
 type action uint8
 
 const (
@@ -66,11 +66,11 @@ type requestState struct {
 // maxDrawnTries limits the simulated retries after the recorded ones, because some clients never give up.
 const maxDrawnTries = 1000
 
-// yieldEvery is how many commands a replay applies before it yields the CPU to real checkouts.
-// Applying that many takes less than a millisecond.
+// yieldEvery is how many commands a replay applies before it yields the CPU to real checkouts. These commands take
+// less than a millisecond in total.
 const yieldEvery = 256
 
-// replay is one run of a demand through a ledger.
+// replay holds the state of one simulation of the recorded requests.
 type replay struct {
 	*demand
 	book          *lease.Book
@@ -82,9 +82,9 @@ type replay struct {
 	charges       usage.Charges
 	refusedPeople map[int]bool
 	outcome       Outcome
-	// satisfiedUntil holds, for each user, the end of a lease that the replay granted but the real cluster
-	// denied. The user would not have made another request before then, so the replay skips those
-	// requests.
+	// The replay may grant a lease that the real cluster denied. satisfiedUntil records when each user's extra lease
+	// ends. The user would not have needed another seat before then, so the replay skips the user's requests until
+	// that time.
 	satisfiedUntil []millis
 }
 
@@ -220,8 +220,8 @@ func (p *replay) ask(i int) {
 	}
 }
 
-// failed schedules a retry or abandons the request. It follows the recorded tries first, and then samples from
-// the user's recorded behavior.
+// failed schedules a retry after a failed checkout, or abandons the request. Recorded retries are replayed first.
+// Further retries are sampled from the user's typical behavior.
 func (p *replay) failed(i int) {
 	r, c := &p.requests[i], &p.states[i]
 	c.try++

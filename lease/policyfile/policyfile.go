@@ -15,13 +15,13 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease/strictyaml"
 )
 
-// MaxBytes limits the size of a policy file. It is several times the size of the largest policy that
-// the ledger accepts.
+// MaxBytes limits the size of a policy file. The limit is several times the size of the largest policy that the ledger
+// accepts.
 const MaxBytes = 2 << 20
 
-// policyFile is the YAML form of a policy, with one list for each kind of rule. If several rules set the same
-// value for a request, the most specific one wins. A rule that names the feature overrides one that does not,
-// and a rule that names a user, host or group overrides one that applies to everyone.
+// policyFile is the YAML form of a policy, with one list for each kind of rule. If several rules set the same value
+// for a request, the most specific rule wins. A rule that names the feature overrides a rule for all features. A rule
+// that names a user, host or group overrides a rule for everyone.
 type policyFile struct {
 	Tenant         string        `yaml:"tenant,omitempty"`
 	IgnoreCase     bool          `yaml:"ignore_case,omitempty"`
@@ -52,7 +52,7 @@ type policyGroup struct {
 	Vendor   string   `yaml:"vendor,omitempty"`
 }
 
-// policyRule has the keys of all kinds of rules. Each kind uses only some of them.
+// policyRule has the YAML keys of all kinds of rules. Each kind of rule uses only some of the keys.
 type policyRule struct {
 	Feature   string `yaml:"feature,omitempty"`
 	Vendor    string `yaml:"vendor,omitempty"`
@@ -72,7 +72,8 @@ type policyRule struct {
 	Grace     string `yaml:"grace,omitempty"`
 }
 
-// subjects returns pointers to the fields that name a rule's subject, indexed by lease.SubjectType.
+// subjects returns pointers to the fields that say who a rule applies to, such as User and Host. The list is indexed
+// by lease.SubjectType.
 func (r *policyRule) subjects() []*string {
 	return []*string{nil, &r.User, &r.Host, &r.Display, &r.Internet, &r.Project, &r.Group, &r.HostGroup}
 }
@@ -165,8 +166,8 @@ func Read(name string, data []byte) (*Source, error) {
 	return s, nil
 }
 
-// PlaceOf returns the position of the rule with the given index, or of the group if rule is -1. If both are -1,
-// it returns the start of the file.
+// PlaceOf returns the file position of the rule with the given index. If the rule index is -1, it returns the position
+// of the given group instead. If both indexes are -1, it returns the start of the file.
 func (s *Source) PlaceOf(rule, group int) Place {
 	switch {
 	case rule >= 0 && rule < len(s.OfRule):
@@ -226,7 +227,8 @@ func noteTokens(path string, node ast.Node, places map[string]*token.Token) {
 	}
 }
 
-// rule converts r to a rule of kind k. On error, key names the invalid field.
+// rule converts a YAML rule to a lease.Rule of the given kind. If there is an error, the second result is the YAML key
+// of the invalid field.
 func (r *policyRule) rule(k lease.RuleKind) (x lease.Rule, key string, err error) {
 	x = lease.Rule{Kind: k, Feature: r.Feature, Vendor: r.Vendor}
 	if x.Per, _ = lease.SubjectTypeOf(r.Per); x.Per == lease.Everybody && r.Per != "" {
@@ -323,7 +325,7 @@ func parseSpan(s string) (time.Duration, error) {
 	return d, nil
 }
 
-// spanText writes a time without the units that are zero: 10m, not 10m0s.
+// spanText formats a duration without trailing zero units, for example as 10m instead of 10m0s.
 func spanText(d time.Duration) string {
 	s := d.String()
 	if strings.HasSuffix(s, "m0s") {

@@ -9,9 +9,9 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease/license"
 )
 
-// ClockLeeway is how long after its expiry, by the program's clock, a license is still accepted. The
-// cluster's calendar must still show the license as valid. A wrong time zone on the client therefore
-// does not cost a seat, and stopping the cluster's clock extends a license by at most one day.
+// ClockLeeway is how long a program still accepts a license that has expired according to the local clock. The license
+// must still be valid according to the cluster's date. The leeway keeps a client with a wrong time zone from losing
+// its seat. Stopping the cluster's clock extends a license by at most one day.
 const ClockLeeway = 24 * time.Hour
 
 // Want describes what the program requested and which lease it received. Version, Session, User and Host are
@@ -22,29 +22,28 @@ type Want struct {
 	Session, User, Host string
 }
 
-// Seat is a lease that has passed verification. Its Origin comes from the vendor-signed licenses.
+// Seat is a lease that has passed verification. Its Origin field is filled in from licenses that the vendor signed.
 type Seat struct {
 	lease.Ref
 	lease.Origin
 	Vendor, Feature, Version string
 	Seats                    []int
-	// BoundTo is the cluster's key if one of the seat's licenses is bound to that key.
+	// BoundTo is the cluster's key if a license for this seat is bound to that key. Otherwise BoundTo is empty.
 	BoundTo string
-	// MaxLeaseTime limits how long a program may use the seat, counted from when it sent its last
-	// confirmed heartbeat. The vendor sets this limit. It is 0 if there is no limit, and does not
-	// apply to a borrowed seat.
+	// MaxLeaseTime is the vendor's limit on how long a program may use the seat without a successful heartbeat. The
+	// time runs from when the program sent its last successful heartbeat. A value of 0 means no limit, and the limit
+	// does not apply to borrowed seats.
 	MaxLeaseTime time.Duration
 }
 
-// Check verifies the chain of trust for one lease in a statement that Open returned.
+// Check verifies that the vendor licensed the seats of one lease. The statement must come from the Open method.
 func (v *Verifier) Check(s *Statement, w Want, now time.Time) (Seat, error) {
 	seat, _, err := v.check(s, w, lease.CalendarOf(now.Add(-ClockLeeway)), 0)
 	return seat, err
 }
 
-// check implements Check. It rejects entitlements that had already expired by a cutoff date (the past
-// argument). For a borrowed seat, the until argument is the end of the borrow period; for other seats
-// it is 0.
+// check implements Check. It rejects entitlements that had already expired on the cutoff date given in the "past"
+// argument. The "until" argument is the end of the borrow period, or 0 if the seat is not borrowed.
 func (v *Verifier) check(s *Statement, w Want, past, until lease.Calendar) (Seat, lease.Terms, error) {
 	l, err := s.find(w.Ref)
 	if err == nil {
@@ -80,7 +79,7 @@ func (w *Want) metBy(s *Statement, l *Lease) error {
 	return nil
 }
 
-// chain holds the context for verifying the entitlements behind one lease.
+// chain holds the data needed to verify the licenses for one lease.
 type chain struct {
 	verifier  *Verifier
 	statement *Statement
@@ -89,19 +88,19 @@ type chain struct {
 	until     lease.Calendar
 }
 
-// licensed is the total of a pool's vendor-signed entitlements.
+// licensed holds the combined seats and terms of a pool's entitlements that the vendor signed.
 type licensed struct {
 	seats   int
 	terms   lease.Terms
 	origin  lease.Origin
 	boundTo string
-	// maxLeaseTime is the strictest limit among the entitlements.
+	// maxLeaseTime is the shortest maximum lease time among the entitlements.
 	maxLeaseTime time.Duration
 	lines        []*lease.Entitlement
 }
 
-// pooledTerms clears the terms that servers of earlier releases ignore. Such servers put entitlements that
-// differ only in those terms into the same pool.
+// pooledTerms clears the license terms that older servers ignore. An older server puts entitlements into one pool even
+// if these terms differ.
 func pooledTerms(t lease.Terms) lease.Terms {
 	t.MaxLeaseTime, t.NoBorrowReclaim = 0, false
 	return t
@@ -114,7 +113,7 @@ func seatsOf(line *lease.Entitlement) int {
 	return line.Count + line.Overdraft
 }
 
-// payment verifies the license tokens or the suite seat that the entitlement requires for each seat.
+// payment verifies that the vendor also licensed the license tokens or suite seats that a lease costs.
 func (c *chain) payment(l *Lease, d lease.Draw) (licensed, error) {
 	if d.Of == "" {
 		return licensed{}, nil
@@ -125,11 +124,12 @@ func (c *chain) payment(l *Lease, d lease.Draw) (licensed, error) {
 	return c.cover(&l.Pools[1], (len(l.Seats)*d.Cost+d.Per-1)/d.Per)
 }
 
-// cover checks that the pool's vendor-signed entitlements provide enough seats for a lease that takes n of them.
+// cover checks that the vendor licensed enough seats in the pool. The argument n is the number of seats that the lease
+// takes.
 func (c *chain) cover(p *Pool, n int) (licensed, error) {
 	sum, rejection := c.add(p)
 	need := p.Highest
-	if p.InUse > 0 { // a seat keeps its number when the pool shrinks, so check the seats in use instead
+	if p.InUse > 0 { // after a pool shrinks, a valid seat can have a high number, so check the count of seats in use instead
 		need = min(need, p.InUse)
 	}
 	switch need = max(need, n); {
@@ -143,9 +143,9 @@ func (c *chain) cover(p *Pool, n int) (licensed, error) {
 	return sum, notGenuine("the server granted seat %d of %s, but the vendor licensed only %d", need, p.Feature, sum.seats)
 }
 
-// coverTerm handles entitlements that expire during a borrow period. After each expiry, the remaining
-// entitlements must still cover the seats that are borrowed at that time. If the server does not
-// report that number, the need argument is used instead. Grace days are not counted.
+// coverTerm handles entitlements that expire during a borrow period. After each expiry, the remaining entitlements
+// must still cover the seats that are borrowed at that time. If the server does not report how many seats are
+// borrowed, the "need" argument is used as that number. Grace days are not counted.
 func (c *chain) coverTerm(p *Pool, lines []*lease.Entitlement, n, need int) error {
 	for _, ending := range lines {
 		if ending.Expiry == 0 || ending.Expiry >= c.until {
@@ -170,7 +170,8 @@ func (c *chain) coverTerm(p *Pool, lines []*lease.Entitlement, n, need int) erro
 	return nil
 }
 
-// add sums the pool's valid, vendor-signed entitlements. The error explains the first entitlement that was rejected.
+// add totals the pool's entitlements that are valid and signed by the vendor. If any entitlement is rejected, the
+// error gives the reason for the first one.
 func (c *chain) add(p *Pool) (sum licensed, rejection error) {
 	counted := map[string]bool{}
 	for _, named := range p.Lines {
@@ -182,7 +183,7 @@ func (c *chain) add(p *Pool) (sum licensed, rejection error) {
 		if counted[named.Serial] {
 			continue
 		}
-		// A package may list a component twice, once with its own version and once with the package's version.
+		// A package may list a component twice, once with an explicit version and once with the package's version.
 		lines := x.bySerial[named.Serial]
 		for i := range lines {
 			line := &lines[i]

@@ -6,38 +6,37 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// maxFormer limits how many earlier values of Position.History a client remembers. A small number is
-// enough because restores are rare.
+// maxFormer limits how many past restores and recoveries of a cluster a client remembers. A small number is enough
+// because restores are rare.
 const maxFormer = 16
 
-// Position is the point in the cluster's log at which a response was produced. The Position is zero if
-// the node lost leadership before it signed the response.
+// Position is the cluster's log position at the time of a response. The Position is zero if the node lost leadership
+// before it signed the response.
 type Position struct {
-	// History is an identifier that changes with each restore and recovery. A new cluster that restores a
-	// backup starts a new log, so indexes are comparable only within one history.
+	// History is an identifier that changes with each restore and recovery. A new cluster that restores a backup
+	// starts a new log, so two log indexes are comparable only if their History is equal.
 	History string `json:"history"`
-	// Epoch is the log index at which the leader took over. Index is the log index of the response.
+	// Epoch is the log index where the leader took over. Index is the log index of the response.
 	Epoch uint64 `json:"epoch,string"`
 	Index uint64 `json:"index,string"`
-	// Run is a random ID of the leader's process. It distinguishes cloned clusters that are otherwise identical.
+	// Run is a random ID of the leader's process. The ID distinguishes cloned clusters that are otherwise identical.
 	Run string `json:"run"`
 }
 
-// Mark is what a client remembers about one cluster key in order to detect cloned clusters. The zero Mark means
-// that the client has seen no response yet.
+// Mark is what a client remembers about a cluster in order to detect clones. The client keeps one Mark for each
+// cluster key. The zero Mark means that the client has seen no response yet.
 type Mark struct {
 	Latest Position `json:"latest"`
-	// Former lists the histories that the client has seen replaced by a restore or recovery.
+	// Former lists earlier values of Position.History, from before the cluster was restored or recovered.
 	Former []string `json:"former,omitempty"`
 }
 
-// Next records the log position of a response and returns the updated Mark. If a single cluster cannot
-// have produced that position, Next returns the unchanged Mark and a *lease.Refusal with the reason
-// Forked.
+// Next records the log position of a response and returns the updated Mark. If the position contradicts earlier
+// responses, the cluster must have been cloned or rolled back. Next then returns the unchanged Mark and a
+// *lease.Refusal with the reason Forked.
 //
-// The asked argument is the Mark as it was before the request was sent. Responses can arrive out of
-// order, so only a comparison with that earlier Mark can prove that the cluster's state was rolled
-// back.
+// The "asked" argument is the Mark from just before the request was sent. Responses can arrive out of order, so a
+// lower log index proves a rollback only if it is lower than the index in this earlier Mark.
 func (m Mark) Next(asked Mark, p Position) (Mark, error) {
 	last := m.Latest
 	switch {
@@ -49,7 +48,7 @@ func (m Mark) Next(asked Mark, p Position) (Mark, error) {
 	case last == Position{}:
 		m.Latest = p
 	case p.History != last.History:
-		if asked.Latest != (Position{}) && asked.Latest.History == last.History { // otherwise the response may belong to the older history
+		if asked.Latest != (Position{}) && asked.Latest.History == last.History { // otherwise this may be a delayed response from before the restore
 			former := m.Former[max(0, len(m.Former)-maxFormer+1):]
 			m = Mark{Latest: p, Former: append(slices.Clone(former), last.History)}
 		}

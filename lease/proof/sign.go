@@ -23,7 +23,7 @@ type Request struct {
 // ForToken returns the proof request for a borrow token that the cluster has just issued.
 func ForToken(token string) Request { return Request{Nonce: Hash(token), borrowed: true} }
 
-// Evidence holds the ledger data needed for a proof. It remains valid when the ledger changes, so the proof can
+// Evidence holds the ledger data needed for a proof. The data remains valid when the ledger changes, so the proof can
 // be signed without holding the ledger's lock.
 type Evidence struct {
 	seed     lease.ClusterSeed
@@ -32,7 +32,7 @@ type Evidence struct {
 	backings [][]lease.Backing
 }
 
-// Gather collects the evidence for leases of one session.
+// Gather collects the data needed to sign a proof for the given leases, which must belong to one session.
 func Gather(b *lease.Book, leases []lease.Lease) Evidence {
 	e := Evidence{date: b.Calendar(), leases: leases, backings: make([][]lease.Backing, len(leases))}
 	e.seed, _ = b.ClusterSeed()
@@ -42,7 +42,7 @@ func Gather(b *lease.Book, leases []lease.Lease) Evidence {
 	return e
 }
 
-// KeyOf returns the name of the cluster's public key, or "" if the cluster has no key yet.
+// KeyOf returns the cluster's public key in the format of license.KeyName, or "" if the cluster has no key yet.
 func KeyOf(b *lease.Book) string {
 	if seed, ok := b.ClusterSeed(); ok {
 		return newKey(seed).name
@@ -71,10 +71,11 @@ func (k *key) sign(s *Statement) string {
 // Signer signs the proofs of one server process. It is safe for concurrent use.
 type Signer struct {
 	run string
-	// interim is the seed of a temporary key that is used while the cluster has no key, such as during an
-	// upgrade. No license can be bound to a key at that point, and unbound licenses accept any key.
+	// The "interim" seed generates a temporary signing key for use while the cluster has no key, such as during an
+	// upgrade. A temporary key works because no license can be bound to the cluster's key yet, and unbound licenses
+	// accept any key.
 	interim lease.ClusterSeed
-	// last caches the most recent key, because deriving a key costs as much as signing.
+	// The "last" field caches the most recent key, because deriving a key costs as much as signing.
 	last atomic.Pointer[key]
 }
 
@@ -97,8 +98,8 @@ func (s *Signer) key(seed lease.ClusterSeed) *key {
 	return k
 }
 
-// Sign creates the proof for a request. It adds this process's ID (Position.Run) to
-// the given position, unless the position is zero.
+// Sign creates the proof for a request. Unless the given log position is zero, Sign adds the random ID of this process
+// to it (Position.Run).
 func (s *Signer) Sign(r Request, e Evidence, clusterID string, at Position) Proof {
 	if at != (Position{}) {
 		at.Run = s.run
@@ -119,14 +120,15 @@ func (s *Signer) Sign(r Request, e Evidence, clusterID string, at Position) Proo
 	return Proof{Statement: k.sign(&st), Licences: named.toSend}
 }
 
-// namedLicences collects the licenses that one statement refers to, so that each is hashed and sent only once.
+// namedLicences collects the licenses that one proof refers to, so that each license is hashed and sent only once.
 type namedLicences struct {
 	known  []string
 	hashes map[*lease.Licence]string
 	toSend []string
 }
 
-// pool lists all entitlements of a pool, because only the client knows which vendor keys it trusts.
+// pool describes a pool for a proof. All of the pool's entitlements are listed, because only the client knows which
+// vendor keys it trusts.
 func (n *namedLicences) pool(b lease.Backing) Pool {
 	p := Pool{Feature: b.Feature, Version: b.Version, Highest: b.Highest, Lines: make([]Line, len(b.Sources))}
 	if b.LeftOver {

@@ -13,31 +13,31 @@ import (
 const (
 	// MinNonce and MaxNonce limit the length of a nonce in bytes. A shorter nonce could repeat.
 	MinNonce, MaxNonce = 16, 128
-	// MaxKnown limits how many licenses a request can list as known. Any other licenses are
-	// sent again.
+	// MaxKnown limits how many cached licenses a client can list in a request. The server resends any license that is
+	// not listed.
 	MaxKnown = 256
-	// HashLen is the length of what Hash returns.
+	// HashLen is the length of the string that Hash returns.
 	HashLen = 43
-	// MaxStatement limits the size of a statement in bytes. A typical statement has 700 bytes, and one for a
-	// million seats has 10 MB.
+	// MaxStatement limits the size of a signed Statement in bytes. A typical statement has 700 bytes, and a statement
+	// for a million seats has 10 MB.
 	MaxStatement = 64 << 20
 )
 
 // Proof is the signed evidence that accompanies a response.
 type Proof struct {
-	// Statement is a signed Statement.
+	// Statement is the cluster's description of the leases, encoded as a signed JWS.
 	Statement string `json:"statement"`
-	// Licences holds the signed license files that the statement refers to, except those that the request
-	// listed as known.
+	// Licences holds the signed license files that the statement refers to. Licenses that the client already has are
+	// left out.
 	Licences []string `json:"licenses,omitempty"`
 }
 
 // Statement is the cluster's signed description of the leases in one response.
 type Statement struct {
-	// Nonce is the request's nonce. For a borrowed seat, it is the Hash of the borrow token.
+	// Nonce is the nonce that the client sent. For a borrowed seat, the nonce is the hash of the borrow token.
 	Nonce string `json:"nonce"`
-	// Borrowed is set if the cluster derived the nonce from a borrow token that it issued. Without this flag, a
-	// client could get a proof for a forged borrow token by sending its hash as the nonce of a checkout.
+	// Borrowed is set if the cluster derived the nonce from a borrow token that it issued. Without this flag, a client
+	// could get a proof for a forged borrow token by sending the token's hash as the nonce of a checkout.
 	Borrowed bool `json:"borrowed,omitempty"`
 	// Key is the name of the signing key (see license.KeyName). Cluster is the cluster's ID.
 	Key      string   `json:"key"`
@@ -65,8 +65,7 @@ type Lease struct {
 	Pools []Pool `json:"pools"`
 }
 
-// Pool describes, in a statement, the licenses behind a lease's seats in one
-// pool; see lease.Backing.
+// Pool lists the licenses that provide a lease's seats in one pool; see lease.Backing.
 type Pool struct {
 	Feature string `json:"feature"`
 	Version string `json:"version"`
@@ -79,13 +78,13 @@ type Pool struct {
 	Borrowed []BorrowedSeats `json:"borrowed,omitempty"`
 }
 
-// BorrowedSeats is the maximum number of a pool's seats that are borrowed from a given date onward.
+// BorrowedSeats says that at most this many seats of a pool are borrowed from the given date onward.
 type BorrowedSeats struct {
 	At    lease.Calendar `json:"at_ms"`
 	Seats int            `json:"seats"`
 }
 
-// Line names an entitlement by the Hash of its signed file and its serial.
+// Line identifies an entitlement by its serial number and the hash of its license file.
 type Line struct {
 	Licence string `json:"license"`
 	Serial  string `json:"serial"`
@@ -93,8 +92,8 @@ type Line struct {
 
 var (
 	encoding = base64.RawURLEncoding.Strict()
-	// header starts every statement. It is compared byte for byte instead of parsed, so a sender cannot choose
-	// the algorithm.
+	// Every signed statement starts with this fixed JWS header. The header is compared byte for byte instead of
+	// parsed, so a sender cannot choose the algorithm.
 	header = encoding.EncodeToString([]byte(`{"alg":"EdDSA","typ":"seat-proof+jwt"}`)) + "."
 )
 
@@ -107,9 +106,9 @@ func Hash[T string | []byte](text T) string {
 	return encoding.EncodeToString(sum[:])
 }
 
-// Holds checks that a verified seat is still held, and that the statement comes from the cluster to
-// which the license is bound. It does not verify the licenses again, so a running program keeps its
-// seat when a license expires or is replaced.
+// Holds checks that the program still holds a seat that it verified earlier. If the license is bound to a cluster, the
+// statement must come from that cluster. The licenses are not verified again, so a running program keeps its seat when
+// a license expires or is replaced.
 func (s *Statement) Holds(seat Seat) error {
 	if seat.BoundTo != "" && seat.BoundTo != s.Key {
 		return notGenuine("license %s is bound to a different cluster than the one now responding", seat.Licence)
@@ -136,7 +135,8 @@ func notGenuine(format string, args ...any) error {
 	return &lease.Refusal{Reason: lease.NotGenuine, Message: fmt.Sprintf(format, args...) + "; contact the license server's administrator", Final: true}
 }
 
-// noSeat returns a retryable error for a seat that an honest cluster may have granted but cannot prove.
+// noSeat returns a retryable error. It is used when a seat cannot be verified although the cluster may have granted it
+// legitimately.
 func noSeat(format string, args ...any) error {
 	return &lease.Refusal{Reason: lease.NoSeats, Message: fmt.Sprintf(format, args...) + "; try again later"}
 }

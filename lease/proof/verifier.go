@@ -26,7 +26,7 @@ type Verifier struct {
 	// Only vendor-signed licenses are cached, so a malicious server cannot make the cache grow without limit.
 	mu       sync.Mutex
 	licences map[string]*signedLicence // by hash
-	hashes   []string                  // the newest last
+	hashes   []string                  // in the order in which the licenses were cached
 }
 
 type signedLicence struct {
@@ -48,7 +48,7 @@ func NewVerifier(vendorKeys []string, requireBound bool) (*Verifier, error) {
 	return &Verifier{vendorKeys: slices.Clone(vendorKeys), requireBound: requireBound, licences: map[string]*signedLicence{}}, nil
 }
 
-// Known lists the hashes of licenses that need not be sent again.
+// Known lists the hashes of the cached licenses, which the server need not send again.
 func (v *Verifier) Known() []string {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -81,8 +81,8 @@ func (v *Verifier) learn(file string) {
 	}
 }
 
-// Open checks that a proof contains the nonce and is signed by the key that it names. Anyone can create such a
-// proof, so call Check before you treat a seat as genuine.
+// Open checks that a proof contains the expected nonce and that its signature matches the public key in the proof.
+// Anyone can create a proof that passes these checks, so call Check before you treat a seat as genuine.
 func (v *Verifier) Open(p Proof, nonce string) (*Statement, error) {
 	if p.Statement == "" {
 		return nil, notGenuine("the license server sent no proof for the seat and may need an upgrade")
@@ -122,9 +122,9 @@ func readStatement(text string) *Statement {
 	return &s
 }
 
-// Borrowed verifies a borrow token using its proof. The proof covers every byte of the token, so the token's
-// own signature is not checked. Like offline.Read, it does not check the validity period or the holder; use
-// Claims.At and Claims.For for that.
+// Borrowed verifies a borrow token using the proof that came with it. The proof contains a hash of the whole token, so
+// the token's signature need not be checked. Borrowed does not check the validity period or the holder. Use Claims.At
+// and Claims.For for those checks.
 func (v *Verifier) Borrowed(token string, p Proof) (offline.Claims, Seat, error) {
 	s, err := v.Open(p, Hash(token))
 	if err != nil {

@@ -18,7 +18,7 @@ import (
 	"golang.org/x/text/transform"
 )
 
-// Problem is one error in a configuration. It may identify a key and a position in a file.
+// Problem is one error in a configuration. The key and the file position are optional.
 type Problem struct {
 	Key, Message string
 	Row, Col     int
@@ -43,8 +43,8 @@ type Error struct {
 
 func (e *Error) Error() string { return e.Problems[0].Line(e.File) }
 
-// Decode decodes a file with a single YAML document into a struct and rejects unknown keys. It returns the
-// syntax tree, so that callers can look up positions, or nil if the file has only comments. It accepts a byte
+// Decode decodes a file with a single YAML document into a struct and rejects unknown keys. It returns the syntax
+// tree, so that callers can look up positions. The tree is nil if the file has only comments. Decode accepts a byte
 // order mark and UTF-16, which Windows editors produce.
 func Decode[T any](data []byte, into *T) (ast.Node, *Problem) {
 	wrong := func(err error) *Problem {
@@ -83,8 +83,8 @@ func Decode[T any](data []byte, into *T) (ast.Node, *Problem) {
 // lineEnds converts line endings to LF, because the parser counts a CRLF after a comment as two lines.
 var lineEnds = strings.NewReplacer("\r\n", "\n", "\r", "\n")
 
-// checkEncoding reports the first byte that is not valid UTF-8 text. The parser would silently replace it, and
-// the garbled name would never match. Such bytes are allowed in comments.
+// checkEncoding reports the first byte that is not valid UTF-8 text. The YAML parser would silently replace the byte,
+// and a name that contains it would then never match. Invalid bytes are allowed in comments.
 func checkEncoding(text string) *Problem {
 	const bad = "\x00\ufffd" // searching for U+FFFD also finds invalid UTF-8
 	if !strings.ContainsAny(text, bad) {
@@ -170,8 +170,7 @@ func NearestKey(typed string, of reflect.Type) string {
 	return best
 }
 
-// eachKey recursively visits the keys of a configuration section. The at argument is the section's
-// path.
+// eachKey recursively visits the keys of a configuration section. The second argument is the section's path.
 func eachKey(of reflect.Type, at string, visit func(f reflect.StructField, name, at string)) {
 	if of.Kind() == reflect.Slice {
 		of = of.Elem()

@@ -10,15 +10,15 @@ import (
 	"github.com/goccy/go-yaml/token"
 )
 
-// hidden replaces text that may be a secret.
+// The "hidden" placeholder is shown instead of text that may be a secret.
 const hidden = "***"
 
 // keyForm matches keys and short values. Seatkeeper's secrets are longer, so the pattern does not
 // match a secret that was pasted in the wrong place.
 var keyForm = regexp.MustCompile(`^[A-Za-z0-9_.-]{1,24}$`)
 
-// Excerpt returns the line that contains a token, with a caret under the token. The result may be logged. If the file
-// type can contain secrets, Excerpt therefore shows only the values of keys that are known not to be secret.
+// Excerpt returns the line that contains a YAML token, with a caret under the token. Excerpts may be written to logs.
+// If this kind of file can contain secrets, Excerpt therefore hides every value unless its key is known to be safe.
 func Excerpt(tk *token.Token, of reflect.Type) string {
 	first := tk
 	for first.Prev != nil && first.Prev.Position.Line == tk.Position.Line {
@@ -44,8 +44,8 @@ func Excerpt(tk *token.Token, of reflect.Type) string {
 	return head + line.String() + "\n" + strings.Repeat(" ", len(head)+tk.Position.Column-1) + "^"
 }
 
-// openKeys returns the keys that are not secret in any section of a file type. It returns nil if the type has
-// no secret keys.
+// openKeys returns the keys whose values are safe to show, because they are not secret in any section of the file. It
+// returns nil if this kind of file has no secret keys at all.
 func openKeys(of reflect.Type) map[string]bool {
 	open, secret := map[string]bool{}, false
 	eachKey(of, "", func(f reflect.StructField, name, _ string) {

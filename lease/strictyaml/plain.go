@@ -8,8 +8,8 @@ import (
 	"github.com/goccy/go-yaml/token"
 )
 
-// The parser stores the full path of each value and the decoder expands aliases, so a small input can use
-// gigabytes of memory. These limits prevent that, and are far above what valid documents need.
+// The YAML parser stores the full path of each value and the decoder expands aliases, so a small input can use
+// gigabytes of memory. The limits below bound the memory use, and are far above what valid documents need.
 const (
 	maxPlainBytes = 256 << 10
 	maxBrackets   = 8

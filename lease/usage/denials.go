@@ -8,12 +8,11 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// ServedWithin is the time within which a grant cancels an earlier denial to the same requester. Users
-// and job schedulers regard their retries as a single request. The window is an hour because build
-// farms retry minutes apart.
+// ServedWithin is how soon a retry must succeed for the earlier denial not to count. Users and job schedulers regard
+// their retries as a single request. The window is an hour because build farms wait minutes between retries.
 const ServedWithin = time.Hour
 
-// DenialID identifies a denial by its log index and its position among that entry's events.
+// DenialID identifies a denial by the index of its log entry and its position among the entry's events.
 type DenialID struct {
 	Index uint64
 	Place uint32
@@ -22,8 +21,8 @@ type DenialID struct {
 // maxUnserved limits how many denials are tracked at once, which keeps memory use to a few MiB.
 const maxUnserved = 16384
 
-// Unserved tracks recent denials, so that a grant to the same requester within ServedWithin can cancel them.
-// The zero value is ready to use.
+// Unserved tracks recent denials, so that reports can discount a denial if a retry succeeds within ServedWithin. The
+// zero value is ready to use.
 type Unserved struct {
 	waiting map[requesterKey][]DenialID
 	order   []unservedDenial // in arrival order, which is also the order of dates and IDs
@@ -35,10 +34,11 @@ type unservedDenial struct {
 	count   int
 	version string
 	keys    [2]requesterKey
-	gone    bool // the denial was canceled; it is removed when it reaches the front of order
+	gone    bool // a retry succeeded; the record is removed once it is the oldest
 }
 
-// requesterKey identifies a feature and its requester, either by session or by user and host.
+// requesterKey identifies a feature and the client that requested it. The client is identified either by session or by
+// user and host.
 type requesterKey struct {
 	tenant, feature, user, host string
 	session                     lease.SessionID
@@ -56,7 +56,7 @@ func keysOf(e *lease.Event) (keys [2]requesterKey) {
 	return keys
 }
 
-// Denied starts tracking a denial. Final denials, which a retry cannot fix, are not tracked.
+// Denied starts tracking a denial. Denials that a retry cannot fix are not tracked.
 func (u *Unserved) Denied(e *lease.Event, id DenialID) {
 	u.forget(e.Date)
 	if e.Final {
@@ -74,12 +74,12 @@ func (u *Unserved) Denied(e *lease.Event, id DenialID) {
 	u.order = append(u.order, d)
 }
 
-// maxCompared is how many of a requester's most recent denials are compared with each grant. A client that
-// keeps requesting more seats than it gets can accumulate many denials.
+// maxCompared limits how many of a client's most recent denials are compared with each grant. The limit is needed
+// because a client that keeps requesting more seats than it gets can accumulate many denials.
 const maxCompared = 256
 
-// Granted returns the denials that a grant cancels, oldest first and without duplicates. The grant must have at
-// least the seat count and version that were denied.
+// Granted returns the client's earlier denials that a successful checkout makes up for, oldest first and without
+// duplicates. The checkout must have at least as many seats and at least as high a version as the denied request.
 func (u *Unserved) Granted(e *lease.Event) (served []DenialID) {
 	u.forget(e.Date)
 	for _, k := range keysOf(e) {
@@ -100,7 +100,6 @@ func (u *Unserved) Granted(e *lease.Event) (served []DenialID) {
 	return served
 }
 
-// find returns the tracked denial with the given ID, or nil.
 func (u *Unserved) find(id DenialID) *unservedDenial {
 	i, found := slices.BinarySearchFunc(u.order, id, func(d unservedDenial, id DenialID) int { return d.id.Compare(id) })
 	if !found || u.order[i].gone {
@@ -109,7 +108,6 @@ func (u *Unserved) find(id DenialID) *unservedDenial {
 	return &u.order[i]
 }
 
-// drop stops tracking a denial that a grant has canceled.
 func (u *Unserved) drop(id DenialID) {
 	if d := u.find(id); d != nil {
 		u.unlist(d)
@@ -117,8 +115,8 @@ func (u *Unserved) drop(id DenialID) {
 	}
 }
 
-// unlist removes a denial from its requesters' lists. The lists are sorted by ID, so an expiring denial is
-// always the first element.
+// unlist removes a denial from the lists for its session and its user. The lists are sorted by age, so a denial that
+// has become too old is always the first element.
 func (u *Unserved) unlist(d *unservedDenial) {
 	for _, k := range d.keys {
 		list := u.waiting[k]
@@ -135,8 +133,8 @@ func (u *Unserved) unlist(d *unservedDenial) {
 	}
 }
 
-// forget stops tracking denials that are too old or exceed maxUnserved. The method runs for every
-// event, so it avoids copying.
+// forget stops tracking denials that are too old, and drops the oldest ones if there are more than maxUnserved. The
+// method runs for every event, so it avoids copying.
 func (u *Unserved) forget(now lease.Calendar) {
 	n := 0
 	for n < len(u.order) && (u.order[n].gone || u.order[n].date+lease.Calendar(ServedWithin/time.Millisecond) < now || len(u.order)-n >= maxUnserved) {
@@ -161,11 +159,11 @@ type Denial struct {
 	Principal        lease.Principal
 	Reason           lease.Reason
 	Final            bool
-	// Served is when the requester later got the seat, or 0 if that did not happen within ServedWithin. A
-	// denial that was served is not counted as a true denial.
+	// Served is when the client later got the seat, or 0 if that did not happen within ServedWithin. Reports count a
+	// denial as a true denial only if Served is 0.
 	Served lease.Calendar
-	// Queued is set if the record describes a wait in the queue. The wait began at the time in Queued and
-	// ended at the time in Date. If Reason is empty, the wait ended with a grant.
+	// Queued is nonzero if the record describes a wait in the queue. The Queued field is then the start of the wait,
+	// and the Date field is its end. If Reason is empty, the wait ended with a grant.
 	Queued lease.Calendar
 }
 
@@ -174,5 +172,5 @@ func (d DenialID) Compare(o DenialID) int {
 	return cmp.Or(cmp.Compare(d.Index, o.Index), cmp.Compare(d.Place, o.Place))
 }
 
-// Served stops tracking a denial that is already known to have been canceled by a grant.
+// Served stops tracking a denial. Call it if the client is already known to have got its seats on a retry.
 func (u *Unserved) Served(id DenialID) { u.drop(id) }

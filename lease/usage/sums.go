@@ -21,13 +21,13 @@ const (
 	ByVersion
 )
 
-// Sum is the total usage for one key.
+// Sum is the total usage of a feature, or of one user, host, project or version within a feature.
 type Sum struct {
 	Tenant, Feature, Key string // Key is empty when grouping by feature
 	// Checkouts is the number of leases. SeatMillis is their seat time within the requested range.
 	Checkouts  int
 	SeatMillis uint64
-	// ChargedMillis is SeatMillis with a shared seat counted once.
+	// ChargedMillis is like SeatMillis, but counts a seat only once when several leases share it.
 	ChargedMillis uint64
 	// Peak is the highest number of seats in use at the same time.
 	Peak int
@@ -42,7 +42,7 @@ func (by By) keyOf(r *lease.UsageRecord) sumKey {
 	return sumKey{r.Tenant, r.Feature, by.Key(r.Principal)}
 }
 
-// Key returns the key under which a principal's usage is summed.
+// Key returns the user, host or project name that a client's usage is grouped under.
 func (by By) Key(p lease.Principal) string {
 	switch by {
 	case ByUser:
@@ -55,9 +55,9 @@ func (by By) Key(p lease.Principal) string {
 	return ""
 }
 
-// clip restricts a record to a time range, in which a bound of 0 means no limit. ok is false if the
-// record is outside the range. A clipped record's seat time is prorated by date, so adjacent ranges
-// add up to the total even if cluster time stopped during the lease.
+// clip trims a usage record to a time range. A bound of 0 means no limit. The last result is false if the record is
+// outside the range. Seat time is divided in proportion to calendar time, so adjacent ranges add up to the total even
+// if cluster time stopped during the lease.
 func clip(r *lease.UsageRecord, from, to lease.Calendar) (start, end lease.Calendar, millis uint64, ok bool) {
 	start, end = r.StartDate, r.EndDate
 	if from != 0 {
@@ -75,16 +75,16 @@ func clip(r *lease.UsageRecord, from, to lease.Calendar) (start, end lease.Calen
 	return start, end, millisUntil(r, end) - millisUntil(r, start), true
 }
 
-// millisUntil returns the part of a record's seat time that falls before the given date. The date must
-// be within the record.
+// millisUntil returns the part of a record's seat time that falls before the given date. The date must lie between the
+// record's start and end.
 func millisUntil(r *lease.UsageRecord, date lease.Calendar) uint64 {
 	high, low := bits.Mul64(r.SeatMillis(), uint64(date-r.StartDate))
 	share, _ := bits.Div64(high, low, uint64(r.EndDate-r.StartDate))
 	return share
 }
 
-// SumBy totals records by tenant, feature and key. It ignores seat time outside the given time range,
-// in which a bound of 0 means no limit.
+// SumBy totals usage records by tenant, feature and the chosen grouping, such as user or host. Usage outside the given
+// time range is ignored. A bound of 0 means no limit.
 func SumBy(records []lease.UsageRecord, by By, from, to lease.Calendar) []Sum {
 	sums := map[sumKey]*Sum{}
 	var order []sumKey
@@ -107,7 +107,8 @@ func SumBy(records []lease.UsageRecord, by By, from, to lease.Calendar) []Sum {
 	sweep(records, by, from, to, func(k sumKey, start, end lease.Calendar, charged int) {
 		if s := sums[k]; s != nil {
 			s.Peak = max(s.Peak, charged)
-			// Calendar time advances during an outage but seat time does not, so cap the result at the seat time.
+			// Calendar time advances during an outage but cluster time does not, so limit the result to the total in
+			// cluster time.
 			s.ChargedMillis = min(s.ChargedMillis+uint64(charged)*uint64(max(end-start, 0)), s.SeatMillis)
 		}
 	})
@@ -121,8 +122,8 @@ func SumBy(records []lease.UsageRecord, by By, from, to lease.Calendar) []Sum {
 	return out
 }
 
-// SumByGroup is like SumBy but totals records by tenant, feature and group. If a principal belongs to several
-// groups, its usage is counted in each of them.
+// SumByGroup is like SumBy but totals records by tenant, feature and policy group. If a user or host belongs to
+// several groups, its usage is counted in each group.
 func SumByGroup(records []lease.UsageRecord, g *lease.UsageGroups, from, to lease.Calendar) []Sum {
 	var each []lease.UsageRecord
 	for i := range records {
@@ -150,8 +151,7 @@ func Concurrency(records []lease.UsageRecord, from, to lease.Calendar, step time
 	return ConcurrencyBy(records, ByFeature, from, to, step)
 }
 
-// ConcurrencyBy is like Concurrency, but reports separately on each key within
-// a feature.
+// ConcurrencyBy is like Concurrency, but breaks each feature down by the chosen grouping, such as user or host.
 func ConcurrencyBy(records []lease.UsageRecord, by By, from, to lease.Calendar, step time.Duration) []Point {
 	width := max(lease.Calendar(step/time.Millisecond), 1)
 	n := int((to - from + width - 1) / width)
@@ -194,8 +194,8 @@ type edge struct {
 	record *lease.UsageRecord
 }
 
-// sweep visits each interval during which the number of seats in use for a key was constant. It ignores records
-// of zero length.
+// sweep splits the usage of each feature or grouping into intervals with a constant number of seats in use, and visits
+// each interval. Records of zero length are ignored.
 func sweep(records []lease.UsageRecord, by By, from, to lease.Calendar, visit func(k sumKey, start, end lease.Calendar, charged int)) {
 	var edges []edge
 	for i := range records {
@@ -239,8 +239,8 @@ type Charges struct {
 	members map[uint32][]int // seat counts of the leases that share each group of seats
 }
 
-// Change records the start or end of a lease. Leases with the same group ID (the charge argument)
-// share their seats, so together they use as many seats as the largest of them.
+// Change records the start or end of a lease. The first argument identifies the lease's group of seats. Leases in the
+// same group share their seats, so together they use as many seats as the largest lease.
 func (c *Charges) Change(charge uint32, count int, begins bool) {
 	if c.members == nil {
 		c.members = map[uint32][]int{}

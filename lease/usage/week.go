@@ -15,8 +15,8 @@ type Week [7 * 24]struct {
 // HourOfWeek returns the index of a local time in a Week.
 func HourOfWeek(t time.Time) int { return (int(t.Weekday())+6)%7*24 + t.Hour() }
 
-// FoldWeek combines all weeks of a time range into one, using local time in the given zone. Days
-// before the first record are excluded, so that they do not lower the means.
+// FoldWeek computes the mean and peak usage for each hour of the week, over all weeks in a time range. Hours are in
+// the given time zone. Days before the first record are excluded, so that they do not lower the means.
 func FoldWeek(records []lease.UsageRecord, from, to lease.Calendar, zone *time.Location) (week Week) {
 	first := to
 	sweep(records, ByFeature, from, to, func(_ sumKey, start, end lease.Calendar, charged int) {

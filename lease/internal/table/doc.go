@@ -7,6 +7,6 @@
 //	Due        orders slots by deadline
 //	DueByPool  keeps one Due for each pool
 //
-// Each structure grows in small steps, so that no single command has to move a large table. None is safe
-// for concurrent use.
+// Each structure grows in small steps, so that no single command has to copy a large table. None of the structures is
+// safe for concurrent use.
 package table

@@ -2,37 +2,39 @@ package table
 
 import "math"
 
-// Due is a min-heap that orders slots by deadline. The heap is lazy: a stored key may be earlier than
-// the real deadline, but never later, and it is corrected when it reaches the top. A heartbeat only
-// postpones a deadline, so it does not need to update the heap. Methods call their trueKey argument to
-// get a slot's real deadline. The zero value is an empty heap.
+// Due is a min-heap that orders table rows (slots) by deadline. The heap is updated lazily, so a stored deadline (key)
+// may be earlier than the real deadline, but never later. An outdated key is corrected when it reaches the top of the
+// heap. A heartbeat only postpones a deadline, so it does not need to update the heap. Methods take a trueKey callback
+// that returns a row's real deadline. The zero value is an empty heap.
 type Due[T ~int64] struct {
 	n int
-	// keys and slots form the heap. They are separate lists because a struct of both would need padding.
+	// The keys and slots lists together form the heap. They are separate because a list of structs would waste memory
+	// on padding.
 	keys  list[T]
 	slots list[uint32]
 	// The table of positions may be shared with other heaps; see NewDue.
 	pos *Positions
 }
 
-// Positions maps each slot to its position in a heap plus one. 0 means that the slot is not in any heap.
+// Positions maps each row number to its position in a heap plus one. The value 0 means that the row is not in any
+// heap.
 type Positions = list[uint32]
 
-// NewDue returns an empty heap that shares a table of slot positions with other heaps. Otherwise each
-// heap would need its own table with an element for every slot. A slot may be in only one of the heaps
-// that share the table.
+// NewDue returns an empty heap that shares a Positions table with other heaps. Sharing saves memory, because the table
+// has an element for every row. A row may be in only one of the heaps that share the table.
 func NewDue[T ~int64](pos *Positions) *Due[T] { return &Due[T]{pos: pos} }
 
 // Len is the number of slots in the heap.
 func (d *Due[T]) Len() int { return d.n }
 
-// SlotAt returns the slot at position i, which is below Len. The order may differ between replicas.
+// SlotAt returns the row number at heap position i, which must be less than Len. The order may differ between
+// replicas.
 func (d *Due[T]) SlotAt(i int) uint32 { return d.entry(i).slot }
 
-// Has reports whether a slot is in this heap, or in one that shares its positions.
+// Has reports whether a row is in this heap, or in another heap that shares the same Positions table.
 func (d *Due[T]) Has(slot uint32) bool { return d.position(slot) >= 0 }
 
-// KeyOf returns the key that a slot has in this heap.
+// KeyOf returns the deadline that the heap has stored for a row.
 func (d *Due[T]) KeyOf(slot uint32) (key T, ok bool) {
 	i := d.position(slot)
 	if i < 0 || i >= d.n || d.entry(i).slot != slot {
@@ -95,7 +97,6 @@ func (d *Due[T]) Remove(slot uint32) {
 	d.down(d.up(i))
 }
 
-// decreaseKey lowers the key of a slot in the heap. It does nothing unless the new key is earlier.
 func (d *Due[T]) decreaseKey(slot uint32, key T) {
 	if i := d.position(slot); key < *d.keys.at(uint32(i)) {
 		*d.keys.at(uint32(i)) = key
@@ -110,8 +111,8 @@ func (d *Due[T]) Move(slot uint32, key T) {
 	d.down(d.up(i))
 }
 
-// Top returns the slot with the earliest real deadline, if that deadline is no later than the time t.
-// It corrects outdated keys along the way.
+// Top returns the row with the earliest real deadline, if that deadline is no later than the time t. Top also corrects
+// the outdated deadlines that it encounters.
 func (d *Due[T]) Top(t T, trueKey func(slot uint32) T) (slot uint32, ok bool) {
 	d.CorrectKeys(t, d.n, trueKey)
 	if d.n == 0 || *d.keys.at(0) > t {
@@ -120,8 +121,8 @@ func (d *Due[T]) Top(t T, trueKey func(slot uint32) T) (slot uint32, ok bool) {
 	return *d.slots.at(0), true
 }
 
-// Earliest returns the same slot as Top but does not modify the heap, so readers may call it. It visits only
-// entries whose keys precede the result.
+// Earliest returns the same row as Top but does not modify the heap, so read-only queries may call it. Earliest skips
+// entries whose stored deadline is later than the best deadline found so far.
 func (d *Due[T]) Earliest(t T, trueKey func(slot uint32) T) (slot uint32, ok bool) {
 	best := dueEntry[T]{t, math.MaxUint32}
 	var from func(i int)
@@ -140,9 +141,8 @@ func (d *Due[T]) Earliest(t T, trueKey func(slot uint32) T) (slot uint32, ok boo
 	return best.slot, ok
 }
 
-// CorrectKeys corrects up to n outdated keys at the top of the heap. It stops when the top key is
-// already correct or is later than the time t. The result is how many of the n corrections were not
-// needed.
+// CorrectKeys updates up to n outdated deadlines at the top of the heap. It stops when the top deadline is already
+// correct or is later than the time t. The result is n minus the number of updates.
 func (d *Due[T]) CorrectKeys(t T, n int, trueKey func(slot uint32) T) int {
 	for ; n > 0 && d.n > 0; n-- {
 		e := d.entry(0)
@@ -159,15 +159,15 @@ func (d *Due[T]) CorrectKeys(t T, n int, trueKey func(slot uint32) T) int {
 	return n
 }
 
-// DueBy returns up to limit slots whose real deadline is no later than the time t. The corrections
-// argument limits how many outdated keys it corrects. If DueBy reaches that limit first, done is false
-// and the result may be incomplete.
+// DueBy returns the rows whose real deadline is no later than the time t, up to the given limit. The "corrections"
+// argument limits how many outdated deadlines DueBy updates along the way. If DueBy stops because of this second
+// limit, it returns false and the list may be incomplete.
 func (d *Due[T]) DueBy(t T, limit, corrections int, trueKey func(slot uint32) T) (slots []uint32, done bool) {
 	slots, corrected := d.findDue(t, limit, corrections, trueKey)
 	return slots, len(slots) == limit || corrected < corrections
 }
 
-// findDue implements DueBy and also returns how many keys it corrected.
+// findDue implements DueBy and also returns how many outdated deadlines it updated.
 func (d *Due[T]) findDue(t T, limit, corrections int, trueKey func(slot uint32) T) (slots []uint32, corrected int) {
 	var early []uint32
 	d.Walk(t, func(slot uint32) bool {
@@ -186,8 +186,7 @@ func (d *Due[T]) findDue(t T, limit, corrections int, trueKey func(slot uint32) 
 	return slots, len(early)
 }
 
-// Walk visits the slots whose stored key is no later than the time t, in no
-// particular order.
+// Walk visits the rows whose stored deadline is no later than the time t, in no particular order.
 func (d *Due[T]) Walk(t T, visit func(slot uint32) bool) {
 	keepGoing := true
 	var from func(i int)

@@ -2,13 +2,14 @@ package table
 
 import "iter"
 
-// DueByPool indexes all leases by deadline. It has one heap for each pool, and a top-level heap that orders the
-// pools by their earliest key. A checkout can therefore find the expired leases of its own pools without
-// scanning those of other pools.
+// DueByPool indexes all leases by deadline. It has one heap for each pool, and a top-level heap that orders the pools
+// by their earliest deadline. A checkout can therefore find the expired leases in the pools that it needs, without
+// scanning other pools.
 type DueByPool[T ~int64] struct {
 	n     int // leases in all heaps
 	heaps []*Due[T]
-	// first orders the pools. Like the other heaps it is lazy: a pool's key may be too early, but never too late.
+	// The "first" heap orders the pools by their earliest deadline. A pool's stored deadline may be too early, but
+	// never too late.
 	first Due[T]
 	// pos is shared by all per-pool heaps, because each lease is in exactly one of them.
 	pos *Positions
@@ -61,7 +62,6 @@ func (d *DueByPool[T]) Remove(pool, slot uint32) {
 	}
 }
 
-// syncPool sets a pool's key in the top-level heap to the earliest key of its own heap.
 func (d *DueByPool[T]) syncPool(pool uint32) {
 	d.first.Move(pool, *d.heaps[pool].keys.at(0))
 }
@@ -84,8 +84,8 @@ func (d *DueByPool[T]) Top(t T, pools []uint32, trueKey func(slot uint32) T) (sl
 	return best.slot, pool, ok
 }
 
-// CorrectKeys corrects up to n outdated keys that are no later than the time t. It stops at the first
-// lease that is really due.
+// CorrectKeys updates up to n outdated deadlines that are no later than the time t. It stops at the first lease whose
+// real deadline has passed.
 func (d *DueByPool[T]) CorrectKeys(t T, n int, trueKey func(slot uint32) T) {
 	for n > 0 && d.first.n > 0 {
 		e := d.first.entry(0)
@@ -98,7 +98,7 @@ func (d *DueByPool[T]) CorrectKeys(t T, n int, trueKey func(slot uint32) T) {
 			if d.first.entry(0) == e {
 				return // the earliest lease is really due
 			}
-			left-- // correcting a pool counts as correcting a key
+			left-- // updating a pool's position in the top-level heap also counts toward the limit
 		}
 		n = left
 	}
@@ -118,8 +118,7 @@ func (d *DueByPool[T]) DueBy(t T, limit, corrections int, trueKey func(slot uint
 	return slots, len(slots) == limit || corrected < corrections
 }
 
-// Walk visits the leases whose stored key is no later than the time t, in no
-// particular order.
+// Walk visits the leases whose stored deadline is no later than the time t, in no particular order.
 func (d *DueByPool[T]) Walk(t T, visit func(slot uint32) bool) {
 	keepGoing := true
 	for _, pool := range d.poolsBy(t) {
@@ -133,7 +132,6 @@ func (d *DueByPool[T]) Walk(t T, visit func(slot uint32) bool) {
 	}
 }
 
-// poolsBy lists the pools whose stored key is no later than the time t.
 func (d *DueByPool[T]) poolsBy(t T) (pools []uint32) {
 	d.first.Walk(t, func(pool uint32) bool {
 		pools = append(pools, pool)
@@ -142,14 +140,14 @@ func (d *DueByPool[T]) poolsBy(t T) (pools []uint32) {
 	return pools
 }
 
-// KeyOf returns the stored key of a lease in a pool.
+// KeyOf returns the deadline that a pool's heap has stored for a lease.
 func (d *DueByPool[T]) KeyOf(pool, slot uint32) (T, bool) {
 	h := d.heap(pool)
 	if h == nil {
 		return 0, false
 	}
 	if p := d.first.position(pool); p < 0 || d.first.entry(p).key > *h.keys.at(0) {
-		return 0, false // the pool's key is too late, so the lease's deadline would be missed
+		return 0, false // the top-level heap has too late a deadline for this pool, so the lease's expiry would be missed
 	}
 	return h.KeyOf(slot)
 }

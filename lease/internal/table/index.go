@@ -6,22 +6,23 @@ import (
 	"runtime"
 )
 
-// A slot has SlotBits bits; slot 0 means none.
+// A row number (slot) has SlotBits bits. Row number 0 means "no row".
 const (
 	SlotBits = 24
 	MaxSlot  = 1<<SlotBits - 1
 )
 
-// Index finds a slot by a hash of its row. It needs six bytes per slot, whereas a map would store a second copy
-// of each key. It grows by one table of 256 cells at a time, so no single command has to rehash the whole index
-// (extendible hashing; Fagin, Nievergelt, Pippenger and Strong, 1979).
+// Index is a hash index that finds a row number (slot) from the hash of the row's key. The index needs only six bytes
+// per row, whereas a Go map would store a second copy of each key. The index grows by one table of 256 cells at a
+// time, so no single command has to rehash everything (extendible hashing; Fagin, Nievergelt, Pippenger and Strong,
+// 1979).
 //
-// The hash seed is random in each process, because clients choose session IDs and could otherwise force
-// collisions. The layout therefore differs between replicas, and no result may depend on it. The index supports
-// only lookups, not iteration, and is not stored in snapshots.
+// The hash seed is random in each process, because clients choose session IDs and could otherwise force collisions.
+// The layout of the index therefore differs between replicas, and no result may depend on the layout. The index cannot
+// be iterated, and is not stored in snapshots.
 type Index struct {
 	seed  maphash.Seed
-	depth uint     // the first depth bits of a hash select an element of dir
+	depth uint     // the number of leading hash bits that select an element of dir
 	dir   []uint32 // indexes into table
 	table []*indexTable
 	used  []uint16 // number of cells in use in each table
@@ -29,11 +30,10 @@ type Index struct {
 	n     int
 }
 
-// indexTable is an open-addressing hash table. A cell holds a slot and the last 8 bits of its hash.
-// Those bits give the slot's preferred (home) position in the table. A cell of 0 is empty. The
-// matching element of marks holds the first 16 bits of the hash. These bits let the index move slots
-// within and between tables without reading their rows, which would cause cache misses. The stored
-// bits also mean that a lookup rarely reads a wrong row.
+// indexTable is an open-addressing hash table. Each cell holds a row number and the last 8 bits of the row's hash, or
+// 0 if the cell is empty. The 8 hash bits give the row's preferred (home) position in the table. The "marks" array
+// holds the first 16 bits of each cell's hash. With these stored bits, the index can move cells without reading the
+// rows, which avoids cache misses. The stored bits also let a lookup skip most rows that do not match.
 type indexTable struct {
 	cells [indexCells]uint32
 	marks [indexCells]uint16
@@ -41,7 +41,7 @@ type indexTable struct {
 
 const (
 	indexCells = 256
-	// indexFull is the number of used cells at which a table is split, because linear probing becomes slow.
+	// A table is split when indexFull of its cells are in use, because linear probing is slow in a fuller table.
 	indexFull = indexCells * 7 / 8
 	homeShift = SlotBits
 	markBits  = 16
@@ -55,7 +55,7 @@ func NewIndex() Index {
 	}
 }
 
-// Seed is the seed with which callers hash the keys of this index.
+// Seed returns the seed that callers must use to hash keys for this index.
 func (x *Index) Seed() maphash.Seed { return x.seed }
 
 // Len is the number of slots in the index.
@@ -63,8 +63,8 @@ func (x *Index) Len() int { return x.n }
 
 func (x *Index) tableOf(h uint64) uint32 { return x.dir[h>>(64-x.depth)] }
 
-// Find returns the slot with the given hash, or 0 if there is none. The callback
-// confirms that a slot's row matches.
+// Find returns the row number with the given hash, or 0 if there is none. Find calls the callback to confirm that a
+// candidate row has the right key.
 func (x *Index) Find(h uint64, same func(slot uint32) bool) uint32 {
 	t, home, mark := x.table[x.tableOf(h)], uint8(h), uint16(h>>(64-markBits))
 	for i := home; t.cells[i] != 0; i++ {
@@ -78,7 +78,7 @@ func (x *Index) Find(h uint64, same func(slot uint32) bool) uint32 {
 // fillBatch is how many slots Fill adds at a time.
 const fillBatch = 64
 
-// Fill adds slots in bulk. It skips and returns any slot whose row duplicates an earlier one.
+// Fill adds many rows at once. Rows whose key is already in the index are skipped, and their numbers are returned.
 func (x *Index) Fill(slots iter.Seq[uint32], hash func(slot uint32) uint64, same func(x, y uint32) bool) (duplicates []uint32) {
 	some := make([]uint32, 0, fillBatch)
 	for slot := range slots {
@@ -90,7 +90,8 @@ func (x *Index) Fill(slots iter.Seq[uint32], hash func(slot uint32) uint64, same
 	return append(duplicates, x.addAll(some, hash, same)...)
 }
 
-// addAll reads the cells of all slots before it adds the first, so that the cache misses overlap.
+// addAll adds a batch of rows. It first reads the target cell of every row, so that the CPU can handle the cache
+// misses in parallel.
 func (x *Index) addAll(slots []uint32, hash func(slot uint32) uint64, same func(x, y uint32) bool) (duplicates []uint32) {
 	var hashes [fillBatch]uint64
 	for i, slot := range slots {
@@ -112,7 +113,7 @@ func (x *Index) addAll(slots []uint32, hash func(slot uint32) uint64, same func(
 	return duplicates
 }
 
-// Add inserts a slot that is not in the index. The hash function returns the hash of a slot added earlier.
+// Add inserts a row that is not in the index yet. The callback must return the hash of any row that was added earlier.
 func (x *Index) Add(h uint64, slot uint32, hash func(slot uint32) uint64) {
 	n := x.tableOf(h)
 	for x.used[n] >= indexFull {
@@ -133,8 +134,8 @@ func (x *Index) put(n, cell uint32, mark uint16) {
 	x.used[n]++
 }
 
-// split distributes the slots of a full table over two tables. n is the table's
-// number, and h is a hash that belongs to it.
+// split divides the cells of the full table n between that table and a new one. The argument h is any hash that maps
+// to table n.
 func (x *Index) split(n uint32, h uint64, hash func(slot uint32) uint64) {
 	if uint(x.local[n]) == x.depth {
 		wide := make([]uint32, 2*len(x.dir))
@@ -184,7 +185,7 @@ func (x *Index) Remove(h uint64, slot uint32) {
 		gap++
 	}
 	for i := gap + 1; t.cells[i] != 0; i++ {
-		// A cell may move back into the gap unless its home position is after the gap.
+		// A cell may move back into the gap unless its preferred position is after the gap.
 		if home := uint8(t.cells[i] >> homeShift); i-home >= i-gap {
 			t.cells[gap], t.marks[gap] = t.cells[i], t.marks[i]
 			gap = i

@@ -3,9 +3,10 @@ package table
 import "slices"
 
 // Numbers allocates the lowest free number, starting at 1. The result depends only on which numbers are taken, not on
-// the order of earlier calls. A ledger restored from a snapshot therefore allocates the same numbers as the original.
+// the order of earlier calls. A ledger restored from a snapshot therefore allocates the same numbers as the original
+// ledger.
 type Numbers struct {
-	next uint32   // all numbers from here on are free; 0 means 1
+	next uint32   // this number and all higher ones are free; the zero value is treated as 1
 	free []uint32 // a min-heap of free numbers below next
 }
 
@@ -52,9 +53,9 @@ func (n *Numbers) Put(x uint32) {
 	}
 }
 
-// SetAside makes Take return the wanted numbers next, if they are free. To do so, SetAside takes every
-// other free number below the highest wanted one. It returns the numbers that it took, and the caller
-// must free them again with Put.
+// SetAside arranges for the next calls of Take to return the wanted numbers, if they are free. To do so, SetAside
+// temporarily takes all other free numbers below the highest wanted number. It returns the numbers that it took, and
+// the caller must free them again with Put.
 func (n *Numbers) SetAside(wanted []uint32) (others []uint32) {
 	var mine []uint32
 	for most := slices.Max(append([]uint32{0}, wanted...)); ; {

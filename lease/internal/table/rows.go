@@ -1,17 +1,18 @@
 package table
 
-// pageSize is the number of rows in a page. The first write to a page after a Freeze copies the whole page.
-// Rows are laid out so that 64 of them fill a size class of Go's allocator; see lease/DESIGN.md.
+// pageSize is the number of rows in a page. The first write to a page after a snapshot copies the whole page. Row
+// sizes are chosen so that a page wastes no space in Go's memory allocator; see lease/DESIGN.md.
 const pageSize = 64
 
 // Rows is a paged, copy-on-write vector. A copy of the struct is a read-only snapshot, provided that all later
 // writes to the original use a new generation number. Slices and pointers inside a row are shared with
 // snapshots, so replace them instead of modifying their contents.
 type Rows[T any] struct {
-	gen   uint64 // generation that owns the list of pages
+	gen   uint64 // the copy-on-write generation that may modify the list of pages in place
 	pages []*[pageSize]T
-	// gens holds the generation in which each page was created. Only the writer reads it. It is stored outside
-	// the pages, because eight more bytes would push a page into the allocator's next size class.
+	// gens records the copy-on-write generation that created each page, and only the writer reads it. The generations
+	// are stored outside the pages, because eight more bytes per page would make Go's allocator round up to a larger
+	// size.
 	gens []uint64
 }
 
@@ -62,8 +63,9 @@ func (v *Rows[T]) From(i uint32, yield func(i uint32, r *T) bool) {
 	}
 }
 
-// list is a chunked vector that grows without moving its elements. The exception is the first chunk, which
-// starts small and is reallocated, because each pool has its own lists and most pools have few leases.
+// list is a vector that grows in chunks, so that existing elements are not copied. Only the first chunk starts small
+// and is reallocated as it grows. A small first chunk saves memory, because every pool has lists and most pools have
+// few leases.
 type list[T any] struct{ chunks [][]T }
 
 const (

@@ -1,10 +1,9 @@
 package table
 
-// Sums adds up amounts by key, such as seats by the time at which they are freed. Add and After take
-// O(log n) time. The zero value is empty.
+// Sums adds up amounts by key, for example the number of seats that become free at each time. Add and After take O(log
+// n) time. The zero value is empty.
 //
-// Sums is a treap whose priorities are hashes of the keys, so it needs no source of
-// randomness.
+// Sums is a treap (a randomized search tree). Node priorities are hashes of the keys, so no random numbers are needed.
 type Sums[K ~int64] struct{ root *sumNode[K] }
 
 type sumNode[K ~int64] struct {
@@ -60,7 +59,7 @@ func (n *sumNode[K]) with(left, right *sumNode[K]) *sumNode[K] {
 	return n
 }
 
-// priority is a bijection of the key, so equal contents give equal trees.
+// priority maps different keys to different values, so two trees with the same contents always have the same shape.
 func (n *sumNode[K]) priority() uint64 {
 	x := uint64(n.key) * 0x9e3779b97f4a7c15
 	return (x ^ x>>32) * 0xbf58476d1ce4e5b9
