@@ -14,13 +14,15 @@ import (
 )
 
 // Nodes that apply the same log reach the same state, unless there is a bug or a memory or disk fault. To detect
-// divergence, every node regularly compares its state digest with those of the other members. A node exits if a
-// quorum agrees on a different digest. A new leader starts to serve only when a quorum agrees with its digest, and
-// stops serving if a member disagrees and no quorum agrees any longer.
+// divergence, every node regularly compares a digest (hash) of its state with the digests of the other members. A node
+// exits if a quorum agrees on a state digest that differs from the node's. A new leader starts to serve only when a
+// quorum has the same state digest as the leader. The leader stops serving if a member reports a different digest and
+// the leader's digest no longer has a quorum.
 
 const (
-	// compareInterval is how often a node compares digests. It is also the age of the compared entry, so that
-	// healthy members have applied it. If Raft's heartbeat timeout is longer, that is used instead.
+	// compareInterval is how often a node compares digests. Nodes compare the state as it was one interval ago, so that
+	// all healthy members have had time to reach that state. If Raft's heartbeat timeout is longer than
+	// compareInterval, the heartbeat timeout is used as the interval.
 	compareInterval = 500 * time.Millisecond
 	// digestRetryDelay is how long a new leader waits before it asks a member for its digest again. The delay gives
 	// the member time to learn the commit index.
@@ -37,8 +39,8 @@ type verdict struct {
 	differ  []string // members with a different digest
 }
 
-// quorumAgrees reports whether a quorum has this node's digest. quorumDisagrees reports whether a quorum agrees on
-// a different one.
+// quorumAgrees reports whether a quorum has this node's digest. quorumDisagrees reports whether a quorum agrees on a
+// digest that differs from this node's.
 func (v verdict) quorumAgrees() bool    { return v.with > v.voters/2 }
 func (v verdict) quorumDisagrees() bool { return v.against > v.voters/2 }
 
@@ -47,9 +49,9 @@ func (v verdict) undecided() bool {
 	return len(v.differ) > 0 && !v.quorumAgrees() && !v.quorumDisagrees()
 }
 
-// compareLedgers compares the members' digests with those of node self, which the function own returns. A member
-// whose build is too old to send a digest counts as agreeing, because rolling upgrades would otherwise be
-// impossible.
+// compareLedgers compares this node's state digest with the digests that the other members reported. The argument named
+// own returns this node's digest at a given log index. A member whose build is too old to send a digest counts as
+// agreeing, because rolling upgrades would otherwise be impossible.
 func compareLedgers(servers []raft.Server, self string, own func(upTo uint64) fsm.Digest, reports []report) (v verdict) {
 	votes := map[string]int{}
 	for _, s := range servers {
@@ -129,8 +131,8 @@ func (n *Node) watchLedgers(ctx context.Context) {
 		maps.DeleteFunc(differ, func(id string, _ bool) bool { return !n.isMember(id) })
 		n.publishDispute(dispute{slices.Sorted(maps.Keys(differ)), v.undecided()})
 
-		// Exit only after a second round, so that the other nodes also see the divergence and raise an alarm about
-		// this node.
+		// Exit only after two comparisons in a row have failed, so that the other nodes have time to see the divergence
+		// and raise an alarm.
 		if quorumDisagrees && v.quorumDisagrees() {
 			n.invalidateAndExit(fmt.Sprintf("this node's replicated state has diverged: %d of %d voters agree on a different state at log entry %d", v.against, v.voters, upTo))
 			return

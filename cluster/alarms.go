@@ -19,7 +19,7 @@ const (
 	AlarmTrustedKeys = "trusted_keys"
 )
 
-// Alarms returns the texts of the alarms that Raised returns.
+// Alarms returns the text of each active alarm. See Raised.
 func (n *Node) Alarms() []string { return lease.AlarmTexts(n.Raised()) }
 
 // Raised returns the active alarms of this node, and those of other nodes that it knows about.
@@ -49,8 +49,8 @@ func (n *Node) Raised() (out []lease.Alarm) {
 	return slices.Concat(out, n.faults.alarms(n.id), nameAlarms(n.gossiped()))
 }
 
-// subjectOf returns the server ID from an alarm text that begins with "node ID". Every alarm about a single node
-// must begin that way.
+// subjectOf returns the server ID from an alarm text that begins with "node ID". The text of every alarm about a single
+// node must begin with "node" and the server ID.
 func subjectOf(text string) (id string) {
 	_, _ = fmt.Sscanf(text, "node %s", &id)
 	return strings.TrimSuffix(id, ":")

@@ -12,9 +12,9 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// Kinds of faults. A fault is an alarm that only the affected node can detect. Nodes include the kinds of their
-// faults in query responses, so every node can show the faults of all members. The error text is not sent because
-// it contains local file names.
+// Kinds of faults. A fault is an alarm that only the affected node can detect. When another member queries a node, the
+// response lists the node's kinds of faults. Every node can therefore show the faults of all members. The error text is
+// not sent because it contains local file names.
 const (
 	FaultCertificate = "certificate"
 	FaultConfig      = "config"
@@ -33,7 +33,7 @@ var faultTexts = map[string]string{
 	FaultNotify:      "it cannot deliver notifications",
 }
 
-// faults holds this node's own faults and those that the other members last reported.
+// faults holds the faults of this node and the faults that the other members last reported.
 type faults struct {
 	mu     sync.Mutex
 	own    map[string]string // errors by kind
@@ -109,8 +109,8 @@ func (f *faults) alarms(self string) (out []lease.Alarm) {
 	return out
 }
 
-// nameAlarms returns an alarm for each pair of running nodes that share a name. Two IDs at the same address are not
-// reported, because they are one node that restarted with an empty data directory.
+// nameAlarms returns an alarm for each pair of running nodes that share a name. Two server IDs at the same address
+// raise no alarm, because they belong to one node that restarted with an empty data directory.
 func nameAlarms(members []Member) (out []lease.Alarm) {
 	for i, m := range members {
 		for _, o := range members[:i] {

@@ -18,15 +18,14 @@ import (
 const (
 	// askTimeout limits one query to another node. A member that takes longer counts as unreachable.
 	askTimeout = time.Second
-	// askRoundTrips is how many round trips a query needs, including the TCP and TLS handshakes. The query
-	// timeout grows with this number when the Raft timeout is long, because the nodes may then be far
-	// apart.
+	// askRoundTrips is how many round trips a query needs, including the TCP and TLS handshakes. Nodes with a long Raft
+	// timeout may be far apart, so a query may take one Raft timeout for each round trip.
 	askRoundTrips = 4
 )
 
-// asker sends queries to other nodes (see transport.Dialer.Ask). The simulator's transport does not
-// implement it, so a simulated cluster never raises its log version automatically. A simulated cluster
-// compares state hashes only through Parts.Digest.
+// asker sends queries to other nodes (see transport.Dialer.Ask). The simulator's transport does not implement asker, so
+// a simulated cluster never raises its log version automatically. A simulated cluster compares state hashes only
+// through Parts.Digest.
 type asker interface {
 	Ask(ctx context.Context, to raft.Server, q transport.Question) (transport.Answer, error)
 }
@@ -81,9 +80,9 @@ func questionFrom(self Member) transport.Question {
 	return transport.Question{From: self.ID, ClusterID: self.ClusterID, Recoveries: self.Recoveries}
 }
 
-// senderOf returns what a query reveals about its sender. The byID argument is true if the query was
-// addressed to this node's server ID. Nodes address only members of their own cluster that way, so
-// such a sender counts this node as a member.
+// senderOf returns what a query reveals about its sender. The byID argument is true if the query was addressed to this
+// node's server ID. A node uses server IDs only to address members of its cluster, so byID implies that the sender
+// considers this node a member.
 func senderOf(q transport.Question, byID bool) transport.Answer {
 	return transport.Answer{ID: q.From, ClusterID: q.ClusterID, Recoveries: q.Recoveries, KnowsAsker: byID}
 }
@@ -107,7 +106,7 @@ func (n *Node) fullAnswer(q transport.Question) transport.Answer {
 	return a
 }
 
-// respond is the transport.Responder of a running node.
+// respond handles queries from other nodes while this node is running.
 func (n *Node) respond(q transport.Question, byID bool, reply func(transport.Answer)) {
 	if byID {
 		reply(n.fullAnswer(q))
@@ -118,9 +117,9 @@ func (n *Node) respond(q transport.Question, byID bool, reply func(transport.Ans
 	n.exitIfOutdated(senderOf(q, byID))
 }
 
-// startingResponder responds to queries while the node starts, using information from the data
-// directory. It ignores queries addressed to this node's ID, because a response without a state hash
-// would count as agreeing with any state.
+// startingResponder responds to queries while the node starts, using information from the data directory. The responder
+// ignores queries that are addressed to this node's ID. A starting node has no state hash yet, and the sender would
+// treat a response without a hash as agreement.
 func startingResponder(cfg Config, self Member, members []raft.Server) transport.Responder {
 	return func(q transport.Question, byID bool, reply func(transport.Answer)) {
 		if !byID {

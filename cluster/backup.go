@@ -14,24 +14,24 @@ import (
 )
 
 const (
-	// resumeTimeout limits the wait for the leader to serve again after a restore. It allows for
+	// resumeTimeout limits the wait for the leader to serve again after a restore. The timeout is long enough for
 	// several elections.
 	resumeTimeout = 5 * time.Second
 	// pieceTimeout limits the commit of one chunk of a backup. A commit normally takes milliseconds, but a
 	// disk may be slow.
 	pieceTimeout = 5 * time.Second
-	// restoreTimeout limits the wait for the final log entry of a restore. The timeout is extended by the
-	// time needed to load the backup at loadRate.
+	// restoreTimeout limits the wait for the log entry that completes a restore. The estimated time to load the backup
+	// is added to this timeout (see loadRate).
 	restoreTimeout = 10 * time.Second
-	// loadRate is how many bytes of a backup a node is assumed to load per second, even if it is busy. The
-	// final entry of a restore completes only when the whole backup is loaded.
+	// loadRate is a conservative estimate of how many bytes of a backup a busy node loads per second. The final entry
+	// of a restore completes only when the whole backup is loaded.
 	loadRate = 4 << 20
 )
 
-// Errors that Restore returns in addition to those of Propose. The state is unchanged after any error except
-// ErrUnknown.
+// Errors that Restore returns in addition to those of Propose. A failed restore leaves the state unchanged, unless the
+// error is ErrUnknown.
 var (
-	// ErrBadBackup is wrapped by errors about a backup that this cluster cannot restore. Retrying does not help.
+	// ErrBadBackup means that this cluster cannot restore the backup. Retrying does not help.
 	ErrBadBackup = errors.New("cannot restore the backup")
 	// ErrRestoring is returned while another restore is in progress.
 	ErrRestoring = errors.New("another restore is in progress")
@@ -58,7 +58,8 @@ func (n *Node) Backup(ctx context.Context) (*fsm.Backup, error) {
 
 // RestoreOptions are the options of Restore.
 type RestoreOptions struct {
-	// TakeClusterID allows restoring a backup of another cluster. This cluster then takes that cluster's ID.
+	// TakeClusterID allows restoring a backup of another cluster. This cluster then adopts the cluster ID that is
+	// stored in the backup.
 	TakeClusterID bool
 	By            string // who requested the restore, for the audit log
 }
@@ -72,9 +73,9 @@ type Restored struct {
 	Fence time.Duration
 }
 
-// Restore replaces the cluster's state with a backup. It first reads and validates the whole backup, then
-// replicates it in chunks. A final entry installs it on every node at the same log index. The state is unchanged
-// after any error that does not wrap ErrUnknown.
+// Restore replaces the cluster's state with a backup. Restore first reads and validates the whole backup, then
+// replicates the backup in chunks. A final log entry installs the backup on every node at the same log index. A failed
+// restore leaves the state unchanged, unless the error wraps ErrUnknown.
 func (n *Node) Restore(ctx context.Context, backup io.Reader, o RestoreOptions) (Restored, error) {
 	if !n.restoring.CompareAndSwap(false, true) {
 		return Restored{}, ErrRestoring
@@ -105,7 +106,8 @@ func (n *Node) Restore(ctx context.Context, backup io.Reader, o RestoreOptions) 
 	cmd := fsm.Restore{Sum: b.Sum, Size: size, ClusterID: b.Header.ClusterID, BackupIndex: b.Header.Index, By: o.By}
 	hash, _ := hex.DecodeString(b.Header.StateHash)
 	copy(cmd.BackupHash[:], hash)
-	// Ignore the caller's cancellation from here on, because it would make the outcome unknown.
+	// Ignore the caller's cancellation from here on. After a cancellation, the caller could not know whether the backup
+	// was installed.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), restoreTimeout+time.Duration(size/loadRate)*time.Second)
 	defer cancel()
 	applied, err := e.proposer.submit(ctx, cmd)
@@ -123,8 +125,8 @@ func (n *Node) Restore(ctx context.Context, backup io.Reader, o RestoreOptions) 
 	return r, nil
 }
 
-// bufferBackup copies the backup to a local file, because it is read twice and a slow sender must not block the
-// log.
+// bufferBackup copies the backup to a local file. The copy is needed because the backup is read twice, and because a
+// slow upload must not block the Raft log.
 func (n *Node) bufferBackup(backup io.Reader) (*os.File, uint64, error) {
 	file, err := storage.CreateRestoreFile(n.cfg.DataDir)
 	if err != nil {
@@ -160,8 +162,8 @@ func (n *Node) checkBackup(file *os.File, o RestoreOptions) (*fsm.Backup, error)
 	return b, nil
 }
 
-// stageBackup commits the backup in chunks. Staged chunks have no visible effect, so a failure here is never an
-// unknown outcome.
+// stageBackup replicates the backup in chunks, without installing it. The chunks have no visible effect until the
+// backup is installed, so a failure here always leaves the state unchanged.
 func (n *Node) stageBackup(ctx context.Context, e *epoch, file *os.File, sum [32]byte) error {
 	if _, err := file.Seek(0, io.SeekStart); err != nil {
 		return fmt.Errorf("%w: %w", ErrBadBackup, err)
@@ -190,8 +192,8 @@ func (n *Node) stageBackup(ctx context.Context, e *epoch, file *os.File, sum [32
 	}
 }
 
-// discardStaged discards the staged chunks if this node is still the leader. Otherwise, the next leader's first
-// entry discards them.
+// discardStaged discards the replicated chunks of a failed restore if this node is still the leader. If leadership has
+// changed, the next leader's first log entry discards the chunks.
 func (n *Node) discardStaged(e *epoch) {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 	defer cancel()

@@ -22,53 +22,53 @@ import (
 
 // Default settings and limits of a node.
 const (
-	// DefaultRaftTimeout is Raft's heartbeat and election timeout. It is short enough for fast failover on a local
-	// network, and long enough that a slow fsync does not trigger an election.
+	// DefaultRaftTimeout is Raft's heartbeat and election timeout. The timeout is short enough for fast failover on a
+	// local network, and long enough that a slow fsync does not trigger an election.
 	DefaultRaftTimeout = 200 * time.Millisecond
 	// DefaultCommitTimeout is how long an idle leader waits before it sends the commit index to followers. The
-	// transport drops the update if the index has not changed.
+	// transport does not send the commit index again if the index has not changed.
 	DefaultCommitTimeout = 50 * time.Millisecond
-	// DefaultSnapshotThreshold is the number of log entries that triggers a snapshot. Replaying that many
-	// single-command entries takes about a second.
+	// DefaultSnapshotThreshold is the number of log entries that triggers a snapshot. A restart replays this many
+	// entries in about a second if each entry holds one command.
 	DefaultSnapshotThreshold = 32768
-	// DefaultSnapshotBytes is the log size that triggers a snapshot. It limits the replay after a restart to about
-	// 80,000 commands. With a much longer replay, a restarted node could be elected long before it can serve.
+	// DefaultSnapshotBytes is the log size that triggers a snapshot. At this size, a restarted node replays at most
+	// about 80,000 commands. With a much longer replay, a restarted node could be elected long before it can serve.
 	DefaultSnapshotBytes = 8 << 20
 	// minSnapshotBytes prevents a setting so low that the node writes snapshots constantly.
 	minSnapshotBytes = 64 << 10
-	// DefaultSnapshotInterval is how often Raft checks the snapshot threshold. At full load, a few thousand entries
-	// are written in that time.
+	// DefaultSnapshotInterval is how often Raft checks the snapshot threshold. At full load, a few thousand log entries
+	// are written between two checks.
 	DefaultSnapshotInterval = 10 * time.Second
-	// DefaultTrailingLogs is how many entries are kept after a snapshot. The number must exceed the number
-	// of uncommitted entries that a leader can hold. Otherwise a follower whose log has diverged would
-	// need a snapshot that Raft cannot install, and would never catch up.
+	// DefaultTrailingLogs is how many entries are kept after a snapshot. The value must be greater than the number of
+	// uncommitted entries that a leader can hold. Otherwise a follower whose log has diverged would need a snapshot
+	// that Raft cannot install, and would never catch up.
 	DefaultTrailingLogs = 10240
-	// MaxEntriesInFlight is the maximum for Config.EntriesInFlight. It is a tenth of DefaultTrailingLogs.
+	// MaxEntriesInFlight is the maximum for Config.EntriesInFlight. The limit is a tenth of DefaultTrailingLogs.
 	MaxEntriesInFlight = 1024
 	// DefaultEntriesInFlight lets one entry be written to disk while the next is sent. A higher value would only
 	// make batches smaller.
 	DefaultEntriesInFlight = 2
-	// DefaultMaxQueue is how many commands may wait to be proposed. It is enough to fill eight log
-	// entries. In a longer queue, clients would time out before their commands were proposed.
+	// DefaultMaxQueue is how many commands may wait to be proposed. A full queue fills eight log entries. In a longer
+	// queue, clients would time out before their commands were proposed.
 	DefaultMaxQueue = 8 * fsm.MaxBatch
 	// DefaultTick is how often the leader looks for expired leases, and how often it advances cluster time when the
 	// cluster is idle.
 	DefaultTick = time.Second
-	// MaxStep is the most that cluster time advances between two commits. If a leader cannot commit for longer, the
-	// excess time is not counted. MaxStep is three ticks, so a single slow commit loses no time.
+	// MaxStep is the maximum advance of cluster time between two commits. If a leader commits nothing for longer than
+	// MaxStep, the extra time does not count toward lease expiration. MaxStep equals three DefaultTick intervals, so
+	// that one slow commit does not make cluster time fall behind.
 	MaxStep = 3 * time.Second
 	// MaxBootstrapExpect allows the usual three to five nodes, plus two for a rolling replacement. In a larger
 	// cluster, every write would wait for too many disks.
 	MaxBootstrapExpect = 7
-	// DefaultWatchdog is how long a leader may fail to commit its entries. After that time, the leader
-	// assumes that its disk is hung and exits. (A leader that lost its quorum would have stepped down much
-	// earlier.) The value is far above any normal fsync time, and low enough that even short lease TTLs do
-	// not run out in the meantime.
+	// DefaultWatchdog is how long a leader waits for a commit before it assumes that its disk is hung and exits. Losing
+	// the quorum does not trigger the watchdog, because the leader then steps down much earlier. The timeout is far
+	// above any normal fsync time, but short enough that leases with a short TTL survive the wait.
 	DefaultWatchdog = 4 * time.Second
-	// watchdogElections is the minimum watchdog timeout, in election timeouts. The minimum keeps a leader
-	// from exiting only because its followers were slow.
+	// watchdogElections is the shortest allowed watchdog timeout, as a multiple of the election timeout. The minimum
+	// keeps a leader from exiting only because its followers were slow.
 	watchdogElections = 10
-	// ReadTimeout limits the leadership check of Read and Backup.
+	// ReadTimeout limits how long Read and Backup wait for a quorum to confirm that this node is the leader.
 	ReadTimeout = 5 * time.Second
 	// enqueueTimeout limits the wait for Raft's main loop to accept an entry. A longer wait means that Raft is
 	// stuck.
@@ -77,19 +77,17 @@ const (
 	maxNameLen = 63
 	// maxAddressLen allows for the longest DNS name (255 bytes) and a port.
 	maxAddressLen = 255 + len(":65535")
-	// gossipKeyLen selects AES-256.
+	// gossipKeyLen is the size of a gossip key in bytes, as required by AES-256.
 	gossipKeyLen = 32
 )
 
-// Config holds the settings of one node. For the fields that are declared after Fatal, a zero value
-// selects the default.
+// Config holds the settings of one node. Every field below Fatal uses its default if it is left at zero.
 type Config struct {
 	// Name is the node's human-readable name. It may contain letters, digits, '.', '_' and '-'.
 	Name string
 	// ClusterName separates clusters that share a network. The default is "seatkeeper".
 	ClusterName string
-	// DataDir holds everything that must survive a restart. It is created if its
-	// parent exists.
+	// DataDir holds everything that must survive a restart. The directory is created if its parent exists.
 	DataDir string
 	// RaftAddr and GossipAddr are the host:port addresses to listen on. Port 0 picks a free port.
 	RaftAddr, GossipAddr string
@@ -98,36 +96,38 @@ type Config struct {
 	RaftAdvertise, GossipAdvertise string
 	// APIAddress is the host:port that clients are redirected to while this node is the leader.
 	APIAddress string
-	// Join lists the gossip addresses of other members. One reachable address is enough.
+	// Join lists the gossip addresses of other members. One reachable address is enough to join the cluster.
 	Join []string
-	// BootstrapExpect is how many empty nodes bootstrap a new cluster together. If it is 0, the node only joins an
-	// existing cluster. The highest value among the members is the target number of voters.
+	// BootstrapExpect is how many new nodes must discover each other before they bootstrap a cluster. If
+	// BootstrapExpect is 0, the node only joins an existing cluster. The cluster's target number of voters is the
+	// highest BootstrapExpect of any member.
 	BootstrapExpect int
-	// GossipKeys are 32-byte keys shared by all members. The first key encrypts, and all of them decrypt. Keys are
-	// required unless gossip listens on loopback or Insecure is set.
+	// GossipKeys are 32-byte keys shared by all members. The first key encrypts outgoing gossip, and any of the keys
+	// can decrypt incoming gossip. Keys are required unless gossip listens on loopback or Insecure is set.
 	GossipKeys [][]byte
-	// RaftTLS returns the client and server TLS settings for each new Raft connection. Both sides must
-	// authenticate. If it is nil, Raft uses plain TCP.
+	// RaftTLS returns the client and server TLS settings for each new Raft connection. Both sides must authenticate. If
+	// RaftTLS is nil, Raft uses plain TCP.
 	RaftTLS func() (dial, accept *tls.Config)
 	// Insecure allows unencrypted gossip on any address.
 	Insecure bool
-	// AuditLog is the path of a file to which the node appends each applied entry as one line of JSON. If it is
-	// empty, no audit log is written.
+	// AuditLog is the path of the audit log file. The node appends one line of JSON for each applied log entry. If the
+	// path is empty, no audit log is written.
 	AuditLog string
 	// History limits the disk space for usage and denial records.
 	History records.HistorySize
-	// DebugLog is the path of a log in the format of FlexNet's debug log. If it is empty, no debug log is written.
+	// DebugLog is the path of a log in the format of FlexNet's debug log. If the path is empty, no debug log is
+	// written.
 	DebugLog string
-	// LowSpace sets the thresholds below which the data directory's disk counts as nearly full.
+	// LowSpace sets how little free space makes the data directory's disk count as nearly full.
 	LowSpace LowSpace
 	// DiskSpace returns the free and total space of a directory's file system. The default is storage.DiskSpace.
 	DiskSpace func(dir string) (free, total uint64, err error)
-	// SyncProbe measures a few small synced writes in a directory. The default is storage.SyncProbe.
+	// SyncProbe measures the fsync latency of a directory with a few small writes. The default is storage.SyncProbe.
 	SyncProbe func(dir string) ([]time.Duration, error)
-	// Version is this build's version. It is written to the Raft log and reported to other nodes.
+	// Version is this build's version. The version is written to the Raft log and reported to other nodes.
 	Version string
-	// Understands is the highest log version that this node supports. The default is the latest version of this
-	// build. Tests lower it to imitate older nodes.
+	// Understands is the highest log version that this node supports. The default is the latest version of this build.
+	// Tests set a lower value to imitate older nodes.
 	Understands uint32
 	// wall overrides the system's wall clock. Tests use it to simulate a wrong clock.
 	wall func() time.Time
@@ -136,12 +136,12 @@ type Config struct {
 	startGossip func(transport.GossipConfig, Member) (*transport.Gossip, error)
 	// Logger may be nil.
 	Logger hclog.Logger
-	// Tracer records spans for the commands of traced requests. If it is nil, tracing is off.
+	// Tracer records spans for the commands of traced requests. If Tracer is nil, tracing is off.
 	Tracer trace.Tracer
 	// Metrics may be nil.
 	Metrics prometheus.Registerer
-	// Fatal is called at most once, in its own goroutine, when the node cannot continue. It should log the reason
-	// and exit the process. The default panics.
+	// Fatal is called at most once, in its own goroutine, when the node cannot continue. The function should log the
+	// reason and exit the process. By default, Fatal panics.
 	Fatal func(reason string)
 
 	// HeartbeatTimeout is how long a follower waits to hear from the leader. ElectionTimeout is how long a
@@ -217,7 +217,7 @@ func (c Config) withDefaults() Config {
 	return c
 }
 
-// Validate checks the settings that both New and Start need. Its errors are one line long.
+// Validate checks the settings that both New and Start need. Each error message is a single line.
 func (c Config) Validate() error {
 	c = c.withDefaults()
 	switch {

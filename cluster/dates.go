@@ -12,15 +12,15 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// License dates depend on the nodes' wall clocks, and any one clock may be wrong by years. The leader therefore
-// queries all voters, proposes the median time, and raises an alarm for each clock that deviates from it.
+// License dates depend on the nodes' wall clocks, and any one clock may be wrong by years. The leader therefore asks
+// all voters for the time and uses the median. It raises an alarm for each clock that is far from the median.
 
 const (
-	// dateInterval is how often the leader compares the clocks. A quartz clock drifts by less than a millisecond in
-	// that time.
+	// dateInterval is how often the leader compares the clocks. A quartz clock drifts by less than a millisecond
+	// between two comparisons.
 	dateInterval = 10 * time.Second
-	// dateTolerance is the largest difference at which two clocks still agree. The tolerance is negligible
-	// for license dates, but much longer than a query takes.
+	// dateTolerance is how far two clocks may differ and still count as agreeing. The tolerance is negligible for
+	// license dates, but much longer than a query takes.
 	dateTolerance = time.Minute
 )
 
@@ -30,12 +30,12 @@ type dates struct {
 	wrong atomic.Pointer[[]string] // alarms about wrong clocks
 }
 
-// date returns the wall-clock time to put in proposals. While this node is the leader, the result is
-// its own clock, corrected to the median of the voters' clocks.
+// date returns the wall-clock time to put in proposals. On the leader, the result is the local clock, adjusted to match
+// the median of the voters' clocks.
 func (n *Node) date() time.Time { return n.clocks.Wall().Add(time.Duration(n.dates.off.Load())) }
 
-// watchDates compares the voters' clocks while this node is the leader. The state machine holds back large jumps of
-// the date, for example after all nodes were off for a weekend. If a quorum of clocks agrees on the new date,
+// watchDates compares the voters' clocks while this node is the leader. The state machine does not immediately accept a
+// large jump in the date, such as after all nodes were off for a weekend. If a quorum of clocks agrees on the new date,
 // watchDates confirms the jump.
 func (n *Node) watchDates(ctx context.Context) {
 	ticker := time.NewTicker(time.Second)
@@ -72,7 +72,7 @@ func (n *Node) watchDates(ctx context.Context) {
 	}
 }
 
-// ahead is how far a voter's clock is ahead of this node's.
+// ahead records how far a voter's clock is ahead of this node's clock.
 type ahead struct {
 	id    string
 	by    time.Duration
@@ -99,8 +99,8 @@ type comparison struct {
 	wrong  []string      // alarms
 }
 
-// compareClocks finds the median clock. With an even number of clocks it takes the earlier of the middle two, so
-// that no license expires early. If no quorum responded, this node's own clock is used.
+// compareClocks finds the median clock. With an even number of clocks, the median is the earlier of the two middle
+// clocks, so that no license expires early. If fewer than a quorum of voters responded, the local clock is used.
 func compareClocks(list []ahead) (c comparison) {
 	var known []time.Duration
 	for _, a := range list {

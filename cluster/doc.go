@@ -2,18 +2,18 @@
 // hashicorp/raft, discovers other nodes through gossip, and batches the commands of many clients into few log
 // entries.
 //
-// A node's server ID consists of its name and its incarnation, a random value stored in its data
-// directory. An epoch is one period of leadership. A newly elected leader first commits a Lead entry,
-// which announces the new leader. It does not propose commands or serve requests until that entry is
-// applied. Each period of leadership runs a clock, a proposer, a leadership verifier, an expiration
-// loop and a watchdog under one context. These tasks all stop before the next period begins.
+// A node's server ID is its name plus a random suffix, called the incarnation, which is stored in the data directory.
+// An epoch is one period of leadership. A newly elected leader first commits a Lead entry, which announces the new
+// leader. The new leader does not propose commands or serve requests until its Lead entry is applied. A leader runs
+// background tasks that keep cluster time, propose commands, confirm leadership, expire leases and detect a hung disk.
+// All of these tasks stop before the node can become leader again.
 //
-// A node never reports more than it knows. A proposal is either applied, certainly not in the log, or of unknown
-// outcome (see ErrUnknown). The result of a read is returned only after a quorum has confirmed that the node was
-// still the leader after the read.
+// A proposed command has one of three outcomes. It was applied, it is certainly not in the log, or the node cannot tell
+// (see ErrUnknown). After each read, the leader asks a quorum to confirm that it is still the leader. Only then does it
+// return the result.
 //
-// The package assumes that the leader's monotonic clock runs fast by at most one part in lease.MarginParts. The
-// clock may stop or run arbitrarily slowly. Wall clocks are used only for license dates.
+// The package assumes that the leader's monotonic clock runs too fast by no more than the fraction 1/lease.MarginParts.
+// Leases remain safe if that clock stops or runs slowly. Wall clocks are used only for license dates.
 //
 // Subpackages manage the data directory (storage), the node-to-node ports (transport), and the usage history and
 // log files (records).

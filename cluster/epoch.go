@@ -18,13 +18,13 @@ import (
 // entry) again after a failure.
 const leadRetry = 50 * time.Millisecond
 
-// epoch is one period during which this node is the leader. All of its tasks run under one context. establish
-// starts them, and revoke stops them and waits for them.
+// epoch is one period during which this node is the leader. All background tasks of the leader share one context.
+// Node.establish starts the tasks, and Node.revoke stops them and waits for them to exit.
 type epoch struct {
 	cancel context.CancelFunc
 	tasks  sync.WaitGroup
 
-	// Set once the Lead entry is committed.
+	// Epoch is set once the leader's first log entry is committed.
 	fsm.Epoch
 	proposer   *proposer
 	verifier   *verifier
@@ -32,10 +32,9 @@ type epoch struct {
 	minLatency minLatency
 }
 
-// followLeadership starts and stops this node's leader tasks whenever Raft reports a change of
-// leadership. It runs until the node stops. Raft keeps only the newest notification, so two
-// consecutive "true" values mean that leadership was lost and regained. In that case the tasks are
-// restarted.
+// followLeadership starts and stops this node's leader tasks whenever Raft reports a change of leadership. It runs
+// until the node stops. Raft keeps only the newest notification, so two consecutive "true" values mean that leadership
+// was lost and regained. The leader's tasks are restarted when leadership is regained.
 func (n *Node) followLeadership(ctx context.Context) {
 	var e *epoch
 	for {
@@ -73,7 +72,8 @@ func (n *Node) establish(ctx context.Context) *epoch {
 		if !ok || !n.awaitMajority(ctx, answers) {
 			return
 		}
-		// Read the clock only now, so that the time spent above does not count as cluster time.
+		// Start the cluster clock only now, so that the wait for the first commit and for the state hashes does not
+		// count as cluster time.
 		n.serve(ctx, e, newClock(base, n.clocks.leaderClock()))
 	})
 	return e
@@ -93,9 +93,9 @@ func (n *Node) revoke(e *epoch) {
 	n.metrics.revoked()
 }
 
-// proposeLead commits the Lead entry, which announces this leader to every state machine. The entry acts as a
-// barrier, sets the base of the cluster clock, and carries the address for redirects. proposeLead retries until ctx
-// is done.
+// proposeLead commits the Lead entry, which announces this leader to every state machine. Once the Lead entry is
+// applied, all earlier entries have been applied too. The entry also sets the starting point of the cluster clock, and
+// carries the API address for redirects. proposeLead retries until ctx is done.
 func (n *Node) proposeLead(ctx context.Context, e *epoch) (base lease.Time, ok bool) {
 	for {
 		out, err := n.tryLead(ctx, e)
@@ -187,9 +187,9 @@ func (n *Node) serve(ctx context.Context, e *epoch, c clock) {
 	n.log.Info("leading", "epoch", e.Index, "term", e.Term)
 }
 
-// restartEpoch ends the given period of leadership and begins a new one on the same leader. After a
-// restore, the restart resets the base of the cluster clock. After state divergence, it makes the
-// leader wait for a quorum to agree again.
+// restartEpoch ends the given period of leadership and begins a new one on the same leader. After a restore, this
+// restart makes the cluster clock continue from the restored state. After state divergence, the restart makes the
+// leader wait until a quorum agrees with its state again.
 func (n *Node) restartEpoch(e *epoch) {
 	select {
 	case n.epochOver <- e:
@@ -197,15 +197,14 @@ func (n *Node) restartEpoch(e *epoch) {
 	}
 }
 
-// stillLeads reports whether the period of leadership that ended is the current one, and this
-// node is still the Raft leader.
+// stillLeads reports whether this node is still the Raft leader and the restart request refers to its current period of
+// leadership.
 func (n *Node) stillLeads(ended, e *epoch) bool {
 	return ended == e && e != nil && n.raft.State() == raft.Leader
 }
 
-// TransferLeadership transfers leadership to the voter with the given server ID or name. If to is empty, Raft
-// chooses the voter. It returns the same errors as Propose, or an error that explains why the transfer is not
-// possible.
+// TransferLeadership transfers leadership to the voter with the given server ID or name. If no voter is given, Raft
+// chooses one. It returns the same errors as Propose, or an error that explains why the transfer is not possible.
 func (n *Node) TransferLeadership(ctx context.Context, to string) error {
 	if n.raft.State() != raft.Leader {
 		return n.notLeader()

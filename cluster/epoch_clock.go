@@ -6,11 +6,12 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// Clocks holds the two clocks that a node reads. They may differ from package time, which is used only for timers.
+// Clocks holds the two clocks that a node reads. The clocks may differ from the system time, which the node uses only
+// for timers.
 type Clocks struct {
 	// Mono is a monotonic clock. Cluster time is derived from the differences between its readings.
 	Mono func() time.Duration
-	// Wall is the wall clock. It is used only for license dates.
+	// Wall is the wall clock. The wall clock is used only for license dates.
 	Wall func() time.Time
 }
 
@@ -29,10 +30,9 @@ func systemClocks() Clocks {
 //
 //	c = base + (mono-anchor)·(1-ρ) - lost
 //
-// Here ρ is the allowed clock drift. The clock never advances faster than real time since the leader's
-// first entry, and never gets more than MaxStep ahead of the last committed time. Time beyond that
-// limit is dropped permanently, because catching up later could expire a lease sooner than its holder
-// expects.
+// Here ρ is the allowed clock drift. Cluster time never advances faster than real time, measured from the leader's
+// first entry. Cluster time also never gets more than MaxStep ahead of the last committed time. Any time beyond MaxStep
+// is dropped permanently, because catching up later could expire a lease sooner than its holder expects.
 //
 // The clock type is not safe for concurrent use. Only the proposer uses the
 // clock.
@@ -44,8 +44,8 @@ type clock struct {
 	last      lease.Time    // latest value that stamp returned
 }
 
-// newClock starts the cluster clock of a new leader. The caller must take the monotonic reading after
-// it has received the base time, so that the time in between is dropped instead of counted twice.
+// newClock starts the cluster clock of a new leader. The caller must read the monotonic clock after it has received the
+// base time. In the opposite order, the time between the two steps would be counted twice.
 func newClock(base lease.Time, mono time.Duration) clock {
 	return clock{base: base, anchor: mono, committed: base, last: base}
 }
@@ -68,10 +68,10 @@ func (c *clock) stamp(mono time.Duration) lease.Time {
 	return c.last
 }
 
-// commit records that an entry was committed. t is the entry's cluster time, and mono is the monotonic
-// clock reading at which the commit was seen. commit reads the clock before it moves the MaxStep
-// limit, so that the time during which the entry was stuck is dropped. Otherwise every entry stamped
-// during one outage would advance cluster time by another MaxStep.
+// commit records that an entry was committed. t is the entry's cluster time, and mono is the monotonic clock reading at
+// which the commit was seen. commit reads the clock before it updates the committed time, so that a long wait for the
+// commit advances cluster time by at most MaxStep. Without that read, every entry proposed during the same outage would
+// advance cluster time by another MaxStep.
 func (c *clock) commit(t lease.Time, mono time.Duration) {
 	c.read(mono)
 	c.committed = max(c.committed, t)

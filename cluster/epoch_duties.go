@@ -13,9 +13,9 @@ import (
 // leaves room for client commands when thousands of leases expire at once.
 const expireBatch = fsm.MaxBatch / 2
 
-// expire runs the leader's periodic work. On every tick it advances cluster time if no other entry
-// did, and proposes the expirations that are due. The state machine validates each expiration again,
-// so a late or duplicate one is harmless.
+// expire runs the leader's periodic work. On every tick, the leader proposes the expirations that are due. If nothing
+// was committed since the last tick, it also commits an entry to advance cluster time. The state machine validates each
+// expiration again, so a late or duplicate one is harmless.
 func (n *Node) expire(ctx context.Context, e *epoch) {
 	ticker := time.NewTicker(n.cfg.Tick)
 	defer ticker.Stop()
@@ -43,8 +43,8 @@ func (n *Node) expire(ctx context.Context, e *epoch) {
 	}
 }
 
-// submitDue proposes the node's own commands and waits up to three ticks for them. It reports whether they were
-// applied.
+// submitDue proposes expirations or a clock tick, and waits up to three tick intervals for the result. It reports
+// whether they were applied.
 func (n *Node) submitDue(ctx context.Context, e *epoch, cmds []lease.Command) bool {
 	ctx, cancel := context.WithTimeout(ctx, 3*n.cfg.Tick)
 	defer cancel()
@@ -60,10 +60,10 @@ func (n *Node) submitDue(ctx context.Context, e *epoch, cmds []lease.Command) bo
 // timeout, so one that lasts this long is stuck.
 const transferStuck = 5 * time.Second
 
-// runWatchdog exits the process if this leader cannot make progress. A leader is stuck if its entries
-// do not commit, or if a leadership transfer never ends. Raft itself does not depose a leader whose
-// disk is hung. Applying older entries, as after a restart, counts as progress. The watchdog counts
-// ticks instead of reading the clock, so that a suspended process does not exit when it resumes.
+// runWatchdog exits the process if this leader cannot make progress. A leader is stuck if its entries do not commit, or
+// if a leadership transfer never ends. Raft itself does not replace a leader whose disk is hung. A leader that is still
+// applying older entries, for example after a restart, is not considered stuck. The watchdog counts ticks instead of
+// reading the clock, so that a suspended process does not exit when it resumes.
 func (n *Node) runWatchdog(ctx context.Context, p *progress) {
 	const every = 500 * time.Millisecond
 	ticker := time.NewTicker(every)
@@ -91,7 +91,7 @@ func (n *Node) runWatchdog(ctx context.Context, p *progress) {
 		switch {
 		case progressed || n.transferring.Load() > 0:
 			stuck = 0
-		case refusals != refused || stuck > 0: // after one rejection, only a commit shows that the transfer is over
+		case refusals != refused || stuck > 0: // once Raft has rejected an entry, assume that the transfer continues until an entry commits
 			stuck += every
 		}
 		refused = refusals

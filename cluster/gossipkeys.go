@@ -10,8 +10,8 @@ import (
 	"github.com/seatkeeper/seatkeeper/cluster/transport"
 )
 
-// maxGossipKeys allows for several interrupted key rotations. There is a limit because a packet that matches no key
-// is tried with every key.
+// maxGossipKeys allows for several interrupted key rotations. The number of keys is limited because a node tries every
+// key on each packet that it cannot decrypt.
 const maxGossipKeys = 8
 
 // configuredKeys holds the gossip keys from the config. mu serializes all key changes.
@@ -20,9 +20,9 @@ type configuredKeys struct {
 	keys [][]byte
 }
 
-// SetGossipKeys applies the gossip keys of a reloaded config. The first key encrypts, and all of them decrypt. Keys
-// set by ChangeGossipKeys stay in use unless the configured keys have changed. Enabling gossip encryption requires
-// a restart.
+// SetGossipKeys applies the gossip keys of a reloaded config. The first key encrypts outgoing gossip, and any of the
+// keys can decrypt incoming gossip. Keys set by ChangeGossipKeys stay in use unless the configured keys have changed.
+// Enabling gossip encryption requires a restart.
 func (n *Node) SetGossipKeys(configured [][]byte) error {
 	if n.gossip == nil {
 		return nil
@@ -40,9 +40,9 @@ func (n *Node) SetGossipKeys(configured [][]byte) error {
 	return storage.ForgetGossipKeys(n.cfg.DataDir)
 }
 
-// ChangeGossipKeys switches this node to the keys with the given IDs, saves them for the next start,
-// and returns the IDs in use. The fresh argument is an optional new key, whose ID may be in the list.
-// If the list is empty, nothing changes.
+// ChangeGossipKeys switches this node to the keys with the given IDs, saves them for the next start, and returns the
+// IDs in use. The fresh argument optionally supplies a new key, which the list of IDs may refer to. If the list of IDs
+// is empty, the keys do not change.
 func (n *Node) ChangeGossipKeys(ids []string, fresh []byte) (inUse []string, err error) {
 	n.configured.mu.Lock()
 	defer n.configured.mu.Unlock()

@@ -23,8 +23,8 @@ const (
 	memberTimeout = 5 * time.Second
 )
 
-// Member is the description that a node publishes about itself through gossip. Gossip is only a hint: it can cause
-// the leader to add a member, but never to remove one.
+// Member is the description that a node publishes about itself through gossip. The leader may add a member because of
+// gossip, but never removes one, because gossip is unreliable.
 type Member = transport.Member
 
 func memberOf(cfg Config, id string, o storage.Origin) Member {
@@ -83,15 +83,15 @@ func (n *Node) wakeLeader() {
 	}
 }
 
-// manageMembers runs on the leader. It adds newly discovered nodes as non-voters, applies address changes, and
-// promotes non-voters that have caught up while the cluster has too few voters.
+// manageMembers runs on the leader. The leader adds newly discovered nodes as non-voters and applies address changes.
+// If the cluster has too few voters, it promotes non-voters that have caught up.
 func (n *Node) manageMembers(ctx context.Context, e *epoch) {
 	if n.gossip == nil {
 		return
 	}
 	ticker := time.NewTicker(memberInterval)
 	defer ticker.Stop()
-	var goal uint64 // commit index of the previous round; a member that has reached it has caught up
+	var goal uint64 // commit index at the previous check; a member has caught up once it reaches this index
 	for {
 		members := n.gossiped()
 		for _, c := range n.withoutTooOld(ctx, n.membershipChanges(e.Term, members, goal)) {
@@ -185,9 +185,9 @@ func (n *Node) whyCannotJoin(m Member, servers map[string]raft.Server) string {
 	case m.Founded && m.Lineage != n.fsm.Status().Lineage:
 		return fmt.Sprintf("node %s cannot join because its data predates this cluster's recovery or restore, or comes from a different recovery; stop it, move its data directory away and start it with an empty one", m.ID)
 	}
-	// If another member has the same address, the node has probably lost its data directory and that member is its
-	// old identity. Raft does not allow two servers at one address, and only the operator knows whether the old one
-	// is gone permanently.
+	// If a member has the same address as the new node, the node is probably that member after losing its data
+	// directory. Raft does not allow two servers at one address, and only the operator knows whether the old one is
+	// gone permanently.
 	for id, s := range servers {
 		if id != m.ID && string(s.Address) == m.RaftAddress {
 			return fmt.Sprintf("node %s cannot join because member %s has the same address; if that member lost its data directory, replace it (seatkeeper operator raft replace-peer %s %s) or remove it (seatkeeper operator raft remove-peer %s)",
@@ -230,7 +230,7 @@ func (n *Node) updateJoinAlarms(members []Member, servers map[string]raft.Server
 	}
 }
 
-// changeMember proposes one membership change. It returns the same errors as awaitChange.
+// changeMember proposes one membership change. The possible errors are those of awaitChange.
 func (n *Node) changeMember(ctx context.Context, c memberChange) error {
 	n.log.Info(c.why, "id", c.m.ID, "raft", c.m.RaftAddress)
 	id, addr := raft.ServerID(c.m.ID), raft.ServerAddress(c.m.RaftAddress)
@@ -254,10 +254,11 @@ type Peer struct {
 	ID, Name, Address, APIAddress string
 	// LastAPIAddress is the last known API address. Unlike APIAddress, it is set even while the member is down.
 	LastAPIAddress string
-	// IP is the member's gossip IP address. It is empty for this node and for members that gossip cannot see.
+	// IP is the member's gossip IP address. IP is empty for this node and for members that gossip cannot see.
 	IP            string
 	Voter, Leader bool
-	// Health is the member's status in gossip: "alive", "left", "failed" or "unknown". It is only a hint.
+	// Health is the member's status in gossip: "alive", "left", "failed" or "unknown". Gossip can be wrong, so the
+	// status is only a hint.
 	Health string
 }
 

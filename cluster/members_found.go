@@ -55,10 +55,10 @@ func (n *Node) publishSelf(ctx context.Context) {
 	}
 }
 
-// chooseFounders returns the nodes that should bootstrap the cluster. It returns nil if too few nodes
-// are present or if one already belongs to a cluster. Every node picks the lowest IDs, so all nodes
-// choose the same set. If two nodes share a name, which usually means that a config file was copied,
-// the result trouble describes the problem.
+// chooseFounders returns the nodes that should bootstrap the cluster. It returns nil if too few nodes are present or if
+// one already belongs to a cluster. Every node picks the nodes with the lowest server IDs, so that all nodes choose the
+// same set. The second result is a warning if two nodes share a name, which usually means that a config file was
+// copied.
 func chooseFounders(members []Member, expect int) (founders []Member, trouble string) {
 	var can []Member
 	for _, m := range members {
@@ -103,8 +103,8 @@ func foundersDigest(founders []Member) string {
 	return hex.EncodeToString(h.Sum(nil)[:8])
 }
 
-// bootstrapCluster bootstraps Raft once all founding nodes have published the same initial configuration. A node
-// never changes its published configuration while it runs, so two overlapping sets of nodes cannot both bootstrap.
+// bootstrapCluster bootstraps Raft once all initial members have published the same list of members. A running node
+// never changes the list that it published, so it cannot help to bootstrap two different clusters.
 func (n *Node) bootstrapCluster() {
 	founders, trouble := chooseFounders(n.gossip.Members(), n.cfg.BootstrapExpect)
 	if foundersDigest(founders) != n.founders {
@@ -129,7 +129,7 @@ func (n *Node) bootstrapCluster() {
 	}
 	n.log.Info("bootstrapping the cluster", "servers", len(cfg.Servers))
 	err := n.raft.BootstrapCluster(cfg).Error()
-	if err != nil && !errors.Is(err, raft.ErrCantBootstrap) { // ErrCantBootstrap: another founding node got there first
+	if err != nil && !errors.Is(err, raft.ErrCantBootstrap) { // ErrCantBootstrap means that another node bootstrapped first
 		n.log.Warn("failed to bootstrap the cluster", "error", err)
 	}
 }

@@ -12,16 +12,16 @@ import (
 
 // Thresholds for a healthy member.
 const (
-	// contactLimit is how long a healthy member may go without responding. The leader contacts each member every 20
-	// to 40 ms, so one second is about 30 missed messages and several election timeouts.
+	// contactLimit is how long a healthy member may go without responding. The leader contacts each member every 20 to
+	// 40 ms, so a member that is silent for one second has missed about 30 messages.
 	contactLimit = time.Second
 	// maxTrail is how many entries a healthy member may lag behind. Under full load a few hundred entries are in
 	// transit, and a thousand can be replayed within 100 ms.
 	maxTrail = 1024
 )
 
-// Autopilot is the leader's view of cluster health. It is informational only: a dead voter remains a member until
-// the operator removes it.
+// Autopilot is the leader's view of cluster health. The leader takes no action based on this view, so a dead voter
+// remains a member until the operator removes it.
 type Autopilot struct {
 	// Healthy is true if every member is healthy.
 	Healthy bool
@@ -75,7 +75,6 @@ func (s *stability) update(id string, healthy bool, now time.Time) time.Time {
 	return was.since
 }
 
-// reset clears the recorded health changes when leadership ends.
 func (s *stability) reset() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -130,8 +129,8 @@ func (n *Node) refusedForVersion() (list []WaitingServer) {
 	return list
 }
 
-// whyNoVote explains why a member is not a voter. If there is a remedy, it follows the first "; " in
-// the text. The doctor command splits the text there.
+// whyNoVote explains why a member is not a voter. If the text suggests a fix, the fix comes after the first "; ",
+// because the doctor command splits the text there.
 func (n *Node) whyNoVote(h ServerHealth, a Autopilot) string {
 	dead := slices.IndexFunc(a.Servers, func(s ServerHealth) bool { return s.Voter && !n.inContact(s.ID) })
 	switch want := n.wantedVoters(n.gossiped()); {

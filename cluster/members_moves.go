@@ -31,7 +31,7 @@ func (n *Node) followMoves(ctx context.Context) {
 	}
 }
 
-// located returns the members with the addresses that this node dials them at.
+// located returns the members, each with the address that this node uses to connect to it.
 func (n *Node) located() []raft.Server {
 	servers := slices.Clone(n.configuration().Servers)
 	if n.locator != nil {
@@ -42,7 +42,7 @@ func (n *Node) located() []raft.Server {
 	return servers
 }
 
-// advertised returns the members with the addresses that they advertise, even if those are unconfirmed, so that
+// advertised returns the members with the addresses that they advertise. Unconfirmed addresses are included, so that
 // diagnostics can report an address that does not work.
 func (n *Node) advertised() []raft.Server {
 	servers, members := n.located(), n.gossiped()
@@ -54,14 +54,15 @@ func (n *Node) advertised() []raft.Server {
 	return servers
 }
 
-// addressChanges returns the configuration changes for all confirmed new addresses, including the leader's own.
+// addressChanges returns a configuration change for each member, including the leader, that is confirmed to have a new
+// address.
 func (n *Node) addressChanges() (changes []memberChange) {
 	servers := n.configuration().Servers
 	for _, s := range servers {
 		to := string(n.locator.MovedTo(s))
-		// Raft does not allow two servers at one address, so two servers that swapped addresses would block
-		// each other. Until the address is free, record the address with a leading zero in the port, which
-		// Raft treats as a different address.
+		// Raft does not allow two servers at one address, so two servers that swapped addresses would block each other.
+		// While another member still has the address, add a leading zero to the port number. Raft treats the result as
+		// a different address.
 		for slices.ContainsFunc(servers, func(o raft.Server) bool { return o.ID != s.ID && string(o.Address) == to }) {
 			host, port, _ := net.SplitHostPort(to)
 			to = net.JoinHostPort(host, "0"+port)

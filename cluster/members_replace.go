@@ -12,8 +12,8 @@ import (
 	"github.com/seatkeeper/seatkeeper/cluster/storage"
 )
 
-// maxBehind is how many entries a server may lag when ReplacePeer promotes it. That many entries are
-// normally in transit under load, and they replay in milliseconds.
+// maxBehind is how many entries a server may lag when ReplacePeer promotes it. A lag of this size is normal under load,
+// and the server applies the missing entries in milliseconds.
 const maxBehind = 64
 
 // Replacement reports the progress of ReplacePeer.
@@ -68,8 +68,8 @@ func (n *Node) AddPeer(ctx context.Context, ref, address string) (id string, err
 	return m.ID, nil
 }
 
-// findLiveNode finds a live node in gossip by server ID or name. The exclude argument is the ID of a
-// server to ignore, which may have the same name.
+// findLiveNode finds a live node in gossip by server ID or name. The server whose ID equals exclude is ignored, because
+// an old server and its replacement may have the same name.
 func (n *Node) findLiveNode(ref, exclude string) (found Member, err error) {
 	for _, m := range n.gossiped() {
 		switch {
@@ -88,13 +88,13 @@ func (n *Node) findLiveNode(ref, exclude string) (found Member, err error) {
 	return found, err
 }
 
-// ReplacePeer replaces a dead member with a new server. Each call performs one step. Until the result
-// is Done, call ReplacePeer again with the returned IDs and with begun set to true. Do so even if a
-// step has an unknown outcome. Any leader can continue a replacement.
+// ReplacePeer replaces a dead member with a new server. Each call performs one step. Until the result is Done, call
+// ReplacePeer again with the returned IDs and with begun set to true. Keep calling ReplacePeer even if the outcome of a
+// step is unknown. If the leader changes during a replacement, the new leader can continue it.
 //
-// Every step preserves quorum: the new server joins as a non-voter, is promoted when it has caught up, and only
-// then is the old one removed. The old server is removed first only if both have the same address, as when a node
-// is rebuilt with an empty data directory.
+// Every step preserves the quorum. The new server joins as a non-voter and is promoted when it has caught up. Only then
+// is the old server removed. The old server is removed first only if both have the same address, as when a node is
+// rebuilt with an empty data directory.
 func (n *Node) ReplacePeer(ctx context.Context, old, next string, begun bool) (Replacement, error) {
 	if n.current.Load() == nil {
 		return Replacement{}, n.notLeader()
@@ -134,7 +134,6 @@ func (n *Node) ReplacePeer(ctx context.Context, old, next string, begun bool) (R
 	return r, nil
 }
 
-// oldAndNew resolves the old and the new server of a replacement.
 func (n *Node) oldAndNew(old, next string, begun bool) (gone string, m Member, err error) {
 	if gone, err = n.deadMember(old, begun); err == nil {
 		m, err = n.findLiveNode(next, gone)
@@ -142,8 +141,8 @@ func (n *Node) oldAndNew(old, next string, begun bool) (gone string, m Member, e
 	return gone, m, err
 }
 
-// deadMember resolves the member to be replaced by ID or name, and returns an error if it is still responding. Once
-// the replacement has begun, it also accepts a member that was already removed.
+// deadMember resolves the member to be replaced by ID or name, and returns an error if it is still responding. Once the
+// replacement has begun, the member may already have been removed, which is not an error.
 func (n *Node) deadMember(ref string, begun bool) (string, error) {
 	var dead, alive []string
 	for _, p := range n.Peers() {
@@ -200,13 +199,12 @@ func (n *Node) promoteSuccessor(ctx context.Context, r *Replacement, s raft.Serv
 	return nil
 }
 
-// aliveInGossip reports whether gossip sees a live node with this ID.
 func (n *Node) aliveInGossip(id string) bool {
 	return slices.ContainsFunc(n.gossiped(), func(m Member) bool { return m.ID == id })
 }
 
 // RemovePeer removes the dead member with the given server ID. It refuses to remove this node or a live node, which
-// would simply join again. Otherwise it returns the same errors as Propose.
+// would simply join again. All other errors are the same as those of Propose.
 func (n *Node) RemovePeer(ctx context.Context, id string) error {
 	if n.raft.State() != raft.Leader {
 		return n.notLeader()

@@ -8,8 +8,8 @@ import (
 	"github.com/seatkeeper/seatkeeper/fsm"
 )
 
-// metrics holds this package's Prometheus metrics. Raft, bolt and memberlist report theirs through go-metrics,
-// whose sink the main program installs.
+// metrics holds this package's Prometheus metrics. The Raft, bolt and memberlist libraries report their metrics through
+// go-metrics, which the main program sets up.
 type metrics struct {
 	reg       prometheus.Registerer
 	all       []prometheus.Collector
@@ -31,7 +31,7 @@ type metrics struct {
 	differing prometheus.Gauge
 	// unsaved is the size of the log that a restart would replay.
 	unsaved prometheus.Gauge
-	// logVersion and understands show the progress of an upgrade.
+	// The logVersion and understands gauges show the progress of an upgrade.
 	logVersion  prometheus.Gauge
 	understands prometheus.Gauge
 	expired     prometheus.Counter

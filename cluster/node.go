@@ -21,9 +21,9 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// Parts holds a node's dependencies. Start supplies real ones, and tests supply simulated ones.
+// Parts holds a node's dependencies. Start supplies real dependencies, and tests supply simulated ones.
 type Parts struct {
-	// ID is the server ID, NAME-INCARNATION. New, empty stores must always get a new ID.
+	// ID is the server ID, NAME-INCARNATION. A node that starts with empty stores must always get a new server ID.
 	ID          string
 	LogStore    raft.LogStore
 	StableStore raft.StableStore
@@ -33,19 +33,20 @@ type Parts struct {
 	FSM         *fsm.FSM
 	// gossip may be nil, in which case the node knows only the members in the Raft configuration.
 	gossip *transport.Gossip
-	// history stores the usage and denial records of applied entries. It may be nil.
+	// history stores the usage and denial records of applied entries. history may be nil.
 	history *records.History
-	// recorder writes the history, the audit log and the debug log. It may be nil.
+	// recorder writes the history, the audit log and the debug log. recorder may be nil.
 	recorder *records.Recorder
 	// storedVersion is the log version recorded in the data directory.
 	storedVersion uint32
 	// storedOrigin identifies the cluster that the data directory belongs to.
 	storedOrigin storage.Origin
-	// Digest, if not nil, requests another node's state digest. It is for transports that do not support queries.
+	// Digest, if not nil, requests another node's state digest. Digest is needed only if the transport cannot send
+	// queries.
 	Digest func(ctx context.Context, id raft.ServerID, upTo uint64) (fsm.Digest, error)
-	// HandOver, if not nil, is called after an entry is encoded and before it is passed to Raft. The
-	// simulator uses it to inject scheduling delays. If HandOver returns an entry from an earlier period
-	// of leadership, that entry is passed to Raft first.
+	// HandOver, if not nil, is called after an entry is encoded and before it is passed to Raft. The simulator uses it
+	// to inject scheduling delays. If HandOver returns a log entry, Raft receives that entry first. The simulator uses
+	// this to inject a delayed entry from an earlier period of leadership.
 	HandOver func(entry []byte) (stray []byte)
 	// Close, if not nil, closes the parts after Raft has stopped. Raft has already closed the transport by then.
 	Close func() error
@@ -110,7 +111,7 @@ type Node struct {
 	stopErr  error
 }
 
-// New starts a node with the given parts. If it fails, the caller must close the parts.
+// New starts a node with the given parts. If New fails, the caller must close the parts.
 func New(cfg Config, parts Parts) (*Node, error) {
 	cfg = cfg.withDefaults()
 	if err := cfg.Validate(); err != nil {
@@ -188,7 +189,7 @@ func (n *Node) startRaft(parts Parts) (err error) {
 	rc := n.raftConfig()
 	trans := transport.Wrap(parts.Transport, n.acks, n.raftLog.CapCommit)
 	if n.cfg.BootstrapExpect == 1 {
-		// A single node needs no agreement to bootstrap. An existing cluster is left unchanged.
+		// A single node can bootstrap without waiting for other nodes. An existing cluster is left unchanged.
 		alone := raft.Configuration{Servers: []raft.Server{{ID: rc.LocalID, Address: trans.LocalAddr()}}}
 		err := raft.BootstrapCluster(rc, n.raftLog, parts.StableStore, parts.Snapshots, trans, alone)
 		if err != nil && !errors.Is(err, raft.ErrCantBootstrap) {
@@ -247,11 +248,11 @@ func (n *Node) Name() string { return n.cfg.Name }
 // FSM returns the node's state machine, for reading.
 func (n *Node) FSM() *fsm.FSM { return n.fsm }
 
-// Mark returns the position just after the newest event that this node has applied.
+// Mark returns this node's current position in the stream of events, which is just after the newest applied event.
 func (n *Node) Mark() fsm.Mark { return n.fsm.Mark() }
 
-// DequeuedSince returns the events of waiters that left the wait queue since the given position. See
-// fsm.FSM.DequeuedSince.
+// DequeuedSince returns the events about requests that have left the wait queue since the given position in the event
+// stream. See fsm.FSM.DequeuedSince.
 func (n *Node) DequeuedSince(m fsm.Mark) (events []lease.Event, to fsm.Mark, whole bool, more <-chan struct{}) {
 	return n.fsm.DequeuedSince(m)
 }
@@ -259,8 +260,8 @@ func (n *Node) DequeuedSince(m fsm.Mark) (events []lease.Event, to fsm.Mark, who
 // Leading reports whether this node is the leader and is ready to serve requests.
 func (n *Node) Leading() bool { return n.current.Load() != nil }
 
-// EntryTime returns the lowest commit latency among recent entries, which approximates the network and disk latency
-// without any queuing. It returns 0 if there is no measurement yet or this node is not the leader.
+// EntryTime returns the lowest commit latency among recent log entries. The result approximates the network and disk
+// latency without any queuing. It returns 0 if there is no measurement yet or this node is not the leader.
 func (n *Node) EntryTime() time.Duration {
 	if e := n.current.Load(); e != nil {
 		return e.minLatency.get()
@@ -268,9 +269,9 @@ func (n *Node) EntryTime() time.Duration {
 	return 0
 }
 
-// Leader returns the current leader's period of leadership (epoch) and true. If that leader's first
-// entry has not arrived yet, the result has no index and its API address comes from gossip. If there
-// is no leader, Leader returns the last known epoch and false.
+// Leader returns a description of the current leader and true. If this node has not yet received the leader's first log
+// entry, the result has no log index and the API address comes from gossip. If there is no leader, Leader returns the
+// last known leader and false.
 func (n *Node) Leader() (fsm.Epoch, bool) {
 	last := n.fsm.Status().Epoch
 	if e := n.current.Load(); e != nil {
@@ -305,8 +306,8 @@ func (n *Node) notLeader() error {
 	return &NotLeaderError{Leader: e}
 }
 
-// checkLog returns an error if there is a gap between the newest snapshot and the start of the log. A node that
-// skipped those entries would diverge permanently.
+// checkLog returns an error if there is a gap between the newest snapshot and the start of the log. A node that skipped
+// the missing entries would permanently differ from the other nodes.
 func checkLog(logs raft.LogStore, snaps raft.SnapshotStore) error {
 	first, err := logs.FirstIndex()
 	if err != nil {

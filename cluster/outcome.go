@@ -48,9 +48,9 @@ func (e *NotLeaderError) Error() string {
 	return fmt.Sprintf("this node is not the leader: send the request to %s at %s", e.Leader.Node, e.Leader.APIAddress)
 }
 
-// outcomeError maps a Raft error to an outcome. Only the errors listed here occur before an entry can
-// reach the log, so any other error is an unknown outcome. ErrEnqueueTimeout is such an early error
-// only because Raft's BatchApplyCh option is off.
+// outcomeError maps a Raft error to an outcome. Only the Raft errors listed here guarantee that the entry is not in the
+// log. After any other error, the outcome is unknown. ErrEnqueueTimeout gives that guarantee only while Raft's
+// BatchApplyCh option is off.
 func outcomeError(err error) error {
 	switch {
 	case errors.Is(err, raft.ErrNotLeader):
@@ -61,8 +61,9 @@ func outcomeError(err error) error {
 	return fmt.Errorf("%w (%w)", ErrUnknown, err)
 }
 
-// unknownChangeError is the ErrUnknown of a membership or leadership change. Such a change has no sequence number
-// to retry with, so the operator has to check the result.
+// unknownChangeError means that the outcome of a membership change or leadership transfer is unknown. It matches
+// ErrUnknown. These operations have no sequence number that would make a retry safe, so the operator has to check the
+// result.
 type unknownChangeError struct{ cause error }
 
 func (e *unknownChangeError) Error() string {
@@ -71,7 +72,8 @@ func (e *unknownChangeError) Error() string {
 
 func (e *unknownChangeError) Is(target error) bool { return target == ErrUnknown }
 
-// awaitChange waits for a membership or leadership change, and maps its error to one of the outcomes of Propose.
+// awaitChange waits for a membership change or leadership transfer, and converts Raft's error to one of the errors that
+// Propose returns.
 func (n *Node) awaitChange(ctx context.Context, f raft.Future) error {
 	cause := n.waitFuture(ctx, f)
 	if cause == nil {

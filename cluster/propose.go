@@ -15,8 +15,8 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// Propose commits one command and returns the state machine's result. Its errors are listed in outcome.go. The only
-// deadline is that of ctx.
+// Propose commits one command and returns the state machine's result. The possible errors are listed in outcome.go.
+// Propose has no timeout apart from the deadline of ctx.
 func (n *Node) Propose(ctx context.Context, cmd lease.Command) (applied Applied, err error) {
 	switch e := n.current.Load(); {
 	case n.stopping.Load():
@@ -36,15 +36,15 @@ func (n *Node) Propose(ctx context.Context, cmd lease.Command) (applied Applied,
 // ProposeAsync queues commands consecutively, so that they usually share a log entry, and returns
 // immediately. If it returns an error, nothing was queued and the answered callback is never called.
 //
-// The answered callback receives each command's outcome exactly once, as Propose would have returned
-// it. Outcomes of consecutive commands arrive together, and first is the index of the first of those
-// commands. The callback must not block. It is called from other goroutines, or before ProposeAsync
-// returns for commands that are rejected immediately.
+// The callback receives the outcome of each command exactly once, in the form that Propose would return. One call of
+// the callback may deliver the outcomes of several consecutive commands. Its first argument is the index in cmds where
+// those commands begin. The callback must not block. The callback usually runs on another goroutine. For a command that
+// is rejected immediately, the callback runs before ProposeAsync returns.
 //
-// There is no deadline. To stop waiting, call the returned giveUp function. Commands that are still
-// queued then fail with ErrNotApplied, and commands already in an entry fail with ErrUnknown. Both
-// errors wrap the cause that was passed to giveUp. An earlier outcome may still be delivered after
-// giveUp returns.
+// ProposeAsync has no timeout. To stop waiting, call the returned giveUp function. After giveUp, commands that are
+// still queued fail with ErrNotApplied, and commands that are already in a log entry fail with ErrUnknown. Both errors
+// wrap the cause that was passed to giveUp. An outcome that was decided before giveUp was called may still be delivered
+// after giveUp returns.
 func (n *Node) ProposeAsync(cmds []lease.Command, answered func(first int, answers []Proposed)) (giveUp func(cause error), err error) {
 	e := n.current.Load()
 	if e == nil || n.stopping.Load() {
@@ -68,8 +68,8 @@ func (n *Node) ProposeAsync(cmds []lease.Command, answered func(first int, answe
 	return func(cause error) { e.proposer.giveUp(w, cause) }, nil
 }
 
-// failedProposals counts failed commands in the metrics, and returns the error to give to their
-// caller. It adds the new leader, or the members that need an upgrade, to the error.
+// failedProposals counts failed commands in the metrics, and returns the error to give to their caller. Where relevant,
+// the error names the new leader or the members that need an upgrade.
 func (n *Node) failedProposals(err error, count int) error {
 	if v, ok := errors.AsType[*VersionError](err); ok {
 		err = n.versionError(v.What, v.Needs)
@@ -89,7 +89,7 @@ type submission struct {
 	own      bool                                // the node itself issued the commands
 	traced   *traced                             // nil if the request is not traced
 	calls    []call
-	one      [1]call // backs calls for a single command, to save an allocation
+	one      [1]call // storage for the calls slice if there is only one command, to save an allocation
 	mu       sync.Mutex
 }
 
@@ -135,8 +135,8 @@ func (p *proposer) submit(ctx context.Context, cmd lease.Command) (Applied, erro
 	return a.Applied, a.Err
 }
 
-// submitOwn queues commands that the node itself issues, waits until they all have an outcome or ctx is done, and
-// returns the first error.
+// submitOwn queues commands that come from the node instead of a client. It waits until every command has an outcome or
+// ctx is done, and returns the first error.
 func (p *proposer) submitOwn(ctx context.Context, cmds []lease.Command) (err error) {
 	if ctx.Err() != nil {
 		return fmt.Errorf("%w (%w)", ErrNotApplied, ctx.Err())
@@ -157,8 +157,8 @@ func (p *proposer) submitOwn(ctx context.Context, cmds []lease.Command) (err err
 	return err
 }
 
-// enqueue queues the commands that can be proposed and rejects the others immediately. If it returns an error,
-// nothing was queued and no outcome was delivered.
+// enqueue queues the valid commands and immediately rejects the others. If enqueue returns an error, nothing was queued
+// and no outcome was delivered.
 func (p *proposer) enqueue(w *submission, cmds ...lease.Command) error {
 	w.calls = slices.Grow(w.one[:0], len(cmds))
 	var refusals []func()
@@ -205,8 +205,8 @@ func (p *proposer) newCall(cmd lease.Command, version uint32) (call, error) {
 	return call{encoded: encoded, size: max(len(encoded), fsm.Weight(cmd)), deferrable: deferrable(cmd)}, nil
 }
 
-// deliver passes outcomes to the callers, grouping consecutive calls of the same submission. It skips calls that
-// giveUp has already failed.
+// deliver passes the outcomes of commands to their callers. Consecutive commands that were submitted together share one
+// callback. Commands that the caller has given up on are skipped, because they have already received an error.
 func deliver(calls []*call, answers []Proposed) {
 	for len(calls) > 0 {
 		first, w, n := calls[0], calls[0].submission, 0
@@ -223,7 +223,8 @@ func deliver(calls []*call, answers []Proposed) {
 	}
 }
 
-// giveUp withdraws a submission's queued calls, and fails all of its calls that have no outcome yet.
+// giveUp removes a submission's commands from the queue, and delivers an error for each command that has no outcome
+// yet.
 func (p *proposer) giveUp(w *submission, cause error) {
 	withdrawn := p.queue.withdraw(w)
 	w.mu.Lock()

@@ -28,9 +28,9 @@ const entryOverhead = 256
 // maxCommandBytes is the space in an entry that is available for commands.
 const maxCommandBytes = fsm.MaxEntryBytes - entryOverhead
 
-// proposer batches commands into log entries during one period of leadership. It runs one goroutine
-// for each entry that may be in flight. That goroutine builds the entry, waits for it to commit and
-// responds to the callers, which keeps goroutine switches to a minimum.
+// proposer batches commands into log entries during one period of leadership. The proposer runs one goroutine for each
+// entry that may be in flight. The same goroutine builds an entry, waits for the commit and responds to the callers,
+// which minimizes goroutine switches.
 type proposer struct {
 	epoch      fsm.Epoch
 	raft       applier
@@ -50,9 +50,8 @@ type proposer struct {
 	applies    *applies                          // apply times of recent entries, recorded only when tracing is on
 	over       func()                            // called when an entry starts a new period of leadership in the same term; may be nil
 
-	// making is a semaphore that is held while an entry is built and passed to Raft, which keeps entries
-	// in queue order. The semaphore is a channel instead of a mutex because Raft may block for a long
-	// time.
+	// The making semaphore is held while an entry is built and passed to Raft, so that entries stay in queue order. The
+	// semaphore is a channel instead of a mutex because Raft may block for a long time.
 	making chan struct{}
 
 	mu    sync.Mutex // guards clock and updates to minLatency
@@ -66,8 +65,8 @@ type progress struct {
 	transferring atomic.Uint64 // entries refused because of a leadership transfer
 }
 
-// run builds entries until ctx is done, then rejects the commands that are still queued. Entries in flight still
-// get their outcomes.
+// run builds entries until ctx is done, then rejects the commands that are still queued. Commands that were already
+// passed to Raft still receive their outcomes.
 func (p *proposer) run(ctx context.Context) {
 	p.making = make(chan struct{}, 1)
 	for range p.entries {
@@ -102,8 +101,8 @@ func (p *proposer) makeEntries(ctx context.Context) {
 	}
 }
 
-// send passes the commands that are ready to Raft as one entry. If none are ready, it returns how long to wait for
-// more commands before trying again.
+// send passes the commands that are ready to Raft as one entry. If no commands are ready, send returns how long to wait
+// before trying again.
 func (p *proposer) send() (f *flight, wait time.Duration) {
 	p.making <- struct{}{}
 	defer func() { <-p.making }()
@@ -139,8 +138,8 @@ func (p *proposer) send() (f *flight, wait time.Duration) {
 	return f, 0
 }
 
-// finish waits for the outcome of an entry and reports it to the watchdog, the clock and the callers. It waits even
-// if all callers have given up, because the entry is still in flight.
+// finish waits for the outcome of an entry and reports it to the watchdog, the clock and the callers. finish waits even
+// if all callers have given up, because Raft may still commit the entry.
 func (p *proposer) finish(f *flight) {
 	defer p.waiters.done()
 	out, err := outcomeOf(f.future)
@@ -171,7 +170,6 @@ func (p *proposer) finish(f *flight) {
 	p.answer(f.batch, out, err)
 }
 
-// answer delivers the reply, or the error, to each call of an entry.
 func (p *proposer) answer(batch []*call, out fsm.Outcome, err error) {
 	answers := make([]Proposed, len(batch))
 	for i := range answers {
@@ -185,8 +183,8 @@ func (p *proposer) answer(batch []*call, out fsm.Outcome, err error) {
 	p.queue.endEntry(len(batch))
 }
 
-// outcomeOf waits for the future and returns the outcome of its entry. outcomeOf can block
-// indefinitely, so any wait for a goroutine that calls it must have a deadline.
+// outcomeOf waits for the future and returns the outcome of its entry. outcomeOf can block forever, so never wait
+// without a deadline for a goroutine that calls it.
 func outcomeOf(f raft.ApplyFuture) (fsm.Outcome, error) {
 	if err := f.Error(); err != nil {
 		return fsm.Outcome{}, outcomeError(err)

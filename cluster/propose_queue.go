@@ -9,7 +9,8 @@ import (
 	"github.com/seatkeeper/seatkeeper/fsm"
 )
 
-// queue holds the commands that are waiting to be batched. Its lock also guards the state of each call in it.
+// queue holds the commands that are waiting to be batched. The queue's lock also guards the state field of each queued
+// command.
 type queue struct {
 	mu         sync.Mutex
 	calls      []*call
@@ -28,8 +29,8 @@ func newQueue(limit int) *queue {
 	return &queue{limit: limit, wake: make(chan struct{}, 1)}
 }
 
-// push queues all calls of a submission in order, or none of them. The node's own commands are exempt from the
-// limit, because expirations must still free seats when the queue is full.
+// push queues all commands of a submission in order, or none of them. Commands that come from the node itself ignore
+// the queue's size limit, because expirations must still free seats when the queue is full.
 func (q *queue) push(w *submission) error {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -62,8 +63,8 @@ func (q *queue) push(w *submission) error {
 	return nil
 }
 
-// delay returns how much longer the queued calls should wait before they become an entry. A negative result means
-// that they wait until more calls arrive or an entry completes.
+// delay returns how much longer the queued commands should wait before they are proposed as a log entry. A negative
+// result means that the commands must wait until more commands arrive or an entry completes.
 func (q *queue) delay(now time.Time) time.Duration {
 	switch {
 	case q.live == 0 || q.live < min(q.inFlight, fsm.MaxBatch):
@@ -74,7 +75,6 @@ func (q *queue) delay(now time.Time) time.Duration {
 	return q.batching.wait(now, q.live, q.live-q.deferrable, q.inFlight)
 }
 
-// uncount updates the counters for a call that has left the queue.
 func (q *queue) uncount(c *call) {
 	q.live--
 	q.bytes -= c.size
@@ -90,8 +90,8 @@ func (q *queue) signal() {
 	}
 }
 
-// withdraw removes a submission's calls that are still queued. The result shows, for each call, whether it was
-// withdrawn.
+// withdraw removes a submission's commands from the queue, unless they are already part of a log entry. The result
+// shows which of the commands were removed.
 func (q *queue) withdraw(w *submission) []bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -107,8 +107,8 @@ func (q *queue) withdraw(w *submission) []bool {
 	return out
 }
 
-// yieldTurns is how many times the proposer yields to other goroutines before it builds an entry, so that callers
-// that just got a response can queue their next commands.
+// yieldTurns is how many times the proposer yields to other goroutines before it builds an entry. Yielding lets callers
+// that just received a response queue their next commands.
 const yieldTurns = 3
 
 // yieldToCallers lets other callers run. It does nothing if there is only one caller, because each yield may wake a
@@ -139,10 +139,10 @@ func (q *queue) await(ctx context.Context, timer *time.Timer, wait time.Duration
 	}
 }
 
-// take removes and returns the calls for the next entry, and the number of calls left. If no entry is
-// due, it returns the delay instead. While an entry is in flight, another one is built only if it
-// would hold at least as many calls as are already in flight. Each entry costs every node a write and
-// an fsync, so a small entry next to a large one only slows both down.
+// take removes and returns the commands for the next log entry, along with the number of commands left in the queue. If
+// the commands should wait longer, take returns only the remaining delay. While log entries are in flight, a new entry
+// is built only if it would be full or hold at least as many commands as they do. Each entry costs every node a write
+// and an fsync, so sending a small entry alongside a large one only slows both down.
 func (q *queue) take() (batch []*call, left int, wait time.Duration) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -176,15 +176,14 @@ func (q *queue) take() (batch []*call, left int, wait time.Duration) {
 	return batch, q.live, 0
 }
 
-// beginAnswers must be called before the outcomes of n calls are delivered, so that a caller that immediately sends
-// another command is not counted twice.
+// beginAnswers must be called before the outcomes of n commands are delivered. If it were called later, a caller that
+// immediately sent another command would count as two concurrent callers.
 func (q *queue) beginAnswers(n int) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.unanswered -= n
 }
 
-// endEntry records that an entry of n calls is no longer in flight.
 func (q *queue) endEntry(n int) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -192,7 +191,7 @@ func (q *queue) endEntry(n int) {
 	q.batching.over = time.Now()
 }
 
-// close fails all queued and future calls with err.
+// close rejects all queued and future commands with err.
 func (q *queue) close(err error) {
 	q.mu.Lock()
 	defer q.mu.Unlock()

@@ -64,7 +64,8 @@ func outcomeName(err error) string {
 	return "error"
 }
 
-// appliesKept is how many apply times are kept. It is well above the default of two entries in flight.
+// appliesKept is how many recent log entries have their apply time remembered for tracing. The value is well above the
+// default of two entries in flight.
 const appliesKept = 64
 
 // applies remembers when the newest entries were applied.
@@ -85,7 +86,6 @@ func (a *applies) of(index uint64) (applySpan, bool) {
 	return s, index != 0 && s.index == index
 }
 
-// record records that the entry at index has just finished applying.
 func (a *applies) record(index uint64, began time.Time) {
 	a.mu.Lock()
 	defer a.mu.Unlock()

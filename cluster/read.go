@@ -13,12 +13,12 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// verifyRetry is the delay between leadership checks within one round.
+// verifyRetry is the delay before a leadership check asks Raft again.
 const verifyRetry = 2 * time.Millisecond
 
-// Read performs a linearizable read. It calls fn once with the replicated state. A nil error means
-// that the state included every write that any node acknowledged before the call. After an error, fn
-// may have run, but its results must be discarded. fn must not retain the Book.
+// Read performs a linearizable read. Read calls fn once with the replicated state. A nil error means that the state
+// included every write that any node acknowledged before the call. After an error, fn may have run, but its results
+// must be discarded. fn must not keep a reference to the state after it returns.
 func (n *Node) Read(ctx context.Context, fn func(*lease.Book)) (fsm.Status, error) {
 	e := n.current.Load()
 	if e == nil || n.stopping.Load() {
@@ -42,15 +42,15 @@ func (n *Node) ReadStale(fn func(*lease.Book)) fsm.Status {
 	return n.fsm.Read(fn)
 }
 
-// leaderChecker is the part of Raft that the verifier uses. The future that VerifyLeader returns blocks for as long
+// leaderChecker is the part of Raft that the verifier uses. Waiting for the result of VerifyLeader blocks for as long
 // as Raft's main loop is stuck.
 type leaderChecker interface {
 	VerifyLeader() raft.Future
 	CurrentTerm() uint64
 }
 
-// verifier lets concurrent readers share leadership checks. A check must start after the read that it
-// confirms, so a reader that arrives during a check waits for the next one.
+// verifier lets concurrent readers share leadership checks. A leadership check only confirms reads that happened before
+// the check started. A reader that arrives during a check therefore waits for the next one.
 type verifier struct {
 	term      uint64
 	ctx       context.Context // canceled when leadership ends
@@ -95,7 +95,7 @@ func (v *verifier) verify(ctx context.Context) error {
 	}
 }
 
-// run performs rounds as long as readers are waiting.
+// run performs leadership checks as long as readers are waiting.
 func (v *verifier) run() {
 	for {
 		v.mu.Lock()
@@ -113,9 +113,9 @@ func (v *verifier) run() {
 	}
 }
 
-// check performs one round. Raft's VerifyLeader alone is not sufficient (see votersSince), so check
-// repeats the call until a quorum has responded to requests sent after the round began. The loop also
-// ends if Raft reports that this node is not the leader.
+// check confirms once that this node is still the leader. One call of Raft's VerifyLeader is not sufficient (see
+// votersSince). The call is repeated until a quorum has responded to requests that were sent after the check began. The
+// loop also ends if Raft reports that this node is not the leader.
 func (v *verifier) check() error {
 	mark := v.mark()
 	for {
@@ -142,11 +142,11 @@ func (v *verifier) check() error {
 	}
 }
 
-// votersSince reports whether a quorum of voters, including this node, has responded to a recent
-// request. A request is recent if it was sent in the given term and after the point that the mark
-// argument identifies. Raft's VerifyLeader is weaker: it also counts non-voters, and responses to
-// requests sent before the check began. After a process pause, such responses may predate a new
-// leader's writes.
+// votersSince reports whether a quorum of voters, including this node, has responded to a recent request. A request is
+// recent if it was sent in the given term, and after the caller obtained the mark argument from Acks.Mark. Raft's
+// VerifyLeader gives a weaker guarantee, because it also counts non-voters and responses to requests sent before the
+// check began. If this process was paused, those old responses could confirm its leadership even though a new leader
+// has already committed writes.
 func (n *Node) votersSince(term, mark uint64) bool {
 	voters, yes := 0, 0
 	for _, s := range n.configuration().Servers {

@@ -13,8 +13,8 @@ import (
 	"github.com/seatkeeper/seatkeeper/fsm"
 )
 
-// recoveryIndexJump is added to the log index during a recovery. The jump puts the index above any
-// entry that the lost nodes could have written, so their logs can never appear to match.
+// recoveryIndexJump is added to the log index during a recovery. The new index is above any entry that the lost nodes
+// could have written, so Raft can never mistake their logs for the recovered log.
 const recoveryIndexJump = 1 << 32
 
 // RecoverOptions are the options of OpenRecovery.
@@ -35,13 +35,13 @@ type RecoveryPlan struct {
 	OldID     string `json:"old_id"`
 	NewID     string `json:"new_id"`
 	Address   string `json:"address"`
-	// LastIndex, LastTerm and LastAt describe the last entry in this node's log. Any later entries that other nodes
-	// acknowledged are lost.
+	// LastIndex, LastTerm and LastAt describe the last entry in this node's log. Entries after LastIndex are lost, even
+	// if other nodes acknowledged them.
 	LastIndex uint64    `json:"last_index,string"`
 	LastTerm  uint64    `json:"last_term,string"`
 	LastAt    time.Time `json:"last_at"`
-	// Uncertain is the number of entries at the end of the log that are not known to be committed. The recovery
-	// applies them.
+	// Uncertain is the number of entries at the end of the log that are not known to be committed. The recovery treats
+	// these entries as committed and applies them.
 	Uncertain uint64            `json:"uncertain,string"`
 	Members   []RecoveredMember `json:"members"` // members before the recovery
 	Sessions  int               `json:"sessions"`
@@ -62,12 +62,12 @@ type RecoveredMember struct {
 	Answers bool `json:"answers"`
 }
 
-// Recovery is a prepared recovery from quorum loss, performed on the data directory of a stopped node. The node
-// becomes the only voter, and the cluster continues from that node's state.
+// Recovery restores service after a cluster has lost its quorum. It works on the data directory of one stopped node.
+// The node becomes the only voter, and the cluster continues from that node's state.
 //
-// Raft's own RecoverCluster keeps the server ID and the log index. If the old nodes came back, they
-// could become leader and overwrite the recovered node, or join with logs that only appear to match.
-// Recovery prevents both problems by giving the node a new server ID and a much higher log index.
+// The Raft library's RecoverCluster function is not used, because it keeps the server ID and the log index. With
+// RecoverCluster, old nodes that came back could overwrite the recovered node, or join it with different entries at the
+// same log indexes. Recovery prevents both problems by giving the node a new server ID and a much higher log index.
 type Recovery struct {
 	Plan RecoveryPlan
 	opts RecoverOptions
@@ -76,8 +76,8 @@ type Recovery struct {
 	self Member // this node before the recovery
 }
 
-// OpenRecovery locks and reads the data directory, and describes the recovery in Plan. Nothing changes until Commit
-// is called. It fails if the server is running or a quorum of voters is reachable.
+// OpenRecovery locks and reads the data directory, and describes the recovery in Plan. Nothing changes until Commit is
+// called. OpenRecovery fails if the server is running or a quorum of voters is reachable.
 func OpenRecovery(o RecoverOptions) (_ *Recovery, err error) {
 	if _, err := checkAddr("Raft address", o.RaftAddress); err != nil {
 		return nil, err
@@ -99,7 +99,7 @@ func OpenRecovery(o RecoverOptions) (_ *Recovery, err error) {
 // Close unlocks the data directory.
 func (r *Recovery) Close() error { return r.dir.Close() }
 
-// read replays the directory's snapshot and log into a new state machine and fills in the plan.
+// read replays the directory's snapshot and log into a new state machine, and fills in r.Plan.
 func (r *Recovery) read() (err error) {
 	defer func() {
 		if x := recover(); x != nil {

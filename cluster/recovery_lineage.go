@@ -15,16 +15,16 @@ import (
 )
 
 const (
-	// searchTimeout limits how long a node searches for other nodes. A node with data searches for a
-	// recovered cluster before it starts, and a recovery first searches for a surviving quorum. The value
-	// equals gossip's timeout for an unresponsive address.
+	// searchTimeout limits how long a node searches for other nodes. At startup, a node with existing data searches for
+	// signs that its cluster was recovered without it. Before a recovery, the node searches for a surviving quorum. The
+	// value equals gossip's timeout for an unresponsive address.
 	searchTimeout = 2 * time.Second
 	// formerInterval is how often a recovered node announces the recovery to the former members.
 	formerInterval = time.Second
 )
 
-// origin identifies the cluster that this node belongs to. It comes from the state machine, or from the data
-// directory if nothing has been applied yet.
+// origin identifies the cluster that this node belongs to. The result comes from the state machine, or from the data
+// directory if no entry has been applied yet.
 func (n *Node) origin() storage.Origin {
 	if s := n.fsm.Status(); s.ClusterID != "" {
 		return storage.Origin{ClusterID: s.ClusterID, Recoveries: s.Recoveries, Lineage: s.Lineage}
@@ -32,9 +32,9 @@ func (n *Node) origin() storage.Origin {
 	return n.storedOrigin
 }
 
-// outdated returns the reason why this node must never serve again, or "". A node is outdated if
-// another node shows that the cluster was recovered without it, or was replaced by a restore from a
-// backup. Outdated nodes could otherwise form a second cluster together.
+// outdated returns the reason why this node must never serve again, or "". A node is outdated if another node shows
+// that the cluster was recovered without it, or was replaced by a restore from a backup. If outdated nodes kept
+// running, they could form a second cluster together.
 func outdated(self Member, others ...transport.Answer) string {
 	for _, a := range others {
 		if self.ClusterID != "" && a.ClusterID == self.ClusterID && a.Recoveries > self.Recoveries && !a.KnowsAsker {
@@ -44,10 +44,10 @@ func outdated(self Member, others ...transport.Answer) string {
 	return ""
 }
 
-// askRecovered queries each node that reports more recoveries than this node knows of. If such a node
-// still counts this node as a member, this node is not outdated and only needs to catch up. That case
-// arises when a cluster restores another cluster's backup and then its own again. A node that does not
-// respond is treated as not knowing this node.
+// askRecovered queries each node that reports a higher count of cluster recoveries than this node. If the queried node
+// still lists this node as a member, this node is not outdated and only needs to catch up. For example, a member can
+// fall behind in the count when its cluster restores a backup of another cluster and then a backup of itself. If a
+// queried node does not respond, this node assumes that it is no longer a member.
 func askRecovered(ctx context.Context, ask asker, self Member, members []Member) (answers []transport.Answer) {
 	for _, m := range members {
 		if outdated(self, shortAnswer(m, false)) == "" {
@@ -61,9 +61,9 @@ func askRecovered(ctx context.Context, ask asker, self Member, members []Member)
 	return answers
 }
 
-// checkNotOutdated checks, before this node votes or serves, whether the cluster was recovered without it. It
-// queries the join addresses and the Raft addresses of all members in the node's data. Nodes that do not respond in
-// time do not prevent startup.
+// checkNotOutdated checks, before this node votes or serves, whether the cluster was recovered without it. The check
+// queries the join addresses and the Raft addresses of all members listed in the data directory. Nodes that do not
+// respond in time do not prevent startup.
 func checkNotOutdated(cfg Config, self Member, ask asker, members []raft.Server, g *transport.Gossip, asking *sync.WaitGroup) error {
 	if self.ClusterID == "" {
 		return nil
@@ -109,7 +109,8 @@ func (n *Node) exitIfOutdated(other transport.Answer) {
 	}
 }
 
-// formerServers returns the addresses of the members from before a recovery, as servers that match any ID.
+// formerServers returns the members from before a recovery. Each has a wildcard ID, so that a query reaches whichever
+// node is now at its address.
 func formerServers(dir string) (list []raft.Server, err error) {
 	addresses, err := storage.FormerMembers(dir)
 	for _, a := range addresses {
@@ -118,8 +119,8 @@ func formerServers(dir string) (list []raft.Server, err error) {
 	return list, err
 }
 
-// informFormerMembers repeatedly announces a recovery to the former members. They may come back at any time, and
-// may not know this node's current address.
+// informFormerMembers repeatedly announces a recovery to the former members. A former member may come back at any time,
+// and may not know this node's current address.
 func (n *Node) informFormerMembers(ctx context.Context) {
 	former, err := formerServers(n.cfg.DataDir)
 	if err != nil {

@@ -13,9 +13,9 @@ import (
 	"github.com/seatkeeper/seatkeeper/cluster/transport"
 )
 
-// A recovery permanently shuts down the old cluster, so that cluster must really have lost its quorum.
-// The recover command checks that the quorum is lost. The recovered node checks again at its first
-// start, because the other nodes may have come back in between.
+// A recovery permanently shuts down the old cluster, so it is allowed only if the old cluster has lost its quorum. The
+// recover command checks that the quorum is lost. The recovered node checks the quorum again at its first start,
+// because the other nodes may have come back since the recovery.
 
 // presence describes what was found at a server's Raft address.
 type presence struct {
@@ -29,8 +29,8 @@ func (p presence) isOf(id, clusterID string) bool {
 	return p.ID != "" && (p.ID == id || p.ClusterID == clusterID)
 }
 
-// identifyAll finds out which servers are at the given Raft addresses. Its queries do not mention the recovery,
-// because a node that learns of one exits.
+// identifyAll finds out which servers are at the given Raft addresses. The queries do not mention the recovery, because
+// an old member exits when it learns of a recovery.
 func identifyAll(servers []raft.Server, asking string, settings func() (dial, accept *tls.Config)) []presence {
 	ctx, cancel := context.WithTimeout(context.Background(), searchTimeout)
 	defer cancel()
@@ -43,8 +43,8 @@ func identifyAll(servers []raft.Server, asking string, settings func() (dial, ac
 	return found
 }
 
-// recoveredSince checks whether another node has already recovered the cluster. It calls outdated with this node's
-// identity from before its own recovery.
+// recoveredSince checks whether another node has already recovered the cluster. The before argument describes this node
+// as it was before its recovery.
 func recoveredSince(before Member, found []presence) string {
 	var answers []transport.Answer
 	for _, p := range found {
@@ -53,10 +53,10 @@ func recoveredSince(before Member, found []presence) string {
 	return outdated(before, answers...)
 }
 
-// checkFirstStart checks a recovered node that has never served. It invalidates the node if the old
-// cluster has regained its quorum, or if another node has recovered that cluster. Invalidating is safe
-// because this node has not granted any seats. Merely waiting would be unsafe, because this node would
-// take over the next time the others are down.
+// checkFirstStart checks a recovered node that has never served. The check invalidates the data directory if the old
+// cluster has regained its quorum, or if another node has also recovered the old cluster. Invalidating is safe because
+// this node has not granted any seats. Keeping the data directory valid would be unsafe, because this node would take
+// over the next time the other nodes are down.
 func checkFirstStart(cfg Config, id string, found storage.Origin) error {
 	voters, err := storage.LostVoters(cfg.DataDir)
 	if err != nil || len(voters) == 0 {
@@ -86,7 +86,7 @@ func (r *Recovery) checkMajorityLost() error {
 	if err != nil {
 		return err
 	}
-	if len(lost) > 0 { // an earlier recovery never started, so check the cluster from before it
+	if len(lost) > 0 { // an earlier recovery was never started, so check the original members
 		r.self.Recoveries--
 		r.next.Former = lost
 	}
@@ -107,8 +107,8 @@ func (r *Recovery) checkMajorityLost() error {
 			continue
 		}
 		voters++
-		// Count a server that accepts connections but does not respond as alive. It may be hung, or may be
-		// rejecting our certificate.
+		// Count a server that accepts connections but does not respond as alive. The server may be hung, or may be
+		// rejecting this node's certificate.
 		silent := p.connects && p.ID == "" && m.ID != r.Plan.OldID
 		if silent || p.isOf(m.ID, r.self.ClusterID) {
 			alive++

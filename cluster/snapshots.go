@@ -9,22 +9,23 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// snapshotCheckInterval is how often the log size is checked. At full load, the log grows by a few MiB in that
-// time.
+// snapshotCheckInterval is how often the log size is checked. At full load, the log grows by a few MiB between two
+// checks.
 const snapshotCheckInterval = time.Second
 
-// maxTrailing is the approximate limit, in bytes, on the log that is kept after a snapshot for lagging followers. A
-// limit on entries alone would allow hundreds of megabytes, all of which are read at every start.
+// maxTrailing is roughly how many bytes of the log are kept after a snapshot, so that lagging followers can catch up.
+// Limiting only the number of entries would allow hundreds of megabytes of log, which the node reads at every start.
 const maxTrailing = 64 << 20
 
-// snapshotBySize triggers a snapshot when the log written since the last one exceeds both
-// SnapshotBytes and the size of that snapshot. Raft itself only counts entries, which hold up to 512
-// commands each, so a replay could otherwise take very long. Comparing with the snapshot's size keeps
-// snapshots from more than doubling the bytes written. Each node raises its threshold by a random 0 to
-// 50%, so that the nodes do not all take snapshots at once.
+// snapshotBySize triggers a snapshot when the log has grown too much since the last snapshot. The growth must exceed
+// both SnapshotBytes and the size of the last snapshot. Raft itself only counts entries. An entry holds up to 512
+// commands, so without a size limit a restart could take very long. Waiting until the log is as large as the last
+// snapshot ensures that snapshots at most double the bytes written to disk. Each node raises its threshold by a random
+// 0 to 50%, so that the nodes do not all take snapshots at once.
 //
-// A recovery or restore that changes the cluster's lineage ID triggers a snapshot immediately. At its
-// next start, the node needs that ID to check whether the cluster was recovered without it.
+// A recovery or restore may give the cluster a new lineage ID, which identifies its history. The node then takes a
+// snapshot immediately. The node needs the saved lineage ID at its next start, to check whether the cluster was
+// recovered without it.
 func (n *Node) snapshotBySize(ctx context.Context, snapshots raft.SnapshotStore) {
 	ticker := time.NewTicker(snapshotCheckInterval)
 	defer ticker.Stop()
@@ -92,10 +93,11 @@ func (g *growth) entriesIn(bytes int64) uint64 {
 	return uint64(float64(bytes) * float64(g.entries()) / float64(max(1, g.bytes-g.had)))
 }
 
-// keepTrailing sets how many entries Raft keeps after the next snapshot. Raft keeps TrailingLogs
-// entries, or a log as large as the state if that is more. maxTrailing limits the result. While a
-// snapshot is sent over a slow link, the leader takes newer ones. The entries that follow the sent
-// snapshot must still exist when it arrives, or the follower would need one snapshot after another.
+// keepTrailing sets how many entries Raft keeps after the next snapshot. Raft keeps at least TrailingLogs entries, and
+// more if their total size is smaller than the state. In either case, the kept entries take at most about maxTrailing
+// bytes. The leader may take newer snapshots while it is still sending an older one over a slow link. When a follower
+// has received a snapshot, the leader must still have the entries that follow it. If those entries were gone, the
+// follower would need one snapshot after another.
 func (n *Node) keepTrailing(log growth, state int64) {
 	if log.entries() == 0 {
 		return
@@ -112,8 +114,8 @@ func (n *Node) keepTrailing(log growth, state int64) {
 	}
 }
 
-// replaying reports whether this node is far behind the commit index, as it is after a restart. A snapshot would
-// only slow down its catch-up.
+// replaying reports whether this node is far behind the commit index, as it is after a restart. Taking a snapshot would
+// only slow down a node that is catching up.
 func (n *Node) replaying() bool {
 	return n.raft.AppliedIndex()+MaxEntriesInFlight < n.raft.CommitIndex()
 }

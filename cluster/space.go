@@ -12,33 +12,34 @@ import (
 
 // Disk space thresholds.
 const (
-	// A disk is nearly full when its free space is below both DefaultLowPercent and DefaultLowMiB. On a small disk,
-	// the percentage warns early enough. On a large disk, 4 GiB is several times the size of the largest state with
-	// its snapshots and log, and lasts for weeks of heartbeats and check-ins.
+	// A disk is nearly full when its free space is below both DefaultLowPercent and DefaultLowMiB. On a small disk, the
+	// percentage warns early enough. On a large disk, 4 GiB is several times the space that the largest state needs,
+	// including snapshots and log. Heartbeats and check-ins take weeks to fill that much space.
 	DefaultLowPercent = 10
 	DefaultLowMiB     = 4096
-	// MinLowMiB is well above spaceToStart, so that a leader transfers leadership while it can still write.
+	// MinLowMiB is the lowest allowed low-space threshold. It is well above the space that a node needs to start, so
+	// that a leader transfers leadership while it can still write.
 	MinLowMiB = 16
-	// MaxLowMiB is larger than any disk. With this value, only the percentage matters.
+	// MaxLowMiB is larger than any disk. If the threshold is set to MaxLowMiB, only the percentage of free space
+	// matters.
 	MaxLowMiB = 1 << 30
-	// reserveFraction sets the reserve: the last part of the free space, which only heartbeats and
-	// check-ins may use. It is a fraction of the low-space thresholds.
+	// reserveFraction is the share of the low-space threshold that is reserved for heartbeats and check-ins.
 	reserveFraction = 0.25
-	// spaceHysteresis is the factor by which free space must exceed a threshold to clear the alarm. It prevents
-	// flapping.
+	// spaceHysteresis is the factor by which free space must exceed a threshold to clear the alarm. The margin keeps
+	// the alarm from flapping.
 	spaceHysteresis = 1.2
 	// spaceInterval is how often free space is checked.
 	spaceInterval = time.Second
-	// spaceTransferInterval is the minimum time between leadership transfers caused by low disk space. The
-	// pause lets all nodes learn how full the other disks are, so that leadership does not bounce back.
+	// spaceTransferInterval is the minimum time between leadership transfers caused by low disk space. The pause lets
+	// all nodes learn how full the other disks are, so that leadership does not move back and forth.
 	spaceTransferInterval = 30 * time.Second
-	// spaceToStart is the free space that a node needs to start. A 512 KiB entry is written to disk several times,
-	// so a node with less space would fail at its first write.
+	// spaceToStart is the free space that a node needs to start. A log entry can be 512 KiB and is written to disk
+	// several times, so a node with less space could fail at its first write.
 	spaceToStart = 8 << 20
 )
 
-// LowSpace holds the low-space thresholds of the data directory's disk. The disk is nearly full when its free space
-// is below both.
+// LowSpace holds the low-space thresholds of the data directory's disk. The disk is nearly full when its free space is
+// below both thresholds.
 type LowSpace struct{ Percent, MiB int }
 
 // fullness is how full a disk is.
@@ -50,8 +51,8 @@ const (
 	full                // below reserveFraction of LowSpace
 )
 
-// classify returns how full a disk is. The was argument is the previous level. The result is lower
-// than that only if free space exceeds the threshold by the factor spaceHysteresis.
+// classify returns how full a disk is. The was argument is the previous level. A disk returns to a less full level only
+// when its free space exceeds the threshold by the factor spaceHysteresis.
 func (l LowSpace) classify(was fullness, free, total uint64) fullness {
 	below := func(level fullness, part float64) bool {
 		if was >= level {
@@ -94,7 +95,7 @@ func checkSpaceToStart(dir string, measure func(dir string) (free, total uint64,
 	return nil
 }
 
-// watchSpace monitors free disk space until ctx is done. A hung disk blocks one helper goroutine and nothing else.
+// watchSpace monitors free disk space until ctx is done. If the disk hangs, only one helper goroutine is blocked.
 func (n *Node) watchSpace(ctx context.Context) {
 	type result struct {
 		free, total uint64
@@ -158,12 +159,12 @@ func (n *Node) updateDiskAlarm(free, total uint64) {
 // SetLowSpace changes the low-space thresholds. They take effect at the next check.
 func (n *Node) SetLowSpace(l LowSpace) { n.lowSpace.Store(&l) }
 
-// spaceRefusal returns the reason why the leader must refuse commands that take seats, or nil. A nearly full disk
-// still accepts entries, so a leader with one keeps serving until a voter with free space takes over. Commands are
-// refused in only two cases:
+// spaceRefusal returns the reason why the leader must refuse commands that take seats, or nil. A nearly full disk can
+// still store entries, so the leader keeps serving until a voter with free space takes over. Commands are refused in
+// only two cases:
 //   - No live voter has free space, so no node could take over.
-//   - So many voters are down to their reserve that the others do not form a quorum. Once those disks fill up,
-//     nothing can be committed.
+//   - So many voters have almost no space left that the remaining voters do not form a quorum. Once those disks fill
+//     up, nothing can be committed.
 //
 // The remaining space is used for heartbeats, check-ins and expirations, which are never refused.
 func spaceRefusal(servers []raft.Server, disks map[string]fullness) *fullError {
@@ -213,8 +214,8 @@ func (n *Node) disks() map[string]fullness {
 	return disks
 }
 
-// voterWithSpace returns the most up-to-date voter that has free disk space. It returns "" unless this node is the
-// leader and its own disk is nearly full.
+// voterWithSpace returns the most up-to-date voter that has free disk space. The result is "" unless this node is the
+// leader and its disk is nearly full.
 func (n *Node) voterWithSpace(disks map[string]fullness) (id string) {
 	if !n.Leading() || disks[n.id] == hasSpace || n.restoring.Load() {
 		return ""
@@ -240,7 +241,7 @@ func (n *Node) transferForSpace(ctx context.Context, to string) {
 	}
 }
 
-// takesSeats reports whether a command takes seats, and so is refused when disk space is low.
+// takesSeats reports whether a command requests seats. These commands are refused when disk space is low.
 func takesSeats(cmd lease.Command) bool {
 	switch c := cmd.(type) {
 	case lease.Checkout, lease.Borrow, lease.MakeBooking:

@@ -16,7 +16,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// Start opens the data directory and the Raft and gossip ports, and starts a node. Each of its errors is one line
+// Start opens the data directory and the Raft and gossip ports, and starts a node. Each error message is a single line
 // that tells the operator what to do.
 func Start(cfg Config) (*Node, error) {
 	cfg = cfg.withDefaults()
@@ -31,8 +31,8 @@ func Start(cfg Config) (*Node, error) {
 	return n, nil
 }
 
-// assemble opens a node's dependencies in order and starts the node. Everything that assemble opens is
-// added to the given cleanup list, even after a failure.
+// assemble opens a node's dependencies in order and starts the node. assemble adds everything that it opens to the
+// given cleanup list, so that the caller can close it after a failure.
 func assemble(cfg Config, opened *closers) (*Node, error) {
 	dir, err := storage.Open(cfg.DataDir, cfg.Name, cfg.Logger)
 	if err != nil {
@@ -121,8 +121,9 @@ func (c *closers) Close() error {
 	return errors.Join(errs...)
 }
 
-// startMachine creates the state machine of a real node. The state machine reports its applied index to the log
-// store, feeds the history and the configured log files, and exits the process if it cannot apply an entry safely.
+// startMachine creates the state machine of a real node. The state machine reports its applied index to the log store,
+// and passes its results to the usage history and the log files. If an entry cannot be applied safely, the process
+// exits.
 func startMachine(cfg Config, dir *storage.Dir, opened *closers) (*fsm.FSM, *records.Recorder, error) {
 	recorder, err := records.Open(records.Config{DataDir: cfg.DataDir, History: cfg.History, AuditLog: cfg.AuditLog, DebugLog: cfg.DebugLog,
 		NodeID: dir.ID, Version: cfg.Version, Logger: cfg.Logger})

@@ -14,11 +14,11 @@ import (
 
 // Shutdown timeouts.
 const (
-	// tasksTimeout limits the wait for the node's background tasks before Raft is stopped anyway. They exit within
-	// milliseconds unless one is blocked in a Raft call.
+	// tasksTimeout limits the wait for the node's background tasks before Raft is stopped anyway. The tasks exit within
+	// milliseconds unless one of them is blocked in a Raft call.
 	tasksTimeout = 2 * time.Second
-	// drainTimeout limits the wait for entries in flight. Without a quorum, Raft fails them within its leader lease
-	// timeout.
+	// drainTimeout limits the wait for entries in flight. Without a quorum, Raft returns an error for those entries
+	// within LeaderLeaseTimeout.
 	drainTimeout = time.Second
 	// leaveTimeout limits the gossip leave announcement. The other nodes detect the departure even without
 	// the announcement.
@@ -29,9 +29,9 @@ const (
 	transferTimeout = 2 * time.Second
 )
 
-// Shutdown stops the node. It rejects new proposals, transfers leadership, leaves gossip, stops Raft and closes the
-// stores. If ctx is done, it skips the leadership transfer and the gossip announcement, but still stops everything
-// in order. It is safe to call more than once.
+// Shutdown stops the node. The node rejects new proposals, transfers leadership, leaves gossip, stops Raft and closes
+// the stores. If ctx is done, Shutdown skips the leadership transfer and the gossip announcement, but still stops
+// everything in order. Shutdown is safe to call more than once.
 func (n *Node) Shutdown(ctx context.Context) error {
 	n.stopOnce.Do(func() { n.stopErr = n.shutdown(ctx) })
 	return n.stopErr
@@ -74,9 +74,9 @@ func (n *Node) shutdown(ctx context.Context) error {
 	return n.closeAll()
 }
 
-// endTasks waits for the node's background tasks. After a failed write, Raft's main loop has exited,
-// and a task that has just called Raft would block forever. In that case endTasks stops Raft to
-// release the task, and returns the shutdown future. If no task is blocked, endTasks returns nil.
+// endTasks waits for the node's background tasks. Raft's main loop exits after a failed disk write, so a task that has
+// just called Raft could block forever. If a task is blocked, endTasks stops Raft to unblock it, and returns the future
+// for Raft's shutdown. If no task is blocked, endTasks returns nil.
 func (n *Node) endTasks() (stop raft.Future) {
 	ended := make(chan struct{})
 	go func() {
@@ -94,8 +94,8 @@ func (n *Node) endTasks() (stop raft.Future) {
 	return stop
 }
 
-// stopRaft stops Raft and closes its connections. Raft would otherwise wait for snapshot transfers, which can take
-// minutes.
+// stopRaft stops Raft and closes its connections. With the connections open, Raft would wait for snapshot transfers,
+// which can take minutes.
 func (n *Node) stopRaft() raft.Future {
 	n.raftLog.RefuseWrites()
 	stop := n.raft.Shutdown()
@@ -137,22 +137,22 @@ func (n *Node) invalidateAndExit(why string) {
 // Spent returns the reason why this node's data directory was invalidated, or nil.
 func (n *Node) Spent() *storage.SpentError { return n.spent.Load() }
 
-// waiters counts the goroutines that wait for Raft futures. Unlike with a sync.WaitGroup, the count may grow during
-// a wait, and a wait can be abandoned.
+// waiters counts the goroutines that wait for Raft futures. Unlike sync.WaitGroup, this type allows new goroutines to
+// be added during a wait, and lets a caller stop waiting.
 type waiters struct {
 	mu   sync.Mutex
 	n    int
 	idle chan struct{} // closed when n reaches zero; nil if there is no wait in progress
 }
 
-// add counts a goroutine until it calls done.
+// add counts one more goroutine, which must call done when it finishes.
 func (w *waiters) add() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.n++
 }
 
-// Go runs f in a counted goroutine.
+// Go runs f in a new goroutine and counts that goroutine until f returns.
 func (w *waiters) Go(f func()) {
 	w.add()
 	go func() {
@@ -170,7 +170,7 @@ func (w *waiters) done() {
 	}
 }
 
-// Idle returns a channel that is closed when the count is next zero.
+// Idle returns a channel that is closed as soon as no counted goroutine is running.
 func (w *waiters) Idle() <-chan struct{} {
 	w.mu.Lock()
 	defer w.mu.Unlock()

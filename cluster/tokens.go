@@ -14,10 +14,9 @@ import (
 // tokensInterval is how often a node checks whether the access tokens have changed.
 const tokensInterval = time.Second
 
-// Access returns the access tokens known to this node (see fsm.FSM.Access). Raft applies the log only
-// once there is a leader, so until the node has caught up, Access returns the tokens saved in the data
-// directory. Without the saved tokens, a node that starts without a quorum would either skip
-// authentication or lock the operator out.
+// Access returns the access tokens known to this node (see fsm.FSM.Access). Until the node has caught up with the log,
+// Access returns the tokens saved in the data directory. Catching up requires a leader. Without the saved tokens, a
+// node that starts without a quorum would either skip authentication or lock the operator out.
 func (n *Node) Access() (*access.Table, lease.Calendar) {
 	if g := n.savedTokens.Load(); g != nil {
 		if n.fsm.Status().AppliedIndex < g.Index {
@@ -28,8 +27,8 @@ func (n *Node) Access() (*access.Table, lease.Calendar) {
 	return n.fsm.Access()
 }
 
-// loadTokens reads the access tokens that keepTokensSaved saved. If that fails, the node still starts and gets the
-// tokens from the leader.
+// loadTokens reads the access tokens that are saved in the data directory. If the tokens cannot be read, the node still
+// starts and gets them from the leader.
 func (n *Node) loadTokens() {
 	g, err := storage.ReadTokens(n.cfg.DataDir)
 	if errors.Is(err, fs.ErrNotExist) {

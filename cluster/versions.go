@@ -16,20 +16,20 @@ import (
 
 // Timing of log version upgrades.
 const (
-	// versionInterval is how often members are asked for their supported log version while the cluster's log
-	// version is below this build's.
+	// versionInterval is how often a node asks the members which log version they support. The node asks only while it
+	// supports a higher version than the cluster uses.
 	versionInterval = time.Second
 	// raiseTimeout limits one attempt to commit the entry that raises the log version.
 	raiseTimeout = 3 * time.Second
 )
 
-// VersionError is returned for a command that needs a log version that not every member is known to support. The
-// command is not in the log and never will be.
+// VersionError means that a command needs a higher log version than the cluster uses. The command is not in the log and
+// never will be.
 type VersionError struct {
 	What           string // names the operation or backup that needs the version
 	Needs, Cluster uint32
-	// Behind describes each member that must be upgraded. If it is empty, all members support the version and the
-	// cluster is about to raise it.
+	// Behind describes each member that must be upgraded. If Behind is empty, all members support the needed version
+	// and the cluster is about to switch to it.
 	Behind []string
 }
 
@@ -42,7 +42,7 @@ func (e *VersionError) Error() string {
 }
 
 // watchVersions raises the log version once every member supports a higher one, and records the version in the data
-// directory. It runs on every node, so that any node can report which members need an upgrade.
+// directory. Every node runs this loop, so that any node can report which members need an upgrade.
 func (n *Node) watchVersions(ctx context.Context) {
 	ticker := time.NewTicker(versionInterval)
 	defer ticker.Stop()
@@ -70,9 +70,9 @@ func (n *Node) watchVersions(ctx context.Context) {
 	}
 }
 
-// raiseVersion commits the highest log version that all members have just reported. A member may be
-// downgraded or added with an older build at the same moment. Such a member exits when it reaches the
-// entry.
+// raiseVersion raises the cluster's log version to the highest version that every member supports. If a member with an
+// older build joins or restarts at the same moment, that member exits when it reaches the entry that raises the
+// version.
 func (n *Node) raiseVersion(ctx context.Context, e *epoch, at uint32, reports []report) {
 	raise := fsm.RaiseVersion{Version: n.fsm.Understands()}
 	for _, r := range reports {
@@ -94,8 +94,7 @@ func (n *Node) raiseVersion(ctx context.Context, e *epoch, at uint32, reports []
 	n.log.Info("raised the log version, which all members now support", "from", at, "to", raise.Version)
 }
 
-// membersBehind describes each member that prevents the log version from reaching the
-// needed version.
+// membersBehind describes each member that is not known to support the needed log version.
 func (n *Node) membersBehind(need uint32) (out []string) {
 	reports := n.buildReports.Load()
 	if reports == nil {
@@ -119,8 +118,8 @@ func (n *Node) versionError(what string, needs uint32) *VersionError {
 // Understands returns the highest log version that this node supports.
 func (n *Node) Understands() uint32 { return n.fsm.Understands() }
 
-// checkLeaderUnderstands returns a *VersionError for a command that this node supports but the leader does not. If
-// the client were redirected, the leader could only report an unknown request.
+// checkLeaderUnderstands returns a *VersionError for a command that this node supports but the leader does not.
+// Redirecting the client would not help, because the older leader could only report an unknown request.
 func (n *Node) checkLeaderUnderstands(cmd lease.Command) error {
 	reports := n.buildReports.Load()
 	if reports == nil {
@@ -149,8 +148,8 @@ func (n *Node) versionAlarms() (out []string) {
 	return out
 }
 
-// withoutTooOld drops each membership change that would add a server whose build does not support the
-// cluster's log version. It raises an alarm for each such server.
+// withoutTooOld drops each membership change that would add a server whose build does not support the cluster's log
+// version. An alarm is raised for each server that is refused.
 func (n *Node) withoutTooOld(ctx context.Context, changes []memberChange) (out []memberChange) {
 	at := n.fsm.LogVersion()
 	var refused []string
@@ -176,9 +175,9 @@ func (n *Node) withoutTooOld(ctx context.Context, changes []memberChange) (out [
 	return out
 }
 
-// failIfTooOld stops this node if a query shows that the cluster uses a log version that this build
-// does not support. The check also applies to a cluster that the node is joining. Otherwise the node
-// would fail later, at the first entry that it cannot read.
+// failIfTooOld stops this node if a query shows that the cluster uses a log version that this build does not support.
+// The check also applies to a cluster that the node is joining. Without this check, the node would fail later, at the
+// first entry that it cannot read.
 func (n *Node) failIfTooOld(q transport.Question) {
 	own := n.fsm.Status().ClusterID
 	if q.LogVersion > n.fsm.Understands() && (own == "" || own == q.ClusterID) {
@@ -186,7 +185,7 @@ func (n *Node) failIfTooOld(q transport.Question) {
 	}
 }
 
-// saveVersion updates the log version metric. If the version has increased, it also records it in the data
+// saveVersion updates the log version metric. If the log version has increased, saveVersion also writes it to the data
 // directory, so that an older build refuses to start with this data.
 func (n *Node) saveVersion(at uint32) {
 	n.metrics.logVersion.Set(float64(at))
@@ -207,8 +206,8 @@ func (n *Node) raiseVersionNow(ctx context.Context, e *epoch) {
 	}
 }
 
-// makeClusterKey generates the cluster key as soon as the log version supports it. The key is not generated on
-// first use, because backups taken before then would not contain it.
+// makeClusterKey generates the cluster key as soon as the log version supports it. If the key were generated on first
+// use, earlier backups would not contain it.
 func (n *Node) makeClusterKey(ctx context.Context, e *epoch) {
 	if n.asker == nil || !n.fsm.NeedsClusterKey() { // skipped if the transport cannot query members, so that simulations stay deterministic
 		return

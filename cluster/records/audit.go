@@ -13,11 +13,12 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-// auditBuffer limits the bytes queued for a slow disk, and holds a few seconds of output from a busy cluster.
-// Further lines are dropped and counted, because the node never waits for the audit log.
+// auditBuffer limits how many bytes of the audit log may wait for a slow disk. The limit is enough for a few seconds of
+// output from a busy cluster. Lines beyond the limit are dropped and counted, because the node never waits for the
+// audit log.
 const auditBuffer = 64 << 20
 
-// droppedLine is written in place of dropped lines.
+// droppedLine is the format of the line that reports how many audit log lines were dropped.
 const droppedLine = `{"dropped":%d}` + "\n"
 
 // auditLog writes each entry that this node applies to a file, as one line of JSON. After a restart, the entries
@@ -76,9 +77,9 @@ func (a *auditLog) reopen() {
 	a.out.add(nil, 0) // wake the writer
 }
 
-// followRotation switches to the file that is now at the log's path. The new file starts its own hash
-// chain, so it can be verified alone. The {"run": …} line at the start of the new file contains the
-// final hash of the old file.
+// followRotation switches to the file that is now at the log's path. The new file has a separate hash chain, so it can
+// be verified without the old file. The {"run": …} line at the start of the new file contains the final hash of the old
+// file.
 func (a *auditLog) followRotation() {
 	path := a.file.Name()
 	held, _ := a.file.Stat()
@@ -129,7 +130,6 @@ func (a *auditLog) addObject(v any) {
 
 func (a *auditLog) addLine(line []byte) { a.out.add(line, len(line)+1) }
 
-// write writes one batch of queued lines.
 func (a *auditLog) write(b batch[[]byte]) {
 	if a.reopening.Swap(false) {
 		a.followRotation()
@@ -146,8 +146,8 @@ func (a *auditLog) write(b batch[[]byte]) {
 	a.store(lines)
 }
 
-// store writes lines to the file. Lines that cannot be written are dropped, and the next successful write reports
-// how many.
+// store appends lines to the audit log file. Lines that cannot be written are dropped, and the next successful write
+// reports how many.
 func (a *auditLog) store(lines []byte) {
 	if a.lost > 0 {
 		lines = append(fmt.Appendf(nil, droppedLine, a.lost), lines...)
@@ -163,8 +163,8 @@ func (a *auditLog) store(lines []byte) {
 	a.failed = err != nil
 }
 
-// writeChained writes lines with their chain hashes, and returns the lines that were not written completely. The
-// next call removes any partial line.
+// writeChained writes lines with their chain hashes, and returns the lines that were not written completely. If a line
+// was written only in part, the next call removes it from the file.
 func (a *auditLog) writeChained(lines []byte) (left []byte, err error) {
 	if a.failed {
 		if err := cutTornLine(a.file); err != nil {

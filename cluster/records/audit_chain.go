@@ -12,10 +12,10 @@ import (
 	"os"
 )
 
-// The lines of an audit log form a hash chain. Each line ends with a "chain" field, which is the SHA-256 of the
-// previous line's hash and the rest of this line. Changing, removing or inserting a line changes all later hashes,
-// so a copy of the newest hash kept elsewhere reveals tampering. Apart from this field, an entry's line is
-// identical on all nodes.
+// The lines of an audit log form a hash chain. Each line ends with a "chain" field. The field holds a SHA-256 hash
+// computed from the previous line's hash and the current line's other fields. Changing, removing or inserting a line
+// changes all later hashes. An operator who keeps a copy of the newest hash elsewhere can therefore detect tampering.
+// Apart from the "chain" field, all nodes write the same line for a given log entry.
 
 // chainKey starts the last field of each line.
 const chainKey = `,"chain":"`
@@ -32,8 +32,8 @@ func (c chain) next(line []byte) chain {
 	return chain(h.Sum(nil))
 }
 
-// appendChained advances the hash chain by one line. It appends the line's JSON object to the buffer,
-// with the chain field added and a final newline.
+// appendChained advances the hash chain by one line. The line is appended to the buffer with a "chain" field and a
+// final newline.
 func (c *chain) appendChained(buf, line []byte) []byte {
 	*c = c.next(line)
 	buf = append(append(buf, line[:len(line)-1]...), chainKey...)
@@ -89,10 +89,9 @@ type AuditError struct {
 
 func (e *AuditError) Error() string { return fmt.Sprintf("line %d: %s", e.Line, e.What) }
 
-// VerifyAudit verifies that no line of an audit log was changed, removed or inserted, and that no
-// entry appears with two different state hashes. The optional entry callback receives each entry's
-// index and its line without the chain field. A last line without a newline is ignored, because it is
-// still being written.
+// VerifyAudit verifies that no line of an audit log was changed, removed or inserted, and that no entry appears with
+// two different state hashes. If a callback is given, it receives the index and the JSON object of each entry, without
+// the "chain" field. A last line without a newline is ignored, because it is still being written.
 func VerifyAudit(in io.Reader, entry func(index uint64, object []byte) error) (r AuditReport, err error) {
 	lines := bufio.NewReaderSize(in, 1<<20)
 	var before chain

@@ -17,16 +17,16 @@ import (
 
 const (
 	debugPlaceFile = "debuglog.place"
-	// debugPlaceEvery is how often the write position is saved while the log grows. After a crash, the lines after
-	// the saved position are regenerated and compared with the file.
+	// debugPlaceEvery is how often the debug log's write position is saved while lines are being added. After a crash,
+	// the lines after the saved position are regenerated and compared with the file.
 	debugPlaceEvery = time.Second
 )
 
-// debugLog writes license events in the format of FlexNet's debug log. Each line is written exactly
-// once, even across restarts. The file debuglog.place records the last entry written and the log's
-// size at that point. Replayed entries are compared with the lines after that position. If the node
-// receives a snapshot instead of entries, the logged checkouts that have no check-in are reconciled
-// with the active leases.
+// debugLog writes license events in the format of FlexNet's debug log. Each line is written exactly once, even across
+// restarts. The file debuglog.place records the last entry written and the log's size at that point. When Raft replays
+// entries after a restart, lines that already exist after the saved position are not written again. A node that
+// receives a snapshot misses the events before it. The node then adds checkout and check-in lines until the debug log
+// matches the active leases.
 type debugLog struct {
 	log       hclog.Logger
 	placePath string
@@ -50,8 +50,8 @@ type debugLog struct {
 type debugPlace struct {
 	Index uint64 `json:"index"`
 	Size  int64  `json:"size"`
-	// Clock and Stamp are the local times of the last line and of the last TIMESTAMP line, as Unix seconds plus the
-	// time zone offset.
+	// Clock is the local time of the last line, and Stamp is the local time of the last TIMESTAMP line. Both are Unix
+	// seconds plus the time zone offset.
 	Clock int64 `json:"clock"`
 	Stamp int64 `json:"stamp"`
 }
@@ -98,8 +98,7 @@ func openDebugLog(path, dataDir string, zone *time.Location, log hclog.Logger) (
 	return d, nil
 }
 
-// observe queues the events of an applied entry. The Book is the state after the
-// entry.
+// observe queues the events of an applied entry. The argument b is the replicated state after the entry.
 func (d *debugLog) observe(index uint64, date lease.Calendar, events []lease.Event, b *lease.Book) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -125,8 +124,8 @@ func (d *debugLog) restored(s fsm.Status, b *lease.Book) {
 	}
 }
 
-// catchUp queues the list of active leases in place of dropped entries. The caller must hold mu.
-// Listing the leases is expensive, so catchUp does nothing while the write queue is overflowing.
+// catchUp queues the list of active leases, so that the writer can correct the debug log after missed entries. The
+// caller must hold mu. Listing the leases is expensive, so catchUp does nothing while the write queue is overflowing.
 func (d *debugLog) catchUp(date lease.Calendar, b *lease.Book) {
 	d.behind = d.out.overflowing() || !d.out.add(debugItem{index: d.seen, date: date, live: b.LiveUsage(""), balance: true}, 1)
 }
@@ -140,7 +139,6 @@ func (d *debugLog) persist() {
 	d.out.flush(true)
 }
 
-// write writes one batch of queued items.
 func (d *debugLog) write(b batch[debugItem]) {
 	for i := range b.items {
 		d.writeItem(&b.items[i])
@@ -163,7 +161,6 @@ func (d *debugLog) noticeRotation() {
 	}
 }
 
-// writeItem processes one item.
 func (d *debugLog) writeItem(it *debugItem) {
 	d.noticeRotation()
 	switch {
@@ -171,7 +168,8 @@ func (d *debugLog) writeItem(it *debugItem) {
 	case it.balance:
 		d.writeLines(d.text.balance(d.file.Name(), it.date, it.live))
 	default:
-		// Hold back the startup TIMESTAMP line until the existing lines have been compared.
+		// After a crash, delay the startup TIMESTAMP line until the replayed lines have been matched with those already
+		// in the file.
 		d.writeLines(d.text.lines(it.date, it.events, len(d.tail) == 0))
 	}
 	d.place.Index = it.index

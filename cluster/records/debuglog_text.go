@@ -19,9 +19,9 @@ const debugStampEvery = 6 * 3600
 
 const debugDay = 24 * 3600
 
-// debugText formats the lines of FlexNet's debug log. Its clock shows local time and never goes backward. When
-// daylight saving time ends, the clock stands still for an hour, because a log parser would read an earlier time as
-// the next day.
+// debugText formats the lines of FlexNet's debug log. The timestamps are in local time and never go backward. When
+// daylight saving time ends, the timestamps stay the same for an hour, because a log parser would take an earlier time
+// to mean the next day.
 type debugText struct {
 	zone         *time.Location
 	clock, stamp int64 // as in debugPlace
@@ -60,8 +60,8 @@ func (t *debugText) line(daemon, text string) {
 	t.buf = fmt.Appendf(t.buf, "%d:%02d:%02d (%s) %s\n", s/3600, s/60%60, s%60, daemon, text)
 }
 
-// lines formats the events that occurred at the given date. If mayStart is true, the output may
-// include the TIMESTAMP line for this process's start.
+// lines formats the events that occurred at the given date. If mayStart is true, the output may include the TIMESTAMP
+// line that marks the start of this process.
 func (t *debugText) lines(date lease.Calendar, events []lease.Event, mayStart bool) []byte {
 	t.buf = t.buf[:0]
 	t.advance(date, mayStart)
@@ -88,7 +88,8 @@ func (t *debugText) lines(date lease.Calendar, events []lease.Event, mayStart bo
 	return t.buf
 }
 
-// nameOf formats an event as "feature" user@host. whoOf adds the seat count if it is more than one.
+// nameOf formats an event as "feature" user@host. whoOf does the same, and adds the seat count if the event has more
+// than one seat.
 func nameOf(e *lease.Event) string {
 	return fmt.Sprintf("%q %s@%s", flexnet.Word(e.Feature), flexnet.Word(e.Principal.User), flexnet.Host(e.Principal.Host))
 }
@@ -103,8 +104,8 @@ func whoOf(e *lease.Event) string {
 // debugOutInLine matches an OUT (checkout) or IN (check-in) line.
 var debugOutInLine = regexp.MustCompile(`^\d+:\d\d:\d\d \((\w+)\) (OUT|IN): (.*)$`)
 
-// balance reconciles the log with the active leases after this node has missed entries. It writes an OUT line for
-// each active lease that is not in the log, and an IN line for each logged lease that is no longer active.
+// balance makes the debug log match the active leases after this node has missed entries. An OUT line is added for each
+// active lease that is missing from the log, and an IN line for each logged lease that is no longer active.
 func (t *debugText) balance(path string, date lease.Calendar, live []lease.UsageRecord) []byte {
 	type seat struct{ vendor, who string }
 	open := map[seat]int{}

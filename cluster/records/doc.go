@@ -2,9 +2,9 @@
 // an audit log and a debug log in FlexNet's format.
 //
 // Applying an entry never waits for these files, and a failed write never stops the node. If a disk is too slow,
-// records are dropped. The history and the audit log then record a gap, and the debug log catches up from the
-// active leases. Only a snapshot waits for the files, because the entries that it covers are not replayed after a
-// restart.
+// records are dropped. After dropping records, the history and the audit log note the gap. The debug log instead adds
+// the lines needed to match the active leases. Taking a snapshot does wait for the files, because entries in the
+// snapshot are not replayed after a restart and their records would be lost.
 //
 // Timestamps come from the log entries, so all nodes write the same history.
 package records

@@ -17,17 +17,18 @@ import (
 const (
 	historyDir = "history"
 	denialsDir = "denials" // in historyDir
-	// DefaultHistoryMiB holds about 300,000 records, which is a year for an office or a day for a build farm.
+	// DefaultHistoryMiB is enough for about 300,000 records. An office produces that many in a year, and a build farm
+	// in a day.
 	DefaultHistoryMiB = 64
 	// MaxHistoryMiB keeps startup fast, because a node reads its whole history when it starts.
 	MaxHistoryMiB = 4096
 )
 
-// HistorySize limits the disk space of the usage and denial histories. 0 means DefaultHistoryMiB.
+// HistorySize limits the disk space of the usage and denial histories. A limit of 0 selects DefaultHistoryMiB.
 type HistorySize struct{ UsageMiB, DenialsMiB int }
 
-// History stores records of finished leases and of denials. The two kinds have separate files and size limits, so
-// that a flood of denials cannot displace usage records.
+// History stores records of finished leases and of denials. Usage records and denials have separate files and size
+// limits, so that a flood of denials cannot displace usage records.
 type History struct{ usage, denials *series }
 
 func openHistory(dataDir string, size HistorySize, log hclog.Logger) (h *History, err error) {
@@ -46,9 +47,8 @@ func openHistory(dataDir string, size HistorySize, log hclog.Logger) (h *History
 	return h, nil
 }
 
-// adoptDenials migrates the denials that earlier releases stored in the usage files, together with the
-// records that track progress and gaps. The originals are kept, so an interrupted migration loses
-// nothing.
+// adoptDenials copies denials from the usage files, where earlier releases stored them, to the denial files. Progress
+// markers and gap markers are copied too. The originals are kept, so an interrupted migration loses nothing.
 func (h *History) adoptDenials() {
 	to := h.denials
 	fresh := to.applied == 0

@@ -71,7 +71,8 @@ func readHistory(in io.Reader, fn func(*logv1.HistoryRecord)) (good int64, err e
 	}
 }
 
-// recordMaker builds history records. It reuses its memory, because every finished lease produces a record.
+// recordMaker builds history records. Every finished lease produces a record, so recordMaker reuses its memory to avoid
+// allocations.
 type recordMaker struct {
 	made      logv1.HistoryRecord
 	usage     logv1.HistoryRecord_Usage
@@ -81,8 +82,8 @@ type recordMaker struct {
 	principal logv1.Principal
 }
 
-// record returns the history record for an event, or nil if the event is not recorded. The result
-// refers to the event and is valid only until the next call.
+// record returns the history record for an event, or nil if the event is not recorded. The result shares memory with
+// the event and is valid only until the next call.
 func (m *recordMaker) record(e *lease.Event, index uint64, place uint32) *logv1.HistoryRecord {
 	m.made = logv1.HistoryRecord{Index: index, Place: place, Date: int64(e.Date)}
 	fsm.FillPrincipal(&m.principal, e.Principal)

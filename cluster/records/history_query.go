@@ -15,19 +15,19 @@ import (
 // Query filters usage and denial records. Empty fields match everything.
 type Query struct {
 	Tenant, Feature, User, Host, Project string
-	// The From and To fields select a time range. A record matches if it ended (or was denied) at or after
-	// From, and began before To. 0 means no limit.
+	// The From and To fields select a time range. A record matches if it ended (or was denied) at or after From, and
+	// began before To. A zero value leaves that end of the range open.
 	From, To lease.Calendar
-	// ByEnd compares the end of the time range (To) with a lease's end instead of its start, so that each
-	// usage record belongs to exactly one of several consecutive ranges.
+	// ByEnd selects leases by their end time only. Each usage record then appears in exactly one of several consecutive
+	// time ranges.
 	ByEnd bool
 	// Before is the pagination cursor: only older records are returned. The zero value starts at the newest record.
 	Before usage.DenialID
-	// Limit is the maximum number of records to return, counted from the newest. 0 means no limit.
+	// Limit is the maximum number of records to return, counted from the newest. A Limit of 0 returns all records.
 	Limit int
 	// Version filters usage records by feature version.
 	Version string
-	// Waits includes records of time spent in the wait queue among the denials.
+	// Waits makes a denial query also return the records of requests that waited in the queue.
 	Waits bool
 	// Accept, if set, is called for each matching denial, newest first, and reports whether to include it.
 	Accept func(*usage.Denial) bool
@@ -43,7 +43,7 @@ func (q *Query) matches(r *logv1.HistoryRecord, tenant, feature string, start in
 // UsagePage is one page of usage records, oldest first.
 type UsagePage struct {
 	Records []lease.UsageRecord
-	// Next is the Query.Before value for the next, older page. It is zero on the last page.
+	// Next is the Query.Before value for the next, older page. Next is zero on the last page.
 	Next usage.DenialID
 	// Complete is false if matching records may be missing, because old files were deleted or this node received a
 	// snapshot instead of log entries.
@@ -91,7 +91,7 @@ func (h *History) Usage(q Query) (page UsagePage) {
 // Denials lists the requests that were refused.
 func (h *History) Denials(q Query) (page DenialPage) {
 	served := map[usage.DenialID]lease.Calendar{}
-	// Newer files are read too, because they show which denials were served later.
+	// Also read files that are newer than the requested page, because they show which denied requests later got a seat.
 	page.Complete = h.denials.scanBackwards(q.From, usage.DenialID{}, func(records []*logv1.HistoryRecord) bool {
 		for _, r := range slices.Backward(records) {
 			if s := r.GetServed(); s != nil {
@@ -121,9 +121,9 @@ func (h *History) Denials(q Query) (page DenialPage) {
 	return page
 }
 
-// scanBackwards calls fn with the records of each file, newest file first, until fn returns false or
-// the files are older than the start date. It skips files that begin at or after the pagination cursor
-// (before). scanBackwards reports whether the scanned range has no missing records.
+// scanBackwards calls fn with the records of each file, newest file first. The scan stops when fn returns false or a
+// file is older than the start date. Files that contain no records older than the pagination cursor are skipped. The
+// result is false if records are missing from the scanned range.
 func (h *series) scanBackwards(from lease.Calendar, before usage.DenialID, fn func([]*logv1.HistoryRecord) bool) (complete bool) {
 	h.out.flush(false)
 	segments := h.files()
@@ -168,8 +168,7 @@ type decodedSegment struct {
 // several times the file's size in memory.
 const decodedFor = 5 * time.Second
 
-// decode reads the records of a file. If whole is true, the file is no longer written to, so the
-// result may be cached.
+// decode reads the records of a file. The whole argument means that the file is complete, so the result may be cached.
 func (h *series) decode(number int, whole bool) (records []*logv1.HistoryRecord, err error) {
 	d := &h.decoded
 	d.mu.Lock()

@@ -22,25 +22,25 @@ import (
 
 // Limits of a node's history of usage and denials.
 const (
-	// Each history is split into at least historySegments files, and a file has at most about
-	// historySegment bytes. Files are kept small because old records are deleted one file at a time, and a
-	// query loads a whole file into memory.
+	// The size limit of a history is divided among at least historySegments files. Each file holds at most about
+	// historySegment bytes. Files are kept small because old records are deleted one file at a time, and a query loads
+	// a whole file into memory.
 	historySegment  = 4 << 20
 	historySegments = 16
 	// historyPending limits the events queued for a slow disk. Further events are dropped, and the history records
 	// a gap.
 	historyPending = 1 << 17
-	// historyDelay batches the events of many entries into one write. The delay loses nothing, because a query
-	// flushes first and entries are replayed after a crash.
+	// historyDelay batches the events of many entries into one write. The delay cannot lose records, because a query
+	// first flushes the queue and Raft replays the entries after a crash.
 	historyDelay = 100 * time.Millisecond
 	// historyBuffer is the largest write buffer that is kept for reuse. The limit is more than twice what
 	// one write needs when 20,000 leases finish per second.
 	historyBuffer = 1 << 20
 )
 
-// series stores one kind of history (usage or denials) in local files. Its content is identical on all nodes that
-// applied the same entries. After a restart, Raft replays the entries since the newest snapshot, and the series
-// skips those that it already has. The files are synced before a snapshot completes, so no record is lost.
+// series stores one kind of history (usage or denials) in local files. The files have the same content on all nodes
+// that applied the same entries. After a restart, Raft replays the entries since the newest snapshot. Entries that are
+// already recorded in the files are skipped. The files are synced before a snapshot completes, so no record is lost.
 type series struct {
 	denials bool  // true for denials and waits, false for usage
 	limit   int64 // total size limit in bytes
@@ -87,7 +87,7 @@ func (h *series) path(number int) string {
 	return filepath.Join(h.dir, fmt.Sprintf("%08d.rec", number))
 }
 
-// openSeries loads the existing files and opens the newest for appending. It skips unreadable or corrupt files, so
+// openSeries loads the existing files and opens the newest for appending. Unreadable or corrupt files are skipped, so
 // that they do not prevent the node from starting.
 func openSeries(dir string, denials bool, limit int64, log hclog.Logger) (*series, error) {
 	h := &series{dir: dir, denials: denials, limit: limit, max: min(historySegment, limit/historySegments), log: log}
@@ -165,7 +165,6 @@ func (h *series) resumeFrom(r *logv1.HistoryRecord) {
 	h.applied = max(h.applied, r.GetIndex()-1)
 }
 
-// openFile opens the numbered file for appending.
 func (h *series) openFile(number int) error {
 	f, err := os.OpenFile(h.path(number), os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o600)
 	if err != nil {
@@ -188,8 +187,8 @@ func (h *series) observe(l *raft.Log, date lease.Calendar, events []lease.Event)
 	}
 }
 
-// restored records a gap after a snapshot has replaced the state, because this node did not see the events up to
-// that index.
+// restored notes a gap in the history after a snapshot has replaced the state, because this node never saw the events
+// that led to the snapshot.
 func (h *series) restored(s fsm.Status) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -207,7 +206,6 @@ func (h *series) persist(date lease.Calendar) {
 	h.out.flush(true)
 }
 
-// write writes one batch of queued items.
 func (h *series) write(b batch[historyItem]) {
 	if b.dropped > 0 {
 		b.items = append(b.items, historyItem{index: b.lastDropped.index, date: b.lastDropped.date, gap: true})
@@ -264,12 +262,13 @@ func (h *series) store(sync bool, produce func(add func(*logv1.HistoryRecord))) 
 	}
 }
 
-// placesPerEvent is the spacing between the positions of an entry's events. One grant can resolve several earlier
-// denials, and each resulting record needs its own position.
+// Each history record has a position within its log entry. placesPerEvent is how many positions are reserved for each
+// event. One grant can resolve several earlier denials, and each resolved denial needs a record with a separate
+// position.
 const placesPerEvent = 1024
 
-// makeRecords passes the records for an entry's events to a callback. The callback must
-// not retain them.
+// makeRecords passes the records for an entry's events to a callback. The callback must not keep a reference to the
+// records.
 func (h *series) makeRecords(it historyItem, add func(*logv1.HistoryRecord)) {
 	for i := range it.events {
 		e, place := &it.events[i], uint32(i)*placesPerEvent

@@ -68,7 +68,7 @@ func (r *Recorder) Restored(s fsm.Status, b *lease.Book) {
 	}
 }
 
-// Persist waits until the history and the debug log are synced or the write has failed.
+// Persist waits until the history and the debug log are synced to disk, or until writing them has failed.
 func (r *Recorder) Persist(s fsm.Status) {
 	r.History.persist(s.Calendar)
 	if r.debug != nil {
@@ -83,7 +83,7 @@ func (r *Recorder) ReopenAudit() {
 	}
 }
 
-// Close writes the queued records and closes the files. It gives up if the disk is hung.
+// Close writes the queued records and closes the files. Close stops waiting if the disk is hung.
 func (r *Recorder) Close() error {
 	err := r.History.close()
 	if r.audit != nil {

@@ -59,8 +59,8 @@ func (s *spool[T]) run(write func(batch[T])) {
 	}
 }
 
-// add queues an item and reports whether it fit. Once an item is dropped, all further items are dropped until the
-// next write begins. A batch therefore has at most one gap, at its end.
+// add queues an item and reports whether it fit. Once an item is dropped, all further items are dropped until the next
+// write begins. Items can therefore be missing only from the end of a batch.
 func (s *spool[T]) add(item T, size int) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -94,8 +94,8 @@ func (s *spool[T]) wake() {
 	}
 }
 
-// flush waits until all added items are written, and synced if sync is true. It returns early if the spool is
-// closed.
+// flush waits until all added items are written. If sync is true, it also waits until they are synced to disk. flush
+// returns early if the spool is closed.
 func (s *spool[T]) flush(sync bool) {
 	s.mu.Lock()
 	if s.next.written == nil {

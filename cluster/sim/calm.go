@@ -11,10 +11,10 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// Time limits of the liveness mode, measured from when the faults are undone.
+// Time limits for the liveness checks, measured from the moment when all injected faults are undone.
 const (
-	// electionTimeouts is how many Raft timeouts may pass until a leader serves. Followers must first detect that
-	// the old leader is gone, and votes may be split a few times.
+	// electionTimeouts limits how long the cluster may be without a serving leader, as a multiple of the Raft timeout.
+	// Followers must first detect that the old leader is gone, and votes may be split a few times.
 	electionTimeouts = 20
 	// retryEvery is how often a client that is waiting for a seat retries.
 	retryEvery = 500 * time.Millisecond
@@ -25,25 +25,25 @@ const (
 	closeWithin = time.Minute
 )
 
-// electionBound returns the time limit for a leader to start serving.
 func (w *world) electionBound() time.Duration { return electionTimeouts * w.cfg.RaftTimeout }
 
-// seatBound returns the time limit for granting a vanished holder's seat to another client. The limit
-// allows for one election, the holder's TTL and grace period on a slow clock, the cluster time lost in
-// the election, the expiration loop's ticks, and one retry.
+// seatBound returns how soon a seat must be granted to another client after its holder has disappeared. The limit
+// covers one election and the holder's TTL and grace period. It also allows for clock drift, cluster time lost during
+// the election, the leader's expiration interval, and one retry.
 func (w *world) seatBound(p lease.Profile) time.Duration {
 	held := p.Lifespan + p.Grace
 	if w.cfg.Ruled {
-		// A borrowed seat is held until its borrow period expires. A waiter may have vanished, or may exist
-		// only because of a late duplicate request. Such a waiter can still be granted the seat and hold it
-		// for one TTL.
+		// A borrowed seat is held until its borrow period expires. A request in the wait queue may come from a client
+		// that has disappeared, or may be a late duplicate. An abandoned request can still be granted the seat and hold
+		// it for one TTL.
 		held = max(held, longestBorrow, maxDuplicateDelay+longestWait) + slow.Lifespan
 	}
 	return w.electionBound() + held + 2*held/lease.MarginParts + cluster.MaxStep + 3*cluster.DefaultTick + retryEvery + answerWithin
 }
 
-// checkAfterHealing undoes all faults and then runs the final checks: a leader is elected in time, the seats of
-// vanished holders are reclaimed in time, every client is served, no seat leaks, and no acknowledged write is lost.
+// checkAfterHealing undoes all faults and then runs the final checks. A leader must be elected in time, and abandoned
+// seats must be reclaimed in time. Every client must be served, no seat may leak, and no acknowledged write may be
+// lost.
 func (w *world) checkAfterHealing() {
 	if !w.heal() {
 		return
@@ -95,17 +95,16 @@ func (w *world) heal() bool {
 	return true
 }
 
-// violated is like fail, for callers that do not hold w.mu.
+// violated records a broken invariant. Unlike fail, it must be called without holding w.mu.
 func (w *world) violated(letter, format string, args ...any) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.fail(letter, format, args...)
 }
 
-// serveWaiters starts one new client per pool that waits for all of the pool's seats. If Config.Ruled
-// is set, further clients compete with that client in the wait queue. The earlier clients have
-// vanished without checking in, so every seat must be freed by expiration alone, and no waiter may
-// starve.
+// serveWaiters starts one new client for each pool. Each new client waits for all seats of its pool. If Config.Ruled is
+// set, two more clients compete for each pool in the wait queue. The earlier clients have disappeared without checking
+// in, so their seats can only be freed by expiration. Every waiting client must eventually get its seats.
 func (w *world) serveWaiters() {
 	var pools []lease.PoolStatus
 	if c := w.target(true).current(); c != nil {
@@ -133,7 +132,7 @@ func (w *world) serveWaiters() {
 	}
 	for i, p := range pools {
 		if p.Total == 0 || p.Uncounted || p.Suite || p.Draw.Of != "" {
-			continue // skip pools without seats of their own, and suites
+			continue // skip suites and pools that have no counted seats
 		}
 		wait(2*i, fmt.Sprint("waiter", i), p.Feature, p.Total)
 		if w.cfg.Ruled { // add a high-priority waiter and an ordinary one, each for one seat
@@ -196,7 +195,8 @@ func profileOf(feature string) lease.Profile {
 
 // watchTime checks invariant C11: cluster time advances as long as one leader keeps committing entries.
 func (w *world) watchTime(ctx context.Context) {
-	// Entries that were in flight during an outage may all have the same timestamp.
+	// Check only every few seconds, because entries that were in flight during an outage may all have the same
+	// timestamp.
 	const every = 5 * time.Second
 	type look struct {
 		epoch   uint64
@@ -287,7 +287,6 @@ func (w *world) durable() {
 	}
 }
 
-// describeNodes describes each node's applied index and log range.
 func (w *world) describeNodes() string {
 	var b strings.Builder
 	for _, n := range w.nodes {

@@ -15,10 +15,10 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// client simulates one workstation that runs one session after another. Its network delays, loses and
-// duplicates messages, its clock drifts, and it sometimes sleeps. The client follows the SDK's
-// protocol: it measures deadlines from when a request was sent, sends one heartbeat for all leases,
-// retries with the same sequence number, and resumes a session with a higher incarnation.
+// client simulates one workstation that runs one session after another. The client's messages are delayed, lost and
+// duplicated. Its clock drifts, and its machine sometimes sleeps. Like the SDK, the client measures deadlines from when
+// a request was sent, sends one heartbeat for all leases, and retries with the same sequence number. After a crash, it
+// resumes its session with a higher incarnation number.
 type client struct {
 	w          *world
 	n          int
@@ -36,21 +36,23 @@ type client struct {
 	session     *session
 }
 
-// session is the state of one client session across its incarnations.
+// session is the state of one client session, which survives restarts of the client's process.
 type session struct {
 	id          lease.SessionID
 	digest      lease.SecretDigest
 	incarnation uint64
 	seq         uint64
 	held        map[lease.ID]*holding
-	// returning holds the leases that the application has released. A response that was already in flight
-	// must not revive those leases. Each check-in lists them again until the cluster has responded.
+	// returning holds the leases that the application has released. A response that was already in flight must not make
+	// the client hold a released lease again. Every check-in request repeats the released leases until the cluster has
+	// responded.
 	returning map[lease.ID]lease.Ref
 	returned  map[lease.ID]bool
-	// inSync is true if the client's held leases match the cluster's last listing. In that case a
-	// batched heartbeat is sufficient.
+	// inSync is true if the client holds exactly the leases that the cluster last listed. While inSync is true, the
+	// client can send a batched heartbeat, which does not list its leases.
 	inSync bool
-	// closing is true once the application is closing the session. Leases in later responses are then ignored.
+	// closing is true once the application is closing the session. A closing client ignores the leases in any later
+	// response.
 	closing bool
 	over    bool // the cluster no longer knows the session
 }
@@ -199,8 +201,8 @@ func (c *client) sleep(s *session) {
 	}
 }
 
-// heartbeats renews the session until ctx is done. The first renewal adopts the leases of the
-// session's previous process.
+// heartbeats renews the session until ctx is done. After a restart, the first heartbeat takes over the leases that the
+// session held before.
 func (c *client) heartbeats(ctx context.Context, s *session) {
 	for {
 		every := usual.Lifespan / lease.HeartbeatFraction
@@ -234,7 +236,7 @@ func (c *client) renew(ctx context.Context, s *session) (lease.Reply, bool) {
 	c.w.mu.Lock()
 	defer c.w.mu.Unlock()
 	if cmd.Session.Incarnation != s.incarnation {
-		return lease.Reply{}, false // the response is for an earlier incarnation
+		return lease.Reply{}, false // the response is for an earlier process of this session
 	}
 	if r := a.Reply.Refusal; r != nil {
 		c.refused(s, r)
@@ -253,7 +255,7 @@ func (c *client) renew(ctx context.Context, s *session) (lease.Reply, bool) {
 	return *a.Reply, true
 }
 
-// refused handles a refusal. The caller must hold the world's lock.
+// refused updates the session after the cluster has refused a request. The caller must hold the world's lock.
 func (c *client) refused(s *session, r *lease.Refusal) {
 	switch r.Reason {
 	case lease.SessionUnknown:
@@ -481,7 +483,8 @@ func (c *client) deliver(n *node, cmd lease.Command, answers chan<- answer) {
 		return
 	}
 	if x, ok := cmd.(lease.Checkout); ok {
-		// Tag each copy so that it can be found in the log. No license rule reads this field.
+		// Tag each copy of the request so that the monitor can find it in the log. No license rule reads InstanceID, so
+		// the tag does not affect the result.
 		x.InstanceID = c.w.mark()
 		cmd = x
 	}

@@ -13,10 +13,10 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// disk is a node's in-memory log, stable and snapshot store. A write is durable once it returns,
-// unless the disk is set to lie about syncs. A crash splits the disk into two copies. The restarted
-// process gets the durable content, while the dying process keeps writing to a copy that is never
-// read. Power can also fail during a write, in which case none, half or all of the write survives.
+// disk is a node's in-memory log, stable and snapshot store. A write is durable once it returns, unless the disk is
+// configured to acknowledge writes early (see lie). A crash splits the disk into two copies. The restarted process gets
+// the durable content, while the dying process keeps writing to a copy that is never read. Power can also fail during a
+// write, in which case none, half or all of the write survives.
 type disk struct {
 	mu        sync.Mutex
 	low, high uint64
@@ -35,7 +35,7 @@ type disk struct {
 // outcome is how much of a write survives a power failure during that write.
 type outcome int
 
-// Outcomes of an interrupted write. For a write with only one part, half is the same as nothing.
+// Outcomes of an interrupted write. If a write has only one part, the outcome "half" means that nothing survives.
 const (
 	nothing outcome = iota
 	half
@@ -51,16 +51,14 @@ func (o outcome) String() string {
 // parts returns how many parts of an interrupted write survive, out of n.
 func (o outcome) parts(n int) int { return [...]int{0, n / 2, n}[o] }
 
-// powerFail is a power failure scheduled for a particular write, whose number
-// is in the at field.
+// powerFail is a power failure that is scheduled to occur during a particular write.
 type powerFail struct {
 	at      int
 	outcome outcome
 	then    func() // called without any lock
 }
 
-// lieLength is how many writes are cached before they become durable, on a disk
-// that lies about syncs.
+// lieLength is how many writes a faulty disk acknowledges before it really makes them durable.
 const lieLength = 40
 
 type diskSnapshot struct {
@@ -109,8 +107,8 @@ func (d *disk) disarm() { d.mu.Lock(); defer d.mu.Unlock(); d.armed = nil }
 
 func (d *disk) written() int { d.mu.Lock(); defer d.mu.Unlock(); return d.writes }
 
-// write performs one write that has n parts. The do callback writes as many of the parts as it is told
-// to. If power fails during the write, anything that the dying process writes afterward is discarded.
+// write performs one write that has n parts. The callback performs the first k parts of the write. If power fails
+// during the write, anything that the dying process writes afterward is discarded.
 func (d *disk) write(n int, do func(k int)) {
 	d.wait()
 	d.mu.Lock()
@@ -291,7 +289,7 @@ type sink struct {
 func (s *sink) ID() string    { return s.snap.meta.ID }
 func (s *sink) Cancel() error { return nil }
 
-// Close writes the snapshot. Both the state machine and Raft call it, so the second call does nothing.
+// Close writes the snapshot. Both the state machine and Raft call Close, so the second call does nothing.
 func (s *sink) Close() error {
 	if s.closed {
 		return nil

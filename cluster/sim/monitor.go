@@ -16,12 +16,12 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// monitor checks every entry that any node applies. It keeps its own model of leadership periods,
-// cluster time, fencing tokens, renewals and request effects, built from the commands and their
-// responses.
+// monitor checks every entry that any node applies. The monitor builds an independent model from the commands and their
+// responses. The model covers leaders, cluster time, fencing tokens, heartbeats and the effects of requests.
 type monitor struct {
 	w *world
-	// first holds, for each index, the result on the first node that applied it. All other nodes must match it.
+	// The map named first holds the result of each log entry on the first node that applied the entry. All other nodes
+	// must get the same result.
 	first map[uint64]entryResult
 	high  uint64 // highest index applied anywhere
 	at    map[string]uint64
@@ -114,7 +114,6 @@ func (m *monitor) entry(node string, l *raft.Log, e *logv1.Entry, o fsm.Outcome,
 	}
 }
 
-// step checks the effects of one command.
 func (m *monitor) step(l *raft.Log, s *step) {
 	m.begin(s)
 	if s.command != nil {
@@ -174,7 +173,8 @@ func (m *monitor) time(l *raft.Log, e *logv1.Entry, o fsm.Outcome) {
 		m.w.fail("C2", "entry %d: T moved by %v in %v of real time since the epoch began", l.Index, o.Now.Sub(m.base), real-m.baseReal)
 	}
 	if m.w.wallOK && e.Lead == nil {
-		// Wall clocks are accurate in this run, so the entry's date is the real time at which it was stamped.
+		// Wall clocks are accurate in this run, so the entry's date shows the real time at which the leader created the
+		// entry.
 		stamped := time.Duration(e.Calendar)*time.Millisecond - time.Duration(m.w.start.UnixMilli())*time.Millisecond
 		if o.Now > m.now && m.stampReal != 0 && o.Now.Sub(m.now) > stamped-m.stampReal+rounding {
 			m.w.fail("C2/C4", "entry %d: T moved by %v in %v of real time between two stamps", l.Index, o.Now.Sub(m.now), stamped-m.stampReal)
@@ -183,7 +183,6 @@ func (m *monitor) time(l *raft.Log, e *logv1.Entry, o fsm.Outcome) {
 	}
 }
 
-// command checks one command and its response.
 func (m *monitor) command(l *raft.Log, pb *logv1.Command, r lease.Reply) {
 	done := r.Refusal == nil
 	switch {
@@ -237,8 +236,8 @@ func (m *monitor) renewedMany(l *raft.Log, pb *logv1.RenewMany, answers []lease.
 
 func sessionID(s *logv1.SessionRef) (id lease.SessionID) { copy(id[:], s.Id); return id }
 
-// account returns a session's model and checks invariant I2: requests from a session's earlier process
-// have no effect.
+// account returns the monitor's model of a session. It also checks invariant I2: once a client has restarted, requests
+// from its earlier process have no effect.
 func (m *monitor) account(s *logv1.SessionRef) *account {
 	id := sessionID(s)
 	a := m.session(id)
@@ -267,7 +266,6 @@ func (m *monitor) numbered(l *raft.Log, s *logv1.SessionRef) *account {
 	return a
 }
 
-// granted records the leases that a request was granted.
 func (m *monitor) granted(l *raft.Log, r lease.Reply) {
 	m.shown(l, r.Leases)
 }
@@ -302,7 +300,6 @@ func (m *monitor) shown(l *raft.Log, leases []lease.Lease) {
 	}
 }
 
-// session returns the model of a session, creating it if necessary.
 func (m *monitor) session(id lease.SessionID) *account {
 	if m.sessions[id] == nil {
 		m.sessions[id] = &account{}
@@ -310,9 +307,9 @@ func (m *monitor) session(id lease.SessionID) *account {
 	return m.sessions[id]
 }
 
-// expired checks invariant L4: an expiration must have the lease's current fencing token and revision, and must
-// come after the TTL and grace period. The revision counts a session's heartbeats, so it is ignored for leases that
-// end at a fixed time.
+// expired checks invariant L4: a lease may expire only after its TTL and grace period. The Expire command must also
+// carry the lease's current fencing token and revision. The revision is a counter of the session's heartbeats. The
+// counter is not checked for leases that end at a fixed time, because heartbeats do not extend them.
 func (m *monitor) expired(l *raft.Log, c *logv1.Expire) {
 	x, ok := m.live[lease.ID(c.Ref.Id)]
 	if !ok {
@@ -368,7 +365,8 @@ func (m *monitor) events(l *raft.Log, s *step) {
 	}
 }
 
-// checkCheckIns checks invariant L7: a lease is gone after an acknowledged check-in, unless it lingers.
+// checkCheckIns checks invariant L7: a lease is gone after an acknowledged check-in, unless the policy gives it a
+// linger time.
 func (m *monitor) checkCheckIns(l *raft.Log) {
 	for _, id := range m.returned {
 		if x, ok := m.live[id]; ok && m.promised.terms[id].kind != lingering {
@@ -378,8 +376,8 @@ func (m *monitor) checkCheckIns(l *raft.Log) {
 	m.returned = m.returned[:0]
 }
 
-// capacity checks invariant L1: no more seats are granted than are licensed. If a license shrinks below the seats
-// in use, the excess may only decrease.
+// capacity checks invariant L1: no more seats are granted than are licensed. If a new license has fewer seats than are
+// in use, the number of excess seats must not grow.
 func (m *monitor) capacity(v *view) {
 	for _, p := range v.pools {
 		most := p.Total + m.promised.most(p.Feature) - m.promised.seats[p.Feature]
@@ -391,8 +389,8 @@ func (m *monitor) capacity(v *view) {
 	}
 }
 
-// reclaimed checks invariant L7: a lease that is not renewed is reclaimed soon after it expires. Cluster time
-// advances only while entries are committed, so this also holds during outages.
+// reclaimed checks invariant L7: a lease that is not renewed is reclaimed soon after it expires. The invariant also
+// holds during outages, because cluster time advances only while entries are committed.
 func (m *monitor) reclaimed(l *raft.Log) {
 	for id, x := range m.live {
 		if late := m.late(m.due(x)); late > maxReclaimDelay {
@@ -414,9 +412,9 @@ func (m *monitor) finish() {
 	}
 }
 
-// checkExclusive checks invariant L2 whenever a client gains or uses a lease: no other awake client believes that
-// it holds one of the same seats. Clients that share a seat count as one holder. Leases that an operator killed are
-// exempt.
+// checkExclusive checks invariant L2: no two awake clients believe that they hold the same seat. The check runs
+// whenever a client gains or uses a lease. Clients that share a seat count as one holder. Leases that an operator
+// killed are exempt.
 func (w *world) checkExclusive(c *client, h *holding) {
 	if w.killed[h.ID] || h.belief.State(c.now()) == lease.Gone {
 		return

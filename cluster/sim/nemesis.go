@@ -11,15 +11,15 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// fault is a failure that the nemesis can inject. do returns a function that undoes it, or nil if the fault clears
-// by itself.
+// fault is a failure that the simulator can inject. The do function injects the fault. It returns a function that
+// undoes the fault, or nil if the fault clears by itself.
 type fault struct {
 	name string
 	do   func(w *world) (undo func())
 }
 
-// faults lists all available faults. Each seed enables a random subset, because some faults mask others (swarm
-// testing: Groce et al., ISSTA 2012).
+// faults lists all available faults. Each seed enables a random subset of the faults, because some faults hide the
+// effects of others. This technique is called swarm testing (Groce et al., ISSTA 2012).
 var faults = []fault{
 	{"isolate-leader", func(w *world) func() { return w.isolate(w.leader()) }},
 	{"isolate-node", func(w *world) func() { return w.isolate(w.anyNode()) }},
@@ -229,7 +229,7 @@ func (w *world) injectFaults(ctx context.Context) {
 	}
 }
 
-// operate simulates an operator who kills leases and changes the license's seat count. It also proposes invalid
+// operate simulates an operator who kills leases and changes the license's seat count. operate also proposes invalid
 // expirations, which the state machine must reject.
 func (w *world) operate(ctx context.Context) {
 	rnd := stream(w.cfg.Seed, 3)
@@ -257,7 +257,7 @@ func (w *world) operate(ctx context.Context) {
 		case p < 2:
 			cmd = lease.InstallLicence{Licence: w.license(1 + rnd.IntN(4)), Replace: true}
 		case len(leases) > 0:
-			// Propose an expiration as a deposed or buggy leader might.
+			// Propose an invalid expiration, like one from a former or buggy leader.
 			l := leases[rnd.IntN(len(leases))]
 			if len(late) > 0 {
 				l = late[rnd.IntN(len(late))]
@@ -327,10 +327,10 @@ func (w *world) readAt(ctx context.Context, n *node) {
 
 func (w *world) setStrays(on bool) { w.mu.Lock(); defer w.mu.Unlock(); w.strays = on }
 
-// strayEntry occasionally saves an entry and returns it later, to be proposed again under another
-// leader. The saved entry is also returned just before a new leader's first entry. At that point the
-// saved entry's leader is still the latest in the log, so only the Raft term shows that the entry is
-// stale.
+// strayEntry occasionally saves a log entry and returns it later, so that a different leader proposes the entry again.
+// The saved entry is also returned just before a new leader's first entry. Until the new leader's first entry is
+// applied, the state machine still expects entries from the old leader. Only the Raft term then shows that the saved
+// entry is stale.
 func (w *world) strayEntry(entry []byte) []byte {
 	w.mu.Lock()
 	defer w.mu.Unlock()

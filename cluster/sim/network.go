@@ -31,8 +31,8 @@ func newNetwork(rnd *rand.Rand) *network {
 	return &network{rnd: rnd, ends: map[string]*endpoint{}, cut: map[[2]string]bool{}}
 }
 
-// pass sleeps for a message's transit time and reports whether the message arrives. Partitions are checked on
-// arrival, so they also drop messages in flight.
+// pass sleeps for a message's transit time and reports whether the message arrives. A partition also drops messages
+// that are already in flight, because the link is checked when a message arrives.
 func (n *network) pass(from, to string) bool {
 	n.mu.Lock()
 	d := time.Duration(100+n.rnd.IntN(400)) * time.Microsecond
@@ -57,7 +57,6 @@ func (n *network) setCut(from, to string, cut bool) {
 	}
 }
 
-// setDelayAndLoss sets the delay and the loss rate of all links.
 func (n *network) setDelayAndLoss(delay time.Duration, loss float64) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -77,7 +76,7 @@ func (n *network) end(name string) *endpoint {
 	return n.ends[name]
 }
 
-// endpoint is the Raft transport of one run of a node's process.
+// endpoint is the simulated Raft transport of a node. Each restart of the node creates a new endpoint.
 type endpoint struct {
 	net    *network
 	name   string
@@ -100,8 +99,8 @@ func (e *endpoint) Close() error {
 	return nil
 }
 
-// gone reports whether the process has crashed. Its writes before the crash survive on disk, and anything it does
-// afterward is discarded.
+// gone reports whether the process has crashed. Writes made before the crash survive on disk, and anything that the
+// process does afterward is discarded.
 func (e *endpoint) gone() bool {
 	select {
 	case <-e.closed:

@@ -36,7 +36,7 @@ type node struct {
 	crashedRuns sync.WaitGroup // crashed processes that are still shutting down
 }
 
-// run is one run of a node's process.
+// run is one lifetime of a node's process, from start to crash or shutdown.
 type run struct {
 	node *cluster.Node
 	fsm  *fsm.FSM
@@ -91,9 +91,9 @@ func (n *node) start() {
 	})
 	cfg := cluster.Config{
 		Name: n.name, APIAddress: n.name, Version: "sim",
-		// Raft timeouts of five times the default cut the number of simulated events to a fifth.
+		// Using five times the default Raft timeouts reduces the number of simulated events to a fifth.
 		HeartbeatTimeout: timeout, ElectionTimeout: timeout, LeaderLeaseTimeout: timeout,
-		// CommitTimeout must be shorter than a tick, or followers would always be one entry behind.
+		// CommitTimeout must be shorter than the leader's tick interval, or followers would always be one entry behind.
 		CommitTimeout: min(timeout/4, 400*time.Millisecond), Watchdog: max(cluster.DefaultWatchdog, 10*timeout),
 		SnapshotThreshold: 400, SnapshotInterval: 20 * time.Second,
 		Fatal: func(reason string) { n.fatal(r, reason) },
@@ -138,8 +138,8 @@ func (n *node) losePower(k int, o outcome, down time.Duration) {
 	})
 }
 
-// crash kills the process as SIGKILL would. Its completed writes survive. Its goroutines keep running for a while,
-// but are cut off from the disk and the network.
+// crash kills the process as SIGKILL would. Completed disk writes survive the crash. The goroutines of the crashed
+// process keep running for a while, but are cut off from the disk and the network.
 func (n *node) crash(why string, down time.Duration) {
 	n.mu.Lock()
 	r, old := n.run, n.disk
@@ -165,7 +165,7 @@ func (n *node) crash(why string, down time.Duration) {
 	})
 }
 
-// fatal is the node's Config.Fatal. It simulates a process that exits and is restarted by its supervisor.
+// fatal handles a node's fatal error by simulating a process that exits and is restarted by its supervisor.
 func (n *node) fatal(r *run, reason string) {
 	n.mu.Lock()
 	current := n.run == r
@@ -230,9 +230,9 @@ func (n *node) resume() {
 	n.stoppedUntil, n.slowHandOver, n.wallStep = time.Time{}, 0, 0
 }
 
-// handOver delays an encoded entry before it reaches Raft, as a scheduling delay would, so the entry
-// may arrive after leadership has changed. Sometimes handOver also returns an old entry, as a deposed
-// leader might propose.
+// handOver delays an encoded entry on its way to Raft, to simulate slow goroutine scheduling. The entry may then arrive
+// after leadership has changed. Sometimes handOver also returns an old entry, to simulate a late proposal from a former
+// leader.
 func (n *node) handOver(entry []byte) (stray []byte) {
 	n.mu.Lock()
 	d := n.slowHandOver
@@ -257,8 +257,7 @@ func (n *node) propose(ctx context.Context, cmd lease.Command) (cluster.Applied,
 	return a, err
 }
 
-// asking returns the Parts.Digest function for one node's process. The function requests another
-// node's state hash over the faulty network.
+// asking returns a function that requests another node's state hash over the faulty network (see Parts.Digest).
 func (n *node) asking(e *endpoint) func(ctx context.Context, id raft.ServerID, upTo uint64) (fsm.Digest, error) {
 	return func(ctx context.Context, id raft.ServerID, upTo uint64) (fsm.Digest, error) {
 		ctx, cancel := context.WithTimeout(ctx, rpcTimeout)
@@ -282,8 +281,7 @@ func (n *node) asking(e *endpoint) func(ctx context.Context, id raft.ServerID, u
 	}
 }
 
-// step runs after each command that this node applies. It records the command only on the first node that applies
-// the entry.
+// step runs after each command that this node applies. Only the first node that applies an entry records its commands.
 func (n *node) step(r *run, l *raft.Log, pb *logv1.Command, reply lease.Reply, b *lease.Book, events []lease.Event) {
 	if n.isNew(r, l) {
 		r.steps = append(r.steps, newStep(pb, reply, b, events))

@@ -9,8 +9,8 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// CrashPoint specifies the point in a scripted run at which one node loses power. Write counts that node's log,
-// stable store and snapshot writes since the script began.
+// CrashPoint specifies the point in a scripted run at which one node loses power. The Write field selects one of that
+// node's disk writes, counted from the start of the script.
 type CrashPoint struct {
 	Seed    uint64
 	Leader  bool // crash the initial leader instead of a follower
@@ -34,9 +34,9 @@ const (
 	scriptSnapshot = 12                      // entries between two snapshots
 )
 
-// RunPoint runs the script with one power failure, restarts the node, finishes the script and checks
-// all invariants. The result writes is the number of disk writes that the node made during the script.
-// RunPoint must be called in a synctest bubble.
+// RunPoint runs the script with one power failure, restarts the node, finishes the script and checks all invariants.
+// The second result is the number of disk writes that the node made during the script. RunPoint must be called inside
+// synctest.Test.
 func RunPoint(p CrashPoint) (r *Report, writes int) {
 	w := newWorld(Config{Seed: p.Seed, Nodes: 3, Clients: scriptClients, Length: time.Hour, snapshotEvery: scriptSnapshot})
 	w.boot()
@@ -85,8 +85,8 @@ func (w *world) target(leader bool) *node {
 	return w.nodes[0]
 }
 
-// script makes the clients check out, renew, check in, restart and close their sessions in turn. Halfway through,
-// it transfers leadership.
+// script makes the clients check out, renew, check in, restart and close their sessions in turn. Halfway through the
+// script, leadership is transferred to another node.
 func (w *world) script(ctx context.Context) {
 	for i := range scriptRequests {
 		c := w.clients[i%len(w.clients)]

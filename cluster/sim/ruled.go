@@ -10,13 +10,12 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// A simulation with Config.Ruled set (a "ruled world") exercises the license rules. Such a simulation
-// has more complex licenses, a policy that changes while seats are in use, and clients that queue,
-// book, borrow and make partial checkouts. Its operator also revokes borrowed seats, cancels bookings
-// and restores backups.
+// A simulation with Config.Ruled set (a "ruled world") exercises the license rules. The simulation then uses more
+// complex licenses and a policy that changes while seats are in use. Clients queue, book, borrow and make partial
+// checkouts. The simulated operator also revokes borrowed seats, cancels bookings and restores backups.
 
-// ruledFeatures lists the items that clients request if Config.Ruled is set. Each feature has a fixed
-// count, so that a repeated checkout matches the held lease.
+// ruledFeatures lists the items that clients request if Config.Ruled is set. Clients always request the same number of
+// seats of a feature, so that a repeated checkout matches the lease that they already hold.
 var ruledFeatures = []lease.Item{
 	{Feature: "cad", Count: 1}, {Feature: "mesh", Count: 1}, {Feature: "shared", Count: 1}, {Feature: "solver", Count: 2},
 	{Feature: "field", Count: 1}, {Feature: "units", Count: 2}, {Feature: "draft", Count: 1}, {Feature: "paint", Count: 1}, {Feature: "post", Count: 2},
@@ -33,7 +32,7 @@ const (
 	longestWait   = 40 * time.Second
 )
 
-// ruledEntitlements returns the entitlements that Config.Ruled adds.
+// ruledEntitlements returns the additional licensed features that are used if Config.Ruled is set.
 func ruledEntitlements() []lease.Entitlement {
 	field := lease.Entitlement{Feature: "field", Version: "1", Count: 3, Serial: "5", Profile: quick}
 	field.BorrowHours = 24
@@ -70,8 +69,8 @@ var (
 // plainPolicy returns a policy without any rules.
 func plainPolicy() lease.Policy { return lease.Policy{Groups: []lease.PolicyGroup{urgent, even}} }
 
-// drawPolicy returns a random policy. Each feature has at most one profile rule and one linger rule, and those
-// apply to all users. Rule precedence is tested in package lease instead.
+// drawPolicy returns a random policy. Each feature has at most one profile rule and one linger rule, and both rules
+// apply to all users. The simulator does not test rule precedence, because package lease does.
 func drawPolicy(rnd *rand.Rand) lease.Policy {
 	p := plainPolicy()
 	p.Groups[0].Priority = rnd.IntN(3) - 1

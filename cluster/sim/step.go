@@ -11,8 +11,8 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// step holds one command of an entry, its response and events, and the state after it. An entry without commands is
-// one step with a nil command.
+// step holds one applied command, along with its response, its events and the resulting state. An entry without
+// commands is represented by one step whose command is nil.
 type step struct {
 	command *logv1.Command
 	reply   lease.Reply
@@ -20,7 +20,7 @@ type step struct {
 	now     lease.Time
 	view    view
 	policy  lease.Policy
-	wrong   error // result of the Book's own consistency check
+	wrong   error // result of the state's built-in consistency check
 }
 
 func newStep(pb *logv1.Command, r lease.Reply, b *lease.Book, events []lease.Event) step {
@@ -30,7 +30,7 @@ func newStep(pb *logv1.Command, r lease.Reply, b *lease.Book, events []lease.Eve
 	return step{command: pb, reply: r, events: events, now: b.Now(), view: viewOf(b), policy: b.Policy(""), wrong: b.Check()}
 }
 
-// done is an applied command in Report.Trail.
+// done describes one applied command, for Report.Trail.
 type done struct {
 	at      time.Duration
 	index   uint64

@@ -11,10 +11,10 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// promises is the monitor's model of the earliest and latest time at which each lease and queue entry
-// may end. The model is built from commands, responses and events, and uses only the times and
-// overdraft of a policy. It does not check which client gets a seat. That choice does not depend on
-// faults, so the tests of package lease check it.
+// promises is the monitor's model of the earliest and latest time at which each lease and queue entry may end. The
+// model is built from commands, responses and events. From the policy, it uses only the time limits and the overdraft.
+// The model does not check which client gets a seat. Faults do not affect that choice, so the tests of package lease
+// cover it.
 type promises struct {
 	policy lease.Policy
 	seats  map[string]int // licensed seats by feature
@@ -23,10 +23,10 @@ type promises struct {
 	fences map[string]lease.Time // end of the fence after a restore, by feature
 	// waiting holds the bookings in the wait queue, by ticket.
 	waiting map[uint64]waitingBooking
-	// lived is each feature's seat time according to the log entries. The used field is each feature's
-	// seat time according to the usage records.
+	// The lived field sums how long the seats of each feature were in use, according to the log entries. The used field
+	// holds the same sums according to the usage records.
 	lived, used map[string]time.Duration
-	// idle holds, by ticket, when each queue entry was first seen past its deadline.
+	// idle maps the ticket of each overdue queue entry to the time when the monitor first saw it past its deadline.
 	idle map[uint64]lease.Time
 	now  commandEffects
 }
@@ -37,7 +37,8 @@ type waitingBooking struct {
 	item lease.Item
 }
 
-// term describes when a lease expires: when its session stops sending heartbeats, or at a fixed time.
+// term describes when a lease expires. A lease expires either after its session stops sending heartbeats, or at a fixed
+// time.
 type term struct {
 	profile lease.Profile
 	kind    termKind
@@ -52,7 +53,7 @@ const (
 	offered            // granted from the wait queue, but not yet collected by the client
 	lingering          // checked in
 	borrowed
-	replaced // missed its heartbeats, and another session took its share of a seat
+	replaced // the lease missed its heartbeats, and another session took its place on a shared seat
 )
 
 // commandEffects holds what the monitor knows about the current command.
@@ -73,7 +74,8 @@ func newPromises() promises {
 	}
 }
 
-// begin prepares the model for a command. For the first command of an entry, it also advances cluster time.
+// begin prepares the model for a command. At the first command of an entry, begin also advances the model's cluster
+// time.
 func (m *monitor) begin(s *step) {
 	dt := s.now.Sub(m.now)
 	m.now = s.now
@@ -199,7 +201,7 @@ func (m *monitor) heard(s *logv1.SessionRef) {
 	a.rev++
 }
 
-// collected records that the client has collected leases that were granted from the wait queue.
+// collected records that a client has received the leases that were granted to it while it waited in the queue.
 func (m *monitor) collected(list []lease.Lease) {
 	for _, x := range list {
 		if t, ok := m.promised.terms[x.ID]; ok && t.kind == offered {
@@ -241,7 +243,8 @@ func (m *monitor) revoke(id lease.ID) {
 	}
 }
 
-// checkedIn records the leases that a check-in releases. They may linger.
+// checkedIn records the leases that a check-in releases. A released lease may keep its seat in use for the policy's
+// linger time.
 func (m *monitor) checkedIn(c *logv1.CheckIn) {
 	s := sessionID(c.Session)
 	named := func(id lease.ID) bool {
@@ -303,9 +306,9 @@ func (m *monitor) checkLeaseEnd(e lease.Event) {
 	}
 }
 
-// checkReplaced checks the leases that lost their share of a seat to another session of the same user
-// and host. A replacement is allowed only after missed heartbeats, and the seat must stay in use for
-// as long as the old holder may still rely on it.
+// checkReplaced checks the leases whose place on a shared seat was taken by another session of the same user and host.
+// A lease may be replaced only after it has missed its heartbeats. The seat must then stay in use for as long as the
+// old holder may still rely on it.
 func (m *monitor) checkReplaced(s *step) {
 	m.promised.now.kept = map[uint32]lease.Time{}
 	for _, x := range s.view.leases {
@@ -329,14 +332,14 @@ func (m *monitor) checkReplaced(s *step) {
 	}
 }
 
-// coveredByOther reports whether another replaced lease keeps the seat in use at least until the given
-// time. If so, the replaced lease in the event may end early.
+// coveredByOther reports whether the event's lease may end early because another replaced lease keeps the same seat in
+// use until the given time.
 func (m *monitor) coveredByOther(e lease.Event, due lease.Time) bool {
 	return m.promised.now.kept[e.Charge] >= due
 }
 
-// regranted reports whether a lingering lease ended because the same command granted its seat to the same principal
-// again.
+// regranted reports whether a lease ended during its linger time because the same user checked out the seat again from
+// the same host.
 func (m *monitor) regranted(e lease.Event) bool {
 	return slices.ContainsFunc(m.promised.now.ahead, func(g lease.Event) bool {
 		return g.Kind == lease.Granted && g.Feature == e.Feature && g.Principal == e.Principal
@@ -382,21 +385,20 @@ func (m *monitor) afterRestore(s *step) {
 	clear(m.promised.idle)
 }
 
-// late returns how long something has been overdue in the current period of leadership. Earlier
-// periods do not count, because a leader's pending proposals are lost when its leadership ends.
+// late returns how much time has passed since a deadline, counting only the time under the current leader. Time under
+// earlier leaders does not count, because a leader's pending proposals are lost when its leadership ends.
 func (m *monitor) late(due lease.Time) time.Duration { return m.now.Sub(max(due, m.epochStart)) }
 
-// maxReclaimDelay is how much cluster time under one leader may pass before an expired lease or queue
-// entry is removed. In the worst case, the leader's expiration loop has just proposed earlier
-// expirations and waits three ticks for them. The loop then waits one tick for its ticker, and three
-// more for a Tick command if nothing else was committed. Only then does the loop queue the expiration.
-// Cluster time is never faster than the leader's clock, so these waits take at most seven ticks. The
-// entry with the expiration adds at most one MaxStep. A new leader looks for expirations one tick
-// after it takes over.
+// maxReclaimDelay is how long a leader may take to remove an expired lease or queue entry, in cluster time. In the
+// worst case, the leader has just proposed other expirations and waits three tick intervals for them to commit. The
+// leader then waits one interval for its timer, and up to three more to commit a Tick command. Only after these waits
+// does the leader propose the new expiration. Cluster time never runs faster than the leader's clock, so the waits add
+// up to at most seven tick intervals. Committing the expiration advances cluster time by at most MaxStep more. A new
+// leader looks for expirations one tick after it takes over.
 const maxReclaimDelay = 7*cluster.DefaultTick + cluster.MaxStep
 
-// fenceHolds checks invariant D1: after a restore, no lease is granted while checkouts are blocked.
-// Leases that the restore itself keeps for borrowers are exempt.
+// fenceHolds checks invariant D1: after a restore, no lease is granted while checkouts are blocked. The check ignores
+// leases that the restore creates to protect borrowed seats.
 func (m *monitor) fenceHolds(l *raft.Log, s *step) {
 	for _, e := range s.events {
 		if end := m.promised.fences[e.Feature]; e.Kind == lease.Granted && m.now < end && !m.promised.terms[e.Lease.ID].revoked {

@@ -14,8 +14,8 @@ import (
 
 // This file contains the client actions that Config.Ruled adds.
 
-// token is a borrow token. Its holder uses the seats offline, regardless of the session, until the token expires on
-// the holder's own clock. The holder is not told about revocations.
+// token is a borrow token. The holder of a borrow token uses the seats offline, without a session, until the token
+// expires by the holder's clock. The holder is not told about revocations.
 type token struct {
 	c       *client
 	ref     lease.Ref
@@ -43,7 +43,6 @@ func (c *client) ruledAction(ctx context.Context, s *session) {
 	}
 }
 
-// items returns n random, distinct items.
 func (c *client) items(n int) (list []lease.Item) {
 	for len(list) < n {
 		if it := ruledFeatures[c.intn(len(ruledFeatures))]; !slices.Contains(list, it) {
@@ -63,8 +62,7 @@ func (c *client) numberedCheckout(s *session, items []lease.Item) lease.Checkout
 	}
 }
 
-// asked sends a checkout and records its result. The result answered is false if the outcome
-// is unknown.
+// asked sends a checkout and records its result. The second result is false if the outcome is unknown.
 func (c *client) asked(ctx context.Context, s *session, cmd lease.Checkout) (refusal *lease.Refusal, answered bool) {
 	var sent lease.Instant
 	a, err := c.call(ctx, func() lease.Command {
@@ -89,8 +87,8 @@ func (c *client) asked(ctx context.Context, s *session, cmd lease.Checkout) (ref
 	return nil, true
 }
 
-// queueUp waits in the queue as the SDK does: it repeats the request with the same sequence number until it gets
-// its seats or times out. Sometimes it abandons the queue entry without canceling it.
+// queueUp waits in the queue as the SDK does. The client repeats its request with the same sequence number until it
+// gets its seats or times out. Sometimes the client abandons its queue entry without canceling it.
 func (c *client) queueUp(ctx context.Context, s *session) {
 	cmd := c.numberedCheckout(s, c.items(1+c.intn(2)))
 	until := time.Now().Add(time.Second + c.upTo(longestWait))
@@ -128,8 +126,8 @@ func (c *client) partialCheckout(ctx context.Context, s *session) {
 	c.asked(ctx, s, cmd)
 }
 
-// job simulates a scheduler. It makes a booking and starts the job a little later. The job then checks out the
-// booked seats, possibly after the booking has expired.
+// job simulates a scheduler. The scheduler makes a booking and starts the job a little later. The job then checks out
+// the booked seats, possibly after the booking has expired.
 func (c *client) job(ctx context.Context, s *session) {
 	it := c.items(1)
 	book := lease.MakeBooking{ID: fmt.Sprintf("job-%s-%d", c.name, c.intn(1<<30)), Items: it, For: 5*time.Second + c.upTo(longestBooked-5*time.Second), By: "scheduler"}
@@ -144,8 +142,8 @@ func (c *client) job(ctx context.Context, s *session) {
 	c.asked(ctx, s, cmd)
 }
 
-// book makes a booking and reports whether it exists. Half of the bookings wait in the queue, and
-// repeat their request until they are served or give up.
+// book requests a booking and reports whether it was granted. Half of the booking requests are willing to wait in the
+// queue. The client repeats these until it gets the seats or gives up.
 func (c *client) book(ctx context.Context, book lease.MakeBooking) bool {
 	var cmd lease.Command = book
 	if c.chance(50) {
@@ -248,10 +246,10 @@ func (c *client) borrowLonger(ctx context.Context) {
 	}
 }
 
-// renewBatched sends a batched heartbeat (RenewMany), as an agent does for its clients. The response
-// does not list leases, so it can confirm only the leases from the last full heartbeat. It confirms
-// them only if the cluster's checksum shows the same set. A seat that is being borrowed is not part of
-// that set.
+// renewBatched sends a batched heartbeat (RenewMany), as an agent does for its clients. The response to a batched
+// heartbeat does not list leases, so the client can only extend the leases that its last full heartbeat returned. The
+// client extends its leases only if the checksum in the response matches the set of leases that it holds. The checksum
+// does not include seats that are being borrowed.
 func (c *client) renewBatched(ctx context.Context, s *session) (every time.Duration, ok bool) {
 	if !c.w.cfg.Ruled || !c.chance(40) {
 		return 0, false
@@ -318,8 +316,8 @@ func (w *world) hasToken(r lease.Ref) bool {
 	return slices.ContainsFunc(w.tokens, func(t *token) bool { return t.ref == r })
 }
 
-// tokenInUse reports whether a borrow token is in use. Its holder must be awake and consider it valid,
-// and no operator may have revoked it with immediate effect.
+// tokenInUse reports whether a borrow token is in use. A borrow token is in use if its holder is awake and considers it
+// valid, unless an operator has revoked it with immediate effect.
 func (w *world) tokenInUse(t *token) bool {
 	return !w.killed[t.ref.ID] && time.Until(t.c.asleepUntil) <= 0 && t.belief.State(t.c.now()) != lease.Gone
 }
@@ -346,7 +344,7 @@ func (w *world) checkTokenExclusive(t *token) {
 	}
 }
 
-// checkAgainstTokens checks that a held lease shares no seat with a borrow token that is in use.
+// checkAgainstTokens checks that no seat of a held lease is also being used by an offline borrower.
 func (w *world) checkAgainstTokens(c *client, h *holding) {
 	for _, t := range w.tokens {
 		if t.ref != h.Ref && t.feature == h.Feature && overlap(t.seats, h.Seats) && w.tokenInUse(t) {

@@ -18,21 +18,22 @@ type Config struct {
 	Seed uint64
 	// Length is how long the faults and clients run, in virtual time.
 	Length time.Duration
-	// Nodes and Clients are the numbers of nodes and clients. If they are 0, the seed chooses 3 or 5 nodes and 4 to
-	// 10 clients.
+	// Nodes and Clients are the numbers of nodes and clients. If a number is 0, it is chosen from the seed (3 or 5
+	// nodes, and 4 to 10 clients).
 	Nodes, Clients int
 	Mode           Mode
-	// RaftTimeout is Raft's heartbeat and election timeout. The default is one second. Longer timeouts make a run
-	// cheaper, because most simulated events are Raft heartbeats.
+	// RaftTimeout is Raft's heartbeat and election timeout. The default is one second. Longer timeouts make a
+	// simulation finish sooner, because most simulated events are Raft heartbeats.
 	RaftTimeout time.Duration
-	// StopAtFirst ends the run at the first violation.
+	// StopAtFirst ends the run as soon as an invariant is violated.
 	StopAtFirst bool
-	// Sabotage breaks something on purpose, to verify that the checks detect it.
+	// Sabotage injects a deliberate defect, to verify that the simulator's checks detect it.
 	Sabotage Sabotage
-	// Ruled adds policies, the wait queue, bookings, borrowing, license tokens, suites and restores.
+	// Ruled makes the simulation also exercise policies, the wait queue, bookings, borrowing, license tokens, suites
+	// and restores.
 	Ruled bool
 
-	// Faults lists the faults to enable. If it is empty, the seed chooses a subset of all faults.
+	// Faults lists the faults to enable. If the list is empty, a random subset of all faults is enabled.
 	Faults []string
 
 	snapshotEvery uint64 // entries between snapshots; 0 means 400
@@ -41,14 +42,14 @@ type Config struct {
 // Mode selects the properties that a run checks.
 type Mode int
 
-// Safety checks that no invariant is broken under any fault. Liveness also checks that every waiting client gets
-// its seats within a fixed time, once the faults are undone and all holders have vanished.
+// Safety mode checks that no invariant is broken under any fault. Liveness mode also checks that every waiting client
+// gets its seats within a fixed time, once the faults are undone and all holders are gone.
 const (
 	Safety Mode = iota
 	Liveness
 )
 
-// Sabotage names something the simulator breaks on purpose.
+// Sabotage names a defect that the simulator injects on purpose.
 type Sabotage string
 
 // Kinds of sabotage.
@@ -57,12 +58,12 @@ const (
 	StoppedClock Sabotage = "stopped-clock" // the nodes' monotonic clocks stand still
 )
 
-// Report summarizes a run. Its counters show whether the run did enough for a pass to be meaningful.
+// Report summarizes a run. The counters let a test confirm that a passing run had enough activity to be meaningful.
 type Report struct {
 	Seed uint64
 	// Violations lists the first maxViolations invariant violations, in the order they were found.
 	Violations []string
-	// Trail holds the most recent events. After a violation, it also keeps all later events.
+	// Trail holds the most recent events. After an invariant is violated, no more events are dropped from Trail.
 	Trail []fmt.Stringer
 	// Schedule lists the injected faults with their times.
 	Schedule []string
@@ -78,7 +79,7 @@ type Report struct {
 	Queued, Offered, Booked, Borrowed, Policies, Restored int
 	// BookedAfterWait counts the bookings that were served from the queue.
 	BookedAfterWait int
-	// Replaced counts the leases that missed their heartbeats and lost their share of a seat to another session.
+	// Replaced counts the leases that missed their heartbeats and were replaced on a shared seat by another session.
 	Replaced int
 
 	Entries, Stale, Epochs, Grants, Replays, Renewals, Expirations, Denials, Restores int
@@ -90,7 +91,8 @@ const (
 	trailLength   = 400
 )
 
-// world is one simulated run. Its lock guards the clients' state and the monitor, and is never held while blocking.
+// world is one simulated run. The lock guards the clients' state and the monitor. No goroutine may block while it holds
+// the lock.
 type world struct {
 	cfg     Config
 	start   time.Time
@@ -112,15 +114,15 @@ type world struct {
 	abort   context.CancelFunc
 	strays  bool // entries from earlier leaders are proposed again
 	stray   []byte
-	// strayEpoch is the period of leadership in which the saved stray entry was created. handed
-	// counts the entries passed to Raft.
+	// strayEpoch identifies the leader that created the entry saved in stray. The handed field counts the entries that
+	// were passed to Raft.
 	strayEpoch uint64
 	handed     int
 }
 
 func stream(seed, actor uint64) *rand.Rand { return rand.New(rand.NewPCG(seed, actor)) }
 
-// Run runs one simulation to completion. It must be called in a synctest bubble.
+// Run runs one simulation to completion. Run must be called inside synctest.Test.
 func Run(cfg Config) *Report {
 	w := newWorld(cfg)
 	ctx, stop := context.WithTimeout(context.Background(), cfg.Length)
@@ -175,7 +177,7 @@ func newWorld(cfg Config) *world {
 // broken reports whether any invariant has been violated.
 func (w *world) broken() bool { w.mu.Lock(); defer w.mu.Unlock(); return len(w.report.Violations) > 0 }
 
-// sum completes and returns the report. Call it after the last node has shut down.
+// sum completes and returns the report. Call sum after the last node has shut down.
 func (w *world) sum() *Report {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -224,7 +226,7 @@ func (w *world) logf(format string, args ...any) {
 	w.note(format, args...)
 }
 
-// Profiles are short, so that many leases expire in a run of a few minutes.
+// The TTLs and grace periods are short, so that many leases expire in a run of a few minutes.
 var (
 	quick = lease.Profile{Lifespan: 6 * time.Second, Grace: 3 * time.Second}
 	usual = lease.Profile{Lifespan: 20 * time.Second, Grace: 10 * time.Second}
@@ -262,8 +264,8 @@ func (w *world) boot() {
 	}
 }
 
-// eventually proposes a command on each node in turn and reports whether one succeeded. After a failure it sleeps
-// briefly, so that callers can retry in a loop.
+// eventually proposes a command on each node in turn and reports whether one succeeded. If all nodes fail, the function
+// sleeps briefly, so that callers can retry in a loop.
 func (w *world) eventually(cmd lease.Command) bool {
 	for _, n := range w.nodes {
 		ctx, cancel := context.WithTimeout(context.Background(), 3*time.Second)

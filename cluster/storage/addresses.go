@@ -6,12 +6,12 @@ import (
 	"path/filepath"
 )
 
-// addressesFile holds the last known API address of each member, by server ID. Gossip forgets a member that is
-// down, but monitoring still identifies the member by that address.
+// addressesFile holds the last known API address of each member, by server ID. The addresses are saved because gossip
+// forgets a member that is down, while monitoring still identifies the member by its address.
 const addressesFile = "api-addresses"
 
-// ReadAPIAddresses returns the addresses that WriteAPIAddresses saved. It returns nil if the file cannot be read,
-// because the addresses are only informational.
+// ReadAPIAddresses returns the addresses that WriteAPIAddresses saved. The addresses are only informational, so an
+// unreadable file yields nil instead of an error.
 func ReadAPIAddresses(dir string) (byID map[string]string) {
 	if data, err := os.ReadFile(filepath.Join(dir, addressesFile)); err != nil || json.Unmarshal(data, &byID) != nil {
 		return nil

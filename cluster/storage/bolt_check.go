@@ -10,9 +10,9 @@ import (
 	"os"
 )
 
-// Bolt memory-maps its file and follows every offset in it without validation. A single flipped bit can therefore
-// crash the process with an unrecoverable fault, or make an older state appear to be the newest. This file parses
-// bolt's format with full bounds checks, before bolt opens the file.
+// Bolt memory-maps its file and follows every offset in it without validation. A single flipped bit can therefore crash
+// the process with an unrecoverable fault, or make an older state appear to be the newest. The code in this file
+// validates the database with full bounds checks before bolt opens it.
 
 // Constants of the bolt file format, version 2. Numbers are stored in the machine's byte order.
 const (
@@ -25,7 +25,7 @@ const (
 	boltLeaf     = 2
 	boltMetaPage = 4
 	boltBucket   = 1 // flag of a leaf element whose value is a bucket
-	// boltDepth is more than the depth of any valid tree.
+	// boltDepth limits the depth of a page tree. No valid tree is this deep.
 	boltDepth = 32
 )
 
@@ -48,15 +48,16 @@ type boltReader struct {
 	buffers  [][]byte // reusable page buffers by tree depth; used only with keysOnly
 }
 
-// order is the byte order of bolt's own structures. little is the byte order of the data that this package stores.
+// The variable order is the byte order of bolt's internal structures. The variable little is the byte order of the data
+// that this package stores.
 var (
 	order  = binary.NativeEndian
 	little = binary.LittleEndian
 )
 
-// readBolt returns the records of every bucket in key order, and the ID of the newest transaction. The
-// large argument names a bucket for which readBolt returns only the keys. That bucket is read one page
-// at a time to save memory. An error describes the corruption that was found.
+// readBolt returns the records of every bucket in key order, and the ID of the newest transaction. To save memory, the
+// bucket named by the second argument is read one page at a time, and only its keys are returned. An error describes
+// the corruption that was found.
 func readBolt(path, large string) (buckets map[string][]boltPair, txid uint64, err error) {
 	f, err := os.Open(path)
 	if err != nil {
@@ -117,7 +118,7 @@ func boltTransaction(path string) (uint64, error) {
 	return r.txid, err
 }
 
-// readMeta reads the newest valid one of the two meta pages.
+// readMeta reads bolt's two meta pages and uses the newest one that is valid.
 func (r *boltReader) readMeta() error {
 	sizes := []int64{0} // possible offsets of a meta page
 	for s := int64(1024); s <= 1<<16; s *= 2 {
@@ -160,7 +161,8 @@ func (r *boltReader) bucket(root uint64) ([]boltPair, error) {
 	return pairs, err
 }
 
-// page reads one page and its overflow pages. It fails if any of them was already read.
+// page reads one page and its overflow pages. A page that was already read causes an error, because each page belongs
+// to only one place in the tree.
 func (r *boltReader) page(id uint64, depth int) ([]byte, error) {
 	if id < 2 || id >= r.pages {
 		return nil, fmt.Errorf("page %d is out of range", id)
@@ -186,7 +188,6 @@ func (r *boltReader) page(id uint64, depth int) ([]byte, error) {
 	return page, nil
 }
 
-// pageBuffer returns a buffer for a page at the given tree depth.
 func (r *boltReader) pageBuffer(depth, size int) []byte {
 	if !r.keysOnly {
 		return make([]byte, size)
@@ -200,8 +201,8 @@ func (r *boltReader) pageBuffer(depth, size int) []byte {
 	return r.buffers[depth][:size]
 }
 
-// walk appends the pairs in the subtree at the given page, in order. The floor argument is the
-// parent's key for this page, and no key in the subtree may be lower.
+// walk appends the pairs in the subtree at the given page, in order. No key in the subtree may be lower than floor,
+// which is the key that the parent page stores for this page.
 func (r *boltReader) walk(id uint64, depth int, floor []byte, pairs *[]boltPair) error {
 	if depth > boltDepth {
 		return errors.New("its page tree is too deep")

@@ -11,7 +11,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// DamageError is returned when a file in the data directory is corrupt. The node must not run with that file,
+// DamageError is returned when a file in the data directory is corrupt. The node must not run with a corrupt file,
 // because it might forget an acknowledged checkout or a vote.
 type DamageError struct {
 	File string // the damaged file
@@ -51,8 +51,9 @@ type logState struct {
 	walEntries  []*raft.Log  // the whole log; set for layoutWAL
 }
 
-// inspectLog reads and validates all log files without using bolt. It returns their contents or a *DamageError.
-// Entries may be missing only up to snapshotIndex, the index of the newest snapshot.
+// inspectLog reads and validates all log files without using bolt. It returns their contents or a *DamageError. A
+// missing entry is an error unless the newest snapshot includes it. The snapshotIndex argument is the last entry in
+// that snapshot.
 func inspectLog(dir, id string, snapshotIndex uint64) (st logState, err error) {
 	path := filepath.Join(dir, markFile)
 	if st.mark, err = readMark(path); err == nil {
@@ -156,7 +157,7 @@ func (c *Log) checkEntries() error {
 		var l raft.Log // not reused, because it may share memory with the journal
 		switch err := c.get(i, &l); {
 		case errors.Is(err, raft.ErrLogNotFound):
-			// inspectLog has already verified that a snapshot covers the gap.
+			// The entry is in a snapshot, as inspectLog has already verified.
 		case err != nil:
 			return err
 		case l.Type == raft.LogConfiguration:

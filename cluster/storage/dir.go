@@ -23,9 +23,11 @@ const (
 )
 
 const (
-	// boltTimeout limits the wait for bolt's file lock. The directory lock is already held by then.
+	// boltTimeout limits the wait for bolt's file lock. The wait should be short, because this process already holds
+	// the lock on the whole directory.
 	boltTimeout = time.Second
-	// snapshotsKept is two, so that a snapshot remains while the newest one is being replaced.
+	// snapshotsKept is how many snapshots stay on disk. Keeping two ensures that one remains while the newest is being
+	// replaced.
 	snapshotsKept = 2
 )
 
@@ -39,10 +41,9 @@ type Dir struct {
 	lock *os.File
 }
 
-// Open opens or creates the data directory of the named node. The server ID includes a random value
-// (the incarnation) that is stored in the directory. A node with an emptied directory is therefore a
-// new server, and cannot vote as the old server whose log and votes it has lost. Errors include
-// *DamageError and *SpentError.
+// Open opens or creates the data directory of the named node. The server ID includes a random value (the incarnation)
+// that is stored in the directory. A node whose directory was emptied therefore gets a new server ID. The new ID keeps
+// it from voting as the old server, whose log and votes are lost. Errors include *DamageError and *SpentError.
 func Open(dir, name string, log hclog.Logger) (*Dir, error) {
 	d := &Dir{path: dir}
 	err := d.openWritable(name, log)

@@ -18,7 +18,8 @@ const (
 	SyncBound      = 2 * time.Second
 	syncProbes     = 8
 	syncProbeBytes = 4 << 10
-	// syncProbeFile is overwritten by the next probe if a crash leaves it behind.
+	// syncProbeFile is the temporary file that SyncProbe writes. If a crash leaves the file behind, the next probe
+	// overwrites it.
 	syncProbeFile = "disk.probe"
 	// restoreFile is the name prefix of the temporary file that holds a backup during a restore.
 	restoreFile = "restore.tmp"
@@ -37,8 +38,8 @@ func withoutPath(err error) error {
 	return err
 }
 
-// writeFailed returns the one-line error with which a node exits after a failed write. After a failed write or
-// fsync, the contents of the disk are unknown, so the node must restart and read them again.
+// writeFailed returns the one-line error that a node reports when it exits after a failed write. After a failed write
+// or fsync, the contents of the disk are unknown, so the node must restart and read them again.
 func writeFailed(path string, err error) error {
 	todo := "check the disk, then restart the node"
 	if isFull(err) {
@@ -74,8 +75,8 @@ func SyncProbe(dir string) (took []time.Duration, err error) {
 	return took, nil
 }
 
-// CreateRestoreFile creates a temporary file for a backup that is being restored. If the caller does not remove it,
-// the next Open does. If dir is empty, the system's temporary directory is used.
+// CreateRestoreFile creates a temporary file for a backup that is being restored. If the caller does not remove the
+// file, Open removes it at the next start. If dir is empty, the system's temporary directory is used.
 func CreateRestoreFile(dir string) (*os.File, error) { return os.CreateTemp(dir, restoreFile+"*") }
 
 // removeRestoreFiles removes the temporary files left by a crash during a restore.

@@ -25,8 +25,8 @@ func digestOfKeys(keys [][]byte) []byte {
 	return sum[:]
 }
 
-// GossipKeys returns the rotated keys that replace the configured keys. If there are none, or the configured keys
-// have changed since the rotation, it returns the configured keys.
+// GossipKeys returns the gossip keys that the last key rotation saved. The configured keys are returned instead if
+// there was no rotation, or if the configured keys have changed since then.
 func GossipKeys(dir string, configured [][]byte) (keys [][]byte, rotated bool, err error) {
 	path := filepath.Join(dir, gossipKeysFile)
 	text, err := os.ReadFile(path)
@@ -55,5 +55,5 @@ func WriteGossipKeys(dir string, configured, keys [][]byte) error {
 	return writeSynced(filepath.Join(dir, gossipKeysFile), string(text)+"\n")
 }
 
-// ForgetGossipKeys undoes WriteGossipKeys.
+// ForgetGossipKeys deletes the keys that WriteGossipKeys saved.
 func ForgetGossipKeys(dir string) error { return removeSynced(dir, gossipKeysFile) }

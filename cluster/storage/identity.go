@@ -28,10 +28,9 @@ func SplitID(id string) (name, incarnation string, ok bool) {
 	return id[:i], id[i+1:], true
 }
 
-// ensureIncarnation returns the random part of the server ID (the incarnation), and generates one if
-// the directory is empty. It first creates the log, which contains the incarnation, and then the
-// human-readable node-id file. If only one of the two files exists, the directory has lost data and is
-// rejected. The exception is a directory whose initialization was interrupted.
+// ensureIncarnation returns the random part of the server ID (the incarnation), and generates one if the directory is
+// empty. The incarnation is written first to the new log, and then to the human-readable node-id file. If only one of
+// the two files exists, the directory has lost data and is rejected, unless its initialization was merely interrupted.
 func ensureIncarnation(dir string) (string, error) {
 	logPath, idPath := filepath.Join(dir, logFile), filepath.Join(dir, idFile)
 	incarnation, err := readIncarnation(idPath)
@@ -73,7 +72,7 @@ func ensureIncarnation(dir string) (string, error) {
 	return incarnation, nil
 }
 
-// readIncarnation reads the node-id file. It returns "" if the file does not exist.
+// readIncarnation reads the node-id file. The result is "" if the file does not exist.
 func readIncarnation(path string) (string, error) {
 	b, err := os.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -89,8 +88,8 @@ func readIncarnation(path string) (string, error) {
 	return id, nil
 }
 
-// CheckPresent returns an error if dir no longer holds the data of the server with this ID. A running node would
-// not notice otherwise, because it keeps writing to its open files.
+// CheckPresent returns an error if dir no longer holds the data of the server with this ID. Without this check, a
+// running node would not notice that its files were deleted, because it keeps writing to the open files.
 func CheckPresent(dir, id string) error {
 	for _, name := range []string{logFile, idFile} {
 		if _, err := os.Stat(filepath.Join(dir, name)); errors.Is(err, fs.ErrNotExist) {
@@ -103,8 +102,8 @@ func CheckPresent(dir, id string) error {
 	return nil
 }
 
-// CheckName returns an error if the node was renamed after it became a member. The other members would treat the
-// old name as a dead voter and this node as a new one.
+// CheckName returns an error if the node was renamed after it became a member. After a rename, the other members would
+// see a dead voter under the old name and an unknown node under the new name.
 func (d *Dir) CheckName(members []raft.Server) error {
 	name, own, _ := SplitID(d.ID)
 	was := ""
@@ -138,8 +137,8 @@ func (d *Dir) Members() ([]raft.Server, error) {
 	return nil, nil
 }
 
-// originEntries is how many entries are searched for the first leader's Lead entry, which contains the
-// cluster ID. That entry is preceded only by a configuration entry and one empty entry per election.
+// originEntries is how many entries at the start of the log are searched for the cluster ID. The cluster ID is in the
+// first leader's first command, which comes after one configuration entry and one empty entry per election.
 const originEntries = 10000
 
 // Origin identifies the cluster that a node's data belongs to. See fsm.Status.
@@ -150,7 +149,8 @@ type Origin struct {
 	Founded    bool // the node has a log or a snapshot
 }
 
-// Origin reads the origin from the newest snapshot or, if there is none, from the first log entries.
+// Origin finds out which cluster the data belongs to. It reads the newest snapshot or, if there is none, the first log
+// entries.
 func (d *Dir) Origin() (o Origin, err error) {
 	list, err := d.Snapshots.List()
 	if err != nil {

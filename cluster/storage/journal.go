@@ -13,13 +13,14 @@ import (
 )
 
 const (
-	// maxMoved and maxMovedBytes limit the entries and bytes in one bolt transaction. The limits are large
-	// enough to amortize the transaction's cost, and small enough not to delay a vote for long.
+	// maxMoved and maxMovedBytes limit the entries and bytes in one bolt transaction. The limits are high enough to
+	// spread the cost of a transaction over many entries, and low enough that a Raft vote never waits long for the
+	// database.
 	maxMoved      = 256
 	maxMovedBytes = 4 << 20
-	// Moving entries to bolt in the background is throttled unless a writer is waiting. Each step moves
-	// maxThrottled entries and then sleeps throttleFactor times as long as the step took. An append
-	// therefore competes for the disk with at most one short transaction.
+	// Moving entries to bolt in the background is throttled unless a writer is waiting. Each step of a throttled move
+	// copies maxThrottled entries. The pause after a step is throttleFactor times the duration of the step. With
+	// throttling, a new log entry competes for the disk with at most one short bolt transaction.
 	maxThrottled   = 64
 	throttleFactor = 7
 )
@@ -29,11 +30,11 @@ const (
 // in the background. The journal file has two halves that are written alternately. Only one goroutine may write at
 // a time.
 //
-// Only ordinary appends use the journal. The other writes are truncations, appends larger than half
-// the journal, and the first entry after a snapshot. Before any of these, all entries are moved to
-// bolt and the journal is marked as empty, so that deleted entries cannot reappear. Old entries can be
-// deleted without emptying the journal as long as bolt keeps a newer entry, because only entries after
-// bolt's last one are replayed.
+// Only ordinary appends use the journal. Truncations, appends larger than half the journal, and the first entry after a
+// snapshot go directly to bolt. Before a direct write to bolt, all entries are moved out of the journal and the journal
+// is marked as empty. This step keeps deleted entries from reappearing after a crash. Deleting old entries does not
+// require emptying the journal if a newer entry remains in bolt. After a crash, only journal entries that are newer
+// than everything in bolt are replayed.
 type journal struct {
 	bolt    raft.LogStore
 	file    journalMedium // nil if the log is read-only
@@ -69,8 +70,8 @@ func (f journalOnDisk) Sync() error {
 	return syncData(f.File)
 }
 
-// newJournal resumes the journal from its parsed state. It first moves the entries that bolt lacks
-// into bolt. If the file argument is nil, the journal is read-only and nothing is moved.
+// newJournal opens a journal whose file has already been parsed. Any entries that are only in the journal are first
+// moved to bolt. If the file argument is nil, the journal is read-only and nothing is moved.
 func newJournal(bolt raft.LogStore, file journalMedium, st journalState, onError func(error)) (j *journal, err error) {
 	j = &journal{bolt: bolt, file: file, onError: onError, size: st.size, seq: st.seq, empty: st.empty, half: st.half, used: st.used}
 	j.changed.L = &j.mu
@@ -86,8 +87,8 @@ func newJournal(bolt raft.LogStore, file journalMedium, st journalState, onError
 	if file == nil {
 		return j, nil
 	}
-	// A killed process may have written the last record without syncing it. Sync it now, so that a power failure
-	// cannot lose it after later records were written.
+	// A killed process may have written the last record without syncing it. Sync the record now, so that a power
+	// failure cannot lose it while later records survive.
 	if err := file.Sync(); err != nil {
 		return j, err
 	}
@@ -136,7 +137,7 @@ func (j *journal) find(index uint64) *raft.Log {
 // StoreLog writes one entry.
 func (j *journal) StoreLog(l *raft.Log) error { return j.StoreLogs([]*raft.Log{l}) }
 
-// StoreLogs returns when the entries are durable. The caller must not modify them afterward.
+// StoreLogs returns when the entries are durable. The caller must not modify the entries afterward.
 func (j *journal) StoreLogs(logs []*raft.Log) error {
 	last, err := j.LastIndex()
 	if err != nil || len(logs) == 0 {
@@ -165,9 +166,8 @@ func (j *journal) DeleteRange(lo, hi uint64) error {
 	return j.bolt.DeleteRange(lo, hi)
 }
 
-// sizeOf returns an upper bound on the size of a record that holds the given entries, without its
-// padding. Each half of the journal consists of whole pages, so the padding never decides whether a
-// record fits.
+// sizeOf returns an upper bound on the size of a record that holds the given entries, without its padding. Ignoring the
+// padding is safe, because records are padded to whole pages and each half of the journal consists of whole pages.
 func sizeOf(logs []*raft.Log) (size int64) {
 	for _, l := range logs {
 		size += int64(len(l.Data)+len(l.Extensions)) + 64
@@ -202,8 +202,8 @@ func (j *journal) append(logs []*raft.Log) error {
 	return nil
 }
 
-// freeOtherHalf waits until all entries of the journal's inactive half are in bolt, then starts moving
-// those of the active half.
+// freeOtherHalf waits until all entries in the journal's inactive half have been moved to bolt. It then starts moving
+// the entries in the active half.
 func (j *journal) freeOtherHalf() error {
 	if err := j.waitForBolt(); err != nil {
 		return err
@@ -236,8 +236,8 @@ func (j *journal) waitForBolt() error {
 	return j.failed
 }
 
-// moveToBolt moves the n oldest entries to bolt. It sleeps between batches until the hurry channel is
-// closed. With a nil channel, moveToBolt does not sleep.
+// moveToBolt moves the n oldest entries to bolt. The move pauses between batches until the hurry channel is closed. If
+// the channel is nil, there are no pauses.
 func (j *journal) moveToBolt(n int, hurry <-chan struct{}) (err error) {
 	for n > 0 && err == nil {
 		most := maxMoved

@@ -17,9 +17,8 @@ import (
 const (
 	// journalFile holds the newest log entries until they are moved to bolt. See journal.
 	journalFile = "raft.journal"
-	// journalHalf is the size of each of the file's two halves. The size is part of the file format. One
-	// half holds about a second of writes at full load, and at most both halves are moved to bolt after a
-	// crash.
+	// journalHalf is the size of each of the file's two halves. The size is part of the file format. One half of the
+	// journal holds about a second of writes at full load. After a crash, at most two halves have to be moved to bolt.
 	journalHalf = 4 << 20
 	// journalPage is the alignment of records. No disk sector holds parts of two records, so a power failure during
 	// a write cannot corrupt an older record.
@@ -30,7 +29,7 @@ const (
 	journalKind = 0x314a4b53 // SKJ1
 )
 
-// journalRecord is the data written by one append. A record without entries marks all older records as obsolete.
+// journalRecord is the data written by one append. An empty record means that all older records are obsolete.
 type journalRecord struct {
 	seq  uint64 // increases by one with each record, even across restarts
 	logs []*raft.Log
@@ -74,7 +73,8 @@ func appendBytes(buf, b []byte) []byte {
 	return append(little.AppendUint32(buf, uint32(len(b))), b...)
 }
 
-// recordAt decodes the record at an offset in the file. ok is false if there is no complete, valid record there.
+// recordAt decodes the record at an offset in the file. The second result is false if there is no complete, valid
+// record at the offset.
 func recordAt(file []byte, at int64) (r journalRecord, ok bool) {
 	head := file[at:]
 	if len(head) < journalHead || little.Uint32(head) != journalKind {
@@ -133,7 +133,6 @@ type journalState struct {
 	logs       []*raft.Log // consecutive entries that may not be in bolt yet
 }
 
-// readJournal reads the file at path.
 func readJournal(path string) (journalState, error) {
 	file, err := os.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -145,10 +144,9 @@ func readJournal(path string) (journalState, error) {
 	return parseJournal(file, journalHalf)
 }
 
-// parseJournal parses a journal file whose halves have the given size. A torn last record is not an
-// error here, because only the log's separate high-water mark file shows whether the record was
-// acknowledged. A valid record after a torn one is corruption, because each record is synced before
-// the next is written.
+// parseJournal parses a journal file whose halves have the given size. An incomplete last record is not an error here.
+// The caller uses the high-water mark to check whether that record had been acknowledged. A valid record after an
+// incomplete one means that the file is corrupt, because each record is synced before the next is written.
 func parseJournal(file []byte, size int64) (st journalState, err error) {
 	if int64(len(file)) != 2*size {
 		return st, fmt.Errorf("it has %d bytes instead of %d", len(file), 2*size)
@@ -183,8 +181,8 @@ func (st *journalState) read(file []byte, half int64) error {
 		if !ok || r.seq != st.seq+1 && at > half {
 			return nil // the rest of the half is older or incomplete
 		}
-		// A power failure while the older half was being overwritten can leave some of its records behind.
-		// Discard those records. If bolt does not have their entries, the caller detects the gap.
+		// A power failure while the older half was being overwritten can leave some of its records behind. Discard the
+		// leftover records. If their entries are not in bolt either, the caller reports the missing entries.
 		if st.empty = len(r.logs) == 0; st.empty || r.seq != st.seq+1 {
 			st.logs = nil
 		}

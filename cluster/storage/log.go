@@ -19,15 +19,15 @@ import (
 // sumLen is the size of the CRC-32C that is appended to each entry's extensions and to each stored value.
 const sumLen = 4
 
-// Log implements Raft's log store and stable store with bolt and a journal. Every record has a
-// checksum, because bolt does not verify the data that it reads. Log also keeps a high-water mark of
-// what has reached the disk, because both bolt and the journal silently roll back one write if their
-// newest write is corrupt.
+// Log implements Raft's log store and stable store with bolt and a journal. Every record has a checksum, because bolt
+// does not verify the data that it reads. If their newest write is corrupt, both bolt and the journal silently fall
+// back to the write before it. To detect this loss, Log records its latest write in a separate file (the high-water
+// mark).
 //
-// Log never lets Raft continue after an error. See OnFailure.
+// After a storage error, Log stops the node instead of letting Raft continue. See OnFailure.
 type Log struct {
-	// Applied is the index of the last entry that the state machine is known to have applied. The node
-	// advances this index, and the log saves it with the high-water mark.
+	// Applied is the index of the last entry that the state machine is known to have applied. The node updates Applied,
+	// and the log saves the value in the high-water mark file.
 	Applied atomic.Uint64
 
 	bolt    *raftboltdb.BoltStore
@@ -36,9 +36,9 @@ type Log struct {
 	path    string
 	id      string // server ID, for messages
 
-	// fail reports why the node must stop. The function is nil until the node is running. From then on, an
-	// error that would make Raft panic terminates the calling goroutine instead. The process exits shortly
-	// afterward with a one-line message.
+	// The fail callback stops the node with the given reason. The callback is nil until the node is running. Once the
+	// node is running, a storage error that would make Raft panic terminates the calling goroutine instead. The process
+	// exits shortly afterward with a one-line message.
 	fail     atomic.Pointer[func(reason string)]
 	stopping func() bool // reports whether the node is shutting down; set before fail
 
@@ -78,7 +78,7 @@ func (c *Log) GetLog(index uint64, l *raft.Log) error {
 }
 
 func (c *Log) get(index uint64, l *raft.Log) (err error) {
-	// A disk read error in the memory-mapped file causes a memory fault. Turn it into a recoverable panic.
+	// A disk read error in the memory-mapped file causes a memory fault. Turn the fault into a recoverable panic.
 	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
 	defer func() {
 		if p := recover(); p != nil {
@@ -98,7 +98,7 @@ func (c *Log) get(index uint64, l *raft.Log) (err error) {
 	return nil
 }
 
-// unsealEntry verifies a stored entry's checksum and removes it from the entry.
+// unsealEntry verifies a stored entry's checksum and then strips the checksum from the entry.
 func unsealEntry(index uint64, l *raft.Log) error {
 	n := len(l.Extensions) - sumLen
 	if n < 0 || l.Index != index {
@@ -152,14 +152,14 @@ func (c *Log) StoreLogs(logs []*raft.Log) error {
 	})
 }
 
-// maxDeleteBatch is how many old entries one bolt transaction deletes. Such a transaction takes a few
+// maxDeleteBatch is how many old entries one bolt transaction deletes. Deleting this many entries takes a few
 // milliseconds.
 const maxDeleteBatch = 512
 
-// DeleteRange deletes the entries from lo to hi, inclusive. Compaction after a snapshot deletes tens
-// of thousands of old entries, so DeleteRange works in small batches with pauses in between. An append
-// then waits for at most one short transaction. If the node is shutting down, the rest is left for the
-// next compaction.
+// DeleteRange deletes the entries from lo to hi, inclusive. Compaction after a snapshot deletes tens of thousands of
+// old entries, so DeleteRange works in small batches with pauses in between. Because the batches are small, a new entry
+// waits for at most one short transaction. If the node is shutting down, the remaining entries are left for the next
+// compaction.
 func (c *Log) DeleteRange(lo, hi uint64) error {
 	first, last, err := c.ends()
 	if err != nil {
@@ -201,13 +201,11 @@ func (c *Log) Set(key, value []byte) error {
 	return err
 }
 
-// set stores a value in one bolt transaction.
 func (c *Log) set(key, value []byte) error {
 	return c.countTransaction(c.bolt.Set(key, sealValue(key, value)))
 }
 
-// countTransaction increments the transaction ID if the transaction succeeded.
-// It returns the given error unchanged.
+// countTransaction increments the transaction ID if the transaction succeeded. The given error is returned unchanged.
 func (c *Log) countTransaction(err error) error {
 	if err == nil {
 		c.txid.Add(1)
@@ -228,12 +226,12 @@ func (c *Log) Get(key []byte) ([]byte, error) {
 	return value, nil
 }
 
-// SetUint64 is Set for numbers.
+// SetUint64 stores a number under a key. See Set.
 func (c *Log) SetUint64(key []byte, v uint64) error {
 	return c.Set(key, little.AppendUint64(nil, v))
 }
 
-// GetUint64 is Get for numbers.
+// GetUint64 returns the number that is stored under a key. See Get.
 func (c *Log) GetUint64(key []byte) (uint64, error) {
 	b, err := c.Get(key)
 	if err != nil {
@@ -282,7 +280,6 @@ func (c *Log) write(do func(*mark) error) error {
 	return nil
 }
 
-// saveMark updates the high-water mark and writes it to its file.
 func (c *Log) saveMark() {
 	m := &c.mark
 	m.seq++
@@ -297,8 +294,7 @@ func (c *Log) OnFailure(fail func(reason string), stopping func() bool) {
 	c.fail.Store(&fail)
 }
 
-// failOrReturn stops the node if it is running. During startup it returns the given
-// error instead.
+// failOrReturn handles a storage error. It stops a running node, but returns the error if the node is still starting.
 func (c *Log) failOrReturn(err error) error {
 	if fail := c.fail.Load(); fail != nil {
 		(*fail)(err.Error())

@@ -11,9 +11,10 @@ import (
 	"github.com/seatkeeper/seatkeeper/fsm"
 )
 
-// mark is the log's high-water mark, which records what is known to have reached the disk. The mark is
-// written after every log write but never synced, so it costs almost nothing. After a power failure
-// the mark may be older than the log, but never newer. An older mark merely detects fewer losses.
+// mark is the log's high-water mark, which records what is known to have reached the disk. The high-water mark is
+// written after every log write but never synced, so it costs almost nothing. After a power failure, the high-water
+// mark may be behind the log, but never ahead of it. An outdated high-water mark is harmless, although the loss of the
+// newest writes may then go unnoticed.
 type mark struct {
 	seq     uint64 // sequence number of this mark
 	txid    uint64 // bolt's newest transaction
@@ -22,8 +23,8 @@ type mark struct {
 	journal uint64 // the journal's newest record
 }
 
-// markSlot is the size of each of the two slots in the high-water mark file. The slots are written
-// alternately, so a torn write leaves the other one intact.
+// The high-water mark file holds two copies of the mark, and markSlot is the size of each. The two copies are written
+// alternately, so an interrupted write leaves the other copy intact.
 const markSlot = 64
 
 func (m mark) encode() []byte {
@@ -47,9 +48,9 @@ func decodeMark(b []byte) (mark, bool) {
 	return mark{little.Uint64(b), little.Uint64(b[8:]), little.Uint64(b[16:]), little.Uint64(b[24:]), little.Uint64(b[36:])}, true
 }
 
-// marks manages the high-water mark file. Once both slots exist, it writes them through a memory map
-// if the system supports one. The memory map saves a system call per log write, and the mark still
-// survives a process crash.
+// marks manages the high-water mark file. Once the file has its full size, it is written through a memory map if the
+// system supports one. The memory map saves one system call per log write, and its content still survives a process
+// crash.
 type marks struct {
 	file   *os.File
 	placed [2]bool
@@ -57,8 +58,8 @@ type marks struct {
 	tried  bool   // mapping was attempted; it is not retried
 }
 
-// write stores a high-water mark in its slot. Errors are ignored, because an outdated mark only
-// detects fewer losses.
+// write overwrites the older of the two copies of the high-water mark. Errors are ignored, because an outdated
+// high-water mark only weakens the detection of lost writes.
 func (f *marks) write(m mark) {
 	place := m.seq % 2
 	if f.mem != nil && f.copy(m.encode(), place*markSlot) {
@@ -73,8 +74,8 @@ func (f *marks) write(m mark) {
 	}
 }
 
-// copy writes bytes to the memory map. It returns false after a memory fault, which a full file system
-// or an unreadable page can cause.
+// copy writes bytes to the memory map. The result is false after a memory fault, which can be caused by a full file
+// system or an unreadable page.
 func (f *marks) copy(b []byte, at uint64) (done bool) {
 	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
 	defer func() {
@@ -98,8 +99,9 @@ func (f *marks) Close() error {
 	return f.file.Close()
 }
 
-// readMark returns the newest valid high-water mark. If there is none, it returns the zero mark, which
-// any log satisfies. A full-size file without a valid mark is corrupt.
+// readMark returns the newest valid high-water mark. If no high-water mark was written yet, the result is the zero
+// value, which is consistent with any log. If the file has its full size but neither copy is valid, the file is
+// corrupt.
 func readMark(path string) (mark, error) {
 	b, err := os.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) {

@@ -15,16 +15,17 @@ import (
 	"github.com/seatkeeper/seatkeeper/internal/atomicfile"
 )
 
-// Keys in raft.db other than Raft's own.
+// Keys that this package stores in raft.db, in addition to the keys of the Raft library.
 var (
-	// keyIncarnation duplicates the node-id file, so that a missing file or another node's file is detected.
+	// keyIncarnation holds a copy of the node-id file's content, so that the node notices if that file is missing or
+	// belongs to another node.
 	keyIncarnation = []byte("SeatkeeperIncarnation")
-	// keyLayout records where the entries are stored. If it is absent, they are in bolt.
+	// keyLayout records where the entries are stored. If the key is absent, all entries are in bolt.
 	keyLayout = []byte("SeatkeeperLogStore")
 )
 
-// Values of keyLayout. A build rejects a value that it does not know, so it never mistakes part of the log for the
-// whole log.
+// Values of keyLayout. A build refuses to open a log whose layout it does not know, because it might otherwise overlook
+// entries that are stored elsewhere.
 const (
 	layoutBolt    = "bolt"         // set by a clean shutdown
 	layoutJournal = "bolt+journal" // the newest entries may be in the journal only
@@ -67,8 +68,8 @@ func openLog(dir, id string, snaps *Snapshots, readOnly bool) (*Log, error) {
 	return c, nil
 }
 
-// openEntries selects the store for log entries according to the directory's layout, and
-// imports a raft-wal log if necessary.
+// openEntries opens the store that holds the log entries. If an earlier release stored them with raft-wal, they are
+// imported first.
 func (c *Log) openEntries(dir string, st logState, readOnly bool) (err error) {
 	c.entries = boltEntries{c.bolt, c}
 	switch {
@@ -141,8 +142,8 @@ func createLog(path, incarnation string) error {
 	return nil
 }
 
-// openJournal sets up the journal in front of bolt. It creates a new journal if there is none or the previous one
-// was closed cleanly.
+// openJournal sets up the journal in front of bolt. A new journal file is created if there is none, or if the previous
+// one was closed cleanly.
 func (c *Log) openJournal(dir string, st logState) (err error) {
 	path := filepath.Join(dir, journalFile)
 	if st.layout != layoutJournal {
@@ -163,14 +164,14 @@ func (c *Log) openJournal(dir string, st logState) (err error) {
 		}
 	})
 	c.entries = c.journal
-	// All nodes write the same bytes, so they would all move entries to bolt at the same time. A random offset
-	// staggers the moves, which keeps a quorum free to commit.
+	// All nodes write the same bytes, so they would all move entries to bolt at the same time. A random offset makes
+	// each node move its entries at a different time, so that a quorum is always free to commit.
 	c.journal.spare = rand.Int64N(c.journal.size)
 	return err
 }
 
-// endJournal moves all entries to bolt and marks the log as complete without the journal, so that builds without
-// journal support can open it.
+// endJournal moves all entries to bolt and records that the journal is no longer needed. Older builds without journal
+// support can then open the log.
 func (c *Log) endJournal() error {
 	if err := c.journal.drain(); err != nil {
 		return err

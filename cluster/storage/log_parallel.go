@@ -10,9 +10,9 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// maxUnwritten limits how many of a leader's entries may be queued but not yet written (32 MiB at worst). The
-// proposer has only two entries in flight, so a long queue means that the disk is hung. At the limit, Raft's main
-// loop blocks on the disk, as it would without the queue.
+// maxUnwritten limits how many of a leader's entries may be queued but not yet written (32 MiB at worst). The proposer
+// has only two entries in flight, so a long queue means that the disk is hung. When the queue is full, Raft's main loop
+// waits for the disk, as it would if there were no queue.
 const maxUnwritten = 64
 
 // cachedEntries is how many recent entries stay in memory for followers that lag slightly. The cached
@@ -21,18 +21,18 @@ const cachedEntries = 128
 
 var errRefused = errors.New("cannot append to the log: the node is stopping")
 
-// ParallelLog lets a leader write its log in parallel with its followers (Ongaro, "Consensus: Bridging Theory and
-// Practice", section 10.2.1). Raft stores an entry before it sends it, so ParallelLog only queues a leader's
-// commands, and a background goroutine writes the queue.
+// ParallelLog lets a leader write entries to its disk while it replicates them to the followers (Ongaro, "Consensus:
+// Bridging Theory and Practice", section 10.2.1). The Raft library sends an entry only after storing it. ParallelLog
+// therefore puts a leader's commands in a queue and returns at once, and a background goroutine writes them to disk.
 //
-// Because of the queue, Raft counts this node toward the quorum before the entry is on its disk. Two
-// rules keep that safe: the state machine does not apply a queued entry (WaitUntilDurable), and
-// followers are not told that a queued entry is committed (CapCommit). A crash therefore loses nothing
-// that a client has seen. Until it crashes, this node refuses to vote for a candidate that lacks the
-// entry, just as if the entry were on disk.
+// Because of the queue, Raft counts this node toward the quorum before the entry is on its disk. Two rules make the
+// queue safe. The state machine does not apply an entry until it is on this node's disk (WaitUntilDurable). Followers
+// are not told that an entry is committed until then either (CapCommit). A crash therefore loses nothing that a client
+// has seen. While an entry is queued, this node refuses to vote for a candidate that lacks the entry, just as if the
+// entry were on disk.
 //
-// All other entries (the first entry of a term, membership changes, and everything that a follower stores) wait for
-// the queue to drain and are written synchronously.
+// Only a leader's commands are queued. The first entry of a term, membership changes and all of a follower's entries
+// are written synchronously, once the queue is empty.
 type ParallelLog struct {
 	raft.LogStore
 	// leads reports whether this node is the leader. The function is nil until Raft is running. The result
@@ -48,8 +48,8 @@ type ParallelLog struct {
 	writing  bool        // the writer goroutine is running
 	flushing bool        // the writer should exit when the queue is empty
 	failed   error       // first error from writing the queue; no write follows it
-	// cache holds copies of recent entries. A leader's entry is embedded in Raft's future, so Raft's own LogCache
-	// would also keep all the responses in memory.
+	// cache holds copies of recent entries. Raft's LogCache is not used because it keeps pointers to entries. On a
+	// leader, those pointers would also keep the responses to all cached entries in memory.
 	cache [cachedEntries]raft.Log
 }
 
@@ -64,9 +64,9 @@ func NewParallelLog(inner raft.LogStore) *ParallelLog {
 // SetLeading sets the function that reports whether this node is the leader.
 func (p *ParallelLog) SetLeading(leads func() bool) { p.leads.Store(&leads) }
 
-// RefuseWrites makes all writes fail from now on, including one in progress. Raft's main loop may be
-// blocked in a write during shutdown. The failed write makes it step down and fail the entries in
-// flight, instead of committing entries that would never be applied.
+// RefuseWrites makes all writes fail from now on, including one in progress. Raft's main loop may be blocked in a write
+// during shutdown. When the write fails, Raft steps down and returns errors for the entries in flight. Raft could
+// otherwise commit entries that this node would never apply.
 func (p *ParallelLog) RefuseWrites() { p.refusing.Store(true) }
 
 // LastIndex returns the last index of the log, including queued entries, or 0 if the log is empty.
@@ -95,7 +95,7 @@ func (p *ParallelLog) GetLog(index uint64, l *raft.Log) error {
 	return nil
 }
 
-// StoreLog is StoreLogs for one entry.
+// StoreLog stores one entry. See StoreLogs.
 func (p *ParallelLog) StoreLog(l *raft.Log) error { return p.StoreLogs([]*raft.Log{l}) }
 
 // StoreLogs queues a leader's commands, and writes all other entries synchronously.
@@ -154,8 +154,8 @@ func (p *ParallelLog) writeQueue() {
 			continue
 		}
 		p.mu.Unlock()
-		// Let the goroutines that send the entry run first: this thread is about to block on the disk,
-		// and another one may take milliseconds to wake.
+		// Let the goroutines that send the entry to followers run first. This thread is about to block on the disk, and
+		// waking another thread may take milliseconds.
 		runtime.Gosched()
 		p.mu.Lock()
 		batch := p.queue
@@ -196,7 +196,7 @@ func (p *ParallelLog) DeleteRange(lo, hi uint64) error {
 	return p.LogStore.DeleteRange(lo, hi)
 }
 
-// WaitUntilDurable waits until the entry is on this node's disk. It returns false if the write failed.
+// WaitUntilDurable waits until the entry is on this node's disk. The result is false if the write failed.
 func (p *ParallelLog) WaitUntilDurable(index uint64) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -9,18 +9,17 @@ import (
 	"path/filepath"
 )
 
-// If the data disk is not mounted, the empty mount point looks like the data directory of a new node, which would
-// bootstrap a second cluster or join as a new member. Only a file on another disk can reveal that the mount is
-// missing.
+// mountNote records where the data directory's disk is mounted. If that disk is not mounted, the empty mount point
+// looks like the data directory of a new node. The node would then bootstrap a second cluster or join as a new member.
+// Only a file on another disk can reveal that the mount is missing.
 
 type mountNote struct {
 	DataDir    string `json:"data_dir"`
 	MountPoint string `json:"mount_point"`
 }
 
-// NoteMount records the data directory's mount point in a separate file, whose path is the note
-// argument. Nothing is recorded if the directory is on the root file system, or on the same file
-// system as that file.
+// NoteMount records the data directory's mount point in a separate file. The note argument is the path of that file.
+// Nothing is recorded if the data directory is on the root file system, or on the same file system as the note file.
 func NoteMount(note, dir string) error {
 	point := mountPointOf(dir)
 	if point == "" || sameDevice(dir, filepath.Dir(note)) {
@@ -33,8 +32,8 @@ func NoteMount(note, dir string) error {
 	return writeSynced(note, string(text)+"\n")
 }
 
-// CheckMount returns an error if the disk that NoteMount recorded is not mounted. CheckMount fails
-// even if the bare mount point contains data, because that may be an old copy.
+// CheckMount returns an error if the disk that NoteMount recorded is not mounted. The check fails even if there is data
+// under the unmounted mount point, because the data may be an old copy.
 func CheckMount(note, dir string) error {
 	text, err := os.ReadFile(note)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -53,8 +52,8 @@ func CheckMount(note, dir string) error {
 	return nil
 }
 
-// mountPointOf returns the mount point of the file system that contains dir. It returns "" for the root file system
-// or if dir does not exist.
+// mountPointOf returns the mount point of the file system that contains dir. The result is "" if dir is on the root
+// file system or does not exist.
 func mountPointOf(dir string) string {
 	dir, err := filepath.Abs(dir)
 	if err == nil {

@@ -17,8 +17,8 @@ import (
 	"github.com/seatkeeper/seatkeeper/internal/atomicfile"
 )
 
-// spentFile marks the data directory as invalidated and contains the reason. The file is never removed. Instead,
-// the operator moves the whole directory away.
+// spentFile marks the data directory as invalidated and contains the reason. The file is never removed, because the
+// operator is expected to move the whole directory away.
 const spentFile = "spent"
 
 // SpentError is returned for an invalidated data directory, which must never be used again. Restarting does not
@@ -70,13 +70,13 @@ func CheckSpent(dir string) error {
 	return err
 }
 
-// versionFile holds the cluster's log version as this node last saw it. The file does not exist at the first log
-// version.
+// versionFile holds the cluster's log version as this node last saw it. The file does not exist while the cluster is
+// still at the first log version.
 const versionFile = "log-version"
 
-// CheckVersion returns the log version recorded in the data directory. It fails if the log or a snapshot may use a
-// version that this build does not support. The recorded version can lag by a second, but in that case the node
-// still stops at the entry that raises the version.
+// CheckVersion returns the log version recorded in the data directory. The check fails if the log or a snapshot may use
+// a version that this build does not support. The file may be updated up to a second after the version is raised. If
+// the file is outdated, an older build still stops when it reaches the entry that raises the version.
 func (d *Dir) CheckVersion(understands uint32) (uint32, error) {
 	marked, err := readVersion(filepath.Join(d.path, versionFile))
 	if err != nil {
@@ -105,7 +105,7 @@ func (d *Dir) CheckVersion(understands uint32) (uint32, error) {
 	return max(marked, fsm.FirstVersion), nil
 }
 
-// readVersion reads the version file. It returns 0 if the file does not exist.
+// readVersion reads the version file. The result is 0 if the file does not exist.
 func readVersion(path string) (uint32, error) {
 	data, err := os.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -147,11 +147,11 @@ func WriteTokens(dir string, tokens fsm.KnownTokens) error {
 	return writeSynced(filepath.Join(dir, tokensFile), b.String())
 }
 
-// formerFile exists on a recovered node. It lists the Raft addresses of the members from before the recovery, one
-// per line.
+// formerFile lists the Raft addresses of the members from before a recovery, one per line. Only a recovered node has
+// this file.
 const formerFile = "former-members"
 
-// FormerMembers returns the Raft addresses at which nodes from before a recovery may come back.
+// FormerMembers returns the Raft addresses of the nodes that were members before a recovery.
 func FormerMembers(dir string) ([]string, error) {
 	path := filepath.Join(dir, formerFile)
 	text, err := os.ReadFile(path)
@@ -161,8 +161,8 @@ func FormerMembers(dir string) ([]string, error) {
 	return strings.Fields(string(text)), nil
 }
 
-// lostFile exists on a recovered node that has not served yet. It lists the server ID and Raft address of each
-// voter from before the recovery, one voter per line.
+// lostFile lists the server ID and Raft address of each voter from before a recovery, one voter per line. The file
+// exists only until the recovered node starts to serve.
 const lostFile = "lost-voters"
 
 // LostVoters returns the voters from before a recovery, until ForgetLostVoters is called.
@@ -179,11 +179,11 @@ func LostVoters(dir string) (list []raft.Server, err error) {
 	return list, nil
 }
 
-// ForgetLostVoters records that a recovered node has started to serve. From then on, old nodes that come back must
-// exit.
+// ForgetLostVoters records that a recovered node has started to serve. Once the recovered node has served, any old node
+// that comes back must exit.
 func ForgetLostVoters(dir string) error { return removeSynced(dir, lostFile) }
 
-// removeSynced removes a file if it is there.
+// removeSynced durably removes a file. A missing file is not an error.
 func removeSynced(dir, name string) error {
 	err := os.Remove(filepath.Join(dir, name))
 	if errors.Is(err, fs.ErrNotExist) {

@@ -25,9 +25,9 @@ func syncData(f *os.File) error {
 	return err
 }
 
-// openDirect opens a file for direct I/O, which bypasses the page cache and requires whole pages in
-// aligned memory (see pagesFor). Every write is synced, so caching would only waste CPU time. If
-// direct I/O is not supported, the file is opened normally.
+// openDirect opens a file for direct I/O, which bypasses the page cache and requires whole pages in aligned memory (see
+// pagesFor). Every journal write is synced at once, so the page cache would only waste CPU time. If direct I/O is not
+// supported, the file is opened normally.
 func openDirect(path string) (*os.File, error) {
 	if f, err := os.OpenFile(path, os.O_RDWR|syscall.O_DIRECT, 0); err == nil {
 		if _, err := f.ReadAt(pagesFor(1)[:journalPage], 0); err == nil {

@@ -48,7 +48,8 @@ func DiskSpace(dir string) (free, total uint64, err error) {
 	return uint64(st.Bavail) * size, uint64(st.Blocks) * size, nil
 }
 
-// sameDevice reports whether two paths are on the same file system. It returns true if that cannot be determined.
+// sameDevice reports whether two paths are on the same file system. The result is true if the file system of either
+// path cannot be determined.
 func sameDevice(a, b string) bool {
 	var x, y syscall.Stat_t
 	return syscall.Stat(a, &x) != nil || syscall.Stat(b, &y) != nil || x.Dev == y.Dev

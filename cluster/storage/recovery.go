@@ -20,8 +20,8 @@ import (
 	"github.com/seatkeeper/seatkeeper/internal/atomicfile"
 )
 
-// File names used during a recovery. The new files are created in recoveryTmp. Renaming that directory to
-// recoveryReady commits the recovery, and if the process then crashes, the next Open completes it.
+// File names used during a recovery. The new files are created in recoveryTmp. Renaming recoveryTmp to recoveryReady
+// commits the recovery. If the process crashes after the rename, the next Open completes the recovery.
 const (
 	recoveryTmp   = "recovery.tmp"
 	recoveryReady = "recovery.ready"
@@ -75,7 +75,8 @@ func (d *Dir) Term() (uint64, error) {
 	return term, err
 }
 
-// Recovered is the content of a data directory after a recovery: one snapshot of a single-node cluster.
+// Recovered is the content of a data directory after a recovery. It is written as one snapshot of a single-node
+// cluster.
 type Recovered struct {
 	Self        raft.Server // with a new incarnation
 	Index, Term uint64
@@ -84,8 +85,8 @@ type Recovered struct {
 }
 
 // Replace replaces the directory's contents with the recovered state, and returns the path where the old files are
-// kept. After a crash, either nothing has changed or the next Open completes the replacement. Only Close may be
-// called afterward.
+// kept. After a crash, either nothing has changed or the next Open completes the replacement. After Replace, the only
+// method that may be called is Close.
 func (d *Dir) Replace(r Recovered) (kept string, err error) {
 	tmp := filepath.Join(d.path, recoveryTmp)
 	err = errors.Join(d.Log.Close(), os.RemoveAll(tmp)) // Windows cannot rename open files
@@ -129,8 +130,8 @@ func (r Recovered) build(dir, old string) error {
 			return err
 		}
 	}
-	// An old file is moved away only if a new one replaces it. Create an empty segments directory, so that the old
-	// segments move together with their raft.db.
+	// A recovery moves an old file away only if a new file replaces it. Create an empty directory for raft-wal
+	// segments, so that the old segment files are moved away together with the old raft.db.
 	if _, err := os.Stat(filepath.Join(old, segmentsDir)); err == nil {
 		if err := os.Mkdir(filepath.Join(dir, segmentsDir), 0o700); err != nil {
 			return err
@@ -206,8 +207,8 @@ func (r Recovered) checkState(d *Dir) error {
 	return nil
 }
 
-// finishRecovery moves the files of a committed recovery into place and returns the path where the old files are
-// kept. It returns "" if no recovery is pending. It can safely be interrupted at any point and run again.
+// finishRecovery moves the files of a committed recovery into place and returns the path where the old files are kept.
+// The result is "" if no recovery is pending. finishRecovery can safely be interrupted at any point and run again.
 func finishRecovery(dir string) (kept string, err error) {
 	ready := filepath.Join(dir, recoveryReady)
 	name, err := os.ReadFile(filepath.Join(ready, recoveryKept))
@@ -232,8 +233,8 @@ func finishRecovery(dir string) (kept string, err error) {
 	return kept, errors.Join(os.RemoveAll(ready), atomicfile.SyncDir(dir))
 }
 
-// swapIn replaces one file. It moves the old file from the path "to" to the path "away", and then puts
-// the new file in its place. It skips steps that are already done.
+// swapIn moves an old file out of the way and puts a new file in its place. Steps that an interrupted earlier call has
+// completed are skipped.
 func swapIn(from, to, away string) error {
 	if _, err := os.Lstat(from); errors.Is(err, fs.ErrNotExist) {
 		return nil

@@ -15,18 +15,18 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// Replay selects the entries that ReplayLog writes.
+// Replay selects which log entries ReplayLog prints.
 type Replay struct {
-	// From and To are the first and the last index to write. 0 means no limit.
+	// From and To are the first and the last index to write. A zero value leaves that end of the range open.
 	From, To uint64
-	// Tail includes the entries at the end of the log that are not known to have been applied. They are marked as
-	// uncertain, because they may never have been committed.
+	// Tail includes the entries at the end of the log that are not known to have been applied. These entries are marked
+	// as uncertain in the output, because they may never have been committed.
 	Tail bool
 }
 
-// ReplayLog replays the log of a stopped node. For each entry that the node is known to have applied, it writes the
-// entry and its results as one line of JSON. The initial state comes first, as {"snapshot": …}. ReplayLog fails if
-// the data directory is in use or corrupt.
+// ReplayLog replays the log of a stopped node. The output has one line of JSON for each entry that the node is known to
+// have applied. Each line includes the results of the entry. The initial state comes first, as {"snapshot": …}.
+// ReplayLog fails if the data directory is in use or corrupt.
 func ReplayLog(dir string, r Replay, w io.Writer) (err error) {
 	if _, err := os.Stat(filepath.Join(dir, logFile)); err != nil {
 		return fmt.Errorf("%s is not a node's data directory: %w", dir, err)
@@ -82,8 +82,8 @@ func (p *replayer) run() (err error) {
 	return p.err
 }
 
-// restore loads the oldest snapshot from which the log continues without a gap. It returns the first index to apply
-// and the last index in the log.
+// restore loads the oldest snapshot whose following entries are all still in the log. It returns the first index to
+// apply and the last index in the log.
 func (p *replayer) restore(machine *fsm.FSM) (next, last uint64, err error) {
 	first, last, err := p.log.ends()
 	if err != nil {

@@ -26,22 +26,23 @@ const (
 	snapshotTmp   = ".tmp"
 )
 
-// snapshotMagic starts a snapshot's state file. It is followed by a copy of the metadata.
+// snapshotMagic starts a snapshot's state file. The magic string is followed by a copy of the snapshot's metadata.
 const snapshotMagic = "SKMETA01"
 
 // maxSnapshotMeta limits the size of the metadata copy, which needs a few hundred bytes per member.
 const maxSnapshotMeta = 1 << 20
 
-// Snapshots wraps Raft's file snapshot store and fixes two weaknesses. First, Raft has no checksum for the metadata
-// (index, term and members), so a checksummed copy is written before the state. Second, Raft does not sync a new
-// snapshot's directory, so a power failure after log compaction could lose the snapshot's files.
+// Snapshots wraps Raft's file snapshot store and fixes two weaknesses. Raft's store has no checksum for the metadata
+// (index, term and members), so this wrapper writes a checksummed copy at the start of the state file. Raft's store
+// also does not sync a new snapshot's directory. Without that sync, a power failure could lose the snapshot after the
+// log has been compacted.
 type Snapshots struct {
 	files *raft.FileSnapshotStore
 	dir   string // directory that contains the snapshots
 	id    string // server ID, for messages
-	// whole holds the snapshots that were verified at startup, so that Open does not verify them again.
-	// The newest snapshot is opened several times during startup. The state's own checksum is still
-	// verified when it is restored.
+	// The map named whole holds the snapshots that were verified at startup, so that Open does not verify them again.
+	// Skipping the check saves time, because the newest snapshot is opened several times during startup. The state
+	// machine still verifies its checksum when it restores a snapshot.
 	whole map[string]*raft.SnapshotMeta
 }
 
@@ -67,8 +68,8 @@ func (c *Snapshots) Create(v raft.SnapshotVersion, index, term uint64, conf raft
 	return s, nil
 }
 
-// List returns only the newest snapshot. The log does not necessarily reach back to an older one, so
-// restoring an older snapshot could leave a gap.
+// List returns only the newest snapshot. Older snapshots are hidden because the log entries that follow them may
+// already have been deleted.
 func (c *Snapshots) List() ([]*raft.SnapshotMeta, error) {
 	list, err := c.files.List()
 	return list[:min(1, len(list))], err
@@ -167,7 +168,7 @@ func (s *checkedSink) closeState() {
 	}
 }
 
-// Close completes the snapshot. If that fails, it removes the snapshot's files.
+// Close completes the snapshot. If the snapshot cannot be completed, its files are removed.
 func (s *checkedSink) Close() error {
 	s.closeState()
 	err := s.SnapshotSink.Close()
@@ -177,8 +178,8 @@ func (s *checkedSink) Close() error {
 	return err
 }
 
-// Cancel discards the snapshot. Raft's own Cancel leaves the files behind if it cannot flush them, which is always
-// the case on a full disk.
+// Cancel discards the snapshot. The files are removed explicitly, because the Raft library leaves them behind if it
+// cannot flush them, as on a full disk.
 func (s *checkedSink) Cancel() error {
 	s.closeState()
 	err := s.SnapshotSink.Cancel()
@@ -233,14 +234,14 @@ func (c *Snapshots) checkOne(name string) (*raft.SnapshotMeta, error) {
 	return meta, err
 }
 
-// checkSum verifies the state machine's own checksum at the end of a snapshot, which is faster than
-// Raft's check. If the checksum is wrong, the caller runs Raft's check to get an error message.
+// checkSum verifies the checksum that the state machine wrote at the end of a snapshot. This check is faster than the
+// Raft library's. If the checksum is wrong, the caller runs Raft's check to get an error message.
 func (c *Snapshots) checkSum(name string) (*raft.SnapshotMeta, bool) {
 	text, err := os.ReadFile(filepath.Join(c.dir, name, snapshotMeta))
 	if err != nil {
 		return nil, false
 	}
-	var file struct { // the fields that Raft decodes; it does not list a snapshot if that fails
+	var file struct { // decode the same fields as Raft, which ignores a snapshot if they are invalid
 		raft.SnapshotMeta
 		CRC []byte
 	}

@@ -19,8 +19,8 @@ import (
 	"github.com/seatkeeper/seatkeeper/fsm"
 )
 
-// With log_store: wal, earlier releases kept entries in the segment files of hashicorp/raft-wal 0.4. This file
-// reads such a log so that Open can import it into bolt.
+// With log_store: wal, earlier releases kept entries in the segment files of hashicorp/raft-wal 0.4. The code in this
+// file reads those segment files, so that Open can import the entries into bolt.
 //
 // A segment is a header followed by frames, each padded to 8 bytes. A frame begins with its kind and its length, 4
 // bytes each. Every append ends with a commit frame. In place of a length, a commit frame holds the CRC-32C of all
@@ -34,7 +34,7 @@ const (
 	frameCommit   = 3
 )
 
-// keySegments in raft.db lists the segments, oldest first, as JSON.
+// keySegments is the key in raft.db that holds a JSON list of the segment files, oldest first.
 var keySegments = []byte("SeatkeeperSegments")
 
 // segment describes one segment file. Entries outside the range MinIndex to MaxIndex count as deleted.
@@ -71,8 +71,8 @@ func (st *logState) inspectSegments(dir string, snapshotIndex uint64) error {
 			st.walEntries, st.last = append(st.walEntries, l), l.Index
 		}
 	}
-	// Every truncation of the log updates raft.db first. If raft.db is unchanged and the log is shorter, entries
-	// were lost.
+	// Every truncation of the log updates raft.db first. If raft.db has not changed but the log is shorter than the
+	// high-water mark says, entries were lost.
 	if st.txid == st.mark.txid && st.last < st.mark.last {
 		return fmt.Errorf("its most recent writes are missing (it ends at entry %d of %d)", st.last, st.mark.last)
 	}
@@ -105,8 +105,8 @@ func (s segment) read(dir string) (entries []*raft.Log, err error) {
 	return entries, nil
 }
 
-// committedFrames returns the entry frames up to the first incomplete append. A crash can tear only the last
-// append, so a complete append after it means that the file is corrupt.
+// committedFrames returns the entry frames up to the first incomplete append. A crash can leave only the last append
+// incomplete. If a complete append follows an incomplete one, the file is corrupt.
 func committedFrames(file []byte) (frames [][]byte, damaged bool) {
 	for skip := uint64(segmentHeader); ; skip = 0 {
 		more, size := readAppend(file, skip)
@@ -125,8 +125,8 @@ func committedFrames(file []byte) (frames [][]byte, damaged bool) {
 	return frames, false
 }
 
-// readAppend parses the append at the start of a byte slice. The skip argument is the number of bytes
-// before its first frame. The result size is 0 if the append is incomplete.
+// readAppend parses the frames of one append operation from the start of a byte slice. The skip argument is the number
+// of bytes before the first frame. The returned size is 0 if the append is incomplete.
 func readAppend(b []byte, skip uint64) (frames [][]byte, size int) {
 	c := fieldReader{rest: b}
 	c.cut(skip)
@@ -163,9 +163,9 @@ func decodeFrame(frame []byte) *raft.Log {
 	return l
 }
 
-// importSteps returns the transactions that copy entries into bolt. The segments remain the authoritative log until
-// the last transaction commits, even for an earlier release. After a crash, the next start simply repeats the
-// import.
+// importSteps returns the transactions that copy entries into bolt. Until the last transaction commits, the segment
+// files remain the valid log, and an earlier release can still use them. After a crash, the next start simply repeats
+// the import.
 func (c *Log) importSteps(entries []*raft.Log) []func() error {
 	bolt := boltEntries{c.bolt, c}
 	steps := []func() error{func() error { return bolt.DeleteRange(0, math.MaxUint64) }}
@@ -175,8 +175,7 @@ func (c *Log) importSteps(entries []*raft.Log) []func() error {
 	return append(steps, func() error { return c.set(keyLayout, []byte(layoutBolt)) })
 }
 
-// removeSegments deletes the segment files of an imported log. Files that cannot be deleted are retried at the next
-// start.
+// removeSegments deletes the segment files of an imported log. If a file cannot be deleted, the next start tries again.
 func removeSegments(dataDir string, log hclog.Logger) {
 	dir := filepath.Join(dataDir, segmentsDir)
 	names, _ := fs.Glob(os.DirFS(dir), "*.wal")

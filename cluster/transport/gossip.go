@@ -27,21 +27,22 @@ import (
 const (
 	// reclaimTime is how long a member must be dead before its name can be reused at a new address.
 	reclaimTime = 10 * time.Second
-	// gossipTimeout limits one TCP exchange, and therefore how long shutdown can take.
+	// gossipTimeout limits one gossip exchange over TCP. Shutdown may have to wait this long for an exchange to finish.
 	gossipTimeout = 2 * time.Second
 	// publishTimeout limits the wait for a broadcast. After a timeout, the update is still delivered later.
 	publishTimeout = 500 * time.Millisecond
-	// maxLeft limits how many departed members are remembered. Every emptied data directory adds one.
+	// maxLeft limits how many departed members are remembered. The list would otherwise keep growing, because a node
+	// gets a new server ID whenever its data directory is emptied.
 	maxLeft = 1000
-	// runLength is the length of a run ID (see Member.Run) in base32 characters.
+	// runLength is the number of base32 characters in the random ID of a node's process (see Member.Run).
 	runLength = 8
-	// leavePrefix starts the message that a member sends when it leaves gracefully. Its server ID and run ID
-	// follow.
+	// leavePrefix starts the message that a member sends when it leaves gracefully. The prefix is followed by the
+	// member's server ID and the random ID of its process.
 	leavePrefix = "left "
 )
 
-// Member is the description that a node publishes about itself. It is sent as gossip metadata, so its JSON keys are
-// short and must never change their meaning.
+// Member is the description that a node publishes about itself. The description is sent as gossip metadata, so its JSON
+// keys are short and must never change their meaning.
 type Member struct {
 	ID          string `json:"i"`           // NAME-INCARNATION
 	Name        string `json:"n"`           // human-readable name
@@ -57,11 +58,12 @@ type Member struct {
 	DiskLow bool `json:"d,omitempty"`
 	// DiskFull is set if only the space reserved for heartbeats and check-ins is left.
 	DiskFull bool `json:"k,omitempty"`
-	// Recoveries and Lineage identify the last disaster recovery in the node's data: either a recovery from quorum
-	// loss or a restore that replaced a lost cluster. See fsm.Status.
+	// Recoveries and Lineage identify the most recent disaster recovery that the node knows of. Both a recovery from
+	// quorum loss and a restore that replaces a lost cluster count. See fsm.Status.
 	Recoveries uint64 `json:"g,omitempty"`
 	Lineage    string `json:"l,omitempty"`
-	// Founders is a digest of the configuration with which the node is ready to bootstrap a cluster.
+	// Founders is a hash of the initial member list that this node proposes for a new cluster. The cluster bootstraps
+	// once all listed nodes publish the same hash.
 	Founders string `json:"f,omitempty"`
 	// Run is a random ID that changes each time the node's process starts.
 	Run string `json:"u,omitempty"`
@@ -75,7 +77,7 @@ type GossipConfig struct {
 	Keys               [][]byte
 	Logger             hclog.Logger
 	Metrics            *Metrics
-	// Network replaces the sockets in tests.
+	// Network, if set, is used instead of real sockets. Only tests set it.
 	Network memberlist.Transport
 }
 
@@ -100,8 +102,8 @@ type Gossip struct {
 	left     map[string]string    // departed members by ID: the run ID if the member left gracefully, otherwise ""
 }
 
-// neighbour is a live member and its gossip address. It holds a copy of the memberlist.Node, because memberlist
-// modifies its nodes concurrently.
+// neighbour is a live member and its gossip address. The memberlist.Node is copied because the memberlist library
+// modifies the original concurrently.
 type neighbour struct {
 	Member
 	node memberlist.Node
@@ -185,8 +187,8 @@ func splitAddr(what, addr string) (host string, port int, err error) {
 	return host, port, nil
 }
 
-// portFree checks that a TCP port can be bound. It runs before memberlist binds the port, because memberlist's own
-// error is three lines long.
+// portFree checks that a TCP port can be bound. The check runs before memberlist binds the port, because memberlist's
+// error message would be three lines long.
 func portFree(what, addr string) error {
 	l, err := net.Listen("tcp", addr)
 	if err != nil {
@@ -253,7 +255,8 @@ func (g *Gossip) setMeta(self Member) error {
 // Changed returns a channel that is signaled when the result of Members may have changed.
 func (g *Gossip) Changed() <-chan struct{} { return g.changed }
 
-// Leave announces that this node is leaving gracefully. It waits at most timeout for the broadcast.
+// Leave announces that this node is leaving gracefully. Leave waits for the announcement to be broadcast, up to the
+// given timeout.
 func (g *Gossip) Leave(timeout time.Duration) error {
 	g.cancel()
 	g.replacing.RLock()
@@ -267,7 +270,7 @@ func (g *Gossip) Leave(timeout time.Duration) error {
 	defer sent.Wait()
 	for _, n := range g.neighbours() {
 		if n.ID != g.name {
-			// Send our own message, because memberlist's callbacks do not distinguish a graceful leave from a
+			// Send a separate leave message, because memberlist's callbacks do not distinguish a graceful leave from a
 			// failure.
 			sent.Go(func() { _ = list.SendReliable(&n.node, goodbye) })
 		}
@@ -292,8 +295,8 @@ func (g *Gossip) NodeMeta(int) []byte {
 	return g.meta
 }
 
-// NotifyMsg is called by memberlist with another member's leave message. The message may arrive before older
-// updates about that member, or after the member was declared dead. Messages from unknown nodes are ignored.
+// NotifyMsg is called by memberlist with another member's leave message. The leave message may overtake older updates
+// about the member, or may arrive after the member was declared dead. Messages from unknown nodes are ignored.
 func (g *Gossip) NotifyMsg(msg []byte) {
 	who, ok := strings.CutPrefix(string(msg), leavePrefix)
 	id, run, _ := strings.Cut(who, " ")
@@ -306,13 +309,13 @@ func (g *Gossip) NotifyMsg(msg []byte) {
 	}
 }
 
-// GetBroadcasts, LocalState and MergeRemoteState are not used.
+// GetBroadcasts, LocalState and MergeRemoteState do nothing. The memberlist.Delegate interface requires them.
 func (g *Gossip) GetBroadcasts(int, int) [][]byte { return nil }
 func (g *Gossip) LocalState(bool) []byte          { return nil }
 func (g *Gossip) MergeRemoteState([]byte, bool)   {}
 
-// NotifyJoin records a new or updated member. memberlist may hold its locks during the call, so NotifyJoin must not
-// call back into it.
+// NotifyJoin records a new or updated member. NotifyJoin must not call memberlist, because memberlist may be holding
+// its locks.
 func (g *Gossip) NotifyJoin(node *memberlist.Node) {
 	m, err := decodeMeta(node.Meta)
 	if err != nil || m.ID != node.Name {
@@ -362,7 +365,8 @@ func (g *Gossip) update(change func()) {
 	}
 }
 
-// SetKeys replaces the gossip keys. The first key encrypts, and all of them decrypt.
+// SetKeys replaces the gossip keys. The first key encrypts outgoing gossip, and any of the keys can decrypt incoming
+// gossip.
 func (g *Gossip) SetKeys(keys [][]byte) error {
 	switch {
 	case g.keyring == nil && len(keys) == 0:
@@ -393,10 +397,11 @@ func (g *Gossip) SetKeys(keys [][]byte) error {
 	return nil
 }
 
-// Keys returns the gossip keys, starting with the one that encrypts. Gossip must be encrypted.
+// Keys returns the gossip keys, starting with the key that is used for encryption. Keys may be called only if gossip is
+// encrypted.
 func (g *Gossip) Keys() [][]byte { return slices.Clone(g.keyring.GetKeys()) }
 
-// KeyID returns the GossipKeyID of the encryption key, or "" if gossip is not encrypted.
+// KeyID returns the fingerprint of the encryption key, or "" if gossip is not encrypted.
 func (g *Gossip) KeyID() string {
 	if g.keyring == nil {
 		return ""

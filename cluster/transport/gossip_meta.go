@@ -19,8 +19,7 @@ const (
 	maxInflated = 2 << 10
 )
 
-// encodeMeta encodes gossip metadata. It returns an error if the result is too large, because memberlist would
-// panic.
+// encodeMeta encodes gossip metadata. Oversized metadata causes an error here, because memberlist would panic on it.
 func encodeMeta(m Member) ([]byte, error) {
 	meta, err := json.Marshal(m)
 	if err != nil || len(meta) <= memberlist.MetaMaxSize {
@@ -46,8 +45,8 @@ func decodeMeta(meta []byte) (m Member, err error) {
 	return m, err
 }
 
-// CheckFits returns an error if the name and addresses would not fit in gossip metadata once all other fields are
-// set. The placeholder values repeat no characters, so real values compress at least as well.
+// CheckFits returns an error if the name and addresses would not fit in gossip metadata once all other fields are set.
+// The check uses placeholders that have no repeated characters, so real values will compress at least as well.
 func CheckFits(name, raftAddress, apiAddress string) error {
 	_, err := encodeMeta(Member{ID: name + "-ABCDEFGH", Name: name, RaftAddress: raftAddress, APIAddress: apiAddress,
 		Expect: 7, Founded: true, DiskLow: true, DiskFull: true, Recoveries: 98,

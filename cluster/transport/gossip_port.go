@@ -10,8 +10,9 @@ import (
 	"github.com/hashicorp/memberlist"
 )
 
-// gossipPort wraps memberlist's transport and limits incoming traffic: the number, rate and length of connections,
-// and the rate and size of packets. Excess traffic is dropped before memberlist buffers or decrypts it.
+// gossipPort wraps memberlist's transport to limit incoming traffic. It limits the number of connections, their rate
+// and their length in bytes, as well as the rate and size of packets. Excess traffic is dropped before memberlist
+// buffers or decrypts it.
 type gossipPort struct {
 	*memberlist.NetTransport
 	metrics *Metrics
@@ -55,8 +56,8 @@ func listenGossip(mc *memberlist.Config, m *Metrics) (*gossipPort, error) {
 func (d *gossipPort) StreamCh() <-chan net.Conn           { return d.streams }
 func (d *gossipPort) PacketCh() <-chan *memberlist.Packet { return d.packets }
 
-// Shutdown stops the filter goroutines last, because the inner transport blocks until they have received its
-// pending traffic.
+// Shutdown stops the inner transport before the goroutines that filter its traffic. The inner transport cannot stop
+// until those goroutines have received all pending traffic.
 func (d *gossipPort) Shutdown() error {
 	err := d.NetTransport.Shutdown()
 	d.once.Do(func() { close(d.stop) })

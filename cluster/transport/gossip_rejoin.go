@@ -13,16 +13,17 @@ import (
 )
 
 const (
-	// rejoinMissing is how often a node tries to rejoin while it is alone or a member is missing. rejoin is how
-	// often it tries otherwise, so that two sides of a healed partition find each other again.
+	// rejoinMissing is how often a node tries to rejoin while it is alone or a member is missing. Even when no member
+	// is missing, a node rejoins at the longer rejoin interval, so that the two sides of a healed partition find each
+	// other again.
 	rejoinMissing = time.Second
 	rejoin        = 30 * time.Second
-	// resolveInterval is how often a node resolves its own advertised host name.
+	// resolveInterval is how often a node looks up the host name that it advertises.
 	resolveInterval = 5 * time.Second
 )
 
-// instance is one running memberlist. A memberlist cannot change its address, so a new address needs a new
-// instance.
+// instance is one running instance of the memberlist library. The library cannot change its address while it runs, so a
+// new address needs a new instance.
 type instance struct {
 	*memberlist.Memberlist
 	g       *Gossip
@@ -40,7 +41,7 @@ func (l *instance) report(event func(*memberlist.Node), n *memberlist.Node) {
 	}
 }
 
-// listen starts an instance that advertises the current IP address of the node's host name.
+// listen starts memberlist and advertises the IP address that the node's host name currently resolves to.
 func (g *Gossip) listen(cfg GossipConfig) error {
 	mc, err := g.memberlistConfig(cfg)
 	if err != nil {
@@ -65,8 +66,8 @@ func (g *Gossip) listen(cfg GossipConfig) error {
 	return nil
 }
 
-// followOwnName restarts gossip whenever the advertised host name resolves to a new address. A node often starts
-// before DNS has been updated.
+// followOwnName restarts gossip whenever the advertised host name resolves to a new address. The restart is needed
+// because a node often starts before its DNS record has been updated.
 func (g *Gossip) followOwnName(ctx context.Context, cfg GossipConfig) {
 	for pause(ctx, resolveInterval) {
 		current := g.list.Load()
@@ -96,8 +97,8 @@ func (g *Gossip) relisten(ctx context.Context, cfg GossipConfig) error {
 	return g.listen(cfg)
 }
 
-// Expect sets the servers that should be present. If one goes missing, gossip keeps trying its last address,
-// because memberlist never contacts a dead member again.
+// Expect tells gossip which servers are members of the cluster. If an expected server disappears, this node keeps
+// trying its last address, because memberlist never contacts a dead member again.
 func (g *Gossip) Expect(ids []string) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -111,8 +112,8 @@ func (g *Gossip) Expect(ids []string) {
 	g.expected = expected
 }
 
-// missing returns the last known addresses of the expected servers that are absent. incomplete is true if any
-// server is absent or this node is alone.
+// missing returns the last known addresses of the expected servers that are absent. The second result is true if any
+// expected server is absent or this node is alone.
 func (g *Gossip) missing() (addresses []string, incomplete bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -126,7 +127,7 @@ func (g *Gossip) missing() (addresses []string, incomplete bool) {
 	return addresses, incomplete || len(g.members) < 2
 }
 
-// Join exchanges member lists with the nodes at the given addresses. It fails if none of them responds.
+// Join exchanges member lists with the nodes at the given addresses. Join fails if none of the nodes responds.
 func (g *Gossip) Join(addresses ...string) error {
 	_, err := g.list.Load().Join(addresses)
 	return err
@@ -150,7 +151,7 @@ func (g *Gossip) keepJoining(ctx context.Context, join []string) {
 	}
 }
 
-// pause sleeps for d. It returns false if ctx is done first.
+// pause sleeps for d, and returns false if ctx is done first.
 func pause(ctx context.Context, d time.Duration) bool {
 	select {
 	case <-time.After(d):

@@ -10,30 +10,31 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// Limits of the Raft and gossip ports, which only other nodes should reach. They bound the resources that an
-// attacker can consume. The largest cluster needs about a tenth of each.
+// Limits of the Raft and gossip ports, which only other nodes should reach. The limits bound the resources that an
+// attacker can consume. Even the largest cluster uses only about a tenth of each limit.
 const (
-	// maxRaftPeers limits the connections that have sent a greeting. Each of up to eight peers keeps raftPool idle
-	// connections, a few active ones and queryPoolSize for queries. Raft allocates 300 KiB per connection.
+	// maxRaftPeers limits the incoming Raft connections that have sent a valid first line (the greeting). A node has up
+	// to eight peers. Each peer keeps raftPool idle connections, a few active ones, and queryPoolSize connections for
+	// status queries. Raft allocates 300 KiB per connection.
 	maxRaftPeers = 256
-	// maxRaftUngreeted limits the connections that have not sent a greeting yet. A real peer sends its greeting
-	// immediately, so at the limit the oldest connection is closed, and idle connections cannot lock peers out.
+	// maxRaftUngreeted limits the connections that have not sent a greeting yet. At the limit, the oldest of these
+	// connections is closed. A real peer sends its greeting immediately, so silent connections cannot lock it out.
 	maxRaftUngreeted = 128
-	// maxGossipStreams limits gossip's TCP connections. They are used for joins, for each peer's full state
-	// exchange every 30 seconds, and for probes when UDP fails. Each lasts at most gossipTimeout.
+	// maxGossipStreams limits gossip's TCP connections. Gossip uses TCP for joins, for a full state exchange with a
+	// peer every 30 seconds, and for probes when UDP fails. Each connection lasts at most gossipTimeout.
 	maxGossipStreams = 64
 	// maxGossipStream limits the bytes read from one gossip connection, because they are buffered before they are
 	// authenticated. A full state exchange needs about 700 bytes per member.
 	maxGossipStream = 256 << 10
 	// maxGossipPacket limits the size of a packet. memberlist sends at most 1400 bytes plus a header.
 	maxGossipPacket = 4 << 10
-	// These rates limit the connections and packets per second from one IP address. Any excess is closed or
-	// dropped. A real peer opens about ten connections per second during an election, and sends a few hundred
-	// packets per second when many members change.
+	// These rates limit the connections and packets per second from one IP address. Connections above the rate limit
+	// are closed, and packets above it are dropped. A real peer opens about ten connections per second during an
+	// election, and sends a few hundred packets per second when many members change.
 	raftPerSecond    = 200
 	gossipPerSecond  = 100
 	packetsPerSecond = 2000
-	// maxAddresses limits how many addresses are tracked individually each second. Further addresses share one
+	// maxAddresses limits how many addresses are tracked individually each second. All further addresses share one
 	// counter, so that spoofed source addresses cannot exhaust memory.
 	maxAddresses = 1024
 )
@@ -44,7 +45,8 @@ type Metrics struct {
 	refused *prometheus.CounterVec
 }
 
-// NewMetrics creates the metrics and, unless reg is nil, registers them. close unregisters them.
+// NewMetrics creates the metrics and, unless reg is nil, registers them. The returned close function unregisters the
+// metrics.
 func NewMetrics(reg prometheus.Registerer) (m *Metrics, close func() error, err error) {
 	const ns, sub = "seatkeeper", "cluster"
 	m = &Metrics{

@@ -16,14 +16,15 @@ import (
 
 // Limits of connectivity probes.
 const (
-	// reachTimeout limits the probe of one port. It is well above any round-trip time.
+	// reachTimeout limits the probe of one port. The timeout is well above any realistic round-trip time.
 	reachTimeout = 1500 * time.Millisecond
 	// refusalWait is how long to wait for a Raft peer to reject a greeting by closing the connection. A peer that
 	// accepts the greeting sends nothing.
 	refusalWait = 600 * time.Millisecond
 	// pings is how many UDP pings are tried in sequence, to allow for packet loss and busy machines.
 	pings = 4
-	// maxReached limits the number of concurrent probes. A five-node cluster needs three per node.
+	// maxReached limits the number of concurrent probes. Each of the other nodes takes three probes, so a five-node
+	// cluster stays well below the limit.
 	maxReached = 32
 )
 
@@ -130,8 +131,8 @@ func (g *Gossip) tryTCP(ctx context.Context, address string) ([]string, error) {
 	return resolved, errors.Join(memberlist.AddLabelHeaderToStream(conn, g.label), conn.Close())
 }
 
-// tryRaft connects to a Raft port and sends only the greeting. took is the time to connect, which is one round
-// trip.
+// tryRaft connects to a Raft port and sends only the greeting. The returned duration is the time to connect, which is
+// one round trip.
 func (d Dialer) tryRaft(ctx context.Context, id, address string) (resolved []string, took time.Duration, err error) {
 	if resolved, err = lookup(ctx, address); err != nil {
 		return resolved, 0, err
@@ -166,8 +167,8 @@ func (d Dialer) tryRaft(ctx context.Context, id, address string) (resolved []str
 // errNoAck is returned when a UDP ping gets no response.
 var errNoAck = errors.New("no response to UDP pings: check for a firewall, a different gossip key or a different cluster name")
 
-// ping sends a gossip ping over UDP. A node ignores pings addressed to another name, so name must be empty for a
-// join address, whose node is unknown.
+// ping sends a gossip ping over UDP. For a join address, the name argument must be empty. The node at that address is
+// unknown, and a node ignores pings that carry the wrong name.
 func (g *Gossip) ping(ctx context.Context, name, address string) error {
 	addr, err := net.ResolveUDPAddr("udp", address)
 	if err != nil {

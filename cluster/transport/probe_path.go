@@ -11,21 +11,24 @@ import (
 	"time"
 )
 
-// A path probe detects MTU problems. It gets a plain-text response even on a TLS port, because a TLS handshake
-// needs the large packets that may be getting lost. The probe is exactly as long as a TLS record header, so the
-// error from the failed handshake contains all of it. Older builds close the connection instead, which also shows
-// that the probe arrived.
+// A path probe is a short test message that is sent to a Raft port to detect MTU problems. The probe and its response
+// are plain text even on a TLS port, because a TLS handshake needs large packets, which may be getting lost. On a TLS
+// port, the probe causes a handshake error that contains the first five bytes received. The probe is exactly five bytes
+// long, so the server can recognize it in that error. An older build closes the connection instead of responding, which
+// also shows that the probe arrived.
 const (
 	pathProbe         = "path\n"
 	pathProbeResponse = "seatkeeper raft\n"
-	// maxProbePadding is enough to fill the first packet, even with jumbo frames.
+	// maxProbePadding is enough padding to make a probe fill a whole packet, even with jumbo frames.
 	maxProbePadding = 10 << 10
-	// largeWait is how much longer a large probe may take than a small one. TCP retransmits a lost packet twice in
-	// that time. It must be less than raftIOTimeout, after which the other node closes the connection.
+	// largeWait is how much longer a large probe may take than a small one. The wait is long enough for TCP to
+	// retransmit a lost packet twice. The wait must be shorter than raftIOTimeout, because the other node closes the
+	// connection after that timeout.
 	largeWait = time.Second
 )
 
-// isPathProbe recognizes a path probe from a connection's first line, or from the TLS error that reading it caused.
+// isPathProbe reports whether a new connection is an MTU probe. On a TLS port, the probe is found in the handshake
+// error instead of in the first line.
 func isPathProbe(line []byte, err error) bool {
 	var plain tls.RecordHeaderError
 	return string(line) == pathProbe || errors.As(err, &plain) && string(plain.RecordHeader[:]) == pathProbe
@@ -52,8 +55,8 @@ func sendSmallProbe(ctx context.Context, address string) (answer string, arrived
 	return string(got), !errors.Is(err, os.ErrDeadlineExceeded)
 }
 
-// probePadding returns how many bytes fill one packet on every interface that could lead to a peer. Nodes probe each
-// other regularly, so a larger probe would only add traffic.
+// probePadding returns how much padding a probe needs to fill one packet on any network interface that could lead to a
+// peer. Nodes probe each other regularly, so a larger probe would only add traffic.
 func probePadding(interfaces []net.Interface, loopback bool) int {
 	mtu := 0
 	for _, i := range interfaces {
@@ -64,9 +67,9 @@ func probePadding(interfaces []net.Interface, loopback bool) int {
 	return cmp.Or(min(mtu, maxProbePadding), maxProbePadding)
 }
 
-// DropsLargePackets reports whether a small packet reaches a Raft port while a full-size packet sent before it does
-// not. That indicates an MTU black hole: the path has a smaller MTU than its endpoints and drops large packets
-// silently.
+// DropsLargePackets reports whether the network path to a Raft port loses large packets. It sends a full-size packet
+// and then a small one, and returns true if only the small one arrives. Losing only large packets indicates an MTU
+// black hole, where a link on the path has a smaller MTU than the endpoints and drops packets silently.
 func DropsLargePackets(ctx context.Context, address string) bool {
 	ctx, cancel := context.WithTimeout(ctx, reachTimeout)
 	defer cancel()

@@ -22,33 +22,34 @@ const (
 	// raftIOTimeout limits one Raft message, so that a peer whose host went down is retried soon after it comes
 	// back.
 	raftIOTimeout = 2 * time.Second
-	// SlowestLink is the minimum bandwidth between nodes, in bytes per second (25 Mbit/s). At this rate, every
-	// message whose size depends on user input arrives within its timeout.
+	// SlowestLink is the minimum bandwidth between nodes, in bytes per second (25 Mbit/s). The timeouts are chosen so
+	// that even the largest message that a user can cause arrives in time at this rate.
 	SlowestLink = 25_000_000 / 8
-	// maxMessage limits the entries in one message to twice the maximum entry size, which is what a leader can have
-	// in flight. Two such messages cross the slowest link within raftIOTimeout.
+	// maxMessage limits the total size of the entries in one Raft message. The limit fits two entries of maximum size,
+	// which is as much as a leader has in flight by default. Even at the SlowestLink rate, two messages of this size
+	// arrive within raftIOTimeout.
 	maxMessage = 2 * fsm.MaxEntryBytes
-	// stallTimeout is how long a peer may take to accept writeChunk bytes of a snapshot. It is more than a hundred
-	// times what the slowest link needs.
+	// stallTimeout is how long a peer may take to accept writeChunk bytes of a snapshot. The timeout is more than a
+	// hundred times as long as the write takes on the slowest supported link.
 	stallTimeout = 5 * time.Second
 	writeChunk   = 64 << 10
-	// greeting starts each Raft connection. It is followed by the target server ID and a newline.
+	// greeting starts each Raft connection. The greeting is followed by the target server ID and a newline.
 	greeting = "seatkeeper-raft 1 "
 	// maxGreeting limits the length of a connection's first line. The longest line is a query, which contains two
 	// server IDs of up to 72 bytes and a cluster ID of 16 bytes.
 	maxGreeting = 256
-	// acceptPause is the delay after a failed accept. It prevents a busy loop when the process is out of file
+	// acceptPause is the delay after a failed accept. The delay prevents a busy loop when the process is out of file
 	// descriptors.
 	acceptPause = 50 * time.Millisecond
 )
 
-// keepAlive detects within five seconds that a host has vanished. A node that is receiving a snapshot
-// cannot vote until the transfer ends or fails.
+// keepAlive detects within five seconds that a host has vanished. Fast detection matters because a node that is
+// receiving a snapshot cannot vote until the transfer ends or fails.
 var keepAlive = net.KeepAliveConfig{Enable: true, Idle: 2 * time.Second, Interval: time.Second, Count: 3}
 
-// Raft is a Raft transport that addresses each connection to a server ID, not just to a host and port. Raft's own
-// messages do not name their recipient. Without the ID, a node with an emptied data directory would acknowledge
-// entries and vote as the server that previously had its address.
+// Raft is a Raft transport that addresses each connection to a server ID, not just to a host and port. The Raft
+// library's messages do not name their recipient. Without the server ID check, a node with an emptied data directory
+// would acknowledge entries and vote in the name of the old server at its address.
 type Raft struct {
 	*raft.NetworkTransport
 	Dialer
@@ -118,8 +119,8 @@ func (r *Raft) TimeoutNow(id raft.ServerID, target raft.ServerAddress, req *raft
 	return r.NetworkTransport.TimeoutNow(id, r.withID(id, target), req, resp)
 }
 
-// stream is a raft.StreamLayer over TCP, with optional TLS. Unlike Raft's own, it can advertise a host name, and it
-// starts each connection with the target server ID.
+// stream is a raft.StreamLayer over TCP, with optional TLS. Unlike the Raft library's stream layer, stream can
+// advertise a host name, and it starts each connection by sending the target server ID.
 type stream struct {
 	net.Listener
 	advertise net.Addr

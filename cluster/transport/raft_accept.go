@@ -12,8 +12,8 @@ import (
 	"time"
 )
 
-// acceptLoop accepts connections until the listener is closed. A connection is passed to Raft, which allocates
-// large buffers for it, only after it has sent a greeting.
+// acceptLoop accepts connections until the listener is closed. Raft allocates large buffers for each connection, so a
+// connection is passed to Raft only after it has sent a valid greeting.
 func (s *stream) acceptLoop() {
 	defer close(s.done)
 	for {
@@ -36,8 +36,8 @@ func (s *stream) reject(conn net.Conn, limit string) {
 	_ = conn.Close()
 }
 
-// awaitGreeting reads a new connection's greeting in the background. If too many connections are waiting, it closes
-// the oldest.
+// awaitGreeting reads a new connection's greeting in the background. If too many connections have not sent a greeting
+// yet, the oldest of them is closed.
 func (s *stream) awaitGreeting(conn net.Conn) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -62,8 +62,8 @@ func (s *stream) awaitGreeting(conn net.Conn) {
 	}()
 }
 
-// readGreeting completes the TLS handshake, if there is one, and reads the first line. If that line is a query, it
-// serves the connection until the peer has no more queries.
+// readGreeting completes the TLS handshake, if there is one, and reads the first line. If the first line is a status
+// query, readGreeting keeps responding on the connection until the peer has no more queries.
 func (s *stream) readGreeting(raw net.Conn) (*greeted, error) {
 	conn := raw
 	var accept *tls.Config
@@ -102,7 +102,7 @@ func (s *stream) readGreeting(raw net.Conn) (*greeted, error) {
 	return &greeted{Conn: conn, r: r, gone: func() { s.dropGreeted(raw) }}, conn.SetDeadline(time.Time{})
 }
 
-// warnOfWrongID logs that a peer expected a different server at this address. It logs each ID once.
+// warnOfWrongID logs that a peer expected a different server at this address. Each wrong server ID is logged only once.
 func (s *stream) warnOfWrongID(id string) {
 	const most = 100 // maximum number of IDs to remember; more than any cluster has
 	s.mu.Lock()
@@ -114,8 +114,8 @@ func (s *stream) warnOfWrongID(id string) {
 	s.log.Warn(fmt.Sprintf("a peer expects a different server at this address: if that server lost its data directory, replace it with this node (seatkeeper operator raft replace-peer %s %s)", id, s.id))
 }
 
-// promote removes a connection from the waiting list and, if it sent a valid greeting, registers it as a peer. It
-// reports whether the connection may stay open.
+// promote stops counting a connection as waiting for its greeting. If the greeting was valid, the connection is
+// registered as a peer. The result is true if the connection may stay open.
 func (s *stream) promote(conn net.Conn, greeted bool) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -136,10 +136,10 @@ func (s *stream) promote(conn net.Conn, greeted bool) bool {
 	return stay
 }
 
-// errAsked indicates that a connection carried queries or a path probe, which have been handled.
+// errAsked means that a connection is not for Raft, because it carried status queries or an MTU probe that have already
+// been handled.
 var errAsked = errors.New("answered")
 
-// dropUngreeted removes a connection that is being closed from the waiting list.
 func (s *stream) dropUngreeted(conn net.Conn) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -147,7 +147,6 @@ func (s *stream) dropUngreeted(conn net.Conn) {
 	s.updateGauge()
 }
 
-// dropGreeted unregisters a peer's connection that is being closed.
 func (s *stream) dropGreeted(conn net.Conn) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

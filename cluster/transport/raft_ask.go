@@ -18,10 +18,10 @@ import (
 	"github.com/seatkeeper/seatkeeper/fsm"
 )
 
-// Nodes query each other for their build, wall clock and state digest on the Raft port, where TLS authenticates
-// both sides. Gossip would be unreliable for this, and the API would need an access token. A query addressed to a
-// different server ID gets only the responder's ID and cluster. Older builds neither send nor read the last fields.
-// A connection can carry further queries (see raft_reuse.go).
+// Nodes query each other for their build, wall clock and state digest on the Raft port, where TLS authenticates both
+// sides. The queries do not use gossip, which is unreliable, or the API, which would need an access token. If a query
+// is addressed to a different server ID, the response contains only the responder's ID and cluster. Older builds
+// neither send nor read the last few fields of a query. A connection can carry further queries (see raft_reuse.go).
 //
 //	> seatkeeper-version 1 SERVER-ID CLUSTER-ID LOG-VERSION INDEX RECOVERIES ASKING-ID
 //	< {"id":"…","cluster":"…","recoveries":1,"knows":true,"log_version":2,"build":"…","wall":…,"index":…,"hash":"…"}
@@ -31,11 +31,11 @@ const (
 	maxAnswer = 1 << 10
 	// noCluster is sent in place of the cluster ID if there is none yet.
 	noCluster = "-"
-	// Anybody is the target ID of a query that any server at the address may respond to.
+	// Anybody is a wildcard server ID. A query addressed to it is meant for whichever server is at the address.
 	Anybody raft.ServerID = "-"
 )
 
-// Question is a query to another node. It also describes the sender.
+// Question is a query to another node. The query also identifies its sender and the sender's cluster.
 type Question struct {
 	ClusterID  string
 	LogVersion uint32 // the cluster's current log version
@@ -53,12 +53,13 @@ type Answer struct {
 	KnowsAsker bool   `json:"knows,omitempty"`
 	LogVersion uint32 `json:"log_version"`
 	Build      string `json:"build"`
-	// Wall is the responder's wall clock in Unix milliseconds. It is 0 for older builds.
+	// Wall is the responder's wall clock in Unix milliseconds. Older builds do not send the time, so Wall is then 0.
 	Wall int64 `json:"wall,omitempty"`
-	// Index and Hash are the responder's state digest (see fsm.Digest). Older builds do not send them.
+	// Index and Hash are the responder's state digest (see fsm.Digest). Older builds do not send a digest.
 	Index uint64 `json:"index,omitempty"`
 	Hash  []byte `json:"hash,omitempty"`
-	// Faults lists the kinds of the responder's local alarms. KeysID is a fingerprint of its trusted_keys.
+	// Faults lists the kinds of the responder's local alarms. KeysID is a fingerprint of the responder's trusted_keys
+	// setting.
 	Faults []string `json:"faults,omitempty"`
 	KeysID string   `json:"keys,omitempty"`
 }
@@ -122,16 +123,16 @@ func (c *queryConn) ask(ctx context.Context, q Question) (Answer, error) {
 	return answer, nil
 }
 
-// Identify finds out which server is at an address. The query reveals only the sender's ID. The response is empty
-// if the address accepts connections but does not identify itself.
+// Identify finds out which server is at an address. The query reveals only the sender's ID. The response is empty if
+// something at the address accepts connections but does not identify itself.
 func (d Dialer) Identify(ctx context.Context, s raft.Server, from string) (a Answer, connects bool) {
 	conn, err := d.connect(ctx, string(s.Address))
 	if err != nil {
 		return a, false
 	}
 	conn.Close()
-	// Try both forms of the query. The first release responds only to its own ID, and a starting node responds only
-	// to other IDs.
+	// Try the query with the expected server ID, and then with the wildcard ID. A node of the first release responds
+	// only to queries for its ID, while a starting node responds only to queries for other IDs.
 	if a, err = d.Ask(ctx, s, Question{From: from}); err != nil {
 		a, _ = d.Ask(ctx, raft.Server{ID: Anybody, Address: s.Address}, Question{From: from})
 	}
@@ -152,7 +153,7 @@ func describeNetError(err error) error {
 }
 
 // Responder handles a query. byID is true if the query is addressed to this server's ID. A Responder calls reply at
-// most once, and does so before it acts on the query, because acting may exit the process.
+// most once. It must reply before it acts on the query, because the query may cause the process to exit.
 type Responder func(q Question, byID bool, reply func(Answer))
 
 // SetResponder sets the function that handles queries.
@@ -175,8 +176,9 @@ func (s *stream) serveQuestion(conn net.Conn, line string) (answered bool) {
 	return answered
 }
 
-// serveMoreQuestions responds to further queries on a connection until it fails, stays idle for too long, or would
-// need a new TLS handshake. settings are the TLS settings that the connection was accepted with.
+// serveMoreQuestions responds to further queries on a connection. It stops when the connection fails or stays idle for
+// too long, or when a certificate has changed or expired. The settings argument holds the TLS settings that were in
+// effect when the connection was accepted.
 func (s *stream) serveMoreQuestions(conn net.Conn, r *bufio.Reader, settings *tls.Config) {
 	for conn.SetDeadline(time.Now().Add(queryIdleTimeout)) == nil {
 		line, err := r.ReadSlice('\n')

@@ -14,9 +14,10 @@ import (
 
 // Dialer connects to the Raft ports of other nodes.
 type Dialer struct {
-	// TLS returns the client and server settings for a new connection. If it is nil, connections use plain TCP.
+	// TLS returns the client and server settings for a new connection. If the TLS field is nil, connections use plain
+	// TCP.
 	TLS func() (dial, accept *tls.Config)
-	// Connect replaces TCP in tests.
+	// Connect, if set, is used instead of a real TCP dial. Only tests set it.
 	Connect func(ctx context.Context, address string) (net.Conn, error)
 }
 
@@ -27,7 +28,7 @@ func (d Dialer) connect(ctx context.Context, address string) (net.Conn, error) {
 	return (&net.Dialer{KeepAliveConfig: keepAlive}).DialContext(ctx, "tcp", address)
 }
 
-// client starts TLS on an outgoing connection if it is configured, and returns the settings that it used. The first
+// client wraps an outgoing connection in TLS if TLS is configured, and returns the TLS settings that it used. The first
 // Write performs the handshake.
 func (d Dialer) client(raw net.Conn) (net.Conn, *tls.Config) {
 	if d.TLS == nil {
@@ -37,8 +38,8 @@ func (d Dialer) client(raw net.Conn) (net.Conn, *tls.Config) {
 	return tls.Client(raw, dial), dial
 }
 
-// sendGreeting starts TLS if it is configured, and sends the connection's first line. It closes the connection on
-// error.
+// sendGreeting starts TLS if TLS is configured, and sends the connection's first line. After an error, the connection
+// is closed.
 func (d Dialer) sendGreeting(conn net.Conn, line string, deadline time.Time) (_ net.Conn, err error) {
 	conn, _ = d.client(conn)
 	if err = conn.SetDeadline(deadline); err == nil {
@@ -82,8 +83,8 @@ func (s *stream) Dial(addr raft.ServerAddress, timeout time.Duration) (net.Conn,
 	}}, nil
 }
 
-// dialed is an outgoing Raft connection. Raft sets a single deadline for a whole message, which is half an hour for
-// a 200 MB snapshot. Write therefore also applies stallTimeout, to detect a dead peer sooner.
+// dialed is an outgoing Raft connection. Raft sets one deadline for a whole message. For a 200 MB snapshot, the
+// deadline is half an hour away. To detect a dead peer sooner, Write also limits each chunk of data to stallTimeout.
 type dialed struct {
 	net.Conn
 	until time.Time // the deadline that Raft set; zero if there is none

@@ -8,8 +8,8 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// RaftEcho sends entries to another process over Raft's own transport, so that benchmarks can measure
-// a bare round trip.
+// RaftEcho sends entries to another process over the Raft library's transport, so that benchmarks can measure the
+// round-trip time alone.
 type RaftEcho struct {
 	transport *raft.NetworkTransport
 	pipeline  raft.AppendPipeline
@@ -23,7 +23,8 @@ func newEchoTransport() (*raft.NetworkTransport, error) {
 	return raft.NewTCPTransport("127.0.0.1:0", nil, 1, raftIOTimeout, io.Discard)
 }
 
-// ServeRaftEcho listens on loopback, passes its address to announce, and acknowledges entries until ctx is done.
+// ServeRaftEcho listens on loopback and acknowledges entries until ctx is done. The announce callback receives the
+// listen address.
 func ServeRaftEcho(ctx context.Context, announce func(address string)) error {
 	t, err := newEchoTransport()
 	if err != nil {

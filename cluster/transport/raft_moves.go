@@ -10,8 +10,8 @@ import (
 
 // Only a leader can change an address in the Raft configuration, but no leader can be elected if most nodes have
 // changed their addresses. Each node therefore dials the others at the addresses that they publish through gossip.
-// Because gossip is only a hint, a new address is used only if the server responds with its ID there and no longer
-// responds at the configured address.
+// Gossip can be wrong, so a new address is verified first. The server must respond with its ID at the new address, and
+// must no longer respond at the old one.
 
 // move records that a server responds at an address other than its configured one.
 type move struct {
@@ -25,7 +25,8 @@ type moves struct {
 	byID map[raft.ServerID]move
 }
 
-// of returns the server's address change if it is not yet in the Raft configuration, or else the zero move.
+// The method named of returns a server's new address if the Raft configuration still has the old one. If there is no
+// pending change, the result is the zero value.
 func (m *moves) of(s raft.Server) move {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -35,8 +36,9 @@ func (m *moves) of(s raft.Server) move {
 	return move{}
 }
 
-// FollowMoves verifies the address of each server whose gossiped address differs from its configured one, and
-// records the confirmed changes. ctx limits the checks.
+// FollowMoves looks for servers that advertise a different address in gossip than they have in the Raft configuration.
+// It verifies each new address and records the confirmed changes. The deadline of ctx limits how long the verification
+// takes.
 func (r *Raft) FollowMoves(ctx context.Context, servers []raft.Server, members []Member) {
 	found := make([]move, len(servers))
 	var wg sync.WaitGroup

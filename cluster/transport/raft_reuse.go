@@ -13,21 +13,22 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Every node queries every other member twice a second. A TLS handshake is about ten times as large as a query and
-// its response, so nodes keep these connections open.
+// Every node queries every other member twice a second. A TLS handshake takes about ten times as many bytes as a query
+// and its response, so nodes keep their query connections open.
 const (
-	// queryPoolSize is how many idle connections are kept to each server. Two kinds of periodic queries can overlap.
+	// queryPoolSize is how many idle connections are kept to each server. Two connections are kept because two kinds of
+	// periodic queries can run at the same time.
 	queryPoolSize = 2
 	// queryIdleTimeout is how long a node waits for the next query on an incoming connection.
 	queryIdleTimeout = 30 * time.Second
-	// queryConnAge is how long a connection is reused. It bounds the time for which an open connection can hide a
-	// change that affects only new connections, such as a firewall rule.
+	// queryConnAge is how long a connection is reused. Connections are replaced regularly, so that a node notices
+	// changes that affect only new connections, such as a firewall rule.
 	queryConnAge = 5 * time.Minute
 )
 
-// Ask sends a query to a server that may have moved, and waits for the response until ctx is done. It reuses a
-// connection if it can. If that connection fails, Ask repeats the query on a new one, because the server may have
-// restarted, or may be an older build that closes each connection after one response.
+// Ask sends a query to a server at its latest confirmed address, and waits for the response until ctx is done. An idle
+// connection is reused if there is one. If a reused connection fails, Ask repeats the query on a new connection. The
+// server may have restarted, or may be an older build that closes each connection after one response.
 func (r *Raft) Ask(ctx context.Context, to raft.Server, q Question) (Answer, error) {
 	to = r.Locate(to)
 	if c := r.reusable(to); c != nil {
@@ -65,9 +66,10 @@ func (r *Raft) askAndKeep(ctx context.Context, c *queryConn, q Question) (Answer
 	return a, err
 }
 
-// handshakeCurrent reports whether a connection that was set up with the settings used can replace a new handshake
-// with the settings current. That requires that this node's certificate and CAs are unchanged, and that the peer's
-// certificates have not expired. Both ends check this before every query.
+// handshakeCurrent reports whether an existing TLS connection may still be used. It compares the settings that the
+// connection was opened with (used) to the current settings. A connection may be reused only if this node's certificate
+// and CAs are unchanged and the peer's certificates have not expired. Both ends of a connection run this check before
+// every query.
 func handshakeCurrent(conn net.Conn, used, current *tls.Config) bool {
 	sameChain := func(a, b tls.Certificate) bool { return slices.EqualFunc(a.Certificate, b.Certificate, bytes.Equal) }
 	expired := func(c *x509.Certificate) bool { return time.Now().After(c.NotAfter) }
@@ -85,8 +87,8 @@ type queryPool struct {
 	closed bool
 }
 
-// take removes and returns the least recently used connection to a server, or nil. It also closes all connections
-// that are too old, including those to servers that are no longer queried.
+// take removes and returns the least recently used connection to a server, or nil. take also closes all connections
+// that are too old, even those to servers that are no longer queried.
 func (p *queryPool) take(to raft.Server) *queryConn {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -106,7 +108,7 @@ func (p *queryPool) take(to raft.Server) *queryConn {
 	return c
 }
 
-// put adds a connection to the pool. It returns false if the pool is full or closed.
+// put adds a connection to the pool. The result is false if the pool is full or closed.
 func (p *queryPool) put(c *queryConn) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -7,9 +7,10 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Acks tracks followers' acknowledgments. For each follower, it records how far its log matches the leader's, which
-// decides promotions, and the newest request that it responded to, which confirms reads. Requests are numbered in
-// the order they are sent, because a response only proves that this node was the leader when the request was sent.
+// Acks tracks followers' acknowledgments. Acks records how much of the log each follower has, so that the leader knows
+// when to promote a non-voter. Acks also records the newest request that each follower responded to, so that the leader
+// can confirm its leadership for reads. A response only proves that this node was the leader when the request was sent.
+// Requests are therefore numbered in the order they are sent.
 type Acks struct {
 	mu     sync.Mutex
 	sent   uint64
@@ -24,7 +25,7 @@ type Ack struct {
 	At    time.Time // when the acknowledgment arrived
 }
 
-// fail records that a request to server ID got no response.
+// fail records that a request to the given server got no response.
 func (a *Acks) fail(id raft.ServerID) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -34,7 +35,8 @@ func (a *Acks) fail(id raft.ServerID) {
 	a.failed[id] = a.sent
 }
 
-// failedSince reports whether a request to server ID has failed since the request with number sent was sent.
+// failedSince reports whether any request to the server has failed since the request with the given sequence number was
+// sent.
 func (a *Acks) failedSince(id raft.ServerID, sent uint64) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -49,7 +51,7 @@ func (a *Acks) next() uint64 {
 	return a.sent
 }
 
-// record records a successful response to the request with sequence number sent.
+// record records a successful response to the request with the given sequence number.
 func (a *Acks) record(id raft.ServerID, sent uint64, req *raft.AppendEntriesRequest) {
 	index := req.PrevLogEntry
 	if n := len(req.Entries); n > 0 {
@@ -72,21 +74,23 @@ func (a *Acks) record(id raft.ServerID, sent uint64, req *raft.AppendEntriesRequ
 	a.peers[id] = p
 }
 
-// Last returns the newest acknowledgment from server ID. Its At field is zero if there is none.
+// Last returns the newest acknowledgment from the given server. If the server has acknowledged nothing, the At field of
+// the result is zero.
 func (a *Acks) Last(id raft.ServerID) Ack {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return a.peers[id]
 }
 
-// Mark returns a sequence number that is lower than that of every future request.
+// Mark returns the sequence number of the last request sent. All future requests have higher numbers.
 func (a *Acks) Mark() uint64 {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return a.sent
 }
 
-// AnsweredSince reports whether server ID has acknowledged a request that was sent in term after mark.
+// AnsweredSince reports whether the server has acknowledged a request that was sent in the given term, after the call
+// to Mark that returned mark.
 func (a *Acks) AnsweredSince(id raft.ServerID, term, mark uint64) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -94,7 +98,7 @@ func (a *Acks) AnsweredSince(id raft.ServerID, term, mark uint64) bool {
 	return p.Term == term && p.sent > mark
 }
 
-// Index returns how far the log of server ID is known to match that of the leader of term.
+// Index returns the highest log index that the server is known to have replicated in the given term.
 func (a *Acks) Index(id raft.ServerID, term uint64) uint64 {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -105,27 +109,27 @@ func (a *Acks) Index(id raft.ServerID, term uint64) uint64 {
 }
 
 // wrapped changes a Raft transport in five ways:
-//   - It records acknowledgments.
-//   - It caps the commit index that is sent to followers.
-//   - It limits messages to a size that a slow link can deliver in time.
-//   - It drops commit index updates that tell a follower nothing new (see pipeline.redundant).
-//   - It ignores Raft's fast-path heartbeat handler, as the Transport contract allows. That handler runs
-//     concurrently with the main loop and can make nodes commit different data (hashicorp/raft#695).
+//   - The wrapper records acknowledgments.
+//   - The wrapper caps the commit index that is sent to followers.
+//   - The wrapper limits messages to a size that a slow link can deliver in time.
+//   - The wrapper drops commit index updates that tell a follower nothing new (see pipeline.redundant).
+//   - The wrapper ignores Raft's fast-path heartbeat handler, as the Transport interface allows. The fast-path handler
+//     runs concurrently with Raft's main loop and can make nodes commit different data (hashicorp/raft#695).
 type wrapped struct {
 	raft.Transport
 	acks      *Acks
 	capCommit func(commit uint64) uint64
 }
 
-// preVoteTransport wraps a transport that supports pre-vote. Raft detects support with a type assertion, so the
-// wrapper must have the method only if the inner transport has it.
+// preVoteTransport wraps a transport that supports pre-vote. Raft detects pre-vote support with a type assertion, so
+// the wrapper may have a RequestPreVote method only if the inner transport has one.
 type preVoteTransport struct {
 	*wrapped
 	raft.WithPreVote
 }
 
-// Wrap returns the transport that a node passes to Raft (see wrapped). It records acknowledgments in a, and passes
-// each request's commit index through capCommit.
+// Wrap returns the transport that a node passes to Raft (see wrapped). The returned transport records acknowledgments
+// in the given Acks, and limits the commit index of each request with capCommit.
 func Wrap(inner raft.Transport, a *Acks, capCommit func(uint64) uint64) raft.Transport {
 	t := &wrapped{Transport: inner, acks: a, capCommit: capCommit}
 	if pv, ok := inner.(raft.WithPreVote); ok {
@@ -134,9 +138,9 @@ func Wrap(inner raft.Transport, a *Acks, capCommit func(uint64) uint64) raft.Tra
 	return t
 }
 
-// fitMessage returns the leading entries that fit in maxMessage, and always at least one. Raft sends up to 64
-// entries of any size, and would retry forever if a follower could not receive them within raftIOTimeout. Raft
-// tracks its progress from the request itself, so it sends the omitted entries next.
+// fitMessage shortens a list of entries so that it fits in maxMessage bytes. The first entry is always kept. Raft sends
+// up to 64 entries of any size, and would retry forever if a follower could not receive them within raftIOTimeout. Raft
+// determines a follower's progress from the shortened request, so it sends the omitted entries in the next request.
 func fitMessage(entries []*raft.Log) []*raft.Log {
 	size := 0
 	for i, l := range entries {
@@ -204,13 +208,15 @@ type pipeline struct {
 	}
 }
 
-// commitRepeat is how often an unchanged commit index is sent again, to check that the pipeline still works. It is
-// longer than the default tick, because each tick is such a check.
+// commitRepeat is how often an unchanged commit index is sent again, to check that the pipeline still works. The
+// interval is longer than the leader's default tick interval, because the entry that each tick commits already tests
+// the pipeline.
 const commitRepeat = 1500 * time.Millisecond
 
-// redundant reports whether req only repeats the commit index that the follower has already acknowledged. Raft
-// sends such a request after every commit timeout. A follower that restarts forgets the commit index, but its
-// restart also makes a heartbeat fail, so the next request is sent.
+// redundant reports whether req only repeats the commit index that the follower has already acknowledged. Raft sends
+// the commit index after every commit timeout, even if the index has not changed. A follower forgets the commit index
+// when it restarts. The restart also makes a heartbeat fail, and after any failed request the commit index is sent
+// again.
 func (p *pipeline) redundant(req *raft.AppendEntriesRequest) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -220,8 +226,9 @@ func (p *pipeline) redundant(req *raft.AppendEntriesRequest) bool {
 		time.Since(p.last.at) < commitRepeat && !p.acks.failedSince(p.id, p.last.sent)
 }
 
-// AppendEntries sends a request unless it is redundant. A dropped request has no future and no response, so it never
-// counts as contact with the follower. Raft reads responses only from Consumer.
+// AppendEntries sends a request unless it is redundant. A redundant request is dropped without a response, so it never
+// counts as contact with the follower. Returning a nil future is safe, because Raft reads responses only from the
+// Consumer channel.
 func (p *pipeline) AppendEntries(req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
 	req.LeaderCommitIndex = p.capCommit(req.LeaderCommitIndex)
 	if p.redundant(req) {
@@ -246,7 +253,8 @@ func (p *pipeline) forget(req *raft.AppendEntriesRequest) uint64 {
 	return sent
 }
 
-// forward passes responses on until Close is called. The futures are already complete, so Error does not block.
+// forward passes the inner pipeline's responses to Raft until Close is called. The futures are already complete, so
+// Error does not block.
 func (p *pipeline) forward() {
 	for {
 		select {

@@ -20,16 +20,15 @@ const (
 	// or empty.
 	NoSync Option = iota + 1
 
-	// SingleWriter declares that nothing else writes the file concurrently. The temporary file
-	// is then always path+".tmp", so the next write reuses one that a crash left behind.
+	// SingleWriter declares that nothing else writes the file concurrently. With this option, the temporary file is
+	// always path+".tmp". If a crash leaves that file behind, the next write reuses it.
 	SingleWriter
 )
 
-// Write replaces the file at path with data, with mode 0600. It writes a temporary file in the
-// same directory, syncs it, renames it and syncs the directory, so the new content survives a
-// power failure once Write returns.
+// Write replaces the file at path with data, with mode 0600. Write creates a temporary file in the same directory,
+// syncs it, renames it and syncs the directory. Once Write returns, the new content survives a power failure.
 //
-// The name of the temporary file ends in ".tmp". Write removes it if an error occurs.
+// The name of the temporary file ends in ".tmp". Write removes the temporary file if an error occurs.
 func Write(path string, data []byte, opts ...Option) error {
 	durable := !slices.Contains(opts, NoSync)
 	tmp, err := createTemp(path, slices.Contains(opts, SingleWriter))
@@ -63,8 +62,8 @@ func createTemp(path string, fixedName bool) (*os.File, error) {
 	return os.CreateTemp(filepath.Dir(path), filepath.Base(path)+".*.tmp")
 }
 
-// SyncDir makes the creation, renaming and removal of files in dir durable. It does nothing on
-// Windows, which cannot sync a directory; NTFS journals these changes.
+// SyncDir makes the creation, renaming and removal of files in dir durable. On Windows, SyncDir does nothing. Windows
+// cannot sync a directory, and NTFS journals these changes anyway.
 func SyncDir(dir string) error {
 	if runtime.GOOS == "windows" {
 		return nil

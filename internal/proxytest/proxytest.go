@@ -12,14 +12,15 @@ import (
 	"testing"
 )
 
-// The credentials that every Proxy requires. The password needs percent-encoding in a URL.
+// The credentials that every Proxy requires. The password deliberately contains characters that need percent-encoding
+// in a URL.
 const (
 	User            = "proxy-user"
 	Password        = "s3cret/@word"
 	encodedPassword = "s3cret%2F%40word"
 )
 
-// Proxy is a running proxy. Its URL field has no credentials.
+// Proxy is a running proxy. The URL field does not include the credentials (see Authorized).
 type Proxy struct {
 	*httptest.Server
 	// Requests counts all requests, including refused ones.
@@ -27,7 +28,8 @@ type Proxy struct {
 	routes   map[string]string
 }
 
-// Start starts a proxy. routes maps each address that clients may request to the address that the proxy connects to.
+// Start starts a proxy. The routes argument maps each address that clients may request to the address that the proxy
+// connects to.
 func Start(t testing.TB, routes map[string]string) *Proxy {
 	return start(t, routes, httptest.NewServer)
 }
