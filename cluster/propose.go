@@ -81,7 +81,7 @@ func (n *Node) failedProposals(err error, count int) error {
 }
 
 // errEpochOver is returned by the queue after leadership is lost. Node.Propose converts it to a NotLeaderError.
-var errEpochOver = errors.New("epoch is over")
+var errEpochOver = errors.New("this node is no longer the leader")
 
 // submission is a group of commands that one caller queues together.
 type submission struct {

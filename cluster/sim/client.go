@@ -262,7 +262,7 @@ func (c *client) refused(s *session, r *lease.Refusal) {
 		s.over = true
 		clear(s.held)
 	case lease.Fenced, lease.StaleRequest, lease.Forbidden:
-		c.w.fail("I2", "%s was refused although incarnation %d is the newest of its session: %v", c.name, s.incarnation, r)
+		c.w.fail("I2", "%s was refused although its process (number %d) is the newest one of the session: %v", c.name, s.incarnation, r)
 	}
 }
 

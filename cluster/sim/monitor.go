@@ -151,10 +151,10 @@ func (m *monitor) epoch(l *raft.Log, e *logv1.Entry, o fsm.Outcome) {
 		m.w.report.Stale++
 	}
 	if stale != o.Stale {
-		m.w.fail("C5", "entry %d of epoch %d, term %d was applied in epoch %d, term %d", l.Index, e.Epoch, l.Term, m.epochIndex, m.epochTerm)
+		m.w.fail("C5", "entry %d from the leader that took over at index %d (term %d) was wrongly accepted or rejected; the current leader took over at index %d (term %d)", l.Index, e.Epoch, l.Term, m.epochIndex, m.epochTerm)
 	}
 	if stale && o.StateHash != m.first[l.Index-1].hash && m.first[l.Index-1].hash != [32]byte{} {
-		m.w.fail("C5", "stale entry %d changed the state", l.Index)
+		m.w.fail("C5", "entry %d from a former leader changed the state", l.Index)
 	}
 }
 
@@ -164,20 +164,20 @@ func (m *monitor) time(l *raft.Log, e *logv1.Entry, o fsm.Outcome) {
 	const rounding = 2 * time.Millisecond
 	real := m.w.real()
 	if o.Now < m.now {
-		m.w.fail("C1", "entry %d: T went back from %v to %v", l.Index, m.now, o.Now)
+		m.w.fail("C1", "entry %d: cluster time went back from %v to %v", l.Index, m.now, o.Now)
 	}
 	if step := o.Now.Sub(m.now); step > cluster.MaxStep {
-		m.w.fail("C3", "entry %d: T moved by %v at once", l.Index, step)
+		m.w.fail("C3", "entry %d: cluster time advanced by %v at once", l.Index, step)
 	}
 	if o.Now.Sub(m.base) > real-m.baseReal+rounding {
-		m.w.fail("C2", "entry %d: T moved by %v in %v of real time since the epoch began", l.Index, o.Now.Sub(m.base), real-m.baseReal)
+		m.w.fail("C2", "entry %d: cluster time advanced by %v in only %v of real time since the leader took over", l.Index, o.Now.Sub(m.base), real-m.baseReal)
 	}
 	if m.w.wallOK && e.Lead == nil {
 		// Wall clocks are accurate in this run, so the entry's date shows the real time at which the leader created the
 		// entry.
 		stamped := time.Duration(e.Calendar)*time.Millisecond - time.Duration(m.w.start.UnixMilli())*time.Millisecond
 		if o.Now > m.now && m.stampReal != 0 && o.Now.Sub(m.now) > stamped-m.stampReal+rounding {
-			m.w.fail("C2/C4", "entry %d: T moved by %v in %v of real time between two stamps", l.Index, o.Now.Sub(m.now), stamped-m.stampReal)
+			m.w.fail("C2/C4", "entry %d: cluster time advanced by %v in only %v of real time between two entries", l.Index, o.Now.Sub(m.now), stamped-m.stampReal)
 		}
 		m.stampReal = max(m.stampReal, stamped)
 	}
@@ -243,7 +243,7 @@ func (m *monitor) account(s *logv1.SessionRef) *account {
 	a := m.session(id)
 	switch {
 	case s.Incarnation < a.incarnation:
-		m.w.fail("I2", "incarnation %d of session %s had an effect after %d", s.Incarnation, id, a.incarnation)
+		m.w.fail("I2", "a request from process %d of session %s took effect after process %d had taken over the session", s.Incarnation, id, a.incarnation)
 	case s.Incarnation > a.incarnation:
 		a.incarnation, a.seq = s.Incarnation, 0
 	}
@@ -260,7 +260,7 @@ func (m *monitor) numbered(l *raft.Log, s *logv1.SessionRef) *account {
 	}
 	m.effects[e] = true
 	if s.Seq < a.seq {
-		m.w.fail("I2", "entry %d: request %d of session %s had an effect after %d", l.Index, s.Seq, e.session, a.seq)
+		m.w.fail("I2", "entry %d: request %d of session %s took effect after the later request %d", l.Index, s.Seq, e.session, a.seq)
 	}
 	a.seq = max(a.seq, s.Seq)
 	return a

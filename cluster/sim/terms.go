@@ -402,7 +402,7 @@ const maxReclaimDelay = 7*cluster.DefaultTick + cluster.MaxStep
 func (m *monitor) fenceHolds(l *raft.Log, s *step) {
 	for _, e := range s.events {
 		if end := m.promised.fences[e.Feature]; e.Kind == lease.Granted && m.now < end && !m.promised.terms[e.Lease.ID].revoked {
-			m.w.fail("D1", "entry %d: lease %d was granted %v before the fence lifts", l.Index, e.Lease.ID, end.Sub(m.now))
+			m.w.fail("D1", "entry %d: lease %d was granted %v before checkouts were allowed again after a restore", l.Index, e.Lease.ID, end.Sub(m.now))
 		}
 	}
 }
