@@ -24,8 +24,8 @@ type accessService struct {
 	s *Server
 }
 
-// AclBootstrap creates the first access token. The first caller gets it, so a server that is reachable from other hosts
-// should require client certificates or be bootstrapped before it is exposed.
+// AclBootstrap creates the first access token. Whoever calls AclBootstrap first gets that token. Before other hosts can
+// reach the server, either create the token or require client certificates.
 func (h *accessService) AclBootstrap(ctx context.Context, r *pb.AclBootstrapRequest) (*pb.AclBootstrapResponse, error) {
 	ask := fsm.CreateToken{Token: access.Token{Role: access.Admin, Description: r.GetDescription()}, First: true}
 	if r.GetResetAdmin() {
@@ -41,7 +41,7 @@ func (h *accessService) AclBootstrap(ctx context.Context, r *pb.AclBootstrapRequ
 	return &pb.AclBootstrapResponse{Token: token, Secret: secret}, nil
 }
 
-// confirmReset checks that the caller who requests a new admin token has access to the leader's data directory. Every
+// confirmReset checks that a caller who asks for a new admin token has access to the leader's data directory. Every
 // attempt is logged.
 func (h *accessService) confirmReset(ctx context.Context, r *pb.AclBootstrapRequest) error {
 	if !h.s.cfg.Node.Leading() {
@@ -90,7 +90,7 @@ type minted interface {
 }
 
 // create creates an access token. It returns the token's secret text, unless the caller generated the token. The secret
-// appears only in the response. The command that is logged, stored and replicated holds its digest.
+// appears only in the response. The Raft log stores only a digest of the secret.
 func (h *accessService) create(ctx context.Context, by minted, ask fsm.CreateToken) (*pb.AccessToken, string, error) {
 	x := ask.Token
 	if !h.s.cfg.Node.Leading() {
@@ -131,7 +131,6 @@ func (h *accessService) create(ctx context.Context, by minted, ask fsm.CreateTok
 
 var hexID = regexp.MustCompile(`^[0-9a-f]{16}$`)
 
-// redirectToLeader returns the error that redirects the caller to the leader.
 func (h *accessService) redirectToLeader(ctx context.Context) error {
 	_, err := h.s.cfg.Node.Read(ctx, func(*lease.Book) {})
 	return err
@@ -180,8 +179,8 @@ func tokenPB(x access.Token, today lease.Calendar) *pb.AccessToken {
 		Created: date(x.Created), Expires: date(x.Expires), Expired: x.Expired(today)}
 }
 
-// author returns the caller's name, to be recorded with a license or policy change. It returns "" while the cluster's
-// log version is too old to store authors.
+// author returns the caller's name, which is recorded as the author of a license or policy change. It returns "" while
+// the cluster's log version is too old to store authors.
 func (s *Server) author(ctx context.Context) string {
 	if s.cfg.Node.ReadStale(func(*lease.Book) {}).LogVersion < fsm.AuthorsVersion {
 		return ""

@@ -14,8 +14,8 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// maxBookingPoll limits how long one BookingHold request waits. It is well below the lifetime of the booking's queue
-// entry.
+// maxBookingPoll limits how long one BookingHold request waits. The limit is much shorter than the time that a booking
+// may stay in the wait queue.
 const maxBookingPoll = lease.MaxBookingWait / 4
 
 func (h *queueService) BookingCreate(ctx context.Context, r *pb.BookingCreateRequest) (*pb.BookingCreateResponse, error) {
@@ -54,7 +54,8 @@ func (h *queueService) BookingHold(ctx context.Context, r *pb.BookingHoldRequest
 	return &pb.BookingHoldResponse{Booking: bookingPB(applied.Reply.Booking), RaftIndex: applied.Index, Term: applied.Term}, nil
 }
 
-// awaitBooking sleeps until the booking leaves the wait queue or the wait times out, then proposes cmd again.
+// awaitBooking sleeps until the booking leaves the wait queue or the wait times out. It then submits the booking
+// command again to get the result.
 func (h *queueService) awaitBooking(ctx context.Context, cmd lease.HoldBooking, place *lease.Place, wait time.Duration) (none cluster.Applied, err error) {
 	ticket := ticketOf(ctx)
 	endWait, err := h.s.beginWait(ctx)
@@ -78,8 +79,9 @@ func (h *queueService) awaitBooking(ctx context.Context, cmd lease.HoldBooking, 
 			return none, err
 		}
 	}
-	// A command without items cannot recreate a booking that was canceled meanwhile, but it leaves the queue entry in
-	// place. So send the items only if the entry still exists and has to be removed.
+	// Sending the items again could recreate a booking that was canceled in the meantime. However, only a command with
+	// items removes the booking from the wait queue. The items are therefore sent only if the booking is still queued
+	// and has to be removed.
 	h.s.cfg.Node.ReadStale(func(b *lease.Book) { _, waits = b.PlaceNamed("", place.Handle) })
 	if !waits || cmd.Wait > 0 {
 		cmd.Items = nil

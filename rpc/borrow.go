@@ -22,12 +22,12 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// BorrowRenewAfter is the divisor of the borrow period after which a holder should renew. Renewing at half time leaves
-// the holder the other half to get back online.
+// BorrowRenewAfter sets when a client should renew a borrowed seat. The value 2 means after half of the borrow period.
+// Renewing halfway through leaves the client the second half of the period to get back online.
 const BorrowRenewAfter = 2
 
-// jwksMaxAge is the Cache-Control value of the JWK set. It limits how long a cached copy can lack a new key after a
-// rotation.
+// jwksMaxAge is the Cache-Control value of the JWK set. After a key rotation, a cache may serve the old key set for at
+// most this long.
 const jwksMaxAge = "max-age=300"
 
 // borrowing implements the Borrowing service, which lends seats for offline use.
@@ -93,7 +93,7 @@ func borrowOf(ctx context.Context, r *pb.BorrowRequest) (cmd lease.Borrow, err e
 	return cmd, nil
 }
 
-// termOf converts the requested borrow period to a duration. Package lease enforces the limits on it.
+// termOf converts the requested borrow period to a duration. Package lease enforces the limits on the borrow period.
 func termOf(ms uint64) (time.Duration, error) {
 	const most = 10 * 366 * 24 * time.Hour // longer than any license allows, and too short to overflow
 	if ms == 0 {
@@ -102,7 +102,7 @@ func termOf(ms uint64) (time.Duration, error) {
 	return time.Duration(min(ms, uint64(most.Milliseconds()))) * time.Millisecond, nil
 }
 
-// issued is a signed borrow token with the other fields of its response.
+// issued holds a signed borrow token and the other fields of the borrow response.
 type issued struct {
 	lease      *pb.Lease
 	text       string
@@ -248,8 +248,8 @@ func (h *borrowing) RevokeBorrow(ctx context.Context, r *pb.RevokeBorrowRequest)
 		return nil, apierror.Invalid("set exactly one of lease_id and handle")
 	}
 	id := lease.ID(r.GetLeaseId())
-	// Resolve the handle to a lease ID first. IDs are never reused, but a handle could belong to another lease by the
-	// time the command is applied.
+	// Resolve the handle to a lease ID first. Lease IDs are never reused, but a handle could belong to another lease by
+	// the time the command is applied.
 	if id == 0 {
 		var found []lease.Lease
 		var waits error
@@ -276,7 +276,7 @@ func (h *borrowing) RevokeBorrow(ctx context.Context, r *pb.RevokeBorrowRequest)
 			answer.Quarantined = entryPB(l)
 			continue
 		}
-		// As after a check-in, the lease has ended although its seats linger.
+		// The lease has ended, but its seats stay in use for the linger time, as they do after a check-in.
 		released = []lease.Released{{Ref: l.Ref, Feature: l.Feature, Count: l.Count, Reason: lease.ReleasedByAdmin}}
 		answer.Lingering = stillInUsePB(l)
 	}
@@ -286,8 +286,8 @@ func (h *borrowing) RevokeBorrow(ctx context.Context, r *pb.RevokeBorrowRequest)
 	return answer, nil
 }
 
-// BorrowKeys lists the public keys that verify borrow tokens. It reads from the leader, so it shows a rotation
-// immediately, whereas a follower's JWK set may lag.
+// BorrowKeys lists the public keys that verify borrow tokens. BorrowKeys reads from the leader, so it shows a key
+// rotation immediately. The JWK set that a follower serves may be out of date.
 func (h *borrowing) BorrowKeys(ctx context.Context, _ *pb.BorrowKeysRequest) (*pb.BorrowKeysResponse, error) {
 	var keys []lease.BorrowKey
 	if _, err := h.s.cfg.Node.Read(ctx, func(b *lease.Book) { keys = b.BorrowKeys() }); err != nil {
@@ -330,8 +330,8 @@ func (h *borrowing) ensureKey(ctx context.Context) error {
 	return err
 }
 
-// newBorrowKey generates a random signing key. This cannot happen in the state machine, which must be deterministic.
-// The key is stored only in the Raft log and in snapshots.
+// newBorrowKey generates a random signing key. The state machine cannot generate the key, because the state machine
+// must be deterministic. The key is stored only in the Raft log and in snapshots.
 func newBorrowKey() (lease.RotateBorrowKey, error) {
 	public, private, err := ed25519.GenerateKey(rand.Reader)
 	if err != nil {

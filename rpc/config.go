@@ -21,34 +21,36 @@ import (
 
 // Limits of the API. The Default constants are the defaults of Config fields. The other limits are fixed.
 const (
-	// DefaultConnections is the maximum number of open connections. It limits memory, not the number of clients.
+	// DefaultConnections is the maximum number of open connections. The limit is meant to bound memory use rather than
+	// the number of clients.
 	DefaultConnections = 10_000
-	// DefaultRequestTimeout limits one request, not counting the time that it waits for seats. It allows for a leader
-	// election or a slow disk.
+	// DefaultRequestTimeout limits one request, not counting the time that it waits for seats. The timeout is long
+	// enough for a leader election or a slow disk.
 	DefaultRequestTimeout = 10 * time.Second
 	// DefaultStatusWait is how long a status request waits for the other nodes to report, so that one slow node cannot
 	// block the response.
 	DefaultStatusWait = 500 * time.Millisecond
-	// DefaultLeaderlessAfter is how long a node may have no leader before it drains its clients' connections. It is ten
-	// election timeouts, and an ordinary election takes two to four.
+	// DefaultLeaderlessAfter is how long a node may be without a leader before it gracefully closes its clients'
+	// connections. The value is ten election timeouts, whereas a normal election takes two to four.
 	DefaultLeaderlessAfter = LeaderlessTimeouts * cluster.DefaultRaftTimeout
 	LeaderlessTimeouts     = 10
-	// DefaultWaiters is the maximum number of requests that wait for seats at once. The limit is needed because each of
-	// them repeats its checkout while it waits. One tenant may use at most three quarters of it.
+	// DefaultWaiters is the maximum number of requests that wait for seats at once. The limit is needed because each
+	// waiting request retries its checkout. One tenant may use at most three quarters of this limit.
 	DefaultWaiters = 1000
-	// DefaultPipelines is the maximum number of Pipeline streams. Each busy client opens one. An idle stream uses about
-	// 30 KiB in addition to its connection.
+	// DefaultPipelines is the maximum number of Pipeline streams. Each busy client opens one stream. An idle stream
+	// uses about 30 KiB in addition to its connection.
 	DefaultPipelines = 2048
 
-	// MaxWait is the longest time that one request waits for seats. A larger wait_ms is reduced to it, and the client
-	// may then repeat the request.
+	// MaxWait is the longest time that one request waits for seats. A larger wait_ms is reduced to MaxWait. To wait
+	// longer, the client repeats the request.
 	MaxWait = 10 * time.Minute
-	// MaxHeader limits the size of a request's headers. Access tokens are much smaller.
+	// MaxHeader limits the size of a request's headers. The limit leaves plenty of room for an access token.
 	MaxHeader = 16 << 10
-	// MaxStreams limits the calls in flight on one gRPC connection. It exceeds DefaultWaiters, so that a client's
-	// waiting checkouts cannot block its heartbeats.
+	// MaxStreams limits the calls in flight on one gRPC connection. The limit is higher than DefaultWaiters, so that a
+	// client's waiting checkouts cannot block its heartbeats.
 	MaxStreams = 2048
-	// MaxKill is the maximum number of leases that one Kill revokes. A larger selection is probably a mistake.
+	// MaxKill is the maximum number of leases that one Kill revokes. A request that selects more leases is probably a
+	// mistake.
 	MaxKill = 10_000
 
 	// These timeouts limit how long a silent or slow client can occupy a connection and a goroutine.
@@ -85,26 +87,29 @@ type Config struct {
 	RequestTimeout time.Duration // timeout of a request, not counting its wait for seats
 	StatusWait     time.Duration // how long a status request waits for the other nodes
 
-	// LeaderlessAfter is how long the node may have no leader before it drains its clients' connections.
+	// LeaderlessAfter is how long the node may be without a leader before it gracefully closes its clients'
+	// connections.
 	LeaderlessAfter time.Duration
 	// TrustedProxies may report a client's address with X-Forwarded-For or the PROXY protocol.
 	TrustedProxies listener.Proxies
 
 	// TLS configures client connections and must offer "h2" and "http/1.1". If it is nil, the server uses plain text.
-	// PeerTLS is called for each new connection to another node. PeerName is the DNS name that identifies a certificate
-	// as that of a cluster node.
+	// PeerTLS is called for each new connection to another node. PeerName is a DNS name. A certificate that is valid
+	// for this name belongs to a cluster node.
 	TLS      *tls.Config
 	PeerTLS  func() *tls.Config
 	PeerName string
 
-	// TokensRequired refuses calls until the first access token is created. Without it, the cluster is open to everyone
-	// until then. BindUser restricts a client to the user named in its certificate (CN).
+	// TokensRequired refuses calls until the first access token is created. If TokensRequired is false, the cluster is
+	// open to everyone until the first access token is created. BindUser restricts a client to the user named in its
+	// certificate (CN).
 	TokensRequired bool
 	BindUser       bool
-	// ConfirmReset returns nil if someone with access to this node's host requested an admin token with this ID and
-	// digest. It confirms each request only once. If ConfirmReset is nil, resets are disabled.
+	// ConfirmReset checks a request to reset the admin token. It returns nil if someone with access to this node's host
+	// asked for a token with the given ID and digest. Each reset request can be confirmed only once. If ConfirmReset is
+	// nil, resets are disabled.
 	ConfirmReset func(tokenID string, digest []byte) error
-	// SignIn configures single sign-on (SSO) through an OpenID Connect provider. It is optional.
+	// SignIn configures single sign-on (SSO) through an OpenID Connect provider. SSO is optional.
 	SignIn signin.Config
 
 	// Diagnosis supplies information about the server process to the Diagnosis service.

@@ -1,13 +1,13 @@
-// Package rpc implements a node's API. It authenticates each request, applies admission control, decodes the request,
-// passes it to the node (or redirects the caller to the leader) and encodes the response. It contains no licensing
-// rules. Those belong in package lease.
+// Package rpc implements a node's API. The package authenticates each request, applies admission control and decodes
+// the request. It then passes the request to the node, or redirects the caller to the leader. Licensing rules belong in
+// package lease, not in this package.
 //
 // One port serves gRPC, the JSON API, the dashboard, health checks and metrics. The content type of a request selects
-// gRPC or JSON. A JSON request is converted to the equivalent gRPC message and passes through the same interceptor in
-// process, so both protocols get the same checks.
+// gRPC or JSON. A JSON request is converted to the equivalent gRPC message and passes through the same interceptor, so
+// both protocols get the same checks.
 //
 // A call passes through the packages listener, gateway (JSON only), auth, admission and decode, in that order. The
-// interceptor in intercept.go runs the checks, and the handlers in this package respond.
+// interceptor in intercept.go runs the checks, and then calls one of this package's handlers.
 //
 // The package uses these terms:
 //
@@ -21,9 +21,10 @@
 //	ticket     A request's concurrency slot in admission control. A request that waits for seats
 //	           releases its ticket while it sleeps.
 //
-// Every call has one of four outcomes. It succeeded, it was refused (finally or not), it was not applied, or its
-// outcome is unknown. A call that was not applied (not_leader or overloaded) is safe to retry on any node. After
-// unknown_outcome, the client must retry with the same seq.
+// Every call has one of four outcomes: success, refusal, not applied, or unknown. A refusal says whether a retry can
+// succeed. A call that was not applied (not_leader or overloaded) is safe to retry on any node. If the outcome is
+// unknown, the client must retry with the same sequence number.
 //
-// The process clock is used only for request timeouts and waits. It never affects when a lease expires.
+// This package reads the local clock only for request timeouts and waits. The local clock never affects when a lease
+// expires.
 package rpc

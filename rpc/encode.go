@@ -18,7 +18,8 @@ func millis(d time.Duration) uint32 {
 
 func date(c lease.Calendar) string { return decode.FormatDate(c) }
 
-// until returns the end date of a borrowed lease. For other leases it returns nil, which omits the field.
+// until returns the end date of a borrowed lease. For a lease that is not borrowed, the result is nil, so that the
+// response omits the field.
 func until(l lease.Lease) *string {
 	if l.Until == 0 {
 		return nil
@@ -27,8 +28,8 @@ func until(l lease.Lease) *string {
 	return &s
 }
 
-// appendReused appends an empty message to list and returns both. It reuses a pooled message from the slice's spare
-// capacity if there is one.
+// appendReused appends an empty message to a list, and returns the list and the message. To avoid an allocation, it
+// reuses a message that is left in the slice's spare capacity.
 func appendReused[M any](list []*M) ([]*M, *M) {
 	n := len(list)
 	if n == cap(list) {
@@ -56,7 +57,8 @@ func seatsPB(out []int32, seats []int) []int32 {
 
 func leasePB(l lease.Lease) *pb.Lease { return leasesPB(nil, []lease.Lease{l})[0] }
 
-// leasesPB appends the encoded leases to out, which must be empty. It reuses messages in out's spare capacity.
+// leasesPB converts leases to API messages. The destination slice must be empty, and messages in its spare capacity are
+// reused.
 func leasesPB(out []*pb.Lease, ls []lease.Lease) []*pb.Lease {
 	out = slices.Grow(out, len(ls))
 	for i := range ls {
@@ -81,7 +83,8 @@ func lostPB(ls []lease.Lost) []*pb.LostLease {
 	return out
 }
 
-// releasedPB appends the encoded leases to out, which must be empty. It reuses messages in out's spare capacity.
+// releasedPB converts released leases to API messages. The destination slice must be empty, and messages in its spare
+// capacity are reused.
 func releasedPB(out []*pb.ReleasedLease, rs []lease.Released) []*pb.ReleasedLease {
 	out = slices.Grow(out, len(rs))
 	for i := range rs {

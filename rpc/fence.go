@@ -10,8 +10,8 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// LiftFence implements pb.ClusterServer. Authentication has already set the request's tenant if the
-// caller's access token is scoped to one.
+// LiftFence implements pb.ClusterServer. If the caller's access token is scoped to a tenant, authentication has already
+// put that tenant into the request.
 func (h *clusterService) LiftFence(ctx context.Context, r *pb.LiftFenceRequest) (*pb.LiftFenceResponse, error) {
 	if err := decode.CheckNames("tenant", r.GetTenant(), "feature", r.GetFeature()); err != nil {
 		return nil, err

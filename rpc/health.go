@@ -56,8 +56,8 @@ type sysHealthBody struct {
 	ServerTimeUTC int64  `json:"server_time_utc"`
 }
 
-// sysHealth responds with the status codes that load balancers configured for Vault expect. They are 200 on the leader,
-// 429 on a follower (200 with ?standbyok) and 503 if there is no leader.
+// sysHealth responds with the status codes that load balancers configured for Vault expect. The status is 200 on the
+// leader, 429 on a follower (200 with ?standbyok) and 503 if there is no leader.
 func (s *Server) sysHealth(w http.ResponseWriter, r *http.Request) {
 	node := s.cfg.Node
 	st := node.ReadStale(func(*lease.Book) {})
@@ -82,8 +82,8 @@ func (s *Server) sysHealth(w http.ResponseWriter, r *http.Request) {
 	_, _ = w.Write(text)
 }
 
-// health implements the standard gRPC health service. It omits Watch, because a stream for each checker costs more than
-// a call, and clients treat a missing Watch as healthy.
+// health implements the standard gRPC health service. The Watch method is not implemented, because keeping a stream
+// open for each health checker costs more than polling. Clients treat a server without Watch as healthy.
 type health struct {
 	healthpb.UnimplementedHealthServer
 	s *Server

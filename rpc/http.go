@@ -16,7 +16,7 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// newHandler builds the handler for all HTTP requests. It sends API calls to conn.
+// newHandler builds the handler for all HTTP requests. The handler passes API calls to the given gRPC connection.
 func (s *Server) newHandler(conn grpc.ClientConnInterface) (http.Handler, error) {
 	api, err := gateway.NewRoutes(conn)
 	if err != nil {
@@ -78,7 +78,7 @@ func withMetadata(next http.Handler) http.Handler {
 	})
 }
 
-// withRole serves next only to callers that are authorized to call method.
+// withRole wraps a handler so that it requires the same permissions as the given API method.
 func (s *Server) withRole(method string, next http.Handler) http.Handler {
 	return withMetadata(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if _, err := s.auth.Authenticate(r.Context(), method, nil); err != nil {

@@ -14,7 +14,7 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// cursorOf parses a page token. An empty token gives 0.
+// cursorOf parses a page token. An empty page token selects the first page.
 func cursorOf(token string) (uint64, error) {
 	if token == "" {
 		return 0, nil
@@ -55,7 +55,8 @@ func (h *clusterService) Leases(ctx context.Context, r *pb.LeasesRequest) (*pb.L
 	return answer, nil
 }
 
-// searchLeases serves a listing that must scan every lease, because it searches, sorts, counts or skips.
+// searchLeases serves a listing that has a search term, a sort order, totals or an offset. These listings have to scan
+// every lease.
 func (h *clusterService) searchLeases(ctx context.Context, r *pb.LeasesRequest, f lease.Filter, size int) (*pb.LeasesResponse, error) {
 	st, err := h.s.read(ctx, r.GetStale(), func(*lease.Book) {}) // later local reads are at least as current
 	if err != nil {
@@ -81,13 +82,13 @@ func filterOf(r *pb.LeasesRequest) (lease.Filter, error) {
 	return f, err
 }
 
-// Usage reads this node's local history. That is safe because usage records never change.
+// Usage reads this node's local history. A local read is safe because usage records never change.
 func (h *clusterService) Usage(_ context.Context, r *pb.UsageRequest) (*pb.UsageResponse, error) {
 	return h.s.reports.Usage(r)
 }
 
-// Kill selects leases with a linearizable read, then revokes them by ID and fencing token. A new lease that reuses one
-// of their handles in between is therefore never revoked by mistake.
+// Kill selects leases with a linearizable read, then revokes them by ID and fencing token. Handles can be reused, but
+// IDs cannot, so a lease that is granted between the two steps is never revoked by mistake.
 func (h *clusterService) Kill(ctx context.Context, r *pb.KillRequest) (*pb.KillResponse, error) {
 	sel, err := selectionOf(r)
 	if err != nil {
@@ -147,8 +148,8 @@ func (h *clusterService) Kill(ctx context.Context, r *pb.KillRequest) (*pb.KillR
 	return answer, nil
 }
 
-// stillInUsePB encodes a revoked lease whose seats remain in use. The lease is either quarantined until its borrow
-// period expires, or lingering under the license's terms.
+// stillInUsePB encodes a revoked lease whose seats remain in use. The seats stay in use either until the borrow period
+// expires, or for the linger time that the license requires.
 func stillInUsePB(l lease.Lease) *pb.LeaseEntry {
 	x := entryPB(l)
 	if l.State == lease.Lingering {
@@ -168,8 +169,8 @@ func rejectQueueHandles(b *lease.Book, tenant string, handles ...lease.Handle) e
 }
 
 // selection describes the leases that a Kill request targets. A lease must match all criteria that are set. A handle
-// also selects every lease that shares the same seats, because the seats are free only when all those leases are
-// revoked. A lease ID selects only that lease.
+// also selects all other leases that share the same seats, because shared seats become free only when all their leases
+// are revoked. A lease ID selects only that lease.
 type selection struct {
 	ids     []lease.ID
 	handles []lease.Handle
@@ -208,7 +209,7 @@ func selectionOf(r *pb.KillRequest) (selection, error) {
 	return s, nil
 }
 
-// find returns the selected leases. whole is false if there are more than MaxKill.
+// find returns the selected leases. The boolean result is false if more than MaxKill leases match.
 func (s selection) find(b *lease.Book) (found []lease.Lease, whole bool) {
 	seen := make(map[lease.ID]bool)
 	whole = true

@@ -51,7 +51,7 @@ func (h *clusterService) LicenseCheck(ctx context.Context, r *pb.LicenseCheckReq
 	}
 	var before []lease.PoolStatus
 	var view *lease.Frozen
-	// A local read is enough, because installable has just done a linearizable one.
+	// A local read is up to date here, because the license check above has just done a linearizable read.
 	h.s.cfg.Node.ReadStale(func(b *lease.Book) { before, view = b.Pools(l.Tenant), fsm.Freeze(b) })
 	after, standings, refusal := view.TryLicence(l)
 	if refusal != nil {
@@ -133,8 +133,8 @@ func (h *clusterService) LicenseRemove(ctx context.Context, r *pb.LicenseRemoveR
 	return &pb.LicenseRemoveResponse{RaftIndex: applied.Index, Term: applied.Term}, nil
 }
 
-// LicenseMessage converts a license to its API message. standings gives the state of each feature, in order. If
-// standings is nil, the states are derived from the features' dates at the time now.
+// LicenseMessage converts a license to its API message. The standings argument gives the state of each feature, such as
+// valid or expired. If no states are given, they are derived from each feature's start and expiry dates.
 func LicenseMessage(l lease.Licence, standings []lease.Standing, now lease.Calendar) *pb.License {
 	out := &pb.License{Id: l.ID, Vendor: l.Vendor, Tenant: l.Tenant, Customer: l.Customer, Cluster: l.Cluster, Issued: date(l.Issued)}
 	for i := range l.Entitlements {
@@ -169,7 +169,7 @@ func LicenseMessage(l lease.Licence, standings []lease.Standing, now lease.Calen
 	return out
 }
 
-// addLicenseTerms adds the pool's license terms and derived seat counts to out.
+// addLicenseTerms adds a pool's license terms and computed seat counts to its API message.
 func addLicenseTerms(out *pb.PoolStatus, p *lease.PoolStatus) *pb.PoolStatus {
 	out.Uncounted, out.OverUse, out.InGrace, out.GraceEnd = p.Uncounted, int32(p.OverUse), int32(p.InGrace), date(p.GraceEnd)
 	free := int32(p.Free)

@@ -11,7 +11,8 @@ import (
 )
 
 // membership is the part of the node that manages cluster members. On a follower, its methods return
-// *cluster.NotLeaderError. After cluster.ErrUnknown the change may have been made. After any other error it was not.
+// *cluster.NotLeaderError. If a method returns cluster.ErrUnknown, the change may or may not have been made. Any other
+// error means that nothing has changed.
 type membership interface {
 	// Autopilot reports the health of the members.
 	Autopilot() (cluster.Autopilot, error)
@@ -19,7 +20,7 @@ type membership interface {
 	AddPeer(ctx context.Context, ref, address string) (id string, err error)
 	// ReplacePeer performs the next step of replacing a member.
 	ReplacePeer(ctx context.Context, old, next string, begun bool) (cluster.Replacement, error)
-	// ChangeGossipKeys changes the gossip keys of this node only. It also works on a follower.
+	// ChangeGossipKeys changes the gossip keys of this node only. ChangeGossipKeys also works on a follower.
 	ChangeGossipKeys(ids []string, fresh []byte) (inUse []string, err error)
 }
 

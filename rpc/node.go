@@ -15,45 +15,49 @@ import (
 type Node interface {
 	backups
 	membership
-	// Propose replicates one command and returns its result. After *cluster.NotLeaderError, cluster.ErrNotApplied,
-	// cluster.ErrOverloaded or cluster.ErrStopped, the command was not applied. After cluster.ErrUnknown, it may have
-	// been.
+	// Propose replicates one command and returns its result. The errors *cluster.NotLeaderError, cluster.ErrNotApplied,
+	// cluster.ErrOverloaded and cluster.ErrStopped mean that the command was not applied. The error cluster.ErrUnknown
+	// means that the command may or may not have been applied.
 	Propose(ctx context.Context, cmd lease.Command) (cluster.Applied, error)
-	// ProposeAsync queues commands for consecutive replication and returns immediately. It reports each result exactly
-	// once by calling answered, possibly with several adjacent results and from any goroutine. answered must not block.
-	// Calling giveUp completes all pending commands at once, as not applied or unknown. If ProposeAsync returns an
-	// error (one of those of Propose), nothing was queued and answered is never called.
+	// ProposeAsync queues commands to be replicated in order, and returns immediately. The callback receives each
+	// command's result exactly once, and may receive several consecutive results in one call. The callback can run on
+	// any goroutine and must not block. Calling the returned function fails all pending commands immediately, as either
+	// not applied or of unknown outcome. ProposeAsync can return the same errors as Propose. If it returns an error,
+	// nothing was queued and the callback never runs.
 	ProposeAsync(cmds []lease.Command, answered func(first int, answers []cluster.Proposed)) (giveUp func(cause error), err error)
-	// Read performs a linearizable read. It calls fn with the replicated state, and returns once that state is known to
-	// include every write acknowledged before the call. Do not use what fn saw until Read returns without an error. On
-	// a follower, Read returns *cluster.NotLeaderError. fn may be called more than once and must not retain the Book.
+	// Read performs a linearizable read. Read runs the callback on the replicated state, and returns once it has
+	// confirmed that this state includes all earlier acknowledged writes. Do not use the data that the callback read
+	// unless Read returns without an error. On a follower, Read returns *cluster.NotLeaderError. The callback may run
+	// more than once and must not keep a reference to the state.
 	Read(ctx context.Context, fn func(*lease.Book)) (fsm.Status, error)
-	// ReadStale calls fn with this node's local state, which may lag behind the leader's.
+	// ReadStale runs the callback on this node's local state, which may lag behind the leader's.
 	ReadStale(fn func(*lease.Book)) fsm.Status
-	// Access returns this node's copy of the access tokens, and the current date for checking their expiry. It is
+	// Access returns this node's copy of the access tokens, and the current date for checking their expiry. Access is
 	// called for every request.
 	Access() (*access.Table, lease.Calendar)
-	// Leader returns the most recent leadership epoch. It returns false if no live leader is known.
+	// Leader returns the ID, API address and term of the most recent leader. It returns false if no live leader is
+	// known.
 	Leader() (fsm.Epoch, bool)
 	// Leading reports whether this node is the leader and is ready to serve.
 	Leading() bool
-	// EntryTime returns the shortest commit time among recent log entries. It returns 0 on a follower or if the time is
-	// unknown. Admission control calls it while holding its lock.
+	// EntryTime returns the shortest commit time among recent log entries. The result is 0 on a follower or if the time
+	// is unknown. Admission control holds its lock while it calls EntryTime.
 	EntryTime() time.Duration
 	// Peers lists the members of the Raft group, including this node.
 	Peers() []cluster.Peer
 	// ID returns the full server ID, NAME-INCARNATION. Name returns the configured name.
 	ID() string
 	Name() string
-	// TransferLeadership transfers leadership to the member with the ID to, or to the most up-to-date member if to is
-	// empty. It returns when the transfer has succeeded or failed.
+	// TransferLeadership transfers leadership to the member with the given ID. If the ID is empty, the most up-to-date
+	// member is chosen. It returns when the transfer has succeeded or failed.
 	TransferLeadership(ctx context.Context, to string) error
 	// RemovePeer removes a member from the Raft group. It refuses to remove this node or a member that is alive.
 	RemovePeer(ctx context.Context, id string) error
-	// Mark returns the position just after the newest event that this node has applied.
+	// Mark returns the current position in this node's stream of events, for use with DequeuedSince.
 	Mark() fsm.Mark
-	// DequeuedSince returns an event for each entry that left the wait queue since m, and the position after those
-	// events. whole is false if some events were missed. more is closed when further events are available.
+	// DequeuedSince returns an event for each request that has left the wait queue since the given position. It also
+	// returns the position after those events. The boolean result is false if some events were missed. The returned
+	// channel is closed when further events are available.
 	DequeuedSince(m fsm.Mark) (events []lease.Event, to fsm.Mark, whole bool, more <-chan struct{})
 	// Usage and Denials return the newest matching records in this node's history, ordered oldest first.
 	Usage(q records.Query) records.UsagePage

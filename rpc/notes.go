@@ -9,8 +9,8 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// notesService implements the Notes service. Every request has a tenant, so callers cannot reach the cluster's internal
-// notes, which have none.
+// notesService implements the Notes service. The cluster's internal notes have no tenant. Callers cannot access them,
+// because every API request is restricted to a tenant.
 type notesService struct {
 	pb.UnimplementedNotesServer
 	s *Server

@@ -22,8 +22,8 @@ import (
 	"github.com/seatkeeper/seatkeeper/rpc/proto/wire"
 )
 
-// maxPeerConns limits the cached connections to other nodes. A typical cluster has five nodes, but their addresses
-// change when nodes are replaced.
+// maxPeerConns limits the cached connections to other nodes. The limit exceeds the size of a typical cluster, because
+// the cache also keeps the addresses of nodes that were replaced.
 const maxPeerConns = 16
 
 // peerConns caches one connection for each API address of the other nodes.
@@ -73,8 +73,9 @@ func (p *peerConns) to(address string) (*grpc.ClientConn, error) {
 	if len(p.conns) >= maxPeerConns {
 		p.dropAll()
 	}
-	// Nodes always connect directly, without a proxy. The backoff and keepalive are short because with the defaults,
-	// gRPC can take two minutes to reconnect to a node that was down, and TCP as long to notice a broken link.
+	// Nodes always connect directly, without a proxy. The reconnect backoff and the keepalive interval are much shorter
+	// than the defaults. With the defaults, it can take two minutes to reconnect to a restarted node or to notice a
+	// broken link.
 	c, err := grpc.NewClient("passthrough:///"+address, grpc.WithNoProxy(),
 		grpc.WithConnectParams(grpc.ConnectParams{MinConnectTimeout: listener.HandshakeTimeout,
 			Backoff: backoff.Config{BaseDelay: peerRetry / 4, Multiplier: 1.6, Jitter: 0.2, MaxDelay: peerRetry}}),
@@ -99,8 +100,9 @@ func (p *peerConns) drop(address string, c *grpc.ClientConn) {
 	}
 }
 
-// status fetches another node's own status. If an established connection times out, status closes it. After a network
-// partition, TCP's backoff could otherwise delay retransmission for as long as the partition lasted.
+// status asks another node for its local status. If an established connection times out, status closes it. Reusing the
+// connection after a network partition would be slow, because TCP can delay retransmissions for as long as the
+// partition lasted.
 func (p *peerConns) status(ctx context.Context, address string) (*pb.StatusResponse, error) {
 	conn, err := p.to(address)
 	if err != nil {
@@ -128,7 +130,7 @@ func (p *peerConns) close() {
 	p.dropAll()
 }
 
-// ready waits until the connection is established. If it returns false, no request has been sent.
+// ready waits until the connection is established. If ready returns false, no request has been sent.
 func ready(ctx context.Context, c *grpc.ClientConn) bool {
 	if c.GetState() == connectivity.Ready {
 		return true
@@ -149,9 +151,9 @@ func ready(ctx context.Context, c *grpc.ClientConn) bool {
 	}
 }
 
-// statusOfPeers fetches the status of the other members concurrently, waiting at most StatusWait, and returns the
-// responses by node ID. It does not wait for a node that refuses connections. A node that recovers is seen again within
-// peerRetry.
+// statusOfPeers fetches the status of the other members concurrently, and returns the responses by node ID. The wait is
+// limited to StatusWait. It does not wait for a node that refuses connections. When a node comes back up, the
+// connection to it is retried within peerRetry.
 func (s *Server) statusOfPeers(ctx context.Context, peers []cluster.Peer) map[string]*pb.NodeStatus {
 	ctx, cancel := context.WithTimeout(ctx, s.cfg.StatusWait)
 	defer cancel()

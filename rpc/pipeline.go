@@ -25,20 +25,22 @@ import (
 
 // Limits of a pipeline.
 const (
-	// pipeWindow limits the calls in flight on one stream, and the calls in one message. At 2 ms per commit, it allows
-	// a stream about 100,000 calls per second. Further calls wait in the flow control of the client's connection.
+	// pipeWindow limits the calls in flight on one stream, and the calls in one message. If a commit takes 2 ms, this
+	// limit allows about 100,000 calls per second on one stream. Further calls are held back by the flow control of the
+	// client's connection.
 	pipeWindow = 256
-	// pipeSessions limits the sessions that a stream's calls in flight renew. Eight full batches take 1 MiB.
+	// pipeSessions limits how many sessions can be in the process of being renewed on one stream. The limit equals
+	// eight full heartbeat batches, which use 1 MiB of memory.
 	pipeSessions = 8 * lease.MaxRenewMany
-	// maxStreamedRenewals limits the heartbeats and check-ins in flight on all streams to half of the proposal queue.
-	// Calls beyond it wait instead of being refused, because they request no new seats. Checkouts are limited by
-	// admission control instead.
+	// maxStreamedRenewals limits the heartbeats and check-ins that are in flight on all streams together. The limit is
+	// half the size of the queue for Raft proposals. Heartbeats and check-ins over this limit wait instead of being
+	// refused, because they request no new seats. Checkouts are limited by admission control instead.
 	maxStreamedRenewals = cluster.DefaultMaxQueue / 2
-	// connPipelines limits the Pipeline streams on one connection. It is generous, because the clients on a connection
-	// normally share one stream.
+	// connPipelines limits the Pipeline streams on one connection. The limit is generous, because the clients on a
+	// connection normally share one stream.
 	connPipelines = 64
-	// answerWeight limits the leases and sessions in one response message. That keeps a message to a few hundred KiB,
-	// far below the 4 MiB that clients accept.
+	// answerWeight limits the leases and sessions in one response message. The limit keeps a message to a few hundred
+	// KiB, far below the 4 MiB that gRPC clients accept by default.
 	answerWeight = 4096
 )
 
@@ -46,7 +48,8 @@ const (
 type pipeTimes struct {
 	// tick is how often a stream checks for lost leadership, unread responses and calls that have timed out.
 	tick time.Duration
-	// idle is how long a stream stays open without a request. It is twice the longest common heartbeat interval.
+	// idle is how long a stream stays open without a request. The timeout is twice the longest heartbeat interval in
+	// common use.
 	idle time.Duration
 	// unread is how long a stream stays open while its client does not read the responses.
 	unread time.Duration
@@ -54,9 +57,9 @@ type pipeTimes struct {
 
 var defaultPipeTimes = pipeTimes{tick: time.Second, idle: 10 * time.Minute, unread: gateway.WriteTimeout}
 
-// Pipeline serves one stream with three goroutines. One receives and proposes calls, and another sends responses. The
-// handler's own goroutine checks timeouts and resumes calls that waited for admission. When the handler returns, the
-// stream closes, which stops the other two.
+// Pipeline serves one stream with three goroutines. One goroutine receives calls and proposes them to Raft, and a
+// second one sends the responses. The goroutine that runs the handler checks timeouts and resumes calls that were
+// waiting for admission. When the handler returns, the stream closes, and the receiving and sending goroutines stop.
 func (h *seats) Pipeline(stream grpc.BidiStreamingServer[pb.PipelineRequest, pb.PipelineResponse]) error {
 	s := h.s
 	if !s.cfg.Node.Leading() {
@@ -130,7 +133,8 @@ type pipeline struct {
 	closed      bool                // the handler has returned
 }
 
-// errClientDone means that the client closed its side of the stream. It stops only the receiving goroutine.
+// errClientDone means that the client closed its side of the stream. The error stops the receiving goroutine, but
+// pending calls still get their responses.
 var errClientDone = errors.New("the client has closed its side of the stream")
 
 // runRecovering runs one of the stream's goroutines. It recovers from a panic, so that a bug cannot crash the node.
@@ -189,8 +193,8 @@ func (p *pipeline) checkTimeouts(now time.Time) (end bool, err error) {
 	return false, nil
 }
 
-// drain makes the stream close once all open calls are answered. If err is not nil, new calls fail with it. drain
-// reports whether the stream was already draining.
+// drain makes the stream close once all pending calls have received a response. If an error is given, new calls fail
+// with that error. drain reports whether the stream was already draining.
 func (p *pipeline) drain(err error) (already bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -202,7 +206,7 @@ func (p *pipeline) drain(err error) (already bool) {
 	return already
 }
 
-// close abandons all calls in flight. Their responses are never sent.
+// close abandons all calls in flight. The abandoned calls never get a response.
 func (p *pipeline) close() {
 	p.mu.Lock()
 	p.closed = true
@@ -219,7 +223,8 @@ func (p *pipeline) close() {
 	p.giveUp(context.Canceled, time.Now())
 }
 
-// receive reads calls while the window has space. It proposes the calls of each message together.
+// receive reads calls from the stream, and pauses while too many are in flight. The calls of one message are proposed
+// to Raft together.
 func (p *pipeline) receive() error {
 	r := &pb.PipelineRequest{} // reused for every message, so commands must copy what they keep
 	for {
@@ -269,8 +274,8 @@ func (p *pipeline) startCalls(calls []*pb.PipelineCall, now time.Time) bool {
 	return true
 }
 
-// enterWindow adds a call to the stream's window and reports whether it succeeded. If the window is full and wait is
-// true, it blocks until there is space.
+// enterWindow counts a call toward the stream's limit on calls in flight, and reports whether it succeeded. If the
+// limit has been reached, enterWindow either blocks or fails, depending on the wait argument.
 func (p *pipeline) enterWindow(x *piped, wait bool) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -347,8 +352,8 @@ func (p *pipeline) answered(list []*piped) {
 	p.space.Signal()
 }
 
-// response fills the empty message r with responses to the first n calls in list. lost is not nil if one of those
-// responses says that this node is no longer the leader.
+// response fills an empty message with the responses to as many calls as fit, and returns how many that is. The error
+// result is set if one of the responses says that this node is no longer the leader.
 func (p *pipeline) response(r *pb.PipelineResponse, list []*piped) (n int, lost error) {
 	r.Answers = slices.Grow(r.Answers, len(list))
 	for weight := 0; n < len(list) && weight < answerWeight; n++ {

@@ -115,10 +115,10 @@ func (x *piped) readCheckout(p *pipeline, r *pb.CheckoutRequest, who auth.Caller
 	x.ticket = p.s.admission.NewTicket(p.s.bucketFor(cmd.Tenant, who), admission.Asking, admission.ClientOf(r, who.IP))
 }
 
-// nothingApplied is the placeholder result of a command that was never proposed.
+// nothingApplied is the placeholder result for a command that did not reach the state machine.
 var nothingApplied = cluster.Applied{Reply: &lease.Reply{}}
 
-// answer writes the call's response into a and updates the metrics.
+// answer builds the response to a call and updates the metrics.
 func (x *piped) answer(s *Server, a *pb.PipelineAnswer) {
 	a.Number = x.number
 	err := x.err
@@ -150,7 +150,8 @@ func (x *piped) answer(s *Server, a *pb.PipelineAnswer) {
 	}
 }
 
-// problem returns the details and code that errorStatus would produce. For a plain refusal it avoids building a status.
+// problem converts an error to the same details and code as errorStatus. As an optimization, it skips building a gRPC
+// status for a plain refusal.
 func (s *Server) problem(err error) (*pb.Problem, *pb.NotLeader, codes.Code) {
 	if r, ok := err.(*lease.Refusal); ok {
 		p, code := apierror.ProblemPB(r)

@@ -9,8 +9,8 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// bundle groups calls that are handled together. renewals holds heartbeats and check-ins, checkouts holds admitted
-// checkouts, and finished holds calls that already have a result.
+// bundle groups the calls of a stream that are handled together. The renewals field holds heartbeats and check-ins, and
+// the checkouts field holds admitted checkouts. The finished field holds calls that already have a result.
 type bundle struct{ renewals, checkouts, finished []*piped }
 
 // proposal tracks commands that were proposed together.
@@ -20,8 +20,8 @@ type proposal struct {
 	left   int // commands that have no result yet
 }
 
-// seekAdmission passes a checkout through admission control. An admitted or refused checkout is added to b. Otherwise
-// the checkout waits, and resumeWoken continues it later.
+// seekAdmission passes a checkout through admission control. If the checkout is admitted or refused immediately, it is
+// added to the given group of calls. A checkout that has to wait is continued later by resumeWoken.
 func (p *pipeline) seekAdmission(x *piped, b *bundle) {
 	t := &x.ticket
 	if p.conn != nil {
@@ -49,7 +49,8 @@ func (p *pipeline) seekAdmission(x *piped, b *bundle) {
 	p.stepAttempt(x, b, x.attempt.Begin)
 }
 
-// stepAttempt advances a checkout's admission attempt, and adds the checkout to b once it is admitted or refused.
+// stepAttempt continues the admission of a waiting checkout. Once the checkout is admitted or refused, it is added to
+// the given group of calls.
 func (p *pipeline) stepAttempt(x *piped, b *bundle, step func() (bool, error)) {
 	finished, err := step()
 	if !finished {
@@ -69,7 +70,8 @@ func (p *pipeline) stepAttempt(x *piped, b *bundle, step func() (bool, error)) {
 	}
 }
 
-// wake marks a waiting checkout as ready for its next step. Admission control calls it while holding its lock.
+// wake schedules a waiting checkout to continue with admission control. Admission control holds its lock while it calls
+// wake.
 func (p *pipeline) wake(x *piped) {
 	p.mu.Lock()
 	p.awake = append(p.awake, x)
@@ -93,8 +95,8 @@ func (p *pipeline) resumeWoken() {
 	p.flush(b)
 }
 
-// flush proposes the bundle's commands, renewals first, and queues the responses of its finished calls. It returns an
-// empty bundle.
+// flush proposes a group of calls to Raft, with renewals first. It also queues the responses of the calls that have
+// already finished, and returns an empty group.
 func (p *pipeline) flush(b bundle) bundle {
 	if len(b.finished) > 0 {
 		p.finishCalls(b.finished)
@@ -157,7 +159,6 @@ func (p *pipeline) submit(list []*piped) error {
 	return nil
 }
 
-// takeAnswers finishes proposed calls whose results have arrived.
 func (p *pipeline) takeAnswers(sent *proposal, list []*piped) {
 	p.mu.Lock()
 	sent.left -= len(list)
@@ -191,7 +192,7 @@ func (p *pipeline) finishCalls(list []*piped) {
 	p.work.Signal()
 }
 
-// giveUp stops waiting for the results of proposals that began at or before the time then.
+// giveUp stops waiting for the results of all proposals that began at or before the given time.
 func (p *pipeline) giveUp(cause error, then time.Time) {
 	var late []func(error)
 	p.mu.Lock()
@@ -206,7 +207,7 @@ func (p *pipeline) giveUp(cause error, then time.Time) {
 	}
 }
 
-// release returns a call's admission ticket and removes the call from its connection's in-flight count.
+// release frees a call's concurrency slot and removes the call from its connection's in-flight count.
 func (p *pipeline) release(x *piped) {
 	if x.counted {
 		x.counted = false

@@ -91,7 +91,7 @@ func (h *policyService) PolicyCheck(ctx context.Context, r *pb.PolicyCheckReques
 	return answer, nil
 }
 
-// checkText checks a policy written in YAML, and adds the line number to each finding.
+// checkText checks a policy written in YAML, and adds a line number to each error or warning.
 func (h *policyService) checkText(ctx context.Context, r *pb.PolicyCheckRequest) (*pb.PolicyCheckResponse, error) {
 	if r.Policy != nil {
 		return nil, apierror.Invalid("send policy or text, not both")
@@ -113,8 +113,8 @@ func (h *policyService) checkText(ctx context.Context, r *pb.PolicyCheckRequest)
 	return answer, nil
 }
 
-// policyOf decodes the policy of a request. The policy belongs to the request's tenant, or to the tenant that the
-// policy names if the request has none.
+// policyOf decodes the policy of a request. The tenant is taken from the request. If the request names no tenant, it is
+// taken from the policy.
 func policyOf(r interface{ GetTenant() string }, x *pb.Policy) (p lease.Policy, err error) {
 	if x == nil {
 		return p, apierror.Invalid("policy is missing")

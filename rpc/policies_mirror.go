@@ -13,7 +13,7 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// errSamePolicy aborts a policy change that would have no effect, which saves a log entry.
+// errSamePolicy aborts a policy change that would have no effect, so that no Raft log entry is written.
 var errSamePolicy = errors.New("the policy is unchanged")
 
 func (h *policyService) PolicyReserve(ctx context.Context, r *pb.PolicyReserveRequest) (*pb.PolicyReserveResponse, error) {
@@ -37,8 +37,8 @@ func (h *policyService) PolicyReserve(ctx context.Context, r *pb.PolicyReserveRe
 	return &pb.PolicyReserveResponse{Seats: mirrors.Reserved(stored, r.GetMirror())}, nil
 }
 
-// change reads the stored policy, passes it to edit and applies the result. It retries if the policy was changed
-// concurrently. It returns the policy that is stored afterward.
+// change reads the stored policy, lets the callback edit it, and applies the result. It retries if the policy was
+// changed concurrently. The result includes the policy as it is stored after the change.
 func (h *policyService) change(ctx context.Context, tenant string, edit func(lease.Policy) (lease.ApplyPolicy, error)) (applied cluster.Applied, stored lease.Policy, err error) {
 	for {
 		var view *lease.Frozen

@@ -28,8 +28,8 @@ func proofRequestOf(nonce string, known []string) (*proof.Request, error) {
 	return &proof.Request{Nonce: nonce, Known: slices.Clone(known)}, decode.CheckName("nonce", nonce)
 }
 
-// prove signs a license proof for the leases in a response, unless r is nil. This node has already applied the log
-// entry, so it reads its local state and contacts no other node.
+// prove signs a license proof for the leases in a response, if the client asked for one. The proof is built from local
+// state, because this node has already applied the log entry that granted or renewed the leases.
 func (s *Server) prove(r *proof.Request, a cluster.Applied) *pb.Proof {
 	if r == nil {
 		return nil
@@ -46,7 +46,8 @@ func (s *Server) prove(r *proof.Request, a cluster.Applied) *pb.Proof {
 	return &pb.Proof{Statement: p.Statement, Licenses: p.Licences}
 }
 
-// proofWeight returns how much a proof counts toward answerWeight, where one lease is about 100 bytes.
+// proofWeight converts the size of a proof to an equivalent number of leases, at 100 bytes per lease. The result counts
+// toward the size limit of a response message.
 func proofWeight(p *pb.Proof) int {
 	size := len(p.GetStatement())
 	for _, file := range p.GetLicenses() {

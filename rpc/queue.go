@@ -16,7 +16,7 @@ type queueService struct {
 	s *Server
 }
 
-// pageOf returns the page size for a requested limit. Zero or an oversized limit gives the maximum.
+// pageOf returns the page size for a requested limit. A limit that is 0 or too large selects the maximum page size.
 func pageOf(limit uint32) int {
 	if limit == 0 || limit > decode.MaxPage {
 		return decode.MaxPage
@@ -24,8 +24,8 @@ func pageOf(limit uint32) int {
 	return int(limit)
 }
 
-// queuePageToken is the format of a page token for the wait queue. It holds the priority and ticket of the page's last
-// entry.
+// queuePageToken is the format of a page token for the wait queue. The token holds the priority and the sequence number
+// of the last queue entry on the page.
 const queuePageToken = "%d.%d"
 
 func (h *queueService) QueueList(ctx context.Context, r *pb.QueueListRequest) (*pb.QueueListResponse, error) {

@@ -15,7 +15,7 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// seats implements the Seats service, with which clients check out, renew and check in seats.
+// seats implements the Seats service, which handles checkouts, renewals and check-ins.
 type seats struct {
 	pb.UnimplementedSeatsServer
 	s *Server
@@ -58,7 +58,8 @@ func checkoutPB(a cluster.Applied, minted string) *pb.CheckoutResponse {
 	return x
 }
 
-// checkoutOf converts a request into a Checkout command. If the server had to create the session, minted is its secret.
+// checkoutOf converts a request into a Checkout command. If the request named no session, checkoutOf generates one and
+// also returns its secret.
 func checkoutOf(ctx context.Context, r *pb.CheckoutRequest) (cmd lease.Checkout, minted string, err error) {
 	if cmd.Items, err = decode.Items(r, r.Count != nil); err != nil {
 		return cmd, "", err
@@ -165,12 +166,12 @@ func (s *Server) checkinOf(r *pb.CheckinRequest) (lease.CheckIn, error) {
 	return lease.CheckIn{Session: session, Refs: refs, Close: r.GetClose()}, nil
 }
 
-// lastVersionWithoutIDCheck is the last log version in which a check-in without a fencing token frees a
-// borrowed seat.
+// Up to log version lastVersionWithoutIDCheck, a check-in that has no fencing token can free a borrowed seat by
+// mistake.
 const lastVersionWithoutIDCheck = 4
 
-// completeRefs fills in missing fencing tokens for a session's leases while the cluster's log version is at most
-// lastVersionWithoutIDCheck. That protects borrowed seats during a rolling upgrade.
+// completeRefs adds missing fencing tokens to a check-in while the cluster still uses an old log version. The tokens
+// keep the check-in from freeing a borrowed seat during a rolling upgrade.
 func (s *Server) completeRefs(session lease.SessionID, refs []lease.Ref) {
 	if len(refs) > lease.MaxLeasesPerSession || !slices.ContainsFunc(refs, func(r lease.Ref) bool { return r.Token == 0 }) {
 		return

@@ -16,16 +16,16 @@ import (
 )
 
 // A waiting checkout has an entry in the replicated wait queue, which decides who gets the seats. The code in this file
-// only sleeps until the entry leaves the queue, keeps the session alive by repeating the checkout at the heartbeat
-// interval, and collects the granted seats.
+// only waits for that decision and then collects the granted seats. While a request waits, the node repeats its
+// checkout at the heartbeat interval to keep the session alive.
 
-// queueOf returns how long the request's queue entry is kept.
+// queueOf returns how long a checkout request may stay in the wait queue.
 func queueOf(r *pb.CheckoutRequest) time.Duration {
 	return min(max(time.Duration(r.GetQueueMs())*time.Millisecond, waitOf(r)), lease.MaxWait)
 }
 
-// checkoutOrWait proposes a checkout. If the checkout is queued, it waits for seats for up to wait. keep is the
-// lifetime of the queue entry, and is at least wait.
+// checkoutOrWait proposes a checkout. If the checkout is queued, the call blocks until seats are granted or the wait
+// time is over. The keep argument is how long the checkout stays in the queue, and is never shorter than the wait time.
 func (h *seats) checkoutOrWait(ctx context.Context, cmd lease.Checkout, wait, keep time.Duration) (cluster.Applied, error) {
 	if keep <= 0 {
 		return h.s.replicate(ctx, cmd)
@@ -47,7 +47,8 @@ func (h *seats) checkoutOrWait(ctx context.Context, cmd lease.Checkout, wait, ke
 	return h.await(ctx, x, applied, err)
 }
 
-// beginWait reserves what a request needs in order to wait for seats, and returns a function that releases it.
+// beginWait counts a request toward the limits on waiting requests and long-lived connections. Call the returned
+// function when the wait is over.
 func (s *Server) beginWait(ctx context.Context) (end func(), err error) {
 	tenant, conn := ticketOf(ctx).Tenant, listener.PeerOf(ctx)
 	if !s.waiters.enter(tenant) {
@@ -69,24 +70,25 @@ func tooManyLongCalls() error {
 	return apierror.Overloaded("this node has no connection to spare for another waiting request or stream (limits.connections); try again later")
 }
 
-// askOnce proposes a waiting checkout once. It sets a timeout of its own, because the deadline of ctx covers the whole
-// wait.
+// askOnce proposes a waiting checkout once. Each attempt has a separate timeout, because the deadline of ctx covers the
+// whole wait.
 func (h *seats) askOnce(ctx context.Context, x *waitingCheckout) (cluster.Applied, error) {
 	ctx, cancel := context.WithTimeout(ctx, h.s.cfg.RequestTimeout)
 	defer cancel()
 	return h.s.replicate(ctx, x.cmd)
 }
 
-// waitingCheckout is a checkout request that waits for seats. It must respond by the time until, and its queue entry
-// expires at the time kept.
+// waitingCheckout is a checkout request that waits for seats. The until field is the deadline for the response, and the
+// kept field is when the queue entry expires.
 type waitingCheckout struct {
 	cmd         lease.Checkout
 	until, kept time.Time
 	woken       chan struct{}
 }
 
-// await repeats a waiting checkout when its entry leaves the queue, often enough to keep the entry alive, and once more
-// at the deadline. It releases its admission ticket while it sleeps, so that waiting requests do not block others.
+// await repeats a waiting checkout until it has a final result. The checkout is repeated when it leaves the queue, at
+// each heartbeat interval, and once more at the deadline. The request releases its concurrency slot while it sleeps, so
+// that waiting requests do not block others.
 func (h *seats) await(ctx context.Context, x *waitingCheckout, applied cluster.Applied, queued error) (cluster.Applied, error) {
 	ticket := ticketOf(ctx)
 	pause := pauseAfter(applied)
@@ -161,8 +163,9 @@ func (w *waiterLimit) leave(tenant string) {
 	}
 }
 
-// abandon removes the queue entry of a disconnected caller that never learned its session ID and so cannot return.
-// Other callers keep their entries until the TTL and grace period have passed.
+// abandon handles a caller that disconnected while it was waiting. If the caller never learned its session ID, it
+// cannot resume the wait, so its queue entry is removed. A caller that knows its session ID keeps its queue entry until
+// the TTL and grace period have passed.
 func (h *seats) abandon(x *waitingCheckout) {
 	if x.cmd.Ephemeral {
 		go h.closeSession(x)
@@ -175,9 +178,9 @@ func (h *seats) closeSession(x *waitingCheckout) {
 	_, _ = h.s.replicate(ctx, lease.CheckIn{Session: x.cmd.Session, Close: true, Reason: lease.ReleasedClientExit})
 }
 
-// stillQueued returns the error for a waiting checkout whose latest attempt failed. An earlier attempt created a queue
-// entry, so a plain "not applied" would be wrong. If the caller knows its session, the error carries the entry's
-// ticket. Otherwise the entry is removed.
+// stillQueued returns the error for a waiting checkout whose latest attempt failed. Reporting only "not applied" would
+// be wrong, because an earlier attempt has already queued the checkout. If the caller knows its session ID, the error
+// identifies the queue entry. If the server generated the session ID, the queue entry is removed instead.
 func (h *seats) stillQueued(x *waitingCheckout, applied cluster.Applied, err error) error {
 	if x.cmd.Ephemeral {
 		h.closeSession(x)
@@ -189,7 +192,7 @@ func (h *seats) stillQueued(x *waitingCheckout, applied cluster.Applied, err err
 	return &apierror.PlacedError{Err: err, Ticket: applied.Reply.Place.Ticket}
 }
 
-// sleep blocks until woken is signaled, pause has elapsed, the time until is reached or ctx is done. It returns an
+// sleep blocks until the request is woken, the pause has elapsed, the deadline is reached or ctx is done. It returns an
 // error only if the server is stopping.
 func (s *Server) sleep(ctx context.Context, woken <-chan struct{}, pause time.Duration, until time.Time) error {
 	timer := time.NewTimer(min(pause, time.Until(until)))
@@ -209,9 +212,9 @@ func isQueued(err error) bool {
 	return ok && r.Reason == lease.InQueue
 }
 
-// keepsWaiting reports whether a checkout that has time left should keep waiting after this result. A checkout that is
-// blocked by a cap gets no queue entry before log version 5, or when such checkouts already fill half of the wait
-// queue. It still waits, by polling.
+// keepsWaiting reports whether the result of an attempt means that the checkout should keep waiting. A checkout that is
+// blocked by a cap in the policy does not always get a queue entry. It gets none before log version 5, or if checkouts
+// blocked by caps already fill half of the queue. A checkout without a queue entry waits by polling.
 func keepsWaiting(a cluster.Applied, err error) bool {
 	r, ok := err.(*lease.Refusal)
 	return ok && (r.Reason == lease.InQueue || r.Reason == lease.MaxReached && !r.Final && !a.Reply.Replayed)
@@ -236,7 +239,7 @@ func queuedAnswer(a cluster.Applied, secret string, err error) error {
 }
 
 // watch wakes waiting requests when their entries leave the wait queue. A single goroutine reads the node's events for
-// all of them, and it runs only while some request is waiting.
+// all waiting requests. The goroutine runs only while at least one request is waiting.
 type watch struct {
 	node Node
 

@@ -103,8 +103,9 @@ func New(cfg Config) (*Server, error) {
 	}
 	s.SetTrustedKeys(cfg.TrustedKeys)
 	s.reports = reports.New(cfg.Node, policyOf)
-	// Reused workers keep their grown stacks. A new goroutine for each call would have to grow its stack twice before it
-	// reaches the state machine. When all workers are busy, a call gets its own goroutine.
+	// gRPC calls run on reusable worker goroutines, whose stacks have already grown to the size that a call needs. A
+	// new goroutine for each call would have to grow its stack twice before it reaches the state machine. When all
+	// workers are busy, gRPC starts a new goroutine for the call.
 	s.grpc = s.newGRPC(grpc.NumStreamWorkers(streamWorkers))
 	s.mixed = s.newGRPC() // a separate server, because GracefulStop does not support calls from ServeHTTP
 	s.operator = newOperatorService(s)
@@ -200,8 +201,8 @@ func (s *Server) newGRPC(options ...grpc.ServerOption) *grpc.Server {
 		grpc.MaxConcurrentStreams(MaxStreams),
 		grpc.ConnectionTimeout(listener.HandshakeTimeout),
 		grpc.ReadBufferSize(s.readBuffer()),
-		// The flow-control windows are fixed. To size a dynamic window, gRPC sends a ping for each request on a quiet
-		// connection, and the reply costs an extra wake-up.
+		// The flow-control windows are fixed. With dynamic windows, gRPC would send a ping for each request on a mostly
+		// idle connection, and each reply would cost an extra wake-up.
 		grpc.StaticStreamWindowSize(streamWindow),
 		grpc.StaticConnWindowSize(connWindow),
 		grpc.KeepaliveParams(keepalive.ServerParameters{
@@ -214,8 +215,8 @@ func (s *Server) newGRPC(options ...grpc.ServerOption) *grpc.Server {
 	return g
 }
 
-// readBuffer returns the size of a gRPC connection's read buffer. It is small, because thousands of connections may be
-// idle. TLS has a buffer of its own.
+// readBuffer returns the size of a gRPC connection's read buffer. The buffer is small, because a node may have
+// thousands of idle connections. TLS connections need no read buffer, because TLS already buffers its input.
 func (s *Server) readBuffer() int {
 	if s.cfg.TLS != nil {
 		return 0
@@ -223,8 +224,8 @@ func (s *Server) readBuffer() int {
 	return 4 << 10
 }
 
-// Serve accepts connections from l until Shutdown is called, then returns nil. It takes ownership of l and may be
-// called only once.
+// Serve accepts connections until Shutdown is called, and then returns nil. Serve takes ownership of the listener and
+// may be called only once.
 func (s *Server) Serve(l net.Listener) error {
 	capped := listener.New(l, listener.Config{Connections: s.cfg.Connections, TLS: s.cfg.TLS, PeerName: s.cfg.PeerName,
 		TrustedProxies: s.cfg.TrustedProxies, Metrics: s.metrics})
@@ -255,8 +256,9 @@ func (s *Server) Serve(l net.Listener) error {
 	}
 }
 
-// Shutdown stops accepting connections and fails waiting requests as "not applied". It lets other requests finish until
-// ctx is done, then closes the remaining connections. If requests were cut off, it returns ctx's error.
+// Shutdown stops accepting connections. Requests that are waiting for seats fail with a "not applied" error. Other
+// requests may finish until ctx is done, and then Shutdown closes the remaining connections. If requests were cut off,
+// it returns ctx's error.
 func (s *Server) Shutdown(ctx context.Context) error {
 	s.stopOnce.Do(func() { close(s.stopping) })
 	s.mu.Lock()

@@ -23,22 +23,24 @@ import (
 )
 
 const (
-	// maxSaves limits concurrent backup downloads. Each one keeps a frozen copy of the state's pages in memory.
+	// maxSaves limits concurrent backup downloads. Each download keeps a point-in-time copy of the replicated state in
+	// memory.
 	maxSaves = 2
-	// snapshotChunk is the size of one message. It is large enough to keep a link busy, but small compared with a
+	// snapshotChunk is the size of one message. The size is large enough to keep a link busy, but small compared with a
 	// connection's buffers.
 	snapshotChunk = 64 << 10
-	// backupIndexKey is the response header in which the leader tells a forwarding node the Raft index of a backup.
+	// backupIndexKey is the response header that carries the Raft index of a backup. A follower reads the header when
+	// it forwards a download.
 	backupIndexKey = "x-seatkeeper-backup-index"
 )
 
 // backups is the part of the node that creates and restores backups.
 type backups interface {
-	// Backup freezes the replicated state so that it can be written out. The backup includes every write acknowledged
-	// before the call. On a follower, Backup returns *cluster.NotLeaderError.
+	// Backup takes a point-in-time copy of the replicated state, which the caller can then write out. The backup
+	// includes every write acknowledged before the call. On a follower, Backup returns *cluster.NotLeaderError.
 	Backup(ctx context.Context) (*fsm.Backup, error)
-	// Restore replaces the cluster's state with a backup. It returns the errors of Propose, cluster.ErrBadBackup or
-	// cluster.ErrRestoring. After any error except cluster.ErrUnknown, nothing has changed.
+	// Restore replaces the cluster's state with a backup. Restore can return the same errors as Propose, and also
+	// cluster.ErrBadBackup and cluster.ErrRestoring. After any error except cluster.ErrUnknown, nothing has changed.
 	Restore(ctx context.Context, backup io.Reader, o cluster.RestoreOptions) (cluster.Restored, error)
 }
 
@@ -53,8 +55,8 @@ func newOperatorService(s *Server) *operatorService {
 	return &operatorService{s: s, saves: make(chan struct{}, maxSaves)}
 }
 
-// answer authenticates the caller, runs work, updates the metrics and converts any error to a gRPC status. If this node
-// is not the leader and the caller asked for forwarding, answer runs forward instead.
+// answer authenticates the caller, runs the operation, updates the metrics and converts any error to a gRPC status. If
+// this node is not the leader and the caller asked for forwarding, the operation is forwarded to the leader instead.
 func (o *operatorService) answer(ctx context.Context, method string, work func(ctx context.Context) error,
 	forward func(context.Context, *grpc.ClientConn) error) error {
 	start := time.Now()
@@ -80,7 +82,8 @@ func (o *operatorService) answer(ctx context.Context, method string, work func(c
 	return st.Err()
 }
 
-// save writes a backup to w in chunks. It calls begin with the backup's Raft index before the first chunk.
+// save writes a backup to w in chunks. Before the first chunk is written, the callback receives the backup's Raft
+// index.
 func (o *operatorService) save(ctx context.Context, begin func(index string), w io.Writer) error {
 	select {
 	case o.saves <- struct{}{}:
@@ -115,7 +118,7 @@ func (o *operatorService) SnapshotSave(_ *pb.SnapshotSaveRequest, stream grpc.Se
 	return o.download(stream.Context(), begin, o.sender(stream))
 }
 
-// download writes a backup to w, whether it comes from this node or from the leader.
+// download writes a backup, which it either creates on this node or fetches from the leader.
 func (o *operatorService) download(ctx context.Context, begin func(index string), w io.Writer) error {
 	return o.answer(ctx, pb.Operator_SnapshotSave_FullMethodName,
 		func(ctx context.Context) error { return o.save(ctx, begin, w) },
@@ -140,8 +143,8 @@ func (f writerFunc) Write(p []byte) (int, error) { return f(p) }
 // errSlow means that the client stalled a transfer, so the operation was not applied.
 var errSlow = fmt.Errorf("%w: the transfer stalled for too long", cluster.ErrNotApplied)
 
-// within runs one send or receive on a stream with a timeout. A step that times out keeps running until the handler
-// returns and the stream closes.
+// within runs one send or receive on a stream with a timeout. After a timeout, the send or receive keeps running in the
+// background until the handler returns and the stream closes.
 func (o *operatorService) within(limit time.Duration, step func() error) error {
 	done := make(chan error, 1)
 	go func() { done <- step() }()
@@ -248,7 +251,8 @@ func (o *operatorService) serveHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// saveOnly refuses all methods except GET. That includes HEAD, which would create a backup only to discard it.
+// saveOnly refuses all methods except GET. HEAD is refused too, because a HEAD request would create a backup only to
+// discard it.
 func saveOnly(next http.HandlerFunc) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.Method != http.MethodGet {

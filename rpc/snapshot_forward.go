@@ -12,7 +12,8 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// forwardSave copies a backup from the leader to w. It calls begin with the backup's Raft index before the first chunk.
+// forwardSave copies a backup from the leader to w. Before the first chunk is written, the callback receives the
+// backup's Raft index.
 func forwardSave(ctx context.Context, leader *grpc.ClientConn, begin func(index string), w io.Writer) error {
 	from, err := pb.NewOperatorClient(leader).SnapshotSave(ctx, &pb.SnapshotSaveRequest{})
 	if err != nil {

@@ -22,8 +22,8 @@ type clusterService struct {
 	s *Server
 }
 
-// read calls fn with this node's local state if stale is true. Otherwise it performs a linearizable read, which only
-// the leader can serve.
+// read runs the callback on the replicated state. A stale read uses this node's local copy. Any other read is
+// linearizable, so only the leader can serve it.
 func (s *Server) read(ctx context.Context, stale bool, fn func(*lease.Book)) (fsm.Status, error) {
 	if stale {
 		return s.cfg.Node.ReadStale(fn), nil
@@ -82,7 +82,7 @@ func nodeAlarms(n Node) []lease.Alarm {
 	return nil
 }
 
-// self returns this node's own status.
+// self returns the status of this node.
 func (h *clusterService) self(st fsm.Status) *pb.NodeStatus {
 	id := h.s.cfg.Node.ID()
 	n := &pb.NodeStatus{
@@ -143,7 +143,7 @@ func (h *clusterService) nodes(ctx context.Context, st fsm.Status) []*pb.NodeSta
 	return out
 }
 
-// StatusLeader returns the current leader. Any node can serve it, as in Consul.
+// StatusLeader returns the current leader. As in Consul, any node can serve this call.
 func (h *clusterService) StatusLeader(context.Context, *pb.StatusLeaderRequest) (*pb.StatusLeaderResponse, error) {
 	epoch, ok := h.s.cfg.Node.Leader()
 	if !ok {
@@ -152,7 +152,7 @@ func (h *clusterService) StatusLeader(context.Context, *pb.StatusLeaderRequest) 
 	return &pb.StatusLeaderResponse{Id: epoch.Node, Address: epoch.APIAddress, Epoch: epoch.Index, Term: epoch.Term}, nil
 }
 
-// StatusPeers lists the cluster's members. Any node can serve it, as in Consul.
+// StatusPeers lists the cluster's members. As in Consul, any node can serve this call.
 func (h *clusterService) StatusPeers(ctx context.Context, _ *pb.StatusPeersRequest) (*pb.StatusPeersResponse, error) {
 	reported := make(map[string]*pb.NodeStatus)
 	st := h.s.cfg.Node.ReadStale(func(*lease.Book) {})
@@ -195,8 +195,8 @@ func (h *clusterService) TransferLeadership(ctx context.Context, r *pb.TransferL
 	return answer, nil
 }
 
-// RemovePeer removes a member that is permanently down. Dead voters are never removed automatically, because that would
-// shrink the quorum and could let a minority of the cluster take over.
+// RemovePeer removes a member that is permanently down. Dead voters are never removed automatically. Removing them
+// would shrink the quorum, which could let a minority of the cluster take over.
 func (h *clusterService) RemovePeer(ctx context.Context, r *pb.RemovePeerRequest) (*pb.RemovePeerResponse, error) {
 	node := h.s.cfg.Node
 	if !node.Leading() {

@@ -16,18 +16,19 @@ import (
 
 const (
 
-	// knownFor is how long a tenant stays cached as known. It is then checked again, because its license may have been
-	// removed.
+	// knownFor is how long the node caches the fact that a tenant exists. The cache must expire because the tenant's
+	// license may be removed.
 	knownFor = 5 * time.Second
-	// refreshEvery is the minimum interval between cache refreshes that unknown tenant names trigger. A newly licensed
-	// tenant becomes known within this time, and a flood of unknown names causes at most five reads per second.
+	// A request with an unknown tenant name refreshes the tenant cache, but at most once per refreshEvery. The interval
+	// is short, so that a newly licensed tenant is recognized quickly. Even a flood of unknown names causes at most
+	// five refreshes per second.
 	refreshEvery = 200 * time.Millisecond
 )
 
-// bucketFor returns the admission bucket for a call on behalf of tenant. A tenant has its own bucket if it has a
-// license, seats in use or an access token. All other tenants share one bucket, because any client can invent a tenant
-// name and must not gain capacity by doing so. Access tokens with a role other than client may name any tenant, because
-// they are used to install a tenant's first license.
+// bucketFor returns the tenant name that admission control uses for a call. A tenant gets separate concurrency limits
+// if it has a license, seats in use or an access token. All other tenants share one limit, so that a client cannot gain
+// capacity by inventing tenant names. The shared limit does not apply to callers with a role other than client, because
+// they need to install the first license of a new tenant.
 func (s *Server) bucketFor(tenant string, who auth.Caller) string {
 	switch {
 	case who.Token != nil && (who.Token.Tenant == tenant || who.Token.Role != access.Client):

@@ -18,8 +18,9 @@ import (
 )
 
 // Each traced call gets a span, with child spans for admission control and for the cluster's work. The span joins the
-// caller's trace through the W3C traceparent header, for both gRPC and JSON, and a forwarded call passes the header on.
-// Attributes contain only methods, nodes and reasons, never users, client hosts or credentials.
+// caller's trace through the W3C traceparent header, for both gRPC and JSON. A forwarded call passes that header on to
+// the leader. Span attributes contain only methods, nodes and refusal reasons, never users, client hosts or
+// credentials.
 
 // w3c reads and writes the traceparent and tracestate headers.
 var w3c propagation.TraceContext
@@ -73,7 +74,7 @@ func endSpan(span trace.Span, st *status.Status) {
 	span.End()
 }
 
-// admit calls t.Enter. If the call is traced, it records the wait as a span.
+// admit waits until admission control lets the request run. If the call is traced, it records the wait as a span.
 func (s *Server) admit(ctx context.Context, t *admission.Ticket) error {
 	if s.cfg.Tracer == nil || !trace.SpanFromContext(ctx).IsRecording() {
 		return t.Enter(ctx)

@@ -15,8 +15,8 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// handleNext adds POST /v1/note for upgrade tests. The endpoint appends a command to the log that builds without the
-// nextversion tag cannot decode. It requires the same role as a leadership transfer.
+// handleNext adds POST /v1/note for upgrade tests. The endpoint writes a command to the Raft log that only builds with
+// the nextversion tag can decode. The endpoint requires the same role as a leadership transfer.
 func (s *Server) handleNext(mux *http.ServeMux) {
 	mux.Handle("/v1/note", withMetadata(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		err := s.operator.answer(r.Context(), pb.Cluster_TransferLeadership_FullMethodName, func(ctx context.Context) error {

@@ -3,25 +3,26 @@ package admission
 import "time"
 
 const (
-	// activeFor is the length of a span, the unit of time in which activity is tracked. A tenant or client counts as
-	// active for one to two spans after its last request. The span is short because clients do not announce that they are
-	// done, and an active tenant reduces the concurrency slots of all others.
+	// Activity is tracked in short periods called spans, and activeFor is the length of one span. A tenant or client
+	// counts as active for one to two spans after its last request. While one tenant is active, the other tenants may
+	// run fewer requests at once. Spans are short, so that this restriction ends soon after the tenant stops sending.
 	activeFor = 50 * time.Millisecond
-	// busySpans is how many activity spans a tenant or client still counts as busy after a burst of requests. Otherwise
-	// each short lull would make it count as lightly loaded ("quiet"), which takes concurrency slots away from the
-	// others.
+	// busySpans is how long a tenant or client still counts as busy after a burst of requests, in units of activeFor.
+	// Without this delay, a busy tenant would count as lightly loaded during every short pause, and the other tenants
+	// would be throttled for its benefit.
 	busySpans = 20
-	// maxActive limits how many active tenants are tracked, and how many active clients per tenant. Two would be enough
-	// to detect contention.
+	// maxActive limits how many active tenants are tracked, and how many active clients per tenant. A limit is
+	// harmless, because two active tenants are already enough to detect contention.
 	maxActive = 256
-	// maxQuietRequests is the most concurrent checkouts and reads that a tenant or client can have and still count as
-	// lightly loaded ("quiet"). The value is half of a tenant's default concurrency limit under contention.
+	// A tenant or client counts as lightly loaded ("quiet") if it has at most maxQuietRequests checkouts and reads in
+	// flight. The value is half of the number of requests that a tenant may run at once while other tenants are active.
 	maxQuietRequests = DefaultInFlightShared / 2
 )
 
-// activity tracks which tenants (or which clients of one tenant) have sent requests recently, and which of those are
-// quiet. A quiet tenant sends few requests, so it suffers most from the load of others. Gate.mu guards the struct. All
-// operations are O(1), except that starting a new span visits up to maxActive entries.
+// activity tracks which tenants have sent requests recently, and which of them are lightly loaded ("quiet"). The same
+// type also tracks the clients of one tenant. Lightly loaded tenants get extra protection, because they suffer most
+// from the load of others. Gate.mu guards the struct. All operations take constant time, except for the periodic
+// cleanup, which visits up to maxActive entries.
 type activity[K comparable] struct {
 	of    map[K]*presence
 	since time.Time // start of the current span
@@ -32,13 +33,13 @@ type activity[K comparable] struct {
 type presence struct {
 	here bool // seen in the current span
 	now  int  // checkouts and reads that are running or queued now
-	// asked is the number of further activity spans for which the tenant or client counts as sending checkouts or reads.
-	// busy is the number of further spans for which it counts as sending many of them.
+	// asked and busy are countdowns, in units of activeFor. While asked is positive, the tenant or client counts as
+	// sending checkouts or reads. While busy is positive, the tenant or client counts as heavily loaded.
 	asked, busy int
 }
 
 // quiet reports whether the tenant or client sends checkouts or reads, but only a few. A client that sends only
-// heartbeats is not quiet, because a few milliseconds of delay do not matter to it.
+// heartbeats needs no extra protection, because a few milliseconds of delay do not harm a heartbeat.
 func (p *presence) quiet() bool { return p.asked > 0 && p.busy == 0 }
 
 // record notes that n checkouts and reads are in flight now.
@@ -51,7 +52,6 @@ func (p *presence) record(n int) {
 	}
 }
 
-// markActive records that a tenant or client has sent a request.
 func (v *activity[K]) markActive(now time.Time, who K) {
 	v.advance(now)
 	p := v.of[who]
@@ -68,7 +68,8 @@ func (v *activity[K]) markActive(now time.Time, who K) {
 	p.here = true
 }
 
-// advance starts a new activity span if one is due. A tenant or client is dropped after two spans without a request.
+// advance starts a new tracking period if the current one is over. A tenant or client is forgotten after two periods
+// without a request.
 func (v *activity[K]) advance(now time.Time) {
 	for range min(2, now.Sub(v.since)/activeFor) {
 		v.nextSpan(now)

@@ -5,9 +5,9 @@ import (
 	"time"
 )
 
-// Attempt is the state of a request that may have to wait for admission. The request may first be held back until its
-// Retry-After time, and then wait in the admission queue. An Attempt needs no goroutine, so a stream can have hundreds
-// of them.
+// Attempt is the state of a request that may have to wait for admission. A request that was retried too early is first
+// delayed until its Retry-After time. The request may then have to wait in the admission queue. An Attempt needs no
+// goroutine, so hundreds of requests on one stream can wait cheaply.
 type Attempt struct {
 	t *Ticket
 	// wake signals that Step should be called. The callback runs under the gate's lock or from a timer, so it must not
@@ -25,7 +25,8 @@ type Attempt struct {
 // callback must not block.
 func (t *Ticket) NewAttempt(wake func()) *Attempt { return &Attempt{t: t, wake: wake} }
 
-// Begin starts the attempt. Its results have the same meaning as those of Step.
+// Begin starts the attempt. Like Step, Begin reports whether the attempt is over, and returns an error if the request
+// was refused.
 func (a *Attempt) Begin() (known bool, err error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -60,8 +61,8 @@ func (a *Attempt) enqueue() (known bool, err error) {
 	return false, nil
 }
 
-// Step continues the attempt after a wake-up. It reports whether the attempt is over. A finished attempt without an
-// error means that the request was admitted.
+// Step continues the attempt after a wake-up. It reports whether the attempt is over. If the attempt is over and the
+// error is nil, the request was admitted.
 func (a *Attempt) Step() (known bool, err error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()

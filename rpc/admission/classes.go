@@ -2,7 +2,7 @@ package admission
 
 import pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 
-// Class is a method's priority under load. Higher classes are served first.
+// Class is the priority that an API method has when the node is under load. Higher classes are served first.
 type Class uint8
 
 const (
@@ -10,8 +10,8 @@ const (
 	Reading Class = iota
 	// Asking is the class of requests for new seats, such as checkouts and bookings.
 	Asking
-	// Keeping is the class of renewals, check-ins and operator actions. This class has the highest priority, because a
-	// refused heartbeat can lose a lease and a refused check-in leaves a seat in use.
+	// Keeping is the class of renewals, check-ins and operator actions. These requests have the highest priority. A
+	// refused heartbeat can make a client lose its lease, and a refused check-in leaves a seat in use.
 	Keeping
 	classes
 )
@@ -21,8 +21,8 @@ var classNames = [classes]string{"read", "ask", "keep"}
 // String returns the name of the class in metrics and traces.
 func (c Class) String() string { return classNames[c] }
 
-// slotGroup returns the index of the concurrency slots that the class uses. Checkouts and reads share their slots.
-// Renewals have separate slots, so that slow checkouts cannot delay heartbeats.
+// slotGroup returns the index of the concurrency limit that applies to this class of requests. Checkouts and reads
+// share one limit. Renewals have a separate limit, so that slow checkouts cannot delay heartbeats.
 func (c Class) slotGroup() int {
 	if c == Keeping {
 		return 1

@@ -12,31 +12,33 @@ import (
 )
 
 const (
-	// askingShare is the fraction of the node's in-flight limit that checkouts and reads may use. The rest is reserved
-	// for renewals.
+	// Checkouts and reads may use only the fraction askingShare of the node's limit on concurrent requests. The
+	// remaining capacity is reserved for renewals.
 	askingShare = 0.75
-	// queueFactor is the length of a tenant's admission queue, as a multiple of its in-flight limit. A queue of that
-	// length drains well within the wait timeout. keepQueueFactor is the corresponding multiple for renewals. The renewal
-	// queue is longer because heartbeats arrive in bursts, and a late heartbeat is better than a refused one.
+	// A tenant's admission queue holds queueFactor times as many requests as the tenant may run at once. The queue is
+	// short enough to drain well before its requests time out. The queue for renewals uses keepQueueFactor instead. The
+	// renewal queue is longer because heartbeats arrive in bursts, and a late heartbeat is better than a refused one.
 	queueFactor     = 2
 	keepQueueFactor = 4
-	// readInterval prevents reads from starving. Once in every readInterval admissions, a queued read goes ahead of
-	// checkouts.
+	// readInterval prevents reads from starving. A queued read goes ahead of the queued checkouts once in every
+	// readInterval admissions.
 	readInterval = 8
-	// localCommitTime is the longest commit time to expect when all nodes are close together. Distant nodes or slow disks
-	// make commits take longer. The limit in_flight_beside_quiet then grows in proportion, up to in_flight_shared. The
-	// extra requests wait for I/O, so they do not increase the CPU load.
+	// localCommitTime is the longest time that a Raft commit should take when all nodes are close together. Distant
+	// nodes or slow disks make commits take longer. When commits are slower, the limit in_flight_beside_quiet is raised
+	// in proportion, but not above in_flight_shared. Raising the limit adds no CPU load, because the additional
+	// requests mostly wait for I/O.
 	localCommitTime = 2 * time.Millisecond
-	// UnknownTenants is the name of the bucket that all unknown tenants share. No real tenant has this name.
+	// UnknownTenants is the tenant name that admission control uses for all requests of unknown tenants. No real tenant
+	// has this name.
 	UnknownTenants = ""
 	// maxRefusalCounters limits how many tenants have a counter of refused requests. The counters use a few MiB at
 	// most.
 	maxRefusalCounters = 4096
 )
 
-// Gate limits the requests in flight per tenant, per client and in total. A request that finds no free slot waits in
-// its tenant's queue, which serves clients round-robin. Each request costs O(1) time, except that a full queue is
-// scanned. Memory use is proportional to the requests in flight.
+// Gate limits the requests in flight per tenant, per client and in total. A request that cannot run yet waits in its
+// tenant's queue, which serves clients round-robin. Admitting a request takes constant time, unless the queue is full
+// and has to be scanned. Memory use is proportional to the requests in flight.
 type Gate struct {
 	limits  atomic.Pointer[Limits] // replaced by SetLimits
 	wait    time.Duration          // maximum time in the admission queue
@@ -49,14 +51,14 @@ type Gate struct {
 	all     int // running and queued requests of all tenants
 	tenants map[string]*bucket
 	active  activity[string]
-	// Known and unknown tenants have separate penalty tables, so that unknown tenants cannot fill the table of known
-	// ones.
+	// Refused clients of unknown tenants are tracked in a separate table, so that they cannot crowd out the clients of
+	// real tenants.
 	penalties, unknownPenalties penalties
 	// refusals counts the refused requests of each tenant.
 	refusals map[string]uint64
 }
 
-// bucket is the admission state of one tenant. It exists only while the tenant has running or queued requests.
+// bucket is the admission state of one tenant. A bucket exists only while its tenant has running or queued requests.
 type bucket struct {
 	tenant   string
 	requests int // running and queued requests
@@ -67,8 +69,8 @@ type bucket struct {
 	// of counts each client's checkouts and reads. Renewals are not counted.
 	of      map[Client]clientUsage
 	clients activity[Client]
-	// throttled has one element for each slot that is temporarily kept empty. The element names the client that last used
-	// the slot. See throttle.
+	// throttled lists the concurrency slots that are temporarily kept empty (see throttle). Each element names the
+	// client that last used the slot.
 	throttled []Client
 }
 
@@ -88,7 +90,7 @@ func New(limits Limits, wait time.Duration, entryTime func() time.Duration, m *m
 	return a
 }
 
-// SetLimits changes the limits. Lowering them does not cancel requests that are running or queued.
+// SetLimits changes the limits. Lowering a limit does not cancel requests that are already running or queued.
 func (a *Gate) SetLimits(limits Limits) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -107,15 +109,15 @@ func (a *Gate) nodeLimit(c Class) int {
 	return int(float64(all) * askingShare)
 }
 
-// clientIsFull reports whether a client has reached its in-flight limit. The limit applies only while the client's
-// tenant is at its own limit, because otherwise the client takes nothing from others.
+// clientIsFull reports whether a client has reached its in-flight limit. The per-client limit applies only while the
+// whole tenant is at its limit. Until then, a busy client takes no capacity from other clients.
 func (a *Gate) clientIsFull(r *bucket, c Client) bool {
 	return r.of[c].requests >= a.limits.Load().ClientInFlight && r.asks >= a.threshold(r)
 }
 
-// enterOrQueue admits a request, queues it or refuses it. For a queued request it returns the queue entry, and for a
-// refused one the name of the limit. For an admitted request it returns neither. The wake callback runs with the lock
-// held when the request leaves the queue.
+// enterOrQueue admits a request, queues it or refuses it. If the request is queued, enterOrQueue returns the queue
+// entry. If the request is refused, enterOrQueue returns the name of the limit that was reached. If the request is
+// admitted, both results are empty. The wake callback runs with the lock held when the request leaves the queue.
 func (a *Gate) enterOrQueue(t *Ticket, wake func()) (w *waiter, limit string) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -159,10 +161,10 @@ func (r *bucket) waiting(slotGroup int) int {
 	return r.queues[Asking].n + r.queues[Reading].n
 }
 
-// evictFor makes space for a request in a full queue and reports whether it succeeded. It evicts the newest request of
-// the client with the most queued requests. If no client has an excess of queued requests, a read is evicted in favor
-// of a checkout. The last choice is a request of a client that has been refused less often, so that no client is
-// refused forever.
+// evictFor makes space for a request in a full queue and reports whether it succeeded. The first choice is to evict the
+// newest request of the client that has the most queued requests. If the clients have about equally many queued
+// requests, a new checkout may evict a read. As a last resort, the new request evicts one from a client that has been
+// refused less often, so that no client is refused forever.
 func (a *Gate) evictFor(r *bucket, t *Ticket) bool {
 	l := &r.queues[t.Class]
 	w := l.lastOfLongest(len(l.waiters(t.client)) + 2)
@@ -181,8 +183,9 @@ func (a *Gate) evictFor(r *bucket, t *Ticket) bool {
 	return true
 }
 
-// threshold returns a tenant's in-flight limit for renewals, and separately for checkouts and reads. Requests within
-// the limit are always served, immediately or after queuing, whatever other tenants do.
+// threshold returns a tenant's limit on requests in flight. The limit applies once to renewals, and once to checkouts
+// and reads together. Requests within the limit are always served, immediately or after queuing, whatever other tenants
+// do.
 func (a *Gate) threshold(r *bucket) int {
 	if r.tenant == UnknownTenants {
 		return a.limits.Load().InFlightStrangers
@@ -190,8 +193,8 @@ func (a *Gate) threshold(r *bucket) int {
 	return a.limits.Load().of(r.tenant)
 }
 
-// allowed returns how many of a tenant's requests of one group (renewals, or checkouts and reads) may run at once under
-// the current contention.
+// allowed returns how many requests a tenant may run at once, given the current activity of other tenants. Renewals are
+// counted separately from checkouts and reads.
 func (a *Gate) allowed(r *bucket, slotGroup int) int {
 	most := a.threshold(r)
 	switch {
@@ -203,7 +206,8 @@ func (a *Gate) allowed(r *bucket, slotGroup int) int {
 	return min(most, a.limits.Load().InFlightShared)
 }
 
-// besideQuiet returns how many checkouts and reads may run at once while another tenant or client is lightly loaded.
+// besideQuiet returns how many checkouts and reads a busy tenant or client may run at once while a lightly loaded one
+// is active.
 func (a *Gate) besideQuiet() int {
 	limits := a.limits.Load()
 	longer := max(1, int(a.entryTime()/localCommitTime))
@@ -216,13 +220,12 @@ func (a *Gate) fits(r *bucket, t *Ticket) bool {
 	return r.running[slotGroup] < a.allowed(r, slotGroup) && r.waiting(slotGroup) == 0 && (slotGroup != Asking.slotGroup() || a.mayEnter(r, t.client))
 }
 
-// mayEnter reports whether a client may run one more checkout or read. While another client of the same tenant is
-// lightly loaded, a busy client is held to the InFlightBesideQuiet limit.
+// mayEnter reports whether a client may run one more checkout or read. While a lightly loaded client of the same tenant
+// is active, a busy client may run only InFlightBesideQuiet requests at once.
 func (a *Gate) mayEnter(r *bucket, c Client) bool {
 	return r.clients.isQuiet(c) || !r.clients.besideQuiet(c) || r.of[c].running+r.throttledSlots(c) < a.besideQuiet()
 }
 
-// markActive records that the ticket's client has sent a checkout or read.
 func (r *bucket) markActive(t *Ticket) {
 	if t.Class != Keeping {
 		r.clients.markActive(time.Now(), t.client)
@@ -262,7 +265,6 @@ func (a *Gate) countRunning(r *bucket, t *Ticket, n int) {
 	}
 }
 
-// dropIfEmpty deletes the admission state of a tenant that has no running or queued requests.
 func (a *Gate) dropIfEmpty(r *bucket) {
 	if r.requests == 0 {
 		delete(a.tenants, r.tenant)
@@ -290,8 +292,8 @@ func (a *Gate) letWaitersIn(r *bucket) {
 	}
 }
 
-// nextWaiter removes and returns the next request from the queues of one group (renewals, or checkouts and reads). It
-// returns nil if no queued request may run.
+// nextWaiter removes and returns the next queued request. slotGroup selects either the renewals or the checkouts and
+// reads. It returns nil if no queued request may run.
 func (a *Gate) nextWaiter(r *bucket, slotGroup int) *waiter {
 	if slotGroup == Keeping.slotGroup() {
 		return r.queues[Keeping].pop(func(Client) bool { return true })
@@ -308,7 +310,8 @@ func (a *Gate) nextWaiter(r *bucket, slotGroup int) *waiter {
 	return r.queues[second].pop(may)
 }
 
-// outcome returns how a request's wait ended. If the request is still queued, outcome removes it from the queue.
+// outcome reports whether a queued request was admitted, was evicted, or is still waiting. If the request is still
+// queued, outcome removes it from the queue.
 func (a *Gate) outcome(t *Ticket, w *waiter) waitState {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -318,7 +321,6 @@ func (a *Gate) outcome(t *Ticket, w *waiter) waitState {
 	return w.state
 }
 
-// drop removes a waiter from its queue.
 func (a *Gate) drop(r *bucket, w *waiter) {
 	t := w.ticket
 	r.queues[t.Class].remove(t.client, w)
@@ -327,7 +329,7 @@ func (a *Gate) drop(r *bucket, w *waiter) {
 }
 
 // bucketOf returns a tenant's bucket, creating it if necessary, and marks the tenant as active. Unknown tenants never
-// count as active, so an invented name cannot reduce the slots of other tenants.
+// count as active, so a caller cannot slow down real tenants by inventing a tenant name.
 func (a *Gate) bucketOf(tenant string) *bucket {
 	if tenant != UnknownTenants {
 		a.active.markActive(time.Now(), tenant)
@@ -348,7 +350,7 @@ func (a *Gate) InFlight() int {
 	return a.all + a.penalties.held + a.unknownPenalties.held
 }
 
-// Traffic returns a tenant's current requests in admission control and its total of refused requests.
+// Traffic returns how many of a tenant's requests are running or queued, and how many have been refused.
 func (a *Gate) Traffic(tenant string) *pb.TenantTraffic {
 	a.mu.Lock()
 	defer a.mu.Unlock()

@@ -14,31 +14,32 @@ const (
 	// DefaultInFlight is how many requests a tenant may have in flight. Requests within this limit are always served,
 	// whatever other tenants do.
 	DefaultInFlight = 60
-	// DefaultInFlightShared is how many of a tenant's requests run at once while another tenant is active. The rest are
-	// queued. A tenant that uses all its slots makes every log entry large and keeps the CPUs busy. With this limit a
-	// busy tenant still fills its batches, but other tenants wait only a third as long.
+	// DefaultInFlightShared is how many of a tenant's requests run at once while another tenant is active. The tenant's
+	// further requests wait in a queue. Without this limit, one busy tenant would make every Raft log entry large and
+	// keep the CPUs busy. The limit still lets a busy tenant batch its requests efficiently, and cuts the wait of other
+	// tenants to a third.
 	DefaultInFlightShared = 16
-	// DefaultInFlightBesideQuiet is how many of a tenant's checkouts and reads run at once while another tenant is
-	// quiet. A quiet tenant is one with at most 8 checkouts and reads in flight. The quiet tenant then gets almost the
-	// latency of an idle node. The same limit applies to a busy client next to a quiet client of the same tenant. Freed
-	// slots stay empty briefly when the CPUs are busy (see throttle). The limit grows when commits are slow (see
-	// localCommitTime).
+	// DefaultInFlightBesideQuiet is how many checkouts and reads a busy tenant may run at once while a lightly loaded
+	// ("quiet") tenant is active. A tenant is lightly loaded if it has at most 8 checkouts and reads in flight. With
+	// this limit, a lightly loaded tenant gets almost the latency of an idle node. The same limit protects a lightly
+	// loaded client from the busy clients of its tenant. When the CPUs are busy, the busy tenant must also pause
+	// briefly between requests (see throttle). The limit grows when Raft commits are slow (see localCommitTime).
 	DefaultInFlightBesideQuiet = 4
-	// DefaultClientInFlight is how many requests one client may have in flight while its tenant is at its limit. It is
-	// half of DefaultInFlight, which leaves the other half for the tenant's other clients.
+	// DefaultClientInFlight is how many requests one client may have in flight while its tenant is at its limit. The
+	// value is half of DefaultInFlight, so that one client leaves half of the tenant's capacity to the other clients.
 	DefaultClientInFlight = 30
 	// DefaultConnInFlight is how many checkouts and reads may be in flight on one connection, including those that wait
 	// for seats. The connection's remaining streams stay free for renewals.
 	DefaultConnInFlight = 1024
-	// DefaultMaxInFlight limits the requests of all tenants together, so that using many tenant names cannot bypass the
-	// per-tenant limit.
+	// DefaultMaxInFlight limits the requests of all tenants together. A caller therefore cannot bypass the per-tenant
+	// limit by using many tenant names.
 	DefaultMaxInFlight = 4096
-	// DefaultWait is how long a request stays in the admission queue before it is refused. The wait is long enough to
-	// serve everything that a tenant may have in flight. The wait is also shorter than the SDK's two-second timeout, so
-	// that clients do not conclude that the node is down.
+	// DefaultWait is how long a request stays in the admission queue before it is refused. The wait is long enough for
+	// the node to serve all requests that are within the tenant's limit. The wait is also shorter than the SDK's
+	// two-second timeout, so that clients do not conclude that the node is down.
 	DefaultWait = 1500 * time.Millisecond
-	// DefaultInFlightStrangers is how many requests of all unknown tenants together run at once. These tenants have no
-	// license, so their requests can only be refused, and a few slots are enough for that. The value is half of
+	// DefaultInFlightStrangers is how many requests may run at once for all unknown tenants together. Unknown tenants
+	// have no license, so their requests are always denied and need little capacity. The value is half of
 	// DefaultInFlightShared, so that unknown tenants cannot slow down a real tenant.
 	DefaultInFlightStrangers = 8
 )
@@ -47,8 +48,8 @@ const (
 type Limits struct {
 	InFlight   int            // per tenant, including requests that are queued because of contention
 	InFlightOf map[string]int // overrides InFlight for individual tenants
-	// InFlightShared limits a tenant's running requests while another tenant is active. InFlightBesideQuiet limits its
-	// running checkouts and reads while another tenant is quiet (sends few requests).
+	// InFlightShared limits a tenant's running requests while another tenant is active. InFlightBesideQuiet limits a
+	// tenant's running checkouts and reads while a lightly loaded tenant is active.
 	InFlightShared, InFlightBesideQuiet int
 	// InFlightStrangers is the shared limit of all tenants that have no license or access token.
 	InFlightStrangers int
@@ -57,7 +58,6 @@ type Limits struct {
 	MaxInFlight       int // for all tenants together
 }
 
-// of returns a tenant's in-flight limit.
 func (l *Limits) of(tenant string) int {
 	if n, own := l.InFlightOf[tenant]; own {
 		return n
@@ -83,7 +83,7 @@ func (l *Limits) Validate() error {
 	)
 }
 
-// FillDefault sets a zero limit to the given default. It returns an error if the limit is negative.
+// FillDefault replaces a limit of 0 with the given default. It returns an error if the limit is negative.
 func FillDefault[T int | time.Duration](name string, limit *T, fallback T) error {
 	if *limit < 0 {
 		return fmt.Errorf("rpc: %s is %v, want more than 0", name, *limit)
@@ -92,7 +92,8 @@ func FillDefault[T int | time.Duration](name string, limit *T, fallback T) error
 	return nil
 }
 
-// LimitsOf returns the limits that apply to a tenant. For "" it returns those of a tenant without an override.
+// LimitsOf returns the limits that apply to a tenant. If the tenant name is empty, LimitsOf returns the limits that
+// apply to tenants by default.
 func (a *Gate) LimitsOf(tenant string) *pb.TenantLimits {
 	l := a.limits.Load()
 	most := l.of(tenant)

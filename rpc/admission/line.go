@@ -74,7 +74,6 @@ func (l *fairQueue) pop(may func(Client) bool) *waiter {
 	return w
 }
 
-// remove removes a request from any position in the queue.
 func (l *fairQueue) remove(c Client, w *waiter) {
 	q := l.by[c]
 	at := slices.Index(q.waiters, w)
@@ -87,8 +86,8 @@ func (l *fairQueue) remove(c Client, w *waiter) {
 	l.n--
 }
 
-// lastOfLongest returns the newest request of the client with the most queued requests. It returns nil if that client's
-// count is below the given minimum.
+// lastOfLongest returns the newest request of the client with the most queued requests. The result is nil if no client
+// has at least the given number of queued requests.
 func (l *fairQueue) lastOfLongest(least int) *waiter {
 	var most []*waiter
 	for _, q := range l.order {

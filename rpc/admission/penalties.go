@@ -11,21 +11,22 @@ const (
 	maxHeld = 2048
 	// maxPenalties limits how many refused clients are remembered. They use a few MiB at most.
 	maxPenalties = 8192
-	// retryTolerance is how early a client may retry without being held back, because its timer may run slightly fast.
+	// A client may retry up to retryTolerance too early without being delayed, because its timer may run slightly fast.
 	retryTolerance = 20 * time.Millisecond
-	// holdJitter spreads out the release of one client's delayed retries. It equals the jitter of Retry-After.
+	// holdJitter is the largest random delay that is added to a client's early retries, so that they do not all resume
+	// at once. Retry-After times are randomized by the same amount.
 	holdJitter = time.Second
 	// penaltyMemory is how long a refused client is remembered after its Retry-After time.
 	penaltyMemory = 10 * time.Second
-	// unknownTenantDivisor sizes the separate table of refused clients for unknown tenants. That table's limits are
-	// maxHeld and maxPenalties divided by this number.
+	// Unknown tenants have a smaller table of refused clients. The limits of that table are maxHeld and maxPenalties,
+	// each divided by unknownTenantDivisor.
 	unknownTenantDivisor = 8
 )
 
 // penalties records which clients were refused, how often, and when they may retry. Refusals are the main cost during a
-// surge, because a client that retries immediately is refused thousands of times per second. So an early retry is held
-// back until its Retry-After time, and ignoring that header gains the client nothing. Refused clients also get priority
-// in a full queue (see evictFor).
+// surge, because a client that retries immediately is refused thousands of times per second. The node therefore delays
+// an early retry until its Retry-After time, so a client gains nothing by ignoring that header. Refused clients also
+// get priority in a full queue (see evictFor).
 type penalties struct {
 	of    map[penalized]penalty
 	held  int
@@ -34,7 +35,6 @@ type penalties struct {
 	maxHeld, max int
 }
 
-// penaltiesOf returns the table of refused clients for the ticket's tenant.
 func (a *Gate) penaltiesOf(t *Ticket) *penalties {
 	if t.Tenant == UnknownTenants {
 		return &a.unknownPenalties
@@ -80,9 +80,9 @@ func (p *penalties) sweep(now time.Time) {
 	}
 }
 
-// holdTime returns how long to delay a request that was retried too early, and stores the client's refusal count in the
-// ticket. If the client already has delayed requests, holdTime adds a random delay. Otherwise hundreds of requests that
-// arrived together would be released and refused together again.
+// holdTime returns how long to delay a request that was retried too early. holdTime also records in the ticket how
+// often the client has been refused. If the client already has delayed requests, holdTime adds a random delay. Without
+// the random delay, hundreds of requests that arrived together would all resume together and be refused again.
 func (a *Gate) holdTime(t *Ticket) time.Duration {
 	a.mu.Lock()
 	defer a.mu.Unlock()

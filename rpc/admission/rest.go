@@ -3,24 +3,26 @@ package admission
 import "time"
 
 const (
-	// throttleFactor is how long a freed concurrency slot stays empty, as a multiple of the time that its last request
-	// waited for a CPU. A smaller factor leaves the CPUs too busy for a lightly loaded tenant. A larger factor slows busy
-	// tenants needlessly.
+	// When a busy tenant's request finishes, its concurrency slot stays empty for a short pause. The pause is
+	// throttleFactor times as long as the request waited for a CPU. With a smaller factor, the CPUs stay so busy that
+	// lightly loaded tenants are delayed. A larger factor slows busy tenants needlessly.
 	throttleFactor = 8
-	// A pause below minThrottle is too short for a timer and is skipped. maxThrottle ensures that a queue of 60
-	// requests drains well within the wait timeout, however long each request takes.
+	// A pause below minThrottle is too short for a timer and is skipped. maxThrottle caps the pause, so that a queue of
+	// 60 requests always drains well before its requests time out.
 	minThrottle = 200 * time.Microsecond
 	maxThrottle = 50 * time.Millisecond
 )
 
-// throttle keeps the slot of a finished request empty for a short time. The pause applies to a busy tenant or client
-// while another one is lightly loaded. Clients that send their next request immediately keep the CPUs and the garbage
-// collector busy, however few slots they have. That CPU use delays the lightly loaded tenant or client.
+// throttle keeps the concurrency slot of a finished request empty for a short time. Only busy tenants and clients are
+// throttled, and only while a lightly loaded one is active. A low concurrency limit is not enough, because clients that
+// send requests back to back still keep the CPUs and the garbage collector busy. The resulting CPU load delays the
+// requests of lightly loaded tenants and clients.
 //
-// The pause depends on the CPU load. The load is estimated as the request's duration minus two minimum commit times,
-// one for its own log entry and one for the entry already in flight. There is no pause if the CPUs are idle, if
-// commits are slow, or if InFlightBesideQuiet equals InFlightShared. All throttled slots of a bucket reopen together,
-// so that the next requests share a log entry.
+// The pause depends on the CPU load. To estimate how long the request waited for a CPU, throttle subtracts the time of
+// two Raft commits from the request's duration. A request normally waits for two commits, because another log entry is
+// already in flight when it arrives. There is no pause if the CPUs are idle, if commits are slow, or if
+// InFlightBesideQuiet equals InFlightShared. All of a tenant's paused slots reopen at the same time, so that the next
+// requests are batched into one log entry.
 func (a *Gate) throttle(r *bucket, t *Ticket) {
 	slots, limits := a.besideQuiet(), a.limits.Load()
 	if t.Class == Keeping || slots > limits.InFlightBesideQuiet || slots == limits.InFlightShared || !a.shouldThrottle(r, t.client) {
@@ -36,7 +38,7 @@ func (a *Gate) throttle(r *bucket, t *Ticket) {
 	a.metrics.Rests.Inc()
 }
 
-// reopen makes a bucket's throttled slots available again.
+// reopen ends the pause of a tenant's concurrency slots and admits queued requests.
 func (a *Gate) reopen(r *bucket) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -44,7 +46,7 @@ func (a *Gate) reopen(r *bucket) {
 	a.letWaitersIn(r)
 }
 
-// throttledSlots returns how many of the throttled slots were last used by the given client.
+// throttledSlots returns how many concurrency slots are being kept empty after a request of the given client.
 func (r *bucket) throttledSlots(c Client) (n int) {
 	for _, who := range r.throttled {
 		if who == c {
@@ -54,8 +56,8 @@ func (r *bucket) throttledSlots(c Client) (n int) {
 	return n
 }
 
-// shouldThrottle reports whether a busy tenant or client competes with a lightly loaded one. Clients are compared only
-// within their tenant.
+// shouldThrottle reports whether a busy tenant or client competes with a lightly loaded one. A client is compared only
+// with the other clients of its tenant.
 func (a *Gate) shouldThrottle(r *bucket, c Client) bool {
 	if r.tenant == UnknownTenants {
 		return false // unknown tenants have few slots anyway

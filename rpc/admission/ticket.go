@@ -8,8 +8,8 @@ import (
 	"github.com/seatkeeper/seatkeeper/rpc/apierror"
 )
 
-// Client identifies a caller within a tenant: by session if there is one, otherwise by user and host, otherwise by IP
-// address.
+// Client identifies a caller within a tenant. A caller is identified by its session ID if the request has one. The
+// fallbacks are the user and host, and then the IP address.
 type Client struct{ name, host string }
 
 // ClientOf identifies the client of a request from the request's fields and its IP address.
@@ -26,7 +26,8 @@ func ClientOf(req any, ip string) Client {
 	return Client{host: ip}
 }
 
-// Ticket is a request's claim to a concurrency slot. A request may release its slot and enter again later.
+// Ticket tracks one request through admission control. A request may release its concurrency slot and acquire one again
+// later.
 type Ticket struct {
 	gate   *Gate
 	Tenant string // name of the bucket; UnknownTenants if the tenant has none of its own
@@ -52,7 +53,8 @@ func (t *Ticket) CheckConnection(inFlight int64) error {
 	return nil
 }
 
-// TryEnter admits the request if it can run immediately, and reports whether it did. Other requests need an Attempt.
+// TryEnter admits the request if it can run immediately, and reports whether it did. If TryEnter returns false, use an
+// Attempt to wait for admission.
 func (t *Ticket) TryEnter() bool {
 	a := t.gate
 	a.mu.Lock()
@@ -72,8 +74,8 @@ func (t *Ticket) TryEnter() bool {
 	return true
 }
 
-// Enter waits briefly for a slot. It fails with an "overloaded" refusal or with ctx's error. If the client was refused
-// earlier and retries too soon, Enter first holds the request until the Retry-After time.
+// Enter waits briefly until the request is allowed to run. It fails with an "overloaded" refusal or with ctx's error.
+// If the client was refused earlier and retries too soon, Enter first holds the request until the Retry-After time.
 func (t *Ticket) Enter(ctx context.Context) error {
 	if t.TryEnter() {
 		return nil
@@ -98,7 +100,7 @@ func (t *Ticket) Enter(ctx context.Context) error {
 	return err
 }
 
-// Leave releases the ticket's slot. Calling it again has no effect.
+// Leave releases the request's concurrency slot. Calling Leave again has no effect.
 func (t *Ticket) Leave() {
 	if t.bucket == nil {
 		return

@@ -127,8 +127,7 @@ func (a *Agent) resumeAll(records []record) {
 	}
 }
 
-// resume resumes one session. If the process that owns the session has exited in the meantime, resume closes
-// the session.
+// resume resumes one session. If the session's process exited while the agent was down, resume closes the session.
 func (a *Agent) resume(h *holder) {
 	known := h.rec.Process.PID != 0
 	dead := known && !h.rec.Process.alive()
@@ -207,7 +206,8 @@ func (a *Agent) watchProcess(h *holder, p process) {
 	})
 }
 
-// claim returns the existing session holder that a checkout request refers to, or creates a new one.
+// claim returns the agent's record of the session that a checkout request refers to. If the session is new, claim
+// creates the record.
 func (a *Agent) claim(c caller, k kind, r *checkoutRequest) (h *holder, made bool, err error) {
 	var p process
 	if r.PID != 0 {
@@ -308,22 +308,22 @@ func (h *holder) checkReuse(c caller, k kind, p process, r *checkoutRequest, pri
 	return nil
 }
 
-// ownedBy reports whether the caller may access this session. A process owns its sessions even if it has
-// since switched to another user. The method needs no lock, because a holder's user and process never change.
+// ownedBy reports whether the caller may access this session. A process keeps access to its sessions even after it
+// switches to another user ID. ownedBy needs no lock, because the user and process of a session never change.
 func (h *holder) ownedBy(c caller) bool {
 	return c.privileged || h.rec.UID == c.uid || c.process.PID != 0 && h.rec.Process == c.process
 }
 
-// errStopping is the response while the agent shuts down. It does not imply that any lease was lost.
+// errStopping is the response while the agent shuts down. The error does not mean that any lease was lost.
 var errStopping = &refusal{reason: client.Unreachable, message: "the agent is stopping: try again after it restarts", retryMS: 1000}
 
-// notYours returns the same error for another user's session as for a session that does not exist, so that
-// callers cannot probe for session IDs.
+// notYours returns the error for a session that belongs to another user. A session that does not exist causes the same
+// error, so that callers cannot probe for session IDs.
 func notYours(id string) error {
 	return refuse(lease.SessionUnknown, "you have no session with the ID %.40s: check out again", id)
 }
 
-// find returns the caller's holder with the given session ID or, if id is empty, the given process ID.
+// find looks up one of the caller's sessions by its ID. If the ID is empty, find looks it up by process ID.
 func (a *Agent) find(c caller, id string, pid int) (*holder, error) {
 	if id == "" && pid == 0 {
 		return nil, refuse(lease.Invalid, "no session was specified: set session_id, or the pid that was used for the checkout")
@@ -353,7 +353,7 @@ func (a *Agent) find(c caller, id string, pid int) (*holder, error) {
 	return h, nil
 }
 
-// visibleTo returns the holders that the caller may see, sorted by ID.
+// visibleTo returns the sessions that the caller may see, sorted by ID.
 func (a *Agent) visibleTo(c caller) []*holder {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -367,13 +367,12 @@ func (a *Agent) visibleTo(c caller) []*holder {
 	return list
 }
 
-// end closes a session holder and releases its seats in the background. Only the first call has an effect.
+// end closes a session and releases its seats in the background. Only the first call has an effect.
 func (a *Agent) end(h *holder, why string) {
 	a.endIf(h, why, func() bool { return true })
 }
 
-// endIf is like end, but closes the session only if the callback returns true. The callback runs with the
-// holder's mutex held.
+// endIf is like end, but closes the session only if the callback returns true. The callback runs with h.mu held.
 func (a *Agent) endIf(h *holder, why string, should func() bool) {
 	h.mu.Lock()
 	if h.over != "" || !should() {
@@ -400,7 +399,7 @@ func (a *Agent) endIf(h *holder, why string, should func() bool) {
 	} // otherwise begin or resume closes the session once it is open
 }
 
-// returnSeats closes the cluster session of a closed holder, which releases its seats.
+// returnSeats releases the seats of a closed session by closing the session on the cluster too.
 func (a *Agent) returnSeats(h *holder) {
 	defer close(h.returned)
 	ctx, cancel := context.WithTimeout(context.Background(), returnTimeout)
@@ -411,8 +410,7 @@ func (a *Agent) returnSeats(h *holder) {
 	a.drop(h)
 }
 
-// drop deletes a closed session from the state directory and from the set of sessions that are being
-// released.
+// drop deletes a closed session from the state directory and from memory.
 func (a *Agent) drop(h *holder) {
 	h.disk.Lock()
 	defer h.disk.Unlock()
@@ -449,9 +447,9 @@ func (a *Agent) counts() agentView {
 	return v
 }
 
-// Stop stops the agent and unlocks its state directory. If Settings.ReturnOnExit is set, Stop releases all
-// seats, waiting at most until ctx is done. Without that setting, Stop leaves the sessions for the agent's
-// next run to resume.
+// Stop stops the agent and unlocks its state directory. If Settings.ReturnOnExit is set, Stop releases all seats,
+// waiting at most until ctx is done. Otherwise Stop keeps the sessions open, so that the agent can resume them after it
+// restarts.
 func (a *Agent) Stop(ctx context.Context) {
 	a.mu.Lock()
 	a.stopping = true

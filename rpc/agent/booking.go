@@ -9,18 +9,18 @@ import (
 	"github.com/seatkeeper/seatkeeper/rpc/client"
 )
 
-// maxEnviron limits how much of a process's environment is read. It is the Linux limit for the default stack
-// size.
+// maxEnviron limits how much of a process's environment is read. The value is the largest environment that Linux allows
+// with the default stack size.
 const maxEnviron = 2 << 20
 
-// bookingOf returns the booking that the request names, or else the SEATKEEPER_BOOKING variable of the
-// calling process. If neither is set, the SDK uses the agent's own SEATKEEPER_BOOKING. That variable names
-// the job's booking when the agent runs as a sidecar.
+// bookingOf returns the ID of the booking that a checkout should use. If the request names no booking, the ID comes
+// from SEATKEEPER_BOOKING in the environment of the calling process. If that variable is not set either, the SDK reads
+// SEATKEEPER_BOOKING from the agent's environment. The last case covers an agent that runs as the sidecar of a job.
 func bookingOf(c caller, r *checkoutRequest) (id string, optional bool) {
 	if r.Booking != "" {
 		return r.Booking, r.BookingOptional
 	}
-	// This file exists only on Linux, where only root and the process's own user can read it.
+	// /proc/PID/environ exists only on Linux, and only root and the owner of the process can read it.
 	f, err := os.Open("/proc/" + strconv.Itoa(c.process.PID) + "/environ")
 	if err != nil {
 		return "", false

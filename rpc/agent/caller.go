@@ -16,13 +16,13 @@ type caller struct {
 	uid int // noUID for callers on a TCP port
 	// user is the login name of uid.
 	user string
-	// process is the calling process. It is the zero value if the agent cannot see that process, for example
-	// because it runs in another container.
+	// process is the calling process. The field is zero if the agent cannot see the process, for example because the
+	// process runs in another container.
 	process process
-	// inner is the caller's PID in its own PID namespace. It differs from process.PID if the caller runs in a
+	// inner is the caller's PID as the caller sees it. This PID differs from process.PID if the caller runs in a
 	// container.
 	inner int
-	// privileged is true for root and the agent's own user, who can see and release all sessions.
+	// privileged is true for root and for the user that runs the agent. These users can see and release all sessions.
 	privileged bool
 	// trusted is true if the current settings let the caller check out for other users and hosts.
 	trusted bool
@@ -54,7 +54,7 @@ func (a *Agent) identifyUser(c caller) caller {
 	return c
 }
 
-// userLimit returns the per-user limit that applies to the caller. For a privileged caller it is 0, which
+// userLimit returns the per-user limit that applies to the caller. For a privileged caller, the result is 0, which
 // means no limit.
 func (c caller) userLimit(perUser int) int {
 	if c.privileged {
@@ -63,8 +63,8 @@ func (c caller) userLimit(perUser int) int {
 	return perUser
 }
 
-// userName returns the login name of a user ID. If the system has no name for it, the result is "uid-"
-// followed by the number, so that different users never get the same name.
+// userName returns the login name of a user ID. If the user ID has no login name, the result has the form "uid-1234",
+// so that different users never get the same name.
 func userName(uid int) string {
 	u, err := user.LookupId(strconv.Itoa(uid))
 	if err != nil || u.Username == "" {
@@ -76,8 +76,8 @@ func userName(uid int) string {
 	return u.Username
 }
 
-// principal returns the identity to which a checkout is granted. The identity has the caller's user and the
-// agent's host, unless a trusted caller names others.
+// principal returns the user and host that the agent sends with a checkout. By default, these are the caller's user
+// name and the agent's host name. A trusted caller may name another user or host.
 func (a *Agent) principal(c caller, r *checkoutRequest) (lease.Principal, error) {
 	p := lease.Principal{User: c.user, Host: a.cfg.Host, Display: r.Display, VendorDefined: r.VendorDefined, Project: r.Project}
 	if r.User != "" && r.User != p.User {

@@ -12,7 +12,7 @@ import (
 type limitListener struct {
 	net.Listener
 	a *Agent
-	// rejecting counts the excess connections that are being sent an error response.
+	// rejecting counts the connections that are over the limit and are being sent an error response.
 	rejecting limiter
 }
 
@@ -37,8 +37,8 @@ func (l *limitListener) Accept() (net.Conn, error) {
 	}
 }
 
-// callerAt identifies the peer of a connection. On a Unix socket it uses the peer credentials. A TCP peer is
-// treated as the agent's own user, and must present the bearer token with each request.
+// callerAt identifies the peer of a connection. On a Unix socket it uses the peer credentials. A TCP peer is treated as
+// the user that runs the agent, and must send the bearer token with each request.
 func (a *Agent) callerAt(conn net.Conn) (caller, error) {
 	u, ok := conn.(*net.UnixConn)
 	if !ok {
@@ -54,9 +54,9 @@ func (a *Agent) callerAt(conn net.Conn) (caller, error) {
 // tooManyConnections is the response body for a connection that exceeds a limit.
 const tooManyConnections = `{"code":"RESOURCE_EXHAUSTED","message":"too many connections (agent.connections, agent.connections_per_user): try again later","reason":"overloaded","final":false,"retry_after_ms":1000}` + "\n"
 
-// reject sends an error response to an excess connection and closes it. If too many error responses are
-// already in progress, the connection is closed without one. The method reads the start of the request first,
-// because a client that is disconnected while it writes does not read the response.
+// reject sends an error response to a connection that is over the limit, and closes the connection. If too many
+// rejections are already in progress, reject closes the connection without a response. The start of the request is read
+// first, because a client does not read the response if it is disconnected while it is still writing.
 func (l *limitListener) reject(conn net.Conn) {
 	if !l.rejecting.enter(0, maxRejecting, 0) {
 		_ = conn.Close()

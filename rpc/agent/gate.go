@@ -9,8 +9,8 @@ type limiter struct {
 	byUser map[int]int
 }
 
-// enter admits one more operation if both the total and the user's own count are below their limits. A
-// per-user limit of 0 means no limit. It reports whether the operation was admitted.
+// enter admits one more operation if neither the total limit nor the user's limit has been reached, and reports whether
+// it did. A per-user limit of 0 means no limit.
 func (g *limiter) enter(uid, max, perUser int) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()

@@ -13,7 +13,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/rpc/client"
 )
 
-// kind determines when a holder's seats are released. The package documentation describes the kinds.
+// kind determines when the agent releases the seats of a session. The package documentation describes the kinds.
 type kind string
 
 const (
@@ -24,7 +24,7 @@ const (
 
 func (k kind) known() bool { return k == byProcess || k == byConnection || k == byTTL }
 
-// held is one lease of a holder, with a copy of the lease's immutable fields.
+// held is a lease that the agent holds for a caller, with a copy of the lease's immutable fields.
 type held struct {
 	*client.Lease
 	view     lostView
@@ -39,19 +39,19 @@ func heldOf(l *client.Lease) held {
 	return h
 }
 
-// holder holds the seats of one caller, in its own cluster session.
+// holder is the agent's record of one caller's seats. Each holder has a separate session with the cluster.
 type holder struct {
 	a  *Agent
 	id string
 
-	// ready is closed when the session has been opened or has failed to open. returned is closed when the
-	// holder has been closed and its seats have been released.
+	// ready is closed when the session has been opened or has failed to open. returned is closed when the session has
+	// been closed and its seats have been released.
 	ready, returned chan struct{}
-	// ctx is canceled when the holder is closed.
+	// ctx is canceled when the session is closed.
 	ctx    context.Context
 	cancel context.CancelFunc
 
-	// disk serializes writes of the holder's record.
+	// disk serializes writes to the session's file.
 	disk sync.Mutex
 	// mu must not be held while calling the SDK, because SDK callbacks acquire mu while they hold the SDK's
 	// own locks.
@@ -61,8 +61,8 @@ type holder struct {
 	leases  []held
 	// gone lists the leases that were lost while the agent was not running.
 	gone []lostView
-	// Each change to the session increments revision, and closes and replaces the channel changed to wake
-	// watchers.
+	// Each change to the session increments revision. To wake the watchers, each change also closes and replaces the
+	// changed channel.
 	revision uint64
 	changed  chan struct{}
 	calls    int // number of requests that are using the holder
@@ -75,8 +75,8 @@ type holder struct {
 
 func (a *Agent) newHolder(rec record) *holder {
 	h := &holder{a: a, id: rec.ID, rec: rec, ready: make(chan struct{}), returned: make(chan struct{}), changed: make(chan struct{}),
-		// Start at the current time, so that a watcher with a revision from the agent's previous run sees a
-		// change.
+		// The revision starts at the current time, so that it differs from any revision that a watcher saw before the
+		// agent restarted.
 		revision: uint64(time.Now().UnixMilli())}
 	h.ctx, h.cancel = context.WithCancel(a.ctx)
 	return h
@@ -90,7 +90,7 @@ func (h *holder) remember(s client.SavedSession) error {
 	return h.save()
 }
 
-// save writes the holder's current record to disk.
+// save writes the current state of the session to disk.
 func (h *holder) save() error {
 	h.disk.Lock()
 	defer h.disk.Unlock()
@@ -162,7 +162,7 @@ func (h *holder) notifyChange() {
 	h.changed = make(chan struct{})
 }
 
-// view returns the current state of the holder in the form of an API response.
+// view returns the current state of the session as an API response.
 func (h *holder) view() answer {
 	h.mu.Lock()
 	session, leases := h.session, slices.Clone(h.leases)
@@ -194,8 +194,8 @@ func (h *holder) view() answer {
 	return a
 }
 
-// checkedView is like view, but fails if the session has been suspended for the agent's next run. The view of
-// a suspended session has no leases, so the caller would conclude that they were lost.
+// checkedView is like view, but fails if the session has been suspended because the agent is stopping. The view of a
+// suspended session has no leases, so the caller would conclude that they were lost.
 func (h *holder) checkedView() (answer, error) {
 	a := h.view()
 	h.mu.Lock()
@@ -206,8 +206,8 @@ func (h *holder) checkedView() (answer, error) {
 	return a, nil
 }
 
-// viewWithProof is like checkedView. Given a nonce, it adds the cluster's signed proof of the leases, and the
-// borrow token and proof of each borrowed seat. The agent does not verify the proofs, because only the
+// viewWithProof is like checkedView. If a nonce is given, viewWithProof adds the cluster's signed proof of the leases.
+// It also adds the borrow token and proof of each borrowed seat. The agent does not verify the proofs, because only the
 // calling program has the vendor's key.
 func (h *holder) viewWithProof(ctx context.Context, nonce string) (answer, error) {
 	h.mu.Lock()
@@ -232,7 +232,7 @@ func (h *holder) viewWithProof(ctx context.Context, nonce string) (answer, error
 	return a, nil
 }
 
-// checkout checks out items for the holder. An item that it already holds takes no additional seats.
+// checkout checks out items in the caller's session. An item that the session already holds takes no additional seats.
 func (h *holder) checkout(ctx context.Context, wait time.Duration, items []client.Item) error {
 	h.mu.Lock()
 	session := h.session
@@ -280,7 +280,7 @@ func (h *holder) checkout(ctx context.Context, wait time.Duration, items []clien
 	return nil
 }
 
-// noteLeases copies the holder's current leases into its record. The caller must hold mu.
+// noteLeases copies the session's current leases into the record that is saved to disk. The caller must hold mu.
 func (h *holder) noteLeases() {
 	h.rec.Leases, h.rec.Borrowed = slices.Clone(h.gone), nil
 	for _, l := range h.leases {
@@ -291,16 +291,16 @@ func (h *holder) noteLeases() {
 	}
 }
 
-// saveLeases saves the record after its list of leases has changed. A failure is only logged, because a
-// restarted agent does not need that list to resume the session.
+// saveLeases writes the session to disk after its leases have changed. A failure is only logged, because the agent can
+// resume a session without the saved list of leases.
 func (h *holder) saveLeases() {
 	if err := h.save(); err != nil && h.ctx.Err() == nil {
 		h.a.log.Warn("failed to save a session's leases to disk", "session", h.id, "error", err)
 	}
 }
 
-// checkin releases the leases with the given IDs. If any ID does not belong to the holder, it fails and
-// releases nothing.
+// checkin releases the leases with the given IDs. If any of the leases does not belong to the session, checkin fails
+// and releases nothing.
 func (h *holder) checkin(ctx context.Context, ids []uint64) ([]lostView, error) {
 	h.mu.Lock()
 	var back []held
@@ -343,9 +343,8 @@ func (h *holder) arm(d time.Duration, why string) {
 	h.timer = time.AfterFunc(d, func() { h.a.endIf(h, why, func() bool { return h.deadline == at }) })
 }
 
-// resetTimer restarts the session's expiry timer with its full duration, which is normally the TTL. For a
-// /v1/hold session that is disconnected after an agent restart, the duration is the time allowed to
-// reconnect.
+// resetTimer restarts the session's expiry timer with its full duration, which is normally the TTL. After the agent
+// restarts, a /v1/hold session gets the time that its program has to reconnect.
 func (h *holder) resetTimer() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -358,7 +357,7 @@ func (h *holder) resetTimer() {
 	}
 }
 
-// pause stops the holder's timer. The returned function restarts it with its full duration.
+// pause stops the session's expiry timer. The returned function restarts the timer with its full duration.
 func (h *holder) pause() (restartTimer func()) {
 	h.mu.Lock()
 	h.paused++
@@ -372,8 +371,8 @@ func (h *holder) pause() (restartTimer func()) {
 	}
 }
 
-// suspend stops the session without releasing its leases, so that the agent's next run can resume it. The
-// holder reports no leases afterward.
+// suspend stops the session without releasing its leases, so that the agent can resume the session after a restart. A
+// suspended session reports no leases.
 func (h *holder) suspend() {
 	h.mu.Lock()
 	session := h.session
@@ -389,8 +388,8 @@ func (h *holder) suspend() {
 	}
 }
 
-// use keeps a session open, even without leases, until the returned function is called. That function closes
-// the session if it has no leases and no other request is using it.
+// use keeps a session open, even without leases, until the returned function is called. The returned function closes
+// the session if the session has no leases and no other request is using it.
 func (h *holder) use() (done func()) {
 	h.mu.Lock()
 	h.calls++
@@ -406,7 +405,7 @@ func (h *holder) use() (done func()) {
 	}
 }
 
-// waitReady waits until the holder's session has been opened or resumed.
+// waitReady waits until the session has been opened or resumed.
 func (h *holder) waitReady(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, readyWait)
 	defer cancel()

@@ -112,7 +112,7 @@ func (a *Agent) setWriteDeadline(w http.ResponseWriter) {
 
 type leaveKey struct{}
 
-// waiting makes a request count toward the limits for waiting requests instead of the in-flight limits.
+// waiting moves a request from the in-flight limits to the separate limits for long-polling requests.
 func (a *Agent) waiting(r *http.Request, c caller) (done func(), err error) {
 	set := a.settings()
 	if !a.waits.enter(c.uid, set.Waiting, c.userLimit(set.UserWaiting)) {
@@ -162,7 +162,8 @@ func (a *Agent) fail(w http.ResponseWriter, err error) int {
 	return status
 }
 
-// httpStatus extends Config.Face with the reason "unreachable", which the cluster itself never returns.
+// httpStatus returns the HTTP status and error code for a reason. Unlike Config.Face, it also handles "unreachable",
+// which the cluster never returns.
 func (a *Agent) httpStatus(reason lease.Reason) (status int, code string) {
 	if reason == client.Unreachable {
 		return http.StatusServiceUnavailable, "UNAVAILABLE"
@@ -187,8 +188,8 @@ func (a *Agent) checkoutCall(w http.ResponseWriter, r *http.Request, c caller) (
 	return h.viewWithProof(r.Context(), req.Nonce)
 }
 
-// take finds or creates the holder for a request and performs the checkout. The session stays open, even
-// without leases, until the returned function is called.
+// take finds or creates the session for a request and performs the checkout. The session stays open, even without
+// leases, until the returned function is called.
 func (a *Agent) take(r *http.Request, c caller, k kind, req *checkoutRequest) (h *holder, done func(), err error) {
 	items, err := req.items()
 	if err != nil {
@@ -245,7 +246,7 @@ func (a *Agent) take(r *http.Request, c caller, k kind, req *checkoutRequest) (h
 	return h, leave, nil
 }
 
-// begin opens the session of a new holder and starts watching its process.
+// begin opens a new session and starts watching the process that owns it.
 func (a *Agent) begin(h *holder) error {
 	session, err := h.open(h.ctx, client.SavedSession{})
 	h.mu.Lock()
@@ -268,7 +269,7 @@ func (a *Agent) begin(h *holder) error {
 	return nil
 }
 
-// holderFromBody decodes a sessionRequest and returns the holder that it refers to.
+// holderFromBody decodes a request body and returns the session that the request names.
 func (a *Agent) holderFromBody(w http.ResponseWriter, r *http.Request, c caller) (*holder, *sessionRequest, error) {
 	var req sessionRequest
 	if err := decode(w, r, &req); err != nil {
@@ -382,7 +383,7 @@ func (a *Agent) holdCall(w http.ResponseWriter, r *http.Request, c caller) (any,
 	}
 }
 
-// attach registers an open /v1/hold connection and stops the holder's timer.
+// attach registers an open /v1/hold connection and stops the session's expiry timer.
 func (h *holder) attach() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -426,7 +427,7 @@ func (a *Agent) sessionCall(_ http.ResponseWriter, r *http.Request, c caller) (a
 	return h.checkedView()
 }
 
-// watchCall long-polls a session. It responds when the session's revision differs from the one in the
+// watchCall long-polls a session. watchCall responds as soon as the session has changed since the revision in the
 // request, or when the timeout passes.
 func (a *Agent) watchCall(w http.ResponseWriter, r *http.Request, c caller) (any, error) {
 	q := r.URL.Query()

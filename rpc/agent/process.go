@@ -8,11 +8,11 @@ import (
 // process identifies a process by its PID and start time, because PIDs are reused.
 type process struct {
 	PID int `json:"pid"`
-	// Start is the start time in a platform-specific format. It is only compared for equality.
+	// Start is the start time in a platform-specific format. Start times are only compared for equality.
 	Start string `json:"start"`
 }
 
-// pollEvery is how often the agent checks a process if the platform cannot notify it of the exit.
+// pollEvery is how often the agent checks whether a process has exited, on platforms that send no notification.
 const pollEvery = 500 * time.Millisecond
 
 // alive reports whether the process is still running. A zombie process counts as exited.

@@ -38,8 +38,8 @@ func identify(pid int) (process, int, error) {
 	if err != nil {
 		return process{}, 0, errNoProcess
 	}
-	// The command name can contain spaces and parentheses, so parse from the last ")". It is followed by the
-	// state (field 3) and, 19 fields later, the start time (field 22).
+	// The command name can contain spaces and parentheses, so parse from the last ")". The fields after the command
+	// name start with the state (field 3) and include the start time (field 22).
 	_, rest, _ := cutLast(string(data), ")")
 	fields := strings.Fields(rest)
 	if len(fields) < 20 {
@@ -97,8 +97,8 @@ func (p process) ended(ctx context.Context) error {
 	return nil
 }
 
-// innerPID returns the PID that a process has in its own PID namespace, and the nesting depth of that
-// namespace.
+// innerPID returns the PID of a process as seen inside its PID namespace. The second result is the nesting depth of
+// that namespace.
 func innerPID(pid int) (inner, depth int) {
 	data, err := os.ReadFile("/proc/" + strconv.Itoa(pid) + "/status")
 	if err != nil {

@@ -7,7 +7,7 @@ import (
 	"errors"
 )
 
-// identify always fails on this platform, so only connection and TTL holders are available.
+// identify always fails on this platform, so seats can be tied to a connection or a TTL, but not to a process.
 func identify(int) (process, int, error) {
 	return process{}, 0, errors.New("processes cannot be watched on this system: use POST /v1/hold, or ttl_ms")
 }

@@ -13,8 +13,8 @@ var errNoProcess = errors.New("there is no such process")
 // stillActive is STILL_ACTIVE, the exit code that Windows reports for a running process.
 const stillActive = 259
 
-// identify returns the identity of a running process. It does not look up the owner, because on Windows all
-// callers are treated as the agent's own user.
+// identify returns the identity of a running process. identify does not look up the owner, because on Windows all
+// callers are treated as the user that runs the agent.
 func identify(pid int) (process, int, error) {
 	h, err := windows.OpenProcess(windows.PROCESS_QUERY_LIMITED_INFORMATION, false, uint32(pid))
 	if err != nil {

@@ -22,7 +22,7 @@ const recordVersion = 1
 // maxRecord limits the size of a record file. A session has at most 1,024 leases of about 200 bytes each.
 const maxRecord = 1 << 20
 
-// record is the saved state of one holder, from which the agent's next run resumes it.
+// record is the state of one session as it is saved on disk. The agent uses it to resume the session after a restart.
 type record struct {
 	Version         int             `json:"version"`
 	ID              string          `json:"id"`
@@ -36,8 +36,8 @@ type record struct {
 	TTLMillis       int64           `json:"ttl_ms,omitempty"`
 	Session         savedSession    `json:"session"`
 	Leases          []lostView      `json:"leases,omitempty"`
-	// Borrowed lists the items of the leases that are for borrowed seats. The cluster does not report those
-	// when the session is resumed.
+	// Borrowed lists the borrowed seats that the session uses. The agent has to save this list, because the cluster
+	// does not report borrowed seats when a session is resumed.
 	Borrowed []item `json:"borrowed,omitempty"`
 }
 
@@ -55,7 +55,7 @@ func (s savedSession) sdk() (client.SavedSession, error) {
 	return client.SavedSession{ID: id, Secret: s.Secret, Incarnation: s.Incarnation}, nil
 }
 
-// store is the state directory, which has one file per holder. Only one agent at a time can use it.
+// store is the agent's state directory, which has one file per session. Only one agent at a time can use the directory.
 type store struct {
 	dir  string
 	lock *os.File

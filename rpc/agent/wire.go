@@ -33,12 +33,13 @@ type checkoutRequest struct {
 	Booking       string `json:"booking"`
 	// BookingOptional has the same meaning as in client.SessionConfig.
 	BookingOptional bool `json:"booking_optional"`
-	// SessionID names an existing session, or a new one with an ID that the caller generated (32 hexadecimal
-	// digits). Setting the ID makes the checkout safe to retry after a lost response.
+	// SessionID names an existing session. To create a session, the caller can also generate a new ID of 32 hexadecimal
+	// digits. Setting the ID makes the checkout safe to retry after a lost response.
 	SessionID string `json:"session_id"`
 	WaitMS    int64  `json:"wait_ms"`
-	// If PID is set, the seats are released when that process exits. If TTLMS is set, they are released after
-	// that many milliseconds without a renewal. If both are set, the earlier event applies.
+	// If PID is set, the seats are released when that process exits. If TTLMS is set, they are released after that many
+	// milliseconds without a renewal. If both PID and TTLMS are set, the seats are released at whichever event comes
+	// first.
 	PID   int   `json:"pid"`
 	TTLMS int64 `json:"ttl_ms"`
 	// Nonce, if set, asks for a signed proof that the cluster granted the seats.
@@ -67,12 +68,13 @@ type answer struct {
 	Valid  bool        `json:"valid"`
 	Leases []leaseView `json:"leases"`
 	Lost   []lostView  `json:"lost"`
-	// Proof is the cluster's proof for the request's nonce. It does not cover borrowed seats.
+	// Proof is the cluster's signed confirmation of the leases, and includes the request's nonce. Borrowed seats have
+	// separate proofs.
 	Proof *proof.Proof `json:"proof,omitempty"`
 }
 
-// The states of a session. Only /v1/status shows a session that is resuming. A request for such a session
-// waits, and fails with the reason "unreachable" if resuming takes too long.
+// The states of a session. Only /v1/status shows a session that is resuming. Other requests wait until the session has
+// been resumed, and fail with the reason "unreachable" if that takes too long.
 const (
 	stateReady    = "ready"
 	stateResuming = "resuming" // being resumed after a restart, or suspended for the agent's next run
@@ -85,10 +87,10 @@ type sessionView struct {
 	User  string `json:"user"`
 	Host  string `json:"host"`
 	PID   int    `json:"pid,omitempty"`
-	// TTLMS and TTLRemainingMS describe the holder's timer, if it has one.
+	// TTLMS and TTLRemainingMS describe the session's expiry timer, if it has one.
 	TTLMS          int64 `json:"ttl_ms,omitempty"`
 	TTLRemainingMS int64 `json:"ttl_remaining_ms,omitempty"`
-	// Revision changes whenever a lease changes. GET /v1/watch waits for a new revision.
+	// Revision changes whenever a lease changes. GET /v1/watch waits until Revision changes.
 	Revision uint64 `json:"revision,string"`
 	// ClusterSession is the session's ID on the cluster, which operators see in listings.
 	ClusterSession string `json:"cluster_session_id,omitempty"`
@@ -112,8 +114,7 @@ type leaseView struct {
 	Vendor     string `json:"vendor"`
 	Variant    string `json:"variant"`
 	LicenseEnd string `json:"license_end"`
-	// The remaining fields are set only for a borrowed seat. Token and Proof also require a nonce in the
-	// request.
+	// The remaining fields are set only for a borrowed seat. Token and Proof are set only if the request had a nonce.
 	Until    string      `json:"until,omitempty"`
 	Token    string      `json:"token,omitempty"`
 	Proof    proof.Proof `json:"proof,omitzero"`
@@ -135,8 +136,8 @@ func leaseViewOf(l *client.Lease, state client.State) leaseView {
 	return v
 }
 
-// lostView is a short description of a lease. It is used for lost and released leases in responses, and for
-// all leases in a saved record.
+// lostView is a short description of a lease. Responses use it for lost and released leases, and the session's file on
+// disk uses it for all leases.
 type lostView struct {
 	ID           uint64 `json:"id,string"`
 	FencingToken uint64 `json:"fencing_token,string"`

@@ -1,5 +1,6 @@
-// Package apierror maps errors to gRPC and HTTP responses. It preserves the difference between three kinds of failure:
-// refused, not applied (safe to retry) and unknown outcome (retry with the same seq).
+// Package apierror maps errors to gRPC and HTTP responses. The responses distinguish three kinds of failure. A request
+// was either refused, or not applied and safe to retry, or its outcome is unknown. After an unknown outcome, the client
+// must retry with the same sequence number.
 package apierror
 
 import (
@@ -69,7 +70,8 @@ var Forms = map[lease.Reason]Form{
 	lease.Invalid:           {400, codes.InvalidArgument, "the request is not valid"},
 }
 
-// retryNoLeader is the retry delay that clients are given while no leader is known. An election takes less time.
+// retryNoLeader is how long clients are told to wait before they retry while no leader is known. An election normally
+// finishes within this time.
 const retryNoLeader = time.Second
 
 // retryOverload returns a random retry delay between 0.5 and 1.5 seconds, so that refused clients do not all retry at
@@ -91,8 +93,8 @@ func OverloadedFor(message string) *lease.Refusal {
 	return &lease.Refusal{Reason: lease.Overloaded, Message: message, RetryAfter: retryOverload()}
 }
 
-// notUpgraded converts a version error to a refusal. The refusal is final if a node needs an upgrade, because retrying
-// cannot help.
+// notUpgraded returns the refusal for a request that the cluster's log version does not support yet. The refusal is
+// final if a node needs an upgrade, because retrying cannot help.
 func notUpgraded(e *cluster.VersionError) *lease.Refusal {
 	r := &lease.Refusal{Reason: NotUpgraded, Message: e.Error(), Final: len(e.Behind) > 0}
 	if !r.Final {
@@ -129,7 +131,8 @@ func StatusOf(err error, self string, leader func() (fsm.Epoch, bool)) *status.S
 	case errors.Is(err, cluster.ErrUnknown):
 		return Refused(&lease.Refusal{Reason: UnknownOutcome, Message: err.Error()})
 	case errors.Is(err, context.DeadlineExceeded):
-		// Propose never returns this error. It comes from a read that no quorum confirmed in time.
+		// The deadline error comes from a read that a quorum did not confirm in time. Writes never fail with this
+		// error.
 		return Refused(&lease.Refusal{Reason: NotLeader, Message: "timed out waiting for a quorum; try again",
 			RetryAfter: retryNoLeader})
 	case errors.Is(err, context.Canceled):
@@ -164,7 +167,7 @@ func Refused(r *lease.Refusal, more ...protoadapt.MessageV1) *status.Status {
 	return refusedAt(r, nil, more...)
 }
 
-// refusedAt is like Refused, but adds the request's position in the wait queue if at is not nil.
+// refusedAt is like Refused, but can also report the request's position in the wait queue.
 func refusedAt(r *lease.Refusal, at *QueuedError, more ...protoadapt.MessageV1) *status.Status {
 	problem, code := ProblemPB(r)
 	if at != nil {
@@ -178,7 +181,7 @@ func refusedAt(r *lease.Refusal, at *QueuedError, more ...protoadapt.MessageV1) 
 	return with
 }
 
-// withTicket adds the ticket of the request's queue entry to a status.
+// withTicket adds the number that identifies the request's queue entry to a gRPC status.
 func withTicket(st *status.Status, ticket uint64) *status.Status {
 	p := st.Proto()
 	for i, d := range st.Details() {
@@ -259,7 +262,7 @@ func Forbidden(message string) error {
 	return &lease.Refusal{Reason: lease.Forbidden, Message: message, Final: true}
 }
 
-// PlacedError wraps the error of a failed request whose entry remains in the wait queue.
+// PlacedError wraps the error of a request that failed but is still in the wait queue.
 type PlacedError struct {
 	Err    error
 	Ticket uint64

@@ -7,8 +7,8 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// LostSince returns a refusal if r is the response to a repeated checkout and one of its leases has been lost since the
-// first attempt. Otherwise it returns nil.
+// LostSince checks the response to a retried checkout. If one of the leases has been lost since the first attempt,
+// LostSince returns a refusal. Otherwise it returns nil.
 func LostSince(r *pb.CheckoutResponse) *lease.Refusal {
 	if len(r.GetLost()) == 0 {
 		return nil

@@ -46,15 +46,16 @@ type Authenticator struct {
 type Caller struct {
 	// Name identifies the caller in the audit log.
 	Name string
-	// IP is the client's address. It is the connection's remote address, unless a trusted proxy or another node reported
-	// it. It is empty if the call came through an intermediary that cannot vouch for the address.
+	// IP is the client's address. IP is normally the remote address of the connection, but a trusted proxy or another
+	// node can report a different address. IP is empty if a proxy or node relayed the call without a trustworthy client
+	// address.
 	IP string
 	// relayed is true if the call came through a proxy or another node.
 	relayed bool
 	// Token is the caller's validated access token. It is nil while authentication is disabled.
 	Token *access.Token
-	// User is the user that the caller's access token or certificate is restricted to. If it is empty, the caller may
-	// act as any user.
+	// User is set if the caller's access token or certificate is restricted to one user. If User is empty, the caller
+	// may act as any user.
 	User string
 }
 
@@ -67,7 +68,8 @@ func (c Caller) Tenant() string {
 }
 
 // Authenticate identifies the caller and checks that it may call method. Every gRPC and JSON call passes through it
-// first. If the caller is scoped to a tenant or user and req leaves that field empty, Authenticate fills it in.
+// first. If the caller is scoped to a tenant or user that the request does not name, Authenticate adds the name to the
+// request.
 func (a *Authenticator) Authenticate(ctx context.Context, method string, req any) (Caller, error) {
 	who := a.CallerAt(ctx)
 	table, today := a.Node.Access()
@@ -115,8 +117,8 @@ func (a *Authenticator) Authenticate(ctx context.Context, method string, req any
 	return who, nil
 }
 
-// checkUnknownOrigin refuses a request from an unknown address if the tenant's policy has a rule about addresses.
-// Granting the request could bypass that rule.
+// checkUnknownOrigin handles a request whose client IP address is unknown. The request is refused if the tenant's
+// policy has rules about IP addresses, because it could bypass those rules.
 func (a *Authenticator) checkUnknownOrigin(req any) error {
 	tenant, err := decode.Tenant(req)
 	if err != nil {
@@ -145,8 +147,8 @@ func (a *Authenticator) validateToken(ctx context.Context, table *access.Table, 
 	return token, nil
 }
 
-// Recheck validates the access token of a long-running call again, because it may have been revoked since the call
-// began.
+// Recheck validates the access token of a long-running call again, because the token may have been revoked since the
+// call began.
 func (a *Authenticator) Recheck(ctx context.Context) error {
 	table, today := a.Node.Access()
 	if !table.Enforced() {
@@ -183,9 +185,9 @@ func (a *Authenticator) CallerAt(ctx context.Context) Caller {
 	return who
 }
 
-// IsMember reports whether a connection comes from another cluster node. With TLS it checks the certificate. Without
-// TLS it checks the source address, so any process on a node's host passes, but such a process could impersonate the
-// node anyway.
+// IsMember reports whether a connection comes from another cluster node. With TLS, IsMember checks the peer's
+// certificate. Without TLS, IsMember checks only the source address, so it accepts any process on a node's host.
+// Accepting those processes adds no risk, because without TLS they could impersonate the node anyway.
 func (a *Authenticator) IsMember(conn *listener.Peer) bool {
 	if a.PeerName != "" {
 		return conn.Cert != nil && a.isNode(conn.Cert)
@@ -243,7 +245,8 @@ func (c Caller) Bind(r Rule, req any) error {
 	return nil
 }
 
-// bindField sets the named field of a request to its only permitted value if it is empty, and refuses any other value.
+// bindField enforces that a request field has the one value that the caller is allowed to use. An empty field is set to
+// that value, and any other value is refused.
 func bindField(m proto.Message, name protoreflect.Name, to string) error {
 	msg := m.ProtoReflect()
 	f := msg.Descriptor().Fields().ByName(name)
@@ -260,8 +263,8 @@ func bindField(m proto.Message, name protoreflect.Name, to string) error {
 	return nil
 }
 
-// unknownToken returns the error for an access token that this node rejects. A follower may not have received a new
-// token yet, so it redirects to the leader instead.
+// unknownToken returns the error for an access token that this node rejects. A follower redirects the caller to the
+// leader instead, because the token may be too new to have reached the follower.
 func (a *Authenticator) unknownToken(text, problem string) error {
 	if _, _, ok := access.Parse(text); !ok {
 		return apierror.BadToken(problem) // the leader would reject a malformed token too
@@ -272,7 +275,7 @@ func (a *Authenticator) unknownToken(text, problem string) error {
 	return apierror.BadToken(problem)
 }
 
-// bearer returns the bearer token of a call. Its errors never include the header's value.
+// bearer returns the bearer token of a call. The errors never include the value of the Authorization header.
 func bearer(ctx context.Context) (string, error) {
 	values := metadata.ValueFromIncomingContext(ctx, "authorization")
 	switch len(values) {
@@ -293,7 +296,8 @@ func bearer(ctx context.Context) (string, error) {
 const (
 	ForwardKey = "x-seatkeeper-forward" // "1" asks a follower to forward instead of redirecting
 	HopKey     = "x-seatkeeper-hop"     // marks a call between nodes, which must not be passed on again
-	// ForwardedForKey lists the addresses that proxies have seen. It is read only from trusted proxies.
+	// ForwardedForKey lists the addresses that proxies have seen. The header is used only if it comes from a trusted
+	// proxy.
 	ForwardedForKey = "x-forwarded-for"
 	// These keys carry the original caller's address and name. They are trusted only from cluster nodes.
 	CallerIPKey   = "x-seatkeeper-caller-ip"
@@ -310,8 +314,8 @@ func Hopped(ctx context.Context) bool {
 	return slices.Contains(metadata.ValueFromIncomingContext(ctx, HopKey), "1")
 }
 
-// HopMetadata returns the metadata for calling another node on the caller's behalf. It holds the caller's access token
-// and the marker that prevents further forwarding.
+// HopMetadata returns the metadata for calling another node on the caller's behalf. The metadata holds the caller's
+// access token and a marker that prevents further forwarding.
 func HopMetadata(ctx context.Context) metadata.MD {
 	out := metadata.Pairs(HopKey, "1")
 	if token := metadata.ValueFromIncomingContext(ctx, "authorization"); len(token) > 0 {

@@ -10,10 +10,11 @@ import (
 // Rule defines who may call a method once authentication is enabled.
 type Rule struct {
 	Roles []access.Role
-	// Wide marks a call that affects the whole cluster. An access token that is scoped to a tenant may not make it.
+	// Wide marks a call that affects the whole cluster. An access token that is scoped to a tenant may not make these
+	// calls.
 	Wide bool
-	// Acts marks a call that is made on behalf of a user. An access token that is scoped to a user may name only that
-	// user.
+	// Acts marks a call that is made on behalf of a user. If the caller's access token is scoped to a user, the request
+	// may name only that user.
 	Acts bool
 	// Open marks a call that needs no access token.
 	Open bool

@@ -32,12 +32,13 @@ func (a *Authenticator) CheckSessions(who Caller, req any) error {
 	return nil
 }
 
-// NotOwn returns the refusal for an object that belongs to another tenant. The message does not reveal that tenant.
+// NotOwn returns the refusal for an object that belongs to another tenant. The message does not name the other tenant.
 func (c Caller) NotOwn(what string) error {
 	return apierror.Forbidden(fmt.Sprintf("your access token is scoped to tenant %.80q, but this %s belongs to another tenant", c.Tenant(), what))
 }
 
-// sessionsOf returns the sessions that a request acts on. It skips malformed IDs, which the request's handler refuses.
+// sessionsOf returns the sessions that a request acts on. Malformed session IDs are skipped here, because the request's
+// handler refuses them.
 func sessionsOf(req any) (ids []lease.SessionID) {
 	switch r := req.(type) {
 	case *pb.RenewBatchRequest:

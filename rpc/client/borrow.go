@@ -22,7 +22,7 @@ import (
 type BorrowConfig struct {
 	// Item is the feature, version and number of seats to borrow.
 	Item Item
-	// For is the borrow period. The license and the policy limit how long it can be.
+	// For is the borrow period. The license and the policy limit the length of the borrow period.
 	For time.Duration
 	// Principal identifies the borrower. Its User and Host default to those of this process.
 	Principal lease.Principal
@@ -30,8 +30,9 @@ type BorrowConfig struct {
 	InstanceID string
 	// Folder is the directory in which the seat is stored. The default is BorrowFolder().
 	Folder string
-	// Held, if set, is a session whose existing lease is converted to a borrowed seat, so that no other
-	// client can take the seat in between. If the session does not hold the item, a free seat is used.
+	// Held optionally names a session that already has a lease for the item. That lease is converted to a borrowed seat
+	// atomically, so no other client can take the seat in between. If the session does not hold the item, a free seat
+	// is used.
 	Held *HeldSession
 }
 
@@ -41,13 +42,14 @@ type HeldSession struct {
 	Incarnation uint64
 }
 
-// Borrow converts the lease to a borrowed seat that can be used offline for term, and stores the seat in
-// folder. If folder is empty, [BorrowFolder] is used. The conversion is atomic, so no other client can take
-// the seat in between.
+// Borrow converts the lease to a borrowed seat that can be used offline for the given period. The seat is stored in the
+// given directory. If no directory is given, [BorrowFolder] is used. The conversion is atomic, so no other client can
+// take the seat in between.
 //
-// On success, the lease becomes invalid with the reason "borrowed", and you use the returned seat instead.
-// The session does not renew or release that seat. On failure, the lease is unchanged, unless the seat's
-// proof was rejected. If the error is [ErrUnknownOutcome], call Borrow again.
+// On success, the lease becomes invalid with the reason "borrowed", and you use the returned seat instead. The session
+// does not renew or release the borrowed seat. If Borrow fails, the lease normally stays unchanged. The lease is lost
+// only if the seat was borrowed and its signed proof then failed verification. If the error is [ErrUnknownOutcome],
+// call Borrow again.
 func (l *Lease) Borrow(ctx context.Context, term time.Duration, folder string) (*BorrowedSeat, error) {
 	s := l.s
 	s.mu.Lock()
@@ -75,8 +77,8 @@ func (l *Lease) Borrow(ctx context.Context, term time.Duration, folder string) (
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	// Count the borrow as a finished numbered request. A heartbeat in flight may still list the lease as
-	// active, and must not release it as an orphan.
+	// Tell the heartbeat logic that a request has changed the session's leases. A heartbeat in flight may still list
+	// the converted lease as active, and must not check it in as a forgotten lease.
 	s.numbered += 2
 	if h := s.held[seat.Claims.LeaseID]; h != nil {
 		h.end(lease.Borrowed.String())
@@ -88,8 +90,9 @@ func (l *Lease) Borrow(ctx context.Context, term time.Duration, folder string) (
 // Borrowing returns the gRPC client of the Borrowing service. See [Client.Seats] for retries.
 func (c *Client) Borrowing() pb.BorrowingClient { return pb.NewBorrowingClient(c) }
 
-// Here returns the identity that a borrow token must be bound to for this process to use it. The identity
-// consists of the current user and host and the given instance ID, which may be empty.
+// Here returns the identity of this process for the purpose of borrowing. The process can use only borrow tokens that
+// were issued to this identity. The identity consists of the current user and host and the given instance ID, which may
+// be empty.
 func Here(instance string) offline.Holder {
 	p := fillPrincipal(lease.Principal{})
 	return offline.Holder{User: p.User, Host: p.Host, InstanceID: instance}
@@ -98,10 +101,11 @@ func Here(instance string) offline.Holder {
 // Borrow borrows a seat for offline use, and stores its borrow token and the cluster's public keys on disk.
 // The seat is locked for this program, as with [FindBorrowed].
 //
-// If an earlier call for the same seat got no response, Borrow completes that request and does not take a
-// second seat. If the earlier request had a different term, count or version, its seat is returned first.
+// If an earlier call for the same seat got no response, Borrow completes that request and does not take a second seat.
+// If the earlier request had a different borrow period, count or version, Borrow first returns the seat of that request
+// to the cluster.
 //
-// The error is an [*Error], or reports that the directory cannot be written.
+// Borrow fails with an [*Error], or with a file system error if the directory cannot be written.
 func (c *Client) Borrow(ctx context.Context, cfg BorrowConfig) (*BorrowedSeat, error) {
 	cfg.Principal = fillPrincipal(cfg.Principal)
 	if cfg.Folder == "" {
@@ -128,8 +132,8 @@ func (c *Client) Borrow(ctx context.Context, cfg BorrowConfig) (*BorrowedSeat, e
 	return s, nil
 }
 
-// recordRequest looks for an unanswered request for the same seat. If there is none, it creates a request and
-// saves it to disk. It locks the request's seats, so that no other process completes the request.
+// recordRequest looks on disk for an earlier request for the same seat that got no response. If there is none,
+// recordRequest creates a new request and saves it. The request is locked, so that no other process can complete it.
 func (cfg *BorrowConfig) recordRequest(ctx context.Context, c *Client) (*BorrowedSeat, error) {
 	p := cfg.Principal
 	want := asked{Feature: cfg.Item.Feature, Version: cfg.Item.Version, Count: cfg.Item.Count, Term: cfg.For, Instance: cfg.InstanceID,
@@ -182,8 +186,8 @@ func (cfg *BorrowConfig) recordRequest(ctx context.Context, c *Client) (*Borrowe
 	return s, nil
 }
 
-// FinishBorrow repeats a request that [UnansweredBorrows] returned, so that its seat can be used or returned.
-// lent is false if the cluster denies the request.
+// FinishBorrow repeats a borrow request that got no response (see [UnansweredBorrows]). Afterward, you can use the seat
+// or return it to the cluster. The boolean result is false if the cluster denies the request.
 func (c *Client) FinishBorrow(ctx context.Context, s *BorrowedSeat) (lent bool, err error) {
 	if err := s.takeOver(); err != nil {
 		return false, err
@@ -198,8 +202,8 @@ func (c *Client) FinishBorrow(ctx context.Context, s *BorrowedSeat) (lent bool, 
 	return err == nil, err
 }
 
-// takeOver locks an unanswered request for this program. It fails if the program that sent the request is
-// still waiting for the response or has received it in the meantime.
+// takeOver locks a saved borrow request that got no response, so that this program can complete it. It fails if the
+// program that sent the request is still waiting for the response or has received it in the meantime.
 func (s *BorrowedSeat) takeOver() error {
 	if err := s.use(s.Claims.Count); err != nil {
 		return err
@@ -212,8 +216,8 @@ func (s *BorrowedSeat) takeOver() error {
 	return nil
 }
 
-// sendBorrow sends the borrow request that is saved in s, and stores the result. The request is idempotent.
-// denied is true if no seat is borrowed as a result, in which case the saved request is deleted.
+// sendBorrow sends the borrow request that is saved in s, and stores the result. The request is idempotent. If no seat
+// was borrowed, sendBorrow deletes the saved request and reports it as denied.
 func (c *Client) sendBorrow(ctx context.Context, s *BorrowedSeat) (denied bool, err error) {
 	s.mu.Lock()
 	s.clock, s.examiner = c.now, c.examiner
@@ -292,8 +296,8 @@ func later(x, y time.Time) time.Time {
 
 func millisOf(d time.Duration) uint64 { return uint64(max(0, d).Milliseconds()) }
 
-// RenewBorrowed extends a borrowed seat until term from now. It never shortens the borrow period. If term is
-// 0, the seat's current term is used.
+// RenewBorrowed extends a borrowed seat, so that it stays valid for the given period from now. It never shortens the
+// borrow period. If the period is 0, the length of the current borrow period is used.
 func (c *Client) RenewBorrowed(ctx context.Context, s *BorrowedSeat, term time.Duration) error {
 	sent, challenge := s.wall(), c.examiner.Challenge()
 	r, err := c.Borrowing().RenewBorrow(ctx, &pb.RenewBorrowRequest{Token: s.token(), TermMs: millisOf(term), Prove: true})
@@ -318,17 +322,17 @@ func (s *BorrowedSeat) term() time.Duration {
 	return s.Claims.Term()
 }
 
-// CheckBorrowed asks the cluster whether a borrowed seat is still valid. If the seat was revoked or has
-// expired on the cluster, CheckBorrowed returns an [*offline.Error] with the code Revoked. It also records
-// that in the seat's file, so that all programs on this machine stop using the seat. Other errors do not mean
-// that the seat is invalid.
+// CheckBorrowed asks the cluster whether a borrowed seat is still valid. If the seat was revoked or has expired on the
+// cluster, CheckBorrowed returns an [*offline.Error] with the code Revoked. CheckBorrowed also marks the seat as
+// revoked in its file, so that all programs on this machine stop using the seat. Other errors do not mean that the seat
+// is invalid.
 func (c *Client) CheckBorrowed(ctx context.Context, s *BorrowedSeat) error {
 	answer, err := c.Verify(ctx, s.ref())
 	if err != nil || answer.GetValid() {
 		return err
 	}
-	// An unrelated cluster would also report the lease as invalid. Confirm with a renewal, because only the
-	// issuing cluster can read the borrow token.
+	// A cluster that did not issue the seat would also report the lease as invalid. Confirm the result with a renewal,
+	// because only the issuing cluster accepts the borrow token.
 	err = c.RenewBorrowed(ctx, s, 0)
 	if reason := ReasonOf(err); reason != lease.BorrowOff && reason != lease.Fenced {
 		return err
@@ -351,9 +355,9 @@ func (s *BorrowedSeat) ref() lease.Ref {
 	return s.Claims.Ref()
 }
 
-// KeepBorrowed keeps a borrowed seat up to date whenever the cluster is reachable. It checks for revocation
-// ten times per term, and renews the seat once half of the term has passed. It blocks until ctx is done, and
-// then returns nil. It returns an error earlier if the cluster revokes the seat or permanently denies a
+// KeepBorrowed keeps a borrowed seat up to date whenever the cluster is reachable. KeepBorrowed checks for revocation
+// ten times per borrow period, and renews the seat halfway through the period. It blocks until ctx is done, and then
+// returns nil. KeepBorrowed returns early with an error if the cluster revokes the seat or permanently denies a
 // request.
 func (c *Client) KeepBorrowed(ctx context.Context, s *BorrowedSeat) error {
 	for {
@@ -370,8 +374,8 @@ func (c *Client) KeepBorrowed(ctx context.Context, s *BorrowedSeat) error {
 	}
 }
 
-// ReturnBorrowed returns a borrowed seat to the cluster before it expires. The seat becomes invalid
-// immediately. If the request fails and was certainly not applied, the seat becomes valid again.
+// ReturnBorrowed returns a borrowed seat to the cluster before it expires. The seat becomes invalid immediately. If the
+// request fails and the cluster is known not to have processed it, the seat becomes valid again.
 func (c *Client) ReturnBorrowed(ctx context.Context, s *BorrowedSeat) error {
 	var was bool
 	var until Instant

@@ -27,16 +27,16 @@ const (
 	borrowVersion = 1
 	// maxSeatFile limits the size of a seat's file, which holds a borrow token and a few timestamps.
 	maxSeatFile = 64 << 10
-	// clockSlack is how far the clock may move backward without invalidating a seat. It allows for NTP
+	// clockSlack is how far the clock may move backward without invalidating a seat. The tolerance allows for NTP
 	// corrections.
 	clockSlack = time.Minute
-	// seenStep is how far the clock must advance before savedSeat.Seen is written again.
+	// seenStep is how far the clock must advance before the current time is saved in the seat's file again.
 	seenStep = time.Second
 )
 
-// BorrowFolder returns the default directory for borrowed seats. That is the value of
-// SEATKEEPER_BORROW_FOLDER if it is set, and otherwise seatkeeper/borrowed in the user's configuration
-// directory ([os.UserConfigDir]).
+// BorrowFolder returns the default directory for borrowed seats. The default is the value of SEATKEEPER_BORROW_FOLDER.
+// If that variable is not set, the default is seatkeeper/borrowed in the user's configuration directory
+// ([os.UserConfigDir]).
 func BorrowFolder() (string, error) {
 	if dir := os.Getenv(EnvBorrowFolder); dir != "" {
 		return dir, nil
@@ -56,22 +56,23 @@ type savedSeat struct {
 	SessionID string `json:"session_id"`
 	Secret    string `json:"session_secret"`
 	Asked     asked  `json:"asked"`
-	// Held is true if the seat was converted from a lease of an existing session. Incarnation is then the
-	// incarnation of that session.
+	// Held is true if the seat was converted from a lease of an existing session. Incarnation is the restart counter of
+	// that session.
 	Held        bool   `json:"held,omitempty"`
 	Incarnation uint64 `json:"incarnation,omitempty"`
 	// Token is the borrow token. It is empty until the response arrives.
 	Token string `json:"token,omitempty"`
 	// Licence holds the license details as the cluster reported them.
 	Licence Licence `json:"license,omitzero"`
-	// NotAfter is the seat's deadline on this machine's clock. It is the time at which the request was sent
-	// plus the remaining time in the response.
+	// NotAfter is the seat's deadline on this machine's clock. The deadline is the time when the request was sent, plus
+	// the remaining lease time that the response reported.
 	NotAfter time.Time `json:"not_after,omitzero"`
-	// Seen is the latest time that this machine's clock has shown. It detects a clock that was set back.
+	// Seen is the latest time that this machine's clock has shown. The SDK uses Seen to detect that the clock was set
+	// back.
 	Seen time.Time `json:"seen,omitzero"`
 	// Checked is when a checkout last tried to ask the cluster whether the seat was revoked.
 	Checked time.Time `json:"checked,omitzero"`
-	// Returning is true while the seat is being returned. The seat must not be used then.
+	// Returning is true while the seat is being returned. A seat must not be used while it is being returned.
 	Returning bool `json:"returning,omitempty"`
 	// Revoked is true if the cluster reported that the seat must no longer be used.
 	Revoked bool `json:"revoked,omitempty"`
@@ -95,14 +96,14 @@ type asked struct {
 // BorrowedSeat is a seat that can be used offline until its borrow period expires. It is safe for concurrent
 // use.
 type BorrowedSeat struct {
-	// Claims holds the contents of the borrow token. Do not trust them until Verify has succeeded. A renewal
-	// updates their timestamps, so call Until instead of reading those while KeepBorrowed runs.
+	// Claims holds the contents of the borrow token. Do not trust the claims until Verify has succeeded. A renewal
+	// changes the timestamps in Claims, so use the Until method instead while KeepBorrowed is running.
 	Claims offline.Claims
 	path   string
 	wall   func() time.Time
 	clock  func() Instant
-	// examiner belongs to the client that borrowed or found the seat. It is nil unless Config.VendorKeys is
-	// set.
+	// examiner verifies the seat's signed proof, and is shared with the client that borrowed or found the seat. The
+	// field is nil unless Config.VendorKeys is set.
 	examiner *proofcheck.Examiner
 
 	mu     sync.Mutex // not held during file writes, so that Valid never blocks on the disk
@@ -117,7 +118,7 @@ type BorrowedSeat struct {
 // Path returns the path of the seat's file.
 func (s *BorrowedSeat) Path() string { return s.path }
 
-// Until returns when the seat expires. That is the expiry time in the borrow token, or an earlier time if
+// Until returns when the seat expires. The result is normally the expiry time in the borrow token, but is earlier if
 // this machine's clock is behind the cluster's.
 func (s *BorrowedSeat) Until() time.Time {
 	s.mu.Lock()
@@ -139,8 +140,8 @@ func (s *BorrowedSeat) RenewDue() bool { return !s.wall().Before(s.renewAt()) }
 
 func (s *BorrowedSeat) renewAt() time.Time { return s.Until().Add(-s.term() / 2) }
 
-// renewed updates Claims from a newer borrow token. If only the timestamps differ, it writes only those,
-// because the application may be reading the other fields. The caller must hold mu.
+// renewed updates Claims from a newer borrow token. If only the timestamps have changed, renewed leaves the other
+// fields untouched, because the application may be reading them. The caller must hold mu.
 func (s *BorrowedSeat) renewed(c offline.Claims) {
 	times := c
 	times.IssuedAt, times.NotBefore, times.Expires = s.Claims.IssuedAt, s.Claims.NotBefore, s.Claims.Expires
@@ -151,8 +152,8 @@ func (s *BorrowedSeat) renewed(c offline.Claims) {
 	s.Claims.IssuedAt, s.Claims.NotBefore, s.Claims.Expires = c.IssuedAt, c.NotBefore, c.Expires
 }
 
-// Verify checks offline that h may use the seat now. It verifies the borrow token's signature, validity
-// period and holder. The error is an [*offline.Error], or an [*Error] with the reason NotGenuine.
+// Verify checks offline that the given user, host or instance may use the seat now. It verifies the borrow token's
+// signature, validity period and holder. The error is an [*offline.Error], or an [*Error] with the reason NotGenuine.
 //
 // Verify records the latest time that it has seen. If the clock is set back, Verify fails until the clock is
 // corrected.
@@ -208,32 +209,32 @@ func (s *BorrowedSeat) verify(h offline.Holder, now time.Time) error {
 	return nil
 }
 
-// Valid reports whether the seat has been verified and has not expired since. It uses a clock that keeps
-// running during suspend and cannot be set back while the process runs. If the seat expired because the wall
-// clock was set forward by mistake, correct the clock and call Verify again.
+// Valid reports whether the seat has been verified and has not expired since. Valid uses a clock that keeps running
+// during suspend and cannot be set back while the process runs. If the seat expired because the wall clock was set
+// forward by mistake, correct the clock and call Verify again.
 func (s *BorrowedSeat) Valid() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.until != 0 && s.clock() < s.until
 }
 
-// Covers reports whether the seat satisfies the item. It must have the same feature, the same or a later
-// version, and at least as many seats.
+// Covers reports whether the borrowed seat satisfies a checkout item. The borrow token must have the same feature, the
+// same or a later version, and at least as many seats as the item.
 func (s *BorrowedSeat) Covers(it Item) bool { return covers(s.claims(), it) }
 
 func covers(c offline.Claims, it Item) bool {
 	return c.Feature == it.Feature && lease.CompareVersions(c.Version, it.Version) >= 0 && c.Count >= max(1, it.Count)
 }
 
-// UnansweredBorrows returns the borrow requests in dir that never got a response. The cluster may have
-// granted them, so their seats may be in use. Complete them with [Client.FinishBorrow].
+// UnansweredBorrows returns the borrow requests in dir that never got a response. The cluster may have granted these
+// requests, so their seats may count as in use. Complete each request with [Client.FinishBorrow].
 func UnansweredBorrows(dir string) ([]*BorrowedSeat, error) {
 	all, err := readSeats(dir, nil)
 	return slices.DeleteFunc(all, func(s *BorrowedSeat) bool { return s.saved.Token != "" }), err
 }
 
-// BorrowedSeats returns the borrowed seats in dir, ordered by expiry time with the earliest first. It skips
-// damaged files and unanswered requests.
+// BorrowedSeats returns the borrowed seats in dir, ordered by expiry time with the earliest first. BorrowedSeats skips
+// damaged files and borrow requests that got no response.
 func BorrowedSeats(dir string) ([]*BorrowedSeat, error) { return answeredSeats(dir, nil) }
 
 func answeredSeats(dir string, examiner *proofcheck.Examiner) ([]*BorrowedSeat, error) {
@@ -248,12 +249,13 @@ func answeredSeats(dir string, examiner *proofcheck.Examiner) ([]*BorrowedSeat, 
 	return seats, nil
 }
 
-// FindBorrowed returns the seat in dir that covers the item, is valid for h and expires last. It locks the
-// seat, so that no other program on this machine can use it until you call Release or Close, the seat is
-// garbage collected, or the process exits.
+// FindBorrowed looks in a directory for a borrowed seat that satisfies the item and is valid for the given holder. If
+// there are several, FindBorrowed returns the one that expires last. The seat is locked, so that no other program on
+// this machine can use it. The lock lasts until you call Release or Close, the seat is garbage collected, or the
+// process exits.
 //
-// If no seat covers the item, the error wraps [fs.ErrNotExist]. If seats cover it but none is usable, the
-// error describes the one that expires last.
+// If no borrowed seat matches the item, the error wraps [fs.ErrNotExist]. If some seats match but none is usable, the
+// error describes the seat that expires last.
 //
 // FindBorrowed trusts the public keys in dir. If your program sets Config.VendorKeys, use a checkout instead,
 // which verifies borrowed seats against those keys.
@@ -293,8 +295,8 @@ func findBorrowed(dir string, examiner *proofcheck.Examiner, it Item, take func(
 	return nil, err
 }
 
-// use locks count of the borrow token's seats for this program. Programs never share a borrowed seat, because
-// the token does not contain the license's sharing rules.
+// use locks the given number of borrowed seats, so that only this program can use them. Programs never share a borrowed
+// seat, because the token does not contain the license's sharing rules.
 func (s *BorrowedSeat) use(count int) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -397,13 +399,13 @@ func escapeGlob(dir string) string {
 	return strings.NewReplacer(`\`, `\\`, `*`, `\*`, `?`, `\?`, `[`, `\[`).Replace(dir)
 }
 
-// seatFiles serializes changes to seat files within this process, so that recording a timestamp cannot
-// overwrite a renewal. It does not protect against other processes. If their renewal is overwritten, it is
-// repeated later.
+// seatFiles serializes changes to seat files within this process, so that recording a timestamp cannot overwrite a
+// renewal. The mutex does not protect against other processes. If this process overwrites a renewal that another
+// process saved, the seat is simply renewed again later.
 var seatFiles sync.Mutex
 
-// amend applies note to the seat in memory and to the current content of its file. This preserves changes
-// that other programs have made to the file.
+// amend applies a change both to the seat in memory and to the seat's file. The file is read again first, so that
+// changes by other programs are preserved.
 func (s *BorrowedSeat) amend(note func(*savedSeat)) error {
 	seatFiles.Lock()
 	defer seatFiles.Unlock()
@@ -417,7 +419,7 @@ func (s *BorrowedSeat) amend(note func(*savedSeat)) error {
 	return fresh.save(s.path)
 }
 
-// save runs change with mu held, and then writes the seat to its file.
+// save runs the callback with mu held, and then writes the seat to its file.
 func (s *BorrowedSeat) save(change func()) error {
 	seatFiles.Lock()
 	defer seatFiles.Unlock()

@@ -13,13 +13,13 @@ import (
 )
 
 const (
-	// A checkout asks the cluster whether a borrowed seat was revoked at most once per checkEvery, and waits
-	// at most checkTimeout for the response. This way short-lived programs also learn of a revocation, but a
-	// thousand of them cause only one request.
+	// When a checkout uses a borrowed seat, it asks the cluster whether the seat was revoked. checkEvery is the minimum
+	// time between these checks, and checkTimeout limits the wait for the response. Checking at checkout lets
+	// short-lived programs notice a revocation, and the minimum interval keeps them from flooding the cluster.
 	checkEvery   = 10 * time.Minute
 	checkTimeout = time.Second
-	// reloadEvery is how often a running program reads its seat's file again, to detect that the seat was
-	// returned or revoked, or that the clock was set back.
+	// reloadEvery is how often a running program rereads the file of its borrowed seat. Rereading detects that the seat
+	// was returned or revoked, or that the clock was set back.
 	reloadEvery = time.Minute
 )
 
@@ -78,7 +78,7 @@ func withUnusable(err, unusable error) error {
 	return &both
 }
 
-// holder returns the identity that the session's borrowed seats must be bound to.
+// holder returns the user, host and instance ID that a borrow token must match for this session to use it.
 func (s *Session) holder() offline.Holder {
 	return offline.Holder{User: s.cfg.Principal.User, Host: s.cfg.Principal.Host, InstanceID: s.cfg.InstanceID}
 }
@@ -93,8 +93,8 @@ func (s *Session) hasBorrowed() bool {
 	return slices.ContainsFunc(seats, func(seat *BorrowedSeat) bool { return seat.Verify(s.holder()) == nil })
 }
 
-// fromBorrowed returns a lease for a borrowed seat that covers the item. If such a seat exists but is
-// unusable, the error explains why. If none exists, both results are nil.
+// fromBorrowed returns a lease for a borrowed seat that satisfies the item. If a matching seat exists but is unusable,
+// the error explains why. If no seat matches, both results are nil.
 func (s *Session) fromBorrowed(ctx context.Context, it Item) (*Lease, error) {
 	s.borrowing.Lock()
 	defer s.borrowing.Unlock()
@@ -147,8 +147,8 @@ func (s *Session) heldAlready(it Item) (l *Lease, held bool) {
 	return nil, held
 }
 
-// checkIfDue asks the cluster whether the seat was revoked, unless a check was made recently. It closes a
-// revoked seat, and ignores an unreachable cluster.
+// checkIfDue asks the cluster whether the seat was revoked, unless a check was made recently. checkIfDue closes the
+// seat if it was revoked. An unreachable cluster is not an error.
 func (c *Client) checkIfDue(ctx context.Context, seat *BorrowedSeat) error {
 	now := seat.wall()
 	if now.Sub(seat.saved.Checked).Abs() < checkEvery {
@@ -164,8 +164,8 @@ func (c *Client) checkIfDue(ctx context.Context, seat *BorrowedSeat) error {
 	return nil
 }
 
-// keepBorrowed renews the borrowed seat behind a lease whenever the cluster is reachable. It marks the lease
-// as lost when the seat becomes invalid.
+// keepBorrowed renews the borrowed seat that a lease uses, whenever the cluster is reachable. It marks the lease as
+// lost when the seat becomes invalid.
 func (s *Session) keepBorrowed(ctx context.Context, h *leaseRecord) {
 	seat := h.borrowed
 	refused := inBackground(func() {
@@ -209,9 +209,8 @@ func (s *Session) forgetBorrowed(h *leaseRecord) {
 	s.borrowed = slices.DeleteFunc(s.borrowed, func(x *leaseRecord) bool { return x == h })
 }
 
-// Borrowed returns the borrowed seat that the lease represents, or nil if the cluster granted the lease. A
-// lease for a borrowed seat has no handle and no seat numbers. If it is lost, its Reason is an
-// [offline.Code].
+// Borrowed returns the borrowed seat that the lease represents, or nil if the cluster granted the lease. A lease for a
+// borrowed seat has no handle and no seat numbers. If the lease is lost, its Reason is an [offline.Code].
 func (l *Lease) Borrowed() *BorrowedSeat {
 	return readLease(l, func(h *leaseRecord) *BorrowedSeat { return h.borrowed })
 }

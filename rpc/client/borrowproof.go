@@ -12,10 +12,11 @@ import (
 )
 
 const (
-	// proofSuffix is the suffix of the file that holds a seat's proof. The proof has its own file because
+	// proofSuffix is the suffix of the file that holds a seat's proof. The proof is stored in a separate file, because
 	// older SDKs drop unknown fields when they rewrite the seat's file.
 	proofSuffix = ".proof"
-	// maxProofFile limits the size of a proof file. It fits sixty license files of the maximum size.
+	// maxProofFile limits the size of a proof file. The limit is large enough for a proof that contains sixty license
+	// files of the maximum size.
 	maxProofFile = 16 << 20
 )
 
@@ -47,8 +48,8 @@ func (s *BorrowedSeat) saveProof(token string, p proof.Proof) error {
 	return disk.WriteLine(s.path+proofSuffix, data)
 }
 
-// readToken verifies the borrow token and updates Claims. It uses the vendor's keys if the program has them,
-// and otherwise the public keys in the seat's directory.
+// readToken verifies the borrow token and updates Claims. If the program has the vendor's keys, readToken verifies the
+// token with them. Otherwise it uses the public keys in the seat's directory.
 func (s *BorrowedSeat) readToken() (offline.Claims, error) {
 	seatFiles.Lock() // a concurrent renewal would replace both the token and the proof
 	defer seatFiles.Unlock()
@@ -83,8 +84,8 @@ type borrowResponse interface {
 	GetProof() *pb.Proof
 }
 
-// verifyBorrowResponse checks that a newly received borrow token is genuine and covers want. It does nothing
-// unless Config.VendorKeys is set.
+// verifyBorrowResponse checks that a newly received borrow token is genuine and matches the requested item. It does
+// nothing unless Config.VendorKeys is set.
 func (c *Client) verifyBorrowResponse(challenge proofcheck.Challenge, r borrowResponse, want Item) error {
 	if c.examiner == nil {
 		return nil

@@ -15,14 +15,15 @@ import (
 // connection.
 const maxPoll = 5 * time.Second
 
-// QueueMargin is how long a queue entry outlives the checkout's wait time. The margin lets the checkout's
-// final, non-waiting request find the entry and remove it, so that an unsuccessful wait counts as one denial.
+// QueueMargin is how much longer a checkout stays in the cluster's wait queue than the client waits. When the client
+// gives up, its last request can then still find and remove the queue entry. As a result, an unsuccessful wait is
+// recorded as only one denial.
 const QueueMargin = 2 * time.Second
 
-// lateOpenWindow is how long the request that opens a session may still be in flight after its caller gave
-// up. A later request can overtake it and fail with "session unknown". During this window the SDK retries
-// that error every lateOpenPause and keeps the session ID. If it switched to a new ID, the late request would
-// take a seat that no client knows about.
+// lateOpenWindow is how long the first request of a session may still be in flight after its caller has given up. A
+// later request can overtake the first one and fail with "session unknown". During this window, the SDK keeps the
+// session ID and retries the later request every lateOpenPause. If the SDK switched to a new session ID, the delayed
+// first request could take a seat that no client knows about.
 const (
 	lateOpenWindow = 500 * time.Millisecond
 	lateOpenPause  = 50 * time.Millisecond
@@ -35,9 +36,10 @@ func (s *Session) Checkout(ctx context.Context, items ...Item) ([]*Lease, error)
 	return s.CheckoutWait(ctx, 0, items...)
 }
 
-// CheckoutWait is like [Session.Checkout], but if not enough seats are free, it waits in the cluster's queue
-// until wait has passed or ctx is done. The request keeps its position in the queue if the leader changes,
-// and does not block other calls on the session. If wait passes without a grant, the error is [ErrNoSeats].
+// CheckoutWait is like [Session.Checkout], but waits in the cluster's queue if not enough seats are free. Waiting ends
+// after the given duration or when ctx is done. The request keeps its position in the queue if the leader changes, and
+// does not block other calls on the session. If the wait time passes and no seats were granted, the error is
+// [ErrNoSeats].
 func (s *Session) CheckoutWait(ctx context.Context, wait time.Duration, items ...Item) ([]*Lease, error) {
 	leases, _, err := s.checkout(ctx, wait, false, items)
 	return leases, err
@@ -55,8 +57,8 @@ func (s *Session) CheckoutPartial(ctx context.Context, items ...Item) ([]*Lease,
 	return s.checkout(ctx, 0, true, items)
 }
 
-// fromCluster sends checkout requests until the seats are granted, the denial is one that a retry cannot fix,
-// or the wait time is over.
+// fromCluster repeats a checkout request until the seats are granted, the cluster denies it permanently, or the wait
+// time is over.
 func (s *Session) fromCluster(ctx context.Context, wait time.Duration, partial bool, items []Item) ([]*Lease, []Refused, error) {
 	ctx, cancel := s.within(ctx, wait)
 	defer cancel()
@@ -121,8 +123,8 @@ func (s *Session) fromCluster(ctx context.Context, wait time.Duration, partial b
 	}
 }
 
-// abortCheckout leaves the wait queue and returns the error for a checkout that was interrupted before its
-// next retry. That is e, the last denial, with the context's error as its cause.
+// abortCheckout removes an interrupted checkout from the wait queue. The returned error is the last denial, with the
+// context's error as its cause.
 func (s *Session) abortCheckout(ctx context.Context, w *pendingCheckout, e *Error) error {
 	s.leaveQueue(w.ticket)
 	s.mu.Lock()
@@ -135,12 +137,12 @@ func (s *Session) abortCheckout(ctx context.Context, w *pendingCheckout, e *Erro
 	return &told
 }
 
-// waitInQueue long-polls a node until the checkout's queue entry is resolved or the deadline passes. It
-// returns false if no node let the request wait.
+// waitInQueue long-polls a node until the checkout leaves the wait queue or the deadline passes. The result is false if
+// no node accepted the long poll.
 //
-// Other calls on the session can run meanwhile, and can even check in a granted seat before this response
-// arrives. The poll therefore has no sequence number and its response is only a signal. The caller must
-// repeat the checkout to get the result.
+// Other calls on the session can run during the long poll, and can even check in the granted seat before the poll
+// returns. The poll's response may therefore be out of date, so the poll has no sequence number and serves only as a
+// wake-up signal. The caller must repeat the checkout to get the result.
 func (s *Session) waitInQueue(ctx context.Context, until Instant, w *pendingCheckout) bool {
 	for {
 		began := s.c.now()
@@ -183,12 +185,12 @@ func (s *Session) awaitOpening(ctx context.Context) bool {
 	return doubt && sleep(ctx, lateOpenPause) == nil
 }
 
-// releaseOrphans checks in leases that the cluster attributes to the session but that the application does
-// not hold. They come from an abandoned checkout, a failed check-in or the previous run. While such a lease
-// exists, the cluster rejects a checkout of the same feature with a different count, and the application has
-// no Lease to close.
+// releaseOrphans checks in orphaned leases, which the cluster lists for the session but the application does not hold.
+// An orphaned lease is left behind by an abandoned checkout, a failed check-in or an earlier run of the program. While
+// an orphaned lease exists, the cluster rejects a checkout of the same feature with a different count. The application
+// cannot fix this, because it has no Lease to close.
 //
-// The caller must be counted in s.waiting. releaseOrphans reports whether it released any lease.
+// The calling checkout must already be counted in s.waiting. releaseOrphans reports whether it released any lease.
 func (s *Session) releaseOrphans(ctx context.Context, items []Item) bool {
 	s.mu.Lock()
 	s.markUnclaimedForRelease(func(h *leaseRecord) bool {
@@ -216,8 +218,8 @@ func (s *Session) releaseOrphans(ctx context.Context, items []Item) bool {
 	return len(back) > 0 && s.checkInAll(ctx, back) == nil
 }
 
-// resolvesDoubt reports whether a response with this reason also settles the outcome of the session's earlier
-// requests. It does not if the request was rejected before it reached the replicated state.
+// resolvesDoubt reports whether a refusal with this reason also tells the client the outcome of the session's earlier
+// requests. A refusal says nothing about earlier requests if it happened before the request reached the state machine.
 func resolvesDoubt(r lease.Reason) bool {
 	switch r {
 	case lease.Overloaded, Unreachable, NotLeader:
@@ -226,7 +228,7 @@ func resolvesDoubt(r lease.Reason) bool {
 	return true
 }
 
-// waitable reports whether a checkout that was denied with e can succeed once a seat is released.
+// waitable reports whether a denied checkout could succeed once a seat is released.
 func waitable(e *Error) bool {
 	switch e.Reason {
 	case lease.NoSeats, lease.SessionsExceeded, lease.MaxReached, lease.ReservedForOthers, lease.InQueue:
@@ -235,23 +237,24 @@ func waitable(e *Error) bool {
 	return false
 }
 
-// pendingCheckout is the state of one checkout across its retries. From its first attempt on, it is counted
-// in Session.waiting, so that heartbeats do not release seats that were granted in a lost response.
+// pendingCheckout is the state of one checkout across its retries. Session.waiting counts the checkout from its first
+// attempt on. While that count is positive, heartbeats do not release unknown leases, because the cluster may have
+// granted them in a response that was lost.
 type pendingCheckout struct {
 	items   []Item
 	partial bool
 	booking string
 	asked   bool
 	ticket  uint64 // identifies the checkout's queue entry
-	// rejected is the proof failure that made the checkout release its seats. again is true if another
-	// attempt may succeed, and passed lists the clusters that this attempt must skip.
+	// rejected is the error from a signed proof that failed verification, after which the checkout released its seats.
+	// again is true if another attempt may succeed. passed lists the clusters that the next attempt must skip.
 	rejected *Error
 	again    bool
 	passed   []string
 }
 
-// request builds the checkout request for w. If wait time is left, the request asks to be queued for that
-// time plus QueueMargin.
+// request builds the API request for a pending checkout. If the checkout may still wait, the request asks the cluster
+// to queue it for the remaining time plus QueueMargin.
 func (s *Session) request(n numbering, w *pendingCheckout, left time.Duration) *pb.CheckoutRequest {
 	if left > 0 {
 		left = min(left+QueueMargin, lease.MaxWait)
@@ -263,8 +266,8 @@ func (s *Session) request(n numbering, w *pendingCheckout, left time.Duration) *
 		QueueMs: uint32(left.Milliseconds()), Booking: w.booking, Partial: w.partial}
 }
 
-// checkoutOnce sends one numbered checkout request that does not wait at the node. If wait time is left and
-// no seat is free, the cluster queues the request.
+// checkoutOnce sends one checkout request with a new sequence number. The node responds without waiting for seats. If
+// wait time is left and no seat is free, the cluster queues the request.
 func (s *Session) checkoutOnce(ctx context.Context, left time.Duration, w *pendingCheckout) ([]*Lease, []Refused, error) {
 	n, err := s.enter(ctx)
 	if err != nil {
@@ -319,8 +322,8 @@ func (s *Session) checkoutOnce(ctx context.Context, left time.Duration, w *pendi
 	return leases, refusedOf(resp.Refused), nil
 }
 
-// grant records the leases in a checkout response. late is true if any of them is no longer active by the
-// time the response arrives. The caller must hold mu.
+// grant records the leases in a checkout response. The boolean result is true if one of the leases has already passed
+// its TTL when the response arrives. The caller must hold mu.
 func (s *Session) grant(sent Instant, items []Item, resp *pb.CheckoutResponse, ev evidence) (leases []*Lease, late bool) {
 	now := s.c.now()
 	s.setHeartbeat(resp.Session, resp.Leases, sent, false)
@@ -358,8 +361,8 @@ func (s *Session) hold(ref lease.Ref) *leaseRecord {
 	return h
 }
 
-// checkInLease checks in one lease from s.returning. If the cluster does not confirm the check-in, the lease
-// stays in s.returning and is retried after the next heartbeat.
+// checkInLease sends the check-in for one lease that the application has released. If the cluster does not confirm the
+// check-in, the session tries again after the next heartbeat.
 func (s *Session) checkInLease(ctx context.Context, id lease.ID) error {
 	ctx, cancel := s.within(ctx, 0)
 	defer cancel()

@@ -17,8 +17,8 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// Item is one entry of a checkout. It requests Count seats of Feature, from a license that covers Version or
-// a later version. A Count of 0 means 1, and an empty Version matches any version.
+// Item is one entry of a checkout. An Item requests Count seats of Feature, from a license that covers Version or a
+// later version. A Count of 0 means 1, and an empty Version matches any version.
 type Item = lease.Item
 
 // Client connects to one or more Seatkeeper clusters. It keeps one connection per cluster, which all of its
@@ -34,8 +34,8 @@ type Client struct {
 	// examiner verifies proofs. It is nil unless Config.VendorKeys is set.
 	examiner *proofcheck.Examiner
 
-	// established is true once the client has been served, or has made an urgent request. Its TLS handshakes
-	// then ask to go before those of programs that are just starting.
+	// established is true once the client has received a response or has made an urgent request. From then on, the
+	// client asks servers to handle its TLS handshakes before those of programs that are just starting.
 	established *atomic.Bool
 
 	ctx    context.Context // canceled by Close
@@ -48,8 +48,8 @@ type Client struct {
 	membersNext map[string]Instant
 }
 
-// New returns a client for cfg. It does not connect until the first request, and it does not read the
-// environment; for that, see [FromEnv] and [Config.WithEnv].
+// New returns a client for cfg. The client does not connect until the first request. New does not read environment
+// variables, so use [FromEnv] or [Config.WithEnv] if you need them.
 //
 // New fails with the reason lease.Invalid if [Config.Validate] fails or a certificate file cannot be read.
 func New(cfg Config) (*Client, error) {
@@ -93,9 +93,9 @@ func New(cfg Config) (*Client, error) {
 	return c, nil
 }
 
-// Close closes all sessions, which checks in their leases, and then closes the connections. ctx limits how
-// long the check-ins may take. Close returns the joined errors of the sessions, and stops the client even if
-// it returns an error.
+// Close closes all sessions, which checks in their leases, and then closes the connections. ctx limits how long the
+// check-ins may take. The client is stopped even if closing a session fails. Close returns the errors of all sessions,
+// joined into one.
 func (c *Client) Close(ctx context.Context) error {
 	c.mu.Lock()
 	c.closing = true
@@ -121,8 +121,8 @@ func (c *Client) Close(ctx context.Context) error {
 // Seats returns the generated gRPC client of the Seats service. Like the other generated clients that Client
 // returns, it retries failed requests and follows redirects to the leader.
 //
-// A request that is not idempotent, such as a checkout without a sequence number, a license change or a
-// leadership transfer, is not retried after an attempt whose outcome is unknown.
+// A request that is not idempotent is not retried if the outcome of an attempt is unknown. Examples are a checkout
+// without a sequence number, a license change and a leadership transfer.
 func (c *Client) Seats() pb.SeatsClient { return pb.NewSeatsClient(c) }
 
 // Cluster returns the gRPC client for cluster status and administration. See [Client.Seats] for retries.
@@ -144,7 +144,7 @@ func (c *Client) Tenants() pb.TenantsClient { return pb.NewTenantsClient(c) }
 // default tenant.
 func (c *Client) Tenant() string { return c.cfg.Tenant }
 
-// Preview reports whether a checkout of items by p would be granted, and if not, why. It takes no seats.
+// Preview reports whether the given user would be granted the items, and if not, why. Preview takes no seats.
 func (c *Client) Preview(ctx context.Context, p lease.Principal, items ...Item) (*pb.PreviewResponse, error) {
 	p = fillPrincipal(p)
 	return c.Seats().Preview(ctx, &pb.PreviewRequest{Items: wireItems(items), User: p.User, Host: p.Host,

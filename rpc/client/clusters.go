@@ -11,8 +11,8 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// clusterKey is the metadata key that asks a node for its cluster ID. The node returns the ID under the same
-// key in the response header.
+// A client sends the gRPC metadata key clusterKey to ask a node for its cluster ID. The node returns the ID under the
+// same key in the response header.
 const clusterKey = "x-seatkeeper-cluster"
 
 // mayMeetSeveral reports whether the configured addresses can belong to more than one cluster.
@@ -29,7 +29,7 @@ func clusterIn(header metadata.MD) string {
 	return ""
 }
 
-// isSeatMethod reports whether a method operates on seats, and may therefore be tried on one cluster after
+// isSeatMethod reports whether an API method operates on seats. Only these methods may be tried on one cluster after
 // another. An administrative request that one cluster denied must never be sent to another.
 func isSeatMethod(method string) bool {
 	switch method {
@@ -40,12 +40,12 @@ func isSeatMethod(method string) bool {
 	return false
 }
 
-// tryElsewhereReasons lists the denials after which another cluster may still grant the request. The most
-// informative reason comes first.
+// tryElsewhereReasons lists the denial reasons that make the client try another cluster. The most informative reason
+// comes first.
 var tryElsewhereReasons = []lease.Reason{lease.BookingUnknown, lease.LicenseExpired, lease.NotStarted, lease.BadVersion, lease.Forbidden,
 	lease.NoFeature, lease.SessionUnknown, Unauthenticated}
 
-// passOver reports whether the call should skip the cluster that returned v and try the other clusters.
+// passOver reports whether a call should give up on the cluster that just responded and try the other clusters.
 func (s *search) passOver(v verdict) bool {
 	if !s.plan.tryOtherClusters || s.plan.cluster != "" || v.cluster == "" || v.kind == done {
 		return false
@@ -70,8 +70,8 @@ func (s *search) allPassed() bool {
 	return len(s.lap.Passed) > 0 && !s.c.routes.KnowsOthers(s.lap.Passed)
 }
 
-// refusalOfAll returns the most informative denial of the skipped clusters. It adds the addresses that never
-// responded, because they may belong to another cluster.
+// refusalOfAll returns the most informative of the denials that the clusters sent. The message also lists the addresses
+// that never responded, because they may belong to another cluster.
 func (s *search) refusalOfAll() *Error {
 	unheard := slices.DeleteFunc(s.tried, func(addr string) bool { return s.c.routes.ClusterAt(addr) != "" })
 	if len(unheard) > 0 {

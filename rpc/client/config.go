@@ -43,45 +43,44 @@ const DefaultAddress = "127.0.0.1:7800"
 // Default and minimum values for Config.
 const (
 	// DefaultCallTimeout limits a call whose context has no deadline, so that a license check cannot block an
-	// application forever. It is longer than a leader election.
+	// application forever. The timeout is longer than a leader election.
 	DefaultCallTimeout = 30 * time.Second
-	// DefaultAttemptTimeout limits the wait for one node's response, so that an unresponsive node leaves time
-	// to try the others.
+	// DefaultAttemptTimeout limits the wait for one node's response, so that there is time to try the other nodes if
+	// one hangs.
 	DefaultAttemptTimeout = 2 * time.Second
-	// minAttemptTimeout is the shortest attempt timeout. It still allows for two intercontinental round
-	// trips.
+	// minAttemptTimeout is the shortest attempt timeout. The value still allows for two intercontinental round trips.
 	minAttemptTimeout = 250 * time.Millisecond
-	// operatorAttempt is the attempt timeout for requests outside sessions. Listings and license files take
-	// longer than a heartbeat.
+	// operatorAttempt is the timeout for one attempt of an administrative request. The timeout is longer than usual,
+	// because listings and license uploads take longer than a heartbeat.
 	operatorAttempt = 5 * time.Second
 	// DefaultRetryInterval is the default for the longest delay between two rounds of retries.
 	DefaultRetryInterval = 5 * time.Second
-	// MinRetryInterval, MinCheckInterval and MinRetryCount are lower bounds for the corresponding Config
-	// fields. They prevent settings meant for another license server from flooding the cluster, or from
-	// making a call give up during the half second that a leader election takes.
+	// MinRetryInterval, MinCheckInterval and MinRetryCount are lower bounds for the corresponding Config fields. The
+	// environment may hold settings that were meant for another license server. The lower bounds keep those settings
+	// from flooding the cluster, or from making a call give up during a leader election.
 	MinRetryInterval = time.Second
 	MinCheckInterval = 10 * time.Second
 	MinRetryCount    = 3
-	// maxAddresses limits both the configured addresses and the discovered ones. A cluster usually has three
-	// to five nodes.
+	// maxAddresses limits how many node addresses can be configured, and how many can be discovered. A cluster usually
+	// has three to five nodes.
 	maxAddresses = 64
 )
 
-// Config configures a [Client]. The zero value connects to a node on this machine without TLS. [New] does not
-// read the environment; call [Config.WithEnv] first to fill in empty fields from it.
+// Config configures a [Client]. The zero value connects to a node on this machine without TLS. [New] does not read
+// environment variables. To fill in empty fields from the environment, call [Config.WithEnv] first.
 type Config struct {
-	// Addresses lists the nodes, each as https://host:port, http://host:port, host:port, host or port@host.
-	// The default is DefaultAddress. One address is enough, but with more the client can start while that
-	// node is down. Without https://, the access token is sent unencrypted.
+	// Addresses lists the nodes, each as https://host:port, http://host:port, host:port, host or port@host. The default
+	// is DefaultAddress. One address is enough, but with several addresses the client can start even while one node is
+	// down. Without https://, the access token is sent unencrypted.
 	//
 	// The addresses may belong to several clusters. A session then uses the first cluster that has a license
 	// for the feature that it requests, and stays with that cluster.
 	Addresses []string
-	// EnvPrefix gives your program its own environment variables, which take precedence over the SEATKEEPER_
-	// variables. With the prefix "ACME", WithEnv reads ACME_LICENSE_SERVERS, ACME_LICENSE_TOKEN,
-	// ACME_LICENSE_CACERT and so on.
+	// EnvPrefix lets your program use vendor-specific environment variables, which take precedence over the SEATKEEPER_
+	// variables. With the prefix "ACME", WithEnv reads ACME_LICENSE_SERVERS, ACME_LICENSE_TOKEN, ACME_LICENSE_CACERT
+	// and so on.
 	EnvPrefix string
-	// Token is the access token. It is sent as a bearer token with every request.
+	// Token is the access token. The client sends it as a bearer token with every request.
 	Token string
 	// Tenant is the tenant whose licenses are used. If it is empty, the cluster's default tenant is used.
 	Tenant string
@@ -89,48 +88,47 @@ type Config struct {
 	// the system's root certificates are used. The client reads the files again for each new connection, so
 	// you can replace them while the program runs.
 	CACert, ClientCert, ClientKey string
-	// TLS, if not nil, is the TLS configuration. It cannot be combined with the three files.
+	// TLS, if not nil, is the TLS configuration. TLS cannot be combined with CACert, ClientCert or ClientKey.
 	TLS *tls.Config
-	// Proxy is the URL of an HTTP proxy through which the client makes all connections, in the form
-	// http[s]://[USER:PASSWORD@]HOST[:PORT], or ProxyNone to never use a proxy. If it is empty, the client
-	// connects directly. If that fails for an https address, it falls back to the proxy in HTTPS_PROXY, unless
-	// NO_PROXY excludes the address. WithEnv reads those two variables.
+	// Proxy is the URL of an HTTP proxy for all connections, in the form http[s]://[USER:PASSWORD@]HOST[:PORT]. Set
+	// Proxy to ProxyNone to never use a proxy. If Proxy is empty, the client connects directly. If a direct connection
+	// to an https address fails, the client falls back to the proxy in HTTPS_PROXY, unless NO_PROXY excludes the
+	// address. WithEnv reads HTTPS_PROXY and NO_PROXY.
 	Proxy string
 
-	// VendorKeys lists the vendor's public keys (the contents of VENDOR.verifier.key), which you embed in
-	// your program. If it is set, the client accepts a seat only if the cluster proves that it comes from a
-	// license signed with one of these keys. The client checks in any other seat and fails with the reason
-	// NotGenuine.
+	// VendorKeys lists the vendor's public keys (the contents of VENDOR.verifier.key), which you embed in your program.
+	// If VendorKeys is set, the cluster must prove that each seat comes from a license signed with one of these keys.
+	// If the proof fails, the client releases the seat and the checkout fails with the reason NotGenuine.
 	//
 	// Requests made through Client.Seats or OpenPipeline are not verified. RequireBound, RefuseForked,
 	// OnForked and MarkFile apply only if VendorKeys is set.
 	VendorKeys []string
 	// RequireBound rejects licenses that are not bound to the cluster's key.
 	RequireBound bool
-	// RefuseForked rejects the seats of a forked cluster, which is one that was rolled back to an earlier
-	// state or copied. By default the client accepts such seats and calls OnForked.
+	// RefuseForked makes the client reject seats from a forked cluster. A cluster is forked if it was copied or rolled
+	// back to an earlier state. By default the client accepts such seats and calls OnForked.
 	RefuseForked bool
-	// OnForked is called once, when the client first detects a forked cluster, unless RefuseForked is set. It
-	// must not call the client. If it is nil, the client logs a warning with log/slog.
+	// OnForked is called once, when the client first detects a forked cluster, unless RefuseForked is set. The callback
+	// must not call the client. If OnForked is nil, the client logs a warning with log/slog.
 	OnForked func(error)
-	// MarkFile is the file in which the client records the latest log position of each cluster, in order to
-	// detect forks. The default is seatkeeper/clusters.json in the user's configuration directory.
+	// MarkFile is the file where the client records the latest Raft log position of each cluster, in order to detect a
+	// copied or rolled-back cluster. The default is seatkeeper/clusters.json in the user's configuration directory.
 	MarkFile string
 
-	// Forward makes the client use only the configured addresses, and ask followers to forward its requests to
-	// the leader. It is rarely needed, because a client that cannot reach the leader falls back to forwarding
-	// by itself.
+	// Forward makes the client use only the configured addresses, and ask followers to forward its requests to the
+	// leader. Forward is rarely needed, because a client that cannot reach the leader falls back to forwarding
+	// automatically.
 	Forward bool
 
-	// CheckInterval is the longest time between two heartbeats. It can make heartbeats more frequent than the
-	// server requests, but never less frequent. If it is 0, the server's interval is used. Values below
-	// MinCheckInterval are raised to it.
+	// CheckInterval is the longest time between two heartbeats. CheckInterval can make heartbeats more frequent than
+	// the server asks for, but never less frequent. If CheckInterval is 0, the server's interval is used. The minimum
+	// is MinCheckInterval.
 	CheckInterval time.Duration
-	// RetryCount limits how many times a call tries all nodes. If it is 0, a call retries until its context
-	// is done. Other values below MinRetryCount are raised to it. Heartbeats ignore the limit.
+	// RetryCount limits how many times a call tries all nodes. If RetryCount is 0, a call retries until its context is
+	// done. Otherwise the minimum is MinRetryCount. The limit does not apply to heartbeats.
 	RetryCount int
-	// RetryInterval is the longest delay between two rounds of retries. The default is DefaultRetryInterval.
-	// Values below MinRetryInterval are raised to it.
+	// RetryInterval is the longest delay between two rounds of retries. The default is DefaultRetryInterval. The
+	// minimum is MinRetryInterval.
 	RetryInterval time.Duration
 	// CallTimeout limits calls whose context has no deadline. The default is DefaultCallTimeout.
 	CallTimeout time.Duration
@@ -141,8 +139,8 @@ type Config struct {
 	// Tracer, if not nil, adds the SDK's requests to the application's traces. See package oteltrace.
 	Tracer Tracer
 
-	// BatchHeartbeats combines the heartbeats of up to several thousand sessions into one request. It is
-	// meant for agents and relays that hold sessions on behalf of other programs.
+	// BatchHeartbeats combines the heartbeats of up to several thousand sessions into one request. The option is meant
+	// for agents and relays that hold sessions on behalf of other programs.
 	BatchHeartbeats bool
 
 	// Clock returns the current time on a clock that keeps running while the machine is suspended. If it is
@@ -188,8 +186,8 @@ func (c Config) withEnv(lookup func(string) (string, bool)) (Config, error) {
 		if err != nil {
 			return 0 // unset, or set to a value meant for other software
 		}
-		// In FlexNet, zero and negative values disable the setting. Return 1 instead, which withDefaults
-		// raises to the minimum.
+		// In FlexNet, zero and negative values disable the setting. Seatkeeper uses its minimum instead, so return 1
+		// and let withDefaults raise the value.
 		return max(int(n), 1)
 	}
 	text(&c.Token, EnvToken)
@@ -227,9 +225,9 @@ func (c Config) withEnv(lookup func(string) (string, bool)) (Config, error) {
 	return c, badConfig(errors.Join(errs...))
 }
 
-// vendorFirst returns a lookup function that prefers the vendor's variables to the SEATKEEPER_ variables. If
-// the vendor's variables name the servers, the SEATKEEPER_ variables are ignored, because their access token
-// and certificates belong to another cluster.
+// vendorFirst returns a lookup function that prefers the vendor's variables to the SEATKEEPER_ variables. If the
+// vendor's variables include the server addresses, all SEATKEEPER_ variables are ignored. The access token and
+// certificates in those variables would belong to a different cluster.
 func vendorFirst(prefix string, lookup func(string) (string, bool)) func(string) (string, bool) {
 	prefix += "_LICENSE_"
 	servers, _ := lookup(prefix + "SERVERS")
@@ -279,8 +277,8 @@ func (c Config) Validate() error {
 	return errors.Join(errs...)
 }
 
-// endpoints parses the addresses. Either all or none of them must use https, so that an access token meant
-// for an encrypted connection is never sent unencrypted.
+// endpoints parses the addresses. Either all addresses or none must use https, so that an access token meant for an
+// encrypted connection is never sent unencrypted.
 func (c Config) endpoints() ([]route.Endpoint, error) {
 	addresses := c.Addresses
 	if len(addresses) == 0 {

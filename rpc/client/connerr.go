@@ -8,8 +8,8 @@ import (
 // gRPC passes on only the text of a connection error, so this file classifies errors by their
 // text. Keep all such comparisons here.
 
-// certificatePattern matches TLS handshake failures. A retry cannot succeed until a certificate,
-// a setting or a clock changes.
+// certificatePattern matches TLS handshake failures. After these failures, a retry cannot succeed until someone fixes a
+// certificate, a setting or a clock.
 var certificatePattern = regexp.MustCompile(`x509: |remote error: tls: .*(certificate|unknown authority)|first record does not look like a TLS handshake`)
 
 // timeoutPattern matches a call that ended without a response.
@@ -22,8 +22,8 @@ var noServerPattern = regexp.MustCompile(`(?i)connection refused|actively refuse
 // disconnectPattern matches a connection that was closed during a request.
 var disconnectPattern = regexp.MustCompile(`error reading from server|transport is closing|connection is (closing|draining)|keepalive ping failed`)
 
-// notGRPCPattern matches the errors that result from a proxy or web server that cannot pass gRPC to a node. It does
-// not match statuses such as 502, with which a suitable proxy reports that the nodes are down.
+// notGRPCPattern matches the errors that result from a proxy or web server that cannot pass gRPC to a node. The pattern
+// does not match statuses such as 502, because a working proxy returns those when the nodes are down.
 var notGRPCPattern = regexp.MustCompile(`http2: frame too large|tls: no application protocol|missing selected ALPN|` +
 	`unexpected HTTP status code received from server: (200|30\d|40[045]|415|50[15])`)
 
@@ -33,13 +33,13 @@ func isNotGRPCError(message string) bool { return notGRPCPattern.MatchString(mes
 // isCertificateError reports whether the TLS handshake was rejected by either side.
 func isCertificateError(message string) bool { return certificatePattern.MatchString(message) }
 
-// isNoServerError reports whether it is certain that no server is reachable at the address.
+// isNoServerError reports whether an error message proves that no server is reachable at the address.
 func isNoServerError(message string) bool { return noServerPattern.MatchString(message) }
 
 // isMessageTooLarge reports whether a message exceeded the receiver's size limit.
 func isMessageTooLarge(message string) bool { return strings.Contains(message, "larger than max") }
 
-// describeConnError describes, for the user, the last failure after trying these addresses.
+// describeConnError returns a message for the user after a call has failed on all of the given addresses.
 func describeConnError(addresses []string, message string) string {
 	where := strings.Join(addresses, ", ")
 	switch {

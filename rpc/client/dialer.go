@@ -13,8 +13,9 @@ import (
 // ProxyNone is the value of Config.Proxy that disables all proxies, including the fallback to HTTPS_PROXY.
 const ProxyNone = "none"
 
-// Dialer returns the function with which a client with this configuration opens its connections. It applies the proxy
-// settings, but does not perform the TLS handshake with the node. Use it for your own connections to the nodes.
+// Dialer returns the function that a client with this configuration uses to open connections. The function applies the
+// proxy settings, but does not perform the TLS handshake with the node. Use the function if your program connects to
+// the nodes directly.
 //
 // If a proxy was involved in a failure, the error has a method Proxy() string, which returns the proxy's URL without
 // its credentials.
@@ -39,7 +40,8 @@ func (c Config) dialerOver(tcp proxy.DialFunc) proxy.DialFunc {
 	case c.Proxy != "" || c.Dial != nil || c.httpsProxy == "":
 		return tcp
 	}
-	// Without TLS, a proxy that the user did not choose for this purpose could read the access token.
+	// Fall back to HTTPS_PROXY only if TLS is used. Otherwise a proxy that the user never chose for Seatkeeper could
+	// read the access token.
 	if list, err := c.endpoints(); err != nil || !list[0].Secure {
 		return tcp
 	}

@@ -28,36 +28,36 @@
 //
 // # Lease states
 //
-// A lease is in one of three states. [Lease.Valid] is true in the first two.
+// A lease is in one of three states. [Lease.Valid] is true while the lease is Active or Expiring.
 //
 //	Active    the last heartbeat succeeded in time
 //	Expiring  the lease's TTL has passed without a renewal, but its grace period has not
 //	Lost      the grace period is over, or the cluster revoked the lease
 //
-// If a lease was lost only because the cluster was unreachable, it becomes active again when a later
-// heartbeat shows that the cluster still holds it for this session. It keeps its seats and its fencing token.
-// A lease that the cluster has revoked or expired never becomes active again; call [Lease.Retake] to check
-// out a new one.
+// A lease that was lost only because the cluster was unreachable can become active again. The lease recovers when a
+// later heartbeat shows that the cluster still holds it for this session. A recovered lease keeps its seats and its
+// fencing token. A lease that the cluster has revoked or expired never recovers, so call [Lease.Retake] to check out a
+// new one.
 //
 // # Deadlines and clocks
 //
-// A lease always becomes invalid on the client before the cluster can grant its seats to another client. Each
-// response states how long the lease remains valid. The SDK counts that time from the moment it sent the
-// request, subtracts [Margin] for clock drift, and keeps the latest deadline of all responses. [Lease.Valid]
-// compares the deadline with the clock on every call and does not depend on a timer, so a process that was
-// paused or suspended detects a lost lease immediately.
+// A lease always becomes invalid on the client before the cluster can grant its seats to another client. Each response
+// states how long the lease remains valid. The SDK counts the remaining time from the moment it sent the request, and
+// subtracts [Margin] for clock drift. If responses give different deadlines, the SDK keeps the latest one.
+// [Lease.Valid] compares the deadline with the clock on every call, instead of relying on a timer. A process that was
+// paused or suspended therefore detects a lost lease immediately.
 //
-// This guarantee assumes that the local clock keeps running while the machine sleeps, and is at most Margin
-// slower than the cluster's clock. No single system clock does that. The SDK therefore reads the monotonic
-// clock, the wall clock and, on Linux, CLOCK_BOOTTIME, and uses the one that advanced most. Only the wall
-// clock reveals that a virtual machine was paused, and only after it has been corrected. If the wall clock is
+// For leases to expire on time, the local clock must keep running while the machine sleeps, and must be at most Margin
+// slower than the cluster's clock. No single system clock meets both requirements. The SDK therefore reads the
+// monotonic clock, the wall clock and, on Linux, CLOCK_BOOTTIME, and uses the one that advanced most. A pause of a
+// virtual machine shows only on the wall clock, and only after the wall clock has been corrected. If the wall clock is
 // set forward by mistake, a lease can appear lost until the next heartbeat succeeds.
 //
 // # Verifying licenses
 //
-// If [Config.VendorKeys] is set, the SDK accepts a lease only with a proof that it comes from a license
-// signed by the vendor (see package lease/proof). The SDK verifies the proof at checkout, when it takes over
-// a lease after a crash, and then once an hour.
+// If [Config.VendorKeys] is set, the cluster must prove that each lease comes from a license that the vendor signed
+// (see package lease/proof). The SDK verifies the proof at checkout, when it takes over a lease after a crash, and then
+// once an hour.
 //
 // # Errors
 //
@@ -69,7 +69,7 @@
 // Checkouts and check-ins carry a sequence number. If a response is lost, the SDK sends the request again
 // with the same number, to any node, so a retry never takes a second seat.
 //
-// A follower redirects the client to the leader. The client follows a redirect only to a configured address,
-// or to an address that a configured node lists as a cluster member. If no configured node is reachable, the
-// client requests the member list from the members that it already knows.
+// A follower redirects the client to the leader. The client follows a redirect only if the target is a configured
+// address or is in the cluster's member list. If no configured node is reachable, the client requests the member list
+// from the members that it already knows.
 package client

@@ -13,7 +13,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/rpc/proto/wire"
 )
 
-// Error reasons in addition to those that package lease defines for denied requests.
+// These error reasons supplement the denial reasons that package lease defines.
 const (
 	// Unreachable means that the leader could not be reached. The request was not applied.
 	Unreachable lease.Reason = "unreachable"
@@ -35,7 +35,7 @@ const (
 	Forked = lease.Forked
 )
 
-// Sentinel errors for use with [errors.Is]. Each one matches any [*Error] with the corresponding reason.
+// Sentinel errors for use with [errors.Is]. Each sentinel matches any [*Error] that has the corresponding reason.
 // docs/errors.md describes the reasons.
 var (
 	ErrNoSeats           error = reasonError(lease.NoSeats)
@@ -81,14 +81,14 @@ func (r reasonError) Error() string { return string(r) }
 type Error struct {
 	// Reason is a stable, machine-readable code, such as "no_seats".
 	Reason lease.Reason
-	// Message is a human-readable description. It can change between releases.
+	// Message is a human-readable description. The text can change between releases.
 	Message string
 	// Final is true if retrying the same request cannot succeed until something else changes, such as the
 	// license or the policy.
 	Final bool
 	// RetryAfter is the delay that the server suggests before a retry, or 0 if it suggests none.
 	RetryAfter time.Duration
-	// Position is the request's position in the wait queue, starting at 1. It is set if Reason is
+	// Position is the request's position in the wait queue, starting at 1. Position is set only if Reason is
 	// lease.InQueue.
 	Position int
 	ticket   uint64 // identifies the request's queue entry
@@ -110,8 +110,8 @@ func (e *Error) Error() string {
 	return text
 }
 
-// orUnknownOutcome returns e. If doubt is true, the request may have been applied despite e, so it returns a
-// copy with the reason UnknownOutcome instead.
+// orUnknownOutcome returns the error unchanged, unless an earlier attempt of the request may have been applied. In that
+// case it returns a copy with the reason UnknownOutcome.
 func (e *Error) orUnknownOutcome(doubt bool) *Error {
 	if !doubt {
 		return e
@@ -162,8 +162,8 @@ const (
 	doubtful             // possibly applied; retry on any node with the same sequence number
 )
 
-// classify converts the error of one attempt to a verdict. onWire is true if the request may have left this
-// process. If it is false, the request was certainly not applied.
+// classify converts the error of one attempt to a verdict. onWire is true if the request may have left this process. A
+// request that never left this process was certainly not applied.
 func classify(err error, onWire bool) verdict {
 	if err == nil {
 		return verdict{kind: done}
@@ -206,8 +206,8 @@ func classify(err error, onWire bool) verdict {
 	return classifyCode(st.Code(), e, onWire)
 }
 
-// classifyCode classifies a gRPC status that has no Seatkeeper error details. Such a status comes from the
-// transport, a proxy or another kind of server.
+// classifyCode classifies a gRPC status that has no Seatkeeper error details. A status without those details comes from
+// the transport, a proxy or another kind of server.
 func classifyCode(code codes.Code, e *Error, onWire bool) verdict {
 	if isNotGRPCError(e.Message) {
 		e.Reason = Unreachable
@@ -247,8 +247,8 @@ func badConfig(err error) error {
 	return &Error{Reason: lease.Invalid, Message: err.Error(), Final: true, Cause: err}
 }
 
-// PlainMessage rewrites a connection error from gRPC or crypto/tls as a message for users. The Message of an
-// [Error] has already been rewritten.
+// PlainMessage rewrites a connection error from gRPC or crypto/tls as a message for users. You do not need PlainMessage
+// for the Message field of an [Error], which is already in this form.
 func PlainMessage(message string) string { return simplifyConnError(message) }
 
 // closedError returns the error for a call on a closed lease, session or client.
@@ -256,8 +256,8 @@ func closedError(what string) *Error {
 	return &Error{Reason: Closed, Message: what + " is closed", Final: true}
 }
 
-// giveUp builds the error for a call that has run out of attempts. Its reason is UnknownOutcome if an attempt
-// may have been applied, and otherwise Unreachable or Overloaded.
+// giveUp builds the error for a call that has run out of attempts. If any attempt may have been applied, the reason is
+// UnknownOutcome. Otherwise the reason is Unreachable or Overloaded.
 func giveUp(last *Error, unknown bool, cause error) *Error {
 	e := &Error{Reason: Unreachable, Cause: cause}
 	if last != nil {

@@ -18,14 +18,14 @@ const (
 	maxSleep = 5 * time.Second
 	// minSleep prevents a busy loop if the client's clock runs slower than Go's timers.
 	minSleep = time.Millisecond
-	// minHeartbeat is the shortest heartbeat interval that a server can request. It is a third of the
-	// shortest TTL.
+	// minHeartbeat is the shortest heartbeat interval that a server can request. The value is a third of the shortest
+	// lease TTL.
 	minHeartbeat = lease.MinLifespan / lease.HeartbeatFraction
-	// beatBudget is the minimum time for which one heartbeat is retried. After that, the heartbeat counts as
-	// failed, and a new one is built from the session's current leases.
+	// beatBudget is the minimum time that the SDK keeps retrying one heartbeat. When the retries time out, the SDK
+	// builds a new heartbeat from the session's current leases.
 	beatBudget = 10 * time.Second
-	// jitterShare is the fraction of the interval by which a heartbeat may be sent early, so that clients
-	// that started together spread out over time. Jitter never delays a heartbeat.
+	// A heartbeat is sent early by a random fraction of its interval, up to jitterShare. The randomness spreads out the
+	// heartbeats of clients that started together. Jitter never delays a heartbeat.
 	jitterShare = 0.2
 )
 
@@ -37,8 +37,8 @@ func (s *Session) wakeHeartbeat() {
 	}
 }
 
-// wakeIfDue wakes the heartbeat goroutine if the new leases need attention before its timer fires, or if the
-// member list needs a refresh. The caller must hold mu.
+// wakeIfDue wakes the heartbeat goroutine if it would otherwise sleep past the next heartbeat or a deadline of the new
+// leases. The goroutine is also woken if the member list needs a refresh. The caller must hold mu.
 func (s *Session) wakeIfDue(leases []*Lease) {
 	now, due := s.c.now(), s.nextBeat
 	for _, l := range leases {
@@ -51,9 +51,9 @@ func (s *Session) wakeIfDue(leases []*Lease) {
 	}
 }
 
-// run is the session's heartbeat goroutine. It publishes state changes that are caused by the passing of
-// time, and it starts heartbeats and cleanups. Those run in their own goroutines, so that a stalled heartbeat
-// cannot delay a state change and a cleanup cannot delay a heartbeat.
+// run is the session's heartbeat goroutine. The goroutine starts heartbeats and cleanups, and notifies the application
+// when a lease passes a deadline. Heartbeats and cleanups run in separate goroutines. A stalled heartbeat therefore
+// cannot delay a notification, and a cleanup cannot delay a heartbeat.
 func (s *Session) run() {
 	defer close(s.exited)
 	var beating, cleaning chan struct{}
@@ -95,7 +95,7 @@ func inBackground(do func()) chan struct{} {
 	return ended
 }
 
-// announce publishes the current state of each lease, and returns how long the heartbeat goroutine can sleep.
+// announce notifies the application of changes in lease state, and returns how long the heartbeat goroutine can sleep.
 func (s *Session) announce(beating bool) time.Duration {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -115,15 +115,14 @@ func (s *Session) announce(beating bool) time.Duration {
 	return delay
 }
 
-// beatDue reports whether the session's next heartbeat is due.
 func (s *Session) beatDue() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.opened && s.c.now() >= s.nextBeat
 }
 
-// scheduledBeat sends one scheduled heartbeat. If it succeeds, leases of the previous run that have stayed
-// unclaimed for too long are marked for release.
+// scheduledBeat sends one scheduled heartbeat. After a successful heartbeat, the session releases leases that it took
+// over from a crashed run but that the application did not check out again in time.
 func (s *Session) scheduledBeat() {
 	ctx, cancel := s.budget()
 	defer cancel()
@@ -149,8 +148,8 @@ func (s *Session) cleanupDue() bool {
 	return s.opened && (s.needsCleanup || s.c.membersDue(s.cluster))
 }
 
-// cleanUp checks in leases that the application no longer holds, and refreshes the member list if that is
-// due. It runs separately from the heartbeat, because it can block behind another call of the session or on
+// cleanUp checks in leases that the application no longer holds, and refreshes the member list if that is due. The
+// cleanup runs separately from the heartbeat, because the cleanup can be blocked by another call on the session or by
 // an unresponsive node.
 func (s *Session) cleanUp() {
 	ctx, cancel := s.budget()
@@ -171,8 +170,8 @@ func (s *Session) beat(ctx context.Context) error {
 	return err
 }
 
-// beatFor is like beat. If nonce is not empty, it also requests a proof for that nonce on behalf of another
-// program.
+// beatFor sends one heartbeat and applies the response. If another program has supplied a nonce, the heartbeat also
+// requests a signed proof for that program.
 func (s *Session) beatFor(ctx context.Context, nonce string) (*pb.RenewResponse, error) {
 	idle := s.idle()
 	s.mu.Lock()
@@ -212,7 +211,7 @@ func (s *Session) beatFor(ctx context.Context, nonce string) (*pb.RenewResponse,
 	s.bindToCluster(a.cluster)
 	s.failures, s.resuming, s.fullBeat, s.doubtUntil = 0, false, false, 0
 	s.setHeartbeat(resp.Session, resp.Leases, a.sent, true)
-	// If a numbered request overlapped with this heartbeat, the response may be older than the local state.
+	// If a checkout or check-in ran at the same time as this heartbeat, the response may be older than the local state.
 	quiet := numbered == s.numbered && numbered%2 == 0 && s.waiting == 0
 	s.applyRenewal(a.sent, req.Held, resp, ev, adopting, quiet)
 	s.paceByProofs(a.sent)
@@ -228,8 +227,8 @@ func (s *Session) idle() *uint64 {
 	return &ms
 }
 
-// beatFailed handles a failed heartbeat. Depending on the error, it replaces the session ID, fences the
-// session or schedules a retry. The caller must hold mu.
+// beatFailed handles a failed heartbeat. Depending on the error, beatFailed starts over with a new session ID, stops
+// the session or schedules a retry. The caller must hold mu.
 func (s *Session) beatFailed(gen uint64, err error) error {
 	e, ok := err.(*Error)
 	if !ok {
@@ -265,9 +264,9 @@ func (s *Session) heldRefs() func(yield func(lease.Ref) bool) {
 
 // applyRenewal updates the session's leases from a heartbeat response. The caller must hold mu.
 //
-// Two flags decide what happens to a lease that the response lists but the session does not know. If adopting
-// is true, the lease belongs to the previous run and is taken over. If quiet is true, no numbered request
-// overlapped with the heartbeat, so the lease comes from an abandoned checkout and is released.
+// The response can list a lease that the session does not know. If the session is being resumed (adopting), the lease
+// belongs to the program's previous run, and the session takes it over. If no checkout or check-in ran during the
+// heartbeat (quiet), the lease comes from an abandoned checkout, and the session releases it.
 func (s *Session) applyRenewal(sent Instant, asked []*pb.LeaseRef, resp *pb.RenewResponse, ev evidence, adopting, quiet bool) {
 	now := s.c.now()
 	alive := map[lease.ID]bool{}
@@ -322,10 +321,9 @@ func (s *Session) drop(ref lease.Ref, reason lease.Reason) {
 	}
 }
 
-// setHeartbeat schedules the next heartbeat after a response. It uses the server's interval or
-// Config.CheckInterval, whichever is shorter, minus random jitter. A checkout response (renewed is false)
-// never postpones a heartbeat, because a checkout does not always extend the session's other leases. The
-// caller must hold mu.
+// setHeartbeat schedules the next heartbeat after a response. The delay is the shorter of the server's interval and
+// Config.CheckInterval, minus random jitter. A checkout response never postpones a heartbeat, because a checkout does
+// not always extend the session's other leases. The caller must hold mu.
 func (s *Session) setHeartbeat(info *pb.Session, leases []*pb.Lease, sent Instant, renewed bool) {
 	every := time.Duration(info.GetHeartbeatMs()) * time.Millisecond
 	for _, l := range leases {

@@ -10,7 +10,7 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// leaseRecord is the session's record of one lease. Session.mu guards it.
+// leaseRecord is the session's record of one lease. Session.mu guards all fields.
 type leaseRecord struct {
 	ref              lease.Ref
 	handle           lease.Handle
@@ -22,37 +22,37 @@ type leaseRecord struct {
 	asked      string
 	licence    Licence
 	licenceEnd string // unparsed, because few programs read it
-	// proven is nil unless Config.VendorKeys is set. If it is not nil, the feature, version, seats and
-	// license above come from the proof.
+	// proven holds the result of verifying the lease's signed proof, and is nil unless Config.VendorKeys is set. For a
+	// verified lease, the feature, version, seats and license fields are taken from the proof.
 	proven *proven
-	// borrowed is set if the lease represents a seat that is borrowed on this machine, and not one that the
-	// cluster granted to the session. In that case, only belief.Ended is used.
+	// borrowed is set if the lease uses a seat that is borrowed on this machine. The borrowed seat then determines the
+	// deadline, and the belief field only records whether the lease has ended.
 	borrowed    *BorrowedSeat
 	stopKeeping context.CancelFunc
-	// fresh is true until the record's first state is published.
+	// fresh is true until the state of the lease has been reported to the application for the first time.
 	fresh bool
-	// published is the state that was last reported to the application. lost is closed while that state is
-	// Lost.
+	// published is the state that was last reported to the application. The lost channel is closed while the reported
+	// state is Lost.
 	published State
 	lost      chan struct{}
 	reason    lease.Reason
-	// claims counts the open Lease values that checkouts returned for this record. A session that checks out
-	// the same item again gets the same lease.
+	// claims counts the Lease objects that refer to this lease and have not been closed. A session that checks out the
+	// same item again gets the same lease.
 	claims int
-	// unclaimedUntil is set for a lease that was taken over from the previous run and that this run has not
-	// checked out yet. The lease is released at that time. It is 0 for all other leases.
+	// unclaimedUntil is the deadline for the application to check out a lease again after the session took it over from
+	// a crashed run. If the deadline passes, the session releases the lease. For all other leases, unclaimedUntil is 0.
 	unclaimedUntil Instant
 }
 
-// Lease represents one or more seats of a feature that a checkout was granted. Its session renews it in the
-// background until it is closed. It is safe for concurrent use.
+// Lease represents one or more seats of a feature that the cluster has granted. The session renews the lease in the
+// background until the lease is closed. A Lease is safe for concurrent use.
 type Lease struct {
 	s *Session
 	// h, claimed and closed are guarded by s.mu.
 	h               *leaseRecord
 	claimed, closed bool
-	// owned is true if the package-level Checkout created the client for this lease, so that closing the
-	// lease closes the client.
+	// owned is true if the package-level Checkout function created a client just for this lease. Closing the lease then
+	// also closes that client.
 	owned bool
 }
 
@@ -72,8 +72,8 @@ func (h *leaseRecord) confirm(sent Instant, l *pb.Lease) {
 	}
 }
 
-// extend moves the lease's deadline as a response allows. For a verified lease, the deadline is capped by the
-// expiry of the last proof and by the vendor's maximum lease time.
+// extend sets the lease's deadline from the remaining time and grace period in a response. If the lease was verified
+// with a signed proof, the deadline cannot be later than the proof's expiry or the vendor's maximum lease time.
 func (h *leaseRecord) extend(sent Instant, remaining, grace time.Duration) {
 	if h.proven != nil {
 		most := h.proven.until.Sub(sent)
@@ -90,7 +90,6 @@ func refOf(l *pb.Lease) lease.Ref {
 	return lease.Ref{ID: lease.ID(l.Id), Token: lease.Token(l.FencingToken)}
 }
 
-// state returns the state of the lease at now.
 func (h *leaseRecord) state(now Instant) State {
 	if h.borrowed != nil && !h.belief.Ended() && h.borrowed.Valid() {
 		return Active
@@ -108,7 +107,7 @@ func (h *leaseRecord) end(reason string) {
 	h.published = Lost
 }
 
-// publishState computes the lease's state at now. If the state has changed, it updates the Lost channel and
+// publishState brings the lease's reported state up to date. If the state has changed, it updates the Lost channel and
 // queues a call to OnStateChange. The caller must hold mu.
 func (s *Session) publishState(h *leaseRecord, now Instant) {
 	from, to := h.published, h.state(now)
@@ -148,8 +147,8 @@ func (s *Session) publishState(h *leaseRecord, now Instant) {
 	}
 }
 
-// maxChanges limits the state changes that are queued for a slow callback. It allows two changes for each
-// lease of a session.
+// maxChanges limits the state changes that are queued for a slow callback. The limit allows two changes for each lease
+// that a session can hold.
 const maxChanges = 2 * lease.MaxLeasesPerSession
 
 // deliver calls OnStateChange for each queued change, and returns when the queue is empty.
@@ -182,8 +181,8 @@ func (l *Lease) State() State {
 	return l.state(l.s.c.now())
 }
 
-// state returns the state at now and publishes it, so that the Lost channel is closed even if the heartbeat's
-// timer is late. The caller must hold mu.
+// state returns the lease's current state. It also reports any change to the application, so that the Lost channel is
+// closed even if the heartbeat's timer is late. The caller must hold mu.
 func (l *Lease) state(now Instant) State {
 	if l.closed {
 		return Lost
@@ -238,8 +237,8 @@ func (l *Lease) Remaining() time.Duration {
 	return l.h.belief.Remaining(l.s.c.now())
 }
 
-// Ref returns the lease's ID and fencing token. A service can pass them to [Client.Verify] to check that its
-// caller still holds the lease.
+// Ref returns the lease's ID and fencing token. A service can pass the ID and fencing token to [Client.Verify] to check
+// that its caller still holds the lease.
 func (l *Lease) Ref() lease.Ref { return readLease(l, func(h *leaseRecord) lease.Ref { return h.ref }) }
 
 // ID returns the lease's ID. The cluster never reuses lease IDs.
@@ -285,11 +284,11 @@ func readLease[T any](l *Lease, read func(*leaseRecord) T) T {
 	return read(l.h)
 }
 
-// closeTimeout limits Lease.Close, so that an exiting application is not delayed for long. It is longer than
-// a leader election. If the check-in times out, the lease eventually expires.
+// closeTimeout limits Lease.Close, so that an exiting application is not delayed for long. The timeout is longer than a
+// leader election. If the check-in times out, the lease eventually expires.
 const closeTimeout = 2 * time.Second
 
-// Close calls [Lease.CheckIn] with a timeout of 2 seconds. It is convenient to use with defer.
+// Close calls [Lease.CheckIn] with a timeout of 2 seconds. Close is convenient to use with defer.
 func (l *Lease) Close() error {
 	ctx, cancel := context.WithTimeout(context.Background(), closeTimeout)
 	defer cancel()
@@ -300,11 +299,12 @@ func (l *Lease) Close() error {
 // checkouts of the session share the lease, the last check-in releases the seats. A borrowed seat stays
 // borrowed; see [Client.ReturnBorrowed].
 //
-// If the cluster is unreachable, CheckIn returns an error and the session keeps retrying in the background. A
-// concurrent second call waits for the first one, so the program can exit when either returns.
+// If the cluster is unreachable, CheckIn returns an error and the session keeps retrying in the background. If CheckIn
+// is called twice concurrently, the second call waits for the first. The program can therefore exit as soon as either
+// call returns.
 //
-// For a lease from the package-level [Checkout], CheckIn also closes the session. A failed check-in is then
-// not retried, and the lease expires on the cluster instead.
+// For a lease from the package-level [Checkout], CheckIn also closes the session. Because the session is closed, a
+// failed check-in is not retried, and the lease expires on the cluster instead.
 func (l *Lease) CheckIn(ctx context.Context) error {
 	if l.owned {
 		return l.s.c.Close(ctx)
@@ -336,11 +336,11 @@ func (l *Lease) CheckIn(ctx context.Context) error {
 	return s.checkInLease(ctx, l.h.ref.ID)
 }
 
-// Retake checks out the seats of a lost lease again, for example after a laptop has slept for longer than the
-// lease's TTL and grace period. The lease then has a new ID and fencing token. If the lease is still valid,
-// Retake does nothing.
+// Retake checks out the seats of a lost lease again, for example after a laptop has slept for longer than the lease's
+// TTL and grace period. After Retake, the lease has a new ID and fencing token. If the lease is still valid, Retake
+// does nothing.
 //
-// Retake does not wait for a free seat. It fails if an operator or the idle timeout revoked the lease.
+// Retake does not wait for a free seat. Retake fails if an operator or the idle timeout revoked the lease.
 //
 //	for lic.Valid() || lic.Retake(ctx) == nil { … }
 func (l *Lease) Retake(ctx context.Context) error {
@@ -386,8 +386,8 @@ func (s *Session) markForRelease(h *leaseRecord) {
 	s.returning[h.ref.ID] = h.ref
 }
 
-// markUnclaimedForRelease calls markForRelease for each lease that matches which, was taken over from the
-// previous run, and has not been checked out by this run. The caller must hold mu.
+// markUnclaimedForRelease releases leases that were taken over from a crashed run and that the application has not
+// checked out again. The callback selects which of those leases to release. The caller must hold mu.
 func (s *Session) markUnclaimedForRelease(which func(*leaseRecord) bool) {
 	for _, h := range s.held {
 		if h.unclaimedUntil != 0 && which(h) {

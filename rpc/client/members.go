@@ -11,16 +11,16 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// membersEvery is how often the member list is refreshed. Replacing a node takes an operator at least several
-// minutes.
+// membersEvery is how often the member list is refreshed. The interval is short enough, because replacing a node takes
+// an operator at least several minutes.
 const membersEvery = 5 * time.Minute
 
 // membersRetry is the delay before a failed refresh of the member list is retried.
 const membersRetry = 30 * time.Second
 
-// follow returns the address to try after a redirect to leader, or "" if the redirect must be ignored. Only
-// redirects to known members are followed. If the address is unknown, follow refreshes the member list first,
-// at most once per cluster and call.
+// follow returns the address to try after a redirect, or "" if the redirect must be ignored. Only redirects to known
+// members are followed. If the address is unknown, follow refreshes the member list first. One call refreshes each
+// cluster's list at most once.
 func (c *Client) follow(ctx context.Context, cluster, leader string, asked *[]string) string {
 	if leader == "" || c.cfg.Forward { // with Forward, the leader's own address may be unreachable
 		return ""
@@ -39,9 +39,9 @@ func (c *Client) follow(ctx context.Context, cluster, leader string, asked *[]st
 	return e.HostPort
 }
 
-// refreshMembers fetches the member list of a cluster. It starts with the addresses that need no new
-// connection, and continues with the other configured addresses. If none responds, it tries the members that it
-// discovered earlier, because all of the configured nodes may have been replaced.
+// refreshMembers fetches the member list of a cluster. refreshMembers first asks the nodes that need no new connection,
+// and then the other configured addresses. If none of these nodes responds, refreshMembers tries the members that it
+// discovered earlier, because all configured nodes may have been replaced.
 func (c *Client) refreshMembers(ctx context.Context, cluster string) {
 	c.planMembers(cluster, membersRetry)
 	var near, slow []string
@@ -84,8 +84,8 @@ func (c *Client) refreshMembers(ctx context.Context, cluster string) {
 	}
 }
 
-// membersDue reports whether the member list needs a refresh. Sessions refresh it in the background, so that
-// a client with a single configured address survives the loss of that node.
+// membersDue reports whether the member list needs a refresh. Sessions refresh the member list in the background, so
+// that a client with only one configured address can fail over when that node is lost.
 func (c *Client) membersDue(cluster string) bool {
 	if c.cfg.Forward {
 		return false // with Forward, the client does not use the members' addresses

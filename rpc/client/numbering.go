@@ -7,16 +7,16 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// numbering holds the session credentials and the retry plan of one request. seq is its sequence number, or 0
-// if it has none.
+// numbering holds the session credentials and the retry settings of one request. seq is the request's sequence number,
+// or 0 if the request has none.
 type numbering struct {
 	gen, incarnation, seq uint64
 	id, secret            string
 	plan                  plan
 }
 
-// identity returns the session's current credentials, with a plan that lets the request wait at a node for up
-// to wait. The caller must hold mu.
+// identity returns the session's current credentials and the retry settings for a request. The timeout includes the
+// time that the request may wait for seats. The caller must hold mu.
 func (s *Session) identity(wait time.Duration) numbering {
 	p := s.plan(wait)
 	p.laps, p.bounded = s.c.cfg.RetryCount, true
@@ -24,8 +24,9 @@ func (s *Session) identity(wait time.Duration) numbering {
 	return numbering{gen: s.gen, incarnation: s.incarnation, id: s.id.String(), secret: s.secret, plan: p}
 }
 
-// enter acquires the calls semaphore and assigns the next sequence number to a request. ctx must come from
-// within. Each successful enter must be followed by one call to exit.
+// enter waits until the session has no other checkout or check-in in flight, and assigns the next sequence number to a
+// request. The context must come from Session.within. Each successful call to enter must be followed by one call to
+// exit.
 func (s *Session) enter(ctx context.Context) (numbering, error) {
 	select {
 	case s.calls <- struct{}{}:
@@ -53,9 +54,10 @@ func (s *Session) enter(ctx context.Context) (numbering, error) {
 	return n, nil
 }
 
-// exit finishes a numbered request and releases the calls semaphore. It consumes the sequence number unless
-// the request certainly never reached the cluster, because the cluster may also record denials. It returns
-// err, or a different error if the session was closed or replaced in the meantime. The caller must hold mu.
+// exit finishes a checkout or check-in, so that the session's next one can start. The sequence number counts as used
+// even if the request was denied, because the cluster may record denials too. The number is reused only if the request
+// certainly never reached the cluster. exit returns the request's error, unless the session was closed or replaced in
+// the meantime. The caller must hold mu.
 func (s *Session) exit(n numbering, a answer, err error) error {
 	s.numbered++
 	<-s.calls
@@ -85,8 +87,8 @@ func (s *Session) exit(n numbering, a answer, err error) error {
 	case reason == lease.SessionUnknown && !s.opened && n.seq > 1:
 		s.seq = 0 // denied requests do not open a session, so restart the sequence numbers
 	case a.unknownToOne && !s.opened:
-		// Some clusters have recorded this session's denials and others have not, so no sequence number is
-		// valid for all of them. Start again with a new session ID.
+		// Some clusters have recorded this session's sequence numbers and others have not, so no next number is valid
+		// for all of them. Start again with a new session ID.
 		s.mint()
 		return &Error{Reason: lease.SessionUnknown, Message: "the session does not exist on any cluster"}
 	case reason == lease.SessionUnknown && s.c.now() < s.doubtUntil:
@@ -108,7 +110,7 @@ func (s *Session) resolveDoubt() {
 	s.beatNow()
 }
 
-// beatNow schedules an immediate, unbatched heartbeat. The caller must hold mu.
+// beatNow schedules an immediate heartbeat that is not batched with those of other sessions. The caller must hold mu.
 func (s *Session) beatNow() {
 	s.nextBeat, s.fullBeat = s.c.now(), true
 	s.wakeHeartbeat()

@@ -55,7 +55,7 @@ func Options(options ...Option) Option {
 	}
 }
 
-// overlay copies the non-zero fields of the struct from to onto.
+// overlay copies the non-zero fields of one struct into another.
 func overlay[T any](onto *T, from T) {
 	to, set := reflect.ValueOf(onto).Elem(), reflect.ValueOf(from)
 	for i := range set.NumField() {
@@ -65,13 +65,13 @@ func overlay[T any](onto *T, from T) {
 	}
 }
 
-// Checkout checks out one seat of a feature and renews it in the background until the lease is closed.
-// feature is a name such as "cad", optionally with a minimum version, as in "cad:2026.1". Checkout uses a
-// valid seat that is borrowed on this machine if there is one. Otherwise it contacts the clusters that the
-// options or the environment name.
+// Checkout checks out one seat of a feature and renews it in the background until the lease is closed. The feature is a
+// name such as "cad", optionally with a minimum version, as in "cad:2026.1". Checkout uses a valid seat that is
+// borrowed on this machine if there is one. If no seat is borrowed, Checkout contacts the clusters that are configured
+// in the options or the environment.
 //
-// Checkout creates a client and a session for the lease. Closing the lease closes both of them, including any
-// other leases of that session. To recover from a lost lease, call [Lease.Retake] instead of closing it.
+// Checkout creates a client and a session for the lease. Closing the lease closes the client and the session, and
+// releases any other leases of that session. To recover from a lost lease, call [Lease.Retake] instead of closing it.
 func Checkout(ctx context.Context, feature string, options ...Option) (*Lease, error) {
 	var o checkoutOptions
 	Options(options...)(&o)
@@ -92,7 +92,7 @@ func Checkout(ctx context.Context, feature string, options ...Option) (*Lease, e
 	}
 	l, err := checkoutAlone(ctx, c, o, item)
 	if err != nil {
-		// Close even if ctx is done, to release a seat that a request with an unknown outcome may have taken.
+		// Close the client even if ctx is done, because a request that got no response may have taken a seat.
 		end, cancel := context.WithTimeout(context.WithoutCancel(ctx), closeTimeout)
 		defer cancel()
 		_ = c.Close(end)

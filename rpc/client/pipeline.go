@@ -19,8 +19,9 @@ import (
 )
 
 const (
-	// messageCalls and messageBytes limit one message. They are a quarter of the calls that a node allows in
-	// flight per stream, and half of the largest message that it accepts.
+	// messageCalls and messageBytes limit the number of calls and bytes in one stream message. messageCalls is a
+	// quarter of the calls that a node allows in flight on a stream. messageBytes is half of the largest message that a
+	// node accepts.
 	messageCalls = 64
 	messageBytes = maxRequest / 2
 	// A stream is closed if it carries fewer than minPipelineMessages messages in one pipelinePeriod. An open
@@ -32,16 +33,16 @@ const (
 // errPipelineOver is the error of a stream that ended normally, because it was idle or was closed.
 var errPipelineOver = errors.New("the stream is closed")
 
-// Pipeline multiplexes the requests of many sessions over one gRPC stream. The requests share messages and
-// Raft log entries, which makes them much cheaper than unary calls. They can complete in any order. A
-// Pipeline is safe for concurrent use.
+// Pipeline multiplexes the requests of many sessions over one gRPC stream. Requests on a stream share messages and Raft
+// log entries, so they are much cheaper than unary calls. The requests can complete in any order. A Pipeline is safe
+// for concurrent use.
 //
-// Most applications do not need this type, because the sessions of a [Client] use a pipeline automatically. A
-// Pipeline does not retry requests or follow redirects. After it has ended (see [Pipeline.Err]), open a new
-// one.
+// Most applications do not need this type, because the sessions of a [Client] use a pipeline automatically. A Pipeline
+// does not retry requests or follow redirects. After a Pipeline has ended (see [Pipeline.Err]), open a new one.
 //
-// Errors are gRPC statuses with the same details as those of the unary calls. If the stream ends, all pending
-// calls fail. The outcome of such a call is unknown unless its status has a Problem or NotLeader detail.
+// Errors are gRPC statuses with the same details as those of the unary calls. If the stream ends, all pending calls
+// fail. A call that failed this way may or may not have been applied, unless its status has a Problem or NotLeader
+// detail.
 type Pipeline struct {
 	ctx    context.Context
 	cancel context.CancelFunc
@@ -56,11 +57,12 @@ type Pipeline struct {
 	err     error                 // why the stream ended
 	taken   bool                  // the node has accepted the stream
 
-	// cluster is the cluster ID that the node reported. It is set before the first response is delivered.
+	// cluster is the cluster ID that the node reported. The field is set before the first response is delivered.
 	cluster string
 }
 
-// maxSpare limits the free list to the number of calls that a node allows in flight per stream.
+// maxSpare limits how many call objects are kept for reuse. The value is the number of calls that a node allows in
+// flight on a stream.
 const maxSpare = 4 * messageCalls
 
 // pipelined is one call on a Pipeline. Pipeline.mu guards all fields except done and timer.
@@ -74,8 +76,8 @@ type pipelined struct {
 	timer  *time.Timer   // created by the first call that has a timeout
 }
 
-// OpenPipeline opens a stream over cc, which stays open until Close is called or ctx is done. It returns
-// immediately. Calls on the pipeline wait until the node has accepted the stream.
+// OpenPipeline opens a stream on a connection and returns immediately. The stream stays open until Close is called or
+// ctx is done. Calls on the pipeline wait until the node has accepted the stream.
 func OpenPipeline(ctx context.Context, cc grpc.ClientConnInterface) *Pipeline {
 	ctx, cancel := context.WithCancel(ctx)
 	p := &Pipeline{ctx: ctx, cancel: cancel, wake: make(chan struct{}, 1), waiting: make(map[uint64]*pipelined)}
@@ -93,8 +95,8 @@ func (p *Pipeline) Err() error {
 	return p.err
 }
 
-// run opens the stream and receives its responses. It starts the writer only after the node has accepted the
-// stream, so that calls on a rejected stream are known not to have been applied.
+// run opens the stream and receives its responses. No call is sent until the node has accepted the stream. If the node
+// rejects the stream, the client therefore knows that no call was applied.
 func (p *Pipeline) run(cc grpc.ClientConnInterface) {
 	stream, err := pb.NewSeatsClient(cc).Pipeline(p.ctx)
 	if err != nil {
@@ -145,8 +147,8 @@ func (p *Pipeline) write() {
 		}
 		select {
 		case <-p.wake:
-			// One response message wakes many callers. Yield so that all of them can queue their next call,
-			// or the first one would be sent in a message of its own.
+			// One response message wakes many callers. Yield, so that all callers can queue their next call before the
+			// writer runs. Otherwise the first call would be sent alone.
 			runtime.Gosched()
 		case <-p.ctx.Done():
 			return
@@ -185,8 +187,8 @@ func (p *Pipeline) next() *pb.PipelineRequest {
 	return r
 }
 
-// endIfIdle closes the stream if no call is queued or in flight, and reports whether it did. It holds mu
-// throughout, so that no call can start in between.
+// endIfIdle closes the stream if no call is queued or in flight, and reports whether it did. The mutex is held
+// throughout, so that no call can start between the check and the close.
 func (p *Pipeline) endIfIdle() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -232,15 +234,14 @@ func (p *Pipeline) end(err error) {
 	p.out, p.waiting = nil, nil
 }
 
-// unanswered returns the error for a call that was sent but got no response. It drops the code and details of
-// the stream's error, because a redirect or denial of the stream does not prove that the call was not
-// applied.
+// unanswered returns the error for a call that was sent but got no response. The result omits the code and details of
+// the stream's error. Those details could suggest that the call was not applied, although its outcome is unknown.
 func unanswered(err error) error {
 	return status.Errorf(codes.Unknown, "the stream closed before the response arrived: %s", status.Convert(err).Message())
 }
 
-// do sends one call and waits for its response. If limit is not 0, it is the timeout. sent reports whether
-// the call may have left this process.
+// do sends one call and waits for its response. A limit of 0 means no timeout. sent reports whether the call may have
+// left this process.
 func (p *Pipeline) do(ctx context.Context, call *pb.PipelineCall, limit time.Duration) (a *pb.PipelineAnswer, sent bool, err error) {
 	size := wire.Size(call)
 	if size > maxRequest-16 {
@@ -287,7 +288,6 @@ func (p *Pipeline) put(call *pb.PipelineCall, size int) (x *pipelined, err error
 	return x, nil
 }
 
-// reuse puts a finished call on the free list.
 func (p *Pipeline) reuse(x *pipelined) {
 	*x = pipelined{done: x.done, timer: x.timer}
 	p.mu.Lock()

@@ -18,8 +18,8 @@ import (
 const (
 	// proveEvery is how often a heartbeat requests a new proof.
 	proveEvery = time.Hour
-	// proveSlack is extra time for obtaining the next proof. It matters if the lease was close to its
-	// deadline when the last proof was issued.
+	// proveSlack is extra time to obtain the next signed proof before the lease expires. The extra time is needed if
+	// the lease was close to its deadline when the last proof was issued.
 	proveSlack = 10 * time.Minute
 	// proveRetry is the longest delay before a missing proof is requested again.
 	proveRetry = time.Minute
@@ -59,17 +59,17 @@ func proofOf(p *pb.Proof) proof.Proof {
 	return proof.Proof{Statement: p.GetStatement(), Licences: p.GetLicenses()}
 }
 
-// proven is the result of a lease's last verified proof.
+// proven holds the result of the last successful verification of a lease's proof.
 type proven struct {
 	seat proof.Seat
-	// due is when the next proof is requested. A response without a proof cannot extend the lease beyond
-	// until.
+	// due is when the next proof is requested. The until field is the latest deadline that the lease can get without a
+	// new proof.
 	due, until Instant
 	// missing is true if a proof was requested but the response had none.
 	missing bool
 }
 
-// prove records a verified seat from the statement st. sent is when its request was sent.
+// prove records that a signed statement has confirmed the lease's seat. sent is when its request was sent.
 func (h *leaseRecord) prove(sent Instant, st *proof.Statement, seat proof.Seat) {
 	due := sent.Add(proveEvery)
 	h.proven = &proven{seat: seat, due: due, until: due.Add(proveSlack + proofcheck.Life(st, seat.ID))}
@@ -77,7 +77,7 @@ func (h *leaseRecord) prove(sent Instant, st *proof.Statement, seat proof.Seat) 
 	h.count, h.seats = len(seat.Seats), seat.Seats
 }
 
-// evidence is the result of requesting a proof. The zero value means that no proof was requested.
+// evidence is the result of requesting and verifying a signed proof. The zero value means that no proof was requested.
 type evidence struct {
 	asked, missing bool
 	statement      *proof.Statement
@@ -108,9 +108,9 @@ func (s *Session) proofDue() bool {
 	return s.resuming
 }
 
-// paceByProofs moves the next heartbeat earlier if a proof is due or the vendor's maximum lease time requires
-// it, regardless of the interval that the server requests. It is called after each response, with the time at
-// which the request was sent. The caller must hold mu.
+// paceByProofs moves the next heartbeat earlier if a new proof is due, or if the vendor's maximum lease time requires
+// an earlier renewal. The session calls it after each response, and passes the time when the request was sent. The
+// caller must hold mu.
 func (s *Session) paceByProofs(sent Instant) {
 	for _, h := range s.held {
 		if h.proven == nil {
@@ -157,8 +157,9 @@ func (s *Session) passesProof(h *leaseRecord, l *pb.Lease, sent Instant, ev evid
 	return true
 }
 
-// reject checks in the leases of a checkout whose proof failed. Another vendor's cluster can have a feature
-// with the same name, so a session that holds no other leases then tries the remaining clusters.
+// reject checks in the leases of a checkout whose proof failed verification. The seat may have come from another
+// vendor's cluster that has a feature with the same name. If the session holds no other leases, the checkout therefore
+// tries the remaining clusters.
 func (s *Session) reject(ctx context.Context, gen uint64, w *pendingCheckout, resp *pb.CheckoutResponse, why error) *Error {
 	s.mu.Lock()
 	for _, l := range resp.Leases {
@@ -187,10 +188,10 @@ func (s *Session) reject(ctx context.Context, gen uint64, w *pendingCheckout, re
 	return e
 }
 
-// Prove requests a proof of the session's leases for another program's nonce, so that the other program can
-// verify them itself. The agent uses it for its callers. The proof includes all license files that it refers
-// to. It is empty if the session holds no leases on the cluster, or if the cluster is too old to issue
-// proofs.
+// Prove requests a signed proof of the session's leases on behalf of another program. The other program supplies the
+// nonce and verifies the proof. The agent calls Prove for the programs that it serves. The proof includes all license
+// files that it refers to. The proof is empty if the session holds no leases on the cluster, or if the cluster's
+// version does not support proofs.
 func (s *Session) Prove(ctx context.Context, nonce string) (proof.Proof, error) {
 	s.mu.Lock()
 	over, held := s.over, len(s.held)

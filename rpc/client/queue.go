@@ -12,8 +12,8 @@ import (
 // Queue returns the gRPC client for the wait queue and bookings. See [Client.Seats] for retries.
 func (c *Client) Queue() pb.QueueClient { return pb.NewQueueClient(c) }
 
-// wait counts a checkout as in progress until stopWaiting is called. Meanwhile, heartbeats do not release
-// unknown leases, because they may have been granted to that checkout.
+// wait counts a checkout as in progress until stopWaiting is called. While a checkout is in progress, heartbeats do not
+// release unknown leases, because those leases may have been granted to the checkout.
 func (s *Session) wait() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -26,7 +26,8 @@ func (s *Session) stopWaiting() {
 	s.waiting--
 }
 
-// noteQueued records the queue entry in a "queued" response and reports its position to OnQueued.
+// noteQueued handles a response that says that the checkout was queued. It saves the ID of the queue entry and passes
+// the queue position to OnQueued.
 func (s *Session) noteQueued(w *pendingCheckout, e *Error) {
 	if e == nil || e.ticket == 0 {
 		return
@@ -37,9 +38,9 @@ func (s *Session) noteQueued(w *pendingCheckout, e *Error) {
 	}
 }
 
-// leaveQueue removes the queue entry of an abandoned checkout in the background. If the request fails, the
-// entry is removed when its deadline passes or the session closes. If the entry is granted before that, a
-// heartbeat releases the seats.
+// leaveQueue removes the queue entry of an abandoned checkout in the background. If the request fails, the entry is
+// removed when its deadline passes or the session closes. If the cluster grants the abandoned checkout in the meantime,
+// a heartbeat releases the seats.
 func (s *Session) leaveQueue(ticket uint64) {
 	s.mu.Lock()
 	req := &pb.QueueLeaveRequest{SessionId: s.id.String(), SessionSecret: s.secret, Incarnation: s.incarnation, Ticket: ticket, Tenant: s.c.cfg.Tenant}

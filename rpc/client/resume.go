@@ -100,21 +100,22 @@ func (s *Session) resume(ctx context.Context, saved SavedSession) error {
 	return err
 }
 
-// nextRun returns the next incarnation. The upper 32 bits are a counter and the lower 32 bits are random.
-// Processes that start from copies of one state file, as in a machine image or a synced directory, therefore
-// get different incarnations, and one of them fences the others.
+// nextRun returns the next incarnation, which is the number that identifies one run of a session. The upper 32 bits are
+// a counter and the lower 32 bits are random. Several processes can start from copies of one state file, for example in
+// a machine image. The random bits give these processes different numbers, so that the cluster accepts only one of
+// them.
 func nextRun(last uint64) uint64 {
 	var apart [4]byte
 	_, _ = rand.Read(apart[:]) // crypto/rand does not fail
 	return (last>>32+1)<<32 | uint64(binary.BigEndian.Uint32(apart[:]))
 }
 
-// mint generates a new session ID and secret. store must be called before they are used. The caller must hold
-// mu, unless the session is not shared yet.
+// mint generates a new session ID and secret. The new credentials must be saved with store before they are used. The
+// caller must hold mu, unless the session is not shared yet.
 func (s *Session) mint() {
 	var secret [statefile.SecretLen]byte
-	// crypto/rand never returns an error. It terminates the program if the system has no source of
-	// randomness.
+	// crypto/rand never returns an error. If the system has no source of randomness, crypto/rand terminates the
+	// program.
 	_, _ = rand.Read(s.id[:])
 	_, _ = rand.Read(secret[:])
 	s.secret = hex.EncodeToString(secret[:])
@@ -125,8 +126,8 @@ func (s *Session) mint() {
 	clear(s.returning) // these leases belonged to the old session ID
 }
 
-// store saves the session's credentials if they have not been saved yet. The caller must hold the calls
-// semaphore, unless the session is not shared yet. It must not hold mu, because a slow disk would then block
+// store saves the session's credentials if they have not been saved yet. The caller must hold the s.calls semaphore,
+// unless no other goroutine has the session yet. The caller must not hold mu, because a slow disk would then block
 // Lease.Valid.
 func (s *Session) store() error {
 	s.mu.Lock()
@@ -151,8 +152,8 @@ func (s *Session) store() error {
 	return nil
 }
 
-// SavedSession holds the credentials that a later run needs to resume a session. Store it securely, because
-// anyone who has the secret can take over the session's leases.
+// SavedSession holds the credentials that a later run needs to resume a session. Store the credentials securely,
+// because anyone who has the secret can take over the session's leases.
 type SavedSession struct {
 	ID          lease.SessionID
 	Secret      string

@@ -10,8 +10,8 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// Seat is the interface that [*Lease] and [*BorrowedSeat] share. Use it for a license check that works both
-// online and offline.
+// Seat is the interface that [*Lease] and [*BorrowedSeat] share. Use Seat for a license check that works both online
+// and offline.
 type Seat interface {
 	// Valid reports whether the program may use the seat now.
 	Valid() bool
@@ -31,18 +31,18 @@ type Seat interface {
 
 var _, _ Seat = (*Lease)(nil), (*BorrowedSeat)(nil)
 
-// Licence describes the license that a seat comes from. If Config.VendorKeys is set, the details are read
-// from the license file that the vendor signed. Otherwise they are reported by the cluster and not verified.
+// Licence describes the license that a seat comes from. If Config.VendorKeys is set, the details are read from the
+// license file that the vendor signed. Without VendorKeys, the details come from the cluster and are not verified.
 type Licence struct {
 	ID, Customer, Vendor string
 	// Variant is free text that the vendor put in the feature's license entry, such as an edition.
 	Variant string
-	// Expires is the first instant after the last valid day of the license entry, or zero if the entry never
-	// expires. It is in the past during the license's grace days.
+	// Expires is when the feature's license expires, at the end of its last valid day. Expires is zero if the license
+	// never expires. During the license's grace days, Expires is in the past although the seat is still valid.
 	Expires time.Time
 }
 
-// licenceOfLease returns the license details of l, except for Expires, which endingAt sets.
+// licenceOfLease returns the license details of a lease, without the expiry date. endingAt adds that date.
 func licenceOfLease(l *pb.Lease) Licence {
 	return Licence{ID: l.GetLicenseId(), Customer: l.GetCustomer(), Vendor: l.GetVendor(), Variant: l.GetVariant()}
 }

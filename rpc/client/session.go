@@ -22,45 +22,48 @@ type SessionConfig struct {
 	// Principal identifies the user for policy rules and seat sharing. Its User and Host default to those of
 	// this process.
 	Principal lease.Principal
-	// InstanceID optionally identifies the workload, such as a pod or a virtual machine. It should stay the
-	// same across restarts.
+	// InstanceID optionally identifies the workload, such as a pod or a virtual machine. The ID should stay the same
+	// across restarts.
 	InstanceID string
 
-	// StateFile is the file in which the session's credentials are saved, so that the next run can take over
-	// the leases after a crash. If that run does not check out one of those leases within its TTL and grace
-	// period, the lease is released.
+	// StateFile is the file in which the session's credentials are saved, so that the next run can take over the leases
+	// after a crash. The restarted program must check out each of those leases again within the lease's TTL and grace
+	// period, or the SDK releases the lease.
 	//
-	// If StateFile is empty, the path is StatePath(Application). If both are empty, the session is not saved.
+	// If StateFile is empty, the path is StatePath(Application). If both StateFile and Application are empty, the
+	// session is not saved.
 	StateFile, Application string
-	// Remember, if set, saves the session in your own store instead of StateFile. It is called before each
-	// new session ID or incarnation is used. It must not return until the data is durable, and it must not
-	// call the session.
+	// Remember is an optional callback that saves the session in your storage instead of in StateFile. The SDK calls
+	// Remember before it uses new session credentials. The callback must not return until the data is durable, and must
+	// not call the session.
 	Remember func(SavedSession) error
-	// Resumed is the value that an earlier run passed to Remember. It is used only if Remember is set. The
-	// zero value opens a new session.
+	// Resumed is the value that an earlier run passed to Remember. Resumed is used only if Remember is set. The zero
+	// value opens a new session.
 	Resumed SavedSession
-	// FreshIfInUse makes OpenSession open an unsaved session, instead of failing, if the state file is locked
-	// by another process or cannot be written. It also applies when another process takes over the session
-	// using a copy of the state file: this process then loses its leases, but continues with a new session.
+	// FreshIfInUse controls what happens if the state file is locked by another process or cannot be written. If
+	// FreshIfInUse is true, OpenSession opens a new session that is not saved, instead of failing. The option also
+	// applies if another process takes over the session with a copy of the state file. This process then loses its
+	// leases, but continues with a new session.
 	FreshIfInUse bool
 
-	// BorrowFolder, if set, is the directory in which checkouts look for a borrowed seat before they contact
-	// the cluster. It is not searched if a Booking is required. The package-level Checkout sets it to
-	// BorrowFolder() by default.
+	// BorrowFolder is an optional directory where checkouts look for a borrowed seat before they contact the cluster.
+	// The directory is not searched if the session must use a Booking. The package-level Checkout function uses
+	// BorrowFolder() as the default.
 	BorrowFolder string
 
-	// Booking is the name of the booking whose seats the session's checkouts use. If it is empty, the booking
-	// named by SEATKEEPER_BOOKING is used, and is treated as optional.
+	// Booking names a booking, which is a set of seats that were set aside for a job. The session's checkouts use those
+	// seats. If Booking is empty, the name comes from SEATKEEPER_BOOKING, and the booking is optional.
 	Booking string
 	// BookingOptional makes a checkout fall back to unbooked seats if the booking does not exist.
 	BookingOptional bool
-	// OnQueued, if set, is called with a waiting checkout's position in the wait queue, starting at 1. It is
+	// OnQueued, if set, is called with a waiting checkout's position in the wait queue, starting at 1. OnQueued is
 	// called each time the SDK polls the cluster, which is several times a minute.
 	OnQueued func(position int)
 
-	// Idle, if set, is called before each heartbeat and returns how long the user has been inactive. It must
-	// not block. If the idle time reaches both the policy's idle timeout and the vendor's minimum (15 minutes
-	// unless the license sets another), the cluster revokes the session's leases with the reason "timeout".
+	// Idle, if set, is called before each heartbeat and returns how long the user has been inactive. The callback must
+	// not block. If the user is inactive for the policy's idle timeout, the cluster revokes the session's leases with
+	// the reason "timeout". The idle timeout is never shorter than the vendor's minimum, which is 15 minutes unless the
+	// license sets another value.
 	Idle func() time.Duration
 
 	// OnStateChange, if set, is called whenever a lease changes state. Calls are made in order, one at a
@@ -72,7 +75,7 @@ type SessionConfig struct {
 type Change struct {
 	Lease    *Lease
 	From, To State
-	// Reason is why the lease was lost. It is empty unless To is Lost.
+	// Reason is why the lease was lost. Reason is empty unless the new state is Lost.
 	Reason lease.Reason
 }
 
@@ -87,8 +90,8 @@ type Session struct {
 	wake   chan struct{} // wakes the heartbeat goroutine
 	exited chan struct{} // closed when the heartbeat goroutine has stopped
 	left   chan struct{} // closed when Close or Suspend has finished
-	// calls is a semaphore that allows one numbered request (a checkout or check-in with a sequence number)
-	// at a time.
+	// calls is a semaphore that allows only one checkout or check-in at a time, because these requests have sequence
+	// numbers.
 	calls chan struct{}
 	// borrowing serializes searches for borrowed seats, so that concurrent checkouts of the same item share
 	// one seat.
@@ -124,9 +127,8 @@ type Session struct {
 	fenced           bool   // the session was fenced before Close, so Close skips the cluster
 }
 
-// OpenSession opens a session. A new session does not contact the cluster until its first checkout. If cfg
-// refers to a saved session, OpenSession saves a new incarnation and resumes that session, retrying until ctx
-// is done.
+// OpenSession opens a session. A new session does not contact the cluster until its first checkout. If the
+// configuration refers to a saved session, OpenSession resumes that session, and retries until ctx is done.
 //
 // The error is [ErrStateInUse], an error from writing the state file, or an [*Error].
 func (c *Client) OpenSession(ctx context.Context, cfg SessionConfig) (*Session, error) {
@@ -182,9 +184,10 @@ func (s *Session) Incarnation() uint64 {
 	return s.incarnation
 }
 
-// Leases returns all leases of the session. The list includes leases that were taken over from a crashed run
-// and not checked out again; after this call, the session keeps those too. Closing one of the returned values
-// releases the lease, unless the result of a checkout for it is still open.
+// Leases returns all leases of the session. The list includes leases that were taken over from a crashed run and have
+// not been checked out again. After a call to Leases, the session no longer releases those leases automatically.
+// Closing a Lease from this list releases its seats, unless a Lease that a checkout returned for the same seats is
+// still open.
 func (s *Session) Leases() []*Lease {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -200,7 +203,7 @@ func (s *Session) Leases() []*Lease {
 	return list
 }
 
-// Renew sends a heartbeat immediately. Most programs do not need it, because the session sends heartbeats
+// Renew sends a heartbeat immediately. Most programs do not need Renew, because the session sends heartbeats
 // automatically.
 func (s *Session) Renew(ctx context.Context) error {
 	s.mu.Lock()
@@ -217,9 +220,9 @@ func (s *Session) Renew(ctx context.Context) error {
 	return s.beat(ctx)
 }
 
-// Suspend stops the session without notifying the cluster, so that a later process can resume it from its
-// saved state. Its leases become invalid in this process, but their seats stay in use on the cluster until
-// the leases expire.
+// Suspend stops the session without notifying the cluster, so that a later process can resume it from its saved state.
+// The session's leases become invalid in this process, but their seats stay in use on the cluster until the leases
+// expire.
 func (s *Session) Suspend() {
 	if s.stop() {
 		s.calls <- struct{}{} // never released, so that no later request can save the session
@@ -261,11 +264,12 @@ func (s *Session) stop() bool {
 	return true
 }
 
-// Close closes the session and releases all of its leases, which become invalid immediately. It tries to
-// reach the cluster until ctx is done, or for Config.CallTimeout if ctx has no deadline.
+// Close closes the session and releases all of its leases, which become invalid immediately. Close tries to reach the
+// cluster until ctx is done, or for Config.CallTimeout if ctx has no deadline.
 //
-// If the cluster is unreachable, Close returns an error. The leases then expire, unless the next run takes
-// them over from the state file. A second call waits for the first one and returns nil.
+// If the cluster is unreachable, Close returns an error. Leases that could not be released expire later, unless the
+// program restarts and takes them over with the state file. A second call to Close waits for the first call and returns
+// nil.
 func (s *Session) Close(ctx context.Context) error {
 	if !s.stop() {
 		select {
@@ -288,7 +292,6 @@ func (s *Session) Close(ctx context.Context) error {
 	return err
 }
 
-// closeAtCluster asks the cluster to close the session.
 func (s *Session) closeAtCluster(ctx context.Context) error {
 	ctx, cancel := endingWith(ctx, s.c.ctx, s.c.cfg.CallTimeout)
 	defer cancel()
@@ -325,14 +328,14 @@ func (s *Session) closeAtCluster(ctx context.Context) error {
 	return nil
 }
 
-// within returns a context that is also canceled when the session or its client is closed. If ctx has no
-// deadline, the timeout is Config.CallTimeout plus wait.
+// within returns a context that is also canceled when the session or its client is closed. If ctx has no deadline, the
+// timeout is Config.CallTimeout plus the given wait time.
 func (s *Session) within(ctx context.Context, wait time.Duration) (context.Context, context.CancelFunc) {
 	return endingWith(ctx, s.ctx, s.c.cfg.CallTimeout+wait)
 }
 
-// plan returns the retry plan for the session's requests. An attempt on one node may take at most a third of
-// the heartbeat interval, plus wait. The caller must hold mu.
+// plan returns the timeouts and retry settings for the session's requests. An attempt on one node may take at most a
+// third of the heartbeat interval, plus the time that the request may wait for seats. The caller must hold mu.
 func (s *Session) plan(wait time.Duration) plan {
 	p := plan{attempt: s.c.cfg.AttemptTimeout, pauseLimit: s.c.cfg.RetryInterval, cluster: s.cluster, tryOtherClusters: true}
 	if s.heartbeat > 0 {
@@ -343,7 +346,8 @@ func (s *Session) plan(wait time.Duration) plan {
 	return p
 }
 
-// bindToCluster binds the session to the cluster that responded to it. The caller must hold mu.
+// bindToCluster records which cluster holds the session, so that later requests go only to that cluster. The caller
+// must hold mu.
 func (s *Session) bindToCluster(cluster string) {
 	s.cluster, s.answered = cmp.Or(cluster, s.cluster), true
 }
@@ -356,8 +360,8 @@ func (s *Session) lose(reason lease.Reason) {
 	clear(s.held)
 }
 
-// restart replaces a session ID that the cluster no longer knows. It does nothing if the ID of generation gen
-// has already been replaced. The caller must hold mu.
+// restart replaces a session ID that the cluster no longer knows. restart does nothing if the session ID has already
+// been replaced since the failed request was sent. The caller must hold mu.
 func (s *Session) restart(gen uint64) {
 	if gen == s.gen && s.over == nil {
 		s.lose(lease.SessionUnknown)
@@ -365,12 +369,12 @@ func (s *Session) restart(gen uint64) {
 	}
 }
 
-// fence handles the takeover of the session by a newer run, which normally stops the session permanently. If
-// the session is still being resumed or FreshIfInUse is set, fence generates a new session ID instead and
-// returns a SessionUnknown error. The caller must hold mu.
+// fence is called when a newer run of the program has taken over the session. Normally, fence stops the session
+// permanently. If the session is still being resumed or FreshIfInUse is set, fence generates a new session ID instead
+// and returns a SessionUnknown error. The caller must hold mu.
 //
-// A rejected access token or session secret does not fence the session. In that case the leases expire unless
-// an operator fixes the problem in time.
+// A rejected access token or session secret does not stop the session. If the credentials are rejected, the leases
+// expire unless an operator fixes the problem in time.
 func (s *Session) fence(e *Error) *Error {
 	if s.over != nil {
 		return e

@@ -12,15 +12,15 @@ import (
 )
 
 const (
-	// transferLimit is the longest time that a backup transfer may take. It allows for half a gigabyte over a
+	// transferLimit is the longest time that a backup transfer may take. The limit allows for half a gigabyte over a
 	// slow link.
 	transferLimit = time.Hour
 	// uploadPiece is the size of one message of an upload.
 	uploadPiece = 64 << 10
 )
 
-// SaveSnapshot writes a backup of the cluster to w. If it fails, discard the data that was written. That data
-// lacks the final checksum and cannot be restored.
+// SaveSnapshot writes a backup of the cluster to w. If SaveSnapshot fails, discard the data that was written. An
+// incomplete backup lacks the final checksum and cannot be restored.
 func (c *Client) SaveSnapshot(ctx context.Context, w io.Writer) error {
 	written := false
 	return c.transfer(ctx, func(ctx context.Context, cc grpc.ClientConnInterface, opts ...grpc.CallOption) error {
@@ -44,8 +44,8 @@ func (c *Client) SaveSnapshot(ctx context.Context, w io.Writer) error {
 	})
 }
 
-// RestoreSnapshot replaces the state of the cluster with a backup. If forceClusterID is true, it also accepts
-// a backup of a different cluster, and the cluster adopts that cluster ID.
+// RestoreSnapshot replaces the state of the cluster with a backup. If forceClusterID is true, the backup may come from
+// a different cluster, and this cluster takes over the backup's cluster ID.
 //
 // The error's reason is lease.Invalid if the backup cannot be restored to this cluster, and lease.Overloaded
 // if another restore is in progress. If the reason is UnknownOutcome, the restore may have taken effect.
@@ -83,8 +83,8 @@ type localError struct{ error }
 
 func (e *localError) Unwrap() error { return e.error }
 
-// transfer runs a streaming request on the leader. It first locates the leader with a status request, because
-// a stream to an unreachable node would take a long time to fail.
+// transfer runs a streaming request on the leader. transfer first finds the leader with a status request, because a
+// stream to an unreachable node would take a long time to fail.
 func (c *Client) transfer(ctx context.Context, send try) error {
 	if _, err := c.Cluster().Status(ctx, &pb.StatusRequest{}); err != nil {
 		return err

@@ -15,17 +15,17 @@ import (
 )
 
 const (
-	// pipelineAfter is the interval below which consecutive calls on a connection switch to a shared stream.
-	// A process with a single session that only sends heartbeats never opens one.
+	// If two calls on a connection are less than pipelineAfter apart, the client switches to a shared stream. A process
+	// that only sends the heartbeats of one session therefore never opens a stream.
 	pipelineAfter = time.Second
-	// unaryAfterNone is how long the client uses unary calls after a node reported that it does not support
-	// streams. unaryAfterFull is the same delay for a node that has reached its stream limit.
+	// unaryAfterNone is how long the client uses unary calls after a node reported that it does not support streams.
+	// unaryAfterFull is how long the client uses unary calls after a node reported that it has too many streams.
 	unaryAfterNone = 5 * time.Minute
 	unaryAfterFull = 30 * time.Second
 )
 
-// seatsOver returns the client that sessions use on cc. It sends calls over the connection's shared stream
-// when possible, and as unary calls otherwise.
+// seatsOver returns the gRPC client that sessions use on a connection. The returned client uses the connection's shared
+// stream when possible, and unary calls otherwise.
 func (c *Client) seatsOver(cc grpc.ClientConnInterface) seatsCalls {
 	one, ok := cc.(*oneTry)
 	if !ok || one.forward { // followers cannot forward streams to the leader
@@ -69,7 +69,7 @@ func (s *sharedSeats) Renew(ctx context.Context, r *pb.RenewRequest, opts ...grp
 	return pb.NewSeatsClient(s.one).Renew(ctx, r, opts...)
 }
 
-// do sends a call over the shared stream. If streamed is false, nothing was sent, and the caller must make a
+// do sends a call over the shared stream. If the boolean result is false, nothing was sent, and the caller must make a
 // unary call instead.
 func (s *sharedSeats) do(ctx context.Context, call *pb.PipelineCall, opts []grpc.CallOption) (a *pb.PipelineAnswer, err error, streamed bool) {
 	if t := s.c.cfg.Tracer; t != nil && t.Recording(ctx) {
@@ -134,8 +134,8 @@ func (l *links) pipeline(k *link, c *Client) *Pipeline {
 	return k.pipeline
 }
 
-// mayBeUnary reports whether a request that was not sent because the stream ended with err can fall back to a
-// unary call. It can if the stream was idle, or if the node does not support streams or has too many.
+// mayBeUnary reports whether a request can be sent as a unary call after its stream has ended. The fallback is allowed
+// if the stream was closed normally, or if the node does not support streams or has too many.
 func (l *links) mayBeUnary(k *link, err error, now Instant) bool {
 	if errors.Is(err, errPipelineOver) {
 		return true

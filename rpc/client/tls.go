@@ -17,11 +17,11 @@ import (
 	"github.com/seatkeeper/seatkeeper/rpc/proto/wire"
 )
 
-// cachedSessions is the number of server names for which a TLS session is kept for resumption.
+// cachedSessions is how many TLS sessions the client keeps for resumption, one for each server name.
 const cachedSessions = 16
 
-// tlsCredentials performs the client's TLS handshakes. It resumes earlier sessions, and reads the PEM files again
-// for each connection, because a long-running program can outlive its certificates.
+// tlsCredentials performs the client's TLS handshakes. Handshakes resume earlier TLS sessions where possible. The PEM
+// files are read again for each connection, because a long-running program can outlive its certificates.
 type tlsCredentials struct {
 	credentials.TransportCredentials
 	caFile, certFile, keyFile string
@@ -39,7 +39,8 @@ func newTLSCredentials(cfg Config, priority func() bool) (credentials.TransportC
 	if cfg.TLS != nil {
 		t.settings = cfg.TLS.Clone()
 	}
-	// A resumed session keeps its first identity, so a caller that chooses certificates must bring its own cache.
+	// A resumed TLS session keeps the client certificate of its first handshake. An application that chooses
+	// certificates dynamically therefore gets no session cache by default.
 	if t.settings.ClientSessionCache == nil && t.settings.GetClientCertificate == nil {
 		t.settings.ClientSessionCache = tls.NewLRUClientSessionCache(cachedSessions)
 	}
@@ -82,8 +83,9 @@ func (t *tlsCredentials) loadRoots() error {
 	return nil
 }
 
-// ClientHandshake implements credentials.TransportCredentials. If the files cannot be loaded, for example
-// because only one of a pair has been replaced so far, it uses the last valid ones.
+// ClientHandshake implements credentials.TransportCredentials. If the certificate files cannot be loaded, the last
+// valid certificates are used. Loading can fail, for example, when the certificate has been replaced but its key has
+// not yet.
 func (t *tlsCredentials) ClientHandshake(ctx context.Context, authority string, conn net.Conn) (net.Conn, credentials.AuthInfo, error) {
 	t.mu.Lock()
 	_, _ = t.loadPair(), t.loadRoots()

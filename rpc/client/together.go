@@ -13,30 +13,33 @@ import (
 )
 
 const (
-	// batchShare is the fraction of its interval by which a session's heartbeat may be sent early to join a
-	// batch. With one half, sessions that started at different times share one batch after two intervals.
+	// A session's heartbeat may be sent early so that it can join a batch. batchShare is how early, as a fraction of
+	// the heartbeat interval. With a value of 0.5, sessions that started at different times end up in one batch after
+	// two intervals.
 	batchShare = 0.5
-	// unbatchedFor is how long heartbeats are sent individually after a node rejected a batch or returned an
-	// incomplete response to one.
+	// unbatchedFor is how long the client sends heartbeats individually after a node has rejected a batch or sent an
+	// incomplete response.
 	unbatchedFor = 5 * time.Minute
 )
 
 // batcher coordinates the batched heartbeats of a client's sessions.
 type batcher struct {
-	// turn is a semaphore that allows one batch at a time. A session that had to wait for it usually finds
-	// that its heartbeat was part of the previous batch.
+	// turn is a semaphore that allows one batch at a time. A session that waits for the semaphore usually finds that
+	// the previous batch has already renewed it.
 	turn chan struct{}
-	// unbatchedUntil is when batching resumes. It is guarded by turn.
+	// unbatchedUntil is when batching resumes. The turn semaphore guards this field.
 	unbatchedUntil Instant
 }
 
-// member is a session in a batch, with its generation at the time the batch was built.
+// member is one session in a heartbeat batch. The gen field detects whether the session got a new ID while the batch
+// was in flight.
 type member struct {
 	s   *Session
 	gen uint64
 }
 
-// beatAsDue sends the session's scheduled heartbeat. It uses a batch if batching is enabled and possible.
+// beatAsDue sends the session's scheduled heartbeat. If batching is enabled, the heartbeat is combined with those of
+// other sessions where possible.
 func (s *Session) beatAsDue(ctx context.Context) error {
 	t := s.c.batcher
 	if t == nil {
@@ -55,8 +58,8 @@ func (s *Session) beatAsDue(ctx context.Context) error {
 	return s.beat(ctx)
 }
 
-// beatBatch sends one request that renews this session and all other sessions whose heartbeat is due soon. If
-// done is false, this session must send its own heartbeat. The caller must hold t.turn.
+// beatBatch sends one request that renews this session and all other sessions whose heartbeat is due soon. If the
+// boolean result is false, this session still has to send an individual heartbeat. The caller must hold t.turn.
 func (s *Session) beatBatch(ctx context.Context, t *batcher) (done bool, err error) {
 	if !s.beatDue() {
 		return true, nil // another session's batch has renewed this one
@@ -98,8 +101,8 @@ func (s *Session) beatBatch(ctx context.Context, t *batcher) (done bool, err err
 	return err != nil || !s.fullBeat, err
 }
 
-// collectBatch builds a batch from the sessions of one cluster that are due soon and can be batched. If first
-// qualifies, it is the first member.
+// collectBatch builds a heartbeat batch for one cluster from the sessions whose heartbeat is due soon. If the given
+// session can be batched, it comes first in the batch.
 func (c *Client) collectBatch(first *Session, cluster string) ([]member, *pb.RenewBatchRequest) {
 	c.mu.Lock()
 	all := make([]*Session, 1, len(c.sessions)+1)
@@ -133,10 +136,10 @@ func (s *Session) needsFullBeat() bool {
 	return s.fullBeat || s.resuming || s.proofDue() || s.cfg.Idle != nil || s.heartbeat == 0 || len(s.returning) > 0 || len(s.secret) != hex.EncodedLen(statefile.SecretLen)
 }
 
-// applyBatchResult applies entry i of a batch response to the session. The entry has a checksum of the leases
-// that were renewed. The leases are extended only if that checksum matches the session's own leases;
-// otherwise a full heartbeat is sent immediately. early is the jitter for the next heartbeat, as a fraction
-// of the interval, and is the same for the whole batch. The caller must hold mu.
+// applyBatchResult applies the session's entry in the response to a heartbeat batch. The entry has a checksum of the
+// leases that the cluster renewed. If the checksum matches the leases that the session holds, their deadlines are
+// extended. Otherwise the session immediately sends an individual heartbeat. The early argument is the jitter for the
+// next heartbeat, and is the same for all sessions in the batch. The caller must hold mu.
 func (s *Session) applyBatchResult(sent Instant, r *pb.RenewBatchResponse, i int, early float64) {
 	remaining, grace := time.Duration(r.RemainingMs[i])*time.Millisecond, time.Duration(r.GraceMs[i])*time.Millisecond
 	if r.Results[i] != pb.RenewResult_RENEW_RESULT_RENEWED || remaining <= 0 || r.HeldSums[i] != lease.SumRefs(s.heldRefs()) {

@@ -36,8 +36,8 @@ type identity struct {
 	Enforced     bool
 }
 
-// calls lists the pageCalls that the viewer may make. The list only controls which features the page shows. The API
-// still authorizes every call.
+// calls returns the API routes that the dashboard user is allowed to call. The list only controls which features the
+// page shows. The API still authorizes every call.
 func (who identity) calls() []string {
 	role, _ := access.ParseRole(who.Role)
 	allowed := []string{}

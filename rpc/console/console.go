@@ -17,11 +17,11 @@ import (
 //go:embed assets
 var embedded embed.FS
 
-// Path is the URL path of the dashboard. It ends with a slash.
+// Path is the URL path of the dashboard. The path ends with a slash.
 const Path = "/ui/"
 
-// policy is the Content-Security-Policy. It allows only the page's own scripts and styles and connections to its own
-// node, so a script injected through a user or host name cannot run.
+// policy is the Content-Security-Policy. The page may load only the dashboard's scripts and styles, and may connect
+// only to the node that served it. A script that is injected through a user or host name therefore cannot run.
 const policy = "default-src 'none'; script-src 'self'; style-src 'self'; connect-src 'self'; img-src 'self' data:; " +
 	"frame-ancestors 'none'; base-uri 'none'; form-action 'self'; require-trusted-types-for 'script'; trusted-types 'none'"
 
@@ -37,8 +37,8 @@ type file struct {
 	data      []byte
 }
 
-// New returns a Console that reads from api, the handler of the node's public API. Closing stopping closes all event
-// streams.
+// New returns a Console that gets its data from the given handler of the node's public API. When the stopping channel
+// is closed, the Console closes all event streams.
 func New(api http.Handler, stopping <-chan struct{}) *Console {
 	c := &Console{files: map[string]file{}, hub: newHub(api, stopping)}
 	err := fs.WalkDir(embedded, "assets", func(name string, d fs.DirEntry, err error) error {
@@ -101,8 +101,8 @@ func (c *Console) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	http.ServeContent(w, r, name, time.Time{}, bytes.NewReader(f.data))
 }
 
-// Redirect sends a browser from / or /ui to the dashboard. The location is relative, so that it is also correct if a
-// reverse proxy serves the node under a subpath. http.Redirect would make it absolute.
+// Redirect sends a browser from / or /ui to the dashboard. The redirect uses a relative URL, so that it also works if a
+// reverse proxy serves the node under a subpath. http.Redirect is not used, because it would make the URL absolute.
 func Redirect(w http.ResponseWriter, r *http.Request) {
 	to := url.URL{Path: Path[1:], RawQuery: r.URL.RawQuery}
 	w.Header().Set("Location", to.String())

@@ -13,14 +13,15 @@ import (
 )
 
 const (
-	// pollInterval is the minimum time between two polls of the cluster, and therefore between two frames.
+	// pollInterval is the minimum time between two polls of the cluster, and therefore between two updates of the page.
 	pollInterval = time.Second
-	// maxBytesPerSecond limits the data rate for each viewer. Larger frames, such as those of a cluster with
-	// thousands of pools, are sent proportionally less often.
+	// maxBytesPerSecond limits the data rate for each open dashboard. Large updates, such as those of a cluster with
+	// thousands of pools, are sent less often to stay within this rate.
 	maxBytesPerSecond = 64 << 10
-	// maxPollInterval is the maximum time between two polls, however large the frames are.
+	// maxPollInterval is the maximum time between two polls of the cluster, however large the updates are.
 	maxPollInterval = 10 * time.Second
-	// pollTimeout limits one poll. A quorum that has not responded by then is assumed to be unavailable.
+	// pollTimeout limits one poll of the cluster. If the cluster has not responded in this time, the dashboard assumes
+	// that there is no quorum.
 	pollTimeout = 4 * time.Second
 	// maxViewers limits the number of open dashboards per node, because each uses a connection and a goroutine.
 	maxViewers = 64
@@ -29,7 +30,7 @@ const (
 	keepaliveInterval = time.Second
 )
 
-// hub manages the feeds and counts their viewers.
+// hub tracks the open dashboards and the goroutines that poll the cluster for them.
 type hub struct {
 	api      http.Handler
 	stopping <-chan struct{}
@@ -39,20 +40,21 @@ type hub struct {
 	viewers int
 }
 
-// feedKey identifies the viewers who can share a feed because they have the same credentials and selected tenant.
+// feedKey identifies a group of open dashboards that have the same credentials and selected tenant. The dashboards in a
+// group share one polling goroutine.
 type feedKey struct {
 	authorization, tenant string
 	certificate           [sha256.Size]byte
 }
 
-// frame is one update sent to the page. It embeds the API's JSON responses.
+// frame is one update sent to the page. An update contains the API's JSON responses.
 type frame struct {
 	// Stale is true if no leader responded, in which case Status is the node's local state and may be out of date.
 	Stale  bool            `json:"stale"`
 	Status json.RawMessage `json:"status"`
 	Peers  json.RawMessage `json:"peers,omitempty"`
 	Who    json.RawMessage `json:"who"`
-	// Calls lists the pageCalls that this viewer may make.
+	// Calls lists the API routes that this user is allowed to call.
 	Calls []string `json:"calls"`
 	// Self is the /v1/sys/health response of the node that serves the page.
 	Self json.RawMessage `json:"self,omitempty"`
@@ -76,7 +78,8 @@ func feedKeyOf(r *http.Request) feedKey {
 	return v
 }
 
-// serve streams frames to one viewer. A slow viewer skips frames and receives only the newest one.
+// serve streams updates to one open dashboard. A dashboard that reads slowly skips updates and receives only the newest
+// one.
 func (h *hub) serve(w http.ResponseWriter, r *http.Request) {
 	if r.Header.Get("Sec-Fetch-Site") == "cross-site" {
 		http.Error(w, "cross-site requests for the event stream are not allowed", http.StatusForbidden)
@@ -143,8 +146,8 @@ func (h *hub) stream(w http.ResponseWriter, r *http.Request, first []byte, frame
 	}
 }
 
-// poll builds a frame from the API's responses. If the API returns an error, for example because the access token is
-// missing or the tenant is wrong, poll returns that response as refused.
+// poll calls the API and builds one update for the page. If the API returns an error, for example because the access
+// token is missing, poll returns the error response instead.
 func (h *hub) poll(ctx context.Context, r *http.Request) (data []byte, refused *answer) {
 	ctx, cancel := context.WithTimeout(ctx, pollTimeout)
 	defer cancel()
@@ -181,8 +184,8 @@ func (h *hub) poll(ctx context.Context, r *http.Request) (data []byte, refused *
 	return data, nil
 }
 
-// withoutTime removes the server time from a health response. Otherwise every frame would differ from the previous
-// one.
+// withoutTime removes the server time from a health response. With the time included, every update would differ from
+// the previous one and would have to be sent.
 func withoutTime(health []byte) json.RawMessage {
 	var fields map[string]any
 	if json.Unmarshal(health, &fields) != nil {
@@ -193,7 +196,7 @@ func withoutTime(health []byte) json.RawMessage {
 	return out
 }
 
-// call sends a GET request to the API with the viewer's credentials.
+// call sends a GET request to the API with the dashboard user's credentials.
 func (h *hub) call(ctx context.Context, viewer *http.Request, path string, query url.Values) answer {
 	r := viewer.Clone(ctx)
 	r.URL = &url.URL{Path: path, RawQuery: query.Encode()}

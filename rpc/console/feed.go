@@ -7,14 +7,14 @@ import (
 	"time"
 )
 
-// feed polls the cluster on behalf of all viewers with the same feedKey.
+// feed polls the cluster for all open dashboards that have the same credentials and selected tenant.
 type feed struct {
 	viewers map[chan []byte]struct{}
 	stop    context.CancelFunc
 }
 
-// join adds a viewer to its feed. The frames channel is closed if the API later rejects the viewer's credentials. ok
-// is false if the node already has maxViewers viewers.
+// join subscribes an open dashboard to updates. The returned channel is closed if the API later rejects the user's
+// credentials. join fails if the node already serves maxViewers dashboards.
 func (h *hub) join(r *http.Request) (frames <-chan []byte, leave func(), ok bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -25,7 +25,8 @@ func (h *hub) join(r *http.Request) (frames <-chan []byte, leave func(), ok bool
 	key := feedKeyOf(r)
 	f := h.feeds[key]
 	if f == nil {
-		// The feed uses its first viewer's credentials, but must keep running after that viewer disconnects.
+		// Polling uses the credentials of the first dashboard that subscribed, but must continue after that dashboard
+		// disconnects.
 		ctx, stop := context.WithCancel(context.WithoutCancel(r.Context()))
 		f = &feed{viewers: map[chan []byte]struct{}{}, stop: stop}
 		h.feeds[key] = f
@@ -46,7 +47,7 @@ func (h *hub) leave(key feedKey, f *feed, ch chan []byte) {
 	}
 }
 
-// end stops and removes a feed. The caller must hold h.mu.
+// end stops the polling for a group of dashboards. The caller must hold h.mu.
 func (h *hub) end(key feedKey, f *feed) {
 	f.stop()
 	if h.feeds[key] == f {
@@ -54,7 +55,7 @@ func (h *hub) end(key feedKey, f *feed) {
 	}
 }
 
-// run polls the cluster until the last viewer has left.
+// run polls the cluster until the last subscribed dashboard has been closed.
 func (h *hub) run(ctx context.Context, key feedKey, f *feed, r *http.Request) {
 	var last []byte
 	pause := time.NewTimer(pollInterval)
@@ -83,12 +84,12 @@ func (h *hub) run(ctx context.Context, key feedKey, f *feed, r *http.Request) {
 	}
 }
 
-// pauseAfter returns the delay before the next poll, given the size of the last frame in bytes.
+// pauseAfter returns the delay before the next poll, given the size of the last update in bytes.
 func pauseAfter(size int) time.Duration {
 	return min(max(pollInterval, pollInterval*time.Duration(size)/maxBytesPerSecond), maxPollInterval)
 }
 
-// publish sends a frame to every viewer, replacing any frame that the viewer has not read yet.
+// publish sends an update to every subscribed dashboard, replacing any update that the dashboard has not read yet.
 func (h *hub) publish(f *feed, data []byte) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -101,7 +102,7 @@ func (h *hub) publish(f *feed, data []byte) {
 	}
 }
 
-// refuse disconnects all viewers of a feed.
+// refuse disconnects all dashboards that share the rejected credentials.
 func (h *hub) refuse(key feedKey, f *feed) {
 	h.mu.Lock()
 	defer h.mu.Unlock()

@@ -9,23 +9,26 @@ import (
 	"strings"
 )
 
-// Header is sent by the dashboard with every API call, as a defense against cross-site request forgery. A form or
-// image on another site cannot set it. A script on another site would need CORS approval, which nodes never give.
+// Header is sent by the dashboard with every API call, as a defense against cross-site request forgery. A form or image
+// on another site cannot set this header. A script on another site could set the header only with CORS approval, which
+// nodes never give.
 const Header = "X-Seatkeeper-Console"
 
-// origins is the standard library's cross-origin check. It uses Sec-Fetch-Site, or else compares Origin with Host. A
-// request with neither header does not come from a modern browser.
+// origins is the standard library's cross-origin check. The check uses the Sec-Fetch-Site header. If that header is
+// missing, the check compares Origin with Host. A request with neither Sec-Fetch-Site nor Origin does not come from a
+// modern browser.
 var origins = http.NewCrossOriginProtection()
 
 // ErrForeign is returned by CheckOrigin when a page on another site requests a change.
 var ErrForeign = errors.New("cross-site requests are not allowed to make changes")
 
-// errHostChanged explains the likely cause if a request has the dashboard's header, but its Origin and Host differ.
-// Browsers send Sec-Fetch-Site only over HTTPS, so over plain HTTP the check needs the Host that the browser sent.
+// errHostChanged is returned for a request that appears to come from the dashboard although its Origin and Host differ.
+// Browsers send Sec-Fetch-Site only over HTTPS. Over plain HTTP, the check therefore fails if a proxy rewrites the Host
+// header.
 var errHostChanged = fmt.Errorf("%w; if a reverse proxy serves this page, enable HTTPS on it or make it pass on the Host header (in nginx: proxy_set_header Host $http_host)", ErrForeign)
 
-// CheckOrigin returns ErrForeign if r is a write request that a browser sent from any page other than the node's own
-// dashboard. Requests from other clients, such as curl, the SDKs and other nodes, are allowed.
+// CheckOrigin returns ErrForeign if a browser sent a write request from any page other than this node's dashboard.
+// Requests from other clients, such as curl, the SDKs and other nodes, are allowed.
 func CheckOrigin(r *http.Request) error {
 	switch r.Method {
 	case http.MethodGet, http.MethodHead, http.MethodOptions:
@@ -48,8 +51,9 @@ func CheckOrigin(r *http.Request) error {
 var ErrRebound = errors.New("host name rejected to prevent DNS rebinding; connect to this node as localhost, or enable authentication (seatkeeper acl bootstrap)")
 
 // CheckHost returns ErrRebound if r arrived on the loopback interface with a fully qualified domain name as its host.
-// A malicious site can point its own name at 127.0.0.1 (DNS rebinding) and so share an origin with the node. Until
-// authentication is enabled, the node would accept all of that site's requests.
+// In a DNS rebinding attack, a malicious site points its domain name at 127.0.0.1, so that the browser treats the node
+// as part of that site. Without this check, a node that has authentication disabled would accept all requests from the
+// malicious site.
 func CheckHost(r *http.Request) error {
 	at, _ := r.Context().Value(http.LocalAddrContextKey).(*net.TCPAddr)
 	if at == nil || !at.IP.IsLoopback() {

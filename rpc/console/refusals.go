@@ -8,11 +8,11 @@ import (
 // StatusHeader carries the real HTTP status of an error response sent to the dashboard.
 const StatusHeader = "X-Seatkeeper-Status"
 
-// Refusals wraps next so that error responses to the dashboard, whose requests carry Header, are sent with status 200
-// and the real status in StatusHeader. The body is unchanged, and other clients get the real status.
+// Refusals wraps a handler, so that error responses to the dashboard are sent with status 200. The real status is sent
+// in StatusHeader. The body is unchanged, and other clients get the real status.
 //
-// Browsers log every response with a status of 400 or higher. Without this wrapper, expected errors such as an
-// expired access token or a leader election would hide the page's real bugs in the console.
+// Browsers log every response with a status of 400 or higher. Without this wrapper, the browser's console would fill
+// with expected errors, such as an expired access token, and real bugs would be hard to see.
 func Refusals(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.Header.Get(Header) != "" {

@@ -23,7 +23,8 @@ func MakeBooking(r *pb.BookingCreateRequest) (lease.MakeBooking, error) {
 	return bookingOf(r, items)
 }
 
-// HoldBooking decodes a request to hold a booking. The request's items are optional.
+// HoldBooking decodes a BookingHold request, which creates or keeps a booking and can wait for seats. The request's
+// items are optional.
 func HoldBooking(r *pb.BookingHoldRequest) (cmd lease.HoldBooking, err error) {
 	create := &pb.BookingCreateRequest{Id: r.Id, Items: r.Items, ForMs: r.ForMs, User: r.User, Host: r.Host, Project: r.Project, Tenant: r.Tenant}
 	if len(r.Items) > 0 {

@@ -1,5 +1,6 @@
-// Package decode converts request fields to the types of package lease. It validates their syntax and size, so that
-// nothing oversized or unprintable reaches the Raft log. Package lease decides whether a request is granted.
+// Package decode converts request fields to the types of package lease. The package validates the syntax and size of
+// each field, so that nothing oversized or unprintable reaches the Raft log. Package lease decides whether a request is
+// granted.
 package decode
 
 import (
@@ -15,8 +16,8 @@ import (
 	"github.com/seatkeeper/seatkeeper/rpc/proto/wire"
 )
 
-// ChecksUTF8 reports whether the handler of a message validates UTF-8 itself. Only those messages may use the fast
-// decoder of package wire, which skips that check.
+// ChecksUTF8 reports whether the handler of a message validates UTF-8 itself. The fast decoder in package wire does not
+// validate UTF-8, so it may be used only for these messages.
 func ChecksUTF8(m wire.Fast) bool {
 	switch m.(type) {
 	case *pb.PipelineRequest, *pb.CheckoutRequest, *pb.CheckinRequest, *pb.RenewRequest, *pb.RenewBatchRequest:
@@ -65,8 +66,8 @@ type seatRequest interface {
 	GetProject() string
 }
 
-// Items decodes the items of a request, which has either a single feature or a list. counted is true if the request
-// sets count. An omitted count means 1, but an explicit 0 is an error.
+// Items decodes the items of a request, which has either a single feature or a list. The counted argument is true if
+// the request has a count field. An omitted count means 1, but an explicit 0 is an error.
 func Items(r seatRequest, counted bool) ([]lease.Item, error) {
 	switch {
 	case len(r.GetItems()) > 0 && (r.GetFeature() != "" || r.GetVersion() != "" || counted):
@@ -113,7 +114,7 @@ func ItemOf(feature, version string, count int32) (lease.Item, error) {
 	return lease.Item{Feature: feature, Version: version, Count: int(count)}, nil
 }
 
-// Principal decodes the user, host and other names on whose behalf a request is made.
+// Principal decodes the user, the host and the other fields that say who a request is for.
 func Principal(r seatRequest, ip string) (lease.Principal, error) {
 	err := CheckNames("user", r.GetUser(), "host", r.GetHost(), "display", r.GetDisplay(),
 		"vendor_defined", r.GetVendorDefined(), "project", r.GetProject())
@@ -130,7 +131,7 @@ func SessionID(id string) (lease.SessionID, error) {
 	return sid, nil
 }
 
-// SessionRef decodes a request's session ID and the secret that proves that the caller owns the session.
+// SessionRef decodes a request's session ID and session secret. The secret proves that the caller owns the session.
 func SessionRef(id, secret string, incarnation, seq uint64) (lease.SessionRef, error) {
 	if id == "" {
 		return lease.SessionRef{}, apierror.Invalid("session_id is missing")

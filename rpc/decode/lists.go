@@ -8,14 +8,14 @@ import (
 	"github.com/seatkeeper/seatkeeper/rpc/apierror"
 )
 
-// MaxPage is the maximum number of entries on one page of a listing. A page is read while holding the state machine's
-// lock.
+// MaxPage is the maximum number of entries on one page of a listing. The limit matters because the state machine is
+// locked while a page is read.
 const MaxPage = 1000
 
 // ErrPageToken is returned for a malformed page token.
 var ErrPageToken = apierror.Invalid("page_token is not valid; use the next_page_token of the previous response")
 
-// PageSize validates a page_size field. Zero means MaxPage.
+// PageSize validates a page_size field. A page size of 0 selects MaxPage.
 func PageSize(n uint32) (int, error) {
 	if n > MaxPage {
 		return 0, apierror.Invalid(fmt.Sprintf("page_size is %d; the maximum is %d", n, MaxPage))

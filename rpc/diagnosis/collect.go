@@ -26,14 +26,14 @@ const (
 	maxCollects = 2
 	// maxCollectSeconds limits the length of a CPU profile, because profiling slows the node down.
 	maxCollectSeconds = 60
-	// maxCollected limits the size of one part, such as a profile, because it is held in memory.
+	// maxCollected limits the size of one diagnostic download, such as a profile, because the data is held in memory.
 	maxCollected = 16 << 20
 	// collectChunk is the size of one message.
 	collectChunk = 64 << 10
 )
 
-// profiles maps part names to Go runtime profiles. debug selects the format, where 0 is the binary format of go tool
-// pprof and 1 is text with identical stacks grouped.
+// profiles maps the names that Collect accepts to Go runtime profiles. The debug field selects the output format. 0 is
+// the binary format of go tool pprof, and 1 is text with identical stacks grouped.
 var profiles = map[string]struct {
 	name  string
 	debug int
@@ -173,7 +173,7 @@ func (d *Service) Monitor(r *pb.MonitorRequest, stream grpc.ServerStreamingServe
 		return err
 	}
 	if lost := logs.Leave(w); lost > 0 {
-		// follow has already sent the lines that were buffered before the gap.
+		// The client has already been sent all lines that were logged before the first dropped line.
 		message := fmt.Sprintf("the log stream was closed because the client read too slowly (dropped lines: %d); use a less verbose level, or read the log file", lost)
 		if err == nil {
 			_ = send(&pb.MonitorResponse{Line: message, Dropped: lost})
@@ -183,7 +183,7 @@ func (d *Service) Monitor(r *pb.MonitorRequest, stream grpc.ServerStreamingServe
 	return err
 }
 
-// recheckInterval is how often the access token of a client that follows the log is validated again.
+// recheckInterval is how often the node revalidates the access token of a client that is following the log.
 const recheckInterval = 5 * time.Second
 
 // follow sends new log lines until the client disconnects or falls too far behind, or the node stops.
@@ -222,11 +222,11 @@ func (d *Service) follow(ctx context.Context, w *logbuffer.Watcher, send func(*p
 	}
 }
 
-// ProfilePath is the URL prefix of the profiles for go tool pprof. They require the same role as Collect.
+// ProfilePath is the URL prefix of the profiles for go tool pprof. Reading a profile requires the same role as Collect.
 const ProfilePath = "/debug/pprof/"
 
-// ServeProfile serves GET /debug/pprof/NAME like net/http/pprof. It omits the endpoints that reveal the command line or
-// can run for an unlimited time.
+// ServeProfile serves GET /debug/pprof/NAME like net/http/pprof. ServeProfile omits the endpoints that reveal the
+// command line or can run for an unlimited time.
 func (d *Service) ServeProfile(w http.ResponseWriter, r *http.Request) {
 	name := r.PathValue("name")
 	req := &pb.CollectRequest{Part: name, Seconds: 10}

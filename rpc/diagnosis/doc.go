@@ -1,4 +1,4 @@
-// Package diagnosis implements the calls for troubleshooting one node. They report its state, its connectivity, its
-// clocks, its log and its profiles. Each node responds for itself, even if there is no leader. The responses contain
-// only facts, which "seatkeeper doctor" evaluates.
+// Package diagnosis implements the calls for troubleshooting one node. The calls report the node's state, connectivity,
+// clocks, log and profiles. Each node responds with its local information, even if there is no leader. The responses
+// contain raw data, and "seatkeeper doctor" decides whether the data shows a problem.
 package diagnosis

@@ -23,7 +23,8 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// apiProbeBound is the timeout for probing another node's API. It is short because a person is waiting for the result.
+// apiProbeBound is the timeout for probing another node's API. The timeout is short because a person is waiting for the
+// result.
 const apiProbeBound = 2 * time.Second
 
 // Clock implements pb.DiagnosisServer.
@@ -86,7 +87,7 @@ func (d *Service) Examine(ctx context.Context, r *pb.ExamineRequest) (*pb.Examin
 	return answer, nil
 }
 
-// probe tests the other members' ports and the local disk concurrently. Each test has its own timeout.
+// probe tests the other members' ports and the local disk concurrently. Each test has a separate timeout.
 func (d *Service) probe(ctx context.Context, peers []cluster.Peer, answer *pb.ExamineResponse) {
 	var wg sync.WaitGroup
 	var reached []transport.Reached
@@ -196,15 +197,16 @@ func certificatesPB(read func() []*x509.Certificate) (list []*pb.Certificate) {
 	return list
 }
 
-// These constants select the expiring access tokens that Examine reports. The lookahead leaves time to distribute new
-// tokens, and the maximum keeps the list readable.
+// These constants select the expiring access tokens that Examine reports. expiryLookahead gives admins time to
+// distribute new tokens, and maxExpiringTokens keeps the list readable.
 const (
 	expiryLookahead   = 30 * 24 * time.Hour
 	expiryLookback    = 7 * 24 * time.Hour
 	maxExpiringTokens = 20
 )
 
-// expiringTokens lists the access tokens that expire soon or have expired recently. Clients may still be using them.
+// expiringTokens lists the access tokens that expire soon or have expired recently. Expired tokens are included because
+// clients may still be trying to use them.
 func expiringTokens(table *access.Table, today lease.Calendar) (list []*pb.TokenEnd) {
 	near := slices.DeleteFunc(table.List(), func(x access.Token) bool {
 		left := x.Expires.Time().Sub(today.Time())

@@ -19,16 +19,16 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// NodeKey is the metadata key that addresses a Diagnosis call to the member with the given server ID. Any other node
-// relays the call to that member, so a client behind a load balancer can examine every node. Older releases ignore
-// the key and respond for themselves.
+// NodeKey is the metadata key that addresses a Diagnosis call to the member with the given server ID. A node that
+// receives a call for another member relays it, so a client behind a load balancer can examine every node. Nodes of
+// older releases ignore the key and respond with their local data.
 const NodeKey = "x-seatkeeper-node"
 
-// relay is a call on its way to another member.
+// relay holds the connection and metadata for passing a diagnostic call on to another member.
 type relay struct {
 	pb.DiagnosisClient
 	from, to string
-	// metadata carries the caller's access token, which the member validates again.
+	// metadata carries the caller's access token, which the receiving member validates again.
 	metadata metadata.MD
 }
 
@@ -61,7 +61,7 @@ func (d *Service) relayFor(ctx context.Context) (*relay, error) {
 	return &relay{DiagnosisClient: pb.NewDiagnosisClient(conn), from: d.node.ID(), to: ids[0], metadata: out}, nil
 }
 
-// explain passes on the member's own errors, and names both nodes in connection errors.
+// explain adds the names of both nodes to a connection error. Errors that the other member returned are left unchanged.
 func (r *relay) explain(err error) error {
 	st := status.Convert(err)
 	if err == nil || len(st.Details()) > 0 {
@@ -70,7 +70,6 @@ func (r *relay) explain(err error) error {
 	return status.Errorf(codes.Unavailable, "%s cannot relay the request to %s: %s", r.from, r.to, st.Message())
 }
 
-// relayCall relays a unary call.
 func relayCall[Req, Resp any](ctx context.Context, r *relay, req *Req, call func(context.Context, *Req, ...grpc.CallOption) (*Resp, error)) (*Resp, error) {
 	resp, err := call(metadata.NewOutgoingContext(ctx, r.metadata), req)
 	return resp, r.explain(err)

@@ -42,9 +42,9 @@ type Process struct {
 	APIBind string
 	// Settings returns the effective settings, without secrets.
 	Settings func() []Setting
-	// Certificates returns the node's own certificate, followed by the CA certificates.
+	// Certificates returns the node's certificate, followed by the CA certificates.
 	Certificates func() []*x509.Certificate
-	// CheckFiles refreshes the alarms about the node's files. It must return within a bounded time.
+	// CheckFiles refreshes the alarms about the node's files. CheckFiles must not block indefinitely.
 	CheckFiles func()
 	// Log is the buffer that Monitor reads.
 	Log *logbuffer.Buffer
@@ -64,7 +64,7 @@ type API struct {
 	TLS, TokensRequired bool
 	TrustedKeys         func() []string
 	Gatherer            prometheus.Gatherer
-	// Dial opens a new connection to another node's API. Peer returns the cached connection.
+	// Dial opens a new connection to another node's API. Peer returns the cached connection to another node's API.
 	Dial func(ctx context.Context, address string) (net.Conn, error)
 	Peer func(address string) (*grpc.ClientConn, error)
 	// Within runs one send or receive on a stream with a timeout.

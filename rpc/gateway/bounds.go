@@ -14,7 +14,8 @@ import (
 )
 
 const (
-	// MaxBody is the maximum size of a request body. A base64-encoded license file with 2,000 lines fits.
+	// MaxBody is the maximum size of a request body. The limit is large enough for a base64-encoded license file with
+	// 2,000 lines.
 	MaxBody = 1 << 20
 	// These timeouts limit how long a silent or slow client can occupy a connection and a goroutine.
 	BodyTimeout  = 30 * time.Second // time to read the body of a request
@@ -23,8 +24,8 @@ const (
 	writePiece = 64 << 10
 )
 
-// Bounded reads each request body, with a size limit and a timeout, before it calls next. It also applies a timeout to
-// writing the response.
+// Bounded wraps a handler so that each request body is read in advance, with a size limit and a timeout. Writing the
+// response also has a timeout.
 func Bounded(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		conn := http.NewResponseController(w)
@@ -54,8 +55,8 @@ func refuseBody(w http.ResponseWriter, err error) {
 	WriteProblem(w, http.StatusBadRequest, codes.InvalidArgument, apierror.InvalidProblem("the request body was incomplete or arrived too slowly"))
 }
 
-// deadlineWriter applies a timeout to each piece of a response instead of the whole, so that a large response can still
-// be sent over a slow link.
+// deadlineWriter restarts the write timeout for each chunk of a response, so that a large response can still be sent
+// over a slow link.
 type deadlineWriter struct {
 	http.ResponseWriter
 	conn *http.ResponseController

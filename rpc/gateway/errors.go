@@ -24,7 +24,7 @@ type problemBody struct {
 	Reason       string `json:"reason"`
 	Final        bool   `json:"final"`
 	RetryAfterMs uint32 `json:"retry_after_ms"`
-	// Position and Session are set for a queued request. Session owns the queue entry.
+	// Position and Session are set for a queued request. Session is the session that the queued request belongs to.
 	Position uint32          `json:"position,omitempty"`
 	Session  *problemSession `json:"session,omitempty"`
 }
@@ -55,7 +55,8 @@ func WriteProblem(w http.ResponseWriter, httpStatus int, code codes.Code, p *pb.
 	_, _ = w.Write(text)
 }
 
-// WriteError writes a call's error as JSON. If the error names the leader, it writes a redirect.
+// WriteError writes a call's error as JSON. If the error says which node is the leader, WriteError writes a redirect
+// instead.
 func WriteError(w http.ResponseWriter, r *http.Request, err error) {
 	st := status.Convert(err)
 	problem := apierror.ProblemOf(st)

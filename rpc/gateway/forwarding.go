@@ -7,8 +7,9 @@ import (
 	"github.com/seatkeeper/seatkeeper/rpc/auth"
 )
 
-// ForwardByDefault asks for forwarding to the leader on behalf of a request that has no X-Seatkeeper-Forward header,
-// unless a redirect is known to work for it. ownAddress returns the API address that this node advertises.
+// ForwardByDefault makes followers forward HTTP requests to the leader instead of redirecting the client. It does not
+// change requests that have an X-Seatkeeper-Forward header, or whose client is known to follow redirects. The callback
+// returns the API address that this node advertises.
 func ForwardByDefault(next http.Handler, ownAddress func() string) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.Header.Get(auth.ForwardKey) == "" && !followsRedirects(r, ownAddress) {
@@ -19,9 +20,10 @@ func ForwardByDefault(next http.Handler, ownAddress func() string) http.Handler 
 	})
 }
 
-// followsRedirects reports whether a request can be redirected. Most HTTP libraries do not follow a 307 for a request
-// with a body, but curl and Go do. Even they drop the access token on the way. A client that came through a proxy, or
-// that used another address than the advertised one, may be unable to reach the leader's address.
+// followsRedirects reports whether the client of a request can be expected to follow a redirect to the leader. Most
+// HTTP libraries do not follow a 307 redirect for a request with a body, but curl and Go do. Even curl and Go drop the
+// access token when they follow a redirect to another host. A client may be unable to reach the leader directly if it
+// came through a proxy or did not use this node's advertised address.
 func followsRedirects(r *http.Request, ownAddress func() string) bool {
 	product, _, _ := strings.Cut(r.UserAgent(), "/")
 	return (product == "curl" || product == "Go-http-client") && r.Method != http.MethodGet && r.Method != http.MethodHead &&

@@ -12,9 +12,9 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// InProcess connects the JSON gateway to the services without a socket. It calls the same handlers through the same
-// interceptor as the gRPC server. The caller's address stays in the context, where it cannot be forged, and calls that
-// wait for seats do not occupy a gRPC stream.
+// InProcess connects the JSON gateway to the services without a socket. JSON calls go through the same interceptor and
+// handlers as gRPC calls. Because there is no socket, the caller's address stays in the context, where it cannot be
+// forged. Calls that wait for seats also do not occupy a gRPC stream.
 type InProcess struct {
 	intercept grpc.UnaryServerInterceptor
 	methods   map[string]inProcessMethod
@@ -25,7 +25,8 @@ type inProcessMethod struct {
 	desc    grpc.MethodDesc
 }
 
-// NewInProcess creates a connection that has no services yet. Every call on it passes through intercept.
+// NewInProcess creates a connection that has no services yet. Every call on the connection passes through the given
+// interceptor.
 func NewInProcess(intercept grpc.UnaryServerInterceptor) *InProcess {
 	return &InProcess{intercept: intercept, methods: make(map[string]inProcessMethod)}
 }
@@ -59,8 +60,9 @@ func (c *InProcess) Invoke(ctx context.Context, method string, args, reply any, 
 	return nil
 }
 
-// repeatSecret copies the session secret from a successful JSON request into its response. Without it, a script that
-// always saves the session from the latest response would lose the secret, and then its seat.
+// repeatSecret copies the session secret from a successful JSON request into its response. Some scripts always save the
+// session from the latest response. If a response omitted the secret, those scripts would lose the secret, and then
+// their seat.
 func repeatSecret(request, reply any) {
 	asked, ok := request.(interface{ GetSessionSecret() string })
 	if !ok {

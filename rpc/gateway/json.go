@@ -17,9 +17,9 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 )
 
-// JsonCodec encodes and decodes the API's JSON. It uses snake_case names, includes fields with zero values, writes
-// 64-bit numbers as strings and refuses unknown fields. It ignores a request's Content-Type, because curl --data labels
-// its body as a form.
+// JsonCodec encodes and decodes the API's JSON. The codec uses snake_case names, includes fields with zero values,
+// writes 64-bit numbers as strings and refuses unknown fields. The codec ignores a request's Content-Type, because curl
+// --data labels its body as a form.
 type JsonCodec struct{}
 
 var (
@@ -51,7 +51,7 @@ func (JsonCodec) Marshal(v any) ([]byte, error) {
 	return out.Bytes(), nil
 }
 
-// Unmarshal implements runtime.Marshaler. Its errors are single lines that are meant for the client.
+// Unmarshal implements runtime.Marshaler. Each error is a single line that can be shown to the client.
 func (JsonCodec) Unmarshal(data []byte, v any) error {
 	m, ok := v.(proto.Message)
 	if !ok {
@@ -95,7 +95,7 @@ func plainQueryError(err error) error {
 	return fmt.Errorf("%s is %s; it must be an integer within the field's range", m[1], m[3])
 }
 
-// NewDecoder implements runtime.Marshaler. Bounded has already read the body and limited its size.
+// NewDecoder implements runtime.Marshaler. The Bounded middleware has already read the body and limited its size.
 func (c JsonCodec) NewDecoder(r io.Reader) runtime.Decoder {
 	return runtime.DecoderFunc(func(v any) error {
 		data, err := io.ReadAll(r)
@@ -118,8 +118,8 @@ func (c JsonCodec) NewEncoder(w io.Writer) runtime.Encoder {
 	})
 }
 
-// queryParser decodes a query string as strictly as a body, so it refuses unknown parameters. A boolean parameter
-// without a value, such as ?stale, means true.
+// queryParser decodes a query string. Unknown parameters are refused, just like unknown fields in a body. A boolean
+// parameter without a value, such as ?stale, means true.
 type queryParser struct{ plain runtime.DefaultQueryParser }
 
 // Parse implements runtime.QueryParameterParser.

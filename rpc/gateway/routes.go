@@ -17,7 +17,8 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// NewRoutes returns a handler for the routes in proto/gateway.yaml. The handler sends its calls to conn.
+// NewRoutes returns a handler for the routes in proto/gateway.yaml. The handler turns each request into a gRPC call on
+// the given connection.
 func NewRoutes(conn grpc.ClientConnInterface) (http.Handler, error) {
 	api := runtime.NewServeMux(
 		runtime.WithMarshalerOption(runtime.MIMEWildcard, JsonCodec{}),
@@ -50,8 +51,9 @@ func NewRoutes(conn grpc.ClientConnInterface) (http.Handler, error) {
 	)
 }
 
-// OneSlash collapses leading slashes, as in "//v1/status", which results from a base URL that ends in a slash. ServeMux
-// would respond with a redirect and an HTML page, which curl prints as if it were the result.
+// OneSlash removes extra leading slashes from a path such as "//v1/status". Clients send these paths when their base
+// URL ends in a slash. Without this fix, ServeMux would send a redirect with an HTML page, which curl would print as if
+// it were the result.
 func OneSlash(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if strings.HasPrefix(r.URL.Path, "//") && r.URL.RawPath == "" {
@@ -76,7 +78,8 @@ func passedHeader(name string) (string, bool) {
 // methodProbeKey marks an internal request that only tests whether a path supports an HTTP method. See allowed.
 type methodProbeKey struct{}
 
-// answerMethodProbe marks a method probe as successful instead of running the handler.
+// answerMethodProbe intercepts the internal requests that test whether a path supports an HTTP method. It reports a
+// match without running the handler.
 func answerMethodProbe(next runtime.HandlerFunc) runtime.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request, params map[string]string) {
 		if yes, ok := r.Context().Value(methodProbeKey{}).(*bool); ok {
@@ -87,8 +90,8 @@ func answerMethodProbe(next runtime.HandlerFunc) runtime.HandlerFunc {
 	}
 }
 
-// rejectQueryOnWrite refuses POST and PUT requests that have a query string, because they take their fields from the
-// body. If the query were ignored, "kill?dry_run=true" would revoke leases.
+// rejectQueryOnWrite refuses POST and PUT requests that have a query string, because these requests take their fields
+// only from the body. If the query string were silently ignored, "kill?dry_run=true" would really revoke leases.
 func rejectQueryOnWrite(next runtime.HandlerFunc) runtime.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request, params map[string]string) {
 		if r.URL.RawQuery != "" && (r.Method == http.MethodPost || r.Method == http.MethodPut) {
@@ -100,7 +103,8 @@ func rejectQueryOnWrite(next runtime.HandlerFunc) runtime.HandlerFunc {
 	}
 }
 
-// allowed returns the Allow header for a path. The mux does not expose its routes, so allowed probes each method.
+// allowed returns the Allow header for a path. The router does not expose its routes, so this function sends it a test
+// request for each HTTP method.
 func allowed(mux *runtime.ServeMux, r *http.Request) string {
 	var list []string
 	for _, method := range []string{http.MethodGet, http.MethodPost, http.MethodPut, http.MethodPatch, http.MethodDelete} {
@@ -117,8 +121,8 @@ func allowed(mux *runtime.ServeMux, r *http.Request) string {
 	return strings.Join(list, ", ")
 }
 
-// headAsGet serves HEAD wherever GET is served, as HTTP requires. net/http still omits the body, because it checks the
-// original request.
+// headAsGet serves HEAD wherever GET is served, as HTTP requires. net/http still omits the response body, because it
+// sees the original HEAD request.
 func headAsGet(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.Method == http.MethodHead {

@@ -9,9 +9,10 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// seatsClient refuses a repeated checkout whose leases have been lost, so that status 200 always means that the caller
-// has its seats. The gRPC response lists the lost leases instead, because released Go SDKs drop all seats of their
-// session when a checkout is refused with "fenced".
+// seatsClient makes the JSON API refuse a retried checkout if its leases have been lost in the meantime. Status 200
+// therefore always means that the caller has its seats. The gRPC API succeeds instead and lists the lost leases. A
+// refusal would be harmful there, because released Go SDKs drop all seats of a session when a checkout fails with
+// "fenced".
 type seatsClient struct{ pb.SeatsClient }
 
 func (c seatsClient) Checkout(ctx context.Context, r *pb.CheckoutRequest, opts ...grpc.CallOption) (*pb.CheckoutResponse, error) {

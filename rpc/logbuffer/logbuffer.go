@@ -14,20 +14,22 @@ import (
 
 // Limits of the log buffer.
 const (
-	// Lines and logBytes limit the buffer's size. It holds at least an hour of the log of a node that has problems.
+	// Lines and logBytes limit the buffer's size. The buffer holds at least an hour of log lines, even on a node that
+	// has problems.
 	Lines    = 10_000
 	logBytes = 4 << 20
 	// LogLineBytes is the length at which a line is truncated. Complete stack traces are only in the log file.
 	LogLineBytes = 8 << 10
-	// Readers limits the concurrent readers, because each one costs formatting time and a connection.
+	// Readers limits how many clients can follow the log at once, because each one needs a connection and CPU time for
+	// formatting.
 	Readers = 8
 	// Backlog is how many lines a reader may fall behind before it is disconnected.
 	Backlog = 1024
 )
 
-// Buffer keeps the most recent lines of a node's log and streams new lines to readers, which may ask for a more verbose
-// level than the log file has. It is a sink for an hclog.InterceptLogger. Logging never waits for a reader. A reader
-// that is too slow is disconnected and told how many lines it missed.
+// Buffer keeps the most recent lines of a node's log and streams new lines to readers. A reader may ask for a more
+// verbose level than the log file has. Buffer is a sink for an hclog.InterceptLogger. Logging never waits for a reader.
+// A reader that is too slow is disconnected and told how many lines it missed.
 type Buffer struct {
 	least atomic.Int32 // the lowest level that the buffer or any reader needs
 
@@ -57,7 +59,7 @@ type Watcher struct {
 	lost  uint64        // number of dropped lines; Leave returns it
 }
 
-// New creates a buffer that stores lines of level keep and above.
+// New creates a buffer that stores lines of the given log level and above.
 func New(keep hclog.Level) *Buffer {
 	b := &Buffer{keep: keep, lines: make([]logLine, Lines), watchers: map[*Watcher]struct{}{},
 		reading: prometheus.NewGauge(prometheus.GaugeOpts{Namespace: "seatkeeper", Subsystem: "log", Name: "watchers",
@@ -96,7 +98,8 @@ func (b *Buffer) Accept(name string, level hclog.Level, msg string, args ...any)
 	defer b.mu.Unlock()
 	b.buf.Reset()
 	b.format.Accept(name, level, msg, args...)
-	// gRPC can send only valid UTF-8. A line may be truncated in the middle of a character, or quote binary data.
+	// gRPC can send only valid UTF-8. A log line can be invalid UTF-8 if it was truncated in the middle of a character
+	// or quotes binary data.
 	text := strings.ToValidUTF8(string(bytes.TrimRight(b.buf.Bytes()[:min(b.buf.Len(), LogLineBytes)], "\n")), "\uFFFD")
 	if level >= b.keep {
 		b.remember(logLine{level, text})
@@ -108,8 +111,8 @@ func (b *Buffer) Accept(name string, level hclog.Level, msg string, args ...any)
 	}
 }
 
-// pass sends a line to a reader without blocking. After the first dropped line, the reader gets no more, so the lines
-// that it did receive have no gaps.
+// pass sends a line to a reader without blocking. Once a line has been dropped, the reader gets no further lines, so
+// its output never has a gap.
 func (b *Buffer) pass(w *Watcher, text string) {
 	if w.lost == 0 {
 		select {
@@ -136,7 +139,8 @@ func (b *Buffer) remember(l logLine) {
 }
 
 // Recent returns the most recent lines at or above level, oldest first. If follow is true, it also returns a Watcher
-// for later lines. If there are too many watchers already, it returns only full = true.
+// for later lines. If there are already too many watchers, Recent returns no lines and reports that the limit was
+// reached.
 func (b *Buffer) Recent(level hclog.Level, most int, follow bool) (lines []string, w *Watcher, full bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()

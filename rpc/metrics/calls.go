@@ -101,7 +101,8 @@ func NewAPI(r prometheus.Registerer) (*API, error) {
 	return m, nil
 }
 
-// Method caches the metrics of one method. Looking them up by label would cost more than the rest of the interceptor.
+// Method caches the metrics of one method. Looking up the metrics by label on every call would cost more than the rest
+// of the interceptor.
 type Method struct {
 	Done    prometheus.Counter
 	Seconds prometheus.Observer
@@ -117,8 +118,8 @@ func (m *API) Of(method string) *Method {
 	return x.(*Method)
 }
 
-// Answered records the duration and result of one call. st is nil if the call succeeded. The label values are bounded,
-// because methods and reasons both come from fixed sets.
+// Answered records the duration and result of one call. The status is nil if the call succeeded. The label values are
+// bounded, because methods and reasons both come from fixed sets.
 func (m *API) Answered(method string, st *status.Status, took time.Duration) {
 	m.Of(method).Seconds.Observe(took.Seconds())
 	m.Ended(method, st)
@@ -134,7 +135,7 @@ func (m *API) Ended(method string, st *status.Status) {
 	m.Failed(method, st.Code(), p)
 }
 
-// Failed counts a call that failed. p may be nil.
+// Failed counts a call that failed. The problem details may be nil.
 func (m *API) Failed(method string, code codes.Code, p *pb.Problem) {
 	m.requests.WithLabelValues(method, apierror.CodeName(code)).Inc()
 	if p != nil {

@@ -12,12 +12,13 @@ import (
 	"github.com/seatkeeper/seatkeeper/rpc/mirrors"
 )
 
-// maxPoolSeries limits how many pools have their own series in /metrics. At about ten series per pool, a scraper
-// handles that many easily. seatkeeper_pools_unlisted counts the remaining pools.
+// maxPoolSeries limits how many pools are exported individually in /metrics. Each pool has about ten time series, and
+// Prometheus handles the resulting total easily. The metric seatkeeper_pools_unlisted counts the pools that are left
+// out.
 const maxPoolSeries = 1000
 
-// poolMetrics exports the replicated state as this node has applied it. All nodes export the same values, apart from
-// follower lag, so a graph should take the maximum over the nodes instead of the sum.
+// poolMetrics exports metrics from this node's copy of the replicated state. All nodes export the same values, although
+// followers can lag. A graph should therefore take the maximum over the nodes, not the sum.
 type poolMetrics struct {
 	read                               func(func(*lease.Book)) fsm.Status
 	nodeAlarms                         func() []lease.Alarm

@@ -17,8 +17,8 @@ import (
 )
 
 // releaseDeparted checks in the leases of external checkouts that have ended. It also releases the leases and
-// reservations of features that are no longer mirrored. Sessions stay open, because a closed session cannot be
-// reopened.
+// reservations of features that are no longer mirrored. The sessions of those leases are left open, because a closed
+// session ID cannot be used again.
 func (m *Mirror) releaseDeparted(ctx context.Context, v *view) error {
 	mirrored, wanted := m.mirrored(v), m.sessions()
 	for session, l := range v.held {
@@ -43,8 +43,8 @@ func (m *Mirror) releaseDeparted(ctx context.Context, v *view) error {
 	return m.reserve(ctx, v, ended)
 }
 
-// renew sends a heartbeat for all the mirror's leases. It ignores the per-session results, because the next sync
-// notices any lease that was lost.
+// renew sends a heartbeat for all the mirror's leases. renew ignores the result for each session, because the next sync
+// detects any lease that was lost.
 func (m *Mirror) renew(ctx context.Context, v *view) error {
 	for sessions := range slices.Chunk(slices.Collect(maps.Keys(v.held)), lease.MaxRenewMany) {
 		ids, err := hex.DecodeString(strings.Join(sessions, ""))
@@ -59,9 +59,9 @@ func (m *Mirror) renew(ctx context.Context, v *view) error {
 	return nil
 }
 
-// checkOutMissing checks out a lease for each external checkout that has none. After syncInterval it leaves the
-// remaining checkouts to the next sync, so that the mirror publishes its status on time. The seats are reserved in the
-// meantime.
+// checkOutMissing creates a Seatkeeper lease for each external checkout that does not have one yet. If the work takes
+// longer than syncInterval, the rest is left to the next sync, so that the mirror publishes its status on time. Until
+// their leases exist, the seats of external checkouts are protected by a reservation.
 func (m *Mirror) checkOutMissing(ctx context.Context, v *view, problems map[string]string) error {
 	begun := time.Now()
 	for name, f := range m.mirrored(v) {
@@ -90,8 +90,8 @@ func (m *Mirror) checkOutMissing(ctx context.Context, v *view, problems map[stri
 	return nil
 }
 
-// checkout checks out the lease for an external checkout. It runs a preview first, because a refused checkout would be
-// recorded as a denial even though the user has a seat on the third-party server.
+// checkout creates the Seatkeeper lease that represents an external checkout. A preview is sent first, because a
+// refused checkout would be recorded as a denial although the user has a seat on the third-party server.
 func (m *Mirror) checkout(ctx context.Context, feature string, o externalHolder) error {
 	items, project := []*pb.Item{{Feature: feature, Count: int32(o.Count)}}, mirrors.Project(m.cfg.Name)
 	preview, err := m.cfg.Client.Seats().Preview(ctx, &pb.PreviewRequest{Tenant: m.tenant, Items: items,

@@ -14,14 +14,14 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// anyVersion is a license version high enough for any request. Only the third-party server can enforce versions,
-// because lmstat does not list the versions of an unused feature.
+// anyVersion is a license version high enough for any request. The mirror cannot enforce versions, because lmstat does
+// not list the versions of an unused feature. The third-party server still enforces them.
 const anyVersion = "9999.0"
 
 func (m *Mirror) licenceID() string { return "mirror-" + m.cfg.Name }
 
-// document builds the text of the mirror's license. Its seats are not shared, because the third-party server may count
-// each process separately.
+// document builds the text of the mirror's license. The license does not allow sharing seats, because the third-party
+// server may count each process separately.
 func document(id, vendor, tenant string, counts map[string]int) []byte {
 	l := lease.Licence{ID: id, Vendor: vendor, Tenant: tenant, Issued: lease.CalendarOf(time.Now())}
 	for i, name := range slices.Sorted(maps.Keys(counts)) {
@@ -64,7 +64,7 @@ func (m *Mirror) licences(ctx context.Context) (own map[string]int, others map[s
 	return own, others, err
 }
 
-// license installs the mirror's license with the given seat counts, or removes it if counts is empty.
+// license installs the mirror's license with the given seat counts. If no counts are given, the license is removed.
 func (m *Mirror) license(ctx context.Context, v *view, counts map[string]int) (err error) {
 	installed := len(v.licensed) > 0
 	if len(counts) > 0 {

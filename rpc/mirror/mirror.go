@@ -19,13 +19,13 @@ import (
 )
 
 const (
-	// syncInterval is the time between heartbeats and between updates of the mirror's status record. It is half the TTL of
-	// the shortest built-in profile.
+	// syncInterval is the time between heartbeats and between updates of the mirror's status record. The interval is
+	// half of the shortest TTL among the built-in lease profiles.
 	syncInterval = 10 * time.Second
 	// takeoverAge is how long the active mirror process may go without publishing its status before a standby takes over.
 	takeoverAge = 3 * syncInterval
-	// stopTimeout limits the final update of the mirror's status record. Process supervisors typically kill after ten
-	// seconds.
+	// stopTimeout limits the last update of the mirror's status record during shutdown. The timeout is short, because
+	// process supervisors typically kill a process that takes ten seconds to stop.
 	stopTimeout = 5 * time.Second
 )
 
@@ -39,22 +39,23 @@ type Config struct {
 	Format report.Format
 	// Every is the interval between reports. If the last report is older than Stale, no new seats are granted.
 	Every, Stale time.Duration
-	// SignerKey is the private key that signs a license with the server's seat counts. Without a key, Features must name
-	// existing pools.
+	// SignerKey is the private key that signs the mirror's license, which has the same seat counts as the third-party
+	// server. If SignerKey is empty, Features must name features that already have a license in Seatkeeper.
 	SignerKey string
-	// Features lists the features to mirror, by their names on the third-party server. An empty list means all. Prefix
-	// is prepended to their names in Seatkeeper.
+	// Features lists the features to mirror, by their names on the third-party server. If Features is empty, all
+	// features are mirrored. Prefix is prepended to each feature's name to form its name in Seatkeeper.
 	Features []string
 	Prefix   string
 	// AnyHost matches checkouts on the third-party server to jobs by user only, ignoring the host.
 	AnyHost bool
 	// Headroom is the percentage of each feature's seats that is kept free for external checkouts.
 	Headroom int
-	// Secret is the key from which session IDs and secrets are derived. All processes of a mirror should share it.
+	// Secret is the key that the mirror uses to derive session IDs and session secrets. All processes that run the same
+	// mirror should use the same Secret.
 	Secret string
 }
 
-// Mirror is one process of a mirror.
+// Mirror is one of the processes that mirror a third-party license server.
 type Mirror struct {
 	cfg          Config
 	tenant, self string
@@ -78,8 +79,8 @@ func New(cfg Config) (*Mirror, error) {
 	return m, nil
 }
 
-// Run keeps the pools in sync until ctx is done or the cluster rejects the access token. Leases and reservations remain
-// in place for the next process.
+// Run keeps the pools in sync until ctx is done or the cluster rejects the access token. When Run returns, the mirror's
+// leases and reservations stay in place, so that another process can take over.
 func (m *Mirror) Run(ctx context.Context) error {
 	var reader sync.WaitGroup
 	defer reader.Wait()
@@ -116,7 +117,8 @@ func (m *Mirror) Run(ctx context.Context) error {
 	}
 }
 
-// step syncs the cluster if this process is the active one. The observation is nil if there is no new usage report.
+// step syncs the mirrored seats to the cluster, unless this process is a standby. The observation is nil if there is no
+// new usage report.
 func (m *Mirror) step(ctx context.Context, o *observation) error {
 	if o != nil {
 		if m.failure = o.err; o.err != nil {
@@ -141,8 +143,8 @@ func (m *Mirror) step(ctx context.Context, o *observation) error {
 	return cmp.Or(err, m.writePulse(ctx, m.self))
 }
 
-// elect decides whether this process is active. A standby takes over if the active process has stopped. A standby that
-// has just received a usage report also takes over from an active process that gets none.
+// elect decides whether this process is active. A standby takes over if the active process has stopped. A standby also
+// takes over if it can get usage reports but the active process cannot.
 func (m *Mirror) elect(ctx context.Context, hasReport bool) error {
 	p, err := m.readPulse(ctx)
 	if err != nil {
@@ -165,7 +167,7 @@ func (m *Mirror) elect(ctx context.Context, hasReport bool) error {
 
 func running(p mirrors.Pulse) bool { return p.Active != "" && p.Age < takeoverAge }
 
-// readPulse reads the mirror's status note. It returns the zero Pulse if the mirror has never run.
+// readPulse reads the mirror's status record from the cluster. It returns the zero Pulse if the mirror has never run.
 func (m *Mirror) readPulse(ctx context.Context) (p mirrors.Pulse, err error) {
 	list, err := pb.NewNotesClient(m.cfg.Client).NoteList(ctx, &pb.NoteListRequest{Tenant: m.tenant})
 	for _, n := range list.GetNotes() {
@@ -186,7 +188,7 @@ func (m *Mirror) setNote(ctx context.Context, text string, keep time.Duration) e
 	return err
 }
 
-// resign clears the active process in the status note, so that a standby can take over without waiting.
+// resign records in the cluster that no process is active, so that a standby can take over immediately.
 func (m *Mirror) resign(ctx context.Context) {
 	if m.active {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), stopTimeout)

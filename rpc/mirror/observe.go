@@ -11,17 +11,17 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// observation is a usage report together with the Seatkeeper leases and bookings that its checkouts may match.
-// Both maps are keyed by the feature's name in Seatkeeper.
+// observation holds a usage report from the third-party server, and the leases and bookings that Seatkeeper had granted
+// at the same time. Both maps are keyed by the feature's name in Seatkeeper.
 type observation struct {
 	features map[string]*report.Feature
 	grants   map[string]map[grant]int
 	err      error
 }
 
-// observe fetches a usage report. It lists Seatkeeper's leases and bookings both before and after the fetch, so
-// that a job that starts or finishes meanwhile is not mistaken for an external checkout. It reads no mutable
-// fields of the Mirror, so it can run concurrently.
+// observe fetches a usage report. observe lists Seatkeeper's leases and bookings both before and after it fetches the
+// report. Otherwise a job that starts or finishes during the fetch could be mistaken for an external checkout. observe
+// reads no mutable fields of the Mirror, so it can run in a separate goroutine.
 func (m *Mirror) observe(ctx context.Context, known []string) *observation {
 	o := &observation{grants: map[string]map[grant]int{}}
 	if o.err = m.addGrants(ctx, o, known); o.err != nil {
@@ -100,7 +100,7 @@ func (m *Mirror) addGrants(ctx context.Context, o *observation, features []strin
 	return nil
 }
 
-// pools returns the total seats and the seats in use of each counted feature.
+// pools returns the total seats and the seats in use for each feature that has a seat limit.
 func (m *Mirror) pools(ctx context.Context) (total, inUse map[string]int, err error) {
 	status, err := m.cfg.Client.Cluster().Status(ctx, &pb.StatusRequest{Tenant: m.tenant})
 	total, inUse = map[string]int{}, map[string]int{}

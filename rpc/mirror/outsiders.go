@@ -12,7 +12,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/rpc/mirror/report"
 )
 
-// grant identifies a lease or booking that this cluster has granted. An empty user or host matches any.
+// grant identifies a lease or booking that this cluster has granted. An empty user or host acts as a wildcard.
 type grant struct{ id, user, host string }
 
 // externalHolder is a checkout on the third-party server that matches no Seatkeeper lease or booking.
@@ -24,7 +24,8 @@ type externalHolder struct {
 // owner is a user and host, normalized so that names from both servers can be compared.
 type owner struct{ user, host string }
 
-// match pairs a checkout on the third-party server with the owner of the leases or bookings that it matched.
+// match records that a checkout on the third-party server was attributed to the leases or bookings of a certain user
+// and host.
 type match struct {
 	holder report.Holder
 	owner  owner
@@ -40,10 +41,11 @@ func (m *Mirror) ownerOf(user, host string) owner {
 	return owner{strings.ToLower(user[strings.LastIndex(user, `\`)+1:]), strings.ToLower(host)}
 }
 
-// findExternal returns the checkouts on the third-party server that match no Seatkeeper lease or booking. The most
-// specific leases and bookings are matched first. A checkout that was external before stays external, or else a job
-// that has not yet checked out its seat would hide it. A checkout that matched an owner's leases or bookings in the
-// previous report has priority for the same ones.
+// findExternal returns the checkouts on the third-party server that match no Seatkeeper lease or booking. Leases and
+// bookings that name both a user and a host are matched first. Once a checkout is classified as external, it stays
+// external. Otherwise it could be attributed to a new job that has not checked out its seat yet. If a checkout was
+// attributed to a user's leases or bookings in the previous report, it is matched to them again before other checkouts
+// are.
 func (m *Mirror) findExternal(name string, f *feature, grants map[grant]int, known func(session string) bool) (list []externalHolder) {
 	seats := map[owner]int{}
 	for g, n := range grants {
@@ -80,8 +82,8 @@ func (m *Mirror) findExternal(name string, f *feature, grants map[grant]int, kno
 	return list
 }
 
-// session derives the session ID for an external checkout. The index nth distinguishes checkouts that are otherwise
-// identical.
+// session derives the session ID for an external checkout. The index argument distinguishes checkouts that are
+// otherwise identical.
 func (m *Mirror) session(feature string, h report.Holder, nth int) string {
 	return m.derive(fmt.Sprintf("%q %d %d", []string{feature, h.User, h.Host, h.Display, h.Handle}, h.Count, nth))
 }

@@ -15,15 +15,15 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// forgetAfter is how long a feature keeps its pool and wait queue after the server stops listing it. It is long because
-// a vendor daemon may be down overnight.
+// forgetAfter is how long a feature keeps its pool and wait queue after the third-party server stops listing the
+// feature. The delay is long because a vendor daemon may be down overnight.
 const forgetAfter = 24 * time.Hour
 
 // feature is the state of one mirrored feature.
 type feature struct {
 	seen time.Time
-	// listed is nil until this process has seen the feature in a report. Until then, the leases and reservations of the
-	// previous process are left alone.
+	// listed is the feature's entry in the latest usage report, or nil if this process has not seen one yet. While
+	// listed is nil, the mirror keeps the leases and reservations that the previous process made.
 	listed    *report.Feature
 	external  []externalHolder
 	explained map[match]bool
@@ -58,8 +58,9 @@ func (m *Mirror) readView(ctx context.Context) (v *view, err error) {
 	return v, err
 }
 
-// reconcile updates the cluster to match the latest report. It reserves seats before it licenses or releases them, so
-// that no job can get one between two calls.
+// reconcile updates the cluster to match the latest report. reconcile updates the reservations before it adds seats to
+// the license or releases leases. In the opposite order, a job could take a seat that is in use on the third-party
+// server.
 func (m *Mirror) reconcile(ctx context.Context, o *observation, problems map[string]string) error {
 	v, err := m.readView(ctx)
 	if err != nil {
@@ -175,8 +176,8 @@ func (m *Mirror) diagnose(v *view, problems map[string]string) {
 	}
 }
 
-// capacity returns the feature's seats on the third-party server, including any overdraft in use. If the server has
-// reported no total, capacity returns the seat count that Seatkeeper already has.
+// capacity returns how many seats the feature has on the third-party server, including any overdraft seats in use. If
+// the server has reported no total, capacity returns the seat count that Seatkeeper already has.
 func (f *feature) capacity(ours int) int {
 	if f.listed == nil || f.listed.Total == report.NoTotal {
 		return ours
@@ -215,8 +216,8 @@ func (m *Mirror) reservations(v *view) map[string]int32 {
 	return seats
 }
 
-// reserve sends the reservations that have changed, and stores the result in the mirror's copy of the cluster state. If
-// no seat counts are given, it only fetches the current reservations.
+// reserve sends changed reservations to the cluster, and updates the mirror's copy of the cluster state. If no seat
+// counts are given, it only fetches the current reservations.
 func (m *Mirror) reserve(ctx context.Context, v *view, seats map[string]int32) error {
 	maps.DeleteFunc(seats, func(name string, n int32) bool { return v.reserved[name] == n })
 	if seats != nil && len(seats) == 0 {

@@ -14,14 +14,15 @@ import (
 
 const (
 	projectPrefix = lease.MirrorProjectPrefix
-	// versionGroup is the name prefix of an empty marker group that follows the site's own groups. The rest of the name
-	// is the version of the site policy. Storing the version there updates it atomically with the rules.
+	// A policy with mirror reservations ends with an empty group whose name starts with versionGroup. The rest of that
+	// name is the policy version that administrators see. Because the version is stored inside the policy, it is
+	// updated atomically with the rules.
 	versionGroup = "mirror:site-version-"
 )
 
 var nameForm = regexp.MustCompile(`^[a-z0-9][a-z0-9_-]{0,39}$`)
 
-// CheckName returns an error unless a mirror's name is valid in a project name, a license ID and a metric label.
+// CheckName checks that a mirror's name can be used in a project name, a license ID and a metric label.
 func CheckName(name string) error {
 	if !nameForm.MatchString(name) {
 		return fmt.Errorf("%.60q: use 1 to 40 lowercase letters, digits, _ and -", name)
@@ -29,10 +30,10 @@ func CheckName(name string) error {
 	return nil
 }
 
-// Project returns the project name of a mirror's leases, which is also their instance ID.
+// Project returns the name that a mirror uses as the project and the instance ID of its leases.
 func Project(mirror string) string { return projectPrefix + mirror }
 
-// split separates a stored policy into the site policy and the mirrors' reservations.
+// split separates a stored policy into the administrator's policy and the reservations that mirrors have added.
 func split(stored lease.Policy) (site lease.Policy, reservations []lease.Rule) {
 	last := len(stored.Groups) - 1
 	if last < 0 {
@@ -55,15 +56,15 @@ func split(stored lease.Policy) (site lease.Policy, reservations []lease.Rule) {
 	return site, reservations
 }
 
-// join is the inverse of split.
+// join combines the administrator's policy and the mirrors' reservations into the policy that is stored.
 func join(site lease.Policy, reservations []lease.Rule) lease.Policy {
 	site.Groups = append(slices.Clip(site.Groups), lease.PolicyGroup{Name: versionGroup + strconv.FormatUint(site.Version, 10)})
 	site.Rules = slices.Concat(site.Rules, reservations)
 	return site
 }
 
-// SitePolicy returns a stored policy as the administrator applied it, with its version at that time and without the
-// mirrors' reservations.
+// SitePolicy returns a stored policy as the administrator applied it. The result has the original version number and
+// none of the mirrors' reservations.
 func SitePolicy(stored lease.Policy) lease.Policy {
 	site, _ := split(stored)
 	return site
@@ -99,8 +100,8 @@ func Reserved(stored lease.Policy, mirror string) map[string]int32 {
 	return seats
 }
 
-// Reserve returns the policy with a mirror's reservations updated for the features in seats. A count of 0 removes a
-// reservation.
+// Reserve returns a copy of the policy in which a mirror's reservations are set to the given seat counts. A count of 0
+// removes a reservation.
 func Reserve(stored lease.Policy, mirror string, seats map[string]int32) (next lease.Policy, changed bool) {
 	before := Reserved(stored, mirror)
 	after := maps.Clone(before)

@@ -13,22 +13,22 @@ import (
 
 const (
 	keyPrefix = "mirror/"
-	// KeepPulse is the lifetime of a mirror's status note. It is constant, so the note's remaining time reveals its
-	// age.
+	// KeepPulse is how long the cluster keeps a mirror's status record. Because this lifetime is constant, the record's
+	// age can be computed from its remaining time.
 	KeepPulse = lease.MaxNoteTime
-	// Abandoned is the age of a status note at which the mirror counts as stopped. A standby would have taken over by
-	// then.
+	// Abandoned is how old a mirror's status record must be before the mirror counts as stopped. The time is long
+	// enough for a standby process to take over.
 	Abandoned = time.Minute
-	// maxProblem limits the characters of one problem message, so that several fit into a note.
+	// maxProblem limits the length of one problem message, so that several messages fit into a mirror's status record.
 	maxProblem = 320
 )
 
-// Pulse is the status that a mirror's active process writes periodically, as a note.
+// Pulse is the status record that a mirror's active process periodically writes to the cluster.
 type Pulse struct {
-	// Active identifies the active process. It is empty after a clean shutdown.
+	// Active identifies the active process. Active is empty after a clean shutdown.
 	Active string `json:"active"`
-	// ReportAge is the time since the third-party server last responded, or since the mirror first started if it never
-	// has.
+	// ReportAge is the time since the third-party server last responded. If the server has never responded, ReportAge
+	// counts from the mirror's first start.
 	ReportAge time.Duration `json:"report_age_ns"`
 	// Problems holds a message for each current problem. A problem keeps the same key for as long as it lasts.
 	Problems map[string]string `json:"problems,omitempty"`
@@ -36,10 +36,11 @@ type Pulse struct {
 	Age time.Duration `json:"-"`
 }
 
-// PulseKey returns the key of a mirror's status note.
+// PulseKey returns the key of the note that stores a mirror's status.
 func PulseKey(mirror string) string { return keyPrefix + mirror }
 
-// Text encodes the status as the text of a note. It includes as many problems as fit, in key order.
+// Text encodes the status as the text of a note. If the problem messages do not all fit, Text includes as many as
+// possible, sorted by key.
 func (p Pulse) Text() string {
 	all := p.Problems
 	keys := slices.Sorted(maps.Keys(all))
@@ -58,7 +59,8 @@ func (p Pulse) Text() string {
 	}
 }
 
-// ParsePulse decodes a status note whose remaining lifetime is left. The ages in the result are relative to now.
+// ParsePulse decodes a mirror's status record, given the record's text and its remaining lifetime. The ages in the
+// result are measured up to the current time.
 func ParsePulse(text string, left time.Duration) (p Pulse, ok bool) {
 	if json.Unmarshal([]byte(text), &p) != nil {
 		return Pulse{}, false

@@ -15,7 +15,8 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// maxCounted limits each breakdown in the denial totals, because clients can use any number of names.
+// maxCounted limits how many features, reasons and users the denial totals list, because clients can send any number of
+// different names.
 const maxCounted = 100
 
 func (s *Service) Denials(ctx context.Context, r *pb.DenialsRequest) (*pb.DenialsResponse, error) {

@@ -17,7 +17,8 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// maxOffset limits a listing's offset, because all skipped leases are held in memory. Page tokens have no such limit.
+// maxOffset limits a listing's offset, because all skipped leases are held in memory. Paging with page tokens is not
+// limited.
 const maxOffset = 100_000
 
 // LeasePage is one page of the leases that match a request.
@@ -27,8 +28,8 @@ type LeasePage struct {
 	Totals *pb.LeaseTotals // nil unless requested
 }
 
-// rank is a lease's sort key. A page token encodes the rank of the page's last lease, so the next page neither skips
-// nor repeats leases when others are granted or released in between.
+// rank is a lease's sort key. A page token encodes the sort key of the last lease on the page. The next page therefore
+// neither skips nor repeats leases, even if other leases are granted or released in between.
 type rank struct {
 	Text    string   `json:"t,omitempty"`
 	Version string   `json:"v,omitempty"`
@@ -55,7 +56,7 @@ type rankedLease struct {
 	lease *lease.Lease
 }
 
-// ranking collects a fixed number of leases that come first in a sort order.
+// ranking keeps the first N leases in a sort order, without storing all leases.
 type ranking struct {
 	rankOf     func(*lease.Lease) rank
 	descending bool

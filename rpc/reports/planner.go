@@ -14,16 +14,16 @@ import (
 )
 
 const (
-	// planWait is how long one call waits for a plan to finish. It is short because clients time out after a few
-	// seconds.
+	// planWait is how long one call waits for a capacity planning simulation to finish. The wait is short because
+	// clients time out after a few seconds.
 	planWait = time.Second
-	// planIdleTimeout cancels a plan if its client stops polling.
+	// A capacity planning simulation is canceled if its client does not poll for planIdleTimeout.
 	planIdleTimeout = 5 * time.Second
-	// planTimeout limits the run time of a plan, because other plans cannot start until it finishes.
+	// planTimeout limits the run time of a capacity planning simulation, because a node runs only one at a time.
 	planTimeout = 2 * time.Minute
 )
 
-// planner computes one capacity plan at a time, and keeps the result until the client fetches it.
+// planner runs one capacity planning simulation at a time, and keeps the result until the client fetches it.
 type planner struct {
 	mu  sync.Mutex
 	job *planJob
@@ -38,10 +38,11 @@ type planJob struct {
 	err      error
 }
 
-// planFunc computes a plan. The progress callback runs after each simulated seat count.
+// planFunc runs a capacity planning simulation. The progress callback runs each time the simulation has finished one of
+// the seat counts to compare.
 type planFunc func(ctx context.Context, r *pb.PlanRequest, progress func()) (*pb.PlanResponse, error)
 
-// poll starts the plan unless it is already running, and waits up to planWait for the result.
+// poll starts the requested simulation unless it is already running, and waits up to planWait for the result.
 func (p *planner) poll(r *pb.PlanRequest, work planFunc) (*pb.PlanResponse, error) {
 	job, err := p.join(r, work)
 	if err != nil {

@@ -11,7 +11,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/rpc/decode"
 )
 
-// search is a list of words, without case and accents, that must all match.
+// search is a list of search words that must all match. The words are in lower case and have no accents.
 type search []string
 
 func parseSearch(text string) (search, error) {
@@ -22,8 +22,8 @@ func parseSearch(text string) (search, error) {
 	return strings.Fields(fold(text)), nil
 }
 
-// matches reports whether each word either equals the handle or occurs in one of the names. A zero handle matches
-// nothing.
+// matches reports whether every search word equals the lease's handle or occurs in one of the given names. A handle of
+// 0 is ignored.
 func (s search) matches(handle lease.Handle, who lease.Principal, names ...string) bool {
 	if len(s) == 0 {
 		return true
@@ -37,10 +37,10 @@ func (s search) matches(handle lease.Handle, who lease.Principal, names ...strin
 	return true
 }
 
-// plainLetters replaces the letters that Unicode normalization does not decompose.
+// plainLetters replaces letters such as ß and ø, which Unicode normalization does not reduce to plain letters.
 var plainLetters = strings.NewReplacer("ß", "ss", "æ", "ae", "œ", "oe", "ø", "o", "ł", "l", "đ", "d", "ð", "d", "þ", "th", "ı", "i", "ς", "σ")
 
-// fold lowercases text and removes accents. It keeps the combining marks of other scripts, such as vowel signs.
+// fold lowercases text and removes accents. Combining marks in other scripts, such as vowel signs, are kept.
 func fold(text string) string {
 	if !strings.ContainsFunc(text, func(r rune) bool { return r > unicode.MaxASCII }) {
 		return strings.ToLower(text)

@@ -18,7 +18,7 @@ import (
 )
 
 const (
-	// maxRecords limits the records that one report holds in memory, to about 500 MB.
+	// maxRecords limits how many records one report holds in memory. That many records take about 500 MB.
 	maxRecords = 1_000_000
 	// maxAtOnce limits concurrent reports, to leave CPU time and memory for checkouts.
 	maxAtOnce = 2
@@ -44,7 +44,7 @@ type Service struct {
 	pb.UnimplementedHistoryServer
 	node         Node
 	decodePolicy PolicyDecoder
-	// Lease listings have their own semaphore, so that they do not wait behind reports that read the disk.
+	// Lease listings have a separate semaphore, so that they do not wait behind reports that read from disk.
 	historySlots, leaseSlots semaphore
 	plans                    planner
 }
@@ -70,8 +70,8 @@ func (t semaphore) take(ctx context.Context) error {
 
 func (t semaphore) release() { <-t }
 
-// current reports whether this node's history is likely to be up to date, which requires a known leader. It returns an
-// error if the node is not a cluster member, because its history is then meaningless.
+// current reports whether this node's history is likely to be up to date. The history counts as up to date if the node
+// knows a leader. If the node is not a cluster member, its history is meaningless, so current returns an error.
 func (s *Service) current() (bool, error) {
 	if !slices.ContainsFunc(s.node.Peers(), func(p cluster.Peer) bool { return p.ID == s.node.ID() }) {
 		return false, &cluster.NotLeaderError{}

@@ -20,7 +20,8 @@ import (
 // Defaults and limits of concurrency reports.
 const (
 	defaultStep = 15 * time.Minute
-	// maxPoints limits the size of a response. It allows one day of 300 features in five-minute steps.
+	// maxPoints limits the size of a response. The limit is enough for one day of data on 300 features, in five-minute
+	// steps.
 	maxPoints = 100_000
 )
 
@@ -55,13 +56,15 @@ func usagePB(rs []lease.UsageRecord) []*pb.UsageRecord {
 	return out
 }
 
-// records returns the usage records of the past and active leases that match the query, and the current date.
+// records returns the usage records that match the query, including those of active leases. It also returns the current
+// date.
 func (s *Service) records(q records.Query) (records []lease.UsageRecord, now lease.Calendar, complete bool, err error) {
 	current, err := s.current()
 	if err != nil {
 		return nil, 0, false, err
 	}
-	// Read the active leases first. A lease that ends between the two reads then appears in both, and is counted once.
+	// Read the active leases before the history. In this order, a lease that ends between the two reads appears twice
+	// instead of being missed, and the duplicate is removed below.
 	var view *lease.Frozen
 	st := s.node.ReadStale(func(b *lease.Book) { view = fsm.Freeze(b) })
 	live := view.LiveUsage(q.Tenant)

@@ -21,7 +21,7 @@ import (
 
 // Cluster is a single node that is always the leader. It does not support pipelines or waiting checkouts.
 type Cluster struct {
-	// SignerKey is a private signing key whose licenses the node accepts.
+	// SignerKey is a private key for signing licenses that the node accepts.
 	SignerKey string
 	Metrics   *prometheus.Registry
 
@@ -46,7 +46,8 @@ func Start(t *testing.T) *Cluster {
 	return c
 }
 
-// port makes Accept fail with net.ErrClosed, like a real closed listener. The server would retry after any other error.
+// port wraps a listener so that Accept fails with net.ErrClosed, as a real closed listener does. With any other error,
+// the server would keep calling Accept.
 type port struct{ net.Listener }
 
 func (p port) Accept() (net.Conn, error) {
@@ -75,10 +76,10 @@ func (c *Cluster) Apply(cmd lease.Command) *lease.Reply {
 	return applied.Reply
 }
 
-// Read calls fn with the replicated state.
+// Read runs the callback on the replicated state.
 func (c *Cluster) Read(fn func(*lease.Book)) { c.node.ReadStale(fn) }
 
-// License installs a license for count unshared seats of a feature.
+// License installs a license for the given number of seats of a feature. The seats cannot be shared.
 func (c *Cluster) License(feature string, count int) {
 	if r := c.Apply(lease.InstallLicence{Licence: lease.Licence{ID: feature, Vendor: "acme", Tenant: lease.DefaultTenant,
 		Entitlements: []lease.Entitlement{{Feature: feature, Version: "1.0", Count: count, Serial: feature, Profile: lease.DefaultProfile}}}}); r.Refusal != nil {
@@ -102,7 +103,7 @@ func (n *node) apply(cmd lease.Command) cluster.Applied {
 	return cluster.Applied{Index: n.index, Term: 1, Now: n.book.Now(), Reply: &reply}
 }
 
-// ReadStale advances cluster time and applies the expirations that are due, as a leader would, and then calls fn.
+// ReadStale advances cluster time and expires the leases that are due, as a leader would. It then runs the callback.
 func (n *node) ReadStale(fn func(*lease.Book)) fsm.Status {
 	n.mu.Lock()
 	defer n.mu.Unlock()

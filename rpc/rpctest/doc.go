@@ -1,3 +1,3 @@
-// Package rpctest serves the real API from a real state machine, without Raft or network ports. It lets clients that
-// make operator calls be tested with the virtual clock of testing/synctest.
+// Package rpctest serves the real API from a real state machine, without Raft or network ports. Use the package to test
+// administrative clients with the simulated clock of testing/synctest.
 package rpctest

@@ -12,15 +12,18 @@ import (
 // Rules map a user's OpenID Connect claims to a name, role and tenant. The zero value denies everyone.
 type Rules struct {
 	NameClaim, RolesClaim string
-	// Each list holds the values of RolesClaim that grant a role. If several lists match, the first one wins.
+	// Each list holds the values of RolesClaim that grant a role. If a user matches several lists, the user gets the
+	// role of the first one.
 	Admins, Operators, Viewers, Vendors []string
-	// TenantClaim, if set, is the claim that names the only tenant that a user may act for. It does not apply to users
-	// whose RolesClaim has a value in AllTenants.
+	// TenantClaim optionally names the OpenID Connect claim that holds a user's tenant. The user may then act only for
+	// that tenant. A user is not restricted to one tenant if the user's RolesClaim has a value that is listed in
+	// AllTenants.
 	TenantClaim string
 	AllTenants  []string
 }
 
-// maxName limits a user name, so that it fits together with the access token's ID into a 128-byte audit field.
+// maxName limits the length of a user name. The name and the access token's ID must fit together into a 128-byte field
+// of the audit log.
 const maxName = 100
 
 // claims are the identity provider's statements about a user.
@@ -36,8 +39,8 @@ func readClaims(source interface{ Claims(any) error }) (c claims, err error) {
 	return c, err
 }
 
-// values returns the string values of a claim. Dots in name select nested objects, unless a claim has exactly that
-// name.
+// values returns the string values of a claim. A dot in the claim name selects a field of a nested object, unless a
+// top-level claim has exactly that name.
 func (c claims) values(name string) (texts []string) {
 	value, found := c[name]
 	if outer, inner, nested := strings.Cut(name, "."); !found && nested {
@@ -60,8 +63,8 @@ func (r *Rules) lacksAny(c claims) bool {
 	return slices.ContainsFunc([]string{r.NameClaim, r.RolesClaim, r.TenantClaim}, func(name string) bool { return name != "" && c.values(name) == nil })
 }
 
-// mapClaims returns a token with the user, role and tenant that the claims grant, or an error that explains why access
-// is denied.
+// mapClaims returns an access token with the user, role and tenant that follow from the OpenID Connect claims. If
+// access is denied, the error explains why.
 func (r *Rules) mapClaims(c claims) (t access.Token, err error) {
 	names := slices.Concat(c.values(r.NameClaim), c.values("email"), c.values("sub"))
 	usable := slices.IndexFunc(names, func(name string) bool { return len(name) <= maxName && decode.CheckName("name", name) == nil })

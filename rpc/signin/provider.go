@@ -22,28 +22,30 @@ import (
 )
 
 const (
-	// providerTimeout is shorter than the request timeout, which leaves time to create the access token.
+	// providerTimeout limits calls to the identity provider. The timeout is shorter than the request timeout, so that
+	// there is time left to create the access token.
 	providerTimeout = 7 * time.Second
 	// maxAtOnce limits concurrent calls to the identity provider, because anyone can start a sign-in.
 	maxAtOnce = 4
-	// maxAnswer limits the size of a response from the provider. It is enough for thousands of groups.
+	// maxAnswer limits the size of a response from the provider. The limit is enough for a user who is in thousands of
+	// groups.
 	maxAnswer = 1 << 20
 )
 
 // Config describes this cluster's registration with an identity provider. If Issuer is empty, SSO is disabled.
 type Config struct {
 	Issuer, ClientID, ClientSecret string
-	// Roots are the CAs that verify the provider's certificate. If it is nil, the system's CAs are used.
+	// Roots are the CAs that verify the provider's certificate. If Roots is nil, the system's CAs are used.
 	Roots *x509.CertPool
-	// Scopes are requested in addition to openid.
+	// Scopes lists the OAuth scopes to request in addition to "openid".
 	Scopes []string
 	// ValidFor is how long a sign-in lasts.
 	ValidFor time.Duration
 	Rules
 }
 
-// provider is the client for the identity provider. Discovery runs at the first sign-in, so that a node can start while
-// the provider is down.
+// provider is the client for the identity provider. OpenID Connect discovery is delayed until the first sign-in, so
+// that a node can start while the provider is down.
 type provider struct {
 	Config
 	client     *http.Client
@@ -68,7 +70,7 @@ func (b boundedAnswers) RoundTrip(r *http.Request) (*http.Response, error) {
 	return answer, err
 }
 
-// use calls fn with the OAuth 2.0 configuration for a sign-in that returns to the URL redirect.
+// use runs the callback with the OAuth 2.0 configuration for a sign-in that has the given redirect URL.
 func (p *provider) use(ctx context.Context, redirect string, fn func(context.Context, *oauth2.Config) error) error {
 	if p.Issuer == "" {
 		return apierror.Invalid("single sign-on is not configured; set oidc.issuer on all nodes, or use an access token")
@@ -95,8 +97,8 @@ func (p *provider) use(ctx context.Context, redirect string, fn func(context.Con
 	return fn(ctx, &oauth2.Config{ClientID: p.ClientID, ClientSecret: p.ClientSecret, Endpoint: p.discovered.Load().Endpoint(), RedirectURL: redirect, Scopes: scopes})
 }
 
-// nonceOf derives the nonce from the PKCE verifier. That binds the ID token to the browser that holds the verifier,
-// even if the provider ignores PKCE.
+// nonceOf derives the nonce from the PKCE verifier. The derived nonce binds the ID token to the browser that started
+// the sign-in, even if the provider ignores PKCE.
 func nonceOf(verifier string) string {
 	sum := sha256.Sum256([]byte("nonce " + verifier))
 	return base64.RawURLEncoding.EncodeToString(sum[:])

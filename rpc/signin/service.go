@@ -21,16 +21,19 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// description marks the access tokens that a sign-in created. It is stored with each token, so it must never change.
+// description is the text that identifies an access token as the result of an SSO sign-in. The text is stored with each
+// token, so it must never change.
 const description = "signed in by OpenID Connect"
 
 const (
-	// maxPerPerson limits one user's sign-ins. It allows a few browsers per node. A further sign-in revokes the oldest.
+	// maxPerPerson limits how many SSO sign-ins one user can have at once. The limit allows a user to sign in to each
+	// node from a few browsers. If a user exceeds the limit, the user's oldest access token is revoked.
 	maxPerPerson = 16
-	// maxSignedIn limits all sign-ins to half of the token table, which leaves the rest for tokens that admins create.
+	// Each SSO sign-in creates an access token. maxSignedIn limits these tokens to half of the cluster's maximum number
+	// of access tokens, so that admins can always create more.
 	maxSignedIn = 5000
-	// maxRevocations limits how many old tokens one sign-in revokes, because each takes a log entry. It exceeds one, so
-	// that expired tokens are removed faster than new ones are added.
+	// maxRevocations limits how many old access tokens one sign-in revokes, because each revocation writes a Raft log
+	// entry. Each sign-in adds one token and can remove several, so expired tokens do not pile up.
 	maxRevocations = 4
 )
 
@@ -50,7 +53,7 @@ type Service struct {
 	log      hclog.Logger
 }
 
-// New creates the service. callerOf returns the caller of a request.
+// New creates the service. The callback returns the caller of a request.
 func New(cfg Config, node Node, callerOf func(context.Context) auth.Caller, log hclog.Logger) *Service {
 	return &Service{provider: newProvider(cfg), node: node, callerOf: callerOf, log: log}
 }
@@ -103,7 +106,8 @@ func (s *Service) SignInFinish(ctx context.Context, r *pb.SignInFinishRequest) (
 	return &pb.SignInFinishResponse{Secret: secret}, nil
 }
 
-// failure logs an error from the provider and returns a generic refusal, because the caller is not authenticated.
+// failure logs an error from the identity provider and returns a generic refusal. The details are withheld because the
+// caller is not authenticated.
 func (s *Service) failure(ctx context.Context, err error) error {
 	if _, ours := errors.AsType[*lease.Refusal](err); ours {
 		return err
@@ -121,7 +125,7 @@ func (s *Service) issue(ctx context.Context, token access.Token, by string) (sec
 		return "", apierror.Overloaded(fmt.Sprintf("the cluster has reached its limit of %d active sign-ins; try again later", maxSignedIn))
 	}
 	for _, id := range obsolete {
-		// A refusal is ignored. It means that a concurrent sign-in has already revoked the token.
+		// Ignore a refused revocation, because it means that a concurrent sign-in has already revoked the token.
 		if _, err := s.node.Propose(ctx, fsm.RevokeToken{ID: id, By: "oidc"}); err != nil {
 			return "", err
 		}
@@ -131,8 +135,9 @@ func (s *Service) issue(ctx context.Context, token access.Token, by string) (sec
 	return secret, s.replicate(ctx, fsm.CreateToken{Token: token, By: by})
 }
 
-// tokensToRevoke selects the user's oldest tokens that next would push over maxPerPerson, followed by expired tokens.
-// signedIn must be ordered oldest first.
+// tokensToRevoke selects the access tokens to revoke during a sign-in. If the new token would put the user over
+// maxPerPerson, the user's oldest tokens are selected first. Expired tokens of any user are selected next. The given
+// list must be ordered oldest first.
 func tokensToRevoke(signedIn []access.Token, next access.Token, now lease.Calendar) []string {
 	var own, expired []string
 	for _, t := range signedIn {

@@ -25,8 +25,8 @@ type shownLease struct {
 	Proof proof.Proof `json:"proof"`
 }
 
-// Program holds the values that the agent's responses are verified against. None of them may come from the
-// agent.
+// Program holds the values that a program expects in the agent's responses. Never take these values from the agent
+// itself.
 type Program struct {
 	// Verifier holds the vendor's public keys.
 	Verifier *proof.Verifier

@@ -71,8 +71,8 @@ func (c *Cluster) must(err error) {
 	}
 }
 
-// Option returns an option that connects [client.Checkout] to this cluster. Pass it last, so that it replaces
-// your program's VendorKeys with the key that signs the test licenses.
+// Option returns an option that connects [client.Checkout] to this cluster. Pass this option last, so that the key that
+// signs the test licenses replaces your program's VendorKeys.
 func (c *Cluster) Option() client.Option {
 	return client.Options(client.WithConfig(c.Config()), client.WithSession(c.SessionConfig()))
 }
@@ -104,11 +104,11 @@ func (c *Cluster) dial(ctx context.Context, _ string) (net.Conn, error) {
 	return conn, nil
 }
 
-// License installs a license for count seats of a feature, replacing any earlier license for that feature. By
-// default, the license is bound to this cluster, covers versions up to 9999 and never expires. Its seats are
-// not shared and can be borrowed for 30 days.
+// License installs a license for count seats of a feature, replacing any earlier license for that feature. By default,
+// the license is bound to this cluster, covers versions up to 9999 and never expires. By default, seats are not shared
+// and can be borrowed for 30 days.
 //
-// To change these terms, pass lines in license file syntax, such as "expiry: 2030-12-31" or "cluster: any".
+// To change these defaults, pass lines in license file syntax, such as "expiry: 2030-12-31" or "cluster: any".
 func (c *Cluster) License(feature string, count int, lines ...string) {
 	c.t.Helper()
 	c.must(c.install(c.signerKey, c.vendorKey, feature, count, lines))
@@ -167,9 +167,9 @@ func (c *Cluster) InUse(feature string) (seats int) {
 	return seats
 }
 
-// TakeBack revokes all leases of a feature, as "seatkeeper kill" does. It then advances the clock by one
-// heartbeat interval, so that clients notice. It also revokes borrowed seats, but clients can take up to a
-// tenth of the borrow period to notice that.
+// TakeBack revokes all leases of a feature, as "seatkeeper kill" does. TakeBack then advances the clock by one
+// heartbeat interval, so that clients notice the revocation. Borrowed seats are revoked too, but clients can take up to
+// a tenth of the borrow period to notice.
 func (c *Cluster) TakeBack(feature string) {
 	c.t.Helper()
 	unlock := c.node.lock()
@@ -185,8 +185,8 @@ func (c *Cluster) TakeBack(feature string) {
 	c.Advance(heartbeat)
 }
 
-// Borrow borrows one seat of a feature for term and stores it in the test's directory, as "seatkeeper borrow"
-// does.
+// Borrow borrows one seat of a feature for the given period, as "seatkeeper borrow" does. The seat is stored in the
+// test's directory.
 func (c *Cluster) Borrow(feature string, term time.Duration) {
 	c.t.Helper()
 	cfg := c.Config()

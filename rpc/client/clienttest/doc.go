@@ -12,7 +12,7 @@
 // Tests use the real SDK, licensing rules, license files and proofs. The cluster does not support access
 // tokens, tenants or administrative requests.
 //
-// The clock comes from [testing/synctest]. It advances only while all goroutines of the test are blocked on
-// each other or on timers. All goroutines must exit before the test returns, so close every lease and client
+// The clock comes from [testing/synctest]. The simulated clock advances only while all goroutines of the test are
+// blocked on each other or on timers. All goroutines must exit before the test returns, so close every lease and client
 // that you open.
 package clienttest

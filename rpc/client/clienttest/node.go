@@ -18,12 +18,12 @@ import (
 const (
 	clusterID = "clienttest"
 	borrowKid = "clienttest"
-	// dueAtOnce is how many expirations are fetched at a time.
+	// dueAtOnce is how many expired leases the mock node fetches at a time.
 	dueAtOnce = 256
 )
 
-// node serves the SDK's requests from a lease.Book. It supports neither streams nor long polling, so the SDK
-// falls back to unary calls and repeated requests.
+// node is a mock server that handles the SDK's requests with the real lease state machine. The mock supports neither
+// streams nor long polling, so the SDK falls back to unary calls and repeated requests.
 type node struct {
 	pb.UnimplementedSeatsServer
 	pb.UnimplementedQueueServer
@@ -45,7 +45,7 @@ func newNode() *node {
 	_, _ = rand.Read(seed[:]) // crypto/rand does not fail
 	n := &node{started: time.Now(), signer: proof.NewSigner(), book: lease.NewBook(), borrowKey: ed25519.NewKeyFromSeed(seed[:])}
 	defer n.lock()()
-	// These commands cannot fail on an empty Book.
+	// These commands cannot fail, because the state is still empty.
 	_, _ = n.apply(lease.SetClusterKey{Seed: seed})
 	_, _ = n.apply(lease.RotateBorrowKey{Kid: borrowKid, Seed: seed, Public: n.publicBorrowKey()})
 	n.key = proof.KeyOf(n.book)
@@ -67,8 +67,8 @@ func (n *node) lock() (unlock func()) {
 	return n.mu.Unlock
 }
 
-// apply applies a command. It returns a denial as the gRPC error that a real node would send. The caller must
-// hold mu.
+// apply runs a command on the state machine. If the command is denied, apply returns the gRPC error that a real node
+// would send. The caller must hold mu.
 func (n *node) apply(cmd lease.Command) (lease.Reply, error) {
 	n.index++
 	reply := n.book.Apply(n.index, cmd)

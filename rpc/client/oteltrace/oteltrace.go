@@ -22,8 +22,8 @@ import (
 // scope is the instrumentation scope of the spans.
 const scope = "github.com/seatkeeper/seatkeeper/rpc/client"
 
-// New returns a tracer for the Tracer field of [client.Config]. A call made within a recorded span creates
-// one child span for each attempt on a node. Background heartbeats create no spans.
+// New returns a tracer for the Tracer field of [client.Config]. If a call is made inside a span that is being recorded,
+// the SDK creates a child span for each attempt on a node. Background heartbeats create no spans.
 func New(provider trace.TracerProvider) client.Tracer { return tracer{provider.Tracer(scope)} }
 
 type tracer struct{ of trace.Tracer }

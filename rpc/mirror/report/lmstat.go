@@ -26,7 +26,8 @@ type lmstat struct {
 	repeats
 	server  string
 	current string // the counted feature whose lines follow
-	// byPool records the features that have one header for each pool, as in the output of --no-user-info.
+	// byPool lists the features that have a separate header line for each pool, as in the output of lmstat
+	// --no-user-info.
 	byPool map[string]bool
 }
 
@@ -72,7 +73,8 @@ func (p *lmstat) read(line string) (Fate, string) {
 }
 
 // splitNames splits two or more words into user, host and display. Both the user and the display may contain spaces.
-// User names with spaces occur on Windows, which reports the host as the display, so a repeated word marks the host.
+// User names with spaces occur on Windows, where the display is the same as the host name. A word that appears twice in
+// a row is therefore taken to be the host.
 func splitNames(words []string) (user, host, display string) {
 	at := 1
 	for i := 1; i+1 < len(words) && !strings.ContainsAny(words[i], "/:"); i++ {

@@ -37,15 +37,15 @@ func (f Format) Check() error {
 	return nil
 }
 
-// NoTotal is the Total of a feature for which a plain list gives no total.
+// NoTotal means that the report did not say how many seats a feature has.
 const NoTotal = -1
 
-// Unlisted is the user name for seats that the server counts as in use but lists no holder for.
+// Unlisted is the placeholder user name for seats that the report counts as in use without saying who has them.
 const Unlisted = "unlisted"
 
 // Report is one parsed usage report.
 type Report struct {
-	// Features holds the counted features by name. Uncounted features are omitted.
+	// Features holds the report's features by name. Features without a seat limit are omitted.
 	Features map[string]*Feature `json:"features"`
 	// Lines describes how each non-empty line was interpreted.
 	Lines []Line `json:"lines"`
@@ -55,7 +55,7 @@ type Report struct {
 type Feature struct {
 	Total int `json:"total"`
 	InUse int `json:"in_use"`
-	// Reserved counts the unused seats that the server has reserved. InUse does not include them.
+	// Reserved counts the unused seats that the server has reserved. InUse does not include the reserved seats.
 	Reserved int      `json:"reserved"`
 	Holders  []Holder `json:"holders"`
 }
@@ -63,11 +63,11 @@ type Feature struct {
 // Holder is one checkout on the third-party server.
 type Holder struct {
 	User string `json:"user"`
-	// Host is empty for reserved and unlisted seats, which belong to no process.
+	// Host is empty if the seats are reserved or if the report does not say who has them.
 	Host    string `json:"host"`
 	Display string `json:"display"`
 	Count   int    `json:"count"`
-	// Handle distinguishes this checkout from earlier and later ones. It is empty in the list format.
+	// Handle distinguishes this checkout from earlier and later ones. Handle is empty if the report is a plain list.
 	Handle string `json:"handle"`
 }
 
@@ -125,8 +125,8 @@ func (r *Report) usable(format Format) error {
 	return fmt.Errorf("the report lists no counted feature in the format of %s -a; its last line is %.120q", format, r.Lines[len(r.Lines)-1].Text)
 }
 
-// Guess detects the format of a saved report. A running mirror must be configured with its format instead, because the
-// empty output of a broken command would look like a valid list without holders.
+// Guess detects the format of a saved report. A running mirror does not guess the format, because the empty output of a
+// broken command would look like a valid list with no seats in use.
 func Guess(data []byte) Format {
 	for _, l := range lines(data) {
 		switch {
@@ -139,8 +139,8 @@ func Guess(data []byte) Format {
 	return List
 }
 
-// lines splits a report into lines and decodes each one separately, because a server prints names in whatever encoding
-// its clients used.
+// lines splits a report into lines and converts each line to UTF-8. The encoding can differ from line to line, because
+// the server prints names in whatever encoding its clients used.
 func lines(data []byte) []string {
 	data, _, _ = transform.Bytes(textunicode.BOMOverride(transform.Nop), data) // invalid input is replaced, so this cannot fail
 	all := strings.Split(strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(string(data)), "\n")
@@ -183,10 +183,11 @@ func (r *Report) addHolder(name string, h Holder) (Fate, string) {
 // Name returns user@host, or only the user if there is no host.
 func (h Holder) Name() string { return strings.TrimSuffix(h.User+"@"+h.Host, "@") }
 
-// balance adjusts the holders so that their seats add up to InUse. Missing seats go to the user Unlisted. A surplus
-// arises because processes that share a seat each have their own line. The surplus is removed first from lines that
-// repeat a user and host. Next come lines that repeat a host, then lines that repeat a user, and finally the last
-// lines.
+// balance adjusts the holders so that their seats add up to InUse. If the holders have too few seats, the rest are
+// assigned to the placeholder user Unlisted. The holders can also have too many seats, because the report has a
+// separate line for each process that shares a seat. Extra seats are removed first from lines that have the same user
+// and host as an earlier line. If that is not enough, they are removed from lines with a repeated host, then from lines
+// with a repeated user, and finally from the last lines.
 func (f *Feature) balance() {
 	excess := -f.InUse
 	for _, h := range f.Holders {
@@ -211,14 +212,14 @@ func (f *Feature) balance() {
 	f.Holders = slices.DeleteFunc(f.Holders, func(h Holder) bool { return h.Count == 0 })
 }
 
-// number parses digits that a pattern has matched. An empty string gives 0.
+// number parses digits that a pattern has matched. An empty string is parsed as 0.
 func number(digits string) int {
 	n, _ := strconv.Atoi(digits) // on overflow, Atoi returns the largest int
 	return min(n, lease.MaxCount)
 }
 
-// repeats detects sections that were already listed. If a license search path reaches the same server twice, the report
-// lists that server twice.
+// repeats detects sections that appear twice in a report. If a license search path reaches the same server twice, the
+// report lists that server twice.
 type repeats map[string]bool
 
 func (r *repeats) again(key string) bool {

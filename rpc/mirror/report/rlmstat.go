@@ -13,8 +13,9 @@ var (
 	rlmOtherPart = regexp.MustCompile(`^(-{5}|rlm status on |Setting license file path|rlmutil v)`)
 )
 
-// rlmstat parses the output of RLM's rlmstat -a, which lists each vendor's pools and then their holders. A pool's count
-// and inuse exclude reserved seats. A holder's seats are written as UNRESERVED/RESERVED.
+// rlmstat parses the output of RLM's rlmstat -a, which lists each vendor's pools and then their holders. In rlmstat's
+// output, the "count" and "inuse" values of a pool do not include reserved seats. rlmstat prints the seats of each
+// holder as two numbers, UNRESERVED/RESERVED.
 type rlmstat struct {
 	*Report
 	repeats

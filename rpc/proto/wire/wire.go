@@ -1,6 +1,6 @@
 // Package wire encodes and decodes API messages for nodes and the Go SDK. The most frequent messages use code generated
-// by github.com/planetscale/vtprotobuf, which encodes four times and decodes twice as fast as
-// google.golang.org/protobuf. All other messages use that library.
+// by github.com/planetscale/vtprotobuf. That code encodes four times as fast as google.golang.org/protobuf, and decodes
+// twice as fast. All other messages use google.golang.org/protobuf.
 package wire
 
 import (
@@ -11,11 +11,13 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// name is the name of gRPC's default codec. Both codecs produce the same wire format.
+// name is the name of gRPC's default codec. This package's codec can use the same name, because it produces the same
+// wire format.
 const name = "proto"
 
-// MaxAnswer is the largest response that clients and forwarding nodes accept. It fits all licenses and pools of half a
-// million features. gRPC's default of 4 MiB is too small for forty license files of 2,000 lines each.
+// MaxAnswer is the largest response that clients and forwarding nodes accept. The limit is large enough to list the
+// licenses and pools of half a million features. gRPC's default of 4 MiB is too small for forty license files of 2,000
+// lines each.
 const MaxAnswer = 64 << 20
 
 // Fast is a message that has vtprotobuf's generated encoding methods.
@@ -32,9 +34,9 @@ type Codec struct {
 }
 
 // NewCodec returns a codec for grpc.ForceServerCodecV2 and grpc.ForceCodecV2. The generated decoder does not check that
-// strings are valid UTF-8. For untrusted input, pass a function reads that returns true only for messages whose strings
-// are validated later. Other messages then use the standard decoder. If reads is nil, the generated decoder is used
-// wherever it exists.
+// strings are valid UTF-8. For untrusted input, pass a callback that returns true only for messages whose strings are
+// validated later. Messages that the callback rejects use the standard decoder. If the callback is nil, the generated
+// decoder is used for every message that has one.
 func NewCodec(reads func(Fast) bool) *Codec {
 	return &Codec{reads: reads, library: encoding.GetCodecV2(name)}
 }
@@ -65,7 +67,7 @@ func (c *Codec) Marshal(v any) (mem.BufferSlice, error) {
 	return mem.BufferSlice{mem.NewBuffer(buf, pool)}, nil
 }
 
-// Unmarshal decodes data into v, which must be empty. v keeps no reference to data.
+// Unmarshal decodes data into a message, which must be empty. The message keeps no reference to the input buffer.
 func (c *Codec) Unmarshal(data mem.BufferSlice, v any) error {
 	m, ok := v.(Fast)
 	if !ok || c.reads != nil && !c.reads(m) {

@@ -18,30 +18,31 @@ var theClock = sync.OnceValue(func() *stepClock { return &stepClock{read: twoClo
 const (
 	// bootEvery is how long Now relies on the monotonic clock before it reads the boot clock again.
 	bootEvery = 10 * time.Millisecond
-	// leastStep is the smallest difference between two clocks that counts as a jump. Smaller differences come
-	// from reading the clocks at slightly different times.
+	// Two clocks must drift apart by at least leastStep before the difference counts as a clock jump. Smaller
+	// differences come from reading the clocks at slightly different times.
 	leastStep = time.Millisecond
 )
 
-// stepClock is the monotonic clock plus all forward jumps of the boot clock or the wall clock relative to it.
-// It never moves backward.
+// stepClock is a clock that follows the monotonic clock, and also jumps forward whenever the boot clock or the wall
+// clock does. A stepClock never moves backward.
 //
-// The monotonic clock stops while the machine is suspended. The boot clock (CLOCK_BOOTTIME, where available)
-// includes suspend, but not the time for which a virtual machine is paused. Only the wall clock shows such a
-// pause, once it has been corrected. stepClock therefore adds the larger of the two jumps. If the wall clock
-// is set forward by mistake, leases appear lost until the next heartbeat, but they never last too long.
+// The monotonic clock stops while the machine is suspended. The boot clock (CLOCK_BOOTTIME, where available) keeps
+// running during suspend, but stops while a virtual machine is paused. A pause of a virtual machine shows only on the
+// wall clock, after the wall clock has been corrected. If both the boot clock and the wall clock have jumped, stepClock
+// adds the larger jump. If the wall clock is set forward by mistake, leases appear lost until the next heartbeat, but
+// they never last too long.
 //
-// Reading the boot clock needs a system call, and a checkout reads the time often. stepClock therefore reads
-// the boot clock only when the other two clocks have diverged, or after bootEvery. The periodic read covers a
-// wall clock that was set back by exactly the length of a suspend.
+// Reading the boot clock needs a system call, and a checkout reads the time often. stepClock therefore reads the boot
+// clock only when the other two clocks have diverged, or after bootEvery. The periodic read detects a suspend even if
+// the wall clock was set back by exactly the length of that suspend.
 type stepClock struct {
 	read func() (mono, wall time.Duration)
 	boot func() time.Duration // nil if the system has no boot clock
 	last atomic.Pointer[clockReading]
 }
 
-// clockReading records, at the monotonic time mono, how far the wall clock, the boot clock and the stepClock
-// itself were ahead of the monotonic clock.
+// clockReading records how far the wall clock, the boot clock and the stepClock were ahead of the monotonic clock at
+// one instant.
 type clockReading struct{ mono, wall, boot, ahead time.Duration }
 
 func (c *stepClock) Now() lease.Instant {
@@ -68,8 +69,8 @@ func (c *stepClock) Now() lease.Instant {
 	}
 }
 
-// step returns how far a clock's offset has jumped forward. If the change is below leastStep, step resets
-// *now to before, so that small changes accumulate and are counted later.
+// step returns how far a clock has jumped forward relative to the monotonic clock. A change smaller than leastStep is
+// not recorded, so that small changes add up until they count as a jump.
 func step(before time.Duration, now *time.Duration) time.Duration {
 	if near(before, *now) {
 		*now = before
@@ -79,8 +80,8 @@ func step(before time.Duration, now *time.Duration) time.Duration {
 
 func near(a, b time.Duration) bool { return (a - b).Abs() < leastStep }
 
-// twoClocks returns a function that reads the monotonic clock and the wall clock together. Both are measured
-// from the call to twoClocks.
+// twoClocks returns a function that reads the monotonic clock and the wall clock together. Both readings are relative
+// to the moment when twoClocks was called.
 func twoClocks() func() (mono, wall time.Duration) {
 	start := time.Now()
 	wallStart := start.Round(0)

@@ -15,8 +15,8 @@ import (
 type Examiner struct {
 	*proof.Verifier
 	Marks *Marks
-	// OnForked, if set, is called for the first fork that is detected, and the proofs of forked clusters are
-	// accepted. If it is nil, they are rejected.
+	// OnForked is called the first time that a cluster turns out to be copied or rolled back. If OnForked is set,
+	// proofs from that cluster are still accepted. If OnForked is nil, they are rejected.
 	OnForked func(error)
 
 	reported sync.Once
@@ -30,8 +30,8 @@ type Challenge struct {
 	before map[string]mark
 }
 
-// Challenge returns a challenge for a request that is about to be sent. On a nil Examiner it returns the zero
-// value.
+// Challenge returns a new nonce and the other fields that a request needs to ask for a proof. On a nil Examiner it
+// returns the zero value.
 func (e *Examiner) Challenge() Challenge {
 	if e == nil {
 		return Challenge{}
@@ -39,8 +39,8 @@ func (e *Examiner) Challenge() Challenge {
 	return Challenge{Nonce: proof.NewNonce(), Known: e.Known(), before: e.Marks.now()}
 }
 
-// Answer verifies that p is a signed response to c, and returns its statement. The caller must still verify
-// each seat in the statement with Check. The error is a *lease.Refusal.
+// Answer verifies that a proof is correctly signed and has the nonce of the challenge. It returns the signed statement.
+// The caller must still verify each seat in the statement with Check. The error is a *lease.Refusal.
 func (e *Examiner) Answer(c Challenge, p proof.Proof) (*proof.Statement, error) {
 	s, err := e.Open(p, c.Nonce)
 	if err != nil {
@@ -55,8 +55,8 @@ func (e *Examiner) Answer(c Challenge, p proof.Proof) (*proof.Statement, error) 
 	return s, nil
 }
 
-// Granted checks that each lease is genuine and matches a different one of the items. It uses a lease's
-// fields only to find the seat in the statement, because those fields are not signed.
+// Granted checks that each lease is genuine and matches one of the requested items. No two leases may match the same
+// item. The fields of a lease are not signed, so Granted uses them only to find the seat in the signed statement.
 func (e *Examiner) Granted(s *proof.Statement, session string, items []lease.Item, leases []*pb.Lease) ([]proof.Seat, error) {
 	open, seats := slices.Clone(items), make([]proof.Seat, len(leases))
 	for n, l := range leases {
@@ -74,7 +74,7 @@ func (e *Examiner) Granted(s *proof.Statement, session string, items []lease.Ite
 	return seats, nil
 }
 
-// Life returns how long the lease remains valid without a heartbeat, according to the statement.
+// Life returns how long the lease remains valid without a heartbeat, according to the cluster's signed statement.
 func Life(s *proof.Statement, id lease.ID) time.Duration {
 	for i := range s.Leases {
 		if s.Leases[i].ID == id {

@@ -16,10 +16,10 @@ const (
 	// maxMarks limits the number of clusters that are stored. The least recently seen cluster is evicted
 	// first.
 	maxMarks = 64
-	// maxFile limits the size of the marks file. It is far more than maxMarks entries need.
+	// maxFile limits the size of the file of log positions. The limit is far more than maxMarks entries need.
 	maxFile = 1 << 20
-	// writeEvery limits how often the file is written, so that a busy client does not write on every
-	// checkout. An outdated mark never causes a false fork report.
+	// writeEvery limits how often the file is written, so that a busy client does not write on every checkout. If the
+	// saved log position is out of date, the client may miss a rollback, but never reports a false one.
 	writeEvery = time.Second
 )
 
@@ -28,20 +28,20 @@ type mark struct {
 	Heard time.Time `json:"heard"`
 }
 
-// Marks stores the latest known log position of each cluster, indexed by the cluster's public key. All
-// programs of a user share one file. If the file cannot be read or written, the marks are kept in memory
-// only.
+// Marks stores the latest known log position of each cluster, indexed by the cluster's public key. All programs of a
+// user share one file. If the file cannot be read or written, the log positions are kept in memory only.
 type Marks struct {
 	path string
 
 	mu sync.Mutex
-	// byKey is copied on write, because each request keeps a reference to the map from before it was sent.
+	// byKey is copied on every change, because each request in flight keeps the version of the map that was current
+	// when it was sent.
 	byKey   map[string]mark
 	written time.Time
 	unsaved bool
 }
 
-// LoadMarks reads the marks from the file at path. If path is empty, the marks are kept in memory only.
+// LoadMarks reads the saved log positions from a file. If the path is empty, the positions are kept in memory only.
 func LoadMarks(path string) *Marks { return &Marks{path: path, byKey: read(path)} }
 
 func read(path string) map[string]mark {
@@ -58,8 +58,8 @@ func (m *Marks) now() map[string]mark {
 	return m.byKey
 }
 
-// advance updates a cluster's mark with the position in a response, and fails if that reveals a fork. before
-// is the cluster's mark from before the request was sent.
+// advance records the log position that a cluster sent in a response. It fails if the position shows that the cluster
+// was copied or rolled back. The before argument is the position that was known when the request was sent.
 func (m *Marks) advance(key string, before proof.Mark, p proof.Position) error {
 	m.mu.Lock()
 	next, err := m.byKey[key].Next(before, p)
@@ -79,7 +79,8 @@ func (m *Marks) advance(key string, before proof.Mark, p proof.Position) error {
 	return nil
 }
 
-// Save writes changed marks to the file. It keeps newer marks that other programs have written there.
+// Save writes the log positions to the file if they have changed. Newer positions that other programs have written to
+// the file are kept.
 func (m *Marks) Save() {
 	m.mu.Lock()
 	ours, unsaved := m.byKey, m.unsaved

@@ -14,23 +14,25 @@ import (
 )
 
 const (
-	// headStart is how long a direct connection may take before the proxy is tried as well. It is longer than an
+	// headStart is how long a direct connection may take before the proxy is tried as well. The delay is longer than an
 	// intercontinental round trip.
 	headStart = 300 * time.Millisecond
-	// maxFailed limits the addresses whose last failure is remembered. It is more than a client can know at once.
+	// maxFailed limits how many addresses the dialer remembers connection failures for. The limit exceeds the number of
+	// addresses that a client normally knows.
 	maxFailed = 256
 )
 
-// Dialer opens connections that use a proxy or may use one.
+// Dialer opens connections through a proxy, either always or as a fallback.
 type Dialer struct {
 	tcp    DialFunc
 	server *Server
-	// covers reports whether the fallback applies to an address. It is nil if the proxy is always used.
+	// covers reports whether the proxy may be used as a fallback for an address. The field is nil if the proxy is
+	// always used.
 	covers    func(target string) bool
 	headStart time.Duration
-	// firstLimit is the timeout for an address whose last connection did not fail. It is shorter than the timeout of
-	// the request that waits for the connection, so that the request reports the cause and not just a timeout. Later
-	// attempts are limited only by their context, so a slow network still works.
+	// firstLimit is the connection timeout for an address, unless the last attempt on that address failed. The timeout
+	// is shorter than the request's timeout, so that the request can report why the connection failed. After a failure,
+	// only the context limits the next attempt, so that slow networks still work.
 	firstLimit time.Duration
 
 	// tunneled is true if the last connection went through the proxy.
@@ -39,14 +41,15 @@ type Dialer struct {
 	failed   map[string]bool
 }
 
-// Always returns a Dialer that connects through server only. timeout is how long a request waits for a connection.
+// Always returns a Dialer that always connects through the given proxy. timeout is how long a request waits for a
+// connection.
 func Always(server *Server, tcp DialFunc, timeout time.Duration) *Dialer {
 	return &Dialer{tcp: tcp, server: server, firstLimit: timeout * 3 / 4, failed: map[string]bool{}}
 }
 
-// Fallback returns a function that connects directly, and through the proxy httpsProxy if that fails or is slow.
-// httpsProxy and noProxy are the values of HTTPS_PROXY and NO_PROXY. Other programs share those variables, so an
-// unsupported value is only mentioned when a direct connection fails.
+// Fallback returns a dial function that tries a direct connection first, and uses the proxy if the direct connection
+// fails or is slow. httpsProxy and noProxy are the values of HTTPS_PROXY and NO_PROXY. HTTPS_PROXY may have been set
+// for other programs, so an unsupported value is reported only when a direct connection fails.
 func Fallback(httpsProxy, noProxy string, tcp DialFunc, timeout time.Duration) DialFunc {
 	if !strings.Contains(httpsProxy, "://") {
 		httpsProxy = "http://" + httpsProxy
@@ -90,9 +93,9 @@ func (d *Dialer) Dial(ctx context.Context, target string) (conn net.Conn, err er
 	return conn, err
 }
 
-// race returns the direct connection or the tunnel, whichever is ready first. The direct connection gets a head start
-// unless the last one lost. It is attempted even then, so that a client that returns to the server's network stops
-// using the proxy.
+// race connects both directly and through the proxy, and returns the connection that is ready first. The direct attempt
+// gets a head start, unless the proxy was faster last time. The direct attempt is always made, so that a client stops
+// using the proxy when it returns to the server's network.
 func (d *Dialer) race(ctx context.Context, target string) (net.Conn, error) {
 	type result struct {
 		conn     net.Conn

@@ -34,8 +34,8 @@ func (e unreachableError) Error() string {
 	return "is not reachable (" + describe(e.cause) + "): check the proxy URL"
 }
 
-// describe says why a TCP connection failed. It avoids the operating system's wording, because the client replaces a
-// message that contains it with a summary, which would omit the proxy.
+// describe explains why a TCP connection failed, without using the operating system's wording. The client would
+// recognize that wording and replace the whole message with a summary that does not mention the proxy.
 func describe(err error) string {
 	var lookup *net.DNSError
 	switch text := err.Error(); {

@@ -34,8 +34,8 @@ type Server struct {
 	roots              *x509.CertPool // nil for the system's root certificates
 }
 
-// Parse parses a URL of the form http[s]://[USER:PASSWORD@]HOST[:PORT]. Its errors never quote the URL, because a
-// malformed one can have its password in any part.
+// Parse parses a URL of the form http[s]://[USER:PASSWORD@]HOST[:PORT]. The errors never quote the URL, because a
+// malformed URL can have a password in any part.
 func Parse(text string) (*Server, error) {
 	if len(text) > maxURL {
 		return nil, fmt.Errorf("the URL is longer than %d bytes", maxURL)
@@ -112,7 +112,8 @@ var (
 	errNotHTTP = errors.New("sent an invalid HTTP response: check the scheme and the port in the proxy URL")
 )
 
-// readHeader reads up to the first empty line. It reads single bytes, because what follows belongs to the tunnel.
+// readHeader reads the proxy's response up to the first empty line. It reads one byte at a time, so that it does not
+// consume any data of the tunneled connection.
 func readHeader(r io.Reader) ([]byte, error) {
 	var header []byte
 	var next [1]byte
@@ -128,7 +129,7 @@ func readHeader(r io.Reader) ([]byte, error) {
 	return header, nil
 }
 
-// advice says what to do about a status with which the proxy refused a tunnel.
+// advice tells the user what to do when the proxy refuses a connection with the given HTTP status.
 func (s *Server) advice(status int, target string) string {
 	switch {
 	case status == http.StatusProxyAuthRequired && s.user == nil:
@@ -141,8 +142,8 @@ func (s *Server) advice(status int, target string) string {
 	return "ask the proxy's administrator to allow CONNECT requests to " + target
 }
 
-// explainTLS describes a failed handshake with the proxy. It does not quote crypto/tls, whose messages would be
-// taken for a problem with the node's certificate.
+// explainTLS describes a failed handshake with the proxy. The message does not quote the error from crypto/tls, because
+// that error would be mistaken for a problem with the node's certificate.
 func explainTLS(err error) error {
 	var untrusted *tls.CertificateVerificationError
 	if errors.As(err, &untrusted) {

@@ -10,16 +10,16 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// timeoutCooldown is how long an address is avoided after an attempt on it timed out, as long as other
-// addresses respond. It prevents requests from waiting for the dead leader again during an election.
+// timeoutCooldown is how long an address is avoided after an attempt on it timed out, as long as other addresses
+// respond. Without this cooldown, requests during an election would keep waiting for the dead leader.
 const timeoutCooldown = 3 * time.Second
 
-// NamedRest replaces timeoutCooldown for an address that another node reports as the leader. Nodes stop
-// reporting a dead leader within this time, so a leader that is still reported is probably alive.
+// NamedRest is how long an address is avoided after a timeout if another node reports that address as the leader. Nodes
+// stop reporting a dead leader within this time, so a leader that is still reported is probably alive.
 const NamedRest = time.Second
 
-// forwardingPeriod is how long the client keeps asking a node for forwarding before it tries to reach the
-// leader again.
+// forwardingPeriod is how long the client keeps sending requests through a follower before it tries to reach the leader
+// directly again.
 const forwardingPeriod = 5 * time.Minute
 
 // fallback records that a node forwarded a request because the client could not reach the leader.
@@ -32,17 +32,17 @@ type fallback struct {
 
 // Table holds what the client knows about node addresses. It is safe for concurrent use.
 type Table struct {
-	// Configured lists the addresses from the client's configuration. It never changes.
+	// Configured lists the addresses from the client's configuration. The list never changes.
 	Configured []string
 
 	mu sync.Mutex
-	// members and leader are indexed by cluster ID. The presumed leader is the address that last handled a
-	// request, unless an attempt on it has failed since.
+	// members and leader are indexed by cluster ID. The client assumes that the node that last handled a request is the
+	// leader, until an attempt on that node fails.
 	members map[string][]string
 	leader  map[string]string
 	// cluster maps each address to its cluster ID.
 	cluster map[string]string
-	// silent maps each address whose last attempt timed out to the end of its cooldown.
+	// silent lists the addresses whose last attempt timed out, with the time when each may be tried again.
 	silent map[string]lease.Instant
 	// fallbacks is indexed by the address of the forwarding node.
 	fallbacks map[string]fallback
@@ -54,11 +54,11 @@ func New(configured []string) *Table {
 		cluster: map[string]string{}, silent: map[string]lease.Instant{}, fallbacks: map[string]fallback{}}
 }
 
-// Lap is one round of attempts, in which each address is tried at most once.
+// Lap tracks one round of attempts to send a request. A round tries each address at most once.
 type Lap struct {
 	// Cluster is the ID of the cluster that the request is for. Nodes of other clusters are skipped.
 	Cluster string
-	// Passed lists the clusters that have denied the request. Their nodes are skipped too.
+	// Passed lists the clusters that have denied the request. The nodes of these clusters are skipped.
 	Passed []string
 	// Target is the address from the last redirect.
 	Target string
@@ -72,9 +72,9 @@ type Lap struct {
 	tried []string // short, so a linear search is fast enough
 }
 
-// Next returns the next address to try. The order is the redirect target, the presumed leader, the configured
-// addresses and the discovered members. Addresses that recently timed out come last. ok is false if no
-// address is left in this round.
+// Next returns the next address to try. Next prefers the target of the last redirect, then the last known leader, then
+// the configured addresses, and then the discovered members. Addresses that recently timed out come last. ok is false
+// if no address is left in this round.
 func (t *Table) Next(l *Lap, now lease.Instant) (addr string, ok bool) {
 	if l.Over {
 		return "", false
@@ -110,22 +110,25 @@ func (t *Table) Next(l *Lap, now lease.Instant) (addr string, ok bool) {
 	return addr, ok
 }
 
-// rested reports whether an address that is reported as the leader may be tried. The caller must hold mu.
+// rested reports whether enough time has passed since a timeout to try an address that another node reports as the
+// leader. The caller must hold mu.
 func (t *Table) rested(addr string, now lease.Instant) bool {
 	until, silent := t.silent[addr]
 	return !silent || now >= until.Add(NamedRest-timeoutCooldown)
 }
 
-// MayFollow reports whether the round has a redirect target that is worth trying.
+// MayFollow reports whether the request was redirected to an address that has not been tried in this round and has not
+// timed out recently.
 func (t *Table) MayFollow(l *Lap, now lease.Instant) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return l.Target != "" && !slices.Contains(l.tried, l.Target) && t.rested(l.Target, now)
 }
 
-// FellBack records that the node at addr forwarded a request, because the client could not reach leader. One
-// fallback may only mean that the leader has just failed. If the same leader is still unreachable when nodes
-// would have stopped reporting a failed one, the client asks for forwarding at once from then on.
+// FellBack records that a follower forwarded a request because the client could not reach the leader. A single
+// forwarded request may only mean that the leader has just failed. If the same leader is still unreachable after
+// timeoutCooldown, the client probably has no route to it. The client then asks for forwarding without trying the
+// leader first.
 func (t *Table) FellBack(addr, leader string, now lease.Instant) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -154,9 +157,9 @@ func (t *Table) all() []string {
 	return all
 }
 
-// Identify records that the node at addr belongs to cluster. If addr used to belong to another cluster, that
-// cluster has been replaced and is removed from the table. Its sessions then reach the new cluster and learn
-// that they no longer exist.
+// Identify records which cluster the node at an address belongs to. If the address used to belong to another cluster,
+// Identify assumes that the old cluster was replaced and removes it from the table. Sessions of the old cluster then
+// reach the new cluster, which tells the client that those sessions no longer exist.
 func (t *Table) Identify(addr, cluster string) {
 	if cluster == "" {
 		return
@@ -178,8 +181,8 @@ func (t *Table) ClusterAt(addr string) string {
 	return t.cluster[addr]
 }
 
-// Foreign reports whether cluster differs from the wanted cluster. It returns false if either ID is empty, or
-// if the wanted cluster is no longer in the table.
+// Foreign reports whether a node's cluster ID differs from the ID of the cluster that the request is for. It returns
+// false if either ID is empty, or if the wanted cluster is no longer in the table.
 func (t *Table) Foreign(cluster, wanted string) bool {
 	if cluster == wanted {
 		return false
@@ -209,7 +212,7 @@ func (t *Table) anyCluster(is func(cluster string) bool) bool {
 	return false
 }
 
-// Answered records that addr handled a request, so that it is tried first next time.
+// Answered records that a node handled a request, so that the next request tries that node first.
 func (t *Table) Answered(addr string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -41,9 +41,9 @@ type File struct {
 	lock *os.File
 }
 
-// Open locks and reads the state file at path. If the file is missing or corrupt, Open returns an empty
-// State, and the old session expires on its own. Open rejects a file that "seatkeeper checkout --state"
-// wrote, because the script that uses that file would lose its seats.
+// Open locks and reads the state file at path. If the file is missing or corrupt, Open returns an empty State, and the
+// old session is left to expire. Open rejects a file that "seatkeeper checkout --state" wrote, because the script that
+// uses that file would lose its seats.
 func Open(path string) (*File, State, error) {
 	var saved State
 	var lock *os.File
@@ -113,8 +113,8 @@ func (f *File) load() (State, error) {
 	return s, nil
 }
 
-// Remember atomically replaces the state file and syncs it to disk, so that an incarnation is never used
-// twice, even after a power failure.
+// Remember atomically replaces the state file and syncs it to disk. The sync ensures that the session's restart counter
+// (its incarnation) is never reused, even after a power failure.
 func (f *File) Remember(id lease.SessionID, secret string, incarnation uint64) error {
 	if f == nil {
 		return nil
