@@ -1,6 +1,7 @@
 // Command seatkeeper is the Seatkeeper server and its command-line client in one binary.
 //
-// The command tree is in internal/root. Each group of commands has its own package in internal.
+// The package internal/root assembles the commands. Each group of commands is implemented in a separate package under
+// internal.
 package main
 
 import (
@@ -9,7 +10,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/root"
 )
 
-// version is set by the linker in release builds: -X main.version=v1.2.3.
+// In release builds, the linker sets the version with a flag such as -X main.version=v1.2.3.
 var version = ""
 
 func main() {

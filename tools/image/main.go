@@ -1,6 +1,6 @@
-// Command image builds the container image for a static seatkeeper binary without a container engine. It
-// writes a tarball that docker load, podman load and skopeo accept. The output is reproducible for the same
-// binary and version. deploy/image/Dockerfile describes the same image for builds with a container engine.
+// Command image builds the container image for a static seatkeeper binary without a container engine. The command
+// writes a tarball that docker load, podman load and skopeo accept. The output is reproducible for the same binary and
+// version. deploy/image/Dockerfile describes the same image for builds with a container engine.
 package main
 
 import (
@@ -21,13 +21,13 @@ import (
 	"github.com/google/go-containerregistry/pkg/v1/tarball"
 )
 
-// uid is the user ID that the container runs as. Other non-root images use the same number.
+// uid is the user ID that the container runs as. Other images that run without root commonly use the same user ID.
 const uid = 65532
 
 // configFile is where the node's configuration file must be mounted.
 const configFile = "/etc/seatkeeper/seatkeeper.yaml"
 
-// epoch is the timestamp of everything in the image, so that the build is reproducible.
+// Every file in the image has this fixed timestamp, so that the build is reproducible.
 var epoch = time.Unix(0, 0).UTC()
 
 func main() {
@@ -75,7 +75,8 @@ func write(binary, licences, arch, version, out string) error {
 	return nil
 }
 
-// static reads the binary. It rejects a dynamically linked one, because the image has no loader.
+// The static function reads the binary and checks that it is statically linked. A dynamically linked binary could not
+// run, because the image has no dynamic loader.
 func static(path, arch string) ([]byte, error) {
 	program, err := os.ReadFile(path)
 	if err != nil {
@@ -97,7 +98,7 @@ func static(path, arch string) ([]byte, error) {
 	return program, nil
 }
 
-// build creates the image from one layer and its runtime configuration.
+// The build function creates an image with one layer and a runtime configuration.
 func build(program, licences []byte, arch, version string) (v1.Image, error) {
 	files, err := layer(program, licences)
 	if err != nil {
@@ -141,8 +142,8 @@ func config(img v1.Image, arch, version string) *v1.ConfigFile {
 	return c
 }
 
-// layer returns the image's file system as a tar archive. It contains the binary, its user account and the
-// directories that it may write to.
+// The layer function returns the image's file system as a tar archive. The archive contains the binary, the server's
+// user account and the directories that the server may write to.
 func layer(program, licences []byte) ([]byte, error) {
 	var out bytes.Buffer
 	w := tar.NewWriter(&out)

@@ -1,4 +1,4 @@
-// Command provider runs ZITADEL's OpenID Connect provider on loopback, for the single sign-on tests. It
+// Command provider runs ZITADEL's OpenID Connect provider on loopback, for the single sign-on tests. The provider
 // prints its issuer URL, and accepts the client "seatkeeper" with the secret "secret".
 //
 //	provider USERS.json REDIRECT_URI...

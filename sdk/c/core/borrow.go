@@ -8,10 +8,10 @@ import (
 	"github.com/seatkeeper/seatkeeper/rpc/client"
 )
 
-// borrow converts the seat to a borrowed one and keeps its handle valid. The Go SDK borrows in two steps: it
-// invalidates the lease, and the next checkout finds the borrowed seat. Other threads must not see a lost
-// seat in between, so every seat that shares the lease is reported as valid during the gap. That extra
-// validity lasts no longer than the old lease or the borrow period.
+// The borrow method converts a checked-out seat to a borrowed seat without changing its handle. The Go SDK first
+// invalidates the lease, and then a new checkout finds the borrowed seat. Between those two steps, other threads must
+// not see the seat as lost. All seats that share the lease are therefore reported as valid until the new checkout
+// finishes. A seat is never reported as valid beyond the expiry of the old lease or the end of the borrow period.
 func (s *seat) borrow(term time.Duration) error {
 	l, err := s.granted()
 	if err != nil {
@@ -52,8 +52,8 @@ func (s *seat) bridge(until client.Instant) {
 	s.bridgedUntil = until
 }
 
-// bridged returns how long the seat still counts as valid while borrow is replacing its lease. The caller
-// must hold mu.
+// The bridged method returns how much longer the seat counts as valid while its lease is being converted to a borrowed
+// lease. The caller must hold mu.
 func (s *seat) bridged() time.Duration {
 	if s.bridgedUntil == 0 {
 		return 0

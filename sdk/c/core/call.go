@@ -26,7 +26,7 @@ import (
 	"unsafe"
 )
 
-// state mirrors the C type seatkeeper_state.
+// The state type corresponds to the C type seatkeeper_state.
 type state int32
 
 const (
@@ -36,10 +36,11 @@ const (
 	pending  state = C.SEATKEEPER_PENDING
 )
 
-// maxOptions limits the options of seatkeeper_open. It leaves ample room for repeated vendor keys.
+// maxOptions limits how many options a program can pass to seatkeeper_open. The limit is high because a program may
+// repeat the vendor_key option many times.
 const maxOptions = 256
 
-// maxMillis is ten years. Longer durations are clamped to ten years, so that adding durations cannot
+// maxMillis is ten years in milliseconds. Longer durations are clamped to ten years, so that adding durations cannot
 // overflow.
 const maxMillis = 10 * 365 * 24 * 60 * 60 * 1000
 
@@ -142,7 +143,7 @@ func executeForSeat(c *C.call, s *seat) error {
 	return nil
 }
 
-// readStrings reads a NULL-terminated array of strings. It stops one entry past the option limit, so that the
+// readStrings reads a NULL-terminated array of strings. readStrings reads at most maxOptions+1 strings, so that the
 // caller can reject an array that is too long or not terminated.
 func readStrings(next **C.char) (list []string) {
 	for next != nil && *next != nil && len(list) <= maxOptions {

@@ -21,8 +21,8 @@ func invalid(format string, args ...any) error {
 	return &client.Error{Reason: lease.Invalid, Message: fmt.Sprintf(format, args...)}
 }
 
-// describe converts any error to a reason and a one-line message. It rewords Go's context errors, which mean
-// nothing to users of other languages.
+// The describe function converts an error to a reason code and a one-line message. Go's context errors are reworded,
+// because they mean nothing to users of other languages.
 func describe(err error) (reason, message string) {
 	reason, message = cmp.Or(string(offline.CodeOf(err)), "system"), err.Error()
 	if e, ok := errors.AsType[*client.Error](err); ok {
@@ -41,10 +41,10 @@ var lossMessages = map[string]string{
 	string(offline.ClockBack):              "this machine's clock was set back",
 }
 
-// loss returns an error that explains why a lease is no longer valid.
+// The loss function returns an error that explains why a lease is no longer valid.
 func loss(l *client.Lease) error {
-	// The reason is empty if the lease has become valid again since the caller checked. A lease can become valid
-	// again only after missed heartbeats.
+	// The lease may have become valid again since the caller checked, and then its reason is empty. Only a lease that
+	// was lost to missed heartbeats can become valid again, so missed heartbeats are the default reason.
 	reason := cmp.Or(string(l.Reason()), lease.ReleasedMissedHeartbeat.String())
 	why := cmp.Or(lossMessages[reason], strings.ReplaceAll(reason, "_", " "))
 	return &client.Error{Reason: lease.Reason(reason), Message: "the seat of " + l.Feature() + " was lost: " + why}

@@ -5,8 +5,8 @@ import (
 	"sync/atomic"
 )
 
-// handle identifies a session or a seat in the C API. Handles are never reused, so looking up a stale handle,
-// or a seat's handle as a session, finds nothing.
+// A handle identifies a session or a seat in the C API. Handles are never reused, so looking up a closed session or
+// seat finds nothing. Sessions and seats never share a handle, so a seat cannot be mistaken for a session.
 type handle uint64
 
 var lastHandle atomic.Uint64
@@ -15,7 +15,8 @@ func newHandle() handle { return handle(lastHandle.Add(1)) }
 
 type table[T any] struct{ entries sync.Map }
 
-// An entry stays in its table until it has finished closing, so that a second close can wait for the first.
+// A session or seat stays in its table until closing has finished, so that a second call to close it can wait for the
+// first.
 var (
 	sessions table[session]
 	seats    table[seat]

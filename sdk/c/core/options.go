@@ -10,7 +10,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/rpc/client"
 )
 
-// settings holds the parsed options of seatkeeper_open.
+// The settings type holds the parsed options of seatkeeper_open.
 type settings struct {
 	client      client.Config
 	session     client.SessionConfig
@@ -57,7 +57,7 @@ func parseOptions(options []string) (set settings, err error) {
 		}
 	}
 	c.Addresses = strings.FieldsFunc(servers, func(r rune) bool { return r == ',' || unicode.IsSpace(r) })
-	s.FreshIfInUse = true // a second instance of the program gets its own seats
+	s.FreshIfInUse = true // if another process is using the state file, open a separate session
 	if s.BorrowFolder == "" {
 		s.BorrowFolder, _ = client.BorrowFolder() // without a directory, there are no borrowed seats
 	}

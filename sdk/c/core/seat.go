@@ -10,25 +10,26 @@ import (
 	"github.com/seatkeeper/seatkeeper/rpc/client"
 )
 
-// seat tracks one checkout from its request to its check-in.
+// A seat tracks one checkout from the request until the check-in.
 type seat struct {
 	id      handle
 	session *session
 	ctx     context.Context // canceled when the seat starts closing
 	cancel  context.CancelFunc
 
-	answered chan struct{} // closed once lease or refusal is set
+	answered chan struct{} // closed once the checkout has been granted or denied
 	lease    *client.Lease
 	refusal  error
 
 	mu sync.Mutex
-	// bridgedUntil is set while borrow replaces the lease with a borrowed one.
+	// While the lease is being converted to a borrowed lease, the seat counts as valid until bridgedUntil.
 	bridgedUntil client.Instant
 
 	watched atomic.Bool
 }
 
-// granted returns the seat's lease, or an error if the checkout is pending, was denied or has been closed.
+// The granted method returns the seat's lease. The method returns an error if the checkout is pending or was denied, or
+// if the seat is closed.
 func (s *seat) granted() (*client.Lease, error) {
 	select {
 	case <-s.answered:
@@ -43,7 +44,7 @@ func (s *seat) granted() (*client.Lease, error) {
 	return nil, errSeatClosed
 }
 
-// state returns the seat's current state. If the seat is not valid, the error explains why.
+// The state method returns the seat's current state. If the seat is not valid, the error explains why.
 func (s *seat) state() (state, error) {
 	l, err := s.granted()
 	if err == errPending {
@@ -81,7 +82,7 @@ func (s *seat) wait(known state, timeout time.Duration) (state, error) {
 		over = time.After(timeout)
 	}
 	for {
-		changed := s.session.nextChange() // get the channel before the state, so that no change is missed
+		changed := s.session.nextChange() // get the channel before reading the state, so that no change is missed
 		if now, why := s.state(); now != known || timeout == 0 {
 			return now, why
 		}
@@ -95,11 +96,12 @@ func (s *seat) wait(known state, timeout time.Duration) (state, error) {
 	}
 }
 
-// callbackTurn is a lock that is held while a callback runs. All seats share it, so that a callback can close
-// any seat without having to wait for that seat's callback.
+// callbackTurn is a lock that allows only one callback to run at a time in the whole process. A callback can therefore
+// close any seat without waiting, because no other callback can be running.
 var callbackTurn = make(chan struct{}, 1)
 
-// watch reports the seat's current state and each later change to the callback, until the seat is closed.
+// The watch method calls the callback with the seat's current state, and again after each change, until the seat is
+// closed.
 func (s *seat) watch(callback func(state)) {
 	s.watched.Store(true)
 	for now, _ := s.state(); s.ctx.Err() == nil; now, _ = s.wait(now, -1) {

@@ -14,18 +14,18 @@ import (
 // closeTimeout matches the timeout of Lease.Close, so that an exiting program is not delayed for long.
 const closeTimeout = 2 * time.Second
 
-// session wraps a Go SDK client and its only session.
+// A session wraps a Go SDK client that has exactly one SDK session.
 type session struct {
 	id     handle
 	client *client.Client
 	config client.SessionConfig
 	ctx    context.Context // canceled when the session starts closing
 	cancel context.CancelFunc
-	// opened holds the SDK's session, or nil before the first checkout. Opening is deferred because resuming
-	// a session uses the network and must be cancelable. The channel acts as a lock that a canceled checkout
-	// can stop waiting for.
+	// The opened channel holds the SDK's session, or nil before the first checkout. The SDK's session is opened at the
+	// first checkout, because opening may use the network and must be cancelable. The channel serves as a lock. Unlike
+	// a mutex, a channel lets a canceled checkout stop waiting.
 	opened chan *client.Session
-	// borrowing serializes calls to seat.borrow.
+	// The borrowing mutex allows only one seat to be borrowed at a time.
 	borrowing sync.Mutex
 
 	mu      sync.Mutex
@@ -66,7 +66,7 @@ func (s *session) allSeats() []*seat {
 	return slices.Collect(maps.Keys(s.seats))
 }
 
-// request creates a pending seat and starts its checkout in the background.
+// The request method creates a pending seat and starts its checkout in the background.
 func (s *session) request(feature string, count int, wait time.Duration) (handle, error) {
 	item, err := client.ParseItem(feature)
 	switch {
@@ -126,7 +126,7 @@ func (s *session) openOnce(ctx context.Context) (sdk *client.Session, err error)
 	return sdk, err
 }
 
-// forget invalidates the handle of a seat whose context has been canceled.
+// The forget method invalidates a seat's handle. The caller must have canceled the seat's context.
 func (s *session) forget(closed *seat, awaitCallback bool) {
 	if awaitCallback {
 		closed.awaitCallback()

@@ -24,7 +24,7 @@ func resetAdmin(a *cli.App, cmd *cobra.Command, dir, description string) error {
 	if err != nil {
 		return err
 	}
-	defer os.Remove(path) // on success, the server has already deleted it
+	defer os.Remove(path) // on success, the server has already deleted the reset file
 	c, err := a.Dial(0)
 	if err != nil {
 		return err

@@ -59,8 +59,8 @@ detect that, compare the CHAIN column with a value that you recorded earlier.`,
 
 func short(hash string) string { return hash[:min(12, len(hash))] }
 
-// verifyAudits verifies each file and compares the files with each other. It keeps only a hash of each entry in
-// memory.
+// verifyAudits verifies each audit log and compares the logs with each other. verifyAudits keeps only a hash of each
+// entry in memory.
 func verifyAudits(names []string) ([]auditVerdict, error) {
 	type seenEntry struct {
 		sum  [sha256.Size]byte

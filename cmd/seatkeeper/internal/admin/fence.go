@@ -53,7 +53,7 @@ log, and raises the alarm fence_lifted.`,
 				if err != nil {
 					return cli.APIError(err)
 				}
-				if me.Tenant != "" { // with a tenant set, the server would lift the fences of that tenant only
+				if me.Tenant != "" { // the server would lift only the fences of the access token's tenant
 					return cli.Refusal(lease.Forbidden, "no fence was lifted, because the access token is scoped to one tenant: use --tenant "+me.Tenant, true)
 				}
 				req.Tenant = ""

@@ -63,7 +63,7 @@ type keyring struct {
 	address string
 }
 
-// call sends a request directly to the member and records the key IDs in the response.
+// call sends a request directly to one member, and stores the gossip key IDs that the member returns.
 func (r *keyring) call(ctx context.Context, a *cli.App, request *pb.GossipKeysRequest) error {
 	link, err := cli.LinkNode(a.Cfg.Client, r.address)
 	if err != nil {
@@ -89,8 +89,8 @@ func memberUnreachable(id, why string) error {
 	return cli.Exitf(cli.ExitUnreachable, "%s is unreachable (%s): start or remove it, then run the command again", id, why)
 }
 
-// readKeyrings returns the keyring of every member. It fails if any member is unreachable, because a member that
-// missed a rotation would be cut off from gossip.
+// readKeyrings returns the gossip keys of every member. All members must be reachable, because a member that misses a
+// key rotation can no longer gossip with the others.
 func readKeyrings(ctx context.Context, a *cli.App) (rings []*keyring, err error) {
 	c, err := a.Dial(0)
 	if err != nil {

@@ -66,7 +66,6 @@ func AllLeases(ctx context.Context, c *cli.Conn, req *pb.LeasesRequest) (*pb.Lea
 	}
 }
 
-// drawEntries prints a table of leases with the columns that an operator needs.
 func drawEntries(t *cli.Table, leases []*pb.LeaseEntry) {
 	t.Row("HANDLE", "FEATURE", "VERSION", "COUNT", "SEATS", "USER", "HOST", "DISPLAY", "STATE", "REMAINING", "SINCE", "LEASE", "TOKEN",
 		"VENDOR", "LICENCE", "ENDS", "VARIANT", "CUSTOMER")
@@ -129,7 +128,6 @@ waiting for seats, use "seatkeeper queue cancel".`,
 	return cmd
 }
 
-// drawKilled prints the leases that were revoked, or that would be revoked in a dry run.
 func drawKilled(t *cli.Table, killed []*pb.LeaseEntry, dryRun bool) {
 	drawEntries(t, killed)
 	kept, lingering, longest := 0, 0, uint32(0)
@@ -154,7 +152,7 @@ func drawKilled(t *cli.Table, killed []*pb.LeaseEntry, dryRun bool) {
 	}
 }
 
-// stillShared counts the killed leases whose seats are shared with a lease that was not killed.
+// stillShared counts the revoked leases that share their seats with a lease that was not revoked.
 func stillShared(killed []*pb.LeaseEntry) (n int) {
 	among := map[uint32]uint32{}
 	for _, l := range killed {
@@ -168,19 +166,20 @@ func stillShared(killed []*pb.LeaseEntry) (n int) {
 	return n
 }
 
-// StaysLent reports whether a lease's seats stay in use after revocation because they are borrowed. The borrower
-// may be offline and unaware of the revocation. The result is the same before and after the lease is revoked.
+// StaysLent reports whether a lease is borrowed, so that revoking the lease does not free its seats. Borrowed seats
+// stay in use because the borrower may be offline and unaware of the revocation. StaysLent gives the same result before
+// and after the lease is revoked.
 func StaysLent(l *pb.LeaseEntry) bool {
 	return l.State == lease.Borrowed.String() || l.State == lease.Quarantined.String()
 }
 
-// InUseUntil returns a phrase that says how long the seats of a revoked, borrowed lease stay in use.
+// InUseUntil returns text that tells the user when the seats of a borrowed lease become free after a revocation.
 func InUseUntil(l *pb.LeaseEntry) string {
 	return "stays in use until " + cli.LocalTime(l.GetUntil()) + ", because the borrower may be offline"
 }
 
-// readKill fills in the request's selectors, which choose the leases to revoke, from the arguments and flags. At
-// least one selector is required.
+// readKill copies the command's arguments and flags into the request to revoke leases. The user must select leases in
+// at least one way, such as by handle or by user.
 func readKill(req *pb.KillRequest, args []string, handles []uint, ids []string) error {
 	for _, h := range args {
 		n, err := strconv.ParseUint(h, 10, 32)

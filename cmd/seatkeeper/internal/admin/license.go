@@ -82,8 +82,8 @@ func readInput(a *cli.App, name string, limit int64) ([]byte, error) {
 	return data, nil
 }
 
-// MaxLicenceInput is larger than the license package's own limit, so that an oversized file gets that package's more
-// specific error.
+// MaxLicenceInput limits how many bytes of a license file a command reads. The limit is higher than the license
+// parser's limit, so that the parser can reject an oversized file with a more specific error.
 const MaxLicenceInput = 64 * license.MaxFileBytes
 
 func licenseSignCommand(a *cli.App) *cobra.Command {
@@ -105,7 +105,7 @@ func licenseSignCommand(a *cli.App) *cobra.Command {
 				return err
 			}
 			sign := license.Sign
-			if cmd.Flags().Changed("for") { // an empty --for, as from an unset shell variable, must not produce an unbound license
+			if cmd.Flags().Changed("for") { // reject an empty --for (perhaps an unset shell variable), or the license would be valid on any cluster
 				request, err := readRequest(a, requestFile)
 				if err != nil {
 					return err
@@ -158,7 +158,8 @@ license dates against this host's clock.`,
 				return cli.Exitf(cli.ExitError1, "%s: %w", args[0], err)
 			}
 			now := lease.CalendarOf(time.Now())
-			// This command does not contact a cluster, so it checks the dates but not the cluster binding.
+			// "license verify" works offline, so the command checks the dates but not which cluster the license is
+			// bound to.
 			if err := license.Check(l, l.Cluster, now); err != nil {
 				return cli.Exitf(cli.ExitError1, "%s: %w", args[0], err)
 			}
@@ -171,8 +172,8 @@ license dates against this host's clock.`,
 	return cmd
 }
 
-// verifierKeys returns the public keys that the user specified. Each item is a key or the name of a file that
-// contains one.
+// verifierKeys returns the public keys that the user specified. The user may give either a key or the name of a file
+// that contains a key.
 func verifierKeys(given []string) ([]string, error) {
 	var keys []string
 	for _, k := range given {
@@ -226,7 +227,6 @@ func orAny(cluster string) string {
 	return cluster
 }
 
-// day returns the date part of an RFC 3339 time.
 func day(s string) string {
 	date, _, _ := strings.Cut(s, "T")
 	return date
@@ -244,7 +244,7 @@ func licenseApplyCommand(a *cli.App) *cobra.Command {
 				return err
 			}
 			if _, _, err := license.Inspect(file); license.CodeOf(err) == license.TooLarge {
-				return cli.Exitf(cli.ExitError1, "%s: %w", args[0], err) // too large to be sent
+				return cli.Exitf(cli.ExitError1, "%s: %w", args[0], err) // the file is too large to send to the cluster
 			}
 			answer, err := applyLicence(cmd.Context(), a, file, replace)
 			if err != nil {

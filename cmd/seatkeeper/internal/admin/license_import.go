@@ -15,7 +15,8 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease/license"
 )
 
-// importFlags holds the flags of "license import". Most supply information that a FlexNet file does not contain.
+// importFlags holds the flags of "license import". Most of the flags supply information that a FlexNet license file
+// does not contain.
 type importFlags struct {
 	id, cluster, issued, tz, profile, vendor, out, account string
 	strict                                                 bool
@@ -126,7 +127,6 @@ func (f *importFlags) options(tenant string, now time.Time) (o license.ImportOpt
 	return o, nil
 }
 
-// writeImportReport writes the outcome of each input line to file, or to stderr if file is empty.
 func writeImportReport(a *cli.App, m *license.Import, file string) error {
 	out := a.Stderr
 	if file != "" {

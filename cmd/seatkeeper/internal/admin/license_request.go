@@ -12,8 +12,8 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// An upgraded cluster generates the key that identifies it in licenses about a second after its last node
-// restarts. A script may ask for the key sooner, so "license request" polls for it.
+// After an upgrade, the cluster generates its cluster key about a second after the last node restarts. A script may run
+// "license request" before the cluster key exists, so the command polls for the key.
 const (
 	keyTimeout = 10 * time.Second
 	keyPoll    = 100 * time.Millisecond
@@ -60,8 +60,8 @@ func statusWithKey(ctx context.Context, a *cli.App) (*pb.StatusResponse, error) 
 	return nil, cli.Exitf(cli.ExitError1, "the cluster has no key yet: it generates one once all nodes are running and upgraded (see `seatkeeper status`)")
 }
 
-// readRequest reads the license request named by --for. It validates the request here so that an error names this
-// file.
+// readRequest reads the license request named by --for. The request is validated before signing, so that an error
+// message can name the request's file.
 func readRequest(a *cli.App, name string) ([]byte, error) {
 	if name == "" {
 		return nil, cli.Usagef("--for is empty: give the file with the customer's output of `seatkeeper license request`")

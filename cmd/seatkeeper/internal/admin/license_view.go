@@ -10,7 +10,6 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// drawFeatures prints a table of licenses with one row per feature.
 func drawFeatures(t *cli.Table, licences []*pb.License) {
 	t.Row("LICENCE", "VENDOR", "FEATURE", "VERSION", "COUNT", "START", "EXPIRY", "STATE", "SERIAL", "LIFESPAN", "GRACE", "SHARE", "TERMS")
 	for _, l := range licences {
@@ -74,7 +73,7 @@ func featureTerms(f *pb.LicenseFeature) string {
 	return strings.Join(terms, ", ")
 }
 
-// poolNotes summarizes the uncommon properties of a pool for the NOTES column.
+// poolNotes returns the text of a pool's NOTES column, which lists unusual properties such as an overdraft.
 func poolNotes(p *pb.PoolStatus) string {
 	var notes []string
 	addIf := func(is bool, format string, args ...any) {
@@ -86,7 +85,7 @@ func poolNotes(p *pb.PoolStatus) string {
 	addIf(p.HeldBack > 0, "%d held back", p.HeldBack)
 	addIf(p.InUse > p.Total+p.OverUse && !p.Uncounted, "%d overdraft", p.InUse-p.Total-p.OverUse)
 	addIf(p.InGrace > 0, "in grace until %s", ExpiryOf(p.GraceEnd, p.Tz))
-	if len(p.Ends) > 0 && p.InGrace == 0 { // the EXPIRY column shows only the last seats to expire
+	if len(p.Ends) > 0 && p.InGrace == 0 { // the EXPIRY column shows only the latest date, so mention seats that expire earlier
 		first := p.Ends[0]
 		addIf(first.Seats < p.Total, "%d end after %s", first.Seats, ExpiryOf(first.At, first.Tz))
 	}
@@ -121,13 +120,13 @@ func DayIn(instant, tz string) string {
 	return t.Format(time.DateOnly)
 }
 
-// LastDay returns the last second of validity, given the instant at which a license expires.
+// LastDay returns the last second in which a license is valid, which is one second before its expiry time.
 func LastDay(instant, tz string) (time.Time, error) {
 	t, err := inZone(instant, tz)
 	return t.Add(-time.Second), err
 }
 
-// ExpiryOf formats the last day of validity, given the instant at which a license expires.
+// ExpiryOf converts a license's expiry time to the date of its last valid day.
 func ExpiryOf(instant, tz string) string {
 	if instant == "" {
 		return "never"
@@ -139,7 +138,7 @@ func ExpiryOf(instant, tz string) string {
 	return t.Format(time.DateOnly)
 }
 
-// DrawPools prints a table with one row per pool. It adds a NOTES column only if some pool has notes.
+// DrawPools prints a table with one row per pool. DrawPools adds a NOTES column only if some pool has notes.
 func DrawPools(t *cli.Table, pools []*pb.PoolStatus) {
 	noted := slices.ContainsFunc(pools, func(p *pb.PoolStatus) bool { return poolNotes(p) != "" })
 	row := func(notes string, cells ...any) {

@@ -17,10 +17,11 @@ import (
 )
 
 const (
-	// replacePoll is how often replace-peer asks the leader to take the next step. Catching up takes seconds, and
-	// each other step takes one commit.
+	// replacePoll is how often replace-peer asks the leader to take the next step. A new node needs seconds to catch
+	// up, and every other step of a replacement needs one Raft commit.
 	replacePoll = 250 * time.Millisecond
-	// replaceTimeout limits the whole replacement. Sending a snapshot of the largest possible state takes minutes.
+	// replaceTimeout limits the total time for replacing a member. Sending a snapshot of the largest possible state
+	// takes minutes.
 	replaceTimeout = 10 * time.Minute
 )
 
@@ -126,15 +127,15 @@ func replacePeer(ctx context.Context, a *cli.App, old, next string, timeout time
 	}
 }
 
-// removePeer removes a member. If the outcome of the request is unknown, removePeer checks the member list instead.
-// The member list is reliable, because a new leader responds only after applying everything committed earlier.
+// removePeer removes a member. If the outcome of the request is unknown, removePeer checks the member list instead. The
+// member list is up to date, because a new leader applies all committed entries before it responds.
 func removePeer(ctx context.Context, c *cli.Conn, ref string) (*pb.RemovePeerResponse, error) {
 	members := func() ([]*pb.ServerHealth, error) {
 		state, err := c.Client.Membership().AutopilotState(ctx, &pb.AutopilotStateRequest{})
 		return state.GetServers(), err
 	}
 	before, _ := members()
-	id := ref // prefer the ID, because a new node could reuse the name
+	id := ref // identify the member by ID if possible, because a new node could reuse the name
 	if i := slices.IndexFunc(before, func(x *pb.ServerHealth) bool { return x.Name == ref }); i >= 0 &&
 		!slices.ContainsFunc(before[i+1:], func(x *pb.ServerHealth) bool { return x.Name == ref }) {
 		id = before[i].Id
@@ -181,7 +182,8 @@ func transferLeader(ctx context.Context, c *cli.Conn, to string) (*pb.TransferLe
 	return answer, waited
 }
 
-// memberError adds advice to the error of a membership change if its outcome is unknown or the cluster has no leader.
+// memberError adds advice to the error from a failed membership change. Advice is added if the outcome is unknown or
+// the cluster has no leader.
 func memberError(err error) error {
 	var e *client.Error
 	if errors.As(err, &e) && e.Reason == client.UnknownOutcome {
@@ -246,7 +248,8 @@ func drawAutopilot(t *cli.Table, s *pb.AutopilotStateResponse) {
 	}
 }
 
-// completePeers returns a shell completion that offers member IDs for at most the given number of arguments.
+// completePeers returns a shell completion that offers member IDs until the command has its maximum number of
+// arguments.
 func completePeers(a *cli.App, most int) cobra.CompletionFunc {
 	return func(cmd *cobra.Command, args []string, _ string) ([]cobra.Completion, cobra.ShellCompDirective) {
 		if len(args) >= most {
@@ -260,8 +263,8 @@ func completePeers(a *cli.App, most int) cobra.CompletionFunc {
 	}
 }
 
-// peerIDs returns the member IDs as completions, each described by the member's state. Any node can serve the
-// request.
+// peerIDs returns the member IDs for shell completion, with each member's state as the description. Any node can list
+// the members, so no leader is needed.
 func peerIDs(ctx context.Context, a *cli.App) (ids []cobra.Completion, err error) {
 	if a.ConfigFile == "" {
 		a.ConfigFile, _ = a.LookupEnv("SEATKEEPER_CONFIG")

@@ -71,7 +71,6 @@ count as one request. The columns include:
 	return cmd
 }
 
-// parseCounts parses a comma-separated list of numbers and ranges.
 func parseCounts(text string) (counts []int32, err error) {
 	if text == "" {
 		return nil, nil
@@ -120,8 +119,8 @@ func runPlan(ctx context.Context, a *cli.App, req *pb.PlanRequest) error {
 	return printRows(a, answer, rows, slices.Concat(planSummary(a, answer), answer.Notes, notesOf(answer.Truncated))...)
 }
 
-// money is an amount to print. Amounts are not strings, because CSV output would escape the string of a
-// negative amount as if it were a formula.
+// money is a cost to print in a report. Costs need a separate type because CSV output escapes strings that start with a
+// minus sign, which look like spreadsheet formulas.
 type money float64
 
 func (m money) String() string { return fmt.Sprintf("%.2f", float64(m)) }

@@ -124,7 +124,7 @@ func policyApplyCommand(a *cli.App) *cobra.Command {
 	return cmd
 }
 
-// readValidPolicy is like readPolicy, but also returns an error if the policy could not be applied.
+// readValidPolicy reads a policy file and returns an error if the policy is invalid.
 func readValidPolicy(a *cli.App, name string, fromOptions bool) (*policyfile.Source, []license.OptionsLine, error) {
 	src, account, err := readPolicy(a, name, fromOptions)
 	if err != nil {
@@ -140,8 +140,8 @@ func readValidPolicy(a *cli.App, name string, fromOptions bool) (*policyfile.Sou
 	return src, account, nil
 }
 
-// readPolicy reads a policy file. If fromOptions is true, it reads a FlexNet options file instead and also returns
-// the outcome of each line.
+// readPolicy reads a policy file. If fromOptions is true, the file is a FlexNet options file, and readPolicy also
+// reports how each line was converted.
 func readPolicy(a *cli.App, name string, fromOptions bool) (*policyfile.Source, []license.OptionsLine, error) {
 	data, err := readInput(a, name, policyfile.MaxBytes)
 	if err != nil {
@@ -386,7 +386,6 @@ func withOfflineHint(err error) error {
 	return err
 }
 
-// policyMessage converts a policy to its API message.
 func policyMessage(p lease.Policy) *pb.Policy {
 	x := &pb.Policy{Tenant: p.Tenant, IgnoreCase: p.FoldCase, IgnoreCaseOf: p.FoldCaseOf}
 	for _, g := range p.Groups {
@@ -421,7 +420,8 @@ func policyOfMessage(x *pb.Policy) (lease.Policy, error) {
 	return p, nil
 }
 
-// drawReserved prints each pool's reservations, because reserved seats count as neither in use nor free.
+// drawReserved prints each pool's reservations, because the pool table counts reserved seats as neither in use nor
+// free.
 func drawReserved(t *cli.Table, pools []*pb.PoolStatus) {
 	for _, p := range pools {
 		for _, r := range p.ReservedFor {

@@ -41,8 +41,8 @@ type mergedOptions struct {
 	removed      []lease.Rule
 }
 
-// mergeOptions merges the rules from a FlexNet options file with the parts of the current policy that the file does
-// not replace.
+// mergeOptions combines the rules from a FlexNet options file with the current policy. Current rules are kept unless
+// the file replaces them.
 func mergeOptions(ctx context.Context, a *cli.App, file, vendor string, src *policyfile.Source) (m mergedOptions, err error) {
 	c, err := a.Dial(0)
 	if err != nil {
@@ -99,7 +99,7 @@ func (m mergedOptions) report(a *cli.App, removed string) {
 }
 
 // refuseTooNew returns an error if the policy needs a newer Raft log format than the cluster uses. An older leader
-// would drop the fields that it does not know, so one vendor's rules would apply to all vendors.
+// would ignore the vendor field of a rule, and would apply the rule to all vendors.
 func refuseTooNew(ctx context.Context, cluster pb.ClusterClient, tenant string, p lease.Policy) error {
 	entry, err := fsm.EncodeCommand(lease.ApplyPolicy{Policy: p})
 	if err != nil || entry.Needs() == fsm.FirstVersion {
@@ -116,8 +116,8 @@ func isOfFile(src *policyfile.Source, rule, group int) bool {
 	return rule >= 0 && rule < len(src.OfRule) || group >= 0 && group < len(src.OfGroup)
 }
 
-// ofFile keeps only the findings about the imported options file, and drops those about rules and groups from the
-// current policy.
+// ofFile returns only the findings that concern the imported file. Findings about rules and groups that were already in
+// the policy are dropped.
 func ofFile(src *policyfile.Source, findings []*pb.PolicyFinding) []*pb.PolicyFinding {
 	return slices.DeleteFunc(slices.Clone(findings), func(f *pb.PolicyFinding) bool {
 		return int(f.Rule) >= len(src.OfRule) || int(f.Group) >= len(src.OfGroup)

@@ -106,8 +106,8 @@ func recoverNode(a *cli.App, l *config.Loaded, fence time.Duration, yes, dryRun 
 	})
 }
 
-// confirmRecovery shows the plan and asks for confirmation. If stdin is not a terminal, the user must pass --yes
-// instead.
+// confirmRecovery shows what the recovery will do and asks for confirmation. If stdin is not a terminal, the user must
+// pass --yes instead.
 func confirmRecovery(a *cli.App, p cluster.RecoveryPlan, yes bool) error {
 	if yes {
 		return nil

@@ -39,7 +39,8 @@ type SnapshotInfo struct {
 	SHA256 string `json:"sha256"`
 }
 
-// readSnapshotFile opens and verifies a backup. If whole is true, it also decodes the state in the backup.
+// readSnapshotFile opens and verifies a backup. If the whole argument is true, readSnapshotFile also decodes the
+// replicated state in the backup.
 func readSnapshotFile(name string, whole bool) (info SnapshotInfo, err error) {
 	f, err := os.Open(name)
 	if err != nil {
@@ -259,7 +260,7 @@ func (c *countedFile) Seek(offset int64, whence int) (int64, error) {
 // TransferRedraw is the minimum interval between redraws of a progress bar.
 const TransferRedraw = 100 * time.Millisecond
 
-// Bar is a progress bar for a transfer. It prints nothing unless stderr is a terminal.
+// Bar is a progress bar for a transfer. The bar is drawn only if stderr is a terminal.
 type Bar struct {
 	W           io.Writer // nil if there is no terminal
 	What        string
@@ -300,7 +301,6 @@ func (b *Bar) End() {
 	}
 }
 
-// byteCount formats a size in bytes, KiB or MiB.
 func byteCount(n int64) string {
 	switch {
 	case n >= 10<<20:

@@ -19,9 +19,9 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// The timeouts of "status" are short, because it is often used on a cluster that has no leader. StatusTimeout allows
-// for one hanging node (client.DefaultAttemptTimeout) and an election. StaleTimeout limits the fallback request,
-// which asks any node for its local state.
+// The "status" command has short timeouts, because people often run it when the cluster has no leader. StatusTimeout is
+// long enough to give up on one unresponsive node (client.DefaultAttemptTimeout) and wait for an election. If no leader
+// responds, "status" asks any node for its local state and waits up to StaleTimeout.
 const (
 	StatusTimeout = 4 * time.Second
 	StaleTimeout  = time.Second
@@ -56,7 +56,7 @@ responds, and 1 on any other error.`,
 	return cmd
 }
 
-// WatchStatus prints the status repeatedly until ctx is canceled. If a refresh fails, it prints the error and
+// WatchStatus prints the status repeatedly until ctx is canceled. If a refresh fails, WatchStatus prints the error and
 // continues.
 func WatchStatus(ctx context.Context, a *cli.App, every time.Duration) error {
 	for {
@@ -70,7 +70,8 @@ func WatchStatus(ctx context.Context, a *cli.App, every time.Duration) error {
 		if err != nil {
 			next.Report(err)
 		}
-		// Clear the screen only once the new output is ready, which takes seconds if there is no leader.
+		// Fetching the status takes seconds if there is no leader, so clear the screen only after the new output is
+		// ready.
 		if f, ok := a.Stdout.(*os.File); ok && cli.IsTerminal(f) && a.Cfg.Client.Format == "table" {
 			screen := out.String()
 			if width, height, err := term.GetSize(f.Fd()); err == nil {
@@ -89,8 +90,8 @@ func WatchStatus(ctx context.Context, a *cli.App, every time.Duration) error {
 	}
 }
 
-// fitScreen truncates text to the lines that fit on a terminal of the given size. Otherwise the first lines, which
-// matter most, would scroll out of view.
+// fitScreen truncates text to the lines that fit on a terminal of the given size. Without truncation, the most
+// important lines would scroll off the top of the screen.
 func fitScreen(text string, width, height int) string {
 	if rowsOf(text, width) <= height {
 		return text
@@ -106,7 +107,6 @@ func fitScreen(text string, width, height int) string {
 	return text[:end] + more
 }
 
-// rowsOf returns the number of rows that text occupies on a terminal of the given width.
 func rowsOf(text string, width int) (rows int) {
 	for line := range strings.Lines(text) {
 		rows += 1 + max(0, ansi.StringWidth(line)-1)/max(1, width)
@@ -143,8 +143,8 @@ func status(ctx context.Context, a *cli.App) error {
 	return noLeader
 }
 
-// LeaderStatus requests the status from the leader. It retries if the response names no leader, which happens when
-// the node lost leadership while handling the request.
+// LeaderStatus requests the status from the leader. If a node loses leadership while handling the request, its response
+// names no leader, and LeaderStatus retries.
 func LeaderStatus(ctx context.Context, c *cli.Conn, req *pb.StatusRequest) (*pb.StatusResponse, error) {
 	ctx, cancel := context.WithTimeout(ctx, StatusTimeout)
 	defer cancel()

@@ -56,7 +56,7 @@ token. The last three columns count each tenant's requests on the leader:
 	}
 }
 
-// Tenants fetches all pages of the tenant list. If name is not empty, it lists only that tenant.
+// Tenants fetches all pages of the tenant list. If a name is given, the list contains only the tenant with that name.
 func Tenants(ctx context.Context, c *cli.Conn, name string) (*pb.TenantListResponse, error) {
 	req := &pb.TenantListRequest{Tenant: name}
 	all, err := c.Client.Tenants().TenantList(ctx, req)
@@ -109,7 +109,7 @@ type tenantView struct {
 	licences []*pb.License
 }
 
-// MarshalJSON encodes each part in the API's JSON format.
+// MarshalJSON encodes the tenant's usage, limits, pools and licenses in the same JSON format as the API.
 func (v tenantView) MarshalJSON() ([]byte, error) {
 	use, err := cli.APIJSON.Marshal(v.use)
 	if err != nil {
@@ -211,7 +211,6 @@ func drawTenant(t *cli.Table, v tenantView) {
 	drawFeatures(t, v.licences)
 }
 
-// completeTenants is the shell completion for tenant names.
 func completeTenants(a *cli.App, cmd *cobra.Command, args []string, _ string) ([]string, cobra.ShellCompDirective) {
 	if len(args) > 0 || a.Prepare(cmd) != nil {
 		return nil, cobra.ShellCompDirectiveNoFileComp

@@ -107,7 +107,6 @@ the user NAME and cannot be used by a server.`,
 	return cmd
 }
 
-// issueCertificate creates a certificate that is signed by the CA in dir.
 func issueCertificate(dir string, kind certs.Kind, days int) (m certInfo, certPEM, keyPEM []byte, err error) {
 	ca, caKey, err := certs.ReadCA(filepath.Join(dir, "ca.pem"), filepath.Join(dir, "ca-key.pem"))
 	if err != nil {

@@ -58,7 +58,7 @@ directory. The previous files are kept as NAME.pem.old and NAME-key.pem.old.`,
 	return cmd
 }
 
-// kindOf reads an existing certificate and returns the Kind needed to issue an equivalent one.
+// kindOf returns the subject and purpose of an existing certificate, so that a renewal can copy them.
 func kindOf(file, name string) (certs.Kind, error) {
 	data, err := files.ReadLimited(file, certs.MaxCertBytes)
 	if errors.Is(err, fs.ErrNotExist) {

@@ -12,10 +12,10 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// maxTokenLife limits --expires-in to a value that fits the API's 32-bit seconds.
+// maxTokenLife is the maximum of --expires-in. The API stores an access token's lifetime as a 32-bit number of seconds.
 const maxTokenLife = 100 * 365 * 24 * time.Hour
 
-// NewToken is the output for a newly created access token. It is the only output that includes the secret.
+// NewToken is the output for a newly created access token. No other output includes the access token's secret.
 type NewToken struct {
 	ID     string `json:"id"`
 	Token  string `json:"token"`
@@ -28,8 +28,8 @@ type NewToken struct {
 	Expires     string `json:"expires"`
 }
 
-// MintToken generates an access token locally. The request that registers the token carries only a digest of the
-// secret, and can safely be retried if its outcome is unknown.
+// MintToken generates an access token locally. Only a digest of the token's secret is sent to the cluster. The request
+// that registers the token can safely be retried.
 func MintToken() (text, id string, digest []byte) {
 	var name [access.IDBytes]byte
 	var secret [access.SecretBytes]byte
@@ -154,7 +154,7 @@ Use --only-tenant or --user to scope the token to one tenant or one user.`,
 	return cmd
 }
 
-// printToken prints a new access token. This is the only time that its secret is shown.
+// printToken prints a new access token. An access token's secret is shown only this once.
 func printToken(a *cli.App, x *pb.AccessToken, text string) error {
 	n := NewToken{ID: x.GetId(), Token: text, Role: x.GetRole(), Tenant: x.GetTenant(), User: x.GetUser(),
 		Description: x.GetDescription(), Created: x.GetCreated(), Expires: x.GetExpires()}
@@ -243,7 +243,6 @@ func whoAmICommand(a *cli.App) *cobra.Command {
 	}
 }
 
-// orDash returns s, or "-" if s is empty.
 func orDash(s string) string {
 	if s == "" {
 		return "-"

@@ -11,8 +11,8 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// logVersion formats the newest Raft log format that a node supports. It returns "-" for an unreachable node, which
-// reports 0.
+// logVersion formats the newest Raft log format that a node supports. An unreachable node has the version 0, which is
+// printed as "-".
 func logVersion(v uint32) string {
 	if v == 0 {
 		return "-"
@@ -22,7 +22,7 @@ func logVersion(v uint32) string {
 
 // UpgradeState describes the progress of a rolling upgrade.
 type UpgradeState struct {
-	// LogVersion is the cluster's current log version. Next is the highest version that any node supports.
+	// LogVersion is the cluster's current log version. Next is the highest log version that any node supports.
 	LogVersion uint32        `json:"log_version"`
 	Next       uint32        `json:"next_log_version"`
 	Done       bool          `json:"done"`
@@ -34,12 +34,12 @@ type upgradeNode struct {
 	ID         string `json:"id"`
 	Role       string `json:"role"`
 	Version    string `json:"version"`
-	LogVersion uint32 `json:"log_version"` // highest supported version; 0 if the node is unreachable
+	LogVersion uint32 `json:"log_version"` // the highest log version that the node supports; 0 if the node is unreachable
 	ToDo       string `json:"to_do"`       // empty if no action is needed
 }
 
-// upgradeStateOf determines which nodes must be upgraded before the cluster can use the newest log version. It lists
-// them in upgrade order, with followers before the leader.
+// upgradeStateOf determines which nodes must be upgraded before the cluster can use the newest log version. The nodes
+// are listed in upgrade order, with followers before the leader.
 func upgradeStateOf(st *pb.StatusResponse) UpgradeState {
 	s := UpgradeState{LogVersion: st.LogVersion, Next: st.LogVersion, Done: true}
 	for _, n := range st.Nodes {

@@ -16,7 +16,8 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// maxHistory limits how many records one command fetches. To export more, split the period into shorter ones.
+// maxHistory limits how many usage or denial records one command fetches. To export more records, run the command for
+// several shorter periods.
 const maxHistory = 500_000
 
 // historyFlags holds the filters of the "usage" and "denials" commands.
@@ -46,8 +47,8 @@ func (f *historyFlags) span(now time.Time) (from, to string, err error) {
 	return from, to, err
 }
 
-// printRows prints a report in the selected output format. Tables and CSV show rows, of which the first is the
-// header. JSON and YAML show the value v.
+// printRows prints a report in the selected output format. For table and CSV output, printRows prints the rows,
+// starting with the header row. For JSON and YAML output, printRows encodes v instead.
 func printRows(a *cli.App, v any, rows [][]any, notes ...string) error {
 	if a.Cfg.Client.Format != "csv" {
 		return a.Print(v, func(t *cli.Table) {
@@ -74,8 +75,8 @@ func printRows(a *cli.App, v any, rows [][]any, notes ...string) error {
 	return w.Error()
 }
 
-// csvCell formats a CSV cell and guards against CSV injection (see OWASP). Clients choose their own user and host
-// names, and a spreadsheet evaluates text that starts like a formula. A leading apostrophe prevents the evaluation.
+// csvCell formats a CSV cell and guards against CSV injection (see OWASP). A client could choose a user or host name
+// that a spreadsheet would run as a formula. A leading apostrophe makes the spreadsheet treat the cell as text.
 func csvCell(v any) string {
 	text := fmt.Sprint(v)
 	if _, ok := v.(string); ok && len(text) > 1 && strings.ContainsAny(text[:1], "=+-@\t\r") {

@@ -10,14 +10,14 @@ import (
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
 )
 
-// CheckBegun returns an error if the node's TLS files are unusable and contain a certificate that is not valid yet.
-// The usual cause is a system clock that is behind.
+// CheckBegun returns an error if the node cannot use TLS because a certificate is not valid yet. A certificate usually
+// appears not yet valid because the system clock is behind.
 func CheckBegun(cfg config.TLS, now time.Time) error {
 	for _, c := range slices.Concat(ReadCertificates(cfg.Cert), ReadCertificates(cfg.CA)) {
 		if !now.Before(c.NotBefore) {
 			continue
 		}
-		if _, err := Open(cfg, hclog.NewNullLogger()); err != nil { // if the TLS files load, this certificate is a future CA that is not needed yet
+		if _, err := Open(cfg, hclog.NewNullLogger()); err != nil { // if the TLS files load, the node does not need the future certificate yet
 			return fmt.Errorf("the certificate of %q is not valid until %s, but the system clock reads %s",
 				c.Subject.CommonName, c.NotBefore.Format(time.RFC3339), now.UTC().Format(time.RFC3339))
 		}

@@ -17,16 +17,16 @@ import (
 )
 
 const (
-	// reloadInterval is the minimum time between checks for changed files. A check takes three stat calls, far less
-	// than a TLS handshake, and a one-second delay in picking up a new certificate is harmless.
+	// reloadInterval is the minimum time between checks for changed certificate files. Checking the files takes three
+	// stat calls, which cost far less than a TLS handshake. Loading a new certificate one second late is harmless.
 	reloadInterval = time.Second
-	// MaxCertBytes limits the size of a certificate file. A typical chain is a few kilobytes.
+	// MaxCertBytes limits the size of a certificate file. A typical certificate chain is a few kilobytes.
 	MaxCertBytes = 1 << 20
 )
 
-// Files holds a node's certificate, its private key and the cluster's CA. It reloads them when a file changes, so a
-// certificate can be replaced without a restart. New connections use the new certificate, and existing connections
-// stay open.
+// Files holds a node's certificate, its private key and the cluster's CA. The files are reloaded when they change, so a
+// certificate can be replaced without a restart. New connections use the new certificate, and existing connections stay
+// open.
 type Files struct {
 	cfg config.TLS
 	log hclog.Logger
@@ -37,7 +37,7 @@ type Files struct {
 	stamp     [3]fileStamp
 	pair      tls.Certificate
 	roots     *x509.CertPool
-	// reloadErr is the reason why the last Reload could not switch to new certificate paths.
+	// reloadErr is set if the last Reload was given new paths and could not load the files there.
 	reloadErr error
 }
 
@@ -47,7 +47,7 @@ type fileStamp struct {
 	size     int64
 }
 
-// Open loads the TLS files. Its error names the file that is invalid.
+// Open loads the TLS files. If a file is invalid, the error names that file.
 func Open(cfg config.TLS, log hclog.Logger) (*Files, error) {
 	f := &Files{cfg: cfg, log: log}
 	return f, f.Reload(Paths(cfg))
@@ -56,8 +56,8 @@ func Open(cfg config.TLS, log hclog.Logger) (*Files, error) {
 // Paths returns the paths of the certificate, the key and the CA.
 func Paths(c config.TLS) [3]string { return [3]string{c.Cert, c.Key, c.CA} }
 
-// Reload loads the files immediately from the given paths, which may be new. If a file is unusable, the old
-// certificates stay in use and the old paths continue to be watched.
+// Reload immediately loads the certificate, key and CA from the given paths, which may differ from the current paths.
+// If a file is unusable, the old certificates stay in use and the old paths continue to be watched.
 func (f *Files) Reload(paths [3]string) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -72,8 +72,8 @@ func (f *Files) Reload(paths [3]string) error {
 	return err
 }
 
-// Check reloads the configured files and returns an error if they are unusable. It reads the files even if they
-// look unchanged, because change detection misses a new owner or file mode.
+// Check reloads the configured files and returns an error if they are unusable. Check always reads the files, because
+// their size and modification time do not reveal a change of owner or permissions.
 func (f *Files) Check() error {
 	f.current()
 	f.mu.Lock()
@@ -114,7 +114,7 @@ func ReadRoots(file string) (*x509.CertPool, error) {
 	return roots, nil
 }
 
-// Rest returns the intermediate certificates of a chain, that is, all but the first.
+// Rest returns the intermediate certificates of a chain, which are all certificates after the first.
 func Rest(pair *tls.Certificate) *x509.CertPool {
 	pool := x509.NewCertPool()
 	for _, der := range pair.Certificate[1:] {
@@ -158,9 +158,9 @@ func (f *Files) stamps() (s [3]fileStamp) {
 	return s
 }
 
-// current returns the certificate and CA pool, reloading them if a file has changed. The files can be inconsistent,
-// for example if the new key has not been copied yet. The old certificate then stays in use until a file changes
-// again.
+// current returns the certificate and CA pool, reloading them if a file has changed. If the new files do not match, for
+// example because the key has not been copied yet, the old certificate stays in use. Loading is tried again the next
+// time a file changes.
 func (f *Files) current() (tls.Certificate, *x509.CertPool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -178,8 +178,8 @@ func (f *Files) current() (tls.Certificate, *x509.CertPool) {
 	return f.pair, f.roots
 }
 
-// API returns the TLS configuration of the API listener. It prefers HTTP/2, so that all tabs of a browser share one
-// connection.
+// API returns the TLS configuration of the API listener. The listener prefers HTTP/2, so that all tabs of a browser
+// share one connection.
 func (f *Files) API() *tls.Config {
 	return &tls.Config{MinVersion: tls.VersionTLS13, GetConfigForClient: func(*tls.ClientHelloInfo) (*tls.Config, error) {
 		pair, roots := f.current()
@@ -190,21 +190,22 @@ func (f *Files) API() *tls.Config {
 		case config.ClientCertsOptional:
 			c.ClientAuth = tls.VerifyClientCertIfGiven
 		default:
-			// Other nodes present their certificates even if clients do not need one.
+			// Even if clients need no certificate, other nodes present one, and it must be verified.
 			c.ClientAuth = tls.VerifyClientCertIfGiven
 		}
 		return c, nil
 	}}
 }
 
-// DialNode returns the TLS configuration for connecting to another node. It verifies the peer name that all nodes
-// share, not the node's address.
+// DialNode returns the TLS configuration for connecting to another node. The other node's certificate is checked for
+// the DNS name that all nodes share, not for that node's address.
 func (f *Files) DialNode() *tls.Config {
 	pair, roots := f.current()
 	return &tls.Config{MinVersion: tls.VersionTLS13, Certificates: []tls.Certificate{pair}, RootCAs: roots, ServerName: f.cfg.NodeName()}
 }
 
-// Raft returns the TLS configurations for both ends of a Raft connection. Each end must present a node certificate.
+// Raft returns the TLS configurations for both ends of a Raft connection. Both ends of a Raft connection must present a
+// node certificate.
 func (f *Files) Raft() (dial, accept *tls.Config) {
 	pair, roots := f.current()
 	accept = &tls.Config{MinVersion: tls.VersionTLS13, Certificates: []tls.Certificate{pair}, ClientCAs: roots,

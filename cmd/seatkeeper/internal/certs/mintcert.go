@@ -22,8 +22,7 @@ import (
 )
 
 const (
-	// backdate moves the start of validity into the past, so that machines with a slow clock accept a new
-	// certificate.
+	// backdate is how far in the past a new certificate becomes valid, so that machines with a slow clock accept it.
 	backdate = 10 * time.Minute
 	// MaxCertDays is the longest validity that browsers accept for a certificate from a private CA. MaxCADays is 20
 	// years, which is longer than any server stays in service.
@@ -36,7 +35,7 @@ type Kind struct {
 	Name   string
 	Client bool     // true for a user or program, false for a node
 	Hosts  []string // DNS names and IP addresses of a node, in addition to the default ones
-	Peer   string   // the DNS name that marks a node certificate (tls.peer_name)
+	Peer   string   // the DNS name that all node certificates share (tls.peer_name)
 }
 
 // MintCA creates a certificate authority and returns its certificate and key in PEM format.
@@ -51,9 +50,9 @@ func MintCA(name string, life time.Duration, now time.Time) (certPEM, keyPEM []b
 	return encodePair(t, t, key, key)
 }
 
-// MintCert creates a certificate signed by ca. A node certificate is valid for both server and client authentication.
-// A client certificate is valid only for client authentication and names no host, so it cannot be used to impersonate
-// a server.
+// MintCert creates a certificate signed by ca. A node certificate is valid for both server and client authentication. A
+// client certificate is valid only for client authentication and names no host, so its holder cannot impersonate a
+// server.
 func MintCert(ca *x509.Certificate, caKey crypto.Signer, kind Kind, life time.Duration, now time.Time) (certPEM, keyPEM []byte, err error) {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
@@ -143,8 +142,8 @@ func ReadCA(certFile, keyFile string) (*x509.Certificate, crypto.Signer, error) 
 	return ca, key, nil
 }
 
-// WritePair writes a certificate to base.pem and its key to base-key.pem (mode 0600). It never overwrites a file,
-// because a lost key cannot be recovered.
+// WritePair writes a certificate to base.pem and its key to base-key.pem (mode 0600). WritePair never overwrites a
+// file, because a lost key cannot be recovered.
 func WritePair(base string, certPEM, keyPEM []byte) (certFile, keyFile string, err error) {
 	certFile, keyFile = base+".pem", base+"-key.pem"
 	for _, f := range []string{certFile, keyFile} {

@@ -1,3 +1,3 @@
-// Package child helps to run the external commands that a config file names. It kills their subprocesses on
-// cancellation and limits how much of their output is kept.
+// Package child helps to run the external commands that a config file names. The package kills a canceled command's
+// subprocesses and limits how much output is kept.
 package child

@@ -7,8 +7,8 @@ import (
 	"syscall"
 )
 
-// CancelWithChildren makes canceling cmd kill its whole process group. Otherwise each canceled shell command would
-// leave its subprocesses running.
+// CancelWithChildren sets up a command so that cancellation kills its whole process group. Killing only a shell would
+// leave the shell's subprocesses running.
 func CancelWithChildren(cmd *exec.Cmd) {
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }

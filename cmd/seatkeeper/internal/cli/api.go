@@ -15,11 +15,12 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// CallTimeout limits one API call of a command, not counting any wait for seats. It is long enough for several leader
-// elections and short enough for a person at a prompt.
+// CallTimeout limits one API call of a command, not counting any wait for seats. The timeout allows for several leader
+// elections, but is short enough for interactive use.
 const CallTimeout = 10 * time.Second
 
-// Conn is a connection to the cluster for individual API calls. It retries failed calls and finds the leader.
+// Conn is a connection to the cluster for individual API calls. The connection finds the leader and retries failed
+// calls.
 type Conn struct {
 	Client  *client.Client
 	Seats   pb.SeatsClient
@@ -27,8 +28,8 @@ type Conn struct {
 	History pb.HistoryClient
 }
 
-// Dial returns a connection to the configured cluster without sending anything. The timeout of each call is
-// CallTimeout plus the given time to wait for seats.
+// Dial returns a connection to the configured cluster without sending anything. Each call times out after CallTimeout
+// plus the time that the caller is willing to wait for seats.
 func (a *App) Dial(wait time.Duration) (*Conn, error) {
 	return DialCluster(a.Cfg.Client, CallTimeout+wait)
 }
@@ -79,10 +80,11 @@ func NewClientOf(cfg client.Config) (*client.Client, error) {
 // BadSettings converts the SDK's error about invalid settings into a usage error.
 func BadSettings(err error) error { return Usagef("%w", cmp.Or(errors.Unwrap(err), err)) }
 
-// Close closes the network connections. Sessions that were opened by individual calls stay open on the cluster.
+// Close closes the network connections. Close does not close the sessions that API calls have opened on the cluster.
 func (c *Conn) Close() { _ = c.Client.Close(context.Background()) }
 
-// Refused is the error for a request that the cluster rejected. Reason is the stable code that programs compare.
+// Refused is the error for a request that the cluster rejected. Reason is a stable error code, such as "no_seats", that
+// programs can check.
 type Refused struct {
 	Reason, Message string
 }
@@ -98,7 +100,7 @@ func ReasonOf(err error) string {
 	return ""
 }
 
-// Refusal returns the error for a rejected request, with the exit code that belongs to its reason code.
+// Refusal returns the error for a rejected request. The reason for the rejection determines the exit code.
 func Refusal(reason lease.Reason, message string, final bool) error {
 	code := ExitError1
 	switch reason {
@@ -117,7 +119,8 @@ func Refusal(reason lease.Reason, message string, final bool) error {
 	return &ExitError{Code: code, Err: &Refused{string(reason), message + remedy(reason, message)}}
 }
 
-// remedy returns CLI-specific advice to append to the server's message, or "" if there is none for the reason.
+// remedy returns advice for command-line users to append to the server's error message. The advice is empty for most
+// errors.
 func remedy(reason lease.Reason, message string) string {
 	if reason == client.Unreachable && strings.HasPrefix(message, "no leader") {
 		return "; run `seatkeeper status` to see which nodes are down"
@@ -139,7 +142,8 @@ func remedy(reason lease.Reason, message string) string {
 	return ""
 }
 
-// OfferWait adds a hint about --wait to a no_seats error, if cmd has that flag and the user did not set it.
+// OfferWait suggests --wait in the error message when no seat is free. The hint is added only if the command has a
+// --wait flag and the user did not set it.
 func OfferWait(cmd *cobra.Command, err error) {
 	var r *Refused
 	wait := cmd.Flags().Lookup("wait")

@@ -16,7 +16,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
 )
 
-// BuiltAs is the release version of this binary. It is empty if the build did not set one.
+// BuiltAs is the release version of this binary. BuiltAs is empty if the build did not set a version.
 var BuiltAs = ""
 
 // App holds the input, output and settings of one run of the program.
@@ -31,12 +31,14 @@ type App struct {
 	Flags map[string]string
 	// Cfg is the result of merging flags, environment variables, the config file and the defaults.
 	Cfg *config.Loaded
-	// ClockApart is the interval between the two clock readings that doctor takes. Zero selects the default.
+	// ClockApart is how long "seatkeeper doctor" waits between its two readings of a node's clock. Zero selects the
+	// default interval.
 	ClockApart time.Duration
-	// Reloads receives the reload signals that have arrived since the process started. It is nil if the command does
-	// not support reloading.
+	// Reloads receives the reload signals that have arrived since the process started. The channel is nil if the
+	// command cannot reload its configuration.
 	Reloads chan os.Signal
-	// started is true once the command line has been parsed. An error before parsing has finished is a usage error.
+	// started is true once the command line has been parsed. Any error that occurs before the command line has been
+	// parsed is reported as a usage error.
 	started bool
 	// status is the status line that was last sent to systemd.
 	status string
@@ -84,7 +86,7 @@ func OneLine(s string) string {
 	return strings.Join(strings.FieldsFunc(s, func(r rune) bool { return r == '\n' || r == '\r' }), "; ")
 }
 
-// AddGlobalFlags adds the flags that every command that talks to a cluster takes.
+// AddGlobalFlags adds the flags that all commands share, such as --addr and --tenant.
 func (a *App) AddGlobalFlags(root *cobra.Command) {
 	a.Flags = map[string]string{}
 	f := root.PersistentFlags()
@@ -104,8 +106,7 @@ func (a *App) AddGlobalFlags(root *cobra.Command) {
 		[]string{"table", "json", "yaml"}, cobra.ShellCompDirectiveNoFileComp))
 }
 
-// SettingFlag is a flag that overrides a config key. The flag's value is stored in the map Into, under the config
-// key.
+// SettingFlag is a flag that overrides a config key. Setting the flag stores its value in Into[Key].
 type SettingFlag struct {
 	Into map[string]string
 	Key  string
@@ -115,8 +116,8 @@ func (f *SettingFlag) String() string     { return f.Into[f.Key] }
 func (f *SettingFlag) Type() string       { return "string" }
 func (f *SettingFlag) Set(s string) error { f.Into[f.Key] = s; return nil }
 
-// Prepare loads the settings before a command runs. It skips commands that need no settings, such as completion and
-// help, so that they work even if the config file is invalid.
+// Prepare loads the settings before a command runs. Commands such as help and completion skip this step, so that they
+// work even if the config file is invalid.
 func (a *App) Prepare(cmd *cobra.Command) error {
 	a.started = true
 	if cmd.Annotations["settings"] == "none" || cmd.Name() == "help" || hasParent(cmd, "completion") ||
@@ -180,8 +181,8 @@ func (a *App) VersionCommand() *cobra.Command {
 	}
 }
 
-// IsTerminal reports whether w is a terminal. It accepts any character device, including /dev/null, where escape
-// codes do no harm.
+// IsTerminal reports whether w is a terminal. Any character device counts as a terminal, including /dev/null, where
+// escape codes do no harm.
 func IsTerminal(w io.Writer) bool {
 	f, ok := w.(*os.File)
 	if !ok {

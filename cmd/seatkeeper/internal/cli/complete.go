@@ -10,7 +10,8 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// CompleteFeatures is the shell completion for the tenant's feature names, including in a comma-separated list.
+// CompleteFeatures provides shell completion for the tenant's feature names. Completion also works after a comma in a
+// list of features.
 func (a *App) CompleteFeatures(cmd *cobra.Command, _ []string, typed string) ([]cobra.Completion, cobra.ShellCompDirective) {
 	if a.Prepare(cmd) != nil {
 		return nil, cobra.ShellCompDirectiveNoFileComp

@@ -1,3 +1,4 @@
-// Package cli provides what all commands share: settings, the connection to a cluster, output formatting and exit
-// codes. Each command takes an App. This package does not import any command.
+// Package cli provides the settings, cluster connection, output formatting and exit codes that all commands share. Each
+// command receives its input, output and settings in an App. Package cli does not import the packages that implement
+// the commands.
 package cli

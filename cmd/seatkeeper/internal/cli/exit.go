@@ -8,7 +8,7 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// Exit codes follow sysexits.h where one of its codes fits, and the shell's conventions otherwise.
+// Exit codes come from sysexits.h where possible, and otherwise follow the shell's conventions.
 const (
 	ExitOK          = 0
 	ExitError1      = 1
@@ -43,7 +43,7 @@ func Exitf(code int, format string, args ...any) error {
 
 func Usagef(format string, args ...any) error { return Exitf(ExitUsage, format, args...) }
 
-// AsUsage converts a command-line parsing error into a usage error. It suggests subcommands of cmd with a similar
+// AsUsage converts a command-line parsing error into a usage error. The message suggests subcommands with a similar
 // name and points to the help.
 func AsUsage(cmd *cobra.Command, err error) error {
 	var e *ExitError

@@ -7,7 +7,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
 )
 
-// LeaseIDs parses lease IDs. Each word may be a comma-separated list.
+// LeaseIDs parses lease IDs. Each argument may be a comma-separated list of IDs.
 func LeaseIDs(words []string) ([]uint64, error) {
 	var ids []uint64
 	for _, part := range config.SplitList(strings.Join(words, ",")) {

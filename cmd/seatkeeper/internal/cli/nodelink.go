@@ -22,7 +22,8 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// nodeLink is a connection to one specific node. Unlike an SDK client, it does not follow redirects to the leader.
+// nodeLink is a connection to one specific node. Unlike an SDK client, a nodeLink does not follow redirects to the
+// leader.
 type nodeLink struct {
 	address string // host:port
 	Cc      *grpc.ClientConn
@@ -54,16 +55,16 @@ func LinkNode(c config.Client, address string) (*nodeLink, error) {
 	return &nodeLink{address: hostPort, Cc: cc, token: c.Token}, nil
 }
 
-// NodeDialer returns a function that connects to the node at address as the SDK would, using a proxy if the settings
-// call for one.
+// NodeDialer returns a function that opens a connection to one node. Like the SDK, the function uses a proxy if one is
+// configured.
 func NodeDialer(c config.Client, address string) func(ctx context.Context, hostPort string) (net.Conn, error) {
-	cfg, _ := client.Config{Addresses: []string{address}, Proxy: c.Proxy}.WithEnv() // its errors are about other settings
+	cfg, _ := client.Config{Addresses: []string{address}, Proxy: c.Proxy}.WithEnv() // an error here concerns settings that the dialer does not use
 	return cfg.Dialer()
 }
 
 func (l *nodeLink) Close() { _ = l.Cc.Close() }
 
-// With returns a context that adds the access token to a call.
+// With returns a context that sends the access token with each gRPC call.
 func (l *nodeLink) With(ctx context.Context) context.Context {
 	if l.token == "" {
 		return ctx
@@ -91,8 +92,8 @@ func ClientTLS(c config.Client) (*tls.Config, error) {
 	return t, nil
 }
 
-// NodeNamed returns the API address of the node with the given name or ID. If name is empty, it returns the first
-// configured address that responds. The address has the same scheme as the configured ones.
+// NodeNamed returns the API address of the node with the given name or ID. If no name is given, NodeNamed returns the
+// first configured address that responds. The returned address uses https:// if the first configured address does.
 func (a *App) NodeNamed(ctx context.Context, name string) (string, error) {
 	addresses := config.SplitList(a.Cfg.Client.Addr)
 	if len(addresses) == 0 {
@@ -115,8 +116,8 @@ func (a *App) NodeNamed(ctx context.Context, name string) (string, error) {
 	return WithScheme(addresses[0], answer.Peers[i].ApiAddress), nil
 }
 
-// firstReachable returns the first address at which a node responds, even with an error. If no node responds, the
-// result is the first address, so that the caller's own request reports the cause.
+// firstReachable returns the first address where a node responds, even if the response is an error. If no node
+// responds, firstReachable returns the first address, so that the caller's request fails with the real cause.
 func firstReachable(ctx context.Context, c config.Client, addresses []string) string {
 	for _, address := range addresses {
 		l, err := LinkNode(c, address)
@@ -134,7 +135,7 @@ func firstReachable(ctx context.Context, c config.Client, addresses []string) st
 	return addresses[0]
 }
 
-// WithScheme adds https:// to an address if the reference address, like, uses TLS.
+// WithScheme adds https:// to the second address if the first address uses TLS.
 func WithScheme(like, address string) string {
 	if _, secure, err := client.HostPort(like); err == nil && secure {
 		return "https://" + address
@@ -142,7 +143,7 @@ func WithScheme(like, address string) string {
 	return address
 }
 
-// LinkError is like APIError, but for the raw gRPC errors of a nodeLink.
+// LinkError converts the gRPC error from a direct call to one node into an error with an exit code.
 func LinkError(err error) error {
 	if err == nil {
 		return nil
@@ -174,7 +175,7 @@ func StatusOf(err error) nodeError {
 	return nodeError{Message: message}
 }
 
-// Peers returns the members of the cluster. Any node can serve this request.
+// Peers returns the members of the cluster. Any node can list the members, so no leader is needed.
 func (a *App) Peers(ctx context.Context) (*pb.StatusPeersResponse, error) {
 	c, err := a.Dial(0)
 	if err != nil {

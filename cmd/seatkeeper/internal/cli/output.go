@@ -31,8 +31,8 @@ func CheckFormat(format string) error {
 // APIJSON marshals responses exactly as the JSON API does.
 var APIJSON = protojson.MarshalOptions{UseProtoNames: true, EmitUnpopulated: true}
 
-// Print writes v, an API message or a struct with JSON tags, in the selected output format. The table format is
-// produced by the draw callback.
+// Print writes an API message, or a struct with JSON tags, in the selected output format. For the table format, Print
+// calls the draw callback instead.
 func (a *App) Print(v any, draw func(*Table)) error {
 	format := "table"
 	if a.Cfg != nil {
@@ -77,7 +77,7 @@ func NewTable(w io.Writer) *Table {
 	return &Table{tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)}
 }
 
-// Text writes a line of plain text. The rows before it and the rows after it are aligned separately.
+// Text writes a line of plain text. Table rows above and below the text are aligned separately.
 func (t *Table) Text(format string, args ...any) {
 	t.W.Flush()
 	fmt.Fprintf(t.W, format+"\n", args...)

@@ -2,8 +2,8 @@ package cli
 
 import "syscall"
 
-// DieWithParent makes the kernel kill a child when the thread that started it exits, so that killing "seatkeeper dev"
-// leaves no servers running.
+// DieWithParent makes the kernel kill a child process when the thread that started the child exits. As a result,
+// killing "seatkeeper dev" also kills its servers.
 func DieWithParent() *syscall.SysProcAttr {
 	return &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL, Setpgid: true}
 }

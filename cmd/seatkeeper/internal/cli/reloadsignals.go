@@ -7,9 +7,10 @@ import (
 	"slices"
 )
 
-// ReloadsFromTheStart starts catching reload signals if args run a server or an agent. Call this function first,
-// because an uncaught SIGHUP terminates the process. A signal that arrives before the process can reload is
-// buffered. For all other commands the result is nil, because those commands must exit when their terminal closes.
+// ReloadsFromTheStart starts catching SIGHUP if the command line runs a server or an agent. Call ReloadsFromTheStart as
+// early as possible, because an uncaught SIGHUP terminates the process. A SIGHUP that arrives during startup is
+// buffered until the process can reload. Other commands do not catch SIGHUP, because they must exit when their terminal
+// closes. For those commands, ReloadsFromTheStart returns nil.
 func ReloadsFromTheStart(args []string) chan os.Signal {
 	if len(args) == 0 || args[0] != "server" && args[0] != "agent" || slices.Contains(args, "status") {
 		return nil
@@ -19,7 +20,7 @@ func ReloadsFromTheStart(args []string) chan os.Signal {
 	return caught
 }
 
-// CatchReloads returns a channel that receives reload signals, and a function that stops the delivery.
+// CatchReloads returns a channel that receives reload signals, and a function that stops catching the signals.
 func (a *App) CatchReloads() (caught chan os.Signal, stop func()) {
 	caught = a.Reloads
 	if caught == nil {
@@ -36,8 +37,8 @@ func notifySignals(c chan<- os.Signal, signals []os.Signal) {
 	}
 }
 
-// NotifyReady tells systemd (Type=notify) that the process is serving requests and handling signals. It does nothing
-// if NOTIFY_SOCKET is not set.
+// NotifyReady tells systemd (Type=notify) that the process is serving requests and handling signals. NotifyReady does
+// nothing if NOTIFY_SOCKET is not set.
 func (a *App) NotifyReady() error {
 	err := a.notify("READY=1")
 	_ = a.NotifyStatus("") // clears the "waiting to start" status; systemd may no longer be listening

@@ -12,13 +12,13 @@ const (
 	// RepeatEvery is the minimum interval between identical log messages about one peer. Without this limit, Raft would
 	// log an unreachable node seven times a second.
 	RepeatEvery = 10 * time.Second
-	// maxRepeats limits how many message and peer pairs are remembered. The limit is several times what is needed for
-	// four messages about each of seven nodes.
+	// maxRepeats limits how many recent log messages the filter remembers. A seven-node cluster needs only about 28
+	// entries, because Raft repeats four messages per node.
 	maxRepeats = 256
 )
 
-// repeatedMessages maps each message that Raft repeats while a peer is down to the log key that names the peer. Other
-// messages are never suppressed.
+// repeatedMessages lists the log messages that Raft repeats while a peer is down. Each map value is the name of the log
+// field that identifies the peer. Messages that are not in this list are never suppressed.
 var repeatedMessages = map[string]string{
 	"failed to heartbeat to":         "peer",
 	"failed to appendEntries to":     "peer",

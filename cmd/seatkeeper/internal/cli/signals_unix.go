@@ -20,9 +20,9 @@ var (
 	TerminateSignal os.Signal = syscall.SIGTERM
 )
 
-// FromTerminal reports whether the terminal has presumably sent the signal to the whole foreground process group,
-// including the child process. Forwarding such a signal would deliver it twice, and many programs exit immediately
-// on a second interrupt.
+// FromTerminal reports whether a signal probably came from the terminal, which also sends the signal to the child
+// process. If a signal from the terminal were also forwarded, the child would receive it twice. Many programs exit
+// immediately on a second interrupt.
 func FromTerminal(s os.Signal) bool {
 	switch s {
 	case syscall.SIGINT, syscall.SIGQUIT, syscall.SIGWINCH:
@@ -38,7 +38,7 @@ func FromTerminal(s os.Signal) bool {
 	return err == nil && foreground == unix.Getpgrp()
 }
 
-// SignalOf returns the number of the signal that terminated a process, if a signal did.
+// SignalOf returns the number of the signal that terminated a process, or false if the process exited normally.
 func SignalOf(p *os.ProcessState) (int, bool) {
 	status, ok := p.Sys().(syscall.WaitStatus)
 	if !ok || !status.Signaled() {
@@ -47,7 +47,7 @@ func SignalOf(p *os.ProcessState) (int, bool) {
 	return int(status.Signal()), true
 }
 
-// EndsProcess reports whether the signal would terminate this process if it were not caught for forwarding.
+// EndsProcess reports whether the signal's default action is to terminate the process.
 func EndsProcess(s os.Signal) bool { return s != syscall.SIGWINCH }
 
 func SignalNumber(s os.Signal) int {

@@ -15,7 +15,7 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// Timeout limits every wait in a test. The timeout is generous because it only has to catch a hang, and tests must
+// Timeout limits every wait in a test. The timeout is long because its only purpose is to detect a hang, and tests must
 // also pass on a busy machine.
 const Timeout = 2 * time.Minute
 

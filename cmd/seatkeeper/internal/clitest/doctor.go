@@ -13,8 +13,8 @@ import (
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/root"
 )
 
-// RunDoctor runs "seatkeeper doctor" in process and returns its exit code and report. It
-// shortens the interval between the two clock readings.
+// RunDoctor runs "seatkeeper doctor" in process and returns its exit code and report. To save time, RunDoctor shortens
+// the wait between doctor's two readings of each node's clock.
 func RunDoctor(t *testing.T, env map[string]string, args ...string) (int, *doctor.Report) {
 	t.Helper()
 	var stdout, stderr bytes.Buffer

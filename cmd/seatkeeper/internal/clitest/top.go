@@ -16,7 +16,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/top"
 )
 
-// frameRecorder wraps the model of "top" and records the last frame that it rendered.
+// frameRecorder wraps the user interface of "seatkeeper top" and records the last screen that was drawn.
 type frameRecorder struct {
 	*top.Model
 	mu     *sync.Mutex
@@ -50,7 +50,7 @@ func OpenTop(t *testing.T, source top.Source, options ...tea.ProgramOption) *Scr
 	return &Screen{teatest.NewTestModel(t, w, teatest.WithInitialTermSize(110, 20), teatest.WithProgramOptions(options...)), t, w}
 }
 
-// Text returns the last frame without terminal escape codes.
+// Text returns the current contents of the screen without terminal escape codes.
 func (s *Screen) Text() string {
 	s.w.mu.Lock()
 	defer s.w.mu.Unlock()

@@ -12,13 +12,14 @@ import (
 	"github.com/seatkeeper/seatkeeper/rpc/agent"
 )
 
-// Agent holds the settings of "seatkeeper agent", which also uses the client section.
+// Agent holds the settings of "seatkeeper agent". The agent also uses the client section of the config file.
 type Agent struct {
-	// Socket is the path of the Unix socket, or "none" to disable it. If it is empty, SocketPath chooses a default.
+	// Socket is the path of the Unix socket, or "none" to disable it. If Socket is empty, SocketPath chooses a default
+	// path.
 	Socket      string `yaml:"socket"`
 	SocketMode  string `yaml:"socket_mode"`
 	SocketGroup string `yaml:"socket_group"`
-	// Listen is a loopback TCP address. Callers on it must present the token stored in TokenFile.
+	// Listen is a loopback TCP address. Callers that use the TCP address must present the token stored in TokenFile.
 	Listen       string   `yaml:"listen"`
 	TokenFile    string   `yaml:"token_file"`
 	StateDir     string   `yaml:"state_dir"`
@@ -38,7 +39,7 @@ type Agent struct {
 	WaitingPerUser     int `yaml:"waiting_per_user"`
 }
 
-// The values of agent.on_exit.
+// These are the allowed values of agent.on_exit.
 const (
 	onExitKeep   = "keep"
 	onExitReturn = "return"
@@ -51,7 +52,7 @@ func defaultAgent() Agent {
 		Waiting: agent.DefaultWaiting, WaitingPerUser: agent.DefaultUserWaiting}
 }
 
-// noSocket is the value of agent.socket that disables the Unix socket, leaving only the TCP port.
+// noSocket is the value of agent.socket that disables the Unix socket, so that the agent listens only on TCP.
 const noSocket = "none"
 
 // SocketPath returns the path of the agent's Unix socket, or "" if there is none.
@@ -89,8 +90,8 @@ func (c *Agent) TokenPath() string {
 	return filepath.Join(c.States(), "token")
 }
 
-// userDir returns Seatkeeper's subdirectory of a per-user directory, such as os.UserCacheDir. If the user has no home
-// directory, it returns a temporary directory named after the user ID.
+// ownFolder returns Seatkeeper's subdirectory of a per-user directory, such as os.UserCacheDir. If the user has no home
+// directory, ownFolder returns a temporary directory named after the user ID.
 func ownFolder(of func() (string, error)) string {
 	dir, err := of()
 	if err != nil {
@@ -116,7 +117,7 @@ func (c *Agent) Mode() (os.FileMode, error) {
 	return 0, fmt.Errorf("invalid mode %q: use \"0600\" (the agent's user only), \"0660\" (also agent.socket_group) or \"0666\" (all local users, identified by user ID)", c.SocketMode)
 }
 
-// validate reports, through the callback, each setting that would prevent the agent from starting.
+// validate calls the callback for each invalid setting that would prevent the agent from starting.
 func (c *Agent) validate(bad func(key, format string, args ...any)) {
 	if _, err := c.Mode(); err != nil {
 		bad("agent.socket_mode", "%v", err)

@@ -8,19 +8,19 @@ import (
 	"time"
 )
 
-// Backups configures automatic backups. Give all nodes the same settings. The current leader writes each backup to
-// Dir, which may be local or shared.
+// Backups configures automatic backups. All nodes should have the same backup settings. The current leader writes each
+// backup to Dir, which may be local or shared.
 type Backups struct {
-	// Dir is the backup directory. If it is empty, automatic backups are disabled.
+	// Dir is the backup directory. If Dir is empty, automatic backups are disabled.
 	Dir string `yaml:"dir"`
 	// Every is the interval between backups.
 	Every string `yaml:"every"`
-	// Keep is the number of backups to keep in Dir. Older ones are deleted.
+	// Keep is the number of backups to keep in Dir. Older backups are deleted.
 	Keep int `yaml:"keep"`
 }
 
-// Limits and intervals of automatic backups. More than one backup a minute would keep the disk busy, and a backup
-// that is more than a week old is too stale to be useful.
+// These constants limit and schedule automatic backups. More than one backup a minute would keep the disk busy, and a
+// backup that is more than a week old is too stale to be useful.
 const (
 	minBackupEvery = time.Minute
 	maxBackupEvery = 7 * 24 * time.Hour
@@ -42,7 +42,6 @@ func (b *Backups) Interval() (time.Duration, error) {
 	return d, nil
 }
 
-// samePath reports whether a and b have the same absolute path.
 func samePath(a, b string) bool {
 	x, errA := filepath.Abs(a)
 	y, errB := filepath.Abs(b)

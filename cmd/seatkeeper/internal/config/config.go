@@ -23,15 +23,16 @@ import (
 	"github.com/seatkeeper/seatkeeper/rpc/listener"
 )
 
-// Config is the whole config file. It holds the server's settings and, under Client, the settings of CLI commands on
-// this host. An environment variable can override each value. The variable is named by the field's env tag, or else
-// is SEATKEEPER_ followed by the key in upper case, such as SEATKEEPER_DATA_DIR.
+// Config is the whole config file. The file holds the server's settings, and its client section holds the settings of
+// CLI commands. An environment variable can override each value in the file. By default, the variable's name is
+// SEATKEEPER_ followed by the key in upper case, such as SEATKEEPER_DATA_DIR. A field's env tag sets a different
+// variable name.
 type Config struct {
 	Name        string `yaml:"name"`
 	ClusterName string `yaml:"cluster_name"`
 	DataDir     string `yaml:"data_dir"`
-	// LogStore has no effect, because there is only one log store. The key is accepted so that existing files still
-	// load.
+	// LogStore has no effect, because there is only one log store. The log_store key is still accepted so that existing
+	// config files load.
 	LogStore        string   `yaml:"log_store"`
 	API             Endpoint `yaml:"api"`
 	Raft            Raft     `yaml:"raft"`
@@ -43,8 +44,8 @@ type Config struct {
 	TrustedProxies []string `yaml:"trusted_proxies"`
 	Log            Log      `yaml:"log"`
 	Audit          Audit    `yaml:"audit"`
-	// DebugLog is "flexnet" to write a log in the format of FlexNet's debug log, or empty for none. DebugLogFile is
-	// the path of that log and defaults to DATA_DIR/debug.log.
+	// DebugLog enables a FlexNet-style debug log if it is set to "flexnet". DebugLogFile is the path of the debug log
+	// and defaults to DATA_DIR/debug.log.
 	DebugLog     string    `yaml:"debug_log"`
 	DebugLogFile string    `yaml:"debug_log_file"`
 	TLS          TLS       `yaml:"tls"`
@@ -79,11 +80,11 @@ type Raft struct {
 	Timeout string `yaml:"timeout"`
 }
 
-// Below MinRaftTimeout, a slow fsync or a busy CPU is enough to trigger an election. MaxRaftTimeout is three times
-// the round-trip time to the other side of the world. A failover takes two to four timeouts.
+// With a Raft timeout below MinRaftTimeout, a slow fsync or a busy CPU could trigger an election. MaxRaftTimeout is
+// three times the round-trip time to the other side of the world. A failover takes two to four times the Raft timeout.
 const MinRaftTimeout, MaxRaftTimeout = 100 * time.Millisecond, time.Second
 
-// Patience parses and validates Timeout.
+// Patience returns the Raft timeout as a duration, or an error if the setting is invalid.
 func (r Raft) Patience() (time.Duration, error) {
 	d, err := time.ParseDuration(r.Timeout)
 	if err != nil {
@@ -99,7 +100,7 @@ func (r Raft) Patience() (time.Duration, error) {
 type Gossip struct {
 	Bind      string `yaml:"bind"`
 	Advertise string `yaml:"advertise"`
-	// Key is the encryption key: 32 bytes in base64. It must be the same on all nodes.
+	// Key is the gossip encryption key, written as 32 bytes in base64. All nodes must have the same gossip key.
 	Key string `yaml:"key" secret:"true"`
 	// Keys replaces Key during a key rotation. The first key encrypts, and all keys can decrypt.
 	Keys []string `yaml:"keys" secret:"true"`
@@ -114,14 +115,14 @@ type TLS struct {
 	CA string `yaml:"ca"`
 	// ClientCerts controls whether API clients must present a certificate.
 	ClientCerts string `yaml:"client_certs"`
-	// BindUser restricts a client with a certificate to the user named in that certificate.
+	// If BindUser is true, a client that presents a certificate can act only as the user named in that certificate.
 	BindUser bool `yaml:"bind_user"`
 	// PeerName is the DNS name that every node certificate contains.
 	PeerName string `yaml:"peer_name"`
 }
 
-// The values of tls.client_certs. With "none", a presented certificate is still verified, but it is used only to
-// recognize other nodes.
+// These are the allowed values of tls.client_certs. With "none", the server still verifies any certificate that it
+// receives, but uses certificates only to recognize other nodes.
 const (
 	ClientCertsNone     = "none"
 	ClientCertsOptional = "optional"
@@ -130,8 +131,8 @@ const (
 
 // ACL configures authentication for the API.
 type ACL struct {
-	// Required rejects every call without an access token, even before the first token is created. If it is false,
-	// the cluster needs no authentication until then.
+	// Required makes the node reject every call without an access token, even before the first access token is created.
+	// If Required is false, the cluster needs no authentication until the first access token exists.
 	Required bool `yaml:"required"`
 }
 
@@ -143,21 +144,23 @@ type Log struct {
 
 // Audit configures the audit log, which records every Raft entry that this node applies.
 type Audit struct {
-	// File is the path of the audit log, which has one JSON object per line. If it is empty, no log is written.
+	// File is the path of the audit log, which has one JSON object per line. If File is empty, no audit log is written.
 	File string `yaml:"file"`
 }
 
 // Limits caps the concurrent requests and connections that one node accepts.
 type Limits struct {
-	// InFlightPerTenant limits the concurrent requests of each tenant. InFlightOf overrides it for specific tenants.
+	// InFlightPerTenant limits the concurrent requests of each tenant. InFlightOf sets a different limit for specific
+	// tenants.
 	InFlightPerTenant int            `yaml:"in_flight_per_tenant"`
 	InFlightOf        map[string]int `yaml:"in_flight_of,omitempty"`
 	// InFlightShared is how many of a tenant's requests are processed at once while another tenant is also active.
 	InFlightShared int `yaml:"in_flight_shared"`
-	// InFlightBesideQuiet is the lower limit on a tenant's concurrent checkouts and reads that applies while another
-	// tenant sends only a few requests.
+	// InFlightBesideQuiet limits a busy tenant's concurrent checkouts and reads while another tenant has a light load.
+	// The limit is stricter than InFlightShared.
 	InFlightBesideQuiet int `yaml:"in_flight_beside_quiet"`
-	// InFlightStrangers is the combined limit for all unknown tenants, which have no license and no access token.
+	// InFlightStrangers limits the combined concurrent requests of all tenants that have no license and no access
+	// token.
 	InFlightStrangers     int `yaml:"in_flight_strangers"`
 	InFlightPerClient     int `yaml:"in_flight_per_client"`
 	InFlightPerConnection int `yaml:"in_flight_per_connection"`
@@ -199,15 +202,15 @@ type Client struct {
 	Format     string `yaml:"format" env:"SEATKEEPER_FORMAT"`
 }
 
-// The default ports of a node. Clients need only APIPort.
+// These are the default ports of a node. Clients need only APIPort.
 const (
 	APIPort    = 7800
 	RaftPort   = 7801
 	GossipPort = 7802
 )
 
-// Limits of the snapshot settings. More frequent snapshots would rewrite the whole state for little gain. With less
-// frequent snapshots, a restart would spend minutes replaying the log.
+// These constants limit the snapshot settings. More frequent snapshots would rewrite the whole state for little gain.
+// With less frequent snapshots, a restart would spend minutes replaying the log.
 const (
 	MinSnapshotEntries = 1000
 	MaxSnapshotEntries = 1_000_000
@@ -394,8 +397,8 @@ func (c *Config) validateEndpoints(bad func(key, format string, args ...any)) {
 	}
 }
 
-// missingProtection checks an endpoint that other hosts can reach. It returns a message fragment that names the
-// missing protection and how to enable it, or "" if the endpoint is safe.
+// openTo checks whether other hosts could reach an endpoint without TLS or authentication. For an unprotected endpoint,
+// openTo returns text that says what is missing and how to enable it. For a safe endpoint, openTo returns "".
 func (c *Config) openTo(endpoint, host string) string {
 	switch {
 	case c.Insecure || IsLoopback(host) || endpoint == "gossip": // gossip is protected by gossip.key
@@ -408,7 +411,7 @@ func (c *Config) openTo(endpoint, host string) string {
 	return ""
 }
 
-// validateTLS checks that the TLS settings are consistent. The files themselves are read at startup.
+// validateTLS checks that the TLS settings are consistent. The certificate files are not read until the server starts.
 func (c *Config) validateTLS(bad func(key, format string, args ...any)) {
 	given := 0
 	for _, f := range []string{c.TLS.Cert, c.TLS.Key, c.TLS.CA} {
@@ -430,7 +433,7 @@ func (c *Config) validateTLS(bad func(key, format string, args ...any)) {
 	}
 }
 
-// GossipKeys returns the decoded gossip keys. The first one is used for encryption.
+// GossipKeys returns the decoded gossip keys. The first key is used for encryption.
 func (g Gossip) GossipKeys() ([][]byte, error) {
 	list := g.Keys
 	if g.Key != "" {
@@ -479,7 +482,6 @@ func (c *Config) validateMembership(bad func(key, format string, args ...any)) {
 	}
 }
 
-// splitAddress returns the host of host:port.
 func splitAddress(s string) (string, error) {
 	host, port, err := net.SplitHostPort(s)
 	if err != nil {
@@ -496,8 +498,8 @@ func IsWildcard(host string) bool {
 	return host == "" || ip != nil && ip.IsUnspecified()
 }
 
-// IsLoopback reports whether host is "localhost" or a loopback IP address. It does not resolve other names, because
-// they could later point to a different address.
+// IsLoopback reports whether host is "localhost" or a loopback IP address. Other host names are not resolved, because a
+// name could later point to a different address.
 func IsLoopback(host string) bool {
 	ip := net.ParseIP(host)
 	return host == "localhost" || ip != nil && ip.IsLoopback()
@@ -512,10 +514,10 @@ func Advertised(bind, advertise string) string {
 }
 
 const (
-	// GossipKeyBytes selects AES-256.
+	// GossipKeyBytes is the length of a gossip key. A 32-byte key selects AES-256.
 	GossipKeyBytes = 32
-	// maxGossipKeys allows the new key, the old key and one left over from an interrupted rotation. The limit is low
-	// because a packet that cannot be decrypted is tried against every key.
+	// maxGossipKeys leaves room for the new key, the old key and one key from an interrupted rotation. The limit is low
+	// because a node tries every key on a packet before discarding the packet.
 	maxGossipKeys = 3
 )
 
@@ -532,8 +534,8 @@ func (l *Loaded) Settings() []diagnosis.Setting {
 	return list
 }
 
-// DefaultPeerName is the DNS name that marks a certificate as a node certificate. Every node certificate contains it,
-// and no client certificate does.
+// DefaultPeerName is the DNS name that marks a certificate as a node certificate. Every node certificate contains this
+// name, and no client certificate does.
 const DefaultPeerName = "node.seatkeeper"
 
 func (c TLS) NodeName() string {

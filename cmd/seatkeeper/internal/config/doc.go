@@ -1,3 +1,3 @@
-// Package config defines the keys of the config file, their defaults and their validation. It merges in flags and
-// environment variables, and reports each error with its line and column.
+// Package config defines the keys of the config file, their defaults and their validation. The package also applies
+// flags and environment variables, and reports each error in the file with its line and column.
 package config

@@ -17,7 +17,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease/strictyaml"
 )
 
-// maxConfigBytes limits the size of a config file. A larger file is probably not a config file.
+// maxConfigBytes limits the size of a config file. A file above the limit is probably not a config file.
 const maxConfigBytes = 1 << 20
 
 // Loaded is a Config together with the source of each value.
@@ -26,18 +26,18 @@ type Loaded struct {
 	File string
 	// Origin maps each key that was set explicitly to the source of its value.
 	Origin map[string]string
-	// positions maps each key in the file to the YAML token of its value, for error messages.
+	// The places map holds the position of each key's value in the config file, for error messages.
 	places map[string]*token.Token
 }
 
-// Invalid settings use the same error types as YAML errors, even if they came from a flag or an environment variable.
+// An invalid flag or environment variable is reported with the same error types as a mistake in the YAML file.
 type (
 	Error   = strictyaml.Error
 	Problem = strictyaml.Problem
 )
 
-// Load merges the defaults, the config file (if file is not empty), environment variables and flags. It checks only
-// the syntax of the values. Validate checks whether a server can run with them.
+// Load merges the defaults, the config file (if file is not empty), environment variables and flags. Load checks only
+// the syntax of the values. Call Validate to check whether a server can run with the values.
 func Load(file string, lookupEnv func(string) (string, bool), flags map[string]string) (*Loaded, error) {
 	l := &Loaded{Config: Default(), File: file, Origin: map[string]string{}, places: map[string]*token.Token{}}
 	if file != "" {
@@ -86,7 +86,8 @@ func (l *Loaded) CheckAgent() error {
 	return l.refused(found)
 }
 
-// problemsError adds the source of each problem and returns them as one error. It returns nil if there are none.
+// refused combines the config problems into one error that says where each invalid value was set. The error is nil if
+// there are no problems.
 func (l *Loaded) refused(found []Problem) error {
 	if len(found) == 0 {
 		return nil
@@ -106,7 +107,6 @@ func (l *Loaded) refused(found []Problem) error {
 	return &Error{File: l.File, Problems: found}
 }
 
-// overridden reports whether key was set by an environment variable or a flag.
 func (l *Loaded) overridden(key string) bool {
 	return strings.HasPrefix(l.Origin[key], "env ") || l.Origin[key] == "flag"
 }
@@ -128,7 +128,6 @@ func (l *Loaded) readFile() error {
 	return nil
 }
 
-// recordPositions records where each value appears in the file.
 func (l *Loaded) notePlaces(prefix string, node ast.Node) {
 	switch n := node.(type) {
 	case *ast.MappingNode:
@@ -153,7 +152,7 @@ func (l *Loaded) notePlaces(prefix string, node ast.Node) {
 	}
 }
 
-// field is one value of a Config.
+// A field is one setting of the config file.
 type field struct {
 	Key, env string
 	secret   bool
@@ -182,9 +181,9 @@ func fieldsOf(prefix string, v reflect.Value) []field {
 	return list
 }
 
-// secretFile reads a secret from the file named by the field's environment variable plus the suffix _FILE. Containers
-// usually receive secrets in files, because many tools display a process's environment. For a list, each line of the
-// file is one item.
+// secretFile reads a secret from the file that a variable such as SEATKEEPER_TOKEN_FILE names. Containers usually
+// receive secrets in files, because many tools display a process's environment. If the setting is a list, each line of
+// the file is one item.
 func (f field) secretFile(lookupEnv func(string) (string, bool)) (source, value string, err error) {
 	name, _ := lookupEnv(f.env + "_FILE")
 	if name == "" {

@@ -8,7 +8,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/rpc/mirrors"
 )
 
-// Mirror holds the settings of "seatkeeper mirror", which also uses the client section.
+// Mirror holds the settings of "seatkeeper mirror". The mirror also uses the client section of the config file.
 type Mirror struct {
 	Name     string   `yaml:"name"`
 	Command  []string `yaml:"command"`
@@ -24,7 +24,7 @@ type Mirror struct {
 
 func defaultMirror() Mirror { return Mirror{Format: string(report.Lmstat), Every: "30s", Stale: "3m"} }
 
-// Times parses Every and Stale. An invalid duration is returned as 0.
+// Times returns the settings mirror.every and mirror.stale as durations. An invalid duration is returned as 0.
 func (c *Mirror) Times() (every, stale time.Duration) {
 	every, _ = time.ParseDuration(c.Every)
 	stale, _ = time.ParseDuration(c.Stale)

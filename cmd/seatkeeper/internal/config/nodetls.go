@@ -7,9 +7,9 @@ import (
 	"github.com/seatkeeper/seatkeeper/rpc/client"
 )
 
-// UseNodeTLS derives the client settings from the node's own TLS settings, so that commands on a node need only
-// --config. The derived settings are the node's address, the https scheme and the CA. If client certificates are
-// required, commands also use the node's certificate.
+// UseNodeTLS fills in the client settings from the node's TLS settings, so that commands on a node need only --config.
+// By default, commands then connect to the node's address over HTTPS and trust the node's CA. If client certificates
+// are required, commands also present the node's certificate.
 func (l *Loaded) UseNodeTLS() {
 	if l.TLS.Cert == "" {
 		return

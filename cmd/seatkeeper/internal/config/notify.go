@@ -12,7 +12,7 @@ type Notify struct {
 	Command CommandLine `yaml:"command" secret:"true"`
 }
 
-// CommandLine is a program and its arguments. If it is written as a single string, it is run by the shell.
+// CommandLine is a program and its arguments. A command that is written as a single string is run by the shell.
 type CommandLine []string
 
 // UnmarshalYAML accepts a list or a string.

@@ -29,7 +29,8 @@ type OIDC struct {
 	AllTenants   []string `yaml:"all_tenants"`
 }
 
-// maxSignIn caps oidc.valid_for, and thus how long a user keeps a role after the identity provider has revoked it.
+// maxSignIn is the maximum of oidc.valid_for. The maximum limits how long a user keeps a role after the identity
+// provider has revoked the role.
 const maxSignIn = 30 * 24 * time.Hour
 
 func defaultOIDC() OIDC {

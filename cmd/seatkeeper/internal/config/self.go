@@ -6,8 +6,8 @@ import (
 	"strings"
 )
 
-// OSUser returns the name of the user that runs this process, which is the default user of a checkout. It strips a
-// Windows domain prefix, because user names on other systems contain no backslash.
+// OSUser returns the name of the user who runs this process. Checkouts use that name by default. A Windows domain
+// prefix is removed, because user names on other systems contain no backslash.
 func OSUser() string {
 	u, err := user.Current()
 	if err != nil {

@@ -12,8 +12,8 @@ type Tracing struct {
 	// OTLPEndpoint is the host:port or URL of a collector for OTLP over gRPC. If neither this setting nor
 	// OTEL_EXPORTER_OTLP_ENDPOINT is set, tracing is disabled and has no overhead.
 	OTLPEndpoint string `yaml:"otlp_endpoint"`
-	// SampleRatio is the fraction of calls, from 0 to 1, for which this node starts a trace. Calls that already
-	// belong to a trace follow the caller's sampling decision.
+	// SampleRatio is the fraction of calls, from 0 to 1, that start a new trace on this node. Calls that already belong
+	// to a trace follow the caller's sampling decision.
 	SampleRatio float64 `yaml:"sample_ratio"`
 	// Insecure disables TLS for the connection to the collector.
 	Insecure bool `yaml:"insecure"`
@@ -25,8 +25,8 @@ const (
 	defaultSampleRatio = 0.01
 	// TraceFlush limits how long a stopping node spends sending its remaining spans.
 	TraceFlush = time.Second
-	// TraceQueue limits the spans that are waiting to be sent. Further spans are dropped, because callers control how
-	// many are created.
+	// TraceQueue limits the spans that are waiting to be sent. Spans beyond the limit are dropped, because clients
+	// could otherwise make the node buffer any number of spans.
 	TraceQueue = 2048
 )
 

@@ -7,9 +7,9 @@ import (
 	"strings"
 )
 
-// consumer is the result of parsing "lmstat -a" output the way metrics exporters and job schedulers do.
+// A consumer holds the data that a metrics exporter or job scheduler would extract from "lmstat -a" output.
 type consumer struct {
-	Servers  map[string]bool // whether each server is up, by the first label of its host name
+	Servers  map[string]bool // whether each server is up, keyed by its host name without the domain
 	Vendors  map[string]string
 	Features []SeenFeature
 }
@@ -17,7 +17,7 @@ type consumer struct {
 type SeenFeature struct {
 	Name                   string
 	Issued, Used           int
-	Lines, Reserved, Queue int // seats on user lines, reserved seats, and the number of queued requests
+	Lines, Reserved, Queue int // the seats that users hold, the reserved seats, and the number of queued requests
 }
 
 var (
@@ -35,7 +35,7 @@ var (
 	reKind     = regexp.MustCompile(`^  (floating license|uncounted nodelocked license)$`)
 )
 
-// Read parses "lmstat -a" output. It fails on any line that such tools would not recognize.
+// Read parses "lmstat -a" output. Read fails on any line that metrics exporters and job schedulers would not recognize.
 func Read(text string) (*consumer, error) {
 	c := &consumer{Servers: map[string]bool{}, Vendors: map[string]string{}}
 	if strings.Count(text, "Feature usage info:") > 1 {

@@ -28,10 +28,10 @@ type benchFlags struct {
 	dir                string
 	serverCPUs, myCPUs []int
 	settings           []string // additional environment variables for the servers
-	binary             string   // the servers' binary; empty means this one
+	binary             string   // the binary that the servers run; empty means the current executable
 }
 
-// addOwn registers the flags that configure the cluster and CPU pinning.
+// addOwn registers the flags that configure the benchmark's cluster and pin processes to CPUs.
 func (f *benchFlags) addOwn(cmd *cobra.Command) {
 	p := cmd.PersistentFlags()
 	p.StringVar(&f.feature, "feature", "seat", "feature to check out; with --addr, its pool must have a seat for each client")
@@ -190,18 +190,20 @@ func benchMillionCommand(a *cli.App, f *benchFlags) *cobra.Command {
 	cmd.Flags().BoolVar(&b.Restart, "restart", b.Restart, "kill and restart all servers at the end")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		b.Warmup, b.Duration = l.warmup, l.duration
-		// Batching puts many leases in each log entry, so with the default interval there might be no snapshot to
-		// measure.
+		// The benchmark creates few log entries, because each entry holds many leases. With the default snapshot
+		// interval, there might be no snapshot to measure.
 		f.settings = []string{fmt.Sprintf("SEATKEEPER_SNAPSHOTS_ENTRIES=%d", millionSnapshots)}
 		return measure(a, cmd, *f, benchNeeds{seats: b.Clients, clients: b.Clients, tenants: bench.MillionTenants, million: &b, own: true}, b)
 	}
 	return cmd
 }
 
-// millionSnapshots is the number of log entries between snapshots in "bench million". It is a quarter of the default.
+// millionSnapshots is the number of log entries between snapshots in "bench million". The interval is a quarter of the
+// server's default.
 const millionSnapshots = 8192
 
-// benchAggressorsCommand runs the tenant that floods the cluster in "bench surge" in a separate process.
+// benchAggressorsCommand returns a hidden command that floods the cluster with requests. "bench surge" runs the command
+// in a child process.
 func benchAggressorsCommand(a *cli.App, f *benchFlags) *cobra.Command {
 	var g bench.Aggression
 	cmd := &cobra.Command{Use: "aggressors", Hidden: true, Args: cobra.NoArgs}
@@ -220,7 +222,7 @@ func benchAggressorsCommand(a *cli.App, f *benchFlags) *cobra.Command {
 	return cmd
 }
 
-// aggressorsWork is the line that the flooding process of "bench surge" prints when its clients start.
+// aggressorsWork is the line that the child process of "bench surge" prints when it starts to flood the cluster.
 const aggressorsWork = "aggressors work"
 
 // watchedText collects a process's output and runs a callback when a given word appears in it.
@@ -266,7 +268,6 @@ func (s surge) Run(ctx context.Context, t *bench.Target, r *load.Report) error {
 	return s.Surge.Run(ctx, t, r)
 }
 
-// measure runs one benchmark and prints its report.
 func measure(a *cli.App, cmd *cobra.Command, f benchFlags, needs benchNeeds, b bench.Benchmark) (err error) {
 	ctx, stop := signal.NotifyContext(cmd.Context(), cli.StopSignals...)
 	defer stop()

@@ -22,13 +22,13 @@ import (
 // benchNeeds describes what a benchmark requires of the cluster.
 type benchNeeds struct {
 	seats   int            // seats of the feature, per tenant
-	clients int            // concurrent clients, which determines how many tenants are needed
+	clients int            // the number of concurrent clients, which determines how many tenants are needed
 	tenants int            // the minimum number of tenants
-	own     bool           // the benchmark kills servers, so it must start its own
+	own     bool           // the benchmark kills servers, so it must start a new cluster
 	million *bench.Million // if set, also license the features that "bench million" uses
-	secure  bool           // the benchmark supports TLS, and its own cluster uses TLS and access tokens
+	secure  bool           // the benchmark supports TLS, so a new cluster gets TLS and access tokens
 	profile lease.Profile  // the feature's lease profile; zero means the default
-	// verdict, if not nil, decides from the printed report whether the command fails.
+	// verdict is an optional check of the benchmark's results. If the check returns an error, the command fails.
 	verdict func(*load.Report) error
 }
 
@@ -82,7 +82,8 @@ func runningTarget(a *cli.App, f benchFlags, needs benchNeeds) (*bench.Target, e
 	return t, nil
 }
 
-// startBench starts the servers for a benchmark. Even if it fails, it may return a cluster that the caller must stop.
+// startBench starts the servers for a benchmark. Even on error, startBench may return a cluster that the caller must
+// stop.
 func startBench(ctx context.Context, f benchFlags, secure bool) (*Cluster, error) {
 	binary, err := os.Executable()
 	if err != nil {
@@ -130,7 +131,7 @@ func startBench(ctx context.Context, f benchFlags, secure bool) (*Cluster, error
 	return d, d.WaitReady(ctx)
 }
 
-// tempDirOnDisk creates a temporary directory on a real disk, so that fsync has its real cost.
+// tempDirOnDisk creates a temporary directory on a disk instead of in memory, so that fsync times are realistic.
 func tempDirOnDisk() (string, error) {
 	for _, under := range []string{"", "/var/tmp"} {
 		dir, err := os.MkdirTemp(under, "seatkeeper-bench-")
@@ -145,7 +146,6 @@ func tempDirOnDisk() (string, error) {
 	return "", cli.Exitf(cli.ExitError1, "the temporary directories are in memory, where fsync times are unrealistic; use --data-dir to specify a directory on disk")
 }
 
-// installTenants installs a license for each tenant.
 func (d *Cluster) installTenants(ctx context.Context, t *bench.Target, needs benchNeeds) error {
 	c, err := d.dial(0)
 	if err != nil {
@@ -171,7 +171,8 @@ func (d *Cluster) installTenants(ctx context.Context, t *bench.Target, needs ben
 
 // benchLicence returns a license with enough seats for the benchmark.
 func benchLicence(id, vendor, tenant string, t *bench.Target, needs benchNeeds) lease.Licence {
-	// Interrupted checkout cycles leave seats in use until their leases expire, so the license needs spare seats.
+	// A client that is interrupted before its check-in holds a seat until the lease expires, so the license needs spare
+	// seats.
 	const spare = 1000
 	day := lease.Calendar(24 * time.Hour / time.Millisecond)
 	l := lease.Licence{ID: id, Vendor: vendor, Tenant: tenant, Issued: (lease.CalendarOf(time.Now()) - day) / day * day}

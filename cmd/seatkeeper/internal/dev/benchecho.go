@@ -15,7 +15,8 @@ import (
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
 )
 
-// benchEchoCommand echoes Raft messages as a peer node would, until its standard input is closed.
+// benchEchoCommand returns a hidden command that echoes Raft messages, so that benchmarks can measure a round trip. The
+// command runs until its standard input is closed.
 func benchEchoCommand(a *cli.App) *cobra.Command {
 	return &cobra.Command{Use: "raft-echo", Hidden: true, Args: cobra.NoArgs, RunE: func(cmd *cobra.Command, _ []string) error {
 		ctx, stop := context.WithCancel(cmd.Context())

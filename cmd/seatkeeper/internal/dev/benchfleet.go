@@ -18,7 +18,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease/license"
 )
 
-// fleetFlags holds the flags of "bench fleet" that configure the cluster that it starts.
+// fleetFlags holds the flags that configure the cluster that "bench fleet" starts.
 type fleetFlags struct {
 	connections     int
 	profile, binary string
@@ -95,14 +95,14 @@ renew its seat at the end counts as having lost it. The storm's callers may be r
 			process.Env = WithoutSettings(os.Environ())
 			return process
 		}
-		// The storm's callers keep every seat that they get, so the license is as large as possible.
+		// Clients in the storm phase never release their seats, so the license has the maximum number of seats.
 		return measure(a, cmd, *f, benchNeeds{seats: lease.MaxCount, profile: lease.Profiles[own.profile], secure: true,
 			own: b.Has(bench.PhaseReconnect), verdict: bench.FleetFailure}, b)
 	}
 	return cmd
 }
 
-// fleetOnRunning adapts the benchmark to a cluster that it did not start.
+// fleetOnRunning configures "bench fleet" to run against an existing cluster.
 func fleetOnRunning(cmd *cobra.Command, b *bench.Fleet) error {
 	for _, name := range []string{"connections", "profile", "server-binary"} {
 		if cmd.Flags().Changed(name) {
@@ -143,7 +143,7 @@ func (own fleetFlags) apply(cmd *cobra.Command, f *benchFlags, b *bench.Fleet) e
 	return nil
 }
 
-// benchProgramsCommand is a load process of "bench fleet".
+// benchProgramsCommand returns the hidden command that "bench fleet" runs in child processes to simulate programs.
 func benchProgramsCommand(a *cli.App) *cobra.Command {
 	return &cobra.Command{Use: "programs", Hidden: true, Args: cobra.NoArgs, RunE: func(cmd *cobra.Command, _ []string) error {
 		return load.ServePrograms(cmd.Context(), os.Stdin, a.Stdout, bench.OpenPrograms)

@@ -98,7 +98,8 @@ func NewStepBar(out io.Writer) *stepBar { return &stepBar{out: out} }
 
 const (
 	stepBarWidth = 24
-	// stepBarEvery is the redraw interval. It is long enough not to affect the measurement.
+	// stepBarEvery is how often the progress bar is redrawn. Redrawing is infrequent enough not to affect the
+	// measurement.
 	stepBarEvery = 200 * time.Millisecond
 	clearStep    = "\r\x1b[K"
 )

@@ -28,14 +28,15 @@ import (
 	"github.com/seatkeeper/seatkeeper/rpc/client"
 )
 
-// Cluster is a cluster of real server processes on loopback, used by "seatkeeper dev", the demo and tests. Its
-// directory holds a subdirectory for each node, the vendor's keys and the license.
+// Cluster is a cluster of real server processes on loopback, used by "seatkeeper dev", the demo and tests. The
+// cluster's directory holds the sample vendor's keys, the license, and a subdirectory for each node.
 type Cluster struct {
 	Dir       string
 	temporary bool
 	Nodes     []*Node
 	Vendor    devVendor
-	// caCert and token are the CA certificate's path and the admin token. They are empty unless secure was called.
+	// caCert and token are the CA certificate's path and the admin token. Both fields are empty unless the cluster uses
+	// TLS and authentication.
 	caCert, token string
 }
 
@@ -58,16 +59,16 @@ type Node struct {
 
 	Binary string
 	cpus   []int    // the CPUs that the process may use; empty means all
-	env    []string // environment variables that add to the config file
+	env    []string // environment variables that override settings in the config file
 	Cmd    *exec.Cmd
 	Exited chan struct{} // closed when the process exits
 }
 
 const (
-	// PortsPerNode is the distance between the API ports of consecutive nodes. It leaves room for each node's Raft
+	// PortsPerNode is the distance between the API ports of consecutive nodes. The gap leaves room for each node's Raft
 	// and gossip ports.
 	PortsPerNode = 10
-	// maxDevNodes is more than a production cluster needs.
+	// maxDevNodes limits the size of a development cluster. Even production clusters need fewer nodes.
 	maxDevNodes = 7
 	// devReadyTimeout limits the time for all processes to start, elect a leader and join the cluster.
 	devReadyTimeout = 60 * time.Second
@@ -76,7 +77,7 @@ const (
 	DevVendorName  = "acme"
 )
 
-// NewCluster writes the config files for a cluster of n nodes, with API ports that start at the given one. If no
+// NewCluster writes the config files for a cluster of n nodes. The first node's API uses the given port. If no
 // directory is given, the cluster uses a temporary directory. Data from an earlier run in the same directory is kept.
 func NewCluster(binary, dir string, n, port int) (*Cluster, error) {
 	if n < 1 || n > maxDevNodes {
@@ -148,8 +149,8 @@ func NewGossipKey() (string, error) {
 	return base64.StdEncoding.EncodeToString(key[:]), nil
 }
 
-// keep returns the content of a small file in the cluster's directory. If the file does not exist, keep creates it
-// with the text that the callback returns.
+// The keep method returns the content of a small file in the cluster's directory. If the file does not exist, the
+// method creates it with the text that the callback returns.
 func (d *Cluster) keep(name string, make func() (string, error)) (string, error) {
 	path := filepath.Join(d.Dir, name)
 	data, err := files.ReadLimited(path, files.MaxStateBytes)
@@ -215,8 +216,8 @@ func (d *Cluster) Address() string {
 	return strings.Join(list, ",")
 }
 
-// newClient creates a client for this cluster. It ignores the environment, because any certificates or access tokens
-// set there belong to another cluster.
+// newClient creates a client for this cluster. The client ignores the environment, because any certificates or access
+// tokens set there belong to another cluster.
 func (d *Cluster) newClient(timeout time.Duration) (*client.Client, error) {
 	addresses := config.SplitList(d.Address())
 	if d.caCert != "" {
@@ -263,7 +264,7 @@ func checkFree(address string, udpToo bool) error {
 	return u.Close()
 }
 
-// FreePorts returns a base port for which all the ports of n nodes are free.
+// FreePorts finds enough free ports for n nodes and returns the first port.
 func FreePorts(n int) (int, error) {
 	const from, to = 20000, 32000 // below the ephemeral port range
 	start := from + int(time.Now().UnixNano()/1000%1000)*PortsPerNode
@@ -329,7 +330,8 @@ func (d *Cluster) removeTemporary() error {
 	return os.RemoveAll(d.Dir)
 }
 
-// Node returns the node with the given name or server ID (NAME-INCARNATION), or nil if there is none.
+// Node returns the node with the given name or server ID, or nil if there is none. A server ID is the node's name
+// followed by a dash and a suffix.
 func (d *Cluster) Node(id string) *Node {
 	i := slices.IndexFunc(d.Nodes, func(n *Node) bool { return n.Name == id || strings.HasPrefix(id, n.Name+"-") })
 	if i < 0 {
@@ -370,8 +372,8 @@ func (n *Node) Start() error {
 	cmd.SysProcAttr = cli.DieWithParent()
 	started, exited := make(chan error, 1), make(chan struct{})
 	go func() {
-		// The kernel sends the parent-death signal when the thread that started the child exits, not the process. The
-		// thread must therefore live as long as the child.
+		// Linux kills the child when the thread that started the child exits, even if the parent process keeps running.
+		// The starting thread must therefore live as long as the child.
 		runtime.LockOSThread()
 		defer runtime.UnlockOSThread()
 		err := startOn(n.cpus, cmd)

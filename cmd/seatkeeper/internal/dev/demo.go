@@ -20,12 +20,12 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// The demo's render feature has a short TTL, so that a crashed client's seat is reclaimed in seconds instead of
+// The demo's feature "render" has a short TTL, so that a crashed client's seat is reclaimed in seconds instead of
 // minutes.
 const (
 	demoLifespan = 3 * time.Second
 	demoGrace    = 2 * time.Second
-	// demoSlack allows for the leader's next expiry check and for an election at the same time.
+	// demoSlack is extra time for the leader to notice an expired lease, even if an election happens meanwhile.
 	demoSlack = 2 * time.Second
 	// demoStepTimeout limits each wait in the demo.
 	demoStepTimeout = 20 * time.Second
@@ -57,7 +57,7 @@ func DemoCommand(a *cli.App) *cobra.Command {
 	return cmd
 }
 
-// demo holds the state of one run of the demo. Each step verifies what it prints.
+// demo holds the state of one run of the demo. Each step of the demo checks that the message it prints is true.
 type demo struct {
 	out     io.Writer
 	step    int
@@ -65,8 +65,8 @@ type demo struct {
 	cluster *Cluster
 	conn    *cli.Conn
 	clients []*demoClient
-	// crashed is the client process that the demo kills. The command that this client runs exits when the pipe
-	// crashedInput is closed.
+	// crashed is the client process that the demo kills. Closing the pipe crashedInput stops the command that the
+	// killed client leaves running.
 	crashed      *exec.Cmd
 	crashedInput io.WriteCloser
 }
@@ -98,7 +98,6 @@ func playDemo(ctx context.Context, a *cli.App, port int) (err error) {
 	return nil
 }
 
-// say prints one numbered step.
 func (s *demo) say(format string, args ...any) {
 	s.step++
 	fmt.Fprintf(s.out, "%2d. %s\n", s.step, fmt.Sprintf(format, args...))
@@ -170,7 +169,6 @@ func (s *demo) takeSeats(ctx context.Context) error {
 	return nil
 }
 
-// holds describes a client's leases.
 func (c *demoClient) holds() string {
 	var parts []string
 	for _, l := range c.leases {
@@ -259,7 +257,7 @@ func (s *demo) refs() []lease.Ref {
 	return refs
 }
 
-// fillPool shows that the new leader grants exactly the remaining seats and no more.
+// fillPool checks out the remaining seats, to show that the new leader grants no more seats than the license allows.
 func (s *demo) fillPool(ctx context.Context) error {
 	const total, held = 10, 5
 	greedy, err := s.open(ctx, "eve", client.Item{Feature: "cad", Count: total - held + 1})
@@ -298,8 +296,8 @@ func (s *demo) rejoin(ctx context.Context) error {
 	return nil
 }
 
-// SameState returns the nodes' common state hash. It returns an error unless all nodes have the same applied index
-// and hash.
+// SameState returns the nodes' common state hash. SameState returns an error unless all nodes have applied the same log
+// entries and have the same hash.
 func SameState(st *pb.StatusResponse, nodes int) (string, error) {
 	if len(st.Nodes) != nodes {
 		return "", fmt.Errorf("%d of %d nodes are known", len(st.Nodes), nodes)

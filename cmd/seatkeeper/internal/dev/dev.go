@@ -127,9 +127,9 @@ func startDev(ctx context.Context, nodes, port int, dir string, features []Sampl
 	return d, d.InstallLicence(ctx, features)
 }
 
-// WaitReady waits until there is a leader and every node is a voter. It also waits until the cluster uses the newest
-// Raft log format that the nodes support. A new cluster starts with the first release's format, which assigns lease
-// handles differently.
+// WaitReady waits until there is a leader and every node is a voter. WaitReady also waits until the cluster uses the
+// newest Raft log format that the nodes support. A new cluster starts with the oldest log format, and lease handles are
+// numbered differently in that format.
 func (d *Cluster) WaitReady(ctx context.Context) error {
 	c, err := d.dial(0)
 	if err != nil {
@@ -191,7 +191,7 @@ func (d *Cluster) InstallLicence(ctx context.Context, features []SampleFeature) 
 	return applyOwnLicence(ctx, c.Cluster, signed)
 }
 
-// applyTries is enough attempts to outlast the leader changes on a busy machine.
+// applyTries limits the attempts to install a license. A busy machine may go through several leader changes meanwhile.
 const applyTries = 5
 
 // applyOwnLicence installs a license, and retries if the outcome is unknown. Retrying is safe because nobody else

@@ -18,11 +18,12 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// certLife is the validity of the certificates, which are created again for each run.
+// certLife is how long the cluster's certificates are valid. Each run creates new certificates.
 const certLife = 365 * 24 * time.Hour
 
-// secure configures the nodes with TLS and required access tokens, as the installation guide does. Call it before
-// Start, and call bootstrapACL afterward. The cluster's directory gets the files ca.pem and admin.token.
+// The secure method enables TLS and requires access tokens on all nodes, as the installation guide does. Call the
+// method before Start, and call bootstrapACL after Start. The CA certificate and the admin token are saved as ca.pem
+// and admin.token in the cluster's directory.
 func (d *Cluster) secure() error {
 	caPEM, caKeyPEM, err := certs.MintCA("Seatkeeper benchmark CA", certLife, time.Now())
 	if err != nil {
@@ -68,8 +69,8 @@ func writePair(base string, certPEM, keyPEM []byte) (cert, key string, err error
 	return cert, key, os.WriteFile(key, keyPEM, 0o600)
 }
 
-// secureConfig rewrites the node's config file. It writes only the keys that every release knows, so that the
-// binary of another release accepts the file and uses its own defaults.
+// secureConfig rewrites the node's config file to enable TLS and authentication. The file contains only keys that every
+// release supports, so that a server from any release can load it and use that release's defaults.
 func (n *Node) secureConfig(tls map[string]string) error {
 	data, err := os.ReadFile(n.Config)
 	if err != nil {

@@ -6,7 +6,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// timerSlack matches TimerSlackNSec in deploy/systemd/seatkeeper.service, which explains the value.
+// timerSlack is the same as TimerSlackNSec in deploy/systemd/seatkeeper.service. A comment in that file explains the
+// value.
 const timerSlack = 4 * time.Millisecond
 
 // setTimerSlack sets the calling thread's timer slack, so that the next server it starts inherits the value. The

@@ -14,8 +14,8 @@ import (
 
 const mtuAdvice = "use the same MTU on all interfaces, tunnels and switches between the nodes, or lower it on the nodes (ip link set DEV mtu 1400) and allow ICMP; test with ping -M do -s 1472 HOST"
 
-// alarmFindings gives the severity, check name and advice for each kind of alarm. The default is a warning under
-// the check "alarm".
+// alarmFindings maps each kind of alarm to the severity, check name and advice that doctor reports. By default, an
+// alarm is reported as a warning with the check name "alarm".
 var alarmFindings = map[string]Finding{
 	cluster.FaultCertificate: {Level: LevelFail, Check: "tls/reload", Do: "do not restart the node yet; install a matching certificate and key that the server's user can read (chown seatkeeper: FILES), then run systemctl reload seatkeeper"},
 	cluster.FaultConfig:      {Level: LevelFail, Check: "config/reload", Do: "do not restart the node yet; fix the errors that seatkeeper config validate FILE reports, then run systemctl reload seatkeeper"},
@@ -42,8 +42,7 @@ var alarmFindings = map[string]Finding{
 	lease.AlarmRevoked:     {Do: "wait for the borrow period to expire, or confirm that the borrower has stopped using the seat"},
 }
 
-// checkAlarms reports the nodes' alarms as findings. Most alarms are known to every node, so each is reported only
-// once.
+// checkAlarms reports the nodes' alarms as findings. An alarm is reported only once, even if several nodes raise it.
 func (d *Doctor) checkAlarms(nodes []*Visit) {
 	type alarmKey struct{ kind, subject string }
 	reporter := map[alarmKey]*Visit{}
@@ -61,7 +60,7 @@ func (d *Doctor) checkAlarms(nodes []*Visit) {
 				x.Node, x.What = "", x.What+" ("+trustedKeys(nodes)+")"
 			case about == nil || x.Level == "" || a.Kind == cluster.AlarmName:
 			case a.Kind == cluster.FaultMTU || about.Faults[a.Kind] == "":
-				continue // the node's own probes and status are more recent than the alarm
+				continue // the node's latest probes and status are more recent than the alarm
 			default:
 				x.What += " (" + about.Faults[a.Kind] + ")"
 			}
@@ -83,7 +82,7 @@ func alarmsOf(w *pb.ExamineResponse) (list []*pb.Alarm) {
 	return list
 }
 
-// trustedKeys describes which nodes trust which keys. Each key is shown as its vendor and hash.
+// trustedKeys describes which nodes trust which keys. Each public key is shown as its vendor's name and a short hash.
 func trustedKeys(nodes []*Visit) string {
 	by := map[string][]string{}
 	for _, v := range nodes {

@@ -25,7 +25,7 @@ const (
 	MaxBundle     = 128 << 20
 )
 
-// bundle holds the files collected for a support bundle, and the errors for those that could not be collected.
+// A bundle holds the files collected for a support bundle, and an error for each file that could not be collected.
 type bundle struct {
 	mu     sync.Mutex
 	Files  map[string][]byte
@@ -53,7 +53,7 @@ type bundleFile struct {
 
 func NewBundle() *bundle { return &bundle{Files: map[string][]byte{}} }
 
-// Add redacts secrets from a file and adds it to the bundle, unless that would exceed a size limit.
+// Add redacts secrets from a file and adds the file to the bundle. A file that would exceed a size limit is omitted.
 func (b *bundle) Add(name string, data []byte) {
 	if !isProfile(name) {
 		data = scrub(data)
@@ -132,8 +132,8 @@ func (b *bundle) Write(w io.Writer, folder string, nodes []string, now time.Time
 
 func isProfile(name string) bool { return strings.HasSuffix(name, ".pb.gz") }
 
-// secretPatterns match Seatkeeper's own secrets and other common kinds. Nothing collected for a bundle should contain
-// a secret, so redacting them is a second line of defense.
+// secretPatterns match Seatkeeper's access tokens and private keys, as well as common secrets such as passwords. The
+// collected files should contain no secrets, so redaction is only a second line of defense.
 var secretPatterns = []*regexp.Regexp{
 	regexp.MustCompile(`skt_[0-9A-Za-z_-]{8,}`), // access tokens
 	regexp.MustCompile(`(?i)bearer\s+[0-9A-Za-z._~+/=-]{8,}`),

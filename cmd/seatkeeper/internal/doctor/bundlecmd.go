@@ -27,7 +27,7 @@ import (
 const (
 	// maxProfileTime is the longest CPU profile that a node accepts.
 	maxProfileTime = 60 * time.Second
-	// collectTimeout limits the collection of each file, not counting the duration of a profile.
+	// collectTimeout limits the time to fetch one file from a node. For a CPU profile, the profiling time is added.
 	collectTimeout = 15 * time.Second
 	// bundleLogLines is the number of recent log lines to collect from each node.
 	bundleLogLines = 10_000
@@ -127,8 +127,8 @@ func (d *Doctor) collect(ctx context.Context, b *bundle, nodes []*Visit, duratio
 
 var errNotAsked = errors.New("the node is unreachable or does not exist (run seatkeeper members to list the nodes)")
 
-// chosen returns the nodes with the given names, or all nodes if no names are given. It also returns the names that
-// match no reachable node.
+// The chosen function returns the nodes with the given names, or all nodes if no names are given. The second result
+// lists the names that match no reachable node.
 func chosen(nodes []*Visit, only []string) (list []*Visit, unknown []string) {
 	if len(only) == 0 {
 		return nodes, nil
@@ -145,7 +145,6 @@ func chosen(nodes []*Visit, only []string) (list []*Visit, unknown []string) {
 	return list, unknown
 }
 
-// collectCluster collects the cluster-wide status, members and licenses.
 func (d *Doctor) collectCluster(ctx context.Context, b *bundle) {
 	c, err := d.dial(d.client, collectTimeout)
 	if err != nil {
@@ -172,7 +171,8 @@ func (d *Doctor) collectCluster(ctx context.Context, b *bundle) {
 	}
 }
 
-// collectNode collects one node's files. They are fetched one at a time while the CPU profile runs in the background.
+// collectNode collects one node's files. The files are fetched one at a time while the CPU profile runs in the
+// background.
 func collectNode(ctx context.Context, b *bundle, v *Visit, duration time.Duration) {
 	folder := "nodes/" + v.Who.Id + "/"
 	b.addJSON(folder+"examined.json", v.Who)
@@ -213,8 +213,9 @@ func collectNode(ctx context.Context, b *bundle, v *Visit, duration time.Duratio
 	part("metrics-end.txt", "metrics", 0)
 }
 
-// reachesOthers reports whether requests for the node with the given ID are answered by other nodes, which happens if
-// older nodes are behind a load balancer. Profiles and logs do not name their node, so it asks for the clock instead.
+// reachesOthers reports whether a request for one node may be answered by a different node. The wrong node can answer
+// if a load balancer is in front of nodes that run an older release. The check uses clock requests, because a clock
+// response names its node, whereas profiles and logs do not.
 func reachesOthers(ctx context.Context, api pb.DiagnosisClient, id string) bool {
 	ctx, cancel := context.WithTimeout(ctx, collectTimeout)
 	defer cancel()
@@ -268,8 +269,8 @@ func recentLog(ctx context.Context, api pb.DiagnosisClient) ([]byte, error) {
 	}
 }
 
-// hostFacts describes the host on which the bundle is created. It omits environment variables and command lines,
-// because they often contain secrets.
+// hostFacts describes the host where the support bundle is created. hostFacts omits environment variables and command
+// lines, because they often contain secrets.
 func hostFacts() map[string]any {
 	facts := map[string]any{"host": config.OSHost(), "os": runtime.GOOS, "arch": runtime.GOARCH, "cpus": runtime.NumCPU(),
 		"go": runtime.Version(), "version": cli.BuildVersion(), "time": time.Now().Format(time.RFC3339Nano)}

@@ -15,12 +15,12 @@ import (
 
 const (
 	lossWindow = 24 * time.Hour
-	// maxUsagePages limits the check to the newest 20,000 usage records.
+	// maxUsagePages limits the search for lost seats to the newest 20,000 usage records.
 	maxUsagePages = 20
 	// maxClientsNamed keeps the list of clients short enough to read.
 	maxClientsNamed = 10
-	// repeatedLosses is the number of lost sessions at which a client gets a warning. A single loss is usually just a
-	// crash or a closed laptop.
+	// repeatedLosses is how many times a client must lose its seats before doctor warns about that client. Losing seats
+	// once usually means only that a program crashed or a laptop was closed.
 	repeatedLosses = 2
 )
 
@@ -36,7 +36,7 @@ func clientOf(r *pb.UsageRecord) string {
 // checkClients reports the clients that lost seats because their heartbeats did not arrive.
 func (d *Doctor) checkClients(ctx context.Context, api pb.ClusterClient) {
 	losses := map[string]int{}
-	counted := map[string]bool{} // leases that one session loses at the same time count as one loss
+	counted := map[string]bool{} // if a session loses several leases at once, count only one loss
 	req := &pb.UsageRequest{Tenant: d.client.Tenant, From: d.Now().Add(-lossWindow).Format(time.RFC3339)}
 	for range maxUsagePages {
 		page, err := api.Usage(ctx, req)

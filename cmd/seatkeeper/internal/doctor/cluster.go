@@ -18,33 +18,37 @@ import (
 
 // These thresholds determine when a measurement becomes a warning or a failure.
 const (
-	// clockWarn and clockFail limit the difference between wall clocks. License dates and certificates depend on the
-	// wall clock, but leases do not. The cluster itself tolerates five minutes.
+	// Doctor reports a warning if wall clocks differ by more than clockWarn, and a failure above clockFail. License
+	// dates and certificates depend on the wall clock, but leases do not. The cluster tolerates a difference of five
+	// minutes between wall clocks.
 	clockWarn = 2 * time.Second
 	clockFail = time.Minute
-	// RateWarn is the clock drift that triggers a warning, and equals the most that NTP may slew a clock. A drift of
-	// RateFail exceeds the safety margin of leases.
+	// RateWarn is the clock drift that triggers a warning. NTP never speeds up or slows down a clock by more than
+	// RateWarn. A clock that drifts by more than RateFail exceeds the safety margin for lease expiry.
 	RateWarn = 0.0005
 	RateFail = 1.0 / lease.MarginParts
-	// syncWarn and syncFail limit fsync latency, because every commit waits for an fsync on a quorum of nodes.
+	// syncWarn and syncFail are the fsync latencies that trigger a warning and a failure. Fsync latency matters because
+	// every commit waits for an fsync on a quorum of nodes.
 	syncWarn = 25 * time.Millisecond
 	syncFail = 250 * time.Millisecond
-	// legacyLowSpace is the fraction of free space below which a disk counts as nearly full. It applies to older nodes,
-	// which do not report a nearly full disk themselves.
+	// A disk counts as nearly full if its fraction of free space is below legacyLowSpace. Doctor uses this threshold
+	// only for older nodes, which do not report whether their disk is nearly full.
 	legacyLowSpace = 0.10
-	// LagWarn and LagFail limit how many log entries a follower may be behind. Applying LagWarn entries takes a second
-	// or two. LagFail is the number of entries between two snapshots.
+	// LagWarn and LagFail are the replication lags, in log entries, that trigger a warning and a failure. A follower
+	// needs a second or two to apply LagWarn entries. LagFail equals the default number of log entries between two
+	// snapshots.
 	LagWarn = 5000
 	LagFail = cluster.DefaultSnapshotThreshold
-	// silentWarn is how long a follower may go without hearing from the leader. It is many times the election
-	// timeout.
+	// Doctor warns if a follower has not heard from the leader for longer than silentWarn. The threshold is many times
+	// the default election timeout.
 	silentWarn = 2 * time.Second
-	// spareFiles is the number of file descriptors needed for the log, the store and peers, in addition to client
-	// connections.
+	// spareFiles is how many file descriptors a node needs in addition to those for client connections. The node uses
+	// them for its data files and its connections to peers.
 	spareFiles = 500
 )
 
-// spaceWarn is twice the default free-space threshold at which a node treats its disk as nearly full.
+// spaceWarn is the free disk space below which doctor warns. By default, a node treats its disk as nearly full at half
+// of that amount.
 var spaceWarn = cluster.LowSpace{Percent: 2 * cluster.DefaultLowPercent, MiB: 2 * cluster.DefaultLowMiB}
 
 // checkCluster evaluates what the nodes report about themselves and each other.
@@ -65,15 +69,15 @@ func (d *Doctor) checkCluster() {
 	d.checkHistory(nodes)
 	for _, v := range nodes {
 		d.checkLag(v.Who)
-		if v.Who.Faults[cluster.FaultDataDir] == "" { // a missing data directory is not the disk's fault
+		if v.Who.Faults[cluster.FaultDataDir] == "" { // skip the disk checks if the data directory is missing, because they would blame the disk
 			d.checkDisk(v.Who.Name, v.Who.Disk)
 		}
 		d.checkNode(v.Who)
 	}
 }
 
-// checkBind reports nodes that listen only on loopback. This finding is listed first, because it is the most common
-// cause of connection problems.
+// checkBind reports nodes that listen only on loopback. Listening only on loopback is the most common cause of
+// connection problems, so doctor lists this finding first.
 func (d *Doctor) checkBind(nodes []*Visit) {
 	var names, binds []string
 	others := false
@@ -136,8 +140,8 @@ func (d *Doctor) checkIdentity(nodes []*Visit) {
 	}
 }
 
-// cluster returns the cluster ID that most nodes report, preferring the first one in a tie. It returns "" if no node
-// reported one.
+// The cluster method returns the cluster ID that most nodes report. In a tie, the ID that was reported first wins. The
+// result is "" if no node reported a cluster ID.
 func (d *Doctor) cluster() (ours string) {
 	count := map[string]int{}
 	for _, v := range d.visits {
@@ -216,10 +220,10 @@ func (d *Doctor) checkQuorum(nodes []*Visit) {
 	}
 }
 
-// checkVotes reports why members have not been promoted to voters. Nodes that cannot join at all are reported by
-// alarms.
+// checkVotes reports why members have not been promoted to voters. A node that cannot join the cluster raises an alarm,
+// which checkAlarms reports.
 func (d *Doctor) checkVotes(ctx context.Context, api pb.MembershipClient) {
-	state, _ := api.AutopilotState(ctx, &pb.AutopilotStateRequest{}) // this fails without a leader, which checkQuorum reports
+	state, _ := api.AutopilotState(ctx, &pb.AutopilotStateRequest{}) // the call fails if there is no leader, and checkQuorum reports that problem
 	for _, w := range state.GetWaiting() {
 		for _, s := range state.Servers {
 			if s.Id == w.Id {
@@ -230,8 +234,8 @@ func (d *Doctor) checkVotes(ctx context.Context, api pb.MembershipClient) {
 	}
 }
 
-// leaders returns the node that reports being the leader. If there is no such node, it returns the leaders that the
-// other nodes name.
+// The leaders method returns the ID of the node that claims to be the leader. If no reachable node claims leadership,
+// the result lists every node that another node believes to be the leader.
 func (d *Doctor) leaders(nodes []*Visit) (list []string) {
 	for _, v := range nodes {
 		if l := v.Who.RaftState.GetLeader(); l != "" && !slices.Contains(list, l) {
@@ -273,8 +277,8 @@ func describeByValue(by map[string][]string) string {
 	return strings.Join(parts, "; ")
 }
 
-// checkClocks compares each wall clock, including this host's, with the median of all of them. It also compares each
-// node's clock rate with this host's.
+// checkClocks compares the wall clocks of the nodes and of this host with the median of those clocks. checkClocks also
+// checks whether each node's clock runs faster or slower than this host's clock.
 func (d *Doctor) checkClocks(nodes []*Visit) {
 	offsets := []time.Duration{0}
 	for _, v := range nodes {
@@ -346,7 +350,8 @@ func (d *Doctor) checkGossipKeys(nodes []*Visit) {
 		"set the same gossip.key in every node's config and restart; if a key rotation is in progress, finish it (see docs/tls.md)")
 }
 
-// raftTimeoutOf returns a node's Raft timeout. Older releases do not report it, so the default is assumed.
+// raftTimeoutOf returns a node's Raft timeout. Older releases do not report their Raft timeout, so doctor assumes the
+// default.
 func raftTimeoutOf(w *pb.ExamineResponse) time.Duration {
 	if ms := w.RaftState.GetTimeoutMs(); ms > 0 {
 		return time.Duration(ms) * time.Millisecond
@@ -354,7 +359,6 @@ func raftTimeoutOf(w *pb.ExamineResponse) time.Duration {
 	return cluster.DefaultRaftTimeout
 }
 
-// checkTimeouts warns if the nodes have different Raft timeouts.
 func (d *Doctor) checkTimeouts(nodes []*Visit) {
 	by := map[string][]string{}
 	for _, v := range nodes {

@@ -47,15 +47,14 @@ func (d *Doctor) checkConfig(ctx context.Context) {
 	}
 }
 
-// badConfig reports each error in the config file with its line and column.
 func (d *Doctor) badConfig(c *config.Error) {
 	for _, p := range c.Problems {
 		d.Fail("config", "", p.Line(c.File), fmt.Sprintf("fix the error; seatkeeper config validate %s shows where it is", c.File))
 	}
 }
 
-// checkMode reports a secret file that other users of this host can read. Group read access is allowed, because the
-// packages install the config as root:seatkeeper with mode 0640.
+// checkMode reports a failure if all users of this host can read a file that contains a secret. The file's group may
+// read the file, because the Linux packages install the config as root:seatkeeper with mode 0640.
 func (d *Doctor) checkMode(check, file, why string) {
 	info, err := os.Stat(file)
 	switch {
@@ -72,7 +71,7 @@ func (d *Doctor) checkMode(check, file, why string) {
 }
 
 // checkCertificate runs the same checks on the node's certificate as the server does at startup. Unlike the server,
-// it also checks the host names and warns of upcoming expiry.
+// checkCertificate also checks the host names and warns if the certificate expires soon.
 func (d *Doctor) checkCertificate() {
 	t := d.Server.TLS
 	if t.Cert == "" {
@@ -107,8 +106,8 @@ func (d *Doctor) checkCertificate() {
 	}
 }
 
-// checkName resolves the host name of an address in the config. If own is true, the name should resolve to an address
-// of this host.
+// checkName resolves the host name of an address in the config. If the address is one that this node advertises, the
+// name should resolve to this host.
 func (d *Doctor) checkName(ctx context.Context, key, address string, own bool) {
 	host, _, err := net.SplitHostPort(address)
 	if err != nil || net.ParseIP(host) != nil && !own {
@@ -139,8 +138,8 @@ func isOwnAddress(ip string) bool {
 	})
 }
 
-// checkOwnDisk checks the local data directory if the local node did not respond, because a full disk may be the
-// reason that it is down.
+// checkOwnDisk checks the local data directory if the local node did not respond. A full disk may be the reason why the
+// node is down.
 func (d *Doctor) checkOwnDisk(ctx context.Context) {
 	if d.Server == nil || slices.ContainsFunc(d.nodes(), func(v *Visit) bool { return v.Who.Name == d.Server.Name }) {
 		return

@@ -1,3 +1,3 @@
-// Package doctor diagnoses problems with a cluster, its network and its configuration, and suggests fixes. It also
-// creates support bundles.
+// Package doctor diagnoses problems with a cluster, its network and its configuration, and suggests fixes. The package
+// also creates support bundles.
 package doctor

@@ -17,27 +17,27 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// These limits apply to one run of doctor. Doctor contacts all addresses in parallel, so a round takes only as long
-// as the slowest address.
+// These limits apply to one run of doctor. Doctor contacts addresses in parallel, so the timeouts for different
+// addresses do not add up.
 const (
 	lookupTimeout  = 2 * time.Second
 	connectTimeout = 2 * time.Second
 	healthTimeout  = 2 * time.Second
-	examineTimeout = 6 * time.Second // includes the node's probes of its peers
+	examineTimeout = 6 * time.Second // includes the time that the node needs to probe its peers
 	leaderTimeout  = 4 * time.Second
-	// doctorTimeout limits the whole run, which is three rounds of visits followed by the queries to the leader.
+	// doctorTimeout limits a whole run of doctor. A run contacts the nodes in three rounds and then queries the leader.
 	doctorTimeout = 40 * time.Second
-	// clockApart is the interval between the two samples of a node's clock. Each sample is the fastest of clockReads
-	// requests.
+	// clockApart is the interval between the two samples of a node's clock. For each sample, doctor sends clockReads
+	// requests and keeps the fastest response.
 	clockApart   = 1500 * time.Millisecond
 	clockReads   = 5
 	clockTimeout = time.Second
-	// maxVisits limits the number of addresses that doctor contacts. A cluster usually has up to five nodes, some with
-	// two names.
+	// maxVisits limits the number of addresses that doctor contacts. A cluster usually has at most five nodes, and some
+	// nodes have two addresses.
 	maxVisits = 32
 )
 
-// Levels of findings.
+// These are the severity levels of doctor's findings.
 const (
 	LevelOK   = "ok"
 	LevelWarn = "warn"
@@ -47,7 +47,8 @@ const (
 // Finding is the result of one check.
 type Finding struct {
 	Level string `json:"level"`
-	// Check identifies the check. Scripts rely on these names, so they must not change.
+	// Check is the name of the check that produced the finding. Scripts rely on check names, so the names must not
+	// change.
 	Check string `json:"check"`
 	// Node is the name or address of the node that the finding is about.
 	Node string `json:"node,omitempty"`
@@ -57,7 +58,7 @@ type Finding struct {
 	first bool // list this finding before all others
 }
 
-// Findings collects findings. Its methods are safe for concurrent use.
+// Findings collects the results of doctor's checks, and is safe for concurrent use.
 type Findings struct {
 	mu   sync.Mutex
 	List []Finding
@@ -97,8 +98,8 @@ func (f *Findings) sorted() []Finding {
 	return list
 }
 
-// checks gives the order in which findings of the same level are listed. A failure of an earlier check often explains
-// the failures of later ones.
+// Findings of the same severity are listed in the order of these check names. A failure of an earlier check often
+// explains the failures of later ones.
 var checks = []string{"bind", "config", "address", "name", "api", "tls", "token", "cluster", "quorum", "reach", "gossip", "disk", "clock",
 	"lag", "backup", "notify", "licence", "pool", "clients", "version", "limits", "alarm", "history"}
 
@@ -107,13 +108,14 @@ func orderOf(check string) int {
 	return slices.Index(checks, first)
 }
 
-// Doctor examines a cluster from this host. Given a node's config file, Doctor also examines that node's local setup.
+// Doctor examines a cluster from this host. If Doctor is given a node's config file, Doctor also checks that node's
+// settings, certificates and disk.
 type Doctor struct {
 	Findings
 	client config.Client
 	// Server is the config of the node on this host, or nil if none was given.
 	Server *config.Loaded
-	// files are license files to validate before they are applied.
+	// The files field names license files that the user wants to check before installing them.
 	files []string
 	Now   func() time.Time
 	// TryDir measures the free space and fsync latency of a directory's disk.
@@ -123,12 +125,12 @@ type Doctor struct {
 	visits       []*Visit
 	checkedCerts map[string]bool // fingerprints of the certificates whose dates have been checked
 
-	clusterKey string // fetched when the first cluster-bound license is checked
+	clusterKey string // fetched only when doctor checks a license that is bound to a cluster
 }
 
 // Report is the result of one run of doctor.
 type Report struct {
-	// Examined is the time of the run in RFC 3339 format, and From is the host on which it ran.
+	// Examined is the time when doctor ran, in RFC 3339 format. From is the host where doctor ran.
 	Examined string    `json:"examined"`
 	From     string    `json:"from"`
 	Failed   int       `json:"failed"`
@@ -138,7 +140,7 @@ type Report struct {
 	Findings []Finding `json:"findings"`
 }
 
-// Examine runs all checks. If ctx is canceled or the run times out, it returns the findings so far.
+// Examine runs all checks. If ctx is canceled or time runs out, Examine returns the findings collected so far.
 func (d *Doctor) Examine(ctx context.Context) *Report {
 	ctx, cancel := context.WithTimeout(ctx, doctorTimeout)
 	defer cancel()
@@ -179,12 +181,13 @@ func (d *Doctor) askLeader(ctx context.Context) {
 	defer cancel()
 	d.checkLicenses(ctx, c.Cluster)
 	d.checkVotes(ctx, c.Client.Membership())
-	if ctx.Err() == nil { // otherwise the leader is missing or slow, which has already been reported
+	if ctx.Err() == nil { // a timeout means that the leader is missing or slow, and that has already been reported
 		d.checkClients(ctx, c.Cluster)
 	}
 }
 
-// dialCluster connects through the nodes that responded, because on a node the client settings may not name any.
+// dialCluster connects to the cluster through the nodes that have responded. The client settings are only a fallback,
+// because a node's config file may not list any client addresses.
 func (d *Doctor) dialCluster() (*cli.Conn, error) {
 	var addresses []string
 	for _, v := range d.nodes() {
@@ -197,8 +200,8 @@ func (d *Doctor) dialCluster() (*cli.Conn, error) {
 	return d.dial(settings, leaderTimeout)
 }
 
-// dial connects to the cluster. If a member's address is known to be unreachable, it asks for forwarding from the
-// start, so that no time is spent on a redirect to that address.
+// dial connects to the cluster. If any member is unreachable from this host, the client asks nodes to forward its
+// requests instead of redirecting them. Forwarding avoids wasting time on a redirect to the unreachable member.
 func (d *Doctor) dial(settings config.Client, timeout time.Duration) (*cli.Conn, error) {
 	cfg, err := cli.SDKConfig(settings)
 	if err != nil {
@@ -235,8 +238,8 @@ func (d *Doctor) report() *Report {
 	return r
 }
 
-// addresses returns the first addresses to visit, which are those in the client settings and those of this host's
-// node.
+// The addresses method returns the addresses that doctor contacts first. The list combines the addresses in the client
+// settings with those of the local node.
 func (d *Doctor) addresses() []string {
 	list := config.SplitList(d.client.Addr)
 	if d.Server == nil {
@@ -248,7 +251,7 @@ func (d *Doctor) addresses() []string {
 		bound = net.JoinHostPort("127.0.0.1", port)
 	}
 	if d.Server.Origin["client.addr"] == "" {
-		list = nil // the node's own address is better than the default client address
+		list = nil // use the local node's address instead of the default client address
 	}
 	if d.Server.TLS.Cert != "" {
 		own, bound = "https://"+own, "https://"+bound
@@ -256,8 +259,8 @@ func (d *Doctor) addresses() []string {
 	return append(list, own, bound)
 }
 
-// membersFound returns the API addresses of all members that the visited nodes reported, and the ID of the
-// member at each.
+// membersFound returns the API addresses of all members that the examined nodes know. The second result maps each
+// address to the member's ID.
 func (d *Doctor) membersFound() (list []string, members map[string]string) {
 	members = map[string]string{}
 	for _, v := range d.visits {
@@ -271,8 +274,8 @@ func (d *Doctor) membersFound() (list []string, members map[string]string) {
 	return list, members
 }
 
-// visitAll visits, in parallel, the addresses that have not been visited yet. members maps the addresses that
-// nodes reported to member IDs.
+// visitAll examines all new addresses in parallel. The members argument maps an address to the ID of the member that is
+// expected there.
 func (d *Doctor) visitAll(ctx context.Context, addresses []string, members map[string]string) {
 	var wg sync.WaitGroup
 	for _, a := range addresses {
@@ -292,8 +295,8 @@ func (d *Doctor) visitAll(ctx context.Context, addresses []string, members map[s
 	wg.Wait()
 }
 
-// nodes returns one visit for each node that was examined, sorted by node ID. It prefers the visit to the node's own
-// address, because another address may be a load balancer.
+// The nodes method returns one result for each examined node, sorted by node ID. If a node was reached at several
+// addresses, its advertised address is preferred, because the others may be load balancers.
 func (d *Doctor) nodes() []*Visit {
 	var list []*Visit
 	for _, v := range d.visits {
@@ -311,7 +314,7 @@ func (d *Doctor) nodes() []*Visit {
 	return list
 }
 
-// node returns the self-report of the node with the given ID, or nil if it did not respond.
+// The node method returns the diagnostics that the given node sent, or nil if that node did not respond.
 func (d *Doctor) node(id string) *pb.ExamineResponse {
 	for _, v := range d.nodes() {
 		if v.Who.Id == id {
@@ -321,7 +324,7 @@ func (d *Doctor) node(id string) *pb.ExamineResponse {
 	return nil
 }
 
-// leading returns the node that reports being the leader, or nil if no reachable node does.
+// The leading method returns the node that claims to be the leader, or nil if no reachable node does.
 func (d *Doctor) leading() *pb.ExamineResponse {
 	for _, v := range d.nodes() {
 		if v.Who.RaftState.GetState() == "leader" {

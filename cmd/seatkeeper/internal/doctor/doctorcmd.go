@@ -56,8 +56,8 @@ reachable.`,
 	return cmd
 }
 
-// newDoctor creates a Doctor from the settings. If the config file is invalid, that becomes a finding and the other
-// checks run without the file.
+// newDoctor creates a Doctor from the settings. An invalid config file is reported as a finding, and the other checks
+// run without the file.
 func newDoctor(a *cli.App, files []string) (*Doctor, error) {
 	if a.ConfigFile == "" {
 		a.ConfigFile, _ = a.LookupEnv("SEATKEEPER_CONFIG")
@@ -82,7 +82,7 @@ func newDoctor(a *cli.App, files []string) (*Doctor, error) {
 		return nil, cli.Usagef("%w", err)
 	}
 	d.client = cfg.Client
-	if t := cfg.TLS; t.Cert != "" { // on a node, default to the node's own TLS files
+	if t := cfg.TLS; t.Cert != "" { // when doctor runs on a node, use that node's TLS files by default
 		if d.client.CACert == "" {
 			d.client.CACert = t.CA
 		}

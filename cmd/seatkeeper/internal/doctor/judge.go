@@ -20,12 +20,12 @@ import (
 	"github.com/seatkeeper/seatkeeper/rpc/client"
 )
 
-// expirySoon is how long before an expiry doctor starts to warn. It leaves enough time to renew.
+// expirySoon is how far in advance doctor warns that a license, certificate or access token will expire. The warning
+// comes early enough to arrange a renewal.
 const expirySoon = 30 * 24 * time.Hour
 
 const rotateCAAdvice = "create a new CA, and make all nodes and clients trust both CAs during the transition (see docs/tls.md)"
 
-// renewCertAdvice explains how to renew the certificate with the given name.
 func renewCertAdvice(name string) string {
 	return "run seatkeeper tls cert renew " + name + " in the CA's directory, install the new files (key first), and run systemctl reload seatkeeper"
 }
@@ -36,7 +36,7 @@ func (d *Doctor) checkVisits() {
 		host, _, _ := net.SplitHostPort(v.address)
 		switch {
 		case v.relayTo != "":
-			continue // reported with the member's own address
+			continue // checkHidden reports any problem under the member's advertised address
 		case d.hidden(v):
 			d.checkHidden(v)
 			continue
@@ -68,9 +68,9 @@ func (d *Doctor) checkVisits() {
 	}
 }
 
-// internalPort detects an address that points to a node's Raft or gossip port instead of its API port. It returns
-// "Raft", "gossip" or "". Gossip ports and the Raft ports of older releases do not identify themselves, so they are
-// recognized by their address.
+// internalPort detects an address that points to a node's Raft or gossip port instead of its API port. The result is
+// "Raft", "gossip" or "". A gossip port does not identify itself, and neither does the Raft port of an older release.
+// Doctor recognizes those ports by their port number or advertised address.
 func (d *Doctor) internalPort(v *Visit) string {
 	_, port, _ := net.SplitHostPort(v.address)
 	switch {
@@ -96,7 +96,8 @@ func (d *Doctor) checkHandshake(v *Visit) {
 	d.Fail("tls", v.address, fmt.Sprintf("TLS handshake with %s failed: %v", v.address, v.tlsErr), do)
 }
 
-// checkChain verifies the certificate that a node presents. It returns false if a client would reject it.
+// checkChain verifies the certificate that a node presents. checkChain returns false if a client would reject the
+// certificate.
 func (d *Doctor) checkChain(v *Visit, host string) (good bool) {
 	leaf := v.tls.PeerCertificates[0]
 	settings, err := cli.ClientTLS(v.client)
@@ -144,8 +145,8 @@ func intermediates(s *tls.ConnectionState) *x509.CertPool {
 	return pool
 }
 
-// timeWithinValidity returns the time closest to now at which the certificate is valid. Verifying the chain at that
-// time separates chain errors from date errors.
+// timeWithinValidity returns the current time, moved into the certificate's validity period if necessary. Verifying a
+// certificate chain at a valid time prevents an expired certificate from also being reported as untrusted.
 func timeWithinValidity(c *x509.Certificate, now time.Time) time.Time {
 	switch {
 	case now.After(c.NotAfter):
@@ -162,8 +163,8 @@ func (d *Doctor) checkDates(check, node, what string, c *x509.Certificate, do st
 	return d.checkValidity(check, node, what, hex.EncodeToString(sum[:]), c.NotBefore, c.NotAfter, do)
 }
 
-// checkValidity checks a validity period and returns the time until it expires. Several checks see the same
-// certificate, so it reports each fingerprint only once.
+// checkValidity checks a certificate's validity period and returns the time until the certificate expires. Each
+// certificate is reported only once, even if several checks see it.
 func (d *Doctor) checkValidity(check, node, what, fingerprint string, from, to time.Time, do string) time.Duration {
 	now := d.Now()
 	left := to.Sub(now)
@@ -200,7 +201,7 @@ func (d *Doctor) checkResponse(v *Visit, chain bool) {
 		d.Fail("api", v.address, "the server at "+v.address+" is not a Seatkeeper node", "check the port; clients need only the API port, which is 7800 by default")
 		return
 	case !chain:
-		return // the certificate problem explains the failure
+		return // the invalid certificate has been reported and explains why the request failed
 	}
 	a := cli.StatusOf(v.whoErr)
 	target := v.address

@@ -14,7 +14,6 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// checkLicenses checks the cluster's licenses and pools.
 func (d *Doctor) checkLicenses(ctx context.Context, api pb.ClusterClient) {
 	list, err := api.LicenseList(ctx, &pb.LicenseListRequest{Tenant: d.client.Tenant})
 	if err != nil {
@@ -42,7 +41,7 @@ func (d *Doctor) checkLicenses(ctx context.Context, api pb.ClusterClient) {
 	}
 }
 
-// clusterAsNamed returns this cluster's key or its ID, whichever form the "cluster" line of a license uses.
+// clusterAsNamed returns this cluster's key if the license names a cluster by key, and otherwise this cluster's ID.
 func (d *Doctor) clusterAsNamed(ctx context.Context, line string) string {
 	if line != "" && d.clusterKey == "" && d.anyExamined() {
 		d.clusterKey = d.askClusterKey(ctx)
@@ -50,8 +49,8 @@ func (d *Doctor) clusterAsNamed(ctx context.Context, line string) string {
 	return license.ClusterName(line, d.cluster(), d.clusterKey)
 }
 
-// askClusterKey fetches the cluster key, which does not require a leader. It returns "" on failure, because other
-// findings report the cause.
+// askClusterKey fetches the cluster key, which does not require a leader. On failure, askClusterKey returns "" and
+// reports nothing, because other findings explain the cause.
 func (d *Doctor) askClusterKey(ctx context.Context) string {
 	c, err := d.dialCluster()
 	if err != nil {
@@ -66,8 +65,8 @@ func (d *Doctor) anyExamined() bool { return len(d.nodes()) > 0 }
 
 const renewAdvice = "ask the vendor for a new license, then run seatkeeper license apply --replace FILE"
 
-// checkLicense checks one installed license. If a feature currently has seats, a future license entry for it
-// counts as a renewal and is not reported.
+// checkLicense checks one installed license. Doctor warns about a feature whose start date is in the future, unless the
+// feature already has seats. If the feature has seats, the future entry is probably a renewal.
 func (d *Doctor) checkLicense(ctx context.Context, l *pb.License, served map[string]bool) {
 	if ours := d.clusterAsNamed(ctx, l.Cluster); l.Cluster != "" && l.Cluster != ours {
 		d.Fail("licence", l.Id, fmt.Sprintf("license %s is bound to cluster %s, but this is cluster %s", l.Id, l.Cluster, ours), "ask the vendor for a license for this cluster")
@@ -85,7 +84,7 @@ func (d *Doctor) checkLicense(ctx context.Context, l *pb.License, served map[str
 // checkExpiry reports seats that have expired, or that expire soon and have not been renewed.
 func (d *Doctor) checkExpiry(p *pb.PoolStatus) {
 	ends, pool := p.Ends, p.Feature+" "+p.Version
-	if len(ends) == 0 && p.Free == nil { // a leader on an older release reports neither field
+	if len(ends) == 0 && p.Free == nil { // a leader on an older release sets neither Ends nor Free
 		ends = []*pb.PoolEnd{{Seats: p.Total, At: p.Expiry, Tz: p.Tz, GraceEnd: p.GraceEnd}}
 	}
 	for _, e := range ends {
@@ -123,7 +122,7 @@ func (d *Doctor) checkPool(p *pb.PoolStatus) {
 	}
 }
 
-// checkFile validates a license file as the cluster would when the file is applied.
+// checkFile checks whether the cluster would accept a license file.
 func (d *Doctor) checkFile(ctx context.Context, name string) {
 	data, err := files.ReadLimited(name, admin.MaxLicenceInput)
 	if err != nil {

@@ -64,7 +64,8 @@ func sizeText(n uint64) string {
 	return fmt.Sprintf("%d KiB", n>>10)
 }
 
-// checkNode checks a node's open file limit, its certificates and its view of the other nodes' gossip health.
+// checkNode checks a node's open file limit and certificates, and whether the node receives gossip from the other
+// nodes.
 func (d *Doctor) checkNode(w *pb.ExamineResponse) {
 	if l := w.Limits; l.GetOpenFiles() > 0 {
 		if need := uint64(l.Connections) + spareFiles; l.OpenFiles < need {
@@ -94,8 +95,8 @@ func (d *Doctor) checkNode(w *pb.ExamineResponse) {
 	}
 }
 
-// checkHistory reports nodes with incomplete usage history and points to a node that has all of it. After a recovery
-// or a move, every node has gaps, and there is nothing to fix.
+// checkHistory reports nodes with an incomplete usage history, and suggests a node that has the complete history. Gaps
+// on all nodes are normal after the cluster has been recovered or moved, and need no fix.
 func (d *Doctor) checkHistory(nodes []*Visit) {
 	whole := slices.IndexFunc(nodes, func(v *Visit) bool { return v.Who.HistoryTrouble == "" })
 	for _, v := range nodes {

@@ -11,8 +11,8 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// checkReach reports the ports that nodes cannot reach on each other, and whether the reverse direction works. A node
-// that is unreachable on every port is reported only once.
+// checkReach reports each port that one node cannot reach on another node, and says whether the opposite direction
+// works. A node that is unreachable on every port is reported only once.
 func (d *Doctor) checkReach(nodes []*Visit) {
 	names := d.namesByID()
 	explained := d.checkCauses(nodes, names)
@@ -49,11 +49,11 @@ func target(p *pb.PeerProbe) string {
 
 var PortNames = map[string]string{"api": "API", "raft": "Raft", "gossip_tcp": "gossip (TCP)", "gossip_udp": "gossip (UDP)"}
 
-// checkReachOf reports the results of one node's probes. A callback identifies the failed probes that another finding
-// already covers, and those are skipped.
+// checkReachOf reports the results of one node's probes. A failed probe is skipped if the callback says that another
+// finding already explains the failure.
 func (d *Doctor) checkReachOf(w *pb.ExamineResponse, names map[string]string, said func(*pb.PeerProbe) bool) {
 	good := map[string][]string{}
-	away := map[string]time.Duration{} // the fastest probe, which is the best estimate of the round-trip time
+	away := map[string]time.Duration{} // the duration of the fastest probe to each node, as an estimate of the round-trip time
 	for _, p := range w.Probes {
 		to := names[p.Id]
 		if to == "" {
@@ -91,8 +91,8 @@ func (d *Doctor) checkReachOf(w *pb.ExamineResponse, names map[string]string, sa
 	}
 }
 
-// unreached returns the name of a node that cannot reach the given port of a target node, and the address that it
-// tried. It returns empty strings if every node can reach the port.
+// The unreached function finds a node that cannot connect to the given port of the target node. The results are that
+// node's name and the address that it tried. Both results are empty if every node can connect.
 func unreached(nodes []*Visit, id, port string) (from, address string) {
 	for _, v := range nodes {
 		for _, p := range v.Who.Probes {
@@ -108,8 +108,8 @@ func (d *Doctor) reaches(from, to, port string) bool {
 	return slices.ContainsFunc(d.node(from).GetProbes(), func(p *pb.PeerProbe) bool { return p.Id == to && p.Port == port && p.Error == "" })
 }
 
-// checkCauses reports causes of failed probes other than firewalls, namely MTU problems and changed addresses. It
-// reports each cause once and returns the probes that these causes explain.
+// checkCauses reports probes that failed because of an MTU problem or a changed address, not because of a firewall.
+// Each cause is reported once. The result is the set of failed probes that have been explained.
 func (d *Doctor) checkCauses(nodes []*Visit, names map[string]string) (explained map[*pb.PeerProbe]bool) {
 	explained = map[*pb.PeerProbe]bool{}
 	moved := map[string]bool{}
@@ -145,8 +145,8 @@ func dropsLarge(from *pb.ExamineResponse, to string) bool {
 	return slices.ContainsFunc(from.GetProbes(), func(p *pb.PeerProbe) bool { return p.Id == to && p.DropsLargePackets })
 }
 
-// movedTo returns the current address of a failed probe's target if it differs from the address that was probed, and
-// "" otherwise.
+// movedTo checks whether a probe failed because the target node has a new address. The result is the new address, or ""
+// if the node has not moved.
 func (d *Doctor) movedTo(from *pb.ExamineResponse, p *pb.PeerProbe) string {
 	to := d.node(p.Id)
 	now := to.GetGossip().GetAdvertise()
@@ -159,8 +159,8 @@ func (d *Doctor) movedTo(from *pb.ExamineResponse, p *pb.PeerProbe) string {
 	if now != "" && now != p.Address {
 		return now
 	}
-	// The node may not know that it has moved, because gossip keeps the IP address that its host name last resolved
-	// to.
+	// A node that has moved may still advertise its old IP address, because gossip does not resolve the host name
+	// again.
 	hostOf := func(p *pb.PeerProbe) string {
 		host, _, _ := net.SplitHostPort(p.Address)
 		return host

@@ -13,14 +13,14 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// This file handles members whose own addresses are unreachable from this host, as they are behind a load balancer
-// or a forwarded port.
+// This file examines members that this host cannot reach directly, such as members behind a load balancer or a
+// forwarded port.
 
 // errNoRelay means that a request for one node was answered by another.
 var errNoRelay = errors.New("another node responded, because it runs a version that cannot relay the request")
 
-// addressedTo returns a context whose Diagnosis calls are served by the node with the given ID, whichever node
-// receives them. Older nodes ignore the address, so callers must check the ID in the response.
+// addressedTo returns a context that asks the receiving node to relay Diagnosis calls to the node with the given ID.
+// Older nodes answer the call instead of relaying it, so callers must check the node ID in the response.
 func addressedTo(ctx context.Context, id string) context.Context {
 	if id == "" {
 		return ctx
@@ -28,7 +28,7 @@ func addressedTo(ctx context.Context, id string) context.Context {
 	return metadata.AppendToOutgoingContext(ctx, diagnosis.NodeKey, id)
 }
 
-// visitThroughOthers examines the members that have not been examined yet through a node that can reach them.
+// visitThroughOthers examines each remaining member by relaying requests through a node that can reach that member.
 func (d *Doctor) visitThroughOthers(ctx context.Context) {
 	var relayed []*Visit
 	for _, entry := range d.nodes() {
@@ -47,14 +47,15 @@ func (d *Doctor) visitThroughOthers(ctx context.Context) {
 	d.visits = append(d.visits, relayed...)
 }
 
-// answered reports whether a probe reached the API of the member that it was meant for.
+// The answered function reports whether the expected member responded to a probe of its API port.
 func answered(p *pb.PeerProbe) bool { return p.Port == "api" && p.Error == "" && p.AnsweredId == p.Id }
 
 // unreachable reports whether this host could not open a connection to the address.
 func (v *Visit) unreachable() bool { return v.lookupErr != nil || v.dialErr != nil }
 
-// hidden reports whether v failed to reach a member's own address although the member is running. Clients can do
-// without that address, unless the user listed it.
+// The hidden method reports whether a member is running but its advertised address is unreachable from this host.
+// Clients can still use the cluster through another address. The result is always false for an address that the user
+// listed.
 func (d *Doctor) hidden(v *Visit) bool {
 	if v.member == "" || !v.unreachable() {
 		return false
@@ -62,7 +63,7 @@ func (d *Doctor) hidden(v *Visit) bool {
 	return d.node(v.member) != nil || slices.ContainsFunc(d.visits, func(o *Visit) bool { return o.relayTo == v.member })
 }
 
-// checkHidden reports a member that is reachable only through another address.
+// checkHidden reports a member that this host can reach only through another node or a load balancer.
 func (d *Doctor) checkHidden(v *Visit) {
 	name := d.namesByID()[v.member]
 	what := fmt.Sprintf("the address of %s, %s, is unreachable from this host", name, v.address)

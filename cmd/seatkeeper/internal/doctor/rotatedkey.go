@@ -2,8 +2,8 @@ package doctor
 
 import "github.com/seatkeeper/seatkeeper/cluster/storage"
 
-// gossipKeyInUse returns the gossip key that this host's node encrypts with. It warns if the config file still has a
-// key from before a rotation.
+// gossipKeyInUse returns the gossip key that this host's node encrypts with. gossipKeyInUse warns if the config file
+// still has a key from before a rotation.
 func (d *Doctor) gossipKeyInUse(configured [][]byte) []byte {
 	keys, rotated, _ := storage.GossipKeys(d.Server.DataDir, configured)
 	if !rotated {

@@ -9,8 +9,8 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// checkLogVersion reports the nodes that keep the cluster on an older Raft log format. The cluster rejects new
-// kinds of command until every member supports them.
+// checkLogVersion reports the nodes that keep the cluster on an older Raft log format. The cluster rejects operations
+// that need a newer log format until every member supports that format.
 func (d *Doctor) checkLogVersion(nodes []*Visit) {
 	at, highest := uint32(0), uint32(0)
 	for _, v := range nodes {
@@ -37,7 +37,6 @@ func (d *Doctor) checkLogVersion(nodes []*Visit) {
 	}
 }
 
-// silentMembers returns the IDs of the members that did not respond.
 func (d *Doctor) silentMembers(nodes []*Visit) (ids []string) {
 	for _, v := range nodes {
 		for _, m := range v.Who.RaftState.GetMembers() {
@@ -51,8 +50,8 @@ func (d *Doctor) silentMembers(nodes []*Visit) (ids []string) {
 	return ids
 }
 
-// checkTokens reports access tokens that have expired or expire soon. All nodes list the same tokens, so each is
-// reported only once.
+// checkTokens reports access tokens that have expired or expire soon. Each access token is reported only once, although
+// every node lists it.
 func (d *Doctor) checkTokens(nodes []*Visit) {
 	var ends []*pb.TokenEnd
 	required := false

@@ -20,17 +20,19 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// Visit holds the results of examining one API address. The steps run in order and stop at the first failure.
+// Visit holds the results of examining one API address. Doctor resolves the address, connects and queries the node, and
+// stops at the first step that fails.
 type Visit struct {
 	given   string // the address as the user or a node gave it
 	address string // host:port
 	secure  bool
 	client  config.Client
 	Apart   time.Duration // the interval between the two clock samples
-	// member is the ID of the member that advertises the address. It is empty if the user gave the address.
+	// The member field is the ID of the node that advertises the address. The field is empty if the user gave the
+	// address.
 	member string
-	// relayTo is the ID of the member to examine through the address. If it is empty, whichever node responds is
-	// examined.
+	// relayTo is the ID of a member that doctor examines indirectly, through the node at this address. If relayTo is
+	// empty, doctor examines whichever node responds.
 	relayTo string
 
 	resolved  []string
@@ -59,8 +61,8 @@ type HealthSeen struct {
 	LeaderAddress string `json:"leader_address"`
 }
 
-// ClockRead is one sample of a node's clocks. At is the local time of the sample, and it is accurate to within Half,
-// which is half the round-trip time.
+// ClockRead is one sample of a node's clocks. At is the time on this host when the node read its clocks. The error in
+// At is at most Half, which is half the round-trip time.
 type ClockRead struct {
 	wall time.Time
 	Mono time.Duration
@@ -68,8 +70,8 @@ type ClockRead struct {
 	Half time.Duration
 }
 
-// id returns the ID of the node at this address, even if it rejected the examination. It returns "" if no node
-// responded.
+// The id method returns the ID of the node at this address, even if the node refused to send diagnostics. The result is
+// "" if no node responded.
 func (v *Visit) id() string {
 	if v.Who == nil && v.health != nil {
 		return v.health.Node
@@ -85,7 +87,8 @@ func (v *Visit) name() string {
 	return v.address
 }
 
-// ownAddress returns an address that leads to the examined node and no other.
+// ownAddress returns the examined node's advertised address if it is known, because the given address may be a load
+// balancer.
 func (v *Visit) ownAddress() string {
 	if own := v.Who.Api.GetAdvertise(); own != "" {
 		return cli.WithScheme(v.given, own)
@@ -119,7 +122,7 @@ func (v *Visit) run(ctx context.Context) {
 }
 
 // connect opens a TCP connection and then performs a TLS handshake without verifying the certificate. checkChain
-// verifies it later and gives more specific messages.
+// verifies the certificate later, because it can explain problems better than a handshake error does.
 func (v *Visit) connect(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, connectTimeout)
 	defer cancel()
@@ -188,7 +191,7 @@ var (
 	errNotOurs   = errors.New("the server is not a Seatkeeper node")
 )
 
-// examine asks the node to examine itself and probe its peers, and samples the node's clocks twice.
+// The examine method asks the node to run its diagnostics and probe its peers, and then reads the node's clocks twice.
 func (v *Visit) examine(ctx context.Context) {
 	link, err := cli.LinkNode(v.client, v.given)
 	if err != nil {
@@ -203,7 +206,7 @@ func (v *Visit) examine(ctx context.Context) {
 	if v.whoErr != nil {
 		return
 	}
-	// Behind a load balancer, each request can reach another node, so the remaining ones name the node.
+	// A load balancer may send each request to a different node, so the remaining requests specify the node's ID.
 	v.First = readClock(link.With(ctx), api, v.Who.Id)
 	apart := time.NewTimer(v.Apart)
 	defer apart.Stop()
@@ -229,8 +232,8 @@ func examineNode(ctx context.Context, api pb.DiagnosisClient, id string) (*pb.Ex
 	return who, err
 }
 
-// confirmProbes repeats the probes if any of them failed, and keeps the better result of each. This prevents a brief
-// stall from being reported as a firewall problem.
+// confirmProbes repeats a node's probes if any probe failed, and keeps the better result for each probe. Probing twice
+// prevents a brief network stall from being reported as a firewall problem.
 func confirmProbes(ctx context.Context, api pb.DiagnosisClient, who *pb.ExamineResponse) {
 	probes := who.Probes
 	failed := func(p *pb.PeerProbe) bool { return p.Error != "" || p.DropsLargePackets }
@@ -265,13 +268,14 @@ func readClock(ctx context.Context, api pb.DiagnosisClient, id string) (best *Cl
 	return best
 }
 
-// offset returns how far the node's wall clock is ahead of the local one, and the uncertainty of that value.
+// The offset method returns how far the node's wall clock is ahead of this host's clock, and the measurement's
+// uncertainty.
 func (c *ClockRead) offset() (ahead, uncertainty time.Duration) {
 	return c.wall.Sub(c.At.Round(0)), c.Half
 }
 
-// rate returns the speed of the node's monotonic clock relative to the local one (1 means equal), and the uncertainty
-// of that value.
+// The rate method returns how fast the node's monotonic clock runs relative to this host's, and the measurement's
+// uncertainty. A rate of 1 means that both clocks run at the same speed.
 func (v *Visit) rate() (rate, uncertainty float64, ok bool) {
 	if v.First == nil || v.Second == nil {
 		return 0, 0, false
@@ -290,7 +294,6 @@ func viaProxy(err error) bool {
 	return errors.As(err, &failure)
 }
 
-// plainError returns the message of a failed call to a node.
 func plainError(err error) string { return cli.StatusOf(err).Message }
 
 // explainDialError describes why the connection to an address failed and suggests a fix.

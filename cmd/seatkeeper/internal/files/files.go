@@ -34,7 +34,7 @@ func Message(err error) string {
 	return err.Error()
 }
 
-// WriteNew creates a file with the given text. It fails if the file already exists.
+// WriteNew creates a file with the given text. WriteNew fails if the file already exists.
 func WriteNew(name, text string, mode os.FileMode) error {
 	f, err := os.OpenFile(name, os.O_WRONLY|os.O_CREATE|os.O_EXCL, mode)
 	if errors.Is(err, fs.ErrExist) {
@@ -47,5 +47,5 @@ func WriteNew(name, text string, mode os.FileMode) error {
 	return errors.Join(err, f.Close())
 }
 
-// MaxStateBytes limits the size of a state file. A typical one is about 200 bytes.
+// MaxStateBytes limits the size of a state file. A typical state file is about 200 bytes.
 const MaxStateBytes = 64 << 10

@@ -13,14 +13,14 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// This file queries one cluster. Every query has a time limit, even if the cluster has no leader.
+// The functions in this file query one cluster. Every query has a time limit, even if the cluster has no leader.
 
-// leaderWait is how long to wait for the leader when any node could answer the query instead.
+// leaderWait is how long a query waits for the leader before accepting a response from another node.
 const leaderWait = 800 * time.Millisecond
 
-// leaderOrAny returns the leader's response. If the leader has not responded in the given time, the result is the
-// first successful response from any node. The nodes are queried in parallel shortly before that time is up, so a
-// node that hangs adds no delay.
+// leaderOrAny returns the leader's response to a query. If the leader does not respond in time, leaderOrAny returns the
+// first successful response from any node. All nodes are queried in parallel shortly before the leader's deadline, so
+// an unresponsive node does not delay the others.
 func leaderOrAny[T any](ctx context.Context, wait time.Duration, leader func(context.Context) (T, error), nodes []func(context.Context) (T, error)) (T, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -49,7 +49,7 @@ func leaderOrAny[T any](ctx context.Context, wait time.Duration, leader func(con
 	return answer, err
 }
 
-// eachNode returns one function per configured address. Each function runs the given query against that node only.
+// eachNode returns one function per configured address. Each function sends the query only to the node at its address.
 func eachNode[T any](settings config.Client, ask func(context.Context, *cli.Conn) (T, error)) (calls []func(context.Context) (T, error)) {
 	for _, address := range config.SplitList(settings.Addr) {
 		one := settings
@@ -66,7 +66,8 @@ func eachNode[T any](settings config.Client, ask func(context.Context, *cli.Conn
 	return calls
 }
 
-// status returns the cluster status. If the response is one node's local state, it names no leader.
+// The status method returns the cluster status. If no leader responds, the method returns one node's local state with
+// the leader field cleared.
 func (u *lmutil) status(ctx context.Context, wait time.Duration) (*pb.StatusResponse, error) {
 	ctx, cancel := context.WithTimeout(ctx, cmp.Or(u.timeout, admin.StatusTimeout))
 	defer cancel()
@@ -87,7 +88,7 @@ func (u *lmutil) status(ctx context.Context, wait time.Duration) (*pb.StatusResp
 	}))
 }
 
-// licences lists the entries of all installed licenses.
+// The licences method lists the features of all installed licenses.
 func (u *lmutil) licences(ctx context.Context) ([]lmLicence, error) {
 	ctx, cancel := context.WithTimeout(ctx, cmp.Or(u.timeout, admin.StatusTimeout))
 	defer cancel()
@@ -96,7 +97,7 @@ func (u *lmutil) licences(ctx context.Context) ([]lmLicence, error) {
 	}, eachNode(u.settings, func(ctx context.Context, c *cli.Conn) (*pb.LicenseListResponse, error) {
 		answer, err := c.Cluster.LicenseList(ctx, &pb.LicenseListRequest{Tenant: u.tenant(), Stale: true})
 		if err == nil && len(answer.Licenses) == 0 {
-			return nil, lmVendorGone // the node may have started without a leader and not applied its log yet
+			return nil, lmVendorGone // a node that restarted without a leader may not have loaded its licenses yet
 		}
 		return answer, err
 	}))
@@ -116,7 +117,7 @@ func (u *lmutil) licences(ctx context.Context) ([]lmLicence, error) {
 	return list, nil
 }
 
-// gather fetches the data that the flags require.
+// The gather method fetches the data that lmstat needs for the given flags.
 func (u *lmutil) gather(ctx context.Context, f *lmstatFlags, r *lmReport) (err error) {
 	s := &lmState{}
 	switch r.state = s; {

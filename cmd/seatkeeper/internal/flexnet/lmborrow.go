@@ -36,7 +36,6 @@ func (u *lmutil) lmborrow(ctx context.Context, args []string) error {
 	return &cli.ExitError{Code: cli.ExitError1}
 }
 
-// borrowed lists the seats that are borrowed on this machine.
 func (u *lmutil) borrowed() ([]*client.BorrowedSeat, error) {
 	dir, err := seats.BorrowFolder(u.App, "")
 	if err != nil {

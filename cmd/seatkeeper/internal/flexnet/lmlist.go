@@ -28,8 +28,8 @@ type pathEntry struct {
 	missing   *lmError // set if the entry names no server
 }
 
-// searchPath returns the license server systems to query. It uses -c LIST if given, then the configured address, and
-// then FlexNet's environment variables.
+// searchPath returns the license server systems to query. The -c option takes precedence, followed by Seatkeeper's
+// address setting and then FlexNet's environment variables.
 func (u *lmutil) searchPath(list string) []pathEntry {
 	if list == "" && u.Cfg.Origin["client.addr"] == "" {
 		list = u.pathVariables()
@@ -70,8 +70,8 @@ func (u *lmutil) pathVariables() string {
 	return strings.Join(values, ";")
 }
 
-// systemsOf resolves one entry of a search path. If the entry is a directory, each *.lic file in it that names
-// servers is a separate system.
+// systemsOf resolves one entry of a search path. If the entry is a directory, each *.lic file with SERVER lines in that
+// directory describes a separate license server system.
 func systemsOf(text string) (found []pathEntry) {
 	entries, err := os.ReadDir(text)
 	if err != nil {
@@ -94,7 +94,8 @@ func systemsOf(text string) (found []pathEntry) {
 	return found
 }
 
-// serversOf resolves a comma-separated list of addresses and license files, which together form one system.
+// serversOf returns the servers of one license server system, given a comma-separated list of addresses and license
+// files.
 func serversOf(text string) pathEntry {
 	parts := config.SplitList(text)
 	if _, err := os.Stat(text); err == nil {
@@ -133,8 +134,8 @@ func LmEntries(list string) (entries []string) {
 	return slices.DeleteFunc(entries, func(s string) bool { return s == "" })
 }
 
-// colonInside reports whether a colon is part of an entry, as in host:port, [::1], https://host or C:\dir, instead of
-// a separator.
+// colonInside reports whether a colon belongs to a search path entry instead of separating two entries. Examples are
+// host:port, [::1], https://host and C:\dir.
 func colonInside(before, after string) bool {
 	before = strings.TrimSpace(before[strings.LastIndexByte(before, ',')+1:])
 	after, _, _ = strings.Cut(after, ",")
@@ -169,7 +170,8 @@ func lmSecured(servers string, settings config.Client) string {
 	return strings.Join(list, ",")
 }
 
-// lmError is an error with FlexNet's text and code. A tool that fails with it exits with status 256 - |code|.
+// lmError is an error with FlexNet's text and code. As in FlexNet, the exit status for an error is 256 minus the
+// absolute value of its code.
 type lmError struct {
 	code int
 	text string
@@ -194,11 +196,11 @@ var (
 	lmHostDown    = &lmError{-96, `License server machine is down or not responding. (-96,7:2 "No such file or directory")`}
 )
 
-// probeTimeout limits the connection attempt that finds out why a cluster is unreachable.
+// probeTimeout limits the test connection that is made to find out why a cluster is unreachable.
 const probeTimeout = 500 * time.Millisecond
 
-// whyUnreachable returns the FlexNet error for an unreachable cluster. It chooses the error by trying to connect to
-// the first address.
+// whyUnreachable returns the FlexNet error for an unreachable cluster. The error depends on how a test connection to
+// the first address fails.
 func whyUnreachable(ctx context.Context, addresses []string) *lmError {
 	if len(addresses) == 0 {
 		return lmRefusedConn

@@ -40,7 +40,7 @@ func ParseLmremove(args []string) (h lmHolder, list string, err error) {
 			byHandle = true
 		case args[i] == "-help" || args[i] == "--help":
 			return h, "", fmt.Errorf("help")
-		default: // a display may be "-"
+		default: // an argument that starts with "-" may be a display name
 			words = append(words, args[i])
 		}
 	}
@@ -60,8 +60,9 @@ func ParseLmremove(args []string) (h lmHolder, list string, err error) {
 	return h, list, nil
 }
 
-// names reports whether a lease belongs to the holder, comparing names as lmstat shows them. The feature may be the
-// lease's own feature or the suite or license token pool that provides its seats.
+// The names method reports whether a lease matches lmremove's arguments. Names are compared in the form that lmstat
+// prints. The feature argument may name the lease's feature, or the suite or license token pool that provides the
+// lease's seats.
 func (h *lmHolder) names(l *pb.LeaseEntry) bool {
 	feature, handle := lmFeatureName(h.Feature), l.Handle
 	switch {
@@ -76,7 +77,6 @@ func (h *lmHolder) names(l *pb.LeaseEntry) bool {
 	return (lmUserName(l.User) == h.User || flexnet.Word(l.User) == flexnet.Word(h.User)) && lmHost(l.Host) == lmHost(h.Host) && lmDisplay(l.Display) == lmDisplay(h.display)
 }
 
-// holding returns the leases that match lmremove's arguments.
 func (u *lmutil) holding(ctx context.Context, h lmHolder) ([]*pb.LeaseEntry, error) {
 	req := &pb.LeasesRequest{Tenant: u.tenant()}
 	if h.handle < drawnHandles {
@@ -88,10 +88,10 @@ func (u *lmutil) holding(ctx context.Context, h lmHolder) ([]*pb.LeaseEntry, err
 	}
 	found := slices.DeleteFunc(slices.Clone(all.Leases), func(l *pb.LeaseEntry) bool { return !h.names(l) })
 	switch {
-	case len(found) == 0 && req.Handle != 0: // a dry run returns a specific error if the handle is a queue entry
+	case len(found) == 0 && req.Handle != 0: // if the handle belongs to a queued request, a dry run of Kill returns an error that says so
 		_, err := u.conn.Cluster.Kill(ctx, &pb.KillRequest{Tenant: u.tenant(), Handles: []uint32{req.Handle}, DryRun: true})
 		return nil, cli.APIError(err)
-	case len(found) > 0 && h.handle >= drawnHandles: // seats from a suite or license token pool are freed only when every lease that uses them is revoked
+	case len(found) > 0 && h.handle >= drawnHandles: // to free seats of a suite or license token pool, revoke every lease that uses them
 		return slices.DeleteFunc(all.Leases, func(l *pb.LeaseEntry) bool { return l.GetDraw().GetId() != found[0].Draw.Id }), nil
 	case slices.ContainsFunc(found, func(l *pb.LeaseEntry) bool { return l.User != found[0].User }):
 		return nil, fmt.Errorf("several users are shown as %s; give the exact user name, or use -h with a handle", h.User)
@@ -99,8 +99,8 @@ func (u *lmutil) holding(ctx context.Context, h lmHolder) ([]*pb.LeaseEntry, err
 	return found, nil
 }
 
-// checkServer rejects a handle that belongs to another license server system. In this cluster, the same handle
-// number would identify someone else's lease.
+// checkServer rejects a handle that belongs to another license server system. Handles are not unique across clusters,
+// so lmremove could otherwise revoke the wrong lease.
 func (u *lmutil) checkServer(ctx context.Context, h lmHolder) error {
 	status, err := u.status(ctx, admin.StatusTimeout)
 	if err == nil && !slices.ContainsFunc(lmNodes(nodeInfos(status.Nodes)), func(n lmNode) bool { return n.isCalled(h.server) && strconv.Itoa(n.Port) == h.port }) {
@@ -109,9 +109,9 @@ func (u *lmutil) checkServer(ctx context.Context, h lmHolder) error {
 	return err
 }
 
-// lmremove revokes all of the holder's leases for the feature, including lingering ones. It cannot revoke a lease
-// that the policy protects for a minimum time after checkout. The seat of a borrowed lease stays in use until the
-// borrow period expires.
+// lmremove revokes all leases that a user holds for a feature, including lingering leases. The policy can protect a
+// lease from revocation for a minimum time after checkout. The seat of a borrowed lease stays in use until the borrow
+// period expires.
 func (u *lmutil) lmremove(ctx context.Context, args []string) error {
 	h, list, err := ParseLmremove(args)
 	if err != nil {
@@ -150,7 +150,7 @@ func (u *lmutil) remove(ctx context.Context, h lmHolder) error {
 		return u.fail(ctx, "lmremove", lmremoveError(cli.APIError(err)))
 	}
 	for _, l := range answer.Killed {
-		if l.State == "quarantined" { // its borrower may be offline
+		if l.State == "quarantined" { // the seat stays in use, because its borrower may be offline
 			fmt.Fprintf(u.stdout, "%s: revoked %s@%s %s (handle %d, %s, in use until the borrowed term ends)\n", lmFeatureName(l.Feature), lmUserName(l.User),
 				lmHost(l.Host), lmDisplay(l.Display), l.Handle, licences(int(l.Count)))
 			continue
@@ -165,8 +165,8 @@ func (u *lmutil) remove(ctx context.Context, h lmHolder) error {
 	return nil
 }
 
-// lmremoveError translates the too_soon error, which means that the policy still protects the lease, to FlexNet's
-// equivalent.
+// lmremoveError converts the too_soon error to FlexNet's equivalent. The too_soon error means that the policy does not
+// yet allow the lease to be revoked.
 func lmremoveError(err error) error {
 	if cli.ReasonOf(err) == "too_soon" {
 		return lmTooSoon

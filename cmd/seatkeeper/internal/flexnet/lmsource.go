@@ -14,8 +14,9 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// This file builds the data that lmstat shows from the public API's responses. Totals are always computed from the
-// rows shown. A total from another response could disagree with the rows, because it was read at a different time.
+// This file converts API responses into the data that lmstat prints. The number of seats in use is always computed from
+// the printed rows. A total from a separate API call could disagree with the rows, because the two are read at
+// different times.
 
 // nodeInfo holds the fields needed to print a server's status lines.
 type nodeInfo struct{ name, address, role, version string }
@@ -32,16 +33,17 @@ func nodeInfos(nodes []*pb.NodeStatus) []nodeInfo {
 	return out
 }
 
-// serverID matches a node ID, which has the form NAME-INCARNATION.
+// serverID matches a node ID, which is the node's name followed by a dash and eight hex digits.
 var serverID = regexp.MustCompile(`^(.+)-[0-9a-f]{8}$`)
 
-// lmNodes gives each server a DNS name with a unique first label. If the hosts of all API addresses are such names,
-// lmNodes uses them. Otherwise it uses the node names.
+// lmNodes chooses the host name that lmstat prints for each server. The part of each name before the first dot must be
+// unique. lmNodes uses the hosts of the API addresses if all of them are DNS names that differ before the first dot. If
+// any host is unsuitable, lmNodes uses the node names instead.
 func lmNodes(infos []nodeInfo) []lmNode {
 	var out []lmNode
 	byAddress, labels := true, map[string]bool{}
 	for _, f := range infos {
-		if f.address == "" { // the responding node has never seen this one, which is no reason to rename the others
+		if f.address == "" { // ignore a node whose address is unknown, so that it does not change the other nodes' names
 			continue
 		}
 		host, _, _ := net.SplitHostPort(f.address)
@@ -77,8 +79,8 @@ func uniqueLabel(label string, taken map[string]bool) string {
 	return label
 }
 
-// lmServerVersion returns the numeric part of a version. Exporters require a dotted number, so a build with no
-// version, or one named after its commit hash, is reported as v1.0.
+// lmServerVersion returns the numeric part of a version. Metrics exporters require a version such as 1.2, so a
+// development build is reported as v1.0.
 func lmServerVersion(version string) string {
 	if m := versionDigits.FindString(strings.TrimPrefix(version, "v")); m != "" {
 		return "v" + m
@@ -96,15 +98,15 @@ type lmState struct {
 	places []*pb.QueuePlace
 }
 
-// poolID identifies one version block in the output. Pools with the same vendor, feature and version are shown as
-// one.
+// poolID identifies the section of lmstat's output for one version of a feature. Pools with the same vendor, feature
+// and version are shown as one.
 type poolID struct{ vendor, feature, version string }
 
 // systemOf converts the API's responses to the data that lmstat shows.
 func systemOf(s *lmState) *lmSystem {
 	out := &lmSystem{Nodes: lmNodes(nodeInfos(s.status.Nodes))}
 	down := s.status.Leader == ""
-	const drawsVersion = 4 // before this Raft log format, the leader does not report which leases take their seats from another feature
+	const drawsVersion = 4 // the first log version that reports which leases use a suite or license tokens
 	namesDraws := s.status.LogVersion >= drawsVersion || slices.ContainsFunc(s.leases, func(l *pb.LeaseEntry) bool { return l.Draw != nil })
 	drawn := map[uint32]bool{}
 	pools := map[poolID]*lmPool{}
@@ -147,8 +149,9 @@ func systemOf(s *lmState) *lmSystem {
 	return out
 }
 
-// poolFor returns the pool under which to list a queued request. It prefers the lowest matching version that has
-// enough seats, then the lowest matching version, and finally the highest version.
+// poolFor chooses the pool where lmstat lists a queued request. The first choice is the pool with the lowest matching
+// version that has enough seats. If no matching pool has enough seats, poolFor chooses the lowest matching version. If
+// no version matches, poolFor chooses the highest version.
 func (s *lmSystem) poolFor(it *pb.Item) (best *lmPool) {
 	fits := false
 	for _, d := range s.Vendors {
@@ -186,7 +189,7 @@ func reservationsOf(p *pb.PoolStatus) (list []lmReservation) {
 	return list
 }
 
-// lmReservedType maps a reservation's subject type to one of FlexNet's types.
+// lmReservedType returns FlexNet's keyword, such as USER or HOST, for the kind of holder that seats are reserved for.
 func lmReservedType(who string) string {
 	switch t := strings.ToUpper(who); t {
 	case "USER", "HOST", "DISPLAY", "HOST_GROUP", "INTERNET", "PROJECT":
@@ -205,8 +208,9 @@ func lmReservedName(who, name string) string {
 	return lmGroup(name)
 }
 
-// chargesOf merges the leases that share seats into one entry. The entry is the group's oldest lease, preferring one
-// that is not lingering, with the largest seat count in the group.
+// chargesOf merges the leases that share seats into one entry. The merged entry shows the oldest lease in the group,
+// but a lingering lease is chosen only if all the leases linger. The entry's seat count is the largest count in the
+// group.
 func chargesOf(leases []*pb.LeaseEntry) []*pb.LeaseEntry {
 	type charge struct {
 		poolID
@@ -215,7 +219,7 @@ func chargesOf(leases []*pb.LeaseEntry) []*pb.LeaseEntry {
 	sorted := slices.Clone(leases)
 	bySince := func(a, b *pb.LeaseEntry) int { return strings.Compare(a.Since, b.Since) }
 	slices.SortStableFunc(sorted, func(a, b *pb.LeaseEntry) int {
-		if idle := a.State == "lingering"; idle != (b.State == "lingering") { // nobody is using a lingering lease, so sort it last
+		if idle := a.State == "lingering"; idle != (b.State == "lingering") { // a lingering lease has already been checked in, so sort it last
 			return map[bool]int{false: -1, true: 1}[idle]
 		}
 		return bySince(a, b)
@@ -250,15 +254,15 @@ func userOf(l *pb.LeaseEntry, now time.Time) lmUser {
 		u.Linger = time.Duration(l.RemainingMs) * time.Millisecond
 		u.LingerOf = max(now.Sub(since), 0) + u.Linger
 		if until, err := time.Parse(time.RFC3339, l.GetUntil()); err == nil {
-			u.LingerOf = max(until.Sub(since), u.Linger) // unlike an estimate from the remaining time, this duration is the same on every run
+			u.LingerOf = max(until.Sub(since), u.Linger) // use the end time if it is known, so that every lmstat run prints the same duration
 		}
 	}
 	return u
 }
 
-// drawnHandles is an offset for lease handles. A lease that takes its seats from another feature, such as a suite,
-// is listed again under that feature with the offset added. The resulting handles are unique, because real handles
-// are smaller than the offset.
+// drawnHandles is an offset that gives a lease a second handle. If a lease uses a suite or license tokens, lmstat lists
+// the lease again under the suite or token pool. The second listing shows the lease's handle plus drawnHandles. Real
+// handles are smaller than the offset, so the two kinds of handle never collide.
 const drawnHandles = 100_000_000
 
 func drawerOf(l *pb.LeaseEntry, now time.Time) lmUser {
@@ -281,7 +285,7 @@ func (s *lmSystem) countLicensed(licences []lmLicence) {
 	}
 }
 
-// vendor returns the vendor with the given name, and adds it if it is missing.
+// The vendor method returns the vendor with the given name, and adds the vendor if it is missing.
 func (s *lmSystem) vendor(name string, down bool) *lmVendor {
 	name = lmVendorName(name)
 	for _, d := range s.Vendors {

@@ -47,7 +47,7 @@ const lmstatUsage = `usage: lmstat [-a] [-c license_file_list] [-f [feature]] [-
   -proj, -old     accepted for compatibility and ignored
 `
 
-// lmOption returns a flag's optional value, which is the next argument unless that is another flag.
+// lmOption returns the next argument as a flag's optional value, or "" if the next argument is another flag.
 func lmOption(args []string, i *int) string {
 	if *i+1 < len(args) && !strings.HasPrefix(args[*i+1], "-") {
 		*i++
@@ -114,7 +114,7 @@ func ParseLmstat(args []string) (f lmstatFlags, err error) {
 	return f, nil
 }
 
-// View returns the level of detail that the flags select: servers only, servers and vendors, or features as well.
+// View returns the parts of the output that lmstat's flags select, such as servers, vendors and features.
 func (f *lmstatFlags) View() lmView {
 	v := lmView{Feature: f.feature, Vendor: lmVendorOrNone(f.vendor), Active: f.active && !f.all, Seconds: f.seconds, NoUsers: f.noUsers}
 	features := f.all || f.active || f.features || f.vendors
@@ -129,7 +129,8 @@ func (f *lmstatFlags) View() lmView {
 	return v
 }
 
-// wantsStatus reports whether the output needs the cluster status. Only -i without other flags does not need it.
+// wantsStatus reports whether the output needs the cluster status. The status is needed unless -i is the only flag that
+// selects output.
 func (f *lmstatFlags) wantsStatus() bool {
 	return !f.licences || f.servers || f.daemons || !f.View().NoFeatures
 }
@@ -165,8 +166,8 @@ type lmReport struct {
 	err      error
 }
 
-// askAll queries all systems in parallel, so that their timeouts do not add up. A cluster that appears on the search
-// path twice is reported once, because programs that parse the output would count its seats twice.
+// askAll queries all license server systems in parallel, so that their timeouts do not add up. A cluster is reported
+// only once even if the search path lists it twice, so that monitoring tools do not count its seats twice.
 func (u *lmutil) askAll(ctx context.Context, f *lmstatFlags) (reports []lmReport) {
 	path := u.searchPath(f.list)
 	u.several, u.timeout = len(path) > 1, f.timeout
@@ -195,7 +196,8 @@ func (u *lmutil) askAll(ctx context.Context, f *lmstatFlags) (reports []lmReport
 	return reports
 }
 
-// covers reports whether two reports refer to the same cluster, even if the second one names a node that is down.
+// The covers method reports whether two search path entries lead to the same cluster. If the second entry is
+// unreachable, its address is compared with the addresses of the first cluster's nodes.
 func (r lmReport) covers(other lmReport) bool {
 	switch {
 	case r.err != nil:
@@ -207,7 +209,8 @@ func (r lmReport) covers(other lmReport) bool {
 	return err == nil && slices.ContainsFunc(r.state.status.Nodes, func(n *pb.NodeStatus) bool { return n.Address == address })
 }
 
-// writeReports prints the reports. It returns an error only if none of the systems has the requested data.
+// writeReports prints the reports. writeReports returns an error only if no license server system has the requested
+// data.
 func (u *lmutil) writeReports(ctx context.Context, reports []lmReport, f *lmstatFlags) error {
 	lmHeading(u.stdout, u.now())
 	var failure error
@@ -258,7 +261,8 @@ func (u *lmutil) noSuch(name string, why *lmError) error {
 	return why.exit()
 }
 
-// narrow keeps only the named server. It does nothing if there is no such server.
+// The narrow method removes all servers except the named server from the output. If no server has that name, all
+// servers are kept.
 func (s *lmSystem) narrow(server string) {
 	if server == "" {
 		return
@@ -286,7 +290,7 @@ func (s *lmSystem) hasVendor(name string) bool {
 	return slices.ContainsFunc(s.Vendors, func(d *lmVendor) bool { return d.Name == name })
 }
 
-// statusError prints lmstat's error for a system that could not be queried, and returns the exit status.
+// statusError prints lmstat's error for a license server system that could not be queried, and returns the exit status.
 func (u *lmutil) statusError(ctx context.Context, r lmReport) error {
 	text, exit := cli.OneLine(r.err.Error()), error(&cli.ExitError{Code: cli.ExitError1})
 	var settings *cli.ExitError

@@ -14,8 +14,8 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease/flexnet"
 )
 
-// This file prints FlexNet's lmstat format. Scripts, exporters and schedulers parse it, so every space matters. The
-// code here only formats data and never queries a cluster.
+// This file prints FlexNet's lmstat format. Scripts, metrics exporters and job schedulers parse lmstat's output, so
+// every space matters. The code here only formats data and never queries a cluster.
 
 // lmBanner is the first line of the output, where FlexNet prints its copyright notice.
 const lmBanner = "lmutil - Seatkeeper lmstat-format view"
@@ -68,23 +68,23 @@ type lmPool struct {
 	Waiting      []lmWaiting
 }
 
-// lmReservation is a number of reserved seats that are not in use.
+// lmReservation describes seats that are reserved but not in use.
 type lmReservation struct {
 	Count      int
 	Type, Name string // USER HOST DISPLAY GROUP HOST_GROUP INTERNET PROJECT
 }
 
-// lmUser is one user line in the output. It represents either one lease or a group of leases that share seats, which
-// is shown as its oldest lease.
+// lmUser is one user line in the output. A user line represents one lease, or a group of leases that share seats. A
+// group is shown as its oldest lease.
 type lmUser struct {
 	User, Host, Display string
 	Handle              uint64
 	Version             string // the requested version; empty means any
-	PaysFor             string // set if these seats are used by a lease of another feature, for example "units:ansa"
+	PaysFor             string // "POOL:FEATURE" if these are suite seats or license tokens that FEATURE uses
 	Since               time.Time
 	Count               int
-	// Linger is the time left on a borrowed or lingering lease, which heartbeats do not extend. LingerOf is the total
-	// length of that period. Both are 0 for an ordinary lease.
+	// Linger is the time left until a borrowed or lingering lease ends. Heartbeats do not extend that time. LingerOf is
+	// the total time from the checkout to the end of the lease. Linger and LingerOf are 0 for an ordinary lease.
 	Linger, LingerOf time.Duration
 }
 
@@ -96,7 +96,8 @@ type lmWaiting struct {
 	Count               int
 }
 
-// inUse returns the total for the feature's header line. It is always the sum of the lines below the header.
+// inUse returns the number of seats that the feature's header line reports as in use. The number is the sum of the
+// reservations and checkouts listed below the header.
 func (p *lmPool) inUse() (n int) {
 	for _, r := range p.Reservations {
 		n += r.Count
@@ -109,7 +110,7 @@ func (p *lmPool) inUse() (n int) {
 
 func (p *lmPool) lines() int { return len(p.Reservations) + len(p.Users) + len(p.Waiting) }
 
-// licences formats a count as "1 license" or "N licenses".
+// The licences function formats a count as "1 license" or "N licenses".
 func licences(n int) string { return plural(n, "license") }
 
 func plural(n int, noun string) string {
@@ -119,7 +120,7 @@ func plural(n int, noun string) string {
 	return strconv.Itoa(n) + " " + noun + "s"
 }
 
-// lmView selects which parts of a system to print.
+// lmView selects which parts of the lmstat output to print.
 type lmView struct {
 	// ServersOnly omits the vendors, NoFeatures omits their features, and NoUsers shows only each feature's totals.
 	ServersOnly, NoFeatures, NoUsers bool
@@ -144,7 +145,6 @@ func lmHeading(w io.Writer, now time.Time) {
 	fmt.Fprintf(w, "%s\nFlexible License Manager status on %s\n", lmBanner, now.Format("Mon 1/2/2006 15:04"))
 }
 
-// writeSystem writes the report of one system.
 func writeSystem(w io.Writer, s *lmSystem, v lmView) {
 	p := &lmPrinter{w: w, view: v}
 	p.servers(s)
@@ -203,8 +203,8 @@ func (p *lmPrinter) vendors(list []*lmVendor, at lmNode) {
 	}
 }
 
-// master returns the server on which the vendor daemons are reported to run. It is the leader, or else the first
-// server that is up.
+// The master method returns the server that lmstat shows as the host of the vendor daemons. The method picks the
+// leader, or the first running server if there is no leader.
 func (s *lmSystem) master() lmNode {
 	for _, n := range s.Nodes {
 		if n.Master {
@@ -318,7 +318,8 @@ _______                         _________   _________    __________   ______
 // lmNever is FlexNet's date for a license that never expires.
 const lmNever = "1-jan-0"
 
-// lmExpiry formats a license's last valid day. The API reports the expiry as the first instant after that day.
+// lmExpiry formats a license's last valid day. The API reports the expiry as the first instant after the last valid
+// day.
 func lmExpiry(rfc3339, tz string) string {
 	t, err := admin.LastDay(rfc3339, tz)
 	if err != nil {
@@ -333,7 +334,7 @@ func lmExpiry(rfc3339, tz string) string {
 func lmUserName(s string) string    { return lmWord(s) }
 func lmFeatureName(s string) string { return lmWord(s) }
 
-// lmWord converts a name to a single ASCII word, because the regular expressions in exporters match nothing else.
+// lmWord converts a name to a single ASCII word, because metrics exporters cannot parse other names.
 func lmWord(s string) string {
 	return strings.Map(func(r rune) rune {
 		if r > unicode.MaxASCII {
@@ -352,7 +353,7 @@ func lmDisplay(s string) string {
 	return lmWord(s)
 }
 
-// lmHost converts a host name to letters, digits, dashes and dots.
+// lmHost converts a host name so that it contains only letters, digits, dashes and dots.
 func lmHost(s string) string { return flexnet.Host(s) }
 
 // lmVendorName and lmGroup convert a name so that it matches \w+.

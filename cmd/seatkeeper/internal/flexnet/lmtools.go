@@ -102,8 +102,8 @@ func (u *lmutil) lmdown(context.Context, []string) error {
 	return &cli.ExitError{Code: cli.ExitNotAllowed}
 }
 
-// lmreread changes nothing, because licenses are stored in the replicated state. The -c option only selects the
-// servers.
+// lmreread changes nothing, because Seatkeeper stores licenses in the replicated state and has no file to reread. The
+// -c option of lmreread only selects which servers to contact.
 func (u *lmutil) lmreread(ctx context.Context, args []string) error {
 	list, _ := LmList(args)
 	fmt.Fprintln(u.stdout, "lmreread - Seatkeeper lmstat-format view")
@@ -118,9 +118,9 @@ func (u *lmutil) lmreread(ctx context.Context, args []string) error {
 	})
 }
 
-// lmcksum lists the entries of the FlexNet or Seatkeeper license file named by -c, or else those of the installed
-// licenses. It prints no checksums, because installed licenses were verified when they were applied and FlexNet's
-// signatures cannot be verified.
+// lmcksum lists the entries of the FlexNet or Seatkeeper license file that -c names. Without a file, lmcksum lists the
+// entries of the installed licenses. lmcksum prints no checksums. Installed licenses were verified when they were
+// applied, and Seatkeeper cannot verify FlexNet's signatures.
 func (u *lmutil) lmcksum(ctx context.Context, args []string) error {
 	list, _ := LmList(args)
 	fmt.Fprintln(u.stdout, "lmcksum - Seatkeeper lmstat-format view")
@@ -149,7 +149,8 @@ func writeCksums(w io.Writer, lines []lmLicence) {
 	}
 }
 
-// lmcksumFile lists the entries of one license file. It fails with FlexNet error -2 if an entry has missing fields.
+// lmcksumFile lists the entries of one license file. lmcksumFile fails with FlexNet error -2 if an entry has missing
+// fields.
 func (u *lmutil) lmcksumFile(ctx context.Context, name string) error {
 	data, err := files.ReadLimited(name, license.MaxImportBytes)
 	if err != nil {

@@ -38,7 +38,7 @@ var lmTools = []lmTool{
 	{"lmver", "print the version", (*lmutil).lmver},
 }
 
-// lmAlternatives maps each FlexNet tool that Seatkeeper does not need to advice on what to use instead.
+// lmAlternatives lists the FlexNet tools that Seatkeeper does not need, with advice on what to use instead.
 var lmAlternatives = map[string]string{
 	"lmnewlog":    "usage records are rotated automatically; see seatkeeper usage",
 	"lmswitch":    "set debug_log_file in the configuration file, and rotate the log with logrotate",
@@ -52,8 +52,8 @@ var lmAlternatives = map[string]string{
 	"lmswitchlog": "see debug_log_file in the configuration file",
 }
 
-// LmArgs returns the arguments for the root command. If the program was invoked through a link named lmutil, lmstat,
-// lmremove or similar, it inserts the matching subcommand.
+// LmArgs returns the arguments for the root command. If the program runs under a name such as lmutil or lmstat, LmArgs
+// inserts the matching subcommand.
 func LmArgs(args []string) []string {
 	name := strings.TrimSuffix(strings.ToLower(filepath.Base(args[0])), ".exe")
 	switch {
@@ -69,14 +69,14 @@ func isLmTool(name string) bool {
 	return lmAlternatives[name] != "" || slices.ContainsFunc(lmTools, func(t lmTool) bool { return t.name == name })
 }
 
-// lmutil holds the state of one invocation of a tool.
+// The lmutil type holds the state of one run of a FlexNet-compatible tool.
 type lmutil struct {
 	*cli.App
 	stdout  io.Writer
 	now     func() time.Time
 	timeout time.Duration // set by -t
-	// several is true if the search path has more than one license server system. The fields settings and conn then
-	// refer to just one system.
+	// The several field is true if the search path has more than one license server system. Even then, the settings and
+	// conn fields refer to only one system at a time.
 	several  bool
 	settings config.Client
 	conn     *cli.Conn
@@ -174,7 +174,7 @@ func useTool(ctx context.Context, a *cli.App, args []string) error {
 
 func (u *lmutil) tenant() string { return u.Cfg.Client.Tenant }
 
-// connect returns a copy of the tool's state that is connected to one license server system. The caller must close
+// The connect method copies the tool's state and connects the copy to one license server system. The caller must close
 // the copy's connection.
 func (u *lmutil) connect(e pathEntry) (*lmutil, error) {
 	one := *u
@@ -193,8 +193,8 @@ const (
 	untilFirstSuccess = true
 )
 
-// onPath runs a tool against the systems on the search path. It returns an error only if the tool fails on all of
-// them.
+// onPath runs a tool against the license server systems on the search path. onPath returns an error only if the tool
+// fails on every system.
 func (u *lmutil) onPath(list string, stopWhenDone bool, tool func(*lmutil) error) (failure error) {
 	path, done := u.searchPath(list), false
 	u.several = len(path) > 1
@@ -217,8 +217,8 @@ func (u *lmutil) onPath(list string, stopWhenDone bool, tool func(*lmutil) error
 	return failure
 }
 
-// why translates an API error to a FlexNet error, or returns nil if there is no equivalent. FlexNet has no access
-// tokens, so the details of an authentication error are printed to stderr.
+// The why method translates an API error to a FlexNet error, or returns nil if there is no equivalent. FlexNet's errors
+// cannot describe a problem with an access token, so the details of an authentication error go to stderr.
 func (u *lmutil) why(ctx context.Context, err error) *lmError {
 	var worded *lmError
 	switch {
@@ -233,7 +233,7 @@ func (u *lmutil) why(ctx context.Context, err error) *lmError {
 	return nil
 }
 
-// fail prints an error in the named tool's format and returns the matching exit status.
+// The fail method prints an error in the format of the named tool and returns the matching exit status.
 func (u *lmutil) fail(ctx context.Context, tool string, err error) error {
 	why := u.why(ctx, err)
 	if why == nil {

@@ -15,21 +15,23 @@ import (
 )
 
 const (
-	// bookingDuration is how long running pods keep their seats while the gate is down. It covers a long weekend.
+	// bookingDuration is how long running pods keep their seats if the gate process stops. The duration covers an
+	// outage over a long weekend.
 	bookingDuration = 96 * time.Hour
-	// extendInterval is how often the booking of a running pod is extended. Each extension costs a Raft log entry.
+	// extendInterval is how often the booking of a running pod is extended. Extending a booking adds an entry to the
+	// Raft log.
 	extendInterval = 15 * time.Minute
-	// requestInterval is how often the gate refreshes a pod's queue entry or retries a denied request.
+	// requestInterval is how often the gate repeats the booking request of a pod that is queued or was denied.
 	requestInterval = 30 * time.Second
-	// maxQueueEntries limits how many pods are in the wait queue of one feature, so that other clients can still join
-	// it. Further pods wait inside the gate.
+	// maxQueueEntries limits how many pods join a feature's wait queue, so that the queue has room for other clients.
+	// The gate delays the requests of any additional pods.
 	maxQueueEntries = lease.MaxQueue / 10
-	// passBudget limits the time that one pass over the pods spends on booking requests, so that a pod whose seats
-	// become free is not kept waiting.
+	// passBudget limits how long the gate sends booking requests before it checks the oldest pods again. Without the
+	// limit, a burst of new pods would delay an older pod whose seats have become free.
 	passBudget = pollInterval / 4
 )
 
-// bookings returns the remaining time of each booking, by ID.
+// The bookings method maps each booking ID to the time until the booking expires.
 func (g *gate) bookings(ctx context.Context) (map[string]time.Duration, error) {
 	left := map[string]time.Duration{}
 	for page := (&pb.BookingListRequest{Tenant: g.tenant}); ; {
@@ -46,8 +48,8 @@ func (g *gate) bookings(ctx context.Context) (map[string]time.Duration, error) {
 	}
 }
 
-// serve releases the seats of finished pods and then handles the other pods, oldest first. It reports whether time
-// ran out before all pods were handled.
+// The serve method releases the seats of finished pods, and then books seats for the other pods, oldest first. The
+// result is true if time ran out before all pods were handled.
 func (g *gate) serve(ctx context.Context) (more bool, err error) {
 	for id := range g.ended {
 		if err := g.cancel(ctx, id); err != nil {
@@ -74,15 +76,16 @@ func (g *gate) serve(ctx context.Context) (more bool, err error) {
 	return more, nil
 }
 
-// compareJobs orders pods that have no scheduling gate first, and then by age. A pod without a scheduling gate is
-// already running, so its need for a booking is the most urgent.
+// compareJobs sorts pods without a scheduling gate before all others, and then sorts the oldest pods first. A pod
+// without a scheduling gate may already be running, so that pod needs its booking most urgently.
 func compareJobs(a, b *job) int {
 	return cmp.Or(cmp.Compare(len(a.Spec.SchedulingGates), len(b.Spec.SchedulingGates)),
 		cmp.Compare(a.Metadata.CreationTimestamp, b.Metadata.CreationTimestamp), cmp.Compare(a.Metadata.Name, b.Metadata.Name))
 }
 
-// advance takes the next step in booking a pod's seats. The argument left is the remaining time of the pod's booking,
-// or 0 if it has none. The map queueLengths counts, per feature, the earlier pods that are in the wait queue.
+// The advance method requests or extends a pod's booking if a request is due. The argument named left is the time until
+// the pod's booking expires, or 0 if the pod has no booking. For each feature, queueLengths counts the earlier pods
+// that are in the wait queue.
 func (g *gate) advance(ctx context.Context, j *job, left time.Duration, queueLengths map[string]int) (err error) {
 	if j.heldByOthers() {
 		return nil
@@ -108,8 +111,9 @@ func (g *gate) advance(ctx context.Context, j *job, left time.Duration, queueLen
 	return err
 }
 
-// request tries to book a job's seats. On success it removes the pod's scheduling gate. Otherwise the job stays in
-// the wait queue, or the reason for the denial is written to an annotation on the pod.
+// The request method tries to book a pod's seats. If the seats are booked, the method removes the pod's scheduling
+// gate. If the seats are not free yet, the pod stays in the wait queue. If the request is denied, the reason is written
+// to an annotation on the pod.
 func (g *gate) request(ctx context.Context, j *job) error {
 	j.queued, j.nextRequest = false, time.Now().Add(requestInterval)
 	items, invalid := j.items()
@@ -145,8 +149,8 @@ func (g *gate) refuse(ctx context.Context, j *job, why error) error {
 	return g.patch(ctx, j, fields{refusedKey: why.Error()}, fields{})
 }
 
-// patch updates a pod. It returns an error only if the API server does not respond. Otherwise a pod whose updates an
-// admission webhook rejects would block all other pods.
+// The patch method updates a pod, and returns an error only if the Kubernetes API server does not respond. A rejected
+// update is not an error, so that an admission webhook that rejects one pod cannot block all other pods.
 func (g *gate) patch(ctx context.Context, j *job, annotations, spec fields) error {
 	patched, err := g.kube.patch(ctx, j.pod, annotations, spec)
 	switch code := statusOf(err); {
@@ -154,7 +158,7 @@ func (g *gate) patch(ctx context.Context, j *job, annotations, spec fields) erro
 		j.pod = patched
 	case code == 0:
 		return err
-	case code == http.StatusConflict, code == http.StatusNotFound: // the watch will deliver the change
+	case code == http.StatusConflict, code == http.StatusNotFound: // the pod has changed or is gone, and the watch will report that
 		j.nextRequest = time.Time{}
 	default:
 		g.log.Warn("failed to update the pod", "pod", j.String(), "error", err)
@@ -162,14 +166,13 @@ func (g *gate) patch(ctx context.Context, j *job, annotations, spec fields) erro
 	return nil
 }
 
-// hold creates or extends the job's booking. If no seats are specified, hold only extends an existing booking.
 func (g *gate) hold(ctx context.Context, j *job, items []*pb.Item) error {
 	_, err := g.queue.BookingHold(ctx, &pb.BookingHoldRequest{Tenant: g.tenant, Id: j.id, Items: items,
 		ForMs: uint64(bookingDuration.Milliseconds()), QueueMs: uint32(lease.MaxBookingWait.Milliseconds())})
 	return err
 }
 
-// cancel cancels a booking and revokes any leases that killed programs have left on its seats.
+// The cancel method cancels a booking. Any leases that killed programs still hold on the booked seats are revoked.
 func (g *gate) cancel(ctx context.Context, id string) error {
 	_, err := g.queue.BookingCancel(ctx, &pb.BookingCancelRequest{Tenant: g.tenant, Id: id, TakeBack: true})
 	return ignoreUnknownBooking(err)

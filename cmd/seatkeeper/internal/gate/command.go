@@ -28,7 +28,7 @@ const (
 	maxCABytes = 1 << 20
 )
 
-// nameForm keeps --name short enough for a booking ID to also hold a namespace and a pod UID.
+// nameForm limits the length of --name, because a booking ID must hold the name, a namespace and a pod UID.
 var nameForm = regexp.MustCompile(`^[a-z0-9-]{1,20}$`)
 
 type options struct {
@@ -70,7 +70,7 @@ pod's service account. See docs/schedulers.md.`,
 }
 
 func (o options) run(ctx context.Context, a *cli.App) error {
-	if !nameForm.MatchString(o.name) { // no default, because gates with the same name cancel each other's bookings
+	if !nameForm.MatchString(o.name) { // --name has no default, because two gates with the same name would cancel each other's bookings
 		return cli.Usagef("invalid --name %q: name this Kubernetes cluster with 1 to 20 lowercase letters, digits and dashes", o.name)
 	}
 	kube, err := o.apiServer(a)

@@ -17,11 +17,12 @@ import (
 const (
 	// pollInterval is how often the gate checks for seats that clients other than pods have released.
 	pollInterval = time.Second
-	// maxBackoff caps the delay after a failure. The delay starts at pollInterval and doubles.
+	// maxBackoff limits the delay before the gate retries after a failure. The retry delay starts at pollInterval and
+	// doubles with each failure.
 	maxBackoff = 16 * time.Second
 )
 
-// gate manages the pods of one namespace, or of all namespaces if namespace is empty.
+// A gate books seats for the pods of one namespace, or of all namespaces if the namespace field is empty.
 type gate struct {
 	kube                    *kubernetes
 	queue                   pb.QueueClient
@@ -33,7 +34,7 @@ type gate struct {
 	ended map[string]bool // bookings that still have to be canceled
 }
 
-// job is an unfinished pod that needs seats.
+// A job is an unfinished pod that needs seats.
 type job struct {
 	*pod
 	id          string
@@ -41,13 +42,14 @@ type job struct {
 	nextRequest time.Time // when to repeat the booking request, unless the seats are granted earlier
 }
 
-// prefix returns the prefix of the booking IDs for a namespace, or for all namespaces if namespace is empty.
+// The prefix method returns the text that all booking IDs of a namespace start with. An empty namespace means all
+// namespaces.
 func (g *gate) prefix(namespace string) string {
 	return strings.TrimSuffix("k8s:"+g.name+":"+namespace, ":") + ":"
 }
 
-// run manages pods until ctx is canceled, or until Seatkeeper or Kubernetes rejects the gate's credentials. Bookings
-// remain valid after it returns.
+// The run method manages pods until ctx is canceled, or until Seatkeeper or Kubernetes rejects the gate's credentials.
+// Bookings remain valid after the gate stops.
 func (g *gate) run(ctx context.Context) error {
 	for pause := pollInterval; ; {
 		begun := time.Now()
@@ -78,7 +80,7 @@ func notAllowed(err error) bool {
 	return reason == client.Unauthenticated || reason == lease.Forbidden || code == http.StatusUnauthorized || code == http.StatusForbidden
 }
 
-// round reloads the complete state and then follows pod changes until the watch ends.
+// The round method loads all pods and bookings, and then handles pod changes until the Kubernetes watch ends.
 func (g *gate) round(ctx context.Context) error {
 	version, err := g.load(ctx)
 	if err != nil {
@@ -111,8 +113,9 @@ func (g *gate) round(ctx context.Context) error {
 	}
 }
 
-// load lists queue entries, then bookings, then pods. Queue entries come first, because an entry can turn into a
-// booking at any time. Pods come last, because a booking may be canceled only if a later pod list lacks its pod.
+// The load method lists the queue entries, then the bookings, and then the pods. Queue entries are listed before
+// bookings, so that an entry that becomes a booking meanwhile is not missed. Pods are listed last, because an older pod
+// list could lack a new pod, and the gate would cancel that pod's booking.
 func (g *gate) load(ctx context.Context) (version string, err error) {
 	g.jobs, g.ended = map[string]*job{}, map[string]bool{}
 	for page := (&pb.QueueListRequest{Tenant: g.tenant}); ; {
@@ -138,7 +141,7 @@ func (g *gate) load(ctx context.Context) (version string, err error) {
 	return g.kube.list(ctx, g.namespace, func(p *pod) { g.applyChange(&change{Object: *p}) })
 }
 
-// applyChange records a pod event and reports whether it may require action.
+// applyChange records a change to a pod, and reports whether the pod's booking may need to be updated.
 func (g *gate) applyChange(c *change) bool {
 	p := &c.Object
 	id := g.prefix(p.Metadata.Namespace) + p.Metadata.UID

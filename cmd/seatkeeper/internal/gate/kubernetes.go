@@ -18,10 +18,10 @@ import (
 const (
 	// requestTimeout matches the API server's default timeout for one request.
 	requestTimeout = time.Minute
-	// watchTime is how long one watch runs before the gate lists everything again.
+	// watchTime is how long the gate watches for pod changes before it lists all pods and bookings again.
 	watchTime = 10 * time.Minute
-	// unfinished is a field selector that excludes finished pods. With this selector, a watch reports a pod that
-	// finishes as deleted.
+	// The constant unfinished is a Kubernetes field selector that excludes finished pods. A watch that uses the
+	// selector reports a finished pod as deleted.
 	unfinished = "status.phase!=Succeeded,status.phase!=Failed"
 )
 
@@ -29,7 +29,8 @@ const (
 type kubernetes struct {
 	http   *http.Client
 	server string
-	// tokenFile is read for every request, because the kubelet rotates the token. If it is empty, no token is sent.
+	// tokenFile is read for every request, because the kubelet rotates the token. If tokenFile is empty, no token is
+	// sent.
 	tokenFile string
 }
 
@@ -99,7 +100,8 @@ func (k *kubernetes) call(ctx context.Context, method, path string, patch []byte
 	return err
 }
 
-// list calls visit for each unfinished pod and returns the resource version at which to start a watch.
+// The list method calls the callback for each unfinished pod, and returns the resource version where a watch should
+// start.
 func (k *kubernetes) list(ctx context.Context, namespace string, visit func(*pod)) (version string, err error) {
 	for query := (url.Values{"fieldSelector": {unfinished}, "limit": {"500"}}); ; {
 		var page struct {
@@ -110,7 +112,7 @@ func (k *kubernetes) list(ctx context.Context, namespace string, visit func(*pod
 		if err := k.call(ctx, http.MethodGet, podsPath(namespace)+"?"+query.Encode(), nil, &page); err != nil {
 			return "", err
 		}
-		if page.Kind != "PodList" { // any other JSON would look like an empty list and release all seats
+		if page.Kind != "PodList" { // other JSON would decode as an empty pod list, and the gate would release all seats
 			return "", fmt.Errorf("%s did not return a list of pods: check --server", k.server)
 		}
 		for _, p := range page.Items {
@@ -123,13 +125,14 @@ func (k *kubernetes) list(ctx context.Context, namespace string, visit func(*pod
 	}
 }
 
-// change is one event of a watch.
+// A change is one event from a Kubernetes watch.
 type change struct {
 	Type   string
 	Object pod
 }
 
-// watch sends the pod changes after the given resource version to a channel, until the server closes the watch.
+// The watch method sends pod changes to a channel until the server closes the watch. Only changes after the given
+// resource version are sent.
 func (k *kubernetes) watch(ctx context.Context, namespace, version string, to chan<- *change) error {
 	ctx, cancel := context.WithTimeout(ctx, watchTime+requestTimeout)
 	defer cancel()
@@ -141,7 +144,7 @@ func (k *kubernetes) watch(ctx context.Context, namespace, version string, to ch
 	defer body.Close()
 	for stream := json.NewDecoder(body); ; {
 		var c change
-		if err := stream.Decode(&c); errors.Is(err, io.EOF) || c.Type == "ERROR" { // ERROR means that the version has expired
+		if err := stream.Decode(&c); errors.Is(err, io.EOF) || c.Type == "ERROR" { // an ERROR event means that the resource version is too old to watch
 			return nil
 		} else if err != nil {
 			return err
@@ -154,10 +157,11 @@ func (k *kubernetes) watch(ctx context.Context, namespace, version string, to ch
 	}
 }
 
-// fields is an object in a JSON merge patch. A nil value removes the field.
+// The fields type is an object in a JSON merge patch. A nil value removes the field.
 type fields = map[string]any
 
-// patch updates a pod. It fails with a conflict if the pod has changed or was replaced by one with the same name.
+// The patch method updates a pod. The update fails with a conflict if the pod has changed since it was read, or if a
+// new pod has taken its name.
 func (k *kubernetes) patch(ctx context.Context, p *pod, annotations, spec fields) (patched *pod, err error) {
 	body, _ := json.Marshal(fields{"metadata": fields{"resourceVersion": p.Metadata.ResourceVersion, "annotations": annotations}, "spec": spec}) // strings always marshal
 	patched = &pod{}

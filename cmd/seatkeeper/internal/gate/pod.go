@@ -38,21 +38,21 @@ func (p *pod) String() string { return p.Metadata.Namespace + "/" + p.Metadata.N
 
 func (p *pod) gated() bool { return slices.Contains(p.Spec.SchedulingGates, schedulingGate{seatsKey}) }
 
-// heldByOthers reports whether the pod has another controller's scheduling gate. Seats booked for such a pod would
-// sit idle.
+// heldByOthers reports whether the pod has another controller's scheduling gate. The other controller may keep the pod
+// from running, so booked seats would be unused.
 func (p *pod) heldByOthers() bool {
 	return slices.ContainsFunc(p.Spec.SchedulingGates, func(g schedulingGate) bool { return g.Name != seatsKey })
 }
 
 func (p *pod) needsSeats() bool { return p.gated() || p.Metadata.Annotations[seatsKey] != "" }
 
-// ended reports whether the pod can no longer run. It is false for a scheduled pod that is still being deleted,
+// The ended method reports whether the pod can no longer run. A scheduled pod has not ended while it is being deleted,
 // because its containers may still be running.
 func (p *pod) ended() bool {
 	return p.Status.Phase == "Succeeded" || p.Status.Phase == "Failed" || p.Metadata.DeletionTimestamp != "" && p.Spec.NodeName == ""
 }
 
-// items parses the seats annotation, such as "cad=2, solver:2026.0".
+// The items method parses the annotation that lists a pod's seats, such as "cad=2, solver:2026.0".
 func (p *pod) items() (items []*pb.Item, err error) {
 	for part := range strings.SplitSeq(p.Metadata.Annotations[seatsKey], ",") {
 		name, count, counted := strings.Cut(part, "=")

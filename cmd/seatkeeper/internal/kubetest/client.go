@@ -108,7 +108,8 @@ func (c *Client) Watch(backlog int) <-chan Pod {
 			if stream.Decode(&event) != nil {
 				return
 			}
-			// A real server first marks a pod for deletion. A marked pod that has no node yet can never run.
+			// A real API server marks a pod for deletion before removing it. A pod that is marked for deletion before
+			// it is scheduled will never run.
 			if event.Type == "DELETED" || event.Object.Metadata.DeletionTimestamp != "" {
 				event.Object.Status.Phase = "Deleted"
 			}

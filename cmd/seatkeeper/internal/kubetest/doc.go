@@ -1,3 +1,3 @@
-// Package kubetest provides a fake and a real Kubernetes API server for testing the gate, and a client that acts as
-// both user and kubelet. All pods are in the namespace "default".
+// Package kubetest runs a fake or a real Kubernetes API server for the tests of "seatkeeper gate". The package's client
+// creates pods like a user and updates their status like a kubelet. All pods are in the namespace "default".
 package kubetest

@@ -13,8 +13,8 @@ import (
 
 type object = map[string]any
 
-// fake is an in-memory API server. Stored objects are replaced, never modified. A resource version is the number of
-// events so far.
+// The fake type is an in-memory Kubernetes API server. Stored objects are replaced, never modified. The fake server
+// uses the number of events so far as the resource version.
 type fake struct {
 	mu      sync.Mutex
 	pods    map[string]object
@@ -23,8 +23,9 @@ type fake struct {
 	lists   []object      // the remaining items of paginated lists, indexed by continue token
 }
 
-// NewFake returns an API server for pods that supports resource versions, pagination, watches and merge patches. It
-// ignores selectors. When a watch times out, it ends with the error for an expired resource version.
+// NewFake returns an API server for pods that supports resource versions, pagination, watches and merge patches. The
+// fake server ignores selectors. When a watch times out, the fake server sends the error that means that the resource
+// version has expired.
 func NewFake() http.Handler {
 	f, mux := &fake{pods: map[string]object{}, changed: make(chan struct{})}, http.NewServeMux()
 	for _, path := range []string{"/api/v1/pods", pods, pods + "/{name}", pods + "/{name}/status"} {
@@ -97,7 +98,7 @@ func (f *fake) store(kind string, pod object) object {
 	return pod
 }
 
-// list returns pages of 50 pods whatever limit the caller sets, as a real server is allowed to do.
+// The list method returns pages of 50 pods and ignores the requested page size, as a real server may do.
 func (f *fake) list(r *http.Request) object {
 	const page = 50
 	var items []object

@@ -19,11 +19,11 @@ import (
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
 )
 
-// Start runs an API server on loopback until the test ends. It uses the etcd and kube-apiserver binaries in the
-// given directory, or the fake server if no directory is given. The returned flags connect a gate to that server
-// with the same permissions that the Helm chart grants.
+// Start runs an API server on loopback until the test ends. If a directory is given, Start runs the etcd and
+// kube-apiserver binaries from that directory. If no directory is given, Start runs the fake server. The returned flags
+// connect "seatkeeper gate" to the server, with the same permissions that the Helm chart grants.
 func Start(t *testing.T, programs string) (c *Client, gateFlags []string) {
-	fake := httptest.NewTLSServer(NewFake()) // the real server reuses this server's certificate
+	fake := httptest.NewTLSServer(NewFake()) // a real API server also uses the fake server's certificate
 	t.Cleanup(fake.Close)
 	c = &Client{T: t, URL: fake.URL, Token: rand.Text(), HTTP: fake.Client()}
 	gateToken, cert := rand.Text(), c.file(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: fake.Certificate().Raw}))

@@ -33,8 +33,8 @@ func runReportCommand(ctx context.Context, c *config.Mirror) ([]byte, error) {
 	case ctx.Err() != nil:
 		return nil, fmt.Errorf("%s timed out", c.Command[0])
 	case exit != nil && exit.Exited() && len(out.Data) > 0 && report.Format(c.Format) != report.List:
-		// The command also fails if only one of several servers is down. The output is still safe to use, because
-		// each feature has a header line with its totals.
+		// The report command exits with an error even if only one of several license servers is down. The command's
+		// output is still safe to use, because each listed feature has a header line with its seat totals.
 	default:
 		return nil, errors.New(strings.TrimSuffix(fmt.Sprintf("%s: %v: %s", c.Command[0], err, cli.Printable(cli.OneLine(string(stderr.Data)))), ": "))
 	}

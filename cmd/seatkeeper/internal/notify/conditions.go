@@ -11,7 +11,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// Notification kinds that do not come from an alarm. The notification for an alarm uses the alarm's kind.
+// These kinds of notification do not come from an alarm. A notification about an alarm has the same kind as the alarm.
 const (
 	kindLicenceEnds = "licence_ends"
 	kindPoolFull    = "pool_full"
@@ -19,20 +19,20 @@ const (
 	kindNoLeader    = "no_leader"
 )
 
-// How long a condition must persist before a notification is sent.
+// These delays set how long a problem must last before a notification is sent.
 const (
-	alarmDelay    = 10 * time.Second // allows for copying a new key and then its certificate
+	alarmDelay    = 10 * time.Second // long enough for an operator to copy a new key and then its certificate
 	lossDelay     = time.Minute      // longer than a restart or an election
 	poolFullDelay = 10 * time.Minute
 )
 
 const day = 24 * time.Hour
 
-// warningDays lists how many days before seats expire a notification is sent.
+// A notification is sent when seats are due to expire within each of these numbers of days.
 var warningDays = []int{1, 7, 30}
 
-// condition is a current problem, identified by its kind and subject. A condition triggers a notification once it has
-// lasted for its delay.
+// A condition is a current problem, identified by its kind and subject. A notification is sent once the problem has
+// lasted longer than the delay field specifies.
 type condition struct {
 	lease.Alarm
 	delay time.Duration
@@ -44,7 +44,7 @@ func newCondition(kind, subject, text string, delay time.Duration) condition {
 
 func alarmConditions(alarms []lease.Alarm) (list []condition) {
 	for _, a := range alarms {
-		if a.Kind != cluster.FaultNotify { // an alarm about failed deliveries would arrive only after it was resolved
+		if a.Kind != cluster.FaultNotify { // a notification about failed deliveries could not arrive until deliveries work again
 			list = append(list, condition{a, alarmDelay})
 		}
 	}
@@ -61,8 +61,8 @@ func lostNodes(health cluster.Autopilot) (list []condition) {
 	return list
 }
 
-// expiringSeats returns one condition for all of a vendor's seats that expire on the same day. The seats are grouped
-// because a license file may have thousands of features.
+// expiringSeats reports seats that expire soon. All seats of a vendor that expire on the same day are reported
+// together. The seats are grouped because a license file may have thousands of features.
 func expiringSeats(pools []lease.PoolStatus, today lease.Calendar) (list []condition) {
 	heads, features := map[string]string{}, map[string][]string{}
 	for _, p := range pools {
@@ -92,12 +92,12 @@ func expiringSeats(pools []lease.PoolStatus, today lease.Calendar) (list []condi
 	return list
 }
 
-// fullPools returns a condition for each feature version that has no free seat. A free seat of a higher version
-// counts, because it can serve requests for a lower one.
+// fullPools reports each feature version that has no free seat. A version is not full if a higher version has a free
+// seat, because higher versions can serve requests for lower ones.
 func fullPools(pools []lease.PoolStatus) (list []condition) {
 	type feature struct{ tenant, name string }
 	highestFree := map[feature]string{}
-	for _, p := range pools { // sorted by version, so the highest wins
+	for _, p := range pools { // the pools are sorted by version, so the last assignment stores the highest version
 		if p.Free > 0 {
 			highestFree[feature{p.Tenant, p.Feature}] = p.Version
 		}

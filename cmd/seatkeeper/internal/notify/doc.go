@@ -1,8 +1,8 @@
 // Package notify sends notifications about problems to a webhook or a command, for sites that do not run Prometheus.
 //
-// A condition is a current problem. Once a condition has persisted long enough, the leader creates a notification.
-// The leader stores the notification as a note (a small record in the replicated state) before delivery, so a new
-// leader can continue where the old one stopped. If a leader fails after delivering a notification but before
-// recording the delivery, the notification is sent again with the same ID. The note is deleted some time after the
-// condition is resolved.
+// The package calls a current problem a condition. The leader creates a notification once a problem has lasted long
+// enough. Before delivery, the leader stores the notification in the replicated state, so that a new leader can finish
+// the delivery. The stored record is called a note. If the leader fails before recording a successful delivery, the
+// next leader sends the notification again with the same ID. The stored notification is deleted some time after the
+// problem is resolved.
 package notify

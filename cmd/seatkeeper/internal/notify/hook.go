@@ -19,7 +19,7 @@ import (
 )
 
 const (
-	// hookTimeout limits one delivery attempt, because the other notifications wait for it.
+	// hookTimeout limits one delivery attempt, because a slow delivery delays all other notifications.
 	hookTimeout = 20 * time.Second
 	// maxStderrBytes is how much of a failed command's stderr is included in the error.
 	maxStderrBytes = 300
@@ -35,8 +35,8 @@ type Notice struct {
 	Time    time.Time `json:"time"`
 }
 
-// Deliver makes one attempt to send a notification to the webhook or command. Its errors omit the URL's path and
-// the command's arguments, which may be secret.
+// Deliver makes one attempt to send a notification to the webhook or command. Error messages omit the URL's path and
+// the command's arguments, because those may be secret.
 func Deliver(ctx context.Context, hook config.Notify, n Notice) error {
 	ctx, cancel := context.WithTimeout(ctx, hookTimeout)
 	defer cancel()
@@ -82,7 +82,7 @@ func post(ctx context.Context, to string, n Notice, body []byte) error {
 
 func runCommand(ctx context.Context, line []string, n Notice, body []byte) error {
 	cmd := exec.CommandContext(ctx, line[0], line[1:]...)
-	cmd.Env = slices.DeleteFunc(os.Environ(), func(e string) bool { return strings.HasPrefix(e, "SEATKEEPER_") }) // may hold the node's secrets
+	cmd.Env = slices.DeleteFunc(os.Environ(), func(e string) bool { return strings.HasPrefix(e, "SEATKEEPER_") }) // these variables may hold the node's secrets
 	cmd.Env = append(cmd.Env, "SEATKEEPER_NOTICE_ID="+n.ID, "SEATKEEPER_NOTICE_KIND="+n.Kind, "SEATKEEPER_NOTICE_TEXT="+n.Text)
 	stderr := child.Head{Limit: maxStderrBytes}
 	cmd.Stdin, cmd.Stderr = bytes.NewReader(body), &stderr

@@ -24,17 +24,20 @@ const (
 	// retryPeriod is how long a failed delivery is retried. The delay between attempts doubles up to maxBackoff.
 	retryPeriod = day
 	maxBackoff  = 5 * time.Minute
-	// resolveAfter is how long a condition must be absent before its return triggers a new notification. The delay also
-	// gives a new leader time to rediscover the conditions that the old leader knew about.
+	// resolveAfter is how long a problem must be gone before it counts as resolved. A problem that returns sooner does
+	// not trigger a new notification. The delay also gives a new leader time to detect the problems that the old leader
+	// had reported.
 	resolveAfter = 5 * time.Minute
-	// maxPerKind limits the open notifications of one kind, so that a thousand full pools cannot use up the space in the
-	// replicated state that is needed to report a lost node. Further conditions wait until an earlier one is resolved.
+	// maxPerKind limits the number of unresolved notifications of one kind. Without the limit, notifications about a
+	// thousand full pools could leave no room to store one about a lost node. When the limit is reached, a new problem
+	// is not reported until an earlier one is resolved.
 	maxPerKind = 100
-	// maxText and maxSubject, measured in bytes of JSON, keep a notification within the size limit of a record in the
-	// replicated state.
+	// maxText and maxSubject limit a notification's text and subject, in bytes of JSON. The limits keep a notification
+	// small enough to store in the replicated state.
 	maxText    = 1200
 	maxSubject = 400
-	// stateTimeout limits one read or write of the replicated state. The next poll retries a failed one.
+	// stateTimeout limits one read or write of the replicated state. A failed read or write is retried at the next
+	// poll.
 	stateTimeout = 10 * time.Second
 
 	notePrefix = "notify/"
@@ -54,15 +57,15 @@ type Node interface {
 	Propose(context.Context, lease.Command) (cluster.Applied, error)
 }
 
-// record is a notification as stored in the replicated state. Other releases read these records too, so fields may
-// only be added.
+// A record is a notification as it is stored in the replicated state. Nodes on other releases read the same records, so
+// never remove or rename a field.
 type record struct {
 	Notice
 	// Done is true once the notification has been delivered or abandoned.
 	Done bool `json:"done,omitempty"`
 }
 
-// attempts is this process's retry state for one notification.
+// The attempts type tracks the retries of one notification. The retry state is not replicated.
 type attempts struct {
 	pause time.Duration
 	next  time.Time
@@ -77,7 +80,7 @@ type Notifier struct {
 	deliver func(context.Context, config.Notify, Notice) error
 	log     hclog.Logger
 
-	since, gone map[string]time.Time // when each condition appeared or disappeared, by note key
+	since, gone map[string]time.Time // when each problem appeared or disappeared, by its key in the replicated state
 	tried       map[string]attempts  // by notification ID
 	leaderless  time.Time            // when this node lost its leader; zero while it has one
 }
@@ -87,7 +90,7 @@ func New(node Node, clusterName string, hook func() config.Notify, log hclog.Log
 	return &Notifier{node: node, cluster: clusterName, hook: hook, deliver: Deliver, log: log, tried: map[string]attempts{}}
 }
 
-// Run polls for conditions and delivers notifications until ctx is canceled.
+// Run checks for problems and delivers notifications until ctx is canceled.
 func (n *Notifier) Run(ctx context.Context) {
 	for {
 		select {
@@ -132,7 +135,7 @@ func (n *Notifier) lead(ctx context.Context, hook config.Notify) error {
 	return n.forget(ctx, records)
 }
 
-// observe returns the current conditions and the stored notifications, indexed by note key.
+// The observe method returns the current problems, and the stored notifications by their keys in the replicated state.
 func (n *Notifier) observe(ctx context.Context) ([]condition, map[string]record, fsm.Status, error) {
 	ctx, cancel := context.WithTimeout(ctx, stateTimeout)
 	defer cancel()
@@ -156,7 +159,7 @@ func (n *Notifier) observe(ctx context.Context) ([]condition, map[string]record,
 	return slices.Concat(lostNodes(health), alarmConditions(n.node.Raised()), alarmConditions(alarms), expiringSeats(pools, st.Calendar), fullPools(pools)), records, st, err
 }
 
-// raise stores a new notification for each condition that has persisted long enough and has none yet.
+// The raise method stores a notification for each problem that has lasted long enough and has not been reported yet.
 func (n *Notifier) raise(ctx context.Context, conditions []condition, records map[string]record, st fsm.Status) error {
 	ofKind := map[string]int{}
 	for _, r := range records {
@@ -182,8 +185,8 @@ func (n *Notifier) raise(ctx context.Context, conditions []condition, records ma
 	return nil
 }
 
-// sendPending delivers the notifications that are due, starting with those that have waited longest. It stops when
-// the next poll is due, so that a hanging webhook cannot delay the detection of new conditions.
+// sendPending delivers the notifications that are due, starting with those that have waited longest. sendPending stops
+// when the next poll is due, so that an unresponsive webhook cannot delay the detection of new problems.
 func (n *Notifier) sendPending(ctx context.Context, hook config.Notify, records map[string]record) error {
 	pending := slices.DeleteFunc(slices.Sorted(maps.Keys(records)), func(key string) bool { return records[key].Done })
 	slices.SortStableFunc(pending, func(a, b string) int { return records[a].Time.Compare(records[b].Time) })
@@ -207,8 +210,8 @@ func (n *Notifier) sendPending(ctx context.Context, hook config.Notify, records 
 	return nil
 }
 
-// tryDeliver makes a delivery attempt unless the notification is in backoff. It reports whether the notification has
-// been delivered or abandoned.
+// tryDeliver tries to deliver a notification, unless the delay after the last failed attempt has not passed yet. The
+// result is true if the notification has been delivered or abandoned.
 func (n *Notifier) tryDeliver(ctx context.Context, hook config.Notify, notice Notice) (done bool) {
 	a := n.tried[notice.ID]
 	if a.done || time.Now().Before(a.next) {
@@ -233,7 +236,7 @@ func (n *Notifier) tryDeliver(ctx context.Context, hook config.Notify, notice No
 	return a.done
 }
 
-// forget deletes the records of resolved conditions.
+// The forget method deletes the stored notifications about problems that have been resolved.
 func (n *Notifier) forget(ctx context.Context, records map[string]record) error {
 	over := slices.DeleteFunc(slices.Collect(maps.Keys(records)), func(key string) bool { return !n.since[key].IsZero() })
 	n.gone = firstSeen(n.gone, over)
@@ -247,9 +250,10 @@ func (n *Notifier) forget(ctx context.Context, records map[string]record) error 
 	return nil
 }
 
-// reportNoLeader sends the no_leader notification, which cannot be stored because there is no leader. Among the nodes
-// that can reach each other, the one with the lowest ID sends the notification. The notification's ID is derived from
-// the last leader's epoch, so nodes on different sides of a partition send the same ID.
+// reportNoLeader sends a notification that the cluster has no leader. Without a leader, the notification cannot be
+// stored in the replicated state. Among the nodes that can reach each other, only the node with the lowest ID sends the
+// notification. The notification's ID depends on when the last leader took over, so both sides of a network partition
+// send the same ID.
 func (n *Notifier) reportNoLeader(ctx context.Context, hook config.Notify) {
 	if n.leaderless.IsZero() {
 		n.leaderless = time.Now()
@@ -278,7 +282,7 @@ func (n *Notifier) store(ctx context.Context, key string, r record, keep time.Du
 	return err
 }
 
-// firstSeen returns, for each key, the time since which it has been continuously present.
+// firstSeen maps each key to the time when the key first appeared. A key that disappears and returns gets a new time.
 func firstSeen(before map[string]time.Time, keys []string) map[string]time.Time {
 	seen := make(map[string]time.Time, len(keys))
 	for _, key := range keys {
@@ -294,8 +298,8 @@ func digest(parts ...any) string {
 	return fmt.Sprintf("%x", sum[:16])
 }
 
-// shorten truncates text to the given number of bytes of JSON encoding, in which one character can take up to six
-// bytes.
+// The shorten function truncates text so that its JSON encoding fits in the given number of bytes. One character can
+// take up to six bytes in JSON.
 func shorten(text string, limit int) string {
 	for i, r := range text {
 		quoted, _ := json.Marshal(string(r))

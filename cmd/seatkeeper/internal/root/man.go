@@ -12,7 +12,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/files"
 )
 
-// manCommand writes the man pages of all commands. The package build uses it.
+// manCommand writes the man pages of all commands. The man pages are generated when the Linux packages are built.
 func manCommand(a *cli.App) *cobra.Command {
 	return &cobra.Command{
 		Use:         "man DIR",
@@ -36,8 +36,8 @@ func manCommand(a *cli.App) *cobra.Command {
 	}
 }
 
-// sourceDate returns the time in SOURCE_DATE_EPOCH, which reproducible builds set, or the current time if it is
-// unset.
+// sourceDate returns the time in SOURCE_DATE_EPOCH, or the current time if the variable is not set. Reproducible builds
+// set SOURCE_DATE_EPOCH.
 func sourceDate(a *cli.App) (time.Time, error) {
 	text, _ := a.LookupEnv("SOURCE_DATE_EPOCH")
 	if text == "" {

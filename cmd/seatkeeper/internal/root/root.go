@@ -18,8 +18,8 @@ import (
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/top"
 )
 
-// Main runs the command line of this process and returns its exit code. version is the
-// release version, or empty in a development build.
+// Main runs the command line of this process and returns its exit code. The argument is the release version, which is
+// empty in a development build.
 func Main(version string) int {
 	cli.BuiltAs = version
 	reloads := cli.ReloadsFromTheStart(os.Args[1:])

@@ -81,7 +81,6 @@ immediately, and other changes need a restart. See docs/agent.md.`,
 	return cmd
 }
 
-// runAgent starts an agent and runs it until it is stopped.
 func runAgent(ctx context.Context, a *cli.App) error {
 	stopped := make(chan os.Signal, 1)
 	signal.Notify(stopped, cli.StopSignals...)
@@ -191,7 +190,7 @@ func startAgent(a *cli.App, log *slog.Logger) (*servedAgent, error) {
 	return served, nil
 }
 
-// listenSocket creates the Unix socket. It replaces a stale socket that a killed agent left behind.
+// listenSocket creates the Unix socket. A stale socket from a killed agent is replaced.
 func listenSocket(log *slog.Logger, path string, c *config.Agent) (net.Listener, error) {
 	if len(path) > maxSocketPath {
 		return nil, cli.Exitf(cli.ExitConfig, "agent.socket: the path is %d bytes long, but the limit is %d: choose a shorter one", len(path), maxSocketPath)
@@ -226,8 +225,8 @@ func listenSocket(log *slog.Logger, path string, c *config.Agent) (net.Listener,
 	return l, nil
 }
 
-// socketFolder creates the socket's directory if necessary. It logs a warning if the socket is meant for other users
-// but they cannot enter the directory.
+// socketFolder creates the socket's directory if necessary. A warning is logged if other users may use the socket but
+// cannot enter its directory.
 func socketFolder(log *slog.Logger, dir string, mode os.FileMode) error {
 	folder := os.FileMode(0o700)
 	if mode&0o077 != 0 {
@@ -260,8 +259,8 @@ func setGroup(path, group string) error {
 	return os.Chown(path, -1, gid)
 }
 
-// agentToken reads the token that protects the agent's TCP port. The mint argument allows a new token to be created
-// if the file does not exist.
+// agentToken reads the token that protects the agent's TCP port. If the file does not exist and mint is true,
+// agentToken creates the file with a new token.
 func agentToken(file string, mint bool) (string, error) {
 	data, err := files.ReadLimited(file, 4096)
 	if errors.Is(err, fs.ErrNotExist) && mint {

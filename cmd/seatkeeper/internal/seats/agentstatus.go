@@ -12,8 +12,8 @@ import (
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
 )
 
-// maxAgentAnswer limits how much of the agent's response is read. The status of 4,096 sessions with one lease each is
-// about two megabytes.
+// maxAgentAnswer limits how many bytes are read from the agent's response. The status of 4,096 sessions with one lease
+// each is about two megabytes.
 const maxAgentAnswer = 64 << 20
 
 // agentStatus holds the fields of the agent's GET /v1/status response that the table shows.

@@ -14,8 +14,9 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// bookingQueueTTL is how long a waiting booking keeps its queue entry after each request. The TTL is long enough to
-// find a new leader. If a waiting command is killed, its entry can keep seats from other clients for this long.
+// bookingQueueTTL is how long a booking stays in the wait queue after the last request for it. The TTL gives the
+// waiting command enough time to find a new leader. If the waiting command is killed, its queue entry can block other
+// clients until the TTL expires.
 const bookingQueueTTL = 20 * time.Second
 
 func BookingCommand(a *cli.App) *cobra.Command {
@@ -116,7 +117,8 @@ func bookingExtendCommand(a *cli.App) *cobra.Command {
 	return cmd
 }
 
-// holdBooking waits a limited time for a booking's seats, sets the booking's duration, and prints the booking.
+// holdBooking creates or extends a booking and prints it. If the seats are not free, holdBooking waits up to the given
+// time.
 func holdBooking(ctx context.Context, a *cli.App, req *pb.BookingHoldRequest, span, wait time.Duration) error {
 	c, err := a.Dial(min(wait, waitPoll))
 	if err != nil {
@@ -140,8 +142,8 @@ func holdBooking(ctx context.Context, a *cli.App, req *pb.BookingHoldRequest, sp
 	return a.Print(answer, func(t *cli.Table) { drawBookings(t, []*pb.Booking{answer.Booking}) })
 }
 
-// awaitBooking retries a denied booking, even during an outage, until the seats are booked or the deadline passes.
-// The booking leaves the wait queue with the last request, or when a signal arrives.
+// awaitBooking retries a denied booking, even during an outage, until the seats are booked or the deadline passes. The
+// booking is removed from the wait queue when the deadline passes or a signal interrupts the command.
 func awaitBooking(ctx context.Context, a *cli.App, c *cli.Conn, req *pb.BookingHoldRequest, until time.Time, refusal error) (answer *pb.BookingHoldResponse, err error) {
 	report, queued := queuePrinter(a), false
 	var e *client.Error

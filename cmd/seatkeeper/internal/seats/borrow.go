@@ -39,8 +39,8 @@ func (f *borrowFlags) holder() offline.Holder {
 	return offline.Holder{User: f.user, Host: f.host, InstanceID: f.instanceID}
 }
 
-// BorrowFolder returns the directory for borrow tokens. It uses the command-line flag if set, then
-// SEATKEEPER_BORROW_FOLDER, then the default.
+// BorrowFolder returns the directory for borrow tokens. The command-line flag takes precedence over
+// SEATKEEPER_BORROW_FOLDER, which takes precedence over the default.
 func BorrowFolder(a *cli.App, flag string) (string, error) {
 	if flag == "" {
 		flag, _ = a.LookupEnv("SEATKEEPER_BORROW_FOLDER")
@@ -234,8 +234,8 @@ func borrowVerifyCommand(a *cli.App) *cobra.Command {
 	return cmd
 }
 
-// findBorrowed returns a valid borrowed seat of the feature. If a seat exists but is not valid, the error has exit
-// code 77.
+// findBorrowed returns a valid seat of the feature that was borrowed on this machine. If a seat exists but is not
+// valid, the error has exit code 77.
 func findBorrowed(a *cli.App, f borrowFlags, feature string) (*client.BorrowedSeat, error) {
 	items, err := runItems([]string{feature}, 1)
 	if err != nil {
@@ -372,9 +372,9 @@ func returnSeats(ctx context.Context, a *cli.App, f borrowFlags, features []stri
 	})
 }
 
-// featuresToReturn returns the feature names from the command line, without their versions. An argument that exactly
-// matches a borrowed feature is not split. Otherwise, returning a feature named "tool:2" would return the seat of
-// "tool".
+// featuresToReturn returns the feature names from the command line, without their versions. If an argument is the exact
+// name of a borrowed feature, no version is removed from it. For example, "tool:2" could be a feature name instead of
+// version 2 of "tool".
 func featuresToReturn(words []string, seats []*client.BorrowedSeat) map[string]bool {
 	names := map[string]bool{}
 	for _, name := range config.SplitList(strings.Join(words, ",")) {

@@ -25,7 +25,7 @@ type signalRelay struct {
 
 	mu     sync.Mutex
 	target *os.Process
-	// first is the signal that arrived before the child started, if any.
+	// The first field holds a signal that arrived before the child process started, or nil.
 	first os.Signal
 }
 
@@ -34,7 +34,7 @@ func RelaySignals(ctx context.Context) (context.Context, *signalRelay) {
 	ctx, cancel := context.WithCancel(ctx)
 	r := &signalRelay{caught: make(chan os.Signal, 16), done: make(chan struct{}), cancel: cancel}
 	for _, s := range cli.PassedSignals {
-		if !signal.Ignored(s) { // nohup and background jobs ignore some signals, and the child should inherit that
+		if !signal.Ignored(s) { // nohup and background jobs ignore some signals, and the child should ignore them too
 			signal.Notify(r.caught, s)
 		}
 	}
@@ -67,12 +67,11 @@ func (r *signalRelay) pass(s os.Signal) {
 			r.cancel()
 		}
 	case !cli.FromTerminal(s):
-		// An error means that the child has just exited, which Wait will report.
+		// Signaling fails only if the child has just exited, and Wait reports that exit.
 		_ = r.target.Signal(s)
 	}
 }
 
-// send sends a signal to the child process if it is running.
 func (r *signalRelay) send(s os.Signal) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -81,7 +80,7 @@ func (r *signalRelay) send(s os.Signal) {
 	}
 }
 
-// start starts the child, unless a signal has already arrived.
+// The start method starts the child process, unless a signal has already interrupted the command.
 func (r *signalRelay) start(cmd *exec.Cmd) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -95,8 +94,8 @@ func (r *signalRelay) start(cmd *exec.Cmd) error {
 	return nil
 }
 
-// orElse returns an error with the signal's exit code if a signal interrupted the command. Otherwise it returns the
-// given error.
+// orElse returns an error with the signal's exit code if a signal interrupted the command. If no signal arrived, orElse
+// returns the given error unchanged.
 func (r *signalRelay) orElse(err error) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -41,7 +41,7 @@ preview".`,
 			}
 			defer c.Close()
 			tenant := a.Cfg.Client.Tenant
-			if tenant == "" { // use the tenant that a checkout would use, because Status would list all tenants
+			if tenant == "" { // find the caller's default tenant, because Status would otherwise list the pools of all tenants
 				me, err := pb.NewAccessClient(c.Client).WhoAmI(cmd.Context(), &pb.WhoAmIRequest{})
 				if err != nil {
 					return cli.APIError(err)
@@ -62,9 +62,9 @@ preview".`,
 	}
 }
 
-// freeSeats returns the largest number of seats that one request for the item could get. Pools are not added up,
-// because a request is served from one pool. Any license tokens or suite seats that the request needs also come
-// from a single pool.
+// freeSeats returns the largest number of seats of a feature that one checkout could get. Pools are not added up,
+// because a request is served from one pool. Any license tokens or suite seats that the request needs also come from a
+// single pool.
 func freeSeats(pools []*pb.PoolStatus, it *pb.Item) (free int64, err error) {
 	err = cli.Refusal(lease.NoFeature, "no license includes the feature "+itemsText([]*pb.Item{it}), true)
 	for _, p := range pools {
@@ -85,8 +85,8 @@ func freeSeats(pools []*pb.PoolStatus, it *pb.Item) (free int64, err error) {
 	return free, err
 }
 
-// affordableSeats returns how many seats of a feature can be paid for with the free license tokens or suite
-// seats of one pool.
+// affordableSeats applies to a feature that consumes license tokens or suite seats. The result is the most seats of the
+// feature that any single token pool or suite pool can currently supply.
 func affordableSeats(pools []*pb.PoolStatus, p *pb.PoolStatus) (seats int64) {
 	for _, payer := range pools {
 		if payer.Feature == p.Draw.Feature && payer.Vendor == p.Vendor && payer.GetTerms().GetSuite() == p.Draw.Suite {

@@ -17,14 +17,13 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// waitPoll limits how long each request of a waiting checkout blocks on a node, so that a dead connection is noticed.
-// The queue entry survives between requests.
+// waitPoll limits how long one request waits for seats on a node, so that the command notices a dead connection. The
+// command then repeats the request and keeps its position in the wait queue.
 const waitPoll = 10 * time.Second
 
 // retryPause is the delay before retrying a failed call while waiting for seats.
 const retryPause = 3 * time.Second
 
-// pause waits until the duration has passed or ctx is canceled.
 func pause(ctx context.Context, d time.Duration) {
 	select {
 	case <-ctx.Done():
@@ -32,9 +31,9 @@ func pause(ctx context.Context, d time.Duration) {
 	}
 }
 
-// checkoutWaiting repeats a checkout until it gets seats or the wait time has passed. The request is the same each
-// time, so it keeps its position in the wait queue whichever node responds. The kept argument is true if the session
-// outlives this command.
+// checkoutWaiting repeats a checkout until it gets seats or the wait time has passed. Every attempt sends the same
+// request, so the checkout keeps its position in the wait queue even if another node responds. The argument named kept
+// is true if later commands can use the same session.
 func checkoutWaiting(ctx context.Context, a *cli.App, c *cli.Conn, req *pb.CheckoutRequest, wait time.Duration, kept bool) (*pb.CheckoutResponse, error) {
 	until := time.Now().Add(wait)
 	reportPosition := queuePrinter(a)
@@ -110,7 +109,7 @@ func listQueue(ctx context.Context, a *cli.App, feature string) error {
 			var notes []string
 			var givesUp any = cli.Millis(p.RemainingMs)
 			if p.Books != "" {
-				notes, givesUp = append(notes, "booking "+p.Books), "" // only the job scheduler knows when it will give up
+				notes, givesUp = append(notes, "booking "+p.Books), "" // the cluster does not know how long a job scheduler will wait
 			}
 			if p.Aside {
 				notes = append(notes, "blocked by a cap, or by seats that will not be free in time")

@@ -24,8 +24,8 @@ import (
 // prompt. Leases that could not be released expire on their own.
 const returnTimeout = 5 * time.Second
 
-// replaceTimeout limits the attempt to get another seat when a borrowed one expires. It is longer than a leader
-// election.
+// replaceTimeout limits how long "run" tries to get another seat when a borrowed seat expires. The timeout is longer
+// than a leader election takes.
 const replaceTimeout = 3 * time.Second
 
 // runOptions holds the flags of "seatkeeper run".
@@ -101,7 +101,8 @@ while CMD is running and the cluster is reachable.`,
 			return runWithSeats(cmd.Context(), a, o, args[:dash], args[dash:])
 		},
 	}
-	// If the user omits "--", the flags of CMD are parsed as flags of "run", so the error mentions it.
+	// If the user omits "--", the child command's flags are parsed as flags of "run", so the error suggests adding
+	// "--".
 	cmd.SetFlagErrorFunc(func(_ *cobra.Command, err error) error {
 		return cli.Usagef("%w (put CMD and its flags after --; see seatkeeper help run)", err)
 	})
@@ -128,7 +129,7 @@ func runWithSeats(ctx context.Context, a *cli.App, o runOptions, features, comma
 	}
 	path, err := findCommand(command[0])
 	if err != nil {
-		return err // fail before checking out a seat that could not be used
+		return err // do not check out a seat for a command that cannot be run
 	}
 	cl, err := cli.NewClient(a.Cfg.Client, cli.CallTimeout)
 	if err != nil {
@@ -165,7 +166,7 @@ func runWithSeats(ctx context.Context, a *cli.App, o runOptions, features, comma
 	}
 	for _, l := range session.Leases() {
 		if !slices.ContainsFunc(leases, func(asked *client.Lease) bool { return asked.ID() == l.ID() }) {
-			_ = l.CheckIn(ctx) // left over from a crashed run that used other features
+			_ = l.CheckIn(ctx) // release a lease that a crashed earlier run held and this run does not need
 		}
 	}
 	env := leaseEnv(session, leases)
@@ -185,12 +186,12 @@ func runWithSeats(ctx context.Context, a *cli.App, o runOptions, features, comma
 	return runCommandUnder(a, signals, path, command, env)
 }
 
-// expiryMargin allows for the time that the leader needs to revoke a lease that has expired.
+// expiryMargin is extra waiting time for the leader to revoke a lease after the lease has expired.
 const expiryMargin = 5 * time.Second
 
-// waitInsideBooking retries a denied checkout if it is blocked only by other leases of the same booking. The retries
-// continue until the blocking leases are due to expire. If those leases are renewed instead, they belong to a running
-// job step, and the checkout fails.
+// waitInsideBooking retries a denied checkout if other leases of the same booking hold the seats. The leases may belong
+// to a killed job step, so waitInsideBooking waits until they are due to expire. If the leases are renewed, their job
+// step is still running, and the checkout fails.
 func waitInsideBooking(ctx context.Context, a *cli.App, cl *client.Client, s *client.Session, f seatFlags, items []client.Item, refusal error) ([]*client.Lease, error) {
 	e, ok := errors.AsType[*client.Error](refusal)
 	if f.booking == "" || !ok || e.Final || !slices.Contains([]lease.Reason{lease.NoSeats, lease.MaxReached, lease.ReservedForOthers}, e.Reason) {
@@ -213,9 +214,9 @@ func waitInsideBooking(ctx context.Context, a *cli.App, cl *client.Client, s *cl
 	return s.CheckoutWait(ctx, wait, items...)
 }
 
-// reacquire checks out a seat again whenever it is lost, so that the child does not keep running uncounted. It gives
-// up if an operator or the idle timeout revoked the lease. It uses the wait queue, because a busy pool serves waiters
-// first.
+// The reacquire function checks out a lost seat again, so that the child process does not keep running without a seat.
+// The function gives up if an operator or the idle timeout revoked the lease. The new checkout joins the wait queue,
+// because a busy pool serves queued requests first.
 func reacquire(ctx context.Context, a *cli.App, s *client.Session, l *client.Lease, item client.Item) {
 	for ctx.Err() == nil {
 		select {
@@ -228,7 +229,7 @@ func reacquire(ctx context.Context, a *cli.App, s *client.Session, l *client.Lea
 		}
 		got, err := s.CheckoutWait(ctx, lease.MaxWait, item)
 		if err == nil {
-			if got[0].ID() != l.ID() && l.Borrowed() == nil { // otherwise leaseChanged has already reported it
+			if got[0].ID() != l.ID() && l.Borrowed() == nil { // leaseChanged reports a restored lease, so report only a new one here
 				fmt.Fprintf(a.Stderr, "seatkeeper: checked out a seat of %s again (lease %d)\n", item.Feature, got[0].ID())
 			}
 			l = got[0]
@@ -252,8 +253,7 @@ func borrowedUntil(leases []*client.Lease) (first time.Time) {
 	return first
 }
 
-// replaceBorrowed tries briefly to get another seat in place of an expired borrowed one, and reports whether it
-// succeeded.
+// replaceBorrowed briefly tries to get a new seat after a borrowed seat has expired, and reports whether it succeeded.
 func replaceBorrowed(l *client.Lease) bool {
 	ctx, cancel := context.WithTimeout(context.Background(), replaceTimeout)
 	defer cancel()
@@ -288,8 +288,8 @@ func runItems(features []string, count int) ([]client.Item, error) {
 	return items, nil
 }
 
-// leaseEnv returns the environment variables that identify the child's session and leases, so that the child can pass
-// its fencing tokens to resources that check them.
+// leaseEnv returns the environment variables that tell the child process its session ID, lease IDs and fencing tokens.
+// The child can pass the fencing tokens to resources that check them.
 func leaseEnv(s *client.Session, leases []*client.Lease) []string {
 	var ids, tokens []string
 	for _, l := range leases {
@@ -303,8 +303,8 @@ func leaseEnv(s *client.Session, leases []*client.Lease) []string {
 	}
 }
 
-// leaseChanged prints a line to stderr when a seat is lost or restored while the child is running, and applies
-// --on-lost.
+// leaseChanged prints a line to stderr when a seat is lost or restored while the child process is running. With
+// --on-lost=term, losing a seat also terminates the child.
 func leaseChanged(a *cli.App, c client.Change, onLost string, signals *signalRelay) {
 	l := c.Lease
 	switch {

@@ -24,7 +24,7 @@ type seatFlags struct {
 	user, host, display, vendorDefined, project string
 	instanceID                                  string
 	booking                                     string
-	bookingOptional                             bool // the booking came from the environment, so it need not exist
+	bookingOptional                             bool // the booking ID came from the environment, so an unknown booking is ignored
 	partial                                     bool
 }
 
@@ -40,7 +40,7 @@ func (f *seatFlags) add(cmd *cobra.Command) {
 	cmd.Flags().StringVar(&f.booking, "booking", "", "use the seats of this booking (default $SEATKEEPER_BOOKING, if that booking exists)")
 }
 
-// fill reads the values that were not given as flags from the environment.
+// The fill method uses environment variables as defaults for the flags that the user did not set.
 func (f *seatFlags) fill(a *cli.App) {
 	if f.display == "" {
 		f.display, _ = a.LookupEnv("DISPLAY")
@@ -53,8 +53,8 @@ func (f *seatFlags) fill(a *cli.App) {
 	}
 }
 
-// itemWord formats a feature and version so that ParseItems parses them back, even if the feature name ends in
-// something that looks like a version.
+// itemWord formats a feature and version as a command-line argument. ParseItems can parse the argument correctly even
+// if the end of the feature name looks like a version.
 func itemWord(feature, version string) string {
 	if name, _ := lease.SplitItem(feature); name == feature && version == "" {
 		return feature
@@ -62,8 +62,8 @@ func itemWord(feature, version string) string {
 	return feature + ":" + version
 }
 
-// ParseItems parses arguments of the form FEATURE[:VERSION][=N]. Each argument may be a comma-separated list.
-// Items without =N get the given default count.
+// ParseItems parses arguments of the form FEATURE[:VERSION][=N]. Each argument may be a comma-separated list. A feature
+// without =N gets the given default number of seats.
 func ParseItems(words []string, count int) ([]*pb.Item, error) {
 	if count < 1 || count > lease.MaxCount {
 		return nil, cli.Usagef("-n %d is out of range: request 1 to %d seats", count, lease.MaxCount)
@@ -101,7 +101,6 @@ func waitMillis(wait time.Duration) (uint32, error) {
 	return uint32(wait.Milliseconds()), nil
 }
 
-// featureArgs requires at least one feature on the command line.
 func featureArgs(cmd *cobra.Command, args []string) error {
 	if len(args) == 0 {
 		return cli.Usagef("no feature given: use `%s`", cmd.UseLine())
@@ -180,7 +179,7 @@ func checkout(ctx context.Context, a *cli.App, args []string, seats seatFlags, i
 	}
 	answer, err := checkoutWaiting(ctx, a, c, req, wait, s.file != "" || !s.minted)
 	if client.ReasonOf(err) == lease.SessionUnknown && s.file != "" && !s.Opened && seq > 1 {
-		// The earlier requests never opened the session, so restart the sequence numbers.
+		// The earlier checkouts failed before the cluster created the session, so restart the sequence numbers.
 		s.Seq = 0
 		if req.Seq, err = s.next(); err != nil {
 			return err
@@ -226,7 +225,6 @@ func drawCheckout(t *cli.Table, answer *pb.CheckoutResponse, s *Session) {
 	t.Text("renew every %s: run `seatkeeper renew --session ID` with the secret in SEATKEEPER_SESSION_SECRET", cli.Millis(answer.Session.HeartbeatMs))
 }
 
-// drawLeases prints a table of leases with the columns that matter to their holder.
 func drawLeases(t *cli.Table, leases []*pb.Lease) {
 	t.Row("LEASE", "HANDLE", "FEATURE", "VERSION", "COUNT", "SEATS", "TOKEN", "STATE", "REMAINING")
 	for _, l := range leases {
@@ -341,7 +339,7 @@ func checkin(ctx context.Context, a *cli.App, id SessionFlags, ids []uint64) err
 		if client.ReasonOf(err) == client.Unreachable {
 			return s.explain(err)
 		}
-		held = renewed.GetLeases() // the check-in reports any other error
+		held = renewed.GetLeases() // ignore other errors here, because the check-in below reports them
 	}
 	answer, err := c.Seats.Checkin(ctx, &pb.CheckinRequest{
 		SessionId: s.ID, SessionSecret: s.Secret, Incarnation: s.Incarnation, Seq: seq,
@@ -419,8 +417,8 @@ func drawPreview(t *cli.Table, answer *pb.PreviewResponse) {
 	}
 }
 
-// previewVerdict returns the error that a real checkout would return for the first denied item, or nil if all are
-// granted.
+// previewVerdict returns nil if the preview granted all features. If a feature was denied, previewVerdict returns the
+// error that a real checkout would give.
 func previewVerdict(answer *pb.PreviewResponse) error {
 	if answer.Granted {
 		return nil

@@ -22,8 +22,8 @@ import (
 	"github.com/seatkeeper/seatkeeper/rpc/client"
 )
 
-// SessionFlags identify a session that is shared by separate commands, such as checkout, renew and checkin. The
-// secret is never a flag, because other users can read a process's arguments.
+// SessionFlags identify a session that is shared by separate commands, such as checkout, renew and checkin. The session
+// secret cannot be passed as a flag, because other users can read a process's arguments.
 type SessionFlags struct {
 	id, secretFile, state string
 }
@@ -34,17 +34,20 @@ func (f *SessionFlags) add(cmd *cobra.Command) {
 	cmd.Flags().StringVar(&f.secretFile, "secret-file", "", "file that contains the session secret (- for stdin)")
 }
 
-// Session is a session that is shared by separate commands. Its exported fields are stored in the state file.
+// Session is a session that is shared by separate commands. The exported fields of Session are stored in the state
+// file.
 type Session struct {
 	ID     string `json:"session_id"`
 	Secret string `json:"session_secret"`
-	// Incarnation is always 1, because the commands of one script count as one run of a client.
+	// Incarnation normally counts the restarts of a client. Here the value is always 1, because all commands of a
+	// script count as one run.
 	Incarnation uint64 `json:"incarnation"`
 	Seq         uint64 `json:"seq"`
 	// Opened is true once a checkout has been granted.
 	Opened bool   `json:"opened"`
 	Tenant string `json:"tenant,omitempty"`
-	// Version is set only in the SDK's state files. It is read so that those files can be rejected.
+	// Version is set only in the SDK's state files. Commands read the Version field only to recognize and reject an SDK
+	// state file.
 	Version int `json:"version,omitempty"`
 
 	file   string
@@ -70,7 +73,7 @@ func OpenSession(a *cli.App, f SessionFlags) (*Session, error) {
 	}, nil
 }
 
-// resumeSession returns the session that the flags identify, which must already exist.
+// resumeSession returns the existing session that the flags identify, and never creates a new session.
 func resumeSession(a *cli.App, f SessionFlags) (*Session, error) {
 	if f.state != "" {
 		s, err := loadState(f)
@@ -93,8 +96,8 @@ func resumeSession(a *cli.App, f SessionFlags) (*Session, error) {
 }
 
 // lockState locks the state file until the returned file is closed. Without the lock, two commands could use the same
-// sequence number and get the same response. The timeout for the lock is cli.CallTimeout plus the time that the
-// command may wait for seats.
+// sequence number, and the cluster would treat the second request as a retry. The timeout for the lock is
+// cli.CallTimeout plus the time that the command may wait for seats.
 func lockState(ctx context.Context, f SessionFlags, wait time.Duration) (*os.File, error) {
 	if f.state == "" {
 		return nil, nil // Close on a nil *os.File is harmless
@@ -159,8 +162,9 @@ func loadState(f SessionFlags) (*Session, error) {
 	return s, nil
 }
 
-// next returns the sequence number for the next request. The number is saved before the request is sent, so that no
-// two requests share one. Without a state file, only the request that opens the session is numbered.
+// The next method returns the sequence number for the next request. The number is saved before the request is sent, so
+// that no two requests get the same number. Without a state file, only the command that opens the session sends
+// sequence numbers.
 func (s *Session) next() (uint64, error) {
 	if s.file == "" && !s.minted {
 		return 0, nil
@@ -172,7 +176,7 @@ func (s *Session) next() (uint64, error) {
 	return s.Seq, s.save()
 }
 
-// keep records in the state file that the cluster has opened the session.
+// The keep method records in the state file that the cluster has opened the session.
 func (s *Session) keep(tenant string) error {
 	if s.file == "" || s.Opened {
 		return nil
@@ -181,7 +185,6 @@ func (s *Session) keep(tenant string) error {
 	return s.save()
 }
 
-// save replaces the state file atomically.
 func (s *Session) save() error {
 	data, err := json.MarshalIndent(s, "", "  ")
 	if err != nil {
@@ -193,7 +196,7 @@ func (s *Session) save() error {
 	return nil
 }
 
-// forget deletes the state file of a closed session.
+// The forget method deletes the state file of a closed session.
 func (s *Session) forget() error {
 	if s.file == "" {
 		return nil
@@ -201,7 +204,8 @@ func (s *Session) forget() error {
 	return os.Remove(s.file)
 }
 
-// explain is like cli.APIError, but also says what to do with the state file if the session no longer exists.
+// The explain method converts an API error like cli.APIError. If the session no longer exists, the message also tells
+// the user to remove the state file.
 func (s *Session) explain(err error) error {
 	err = cli.APIError(err)
 	var e *cli.ExitError

@@ -15,20 +15,20 @@ import (
 )
 
 const (
-	// ResetFile is the file in a data directory that authorizes an admin token reset. It holds the ID and digest of
-	// the one token that may be created, but no secret, so it is safe for others to read.
+	// ResetFile is the file in a data directory that authorizes an admin token reset. The file holds the ID and digest
+	// of the new admin token. The file contains no secret, so other users may safely read it.
 	ResetFile = "acl-reset"
 	// ResetLife is how long the reset file is valid, so that a forgotten file cannot be used later.
 	ResetLife = 10 * time.Minute
-	// maxResetFile limits how much of the reset file is read. It holds only an ID and a hex digest.
+	// maxResetFile limits how much of the reset file is read. A valid reset file holds only an ID and a hex digest.
 	maxResetFile = 200
 )
 
 func resetLine(id string, digest []byte) string { return id + " " + hex.EncodeToString(digest) + "\n" }
 
-// confirmReset returns a function that checks a reset request against the reset file and deletes the file if they
-// match. Writing the reset file proves access to the node's machine. The file is kept on a mismatch, so that a
-// remote attacker cannot invalidate it.
+// confirmReset returns a function that authorizes a request to reset the admin token. The request must match the reset
+// file, which only someone with access to the node's machine can write. The reset file is deleted after a matching
+// request. The file is kept after any other request, so that a remote attacker cannot cancel the reset.
 func confirmReset(dir string) func(id string, digest []byte) error {
 	path := filepath.Join(dir, ResetFile)
 	return func(id string, digest []byte) error {
@@ -55,7 +55,7 @@ func confirmReset(dir string) func(id string, digest []byte) error {
 		if len(digest) == 0 || subtle.ConstantTimeCompare(text, []byte(resetLine(id, digest))) != 1 {
 			return fmt.Errorf("%s authorizes a different access token: run `seatkeeper acl bootstrap --reset --data-dir DIR` on the leader's machine", path)
 		}
-		return os.Remove(path) // delete it before the reset takes effect, so that it works only once
+		return os.Remove(path) // delete the file before the reset takes effect, so that the file can be used only once
 	}
 }
 

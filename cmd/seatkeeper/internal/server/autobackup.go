@@ -23,7 +23,8 @@ import (
 	"github.com/seatkeeper/seatkeeper/internal/atomicfile"
 )
 
-// The parts of a backup's file name. Names have a fixed length and sort by the time on the leader's clock.
+// These constants form the file name of a backup. All backup names have the same length, so sorting them by name sorts
+// them by the leader's clock.
 const (
 	backupPrefix = "seatkeeper-"
 	backupSuffix = ".snap"
@@ -50,7 +51,7 @@ type backupScheduler struct {
 
 	lastErr       error     // the error of the last backup attempt
 	retry         time.Time // the earliest time for the next attempt after a failure
-	dirWritableAt time.Time // when dir was last found writable; zero if it is not writable
+	dirWritableAt time.Time // when the directory last passed the write check; zero if the check failed
 }
 
 func newBackupScheduler(b *config.Backups, node backupSource, log hclog.Logger, reg prometheus.Registerer) (*backupScheduler, error) {
@@ -68,8 +69,8 @@ func newBackupScheduler(b *config.Backups, node backupSource, log hclog.Logger, 
 	return k, errors.Join(reg.Register(k.written), reg.Register(k.failed))
 }
 
-// run writes backups until ctx is canceled. The time of the last backup is read from the file names in the directory,
-// so a restart or a leader change does not shift the schedule.
+// The run method writes backups until ctx is canceled. The time of the last backup is read from the file names in the
+// directory, so a restart or a leader change does not shift the schedule.
 func (k *backupScheduler) run(ctx context.Context) {
 	ticker := time.NewTicker(config.BackupLook)
 	defer ticker.Stop()
@@ -98,12 +99,12 @@ func (k *backupScheduler) writeIfDue(ctx context.Context) {
 		}
 	}
 	if !k.node.Leading() {
-		k.lastErr = nil // the backup is now the new leader's job
+		k.lastErr = nil // only the leader writes backups, so a follower clears its backup error
 	}
 }
 
 // probeDir checks that the backup directory is writable, so that a problem is reported before a backup is due.
-// Followers run the check too. A successful check is not repeated until config.BackupRetry has passed.
+// Followers also check their backup directory. A successful check is not repeated until config.BackupRetry has passed.
 func (k *backupScheduler) probeDir() error {
 	if k.now().Sub(k.dirWritableAt) < config.BackupRetry {
 		return nil
@@ -140,7 +141,8 @@ func (k *backupScheduler) backUp(ctx context.Context) (name string, err error) {
 	return name, k.prune()
 }
 
-// list returns the names of the backups in the directory, oldest first. It ignores other files.
+// The list method returns the names of the backups in the directory, oldest first. Files that are not backups are
+// ignored.
 func (k *backupScheduler) list() (names []string, err error) {
 	entries, err := os.ReadDir(k.dir)
 	if err != nil {
@@ -162,7 +164,8 @@ func backupTimeOf(name string) (time.Time, bool) {
 	return t, ok && also && err == nil
 }
 
-// write creates a backup file atomically. It verifies the file by reading it back before renaming it into place.
+// The write method creates a backup file atomically. The backup is written to a temporary file and verified before the
+// file gets its final name.
 func (k *backupScheduler) write(ctx context.Context, name string) (err error) {
 	b, err := k.node.Backup(ctx)
 	if err != nil {
@@ -201,8 +204,8 @@ func (k *backupScheduler) write(ctx context.Context, name string) (err error) {
 	return nil
 }
 
-// prune deletes the oldest backups beyond the configured number, and temporary files that a killed process left
-// behind.
+// The prune method deletes the oldest backups until only the configured number remain. The method also deletes
+// temporary files that a killed process left behind.
 func (k *backupScheduler) prune() error {
 	names, err := k.list()
 	if err != nil {

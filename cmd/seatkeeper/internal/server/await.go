@@ -20,14 +20,15 @@ import (
 )
 
 const (
-	// awaitInterval is how often a waiting node checks whether it can start.
+	// awaitInterval is how often a starting node checks whether its disk, clock and network are ready.
 	awaitInterval = time.Second
-	// awaitLogInterval is how often a waiting node logs what it is waiting for.
+	// awaitLogInterval is how often a node logs why it cannot start yet.
 	awaitLogInterval = 15 * time.Second
 )
 
-// waitForHost waits for resources that may become available late after a power failure: the data disk, the clock,
-// network addresses and DNS. It returns false if the node was stopped while waiting.
+// waitForHost waits until the data disk, the clock, the network addresses and DNS are ready. After a power failure, the
+// server may start before those resources are available. waitForHost returns false if the node was stopped while
+// waiting.
 func waitForHost(ctx context.Context, a *cli.App, l *config.Loaded, log hclog.Logger, stopped <-chan os.Signal) bool {
 	ctx, cancel := signal.NotifyContext(ctx, cli.StopSignals...) // also interrupts a hanging DNS lookup
 	defer cancel()
@@ -52,8 +53,8 @@ func waitForHost(ctx context.Context, a *cli.App, l *config.Loaded, log hclog.Lo
 	}
 }
 
-// startupBlocker returns the first problem that prevents startup and may resolve itself without a config change.
-// Other problems are reported by the startup code.
+// startupBlocker returns the first temporary problem that prevents startup, such as a disk that is not mounted yet.
+// Problems that need a config change are reported later in startup.
 func startupBlocker(ctx context.Context, l *config.Loaded, note string) error {
 	if err := storage.CheckMount(note, l.DataDir); err != nil {
 		return err
@@ -84,8 +85,8 @@ func startupBlocker(ctx context.Context, l *config.Loaded, note string) error {
 	return nil
 }
 
-// mountNote returns the path of the file that records the data directory's mount (see storage.NoteMount). The file is
-// in the service's systemd cache directory or, without one, next to the config file.
+// mountNote returns the path of the file that records which disk holds the data directory (see storage.NoteMount). The
+// file is in the service's systemd cache directory, or next to the config file if there is no cache directory.
 func mountNote(a *cli.App, l *config.Loaded) string {
 	dir := filepath.Dir(l.File)
 	if given, _ := a.LookupEnv("CACHE_DIRECTORY"); given != "" {

@@ -5,17 +5,20 @@ import (
 	"runtime/debug"
 )
 
-// The garbage collector runs when the heap has grown by half of its live data plus 64 MiB.
+// With these settings, garbage collection starts when the heap has grown by 64 MiB plus half the size of the live data.
 const (
-	// gcPercent is half of Go's default, because most of a large node's memory is connections and leases that stay live.
+	// gcPercent is half of Go's default GOGC, because most of a large node's memory holds long-lived connections and
+	// leases.
 	gcPercent = 50
-	// ballastBytes is the size of an allocation that the server never touches, so it uses no physical memory. Without it,
-	// a small heap would be collected several times a second under load. A larger one would let a flood of requests use
-	// more memory (see TestFloodsOfEveryPortCostBoundedMemoryAndNobodyElseATurn).
+	// ballastBytes is the size of an unused allocation that makes garbage collection less frequent. The server never
+	// touches the ballast, so the ballast uses no physical memory. Without the ballast, a small heap would be collected
+	// several times a second under load. A larger ballast would let a flood of requests use more memory (see
+	// TestFloodsOfEveryPortCostBoundedMemoryAndNobodyElseATurn).
 	ballastBytes = 128 << 20
 )
 
-// tuneCollector configures the garbage collector, unless GOGC or GOMEMLIMIT is set. The caller must keep the result alive.
+// tuneCollector configures the garbage collector, unless GOGC or GOMEMLIMIT is set. The caller must keep a reference to
+// the returned ballast.
 func tuneCollector() (ballast []byte) {
 	if os.Getenv("GOGC") != "" || os.Getenv("GOMEMLIMIT") != "" {
 		return nil

@@ -105,8 +105,8 @@ func configValidateCommand(a *cli.App) *cobra.Command {
 	}
 }
 
-// LoadServerConfig loads and validates a server's config file. The file is named by args, --config or
-// SEATKEEPER_CONFIG.
+// LoadServerConfig loads and validates a server's config file. The file name comes from the command's argument,
+// --config or SEATKEEPER_CONFIG.
 func LoadServerConfig(a *cli.App, args []string) (*config.Loaded, error) {
 	file := a.ConfigFile
 	if len(args) == 1 {

@@ -15,14 +15,14 @@ import (
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/certs"
 )
 
-// Settings of the periodic checks for problems that a node would otherwise notice only at its next start or under
-// load.
+// These constants configure a node's periodic checks of its files and network. Without the checks, some problems would
+// appear only after a restart or under load.
 const (
 	fileCheckInterval = 2 * time.Second
 	fileCheckTimeout  = time.Second
 	mtuCheckInterval  = 10 * time.Second
-	// mtuCheckAttempts is how many probes in a row must fail, so that occasional packet loss is not mistaken for an
-	// MTU problem.
+	// mtuCheckAttempts is how many consecutive probes must fail before the node reports an MTU problem. A single
+	// failure may be ordinary packet loss.
 	mtuCheckAttempts = 3
 )
 
@@ -42,8 +42,8 @@ func watchFaults(ctx context.Context, node *cluster.Node, checkFiles func()) {
 	go repeat(mtuCheckInterval, func() { node.SetFault(cluster.FaultMTU, checkMTU(ctx, node)) })
 }
 
-// fileChecker returns a function that updates the alarms about the node's certificates and data directory. If the
-// disk hangs, only one goroutine blocks, and callers return after fileCheckTimeout.
+// fileChecker returns a function that updates the alarms about the node's certificates and data directory. If the disk
+// hangs, callers stop waiting after fileCheckTimeout, and at most one goroutine stays blocked.
 func fileChecker(node *cluster.Node, dataDir string, keys *certs.Files) func() {
 	var checking singleflight.Group
 	check := func() (any, error) {

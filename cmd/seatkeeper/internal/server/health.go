@@ -22,7 +22,7 @@ const (
 	// HealthTimeout limits one health check. Supervisors check every few seconds, and a node that takes longer to
 	// respond is unhealthy.
 	HealthTimeout = 3 * time.Second
-	// maxHealthAnswer limits how much of the one-line response is read.
+	// maxHealthAnswer limits how many bytes are read from a health response, which is normally one line.
 	maxHealthAnswer = 4 << 10
 )
 
@@ -61,7 +61,7 @@ respond.`,
 	return cmd
 }
 
-// askHealth requests a health endpoint of the configured node and returns the response body. It returns an error
+// askHealth requests a health endpoint of the configured node and returns the response body. askHealth returns an error
 // if the node is unhealthy.
 func askHealth(ctx context.Context, c *config.Config, path string) (string, error) {
 	transport := &http.Transport{DisableKeepAlives: true, Proxy: nil} // the node is on this host

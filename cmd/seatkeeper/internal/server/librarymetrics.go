@@ -12,18 +12,18 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// librarySeriesTTL is how long a series from raft, bolt or memberlist is exported after its last update. Series must
-// expire because they contain peer IDs, and a rebuilt peer has a new ID.
+// librarySeriesTTL is how long a metric from raft, bolt or memberlist is still exported after its last update. Old
+// metrics must expire, because some metrics contain a peer's ID and each rebuilt peer gets a new ID.
 const librarySeriesTTL = time.Hour
 
 // sampleBuckets has three buckets per power of ten, from 0.1 to 100,000. The range is wide because go-metrics samples
 // have no unit and may be milliseconds, bytes or counts.
 var sampleBuckets = prometheus.ExponentialBucketsRange(0.1, 100_000, 19)
 
-// librarySink exports to Prometheus the metrics that raft, bolt and memberlist report through go-metrics. These
-// libraries report about a dozen values per log entry. The standard Prometheus sink of go-metrics is too slow for
-// that: it used 6% of all CPU time in a profile with a single client. Samples become histograms, which can be
-// aggregated across nodes.
+// librarySink exports to Prometheus the metrics that raft, bolt and memberlist report through go-metrics. The libraries
+// report about a dozen values for each Raft log entry. At that rate, the standard Prometheus sink of go-metrics is too
+// slow. In a profile with a single client, the standard sink used 6% of all CPU time. librarySink exports samples as
+// histograms, which can be aggregated across nodes.
 type librarySink struct {
 	mu     sync.RWMutex
 	series map[string]*librarySeries // by name and labels
@@ -35,7 +35,6 @@ type librarySeries struct {
 	seen atomic.Int64 // Unix time of the last update, in seconds
 }
 
-// newLibrarySink creates a sink and registers it as a Prometheus collector.
 func newLibrarySink(registry prometheus.Registerer) (*librarySink, error) {
 	s := &librarySink{series: map[string]*librarySeries{}}
 	return s, registry.Register(s)
@@ -71,7 +70,7 @@ func (s *librarySink) AddSampleWithLabels(key []string, val float32, labels []me
 	}
 }
 
-// EmitKey does nothing. Prometheus has no matching metric type, and none of the libraries calls it.
+// EmitKey does nothing. Prometheus has no matching metric type, and raft, bolt and memberlist never call EmitKey.
 func (s *librarySink) EmitKey([]string, float32) {}
 
 func newLibraryGauge(name string, labels prometheus.Labels) prometheus.Metric {
@@ -86,7 +85,6 @@ func newLibraryHistogram(name string, labels prometheus.Labels) prometheus.Metri
 	return prometheus.NewHistogram(prometheus.HistogramOpts{Name: name, Help: name, ConstLabels: labels, Buckets: sampleBuckets})
 }
 
-// of returns the metric for a series, and creates the metric if the series is new.
 func (s *librarySink) of(key []string, labels []metrics.Label, create func(string, prometheus.Labels) prometheus.Metric) prometheus.Metric {
 	var buf [128]byte
 	id := seriesID(buf[:0], key, labels)
@@ -100,7 +98,6 @@ func (s *librarySink) of(key []string, labels []metrics.Label, create func(strin
 	return series.Metric
 }
 
-// seriesID appends a unique identifier for the series to the given buffer.
 func seriesID(id []byte, key []string, labels []metrics.Label) []byte {
 	for _, k := range key {
 		id = append(append(id, k...), '_')
@@ -117,7 +114,7 @@ func (s *librarySink) add(id string, key []string, labels []metrics.Label, creat
 	if known := s.series[id]; known != nil {
 		return known
 	}
-	s.forget(time.Now()) // without this, expired series would pile up on a node that is never scraped
+	s.forget(time.Now()) // expire old series here too, or they would pile up on a node that is never scraped
 	constant := prometheus.Labels{}
 	for _, l := range labels {
 		constant[l.Name] = l.Value
@@ -131,7 +128,7 @@ func (s *librarySink) add(id string, key []string, labels []metrics.Label, creat
 // metricName replaces the characters that are not allowed in a metric name.
 var metricName = strings.NewReplacer(" ", "_", ".", "_", "=", "_", "-", "_", "/", "_")
 
-// forget deletes expired series. The caller must hold s.mu.
+// The forget method deletes expired series. The caller must hold s.mu.
 func (s *librarySink) forget(now time.Time) {
 	for id, series := range s.series {
 		if now.Unix()-series.seen.Load() > int64(librarySeriesTTL/time.Second) {
@@ -140,7 +137,6 @@ func (s *librarySink) forget(now time.Time) {
 	}
 }
 
-// current deletes expired series and returns the remaining ones.
 func (s *librarySink) current(now time.Time) []*librarySeries {
 	s.mu.Lock()
 	defer s.mu.Unlock()

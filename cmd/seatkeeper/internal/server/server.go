@@ -35,8 +35,8 @@ import (
 	"github.com/seatkeeper/seatkeeper/rpc/logbuffer"
 )
 
-// Timeouts for the steps of a graceful shutdown. Their sum is below ten seconds, after which most supervisors kill
-// the process.
+// These timeouts limit the steps of a graceful shutdown. The timeouts add up to less than ten seconds, because most
+// supervisors kill a process after that time.
 const (
 	TransferTimeout = 2 * time.Second
 	DrainTimeout    = 3 * time.Second
@@ -95,7 +95,7 @@ func serve(ctx context.Context, a *cli.App, l *config.Loaded) error {
 	if !waitForHost(ctx, a, l, log, stopped) {
 		return nil
 	}
-	if err := storage.CheckSpent(l.DataDir); err != nil { // checked before any port is opened
+	if err := storage.CheckSpent(l.DataDir); err != nil { // reject an invalidated data directory before opening any port
 		return startError(err)
 	}
 	registry, err := newRegistry()
@@ -123,7 +123,7 @@ func serve(ctx context.Context, a *cli.App, l *config.Loaded) error {
 	if err != nil {
 		return startError(err)
 	}
-	if err := storage.NoteMount(mountNote(a, l), l.DataDir); err != nil { // common in containers, where volumes are always mounted in time
+	if err := storage.NoteMount(mountNote(a, l), l.DataDir); err != nil { // common in containers, which is harmless because volumes are mounted before startup
 		log.Info("cannot record which disk holds the data directory; make sure that it is mounted before each start", "error", err)
 	}
 	var running atomic.Pointer[config.Loaded]
@@ -180,7 +180,7 @@ func serve(ctx context.Context, a *cli.App, l *config.Loaded) error {
 		case err := <-ended:
 			return errors.Join(fmt.Errorf("the API stopped: %w", err), stopNode(ctx, node, api, log))
 		case reason := <-fatal:
-			// Skip the graceful shutdown, because the fatal problem would block it too.
+			// Exit immediately, because the fatal problem would also block a graceful shutdown.
 			if spent := node.Spent(); spent != nil {
 				return startError(spent)
 			}
@@ -189,7 +189,7 @@ func serve(ctx context.Context, a *cli.App, l *config.Loaded) error {
 	}
 }
 
-// Certificates loads the node's TLS files. It returns nil if TLS is not configured.
+// Certificates loads the node's TLS files, or returns nil if TLS is not configured.
 func Certificates(l *config.Loaded, log hclog.Logger) (*certs.Files, error) {
 	if l.TLS.Cert == "" {
 		return nil, nil
@@ -227,7 +227,7 @@ func debugLogOf(c *config.Config) string {
 	return c.DebugLogFile
 }
 
-// inFlight returns the concurrency limits, which are the only limits that can be reloaded.
+// inFlight returns the limits on concurrent requests. No other limits can change without a restart.
 func inFlight(l *config.Limits) admission.Limits {
 	return admission.Limits{
 		InFlight: l.InFlightPerTenant, InFlightOf: l.InFlightOf, InFlightShared: l.InFlightShared, InFlightBesideQuiet: l.InFlightBesideQuiet,
@@ -243,8 +243,8 @@ func NewLogger(c config.Log, w io.Writer) hclog.InterceptLogger {
 	})
 }
 
-// newRegistry creates the registry for /metrics. It also installs the global go-metrics sink, through which raft,
-// bolt and memberlist report.
+// newRegistry creates the registry for /metrics. newRegistry also installs the global go-metrics sink that receives the
+// metrics of raft, bolt and memberlist.
 func newRegistry() (*prometheus.Registry, error) {
 	registry := prometheus.NewRegistry()
 	registry.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
@@ -282,8 +282,8 @@ func startError(err error) error {
 	return cli.Exitf(cli.ExitError1, "%w", err)
 }
 
-// stopNode shuts down gracefully. It transfers leadership while the API can still redirect clients, then waits for
-// active requests to finish, and then stops the node.
+// stopNode shuts down gracefully. Leadership is transferred first, while the API can still redirect clients. stopNode
+// then waits for active requests to finish before stopping the node.
 func stopNode(ctx context.Context, node *cluster.Node, api *rpc.Server, log hclog.Logger) error {
 	bounded := func(d time.Duration, do func(context.Context) error) error {
 		ctx, cancel := context.WithTimeout(ctx, d)
@@ -345,8 +345,8 @@ func reload(a *cli.App, l *config.Loaded, log hclog.Logger, api *rpc.Server, nod
 	return next
 }
 
-// revertRestartOnly undoes the changes to settings that need a restart in a reloaded config, and returns the keys of
-// those settings.
+// revertRestartOnly restores the old value of each changed setting that cannot take effect without a restart. The
+// result lists the keys of those settings.
 func revertRestartOnly(l *config.Loaded, old *config.Loaded) (waiting []string) {
 	before := old.Fields()
 	for i, f := range l.Fields() {
@@ -368,4 +368,3 @@ func revertRestartOnly(l *config.Loaded, old *config.Loaded) (waiting []string) 
 	}
 	return waiting
 }
-

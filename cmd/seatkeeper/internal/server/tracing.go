@@ -19,7 +19,6 @@ import (
 	"go.opentelemetry.io/otel/trace"
 )
 
-// tracingEnabled reports whether the config or the environment enables tracing.
 func tracingEnabled(c *config.Tracing) bool {
 	if strings.EqualFold(os.Getenv("OTEL_SDK_DISABLED"), "true") || os.Getenv("OTEL_TRACES_EXPORTER") == "none" {
 		return false
@@ -27,8 +26,8 @@ func tracingEnabled(c *config.Tracing) bool {
 	return c.OTLPEndpoint != "" || os.Getenv("OTEL_EXPORTER_OTLP_ENDPOINT") != "" || os.Getenv("OTEL_EXPORTER_OTLP_TRACES_ENDPOINT") != ""
 }
 
-// StartTracing returns a tracer, or nil if tracing is disabled, and a function that flushes the remaining spans. An
-// unreachable collector or an invalid OTEL_* variable does not prevent the node from starting.
+// StartTracing returns a tracer and a function that flushes the remaining spans. The tracer is nil if tracing is
+// disabled. An unreachable collector or an invalid OTEL_* variable does not prevent the node from starting.
 func StartTracing(ctx context.Context, c *config.Tracing, node string, log hclog.Logger) (trace.Tracer, func()) {
 	if !tracingEnabled(c) {
 		return nil, func() {}

@@ -18,7 +18,7 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// Model is the state of the screen. It refreshes its data when it receives a tick message.
+// Model is the state of the screen. The model refreshes its data on every timer tick.
 type Model struct {
 	ctx    context.Context
 	source Source
@@ -35,7 +35,7 @@ type Model struct {
 	searching  bool
 	sort       int // an index into topColumns
 	reversed   bool
-	chosen     uint64 // the ID of the selected lease, which the cursor follows when rows move
+	chosen     uint64 // the ID of the selected lease, so that the cursor stays on that lease when rows move
 	cursor     int
 	top        int            // the first visible row
 	confirming *pb.LeaseEntry // the lease to revoke if the user confirms
@@ -69,7 +69,7 @@ func NewModel(ctx context.Context, source Source, every time.Duration) *Model {
 // Init implements tea.Model.
 func (m *Model) Init() tea.Cmd { return m.refresh() }
 
-// refresh queries the cluster in the background. Only one query runs at a time.
+// The refresh method queries the cluster in the background. Only one query runs at a time.
 func (m *Model) refresh() tea.Cmd {
 	if m.refreshing {
 		return nil
@@ -190,7 +190,6 @@ func (m *Model) key(key tea.KeyPressMsg) (tea.Model, tea.Cmd) {
 	return m, nil
 }
 
-// sortByNext sorts by the next column on the screen.
 func (m *Model) sortByNext() {
 	shown := m.columns()
 	next := slices.IndexFunc(shown, func(i int) bool { return i > m.sort })
@@ -198,7 +197,7 @@ func (m *Model) sortByNext() {
 	m.order()
 }
 
-// typed handles a key press in the search field. The list is updated after each key.
+// The typed method handles a key press in the search field. The list of leases is updated after each key press.
 func (m *Model) typed(key tea.KeyPressMsg) tea.Cmd {
 	switch key.String() {
 	case "enter", "down", "up":
@@ -216,7 +215,8 @@ func (m *Model) typed(key tea.KeyPressMsg) tea.Cmd {
 	return tea.Batch(cmd, m.refresh())
 }
 
-// answer handles a key press at the confirmation prompt. Only y revokes the lease.
+// The answer method handles a key press at the confirmation prompt. Pressing y revokes the lease, and any other key
+// cancels.
 func (m *Model) answer(name string) tea.Cmd {
 	l := m.confirming
 	m.confirming = nil
@@ -242,7 +242,8 @@ func (m *Model) Move(by int) {
 	}
 }
 
-// order sorts the leases. The cursor stays on the selected lease or, if that lease is gone, near its old position.
+// The order method sorts the leases and keeps the cursor on the selected lease. If the selected lease is gone, the
+// cursor stays near its old position.
 func (m *Model) order() {
 	column := topColumns[m.sort]
 	slices.SortStableFunc(m.frame.Leases, func(x, y *pb.LeaseEntry) int {
@@ -258,7 +259,7 @@ func (m *Model) order() {
 	m.Move(0)
 }
 
-// sharing describes who else loses a lease's seats if it is revoked.
+// The sharing method returns a warning that names everyone who would lose a shared seat if the lease were revoked.
 func (m *Model) sharing(l *pb.LeaseEntry) string {
 	if l.Sharers == 0 {
 		return ""

@@ -73,7 +73,7 @@ func monitor(ctx context.Context, a *cli.App, address string, r *pb.MonitorReque
 		case err != nil:
 			return cli.LinkError(err)
 		case m.Dropped > 0:
-			continue // the error that follows reports the dropped lines
+			continue // the stream ends with an error that says how many lines were dropped
 		}
 		if err := PrintLogLine(a, m); err != nil {
 			return err

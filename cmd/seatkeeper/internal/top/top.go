@@ -16,8 +16,8 @@ import (
 )
 
 const (
-	// topMaxLeases is the maximum number of leases that top fetches and sorts per refresh. The search runs on the
-	// server, so it also finds the leases beyond this limit.
+	// topMaxLeases is the maximum number of leases that top fetches and sorts per refresh. Searches run on the server,
+	// so a search can also find leases that top has not fetched.
 	topMaxLeases = 20_000
 	// topMinInterval is the minimum time between two refreshes.
 	topMinInterval = 200 * time.Millisecond
@@ -58,7 +58,6 @@ Set NO_COLOR to disable colors.`,
 	return cmd
 }
 
-// isTerminalInput reports whether r is a terminal.
 func isTerminalInput(r any) bool {
 	f, ok := r.(*os.File)
 	return ok && cli.IsTerminal(f)
@@ -80,20 +79,20 @@ func top(ctx context.Context, a *cli.App, every time.Duration) error {
 
 // Source provides the cluster operations that top needs.
 type Source interface {
-	// Look returns the current status and the leases that match search. It fails if no node responds.
+	// Look returns the current status and the leases that match search. Look fails if no node responds.
 	Look(ctx context.Context, search string) (Frame, error)
-	// Kill revokes a lease and all leases that share its seats, and returns their new state. It returns no leases if
+	// Kill revokes a lease and all leases that share its seats, and returns the revoked leases. The result is empty if
 	// the lease has already expired or been released.
 	Kill(ctx context.Context, l *pb.LeaseEntry) ([]*pb.LeaseEntry, error)
 }
 
-// Frame is the result of one refresh.
+// Frame holds the data that top fetches from the cluster in one refresh.
 type Frame struct {
 	Status *pb.StatusResponse
 	Leases []*pb.LeaseEntry
-	// Stale is true if no leader responded, in which case the frame is one node's local state.
+	// Stale is true if no leader responded. The data then comes from one node's local state and may be out of date.
 	Stale bool
-	// more is true if there are more than topMaxLeases leases.
+	// The more field is true if the cluster has more leases than top fetched.
 	more bool
 }
 

@@ -17,8 +17,8 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// The styles use the terminal's 16 standard colors, so that they match its theme. Color never carries information
-// that the text does not.
+// The styles use the terminal's 16 standard colors, so that the display matches the terminal's theme. All information
+// that is shown by color is also shown as text.
 var (
 	topBold   = lipgloss.NewStyle().Bold(true)
 	topFaint  = lipgloss.NewStyle().Faint(true)
@@ -32,9 +32,9 @@ var (
 const (
 	// topMinFlexWidth is the minimum width of a flexible column.
 	topMinFlexWidth = 10
-	// topPoolTextWidth is the width of the numbers that follow a pool's name and bar.
+	// topPoolTextWidth is the width of the seat counts that follow a pool's name and usage bar.
 	topPoolTextWidth = 38
-	// topShortestBar is the width below which a bar is too short to be useful and is omitted.
+	// topShortestBar is the minimum width of a pool's usage bar. The bar is omitted if there is less room.
 	topShortestBar = 6
 )
 
@@ -73,7 +73,8 @@ var topColumns = []topColumn{
 	numberColumn("HANDLE", 7, func(l *pb.LeaseEntry) string { return fmt.Sprint(l.Handle) }, func(l *pb.LeaseEntry) int64 { return int64(l.Handle) }),
 }
 
-// formatSince formats a checkout time in local time, as a time of day if it is today and as a date otherwise.
+// formatSince formats the start of a lease in the local time zone. The result is a time of day if the lease started
+// today, and a date otherwise.
 func formatSince(since string, now time.Time) string {
 	t, err := time.Parse(time.RFC3339, since)
 	if err != nil {
@@ -104,7 +105,7 @@ func (m *Model) View() tea.View {
 	return v
 }
 
-// screen returns all lines except the footer.
+// The screen method returns all lines of the display except the footer.
 func (m *Model) screen() []string {
 	lines := append(m.head(), m.pools()...)
 	lines = append(lines, "", m.titles())
@@ -125,18 +126,18 @@ func topHelp() []string {
 		"In the bars, solid blocks are seats in use and shaded blocks are reserved seats.")
 }
 
-// rows returns the number of leases that fit on the screen.
+// The rows method returns the number of leases that fit on the screen.
 func (m *Model) rows() int {
 	return max(1, m.height-len(m.head())-m.poolLines()-2-len(m.footer()))
 }
 
-// scroll keeps the cursor on the screen.
+// The scroll method scrolls the lease table so that the cursor stays visible.
 func (m *Model) scroll(rows int) {
 	m.top = max(0, min(m.top, m.cursor, len(m.frame.Leases)-1))
 	m.top = max(m.top, m.cursor-rows+1)
 }
 
-// head returns the header lines, which show the leader, connection problems and alarms.
+// The head method returns the header lines, which show the leader, connection problems and alarms.
 func (m *Model) head() []string {
 	st := m.frame.Status
 	if st == nil {
@@ -172,10 +173,8 @@ func (m *Model) head() []string {
 	return lines
 }
 
-// age formats the time since t, rounded to seconds.
 func age(t time.Time) string { return time.Since(t).Round(time.Second).String() }
 
-// countOf formats a count with its noun, as in "1 seat" or "2 seats".
 func countOf(n int, word string) string {
 	if n != 1 {
 		word += "s"
@@ -183,7 +182,7 @@ func countOf(n int, word string) string {
 	return fmt.Sprintf("%d %s", n, word)
 }
 
-// wrapped wraps an important message to the screen width, so that it is not truncated.
+// The wrapped method breaks an important message into lines that fit the screen, so that no text is cut off.
 func (m *Model) wrapped(style lipgloss.Style, text string) []string {
 	lines := strings.Split(ansi.Wrap(text, max(1, m.width), ""), "\n")
 	for i := range lines {
@@ -192,7 +191,8 @@ func (m *Model) wrapped(style lipgloss.Style, text string) []string {
 	return lines
 }
 
-// poolLines returns the number of lines for the pools, which is at most a third of the screen.
+// poolLines returns how many lines are used to list pools. Pools get at most a third of the screen, or three lines on a
+// small screen.
 func (m *Model) poolLines() int {
 	if m.frame.Status == nil {
 		return 0
@@ -200,7 +200,8 @@ func (m *Model) poolLines() int {
 	return min(len(m.frame.Status.Pools), max(3, m.height/3))
 }
 
-// pools returns one line per pool, in the cluster's order. If not all pools fit, it shows the fullest ones.
+// The pools method returns one line per pool, in the order that the cluster lists them. If the pools do not all fit,
+// only the fullest pools are shown.
 func (m *Model) pools() []string {
 	n := m.poolLines()
 	if n == 0 {
@@ -281,7 +282,7 @@ func topBar(p *pb.PoolStatus, width int) string {
 	return "[" + style.Render(strings.Repeat("█", used)) + topFaint.Render(strings.Repeat("▒", kept)) + strings.Repeat(" ", width-used-kept) + "]"
 }
 
-// columns returns the indices of the topColumns that fit on the screen.
+// The columns method returns the indices of the columns that fit on the screen.
 func (m *Model) columns() []int {
 	need := len(topColumns) - 1
 	for _, c := range topColumns {
@@ -305,7 +306,7 @@ func (m *Model) columns() []int {
 	return kept
 }
 
-// line renders one row from the columns that fit on the screen.
+// The line method renders one table row, using only the columns that fit on the screen.
 func (m *Model) line(text func(i int, c topColumn) string) string {
 	shown := m.columns()
 	left, open := m.width-len(shown)+1, 0
@@ -354,7 +355,8 @@ func (m *Model) row(i int) string {
 	return line
 }
 
-// footer returns the bottom lines, which show a confirmation prompt, the search field, a result or the key bindings.
+// The footer method returns the bottom lines of the screen. The footer shows a confirmation prompt, the search field,
+// the result of a revocation, or the key bindings.
 func (m *Model) footer() []string {
 	switch {
 	case m.confirming != nil:
@@ -381,7 +383,7 @@ func (m *Model) footer() []string {
 	return []string{topFaint.Render(found + "? help  K revoke  / search  s sort  S reverse  q quit")}
 }
 
-// cell pads or truncates text to exactly width terminal columns.
+// The cell function pads or truncates text to exactly the given width.
 func cell(text string, width int, right bool) string {
 	text = ansi.Truncate(cli.Printable(text), width, "…")
 	pad := strings.Repeat(" ", max(0, width-ansi.StringWidth(text)))
