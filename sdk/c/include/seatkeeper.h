@@ -129,7 +129,7 @@ SEATKEEPER_API const seatkeeper_error *seatkeeper_last_error(void);
  *                    or "none". By default, https addresses fall back to HTTPS_PROXY if a direct
  *                    connection fails.
  *     forward        Boolean. Ask followers to forward requests to the leader instead of
- *                    redirecting. Set it if the servers are behind a load balancer.
+ *                    redirecting. Rarely needed, because the SDK falls back to this.
  *     timeout_ms     How long a call tries to reach the cluster. The default is 30000.
  *     env_prefix     Prefix of your own environment variables. With "ACME", the library reads
  *                    ACME_LICENSE_SERVERS, ACME_LICENSE_TOKEN and so on first.

@@ -62,8 +62,8 @@ public sealed class SessionOptions
     public string? Proxy { get; init; }
 
     /// <summary>
-    /// Whether followers forward requests to the leader instead of redirecting the client. Enable it if the servers are
-    /// behind a load balancer.
+    /// Whether followers forward requests to the leader instead of redirecting the client. This is rarely needed,
+    /// because the SDK falls back to forwarding by itself.
     /// </summary>
     public bool Forward { get; init; }
 

@@ -52,8 +52,8 @@ export interface SessionOptions {
    */
   proxy?: string;
   /**
-   * Whether followers forward requests to the leader instead of redirecting the client. Enable it
-   * if the servers are behind a load balancer.
+   * Whether followers forward requests to the leader instead of redirecting the client. This is
+   * rarely needed, because the SDK falls back to forwarding by itself.
    */
   forward?: boolean;
   /** The user name to check out seats for. Defaults to the user of this process. */

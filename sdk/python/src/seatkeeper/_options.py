@@ -38,7 +38,7 @@ class Options(TypedDict, total=False):
         proxy: The URL of an HTTP proxy to connect through, or "none" to disable the fallback to
             HTTPS_PROXY. Defaults to SEATKEEPER_PROXY.
         forward: Whether followers forward requests to the leader instead of redirecting the client.
-            Enable it if the servers are behind a load balancer.
+            This is rarely needed, because the SDK falls back to forwarding by itself.
         user: The user name to check out seats for. Defaults to the user of this process.
         host: The host name to check out seats for. Defaults to the name of this machine.
         project: The project that usage is attributed to.

@@ -120,8 +120,8 @@ public final class Options {
   }
 
   /**
-   * Sets whether followers forward requests to the leader instead of redirecting the client. Enable
-   * it if the servers are behind a load balancer.
+   * Sets whether followers forward requests to the leader instead of redirecting the client. This
+   * is rarely needed, because the SDK falls back to forwarding by itself.
    */
   public Options forward(boolean on) {
     return set("forward", on);

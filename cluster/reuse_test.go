@@ -1,0 +1,140 @@
+package cluster
+
+import (
+	"bufio"
+	"context"
+	"crypto/tls"
+	"fmt"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/seatkeeper/seatkeeper/cluster/transport"
+)
+
+// queryPeer is a Raft port without a node. Its responses repeat the index of the query.
+type queryPeer struct {
+	*transport.Raft
+	traffic  raftTraffic
+	settings atomic.Value // the current Config.RaftTLS
+	delay    atomic.Int64 // nanoseconds before each response
+	asked    uint64
+}
+
+func newQueryPeer(t *testing.T, id string, settings func() (dial, accept *tls.Config)) *queryPeer {
+	t.Helper()
+	w, _ := wiresOf.Load(t)
+	p := &queryPeer{}
+	p.settings.Store(settings)
+	current := func() (dial, accept *tls.Config) { return p.settings.Load().(func() (dial, accept *tls.Config))() }
+	m, _, err := transport.NewMetrics(nil)
+	must(t, err)
+	var cfg Config
+	p.traffic.count(w.(*wires), &cfg)
+	p.Raft, err = cfg.listenRaft(id+":1", transport.RaftConfig{ID: id, Dialer: transport.Dialer{TLS: current}, Logger: testLogger(id), Metrics: m})
+	must(t, err)
+	t.Cleanup(func() { p.Close() })
+	p.SetResponder(func(q transport.Question, _ bool, reply func(transport.Answer)) {
+		time.Sleep(time.Duration(p.delay.Load()))
+		reply(transport.Answer{ID: id, Index: q.UpTo})
+	})
+	return p
+}
+
+// expect queries server b, and checks the outcome and how many connections p has opened in total.
+func (p *queryPeer) expect(t *testing.T, what string, responds bool, conns int64) {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	defer cancel()
+	p.asked++
+	a, err := p.Ask(ctx, raft.Server{ID: "b", Address: "b:1"}, transport.Question{UpTo: p.asked, From: "a"})
+	if (err == nil) != responds || err == nil && a.Index != p.asked || p.traffic.conns.Load() != conns {
+		t.Fatalf("%s: query %d got %+v and error %v after %d connections; want a response: %v, after %d connections",
+			what, p.asked, a, err, p.traffic.conns.Load(), responds, conns)
+	}
+}
+
+func TestReusedConnectionHidesNoFailure(t *testing.T) {
+	onWires(t, func(t *testing.T) {
+		roots, sign := raftCA(t)
+		otherRoots, otherSign := raftCA(t)
+		cert := sign("node.test")
+		good := raftTLS(roots, cert)
+		a, b := newQueryPeer(t, "a", good), newQueryPeer(t, "b", good)
+		a.expect(t, "the first query", true, 1)
+		a.expect(t, "the second query", true, 1)
+
+		b.delay.Store(int64(patience + time.Second))
+		a.expect(t, "a silent peer", false, 1)
+		b.delay.Store(0)
+		a.expect(t, "a peer that responds again", true, 2)
+
+		must(t, b.Close())
+		b = newQueryPeer(t, "b", good)
+		a.expect(t, "a restarted peer", true, 3)
+
+		conns := int64(3)
+		for _, p := range []*queryPeer{a, b} {
+			p.settings.Store(raftTLS(roots, sign("node.test")))
+			a.expect(t, "a renewed certificate", true, conns+1)
+			p.settings.Store(raftTLS(roots, otherSign("node.test")))
+			a.expect(t, "a certificate from another CA", false, conns+2)
+			p.settings.Store(good)
+			a.expect(t, "the old certificate", true, conns+3)
+			p.settings.Store(raftTLS(otherRoots, cert))
+			a.expect(t, "a replaced CA", false, conns+4)
+			p.settings.Store(good)
+			a.expect(t, "the old CA", true, conns+5)
+			conns += 5
+		}
+	})
+}
+
+func TestReusedConnectionEndsWithItsCertificate(t *testing.T) {
+	onWires(t, func(t *testing.T) {
+		roots, sign := raftCA(t) // valid for an hour
+		settings := raftTLS(roots, sign("node.test"))
+		a, _ := newQueryPeer(t, "a", settings), newQueryPeer(t, "b", settings)
+		time.Sleep(time.Hour - time.Second)
+		a.expect(t, "a valid certificate", true, 1)
+		time.Sleep(2 * time.Second)
+		a.expect(t, "an expired certificate", false, 2)
+	})
+}
+
+// Released builds negotiate no encoding, and use a connection for one query.
+func TestQueriesWorkWithOlderBuildsOverTLS(t *testing.T) {
+	onWires(t, func(t *testing.T) {
+		roots, sign := raftCA(t)
+		settings := raftTLS(roots, sign("node.test"))
+		dial, accept := settings()
+		a := newQueryPeer(t, "a", settings)
+		w, _ := wiresOf.Load(t)
+		old := w.(*wires).port("b:1")
+		defer old.Close()
+		go func() {
+			for raw, err := old.Accept(); err == nil; raw, err = old.Accept() {
+				conn := tls.Server(raw, accept)
+				line, _ := bufio.NewReader(conn).ReadString('\n')
+				if fields := strings.Fields(line); len(fields) == 8 && fields[0] == "seatkeeper-version" {
+					fmt.Fprintf(conn, "{\"id\":\"b\",\"index\":%s}\n", fields[5])
+				}
+				raw.Close()
+			}
+		}()
+		for i := range int64(3) {
+			a.expect(t, "an older build", true, i+1)
+		}
+
+		raw, err := old.connect(t.Context(), "a:1")
+		must(t, err)
+		conn := tls.Client(raw, dial)
+		fmt.Fprint(conn, "seatkeeper-version 1 a - 1\n")
+		if line, err := bufio.NewReader(conn).ReadString('\n'); !strings.HasPrefix(line, `{"id":"a"`) {
+			t.Errorf("an older build got %q: %v", line, err)
+		}
+	})
+}
