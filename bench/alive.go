@@ -15,15 +15,15 @@ const (
 	RowAlive = "heartbeats of all leases, batched"
 	// ValueAlive names the report value for the leader's CPU use while it renews all sessions.
 	ValueAlive = "cores of the leader, heartbeats of all leases, batched"
-	// heartbeatEvery is a third of the default profile's TTL.
+	// heartbeatEvery is the heartbeat interval, which is a third of the default profile's TTL.
 	heartbeatEvery = 40 * time.Second
 	// aliveClients is the number of clients that send the heartbeats. These clients model a few agents or one
 	// gateway.
 	aliveClients = 8
 )
 
-// alive measures the leader's CPU use while all sessions are renewed at the default profile's rate. Like an
-// agent, it renews many sessions in each message.
+// alive measures the leader's CPU use while all sessions are renewed at the default profile's rate. Like an agent, the
+// benchmark renews many sessions in each message.
 func (m Million) alive(ctx context.Context, t *Target, r *load.Report, f *filler) error {
 	w, err := t.Dial(ctx, connsFor(aliveClients))
 	if err != nil {

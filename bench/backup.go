@@ -18,8 +18,8 @@ const (
 	ValueBackupTime = "backup: time to read it"
 )
 
-// backup downloads a backup while the cluster is under load. The effect on other clients shows mainly in the
-// row's maximum latency.
+// backup downloads a backup while the cluster is under load. The backup's effect on other clients shows mainly in their
+// maximum latency.
 func (m Million) backup(ctx context.Context, t *Target, r *load.Report) error {
 	w, err := t.Dial(ctx, 1)
 	if err != nil {

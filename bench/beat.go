@@ -12,7 +12,7 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// messages builds the heartbeat requests of one client, cycling through its sessions. It is not safe for
+// messages builds the heartbeat requests of one client, cycling through its sessions. The type is not safe for
 // concurrent use.
 type messages struct {
 	w        *Wire
@@ -131,10 +131,10 @@ type streamRenewer struct {
 	got    []*pb.PipelineAnswer // responses that have not been processed yet
 }
 
-// openStream opens the stream of one client. The stream outlives ctx.
+// openStream opens the stream of one client. The stream stays open after ctx is done.
 func openStream(ctx context.Context, m *messages, window int) (*streamRenewer, error) {
-	// A server accepts eight full batches at once from one stream. Stay below that limit, because the client
-	// sends its whole window before it reads.
+	// A server accepts eight full batches at once from one stream. Stay below the server's limit, because the client
+	// sends all of its in-flight requests before it reads any response.
 	s := &streamRenewer{messages: m, window: min(window, max(1, 4*MaxPerMessage/m.per))}
 	return s, s.open(ctx)
 }
@@ -180,7 +180,7 @@ func (s *streamRenewer) Do(ctx context.Context, m *load.Meter) error {
 	return nil
 }
 
-// fill sends requests until the window is full, packing as many into each message as allowed.
+// fill sends requests until the maximum number is in flight, packing as many requests into each message as allowed.
 func (s *streamRenewer) fill() {
 	const most = 256 // maximum calls per message; a message is also limited to MaxPerMessage sessions
 	r := &pb.PipelineRequest{}

@@ -9,15 +9,15 @@ import (
 	"github.com/seatkeeper/seatkeeper/bench/load"
 )
 
-// CPU time per checkout and check-in cycle is the most stable measurement on a busy machine. Other processes
-// increase a cycle's latency but hardly change its CPU time.
+// CPU time per checkout and check-in cycle is the most stable measurement on a busy machine. Other processes increase
+// the latency of a checkout but hardly change its CPU time.
 
 // HeartbeatCPU names the report value for the CPU time that one group of processes spends per heartbeat.
 func HeartbeatCPU(who, row string, clients int) string {
 	return fmt.Sprintf("processor time of a session renewed, %s, %s, %d clients", who, row, clients)
 }
 
-// EntryCommands names the value for the mean number of commands per log entry.
+// EntryCommands names the report value for the mean number of commands per log entry.
 func EntryCommands(row string, clients int) string {
 	return fmt.Sprintf("commands an entry, %s, %d clients", row, clients)
 }
@@ -28,30 +28,30 @@ func CycleCPU(who string, clients int) string {
 	return fmt.Sprintf("processor time of a cycle, %s, %d clients", who, clients)
 }
 
-// CPU time is reported separately for these groups of processes.
+// CPU time is reported separately for the leader, the followers and the clients.
 const (
 	WhoLeader    = "leader"
 	WhoFollowers = "all followers"
 	WhoClients   = "clients and load generator"
 )
 
-// cpuMeter measures CPU time per operation, including the warm-up. It takes one sample when the first worker is
-// created and another when that worker is closed.
+// cpuMeter measures CPU time per operation, including the warm-up. The meter samples CPU time when the first worker is
+// created, and again when that worker is closed.
 type cpuMeter struct {
 	t      *Target
 	leader string
 	done   atomic.Int64 // successful operations
 	nodes  map[string]samples
 	own    time.Duration
-	// If renewals is set, CPU time is divided by the sessions that the leader renewed instead of by operations.
+	// If renewals is set, CPU time is reported per renewed session instead of per operation.
 	renewals bool
 
 	value    map[string]float64 // microseconds for each group of processes; empty if a node was unreachable
 	commands float64            // mean commands per log entry
 }
 
-// worker wraps a benchmark client to count its operations. The first client also triggers the CPU samples at
-// the start and the end.
+// worker wraps a benchmark client to count its operations. The first client also samples CPU time at the start and at
+// the end of the measurement.
 func (s *cpuMeter) worker(ctx context.Context, w load.Worker, first bool) load.Worker {
 	w = &countedWorker{w, &s.done}
 	if !first {

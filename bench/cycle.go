@@ -16,20 +16,20 @@ const (
 	ViaSDK      = "sdk"      // Go SDK sessions, which send heartbeats and share streams
 )
 
-// Cycle measures the checkout and check-in of one seat. Unless Fresh is set, each client keeps its session and
-// takes a new lease in each cycle.
+// Cycle is a benchmark that repeatedly checks one seat out and in. A cycle is one checkout followed by one check-in.
+// Unless Fresh is set, each client keeps its session and takes a new lease in each cycle.
 type Cycle struct {
-	// Clients lists the number of clients for each step. The steps run in order.
+	// Clients lists the numbers of concurrent clients to measure, in order.
 	Clients          []int
 	Warmup, Duration time.Duration
-	// Rate is the fixed number of cycles to start per second (open loop). With 0, each client starts a cycle when
-	// its previous one finishes (closed loop).
+	// Rate is the fixed number of cycles to start per second (open loop). If Rate is 0, each client starts a cycle when
+	// its previous cycle finishes (closed loop).
 	Rate float64
 	// Via is ViaRaw, ViaPipeline or ViaSDK.
 	Via string
 	// Fresh opens and closes a session in each cycle.
 	Fresh bool
-	// Limits also measures gRPC and the disk on their own, as a baseline. Probe is the duration of each baseline
+	// Limits adds baseline measurements of gRPC alone and of the disk alone. Probe is the duration of each baseline
 	// measurement.
 	Limits bool
 	Probe  time.Duration
@@ -49,20 +49,21 @@ const (
 	partCheckin  = "checkin"
 )
 
-// EchoShare names the value for a step's throughput as a fraction of the gRPC echo throughput.
+// EchoShare names the report value that compares checkout throughput with the throughput of empty gRPC calls.
 func EchoShare(clients int) string {
 	return fmt.Sprintf("share of the gRPC echo limit, %d clients", clients)
 }
 
-// These values compare a single client's checkout with the baseline.
+// These report values compare a single client's checkout latency with the minimum that gRPC, Raft and the disk allow.
 const (
 	ValueAloneRatio = "checkout alone / bare steps (medians)"
-	// ValueAloneSum names the sum of a checkout's basic steps, each timed in its own loop. The sum is lower than the
-	// time of the same steps in sequence, because a tight loop keeps the disk, CPU and threads from going idle.
+	// ValueAloneSum names the report value for the total time of a checkout's unavoidable steps, with each step timed
+	// in a separate loop. The total is lower than when the steps run in sequence, because a tight loop keeps the disk,
+	// CPU and threads from going idle.
 	ValueAloneSum = "the bare steps, each in a loop of its own (sum of medians)"
 )
 
-// Run measures every step.
+// Run runs the benchmark once for each number of clients.
 func (c Cycle) Run(ctx context.Context, t *Target, r *load.Report) error {
 	if c.Via != ViaRaw && c.Via != ViaPipeline && c.Via != ViaSDK {
 		return fmt.Errorf("unknown client type %q: use %s, %s or %s", c.Via, ViaRaw, ViaPipeline, ViaSDK)

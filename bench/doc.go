@@ -1,7 +1,7 @@
 // Package bench measures a Seatkeeper cluster through its public API.
 //
-// A Target is the cluster under test, and a Wire is a set of raw gRPC connections to its leader. Nodes controls
-// the server processes if the benchmark started them. Each benchmark is a struct of settings with a Run method
+// A Target is the cluster under test. A Wire is a set of gRPC connections to the leader that bypass the SDK. Nodes
+// controls the server processes if the benchmark started them. Each benchmark is a struct of settings with a Run method
 // that adds rows, values and notes to a load.Report:
 //
 //	Fleet      separate programs with their own TLS connections: starts, cost per program, storms and reconnects
@@ -11,9 +11,10 @@
 //	Surge      the effect of a misbehaving tenant on a quiet one
 //	Million    latency, memory, expiry, restarts and snapshots with a million leases
 //
-// The package only reports measurements. Neither it nor its tests compare them with thresholds, because they
-// depend more on the machine than on the code. It uses only what any client can see: responses and /metrics. The
-// exception is Fleet, which reads the resource use of the servers that it started from the operating system.
+// The package only reports measurements. Neither the package nor its tests compare the results with thresholds, because
+// the results depend more on the machine than on the code. The benchmarks use only what any client can see, which is
+// responses and /metrics. The exception is Fleet, which asks the operating system for the resource use of the servers
+// that it started.
 //
 // Package load describes how latency is measured.
 package bench

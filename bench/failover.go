@@ -21,18 +21,18 @@ type Failover struct {
 	Kills int
 	// Clients is the number of clients that generate load throughout the run and detect the recovery.
 	Clients int
-	// Rest is how long the complete cluster runs between a node's return and the next kill.
+	// Rest is how long the cluster runs with all nodes up before the next leader is killed.
 	Rest time.Duration
 }
 
 // Names of the report rows of the failover benchmark.
 const (
-	// RowFailover is the time from killing the leader until a checkout sent after the kill is acknowledged. The
-	// clients that measure this time try all nodes without backoff.
+	// RowFailover names the report row for the time from killing the leader until a checkout sent after the kill is
+	// acknowledged. The clients that measure this time try all nodes without backoff.
 	RowFailover = "failover"
-	// RowFailoverSDK is the failover time for SDK clients, which use backoff.
+	// RowFailoverSDK names the report row for the failover time of SDK clients, which use backoff.
 	RowFailoverSDK = "failover, SDK"
-	// RowFollows is the time from restarting a killed node until it is a follower again.
+	// RowFollows names the report row for the time from restarting a killed node until the node is a follower again.
 	RowFollows = "failover: killed node started, to following again"
 )
 
@@ -44,10 +44,12 @@ const (
 )
 
 const (
-	// lateAck and lateNode are the thresholds above which the report counts a recovery as late. They are far
-	// above the cluster's timeouts, so that a slow machine alone does not exceed them.
+	// The report counts a failover as late if it takes longer than lateAck, and a node's rejoin as late if it takes
+	// longer than lateNode. Both thresholds are far above the cluster's timeouts, so that a slow machine alone does not
+	// exceed them.
 	lateAck, lateNode = 10 * time.Second, 30 * time.Second
-	// failoverBound and followBound are the timeouts after which the benchmark fails.
+	// The benchmark fails if a failover takes longer than failoverBound, or if a node takes longer than followBound to
+	// rejoin.
 	failoverBound, followBound = 2 * time.Minute, 5 * time.Minute
 )
 
@@ -114,7 +116,8 @@ func (k *kills) once(ctx context.Context) error {
 	if err := nodes.Kill(leader); err != nil {
 		return err
 	}
-	// Start waiting only now, because the old leader may have responded to requests sent before it exited.
+	// Start waiting for a checkout only after the old leader has exited, because until then the old leader could still
+	// respond.
 	k.load.raw.expect(killed)
 	k.load.sdk.expect(killed)
 	for _, each := range []struct {
@@ -298,7 +301,8 @@ func (l *failoverLoad) stop() {
 	l.clients.close(ctx)
 }
 
-// work runs one SDK client. If a check-in fails, the session keeps the lease and the next checkout returns it.
+// work runs one SDK client. If a check-in fails, the session keeps the lease, and the next checkout returns the same
+// lease.
 func (l *failoverLoad) work(ctx context.Context, c *sdkCycler) {
 	for ctx.Err() == nil {
 		sent := time.Now()

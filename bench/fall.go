@@ -36,7 +36,7 @@ func (m Million) expire(ctx context.Context, t *Target, r *load.Report) error {
 	stopped, stop := context.WithCancel(ctx)
 	defer stop()
 	go func() { gone <- w.waitGone(stopped, BurstFeature(0)) }()
-	// The renewals were spread over some time, so the expirations are too.
+	// The leases were not all renewed at the same instant, so keep measuring after the first deadline.
 	during, err := m.cycle(ctx, t, RowExpiry, max(time.Until(due), 0)+m.Duration)
 	if err != nil {
 		return err

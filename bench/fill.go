@@ -9,8 +9,9 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// filler fills the cluster with leases. It can keep batched heartbeat requests for all sessions. It does not keep the
-// sessions themselves, because a million of them would use more memory than the servers do.
+// filler fills the cluster with leases. A filler can store the batched heartbeat requests that renew all of its
+// sessions. A filler does not store the sessions themselves, because a million sessions would use more memory than the
+// servers do.
 type filler struct {
 	t    *Target
 	per  int
@@ -26,7 +27,7 @@ func (f *filler) fill(ctx context.Context, n int, feature func(int) string) erro
 	return err
 }
 
-// fillSessions is like fill, but also returns the sessions if asked to keep them.
+// fillSessions is like fill, but also returns the new sessions if keep is true.
 func (f *filler) fillSessions(ctx context.Context, n int, feature func(int) string, keep bool) ([]*holder, error) {
 	w, err := f.t.Dial(ctx, connsFor(fillers))
 	if err != nil {

@@ -22,10 +22,11 @@ const (
 )
 
 // Phases lists the phases in the order in which they run. Memory is measured first, because a node does not return
-// memory immediately after other load. The storm is last, because it leaves leases behind.
+// memory immediately after other load. The connection storm runs last, because its clients never release their leases.
 var Phases = []string{PhaseHold, PhaseReconnect, PhaseStart, PhaseStorm}
 
-// Names of the rows and values of the Fleet benchmark. Package load names those that other systems have too.
+// Names of the rows and values of the Fleet benchmark. Package load defines the names that are shared with the
+// benchmarks of other systems.
 const (
 	RowRenewed      = "first renewal after the leader kill"
 	RowStormHolders = "storm, start of the holders"
@@ -45,31 +46,36 @@ const (
 // oneSourceAddress is the number of programs that can connect from one address without a shortage of ports.
 const oneSourceAddress = 10_000
 
-// Fleet measures separate programs, each of which has its own SDK client and connection.
+// Fleet is a benchmark that simulates many separate programs, each with a separate SDK client and connection.
 type Fleet struct {
 	// Phases selects the phases to run.
 	Phases []string
-	// Programs is the number of holders in the hold and reconnect phases. Holders start at Rate per second.
+	// Programs is the number of programs that hold seats in the hold and reconnect phases. Rate is how many of these
+	// programs start per second.
 	Programs int
 	Rate     float64
-	// Idle is how long the cluster is measured without programs, and Hold is how long it is measured with them.
+	// Idle is how long the cluster is measured without programs. Hold is how long the cluster is measured while the
+	// programs hold seats.
 	Idle, Hold time.Duration
-	// RenewWithin limits the wait for renewals after the leader kill. It should be the TTL plus the grace period.
+	// RenewWithin is how long to wait for the programs to renew their leases after the leader is killed. Set
+	// RenewWithin to the TTL plus the grace period.
 	RenewWithin time.Duration
 	// Clients is the number of programs that start at the same time in the start phase.
 	Clients          int
 	Warmup, Duration time.Duration
-	// In the storm phase, StormHolders programs hold seats while StormCallers make requests for StormDuration.
+	// The storm phase floods the cluster with new connections for StormDuration. StormCallers is the number of clients
+	// that open those connections, and StormHolders is the number of programs that hold seats meanwhile.
 	StormHolders, StormCallers int
 	StormDuration              time.Duration
-	// Command returns the command of a load process, which must pass OpenPrograms to load.ServePrograms.
+	// Command returns the command that starts a child process to run programs. The child process must pass OpenPrograms
+	// to load.ServePrograms.
 	Command func(context.Context) *exec.Cmd
 }
 
 // Has reports whether a phase is selected.
 func (f Fleet) Has(phase string) bool { return slices.Contains(f.Phases, phase) }
 
-// Validate checks the settings. Its errors name the flags of "seatkeeper bench fleet".
+// Validate checks the settings. The error messages name the flags of "seatkeeper bench fleet".
 func (f Fleet) Validate() error {
 	if len(f.Phases) == 0 {
 		return fmt.Errorf("--phases is empty; choose from %s", strings.Join(Phases, ", "))
@@ -117,12 +123,14 @@ type fleetRun struct {
 	t        *Target
 	r        *load.Report
 	programs *load.Fleet
-	// wire stays connected to every node, so that it also works while they are at their connection limit.
+	// wire stays connected to every node, so that the benchmark can still query nodes that have reached their
+	// connection limit.
 	wire         *Wire
 	noSeat, lost int64
 }
 
-// Run runs the selected phases. A program without a seat is a result and not an error; see FleetFailure.
+// Run runs the selected phases. If a program gets no seat, Run records that in the report and returns no error; see
+// FleetFailure.
 func (f Fleet) Run(ctx context.Context, t *Target, r *load.Report) error {
 	if err := errors.Join(f.Validate(), t.validate(f.Clients)); err != nil {
 		return err
@@ -157,7 +165,7 @@ func (f Fleet) Run(ctx context.Context, t *Target, r *load.Report) error {
 	return nil
 }
 
-// mostAtOnce returns the largest number of programs and callers that any selected phase runs.
+// mostAtOnce returns the largest number of clients that run at the same time in any selected phase.
 func (f Fleet) mostAtOnce() (most int) {
 	size := map[string]int{PhaseHold: f.Programs, PhaseReconnect: f.Programs, PhaseStart: f.Clients, PhaseStorm: f.StormHolders + f.StormCallers}
 	for _, p := range f.Phases {
@@ -166,7 +174,7 @@ func (f Fleet) mostAtOnce() (most int) {
 	return most
 }
 
-// holders runs the hold and reconnect phases, which share their programs.
+// holders runs the hold and reconnect phases, which use the same set of programs.
 func (f *fleetRun) holders(ctx context.Context) error {
 	if !f.Has(PhaseHold) && !f.Has(PhaseReconnect) {
 		return nil
@@ -201,7 +209,7 @@ func (f *fleetRun) holders(ctx context.Context) error {
 	return f.exitHolders(load.RowExit, holders)
 }
 
-// startHolders returns the number of programs that got a seat.
+// startHolders starts n programs that hold seats, and returns how many of them got a seat.
 func (f *fleetRun) startHolders(name string, n int) (int, error) {
 	_, finished := f.t.watch(fmt.Sprintf("starting %d programs", n), time.Duration(float64(n)/f.Rate)*time.Second, 0)
 	defer finished()
@@ -218,8 +226,8 @@ func (f *fleetRun) exitHolders(name string, n int) error {
 	return err
 }
 
-// reconnect kills the leader and waits for every holder's next renewal. The node stays down until the holders
-// have exited.
+// reconnect kills the leader and waits until every program has renewed its lease. The killed node stays down until the
+// programs have exited.
 func (f *fleetRun) reconnect(ctx context.Context, holders int) error {
 	leader, err := f.wire.Find(ctx)
 	if err != nil {
@@ -308,7 +316,8 @@ func (f *fleetRun) storm(ctx context.Context) error {
 	return f.exitHolders(RowStormExit, holders)
 }
 
-// elections returns a function that reports the number of Raft terms that have begun since this call.
+// elections returns a function that adds the number of elections since this call to the report. Each new Raft term
+// counts as one election.
 func (f *fleetRun) elections(ctx context.Context, name string) (report func()) {
 	before, errBefore := f.term(ctx)
 	return func() {
@@ -326,7 +335,7 @@ func (f *fleetRun) term(ctx context.Context) (uint64, error) {
 	return s.GetTerm(), err
 }
 
-// leader returns the leader's position in the target's addresses.
+// leader returns the index of the leader in Target.Addresses.
 func (f *fleetRun) leader(ctx context.Context) (int, error) {
 	address, err := f.wire.Find(ctx)
 	i := slices.Index(f.t.Addresses, address)

@@ -23,8 +23,8 @@ const (
 var Forms = []string{FormUnary, FormStream, FormBatch, FormStreamBatch}
 
 const (
-	// DefaultWindow is the number of messages in flight on a stream in a closed loop. It is enough to fill the
-	// leader's batches, and below the server's limit per stream.
+	// DefaultWindow is the number of messages in flight on a stream in a closed loop. This number is enough to fill the
+	// leader's batches, and is below the server's limit per stream.
 	DefaultWindow = 64
 	// DefaultPerMessage is about how many sessions an agent on a large host renews at once.
 	DefaultPerMessage = 100
@@ -36,18 +36,18 @@ const (
 
 // Heartbeat measures renewals, which are replicated like checkouts. Each session holds one lease.
 type Heartbeat struct {
-	// Clients lists the number of clients for each step. The steps run in order.
+	// Clients lists the numbers of concurrent clients to measure, in order.
 	Clients []int
-	// Sessions is the total number of sessions, which is raised if the clients need more. The sessions are
-	// divided among the clients, and each client cycles through its share.
+	// Sessions is the minimum number of sessions to open. The benchmark opens more if the clients need them. The
+	// sessions are divided among the clients, and each client cycles through its share.
 	Sessions int
-	// Forms lists the ways of sending heartbeats to measure, chosen from the package variable Forms.
+	// Forms selects which ways of sending heartbeats are measured. The package variable Forms lists the valid values.
 	Forms []string
-	// PerMessage is the number of sessions per message in the batched forms. Window is the number of messages
-	// in flight on a stream; an open loop always uses one.
+	// PerMessage is the number of sessions per message when heartbeats are batched. Window is the number of messages in
+	// flight on a stream. If Rate is set, each stream has only one message in flight.
 	PerMessage, Window int
 	Warmup, Duration   time.Duration
-	// Rate is the fixed number of sessions to renew per second (open loop). With 0, each client renews as fast as
+	// Rate is the fixed number of sessions to renew per second (open loop). If Rate is 0, each client renews as fast as
 	// it gets responses (closed loop).
 	Rate float64
 }
@@ -55,7 +55,7 @@ type Heartbeat struct {
 // RowHeartbeat names the report row for one way of sending heartbeats.
 func RowHeartbeat(form string) string { return "heartbeat " + form }
 
-// LeaderCores names the value for the leader's CPU use during a step.
+// LeaderCores names the report value for the leader's CPU use during one measurement.
 func LeaderCores(row string, clients int) string {
 	return fmt.Sprintf("cores of the leader, %s, %d clients", row, clients)
 }
@@ -128,7 +128,7 @@ func (b Heartbeat) measure(ctx context.Context, t *Target, r *load.Report, p *po
 			if err != nil || i > 0 {
 				return worker, err
 			}
-			// Worker 0 takes the CPU samples, because it is created early and is closed first after the step.
+			// Worker 0 samples the CPU time, because it is among the first workers to be created and to be closed.
 			if u, err = t.usage(ctx, w.Leader()); err != nil {
 				return worker, err
 			}
@@ -171,15 +171,15 @@ func (l *closeHook) Close(ctx context.Context) {
 	l.Worker.Close(ctx)
 }
 
-// pool holds all sessions of a benchmark. They are grouped by tenant, because a message can renew the sessions
+// pool holds all sessions of a benchmark. The sessions are grouped by tenant, because a message can renew the sessions
 // of only one tenant.
 type pool struct {
 	w        *Wire
 	byTenant [][]*holder
 }
 
-// openPool opens at least n sessions with one lease each, spread evenly over the tenants. It returns the pool
-// even on error, so that the caller can close it.
+// openPool opens at least n sessions with one lease each, spread evenly over the tenants. The pool is returned even on
+// error, so that the caller can close it.
 func openPool(ctx context.Context, t *Target, n int) (*pool, error) {
 	p := &pool{}
 	w, err := t.Dial(ctx, connsFor(openers))
@@ -233,7 +233,7 @@ func (p *pool) each(ctx context.Context, do func(context.Context, *holder) error
 	return context.Cause(ctx)
 }
 
-// close closes the connections. If the cluster will outlive the benchmark, it first releases all leases.
+// close closes the connections. If the cluster keeps running after the benchmark, close first releases all leases.
 func (p *pool) close(ctx context.Context) {
 	if p.w == nil {
 		return

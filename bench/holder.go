@@ -14,20 +14,21 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// A request that fails with one of these reasons may be retried.
+// A request may be retried if it fails with the reason overloaded, not_leader or unknown_outcome.
 const (
 	overloaded     = "overloaded" // rejected before it reached the replicated state
 	notLeader      = "not_leader"
 	unknownOutcome = "unknown_outcome"
 )
 
-// These reasons mean that the session can no longer be used.
+// The reasons session_unknown and stale_request mean that the session can no longer be used.
 const (
 	sessionUnknown = "session_unknown"
 	staleRequest   = "stale_request"
 )
 
-// holder is one session that uses the raw gRPC client. It is not safe for concurrent use.
+// holder is one session that calls the generated gRPC client directly, without the SDK. A holder is not safe for
+// concurrent use.
 type holder struct {
 	w           *Wire
 	i           int
@@ -43,7 +44,7 @@ type holder struct {
 	streamed    bool // send requests on the connection's shared stream
 }
 
-// seatsClient is the API that a holder uses, either through unary calls or through a stream.
+// seatsClient sends checkouts and check-ins, either as unary calls or on a stream.
 type seatsClient interface {
 	Checkout(ctx context.Context, r *pb.CheckoutRequest, opts ...grpc.CallOption) (*pb.CheckoutResponse, error)
 	Checkin(ctx context.Context, r *pb.CheckinRequest, opts ...grpc.CallOption) (*pb.CheckinResponse, error)
@@ -60,7 +61,7 @@ func (h *holder) seats() (seatsClient, error) {
 	return pb.NewSeatsClient(cc), nil
 }
 
-// newHolder creates a holder. Its first checkout opens the session.
+// newHolder prepares a session. The server opens the session at the first checkout.
 func (w *Wire) newHolder(i, clients int, features ...string) *holder {
 	h := &holder{w: w, i: i, tenant: w.target.tenant(i, clients), user: fmt.Sprintf("user-%d", i), incarnation: 1}
 	for _, f := range features {
@@ -70,7 +71,6 @@ func (w *Wire) newHolder(i, clients int, features ...string) *holder {
 	return h
 }
 
-// newSession replaces the holder's session with a new one.
 func (h *holder) newSession() {
 	var id, secret [16]byte
 	rand.Read(id[:])
@@ -79,7 +79,7 @@ func (h *holder) newSession() {
 	h.seq, h.opened, h.held = 0, false, nil
 }
 
-// checkout checks out all of the holder's items.
+// checkout checks out all features that the session is configured to request.
 func (h *holder) checkout(ctx context.Context) error {
 	seats, err := h.seats()
 	if err != nil {
@@ -122,7 +122,6 @@ func (h *holder) checkin(ctx context.Context, end bool) error {
 	return nil
 }
 
-// heartbeat renews the session once.
 func (h *holder) heartbeat(ctx context.Context) error {
 	cc, err := h.w.conn(h.i)
 	if err != nil {
@@ -135,9 +134,9 @@ func (h *holder) heartbeat(ctx context.Context) error {
 	return h.w.reasoned(ctx, err)
 }
 
-// failed converts the error of a call to an error that the report counts by reason. Unless the server
-// rejected the call as overloaded, its outcome is treated as unknown. The holder then switches to a new
-// session and lets the old session's leases expire.
+// failed converts a call's error to a load.Reasoned, so that the report can count errors by reason. Unless the server
+// rejected the call as overloaded, the call's outcome is treated as unknown. After an unknown outcome, the client
+// switches to a new session and lets the old session's leases expire.
 func (h *holder) failed(ctx context.Context, err error) error {
 	reasoned := h.w.reasoned(ctx, err)
 	if r, ok := reasoned.(*load.Reasoned); ok && r.Reason == overloaded {
@@ -161,10 +160,11 @@ type sdkHolder struct {
 	s *client.Session
 }
 
-// sessionsPerClient is how many sessions share one SDK client, and with it one connection and one tenant.
+// sessionsPerClient is how many sessions share one SDK client. Sessions that share a client also share its connection
+// and its tenant.
 const sessionsPerClient = sharedInTenant
 
-// sdkClients holds the SDK clients of a step. Each client has one connection, which several sessions share as
+// sdkClients holds the SDK clients of one measurement. Each client has one connection, which several sessions share as
 // they do in an agent.
 type sdkClients struct{ list []*client.Client }
 
@@ -199,7 +199,7 @@ func (s *sdkClients) close(ctx context.Context) {
 	}
 }
 
-// sdkReason converts an SDK error to an error that the report counts by reason.
+// sdkReason converts an SDK error to a load.Reasoned, so that the report can count errors by reason.
 func sdkReason(err error) error {
 	if err == nil {
 		return nil

@@ -26,7 +26,7 @@ func (l *baseline) close() {
 	}
 }
 
-// machine measures the disk and the network, each in a separate loop.
+// machine measures the fsync time and the Raft round-trip time, each in a separate loop.
 func (l *baseline) machine(ctx context.Context) (err error) {
 	probe := l.cycle.Probe
 	_, finished := l.target.watch("fsync and raft round trip", 2*probe, 0)
@@ -58,8 +58,8 @@ func (l *baseline) repeat(ctx context.Context, name string, op func() error) err
 	return err
 }
 
-// measure measures empty gRPC calls to the leader from n clients. For a single client, it also measures the
-// minimal steps of a checkout in sequence.
+// measure measures empty gRPC calls to the leader from n clients. If n is 1, measure also times the unavoidable steps
+// of a checkout, run in sequence.
 func (l *baseline) measure(ctx context.Context, w *Wire, n int) (echo load.Row, err error) {
 	step := load.Step{Name: RowEcho, Clients: n, Warmup: l.cycle.Probe / 4, Duration: l.cycle.Probe}
 	rows, err := l.target.step(ctx, step, w.echoes)

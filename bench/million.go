@@ -10,10 +10,10 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// Million fills the cluster with leases and measures how it performs at that size.
+// Million is a benchmark that fills the cluster with leases and measures how the full cluster performs.
 type Million struct {
-	// Leases is the total number of leases. Each session gets PerSession of them, from one checkout of that
-	// many features.
+	// Leases is the total number of leases. PerSession is the number of leases per session. Each session gets its
+	// leases from a single checkout of PerSession features.
 	Leases, PerSession int
 	// Few is the number of leases for the baseline measurement.
 	Few int
@@ -28,11 +28,11 @@ type Million struct {
 	Restart bool
 }
 
-// BatchFeature returns the name of one of the features that fill the cluster. Each session takes one lease of each
-// of the first PerSession features.
+// BatchFeature returns the name of one of the features that fill the cluster. Each session checks out one seat of every
+// feature from 0 to PerSession-1.
 func BatchFeature(i int) string { return fmt.Sprintf("batch-%d", i) }
 
-// BurstFeature is like BatchFeature, for the features with short-lived leases.
+// BurstFeature returns the name of one of the features that have short-lived leases.
 func BurstFeature(i int) string { return fmt.Sprintf("burst-%d", i) }
 
 // Names of the report rows and values of the million-lease benchmark.
@@ -52,10 +52,11 @@ const (
 	ValueRestart  = "all nodes killed and started: to the next acknowledged checkout"
 	ValueRejoin   = "one follower killed and started: to following again"
 
-	// MillionTenants is the number of tenants that the leases are spread over. Using this many tenants keeps each
-	// tenant's concurrent requests within the server's limit.
+	// MillionTenants is the number of tenants that the leases are spread over. Spreading the leases keeps each tenant's
+	// concurrent requests within the server's limit.
 	MillionTenants = fillers / sharedInTenant
-	// fillers is the number of concurrent checkouts while filling. It is enough to keep the leader's batches full.
+	// fillers is the number of concurrent checkouts while the benchmark fills the cluster with leases. This number is
+	// enough to keep the leader's batches full.
 	fillers = 256
 	// MaxPerSession is the maximum number of items in one checkout.
 	MaxPerSession = 64
@@ -151,11 +152,11 @@ func (m Million) growth(ctx context.Context, t *Target, r *load.Report, f *fille
 	return nil
 }
 
-// snapshots holds the number of Raft snapshots that all nodes have taken, and the total time for which they
-// blocked log entries from being applied.
+// snapshots holds the number of Raft snapshots that all nodes have taken, and the total time that the state machines
+// were paused for those snapshots.
 type snapshots struct{ count, millis float64 }
 
-// stall reports the mean time for which a snapshot blocked log entries between two samples.
+// stall reports the mean time that a snapshot paused the state machine, based on two readings of the snapshot metrics.
 func (m Million) stall(r *load.Report, before, after snapshots) {
 	n := after.count - before.count
 	r.Add(ValueSnaps, n, "times")
@@ -198,8 +199,8 @@ func (m Million) cycle(ctx context.Context, t *Target, name string, d time.Durat
 		})
 }
 
-// collected waits until the leader has run a garbage collection after the given time, and returns its metrics.
-// It assumes that the servers run on this machine and share its clock.
+// collected waits until the leader has run a garbage collection after the given time, and returns the leader's metrics.
+// The servers must run on this machine, so that they use the same clock as the benchmark.
 func (f *filler) collected(ctx context.Context, since time.Time) (samples, error) {
 	w, err := f.t.Dial(ctx, 1)
 	if err != nil {
@@ -226,7 +227,8 @@ func (f *filler) collected(ctx context.Context, since time.Time) (samples, error
 	}
 }
 
-// restart kills and restarts one follower and then all nodes, and reports both recovery times.
+// restart first kills and restarts one follower, and then does the same to all nodes at once. The report gets both
+// recovery times.
 func (m Million) restart(ctx context.Context, t *Target, r *load.Report) error {
 	w, err := t.Dial(ctx, 1)
 	if err != nil {

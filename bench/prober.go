@@ -13,14 +13,14 @@ import (
 const (
 	// proberPause is the delay between a failed attempt and trying the next node.
 	proberPause = 2 * time.Millisecond
-	// proberBound is the timeout of one attempt. It can be short, because requests to a dead node or a node
-	// that is not the leader fail immediately.
+	// proberBound is the timeout of one attempt. The timeout can be short, because a dead node or a follower fails the
+	// request immediately.
 	proberBound = 250 * time.Millisecond
 )
 
-// prober is a raw client that tries the nodes in turn until a request succeeds. It keeps its session. If the
-// outcome of a request is unknown, it retries with the same sequence number, as every client must. With a new
-// number, each response lost in a crash would leak a seat.
+// prober is a gRPC client that tries the nodes in turn until a request succeeds. A prober keeps its session when a
+// request fails. If the outcome of a request is unknown, the prober retries with the same sequence number, as every
+// client must. Retrying with a new sequence number would leak a seat for each response that is lost in a crash.
 type prober struct {
 	h    *holder
 	at   int // index of the node to try next
@@ -51,8 +51,8 @@ func (p *prober) work(ctx context.Context, first *firstAck) {
 	}
 }
 
-// try sends one request to one node: a check-in if the prober holds a lease, and a checkout otherwise. After an
-// error, the caller should try again.
+// try sends one request to one node. The request is a check-in if the prober holds a lease, and a checkout otherwise.
+// After an error, the caller should try again.
 func (p *prober) try(ctx context.Context) error {
 	nodes := p.h.w.target.Addresses
 	cc, err := p.h.w.to(nodes[p.at%len(nodes)], 0)
@@ -100,7 +100,7 @@ func (p *prober) handleResult(err error) error {
 	case r.Reason == sessionUnknown || r.Reason == staleRequest:
 		p.h.newSession()
 		p.pending, p.held = false, nil
-	default: // the server stores this denial for the sequence number, so the next request needs a new one
+	default: // the server would repeat this denial for the same sequence number, so use a new number
 		p.pending, p.held = false, nil
 	}
 	p.at++

@@ -21,7 +21,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/rpc/client"
 )
 
-// TLSFiles names the PEM files with which clients connect. Any of them may be empty.
+// TLSFiles names the PEM files that clients use to connect. Any of the names may be empty.
 type TLSFiles struct{ CACert, ClientCert, ClientKey string }
 
 // Config returns a configuration without a session cache, so that every connection needs a full handshake.
@@ -46,7 +46,7 @@ func (f *TLSFiles) Config() (*tls.Config, error) {
 	return c, nil
 }
 
-// ProgramSettings tells a load process how its programs reach the cluster.
+// ProgramSettings tells the simulated programs of the Fleet benchmark how to reach the cluster.
 type ProgramSettings struct {
 	Addresses              []string // as host:port
 	TLS                    *TLSFiles
@@ -62,7 +62,7 @@ type sdkPrograms struct {
 	http   *http.Client
 }
 
-// OpenPrograms returns the system that the load processes of the Fleet benchmark run.
+// OpenPrograms returns the load.System that starts the simulated Seatkeeper programs of the Fleet benchmark.
 func OpenPrograms(s ProgramSettings) (load.System, error) {
 	transport := &http.Transport{DisableKeepAlives: true}
 	p := &sdkPrograms{s, "http://", &http.Client{Transport: transport, Timeout: client.DefaultCallTimeout}}
@@ -103,7 +103,7 @@ func (p *sdkPrograms) Start(ctx context.Context, i int) (load.Program, error) {
 	return program, nil
 }
 
-// Request checks out a seat over a new HTTP connection, as a job script with curl does. It never checks the seat in.
+// Request checks out a seat over a new HTTP connection, as a job script with curl does. The seat is never checked in.
 func (p *sdkPrograms) Request(ctx context.Context, i int, address string) error {
 	body, err := json.Marshal(map[string]string{"feature": p.Feature, "tenant": p.Tenant, "user": fmt.Sprintf("job-%d", i), "host": "bench"})
 	if err != nil {
@@ -132,7 +132,7 @@ func (p *sdkPrograms) Request(ctx context.Context, i int, address string) error 
 	return nil
 }
 
-// httpReason is the prefix of the reason for an HTTP status code.
+// httpReason is the prefix of error reasons that consist of an HTTP status code, such as "http_503".
 const httpReason = "http_"
 
 // connectionReason classifies an HTTP request that got no response.
@@ -153,7 +153,8 @@ func connectionReason(err error) error {
 type sdkProgram struct {
 	client *client.Client
 	lease  *client.Lease
-	// lost is the first loss of the seat. The lease itself forgets a loss if it becomes active again.
+	// lost records the first time that the program lost its seat. The SDK's lease does not remember a loss once the
+	// lease is active again.
 	lost atomic.Pointer[client.Change]
 }
 

@@ -14,7 +14,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/bench/load"
 )
 
-// maxMetrics limits how much of a /metrics response is read. A real one has about 100 KiB.
+// maxMetrics limits how much of a /metrics response is read. A typical response has about 100 KiB.
 const maxMetrics = 8 << 20
 
 // samples holds the values from one /metrics response, keyed by metric name including labels.
@@ -67,7 +67,8 @@ func parseMetrics(r io.Reader) (samples, error) {
 	return s, lines.Err()
 }
 
-// nodeUsage samples node i directly if it is a local process, and otherwise through its metrics.
+// nodeUsage returns the resource use of node i. The numbers come from the operating system for a local process, and
+// otherwise from the node's metrics.
 func (t *Target) nodeUsage(ctx context.Context, i int) (load.Usage, error) {
 	if t.PID != nil {
 		if u, err := load.ProcessUsage(t.PID(t.Addresses[i])); !errors.Is(err, errors.ErrUnsupported) {
@@ -113,7 +114,7 @@ const (
 	metricConns     = "seatkeeper_rpc_connections"
 	metricRefused   = "seatkeeper_rpc_refused_total"
 	metricRenewed   = "seatkeeper_rpc_heartbeats_total"
-	// metricOverloaded has the labels class and limit.
+	// The metric that metricOverloaded names has the labels "class" and "limit".
 	metricOverloaded = "seatkeeper_rpc_overloaded_total"
 	metricSnapCount  = "seatkeeper_raft_fsm_snapshot_count"
 	metricSnapSum    = "seatkeeper_raft_fsm_snapshot_sum" // milliseconds
@@ -121,8 +122,8 @@ const (
 	metricBatchSum   = "seatkeeper_cluster_batch_commands_sum"
 )
 
-// liveHeap estimates the live heap after the last garbage collection, in bytes. It works backward from the
-// collector's next heap goal.
+// liveHeap estimates the live heap after the last garbage collection, in bytes. The estimate is derived from the
+// garbage collector's next heap goal and from GOGC.
 func (s samples) liveHeap() float64 {
 	gogc := s[metricGOGC]
 	if gogc <= 0 {

@@ -16,18 +16,19 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// Surge measures how a misbehaving tenant affects a quiet one.
+// Surge is a benchmark that measures how a misbehaving tenant affects a tenant with little traffic (the quiet tenant).
 type Surge struct {
-	// Quiet is the number of well-behaved clients. Together they check a seat out and in QuietRate times per second.
+	// Quiet is the number of well-behaved clients. The well-behaved clients together perform QuietRate checkouts and
+	// check-ins per second.
 	Quiet     int
 	QuietRate float64
-	// Aggressive is the number of clients of the other tenant. They check out and in as fast as the server
-	// responds, each on its own connection.
+	// Aggressive is the number of clients of the misbehaving tenant. Each aggressive client has a separate connection,
+	// and checks seats out and in as fast as the server responds.
 	Aggressive       int
 	Warmup, Duration time.Duration
-	// Aggressors runs the aggressive clients and signals through the callback when they start. If possible, those
-	// clients should run in a separate low-priority process. In production the quiet tenant's clients would have their
-	// own machine, so they should not compete with the aggressors for CPU.
+	// Aggressors runs the aggressive clients and signals through the callback when they start. If possible, the
+	// aggressive clients should run in a separate low-priority process. In production the well-behaved clients would
+	// run on a different machine, so they should not compete with the aggressive clients for CPU.
 	Aggressors func(ctx context.Context, a Aggression, working func()) (*load.Report, error)
 }
 
@@ -37,8 +38,9 @@ const (
 	StyleRude   = "rude"   // retries immediately and ignores the server's retry delay
 	// StyleStreamed is like StyleRude, but many clients share the stream of one connection.
 	StyleStreamed = "streamed"
-	// StyleGreedy models one client with many concurrent requests and no backoff. The requests name no user, so
-	// the server can identify the client only by its address. The effect is measured within the same tenant.
+	// StyleGreedy models one client with many concurrent requests and no backoff. The requests name no user, so the
+	// server can identify the client only by its address. The benchmark measures the effect on other clients of the
+	// same tenant.
 	StyleGreedy = "greedy"
 )
 
@@ -61,12 +63,12 @@ const (
 	RowSixty      = "one tenant, 60 in flight"
 
 	sixty = 60
-	// lead is how long the misbehaving clients run before and after the quiet tenant's measurement. The margin ensures
-	// that they run during the whole measurement.
+	// lead is how long the misbehaving clients run before and after the well-behaved clients are measured. The margin
+	// ensures that the competing load lasts for the whole measurement.
 	lead = 500 * time.Millisecond
 )
 
-// RowQuiet names the row for the quiet clients while aggressors of the given style are running.
+// RowQuiet names the report row for the well-behaved clients while misbehaving clients of the given style are running.
 func RowQuiet(style string) string {
 	if style == StyleGreedy {
 		return "quiet clients in the tenant of a greedy one"
@@ -80,17 +82,19 @@ func RowAggressors(style string) string { return style + " aggressors" }
 // ServedClients names the report value for how many misbehaving clients got a seat at least once.
 func ServedClients(style string) string { return style + " aggressors that were served" }
 
-// Refusals names the value for the number of requests that the servers rejected as overloaded. The SDK retries such
-// requests, so they do not appear in the report row of the misbehaving clients.
+// Refusals names the report value for the number of requests that the servers rejected as overloaded. The SDK retries
+// such requests, so they do not appear in the report row of the misbehaving clients.
 func Refusals(style string) string { return "requests refused as overloaded, " + style + " aggressors" }
 
-// QuietRatio names the value for the quiet clients' p99 latency with aggressors, divided by their p99 without.
+// QuietRatio names the report value for the well-behaved clients' p99 latency under competing load, divided by their
+// p99 latency without that load.
 func QuietRatio(style string) string { return "p99, " + RowQuiet(style) + " / alone" }
 
-// QuietRefused names the value for the number of the quiet clients' requests that failed or were not started in time.
+// QuietRefused names the report value for how many requests of the well-behaved clients failed or were not started in
+// time.
 func QuietRefused(style string) string { return "refused or failed, " + RowQuiet(style) }
 
-// LimitHits names the value for the number of requests that one of the servers' admission limits rejected.
+// LimitHits names the report value for the number of requests that one of the servers' admission limits rejected.
 func LimitHits(style, limit string) string {
 	return fmt.Sprintf("refused for want of room of a %s, %s aggressors", limit, style)
 }
@@ -104,7 +108,8 @@ const (
 // ValueSixtyMean names the mean checkout latency with sixty requests in flight.
 const ValueSixtyMean = "mean of a checkout, 60 in flight"
 
-// Run runs the benchmark. The target needs two tenants, of which the first is the quiet one.
+// Run runs the benchmark. The target needs two tenants. The first tenant is well-behaved, and the second tenant
+// generates the surge.
 func (s Surge) Run(ctx context.Context, t *Target, r *load.Report) error {
 	if err := t.validate(s.Quiet); err != nil {
 		return err
@@ -149,7 +154,7 @@ func (s Surge) Run(ctx context.Context, t *Target, r *load.Report) error {
 	return nil
 }
 
-// quiet runs the quiet tenant for one step.
+// quiet measures the latency of the well-behaved clients.
 func (s Surge) quiet(ctx context.Context, t *Target, name string) ([]load.Row, error) {
 	w, err := t.Dial(ctx, s.Quiet)
 	if err != nil {
@@ -162,7 +167,7 @@ func (s Surge) quiet(ctx context.Context, t *Target, name string) ([]load.Row, e
 		})
 }
 
-// withAggressors measures the quiet clients while aggressors of the given style are running.
+// withAggressors measures the well-behaved clients while misbehaving clients of the given style are running.
 func (s Surge) withAggressors(ctx context.Context, quiet *Target, r *load.Report, style, loud string, alone load.Row) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -317,7 +322,7 @@ func (a Aggression) Run(ctx context.Context, t *Target, r *load.Report) error {
 	return nil
 }
 
-// aggressor wraps a worker and counts it as served after its first successful operation.
+// aggressor wraps a misbehaving client, and increments a shared counter when the client's first operation succeeds.
 type aggressor struct {
 	load.Worker
 	served *atomic.Int64
@@ -354,8 +359,8 @@ func withoutPause(err error) error {
 
 func (c *rude) Close(ctx context.Context) { c.h.leave(ctx) }
 
-// greedy is one of the concurrent request loops of an anonymous client. Each checkout opens a new session, and
-// the check-in closes it.
+// greedy is one of the concurrent request loops of an anonymous client. Each checkout opens a new session, and the
+// check-in closes the session.
 type greedy struct {
 	w               *Wire
 	i               int

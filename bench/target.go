@@ -14,9 +14,9 @@ const (
 	// clientsPerConn is how many clients share one HTTP/2 connection. A connection carries many calls but has
 	// only one writer goroutine. Agents and gateways share connections at a similar ratio.
 	clientsPerConn = 32
-	// aloneInTenant is how many concurrent requests a server accepts from a single active tenant, and
-	// sharedInTenant is the limit per tenant when several are active. Speed benchmarks stay within these limits
-	// so that they do not measure admission control.
+	// aloneInTenant is how many concurrent requests a server accepts from a tenant if no other tenant is active.
+	// sharedInTenant is the limit per tenant if several tenants are active. The throughput benchmarks stay within both
+	// limits, so that the server does not reject requests as overloaded.
 	aloneInTenant, sharedInTenant = 60, 16
 )
 
@@ -26,22 +26,23 @@ type Target struct {
 	Addresses []string
 	// Tenants lists the tenants that the clients are spread over.
 	Tenants []string
-	// Feature is the feature to check out. Its pool must have a seat for every client.
+	// Feature is the feature to check out. The feature must have a seat for every client.
 	Feature string
 	// Token is the access token that is sent with every call.
 	Token string
-	// ProgramToken, if not empty, is the access token that the programs of the Fleet benchmark use instead.
+	// ProgramToken, if not empty, replaces Token for the simulated programs of the Fleet benchmark.
 	ProgramToken string
-	// TLS is nil if the cluster does not use TLS. Only the Fleet benchmark supports it.
+	// TLS is nil if the cluster does not use TLS. Only the Fleet benchmark supports TLS.
 	TLS *TLSFiles
-	// DataDir is a directory on the servers' disk. If it is empty, the disk is not measured.
+	// DataDir is a directory on the servers' disk. If DataDir is empty, the disk is not measured.
 	DataDir string
 	// Peer starts a helper process for measuring the Raft round-trip time. If Peer is nil, the round-trip time is not
 	// measured.
 	Peer func() (Peer, error)
-	// Nodes controls the server processes. It is nil if the benchmark did not start them.
+	// Nodes controls the server processes. Nodes is nil if the benchmark did not start the servers.
 	Nodes Nodes
-	// PID returns the process ID of the server with the given address. It is nil if the benchmark did not start them.
+	// PID returns the process ID of the server with the given address. PID is nil if the benchmark did not start the
+	// servers.
 	PID func(address string) int
 	// Progress, if not nil, is called at the start of every step.
 	Progress Progress
@@ -58,12 +59,13 @@ type Peer interface {
 type Nodes interface {
 	// Kill stops a server without a clean shutdown and waits until it has exited.
 	Kill(address string) error
-	// Start restarts a server. It does not wait until the server is ready.
+	// Start restarts a server. Start does not wait until the server is ready.
 	Start(address string) error
 }
 
-// Progress displays the progress of one step. It receives a description, the expected duration, a counter of completed
-// work and the total work. A duration or total of 0 means unknown. It returns a function that ends the display.
+// Progress displays the progress of one benchmark step. The arguments are a description, the expected duration, a
+// counter of completed work and the total amount of work. A duration or total of 0 means unknown. The returned function
+// ends the display.
 type Progress func(what string, takes time.Duration, done *atomic.Int64, total int64) (finished func())
 
 // TenantsFor returns the number of tenants needed for the given number of clients.
@@ -88,8 +90,8 @@ func (t *Target) validate(clients int) error {
 	return nil
 }
 
-// tenant returns the tenant of one client. A small number of clients all use one tenant, and a larger number is spread
-// over several tenants.
+// tenant returns the tenant of one client. A few clients all use the same tenant, but many clients are spread over
+// several tenants.
 func (t *Target) tenant(i, clients int) string {
 	return t.Tenants[i%min(TenantsFor(clients), len(t.Tenants))]
 }
@@ -99,7 +101,7 @@ type Benchmark interface {
 	Run(context.Context, *Target, *load.Report) error
 }
 
-// ValueElections names the number of leader elections during a run. Load alone should not cause any.
+// ValueElections names the number of leader elections during a run. Load alone should not cause an election.
 const ValueElections = "elections during the run"
 
 // Measure runs a benchmark and reports the number of elections during the run.
@@ -122,8 +124,8 @@ func (t *Target) Measure(ctx context.Context, r *load.Report, b Benchmark) error
 	return nil
 }
 
-// diskAlarm returns an error if a node's disk is nearly full. Such a node gives up leadership or stops granting
-// seats, which could be mistaken for poor performance.
+// diskAlarm returns an error if a node's disk is nearly full. A node with a nearly full disk gives up leadership or
+// stops granting seats, which could be mistaken for poor performance.
 func (t *Target) diskAlarm(ctx context.Context) error {
 	for _, a := range t.Addresses {
 		if s, err := t.scrape(ctx, a); err == nil && s[metricDiskAlarm] > 0 {

@@ -22,17 +22,18 @@ import (
 )
 
 const (
-	// findLeader is the timeout for finding a leader. It is long enough for many elections.
+	// findLeader is the timeout for finding a leader. The timeout is long enough for many elections.
 	findLeader = 30 * time.Second
-	// askLeader is the delay between rounds of leader queries, and askOne is the timeout of one query.
+	// askLeader is the delay before asking all nodes again who the leader is. askOne is the timeout for asking one
+	// node.
 	askLeader, askOne = 5 * time.Millisecond, 500 * time.Millisecond
-	// callBound is the timeout of one raw call. A call that exceeds it counts as an error.
+	// callBound is the timeout of one gRPC call. A call that times out counts as an error.
 	callBound = 10 * time.Second
 	// window is the HTTP/2 flow control window, the same size as in the SDK.
 	window = 1 << 20
 )
 
-// Wire is a set of raw gRPC connections to the leader. It bypasses the SDK and its retries, so that only the
+// Wire is a set of raw gRPC connections to the leader. A Wire bypasses the SDK and the SDK's retries, so that only the
 // server is measured.
 type Wire struct {
 	target *Target
@@ -102,7 +103,8 @@ func (t *Target) connect(address string) (*grpc.ClientConn, error) {
 		creds = credentials.NewTLS(config)
 	}
 	opts := []grpc.DialOption{grpc.WithTransportCredentials(creds), grpc.WithUserAgent("seatkeeper-bench"),
-		// Use fixed windows like the SDK. Dynamic windows cost a ping for each response on a quiet connection.
+		// Use fixed flow control windows, as the SDK does. With dynamic windows, gRPC sends a ping for each response on
+		// a mostly idle connection.
 		grpc.WithStaticStreamWindowSize(window), grpc.WithStaticConnWindowSize(window),
 		grpc.WithDefaultCallOptions(grpc.ForceCodecV2(wire.NewCodec(nil))), // the same codec as the SDK
 		// Reconnect quickly, because a killed node is back within a second or two.
@@ -134,7 +136,8 @@ func (w *Wire) Leader() string {
 // conn returns one of the connections to the leader.
 func (w *Wire) conn(i int) (*grpc.ClientConn, error) { return w.to(w.Leader(), i) }
 
-// pipe returns the stream that all clients of one connection to the leader share.
+// pipe returns the gRPC stream on one of the connections to the leader. All clients on that connection share the
+// stream.
 func (w *Wire) pipe(i int) (*client.Pipeline, error) {
 	cc, err := w.conn(i)
 	if err != nil {
@@ -150,7 +153,7 @@ func (w *Wire) pipe(i int) (*client.Pipeline, error) {
 	return p, nil
 }
 
-// Find queries the nodes until one names a leader that confirms its own leadership.
+// Find asks the nodes who the leader is, until the node that they name confirms that it is the leader.
 func (w *Wire) Find(ctx context.Context) (string, error) {
 	ctx, cancel := context.WithTimeout(w.target.signed(ctx), findLeader)
 	defer cancel()
@@ -175,8 +178,8 @@ func (w *Wire) Find(ctx context.Context) (string, error) {
 	}
 }
 
-// ask asks one node for the leader. The node may name a leader that has just died, so ask confirms the response
-// with that leader.
+// ask asks one node who the leader is. The node may name a leader that has just died, so ask confirms the response with
+// that leader.
 func (w *Wire) ask(ctx context.Context, address string) (string, error) {
 	cc, err := w.to(address, 0)
 	if err != nil {
@@ -208,8 +211,8 @@ func (w *Wire) ask(ctx context.Context, address string) (string, error) {
 	return named, nil
 }
 
-// reasoned converts the error of a raw call to an error that the report counts by reason. If the leader has
-// changed, it first finds the new one.
+// reasoned converts a gRPC error to a load.Reasoned, so that the report can count errors by reason. If the leader has
+// changed, reasoned first finds the new leader.
 func (w *Wire) reasoned(ctx context.Context, err error) error {
 	if err == nil {
 		return nil
@@ -224,7 +227,8 @@ func (w *Wire) reasoned(ctx context.Context, err error) error {
 	return r
 }
 
-// transportReason is the prefix of the reason for a gRPC error that carries no reason from a server.
+// transportReason is the prefix of error reasons that are derived from a gRPC status code, because the server sent no
+// reason.
 const transportReason = "grpc_"
 
 // reasonOf extracts the server's reason from a gRPC error, or derives one from the status code.

@@ -12,14 +12,15 @@ import (
 )
 
 const (
-	// MaxPrograms limits the programs of a fleet, because each uses memory in a load process.
+	// MaxPrograms limits the number of simulated programs, because each program uses memory in the load generator.
 	MaxPrograms = 200_000
-	// programsPerProcess keeps a load process below 16,384 open files, even if each program connects to three nodes.
+	// programsPerProcess limits the simulated programs in one child process. The limit keeps the process below 16,384
+	// open files, even if each program connects to three nodes.
 	programsPerProcess = 4000
 )
 
-// Fleet runs many separate programs in a few load processes, each of which runs ServePrograms. It is not safe for
-// concurrent use.
+// Fleet runs many simulated programs in a few child processes. Each child process runs ServePrograms. A Fleet is not
+// safe for concurrent use.
 type Fleet struct {
 	processes []*loadProcess
 	report    *Report
@@ -33,9 +34,9 @@ type loadProcess struct {
 	stop     func()
 }
 
-// StartFleet starts enough load processes for the given number of programs. command returns the command of one
-// process, which must have been created with exec.CommandContext. The settings are sent on standard input, so they
-// may contain secrets. The fleet adds its rows to r.
+// StartFleet starts enough child processes to run the given number of programs. The command function must use
+// exec.CommandContext to create the command for one process. The settings may contain secrets, because they are sent on
+// standard input. The Fleet adds its results to r.
 func StartFleet(r *Report, programs int, command func() *exec.Cmd, settings any) (*Fleet, error) {
 	f := &Fleet{report: r}
 	for range (programs + programsPerProcess - 1) / programsPerProcess {
@@ -69,42 +70,43 @@ func (f *Fleet) add(cmd *exec.Cmd, settings any) error {
 	return p.orders.Encode(settings)
 }
 
-// Close ends the load processes. Programs that are still running do not release their seats.
+// Close stops the child processes. Programs that are still running do not release their seats.
 func (f *Fleet) Close() {
 	for _, p := range f.processes {
 		p.stop()
 	}
 }
 
-// Starts measures the highest rate of program starts. Each of the clients starts a program, lets it exit, and starts
-// the next one. The latency covers only the start.
+// Starts measures how many programs can start per second. Each client starts a program, lets the program exit, and then
+// starts the next one. The latency covers only the start.
 func (f *Fleet) Starts(name string, clients int, warmup, duration time.Duration) (Row, error) {
 	return f.run(name, order{Do: doStarts, Count: clients, Warmup: warmup, Duration: duration}, duration)
 }
 
-// Storm makes each of the callers send requests to address, one after another.
+// Storm runs the given number of concurrent callers. Each caller sends requests to address, one after another.
 func (f *Fleet) Storm(name string, callers int, address string, duration time.Duration) (Row, error) {
 	return f.run(name, order{Do: doStorm, Count: callers, Address: address, Duration: duration}, duration)
 }
 
-// Hold starts programs at the given rate per second. They hold their seats until Exit is called.
+// Hold starts programs at the given rate per second. The programs hold their seats until Exit is called.
 func (f *Fleet) Hold(name string, programs int, rate float64) (Row, error) {
 	return f.run(name, order{Do: doHold, Count: programs, Rate: rate}, 0)
 }
 
-// Renewals waits until each of the holders has renewed its seat, or until limit has passed. The row's latencies
-// are the times from this call to each renewal.
+// Renewals waits until every program has renewed its lease, or until limit has passed. The row's latencies are the
+// times from this call to each renewal.
 func (f *Fleet) Renewals(name string, holders int, limit time.Duration) (Row, error) {
 	return f.run(name, order{Do: doRenewals, Count: holders, Duration: limit}, 0)
 }
 
-// Exit ends the holders. The row's errors count those that lost their seat or could not renew it one last time.
+// Exit stops the programs that Hold started. The returned row counts an error for each program that lost its seat or
+// could not renew its lease one last time.
 func (f *Fleet) Exit(name string, holders int) (Row, error) {
 	return f.run(name, order{Do: doExit, Count: holders}, 0)
 }
 
-// run divides an order among the processes and merges their outcomes into a row. The row's rate is computed over
-// measured, or over the time that the order took if measured is 0.
+// run divides a task among the child processes and merges their results into one report row. The row's rate is computed
+// over the duration measured. If measured is 0, the rate is computed over the time that the task took.
 func (f *Fleet) run(name string, o order, measured time.Duration) (Row, error) {
 	sample := NewSample()
 	o.Stride = len(f.processes)
@@ -150,14 +152,15 @@ func (p *loadProcess) failed(err error) error {
 	return fmt.Errorf("a load process failed: %w", err)
 }
 
-// Names of the rows that the fleet benchmarks of all systems have.
+// Names of the report rows that the fleet benchmark has for every system under test.
 const (
 	RowStarts = "program start, maximum rate"
 	RowHold   = "program start, fixed rate"
 	RowExit   = "last renewal and exit"
 )
 
-// HoldFor lets the holders run for d, and reports what each of them costs the cluster in addition to idle.
+// HoldFor lets the programs hold their seats for the duration d. HoldFor then reports the cluster's resource use per
+// program, after subtracting the use of the idle cluster.
 func (f *Fleet) HoldFor(ctx context.Context, c Cluster, idle Interval, holders int64, d time.Duration) error {
 	busy, err := c.Watch(ctx, d)
 	if err != nil {

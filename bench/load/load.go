@@ -10,10 +10,9 @@ import (
 )
 
 const (
-	// MaxClients limits the workers in one step, because each has about 100 KiB of histograms.
+	// MaxClients limits the number of concurrent workers, because each worker has about 100 KiB of histograms.
 	MaxClients = 20_000
-	// MaxRate limits a fixed request rate. Above this rate, the load generator itself would be the
-	// bottleneck.
+	// MaxRate limits a fixed request rate. Above MaxRate, the load generator itself would be the bottleneck.
 	MaxRate = 5_000_000
 	// drainTime is how long operations that are in flight at the end of a step may take to finish.
 	drainTime = 15 * time.Second
@@ -27,8 +26,8 @@ type Step struct {
 	Clients int
 	// The step runs for Warmup without recording results, and is then measured for Duration.
 	Warmup, Duration time.Duration
-	// Rate is the fixed total number of operations to start per second (open loop). With 0, each client starts an
-	// operation when its previous one finishes (closed loop).
+	// Rate is the fixed total number of operations to start per second (open loop). If Rate is 0, each client starts an
+	// operation when its previous operation finishes (closed loop).
 	Rate float64
 	// Progress, if not nil, counts completed operations, including those in the warm-up.
 	Progress *atomic.Int64
@@ -46,12 +45,12 @@ func (s Step) validate() error {
 	return nil
 }
 
-// Worker is one client. Its methods are never called concurrently.
+// Worker is one client. A Worker's methods are never called concurrently.
 type Worker interface {
-	// Do performs one operation. It may use the Meter to time named parts of the operation or to count more than
-	// one unit of work. Errors are counted by reason. Only an error created by Fatal stops the step.
+	// Do performs one operation. Do may use the Meter to time named parts of the operation, or to count the operation
+	// as several units of work. Errors are counted by reason. Only an error created by Fatal stops the step.
 	Do(ctx context.Context, m *Meter) error
-	// Close releases the worker's resources. Its context outlives the step.
+	// Close releases the worker's resources. The context remains valid after the measurement has ended.
 	Close(ctx context.Context)
 }
 
@@ -65,7 +64,8 @@ type fatal struct{ error }
 
 func (f *fatal) Unwrap() error { return f.error }
 
-// Reasoned is an error that is counted under its Reason. It can also make the worker back off.
+// Reasoned is an error with a reason code, which the report uses to group errors. A Reasoned error can also make the
+// worker back off.
 type Reasoned struct {
 	Reason string
 	// Pause is how long the worker waits before its next operation.
@@ -76,8 +76,8 @@ type Reasoned struct {
 func (r *Reasoned) Error() string { return fmt.Sprintf("%s: %v", r.Reason, r.Err) }
 func (r *Reasoned) Unwrap() error { return r.Err }
 
-// Run runs one step. It returns a row for the whole operation, followed by a row for each named part. Workers
-// are created beforehand, so that opening sessions and connections is not measured.
+// Run generates load for one Step. Run returns a row for the whole operation, followed by a row for each part that was
+// timed with Meter.Part. Workers are created beforehand, so that opening sessions and connections is not measured.
 func Run(ctx context.Context, s Step, makeWorker Maker) ([]Row, error) {
 	if err := s.validate(); err != nil {
 		return nil, err
@@ -90,7 +90,7 @@ func Run(ctx context.Context, s Step, makeWorker Maker) ([]Row, error) {
 	r := &running{step: s, begin: time.Now().Add(time.Millisecond)}
 	r.from = r.begin.Add(s.Warmup)
 	r.until = r.from.Add(s.Duration)
-	// Operations in flight at the end may finish, but their results are not counted.
+	// Operations that are in flight when the measurement ends may finish, but their results are not counted.
 	ctx, cancel := context.WithDeadlineCause(ctx, r.until.Add(drainTime), errors.New("the step is over"))
 	defer cancel()
 	r.stop = cancel
@@ -218,7 +218,7 @@ func (r *running) work(ctx context.Context, w Worker, m *Meter, i int) {
 	}
 }
 
-// interrupted records the cause as the step's error if the step was canceled early.
+// interrupted records the context's cause as an error if the context was canceled before the measurement ended.
 func (r *running) interrupted(ctx context.Context) {
 	if time.Now().Before(r.until) {
 		r.fail(context.Cause(ctx))
@@ -231,7 +231,7 @@ type schedule struct {
 	every time.Duration // interval between operations; 0 in a closed loop
 }
 
-// newSchedule spreads the clients evenly, so that they do not all send together.
+// newSchedule staggers the start times of the clients, so that the clients do not all send at once.
 func newSchedule(s Step, begin time.Time, i int) *schedule {
 	if s.Rate == 0 {
 		return &schedule{at: begin}
@@ -254,8 +254,8 @@ func (s *schedule) next(until time.Time) (time.Time, bool) {
 	return at, at.Before(until)
 }
 
-// left counts the operations that were scheduled before the end but not started, including the current one.
-// left is called once, when the worker stops.
+// left counts the operations that were scheduled but never started, including the current operation. left is called
+// once, when the worker stops.
 func (s *schedule) left(until time.Time) int64 {
 	if s.every == 0 {
 		return 0
@@ -267,7 +267,7 @@ func (s *schedule) left(until time.Time) int64 {
 	return n
 }
 
-// waitUntil waits until the given time. It returns false if the step ends or ctx is done first.
+// waitUntil waits until the given time. The result is false if the measurement ends or ctx is done first.
 func waitUntil(ctx context.Context, t, until time.Time) bool {
 	d := time.Until(t)
 	if d <= 0 {

@@ -20,7 +20,7 @@ type Machine struct {
 	// FileSystem is the type of the file system that holds the servers' data.
 	FileSystem string `json:"file_system"`
 	Go         string `json:"go"`
-	// LoadBefore is the load average at the start of the run. It is near 0 on an idle machine.
+	// LoadBefore is the load average at the start of the run. The load average is near 0 on an idle machine.
 	LoadBefore string `json:"load_before,omitempty"`
 }
 
@@ -55,16 +55,16 @@ func procField(file, key string) string {
 // pageBytes is roughly the size of the disk write for one small log entry.
 const pageBytes = 4096
 
-// Disk overwrites pages of a file with an fsync after each. One such write is the minimum cost of a durable
-// response.
+// Disk measures disk latency by overwriting pages of a file, with an fsync after each page. One synced page write is
+// the minimum cost of a durable response.
 type Disk struct {
 	f    *os.File
 	page []byte
 	n    int
 }
 
-// OpenDisk creates the file in dir. It writes all pages in advance, so that the file does not grow
-// during the measurement.
+// OpenDisk creates a test file in dir. All pages are written in advance, so that the file does not grow during the
+// measurement.
 func OpenDisk(dir string) (*Disk, error) {
 	f, err := os.Create(filepath.Join(dir, "fsync.bench"))
 	if err != nil {

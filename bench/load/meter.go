@@ -10,7 +10,7 @@ import (
 )
 
 const (
-	// Latencies are recorded in microseconds with three significant digits, from 1 µs to 5 minutes. Longer ones
+	// Latencies are recorded in microseconds with three significant digits, from 1 µs to 5 minutes. Longer latencies
 	// are recorded as 5 minutes.
 	shortest, longest = 1, int64(5 * time.Minute / time.Microsecond)
 	digits            = 3
@@ -36,13 +36,13 @@ func newMeter(from, until time.Time) *Meter {
 func newHistogram() *hdrhistogram.Histogram { return hdrhistogram.New(shortest, longest, digits) }
 
 func note(h *hdrhistogram.Histogram, d time.Duration) {
-	// RecordValue fails only for values out of range, and the value is clamped.
+	// RecordValue cannot fail, because the value is clamped to the histogram's range.
 	_ = h.RecordValue(min(max(d.Microseconds(), shortest), longest))
 }
 
 func (m *Meter) measured(t time.Time) bool { return !t.Before(m.from) && t.Before(m.until) }
 
-// Start returns when the current operation started. In an open loop, it returns the scheduled start.
+// Start returns when the current operation started. In an open loop, the result is the scheduled start time.
 func (m *Meter) Start() time.Time { return m.start }
 
 // Part records the time from the given start until now as a named part of the current operation.
@@ -63,7 +63,7 @@ func (m *Meter) Part(name string, began time.Time) {
 // in flight, and must not be used in an open loop.
 func (m *Meter) Sent(t time.Time) { m.start = t }
 
-// Units sets how many units of work the current operation adds to the throughput. The default is 1.
+// Units sets how many units of work, such as renewed sessions, the current operation counts as. The default is 1.
 func (m *Meter) Units(n int) { m.units = int64(n) }
 
 // Error counts an error without failing the current operation.
@@ -126,7 +126,7 @@ func rows(s Step, meters []*Meter) []Row {
 	return list
 }
 
-// Sample collects individual durations outside of a step.
+// Sample collects individual durations that are measured without Run.
 type Sample struct {
 	h     *hdrhistogram.Histogram
 	began time.Time
@@ -135,7 +135,7 @@ type Sample struct {
 // NewSample returns an empty Sample.
 func NewSample() *Sample { return &Sample{h: newHistogram(), began: time.Now()} }
 
-// Note adds one duration. Not safe for concurrent use.
+// Note adds one duration. Note is not safe for concurrent use.
 func (s *Sample) Note(d time.Duration) { note(s.h, d) }
 
 // Row summarizes the sample. The rate is computed over the time since NewSample.

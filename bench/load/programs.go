@@ -13,26 +13,26 @@ import (
 const (
 	// pollRenewals is how often a load process checks which programs have renewed their seats.
 	pollRenewals = 100 * time.Millisecond
-	// exitAtOnce is how many programs of a load process exit at the same time, and exitTime limits how long all
-	// of them may take.
+	// exitAtOnce is how many simulated programs in one process exit at the same time. exitTime limits how long all
+	// programs together may take to exit.
 	exitAtOnce, exitTime = 16, 3 * time.Minute
 )
 
-// Program is a simulated program that holds one seat with its own client and connection, and renews it in the
-// background.
+// Program is a simulated program that holds one seat and renews its lease in the background. Each Program has a
+// separate client and connection.
 type Program interface {
 	// Remaining returns how long the seat stays valid without another renewal.
 	Remaining() time.Duration
 	// Lost returns an error if the program has been without its seat at any time.
 	Lost() error
-	// Confirm renews the seat now, which proves that the cluster still holds it for this program.
+	// Confirm renews the lease immediately, to verify that the cluster still holds the seat for this program.
 	Confirm(ctx context.Context) error
 	// Exit releases the seat and closes the connection.
 	Exit(ctx context.Context)
 }
 
-// System is the client side of the system under test, as a load process uses it. Its methods, and those of Program
-// and Caller, must time out on their own. They should return a *Reasoned when they fail.
+// System starts simulated programs that use the system under test. The methods of System, Program and Caller must time
+// out even if the context has no deadline. The methods should return a *Reasoned when they fail.
 type System interface {
 	// Start starts program i and returns once it holds a seat.
 	Start(ctx context.Context, i int) (Program, error)
@@ -40,14 +40,15 @@ type System interface {
 
 // Caller is implemented by a System that supports Fleet.Storm.
 type Caller interface {
-	// Request makes one request of a connection storm to the given address.
+	// Request sends one request to the given address, as part of a connection storm.
 	Request(ctx context.Context, i int, address string) error
 }
 
-// order is a message from a Fleet to one of its load processes, which responds with an outcome.
+// order is a task that a Fleet sends to one of its child processes. The process responds with an outcome.
 type order struct {
 	Do string
-	// The process handles the programs or callers First, First+Stride and so on, below Count.
+	// The process handles the programs or callers with the numbers First, First+Stride, First+2*Stride and so on, up to
+	// Count-1.
 	First, Stride, Count int
 	Rate                 float64
 	Warmup, Duration     time.Duration
@@ -59,7 +60,7 @@ const (
 	doRenewals, doExit        = "renewals", "exit"
 )
 
-// outcome holds the latencies of the operations that succeeded, and the reasons of those that failed.
+// outcome holds the latencies of successful operations and the error reasons of failed operations.
 type outcome struct {
 	mu        sync.Mutex
 	Latencies []time.Duration
@@ -85,8 +86,9 @@ func (o *outcome) note(took time.Duration, err error) {
 	o.Errors[reason]++
 }
 
-// ServePrograms is the main function of a load process. It reads the settings that were given to StartFleet, passes
-// them to open, and then follows the Fleet's orders until in is closed.
+// ServePrograms is the main function of a Fleet's child process. ServePrograms reads the settings that were given to
+// StartFleet and passes them to open. The process then performs the tasks that the Fleet sends, until standard input
+// (in) is closed.
 func ServePrograms[S any](ctx context.Context, in io.Reader, out io.Writer, open func(S) (System, error)) error {
 	orders, outcomes := json.NewDecoder(in), json.NewEncoder(out)
 	var settings S
@@ -128,15 +130,15 @@ func ServePrograms[S any](ctx context.Context, in io.Reader, out io.Writer, open
 	}
 }
 
-// programs is the state of a load process.
+// programs holds the simulated programs of one child process.
 type programs struct {
 	system  System
 	mu      sync.Mutex
 	holders []Program
 }
 
-// repeat runs a closed loop. do returns the latency of its operation. Successes count only within the measured
-// period, but every failure counts.
+// repeat calls do in a closed loop. The function do returns the latency of its operation. Successes count only within
+// the measured period, but every failure counts.
 func repeat(ctx context.Context, o order, result *outcome, do func(i int) (time.Duration, error)) {
 	from := time.Now().Add(o.Warmup)
 	until := from.Add(o.Duration)
@@ -174,7 +176,7 @@ func storm(ctx context.Context, caller Caller, o order, result *outcome) {
 	})
 }
 
-// hold starts programs in an open loop and keeps them running.
+// hold starts programs at a fixed rate and keeps them running.
 func (p *programs) hold(ctx context.Context, o order, result *outcome) {
 	began := time.Now()
 	var wg sync.WaitGroup
@@ -196,11 +198,12 @@ func (p *programs) hold(ctx context.Context, o order, result *outcome) {
 	}
 }
 
-// renewals waits until each holder's deadline has moved, and records how long that took.
+// renewals waits until every program has renewed its lease, and records how long each renewal took. A later lease
+// deadline indicates a renewal.
 func (p *programs) renewals(ctx context.Context, o order, result *outcome) {
 	began := time.Now()
-	// Reading the clock after Remaining here, and before it below, ensures that a delay between the two calls is
-	// never mistaken for a renewal.
+	// Overestimate the old deadline by reading the clock after Remaining. The loop below underestimates the new
+	// deadline by reading the clock first, so a delay between the two calls is never mistaken for a renewal.
 	waiting := map[Program]time.Time{}
 	for _, h := range p.holders {
 		remaining := h.Remaining()
@@ -224,7 +227,7 @@ func (p *programs) renewals(ctx context.Context, o order, result *outcome) {
 	}
 }
 
-// exit checks that each holder still has its seat, and then ends it.
+// exit checks that each program still has its seat, and then stops the program.
 func (p *programs) exit(ctx context.Context, result *outcome) {
 	ctx, cancel := context.WithTimeout(ctx, exitTime)
 	defer cancel()
@@ -247,7 +250,7 @@ func (p *programs) exit(ctx context.Context, result *outcome) {
 	p.holders = nil
 }
 
-// Sleep waits for d. It returns false if ctx is done first.
+// Sleep waits for d. The result is false if ctx is done first.
 func Sleep(ctx context.Context, d time.Duration) bool {
 	timer := time.NewTimer(d)
 	defer timer.Stop()

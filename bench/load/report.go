@@ -4,8 +4,8 @@ import (
 	"time"
 )
 
-// Schema identifies the JSON format of a Report. Increase its number for any change that existing
-// readers would misinterpret.
+// Schema identifies the JSON format of a Report. Increase the version number for any change that existing readers would
+// misinterpret.
 const Schema = "seatkeeper-bench/1"
 
 // Report holds the results of one run of one benchmark on one system.
@@ -45,7 +45,7 @@ type Row struct {
 	PerSecond float64 `json:"per_second"`
 	// Unsent counts the operations that an open loop scheduled but never started.
 	Unsent int64 `json:"unsent"`
-	// Errors counts failed operations by reason. They are excluded from Latency.
+	// Errors counts failed operations by reason. Failed operations are excluded from Latency.
 	Errors  map[string]int64 `json:"errors,omitempty"`
 	Latency Latency          `json:"latency_us"`
 }

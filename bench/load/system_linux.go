@@ -91,7 +91,7 @@ func eachThread(set func(tid int) error) error {
 	return nil
 }
 
-// PinThread restricts the calling thread to the given CPUs and returns a function that undoes this. Call
+// PinThread restricts the calling thread to the given CPUs and returns a function that removes the restriction. Call
 // runtime.LockOSThread first. Processes started from the thread inherit the restriction.
 func PinThread(cpus []int) (undo func(), err error) {
 	var before, set unix.CPUSet

@@ -27,7 +27,8 @@ type Interval struct {
 	loopback float64
 }
 
-// nodeUse holds a node's mean CPU use during a period, and its memory and connections at the end.
+// nodeUse holds a node's mean CPU use during a period, and the node's memory use and connection count at the end of the
+// period.
 type nodeUse struct{ cores, memory, connections float64 }
 
 // Watch measures the cluster for the duration d.
@@ -67,7 +68,7 @@ const (
 	ValueIdleTraffic = "idle traffic on the loopback interface"
 )
 
-// ReportIdle adds the resource use of an idle cluster to r. local says that the nodes communicate over this
+// ReportIdle adds the resource use of an idle cluster to r. Set local to true if the nodes communicate over this
 // machine's loopback interface.
 func (in Interval) ReportIdle(r *Report, local bool) {
 	var memory, cores float64
@@ -82,23 +83,23 @@ func (in Interval) ReportIdle(r *Report, local bool) {
 	}
 }
 
-// The cost of a program is reported for each node and for the whole cluster. Followers are named "follower 1",
+// Resource use per program is reported for each node and for the whole cluster. Followers are named "follower 1",
 // "follower 2" and so on.
 const (
 	Leader   = "leader"
 	AllNodes = "all nodes"
 )
 
-// MemoryPerProgram names the value for the resident memory that each program adds to a node.
+// MemoryPerProgram names the report value for the resident memory that each program adds to a node.
 func MemoryPerProgram(node string) string { return "memory per program, " + node }
 
-// CPUPerProgram names the value for the CPU time that each program costs a node, in microseconds per second.
+// CPUPerProgram names the report value for the CPU time that a node spends on each program, in microseconds per second.
 func CPUPerProgram(node string) string { return "CPU per program, " + node }
 
-// ConnectionsPerProgram names the value for the connections that each program keeps open to a node.
+// ConnectionsPerProgram names the report value for the connections that each program keeps open to a node.
 func ConnectionsPerProgram(node string) string { return "connections per program, " + node }
 
-// reportCost adds the difference from an idle cluster to r, divided by the number of programs.
+// reportCost adds the cluster's resource use per program to r, after subtracting the use of the idle cluster.
 func (in Interval) reportCost(r *Report, idle Interval, leader int, programs int64) {
 	perProgram := func(name string, added nodeUse) {
 		n := float64(programs)

@@ -13,8 +13,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// ProcessUsage samples a process on this machine. Unlike a request for metrics, it costs the process nothing and
-// works when the process accepts no more connections. Every socket counts as a connection.
+// ProcessUsage returns the resource use of a process on this machine. Unlike a request for /metrics, ProcessUsage adds
+// no load to the process and works even if the process accepts no more connections. Every socket counts as a
+// connection.
 func ProcessUsage(pid int) (Usage, error) {
 	dir := "/proc/" + strconv.Itoa(pid)
 	var u Usage
@@ -22,7 +23,8 @@ func ProcessUsage(pid int) (Usage, error) {
 		return u, fmt.Errorf("process %d is not running", pid)
 	}
 	u.Memory *= 1024
-	// This is the clock that clock_getcpuclockid(3) returns. /proc counts CPU time only in steps of 10 ms.
+	// Read the process's CPU clock, whose ID is computed as in clock_getcpuclockid(3). The CPU time in /proc is too
+	// coarse, because it advances in steps of 10 ms.
 	var cpu unix.Timespec
 	if err := unix.ClockGettime(int32(^pid<<3|2), &cpu); err != nil {
 		return u, err
@@ -37,7 +39,7 @@ func ProcessUsage(pid int) (Usage, error) {
 	return u, err
 }
 
-// loopbackBytes returns the bytes that the loopback interface has carried, or 0 if that is unknown.
+// loopbackBytes returns how many bytes the loopback interface has carried, or 0 if the count is unavailable.
 func loopbackBytes() (n float64) {
 	_, _ = fmt.Sscan(procField("/proc/self/net/dev", "lo"), &n)
 	return n
@@ -49,7 +51,8 @@ func LoopbackDialer(i int) *net.Dialer {
 	return &net.Dialer{
 		LocalAddr: &net.TCPAddr{IP: net.IPv4(127, 0, 0, byte(1+i%64))},
 		Control: func(_, _ string, c syscall.RawConn) error {
-			// Choose the port when connecting, so that connections to different nodes can share it.
+			// Let the kernel choose the source port at connect time, so that connections to different nodes can use the
+			// same port.
 			return c.Control(func(fd uintptr) { _ = unix.SetsockoptInt(int(fd), unix.IPPROTO_IP, unix.IP_BIND_ADDRESS_NO_PORT, 1) })
 		},
 	}

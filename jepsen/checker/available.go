@@ -10,10 +10,9 @@ import (
 	"github.com/seatkeeper/seatkeeper/jepsen/history"
 )
 
-// CheckAvailable implements check C9, availability. It checks that during and right after each fault, the longest
-// time without a response stays within the limit. It considers only clients that can reach a quorum and have a
-// request pending. If a fault leaves no quorum, the measurement starts when the fault ends. Stale reads do not count
-// as responses.
+// CheckAvailable implements check C9, availability. During and right after each fault, the longest time without a
+// response must stay within the limit. Only clients that can reach a quorum and have a request pending are considered.
+// If a fault leaves no quorum, the measurement starts when the fault ends. Stale reads do not count as responses.
 func CheckAvailable(r *Run) Verdict {
 	vb := newVerdictBuilder("C9", "the service stays available")
 	var served []history.Pair
@@ -28,7 +27,7 @@ func CheckAvailable(r *Run) Verdict {
 		w := &r.Faults[i]
 		gap, at, ok := r.longestGap(w, served)
 		if !ok {
-			continue // no client that could be served sent a request; CheckEnough checks for a lack of activity
+			continue // no client that could reach a quorum sent a request; CheckEnough detects a lack of activity
 		}
 		vb.checked++
 		longest[w.Family] = max(longest[w.Family], gap)
@@ -47,8 +46,8 @@ func CheckAvailable(r *Run) Verdict {
 	return vb.done("longest outage: %s", strings.Join(parts, ", "))
 }
 
-// Gaps returns the longest outage for each fault, in the order of the run's faults. The value is -1 if no client
-// that could be served sent a request.
+// Gaps returns the longest outage for each fault, in the order of the run's faults. The value for a fault is -1 if no
+// client that could reach a quorum sent a request.
 func Gaps(r *Run) []int64 {
 	var served []history.Pair
 	for _, p := range r.Pairs {
@@ -67,8 +66,8 @@ func Gaps(r *Run) []int64 {
 	return list
 }
 
-// longestGap finds the longest outage between the start of a fault and the first response after its end. If
-// the fault leaves no quorum, the search starts at its end.
+// longestGap finds the longest outage between the start of a fault and the first response after its end. If the cluster
+// has no quorum during the fault, the search starts when the fault ends.
 func (r *Run) longestGap(w *Window, served []history.Pair) (gap, at int64, ok bool) {
 	from := w.From
 	if w.NoMajority {
@@ -99,8 +98,8 @@ func (r *Run) longestGap(w *Window, served []history.Pair) (gap, at int64, ok bo
 	return gap, at, ok
 }
 
-// majorityBack returns when the quorum was restored after the last fault that caused a loss of quorum in the given
-// interval.
+// majorityBack returns the last time in the given interval at which the cluster regained its quorum. If the quorum was
+// never lost, the result is the start of the interval.
 func (r *Run) majorityBack(from, to int64) int64 {
 	t := from
 	for i := range r.Faults {

@@ -7,10 +7,9 @@ import (
 	"github.com/seatkeeper/seatkeeper/jepsen/history"
 )
 
-// CheckBelief implements check C3, mutual exclusion. At any instant of real time, at most one client (or
-// group of clients that share seats) may believe that it holds a seat. That seat must be licensed. A lease
-// that an operator revoked is ignored from the moment of the operator's request, because only its fencing
-// token protects the seat after that.
+// CheckBelief implements check C3, mutual exclusion. At any instant, at most one client or share group may believe that
+// it holds a given seat. Every seat that a client holds must be within the licensed count. The check ignores a lease
+// from the moment an operator asks to revoke it, because only fencing tokens protect the seat after a revocation.
 func CheckBelief(r *Run) Verdict {
 	vb := newVerdictBuilder("C3", "each seat has at most one holder at a time")
 	type seat struct {
@@ -54,8 +53,9 @@ func CheckBelief(r *Run) Verdict {
 	for _, k := range order {
 		list := seats[k]
 		slices.SortStableFunc(list, func(a, b claim) int { return cmp.Compare(a.from, b.from) })
-		// Among the clients' claims to this seat so far, first is the one that ends last. The variable other is the
-		// claim that ends last among the other groups of clients.
+		// Each element of list is an interval in which a client held this seat. The variable first is the interval that
+		// ends last so far. The variable other is the interval that ends last among clients outside first's share
+		// group.
 		var first, other *claim
 		for i := range list {
 			s := &list[i]
@@ -86,9 +86,8 @@ type killed struct {
 	selectors []*history.Op // kills that select leases by anything other than their IDs
 }
 
-// kills collects the operator's kill requests. A response may not list every revoked lease, because an
-// earlier attempt whose response was lost may have revoked the others. Therefore all leases that a request
-// selects count as revoked.
+// kills collects the operator's kill requests. The response to a retried kill omits the leases that an earlier attempt
+// has already revoked. Every lease that matches a kill request therefore counts as revoked.
 func (r *Run) kills() killed {
 	k := killed{byID: map[uint64]int64{}}
 	note := func(id uint64, t int64) {

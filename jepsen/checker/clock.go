@@ -8,8 +8,8 @@ import (
 	"github.com/seatkeeper/seatkeeper/jepsen/history"
 )
 
-// CheckTime implements check C11, on the cluster's clock. It checks that cluster time never goes backward, never
-// jumps by more than the maximum step, never runs faster than real time, and advances when there is no fault.
+// CheckTime implements check C11, on the cluster's clock. Cluster time must never go backward, jump by more than the
+// maximum step, or run faster than real time. Cluster time must also advance while there is no fault.
 func CheckTime(r *Run) Verdict {
 	vb := newVerdictBuilder("C11", "cluster time advances correctly")
 	r.timeInLogs(vb)
@@ -40,8 +40,8 @@ func (r *Run) timeInLogs(vb *verdictBuilder) {
 	}
 }
 
-// timeShown checks that cluster time never goes backward from one status response to a status that is requested
-// later.
+// timeShown checks that a status response never shows an earlier cluster time than a response that arrived before the
+// status request was sent.
 func (r *Run) timeShown(vb *verdictBuilder) {
 	var asked []history.Pair
 	for _, p := range r.Pairs {
@@ -73,8 +73,8 @@ func statusOf(p history.Pair) (*history.Status, bool) {
 	return v, ok && v.Result == history.Done
 }
 
-// timeNotFast checks that cluster time does not run faster than real time. Between two log entries, cluster time may
-// advance by at most the real time from the request for the first to the response for the second.
+// timeNotFast checks that cluster time does not run faster than real time. The real time between two log entries is
+// measured from the first entry's request to the second entry's response.
 func (r *Run) timeNotFast(vb *verdictBuilder) {
 	base := int64(math.MaxInt64) // minimum of cluster time minus real time over the earlier entries
 	for _, a := range r.acks {
@@ -97,8 +97,8 @@ func (r *Run) timeNotFast(vb *verdictBuilder) {
 	}
 }
 
-// timeMoves checks that in each interval without faults, cluster time advances at 90% of real time or faster. Each
-// leader change may cost one clock step plus the duration of one election.
+// timeMoves checks that in each interval without faults, cluster time advances at 90% of real time or faster. For each
+// leader change, cluster time may fall behind by the maximum clock step plus the duration of one election.
 func (r *Run) timeMoves(vb *verdictBuilder) (healthy int) {
 	for _, s := range r.faultFreeIntervals() {
 		var first, last *ack
@@ -139,7 +139,8 @@ func (r *Run) timeMoves(vb *verdictBuilder) (healthy int) {
 	return healthy
 }
 
-// faultFreeIntervals returns the intervals without a fault. Each starts one election time after the preceding fault.
+// faultFreeIntervals returns the intervals without a fault. Each interval starts after the preceding fault has ended
+// and the cluster has had time to elect a leader.
 func (r *Run) faultFreeIntervals() [][2]int64 {
 	faults := slices.Clone(r.Faults)
 	slices.SortStableFunc(faults, func(a, b Window) int { return cmp.Compare(a.From, b.From) })
@@ -157,8 +158,8 @@ func (r *Run) faultFreeIntervals() [][2]int64 {
 	return list
 }
 
-// CheckReads implements check C12, read consistency. It checks that a read reflects every operation that completed
-// before it started, unless the client asked for a stale read.
+// CheckReads implements check C12, read consistency. A read must reflect every operation that completed before the read
+// started, unless the client asked for a stale read.
 func CheckReads(r *Run) Verdict {
 	vb := newVerdictBuilder("C12", "reads are never stale")
 	acks := make([]ack, 0, len(r.acks))

@@ -1,10 +1,10 @@
 // Package checker validates a run of the chaos harness. Its inputs are the history, the logs that the nodes
 // applied, and the parameters of the run (pools, limits and faults).
 //
-// Each checker is a function from a Run to a Verdict. A verdict is valid, invalid (with evidence), or unknown
-// if there was too little data. A run passes only if every verdict is valid, so a run without activity never
-// passes. The checkers are deterministic. They take O(n log n) time at most, except for C2, whose search has
-// a step limit.
+// Each checker is a function that takes a Run and returns a Verdict. A verdict is valid, invalid (with evidence), or
+// unknown (if there was too little data). A run passes only if every verdict is valid, so a run without activity never
+// passes. The checkers are deterministic. Every checker takes at most O(n log n) time, except for the linearizability
+// check (C2), which has a step limit instead.
 //
 //	C0   the run had enough operations and effective faults, and was healthy before and after them
 //	C1   replaying the log in an independent model gives the responses that clients received
@@ -21,7 +21,7 @@
 //	C12  a read reflects every operation that completed before it started
 //	C13  a healthy holder never loses its seat (only in a run with Test.Steady)
 //
-// A run of the rules workload (Test.Ruled) has five more checkers:
+// A run of the "rules" workload (Test.Ruled) has five more checkers:
 //
 //	R1   the seats in use, booked and reserved never exceed the licensed count
 //	R2   no request overtakes a waiter, and no waiter waits while seats are available to it
@@ -29,7 +29,7 @@
 //	R4   a job gets its booked seats
 //	R5   every grant complies with the current policy
 //
-// The verdicts rely on three assumptions. All clients share the harness's monotonic clock. An invocation is
-// timestamped before the request is sent, and a completion after the response arrives. The audit logs show
-// what the nodes really applied (C7 compares them with the hashes that the running nodes reported).
+// The verdicts rely on three assumptions. All clients share the harness's monotonic clock. An invocation is timestamped
+// before the request is sent, and a completion after the response arrives. The audit logs show what the nodes really
+// applied. The replica check (C7) compares the audit logs with the hashes that the running nodes reported.
 package checker

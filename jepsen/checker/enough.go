@@ -8,8 +8,8 @@ import (
 	"github.com/seatkeeper/seatkeeper/jepsen/history"
 )
 
-// CheckEnough implements check C0, sufficient activity. It checks that the run had enough activity for the
-// other verdicts to be meaningful. Its verdict is valid or inconclusive, but never invalid.
+// CheckEnough implements check C0, sufficient activity. The run must have had enough activity for the other verdicts to
+// be meaningful. The verdict of CheckEnough is valid or inconclusive, but never invalid.
 func CheckEnough(r *Run) Verdict {
 	vb := newVerdictBuilder("C0", "the run has enough activity")
 	need := func(where, what string, have, want int) {
@@ -39,7 +39,7 @@ func CheckEnough(r *Run) Verdict {
 	return vb.done("%d operations, %d completed, %d faults", len(r.Pairs), answered, len(r.Faults))
 }
 
-// Lacks lists the kinds of response that the run does not have enough of yet.
+// Lacks lists the kinds of response that have not yet occurred as often as the run requires.
 func (r *Run) Lacks() (list []string) {
 	r.enoughAnswers(func(where, what string, have, want int) {
 		if have < want {
@@ -65,8 +65,8 @@ func (r *Run) enoughAnswers(need func(where, what string, have, want int)) {
 	}
 }
 
-// enoughFaults checks that each kind of fault took effect and that clients were active during each fault. It
-// also checks that the cluster served requests before the first fault and after the last.
+// enoughFaults checks that each kind of fault took effect and that clients were active during each fault. The cluster
+// must also have served requests before the first fault and after the last fault.
 func (r *Run) enoughFaults(need func(where, what string, have, want int), vb *verdictBuilder) {
 	if len(r.Faults) == 0 {
 		vb.inconclusive("no fault was injected")
@@ -92,7 +92,7 @@ func (r *Run) enoughFaults(need func(where, what string, have, want int), vb *ve
 	inside := make([]int, len(r.Faults))
 	before, after := 0, 0
 	healed := r.healed()
-	invoked := make([]int64, len(r.Pairs)) // sorted, because the pairs are in invocation order
+	invoked := make([]int64, len(r.Pairs)) // already sorted, because r.Pairs is in invocation order
 	for n, p := range r.Pairs {
 		invoked[n] = p.Invoke.Time
 		if p.OK() && p.Done.Time < first {

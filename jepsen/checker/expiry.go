@@ -10,14 +10,14 @@ const missed = "missed_heartbeat"
 // rounding is the tolerance for millisecond rounding in responses and for the delay between two clock readings.
 const rounding = int64(3e6)
 
-// CheckExpiry implements check C10, lease expiry. It checks that no lease is reclaimed early.
+// CheckExpiry implements check C10, lease expiry. The cluster must never reclaim a lease before the lease has expired.
 //
-// In the log, the TTL plus the grace period must have passed since the session's last renewal. That period must
-// have passed both in cluster time and in real time. Real time is measured from the renewal request to the
-// first response that reflects the expiry. In the responses, no client may be told "missed heartbeat" before
-// the time that an earlier response guaranteed.
+// The log must show that the TTL plus the grace period passed between a session's last renewal and the expiry of its
+// lease. The full period must have passed both in cluster time and in real time. Real time is measured from the renewal
+// request to the first response that reflects the expiry. No response may report "missed heartbeat" before the deadline
+// that an earlier response gave the client.
 //
-// If seats are shared, another session of the group may replace a lease during its grace period.
+// If seats are shared, another session of the same share group may replace a lease that is in its grace period.
 func CheckExpiry(r *Run) Verdict {
 	vb := newVerdictBuilder("C10", "no lease expires early")
 	inLog := r.expiryInLog(vb)
@@ -64,8 +64,8 @@ func (r *Run) expiryInLog(vb *verdictBuilder) int {
 		}
 	}
 	for _, e := range r.log.Entries {
-		// A log entry can both reclaim a lease for a checkout and renew that lease's session. Unless the renewal's
-		// result still lists the lease, the lease may have ended before the renewal.
+		// One log entry can both reclaim a lease and renew the session that held the lease. If the renewal's result
+		// does not list the lease, the lease may have been reclaimed before the renewal.
 		before, shown := map[string]renewal{}, map[uint64]bool{}
 		clear(joined)
 		renew := func(session string) {
@@ -127,7 +127,7 @@ func (r *Run) expiryInLog(vb *verdictBuilder) int {
 	return n
 }
 
-// expiryInResponses checks that no client is told of an expiry before the deadline that it was given.
+// expiryInResponses checks that no response reports a lease as expired before the deadline that the client was given.
 func (r *Run) expiryInResponses(vb *verdictBuilder) int {
 	promised := map[uint64]int64{}
 	for _, p := range r.Pairs {

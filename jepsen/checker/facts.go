@@ -7,7 +7,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/jepsen/history"
 )
 
-// Test holds the parameters of a run. It is stored in test.edn.
+// Test holds the parameters of a run. The parameters are stored in test.edn.
 type Test struct {
 	Seed        uint64            `edn:"seed"`
 	Name        string            `edn:"name,omitempty"`
@@ -18,7 +18,7 @@ type Test struct {
 	Workload    string            `edn:"workload,omitempty"`
 	Nemesis     []string          `edn:"nemesis,omitempty"`
 	Pools       []Pool            `edn:"pools"`
-	// Ruled is true for the rules workload, which uses the wait queue, bookings, borrowing and policies.
+	// Ruled is true for the "rules" workload, which uses the wait queue, bookings, borrowing and policies.
 	Ruled   bool    `edn:"ruled,omitempty"`
 	Steady  Steady  `edn:"steady,omitempty"`
 	Limits  Limits  `edn:"limits"`
@@ -39,8 +39,9 @@ type Pool struct {
 	Total      int    `edn:"total"`
 	LifespanNS int64  `edn:"lifespan-ns"`
 	GraceNS    int64  `edn:"grace-ns"`
-	// ShareBy is any combination of the letters u, h, d and v, as in history.Entitlement. ShareMax limits the
-	// sessions on one seat, and ShareTotal limits the sessions in one share group.
+	// ShareBy says which sessions share seats, using the letters u (user), h (host), d (display) and v
+	// (vendor-defined). ShareMax limits the sessions on one seat, and ShareTotal limits the sessions in one share
+	// group.
 	ShareBy    string `edn:"share-by,omitempty"`
 	ShareMax   int    `edn:"share-max,omitempty"`
 	ShareTotal int    `edn:"share-total,omitempty"`
@@ -49,7 +50,7 @@ type Pool struct {
 // term returns how long a lease stays in use after its last heartbeat, which is the TTL plus the grace period.
 func (p *Pool) term() int64 { return p.LifespanNS + p.GraceNS }
 
-// group returns the identity that counts as one holder in the pool: the share group if there is one, and
+// group returns a key for the holder of a seat. The holder is the share group if the session can share seats, and
 // otherwise the session.
 func (p *Pool) group(user, host, session string) string {
 	if p.ShareBy == "" || strings.Trim(p.ShareBy, "uh") != "" {
@@ -87,12 +88,12 @@ func DefaultLimits() Limits {
 	return Limits{TickNS: second, MaxStepNS: 3 * second, ElectionNS: 5 * second, GapNS: 15 * second}
 }
 
-// Require is the minimum activity of a conclusive run. The keys of PerPool and Overall have the form
-// "operation/result", as in "checkout/no_seats".
+// Require is the minimum activity that a run needs for a conclusive verdict. The keys of PerPool and Overall have the
+// form "operation/result", as in "checkout/no_seats".
 type Require struct {
 	PerPool  map[string]int `edn:"per-pool,omitempty"`  // in each pool of Test.Pools
 	Overall  map[string]int `edn:"overall,omitempty"`   // in the whole run
-	Faults   map[string]int `edn:"faults,omitempty"`    // faults that took effect, by kind; at least one for each kind that was tried
+	Faults   map[string]int `edn:"faults,omitempty"`    // faults that took effect, by kind; every injected kind must take effect at least once
 	PerFault int            `edn:"per-fault,omitempty"` // operations invoked during each fault
 	Healthy  int            `edn:"healthy,omitempty"`   // operations completed before the first fault, and again after the last
 }
@@ -164,8 +165,8 @@ func (f *Facts) healed() int64 {
 	return t
 }
 
-// clockBroken reports whether an interval overlaps a clock fault, during which timing guarantees do not apply. The
-// effect of such a fault can outlast it by one TTL plus grace period.
+// clockBroken reports whether an interval overlaps a clock fault, during which timing guarantees do not apply. A clock
+// fault can still affect leases for one TTL plus grace period after the fault ends.
 func (f *Facts) clockBroken(from, to int64) bool {
 	var after int64
 	for i := range f.Pools {
@@ -180,8 +181,8 @@ func (f *Facts) clockBroken(from, to int64) bool {
 	return false
 }
 
-// pool returns the pool of a feature. It returns nil if the feature is unknown, or if it has several versions and the
-// given version does not select one.
+// pool returns the pool of a feature. The result is nil if the feature is unknown, or if several of the feature's pools
+// match the given version.
 func (f *Facts) pool(feature, version string) *Pool {
 	var found *Pool
 	for i := range f.Pools {

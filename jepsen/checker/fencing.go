@@ -12,9 +12,9 @@ type seatKey struct {
 	number           int
 }
 
-// CheckFencing implements check C4, on fencing tokens. It checks that each grant of a seat has a higher
-// fencing token than all earlier grants, both in the log and in the responses. It also checks that the mock
-// resource, which sees only tokens, never accepted a token lower than one it had already accepted.
+// CheckFencing implements check C4, on fencing tokens. Each grant of a seat must have a higher fencing token than all
+// earlier grants of that seat, both in the log and in the responses. The mock resource that clients write to must never
+// accept a lower token after a higher one.
 func CheckFencing(r *Run) Verdict {
 	vb := newVerdictBuilder("C4", "fencing tokens increase")
 	grants := r.tokensInLog(vb)
@@ -53,7 +53,8 @@ func (r *Run) tokensInLog(vb *verdictBuilder) int {
 	return grants
 }
 
-// tokensInResponses compares the fencing tokens of two grants if one completed before the other was requested.
+// tokensInResponses checks that a grant has a higher fencing token than every grant of the same seat that completed
+// before the request was sent.
 func (r *Run) tokensInResponses(vb *verdictBuilder) {
 	type grant struct {
 		asked, answered int64
@@ -81,7 +82,7 @@ func (r *Run) tokensInResponses(vb *verdictBuilder) {
 		}
 	}
 	for _, k := range order {
-		asked := bySeat[k] // in invocation order, like the pairs
+		asked := bySeat[k] // in invocation order, like r.Pairs
 		answered := slices.Clone(asked)
 		slices.SortStableFunc(answered, func(a, b grant) int { return cmp.Compare(a.answered, b.answered) })
 		var high grant
@@ -99,7 +100,8 @@ func (r *Run) tokensInResponses(vb *verdictBuilder) {
 	}
 }
 
-// writes validates the decisions of each guarded resource, in the order in which it made them.
+// writes checks that each mock resource accepted and rejected the right fencing tokens, in the order in which the
+// resource processed the writes.
 func (r *Run) writes(vb *verdictBuilder) int {
 	byResource := map[string][]*history.Op{}
 	var order []string

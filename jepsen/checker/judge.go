@@ -11,13 +11,13 @@ type Checker func(*Run) Verdict
 
 // Options configures Judge.
 type Options struct {
-	// Dir is the directory for Porcupine's visualizations of failures. If it is empty, none are written.
+	// Dir is the directory for Porcupine's visualizations of failures. If Dir is empty, no visualizations are written.
 	Dir string
-	// Only names the checkers to run. If it is empty, all of them run.
+	// Only names the checkers to run. If Only is empty, all checkers run.
 	Only []string
 }
 
-// Report holds the verdicts of a run. It is stored in results.edn.
+// Report holds the verdicts of a run. A report is stored in results.edn.
 type Report struct {
 	Result   Result    `edn:"result"`
 	Verdicts []Verdict `edn:"verdicts"`
@@ -55,8 +55,8 @@ func (r *Report) Of(name string) *Verdict {
 // reservations, bookings, borrowing or the wait queue.
 var plainOnly = []string{"C2", "C5", "C10"}
 
-// Judge runs the checkers. The activity check (C0) comes first in the report but runs last, because it also
-// lists the other checkers that were inconclusive.
+// Judge runs the checkers. The activity check (C0) runs last, because its verdict lists the other checkers that were
+// inconclusive. The report still shows C0 first.
 func Judge(r *Run, o Options) Report {
 	var rep Report
 	asked := func(name string) bool { return len(o.Only) == 0 || slices.Contains(o.Only, name) }

@@ -16,10 +16,9 @@ type holdInterval struct {
 	certain  bool // a client believes that it holds the seat for the whole interval
 }
 
-// CheckLeaks implements check C5, on leaked seats. It checks that the seats in use are exactly those that
-// clients hold, and that none are in use after all sessions have closed. It starts checking when the faults
-// are over and abandoned leases have had time to expire (the TTL, the grace period, two ticks and an
-// election).
+// CheckLeaks implements check C5, on leaked seats. The seats in use must be exactly the seats that clients hold, and no
+// seat may be in use after all sessions have closed. The check starts once the faults are over and abandoned leases
+// have had time to expire. The time allowed for expiry is the TTL, the grace period, two clock ticks and one election.
 func CheckLeaks(r *Run) Verdict {
 	vb := newVerdictBuilder("C5", "no seat leaks")
 	healed, ok := r.Phases[history.PhaseHealed]
@@ -69,7 +68,7 @@ func CheckLeaks(r *Run) Verdict {
 	return vb.done("%d pool status reads after the last fault", vb.checked)
 }
 
-// usedBy returns how many seats of the pool are in use according to a consistent status response.
+// usedBy returns how many seats of the pool a status response reports as in use. Stale reads are ignored.
 func usedBy(pair history.Pair, p *Pool) (n int, ok bool) {
 	if !pair.OK() {
 		return 0, false

@@ -14,14 +14,15 @@ import (
 
 // Limits of the search for a linearization.
 const (
-	// chunk is how many operations of the history are searched at a time. The log provides the state at each
-	// chunk boundary, and CheckWitness checks that the boundaries agree with real time.
+	// chunk is how many operations one linearizability search covers. The Raft log provides the pool's state at the
+	// start of each chunk. CheckWitness checks that the log order agrees with real time.
 	chunk = 400
-	// windowOps and windowProcesses limit a window, a section of the history that is searched without help from
-	// the log. Larger windows make the search too slow.
+	// A window is a section of the history that is checked for linearizability without using the Raft log. windowOps
+	// and windowProcesses limit the operations and client processes in one window, because larger windows make the
+	// search too slow.
 	windowOps, windowProcesses = 300, 10
-	// smallWindow is the minimum size of a history window. A window whose search is too hard is halved down to
-	// this size.
+	// If a section of the history is too hard to check for linearizability, its size is halved. smallWindow is the
+	// size, in operations, at which the halving stops.
 	smallWindow = 16
 	// searchSteps limits the steps of one linearizability search.
 	searchSteps = 60_000
@@ -32,11 +33,10 @@ const (
 // forever is the return time of an operation that never got a response.
 const forever = math.MaxInt64 / 2
 
-// CheckLinear implements check C2, linearizability. It uses Porcupine to check that the responses for each
-// pool are linearizable, in two ways. The first search covers the whole history, patched with what the log
-// shows about operations without a response and about expired leases. The second search is a black-box search
-// that uses only the responses and works on windows of the history. Visualizations of failures are written to
-// the given directory.
+// CheckLinear implements check C2, linearizability. CheckLinear runs two searches with Porcupine to check that the
+// responses for each pool are linearizable. The first search covers the whole history, and takes expired leases and the
+// outcomes of unanswered operations from the Raft log. The second search uses only the responses that clients received,
+// and covers one short section of the history at a time. Visualizations of failures are written to the given directory.
 func CheckLinear(r *Run, dir string) Verdict {
 	l := &linear{r: r, vb: newVerdictBuilder("C2", "each pool is linearizable"), dir: dir}
 	until := r.firstLicenseChange()
@@ -78,14 +78,14 @@ type timed struct {
 	call, ret     int64
 	process       int
 	op            int64 // index in the history, or -1 if the step comes only from the log
-	began         int64 // when the request was sent; unlike the call time, never adjusted to fit a window of the history
+	began         int64 // when the request was sent; unlike call, this time is never adjusted
 	settled       int64 // when a later response revealed the outcome (only in the search without the log)
-	sdk           bool  // sent by the SDK, which releases unreported grants by itself
+	sdk           bool  // sent by the SDK, which automatically releases leases that the application never received
 	maybeReplayed bool  // the response may repeat the result of an earlier attempt (only in the search without the log)
 }
 
-// firstLicenseChange returns when a license first changed while clients were active. Pool sizes are not
-// constant after a license change, so only CheckWitness checks the rest of the run.
+// firstLicenseChange returns when a license first changed while clients were active. A license change can resize pools,
+// so the linearizability check stops there and only CheckWitness checks the rest of the run.
 func (r *Run) firstLicenseChange() int64 {
 	used := false
 	for _, p := range r.Pairs {
@@ -101,7 +101,7 @@ func (r *Run) firstLicenseChange() int64 {
 	return math.MaxInt64
 }
 
-// search looks for a linearization. It returns Unknown if it reaches the step limit.
+// search looks for a linearization. The result is Unknown if the search reaches its step limit.
 func (l *linear) search(p *Pool, from poolState, ops []timed, name string) Result {
 	var list []porcupine.Operation
 	for _, o := range ops {
@@ -126,7 +126,8 @@ func (l *linear) search(p *Pool, from poolState, ops []timed, name string) Resul
 	return Invalid
 }
 
-// whole searches the entire history, completed with facts from the log, one chunk at a time in log order.
+// whole checks that a pool's entire history is linearizable, using the outcomes in the Raft log. The operations are
+// searched in chunks, in log order.
 func (l *linear) whole(p *Pool, ops []timed, until int64) int {
 	state := newState(nil)
 	n := 0
@@ -157,8 +158,8 @@ func (l *linear) whole(p *Pool, ops []timed, until int64) int {
 	return n
 }
 
-// inTime reports whether the order of the steps is consistent with real time. If that order is also legal, it
-// is a linearization.
+// inTime reports whether the order of the steps is consistent with real time. If every step is also legal in that
+// order, the order is a valid linearization.
 func inTime(ops []timed) bool {
 	var latest int64
 	for _, o := range ops {
@@ -169,8 +170,9 @@ func inTime(ops []timed) bool {
 	return true
 }
 
-// patch builds the list of operations on each pool from the log. An operation with a response takes its time
-// interval from the client's history. Any other operation takes the time bounds of its log entry.
+// patch builds the list of operations on each pool from the log. An operation with a response takes its time interval
+// from the client's history. An operation without a response gets the interval in which its log entry must have been
+// applied.
 func (l *linear) patch() map[string][]timed {
 	r := l.r
 	out := map[string][]timed{}
@@ -189,8 +191,8 @@ func (l *linear) patch() map[string][]timed {
 		}
 		here := r.acks[first:next]
 		used := make([]bool, len(here))
-		// For each lease that ends in this entry, record how many operations its feature already had. The count is
-		// taken before the entry, or before the restore that removed the lease.
+		// For each lease that ends in this entry, record where its release belongs in the feature's list of operations.
+		// The release goes before the entry's commands, or directly before the restore that removed the lease.
 		before := map[uint64]int{}
 		for _, x := range r.log.ended[e.Index] {
 			before[x.ID] = len(out[where[x.ID]])
@@ -230,9 +232,8 @@ func (l *linear) patch() map[string][]timed {
 	return out
 }
 
-// span returns the interval in which an entry took effect, as far as the responses show. If the responses
-// contradict each other, CheckWitness reports the contradiction, and span returns the interval between the
-// two bounds.
+// span returns the interval in which an entry took effect, as far as the responses show. If the responses contradict
+// each other, span swaps the two bounds and leaves it to CheckWitness to report the contradiction.
 func (r *Run) span(index uint64) (call, ret int64) {
 	call, ret = r.appliedAfter(index), min(r.appliedBy(index), forever)
 	return min(call, ret), max(call, ret)
@@ -291,9 +292,9 @@ func (r *Run) logged(out map[string][]timed, where map[uint64]string, e *history
 	}
 }
 
-// reclaimed adds release operations for leases that ended in the entry without an explicit command. Such a
-// lease was reclaimed to serve a checkout or removed by a restore, so its release goes before the entry's
-// other operations for that pool.
+// reclaimed adds release operations for leases that ended in the entry without an explicit command. These leases were
+// reclaimed to serve a checkout or were removed by a restore. Their releases are therefore inserted before the entry's
+// other operations on the pool.
 func (r *Run) reclaimed(out map[string][]timed, where map[uint64]string, e *history.Entry, before map[uint64]int) {
 	ended := slices.Clone(r.log.ended[e.Index])
 	// Insert at the highest position first, so that no insertion shifts a later one.
@@ -310,7 +311,7 @@ func (r *Run) reclaimed(out map[string][]timed, where map[uint64]string, e *hist
 	}
 }
 
-// deniedPool returns the pool that a denial refers to, or nil if that is ambiguous.
+// deniedPool returns the pool that had no room for a denied checkout, or nil if the denial does not identify one pool.
 func (r *Run) deniedPool(items []history.Item, reason string) *Pool {
 	if len(items) != 1 || reason != "no_seats" && reason != "sessions_exceeded" {
 		return nil

@@ -9,16 +9,17 @@ import (
 	"github.com/seatkeeper/seatkeeper/jepsen/history"
 )
 
-// CheckOnce implements check C6, deduplication of requests. It checks that a request takes effect only once.
-// A linearizability check cannot detect a duplicate grant after a reconnection, because two grants to two
-// different clients form a legal history. This checker therefore counts the requests of each client.
+// CheckOnce implements check C6, deduplication of requests. Each request must take effect at most once. A
+// linearizability check cannot detect a duplicate grant after a reconnection, because the duplicate looks like a legal
+// grant to another client. CheckOnce therefore compares the number of each client's grants with the number of its
+// requests.
 //
-// In the log, each combination of session, incarnation and sequence number takes effect once. A session has
-// at most one lease per pool, with the requested count. A logical client, identified by the session's
-// instance ID, gets no more grants than it requested.
+// In the log, each combination of session, incarnation and sequence number takes effect once. A session has at most one
+// lease per pool, with the requested count. A client must not get more grants than it requested, counted across all
+// sessions with the client's instance ID.
 //
-// In the responses, each request gets one lease. A request may get a second lease only if the first had ended
-// when the restarted client repeated the request.
+// All responses to one request must name the same lease. A second lease is allowed only if the first lease had ended
+// before a restarted client repeated the request.
 func CheckOnce(r *Run) Verdict {
 	vb := newVerdictBuilder("C6", "each request takes effect once")
 	again := r.onceInResponses(vb)
@@ -34,7 +35,7 @@ type numbered struct {
 	incarnation, seq uint64
 }
 
-// perClient is a logical client and a feature.
+// perClient is a map key that combines a client's name with a feature.
 type perClient struct{ client, feature string }
 
 // granted is a lease and the log entry that created it.
@@ -94,10 +95,10 @@ func (r *Run) onceInLog(vb *verdictBuilder, again map[perClient]int) int {
 	return total
 }
 
-// clientRequest identifies one request of a logical client for a feature, across retries and sessions.
+// clientRequest identifies one client's request for a feature, across retries and sessions.
 type clientRequest struct{ client, request, feature string }
 
-// clientRequests maps each numbered command of a session to the client request that caused it.
+// clientRequests maps the session, incarnation and sequence number of each checkout to the client request that sent it.
 func (r *Run) clientRequests() map[numbered]clientRequest {
 	list := map[numbered]clientRequest{}
 	for _, p := range r.Pairs {
@@ -116,8 +117,8 @@ func release(list []history.AuditEnded, held map[holder]uint64, where map[uint64
 	}
 }
 
-// perClient checks that no client got more grants than it requested. The limit is one grant for each request
-// that was not definitely refused, plus any legitimate second grants after the first lease had ended.
+// perClient checks that no client got more grants than it requested. A client may get one grant for each request that
+// was not definitely refused. A repeated request may get another grant if its first lease had already ended.
 func (r *Run) perClient(vb *verdictBuilder, grants map[perClient][]granted, again map[perClient]int) {
 	asked := map[perClient]map[string]bool{}
 	refused := map[perClient]map[string]bool{} // requests with an attempt that was definitely refused
@@ -158,7 +159,7 @@ func (r *Run) perClient(vb *verdictBuilder, grants map[perClient][]granted, agai
 	}
 }
 
-// unreportedLeases describes those of the given leases that appear in no checkout response.
+// unreportedLeases describes each given lease that no checkout response mentions.
 func (r *Run) unreportedLeases(list []granted) string {
 	told := map[uint64]bool{}
 	for _, p := range r.Pairs {
@@ -177,12 +178,12 @@ func (r *Run) unreportedLeases(list []granted) string {
 	return text
 }
 
-// neverGranted reports whether a result proves that the request got no seats. The result "fenced" is no such
-// proof, because it also occurs when a grant's response was lost and the lease has since ended.
+// neverGranted reports whether a result proves that the request got no seats. The result "fenced" proves nothing,
+// because a retry also gets "fenced" if the first attempt was granted and its lease has since ended.
 func neverGranted(r history.Result) bool { return r.Refused() && r != history.Fenced }
 
-// onceInResponses checks that all responses to one request name the same lease for each feature. The result
-// counts the second leases that were granted after the first one had ended.
+// onceInResponses checks that all responses to one request name the same lease for each feature. The returned map
+// counts the repeated requests that got a new lease because their first lease had ended.
 func (r *Run) onceInResponses(vb *verdictBuilder) (again map[perClient]int) {
 	again = map[perClient]int{}
 	ended := map[uint64]uint64{} // index of the entry in which each lease ended
@@ -215,7 +216,7 @@ func (r *Run) onceInResponses(vb *verdictBuilder) (again map[perClient]int) {
 			old, ok := first[k]
 			switch end := ended[old.ID]; {
 			case !ok || old.ID == x.ID:
-			case end != 0 && end <= p.Done.RaftIndex: // for example, an operator revoked it while the client was down
+			case end != 0 && end <= p.Done.RaftIndex: // for example, an operator revoked the first lease while the client was down
 				again[perClient{p.Invoke.Client, x.Feature}]++
 			default:
 				vb.violation("operation %d: request %s of %s got lease %d of %s, but had already got lease %d", p.Done.Index, p.Invoke.Request, p.Invoke.Client, x.ID, x.Feature, old.ID)

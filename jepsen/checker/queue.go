@@ -12,21 +12,20 @@ import (
 // expires bookings once per tick, and a failover adds further delay.
 const bookingLate = int64(6e9)
 
-// CheckQueue implements check R2, fairness of the wait queue. It checks that no request delays an older waiter of
-// equal or higher priority, and that no waiter waits while seats are available to it.
+// CheckQueue implements check R2, fairness of the wait queue. No request may delay a request that has waited longer and
+// has equal or higher priority. No request may stay in the queue while seats are available to it.
 //
-// In the log, after each grant or booking, enough unclaimed seats must remain for all waiters ahead of the granted
-// request. No command may leave a waiter in the queue who could be served without delaying those ahead. In the
-// responses, a request that starts after another client was queued must not be granted while that client is still
-// waiting.
+// After each grant or booking in the log, enough free seats must remain for all requests that were ahead in the queue.
+// After each command, the queue must not contain a request that could be served without delaying the requests ahead of
+// it. The responses must never show that a new request was granted while an earlier request was still queued.
 //
-// The check ignores waiters that a cap may block, because they claim no seats. It also ignores reserved and
-// booked seats, which the waiters could not get, and requests with several items.
+// The check ignores queued requests that a policy cap may block, because the queue holds no seats back for them. The
+// check also ignores reserved seats, booked seats, and requests for several features.
 func CheckQueue(r *Run) Verdict {
 	vb := newVerdictBuilder("R2", "the queue is fair")
 	grants := 0
 	var acc *model.Account
-	// claimed returns how many seats are needed by the waiters that the callback selects.
+	// claimed returns the total number of seats that the queue entries selected by the callback need.
 	claimed := func(feature string, before func(x *model.Place) bool) (n int) {
 		for _, x := range acc.Queue() {
 			if before(x) && !acc.Over(x) && !acc.EverNamed("max", feature, x.User) && !acc.EverNamed("include", feature, x.User) && x.Booking == "" {
@@ -52,8 +51,8 @@ func CheckQueue(r *Run) Verdict {
 			vb.violation("entry %d: %s gets %s, although earlier waiters need %d seats and only %d are free", acc.At.Index, what, feature, n, max(free, 0))
 		}
 	}
-	// ahead selects the queue entries that come before a given entry. If no entry is given, it selects those that would
-	// come before a new request by the user.
+	// ahead selects the queue entries that come before a given entry. If the entry is nil, ahead selects the entries
+	// that would come before a new request from the user.
 	ahead := func(user string, own *model.Place) func(x *model.Place) bool {
 		if own == nil {
 			own = &model.Place{Priority: model.Priority(acc.Policy, user), Ticket: math.MaxUint64}
@@ -102,7 +101,7 @@ func CheckQueue(r *Run) Verdict {
 	return vb.done("%d grants and bookings in the log, %d waits seen by clients", grants, seen)
 }
 
-// observedWait is one wait as the client observed it: a series of "queued" responses to the same request.
+// observedWait is a series of "queued" responses that a client received for the same request.
 type observedWait struct {
 	client, feature string
 	told            int64 // when the first "queued" response arrived
@@ -110,7 +109,7 @@ type observedWait struct {
 	last            *history.Op
 }
 
-// had records that the leases have appeared in a response, and reports whether all of them had appeared before.
+// had reports whether all of the given leases appeared in earlier responses, and then marks the leases as seen.
 func had(shown map[history.Ref]bool, leases []history.Lease) bool {
 	all := len(leases) > 0
 	for _, x := range leases {
@@ -129,8 +128,8 @@ type revocation struct {
 
 type revocations []revocation
 
-// revocations collects the kill requests that revoked a lease or may have done so. If a kill got no response,
-// the lease's session is looked up in the lease listings.
+// revocations collects the kill requests that revoked a lease or may have done so. If a kill request got no response,
+// revocations finds the lease's session in the lease listings that other clients received.
 func (r *Run) revocations() (list revocations) {
 	owner := map[uint64]string{}
 	for _, p := range r.Pairs {
@@ -203,7 +202,8 @@ func (r *Run) overtaken(acc *model.Account, vb *verdictBuilder) int {
 		}
 		answer := p.Done.Value.(*history.Checkout)
 		switch x := open[k]; {
-		// A client that requests seats it already holds gets its existing lease, which overtakes no one.
+		// A client that already holds the requested seats gets its existing lease again, which does not affect the
+		// queue.
 		case answer.Result == history.Granted && had(shown, answer.Leases):
 			delete(first, who)
 		case answer.Result == history.Granted && !answer.Replayed:
@@ -211,8 +211,9 @@ func (r *Run) overtaken(acc *model.Account, vb *verdictBuilder) int {
 			delete(first, who)
 		case answer.Result != history.Queued:
 			delete(open, k)
-		// Two "queued" responses belong to the same wait only if the request cannot have been granted in between. A client
-		// can miss a grant that expired while the client was cut off, or that an operator revoked.
+		// Two "queued" responses belong to the same wait only if the request cannot have been granted in between. A
+		// client can miss a grant if the lease expired while the client was disconnected, or if an operator revoked the
+		// lease.
 		case x != nil && p.Done.Time-x.asked < acc.Pools[feature].LifespanNS && !taken.from(p.Invoke.Session, x.asked, p.Done.Time):
 			x.asked, x.last = p.Invoke.Time, p.Done
 		default:

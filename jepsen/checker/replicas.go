@@ -7,9 +7,9 @@ import (
 	"github.com/seatkeeper/seatkeeper/jepsen/history"
 )
 
-// CheckReplicas implements check C7, agreement between replicas. It checks that all nodes have the same chain
-// hash (a running hash of the applied entries) at the same log index. It compares the hashes from running
-// nodes, from their snapshots, and from a fresh replay of their logs (the audit).
+// CheckReplicas implements check C7, agreement between replicas. At any given log index, all nodes must have the same
+// running hash of the applied entries. The compared hashes come from running nodes, from snapshots, and from a fresh
+// replay of each node's log.
 func CheckReplicas(r *Run) Verdict {
 	vb := newVerdictBuilder("C7", "replicas are equal")
 	type seen struct{ hash, by string }
@@ -34,7 +34,7 @@ func CheckReplicas(r *Run) Verdict {
 	for _, a := range sortedAudits(r.Audits) {
 		for i := range a.Entries {
 			e := &a.Entries[i]
-			if !e.Stale { // a stale entry repeats the hash of an earlier index
+			if !e.Stale { // an entry from a deposed leader changes nothing, so it repeats the previous hash
 				look(e.Index, e.Hash, a.Node)
 			}
 			if e.Snapshot {
@@ -68,9 +68,9 @@ func CheckReplicas(r *Run) Verdict {
 	return vb.done("%d hashes of %d nodes compared, %d of them reported by running nodes", compared, len(r.Audits), shown)
 }
 
-// CheckDurable implements check C8, durability. It checks that every acknowledged write is in the final logs
-// of a quorum, at the index and term given in the response. Entries that a snapshot has replaced count as
-// present if the snapshot's hash matches the log.
+// CheckDurable implements check C8, durability. Every acknowledged write must be in the final logs of a quorum, at the
+// index and term given in the response. A node may have compacted old entries into a snapshot. The node still counts as
+// having those entries, unless the snapshot's hash differs from the hash of the log entry at the same index.
 func CheckDurable(r *Run) Verdict {
 	vb := newVerdictBuilder("C8", "acknowledged writes are durable")
 	majority := len(r.Nodes)/2 + 1

@@ -16,7 +16,7 @@ func (r *Run) newAccount(h model.Hooks) *model.Account {
 	return model.NewAccount(r.log.Entries, pools, h)
 }
 
-// follow replays the log in the seat accounting model, and reports whether it reached the end.
+// follow replays the log in a model.Account and reports whether the replay reached the end of the log.
 func (r *Run) follow(acc *model.Account, vb *verdictBuilder) bool {
 	if !r.log.Whole {
 		vb.inconclusive("the log cannot be replayed: %s", r.log.Why)
@@ -29,10 +29,10 @@ func (r *Run) follow(acc *model.Account, vb *verdictBuilder) bool {
 	return err == nil
 }
 
-// CheckPromised implements check R1, on overcommitted seats. It checks that no pool is overcommitted. The commitments
-// of a pool are its seats in use (including borrowed and quarantined seats), its booked seats and its unfilled
-// reservations. No grant or booking may increase their sum beyond the licensed count. It also checks that status
-// responses agree with the log.
+// CheckPromised implements check R1, on overcommitted seats. A pool's committed seats are its seats in use, its booked
+// seats and its unused reserved seats. Borrowed seats count as in use, even after they are revoked. No grant or booking
+// may raise the committed seats above the licensed count. CheckPromised also checks that status responses agree with
+// the log.
 func CheckPromised(r *Run) Verdict {
 	vb := newVerdictBuilder("R1", "no pool is overcommitted")
 	var acc *model.Account
@@ -77,10 +77,10 @@ func CheckPromised(r *Run) Verdict {
 	return vb.done("%d grants and bookings, %d reads compared", vb.checked, reads)
 }
 
-// CheckBorrowed implements check R3, on borrowed seats. It checks that a borrowed seat is not granted to anyone else
-// until the borrow period ends in cluster time or the seat is returned. A revoked seat must stay in quarantine until
-// the period ends. Both rules hold regardless of what happens to the borrower's session. CheckBelief checks borrowed
-// seats in real time, from the borrowers' point of view.
+// CheckBorrowed implements check R3, on borrowed seats. A borrowed seat must not be granted to anyone else until the
+// seat is returned or the borrow period ends in cluster time. A revoked seat must also stay unavailable (quarantined)
+// until the borrow period ends. A seat must stay borrowed even if the borrower's session closes or expires. CheckBelief
+// checks borrowed seats in real time, from the borrowers' point of view.
 func CheckBorrowed(r *Run) Verdict {
 	vb := newVerdictBuilder("R3", "borrowed seats stay in use")
 	lent := 0
@@ -121,13 +121,13 @@ func CheckBorrowed(r *Run) Verdict {
 	return vb.done("%d borrowed seats were freed", lent)
 }
 
-// noSeat lists the refusals that mean that no seat is available.
+// noSeat lists the refusal reasons that indicate a lack of available seats.
 var noSeat = []string{"no_seats", string(history.Queued), "reserved_for_others", "booking_unknown"}
 
-// CheckBooked implements check R4, on booked seats. It checks that an acknowledged booking is honored. In the log, a
-// checkout that names an unexpired booking and fits its remaining seats must not be refused for lack of seats. In the
-// responses, the first use of an acknowledged booking must not be refused for lack of seats either. That guarantee
-// lasts for the booking's duration, measured in real time from its first request.
+// CheckBooked implements check R4, on booked seats. A job must get the seats that the cluster has booked for it. The
+// log must never show a checkout refused for lack of seats while its booking is unexpired and has enough seats left.
+// Likewise, a client's first checkout from an acknowledged booking must not be refused for lack of seats. For the
+// client, the booking's duration is measured in real time from the first booking request.
 func CheckBooked(r *Run) Verdict {
 	vb := newVerdictBuilder("R4", "bookings are honored")
 	var acc *model.Account
@@ -192,8 +192,9 @@ func (r *Run) bookedInResponses(vb *verdictBuilder) (n int) {
 	return n
 }
 
-// CheckPolicy implements check R5, policy enforcement. It checks that no grant violates the policy in force at its
-// log entry. An excluded user gets no seats, and a cap is never exceeded unless the seat is reserved for its holder.
+// CheckPolicy implements check R5, policy enforcement. No grant may violate the policy that was in force when the grant
+// was logged. An excluded user must get no seats. A user may exceed a cap only if the policy reserves seats for that
+// user.
 func CheckPolicy(r *Run) Verdict {
 	vb := newVerdictBuilder("R5", "the policy is enforced")
 	capped := 0

@@ -15,7 +15,7 @@ type Run struct {
 	Ops     []history.Op
 	Pairs   []history.Pair
 	Beliefs []history.Belief
-	// Audits holds the entries that each node applied. The field tails also includes the entries that are not
+	// Audits holds the entries that each node applied. The field tails holds the same entries plus those that are not
 	// known to be committed.
 	Audits []*history.Audit
 	tails  []*history.Audit
@@ -84,8 +84,8 @@ func isStale(op *history.Op) bool {
 	return false
 }
 
-// bounds computes the tables for appliedBy and appliedAfter. Any response shows that its entry was applied,
-// but only a write shows when the entry was proposed.
+// bounds computes the tables for appliedBy and appliedAfter. Any response gives the latest time at which its log entry
+// can have been applied. Only a write request gives the earliest time, because a read can reflect a much older entry.
 func (r *Run) bounds() {
 	n := len(r.acks)
 	r.late, r.early = make([]int64, n+1), make([]int64, n+1)
@@ -101,14 +101,14 @@ func (r *Run) bounds() {
 	}
 }
 
-// appliedBy returns a time by which the given log entry was certainly committed, because a client had
-// received a response that reflects it. It returns MaxInt64 if there is no such response.
+// appliedBy returns when a client first received a response that reflects the given log entry. The entry was certainly
+// committed by then. If no response reflects the entry, the result is MaxInt64.
 func (r *Run) appliedBy(index uint64) int64 {
 	at, _ := slices.BinarySearchFunc(r.acks, index, func(a ack, i uint64) int { return cmp.Compare(a.index, i) })
 	return r.late[at]
 }
 
-// appliedAfter returns a time before which the given log entry had certainly not been proposed.
+// appliedAfter returns the earliest time at which the given log entry can have been proposed.
 func (r *Run) appliedAfter(index uint64) int64 {
 	at, _ := slices.BinarySearchFunc(r.acks, index+1, func(a ack, i uint64) int { return cmp.Compare(a.index, i) })
 	return r.early[at]
@@ -126,8 +126,8 @@ type Log struct {
 	Why   string // why the log is incomplete
 }
 
-// merge combines the audit logs of all nodes. If nodes disagree about an entry, it takes the most common
-// version, and CheckReplicas reports the difference.
+// merge combines the audit logs of all nodes. If nodes disagree about an entry, merge takes the most common version,
+// and CheckReplicas reports the difference.
 func merge(audits []*history.Audit) Log {
 	l := Log{at: map[uint64]*history.Entry{}}
 	votes := map[uint64]map[string]int{}
@@ -200,7 +200,7 @@ func (l *Log) complete() {
 	}
 }
 
-// told collects the ended leases from the commands' own events and results, without using the model.
+// told collects the ended leases from the events and results in the log, without using the reference model.
 func (l *Log) told() {
 	l.ended = map[uint64][]history.AuditEnded{}
 	for _, e := range l.Entries {

@@ -11,8 +11,8 @@ import (
 	"github.com/anishathalye/porcupine"
 )
 
-// This file is the sequential specification of one pool, for Porcupine. It tracks who holds each seat and
-// which responses are legal. It has no clock, so the expiry of a lease is a separate operation.
+// This file is the sequential specification of one pool, for Porcupine. The specification tracks who holds each seat
+// and which responses are legal. The specification has no clock, so the expiry of a lease is a separate operation.
 
 // stepKind is the kind of an operation on a pool.
 type stepKind int
@@ -71,12 +71,12 @@ func newState(list []taken) poolState {
 	return poolState{list, string(key)}
 }
 
-// seatGroup is a set of leases of one share group that occupy the same seats, identified by the first seat. A
-// lease whose seats are unknown may belong to any seat group, or form its own.
+// seatGroup is a set of leases that share the same seats, identified by the first seat number. If a lease's seat
+// numbers are unknown, the lease may belong to any seat group or to a new one.
 type seatGroup struct{ seat, members, size int }
 
-// used returns lower and upper bounds for the number of seats in use. Each seat group uses as many seats as
-// its largest lease.
+// used returns lower and upper bounds for the number of seats in use. Leases that share seats count once, with the seat
+// count of the largest lease.
 func (s poolState) used() (least, most int) {
 	for i, t := range s.list {
 		if !slices.ContainsFunc(s.list[:i], func(o taken) bool { return o.group == t.group }) { // count each share group once
@@ -87,8 +87,8 @@ func (s poolState) used() (least, most int) {
 	return least, most
 }
 
-// charged returns bounds for the number of seats that one group of sharing clients uses, and that group's
-// sets of leases on the same seats.
+// charged returns lower and upper bounds for the number of seats that one share group uses. The third result groups the
+// share group's leases by the seats that they occupy.
 func (s poolState) charged(group string) (least, most int, seatGroups []seatGroup) {
 	largest, unseen := 0, 0
 	for _, t := range s.list {
@@ -112,8 +112,8 @@ func (s poolState) charged(group string) (least, most int, seatGroups []seatGrou
 	return least + max(0, unseen-largest), most, seatGroups
 }
 
-// needs returns an upper bound for the additional seats that a group of sharing clients needs for a new
-// lease. In the worst case, none of the group's current seats can take another lease.
+// needs returns the maximum number of additional seats that a share group needs for a new lease. In the worst case, the
+// new lease cannot share any of the group's current seats.
 func (p *Pool) needs(s poolState, group string, count int) int {
 	_, _, seatGroups := s.charged(group)
 	unseen := 0
@@ -140,7 +140,6 @@ func (s poolState) members(group string) (n int) {
 	return n
 }
 
-// find returns the index of the first matching lease, or -1.
 func (s poolState) find(ok func(t taken) bool) int { return slices.IndexFunc(s.list, ok) }
 
 func (s poolState) without(at int) poolState {
@@ -149,8 +148,8 @@ func (s poolState) without(at int) poolState {
 
 func (s poolState) with(t taken) poolState { return newState(append(slices.Clone(s.list), t)) }
 
-// apply executes one operation on the pool. It returns false if the operation's response is impossible in
-// this state.
+// apply executes one operation on the pool. The first result is false if the operation's response is impossible in the
+// given state.
 func (p *Pool) apply(s poolState, in step) (ok bool, next poolState) {
 	switch in.kind {
 	case stepGrant:
@@ -191,7 +190,7 @@ func (p *Pool) grant(s poolState, in step) (bool, poolState) {
 	}
 	next := fresh.with(taken{in.lease, in.session, in.group, in.count, in.seats, in.token})
 	least, _ := next.used()
-	bad := least > p.Total // CheckWitness checks the limit on sessions per seat, because it knows the heartbeats
+	bad := least > p.Total // CheckWitness checks the limit on sessions per seat, which depends on heartbeat times
 	for _, n := range in.seats {
 		bad = bad || n < 1 || n > p.Total
 		for _, t := range fresh.list {
@@ -209,7 +208,7 @@ func (p *Pool) release(s poolState, in step) (bool, poolState) {
 	for _, id := range in.leases {
 		at := next.find(func(t taken) bool { return t.lease == id && (id != 0 || t.session == in.session) })
 		if at < 0 && in.known != nil && !in.known[id] {
-			// No response reported this lease, so it can only be the session's unreported lease.
+			// No response reported this lease ID, so look for a lease of the same session whose ID is unknown.
 			owner := cmp.Or(in.owners[id], in.session)
 			if at = next.find(func(t taken) bool { return t.lease == 0 && t.session == owner }); at < 0 {
 				continue
@@ -242,9 +241,9 @@ func (p *Pool) force(s poolState, in step) poolState {
 	return s
 }
 
-// porcupineModel returns the specification, starting from the given state. Once the budget of search steps is
-// used up, the model rejects everything, which ends the search. The returned function reports whether the
-// budget ran out.
+// porcupineModel returns the Porcupine model of the pool, starting from the given state. After the given number of
+// search steps, the model rejects every operation in order to end the search. The returned function reports whether the
+// step limit was reached.
 func (p *Pool) porcupineModel(from poolState, budget int) (m porcupine.Model, over func() bool) {
 	left := budget
 	return porcupine.Model{

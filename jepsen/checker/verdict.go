@@ -12,7 +12,7 @@ const (
 	Invalid Result = "invalid"
 )
 
-// maxEvidence limits the cases that a verdict lists. The first few are enough for debugging.
+// maxEvidence limits the number of violations that a verdict lists, because the first few are enough for debugging.
 const maxEvidence = 20
 
 // Verdict is the result of one checker, with its evidence.
@@ -21,7 +21,8 @@ type Verdict struct {
 	Title   string `edn:"title"` // a short description of the guarantee
 	Result  Result `edn:"result"`
 	Summary string `edn:"summary"`
-	// Evidence lists the first violations, or the reasons why the check is inconclusive. Cases is their total number.
+	// Evidence lists the first violations, or the reasons why the check is inconclusive. Cases is the total number of
+	// findings, including those that Evidence omits.
 	Evidence []string `edn:"evidence,omitempty"`
 	Cases    int      `edn:"cases,omitempty"`
 	// Files names the visualizations that the checker wrote to the run's directory.
@@ -46,7 +47,8 @@ func (vb *verdictBuilder) violation(format string, args ...any) {
 	vb.note(format, args...)
 }
 
-// inconclusive records why the check cannot reach a conclusion. It has no effect after a violation.
+// inconclusive records why the check cannot reach a conclusion. The call has no effect if a violation has already been
+// recorded.
 func (vb *verdictBuilder) inconclusive(format string, args ...any) {
 	if vb.v.Result == Invalid {
 		return

@@ -8,13 +8,14 @@ import (
 	"github.com/seatkeeper/seatkeeper/jepsen/history"
 )
 
-// This file is the black-box half of the linearizability check (C2). A window is a section of one pool's
-// history, and the pool's state at the start of a window is derived from responses alone. An uncertain event,
-// such as an operation without a response or a possible expiry, may take effect at any later time or never.
-// This way the checker never reports behavior that could have been correct.
+// This file implements the part of the linearizability check (C2) that uses only responses and not the Raft log. The
+// check divides each pool's history into short sections called windows. The pool's state at the start of a window is
+// derived from earlier responses. An uncertain event, such as an unanswered operation or a possible expiry, may take
+// effect at any later time or never. Allowing every possibility ensures that the checker never reports behavior that
+// could have been correct.
 
-// maxInWindow limits the uncertain events in one window of the history. More events would make the search too
-// slow.
+// maxInWindow limits the events with an unknown outcome in one section of the history, because more would make the
+// linearizability search too slow.
 const maxInWindow = 24
 
 // view is the state of a pool over time, as derived from responses.
@@ -22,16 +23,17 @@ type view struct {
 	pool  *Pool
 	ops   []timed // operations with and without a response, sorted by call time
 	known map[uint64]bool
-	// first holds the first response that reported each lease. This is the checkout response, unless a
-	// heartbeat response arrived earlier.
+	// first holds the first response that reported each lease. The first response is normally the checkout response,
+	// but a heartbeat response can arrive earlier.
 	first map[uint64]*history.Op
-	// earliestExpiry is the earliest time at which each lease may expire, according to the responses. A
-	// replayed response guarantees less than the full TTL and grace period.
+	// earliestExpiry is the earliest time at which each lease may expire, according to the responses. A response that
+	// repeats an earlier result guarantees less than the full TTL and grace period.
 	earliestExpiry map[uint64]int64
-	// unanswered holds the requests for which some attempt got no response. A later refusal of such a request
-	// may be an unmarked replay of the lost result. That result may have been correct much earlier.
+	// unanswered holds the requests that had at least one attempt without a response. If a retry is refused, the server
+	// may be repeating the lost response without saying so. The refusal may then describe a much earlier state of the
+	// pool.
 	unanswered map[numbered]bool
-	// broken reports whether a clock fault affects an interval. If it does, no timing guarantee applies.
+	// broken reports whether a clock fault affects an interval. Timing guarantees do not apply during a clock fault.
 	broken func(from, to int64) bool
 
 	byReturn []int // indexes of ops, sorted by return time
@@ -42,11 +44,11 @@ type view struct {
 	entered  int     // how many operations have been added to the in-progress list
 }
 
-// windowCount counts the windows of a pool that were searched, and those that were skipped because they had
-// too many processes (crowded) or too many unknown outcomes (vague).
+// windowCount counts the sections of a pool's history that were searched or skipped. A section is skipped if it has too
+// many client processes (crowded) or too many unknown outcomes (vague).
 type windowCount struct{ searched, crowded, vague int }
 
-// windows checks one pool, window by window.
+// windows checks that a pool's responses are linearizable, one section of the history at a time.
 func (l *linear) windows(p *Pool, until int64) (n windowCount) {
 	v := l.r.view(p, until)
 	for at := 0; at < len(v.ops); {
@@ -85,8 +87,8 @@ func (l *linear) windows(p *Pool, until int64) (n windowCount) {
 	return n
 }
 
-// expiryBound returns the earliest time at which a lease may expire, given when it was requested and how long
-// it was guaranteed.
+// expiryBound returns the earliest time at which a lease may expire. The arguments are the time of the request and the
+// remaining time that the response guaranteed.
 func (v *view) expiryBound(from, promised int64) int64 {
 	if v.broken(from, from+promised) {
 		return from
@@ -163,7 +165,8 @@ func numberOf(pair history.Pair) numbered {
 	return numbered{sessionOf(pair), pair.Invoke.Incarnation, pair.Invoke.Seq}
 }
 
-// sessionOf returns the session of an operation, or a placeholder for its client if the session is unknown.
+// sessionOf returns the session ID of an operation. If the session is unknown, the result is a placeholder based on the
+// client's name.
 func sessionOf(pair history.Pair) string {
 	switch {
 	case pair.Done != nil && pair.Done.Session != "":
@@ -227,9 +230,9 @@ func (r *Run) stepsOf(v *view, pair history.Pair, op *history.Op, session string
 			}
 		}
 		if !pair.OK() || x.Replayed || x.Result.Refused() {
-			// A replayed response reports an effect that happened before this request was sent. A refusal may
-			// also be the response to a retry: if the first attempt closed the session, the retry gets
-			// "session unknown".
+			// A replayed response reports an effect that happened before this request was sent. A refusal does not rule
+			// out an effect either. If the first attempt closed the session, the retry is refused with "session
+			// unknown".
 			return []step{{kind: stepRelease, session: session, gone: ids, reason: ownLease}}
 		}
 		if len(ids) > 0 {
@@ -260,7 +263,7 @@ func (r *Run) stepsOf(v *view, pair history.Pair, op *history.Op, session string
 	return nil
 }
 
-// earlierTry returns the releases that an earlier attempt of a kill may have caused without a response. The
+// earlierTry returns the lease releases that an earlier, unanswered attempt of a kill request may have caused. The
 // response to a retry lists only the leases that the retry itself revoked.
 func earlierTry(x *history.Kill, named []uint64) (steps []step) {
 	if x.Result.Refused() {
@@ -302,7 +305,7 @@ func (v *view) window(at, size int) (poolState, []timed) {
 	here := v.ops[at : at+size]
 	for _, o := range v.open {
 		if o.kind == stepHold || o.kind == stepStatus || o.kind == stepDeny {
-			continue // it started before the window, so it may reflect an earlier state
+			continue // the operation started before the window, so it may reflect an earlier state
 		}
 		if o.kind != stepRelease || len(o.leases) > 0 {
 			// The release may have taken effect before the window, and its seats may have new holders.
@@ -343,8 +346,8 @@ func (v *view) window(at, size int) (poolState, []timed) {
 	return newState(slices.Clone(v.held)), list
 }
 
-// mayRelease expands a check-in or kill without a response into one optional release for each lease that it
-// may have affected.
+// mayRelease handles a check-in or kill request that got no response. Each lease that the request may have ended gets
+// one optional release operation.
 func mayRelease(o timed, grants []taken, add func(timed)) {
 	o.optional, o.ret = true, forever
 	own := o.session
@@ -356,7 +359,7 @@ func mayRelease(o timed, grants []taken, add func(timed)) {
 	}
 }
 
-// Which leases a release without a response may have affected.
+// These constants say whether an unanswered release may have ended any lease, or only leases of the requesting session.
 const (
 	anyLease = "any"
 	ownLease = "own"
@@ -384,18 +387,18 @@ func (v *view) carry(at int, start int64) {
 	})
 }
 
-// mayStillEnd reports whether a check-in without a response may have released a lease that still counts as
-// held. A later response to the same session resolves the doubt only if it lists the lease.
+// mayStillEnd reports whether a check-in without a response may have released a lease that still counts as held. A
+// later response to the same session proves that the lease is still held only if the response lists the lease.
 func (v *view) mayStillEnd(o timed) bool {
 	return o.kind == stepRelease && o.reason == ownLease && slices.ContainsFunc(v.held, func(x taken) bool { return x.session == o.session })
 }
 
-// maxInFlightNS is how long an operation without a response is assumed to remain in flight, in addition to
-// the TTL and grace period.
+// maxInFlightNS bounds how long an unanswered operation can still take effect. The bound is maxInFlightNS plus the TTL
+// and the grace period.
 const maxInFlightNS = int64(120e9)
 
-// carryGrant adds a lease to the state. It removes any earlier holder of the same seats with a lower fencing
-// token, whose lease must have expired or been released without a response.
+// carryGrant adds a lease to the state. Any lease on the same seats with a lower fencing token is removed. The older
+// lease must have expired, or its release got no response.
 func (v *view) carryGrant(o timed) {
 	if v.ended[o.lease] || slices.ContainsFunc(v.held, func(x taken) bool { return x.lease == o.lease }) {
 		return
@@ -411,8 +414,9 @@ func (v *view) carryGrant(o timed) {
 	v.held = append(v.held, taken{o.lease, o.session, o.group, o.count, o.seats, o.token})
 }
 
-// settle records, for each operation without a response, when a later response to the same session reveals
-// its outcome. A later response is enough, because a session runs its operations in sequence.
+// settle finds the next response to the same session for each unanswered operation, and records when that response
+// arrived. A session runs its operations in sequence, so the next response reveals the outcome of the unanswered
+// operation.
 func (v *view) settle() {
 	first := map[string]int64{} // earliest later response by session
 	for i := len(v.ops) - 1; i >= 0; i-- {

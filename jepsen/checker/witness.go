@@ -9,10 +9,10 @@ import (
 	"github.com/seatkeeper/seatkeeper/jepsen/model"
 )
 
-// CheckWitness implements check C1, which compares the responses with the Raft log. It treats the log as a
-// witness for the order of all completed operations, and checks three things. The log order must agree with real
-// time. Each response must match the result in the log. An independent model that replays the log must compute
-// the same results.
+// CheckWitness implements check C1, which compares the responses with the Raft log. The log defines the order of all
+// completed operations, and CheckWitness checks three properties of the log. The log order must agree with real time.
+// Each response must match the result in the log. An independent model that replays the log must compute the same
+// results.
 func CheckWitness(r *Run) Verdict {
 	vb := newVerdictBuilder("C1", "responses match the log and the model")
 	r.realTimeOrder(vb)
@@ -42,7 +42,8 @@ func CheckWitness(r *Run) Verdict {
 	return vb.done("%d entries replayed, %d responses and %d reads compared", entries, matched, reads)
 }
 
-// realTimeOrder checks that an operation that completed before another one started also precedes it in the log.
+// realTimeOrder checks that if one operation completed before another started, the first operation comes earlier in the
+// log.
 func (r *Run) realTimeOrder(vb *verdictBuilder) {
 	type last struct {
 		done int64
@@ -69,8 +70,8 @@ func (r *Run) realTimeOrder(vb *verdictBuilder) {
 	}
 }
 
-// sameAnswer looks for a command in the entry that matches the response. It returns a description of the
-// mismatch, or "".
+// sameAnswer looks for a command in the entry that matches the response. The result describes the mismatch, or is empty
+// if a command matches.
 func sameAnswer(p history.Pair, e *history.Entry) string {
 	why := "the entry has no such command"
 	for i := range e.Commands {
@@ -88,7 +89,7 @@ func sameAnswer(p history.Pair, e *history.Entry) string {
 	return fmt.Sprintf("entry %d: %s", e.Index, why)
 }
 
-// kinds maps each kind of operation to its kind of command.
+// kinds maps each kind of client operation to the kind of log command that the operation produces.
 var kinds = map[history.F]string{
 	history.FCheckout: history.KindCheckout, history.FRenew: history.KindRenew,
 	history.FCheckin: history.KindCheckin, history.FKill: history.KindKill,
@@ -112,7 +113,8 @@ func matchesCommand(p history.Pair, c *history.Command) bool {
 		(op.Seq == 0 || op.Seq == c.Seq) && (op.Incarnation == 0 || c.Incarnation == 0 || op.Incarnation == c.Incarnation)
 }
 
-// differs compares a response with the result in the log. It returns a description of the difference, or "".
+// differs compares a response with the result in the log. The returned text describes the difference, and is empty if
+// there is none.
 func differs(op *history.Op, c *history.Command) string {
 	result := history.ResultOf(op.Value)
 	if reason := c.Result.Reason; result.Refused() && string(result) != reason || !result.Refused() && reason != "" {
@@ -209,7 +211,8 @@ func (r *Run) replay(vb *verdictBuilder) (entries, reads int) {
 	return entries, reads
 }
 
-// readDiffers compares a read with the model's current state. It returns a description of the difference, or "".
+// readDiffers compares a read with the model's current state. The returned text describes the difference, and is empty
+// if there is none.
 func readDiffers(h *model.House, op *history.Op) string {
 	switch v := op.Value.(type) {
 	case *history.Status:

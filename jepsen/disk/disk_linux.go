@@ -55,7 +55,8 @@ func New(mountpoint, backing string) (*Disk, error) {
 	return d, nil
 }
 
-// SetImmutable sets or clears the immutable flag of a directory. It does nothing on file systems that lack the flag.
+// SetImmutable sets or clears the immutable flag of a directory. On file systems that lack the flag, SetImmutable does
+// nothing.
 func SetImmutable(path string, on bool) error {
 	f, err := os.Open(path)
 	if err != nil {
@@ -89,8 +90,8 @@ func (d *Disk) Mount() error {
 	root := &node{LoopbackNode: &fs.LoopbackNode{RootData: base}, d: d}
 	base.RootNode = root
 	zero := time.Duration(0)
-	// The FUSE library does not set close-on-exec on its connection. A server that inherited the descriptor
-	// would keep the mount connected after the harness exits, and would then block on it.
+	// The FUSE library does not set close-on-exec on its connection. If a server process inherited the descriptor, the
+	// mount would stay connected after the harness exits, and the server would hang on its next file operation.
 	syscall.ForkLock.RLock()
 	server, err := fs.Mount(d.Mountpoint, root, &fs.Options{
 		MountOptions: fuse.MountOptions{DirectMountStrict: true, FsName: "seatkeeper-jepsen", Name: "jepsen"},
@@ -125,14 +126,16 @@ func closeOnExec() {
 	}
 }
 
-// IsMounted reports whether path is in the kernel's mount table, which includes mounts whose FUSE server has exited.
+// IsMounted reports whether path is in the kernel's mount table. A mount stays in the table even after its FUSE server
+// has exited.
 func IsMounted(path string) bool {
 	list, err := os.ReadFile("/proc/self/mountinfo")
 	if err != nil {
 		return false
 	}
 	for line := range strings.Lines(string(list)) {
-		// The mount table escapes spaces in octal, but the paths of a run contain none.
+		// The mount table escapes spaces in octal. No unescaping is needed, because the harness's paths contain no
+		// spaces.
 		if f := strings.Fields(line); len(f) > 4 && f[4] == path {
 			return true
 		}
@@ -140,7 +143,7 @@ func IsMounted(path string) bool {
 	return false
 }
 
-// Unmount unmounts the disk. All processes that use it must have exited.
+// Unmount unmounts the disk. All processes that use the disk must have exited.
 func (d *Disk) Unmount() error {
 	if d.server == nil {
 		return nil

@@ -11,7 +11,7 @@ import (
 type Faults struct {
 	// WriteDelay is added to each write, and SyncDelay to each fsync.
 	WriteDelay, SyncDelay time.Duration
-	// Hang blocks all writes and fsyncs until it is cleared.
+	// Hang blocks all writes and fsyncs until the fault is removed.
 	Hang bool
 	// Lie makes fsync report success without making anything durable.
 	Lie bool

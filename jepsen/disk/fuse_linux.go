@@ -10,7 +10,7 @@ import (
 	"github.com/hanwen/go-fuse/v2/fuse"
 )
 
-// node is a file or directory. The embedded loopback node handles the operations that it does not override.
+// node is a file or directory. The embedded LoopbackNode handles every operation that this type does not override.
 type node struct {
 	*fs.LoopbackNode
 	d *Disk
@@ -23,7 +23,8 @@ func (n *node) WrapChild(_ context.Context, ops fs.InodeEmbedder) fs.InodeEmbedd
 
 func (n *node) path() string { return filepath.Join(n.RootData.Path, n.Path(n.Root())) }
 
-// changeName applies the write faults, opens the directory, and runs the callback to change its entries.
+// changeName runs a callback that creates, removes or renames an entry of this directory. The callback receives the
+// open directory. An injected write fault can delay or fail the operation before the callback runs.
 func (n *node) changeName(do func(*dir) syscall.Errno) syscall.Errno {
 	if errno := n.d.gate.write(); errno != 0 {
 		return errno
@@ -110,7 +111,7 @@ func (n *node) Rename(_ context.Context, name string, newParent fs.InodeEmbedder
 	})
 }
 
-// Link, Symlink and Mknod fail, because the journal cannot undo them.
+// Link, Symlink and Mknod always fail, because a simulated power failure could not undo them.
 func (n *node) Link(context.Context, fs.InodeEmbedder, string, *fuse.EntryOut) (*fs.Inode, syscall.Errno) {
 	return nil, syscall.EPERM
 }
@@ -125,8 +126,8 @@ func (n *node) Mknod(context.Context, string, uint32, uint32, *fuse.EntryOut) (*
 	return nil, syscall.EPERM
 }
 
-// Open implements fs.NodeOpener. It always opens the file for reading and writing, so that the journal can
-// read the bytes that a write replaces. The kernel has already checked the permissions.
+// Open implements fs.NodeOpener. The file is always opened for reading and writing, so that the undo log can save the
+// bytes that a write replaces. The kernel has already checked the permissions.
 func (n *node) Open(_ context.Context, flags uint32) (fs.FileHandle, uint32, syscall.Errno) {
 	f, err := os.OpenFile(n.path(), os.O_RDWR, 0)
 	if err != nil {
@@ -222,8 +223,8 @@ func (h *dirHandle) Fsyncdir(context.Context, uint32) syscall.Errno {
 	return errno
 }
 
-// handle is an open file. The backing file is never synced, because power failures are simulated and the
-// journal decides what survives them.
+// handle is an open file. The backing file is never really synced, because the undo log alone decides what survives a
+// simulated power failure.
 type handle struct {
 	f   *os.File
 	ino uint64
@@ -260,7 +261,7 @@ func (h *handle) Fsync(context.Context, uint32) syscall.Errno {
 	return errno
 }
 
-// Flush implements fs.FileFlusher. It does nothing, because closing a file does not make it durable.
+// Flush implements fs.FileFlusher. Flush does nothing, because closing a file does not make the file durable.
 func (h *handle) Flush(context.Context) syscall.Errno { return 0 }
 
 // Release implements fs.FileReleaser.

@@ -32,7 +32,7 @@ const (
 // Loss describes what a power failure discarded.
 type Loss struct {
 	Mode Mode
-	// Pending is the number of unsynced changes. Records is how many of them were rolled back, and Bytes is the
+	// Pending is the number of unsynced changes. Records is the number of changes that were rolled back. Bytes is the
 	// amount of file data in the rolled-back changes.
 	Pending, Records int
 	Bytes            int64
@@ -40,11 +40,11 @@ type Loss struct {
 	Torn int64
 }
 
-// record is one change, with a function that undoes it.
+// record is one change to the file system, with a function that undoes the change.
 type record struct {
 	undo func(keep int64) error
-	// For a write or truncation, file is the inode whose fsync makes the change durable. For a change to
-	// directory entries, an fsync of any of the affected directories makes it durable.
+	// For a write or truncation, file is the inode whose fsync makes the change durable. For a change to directory
+	// entries, dirs lists the affected directories, and an fsync of any of them makes the change durable.
 	file uint64
 	dirs []uint64
 	// removedDir is the inode of the directory that the change removed, or 0.
@@ -55,7 +55,7 @@ type record struct {
 	done func()
 }
 
-// journal is the undo log of one backing directory. It is safe for concurrent use.
+// journal is the undo log of one backing directory. A journal is safe for concurrent use.
 type journal struct {
 	mu      sync.Mutex
 	root    string
@@ -65,15 +65,14 @@ type journal struct {
 	pinned  map[uint64]*pinnedFile
 }
 
-// pinnedFile keeps a file open while the journal has records for it, so that they can be undone even after
-// the file is renamed or removed.
+// pinnedFile keeps a file open while it has unsynced changes, so that the changes can be undone even after the file is
+// renamed or removed.
 type pinnedFile struct {
 	f    *os.File
 	refs int
 }
 
-// keep holds a file open for the undo log, and returns a separate descriptor that unpin releases. The caller
-// holds mu.
+// keep returns a separate descriptor for a file, which the undo log uses until unpin releases it. The caller holds mu.
 func (j *journal) keep(f *os.File, ino uint64) (*os.File, error) {
 	k := j.pinned[ino]
 	if k == nil {
@@ -214,7 +213,7 @@ func openDir(path string) (*dir, error) {
 
 func (d *dir) fd() int { return int(d.f.Fd()) }
 
-// made journals the creation of a directory entry. It takes ownership of the open directory.
+// made records the creation of a directory entry in the undo log. The undo log takes ownership of the open directory.
 func (j *journal) made(d *dir, name string) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -230,7 +229,7 @@ func (j *journal) bin() string {
 	return strconv.FormatUint(j.nextBin, 10)
 }
 
-// remove removes a directory entry. It takes ownership of the open directory, even if it fails.
+// remove removes a directory entry. remove takes ownership of the open directory, even if the removal fails.
 func (j *journal) remove(d *dir, name string) error {
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -257,7 +256,7 @@ func (j *journal) discard(bin string) {
 	_ = os.RemoveAll(filepath.Join(filepath.Dir(j.root), "trash", bin))
 }
 
-// rename moves a directory entry, replacing any entry at the target. It takes ownership of both directories.
+// rename moves a directory entry, replacing any entry at the target. rename takes ownership of both open directories.
 func (j *journal) rename(from *dir, old string, to *dir, name string) error {
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -297,8 +296,8 @@ func (j *journal) syncDir(ino uint64) {
 	j.settle(func(r *record) bool { return slices.Contains(r.dirs, ino) })
 }
 
-// settle makes the selected changes durable. When the removal of a directory becomes durable, so do the
-// changes to its entries, because there is no longer a directory to restore them to.
+// settle makes the selected changes durable. When a directory's removal becomes durable, earlier changes inside the
+// directory become durable too, because they can no longer be undone.
 func (j *journal) settle(durable func(*record) bool) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -357,8 +356,8 @@ func (j *journal) fail(mode Mode, rng *rand.Rand) (Loss, error) {
 	return loss, errors.Join(errs...)
 }
 
-// firstMultiSector finds the next change that wrote more than one sector, starting at the given index. It
-// returns the starting index if there is no such change.
+// firstMultiSector finds the next change that wrote more than one sector, starting at the given index. If no later
+// change wrote more than one sector, the result is the starting index.
 func (j *journal) firstMultiSector(i int) int {
 	for k := i; k < len(j.records); k++ {
 		if j.records[k].bytes > sector {

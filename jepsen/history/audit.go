@@ -1,8 +1,8 @@
 package history
 
-// An audit is the list of log entries that one node applied, with their results, as the node reports them in
-// "seatkeeper debug log". It has two encodings with the same fields. The command prints JSON lines with
-// snake_case keys, in which numbers may be strings. A stored run has EDN lines with kebab-case keywords
+// An audit is the list of log entries that one node applied, with their results. The command "seatkeeper debug log"
+// prints a node's audit. An audit can be encoded as JSON or as EDN, with the same fields. The command prints JSON lines
+// with snake_case keys, in which numbers may be strings. A stored run has EDN lines with kebab-case keywords
 // (audit-NODE.edn).
 //
 // Each line is one log entry:
@@ -10,22 +10,24 @@ package history
 //	{"index":7,"term":2,"epoch":5,"now_ns":1000,"stamp_ns":1000,"calendar_ms":1,"stale":false,"hash":"ab…","commands":[…]}
 //	{"index":5,"term":2,"now_ns":0,"calendar_ms":1,"hash":"cd…","lead":{"node":"n1-1a2b3c4d","api_address":"10.0.0.1:7800"}}
 //
-// Raft's internal entries (no-ops and membership changes) are omitted. A node that was restarted may report
-// an entry twice. If a node's log starts after a snapshot, the single line
-// {"index":…,"term":…,"now_ns":…,"hash":…,"snapshot":true} represents all earlier entries.
+// Raft's internal entries (no-ops and membership changes) are omitted. A node that was restarted may report an entry
+// twice. If a node's log starts after a snapshot, one line of the form
+// {"index":…,"term":…,"now_ns":…,"hash":…,"snapshot":true} replaces all entries that the snapshot covers.
 
 // Entry is one applied log entry.
 type Entry struct {
 	Index uint64 `edn:"index"`
 	Term  uint64 `edn:"term"`
-	// Epoch is the leader epoch in which the entry was proposed. Epoch is 0 in the entry that starts a leader's epoch.
+	// Epoch identifies the period of leadership in which the entry was proposed. Epoch is 0 in a new leader's first
+	// entry.
 	Epoch uint64 `edn:"epoch,omitempty"`
-	// StampNS is the cluster time that the proposer put into the entry. NowNS is the cluster time after the
-	// entry was applied.
+	// StampNS is the cluster time that the leader wrote into the entry when proposing it. NowNS is the cluster time
+	// after the entry was applied.
 	StampNS int64 `edn:"stamp-ns,omitempty"`
 	NowNS   int64 `edn:"now-ns"`
-	// WallMS is the proposer's wall clock time. CalendarMS is the date used for license validity after the
-	// entry was applied, or 0 if the node did not report it. Both are Unix milliseconds.
+	// WallMS is the wall clock time of the node that proposed the entry, in Unix milliseconds. CalendarMS is the date
+	// that the cluster used to check license validity after the entry, also in Unix milliseconds. CalendarMS is 0 if
+	// the node did not report the date.
 	WallMS     int64 `edn:"wall-ms,omitempty"`
 	CalendarMS int64 `edn:"calendar-ms,omitempty"`
 	// Stale is true if the entry came from a deposed leader and therefore changed nothing.
@@ -36,18 +38,19 @@ type Entry struct {
 	Told     string    `edn:"told,omitempty"`
 	Lead     *Lead     `edn:"lead,omitempty"`
 	Commands []Command `edn:"commands,omitempty"`
-	// Ended lists every lease that ended in the entry, and is valid only if HasEnded is set. It includes
-	// leases that were reclaimed to serve a checkout, which appear in no command result.
+	// Ended lists every lease that this log entry ended. Ended is valid only if HasEnded is set. The list includes
+	// expired leases that were reclaimed to serve a checkout, although no command result mentions them.
 	Ended    []AuditEnded `edn:"ended,omitempty"`
 	HasEnded bool         `edn:"has-ended,omitempty"`
 	Snapshot bool         `edn:"snapshot,omitempty"`
 	// Uncertain is true if the entry is in the node's log but is not known to be committed.
 	Uncertain bool `edn:"uncertain,omitempty"`
-	// Recovered marks a record that is not a log entry. It describes the state after a recovery from a lost quorum.
+	// Recovered marks a record that is not a log entry. A record with Recovered set describes the state after the
+	// cluster was recovered from a lost quorum.
 	Recovered bool `edn:"recovered,omitempty"`
 }
 
-// Lead is the entry with which a new leader starts its epoch.
+// Lead is the first log entry that a newly elected leader writes.
 type Lead struct {
 	Node       string `edn:"node"`
 	APIAddress string `edn:"api-address,omitempty"`
@@ -85,7 +88,7 @@ const (
 	KindRevoke        = "revoke_borrow"
 )
 
-// Command is one command of an entry; which fields are set depends on Kind.
+// Command is one command in a log entry. Kind determines which of the other fields are set.
 type Command struct {
 	Kind   string `edn:"kind"`
 	Tenant string `edn:"tenant,omitempty"` // checkout, remove_licence
@@ -105,8 +108,9 @@ type Command struct {
 	Ephemeral     bool   `edn:"ephemeral,omitempty"`
 	Tentative     bool   `edn:"tentative,omitempty"`
 
-	// Refs are the leases that the client holds (renew), that it releases (checkin; empty means all), or that
-	// the operator revokes (kill).
+	// Refs are the leases that the command applies to. A renew command lists the leases that the client holds, and a
+	// kill command lists the leases to revoke. A checkin command lists the leases to release, where an empty list means
+	// all.
 	Refs   []Ref  `edn:"refs,omitempty"`
 	Close  bool   `edn:"close,omitempty"`  // checkin
 	Reason string `edn:"reason,omitempty"` // checkin: the requested release reason
@@ -136,7 +140,7 @@ type Command struct {
 	// Borrow holds the extra fields of borrow commands. Policy is the policy that apply_policy installs.
 	Borrow *AuditBorrow `edn:"borrow,omitempty"`
 	Policy *PolicyText  `edn:"policy,omitempty"`
-	// Events lists all effects of the command in order. It is set if Result does not describe them all.
+	// Events lists all effects of the command in order. Events is set only if Result does not describe every effect.
 	Events []AuditEvent `edn:"events,omitempty"`
 
 	Result CommandResult `edn:"result"`
@@ -153,8 +157,8 @@ type Renewal struct {
 	News        bool   `edn:"news,omitempty"`         // the session lost a lease and has not been notified yet
 }
 
-// AuditRestore identifies the backup that was restored. The backup holds the state after the entry at Index, whose chain
-// hash is Hash.
+// AuditRestore identifies the backup that was restored. The backup holds the state after the log entry at Index. Hash
+// is the running hash of the log up to that entry.
 type AuditRestore struct {
 	Sum       string `edn:"sum"`
 	Index     uint64 `edn:"index,omitempty"`
@@ -176,8 +180,8 @@ type CommandResult struct {
 	Place    *AuditPlace  `edn:"place,omitempty"` // the queue entry, if the checkout was queued
 }
 
-// AuditBorrow holds the borrow period (borrow, renew_borrow), or whether to free the seat immediately
-// (revoke_borrow).
+// AuditBorrow holds the arguments of the borrow commands. TermNS is the borrow period for borrow and renew_borrow.
+// AtOnce tells revoke_borrow to free the seat immediately.
 type AuditBorrow struct {
 	TermNS int64 `edn:"term-ns,omitempty"`
 	AtOnce bool  `edn:"at-once,omitempty"`
@@ -227,7 +231,7 @@ type PolicyGroup struct {
 	Priority int      `edn:"priority,omitempty"`
 }
 
-// PolicyRule is one policy rule: its kind, the feature and users that it applies to, and a number of seats.
+// PolicyRule is one policy rule. The rule has a kind and a number of seats, and applies to a feature and to some users.
 type PolicyRule struct {
 	Kind    string `edn:"kind"`
 	Feature string `edn:"feature,omitempty"`
@@ -236,7 +240,7 @@ type PolicyRule struct {
 	Seats   int    `edn:"seats,omitempty"`
 }
 
-// AuditLease is a lease in a result.
+// AuditLease is a lease as it appears in the result of a logged command.
 type AuditLease struct {
 	ID         uint64 `edn:"id"`
 	Handle     uint64 `edn:"handle,omitempty"`
@@ -268,8 +272,8 @@ type LicenceFile struct {
 	Entitlements []Entitlement `edn:"entitlements"`
 }
 
-// Entitlement is one feature entry of a license. ShareBy is any combination of the letters u (user), h
-// (host), d (display) and v (vendor-defined). If it is empty, seats are not shared.
+// Entitlement is one feature entry of a license. ShareBy is any combination of the letters u (user), h (host), d
+// (display) and v (vendor-defined). If ShareBy is empty, seats are not shared.
 type Entitlement struct {
 	Feature    string `edn:"feature"`
 	Version    string `edn:"version,omitempty"`

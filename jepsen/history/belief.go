@@ -9,12 +9,12 @@ import (
 type Belief struct {
 	Client  string // Op.Client
 	Session string
-	Lease   Lease // from the latest response that confirmed it
+	Lease   Lease // as described in the latest response that confirmed the lease
 	// From is when the first response that confirmed the lease arrived. To is when the client stopped relying on
 	// the lease, because of a release, a reported loss or the lease's deadline.
 	From, To int64
-	// Op is the history index of the first Believe record. Cause is why the belief ended, and is empty if the
-	// client reached its deadline.
+	// Op is the history index of the interval's first Believe record. Cause is why the client stopped relying on the
+	// lease. Cause is empty if the lease reached its deadline.
 	Op    int64
 	Cause string
 }
@@ -24,8 +24,8 @@ type believer struct {
 	id              uint64
 }
 
-// Beliefs builds the intervals in which clients believed they held leases, sorted by start time. A belief
-// lasts until its deadline unless a Lost record ends it earlier.
+// Beliefs builds the intervals in which clients believed they held leases, sorted by start time. Each interval lasts
+// until the lease's deadline, unless a Lost record ends the interval earlier.
 func Beliefs(ops []Op) []Belief {
 	var out []Belief
 	open := map[believer]int{}
@@ -40,7 +40,7 @@ func Beliefs(ops []Op) []Belief {
 				continue
 			}
 			if v.Until <= v.At {
-				continue // the confirmation arrived after its own deadline
+				continue // the response arrived after the deadline that it announced
 			}
 			open[k] = len(out)
 			out = append(out, Belief{Client: op.Client, Session: op.Session, Lease: v.Lease, From: v.At, To: v.Until, Op: op.Index})

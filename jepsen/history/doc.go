@@ -1,6 +1,6 @@
-// Package history defines the records that a run of the chaos harness produces for the checkers: client
-// operations and their outcomes, injected faults, the leases that clients believed they held, and the log
-// that each node applied.
+// Package history defines the records that the chaos harness writes for the checkers. The records describe client
+// operations and their outcomes, injected faults, the leases that clients believed they held, and the log that each
+// node applied.
 //
 // A history is written as EDN, one map per line, in Jepsen's own format, so Knossos and Elle can read the same file:
 //
@@ -23,5 +23,5 @@
 //     arrived, so the recorded interval contains the true one.
 //
 // Client processes are integers. Faults belong to the process :nemesis, and a client's view of its own leases belongs
-// to the process :observer. Both kinds of record have the type :info and do not complete an invocation.
+// to the process :observer. Records of :nemesis and :observer have the type :info and do not complete an invocation.
 package history

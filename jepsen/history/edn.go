@@ -8,9 +8,9 @@ import (
 	"sync"
 )
 
-// This file and ednread.go implement the subset of EDN that a history needs: nil, booleans, integers, floats,
-// strings, keywords, vectors, lists, sets, maps, comments and discards. A struct is written as a map whose
-// keywords come from its edn tags. We use no library, because the only one has no released version.
+// This file and ednread.go implement the subset of EDN that a history needs: nil, booleans, integers, floats, strings,
+// keywords, vectors, lists, sets, maps, comments and discards. A struct is written as a map whose keywords come from
+// its edn tags. We use no library, because the only EDN library for Go has no released version.
 
 // Keyword is an EDN keyword, written as :name.
 type Keyword string
@@ -23,8 +23,8 @@ var keywordTypes = map[reflect.Type]bool{
 	reflect.TypeFor[Result]():  true,
 }
 
-// MarshalEDN encodes a value as one line of EDN. It panics on types that no record contains, such as channels
-// and functions.
+// MarshalEDN encodes a value as one line of EDN. MarshalEDN panics on types that never occur in a history, such as
+// channels and functions.
 func MarshalEDN(v any) []byte { return appendEDN(nil, reflect.ValueOf(v)) }
 
 // field describes a struct field that has an edn tag.
@@ -161,8 +161,6 @@ func isKeyword(s string) bool {
 	return true
 }
 
-// appendString writes a quoted string. It escapes quotes, backslashes and control characters, and writes
-// everything else as UTF-8.
 func appendString(b []byte, s string) []byte {
 	b = append(b, '"')
 	for _, r := range s {

@@ -13,8 +13,8 @@ import (
 	"unicode/utf8"
 )
 
-// UnmarshalEDN decodes one value into the variable that v points to. It skips unknown keys, so that it can
-// read runs from a newer harness.
+// UnmarshalEDN decodes one value into the variable that v points to. Unknown keys are skipped, so that files from a
+// newer harness can still be read.
 func UnmarshalEDN(data []byte, v any) error {
 	x, err := ParseEDN(data)
 	if err != nil {
@@ -93,7 +93,7 @@ func (p *parser) value() (any, error) {
 	return p.atom()
 }
 
-// dispatch parses the forms that start with #: sets, discards and tagged values. It ignores the tag.
+// dispatch parses the forms that start with #: sets, discards and tagged values. The tag of a tagged value is ignored.
 func (p *parser) dispatch() (any, error) {
 	p.at++
 	switch {
@@ -278,7 +278,7 @@ func fill(v reflect.Value, x any) error {
 	return fillNumber(v, x)
 }
 
-// fillMap fills a Go map. If its keys are strings, it accepts both keywords and strings.
+// fillMap fills a Go map. Both EDN keywords and strings are accepted for string keys.
 func fillMap(v reflect.Value, x any) error {
 	m, ok := x.(map[any]any)
 	if !ok {
@@ -399,7 +399,7 @@ func lookup(x any) (func(name string) (any, bool), bool) {
 	return nil, false
 }
 
-// sortedBy returns the indexes of keys in sorted order.
+// sortedBy returns the indexes of the given keys, ordered by key.
 func sortedBy(keys []string) []int {
 	order := make([]int, len(keys))
 	for i := range order {

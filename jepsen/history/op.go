@@ -6,9 +6,10 @@ type Process int
 
 // Processes that are not clients.
 const (
-	// Nemesis is the process that injects faults. It is written as :nemesis.
+	// Nemesis is the process that injects faults. The history file calls this process :nemesis.
 	Nemesis Process = -1
-	// Observer is the process that records which leases clients believe they hold. It is written as :observer.
+	// Observer is the process that records which leases clients believe they hold. The history file calls this process
+	// :observer.
 	Observer Process = -2
 )
 
@@ -16,10 +17,10 @@ const (
 // (:info). As in Jepsen, the process number modulo the number of clients identifies the client.
 func NextProcess(p Process, concurrency int) Process { return p + Process(concurrency) }
 
-// Type distinguishes an invocation from the three kinds of completion.
+// Type says whether a record is the invocation of an operation or its completion (:ok, :fail or :info).
 type Type string
 
-// The operation types. The package comment explains them.
+// The operation types, which the package comment explains.
 const (
 	Invoke Type = "invoke"
 	OK     Type = "ok"
@@ -27,7 +28,7 @@ const (
 	Info   Type = "info"
 )
 
-// F is the kind of an operation. It determines the type of Op.Value.
+// F is the kind of an operation. The kind determines the Go type of Op.Value.
 type F string
 
 // The kinds of operation, each with the type of its value.
@@ -43,7 +44,7 @@ const (
 	FLicence  F = "licence"  // *Licence: apply or remove a license file
 	FTransfer F = "transfer" // *Transfer: an operator transfers leadership
 
-	// Additional operations of the rules workload.
+	// Operations that only the "rules" workload performs.
 	FLeave  F = "leave"  // *Leave: leave the wait queue
 	FBook   F = "book"   // *Book: book seats for a job
 	FCancel F = "cancel" // *Book: cancel a booking
@@ -52,11 +53,12 @@ const (
 	FRevoke F = "revoke" // *Return: an operator revokes a borrowed seat
 	FPolicy F = "policy" // *Policy: replace the policy
 
-	// Records of what clients believe. Their process is :observer and their type is :info.
+	// Records of the leases that clients believe they hold. These records have the process :observer and the type
+	// :info.
 	FBelieve F = "believe" // *Believe
 	FLost    F = "lost"    // *Lost
 
-	// Fault records. Their process is :nemesis and their type is :info.
+	// Fault records, which have the process :nemesis and the type :info.
 	FStart F = "start" // *Fault: a fault begins
 	FStop  F = "stop"  // *Fault: a fault ends; records whether it took effect
 	FPhase F = "phase" // *Phase
@@ -64,22 +66,23 @@ const (
 
 // Op is one line of a history.
 type Op struct {
-	// Index is the line number, counted from 0. Time is in nanoseconds since the start of the run. The Writer
-	// sets both.
+	// Index is the line number, counted from 0. Time is in nanoseconds since the start of the run. Writer.Append sets
+	// both Index and Time.
 	Index   int64   `edn:"index"`
 	Time    int64   `edn:"time"`
 	Process Process `edn:"process"`
 	Type    Type    `edn:"type"`
 	F       F       `edn:"f"`
-	// Value has the type that belongs to the kind of operation, or is nil.
+	// Value holds the operation's request and response, or is nil. The field F determines the type of Value.
 	Value any `edn:"value"`
 	// Error explains why the operation is a :fail or an :info.
 	Error string `edn:"error,omitempty"`
 
-	// Client names the logical client (a worker), and does not change when the process number does. The name is
-	// also sent as the session's instance_id, so that it appears in the log.
+	// Client names the worker that performed the operation. Unlike the process number, the name never changes. The
+	// worker also sends the name as its session's instance_id, so that the name appears in the Raft log.
 	Client string `edn:"client,omitempty"`
-	// Node is the node that responded if that is known, and otherwise the node that the request was sent to.
+	// Node is the node that responded. If the responding node is unknown, Node is the node that the request was sent
+	// to.
 	Node string `edn:"node,omitempty"`
 	// Request identifies the application's request across retries. See the package comment.
 	Request string `edn:"request,omitempty"`
@@ -88,8 +91,8 @@ type Op struct {
 	Session     string `edn:"session,omitempty"`
 	Incarnation uint64 `edn:"incarnation,omitempty"`
 	Seq         uint64 `edn:"seq,omitempty"`
-	// RaftIndex and Term identify the log entry that applied the request or, for a read, the last entry that it
-	// reflects. Both fields are 0 if there was no response.
+	// RaftIndex and Term identify the log entry that applied the request. For a read, they identify the last entry
+	// applied before the read. RaftIndex and Term are 0 if there was no response.
 	RaftIndex uint64 `edn:"raft-index,omitempty"`
 	Term      uint64 `edn:"term,omitempty"`
 	// Transport is how the request was sent: sdk, grpc or http.

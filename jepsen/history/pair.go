@@ -2,8 +2,8 @@ package history
 
 import "fmt"
 
-// Pair is an invocation with its completion. Done is nil if the run ended before the completion was recorded,
-// which is treated like :info.
+// Pair is an invocation with its completion. Done is nil if the run ended before the completion was recorded, in which
+// case the outcome is unknown.
 type Pair struct {
 	Invoke, Done *Op
 }
@@ -14,12 +14,13 @@ func (p Pair) OK() bool { return p.Done != nil && p.Done.Type == OK }
 // Failed reports whether the operation certainly had no effect.
 func (p Pair) Failed() bool { return p.Done != nil && p.Done.Type == Fail }
 
-// Unknown reports whether the outcome is unknown. Such an operation may have taken effect, or may still do so.
+// Unknown reports whether the outcome is unknown. An operation with an unknown outcome may have taken effect already,
+// or may take effect later.
 func (p Pair) Unknown() bool { return p.Done == nil || p.Done.Type == Info }
 
-// Pairs matches each client invocation with its completion, in invocation order. It returns an error if times
-// or indexes decrease. It is also an error for a process to overlap two operations, complete one that it did
-// not invoke, or continue after an unknown outcome.
+// Pairs matches each client invocation with its completion, in invocation order. Pairs returns an error if times or
+// indexes decrease. Pairs also fails if a process runs two operations at once, completes an operation that it did not
+// invoke, or continues after an unknown outcome.
 func Pairs(ops []Op) ([]Pair, error) {
 	var pairs []Pair
 	open := map[Process]int{} // index in pairs, plus one

@@ -9,11 +9,11 @@ import (
 	"reflect"
 )
 
-// maxLine limits the length of a line. It is several times the size of a 512 KiB log entry with its results.
+// maxLine limits the length of a line. The limit is several times the size of a 512 KiB log entry with its results.
 const maxLine = 16 << 20
 
-// Read reads a history. It ignores a last line that has no newline, because a killed harness can leave one.
-// Any other damage causes an error with the line number.
+// Read reads a history. A last line without a newline is ignored, because the harness may have been killed while
+// writing it. Any other damage causes an error with the line number.
 func Read(r io.Reader) ([]Op, error) {
 	var ops []Op
 	err := eachLine(r, func(line []byte) error {

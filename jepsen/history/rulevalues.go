@@ -1,7 +1,7 @@
 package history
 
-// Leave removes all queue entries of a session. It also releases any seats that were granted from the queue
-// but not collected yet.
+// Leave removes all queue entries of a session. Leave also releases seats that the queue has granted to the session but
+// that the client has not collected yet.
 type Leave struct {
 	Result   Result  `edn:"result,omitempty"`
 	Released []Ended `edn:"released,omitempty"`
@@ -13,7 +13,8 @@ type Book struct {
 	Items []Item `edn:"items,omitempty"`
 	ForMS int64  `edn:"for-ms,omitempty"`
 	User  string `edn:"user,omitempty"` // the only user who may use the booking
-	// QueueMS is how long the booking waits in the queue. With 0 it is refused if there are no seats.
+	// QueueMS is how long the booking waits in the queue. If QueueMS is 0 and no seats are free, the booking is
+	// refused.
 	QueueMS int64 `edn:"queue-ms,omitempty"`
 
 	Result   Result `edn:"result,omitempty"`
@@ -32,7 +33,7 @@ type Borrow struct {
 	Leases   []Lease `edn:"leases,omitempty"`
 }
 
-// Return returns a borrowed lease (FReturn), or revokes it as an operator (FRevoke).
+// Return is either a client's return of a borrowed seat (FReturn) or an operator's revocation of one (FRevoke).
 type Return struct {
 	ID    uint64 `edn:"id"`
 	Token uint64 `edn:"token,omitempty"`

@@ -16,10 +16,10 @@ const (
 )
 
 const (
-	// Queued is the result of a checkout that is waiting in the queue. It counts as a refusal.
+	// Queued is the result of a checkout that is waiting in the queue. Refused returns true for Queued.
 	Queued Result = "queued"
-	// Fenced is the result of a repeated checkout whose lease has since ended, and of a request with an
-	// outdated fencing token.
+	// Fenced is the result of a request with an outdated fencing token. A repeated checkout also gets Fenced if the
+	// lease that it first received has ended.
 	Fenced Result = "fenced"
 )
 
@@ -87,8 +87,8 @@ type Checkout struct {
 	Position int `edn:"position,omitempty"`
 }
 
-// Renew is a heartbeat. Leases are the leases that the session holds afterward, and Lost are those that ended
-// since the previous heartbeat.
+// Renew is a heartbeat. Leases lists the leases that the session holds after the heartbeat. Lost lists the leases that
+// ended since the previous heartbeat.
 type Renew struct {
 	Held []Ref `edn:"held,omitempty"`
 
@@ -107,7 +107,8 @@ type Checkin struct {
 	Released []Ended `edn:"released,omitempty"`
 }
 
-// Kill revokes leases as an operator. As in the API, a lease must match all selectors that are set.
+// Kill is an operator's request to revoke leases. As in the API, a lease is revoked only if it matches every filter
+// field that is set.
 type Kill struct {
 	IDs     []uint64 `edn:"ids,omitempty"`
 	Handles []uint64 `edn:"handles,omitempty"`
@@ -120,7 +121,7 @@ type Kill struct {
 	Killed []Lease `edn:"killed,omitempty"`
 }
 
-// Matches reports whether the selectors could match the lease.
+// Matches reports whether the filters of this kill request could match the lease.
 func (k *Kill) Matches(x *Lease) bool {
 	return (len(k.IDs) == 0 || has(k.IDs, x.ID)) && (len(k.Handles) == 0 || x.Handle == 0 || has(k.Handles, x.Handle)) &&
 		(k.User == "" || k.User == x.User) && (k.Host == "" || k.Host == x.Host) &&
@@ -217,19 +218,19 @@ type Transfer struct {
 	Result Result `edn:"result,omitempty"`
 }
 
-// Believe records that a client believes it holds a lease from At to Until. A later Believe can extend the interval,
-// and a Lost can end it early. At is when the response arrived. Until is the deadline that the client computed,
-// including the grace period. At and Until are on the harness's clock. Each response that confirms the lease adds a
-// Believe.
+// Believe records that a client believes it holds a lease from At to Until. A later Believe record can extend the
+// interval, and a Lost record can end the interval early. At is when the response arrived. Until is the deadline that
+// the client computed, including the grace period. At and Until are on the harness's clock. The harness adds a Believe
+// record for each response that confirms the lease.
 type Believe struct {
 	Lease Lease `edn:"lease"`
 	At    int64 `edn:"at"`
 	Until int64 `edn:"until"`
 }
 
-// Lost records that a client stopped believing that it holds a lease at the time At, before the lease's deadline.
-// Read the clock for At before sending a release, because a later time would make the belief look longer than it
-// was. Cause is one of the constants below or the service's release reason.
+// Lost records that a client stopped relying on a lease at the time At, before the lease's deadline. Read the clock for
+// At before sending a check-in, or the client will appear to have used the lease for longer than it did. Cause is one
+// of the constants below or the service's release reason.
 type Lost struct {
 	ID    uint64 `edn:"id"`
 	Token uint64 `edn:"token,omitempty"`
@@ -237,7 +238,7 @@ type Lost struct {
 	Cause string `edn:"cause,omitempty"`
 }
 
-// Causes of a lost lease that are not release reasons of the service.
+// Values of Lost.Cause that originate in the client and not in the service.
 const (
 	CauseReleased = "released" // the client is about to release the lease
 	CauseCrashed  = "crashed"  // the client was killed
@@ -255,8 +256,8 @@ type Fault struct {
 	CutOff []string `edn:"cut-off,omitempty"`
 	// NoMajority is true if the cluster has no quorum during the fault, so no client can be served.
 	NoMajority bool `edn:"no-majority,omitempty"`
-	// BreaksClock is true if the fault makes a process's clock drift beyond the documented margin. Guarantees
-	// that depend on that margin do not apply during the fault.
+	// BreaksClock is true if the fault makes a process's clock drift beyond the documented margin. Guarantees that
+	// depend on accurate clocks do not apply during the fault.
 	BreaksClock bool `edn:"breaks-clock,omitempty"`
 
 	// Bit is true if the fault took effect. Proof describes the observed effect, such as dropped packets,
@@ -280,7 +281,7 @@ const (
 	PhaseEnd    = "end"    // the last reads were made
 )
 
-// valueOf returns an empty value for a kind of operation, or nil if the kind is unknown.
+// valueOf returns a pointer to a zero value of the Op.Value type for a kind of operation, or nil for an unknown kind.
 func valueOf(f F) any {
 	switch f {
 	case FCheckout:

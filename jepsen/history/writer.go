@@ -38,7 +38,7 @@ func (w *Writer) Append(op Op) Op {
 	return op
 }
 
-// Now returns the current time of the run, for records that carry their own timestamp.
+// Now returns the time since the start of the run. Use it for timestamps inside a record, such as Believe.At.
 func (w *Writer) Now() int64 { return int64(w.clock()) }
 
 // Flush writes the buffered operations and returns the first error of any write.

@@ -9,10 +9,10 @@ import (
 	"github.com/seatkeeper/seatkeeper/jepsen/history"
 )
 
-// Account replays the log of a rules workload run. It tracks who holds, has borrowed or has booked which
-// seats, who is waiting, and which policy is in force. It trusts the log and predicts nothing. The checkers
-// R1 to R5 use its hooks to validate each step. It supports only the default tenant, and only features that
-// have a single pool without sharing.
+// Account replays the log of the "rules" workload. An Account tracks the held, borrowed and booked seats of each user,
+// the wait queue, and the current policy. An Account trusts the results in the log and predicts nothing. The checkers
+// R1 to R5 validate each step of the replay through Hooks. Account supports only the default tenant, and only features
+// that have a single pool without seat sharing.
 type Account struct {
 	on  Hooks
 	log []*history.Entry
@@ -30,13 +30,13 @@ type Account struct {
 	made     uint64                // number of bookings so far
 }
 
-// Hooks are called while an Account replays the log. Any of them may be nil.
+// Hooks are called while an Account replays the log. Any hook may be nil.
 type Hooks struct {
-	// Entry is called before each entry, and Ask before each command takes effect.
+	// Entry is called before each log entry. Ask is called before each command takes effect.
 	Entry func(e *history.Entry)
 	Ask   func(c *history.Command)
-	// Granted is called after a lease has been added, and Booked after a booking has been added. The last
-	// argument is the number of seats that were in use, booked or reserved before the addition.
+	// Granted is called after a lease has been added. Booked is called after a booking has been added. The last
+	// argument of both hooks is the number of seats that were in use, booked or reserved beforehand.
 	Granted func(p *Lease, c *history.Command, before int)
 	Booked  func(x *Booking, feature string, before int)
 	// Ended is called just before a lease is removed.
@@ -84,7 +84,7 @@ type Place struct {
 	session, User string
 	Items         []history.Item
 	Booking       string
-	Books         string // ID of the booking, if the waiter is a booking
+	Books         string // ID of the booking, if this queue entry is for a booking
 	Priority      int
 	Until         int64
 }
@@ -109,7 +109,7 @@ func NewAccount(log []*history.Entry, pools map[string]*Licensed, h Hooks) *Acco
 	return acc
 }
 
-// Walk replays the log and calls the hooks. It returns an error if the log contains a restore.
+// Walk replays the log and calls the hooks. Walk returns an error if the log contains a restore from a backup.
 func (acc *Account) Walk() error {
 	for _, e := range acc.log {
 		acc.At = e
@@ -142,8 +142,8 @@ func (acc *Account) applyCommand(c *history.Command) {
 	if len(events) == 0 {
 		events = acc.plainEvents(c)
 	}
-	// Apply changes that free seats before the grants that they make possible. Add a new booking after the
-	// leases that were reclaimed for it have ended.
+	// Apply changes that free seats first, because the command's grants may need those seats. If leases were reclaimed
+	// to make room for a booking, end the leases before adding the booking.
 	acc.applyPolicyAndCancellations(c)
 	made := c.Kind != history.KindBook && c.Kind != history.KindHold || !done || c.Result.Replayed
 	for i := range events {
@@ -187,7 +187,6 @@ func (acc *Account) applyCommand(c *history.Command) {
 	}
 }
 
-// applyPolicyAndCancellations applies policy changes and removes canceled or expired bookings.
 func (acc *Account) applyPolicyAndCancellations(c *history.Command) {
 	if c.Result.Reason != "" {
 		return
@@ -250,7 +249,7 @@ func (acc *Account) event(c *history.Command, x *history.AuditEvent) {
 			acc.on.Queued(p)
 		}
 	case history.EventDequeued:
-		// A booking that is granted from the queue expires when its queue entry would have expired.
+		// If a booking gets its seats after waiting in the queue, the booking keeps the deadline of its queue entry.
 		if p := acc.places[x.Ticket]; p != nil && p.Books != "" && x.Reason == "" && (acc.Bookings[p.Books] == nil || acc.Bookings[p.Books].Place != p) {
 			acc.addBooking(&Booking{ID: p.Books, User: p.User, Until: p.Until, Place: p}, p.Items)
 		}
@@ -288,7 +287,7 @@ func (acc *Account) grant(c *history.Command, x *history.AuditEvent) {
 	}
 }
 
-// placeOf returns the queue entry that a new lease was granted to, or nil.
+// placeOf returns the queue entry that was waiting for a new lease, or nil.
 func (acc *Account) placeOf(p *Lease) *Place {
 	for _, x := range acc.Queue() {
 		if x.session == p.session && slices.ContainsFunc(x.Items, func(it history.Item) bool { return it.Feature == p.Feature && it.Count == p.Count }) {
@@ -298,7 +297,7 @@ func (acc *Account) placeOf(p *Lease) *Place {
 	return nil
 }
 
-// extendWait extends the deadline of a queue entry whose client has repeated its request.
+// extendWait extends the deadline of a queue entry when the waiting client repeats its request.
 func (acc *Account) extendWait(c *history.Command) {
 	if c.Result.Place == nil {
 		return
@@ -360,8 +359,8 @@ func (acc *Account) Charged(feature string) (n int) {
 	return n
 }
 
-// Kept returns how many seats of a feature are booked but not leased. A booking stops counting once it is
-// past its deadline by the given margin, even if the log has not expired it yet.
+// Kept returns how many seats of a feature are booked but not leased. Kept ignores a booking once its deadline plus the
+// given margin has passed, even if no log entry has expired the booking yet.
 func (acc *Account) Kept(feature string, late int64) (n int) {
 	for _, x := range acc.Bookings {
 		if x.Until+late > acc.Now {
@@ -402,7 +401,7 @@ func (acc *Account) Holds(session, feature string) bool {
 	return false
 }
 
-// Over reports whether a queue entry has expired, because its deadline has passed or its client has stopped
+// Over reports whether a queue entry has expired. An entry expires when its deadline passes or when its client stops
 // sending requests.
 func (acc *Account) Over(x *Place) bool {
 	if x.Books != "" { // the scheduler that made the booking sends no heartbeats

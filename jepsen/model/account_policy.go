@@ -82,7 +82,7 @@ func (acc *Account) seatsByUser(feature string) map[string]int {
 	return seats
 }
 
-// Held is how many seats of a feature are held or booked by the users to whom a rule applies.
+// Held returns how many seats of a feature the users covered by a policy rule hold or have booked.
 func (acc *Account) Held(r *history.PolicyRule, feature string) (n int) {
 	for user, seats := range acc.seatsByUser(feature) {
 		if Means(acc.Policy, r, user) {
@@ -92,8 +92,9 @@ func (acc *Account) Held(r *history.PolicyRule, feature string) (n int) {
 	return n
 }
 
-// Unfilled returns how many reserved seats their owners have neither checked out nor booked. Each held seat fills at
-// most one reserved seat. The matching fills as many reserved seats as possible.
+// Unfilled returns how many reserved seats their owners have neither checked out nor booked. Each seat that a user
+// holds counts toward at most one reservation. Unfilled assigns the held seats to reservations so that as few reserved
+// seats as possible remain unused.
 func (acc *Account) Unfilled(feature string) int {
 	list := Rules(acc.Policy, "reserve", feature)
 	if len(list) == 0 {
@@ -122,8 +123,8 @@ func (acc *Account) Unfilled(feature string) int {
 	return n
 }
 
-// fills matches one more seat of the user to a reserved seat. It moves earlier matches if necessary (an
-// augmenting path in bipartite matching).
+// fills assigns one more of the user's held seats to a reserved seat. If necessary, fills moves earlier assignments
+// along an augmenting path, as in bipartite matching.
 func (acc *Account) fills(user string, wanted []*history.PolicyRule, filled []string, tried []bool) bool {
 	for i, r := range wanted {
 		if tried[i] || !Means(acc.Policy, r, user) {
@@ -138,7 +139,8 @@ func (acc *Account) fills(user string, wanted []*history.PolicyRule, filled []st
 	return false
 }
 
-// MayHave reports whether only a shortage of seats can prevent a waiter from getting a feature.
+// MayHave reports whether a queued request would get the feature if enough seats were free. The queue entry must not
+// have expired, and no policy rule may block the user.
 func (acc *Account) MayHave(x *Place, feature string) bool {
 	return !acc.Over(x) && !acc.EverNamed("max", feature, x.User) && !acc.EverNamed("include", feature, x.User) && !acc.Named("exclude", feature, x.User)
 }

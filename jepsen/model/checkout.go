@@ -11,8 +11,8 @@ type placement struct {
 	item      history.Item
 	held      *lease // a lease that the session already holds, which is returned again
 	pool      *pool
-	seatGroup *seatGroup // the group whose seats the new lease shares
-	replaces  *lease     // the member of that group that the new lease replaces
+	seatGroup *seatGroup // the existing leases that the new lease shares seats with
+	replaces  *lease     // the overdue lease in seatGroup that the new lease replaces
 	fresh     int        // number of additional seats to allocate
 }
 
@@ -87,8 +87,8 @@ func malformed(c *history.Command) string {
 	return ""
 }
 
-// refused remembers a refusal, so that a delayed duplicate of the request gets the same response. A temporary
-// refusal of a waiting client is not remembered, because that client retries with the same sequence number.
+// refused remembers a refusal, so that a delayed duplicate of the request gets the same response. A temporary refusal
+// is not remembered if the client is waiting for seats, because the client retries with the same sequence number.
 func (h *House) refused(c *history.Command, s *session, tenant string) {
 	temporary := slices.Contains([]string{"no_seats", "sessions_exceeded", "overloaded", "not_started"}, c.Result.Reason)
 	if c.Seq == 0 || c.Tentative && temporary {
@@ -187,7 +187,8 @@ func (h *House) placement(it history.Item, tenant string, who *session) (placeme
 	return placement{}, reason
 }
 
-// fitting returns the pools that could serve the item if they had free seats, or the reason why there are none.
+// fitting returns the pools that could serve the requested feature if they had free seats. If no pool qualifies,
+// fitting returns the refusal reason.
 func (h *House) fitting(it history.Item, tenant string) ([]*pool, string) {
 	var list []*pool
 	var over, early, older bool
@@ -220,8 +221,8 @@ func (h *House) fitting(it history.Item, tenant string) ([]*pool, string) {
 	return nil, "no_feature"
 }
 
-// granted adds the granted leases to the model. If the model predicted no such grant, it uses the seats in
-// the response.
+// granted adds the granted leases to the model. If the model did not predict the grant, granted takes the seats from
+// the server's response.
 func (h *House) granted(c *history.Command, s *session, tenant string, placements []placement, mismatch bool) {
 	if s == nil {
 		s = h.open(c, tenant)
@@ -318,8 +319,8 @@ func (h *House) seat(s *session, w *placement, x *history.AuditLease) *lease {
 	return t
 }
 
-// token checks that a new fencing token is higher than all earlier tokens of its seats. The new token must also
-// be no higher than necessary, given the earlier tokens and the log index.
+// token checks that a new fencing token is higher than all earlier tokens of its seats. The new token must also be the
+// lowest value that the earlier tokens and the log index allow.
 func (h *House) token(p *pool, x *history.AuditLease) {
 	low := max(h.at, h.minToken+1)
 	for _, n := range x.Seats {

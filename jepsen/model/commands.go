@@ -67,9 +67,9 @@ func (h *House) renew(c *history.Command) {
 	h.checkLost(c, s)
 }
 
-// renewMany validates a batched heartbeat, one session at a time. Its result does not list lost leases. The
-// result only flags sessions that may have lost a lease. While checkouts are blocked after a restore, all
-// sessions are flagged.
+// renewMany validates a batched heartbeat, one session at a time. The result of a batched heartbeat does not list lost
+// leases, but only flags the sessions that may have lost one. While checkouts are blocked after a restore, the result
+// flags all sessions.
 func (h *House) renewMany(c *history.Command) {
 	if !h.expectReason(c, "") {
 		return
@@ -98,8 +98,8 @@ func (h *House) renewMany(c *history.Command) {
 	}
 }
 
-// checkLost validates the lost leases in a heartbeat response. The response must list exactly the losses not
-// reported before, plus the leases that the client wrongly claims to hold.
+// checkLost validates the lost leases in a heartbeat response. The response must list every lost lease that was not
+// reported before, and every lease that the client wrongly claims to hold. No other lease may be listed.
 func (h *House) checkLost(c *history.Command, s *session) {
 	believed := func(id uint64) bool {
 		return slices.ContainsFunc(c.Refs, func(r history.Ref) bool { return r.ID == id })
@@ -190,9 +190,9 @@ func (h *House) checkin(c *history.Command) {
 	}
 }
 
-// closeSession closes a session. A closed session is remembered for a while, so that a delayed duplicate of
-// its first request does not reopen it. An ephemeral session, whose ID the server chose, is forgotten
-// immediately.
+// closeSession closes a session. A closed session is remembered for a while, so that a delayed duplicate of its first
+// request does not reopen it. A session is forgotten immediately if it is ephemeral, which means that the server chose
+// its ID.
 func (h *House) closeSession(s *session) {
 	if s.ephemeral && len(s.leases) == 0 {
 		delete(h.sessions, s.id)

@@ -26,11 +26,11 @@ func (p Problem) String() string {
 // Constants that the service documents.
 const (
 	second = int64(1e9)
-	// standardLife and standardGrace are the default TTL and grace period. A session is remembered for at
-	// least their sum.
+	// standardLife and standardGrace are the default TTL and grace period. The server remembers an idle session for at
+	// least the default TTL plus the default grace period.
 	standardLife, standardGrace = 120 * second, 120 * second
-	// maxWallLeadMS is how far a wall clock may run ahead of cluster time and still advance the date used for
-	// license validity.
+	// The date used for license validity follows the leader's wall clock. maxWallLeadMS is how far that clock may jump
+	// ahead of cluster time before the date stops following it.
 	maxWallLeadMS = 5 * 60 * 1000
 	// restoreTokenGap is how much a restore increases the fencing tokens.
 	restoreTokenGap = 1 << 32
@@ -38,7 +38,7 @@ const (
 	maxSeatsPerItem, maxItems = 1_000_000, 64
 )
 
-// House is the model's state of the whole service. It is not safe for concurrent use.
+// House is the model's state of the whole service. A House is not safe for concurrent use.
 type House struct {
 	Now      int64 // cluster time, ns
 	Calendar int64 // date used for license validity, Unix ms
@@ -55,7 +55,7 @@ type House struct {
 
 	closedUntil  int64               // no checkouts are allowed before this time, because of a restore
 	fences       map[featureOf]int64 // for each feature, when checkouts are allowed again after a restore
-	minToken     uint64              // every new fencing token is higher than this
+	minToken     uint64              // every new fencing token is higher than minToken
 	topToken     uint64
 	tokensRaised bool // fencing tokens may be higher than the log index
 	dated        bool // some entitlement has a start or expiry date
@@ -78,7 +78,7 @@ func (h *House) mismatch(format string, args ...any) {
 	h.problems = append(h.problems, Problem{h.at, h.command, h.kind, fmt.Sprintf(format, args...)})
 }
 
-// Apply executes one log entry and returns the problems with its results.
+// Apply executes one log entry in the model and returns every difference from the results that the node logged.
 func (h *House) Apply(e *history.Entry) []Problem {
 	h.problems, h.at, h.command, h.kind = nil, e.Index, -1, ""
 	h.ended = map[uint64]string{}
@@ -104,7 +104,7 @@ func (h *House) Apply(e *history.Entry) []Problem {
 	return h.problems
 }
 
-// deposed validates an entry from an old epoch or term, which must not change anything.
+// deposed checks that a log entry from a deposed leader changed nothing.
 func (h *House) deposed(e *history.Entry) {
 	if !e.Stale {
 		h.mismatch("the entry was applied although it is from epoch %d, term %d and the cluster is in epoch %d, term %d", e.Epoch, e.Term, h.epochIndex, h.epochTerm)
@@ -144,7 +144,8 @@ func (h *House) applyEntry(e *history.Entry) {
 	}
 }
 
-// clock validates and adopts the cluster time and the date used for license validity after the entry.
+// clock validates the cluster time and the license validity date that a log entry reports, and copies both into the
+// model.
 func (h *House) clock(e *history.Entry, want int64) {
 	switch {
 	case e.NowNS < h.Now:
@@ -221,8 +222,8 @@ func (h *House) applyCommand(c *history.Command) {
 	}
 }
 
-// expectReason compares the command's reason code with the expected one ("" means success). It reports
-// whether the command succeeded in both the server and the model.
+// expectReason compares the command's reason code with the expected one ("" means success). The result is true if the
+// command succeeded in both the server and the model.
 func (h *House) expectReason(c *history.Command, want string) bool {
 	if c.Result.Reason != want {
 		h.mismatch("the result is %s, want %s", word(c.Result.Reason), word(want))

@@ -15,14 +15,13 @@ type pool struct {
 	terms          history.Entitlement // feature, version, TTL, grace period and share rule
 	licensed       int                 // total seats of the entitlements that are valid now
 	over, early    bool                // some entitlement has expired (over) or not started yet (early)
-	retired        bool                // the server has deleted it; see retirePools
+	retired        bool                // the server has deleted the pool; see retirePools
 	occupied       map[int]*seatGroup  // the seats in use, by number
 	lastToken      map[int]uint64
 	seatGroups     map[string][]*seatGroup // share groups by key
 }
 
-// seatGroup is a set of leases that occupy the same seats of a pool: either a single lease, or several leases
-// with the same share key.
+// seatGroup is a single lease, or several leases that share the same seats of a pool.
 type seatGroup struct {
 	pool     *pool
 	key      string // share key; empty if the seats are not shared
@@ -59,10 +58,10 @@ func (p *pool) shareKey(s *session) string {
 	return strings.Join(parts, "\x00")
 }
 
-// join chooses the existing seats that a new lease will share. It prefers the group of leases that has the
-// most seats and room for another member. If no group has room, the new lease replaces the member that is
-// furthest past its deadline. If no member is overdue either, join returns no group and reports whether the
-// license's session limit has been reached.
+// join chooses the existing seats that a new lease will share. Among the seat groups with room for another lease, join
+// prefers the group with the most seats. If no group has room, the new lease replaces the lease that is furthest past
+// its deadline. If no lease is overdue, join returns no group and reports whether the license's session limit has been
+// reached.
 func (p *pool) join(key string, now int64) (at *seatGroup, replaces *lease, crowded bool) {
 	all := 0
 	var silent *lease
@@ -88,7 +87,7 @@ func (p *pool) join(key string, now int64) (at *seatGroup, replaces *lease, crow
 	return nil, nil, bound
 }
 
-// members returns the group's leases that have not been replaced.
+// members returns the leases in the seat group, except for overdue leases that another lease has replaced.
 func (y *seatGroup) members() (list []*lease) {
 	for _, t := range y.leases {
 		if t.over == 0 {
@@ -189,8 +188,9 @@ func (h *House) retirePools() {
 // featureOf names a feature of a tenant.
 type featureOf struct{ tenant, feature string }
 
-// fenceFor refuses all checkouts for at least the minimum time. Each feature is also blocked for its longest
-// TTL plus grace period in any of the given states. Retired pools are ignored.
+// fenceFor blocks all checkouts for at least the given minimum time. Each feature also stays blocked until any lease of
+// that feature in the given states would have expired (TTL plus grace period). Pools that the server has deleted are
+// ignored.
 func (h *House) fenceFor(minimum int64, states ...*House) {
 	fences := map[featureOf]int64{}
 	for _, state := range states {

@@ -10,13 +10,12 @@ import (
 // restored is the release reason of a lease that a restore removed.
 const restored = "removed_by_admin"
 
-// recoveryFence is the minimum time, one second, for which the harness blocks checkouts when it recovers a
-// cluster.
+// recoveryFence is one second. When the harness recovers a cluster, it blocks checkouts for at least that long.
 const recoveryFence = 1e9
 
-// restore returns to the state in a backup, which it rebuilds by replaying the earlier entries. Cluster time,
-// counters and each session's last response are not rolled back, and leases that ended after the backup are
-// not revived.
+// restore resets the model to the state in a backup. The model rebuilds that state by replaying the log up to the
+// backup's index. Cluster time, counters and each session's last response are not rolled back. Leases that ended after
+// the backup stay ended.
 func (h *House) restore(c *history.Command) {
 	if !h.expectReason(c, "") {
 		return
@@ -51,9 +50,9 @@ func (h *House) restore(c *history.Command) {
 	h.epochIndex = h.at
 }
 
-// recovered applies a recovery from a lost quorum to the state of the surviving node. The lost nodes may have
-// renewed and granted leases that this node never saw. Therefore every lease gets a full TTL, and checkouts
-// are refused until all such grants have expired.
+// recovered updates the model after a cluster that lost its quorum is recovered from one surviving node. The lost nodes
+// may have renewed and granted leases that the survivor never saw. Every known lease therefore gets a full TTL, and
+// checkouts are refused until any unknown lease must have expired.
 func (h *House) recovered(e *history.Entry) {
 	h.clock(e, h.Now)
 	h.fenceFor(recoveryFence, h)
@@ -64,8 +63,8 @@ func (h *House) recovered(e *history.Entry) {
 	h.epochIndex, h.epochTerm = e.Index, e.Term
 }
 
-// keepOnly removes from the backup's state the leases and sessions that no longer exist in the current state.
-// It also copies each session's latest sequence number and response from the current state.
+// keepOnly removes leases and sessions from the backup's state if they no longer exist in the current state. Each
+// remaining session keeps its current sequence number and last response.
 func (h *House) keepOnly(now *House) {
 	for _, id := range slices.Sorted(maps.Keys(h.leases)) {
 		if t := now.leases[id]; t == nil || t.token != h.leases[id].token || t.session.id != h.leases[id].session.id {

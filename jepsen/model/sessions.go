@@ -47,8 +47,8 @@ type lease struct {
 	count             int
 	session           *session
 	seatGroup         *seatGroup
-	// over is the expiry time of a lease whose shared seats another session has taken over. For other leases it
-	// is 0.
+	// over is 0 unless another session has taken over this lease's shared seats. After a takeover, over is when the
+	// lease expires.
 	over int64
 }
 
@@ -71,13 +71,13 @@ func (s *session) held() (list []*lease) {
 	return list
 }
 
-// occupied returns the lease's seat numbers, which are the first seats of its group.
+// occupied returns the lease's seat numbers. A lease of n seats uses the first n seats of its seat group.
 func (t *lease) occupied() []int {
 	return t.seatGroup.occupied[:min(t.count, len(t.seatGroup.occupied))]
 }
 
-// enter returns the session that a request is authorized to use, or the reason for a refusal. A request with
-// a higher incarnation takes over the session.
+// enter returns the session that a request is authorized to use, or the reason for a refusal. A request from a
+// restarted client, which has a higher incarnation number, takes over the session.
 func (h *House) enter(c *history.Command) (*session, string) {
 	s := h.sessions[c.Session]
 	switch {
@@ -124,7 +124,7 @@ func (h *House) open(c *history.Command, tenant string) *session {
 	return s
 }
 
-// heartbeat renews a session. It increments the revision only if the session has ever had a lease.
+// heartbeat renews a session. The session's revision number increases only if the session has ever had a lease.
 func (h *House) heartbeat(s *session) {
 	s.renewed = h.Now
 	if s.rev > 1 {
@@ -132,7 +132,7 @@ func (h *House) heartbeat(s *session) {
 	}
 }
 
-// drop ends a lease and frees the seats that no other lease in its group needs.
+// drop ends a lease and frees its seats, except for seats that another lease still shares.
 func (h *House) drop(id uint64, why string) {
 	t := h.leases[id]
 	if t == nil {
@@ -161,7 +161,7 @@ func (h *House) drop(id uint64, why string) {
 	}
 }
 
-// leave removes an empty group of seat-sharing leases from its pool.
+// leave removes an empty seat group from its pool.
 func (y *seatGroup) leave() {
 	y.pool.seatGroups[y.key] = slices.DeleteFunc(y.pool.seatGroups[y.key], func(x *seatGroup) bool { return x == y })
 }
@@ -172,9 +172,9 @@ func (s *session) tell(id uint64, why string) {
 	s.lostLeases = s.lostLeases[max(0, len(s.lostLeases)-maxLostLeases):]
 }
 
-// replace evicts an overdue lease from the seats that it shares. The seats stay in use for as long as its
-// client may still believe that it holds them. If a group has several evicted leases, one of them represents
-// all.
+// replace evicts an overdue lease from its shared seats. The seats stay in use for as long as the evicted client may
+// still believe that it holds them. If several leases are evicted from the same seats, the model keeps only one of
+// them, with the latest expiry time.
 func (h *House) replace(t *lease) {
 	end := t.dueAt()
 	for _, x := range t.seatGroup.leases {
@@ -194,9 +194,9 @@ func (h *House) replace(t *lease) {
 	t.over = end
 }
 
-// longestDue returns the reclaimable lease in the requested pools that expired first, or nil. Ties go to the
-// lowest handle. Expired leases in other pools would not help the request, so they remain until the leader
-// expires them.
+// longestDue returns the lease that expired first among the pools of the requested features, or nil if none has
+// expired. Ties go to the lowest handle. Expired leases in other pools would not help the request, so they remain until
+// the leader expires them.
 func (h *House) longestDue(tenant string, items []history.Item) (first *lease) {
 	for _, t := range h.leases {
 		p := t.seatGroup.pool

@@ -51,7 +51,7 @@ func transfer(_ context.Context, a *attempt) (*active, error) {
 		defer cancel()
 		_, err = c.Cluster().TransferLeadership(ctx, &pb.TransferLeadershipRequest{})
 		if client.ReasonOf(err) == client.UnknownOutcome {
-			return nil // the response can be lost in the transfer; end checks who leads now
+			return nil // the response can be lost in the transfer, so the end function checks which node is the leader
 		}
 		return err
 	}, end: func(context.Context) (bool, string, error) {
@@ -102,8 +102,8 @@ func leaderFlap(_ context.Context, a *attempt) (*active, error) {
 	return f.withoutQuorum(), nil
 }
 
-// removeMember removes a member from the cluster, as an operator would. It retries, because the server
-// refuses to remove a member until gossip has declared it failed.
+// removeMember removes a member from the cluster, as an operator would. The request is retried, because the server
+// refuses to remove a member until gossip has declared the member failed.
 func (w *World) removeMember(ctx context.Context, id string) error {
 	c, err := w.admin()
 	if err != nil {
@@ -145,8 +145,8 @@ func membership(_ context.Context, a *attempt) (*active, error) {
 	return f, nil
 }
 
-// emptyDisk wipes a node's disk. The node must not vote under its old identity. It joins as a new member
-// after the operator has removed the old one.
+// emptyDisk wipes a node's disk. The node must not vote under its old identity. The node joins as a new member after
+// the operator has removed its old identity from the cluster.
 func emptyDisk(_ context.Context, a *attempt) (*active, error) {
 	x := a.anyFree()
 	if x == nil {
@@ -202,7 +202,7 @@ func backupRestore(_ context.Context, a *attempt) (*active, error) {
 		if err != nil {
 			return false, fmt.Sprintf("a backup of %d bytes was not restored: %v", backup.Len(), err), nil
 		}
-		wait(ctx, time.Duration(r.CheckoutsWaitMs)*time.Millisecond) // the time for which checkouts are blocked after the restore counts as part of the fault
+		wait(ctx, time.Duration(r.CheckoutsWaitMs)*time.Millisecond) // the fault lasts until the restored cluster allows checkouts again
 		return r.RaftIndex > r.BackupRaftIndex, fmt.Sprintf("the state at index %d was restored at index %d (%d sessions, %d leases); checkouts were fenced for %d ms",
 			r.BackupRaftIndex, r.RaftIndex, r.Sessions, r.Leases, r.CheckoutsWaitMs), nil
 	}}

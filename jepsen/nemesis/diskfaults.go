@@ -21,7 +21,7 @@ func diskFamilies() []Family {
 	const long = 8 * time.Second
 	return []Family{
 		diskFault("slow-disk", processFor, true, disk.Faults{WriteDelay: 3 * time.Millisecond, SyncDelay: 80 * time.Millisecond}),
-		// The duration of the hang is longer than the time after which a leader that cannot commit steps down.
+		// The disk hangs for long enough that a leader that cannot commit steps down.
 		diskFault("hung-disk", 14*time.Second, true, disk.Faults{Hang: true}),
 		diskFault("eio", long, true, disk.Faults{WriteError: true, SyncError: true}),
 		diskFault("full-disk", long, true, disk.Faults{Full: true}),
@@ -38,7 +38,7 @@ func diskFamilies() []Family {
 	}
 }
 
-// badDisk injects disk faults. It prefers the leader, where they have the most impact.
+// badDisk injects disk faults into one node. The leader is preferred, because its disk faults have the most impact.
 func (a *attempt) badDisk(faults disk.Faults, down bool) (*active, error) {
 	x := a.leader()
 	if x == nil || x.Disk.Faults() != (disk.Faults{}) {
@@ -64,8 +64,8 @@ func (a *attempt) badDisk(faults disk.Faults, down bool) (*active, error) {
 	return f.on(one, nil), nil
 }
 
-// lyingFsync makes a disk ignore fsync, and then kills the process. The writes survive in the page cache. It
-// does not simulate a power failure, because no consensus protocol tolerates the loss of synced writes.
+// lyingFsync makes a node's disk ignore fsync, and then kills the server process. The writes survive in the page cache.
+// lyingFsync does not simulate a power failure, because no consensus protocol tolerates the loss of synced writes.
 func lyingFsync(_ context.Context, a *attempt) (*active, error) {
 	f, err := a.badDisk(disk.Faults{Lie: true}, true)
 	if err != nil {
@@ -95,7 +95,7 @@ func hasSnapshot(w *World) string {
 	return "no node has a snapshot yet"
 }
 
-// change describes the damage to a file, and holds its original contents.
+// change describes the damage to a file and holds the file's original contents.
 type change struct {
 	path        string
 	was         []byte
@@ -167,13 +167,13 @@ func (a *attempt) logFile() string {
 // used returns the written part of a preallocated file, without the trailing zeros.
 func used(data []byte) []byte { return bytes.TrimRight(data, "\x00") }
 
-// flipBits flips one bit in each of several bytes that are in use.
+// flipBits flips one bit in each of several random non-zero bytes of a file.
 func flipBits(a *attempt, path string) (change, error) {
 	data, err := os.ReadFile(path)
 	if err != nil {
 		return change{}, err
 	}
-	// Flip many bits, so that some land near the last entries, which the server reads at every start.
+	// Flip many bits, so that some of them hit the newest log entries, which the server reads at every start.
 	const flips, tries = 24, 100_000
 	c := change{path: path, length: int64(len(data))}
 	bad := append([]byte(nil), data...)
@@ -189,7 +189,7 @@ func flipBits(a *attempt, path string) (change, error) {
 	return c, os.WriteFile(path, bad, 0o600)
 }
 
-// truncate cuts off the second half of a file.
+// truncate shortens a file to half of its written length, not counting preallocated zeros.
 func truncate(_ *attempt, path string) (change, error) {
 	data, err := os.ReadFile(path)
 	if err != nil {
@@ -200,8 +200,8 @@ func truncate(_ *attempt, path string) (change, error) {
 		os.Truncate(path, half)
 }
 
-// repair undoes the damage. If the server has run with the damaged file, it restores only the bytes that the
-// server has not changed.
+// repair undoes the damage. If the server has run with the damaged file, repair restores only the bytes that the server
+// has not changed.
 func (c change) repair(ran bool) error {
 	if !ran {
 		return os.WriteFile(c.path, c.was, 0o600)

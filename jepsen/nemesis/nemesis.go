@@ -23,10 +23,10 @@ type World struct {
 	Probe   *Probe
 	Rec     *workload.Recorder
 	Workers *workload.Workers
-	// Clients are the client groups that run workers. Spare is a group without workers.
+	// Clients are the network namespaces that workers connect from. Spare is a namespace without workers.
 	Clients []*node.Group
 	Spare   *node.Group
-	// Log receives every event. Progress receives one line for each fault, and each problem.
+	// Log receives every event. Progress receives one line for each fault and one for each problem.
 	Log, Progress func(format string, args ...any)
 }
 
@@ -37,17 +37,17 @@ type Family struct {
 	For time.Duration
 	// Alone prevents other faults from overlapping with this one.
 	Alone bool
-	// Needs returns the reason why the fault cannot be injected in this run, or "" if it can. It may be nil.
+	// Needs returns the reason why the fault cannot be injected in this run, or "" if it can. Needs may be nil.
 	Needs func(*World) string
 	// begin chooses the targets and prepares the fault.
 	begin func(context.Context, *attempt) (*active, error)
 }
 
-// attempt is the context in which one fault is prepared.
+// attempt holds the information that is needed to prepare one fault.
 type attempt struct {
 	*World
 	rng *rand.Rand
-	// name is the fault's ID, which also names its rules in the network switch.
+	// name is the fault's ID. The network switch stores the fault's packet rules under the same name.
 	name string
 	// free lists the running nodes that no other fault is using.
 	free []*node.Node
@@ -61,14 +61,14 @@ type active struct {
 	down        []*node.Node
 	noMajority  bool
 	breaksClock bool
-	// make injects the fault. The function is called after the start has been recorded, so that the recorded interval
-	// covers all effects.
+	// make injects the fault. The fault's start is recorded before make is called, so that the recorded interval covers
+	// all effects of the fault.
 	make func(context.Context) error
-	// end undoes the fault, and returns whether it took effect and the evidence.
+	// end undoes the fault. The results say whether the fault took effect and describe the evidence.
 	end func(context.Context) (bit bool, proof string, err error)
 }
 
-// errNotNow is returned by a kind of fault that has no suitable target at the moment.
+// errNotNow means that a fault cannot be injected, because there is no suitable target at the moment.
 var errNotNow = errors.New("no suitable target is available")
 
 // Event is a line of nemesis.edn.
@@ -212,8 +212,8 @@ func (n *Nemesis) release(a *active) {
 // recoverWait is how long the cluster may take to become healthy after a fault.
 const recoverWait = 40 * time.Second
 
-// Once injects one fault of each kind in sequence, and waits for the cluster to recover after each. It tries a
-// fault up to three times until it takes effect.
+// Once injects one fault of each kind in sequence, and waits for the cluster to recover after each fault. A fault that
+// has no effect is tried up to three times.
 func (n *Nemesis) Once(ctx context.Context, families []Family) error {
 	const tries = 3
 	var errs []error
@@ -278,7 +278,7 @@ func (n *Nemesis) waitServed(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, recoverWait)
 	defer cancel()
 	before := n.w.Rec.Answered()
-	for before > 0 && n.w.Rec.Answered() == before { // the count of responses is 0 if the run has no clients
+	for before > 0 && n.w.Rec.Answered() == before { // the response count stays 0 if the run has no clients
 		select {
 		case <-ctx.Done():
 			return fmt.Errorf("no client got a response for %v, although all nodes are healthy", recoverWait)
@@ -288,8 +288,8 @@ func (n *Nemesis) waitServed(ctx context.Context) error {
 	return nil
 }
 
-// Mixed injects random faults, a limited number at a time, until ctx is done. It undoes all of them before it
-// returns.
+// Mixed injects random faults until ctx is done, with at most atOnce faults active at a time. Mixed undoes all of the
+// faults before it returns.
 func (n *Nemesis) Mixed(ctx context.Context, families []Family, atOnce int) error {
 	families = slices.DeleteFunc(slices.Clone(families), func(f Family) bool {
 		why := f.missing(n.w)
@@ -344,8 +344,8 @@ func (n *Nemesis) Mixed(ctx context.Context, families []Family, atOnce int) erro
 	return errors.Join(errs...)
 }
 
-// minFaultDuration is the least time that must remain for a fault to start. A shorter fault might overlap no
-// client operation.
+// minFaultDuration is the time that must remain in the fault phase for a new fault to start. A shorter fault might
+// overlap no client operation.
 const minFaultDuration = 2 * time.Second
 
 func endsWithin(ctx context.Context, d time.Duration) bool {

@@ -22,8 +22,8 @@ func (r rules) both(a, b string, rule network.Rule) {
 
 var cut = network.Rule{Cut: true}
 
-// apply returns a fault that applies the rules. The fault counts as effective if any packet is dropped, delayed
-// or duplicated.
+// apply returns a fault that applies the given packet rules to the network. The fault counts as effective if any packet
+// is dropped, delayed or duplicated.
 func (a *attempt) apply(r rules) *active {
 	return &active{
 		make: func(context.Context) error { a.Cluster.Switch.Apply(a.name, r); return nil },
@@ -35,7 +35,7 @@ func (a *attempt) apply(r rules) *active {
 	}
 }
 
-// on sets the nodes that a fault targets, and those that it takes out of the cluster.
+// on records which nodes a fault targets and which nodes the fault makes unavailable.
 func (x *active) on(nodes, down []*node.Node) *active {
 	x.nodes, x.down = nodes, down
 	return x
@@ -47,14 +47,13 @@ func (x *active) withoutQuorum() *active {
 	return x
 }
 
-// shuffled returns all nodes in random order.
 func (a *attempt) shuffled() []*node.Node {
 	list := slices.Clone(a.Cluster.Nodes)
 	a.rng.Shuffle(len(list), func(i, j int) { list[i], list[j] = list[j], list[i] })
 	return list
 }
 
-// split cuts every link between two sides.
+// split cuts every network link between two groups of nodes.
 func (r rules) split(left, right []*node.Node) {
 	for _, x := range left {
 		for _, y := range right {
@@ -85,7 +84,7 @@ func (a *attempt) anyFree() *node.Node {
 	return a.free[a.rng.IntN(len(a.free))]
 }
 
-// leader returns the leader if no other fault is using it, and otherwise any free node.
+// leader returns the leader, unless another fault is using it. Otherwise the result is any node that no fault is using.
 func (a *attempt) leader() *node.Node {
 	if l := a.Probe.LeaderNode(); l != nil && slices.Contains(a.free, l) {
 		return l
@@ -93,7 +92,7 @@ func (a *attempt) leader() *node.Node {
 	return a.anyFree()
 }
 
-// leaderOrAny returns the leader half of the time, and otherwise any free node.
+// leaderOrAny picks the leader half of the time, and otherwise any node that no fault is using.
 func (a *attempt) leaderOrAny() *node.Node {
 	if a.rng.IntN(2) == 0 {
 		return a.leader()
@@ -127,7 +126,7 @@ func networkFamilies() []Family {
 	}
 }
 
-// everywhere applies a rule to every link between nodes. Elections can then take arbitrarily long, so the
+// everywhere applies a rule to every link between nodes. A fault on every link can delay elections indefinitely, so the
 // cluster is not required to serve clients.
 func (a *attempt) everywhere(rule network.Rule) rules {
 	r := rules{}
@@ -150,8 +149,8 @@ func partitionHalves(_ context.Context, a *attempt) (*active, error) {
 	return a.apply(r).on(minority, minority), nil
 }
 
-// partitionRing lets every node reach a quorum, but no two nodes reach the same quorum. With three nodes, it
-// cuts the link between one pair.
+// partitionRing partitions the network so that every node can reach a quorum, but each node reaches a different one. In
+// a three-node cluster, the fault cuts the link between two of the nodes.
 func partitionRing(_ context.Context, a *attempt) (*active, error) {
 	if len(a.Cluster.Nodes) < 3 {
 		return nil, errNotNow
@@ -161,7 +160,7 @@ func partitionRing(_ context.Context, a *attempt) (*active, error) {
 	return a.apply(r).withoutQuorum(), nil
 }
 
-// ring arranges the nodes in a ring and cuts the links between those that are not neighbors.
+// ring arranges the nodes in a ring and cuts the links between nodes that are not neighbors.
 func ring(r rules, list []*node.Node) {
 	n := len(list)
 	sees := n / 2 // number of neighbors that a node needs for a quorum
@@ -256,7 +255,7 @@ func retryStorm(_ context.Context, a *attempt) (*active, error) {
 	return f, nil
 }
 
-// halfOpen leaves a half-open connection on a server. It cuts the link in both directions, closes the
+// halfOpen leaves a half-open connection on a server. The fault cuts the network link in both directions, closes the
 // client's socket, restores the link and connects again.
 func halfOpen(_ context.Context, a *attempt) (*active, error) {
 	x := a.anyFree()

@@ -16,7 +16,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/jepsen/node"
 )
 
-// probeTimeout is the timeout of one probe request. A slower node counts as unreachable.
+// probeTimeout is the timeout of one probe request. A node that takes longer to respond counts as unreachable.
 const probeTimeout = 700 * time.Millisecond
 
 // Probe queries the nodes from a namespace that faults do not affect.
@@ -68,7 +68,7 @@ func (p *Probe) Ready(n *node.Node) bool {
 	return err == nil && code == http.StatusOK
 }
 
-// Leader asks every node for the leader, and returns the one with the highest term.
+// Leader asks every node who the leader is, and returns the response with the highest Raft term.
 func (p *Probe) Leader() (id string, term uint64) {
 	type answer struct {
 		ID   string `json:"id"`
@@ -158,8 +158,8 @@ func (p *Probe) ServerID(n *node.Node) string {
 	return body.Node
 }
 
-// Role returns the role of the named node according to the leader: leader, follower, learner or unreachable.
-// It returns "" if the role is unknown.
+// Role returns the role of the named node according to the leader: leader, follower, learner or unreachable. The result
+// is "" if the role is unknown.
 func (p *Probe) Role(name string) string {
 	asked := p.LeaderNode()
 	if asked == nil {

@@ -99,9 +99,9 @@ func starveCPU(_ context.Context, a *attempt) (*active, error) {
 	return f.on(one, one), nil
 }
 
-// memoryLimits are the limits to try in order, as percentages of the server's current memory use. The kernel
-// rejects a limit if it cannot reclaim enough memory, and it cannot reclaim heap pages. With the last values,
-// the server's next allocation exceeds the limit.
+// memoryLimits are the memory limits to try in order, as percentages of the server's current memory use. The kernel
+// rejects a limit if it cannot reclaim enough memory, and heap pages cannot be reclaimed. Even a limit of about 100%
+// takes effect, because the server's next allocation exceeds it.
 var memoryLimits = []int64{66, 80, 90, 95, 98, 100, 100, 101}
 
 // starveMemory limits a server to its current memory use or less, so the kernel must reclaim pages or kill
@@ -141,7 +141,7 @@ func starveFiles(_ context.Context, a *attempt) (*active, error) {
 	open := 0
 	one := []*node.Node{x}
 	f := &active{make: func(context.Context) (err error) {
-		const lowest = 8 // a server always has at least this many open
+		const lowest = 8 // a server always has at least this many file descriptors open
 		open, err = x.LimitFiles(lowest)
 		return err
 	}, end: func(context.Context) (bool, string, error) {

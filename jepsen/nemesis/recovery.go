@@ -16,9 +16,10 @@ import (
 	"github.com/seatkeeper/seatkeeper/jepsen/node"
 )
 
-// oldNodesReturn recovers the cluster on one node, as if the others were permanently lost, and then restarts
-// the others with their old data. The restarted nodes form a quorum of the old cluster, and neither side has
-// the other in its join list. When the fault ends, the old nodes are wiped and join the recovered cluster.
+// oldNodesReturn recovers the cluster on one node, as if the other nodes were permanently lost. The fault then restarts
+// the other nodes with their old data, and they form a quorum of the old cluster. The recovered node and the old nodes
+// do not have each other in their join lists. When the fault ends, the old nodes are wiped and join the recovered
+// cluster.
 func oldNodesReturn(_ context.Context, a *attempt) (*active, error) {
 	if len(a.free) < len(a.Cluster.Nodes) || len(a.free) < 3 {
 		return nil, errNotNow
@@ -74,7 +75,7 @@ func oldNodesReturn(_ context.Context, a *attempt) (*active, error) {
 	return f.on(a.Cluster.Nodes, a.Cluster.Nodes).withoutQuorum(), nil
 }
 
-// waitVoting waits until all given nodes are voters. Otherwise the next fault could take down the only voter.
+// waitVoting waits until all given nodes are voters. Without the wait, the next fault could take down the only voter.
 func (a *attempt) waitVoting(ctx context.Context, list []*node.Node) error {
 	ctx, cancel := context.WithTimeout(ctx, startWait)
 	defer cancel()
@@ -98,8 +99,8 @@ func joining(list ...*node.Node) []string {
 	return []string{"SEATKEEPER_JOIN=" + strings.Join(at, ",")}
 }
 
-// newest returns the stopped node with the highest term and, within that term, the highest index. That node
-// has every acknowledged write.
+// newest returns the stopped node with the most recent log, comparing first the term and then the index. The most
+// recent log contains every acknowledged write.
 func (a *attempt) newest() (best *node.Node, index uint64, err error) {
 	var term uint64
 	for _, x := range a.Cluster.Nodes {
@@ -124,11 +125,11 @@ func (a *attempt) newest() (best *node.Node, index uint64, err error) {
 // recoveryIndexGap is how far a recovery advances the log index.
 const recoveryIndexGap = 1 << 32
 
-// recoverNode makes a stopped node the only voter. The node's log continues at the given index. Checkouts are
-// blocked for the longest TTL plus grace period of any license.
+// recoverNode runs "operator recover" on a stopped node, which makes the node the only voter. The node's log continues
+// at the given index. After the recovery, checkouts are blocked for the longest TTL plus grace period of any license.
 func recoverNode(x *node.Node, index uint64) error {
-	// Recovery applies the whole log, so the model also needs the entries that the node had
-	// not applied yet when it was killed.
+	// Recovery applies the node's whole log. Save the log first, because the reference model also needs the entries
+	// that the node had not applied when it was killed.
 	log, err := x.Command("debug", "log", "--tail", "--data-dir", x.DataDir())
 	if err == nil {
 		err = os.WriteFile(x.BeforeRecovery(index), log, 0o644)

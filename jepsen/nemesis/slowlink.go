@@ -15,9 +15,9 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// slowLink writes large log entries while one follower is down, and then restarts it behind a slow network
-// link. The follower must catch up over that link. The fault then kills the leader, so in a three-node
-// cluster the quorum depends on the slow follower.
+// slowLink writes large log entries while one follower is down, and then restarts the follower behind a slow network
+// link. The follower must catch up over the slow link. The fault then kills the leader, so in a three-node cluster the
+// quorum depends on the slow follower.
 func slowLink(_ context.Context, a *attempt) (*active, error) {
 	const (
 		rate  = 25_000_000 / 8 // bytes per second
@@ -66,8 +66,8 @@ func slowLink(_ context.Context, a *attempt) (*active, error) {
 	return f.on(one, one), nil
 }
 
-// catchesUp reports whether a node steadily applies the log up to the given index. It gives up if the node
-// stalls, because a snapshot would eventually hide the stall.
+// catchesUp reports whether a node steadily applies the log up to the given index. The result is false as soon as the
+// node stalls, because a snapshot would eventually let the node catch up and hide the stall.
 func (a *attempt) catchesUp(ctx context.Context, x *node.Node, goal uint64) bool {
 	const atMost, still = 40 * time.Second, 8 * time.Second
 	began, at, last := time.Now(), uint64(0), time.Now()
@@ -84,7 +84,7 @@ func (a *attempt) catchesUp(ctx context.Context, x *node.Node, goal uint64) bool
 	return false
 }
 
-// serveWithoutLeader kills the leader. It restarts that node when the other nodes serve clients, or when the
+// serveWithoutLeader kills the leader. The killed node is restarted once the other nodes serve clients, or once the
 // longest allowed outage has passed.
 func (a *attempt) serveWithoutLeader(ctx context.Context) (next string, err error) {
 	const atMost, enough = 16 * time.Second, 100 // stop waiting after this time or this many responses
@@ -119,7 +119,7 @@ func (a *attempt) installLarge(ctx context.Context, times int) error {
 		return err
 	}
 	defer c.Close(ctx)
-	const atOnce = 8 // concurrent writers fill the log entries, with few client entries in between
+	const atOnce = 8 // concurrent writers keep the large entries close together, with few client entries in between
 	errs := make(chan error, atOnce)
 	for range atOnce {
 		go func() {

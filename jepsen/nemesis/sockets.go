@@ -13,8 +13,8 @@ import (
 	"github.com/seatkeeper/seatkeeper/jepsen/node"
 )
 
-// abandon closes a connection without the peer noticing. With a linger time of 0, the kernel sends a single
-// reset, which the cut link drops.
+// abandon closes a connection without the peer noticing. With SO_LINGER set to 0, the kernel sends a single TCP reset,
+// and the network fault drops that packet.
 func abandon(c net.Conn) {
 	if t, ok := c.(*net.TCPConn); ok {
 		_ = t.SetLinger(0)
@@ -22,7 +22,7 @@ func abandon(c net.Conn) {
 	_ = c.Close()
 }
 
-// established counts the API connections from an address that the node's kernel lists as established.
+// established counts the node's established API connections from the given address, according to the kernel.
 func established(n *node.Node, from netip.Addr) (int, error) {
 	data, err := os.ReadFile(fmt.Sprintf("/proc/%d/net/tcp", n.PID()))
 	if err != nil {

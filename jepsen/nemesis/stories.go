@@ -14,8 +14,8 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// Stories returns scripted faults that each expose one kind of bug. These faults are less random than the
-// regular ones, and All does not return them.
+// Stories returns scripted faults that each expose one kind of bug. The scripted faults are less random than the
+// regular faults, and the function All does not include them.
 func Stories() []Family {
 	return []Family{
 		{Name: "pause-leader", For: 1500 * time.Millisecond, begin: func(_ context.Context, a *attempt) (*active, error) {
@@ -31,8 +31,8 @@ func Stories() []Family {
 	}
 }
 
-// leaderOfAnotherAge restarts a follower, makes it the leader for a while, and then transfers leadership back
-// to the older process.
+// leaderOfAnotherAge restarts a follower and makes it the leader for a while. Leadership then returns to the original
+// leader, whose process has been running for longer.
 func leaderOfAnotherAge(_ context.Context, a *attempt) (*active, error) {
 	old := a.Probe.LeaderNode()
 	if old == nil {
@@ -125,8 +125,8 @@ func (a *attempt) all(do func(*node.Node) error) error {
 	return errors.Join(failed...)
 }
 
-// lateAnswersCut delays the responses to one client group for a while, and then cuts the group off. The last
-// response that those clients received was therefore already old when it arrived.
+// lateAnswersCut delays the responses to one client group for a while, and then cuts the group off. The last response
+// that the clients receive before the cut is therefore already old when it arrives.
 func lateAnswersCut(_ context.Context, a *attempt) (*active, error) {
 	// The delay is just below the clients' timeout.
 	const late, heard = 800 * time.Millisecond, 2500 * time.Millisecond
@@ -153,8 +153,8 @@ func lateAnswersCut(_ context.Context, a *attempt) (*active, error) {
 	return f, nil
 }
 
-// leaderOfThree returns the leader and the two followers of a three-node cluster. It returns nil if the
-// cluster has another size, has no leader, or has a node that is down or used by another fault.
+// leaderOfThree returns the leader and the two followers of a three-node cluster. The results are nil if the cluster
+// has a different size or no leader, or if a node is down or affected by another fault.
 func (a *attempt) leaderOfThree() (leader, one, other *node.Node) {
 	leader = a.Probe.LeaderNode()
 	if leader == nil || len(a.Cluster.Nodes) != 3 || len(a.free) < 3 {
@@ -172,10 +172,10 @@ func (a *attempt) leaderOfThree() (leader, one, other *node.Node) {
 	return leader, one, other
 }
 
-// leaderWritesLate loses entries that the leader has sent to one follower but not yet written to its own
-// disk. It cuts off the other follower and makes the leader's fsync take seconds. It then kills the leader
-// and the up-to-date follower together, and restarts the leader first. Any write that was acknowledged during
-// the slow fsync is on only one disk, so the new quorum lacks it.
+// leaderWritesLate destroys log entries that the leader has sent to one follower but has not yet written to disk. The
+// fault cuts off the other follower and makes the leader's fsync take seconds. The fault then kills the leader and the
+// up-to-date follower together, and restarts the leader first. If the leader acknowledged a write during the slow
+// fsync, the write is on only one disk, and the new quorum lacks it.
 func leaderWritesLate(_ context.Context, a *attempt) (*active, error) {
 	const (
 		sync    = 2500 * time.Millisecond // duration of one fsync on the leader
@@ -215,14 +215,14 @@ func leaderWritesLate(_ context.Context, a *attempt) (*active, error) {
 	return f.on(a.Cluster.Nodes, a.Cluster.Nodes).withoutQuorum(), nil
 }
 
-// emptyDiskVotes tries to elect a node that lacks acknowledged writes. It cuts off one follower while the
-// other nodes continue to commit, then wipes the second follower's disk and kills the leader. The lagging
-// follower can win an election only if the wiped node wrongly votes under its old identity.
+// emptyDiskVotes tries to elect a node that lacks acknowledged writes. The fault cuts off one follower while the other
+// nodes continue to commit. The fault then wipes the second follower's disk and kills the leader. The lagging follower
+// can win an election only if the wiped node wrongly votes under its old identity.
 func emptyDiskVotes(_ context.Context, a *attempt) (*active, error) {
 	const (
 		behind  = 2 * time.Second // minimum time for which the lagging node is cut off
-		missed  = 60              // minimum number of entries that it misses
-		atMost  = 8 * time.Second // timeout for missing that many entries
+		missed  = 60              // minimum number of log entries that the lagging node misses
+		atMost  = 8 * time.Second // how long to wait for the lagging node to miss those entries
 		elected = 5 * time.Second // time for the lagging and wiped nodes to hold an election
 	)
 	leader, lagging, wiped := a.leaderOfThree()

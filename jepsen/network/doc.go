@@ -1,5 +1,5 @@
-// Package network gives each node and each group of clients its own network namespace and address, and
-// connects them through a switch that runs in this process.
+// Package network gives each node and each group of clients a separate network namespace and address. A software switch
+// inside the harness connects the namespaces.
 //
 // A port connects one namespace to the switch through a TUN device. A link is one direction between two
 // ports. A rule describes how packets on a link are dropped or delayed. A fault is a named set of rules that

@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// delayQueue delivers packets after their delay. Packets with equal delays keep their order.
+// delayQueue delivers each packet when its delay has passed. Packets with equal delays keep their order.
 type delayQueue struct {
 	deliver func(delivery)
 	mu      sync.Mutex
@@ -48,7 +48,7 @@ func newDelayQueue(deliver func(delivery)) *delayQueue {
 	return l
 }
 
-// put schedules a packet for delivery after the given delay. It returns false if the queue is full.
+// put schedules a packet for delivery after the given delay. The result is false if the queue is full.
 func (l *delayQueue) put(d time.Duration, p delivery) bool {
 	l.mu.Lock()
 	if len(l.queue) >= maxWaiting {
@@ -86,7 +86,7 @@ func (l *delayQueue) run() {
 	}
 }
 
-// deliverDue delivers the packets that are due, and returns the time until the next one is.
+// deliverDue delivers the packets that are due, and returns the time until the next packet is due.
 func (l *delayQueue) deliverDue() time.Duration {
 	for {
 		l.mu.Lock()

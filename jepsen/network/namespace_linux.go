@@ -28,7 +28,7 @@ const namespaceDir = "/run/netns"
 // device is the name of the TUN device in every namespace.
 const device = "tun0"
 
-// prefixBits puts all ports of a switch in one subnet.
+// prefixBits is the length of the subnet prefix that all ports of a switch share.
 const prefixBits = 24
 
 // NewNamespace creates a namespace that has only a loopback device.
@@ -43,7 +43,8 @@ func NewNamespace(name string, addr netip.Addr) (*Namespace, error) {
 	return n, nil
 }
 
-// Delete removes the namespace, whose processes must have exited. It succeeds if the namespace no longer exists.
+// Delete removes the namespace. All processes in the namespace must have exited. A namespace that no longer exists is
+// not an error.
 func (n *Namespace) Delete() error { return DeleteNamespace(n.Name) }
 
 // DeleteNamespace removes a namespace by its name.
@@ -92,8 +93,8 @@ func openTUN(name string) (*os.File, error) {
 	return os.NewFile(uintptr(fd), "/dev/net/tun"), nil
 }
 
-// Do runs a function on a thread inside the namespace. Sockets and processes that the function creates belong to
-// the namespace, but those created by other goroutines do not.
+// Do runs a function on a thread inside the namespace. Sockets and processes that the function creates belong to the
+// namespace. Other goroutines, even those that the function starts, run outside the namespace.
 func (n *Namespace) Do(fn func() error) error {
 	errs := make(chan error, 1)
 	go func() {
@@ -111,7 +112,7 @@ func (n *Namespace) Do(fn func() error) error {
 		err = fn()
 		if unix.Setns(int(original.Fd()), unix.CLONE_NEWNET) == nil {
 			runtime.UnlockOSThread()
-		} // otherwise the locked thread exits with this goroutine
+		} // if the thread cannot leave the namespace, it stays locked and exits with this goroutine
 		errs <- err
 	}()
 	return <-errs
@@ -130,8 +131,8 @@ func (n *Namespace) enter() error {
 	return nil
 }
 
-// Start starts a process in the namespace, and runs the exited callback when it exits. The child is killed if
-// the harness exits first. The optional before callback runs on the starting thread, so the child inherits any
+// Start starts a process in the namespace and calls exited when the process exits. The process is killed if the harness
+// exits first. The optional function before runs on the thread that starts the process, so the process inherits any
 // changes to that thread.
 func (n *Namespace) Start(cmd *exec.Cmd, before func() error, exited func(error)) error {
 	started := make(chan error, 1)
@@ -157,7 +158,7 @@ func (n *Namespace) Start(cmd *exec.Cmd, before func() error, exited func(error)
 // DialContext connects from inside the namespace to a literal IP address and port.
 func (n *Namespace) DialContext(ctx context.Context, network, address string) (net.Conn, error) {
 	if _, err := netip.ParseAddrPort(address); err != nil {
-		// A host name would be resolved on other threads, outside the namespace.
+		// Reject host names, because the resolver would run on other threads, outside the namespace.
 		return nil, fmt.Errorf("dial from %s: %w", n.Name, err)
 	}
 	var conn net.Conn

@@ -25,7 +25,7 @@ type Rule struct {
 	Delay, Jitter time.Duration
 	// Loss and Duplicate are the fractions of packets to drop and to duplicate, from 0 to 1.
 	Loss, Duplicate float64
-	// Line limits the bandwidth, unless it is nil.
+	// Line limits the link's bandwidth. A nil Line means no limit.
 	Line *Line
 }
 
@@ -36,8 +36,8 @@ type Line struct {
 	free time.Time // when the queued packets will have been sent
 }
 
-// maxLineDelay is the longest that a packet queues on a link with limited bandwidth. Further packets are
-// dropped, so that the sender's congestion control adapts to the rate.
+// maxLineDelay is the longest that a packet queues on a link with limited bandwidth. Packets that would wait longer are
+// dropped, so that the sender's congestion control adapts to the bandwidth.
 const maxLineDelay = 100 * time.Millisecond
 
 // carry returns the queuing and transmission delay of a packet. The second result is false if the queue is
@@ -87,7 +87,7 @@ type fault struct {
 	counters
 }
 
-// routes is the forwarding table. It is immutable, and is replaced as a whole.
+// routes is the forwarding table. The table is never modified, only replaced.
 type routes struct {
 	byAddr map[netip.Addr]*port
 	rules  map[Link][]activeRule
@@ -100,11 +100,11 @@ type port struct {
 	mu   sync.Mutex // serializes writes, so that packets never interleave
 }
 
-// maxWaiting limits the number of delayed packets, to about 100 MB at 1,500 bytes each. Further packets are
+// maxWaiting limits the number of delayed packets, to about 100 MB at 1,500 bytes each. Packets beyond the limit are
 // dropped and counted.
 const maxWaiting = 65536
 
-// Switch forwards packets between ports. It is safe for concurrent use.
+// Switch forwards packets between ports. A Switch is safe for concurrent use.
 type Switch struct {
 	routes     atomic.Pointer[routes]
 	total      counters
@@ -165,8 +165,8 @@ func (s *Switch) Close() error {
 	return errors.Join(errs...)
 }
 
-// Apply activates a fault. If several faults have rules for one link, all of them apply. If the fault is
-// already active, its rules are replaced and its counters are kept.
+// Apply activates a fault. If several faults have rules for one link, all of the rules apply. If the fault is already
+// active, its rules are replaced and its counters are kept.
 func (s *Switch) Apply(name string, rules map[Link]Rule) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -265,7 +265,7 @@ func (s *Switch) read(p *port) {
 	}
 }
 
-// forward delivers, delays or drops one packet. It does not retain the slice.
+// forward delivers, delays or drops one packet. forward does not retain the packet slice.
 func (s *Switch) forward(from *port, packet []byte) {
 	src, dst, ok := addresses(packet)
 	if !ok || src != from.addr {

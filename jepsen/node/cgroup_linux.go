@@ -11,11 +11,12 @@ import (
 	"time"
 )
 
-// cgroupRoot is where cgroup v1 is mounted, with one directory per controller. The harness uses v1, because
-// the freezer, cpu and memory controllers are unavailable in v2 when v1 has claimed them.
+// cgroupRoot is where cgroup v1 is mounted, with one directory per controller. The harness uses cgroup v1, because a
+// system that mounts the freezer, cpu and memory controllers in v1 cannot use them in v2.
 const cgroupRoot = "/sys/fs/cgroup"
 
-// controllers maps each controller that the harness uses to a file that shows it is available.
+// controllers maps each cgroup controller that the harness uses to a file that exists only if the controller is
+// available.
 var controllers = map[string]string{"freezer": "freezer.state", "cpu": "cpu.cfs_quota_us", "memory": "memory.limit_in_bytes"}
 
 // groups maps each available controller to the cgroup directory of one node.
@@ -76,7 +77,8 @@ func writeFile(dir, file, value string) error {
 	return os.WriteFile(filepath.Join(dir, file), []byte(value), 0)
 }
 
-// freezeWait is the timeout for freezing. A thread that is in the kernel freezes only when it returns.
+// freezeWait is the timeout for freezing a cgroup. A thread that is running kernel code freezes only when it returns to
+// user space.
 const freezeWait = 2 * time.Second
 
 func (g groups) freeze() error {
@@ -93,14 +95,14 @@ func (g groups) freeze() error {
 
 func (g groups) thaw() error { return g.set("freezer", "freezer.state", "THAWED") }
 
-// thaw unfreezes a cgroup. It does nothing if the cgroup belongs to another controller or no longer exists.
+// thaw unfreezes a cgroup, unless the cgroup no longer exists or does not belong to the freezer controller.
 func thaw(dir string) {
 	if _, err := os.Stat(filepath.Join(dir, "freezer.state")); err == nil {
 		_ = writeFile(dir, "freezer.state", "THAWED")
 	}
 }
 
-// removeGroup removes an empty cgroup. It succeeds if the cgroup no longer exists.
+// removeGroup removes an empty cgroup. A cgroup that no longer exists is not an error.
 func removeGroup(dir string) error {
 	var err error
 	for range 50 { // the last process may still be exiting

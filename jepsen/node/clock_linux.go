@@ -6,12 +6,12 @@ import (
 	"time"
 )
 
-// Clock describes how to skew a process's clocks. The zero value leaves them unchanged.
+// Clock describes how to skew a process's clocks. The zero Clock leaves the clocks unchanged.
 type Clock struct {
 	// Jump is added to the wall clock.
 	Jump time.Duration
-	// Rate is the drift of the monotonic and wall clocks. For example, 0.1 makes them run 10% fast. A
-	// negative rate makes them run slow.
+	// Rate is the drift of the monotonic and wall clocks. For example, a rate of 0.1 makes both clocks run 10% fast. A
+	// negative rate makes both clocks run slow.
 	Rate float64
 }
 
@@ -25,15 +25,14 @@ type clock struct {
 	mono, wall row
 }
 
-// row is the skew of one clock. It maps a time t to t + offset + ((t-base)·num >> 32).
+// row is the skew of one clock. The skewed reading at the true time t is t + offset + ((t-base)·num >> 32).
 type row struct{ base, offset, num int64 }
 
 func (r row) at(t int64) int64 {
 	return t + r.offset + int64(float64(t-r.base)*float64(r.num)/(1<<32))
 }
 
-// next returns a clock skew with a new rate, which takes over at the given time without making the clock
-// jump.
+// next returns a clock skew that changes to a new rate at the given time, without making the clock jump.
 func (r row) next(t int64, rate float64) row {
 	return row{base: t, offset: r.at(t) - t, num: int64(rate * (1 << 32))}
 }

@@ -20,9 +20,10 @@ import (
 
 // Options configures a cluster.
 type Options struct {
-	// Run is used in the names of all resources that the cluster creates. Dir is the directory for its files.
+	// Run is the name of the run, and is part of the name of every resource that the cluster creates. Dir is the
+	// directory for the cluster's files.
 	Run, Dir string
-	// Binary is the path of the server binary. Env is added to its environment.
+	// Binary is the path of the server binary. Env is added to each server's environment.
 	Binary string
 	Env    []string
 	Nodes  int
@@ -37,7 +38,7 @@ type Options struct {
 	RestartAfter time.Duration
 }
 
-// Group is a network namespace from which clients connect. It has an address but runs no process.
+// Group is a network namespace from which clients connect. A Group has an IP address but no server process.
 type Group struct {
 	Name      string
 	Addr      netip.Addr
@@ -62,14 +63,14 @@ type Cluster struct {
 	next    int
 }
 
-// All runs use the same subnet. They do not conflict, because each run has its own namespaces.
+// All runs use the same subnet. The addresses do not conflict, because each run has separate network namespaces.
 var subnet = [4]byte{10, 77, 0, 0}
 
 // firstGroup is the last address byte of the first client group. Node addresses start at 1.
 const firstGroup = 101
 
-// New creates the namespaces, switch, disks and configuration files of a cluster. It requires root. Call
-// Close to remove them, even if a later step fails.
+// New creates the namespaces, switch, disks and configuration files of a cluster. New requires root. Call Close to
+// remove the cluster's resources, even if a later step fails.
 func New(o Options) (_ *Cluster, err error) {
 	if o.RestartAfter == 0 {
 		o.RestartAfter = time.Second
@@ -145,8 +146,8 @@ func (c *Cluster) addGroup(name string, last byte) error {
 	return nil
 }
 
-// addNode creates the namespace, disk and cgroups of a node. If it returns both a node and an error, the
-// caller must close the node's disk.
+// addNode creates the namespace, disk and cgroups of a node. If addNode returns both a node and an error, the caller
+// must close the node's disk.
 func (c *Cluster) addNode() (*Node, error) {
 	c.next++
 	if c.next >= firstGroup {
@@ -279,9 +280,9 @@ type Pool struct {
 	Tenant, Feature string
 	Count           int
 	Lifespan, Grace time.Duration
-	// Share is a share rule in license file syntax. If it is empty, seats are not shared.
+	// Share is a share rule in license file syntax. If Share is empty, seats are not shared.
 	Share string
-	// Borrow is the longest borrow period. If it is 0, seats cannot be borrowed.
+	// Borrow is the longest borrow period. If Borrow is 0, seats cannot be borrowed.
 	Borrow time.Duration
 }
 
@@ -356,7 +357,7 @@ func (c *Cluster) Group(name string) *Group {
 	return c.Groups[i]
 }
 
-// Close kills all processes and removes all resources except the files. It is safe to call more than once.
+// Close kills all processes and removes all resources except the files. Close is safe to call more than once.
 func (c *Cluster) Close() error {
 	if c.Ledger == nil {
 		return nil

@@ -21,11 +21,12 @@ import (
 	"github.com/seatkeeper/seatkeeper/jepsen/network"
 )
 
-// LedgerDir holds the ledgers of all runs. A reboot clears it, along with the resources that the ledgers list.
+// LedgerDir holds the Ledger file of each run. A reboot clears the directory and also removes the resources that the
+// files list.
 const LedgerDir = "/run/seatkeeper-jepsen"
 
-// Ledger is a file that lists the resources of a run, so that they can be removed after a crash. It is safe
-// for concurrent use.
+// Ledger is a file that lists the resources of a run, so that they can be removed after a crash. A Ledger is safe for
+// concurrent use.
 type Ledger struct {
 	mu        sync.Mutex
 	path      string
@@ -97,7 +98,7 @@ func (l *Ledger) save() error {
 	return os.Rename(l.path+".tmp", l.path)
 }
 
-// note records a resource through the callback, and saves the list of resources to disk.
+// note lets the callback add a resource to the list, and then saves the list to disk.
 func (l *Ledger) note(add func(*resources)) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -116,8 +117,8 @@ func (l *Ledger) process(pid int) error {
 	})
 }
 
-// Clean removes all resources that the run has recorded, and then the list itself. Clean is also used at the normal
-// end of a run.
+// Clean removes all resources that the run has recorded, and then deletes the Ledger file. Clean is also used at the
+// normal end of a run.
 func (l *Ledger) Clean() error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -168,7 +169,8 @@ func (m *resources) undo() error {
 		}
 	}
 	for _, path := range m.Mounts {
-		// A process that is blocked on a dead FUSE mount cannot exit. A forced unmount makes its requests fail.
+		// A process that is blocked on a dead FUSE mount cannot exit. A forced unmount makes the process's blocked file
+		// operations fail.
 		_ = unix.Unmount(path, unix.MNT_FORCE)
 	}
 	for end := time.Now().Add(exitWait); slices.ContainsFunc(m.Processes, running); time.Sleep(10 * time.Millisecond) {
@@ -199,7 +201,7 @@ func (m *resources) undo() error {
 	return errors.Join(errs...)
 }
 
-// running is like Alive, but returns false for a zombie, which its parent will reap.
+// running is like Alive, but returns false for a zombie process.
 func running(p Process) bool {
 	data, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", p.PID))
 	return err == nil && p.Alive() && !strings.Contains(string(data), ") Z ")

@@ -20,14 +20,14 @@ import (
 	"github.com/seatkeeper/seatkeeper/jepsen/network"
 )
 
-// The ports that every node listens on, at its own address.
+// Every node listens on the same ports, each at a different IP address.
 const (
 	APIPort    = 7800
 	RaftPort   = 7801
 	GossipPort = 7802
 )
 
-// stopWait is how long a server may take to shut down. The server limits its own shutdown steps to 9 s.
+// stopWait is how long a server may take to shut down. The server's shutdown steps time out after 9 s in total.
 const stopWait = 15 * time.Second
 
 // Exit describes how a server process exited.
@@ -50,17 +50,18 @@ func (e Exit) String() string {
 // the server.
 func (e Exit) ForGood() bool { return e.Code == 2 || e.Code == 78 }
 
-// Node is the name, address and disk of one server. Its methods are safe for concurrent use, and starts and
-// stops are serialized.
+// Node is the name, address and disk of one server. The methods of a Node are safe for concurrent use. Starts and stops
+// of the server are serialized.
 type Node struct {
 	Name string
 	Addr netip.Addr
 	Disk *disk.Disk
 	// Config, Log and Audit are files outside the node's disk, so faults do not affect them.
 	Config, Log, Audit string
-	// UptimeOffset is added to the clocks that count from boot. It takes effect at the next start.
+	// UptimeOffset is added to the server's monotonic and boot time clocks. A change takes effect when the server next
+	// starts.
 	UptimeOffset time.Duration
-	// Env is added to the server's environment. It takes effect at the next start.
+	// Env is added to the server's environment. A change takes effect when the server next starts.
 	Env []string
 
 	cluster   *Cluster
@@ -70,7 +71,8 @@ type Node struct {
 	life sync.Mutex // held while starting or stopping the process
 	mu   sync.Mutex
 	proc *process
-	// wanted is true if the server should be running. If it then exits by itself, it is restarted.
+	// wanted is true if the server should be running. If the server exits while wanted is true, the harness restarts
+	// it.
 	wanted  bool
 	exits   []Exit
 	restart *time.Timer
@@ -141,7 +143,7 @@ func (n *Node) start() error {
 	n.starts++
 	id, err := ProcessOf(cmd.Process.Pid)
 	if errors.Is(err, os.ErrNotExist) {
-		return nil // the process has already exited, and the exit handler reports that
+		return nil // the process has already exited, and n.ended reports the exit
 	}
 	if err != nil {
 		return err
@@ -162,7 +164,8 @@ func (n *Node) start() error {
 	return err
 }
 
-// moveUptime creates a time namespace for the process that is about to start. It runs on the starting thread.
+// moveUptime creates a time namespace for the process that is about to start. moveUptime must run on the thread that
+// starts the process.
 func (n *Node) moveUptime() error {
 	if n.UptimeOffset == 0 {
 		return nil
@@ -175,8 +178,8 @@ func (n *Node) moveUptime() error {
 	return os.WriteFile(fmt.Sprintf("/proc/%d/timens_offsets", unix.Gettid()), []byte(text), 0)
 }
 
-// ended records the exit of a process. If the exit was unexpected, it restarts the server after a delay, as a
-// supervisor would.
+// ended records the exit of a process. After an unexpected exit, the server is restarted with a delay, as a supervisor
+// would do.
 func (n *Node) ended(p *process, state *os.ProcessState) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -198,7 +201,7 @@ func (n *Node) ended(p *process, state *os.ProcessState) {
 	}
 }
 
-// restartIfWanted restarts a server that exited by itself, unless it has been stopped since.
+// restartIfWanted restarts a server that exited unexpectedly, unless the harness has stopped the node in the meantime.
 func (n *Node) restartIfWanted() {
 	n.life.Lock()
 	defer n.life.Unlock()
@@ -226,7 +229,7 @@ func lastLine(path string) string {
 	return lines[len(lines)-1]
 }
 
-// Signal sends a signal to the server process. It returns an error if there is none.
+// Signal sends a signal to the server process. Signal returns an error if the server is not running.
 func (n *Node) Signal(s syscall.Signal) error {
 	pid := n.PID()
 	if pid == 0 {
@@ -283,7 +286,7 @@ func (n *Node) end(s syscall.Signal) error {
 func (n *Node) Pause() error  { return n.Signal(syscall.SIGSTOP) }
 func (n *Node) Resume() error { return n.Signal(syscall.SIGCONT) }
 
-// Freeze suspends the process with the cgroup freezer, which the process cannot detect. Thaw resumes it.
+// Freeze suspends the process with the cgroup freezer, which the process cannot detect. Thaw resumes the process.
 func (n *Node) Freeze() error { return n.groups.freeze() }
 func (n *Node) Thaw() error   { return n.groups.thaw() }
 
@@ -320,8 +323,8 @@ func (n *Node) StarveMemory(bytes int64) error {
 	return n.groups.set("memory", "memory.limit_in_bytes", value)
 }
 
-// MemoryUsed returns the bytes charged to the node's cgroup, which are its heap and the file pages that it
-// loaded. Pages of the binary are charged to the cgroup that read them first.
+// MemoryUsed returns the memory use of the node's cgroup in bytes, which covers the server's heap and the file pages
+// that it loaded. Pages of the server binary count toward the cgroup that read them first.
 func (n *Node) MemoryUsed() int64 {
 	k, _ := strconv.ParseInt(n.groups.get("memory", "memory.usage_in_bytes"), 10, 64)
 	return k
@@ -333,8 +336,8 @@ func (n *Node) MemoryRefused() int {
 	return k
 }
 
-// LimitFiles limits how many file descriptors the process may have open, or removes the limit if it is 0. It
-// returns how many descriptors are open now.
+// LimitFiles limits how many file descriptors the process may have open. A limit of 0 removes the restriction.
+// LimitFiles returns the number of descriptors that are currently open.
 func (n *Node) LimitFiles(limit uint64) (open int, err error) {
 	pid := n.PID()
 	if pid == 0 {
@@ -364,9 +367,9 @@ func (n *Node) Command(args ...string) (out []byte, err error) {
 	return out, err
 }
 
-// BeforeRecovery returns the path of the "debug log" output that is saved before a recovery. The recovery is
-// identified by the log index at which the node continues. A recovery commits the saved entries that were not
-// known to be committed.
+// BeforeRecovery returns the path of the "debug log" output that is saved before a recovery. The index argument
+// identifies the recovery, and is the log index at which the node continues. A recovery commits all saved entries, even
+// those that were not known to be committed.
 func (n *Node) BeforeRecovery(index uint64) string {
 	return filepath.Join(filepath.Dir(n.Config), fmt.Sprintf("before-%d.jsonl", index))
 }

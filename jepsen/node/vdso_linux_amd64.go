@@ -14,9 +14,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// routine replaces __vdso_clock_gettime(clockid edi, timespec *rsi). It makes the system
-// call, and then skews the result for the wall clock (0) or the monotonic clock (1) with
-// that clock's row in the table that follows the code.
+// routine replaces __vdso_clock_gettime(clockid edi, timespec *rsi). The replacement makes the real system call and
+// then skews the result for the wall clock (ID 0) or the monotonic clock (ID 1). The skew of each clock is stored in a
+// table that follows the machine code.
 //
 //	mov  r8d, edi ; mov eax, 228 ; syscall ; test eax, eax ; jnz done
 //	mov  rax, [rsi] ; imul rax, rax, 1000000000 ; add rax, [rsi+8] ; mov r9, rax
@@ -72,7 +72,7 @@ func assemble() []byte {
 	return append(append(head, make([]byte, table-len(head))...), make([]byte, 48)...)
 }
 
-// patchClock writes the routine into the vDSO of a stopped process.
+// patchClock writes the clock-skewing machine code into the vDSO of a stopped process.
 func patchClock(pid int) (*clock, error) {
 	start, end, err := vdsoOf(pid)
 	if err != nil {
@@ -177,8 +177,8 @@ func (n *Node) clockReadings() (mono, wall int64) {
 // maxStopAttempts limits the attempts to stop a process while none of its threads is in the vDSO.
 const maxStopAttempts = 100
 
-// stopOutsideVDSO stops the process at a moment when none of its threads is in the vDSO. The returned
-// function resumes it.
+// stopOutsideVDSO stops the process at a moment when none of its threads is in the vDSO. The returned function resumes
+// the process.
 func (n *Node) stopOutsideVDSO(pid int) (func(), error) {
 	start, end, err := vdsoOf(pid)
 	if err != nil {
@@ -201,8 +201,8 @@ func (n *Node) stopOutsideVDSO(pid int) (func(), error) {
 	return nil, fmt.Errorf("cannot patch the clock of process %d: a thread was in the vDSO at every attempt", pid)
 }
 
-// outside waits until all threads have stopped, and reports whether all of their program counters are outside
-// the given address range. For a thread in a system call, it uses the return address.
+// outside waits until all threads have stopped, and reports whether all of their program counters are outside the given
+// address range. For a thread that is in a system call, the return address counts as the program counter.
 func outside(pid int, start, end uint64) (bool, error) {
 	tasks, err := os.ReadDir(fmt.Sprintf("/proc/%d/task", pid))
 	if err != nil {

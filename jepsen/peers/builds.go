@@ -40,7 +40,7 @@ func compareBuilds(ctx context.Context, args []string) error {
 	return printChanges(os.Stdout, c.results, flags.Arg(0), flags.Arg(1))
 }
 
-// printChanges prints each figure of the second build as a ratio to the same figure of the first build.
+// printChanges prints each result of the second build, divided by the same result of the first build.
 func printChanges(w io.Writer, r *results, before, after string) error {
 	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(t, "AFTER / BEFORE\tRATE OR VALUE\tP50\tP99")

@@ -22,8 +22,8 @@ func memberTLS(dir string) transport.TLSInfo {
 		TrustedCAFile: filepath.Join(dir, "ca.pem")}
 }
 
-// writeCertificates creates a CA and a certificate for etcd's members. They use P-256, as Seatkeeper's certificates
-// do. etcd's automatic certificates use P-521, which would make its handshakes much slower.
+// writeCertificates creates a CA and a certificate for etcd's members. The certificates use P-256, as Seatkeeper's
+// certificates do. etcd's automatic certificates use P-521, which would make its handshakes much slower.
 func writeCertificates(dir string) error {
 	caKey, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {

@@ -18,12 +18,13 @@ import (
 	"github.com/seatkeeper/seatkeeper/bench/load"
 )
 
-// results holds all measurements of one section. The section is generated from it alone.
+// results holds all measurements for one section of the benchmarks page. No other data is needed to generate the
+// section.
 type results struct {
 	// Took is the total time of the section's commands.
 	Took  time.Duration
 	Quick bool
-	// Isolated is true if each command had its own network namespace.
+	// Isolated is true if each command ran in a separate network namespace.
 	Isolated bool
 	// Version is the version of Seatkeeper that was measured.
 	Version string
@@ -35,13 +36,13 @@ type results struct {
 	Single map[string][]*load.Report
 }
 
-// comparison is a comparison in progress.
+// comparison holds the state of a running "peers compare" command.
 type comparison struct {
 	plan       plan
 	seatkeeper string
 	self       string
 	began      time.Time
-	// results belongs to the section that is being measured.
+	// results holds the measurements for the page section that is currently being measured.
 	results *results
 }
 
@@ -95,7 +96,7 @@ func compare(ctx context.Context, args []string) error {
 		if all[s.name] == nil {
 			return fmt.Errorf("%s has no results for the section %s; choose its sections with -sections", *from, s.name)
 		}
-		// Publish each section at once, so that a later failure does not discard it.
+		// Write each section to the page immediately, so that a later failure does not lose the section.
 		if err := publish(s, all[s.name], *out, *plots); err != nil {
 			return err
 		}
@@ -125,8 +126,8 @@ func publish(s section, r *results, out, plots string) error {
 	return os.WriteFile(out, page(saved{s.name: r}, string(old), filepath.ToSlash(link)), 0o644)
 }
 
-// run performs the measurements that a section does not have yet, and calls keep to save them. It alternates between
-// the systems in each round, so that changes in the machine's speed affect all of them.
+// run performs the measurements that a page section still lacks, and calls keep to save them. Each round alternates
+// between the systems, so that changes in the machine's speed affect all systems.
 func (c *comparison) run(ctx context.Context, s section, keep func() error) error {
 	r, todo := c.results, s.runs(c)
 	r.Isolated = todo.isolated && canIsolate(ctx, c.self)
@@ -148,7 +149,7 @@ func (c *comparison) run(ctx context.Context, s section, keep func() error) erro
 	for i := len(r.Rounds); i < c.plan.rounds && len(todo.round) > 0; i++ {
 		round, got := slices.Clone(todo.round), map[string]*load.Report{}
 		if i%2 == 1 {
-			slices.Reverse(round) // A B B A order, so that no system always runs after the same one
+			slices.Reverse(round) // reverse every other round, so that no system always runs after the same other system
 		}
 		for _, each := range round {
 			c.progress("%s: round %d of %d: %s", s.name, i+1, c.plan.rounds, each.name)

@@ -25,8 +25,8 @@ const (
 	leaseTTL = 120
 	// streamWindow is the number of messages in flight on a stream, as in "seatkeeper bench".
 	streamWindow = 64
-	// callTimeout is the timeout of a cycle or heartbeat. It matches "seatkeeper bench", so that both systems
-	// pay for sending deadlines.
+	// callTimeout is the timeout of a heartbeat, or of a checkout with its check-in. The value matches "seatkeeper
+	// bench", so that both systems have the overhead of sending deadlines.
 	callTimeout = 10 * time.Second
 )
 
@@ -49,7 +49,7 @@ func etcdMember(ctx context.Context, args []string) error {
 	if *certs != "" {
 		cfg.ClientTLSInfo, cfg.PeerTLSInfo = memberTLS(*certs), memberTLS(*certs)
 		cfg.ClientTLSInfo.TrustedCAFile = "" // otherwise etcd requires client certificates
-		// etcd recommends a separate port for HTTP. With TLS on a shared port, it serves gRPC through a slower path.
+		// etcd recommends a separate port for HTTP. If HTTP and gRPC share a TLS port, etcd serves gRPC more slowly.
 		cfg.ListenClientHttpUrls = []url.URL{{Scheme: "https", Host: *web}}
 	}
 	cfg.ListenClientUrls, cfg.AdvertiseClientUrls = []url.URL{clientURL}, []url.URL{clientURL}
@@ -74,8 +74,8 @@ func scheme(certs string) string {
 	return "https"
 }
 
-// startMembers starts three members with their data in dir. They use TLS unless certs, the directory of the
-// certificates, is empty.
+// startMembers starts three etcd servers with their data in dir. The certs argument is the directory of the TLS
+// certificates, or empty to disable TLS.
 func startMembers(ctx context.Context, dir, certs string) (*etcd, error) {
 	addresses, err := freeAddresses(3 * members)
 	if err != nil {
@@ -139,7 +139,8 @@ type etcd struct {
 	processes []*process
 }
 
-// find finds the leader, because requests to other members need an extra hop.
+// find looks up the etcd leader. Clients connect to the leader, because requests to other members need an extra network
+// hop.
 func (e *etcd) find(ctx context.Context) error {
 	for _, endpoint := range e.endpoints {
 		c, err := dialEtcd(e.certs, endpoint)
@@ -236,7 +237,8 @@ func (w *leaseEach) Do(ctx context.Context, m *load.Meter) error {
 	return nil
 }
 
-// leaseOnce uses one etcd lease for its whole session. Each checkout and check-in is one transaction.
+// leaseOnce is a worker that uses one etcd lease for its whole session. Each checkout is one transaction, and so is
+// each check-in.
 type leaseOnce struct {
 	*etcdClient
 	lease clientv3.LeaseID

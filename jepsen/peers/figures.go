@@ -25,10 +25,12 @@ const (
 	valuePoliteServed = "polite aggressors that were served"
 )
 
-// quietRows names the report rows for the quiet tenant, one for each kind of competing load.
+// quietRows names the report rows for the low-traffic tenant in the fairness benchmark, one for each kind of competing
+// load.
 var quietRows = []string{"quiet tenant beside polite ones", "quiet tenant beside rude ones", "quiet tenant beside streamed ones", "quiet clients in the tenant of a greedy one"}
 
-// single returns a named value from each Seatkeeper-only run, converted to the given unit.
+// single returns a named value from each repetition of a benchmark that measures only Seatkeeper. The values are
+// converted to the given unit.
 func (r *results) single(run, name string, unit float64) (s spread) {
 	for _, report := range r.Single[run] {
 		if v, ok := report.Find(name); ok {
@@ -38,7 +40,8 @@ func (r *results) single(run, name string, unit float64) (s spread) {
 	return s
 }
 
-// singleRow returns a field of a named row from each Seatkeeper-only run, converted to the given unit.
+// singleRow returns one field of a named row from each repetition of a benchmark that measures only Seatkeeper. The
+// values are converted to the given unit.
 func (r *results) singleRow(run, name string, f field, unit float64) (s spread) {
 	for _, report := range r.Single[run] {
 		if row, ok := report.Row(name, 0); ok {
@@ -48,7 +51,7 @@ func (r *results) singleRow(run, name string, f field, unit float64) (s spread) 
 	return s
 }
 
-// setting returns a numeric parameter of a Seatkeeper-only run.
+// setting returns a numeric parameter of a benchmark that measures only Seatkeeper.
 func (r *results) setting(run, name string) float64 {
 	if reports := r.Single[run]; len(reports) > 0 {
 		n, _ := strconv.ParseFloat(reports[0].Settings[name], 64)
@@ -63,7 +66,7 @@ type figure struct {
 	got  spread
 }
 
-// comparedRow pairs a rate of Seatkeeper with the corresponding rate of another system.
+// comparedRow pairs a throughput result of Seatkeeper with the corresponding result of another system.
 type comparedRow struct {
 	what, other  string
 	ours, theirs spread
@@ -88,7 +91,8 @@ func (r *results) heartbeatRows() (list []comparedRow) {
 	return list
 }
 
-// otherRows compares Seatkeeper with setups that do less work per seat than etcd's usual clients.
+// otherRows compares Seatkeeper with a single Redis node and with etcd's streamed KeepAlive, both of which do less work
+// per seat.
 func (r *results) otherRows() (list []comparedRow) {
 	for _, n := range r.clients(sdk) {
 		list = append(list, comparedRow{sdk.title + ", " + count(n), "one Redis node", r.of(sdk, n, perSecond), r.of(redisOne, n, perSecond)})

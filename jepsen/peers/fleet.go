@@ -20,10 +20,11 @@ import (
 	"github.com/seatkeeper/seatkeeper/bench/load"
 )
 
-// startTimeout limits the start of a program. It matches the default call timeout of Seatkeeper's Go SDK.
+// startTimeout is how long a simulated program may take to start. The value matches the default call timeout of
+// Seatkeeper's Go SDK.
 const startTimeout = 30 * time.Second
 
-// fleetOptions has the same meaning as the flags of "seatkeeper bench fleet".
+// fleetOptions holds settings that have the same meaning as the flags of "seatkeeper bench fleet".
 type fleetOptions struct {
 	programs, clients            int
 	rate                         float64
@@ -117,7 +118,7 @@ func (e *etcd) measureFleet(ctx context.Context, o fleetOptions, r *load.Report)
 	return err
 }
 
-// serveEtcdPrograms is a load process of etcdFleet.
+// serveEtcdPrograms runs in a child process of etcdFleet and simulates the programs that use etcd.
 func serveEtcdPrograms(ctx context.Context, _ []string) error {
 	return load.ServePrograms(ctx, os.Stdin, os.Stdout, func(s etcdPrograms) (load.System, error) { return s, nil })
 }
@@ -142,7 +143,8 @@ func (s etcdPrograms) Start(ctx context.Context, i int) (load.Program, error) {
 	return p, nil
 }
 
-// dialEtcd creates a client. It uses TLS unless certs, the directory of the certificates, is empty.
+// dialEtcd creates an etcd client. The certs argument is the directory of the TLS certificates, or empty to disable
+// TLS.
 func dialEtcd(certs string, endpoints ...string) (*clientv3.Client, error) {
 	cfg := clientv3.Config{Endpoints: endpoints, DialTimeout: 5 * time.Second,
 		Logger: zap.NewNop()} // otherwise each failed attempt is logged while the members start

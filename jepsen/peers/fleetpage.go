@@ -7,8 +7,8 @@ import (
 	"github.com/seatkeeper/seatkeeper/bench/load"
 )
 
-// The names of the values that the page reads from Seatkeeper's storm and reconnect reports. A test in package bench
-// checks that the reports contain them.
+// The names of the values that the benchmarks page reads from the reports of the connection storm and reconnect
+// benchmarks. A test in package bench checks that the reports contain them.
 const (
 	valueAllRenewed     = "time from the leader kill until every holder has renewed"
 	valueKillElections  = "elections after the leader kill"
@@ -19,7 +19,6 @@ const (
 	valueLostSeat       = "programs that lost their seat"
 )
 
-// scaled multiplies each measurement by k.
 func (s spread) scaled(k float64) spread {
 	out := slices.Clone(s)
 	for i := range out {
@@ -80,7 +79,7 @@ without authentication, which favors it.`)
 	m.disruptions(r)
 }
 
-// sizing extrapolates the leader's measured cost per program.
+// sizing writes a table that extrapolates the leader's memory and CPU use per program to larger sites.
 func (m *markdown) sizing(r *results) {
 	idle := r.value(runFleet, load.ValueIdleMemory).median()
 	memory, cpu := r.value(runFleet, load.MemoryPerProgram(load.Leader)).median(), r.value(runFleet, load.CPUPerProgram(load.Leader)).median()
@@ -112,7 +111,7 @@ func (m *markdown) idle(r *results) {
 		r.pairedValue("Memory of the largest node (MB)", load.ValueIdleMemory, 1e-6))
 }
 
-// disruptions describes the storm and the leader kill.
+// disruptions writes the results of the connection storm and of killing the leader.
 func (m *markdown) disruptions(r *results) {
 	m.line(`
 ### Connection storm and leader kill

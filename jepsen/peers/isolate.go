@@ -9,8 +9,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// isolate changes cmd to run in its own network namespace, whose loopback interface carries no other traffic. self
-// is the path of this program. It needs no privileges, but the kernel must allow user namespaces.
+// isolate changes cmd to run in a new network namespace, so that its loopback interface carries no other traffic. The
+// self argument is the path of this program. Isolation needs no privileges, but the kernel must allow user namespaces.
 func isolate(cmd *exec.Cmd, self string) {
 	cmd.Args = append([]string{self, "with-loopback", cmd.Path}, cmd.Args[1:]...)
 	cmd.Path = self

@@ -27,7 +27,8 @@ func main() {
 	}
 }
 
-// commands maps names to subcommands. The program runs the last three itself, as child processes.
+// commands maps names to subcommands. The last three subcommands are internal, and run only in child processes of this
+// program.
 var commands = map[string]func(context.Context, []string) error{
 	"run":           runPeer,
 	"compare":       compare,
@@ -60,17 +61,18 @@ type options struct {
 // peer is a running system under test.
 type peer struct {
 	version string
-	// steps are measured in sequence, each with every number of clients.
+	// steps lists the workloads to measure. Each workload is measured once for each client count.
 	steps []step
 	notes []string
 	close func()
 }
 
-// step is one workload. Heartbeat steps use separate client counts and a separate duration.
+// step is one workload. Heartbeat workloads have different client counts and a different duration than checkout
+// workloads.
 type step struct {
 	name      string
 	heartbeat bool
-	// open creates the connections that the clients share. The returned function closes them.
+	// open creates the connections that the clients share. The returned function closes the connections.
 	open func(ctx context.Context, clients int) (load.Maker, func(), error)
 }
 

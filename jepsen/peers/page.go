@@ -29,8 +29,8 @@ func (m *markdown) figures(list []figure) {
 	}
 }
 
-// page generates the benchmarks page. A section without results keeps its text from old, the existing page. plots is
-// the path of the plot directory, relative to the page.
+// page generates the benchmarks page. The old argument is the existing page, and a section without new results keeps
+// its text from there. The plots argument is the path of the plot directory, relative to the page.
 func page(all saved, old, plots string) []byte {
 	m := &markdown{}
 	m.line(introduction)
@@ -146,10 +146,10 @@ make bench QUICK=1                    # check that the benchmarks work, and writ
 The sections are ` + "`fleet` (separate programs), `throughput` (checkouts and heartbeats), `failover`, `fairness` and `leases`" + `. To measure your own
 hardware without the comparison, run ` + "`seatkeeper bench fleet`. Its `--help`" + ` describes the phases and flags.`
 
-// systemNames maps the system of a report to its name on the page.
+// systemNames maps the system names in reports to the names that the benchmarks page shows.
 var systemNames = map[string]string{"seatkeeper": "Seatkeeper", "etcd": "etcd", "redis": "Redis"}
 
-// method says how the figures of a section were measured.
+// method writes a description of how a section's results were measured.
 func (m *markdown) method(s section, r *results) {
 	var reports []*load.Report
 	for _, round := range r.Rounds {

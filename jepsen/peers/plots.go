@@ -27,7 +27,7 @@ var colours = []color.Color{
 	color.RGBA{170, 170, 170, 255},
 }
 
-// line is one line of a plot. It holds the measurements and their positions on the x axis.
+// line is one line of a plot. A line holds the measurements and their positions on the x axis.
 type line struct {
 	title string
 	at    []int
@@ -66,7 +66,7 @@ func drawThroughput(r *results, dir string) error {
 	return nil
 }
 
-// drawSurge plots the latency of the quiet tenant.
+// drawSurge plots the latency of the low-traffic tenant under each kind of competing load.
 func drawSurge(r *results, dir string) error {
 	reports := r.Single["surge"]
 	if len(reports) == 0 {
@@ -101,7 +101,7 @@ func drawLines(file, title, xTitle, yTitle string, names []string, lines []line)
 	p.Y.Scale, p.Y.Tick.Marker = plot.LogScale{}, plot.LogTicks{Prec: -1}
 	p.NominalX(names...)
 	p.X.Min, p.X.Max = -0.3, float64(len(names))-0.7
-	// Put the legend on the left, so that its text still fits if the reader's font is wider.
+	// Put the legend on the left, so that its text still fits if the SVG viewer uses a wider font.
 	p.Legend.Top, p.Legend.Left = false, true
 	p.Legend.XOffs, p.Legend.Padding = vg.Points(4), vg.Points(2)
 	grid := plotter.NewGrid()

@@ -14,8 +14,8 @@ import (
 )
 
 const (
-	// readyTimeout is how long servers may take to become ready. stopTimeout is how long they may take to
-	// exit before they are killed.
+	// readyTimeout is how long servers may take to become ready. stopTimeout is how long servers may take to exit
+	// before they are killed.
 	readyTimeout = 30 * time.Second
 	stopTimeout  = 10 * time.Second
 )

@@ -15,11 +15,12 @@ import (
 	"github.com/seatkeeper/seatkeeper/bench/load"
 )
 
-// seats is the size of the semaphore. As in the other systems, it is enough for every client.
+// seats is the number of seats in the Redis semaphore. As in the other benchmarked systems, there are enough seats for
+// every client.
 const seats = 100_000
 
-// takeSeat removes expired holders, and adds the new holder if a seat is free. It returns a fencing token, or
-// 0 if no seat is free.
+// takeSeat removes expired holders, and adds the new holder if a seat is free. The script returns a fencing token, or 0
+// if no seat is free.
 var takeSeat = redis.NewScript(`
 local now = redis.call('TIME')
 local ms = now[1] * 1000 + math.floor(now[2] / 1000)

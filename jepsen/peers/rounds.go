@@ -9,7 +9,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/bench/load"
 )
 
-// spread holds one measurement from each round.
+// spread holds the values of one measurement, one for each round of the benchmark.
 type spread []float64
 
 func (s spread) median() float64 {
@@ -23,7 +23,7 @@ func (s spread) median() float64 {
 	return sorted[len(sorted)/2]
 }
 
-// only reduces a spread to one value, such as the worst one for figures where a single bad round matters.
+// only reduces repeated measurements to the single value that pick selects, such as the worst value.
 func (s spread) only(pick func(spread) float64) spread {
 	if len(s) == 0 {
 		return nil
@@ -54,7 +54,6 @@ func short(f float64) string {
 	return fmt.Sprintf("%.2f", f)
 }
 
-// count formats a number of clients.
 func count(n int) string {
 	if n == 1 {
 		return "1 client"
@@ -71,13 +70,13 @@ func p90(r load.Row) float64       { return r.Latency.P90 }
 func p95(r load.Row) float64       { return r.Latency.P95 }
 func p99(r load.Row) float64       { return r.Latency.P99 }
 
-// series selects one row of one run's report, and gives it a title.
+// series identifies a row in a benchmark's report, and gives the row a title for tables and plots.
 type series struct {
 	title    string
 	run, row string
 }
 
-// of returns a field of a series from each round.
+// of returns one field of a report row, with one value for each round of the benchmark.
 func (r *results) of(s series, clients int, f field) spread {
 	var out spread
 	for _, round := range r.Rounds {
@@ -92,7 +91,7 @@ func (r *results) of(s series, clients int, f field) spread {
 	return out
 }
 
-// value returns a named value of a run from each round.
+// value returns a named value from a benchmark's report, with one value for each round.
 func (r *results) value(run, name string) spread {
 	var out spread
 	for _, round := range r.Rounds {
@@ -105,7 +104,8 @@ func (r *results) value(run, name string) spread {
 	return out
 }
 
-// elections returns the number of elections in all runs that kill no node, and the minutes of load in those runs.
+// elections returns the total number of leader elections and the total minutes of load in the benchmarks that kill no
+// node.
 func (r *results) elections() (n, minutes float64) {
 	count := func(report *load.Report) {
 		if report == nil {
@@ -114,7 +114,7 @@ func (r *results) elections() (n, minutes float64) {
 		v, _ := report.Find("elections during the run")
 		n += v.Value
 		for _, row := range report.Rows {
-			if !strings.HasSuffix(row.Name, "checkout") && !strings.HasSuffix(row.Name, "checkin") { // those rows are parts of a cycle row
+			if !strings.HasSuffix(row.Name, "checkout") && !strings.HasSuffix(row.Name, "checkin") { // the cycle row already covers this time
 				minutes += (row.Seconds + row.WarmupSeconds) / 60
 			}
 		}
@@ -130,8 +130,8 @@ func (r *results) elections() (n, minutes float64) {
 	return n, minutes
 }
 
-// over divides one series of measurements by another, round by round, which cancels changes in the machine's
-// speed between rounds.
+// over divides one series of measurements by another, round by round. Dividing within each round cancels out changes in
+// the machine's speed between rounds.
 func over(a, b spread) spread {
 	var out spread
 	for i := range min(len(a), len(b)) {
@@ -173,7 +173,7 @@ var (
 	heartbeats = slices.Concat(beatsOurs, beatsEtcd)
 )
 
-// clients returns the sorted client counts with which the series were measured.
+// clients returns the numbers of clients that the given rows were measured with, in ascending order.
 func (r *results) clients(list ...series) []int {
 	var out []int
 	for _, round := range r.Rounds {

@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// section is a part of the page that can be measured on its own.
+// section is a part of the benchmarks page that can be measured independently.
 type section struct {
 	name string
 	// runs returns the section's commands.
@@ -18,15 +18,15 @@ type section struct {
 
 // schedule lists the commands of a section.
 type schedule struct {
-	// single holds the commands that measure only Seatkeeper. They run first, in order.
+	// single holds the commands that measure only Seatkeeper. These commands run first, in order.
 	single []command
 	// round holds the commands that run once in every round.
 	round []command
-	// isolated runs each command in its own network namespace, if the machine allows that.
+	// If isolated is set, each command runs in a separate network namespace, provided that the machine allows it.
 	isolated bool
 }
 
-// command is one run of a benchmark. The page finds its report by the name.
+// command is one run of a benchmark. The name is the key under which the run's report is stored.
 type command struct {
 	name string
 	args []string
@@ -59,7 +59,7 @@ func chooseSections(list string) ([]section, error) {
 	return slices.DeleteFunc(slices.Clone(sections), func(s section) bool { return !slices.Contains(names, s.name) }), nil
 }
 
-// Names of the runs of a round.
+// Names of the benchmarks that run in each round.
 const (
 	runFleet     = "fleet"
 	runEtcdFleet = "etcd, fleet"
@@ -92,8 +92,8 @@ type plan struct {
 }
 
 var (
-	// The programs of the full plan start over 36 s, which is the mean heartbeat interval of the default profile.
-	// Their heartbeats are therefore spread evenly while CPU use is measured.
+	// In a full run, the simulated programs start over 36 s, which is the mean heartbeat interval of the default
+	// profile. The programs' heartbeats are therefore spread evenly while CPU use is measured.
 	fullPlan = plan{rounds: 3, clients: "1,64,256", beatCount: "1,64", duration: "4s", warmup: "1s", beatTime: "3s", beatWarm: "1s", probe: "1500ms",
 		sessions: "20000", kills: "50", leases: "1000000", fall: "100000", steadySessions: "100000", steadyRate: "2500", singleTime: "10s", surgeTime: "10s", expiryLife: "30s",
 		programs: "5000", startRate: "140", idleTime: "20s", holdTime: "40s", startTime: "5s", reconnectProfile: "default",
@@ -145,8 +145,8 @@ func (c *comparison) failover() schedule {
 	return schedule{single: []command{{"failover", c.ours("failover", "--kills", c.plan.kills)}}}
 }
 
-// repeats is how often the fairness and leases benchmarks run. A single p99 depends on a few samples, and is noisy on
-// a shared machine.
+// repeats is how often the fairness and leases benchmarks run. The benchmarks are repeated because a single p99 latency
+// depends on few samples and is noisy on a shared machine.
 const repeats = 3
 
 func (c *comparison) fairness() schedule {

@@ -13,7 +13,7 @@ import (
 // size on the page.
 const (
 	fullWidth, halfWidth = 1160, 570
-	// wideGutter leaves room for fault names, and narrowGutter for numbers.
+	// wideGutter is a left margin with room for fault names. narrowGutter is a left margin with room for numbers.
 	wideGutter, narrowGutter = 112, 62
 	rightGutter              = 10
 	axisHeight               = 22
@@ -52,7 +52,6 @@ func newChart(title string, width, height int, end int64) *chart {
 
 func (c *chart) plotPixels() float64 { return float64(c.width - c.left - rightGutter) }
 
-// num formats a number with at most one decimal place.
 func num(v float64) string {
 	s := strconv.FormatFloat(v, 'f', 1, 64)
 	return strings.TrimSuffix(s, ".0")
@@ -126,7 +125,7 @@ func (c *chart) area(class string, lower, upper []float64, share func(float64) f
 	c.path(class, d.String())
 }
 
-// dots draws a dot for each value except NaN.
+// dots draws a dot for each value that is not NaN.
 func (c *chart) dots(class string, values []float64, share func(float64) float64) {
 	var d strings.Builder
 	width := plotWidth / float64(len(values))
@@ -138,7 +137,7 @@ func (c *chart) dots(class string, values []float64, share func(float64) float64
 	c.path(class, d.String())
 }
 
-// line connects the centers of the buckets. NaN leaves a gap.
+// line draws a line through the values, with each value at the center of its time bucket. NaN leaves a gap.
 func (c *chart) line(class string, values []float64, share func(float64) float64) {
 	var d strings.Builder
 	width := plotWidth / float64(len(values))
@@ -168,8 +167,8 @@ func (c *chart) path(class, d string) {
 	}
 }
 
-// box draws a rectangle. Horizontal positions are thousandths of the plot's width, and vertical positions are
-// fractions of its height. The last argument is an optional tooltip.
+// box draws a rectangle. Horizontal positions are in thousandths of the plot's width, and vertical positions are
+// fractions of the plot's height. The last argument is an optional tooltip.
 func (c *chart) box(class string, from, to, low, high float64, hover string) {
 	const thinnest = 0.8
 	fmt.Fprintf(&c.body, `<rect class="%s" x="%s" y="%s" width="%s" height="%s"`, html.EscapeString(class), num(from), num(toY(high)),
@@ -197,7 +196,7 @@ func (c *chart) place(b *strings.Builder, class, text string, from, to, y float6
 		num(float64(c.left)+(from+to)/2/plotWidth*c.plotPixels()), num(y), num(from), num(to), hidden, html.EscapeString(text))
 }
 
-// maxLabels is the largest number of faults for which a chart shows labels.
+// maxLabels limits the fault labels on a chart. If a run has more faults, the chart shows no labels.
 const maxLabels = 80
 
 // faultLabels writes the names of the shaded faults above the plot.
@@ -217,7 +216,6 @@ func (c *chart) faultLabels(list []drawn) {
 	}
 }
 
-// svg returns the finished chart.
 func (c *chart) svg() template.HTML {
 	var b strings.Builder
 	total := labelHeight + c.height + axisHeight
@@ -242,7 +240,7 @@ func (c *chart) svg() template.HTML {
 		fmt.Fprintf(&b, `<text x="%s" y="%d">%s</text>`, num(float64(c.left)+t.at*c.plotPixels()), bottom+15, t.label)
 	}
 	fmt.Fprintf(&b, `</g>%s<path class="cross" d="M0 %dV%d"/></svg>`, c.over.String(), labelHeight, bottom)
-	return template.HTML(b.String()) // all text in it has been escaped
+	return template.HTML(b.String()) // all text in the chart has been escaped
 }
 
 // timeTicks returns approximately the wanted number of ticks for the time axis, at round times.
@@ -279,8 +277,8 @@ func clockText(s, step float64) string {
 	return fmt.Sprintf("%d:%02d:%02d", int(s)/3600, int(s)/60%60, int(s)%60)
 }
 
-// countTicks returns axis ticks at round numbers, given the approximate maximum and the minimum spacing. It
-// also returns the value at the full height of the plot.
+// countTicks returns axis ticks at round numbers, given the approximate maximum value and the minimum distance between
+// ticks. The second result is the value at the top of the plot.
 func countTicks(top, least float64) (list []tick, scale float64) {
 	const most = 4
 	top = max(top, least)
@@ -299,7 +297,7 @@ func countTicks(top, least float64) (list []tick, scale float64) {
 	return list, scale
 }
 
-// clip truncates text from the run to the given number of characters.
+// clip truncates text to the given number of characters.
 func clip(s string, most int) string {
 	if r := []rune(s); len(r) > most {
 		return string(r[:most-1]) + "…"

@@ -18,13 +18,14 @@ type figure struct {
 	Over bool
 }
 
-// shadeDefs returns the SVG definition of the fault shading that all charts reuse as their background.
+// shadeDefs returns an SVG element that defines the shaded intervals of the faults. All charts reuse this element as
+// their background.
 func shadeDefs(list []drawn) template.HTML {
 	c := newChart("", fullWidth, 1, 1)
 	for _, s := range list {
 		c.box("shade "+s.class, s.from, s.to, 0, 1, "")
 	}
-	return template.HTML(`<svg class="defs" width="0" height="0" aria-hidden="true"><defs><g id="shade">` + c.body.String() + `</g></defs></svg>`) // contains no text from the run
+	return template.HTML(`<svg class="defs" width="0" height="0" aria-hidden="true"><defs><g id="shade">` + c.body.String() + `</g></defs></svg>`) // contains no text that needs escaping
 }
 
 const rowHeight = 17
@@ -74,7 +75,8 @@ func drawTimeline(families []*family, phases []phase, end int64, merge bool) tem
 	return c.svg()
 }
 
-// drawSeats draws the seats of one pool that are in use in the log, believed to be held by clients, and licensed.
+// drawSeats draws three seat counts for one pool. The counts are the licensed seats, the seats in use according to the
+// log, and the seats that clients believed they held.
 func drawSeats(u *usage, shade []drawn) figure {
 	top := max(u.committed.highest(), u.believed.highest(), u.capacity.highest(), 1)
 	c := newChart("seats of "+u.pool.String(), fullWidth, 120, u.capacity.end)
@@ -144,7 +146,7 @@ func drawLatency(k *kind, width int, shade []drawn, end int64) figure {
 		durationText(k.whole.quantile(.5)), durationText(k.whole.quantile(.99)), durationText(k.whole.max))}
 }
 
-// drawRates draws the rates of two classes of outcome as a stacked area chart.
+// drawRates draws the rates of two kinds of outcome, such as successes and denials, as a stacked area chart.
 func drawRates(w *work, title string, lower, upper int, shade []drawn, height int) figure {
 	c := newChart(title, fullWidth, height, w.span.end)
 	first := w.rates[lower]
@@ -165,7 +167,7 @@ func drawRates(w *work, title string, lower, upper int, shade []drawn, height in
 		thousands(w.classes[upper]), classNames[upper])}
 }
 
-// drawLeaders draws one row per node, with a bar for each term in which it was the leader. Thin marks show
+// drawLeaders draws one row per node, with a bar for each Raft term in which the node was the leader. Thin marks show
 // when the harness's probe observed a new leader.
 func drawLeaders(f *raftFacts, end int64, shade []drawn) template.HTML {
 	rows := max(len(f.nodes), 1)
@@ -270,7 +272,7 @@ func joined(lists ...[]string) string {
 	return s
 }
 
-// kindsDrawn returns the kinds of operation that get their own latency chart.
+// kindsDrawn returns the kinds of operation that get a separate latency chart.
 func kindsDrawn(list []*kind) []*kind {
 	const most, fewest = 10, 2
 	var out []*kind

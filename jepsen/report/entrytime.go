@@ -48,7 +48,8 @@ func mergeAudits(audits []*history.Audit) []placed {
 	return slices.CompactFunc(list, func(a, b placed) bool { return a.Index == b.Index })
 }
 
-// anchor sets the time of each entry that has a response, and returns which entries those are.
+// anchor sets the time of each log entry that a response refers to. The result says for each entry whether its time was
+// set.
 func anchor(list []placed, ops []history.Op) []bool {
 	type seen struct {
 		index uint64
@@ -77,8 +78,8 @@ func anchor(list []placed, ops []history.Op) []bool {
 	return anchored
 }
 
-// between interpolates the times of the log entries between two entries whose times are known. Either bound may lie
-// just outside the list.
+// between interpolates the times of the log entries between two entries whose times are known. The index from may be
+// -1, and the index to may be len(list).
 func between(list []placed, from, to int) {
 	for i := from + 1; i < to; i++ {
 		e := &list[i]

@@ -35,8 +35,8 @@ var faultClasses = []struct {
 type family struct {
 	Name, Class string
 	Made, Bit   int
-	// Longest is the longest outage during these faults, or -1 if no client sent a request. Limit is the
-	// longest outage allowed, or 0 if there is no limit.
+	// Longest is the longest outage during faults of this kind, or -1 if no client sent a request. Limit is the longest
+	// outage allowed, or 0 if there is no limit.
 	Longest, Limit int64
 	// Lasted is the total duration of the faults.
 	Lasted  int64
@@ -72,7 +72,7 @@ func familiesOf(r *checker.Run, gaps []int64) []*family {
 	return list
 }
 
-// drawn is a shaded interval for faults, in thousandths of the run.
+// drawn is an interval of a chart that is shaded to show a fault. Positions are in thousandths of the run's duration.
 type drawn struct {
 	from, to float64
 	class    string
@@ -81,14 +81,14 @@ type drawn struct {
 }
 
 const (
-	// maxDrawn is the most faults that are drawn individually. If a run has more, they are merged into cells
-	// of equal width.
+	// maxDrawn is the maximum number of faults that are drawn individually. If a run has more faults, the chart divides
+	// the run into equal cells and shades each cell that contains a fault.
 	maxDrawn = 600
 	cells    = 1000
 )
 
-// stretches returns the intervals to shade for faults of one category. The intervals can optionally be merged into
-// cells of equal width.
+// stretches returns the intervals to shade for faults of one category. If merge is true, the intervals are rounded to
+// cells of equal width, and adjacent cells are joined.
 func stretches(windows []*checker.Window, class string, end int64, merge bool) []drawn {
 	at := func(t int64) float64 { return min(max(float64(t)/float64(max(end, 1)), 0), 1) * cells }
 	var list []drawn

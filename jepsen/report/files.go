@@ -61,7 +61,8 @@ func filesOf(dir string) []rawFile {
 	return list[:min(len(list), maxFiles)]
 }
 
-// link returns a relative URL for a path. It is escaped so that it cannot be parsed as having a scheme.
+// link returns a relative URL for a path. The path is escaped, so that a browser cannot mistake part of it for a URL
+// scheme.
 func link(rel string) string {
 	parts := strings.Split(rel, "/")
 	for i, p := range parts {

@@ -10,7 +10,8 @@ import (
 const (
 	latencyBuckets = 240
 	rateBuckets    = 300
-	// perDecade is the number of histogram bins per power of ten. With 30, each bin is 8% wide.
+	// perDecade is the number of histogram bins per power of ten. With 30 bins, each bin is 8% wider than the previous
+	// one.
 	perDecade = 30
 	// fastest and decades give the range of the histogram, from 10 µs to 1000 s.
 	fastest = 10e3
@@ -31,7 +32,8 @@ func (s *histogram) add(ns int64) {
 	s.max = max(s.max, ns)
 }
 
-// quantile returns the upper edge of the bin that contains the q-quantile, in nanoseconds.
+// quantile estimates the given latency quantile in nanoseconds, as the upper edge of the histogram bin that contains
+// the quantile.
 func (s *histogram) quantile(q float64) int64 {
 	want := uint32(math.Ceil(q * float64(s.n)))
 	var seen uint32
@@ -48,11 +50,11 @@ type kind struct {
 	f          history.F    // empty for all operations together
 	histograms []*histogram // by time bucket; nil if the bucket has no responses
 	whole      histogram
-	counts     [4]int // by class
+	counts     [4]int // indexed by classOK, classDenied, classFail and classInfo
 	invoked    int
 }
 
-// The classes of outcome that the charts distinguish.
+// The kinds of outcome that the charts distinguish.
 const (
 	classOK = iota
 	classDenied
@@ -90,8 +92,8 @@ type work struct {
 	invoked int
 }
 
-// workDone computes the statistics in one pass over the history. It tolerates a malformed history, so that
-// such a run still gets a report.
+// workDone computes the statistics in one pass over the history. A malformed history is accepted, so that a broken run
+// still gets a report.
 func workDone(ops []history.Op, end int64, p *pools) *work {
 	w := &work{span: newSpan(end, rateBuckets), perPool: map[pool]map[string]int{}, errors: map[string]int{}}
 	for c := range w.rates {

@@ -26,8 +26,8 @@ func (p pool) String() string {
 	return p.tenant + " / " + p.feature
 }
 
-// pools lists the pools of a run in order of first appearance. It also maps each lease to its pool, because
-// belief records and heartbeats do not include the tenant.
+// pools lists the pools of a run in order of first appearance. The struct also maps each lease to its pool, because
+// heartbeats and history.Believe records do not include the tenant.
 type pools struct {
 	order   []pool
 	sizes   map[pool]int  // licensed seats, from test.edn

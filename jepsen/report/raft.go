@@ -13,7 +13,7 @@ import (
 // lagBuckets is the number of time buckets in the replication lag chart.
 const lagBuckets = 400
 
-// leadership is the period from one leader's first log entry to the next leader's.
+// leadership is the period from one leader's first log entry to the next leader's first log entry.
 type leadership struct {
 	node     string
 	term     uint64
@@ -41,7 +41,7 @@ type raftFacts struct {
 
 var incarnation = regexp.MustCompile(`-[0-9a-f]{8}$`)
 
-// nodeName strips the incarnation suffix from a server ID.
+// nodeName returns the node name in a server ID, by removing the hexadecimal suffix.
 func nodeName(id string) string { return incarnation.ReplaceAllString(id, "") }
 
 func raftOf(r *checker.Run, log []placed, seen []change) *raftFacts {
@@ -86,11 +86,10 @@ func (f *raftFacts) addNode(name string) {
 	}
 }
 
-// changes returns the number of leader changes.
 func (f *raftFacts) changes() int { return max(0, len(f.leaders)-1) }
 
-// lag computes from status responses how many entries each node was behind the most advanced node. It keeps
-// the maximum in each time bucket.
+// lag uses status responses to compute how many log entries each node was behind the most up-to-date node. Each time
+// bucket holds the largest lag that was seen in it.
 func (f *raftFacts) lag(r *checker.Run) {
 	s := newSpan(r.End, lagBuckets)
 	for i := range r.Ops {
@@ -99,7 +98,7 @@ func (f *raftFacts) lag(r *checker.Run) {
 			continue
 		}
 		var head uint64
-		applied := map[string]uint64{} // highest index among each node's incarnations
+		applied := map[string]uint64{} // highest applied index for each node name, which several server IDs can share
 		for _, n := range v.Nodes {
 			head = max(head, n.Applied)
 			name := nodeName(n.ID)

@@ -13,11 +13,12 @@ import (
 
 // Extra holds optional information for the report, in addition to the run and its verdicts.
 type Extra struct {
-	// Dir is the run's directory. The report reads nemesis.edn from it and lists its files.
+	// Dir is the run's directory. The report reads nemesis.edn from this directory and lists the directory's files.
 	Dir string
-	// Repeat is the command that repeats the run. If it is empty, the report derives it from the run's parameters.
+	// Repeat is the command that repeats the run. If Repeat is empty, the report derives the command from the run's
+	// parameters.
 	Repeat string
-	// Parameters are shown in this order after the run's own parameters.
+	// Parameters are additional settings, which the report shows after the settings from test.edn.
 	Parameters []Parameter
 	// Problem describes a failure of the run itself, such as "the history is malformed".
 	Problem string
@@ -26,7 +27,7 @@ type Extra struct {
 // Parameter is one setting of a run.
 type Parameter struct{ Name, Value string }
 
-// WriteFile writes the report to index.html in the run's directory. It replaces an existing report atomically.
+// WriteFile writes the report to index.html in the run's directory. An existing report is replaced atomically.
 func WriteFile(dir string, r *checker.Run, rep *checker.Report, x Extra) error {
 	x.Dir = dir
 	var b bytes.Buffer
@@ -40,8 +41,8 @@ func WriteFile(dir string, r *checker.Run, rep *checker.Report, x Extra) error {
 	return os.Rename(name+".new", name)
 }
 
-// Write writes the report of a run to w. It accepts a run without operations, audits or verdicts, and a run
-// with a malformed history that has only Ops.
+// Write writes the report of a run to w. The run may lack operations, audit logs or verdicts. If the history is
+// malformed, only the run's Ops field needs to be set.
 func Write(w io.Writer, r *checker.Run, rep *checker.Report, x Extra) error {
 	if r == nil {
 		r = &checker.Run{}

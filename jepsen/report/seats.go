@@ -20,8 +20,8 @@ type usage struct {
 	fromStatus bool
 }
 
-// charge counts the seats in use in one pool. If sessions can share seats, each seat counts once. Otherwise
-// each holder counts, so that a seat that was granted twice is visible.
+// charge counts the seats in use in one pool. If sessions can share seats, each seat number counts once. Otherwise
+// every lease counts separately, so that the chart reveals a seat that was granted twice.
 type charge struct {
 	shared bool
 	seats  map[int]int
@@ -74,9 +74,8 @@ func seatsOverTime(r *checker.Run, log []placed, p *pools, shown []pool) []*usag
 	return list
 }
 
-// committed computes the used and licensed seats from the log. Command results omit leases that were
-// reclaimed to serve a checkout, so those leases come from the reference model unless the log entry lists
-// them.
+// committed computes the used and licensed seats from the log. Command results omit the leases that were reclaimed to
+// serve a checkout. If a log entry does not list its reclaimed leases either, the reference model supplies them.
 func committed(log []placed, p *pools, byPool map[pool]*usage) {
 	held := map[uint64]history.AuditLease{}
 	in := charges(p)
@@ -193,8 +192,8 @@ func reported(ops []history.Op, byPool map[pool]*usage) {
 	}
 }
 
-// killed returns when an operator asked to revoke each lease. The holder's belief in the lease does not count
-// after that time.
+// killed returns when an operator asked to revoke each lease. The chart stops counting a lease as held by its client at
+// that time.
 func killed(ops []history.Op) map[uint64]int64 {
 	at := map[uint64]int64{}
 	asked := map[history.Process]int64{}

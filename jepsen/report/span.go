@@ -2,7 +2,7 @@ package report
 
 import "math"
 
-// span divides the duration of a run into n equal buckets.
+// span divides the duration of a run into n time buckets of equal length.
 type span struct {
 	end int64 // ns; at least 1
 	n   int
@@ -19,7 +19,8 @@ func (s span) bucket(t int64) int {
 // seconds returns the duration of one bucket.
 func (s span) seconds() float64 { return float64(s.end) / float64(s.n) / 1e9 }
 
-// series is a step function of time, summarized by its mean and peak in each bucket.
+// series is a value that changes in steps over time. The series stores the mean and the peak value for each time
+// bucket.
 type series struct {
 	span
 	mean, peak []float64
@@ -32,8 +33,8 @@ func newSeries(s span) *series {
 	return &series{span: s, mean: make([]float64, s.n), peak: make([]float64, s.n)}
 }
 
-// set changes the value at the given time. A time before the previous change is treated as the time of that
-// change.
+// set changes the value at the given time. If the given time is earlier than the previous change, set uses the time of
+// the previous change.
 func (s *series) set(t int64, v float64) {
 	s.hold(min(max(t, s.at), s.end))
 	s.value, s.any = v, true
@@ -59,7 +60,7 @@ func (s *series) hold(t int64) {
 func (s *series) done() *series {
 	s.hold(s.end)
 	for i, v := range s.mean {
-		s.mean[i] = math.Round(v*1e6) / 1e6 // the fractions of a bucket do not sum to exactly 1
+		s.mean[i] = math.Round(v*1e6) / 1e6 // remove floating-point error, because the weights in a bucket do not sum to exactly 1
 	}
 	return s
 }

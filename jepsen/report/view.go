@@ -28,7 +28,7 @@ var (
 	pageTemplate = template.Must(template.New("page").Parse(pageText))
 )
 
-// Limits on what the report shows. The run's files have the rest.
+// Limits on what the report shows. The complete data is in the run's files.
 const (
 	maxPools     = 24
 	maxPoolRows  = 200
@@ -90,7 +90,7 @@ type verdict struct {
 	Open                               bool
 }
 
-// hovered is a fault for the crosshair's tooltip.
+// hovered describes a fault for the tooltip that appears when the mouse is over a chart.
 type hovered struct {
 	A, B float64 // thousandths of the run
 	T    string
@@ -265,8 +265,8 @@ func omitZero(n int) string {
 	return fmt.Sprint(n)
 }
 
-// guessRepeat derives the command that repeats the run. If faults overlap or recur often, it assumes that the
-// run was a long run with random faults.
+// guessRepeat derives the command that repeats the run. If faults overlap or recur often, guessRepeat assumes a long
+// run with random faults.
 func guessRepeat(r *checker.Run) string {
 	if len(r.Nodes) == 0 {
 		return ""
@@ -326,7 +326,7 @@ func (v *view) verdicts(rep *checker.Report) {
 	}
 }
 
-// phasesOf returns the phases in order. Each one lasts until the next starts.
+// phasesOf returns the phases in order. Each phase lasts until the next phase starts.
 func phasesOf(r *checker.Run) []phase {
 	const most = 50
 	var list []phase

@@ -39,9 +39,10 @@ func readApplied(r io.Reader, node string) (*history.Audit, error) {
 	}
 }
 
-// whole returns a node's final log, preceded by the entries that a snapshot has compacted away. It takes
-// those entries from the audit log that the node wrote while it ran. Later audit entries are omitted, because
-// the final log shows what was durable. Any hash mismatch between the two logs is recorded.
+// whole returns a node's complete log. The node's final log on disk lacks the entries that were compacted into a
+// snapshot, so whole takes those entries from the audit log that the node wrote while running. Entries after the
+// snapshot come only from the final log, which shows what was durable. Any hash mismatch between the two logs is
+// recorded.
 func whole(final, reported *history.Audit) *history.Audit {
 	if len(final.Entries) == 0 {
 		return final
@@ -56,9 +57,9 @@ func whole(final, reported *history.Audit) *history.Audit {
 	return &history.Audit{Node: final.Node, Entries: append(before, final.Entries...)}
 }
 
-// recovered extends a node's audit log with the entries that the node had not applied when it was killed for
-// a recovery. It also adds a record of the recovery itself, which is the state that the node reported at the
-// given index when it restarted.
+// recovered adds a disaster recovery to a node's audit log. The added entries are those that the node had not yet
+// applied when it was killed for the recovery. One more record describes the state that the node reported when it
+// restarted at the given index.
 func recovered(reported, was *history.Audit, index uint64) *history.Audit {
 	list := slices.Clone(reported.Entries)
 	for _, e := range was.Entries {
@@ -76,9 +77,9 @@ func recovered(reported, was *history.Audit, index uint64) *history.Audit {
 	return &history.Audit{Node: reported.Node, Entries: list}
 }
 
-// markHashMismatches marks each entry whose hash in the audit log differs from its hash in the replayed log.
-// It skips entries that differ in more than the hash, because a disk that ignored fsync lost those entries
-// and others replaced them.
+// markHashMismatches marks each entry whose hash in the audit log differs from its hash in the replayed log. Entries
+// that differ in more than the hash are skipped. Those entries were lost by a disk that ignored fsync, and new entries
+// took their indexes.
 func markHashMismatches(final, reported []history.Entry) {
 	at := map[uint64]*history.Entry{}
 	for i := range final {
@@ -95,8 +96,8 @@ func markHashMismatches(final, reported []history.Entry) {
 	}
 }
 
-// once removes the duplicate entries that a node reported after a restart. It keeps a duplicate with a
-// different hash, so that the checkers see it.
+// once removes the duplicate entries that a node reported after a restart. A duplicate with a different hash is kept,
+// so that the checkers see the mismatch.
 func once(reported *history.Audit) *history.Audit {
 	seen := map[uint64]string{}
 	var list []history.Entry
@@ -111,7 +112,8 @@ func once(reported *history.Audit) *history.Audit {
 	return &history.Audit{Node: reported.Node, Entries: list}
 }
 
-// convertEntry converts one line to the history's format. It returns nil if the line is not an entry.
+// convertEntry converts one line of "seatkeeper debug log" output to the format of history.Entry. The result is nil if
+// the line is not a log entry.
 func convertEntry(e map[string]any) map[string]any {
 	if s, ok := e["snapshot"].(map[string]any); ok {
 		return map[string]any{"snapshot": true, "index": s["index"], "term": s["term"], "epoch": s["epoch"], "now_ns": s["now_ns"],
@@ -170,8 +172,8 @@ func convertCommand(c map[string]any) {
 	}
 }
 
-// releaseName returns the API's name for a numeric release reason. It knows only the reasons that a client
-// can request.
+// releaseName returns the API's name for a numeric release reason. Only the reasons that a client can request have
+// names here.
 func releaseName(n int) string {
 	switch n {
 	case 1:
@@ -184,7 +186,7 @@ func releaseName(n int) string {
 	return fmt.Sprintf("release_%d", n)
 }
 
-// shareLetters holds the letter for each bit of a share rule's mask.
+// shareLetters holds one letter for each bit in the mask of a share rule: user, host, display and vendor-defined.
 const shareLetters = "uhdv"
 
 func convertLicense(l map[string]any) {

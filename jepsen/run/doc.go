@@ -1,5 +1,5 @@
-// Package run executes and checks one run of the chaos harness. It creates the cluster, starts the clients,
-// injects the faults, waits for the cluster to recover, closes all sessions and stores the results.
+// Package run executes and checks one run of the chaos harness. A run creates the cluster, starts the clients, injects
+// the faults, waits for the cluster to recover, closes all sessions and stores the results.
 //
 // Each run writes a directory with these files:
 //
@@ -10,5 +10,5 @@
 //	results.edn     the verdicts
 //	nodes/NODE/     the node's configuration, log and disk contents (backing/data)
 //
-// The verdict depends only on these files, so a stored run can be checked again.
+// The verdict depends only on the files in the run's directory, so a stored run can be checked again.
 package run

@@ -24,7 +24,7 @@ func (w *world) untilEnough(ctx context.Context) error {
 	return nil
 }
 
-// lacks lists the kinds of response that the run does not have enough of yet.
+// lacks lists the kinds of response that have not yet occurred as often as the run requires.
 func (w *world) lacks() ([]string, error) {
 	ops, err := w.opsSoFar()
 	if err != nil {

@@ -9,8 +9,8 @@ import (
 
 const logName = "harness.log"
 
-// runLog writes all events of a run to a file, and the important ones to the console too.
-// It is safe for concurrent use.
+// runLog writes all events of a run to a file, and also prints the important events to the console. A runLog is safe
+// for concurrent use.
 type runLog struct {
 	mu      sync.Mutex
 	file    io.Writer

@@ -9,16 +9,16 @@ import (
 // Mutant is a deliberate bug, with the checker that must detect it.
 type Mutant struct {
 	Name string
-	// Server names a mutant in the table of tools/mutants, and Client a bug in the
-	// workload's own clients. Exactly one of them is set.
+	// Server names a server bug in the table of tools/mutants. Client names a bug in the workload's clients. Exactly
+	// one of Server and Client is set.
 	Server, Client string
-	// Checker must fail with the bug, and must pass in the same scenario without it.
+	// Checker names the check that must fail with the bug and pass without the bug.
 	Checker string
 	Scene   *Scene
 	What    string
 }
 
-// Scene is a short scenario that exposes a bug. It defines the workers and the faults.
+// Scene is a short scenario that exposes a bug. A Scene defines the workers and the faults.
 type Scene struct {
 	Name string
 	Crew workload.Crew
@@ -28,20 +28,22 @@ type Scene struct {
 	Rate float64
 	// Warm and After are how long the workload runs before and after the faults.
 	Warm, After time.Duration
-	// Term, if set, is how long a lease lasts without a heartbeat. One third of that time is the grace period.
+	// Term, if set, is how long a lease lasts without a heartbeat. One third of Term is the grace period, and the rest
+	// is the TTL.
 	Term time.Duration
 	// Plenty makes the pools so large that no checkout is refused for lack of seats.
 	Plenty bool
-	// Faults names the faults to inject in sequence. Last, if set, is the duration of each.
+	// Faults names the faults to inject in sequence. Last, if set, is the duration of each fault.
 	Faults []string
 	Last   time.Duration
 	// SnapshotEntries, if set, is the number of log entries after which a server takes a snapshot.
 	SnapshotEntries int
 }
 
-// The scenarios. Workers use a higher rate than in a full run, so a few seconds are enough.
+// The scenarios for deliberate bugs. Workers send requests faster than in a full run, so a few seconds per scenario are
+// enough.
 var (
-	// quiet injects no faults. It is for bugs that show up in normal operation.
+	// quiet is a scenario without faults, for bugs that show up in normal operation.
 	quiet = &Scene{Name: "quiet", Crew: workload.Crew{GRPC: 4, HTTP: 4, Reconnect: 2, Fenced: 2, Readers: 2}, Rate: 8, Warm: 8 * time.Second, Term: 3 * time.Second}
 	// staleReads cuts the leader off from its peers, but not from its clients.
 	staleReads = &Scene{Name: "stale-reads", Crew: workload.Crew{GRPC: 4, HTTP: 4, Readers: 12}, Rate: 12, Warm: 2 * time.Second, Term: 3 * time.Second, After: time.Second,
@@ -51,7 +53,7 @@ var (
 	// restarted restarts all nodes from snapshots while clients retry their requests.
 	restarted = &Scene{Name: "restarted", Crew: workload.Crew{GRPC: 6, HTTP: 3, Reconnect: 3, Readers: 2}, Rate: 10, Warm: 3 * time.Second, Term: 3 * time.Second, After: 5 * time.Second,
 		Faults: []string{"answers-lost-restart"}, SnapshotEntries: 8}
-	// asksAgain delivers requests but drops their responses. It uses long TTLs and large pools, so that a
+	// asksAgain delivers requests but drops their responses. The scenario uses long TTLs and large pools, so that a
 	// retry could get a second seat while the first attempt still holds one.
 	asksAgain = &Scene{Name: "asks-again", Crew: workload.Crew{GRPC: 6, HTTP: 3, Reconnect: 3}, Rate: 8, Warm: 2 * time.Second, Term: 12 * time.Second, Plenty: true,
 		After: 4 * time.Second, Faults: []string{"answers-lost", "answers-lost"}}
@@ -61,11 +63,11 @@ var (
 	// newLeaders transfers leadership to a recently started process and back.
 	newLeaders = &Scene{Name: "new-leaders", Crew: workload.Crew{GRPC: 4, HTTP: 2, Readers: 2}, Rate: 8, Warm: 8 * time.Second, Term: 3 * time.Second, After: 2 * time.Second,
 		Faults: []string{"leader-of-another-age"}}
-	// stalledDisk blocks the leader's commits for longer than one step of cluster time, but not long enough
-	// for it to step down.
+	// stalledDisk blocks the leader's commits for longer than the maximum single advance of cluster time, but not so
+	// long that the leader steps down.
 	stalledDisk = &Scene{Name: "stalled-disk", Crew: workload.Crew{GRPC: 4, HTTP: 2, Readers: 2}, Rate: 8, Warm: 8 * time.Second, Term: 3 * time.Second, After: 3 * time.Second,
 		Faults: []string{"hung-disk", "hung-disk"}, Last: 3700 * time.Millisecond}
-	// powerCut fails the power of all nodes at once.
+	// powerCut simulates a power failure on all nodes at once.
 	powerCut = &Scene{Name: "power-cut", Crew: workload.Crew{GRPC: 4, HTTP: 4, Readers: 2}, Rate: 8, Warm: 3 * time.Second, Term: 3 * time.Second, After: 2 * time.Second,
 		Faults: []string{"power-all"}}
 	// lateAnswers delays the last responses that clients receive before they are cut off.
@@ -73,7 +75,7 @@ var (
 		Faults: []string{"late-answers-cut", "late-answers-cut", "late-answers-cut", "late-answers-cut"}}
 	// rules uses the wait queue, bookings, borrowing and policies without any faults.
 	rules = &Scene{Name: "rules", Crew: ruledCrew, Ruled: true, Rate: 8, Warm: 25 * time.Second}
-	// writesLate makes the leader replicate entries before its own disk has them.
+	// writesLate makes the leader replicate entries before it has written them to disk.
 	writesLate = &Scene{Name: "writes-late", Crew: workload.Crew{GRPC: 4, HTTP: 4, Readers: 2}, Rate: 8, Warm: 2 * time.Second, Term: 3 * time.Second, After: 2 * time.Second,
 		Faults: []string{"leader-writes-late"}}
 	// newDisk makes a lagging node request the vote of a node whose disk was wiped.

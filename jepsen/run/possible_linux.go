@@ -12,8 +12,8 @@ import (
 	"github.com/seatkeeper/seatkeeper/jepsen/network"
 )
 
-// Possible returns an error that explains why this machine cannot run the harness, or nil if it can. To find
-// out, it creates and removes a network namespace, a TUN device and a FUSE mount.
+// Possible returns an error that explains why this machine cannot run the harness, or nil if it can. Possible tests the
+// machine by creating and removing a network namespace, a TUN device and a FUSE mount.
 func Possible() error {
 	if os.Geteuid() != 0 {
 		return errors.New("root is required to create network namespaces, mounts and cgroups")

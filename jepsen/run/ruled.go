@@ -9,7 +9,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/jepsen/workload"
 )
 
-// The features of the rules workload.
+// The licensed features that the "rules" workload uses.
 const (
 	queuedPool   = "cad"
 	bookedPool   = "solver"
@@ -24,10 +24,10 @@ func ruledPools() []node.Pool {
 	}
 }
 
-// ruledCrew has more clients than there are seats, so that some always wait.
+// ruledCrew has more clients than there are seats, so that some clients are always waiting in the queue.
 var ruledCrew = workload.Crew{Waiters: 8, HTTPWaiters: 4, SDKWaiters: 2, Jobs: 3, Borrowers: 3, Operators: 1, Readers: 2}
 
-// describeRuled fills in the parameters of a rules workload run for test.edn.
+// describeRuled fills in the test.edn parameters for a run of the "rules" workload.
 func describeRuled(t *checker.Test, load workload.Config) {
 	t.Ruled = true
 	t.Workload = fmt.Sprintf("rules: %d gRPC waiters, %d HTTP waiters, %d SDK waiters, jobs %d, borrowers %d, operators %d, readers %d at %.1f/s each",

@@ -21,7 +21,8 @@ import (
 
 // Config describes a run.
 type Config struct {
-	// Name identifies the run's resources on the machine. It must be short and contain only letters, digits and dashes.
+	// Name identifies the run's resources on the machine. The name must be short and contain only letters, digits and
+	// dashes.
 	Name string
 	// Dir is where the run is stored.
 	Dir string
@@ -31,8 +32,8 @@ type Config struct {
 	Env   []string
 	Nodes int
 	Seed  uint64
-	// Families are the faults to inject. By default, each kind of fault is injected once. If Mixed is set, faults are
-	// injected at random for that duration.
+	// Families are the faults to inject. By default, each kind of fault is injected once. If Mixed is not zero, random
+	// faults are injected for the duration Mixed.
 	Families []nemesis.Family
 	Mixed    time.Duration
 	// AtOnce is how many faults may overlap if Mixed is set.
@@ -43,18 +44,19 @@ type Config struct {
 	Bug string
 	// Idle starts no workers, so the run has no client activity.
 	Idle bool
-	// Ruled selects the rules workload, which uses the wait queue, bookings, borrowing and policies.
+	// Ruled selects the "rules" workload, which uses the wait queue, bookings, borrowing and policies.
 	Ruled bool
 	// Balanced selects the load balancer scenario. Clients can reach only a load balancer, and the nodes allow
 	// fewer connections than there are clients. Families must leave a quorum reachable, as BalancedFaults do.
 	Balanced bool
 	// Scene, if set, replaces the normal run with a short scenario that has its own workers and faults.
 	Scene *Scene
-	// Only names the checkers to run for a scenario. If Early is set, the scenario stops as soon as one of them fails.
+	// Only names the checkers to run for a scenario. If Early is set, the scenario stops as soon as one of the named
+	// checkers fails.
 	Only  []string
 	Early bool
-	// Progress, if set, receives one line for each fault, and each problem. These lines and
-	// all details are also written to harness.log.
+	// Progress, if set, receives one line for each fault and one for each problem. The file harness.log gets the same
+	// lines and more details.
 	Progress func(line string)
 }
 
@@ -63,8 +65,8 @@ const (
 	warmFor = 5 * time.Second
 	// healedFor is the minimum time that the workload continues after the last fault.
 	healedFor = 6 * time.Second
-	// quietFor is how long clients request no new leases, so that all abandoned leases expire. It is longer than the
-	// TTL, the grace period, two of the leader's expiry checks and an election together.
+	// quietFor is how long clients request no new leases, so that all abandoned leases expire. The period exceeds the
+	// sum of the TTL, the grace period, two intervals between the leader's expiry checks, and one election.
 	quietFor = maxTerm + 8*time.Second
 	// closeWait is the timeout for closing all sessions.
 	closeWait = 60 * time.Second
@@ -103,8 +105,8 @@ type world struct {
 	test    checker.Test
 }
 
-// Execute performs a run and stores its files. It removes all other resources that it created, even if ctx is
-// canceled. It requires root.
+// Execute performs a run and stores its files. Execute removes everything that it created except the files, even if ctx
+// is canceled. Execute requires root.
 func Execute(ctx context.Context, cfg Config) (err error) {
 	if err := freshDir(cfg.Dir); err != nil {
 		return err
@@ -193,7 +195,7 @@ func (w *world) bootstrap(ctx context.Context) error {
 	return nil
 }
 
-// install installs a license. It retries while the outcome is unknown.
+// install installs a license, retrying for as long as the outcome is unknown.
 func install(ctx context.Context, c *client.Client, signed []byte) error {
 	ctx, cancel := context.WithTimeout(ctx, startWait)
 	defer cancel()
@@ -205,7 +207,7 @@ func install(ctx context.Context, c *client.Client, signed []byte) error {
 	}
 }
 
-// ruled reports whether the run uses the rules workload.
+// ruled reports whether the run uses the "rules" workload.
 func (w *world) ruled() bool { return w.cfg.Ruled || w.cfg.Scene != nil && w.cfg.Scene.Ruled }
 
 func (w *world) pools() []node.Pool {
@@ -279,8 +281,8 @@ func (w *world) begin(ctx context.Context) (*workload.Workers, error) {
 	return workload.Start(ctx, cfg, w.rec)
 }
 
-// singleFaultOutage is the longest outage that a single fault may cause. A leader with a hung disk takes four
-// seconds to step down, and the election and the clients' retries add to that.
+// singleFaultOutage is the longest outage that a single fault may cause. A leader with a hung disk takes four seconds
+// to step down, and the election and the clients' retries take additional time.
 const singleFaultOutage = 10 * time.Second
 
 // describe fills in the parameters of the run for test.edn.

@@ -25,8 +25,8 @@ const (
 	settleFor = 500 * time.Millisecond
 )
 
-// scene runs a short scenario: load, faults, and more load, without closing the sessions. If the Early option
-// is set, the scenario stops as soon as one of the selected checkers fails.
+// scene runs a short scenario that consists of load, faults and more load, and leaves the sessions open. If the Early
+// option is set, the scenario stops as soon as one of the selected checkers fails.
 func (w *world) scene(ctx context.Context, nem *nemesis.Nemesis, stop func() error) error {
 	s := w.cfg.Scene
 	acting, seen := context.WithCancel(ctx)
@@ -100,8 +100,8 @@ func (w *world) partialRun() (*checker.Run, error) {
 	if err != nil {
 		return nil, err
 	}
-	// Use only log entries up to the last acknowledged one, because the history so far contains the requests for
-	// all such entries.
+	// Use only the log entries up to the last acknowledged one, because the history may not yet contain the requests
+	// for later entries.
 	var last uint64
 	for i := range ops {
 		last = max(last, ops[i].RaftIndex)
@@ -145,7 +145,7 @@ func (w *world) stopAll() error {
 // Trial is the result of running a scenario once, with or without a bug.
 type Trial struct {
 	Verdicts []checker.Verdict
-	// Unsure explains why the trial is inconclusive. It is empty otherwise.
+	// Unsure explains why the trial is inconclusive. Unsure is empty if the trial is conclusive.
 	Unsure string
 	Took   time.Duration
 	Dir    string
@@ -160,8 +160,8 @@ func (t *Trial) Of(name string) checker.Verdict {
 	return t.Verdicts[i]
 }
 
-// Try runs a scenario and checks it with the named checkers. The config provides the directory, the bug, and
-// whether to stop at the first failure. The scenario sets the rest.
+// Try runs a scenario and checks it with the named checkers. The config provides the directory, the bug, and whether to
+// stop at the first failure. The scenario provides all other settings.
 func Try(ctx context.Context, cfg Config, s *Scene, only ...string) (*Trial, error) {
 	began := time.Now()
 	families, err := nemesis.Named(s.Faults...)
@@ -205,7 +205,7 @@ func Try(ctx context.Context, cfg Config, s *Scene, only ...string) (*Trial, err
 // plenty is the factor by which Scene.Plenty enlarges the pools.
 const plenty = 8
 
-// pools returns the pools of a normal run, with the scenario's TTL and size applied.
+// pools returns the pools of a normal run, adjusted to the scenario's TTL and pool size.
 func (s *Scene) pools() []node.Pool {
 	list := pools()
 	for i := range list {

@@ -46,8 +46,8 @@ func writeAudit(dir string, a *history.Audit) error {
 	return errors.Join(history.WriteAudit(f, a), f.Close())
 }
 
-// Judge checks a stored run, writes results.edn and index.html, and returns the report. It returns an error
-// if the files cannot be read or written.
+// Judge checks a stored run, writes results.edn and index.html, and returns the report. Judge returns an error if the
+// run's files cannot be read or written.
 func Judge(dir string) (*checker.Report, error) {
 	r, err := load(dir)
 	if err != nil {
@@ -107,7 +107,7 @@ func readAudits(dir string) ([]*history.Audit, error) {
 	return audits, err
 }
 
-// freshDir creates the directory of a run. It fails if the directory already exists.
+// freshDir creates the directory of a run, and fails if the directory already exists.
 func freshDir(dir string) error {
 	if err := os.MkdirAll(filepath.Dir(dir), 0o755); err != nil {
 		return err

@@ -33,7 +33,7 @@ type Place struct {
 	Defaults bool
 }
 
-// api is the part of the service that workers call. Its errors have the type *client.Error.
+// api is the part of the service that workers call. The methods return errors of type *client.Error.
 type api interface {
 	Checkout(context.Context, *pb.CheckoutRequest) (*pb.CheckoutResponse, error)
 	Renew(context.Context, *pb.RenewRequest) (*pb.RenewResponse, error)
@@ -189,8 +189,8 @@ func get[T proto.Message](ctx context.Context, a *httpAPI, path string, q url.Va
 // maxAnswer limits the size of a response body.
 const maxAnswer = 16 << 20
 
-// call sends one request. Without a response, the outcome is unknown once a connection has been established.
-// If the connection failed, the request certainly had no effect.
+// call sends one request. If a connection was established but no response arrives, the outcome is unknown. If no
+// connection could be established, the request certainly had no effect.
 func (a *httpAPI) call(ctx context.Context, method, path string, body []byte, answer proto.Message) error {
 	node := a.node
 	if node == "" {
@@ -242,7 +242,8 @@ func httpError(resp *http.Response, data []byte) error {
 		return &client.Error{Reason: client.UnknownOutcome, Message: fmt.Sprintf("HTTP %d: %.200s", resp.StatusCode, data)}
 	}
 	e := &client.Error{Message: body.Message, Final: body.Final, RetryAfter: time.Duration(body.RetryAfterMS) * time.Millisecond, Position: body.Position}
-	// The type of the error's reason is defined in a package that the harness must not import.
+	// The harness must not import the package that defines the type of the Reason field, so setReason assigns the
+	// field.
 	setReason(e, body.Reason)
 	return e
 }

@@ -16,19 +16,20 @@ type borrower struct {
 	c *client.Client
 	// ask is a borrow request that has no definite response yet.
 	ask *pb.BorrowRequest
-	// seat is the borrowed lease, or nil. The field session names the session that borrowed the seat, under
-	// which the history records its use. The field until is the end of the borrow period on the history's clock.
+	// seat is the borrowed lease, or nil. The field session is the ID of the session that borrowed the seat. The
+	// history attributes all use of the seat to that session. The field until is the end of the borrow period on the
+	// history's clock.
 	seat    *history.Lease
 	session string
 	token   string
 	until   int64
-	// back is the borrow token of a return that has no definite response yet.
+	// back is the borrow token of a seat that is being returned, until the return request gets a definite response.
 	back    string
 	backRef history.Return
 }
 
-// runBorrower borrows a new seat or one that it already holds. It then believes that it holds the seat until
-// the borrow period ends, regardless of the cluster's state. Sometimes it returns the seat early.
+// runBorrower borrows a new seat or one that it already holds. The worker then treats the seat as held until the borrow
+// period ends, regardless of the cluster's state. Sometimes the worker returns the seat early.
 func runBorrower(ctx context.Context, w *worker) error {
 	a, err := newSDK(w.place, w.cfg.Addresses)
 	if err != nil {
@@ -119,15 +120,15 @@ func (x *borrower) borrow(ctx context.Context) {
 	x.leaveSession(ctx)
 }
 
-// believe records how long the borrower uses its seat. That period is the remaining time in the response,
-// counted from when the request was sent.
+// believe records how long the borrower uses its seat. The borrower uses the seat for the remaining time given in the
+// response, counted from when the request was sent.
 func (x *borrower) believe(sent int64, l *history.Lease) {
 	x.until = max(x.until, sent+l.RemainingMS*1e6)
 	x.recording.observe(history.FBelieve, x.session, &history.Believe{Lease: *l, At: x.rec.Now(), Until: x.until})
 }
 
-// leaveSession closes or abandons the session that borrowed the seat, which must stay borrowed. The next
-// borrow uses a new session.
+// leaveSession closes or abandons the session that borrowed the seat. The seat must stay borrowed without the session.
+// The next borrow uses a new session.
 func (x *borrower) leaveSession(ctx context.Context) {
 	if x.rng.IntN(2) == 0 || len(x.h.held) > 0 {
 		_ = x.h.checkin(ctx, true)
@@ -138,7 +139,7 @@ func (x *borrower) leaveSession(ctx context.Context) {
 	x.h.newSession()
 }
 
-// extend renews the borrow.
+// extend asks the cluster to extend the borrow period.
 func (x *borrower) extend(ctx context.Context) {
 	sent := x.rec.Now()
 	answer, err := x.c.Borrowing().RenewBorrow(ctx, &pb.RenewBorrowRequest{Token: x.token, TermMs: 2000 + uint64(x.rng.Int64N(4000))})

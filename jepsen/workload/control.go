@@ -26,10 +26,10 @@ const (
 	Closing
 )
 
-// callTimeout is the timeout of one operation. It is longer than an election and shorter than a lease.
+// callTimeout is the timeout of one operation. The timeout is longer than an election and shorter than a lease's TTL.
 const callTimeout = 3 * time.Second
 
-// Control steers the workers of a run. It is safe for concurrent use.
+// Control steers the workers of a run. A Control is safe for concurrent use.
 type Control struct {
 	mode  atomic.Int32
 	surge atomic.Bool
@@ -63,32 +63,32 @@ func (c *Control) wakeAll() {
 type Config struct {
 	// Addresses are the API addresses of the nodes, and Names are their names in the same order.
 	Addresses, Names []string
-	// Places are the namespaces that workers connect from. They are assigned round-robin.
+	// Places are the namespaces that workers connect from. The namespaces are assigned to workers round-robin.
 	Places []Place
 	Seed   uint64
 	// Rate is the average number of operations per second for each worker.
 	Rate float64
 	Crew
-	// Pools maps each feature of the plain workload to its relative request frequency.
+	// Pools maps each feature that ordinary workers check out to the relative frequency of its requests.
 	Pools map[string]int
-	// Guarded is the feature whose holders write to the mock resource that checks fencing tokens.
+	// Guarded names a feature. Clients that hold this feature write to the mock resource that checks fencing tokens.
 	Guarded string
 	// Kept is the feature of the steady holders. No other worker requests or revokes it.
 	Kept string
 	// Tenants are the tenants that surge workers use. They request each tenant's CrowdFeature.
 	Tenants []string
-	// Bug, if set, is BugReceipt or BugNewRequest. It enables a deliberate client bug, to verify that a
-	// checker detects it.
+	// Bug, if set, is BugReceipt or BugNewRequest. Setting Bug enables a deliberate client bug, to verify that a
+	// checker detects the bug.
 	Bug string
 	// Dir is where clients keep their state files.
 	Dir string
-	// Queued is the feature that waiters compete for, Booked is the one that jobs book, and Borrowed is the
-	// one that borrowers borrow. Waiters request all three.
+	// Queued, Booked and Borrowed name the features that workers queue for, book and borrow, respectively. The workers
+	// that wait in the queue request all three features.
 	Queued, Booked, Borrowed string
 }
 
-// Crew is the number of workers of each kind. Late workers, which send heartbeats after their leases expire, are
-// used only in scenarios with a deliberate bug.
+// Crew is the number of workers of each kind. Late workers send heartbeats after their leases have expired, and are
+// used only in scenarios that test a deliberate bug.
 type Crew struct {
 	SDK, GRPC, HTTP, Reconnect, Crash, Fenced, Readers, Surge, Late int
 	// Agents is the number of applications that share one SDK client, which batches their heartbeats.
@@ -114,7 +114,7 @@ const (
 	BugNewRequest = "new-request"
 )
 
-// CrowdFeature returns the feature that surge workers request in a tenant. It includes the tenant's name,
+// CrowdFeature returns the feature that surge workers request in a tenant. The feature name includes the tenant's name,
 // because feature names must be unique within a run.
 func CrowdFeature(tenant string) string { return tenant + "-seat" }
 
@@ -132,7 +132,7 @@ type worker struct {
 	number    int
 }
 
-// agents is the kind of worker that shares one SDK client, and therefore one namespace.
+// agents names a kind of worker. All workers of this kind share one SDK client, and therefore one network namespace.
 const agents = "agent"
 
 // steady is the kind of worker that keeps its seat for the whole run.
@@ -152,7 +152,8 @@ type Workers struct {
 	connections map[string]*atomic.Int64
 }
 
-// Start starts the workers. They stop after closing their sessions in Closing mode, or when ctx is done.
+// Start starts the workers. The workers stop when ctx is done, or after they have closed their sessions in Closing
+// mode.
 func Start(ctx context.Context, cfg Config, rec *Recorder) (*Workers, error) {
 	w := &Workers{Control: &Control{}, Resource: &Resource{Name: cfg.Guarded}, Places: map[string][]string{}, failed: make(chan error, cfg.Workers())}
 	w.connections = map[string]*atomic.Int64{}
@@ -229,13 +230,13 @@ func (w *Workers) Wait() error {
 	return nil
 }
 
-// think waits for a random time before the worker's next operation. It returns early if Control wakes the worker.
+// think waits for a random time before the worker's next operation. The wait ends early if Control wakes the worker.
 func (w *worker) think(ctx context.Context) {
 	mean := float64(time.Second) / w.cfg.Rate
 	w.waitBriefly(ctx, time.Duration(w.rng.ExpFloat64()*mean))
 }
 
-// A worker that insists on a seat retries at a fixed interval, for a limited time.
+// A worker that keeps asking for a seat retries at a fixed interval, for a limited time.
 const (
 	askEvery = 50 * time.Millisecond
 	retryFor = 500 * time.Millisecond
@@ -249,7 +250,7 @@ func (w *worker) retryUntil(ctx context.Context, enough func() bool) {
 	}
 }
 
-// waitBriefly waits for the given duration, but at most one second. It returns early if Control wakes the worker.
+// waitBriefly waits for the given duration, but at most one second. The wait ends early if Control wakes the worker.
 func (w *worker) waitBriefly(ctx context.Context, d time.Duration) {
 	t := time.NewTimer(min(max(d, time.Millisecond), time.Second))
 	defer t.Stop()
@@ -270,7 +271,6 @@ func (w *worker) newStorm() bool {
 	return true
 }
 
-// api returns a client for the worker's transport.
 func (w *worker) api() (api, error) {
 	if w.recording.transport == "http" {
 		return newHTTP(w.place, w.cfg.Addresses, w.rng.IntN), nil
@@ -298,8 +298,8 @@ func (w *worker) pools() []string {
 	return slices.Delete(names, skip, skip+1)
 }
 
-// feature picks one of the worker's pools at random, by weight. It iterates over the names in sorted order,
-// so that the seed determines the choice.
+// feature picks one of the worker's pools at random, by weight. The pools are visited in sorted order, so that the same
+// seed always gives the same choice.
 func (w *worker) feature() string {
 	names := w.pools()
 	total := 0

@@ -14,8 +14,8 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// holder is a session that the worker manages without the SDK's session logic. It numbers its requests,
-// retries with the same number if an outcome is unknown, and computes lease deadlines with the SDK's rules.
+// holder is a session that the worker manages without the SDK's session logic. A holder numbers its requests, and
+// retries with the same number if an outcome is unknown. A holder computes lease deadlines with the SDK's rules.
 type holder struct {
 	api       api
 	recording *recording
@@ -29,8 +29,8 @@ type holder struct {
 	held             map[uint64]*hold
 	nextHeartbeat    client.Instant
 	bug              string
-	// These fields apply to the next checkout. The field queue limits the checkout's time in the wait queue, and wait
-	// limits how long the server may delay its response. The field booking names the booking to use.
+	// The next checkout uses queue, wait and booking. The field queue limits the checkout's time in the wait queue, and
+	// wait limits how long the server may delay its response. The field booking names the booking to use.
 	queue, wait time.Duration
 	booking     string
 	// again is a request with an unknown outcome, which must be retried.
@@ -109,8 +109,8 @@ func (h *holder) sweep() {
 	}
 }
 
-// confirm records a lease from the response to a request that was sent at the given time. It ignores a lease that
-// the client is checking in, even if the cluster has not processed the check-in yet.
+// confirm records a lease from the response to a request that was sent at the given time. A lease that the client is
+// checking in is ignored, even if the cluster has not processed the check-in yet.
 func (h *holder) confirm(sent client.Instant, l *pb.Lease) {
 	if h.returning(l.Id) {
 		return
@@ -127,7 +127,7 @@ func (h *holder) confirm(sent client.Instant, l *pb.Lease) {
 	if l.State == "active" || l.State == "" {
 		x.belief.Confirm(sent, time.Duration(l.RemainingMs)*time.Millisecond, time.Duration(l.GraceMs)*time.Millisecond)
 	}
-	// Read the history's clock before the lease clock, so that the recorded end is never too late.
+	// Read the history's clock before the SDK's clock, so that the recorded deadline is never later than the real one.
 	at, now := h.recording.r.Now(), client.SystemClock()
 	if left := x.belief.Remaining(now); left > 0 {
 		h.recording.observe(history.FBelieve, h.id, &history.Believe{Lease: x.lease, At: h.recording.r.Now(), Until: at + int64(left)})
@@ -165,8 +165,7 @@ func (h *holder) op(f history.F, request string, seq uint64, value any) history.
 	return history.Op{F: f, Value: value, Request: request, Session: h.id, Incarnation: h.incarnation, Seq: seq}
 }
 
-// checkout requests the items. The request ID identifies the application's intent, so a caller may pass the
-// same one twice.
+// checkout requests the items. To repeat an application's request, the caller passes the same request ID again.
 func (h *holder) checkout(ctx context.Context, request string, items ...history.Item) ([]history.Lease, error) {
 	h.seq++
 	r := &pb.CheckoutRequest{User: h.user, Host: h.host, InstanceId: h.recording.client, SessionId: h.id, SessionSecret: h.secret,
@@ -206,8 +205,8 @@ func (h *holder) sendCheckout(ctx context.Context, a *asked) ([]history.Lease, e
 	return leasesOf(answer.Leases), nil
 }
 
-// after handles the outcome of a request. It keeps the request for a retry if the outcome is unknown, and
-// starts a new session if the current one is no longer valid.
+// after handles the outcome of a request. If the outcome is unknown, the request is kept for a retry. If the session is
+// no longer valid, a new session is started.
 func (h *holder) after(a *asked, err error) {
 	h.again = nil
 	if err == nil {
@@ -232,7 +231,8 @@ func (h *holder) after(a *asked, err error) {
 	}
 }
 
-// retryPending retries the request with an unknown outcome. It returns false if there is none.
+// retryPending retries the last request if its outcome is unknown. The first result is false if there was nothing to
+// retry.
 func (h *holder) retryPending(ctx context.Context) (bool, error) {
 	a := h.again
 	switch {
@@ -259,12 +259,10 @@ func (h *holder) scheduleHeartbeat(s *pb.Session, sent client.Instant) {
 	h.nextHeartbeat = sent.Add(every - time.Duration(h.rng.Float64()*0.2*float64(every)))
 }
 
-// heartbeatDue reports whether it is time for a heartbeat.
 func (h *holder) heartbeatDue() bool {
 	return len(h.held) > 0 && client.SystemClock() >= h.nextHeartbeat
 }
 
-// renew sends one heartbeat.
 func (h *holder) renew(ctx context.Context) error {
 	r := &pb.RenewRequest{SessionId: h.id, SessionSecret: h.secret, Incarnation: h.incarnation, Tenant: h.tenant}
 	ask := history.Renew{}
@@ -310,8 +308,8 @@ func (h *holder) renew(ctx context.Context) error {
 	return nil
 }
 
-// resume simulates a restart of the application. It forgets its leases, increments the incarnation, and
-// learns from a heartbeat which leases the session still holds.
+// resume simulates a restart of the application. The client forgets its leases, increments its incarnation number, and
+// sends a heartbeat to learn which leases the session still holds.
 func (h *holder) resume(ctx context.Context) error {
 	h.loseAll(history.CauseCrashed)
 	h.incarnation++
@@ -320,7 +318,8 @@ func (h *holder) resume(ctx context.Context) error {
 	return h.renew(ctx)
 }
 
-// checkin releases the given leases, or all leases if there are no IDs. It can also close the session.
+// checkin releases the given leases, or all leases if no IDs are given. If end is true, checkin also closes the
+// session.
 func (h *holder) checkin(ctx context.Context, end bool, ids ...uint64) error {
 	h.seq++
 	r := &pb.CheckinRequest{SessionId: h.id, SessionSecret: h.secret, Incarnation: h.incarnation, Seq: h.seq, Close: end, Tenant: h.tenant}
@@ -362,7 +361,7 @@ func (h *holder) sendCheckin(ctx context.Context, a *asked) error {
 	return o.err
 }
 
-// closeSession closes the session at the end of a run. It retries until ctx is done.
+// closeSession closes the session at the end of a run, retrying until ctx is done.
 func (h *holder) closeSession(ctx context.Context) error {
 	if h.seq == 0 && len(h.held) == 0 && h.again == nil {
 		return nil // the session was never opened

@@ -23,8 +23,8 @@ type job struct {
 	then time.Time // when to check in the current lease
 }
 
-// runJob repeatedly books seats and checks some of them out and in, once or twice. It then cancels the
-// booking or lets it expire.
+// runJob repeatedly books seats and checks some of them out and in, once or twice. The worker then cancels the booking
+// or lets the booking expire.
 func runJob(ctx context.Context, w *worker) error {
 	a, err := newSDK(w.place, w.cfg.Addresses)
 	if err != nil {

@@ -7,12 +7,12 @@ import (
 	"github.com/seatkeeper/seatkeeper/jepsen/history"
 )
 
-// lateWithin is the maximum delay between a lease's expiry and the heartbeat that a late client sends for it. The
-// delay covers the whole interval in which the leader notices the expiry.
+// lateWithin is the maximum delay between a lease's expiry and the heartbeat that a late client sends for it. The delay
+// is long enough that the heartbeat can arrive before or after the leader notices the expiry.
 const lateWithin = time.Second
 
 // runLate is a client that sleeps until its lease has expired and then sends a heartbeat anyway. The heartbeat races
-// with the leader's expiry command, and whichever comes second in the log must have no effect.
+// with the leader's command to expire the lease. Whichever of the two comes second in the log must have no effect.
 func runLate(ctx context.Context, w *worker) error {
 	a, err := w.api()
 	if err != nil {

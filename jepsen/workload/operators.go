@@ -42,8 +42,7 @@ func runOperator(ctx context.Context, w *worker) error {
 	return nil
 }
 
-// policy applies the n-th policy. No policy names jobs or borrowers, so no rule can take away the seats that
-// they were granted.
+// policy applies the n-th policy. No policy mentions the job or borrower workers, so no rule can take away their seats.
 func (w *worker) policy(ctx context.Context, c *client.Client, n int) {
 	name, p := w.draw(n)
 	ask := history.Policy{Name: name}
@@ -91,7 +90,7 @@ func (w *worker) draw(n int) (name string, p *pb.Policy) {
 	return fmt.Sprintf("%d of %d", n%5, seats), p
 }
 
-// revoke revokes a borrowed seat. Its holder is offline and is not notified.
+// revoke revokes a borrowed seat. The borrower is offline and is not notified.
 func (w *worker) revoke(ctx context.Context, a *sdkAPI) {
 	listed := readLeases(ctx, w.recording, a, "", w.cfg.Borrowed, false, "")
 	if listed == nil {

@@ -9,8 +9,8 @@ const (
 	staleRequest   = "stale_request"
 )
 
-// setReason sets an error's reason code. It uses a generic helper, because the reason's type is defined in a
-// package that the harness must not import.
+// setReason sets an error's reason code. The assignment goes through a generic helper, because the harness must not
+// import the package that defines the reason's type.
 func setReason(e *client.Error, text string) { setString(&e.Reason, text) }
 
 func setString[R ~string](r *R, text string) { *r = R(text) }

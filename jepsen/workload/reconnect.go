@@ -7,13 +7,13 @@ import (
 	"github.com/seatkeeper/seatkeeper/jepsen/history"
 )
 
-// reconnectLeases is the most leases that a reconnecting worker holds, each for a different feature.
+// reconnectLeases is the maximum number of leases that a reconnecting worker holds. Each lease is for a different
+// feature.
 const reconnectLeases = 3
 
-// runReconnect is a client that loses its connection while it holds or requests seats, and then repeats the
-// request. The client must end up with the seats only once. It repeats the request in one of three ways: on a
-// new connection with the same sequence number, on a new connection with a new sequence number, or as a
-// restarted application.
+// runReconnect is a client that loses its connection while it holds or requests seats, and then repeats the request.
+// The repeated request must not give the client additional seats. The client either reconnects and keeps the sequence
+// number, reconnects and uses a new sequence number, or restarts as an application would.
 func runReconnect(ctx context.Context, w *worker) error {
 	a, err := w.api()
 	if err != nil {
@@ -83,7 +83,6 @@ func (w *worker) reconnectRound(ctx context.Context, h *holder) {
 	}
 }
 
-// keep sends a heartbeat if one is due.
 func (w *worker) keep(ctx context.Context, h *holder) {
 	h.sweep()
 	if !h.heartbeatDue() {
@@ -94,8 +93,8 @@ func (w *worker) keep(ctx context.Context, h *holder) {
 	_ = h.renew(ctx)
 }
 
-// runFenced writes to the guarded resource while it holds the seat. Sometimes it also writes afterward with
-// an outdated fencing token, as a paused client would.
+// runFenced is a worker that writes to the mock resource while it holds the seat. Sometimes the worker also writes
+// after losing the seat, with an outdated fencing token, as a paused client would.
 func runFenced(ctx context.Context, w *worker, resource *Resource) error {
 	a, err := w.api()
 	if err != nil {
@@ -153,7 +152,7 @@ func (w *worker) sleep(ctx context.Context, d time.Duration) {
 	}
 }
 
-// write writes to the resource, which is in this process and always responds.
+// write writes to the mock resource, which runs inside the harness and therefore always responds.
 func (w *worker) write(h *holder, resource *Resource, held history.Lease, n int) {
 	ask := history.Write{Resource: resource.Name, ID: held.ID, Token: held.Token, Data: w.name + "/" + time.Duration(n).String()}
 	h.recording.do(h.op(history.FWrite, "", 0, &ask), func() outcome {

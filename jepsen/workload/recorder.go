@@ -10,7 +10,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/rpc/client"
 )
 
-// Recorder writes the workers' operations to a history. It is safe for concurrent use.
+// Recorder writes the workers' operations to a history. A Recorder is safe for concurrent use.
 type Recorder struct {
 	w           *history.Writer
 	concurrency int
@@ -20,14 +20,14 @@ type Recorder struct {
 	counts map[Count]int
 }
 
-// Count is a kind of outcome. It is the key by which the Recorder counts operations.
+// Count is the key under which the Recorder counts operations of the same kind and outcome.
 type Count struct {
 	F      history.F
 	Type   history.Type
 	Result history.Result
 }
 
-// NewRecorder returns a Recorder that writes the history of at most the given number of workers.
+// NewRecorder returns a Recorder that writes to w. The concurrency argument is the maximum number of workers.
 func NewRecorder(w *history.Writer, concurrency int) *Recorder {
 	return &Recorder{w: w, concurrency: concurrency, counts: map[Count]int{}}
 }
@@ -63,12 +63,12 @@ func (r *Recorder) Phase(name string) {
 	r.Nemesis(history.FPhase, &history.Phase{Name: name})
 }
 
-// Nemesis records an action of the nemesis.
+// Nemesis records an action of the fault injector (the nemesis) in the history.
 func (r *Recorder) Nemesis(f history.F, value any) history.Op {
 	return r.w.Append(history.Op{Process: history.Nemesis, Type: history.Info, F: f, Value: value})
 }
 
-// recording is one worker's handle for writing to the history. It holds the worker's process number, which
+// recording is one worker's handle for writing to the history. The handle holds the worker's process number, which
 // changes after each operation with an unknown outcome.
 type recording struct {
 	r         *Recorder
@@ -84,7 +84,7 @@ func (v *recording) newRequest() string {
 	return fmt.Sprintf("%s/%d", v.client, v.requests)
 }
 
-// recording returns a new worker's handle, with its first process number.
+// recording returns a history handle for a new worker and assigns the worker's first process number.
 func (r *Recorder) recording(client, transport string) *recording {
 	return &recording{r: r, client: client, transport: transport, process: history.Process(r.workers.Add(1) - 1)}
 }
@@ -98,8 +98,8 @@ type outcome struct {
 	session     string
 }
 
-// do records an invocation, runs the operation, and records its completion. The value that the operation
-// returns must include the request's fields. If the operation is refused, the reason is added to that value.
+// do records an invocation, runs the operation, and records its completion. The value that the operation returns must
+// include the request's fields. If the operation is refused, do stores the refusal reason in the recorded value.
 func (v *recording) do(op history.Op, call func() outcome) outcome {
 	op.Process, op.Type, op.Client, op.Transport = v.process, history.Invoke, v.client, v.transport
 	v.r.w.Append(op)
@@ -137,7 +137,7 @@ func (v *recording) observe(f history.F, session string, value any) {
 		Client: v.client, Session: session, Transport: v.transport})
 }
 
-// classify maps an error to its type in the history. A definite refusal is an :ok.
+// classify maps an error to its type in the history. A definite refusal from the service has the type :ok.
 func classify(err error) (history.Type, history.Result, string) {
 	var e *client.Error
 	if !errors.As(err, &e) {
@@ -152,7 +152,7 @@ func classify(err error) (history.Type, history.Result, string) {
 	return history.OK, history.Result(e.Reason), ""
 }
 
-// refuse returns a copy of a request's value with the refusal as its result.
+// refuse returns a copy of an operation's value, with the result field set to the refusal reason.
 func refuse(value any, result history.Result, err error) any {
 	var e *client.Error
 	errors.As(err, &e)

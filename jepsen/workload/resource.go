@@ -2,9 +2,9 @@ package workload
 
 import "sync"
 
-// Resource is a mock of a resource that licensed applications write to. It accepts a write only if its
-// fencing token is at least as high as every token seen before, so it needs no clock and does not have to
-// trust clients.
+// Resource is a mock of a resource that licensed applications write to. A Resource accepts a write only if the fencing
+// token is at least as high as every token seen before. A Resource therefore needs no clock and does not have to trust
+// clients.
 type Resource struct {
 	Name string
 
@@ -14,7 +14,7 @@ type Resource struct {
 	last    string
 }
 
-// Write attempts a write. The result order is the position of this write among all that the resource has
+// Write attempts a write. The returned order is the position of this write among all writes that the resource has
 // processed.
 func (r *Resource) Write(token uint64, data string) (accepted bool, order, highest uint64) {
 	r.mu.Lock()

@@ -23,8 +23,8 @@ type application struct {
 	believed map[*client.Lease]int64 // the last recorded deadline of each lease
 }
 
-// sampleEvery is how often the application polls its leases. A renewal is recorded up to one interval late,
-// and never early.
+// sampleEvery is how often the application polls its leases. Polling can record a renewal up to one interval late, but
+// never early.
 const sampleEvery = 100 * time.Millisecond
 
 func newApplication(w *worker) (*application, error) {
@@ -77,8 +77,8 @@ func (a *application) note(l *client.Lease) {
 		a.believed[l] = until
 		a.w.recording.observe(history.FBelieve, a.s.ID().String(), &history.Believe{Lease: heldOf(l), At: a.w.rec.Now(), Until: until})
 	case until == at && before > at+slack:
-		// The cluster revoked the lease at some point since the last sample. Record the earliest possible time,
-		// because the lease is known to have been valid only until then.
+		// The cluster revoked the lease at some point since the last sample. Record the loss at the time of the
+		// previous sample, when the lease was last known to be valid.
 		delete(a.believed, l)
 		a.w.recording.observe(history.FLost, a.s.ID().String(), &history.Lost{ID: uint64(l.ID()), Token: uint64(l.Token()), At: at - int64(sampleEvery), Cause: string(l.Reason())})
 	}
@@ -176,7 +176,7 @@ func (a *application) hold() []*client.Lease {
 	return append([]*client.Lease(nil), a.leases...)
 }
 
-// watch samples until the returned function is called.
+// watch polls the application's leases until the returned function is called.
 func (a *application) watch() (stop func()) {
 	done, ended := make(chan struct{}), make(chan struct{})
 	go func() {
@@ -222,7 +222,7 @@ func (a *application) crash() {
 	_ = a.c.Close(dead)
 }
 
-// runSDK is a worker of the plain workload that lets the SDK manage its session.
+// runSDK is a worker that checks seats out and in, and lets the SDK manage its session.
 func runSDK(ctx context.Context, w *worker) error {
 	a, err := newApplication(w)
 	if err != nil {
@@ -272,7 +272,7 @@ func (w *worker) sdkStep(ctx context.Context, a *application) {
 	}
 }
 
-// runCrash is an application that repeatedly crashes while it holds seats. It restarts immediately, during
+// runCrash is an application that repeatedly crashes while it holds seats. The application restarts immediately, during
 // the grace period, or after its leases have expired.
 func runCrash(ctx context.Context, w *worker) error {
 	file := filepath.Join(w.cfg.Dir, w.name+".json")
@@ -289,7 +289,7 @@ func runCrash(ctx context.Context, w *worker) error {
 	return nil
 }
 
-// runUntilCrash runs the application once. The result ended is true if the application must not be restarted.
+// runUntilCrash runs the application once. The first result is true if the application must not be restarted.
 func (w *worker) runUntilCrash(ctx context.Context, file string) (ended bool, err error) {
 	a, err := newApplication(w)
 	if err != nil {

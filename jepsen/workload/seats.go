@@ -12,10 +12,10 @@ import (
 
 func sorted[V any](m map[string]V) []string { return slices.Sorted(maps.Keys(m)) }
 
-// maxHeld limits the leases that one worker of the plain workload holds.
+// maxHeld limits the leases that an ordinary worker holds at one time.
 const maxHeld = 3
 
-// runHeld is a worker of the plain workload that manages its own session without the SDK's session logic.
+// runHeld is a worker that checks seats out and in, and manages its session without the SDK's session logic.
 func runHeld(ctx context.Context, w *worker) error {
 	a, err := w.api()
 	if err != nil {
@@ -189,8 +189,8 @@ func runReader(ctx context.Context, w *worker) error {
 	return nil
 }
 
-// runSurge is a surge worker. While the surge is on, it repeatedly checks out a seat in a random tenant and
-// closes its session.
+// runSurge is a worker that generates bursts of load. During a burst, the worker repeatedly checks out a seat in a
+// random tenant and closes its session.
 func runSurge(ctx context.Context, w *worker) error {
 	a, err := w.api()
 	if err != nil {
@@ -219,7 +219,7 @@ func runSurge(ctx context.Context, w *worker) error {
 	return nil
 }
 
-// surgeStep checks out a seat or closes the session. It reports whether the session has ended.
+// surgeStep checks out a seat or closes the session. The result is true if the session has ended.
 func (w *worker) surgeStep(ctx context.Context, h *holder) bool {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
@@ -234,7 +234,7 @@ func (w *worker) surgeStep(ctx context.Context, h *holder) bool {
 	return h.again == nil && h.seq == 0
 }
 
-// Observer performs the final reads of the pools that the checkers need.
+// Observer reads the status of the pools at the end of a run, for the checkers.
 type Observer struct {
 	recording *recording
 	api       api

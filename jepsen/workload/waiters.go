@@ -10,9 +10,10 @@ import (
 )
 
 const (
-	// queueFor is how long a request may stay in the queue. It is longer than any expected wait.
+	// queueFor is how long a request may stay in the queue. The limit is longer than any expected wait.
 	queueFor = 20 * time.Second
-	// waitAtServer is how long the server may delay its response, for half of the requests.
+	// Half of the queued checkouts are long polls. waitAtServer is how long the server may delay its response to a long
+	// poll.
 	waitAtServer = 300 * time.Millisecond
 	// holdFor is the longest that a worker holds seats after waiting for them.
 	holdFor = 1200 * time.Millisecond
@@ -28,7 +29,7 @@ type waiter struct {
 	until   time.Time // when to check in the current lease
 }
 
-// runWaiter waits for seats, holds them briefly and checks them in. Occasionally it gives up, either by
+// runWaiter waits for seats, holds them briefly and checks them in. Occasionally the worker stops waiting, either by
 // leaving the queue or by abandoning its session.
 func runWaiter(ctx context.Context, w *worker) error {
 	a, err := w.api()
@@ -85,8 +86,8 @@ func (x *waiter) step(ctx context.Context) {
 	}
 }
 
-// nextItem picks the next item to request. Every third waiter requests three seats, which smaller requests
-// could starve if the queue were unfair.
+// nextItem picks the next item to request. Every third worker requests three seats at once. An unfair queue would
+// starve these large requests in favor of smaller ones.
 func (x *waiter) nextItem() history.Item {
 	feature := x.cfg.Queued
 	switch k := x.rng.IntN(10); {
@@ -141,8 +142,8 @@ func (x *waiter) pause(ctx, call context.Context) {
 	x.waitBriefly(ctx, 100*time.Millisecond+time.Duration(x.rng.Int64N(int64(300*time.Millisecond))))
 }
 
-// leave leaves the queue. If the request fails or its outcome is unknown, the worker abandons the session,
-// along with any seats that are later granted to it.
+// leave removes the worker's request from the wait queue. If the removal fails or its outcome is unknown, the worker
+// abandons the session and any seats that the session is granted later.
 func (x *waiter) leave(ctx context.Context) {
 	ask := history.Leave{}
 	h := x.h

@@ -94,7 +94,7 @@ func (c *cli) fail(format string, args ...any) int {
 	return checker.ExitNotConclusive
 }
 
-// chosen returns the fault families that -faults names, or all of them.
+// chosen returns the kinds of fault that the -faults flag names, or all kinds if the flag is empty.
 func (c *cli) chosen() ([]nemesis.Family, error) {
 	if c.settings.families == "" {
 		return nemesis.All(), nil
@@ -102,7 +102,6 @@ func (c *cli) chosen() ([]nemesis.Family, error) {
 	return nemesis.Named(strings.Split(c.settings.families, ",")...)
 }
 
-// config returns the configuration of one run.
 func (c *cli) config(name string, families []nemesis.Family) (run.Config, error) {
 	binary, err := filepath.Abs(c.binary)
 	if err != nil {
@@ -116,7 +115,7 @@ func (c *cli) config(name string, families []nemesis.Family) (run.Config, error)
 		Binary: binary, Nodes: c.nodes, Seed: c.seed, Families: families, AtOnce: c.atOnce, Rate: c.rate, Idle: c.idle}, nil
 }
 
-// ready returns an error if a run cannot start. It also cleans up after crashed runs.
+// ready cleans up after crashed runs, and returns an error if a new run cannot start.
 func (c *cli) ready() error {
 	if os.Geteuid() != 0 {
 		return fmt.Errorf("root is required to create network namespaces, mounts and cgroups")
@@ -142,7 +141,7 @@ const (
 // workload (queueing, bookings, borrowing and policies).
 const rulesShare = 4
 
-// ruledFaults are the default faults for the rules workload. They cover each category, except for restores
+// ruledFaults are the default faults for the "rules" workload. The list covers every category of fault except restores
 // and recoveries, which the checks R1 to R5 do not support.
 const ruledFaults = "kill,pause,partition-leader,partition-ring,power-all,power-one-torn,hung-disk,full-disk,clock-jump,transfer,membership,delay,loss,client-cut,half-open,retry-storm"
 
@@ -202,7 +201,7 @@ func (c *cli) runs(ctx context.Context, mixed time.Duration) int {
 	return code
 }
 
-// worseExitCode combines the exit codes of two runs. Invalid takes precedence over inconclusive.
+// worseExitCode combines the exit codes of two runs. An invalid result takes precedence over an inconclusive one.
 func worseExitCode(a, b int) int {
 	if a == checker.ExitInvalid || b == checker.ExitInvalid {
 		return checker.ExitInvalid
@@ -242,10 +241,10 @@ func (c *cli) judge(dir string) int {
 	return report.Exit()
 }
 
-// verdicts names the exit codes.
+// verdicts maps each exit code to the verdict that the command prints.
 var verdicts = map[int]string{checker.ExitValid: "VALID", checker.ExitInvalid: "INVALID", checker.ExitNotConclusive: "INCONCLUSIVE"}
 
-// shownCases limits the evidence for one check on the console. The report has more.
+// shownCases limits how many findings of one check are printed to the console. The HTML report lists more findings.
 const shownCases = 3
 
 // printVerdict prints the checks that did not pass, followed by the verdict.

@@ -17,22 +17,23 @@ import (
 	"github.com/seatkeeper/seatkeeper/jepsen/run"
 )
 
-// trials limits the attempts at an inconclusive scenario. A conclusive result is never retried, even if it is
-// not the expected one.
+// trials limits how often an inconclusive scenario is attempted. A conclusive result is never retried, even if the
+// result is unexpected.
 const trials = 3
 
 const verdictCaught = "caught"
 
-// mutantRow is one row of the results: a scenario with a mutant, or its control run without one.
+// mutantRow is one row of the results table. A row describes a scenario that ran with a deliberate bug (a mutant), or
+// the same scenario without the bug.
 type mutantRow struct {
 	bug, what, faults, checker, verdict, evidence string
 	took                                          time.Duration
 	code                                          int
 }
 
-// mutants runs the scenario of each mutant (a deliberate bug), in which the mutant's checker must fail. Each
-// scenario also runs once without a mutant, and must then pass, because a failure would otherwise prove
-// nothing. The exit code is 0 on success, 1 if a mutant was missed, and 2 if the result is inconclusive.
+// mutants runs one scenario for each deliberate bug (mutant) and verifies that the expected check fails. Each scenario
+// must also pass without the bug, because otherwise a failure would prove nothing. The exit code is 0 on success, 1 if
+// a mutant was missed, and 2 if the result is inconclusive.
 func (c *cli) mutants(ctx context.Context) int {
 	if err := c.ready(); err != nil {
 		return c.fail("%v", err)
@@ -75,7 +76,7 @@ func (c *cli) mutants(ctx context.Context) int {
 	return worst(rows)
 }
 
-// worst returns the exit code for all rows. A missed mutant takes precedence over an inconclusive result.
+// worst returns the exit code for all rows. An undetected bug takes precedence over an inconclusive result.
 func worst(rows []mutantRow) int {
 	code := checker.ExitValid
 	for _, r := range rows {
@@ -87,7 +88,7 @@ func worst(rows []mutantRow) int {
 	return code
 }
 
-// try runs a scenario until it is conclusive, with a limited number of attempts.
+// try repeats a scenario until the result is conclusive or the attempts are used up.
 func (c *cli) try(ctx context.Context, name string, s *run.Scene, m run.Mutant, only ...string) (*run.Trial, error) {
 	var t *run.Trial
 	for n := range trials {
@@ -117,7 +118,8 @@ func (c *cli) try(ctx context.Context, name string, s *run.Scene, m run.Mutant, 
 	return t, nil
 }
 
-// control runs a scenario without a mutant, with the checkers of all given mutants that use the scenario.
+// control runs a scenario without any deliberate bug. The run uses the checks of all given mutants that use this
+// scenario.
 func (c *cli) control(ctx context.Context, s *run.Scene, list []run.Mutant) (rows []mutantRow) {
 	var names []string
 	for _, m := range list {
@@ -132,7 +134,7 @@ func (c *cli) control(ctx context.Context, s *run.Scene, list []run.Mutant) (row
 	return c.printRows(rows...)
 }
 
-// controlRow evaluates a scenario without a mutant, where the checker must pass.
+// controlRow evaluates a scenario that ran without a deliberate bug, so the check must have passed.
 func controlRow(m run.Mutant, t *run.Trial, err error) mutantRow {
 	r := row(m, t, err)
 	switch {
@@ -145,13 +147,12 @@ func controlRow(m run.Mutant, t *run.Trial, err error) mutantRow {
 	return r
 }
 
-// mutant runs the scenario of one mutant.
 func (c *cli) mutant(ctx context.Context, m run.Mutant) mutantRow {
 	t, err := c.try(ctx, m.Name, m.Scene, m, m.Checker)
 	return c.printRows(mutantResult(m, t, err))[0]
 }
 
-// mutantResult evaluates a scenario with a mutant, where the checker must fail.
+// mutantResult evaluates a scenario that ran with a deliberate bug, so the check must have failed.
 func mutantResult(m run.Mutant, t *run.Trial, err error) mutantRow {
 	r := row(m, t, err)
 	switch {
@@ -164,7 +165,8 @@ func mutantResult(m run.Mutant, t *run.Trial, err error) mutantRow {
 	return r
 }
 
-// row returns a row with the evidence of a trial. Its verdict is inconclusive until the caller sets another.
+// row returns a table row with the evidence from one run of a scenario. The row's verdict is "inconclusive" until the
+// caller changes it.
 func row(m run.Mutant, t *run.Trial, err error) mutantRow {
 	r := mutantRow{bug: m.Name, what: m.What, faults: strings.Join(slices.Compact(slices.Clone(m.Scene.Faults)), ", "), checker: m.Checker,
 		verdict: "inconclusive", code: checker.ExitNotConclusive}
@@ -195,7 +197,7 @@ func (c *cli) printRows(rows ...mutantRow) []mutantRow {
 	return rows
 }
 
-// maxEvidence limits the evidence column, so that a row fits on the screen.
+// maxEvidence limits the width of the evidence column, so that a row fits on the screen.
 const maxEvidence = 140
 
 func printTable(out io.Writer, rows []mutantRow) {

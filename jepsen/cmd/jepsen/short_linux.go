@@ -11,20 +11,21 @@ import (
 	"github.com/seatkeeper/seatkeeper/jepsen/nemesis"
 )
 
-// fixedFaults are part of every short run. They cover each category of fault.
+// fixedFaults are the faults that every short run injects. The list covers each category of fault.
 var fixedFaults = []string{"kill", "partition-leader", "pause", "power-one-torn", "power-all", "full-disk",
 	"clock-jump", "membership", "delay", "loss", "client-cut", "half-open"}
 
 const (
-	// rotatingCount is how many other faults a short run adds. Each costs about ten seconds.
+	// rotatingCount is how many randomly chosen faults a short run injects in addition to fixedFaults. Each fault takes
+	// about ten seconds.
 	rotatingCount = 4
-	// fixedAttempts limits the reruns that inject only the fixed set of faults. A busy machine can make a run
-	// inconclusive.
+	// A busy machine can make a run inconclusive. fixedAttempts limits how often an inconclusive run is repeated with
+	// only the faults in fixedFaults.
 	fixedAttempts = 3
 )
 
-// rotatingFaults chooses the extra faults that the seed adds to a short run. The faults keep the order of a
-// full run.
+// rotatingFaults uses the seed to choose the additional faults of a short run. The chosen faults are returned in the
+// same order as in a full run.
 func rotatingFaults(seed uint64) []string {
 	var others []string
 	for _, f := range nemesis.All() {
@@ -54,9 +55,9 @@ func (c *cli) short(ctx context.Context) int {
 	})
 }
 
-// shortRuns injects the fixed faults and the faults chosen by the seed in one run. If that run is
-// inconclusive, a run with only the fixed faults decides, because some other faults do not take effect on
-// every machine. An invalid run is never repeated.
+// shortRuns injects the fixed faults and the faults chosen by the seed in one run. Some of the randomly chosen faults
+// do not take effect on every machine. If the first run is inconclusive, shortRuns therefore repeats it with only the
+// fixed faults. An invalid run is never repeated.
 func (c *cli) shortRuns(ctx context.Context, run func(faults []string) int) int {
 	rotating := rotatingFaults(c.seed)
 	fmt.Fprintf(c.out, "Rotating faults: %s (to repeat: make jepsen-short SEED=%d)\n", strings.Join(rotating, ", "), c.seed)
