@@ -12,7 +12,7 @@ import (
 
 const (
 	// pollRenewals is how often a load process checks which programs have renewed their seats.
-	pollRenewals = 100 * time.Millisecond
+	pollRenewals = 500 * time.Millisecond
 	// exitAtOnce is how many simulated programs in one process exit at the same time. exitTime limits how long all
 	// programs together may take to exit.
 	exitAtOnce, exitTime = 16, 3 * time.Minute

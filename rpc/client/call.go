@@ -44,6 +44,10 @@ type plan struct {
 	starting bool
 	// urgent marks a heartbeat or an operator's request, whose connection a busy node should accept first.
 	urgent bool
+	// patience, if not 0, marks a heartbeat that nobody is waiting for. It replaces the attempt timeout once
+	// the heartbeat needs a new connection. After a failover a whole fleet reconnects, and if every client
+	// abandoned a slow handshake for another, none would finish.
+	patience time.Duration
 }
 
 // try sends one request over cc, which enforces the attempt's timeout. It must pass opts to the gRPC call.
@@ -90,7 +94,7 @@ func (c *Client) do(ctx context.Context, p plan, send try) (answer, error) {
 			}
 			continue
 		}
-		sent, v := c.attempt(ctx, addr, forward, p.attempt, send)
+		sent, v := c.attempt(ctx, addr, forward, s.plan.attempt, send)
 		if c.routes.Foreign(v.cluster, p.cluster) || s.passOver(v) {
 			continue
 		}

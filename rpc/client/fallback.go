@@ -11,14 +11,23 @@ import (
 // current round is over.
 func (s *search) next(ctx context.Context) (addr string, forward, ok bool) {
 	c := s.c
+	// A heartbeat that has just reconnected leaves the move to the leader to the next heartbeat. That halves the
+	// handshakes right after a failover.
 	if follower := s.follower; follower != "" && !s.lap.Over {
-		if target := s.lap.Target; !c.routes.MayFollow(&s.lap, c.now()) || !c.links.connects(ctx, target) {
+		if s.reconnected || !c.routes.MayFollow(&s.lap, c.now()) || !c.links.connects(ctx, s.lap.Target) {
 			s.follower, s.fellBack = "", follower
 			return follower, true, true
 		}
 	}
 	s.fellBack = ""
-	addr, ok = c.reach(ctx, &s.lap, min(s.plan.attempt, c.cfg.AttemptTimeout), s.plan.laps == 0)
+	stagger, timeout := connectStagger, min(s.plan.attempt, c.cfg.AttemptTimeout)
+	if s.plan.patience > 0 {
+		stagger, timeout = s.plan.patience, s.plan.patience // connect to one node at a time
+	}
+	addr, ok = c.reach(ctx, &s.lap, stagger, timeout, s.plan.laps == 0)
+	if ok && s.plan.patience > 0 && !c.links.inUse(addr) {
+		s.reconnected, s.plan.attempt = true, s.plan.patience
+	}
 	return addr, c.cfg.Forward || c.routes.Forwards(addr, c.now()), ok
 }
 

@@ -130,3 +130,34 @@ func TestTheOnlyReachableAddressIsRetriedSoonAfterATimeout(t *testing.T) {
 		})
 	}
 }
+
+// After a failover a whole fleet reconnects, so the nodes are slow and every extra handshake makes them slower.
+func TestAHeartbeatReconnectsToOneSlowNodeAtATime(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		f := newFake(t, "node-1:7800", "node-2:7800", "node-3:7800")
+		cfg := f.config("node-1:7800", "node-2:7800", "node-3:7800")
+		var first net.Conn
+		reconnects := 0
+		cfg.Dial = func(ctx context.Context, address string) (net.Conn, error) {
+			conn, err := f.dial(ctx, address)
+			f.set(func() {
+				if first == nil {
+					first = conn
+				} else if err == nil {
+					reconnects++
+					conn = &slowToStart{Conn: conn, ready: time.Now().Add(2 * DefaultAttemptTimeout)}
+				}
+			})
+			return conn, err
+		}
+		_, s := f.open(t, cfg, SessionConfig{})
+		l := take(t, s, "cad")
+		time.Sleep(time.Second)
+		f.set(func() { f.nodes["node-1:7800"].down, f.leader = true, "node-2:7800"; first.Close() })
+		time.Sleep(f.lifespan + f.grace)
+		wantState(t, l, Active)
+		if f.set(func() {}); reconnects != 1 {
+			t.Errorf("%d new connections, want 1", reconnects)
+		}
+	})
+}

@@ -121,12 +121,15 @@ func (s *Session) beatDue() bool {
 	return s.opened && s.c.now() >= s.nextBeat
 }
 
+// scheduled is a context key that marks a heartbeat that the application did not ask for.
+type scheduled struct{}
+
 // scheduledBeat sends one scheduled heartbeat. After a successful heartbeat, the session releases leases that it took
 // over from a crashed run but that the application did not check out again in time.
 func (s *Session) scheduledBeat() {
 	ctx, cancel := s.budget()
 	defer cancel()
-	if s.beatAsDue(ctx) == nil {
+	if s.beatAsDue(context.WithValue(ctx, scheduled{}, true)) == nil {
 		s.mu.Lock()
 		now := s.c.now()
 		s.markUnclaimedForRelease(func(h *leaseRecord) bool { return now >= h.unclaimedUntil })
@@ -188,6 +191,9 @@ func (s *Session) beatFor(ctx context.Context, nonce string) (*pb.RenewResponse,
 	adopting := s.resuming
 	p := s.plan(0)
 	p.retryTLS, p.urgent = true, true
+	if !adopting && ctx.Value(scheduled{}) != nil {
+		p.patience = max(p.attempt, s.heartbeat/3)
+	}
 	p.starting = adopting && s.cfg.Remember == nil // an agent (which sets Remember) keeps trying for running programs
 	s.mu.Unlock()
 	var resp *pb.RenewResponse

@@ -181,6 +181,15 @@ func (l *links) retire(addr string, k *link) {
 	}
 }
 
+// drop retires the connection to addr, if there is one.
+func (l *links) drop(addr string) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if k := l.byAddr[addr]; k != nil {
+		l.retire(addr, k)
+	}
+}
+
 // inUse reports whether the connection to addr is open and has carried a response.
 func (l *links) inUse(addr string) bool {
 	l.mu.Lock()

@@ -21,7 +21,7 @@ const connectStagger = 250 * time.Millisecond
 //
 // If moreLaps is true, reach does not wait long for discovered members. They are unreachable from behind a load
 // balancer, and otherwise the next round finds them connected.
-func (c *Client) reach(ctx context.Context, l *route.Lap, timeout time.Duration, moreLaps bool) (addr string, ok bool) {
+func (c *Client) reach(ctx context.Context, l *route.Lap, stagger, timeout time.Duration, moreLaps bool) (addr string, ok bool) {
 	optional := func(addr string) bool { return moreLaps && !slices.Contains(c.routes.Configured, addr) }
 	for {
 		if addr, ok = c.routes.Next(l, c.now()); !ok {
@@ -29,13 +29,15 @@ func (c *Client) reach(ctx context.Context, l *route.Lap, timeout time.Duration,
 				l.Slow = slices.DeleteFunc(l.Slow, optional)
 			}
 		}
-		wait := connectStagger
+		wait := stagger
 		switch {
 		case ok && c.links.dialEnded(addr):
 			return addr, true
 		case ok:
 			l.Slow = append(l.Slow, addr)
-			if began := c.links.connect(addr); !began && optional(addr) {
+			if began := c.links.connect(addr); optional(addr) && began {
+				wait = connectStagger
+			} else if optional(addr) {
 				wait = 0
 			}
 		case len(l.Slow) == 0:

@@ -30,7 +30,9 @@ type search struct {
 	// follower is the last node that redirected this round, until it is asked to forward. leader is the address
 	// that it named. fellBack is the follower while the current attempt asks it to forward.
 	follower, leader, fellBack string
-	asked                      []string // clusters whose member list this call has refreshed
+	// reconnected is true once a heartbeat has needed a new connection.
+	reconnected bool
+	asked       []string // clusters whose member list this call has refreshed
 	// tries counts the attempts of the current round, and misconfigured counts those that failed because of a
 	// certificate or an unsuitable proxy.
 	tries, misconfigured int
@@ -64,6 +66,9 @@ func (s *search) note(addr string, v verdict) {
 		// delay.
 		s.lap.Over, s.lap.Slow = true, nil
 		return
+	}
+	if s.plan.patience > 0 && v.err.Reason == Unreachable && isNoServerError(v.err.Message) {
+		s.c.links.drop(addr) // otherwise gRPC would keep reconnecting to a node that is down
 	}
 	s.answer.doubted = s.answer.doubted || v.kind == doubtful
 	if v.err.Reason == Unreachable {

@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/exec"
 	"runtime"
+	"runtime/debug"
 	"strings"
 	"time"
 
@@ -146,6 +147,9 @@ func (own fleetFlags) apply(cmd *cobra.Command, f *benchFlags, b *bench.Fleet) e
 // benchProgramsCommand returns the hidden command that "bench fleet" runs in child processes to simulate programs.
 func benchProgramsCommand(a *cli.App) *cobra.Command {
 	return &cobra.Command{Use: "programs", Hidden: true, Args: cobra.NoArgs, RunE: func(cmd *cobra.Command, _ []string) error {
+		// A real program has a small heap of its own. Thousands of them in one heap would make the garbage collector
+		// take CPU time from the cluster.
+		debug.SetGCPercent(300)
 		return load.ServePrograms(cmd.Context(), os.Stdin, a.Stdout, bench.OpenPrograms)
 	}}
 }
