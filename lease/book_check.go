@@ -132,7 +132,7 @@ func (b *Book) checkGroups() (err error) {
 		return err == nil
 	})
 	if err == nil && members != b.liveLeases {
-		err = fmt.Errorf("lease counts differ: %d in seat allocations, %d live", members, b.liveLeases)
+		err = fmt.Errorf("the seats in use belong to %d leases, but %d leases exist", members, b.liveLeases)
 	}
 	return err
 }
@@ -208,7 +208,7 @@ func (b *Book) checkSessions() (err error) {
 		return err == nil
 	})
 	if err == nil && total != b.liveLeases {
-		err = fmt.Errorf("lease counts differ: %d in sessions, %d live", total, b.liveLeases)
+		err = fmt.Errorf("the sessions hold %d leases, but %d leases exist", total, b.liveLeases)
 	}
 	return err
 }

@@ -152,8 +152,9 @@ func (b *Book) clearSession(slot uint32) {
 	b.setExtra(slot, sessionExtra{})
 }
 
-// spanUse counts how many sessions use each span, so that unused spans can be freed. A span is the longest TTL and
-// grace period of a session's leases. There are about as many spans as there are profiles in use.
+// spanUse counts how many sessions use each span, so that unused spans can be freed. A span is a pair of values, the
+// longest TTL and the longest grace period among a session's leases.
+// There are about as many spans as there are profiles in use.
 type spanUse struct {
 	at      map[Profile]uint32 // never iterated
 	count   []uint32

@@ -9,7 +9,7 @@ func (b *Book) checkDraws() (err error) {
 	b.eachDraw(func(i uint32, d *DrawRecord) bool {
 		p := b.pools.At(d.Pool)
 		if p == nil || p.Feature == "" || len(d.Charges) == 0 {
-			err = fmt.Errorf("license token allocation %d has no pool or no seat allocation", i)
+			err = fmt.Errorf("record %d of spent license tokens names no pool or pays for no seat", i)
 			return false
 		}
 		var key holderKey
@@ -80,7 +80,7 @@ func (l *Loader) checkDraws() {
 	seen := map[uint32]bool{}
 	l.b.eachDraw(func(i uint32, d *DrawRecord) bool {
 		if p := l.b.pools.At(d.Pool); p == nil || p.Feature == "" || len(d.Charges) == 0 {
-			l.fail("license token allocation %d has no pool or no seat allocation", i)
+			l.fail("record %d of spent license tokens names no pool or pays for no seat", i)
 			return false
 		}
 		for _, g := range d.Charges {

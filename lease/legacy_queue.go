@@ -88,7 +88,7 @@ func (b *Book) serveWaitlistV4(index uint64, pool uint32, work int) int {
 }
 
 // claimsAheadV4 returns how many seats of a pool are needed by the requests that are ahead of a checkout in the queue.
-// If the checkout is not in the queue, its priority decides which requests are ahead of it.
+// A new checkout counts as if it joined the queue at the position that its priority gives it.
 func (b *Book) claimsAheadV4(pool uint32, req *request) (seats, places int) {
 	b.updateClaims()
 	l := b.queue.waitlists[pool]

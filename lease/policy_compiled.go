@@ -201,7 +201,7 @@ func (x *poolRules) firstRule(k RuleKind, is *subjects) int {
 	return -1
 }
 
-// matched holds a client's identity and the users, hosts and groups in the policy that match it. Matching may compare
+// matched holds a client's identity together with the names in the policy that match this client. Matching may compare
 // many patterns, so a command matches the client once and passes the result along.
 type matched struct {
 	Principal

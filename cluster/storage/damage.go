@@ -137,7 +137,7 @@ func (st *logState) inspectJournal(path string, snapshotIndex uint64) (err error
 	}
 	for _, l := range st.journal.logs {
 		if l.Index > st.last+1 && l.Index > snapshotIndex+1 {
-			return fmt.Errorf("entries %d to %d are missing before its first entry", st.last+1, l.Index-1)
+			return fmt.Errorf("log entries %d to %d are missing, and the log continues after them", st.last+1, l.Index-1)
 		}
 		st.last = max(st.last, l.Index)
 	}

@@ -9,7 +9,7 @@ import (
 )
 
 // CheckEnough implements check C0, sufficient activity. The run must have had enough activity for the other verdicts to
-// be meaningful. The verdict of CheckEnough is valid or inconclusive, but never invalid.
+// be meaningful. A run with too little activity counts as inconclusive, not as failed.
 func CheckEnough(r *Run) Verdict {
 	vb := newVerdictBuilder("C0", "the run has enough activity")
 	need := func(where, what string, have, want int) {

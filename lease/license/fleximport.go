@@ -237,7 +237,7 @@ func (m *importer) vendorLine(a *LineAccount, words []flexWord) {
 
 // replaceSuperseded drops license lines that a line with a later issue date supersedes. The imported document still
 // gets a "supersedes" key, so that it also replaces licenses that are already installed. If the newer line starts in
-// the future, both lines are kept, and the key takes effect on the start date.
+// the future, both lines are kept, and "supersedes" takes effect when the newer line starts.
 func (m *importer) replaceSuperseded() {
 	type latest struct {
 		issued lease.Calendar

@@ -68,8 +68,8 @@ type link struct {
 	dropPlanned     bool // see dropIfUnused
 	// pipeline is the stream that sessions share, or nil if none is open.
 	pipeline *Pipeline
-	// called is the time of the last session request, and calls counts those requests. No pipeline is opened
-	// before unaryUntil.
+	// called is the time of the last session request, and calls counts those requests. Until the time
+	// unaryUntil, requests are sent separately instead of on a shared stream.
 	called, unaryUntil Instant
 	calls              uint64
 }

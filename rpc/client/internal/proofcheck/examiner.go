@@ -30,7 +30,8 @@ type Challenge struct {
 	before map[string]mark
 }
 
-// Challenge returns a new nonce and the other fields that a request needs to ask for a proof. On a nil Examiner it
+// Challenge returns a new nonce and the other request fields that ask the cluster to prove its license.
+// On a nil Examiner it
 // returns the zero value.
 func (e *Examiner) Challenge() Challenge {
 	if e == nil {
