@@ -18,6 +18,10 @@ const (
 	longQueue = time.Second
 	// maxRest limits the pause between two handshakes in one slot.
 	maxRest = 10 * time.Millisecond
+	// newClientRest multiplies the pause for a new client. Its connection and first request cost about three handshakes.
+	newClientRest = 3
+	// busyDelay is the scheduling delay from which the CPUs count as busy. It exceeds the resolution of timers.
+	busyDelay = 2 * time.Millisecond
 )
 
 var errHandshakeRefused = errors.New("too many clients are connecting")
@@ -67,12 +71,22 @@ func (q *handshakeQueue) enter(ctx context.Context, t *handshakeTurn, priority b
 	return <-result
 }
 
-// restAndLeave passes the caller's slot on after a pause that is as long as the handshake took, so that handshakes use at
-// most half of each CPU. If one handshake woke the next directly, Go's scheduler would keep running them, and would
-// rarely get to goroutines that the network or the disk has woken, such as Raft's.
-func (q *handshakeQueue) restAndLeave(took time.Duration) {
-	time.AfterFunc(min(took, maxRest), func() {
+// restAndLeave passes the caller's slot on after a pause that is at least as long as the handshake took, so that
+// handshakes use at most half of each CPU. If one handshake woke the next directly, Go's scheduler would keep running
+// them, and would rarely get to goroutines that the network or the disk has woken, such as Raft's.
+//
+// A new client causes more work after its handshake, so its slot rests longer. It rests again if goroutines are waiting
+// for a CPU, as they do during a garbage collection.
+func (q *handshakeQueue) restAndLeave(took time.Duration, priority bool) {
+	if !priority {
+		took *= newClientRest
+	}
+	due := time.Now().Add(min(took, maxRest))
+	time.AfterFunc(time.Until(due), func() {
 		runtime.Gosched() // let everything that is already runnable go first
+		if late := time.Since(due); !priority && late > busyDelay {
+			time.Sleep(min(2*late, 2*maxRest))
+		}
 		q.leave()
 	})
 }

@@ -33,12 +33,13 @@ func (l *Listener) withHandshakeQueue(settings *tls.Config) *tls.Config {
 		c.offersHTTP1 = slices.Contains(hello.SupportedProtos, "http/1.1")
 		ctx, cancel := context.WithTimeout(hello.Context(), handshakeWait)
 		defer cancel()
-		err := l.handshakes.enter(ctx, &c.turn, l.hasPriority(hello))
+		priority := l.hasPriority(hello)
+		err := l.handshakes.enter(ctx, &c.turn, priority)
 		if _ = c.SetDeadline(time.Now().Add(HandshakeTimeout)); err != nil {
 			return nil, err // the client receives the alert "internal error"
 		}
 		began := time.Now()
-		c.socket.beforeWrite = func() { l.handshakes.restAndLeave(time.Since(began)) }
+		c.socket.beforeWrite = func() { l.handshakes.restAndLeave(time.Since(began), priority) }
 		if settings.GetConfigForClient == nil {
 			return nil, nil
 		}
