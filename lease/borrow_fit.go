@@ -135,7 +135,7 @@ func (st *poolState) sortTerms() {
 	}
 }
 
-// licensedAt returns how many of today's seats are still licensed on a date. Grace days and license lines that start
+// licensedAt returns how many seats the current licenses still provide on a date. Grace days and license lines that start
 // later do not count, because a borrow token carries no proof of them. If payable is true, the result is also limited
 // to what the license tokens or suite seats can pay for today.
 func (st *poolState) licensedAt(date Calendar, payable bool) int {

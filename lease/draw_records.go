@@ -30,7 +30,7 @@ func (b *Book) checkDraws() (err error) {
 			}
 		}
 		if p.Suite && !b.drawIndexed(key, i) {
-			err = fmt.Errorf("license token allocation %d cannot be found by its holder", i)
+			err = fmt.Errorf("record %d of spent license tokens is missing from the index", i)
 		}
 		if need := b.drawNeed(d); need != len(d.Seats) {
 			err = fmt.Errorf("feature %s: a license token allocation has a size of %d, but needs %d", p.Feature, len(d.Seats), need)

@@ -292,7 +292,7 @@ func (r *Run) logged(out map[string][]timed, where map[uint64]string, e *history
 	}
 }
 
-// reclaimed adds release operations for leases that ended in the entry without an explicit command. These leases were
+// reclaimed adds release operations for leases that a Raft log entry ended as a side effect. These leases were
 // reclaimed to serve a checkout or were removed by a restore. Their releases are therefore inserted before the entry's
 // other operations on the pool.
 func (r *Run) reclaimed(out map[string][]timed, where map[uint64]string, e *history.Entry, before map[uint64]int) {

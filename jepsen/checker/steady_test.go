@@ -31,6 +31,9 @@ func TestSteadyHoldersMustKeepTheirSeats(t *testing.T) {
 		"granted after the fault": {[]history.Op{fault, holds(6, 12), released, end}, Unknown},
 		"never granted":           {[]history.Op{fault, end}, Unknown},
 	} {
+		for i := range c.ops {
+			c.ops[i].Index = int64(i)
+		}
 		r, err := NewRun(Test{Steady: Steady{Feature: "desk", Holders: 1}}, c.ops, nil)
 		if err != nil {
 			t.Fatalf("%s: %v", name, err)

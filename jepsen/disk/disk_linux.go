@@ -48,7 +48,7 @@ func New(mountpoint, backing string) (*Disk, error) {
 		return nil, err
 	}
 	d := &Disk{Mountpoint: mountpoint, Backing: backing, journal: j, gate: newGate()}
-	// Prevent a server that starts before the mount from writing to the underlying directory.
+	// If a server starts before the disk is mounted, it must not write to the empty directory.
 	if err := SetImmutable(mountpoint, true); err != nil {
 		return nil, errors.Join(err, j.close())
 	}

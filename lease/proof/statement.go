@@ -52,7 +52,7 @@ type Statement struct {
 	Leases  []Lease        `json:"leases"`
 }
 
-// Lease is one lease in a statement.
+// Lease describes one lease in the signed message with which the cluster proves its licenses.
 type Lease struct {
 	ID     lease.ID    `json:"id,string"`
 	Token  lease.Token `json:"fencing_token,string"`

@@ -305,7 +305,7 @@ func SameState(st *pb.StatusResponse, nodes int) (string, error) {
 	first := st.Nodes[0]
 	for _, n := range st.Nodes {
 		if n.StateHash == "" || n.AppliedIndex != first.AppliedIndex {
-			return "", fmt.Errorf("%s is at index %d, %s at %d", first.Id, first.AppliedIndex, n.Id, n.AppliedIndex)
+			return "", fmt.Errorf("%s has applied the Raft log up to entry %d, but %s up to entry %d", first.Id, first.AppliedIndex, n.Id, n.AppliedIndex)
 		}
 		if n.StateHash != first.StateHash {
 			return "", fmt.Errorf("at index %d %s has %s, %s has %s", n.AppliedIndex, first.Id, first.StateHash, n.Id, n.StateHash)
