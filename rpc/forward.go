@@ -141,8 +141,8 @@ func (s *Server) withLeader(ctx context.Context, grace time.Duration, call func(
 	}
 	at := s.auth.CallerAt(ctx)
 	out := metadata.Join(auth.HopMetadata(ctx), metadata.Pairs(auth.CallerIPKey, at.IP, auth.CallerNameKey, at.Name))
-	ctx, span := s.forwarding(ctx, epoch.APIAddress, out)
-	err = call(metadata.NewOutgoingContext(ctx, out), conn)
+	traced, span := s.forwarding(ctx, epoch.APIAddress, out)
+	err = call(metadata.NewOutgoingContext(traced, out), conn)
 	st, fromGRPC := status.FromError(err)
 	endSpan(span, st)
 	if err == nil || !fromGRPC {
