@@ -15,11 +15,13 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/connectivity"
 	"google.golang.org/grpc/credentials/insecure"
+	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
 	"github.com/seatkeeper/seatkeeper/cluster"
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/rpc/apierror"
+	"github.com/seatkeeper/seatkeeper/rpc/auth"
 	sdk "github.com/seatkeeper/seatkeeper/rpc/client"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
@@ -114,6 +116,11 @@ func TestNoCallFailsWhileManyClientsShareFewConnections(t *testing.T) {
 func TestWaitingRequestsLeaveConnectionsForHeartbeats(t *testing.T) {
 	a := startAPI(t, newFakeNode(t), func(c *Config) { c.Connections = 3 })
 	id, secret, _ := a.checkout(t, "mesh", "ann")
+	// Another node's connection stays open permanently, and must not use up the one that is kept for heartbeats.
+	a.node.set(func() { a.node.peers = append(a.node.peers, cluster.Peer{ID: "n2-00000002", IP: "127.0.0.1"}) })
+	if err := preview(metadata.AppendToOutgoingContext(t.Context(), auth.HopKey, "1"), a.dial(t)); err != nil {
+		t.Fatal(err)
+	}
 	wait := func(user string) error {
 		_, err := pb.NewSeatsClient(a.dial(t)).Checkout(t.Context(), &pb.CheckoutRequest{Feature: "mesh", User: user, WaitMs: 600_000})
 		return err

@@ -131,7 +131,7 @@ func (a *Authenticator) checkUnknownOrigin(req any) error {
 	}
 	return apierror.Forbidden("the policy has rules about IP addresses, but the client's address is unknown: either a trusted proxy " +
 		"sent no X-Forwarded-For or PROXY header, or a node forwarded the request from another address than its gossip address; " +
-		"configure the proxy to send the header, or enable TLS so that nodes recognize each other")
+		"configure the proxy to send the header; if the cluster has no TLS, enabling it lets nodes recognize each other")
 }
 
 // validateToken checks the access token of a call and returns its record.
@@ -177,7 +177,7 @@ func (a *Authenticator) CallerAt(ctx context.Context) Caller {
 	// Without TLS, a proxy on a node's host looks like that node, and passes on whatever its client claims.
 	proxied := a.PeerName == "" && len(metadata.ValueFromIncomingContext(ctx, ForwardedForKey)) > 0
 	if !proxied && a.IsMember(conn) {
-		conn.Node.Store(true)
+		conn.MarkNode()
 		if name := metadataOf(ctx, CallerNameKey); name != "" {
 			who.IP, who.Name = metadataOf(ctx, CallerIPKey), name
 		}

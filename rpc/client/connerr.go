@@ -67,6 +67,9 @@ func simplifyConnError(message string) string {
 			"configure it to pass TCP or gRPC through, for example with grpc_pass in nginx"
 	case strings.Contains(message, "remote error: tls: internal error"):
 		return "the server refused the connection because too many clients are connecting at once (limits.connections): try again later"
+	case strings.Contains(message, "authentication handshake failed: EOF"):
+		return "the connection was closed during the TLS handshake: if the address is a load balancer, check that it has a healthy node, " +
+			"and that it is in the nodes' trusted_proxies if it uses the PROXY protocol"
 	case strings.Contains(message, "first record does not look like a TLS handshake"):
 		return "the server does not use TLS: remove https:// from its address"
 	case strings.Contains(message, "certificate required"):

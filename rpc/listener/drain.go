@@ -65,8 +65,6 @@ func (l *Listener) drainExcess(now time.Time) {
 	for e := l.open.Back(); e != nil && excess > 0; e = e.Prev() {
 		c := e.Value.(*trackedConn)
 		switch {
-		case c.addr.Node.Load():
-			continue
 		case c.leaving.Load():
 			if now.Sub(c.drained) > settleTime {
 				continue // the client is slow to leave, so another must
@@ -119,7 +117,7 @@ func (l *Listener) Rebalance(unserved bool) {
 
 // sendElsewhere drains a client's connection if the budget allows it. The caller must hold mu.
 func (l *Listener) sendElsewhere(c *trackedConn) {
-	if l.budget > 0 && !c.leaving.Load() && !c.addr.Node.Load() {
+	if l.budget > 0 && !c.leaving.Load() && c.openEntry != nil {
 		l.budget--
 		l.drain(c, noLeader)
 	}

@@ -6,8 +6,10 @@ import (
 	"container/list"
 	"crypto/tls"
 	"errors"
+	"maps"
 	"net"
 	"runtime"
+	"slices"
 	"sync"
 	"time"
 
@@ -25,6 +27,8 @@ const (
 	firstCallGrace = time.Second
 	// openCallGrace is added to that time while a call that needs no access token, such as a sign-in, is in progress.
 	openCallGrace = 2 * time.Second
+	// maxNodeConnections limits the connections from other nodes that are exempt from the limit. Each node opens two.
+	maxNodeConnections = 32
 	// evictionSearch limits the connections that one search for an eviction examines.
 	evictionSearch = 64
 )
@@ -53,8 +57,9 @@ type Listener struct {
 	freed      chan struct{} // signals that a connection was closed
 
 	mu       sync.Mutex
-	open     list.List // all connections, oldest first
-	unused   list.List // connections that had no authenticated call when last checked, oldest first
+	open     list.List                 // all connections, oldest first
+	unused   list.List                 // connections that had no authenticated call when last checked, oldest first
+	nodes    map[*trackedConn]struct{} // connections from other nodes, which are not in open
 	draining map[*trackedConn]struct{}
 	held     int  // connections with a long call; see Peer.Hold
 	budget   int  // connections that may still be sent elsewhere before the next Rebalance
@@ -65,7 +70,7 @@ type Listener struct {
 // New creates a Listener that takes ownership of socket.
 func New(socket net.Listener, cfg Config) *Listener {
 	l := &Listener{cfg: cfg, socket: socket, resident: cfg.Connections - max(1, cfg.Connections/transientShare),
-		freed: make(chan struct{}, 1), draining: make(map[*trackedConn]struct{}), budget: rebalanceBatch,
+		freed: make(chan struct{}, 1), nodes: make(map[*trackedConn]struct{}), draining: make(map[*trackedConn]struct{}), budget: rebalanceBatch,
 		handshakes: newHandshakeQueue(runtime.GOMAXPROCS(0), cfg.Metrics.HandshakesQueued)}
 	l.tls = l.withHandshakeQueue(cfg.TLS)
 	return l
@@ -169,9 +174,14 @@ func (l *Listener) markUsed(c *trackedConn) {
 func (l *Listener) forget(c *trackedConn) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if c.openEntry == nil {
-		return
+	delete(l.nodes, c)
+	if c.openEntry != nil {
+		l.remove(c)
 	}
+}
+
+// remove stops counting a connection toward the limit. The caller must hold mu.
+func (l *Listener) remove(c *trackedConn) {
 	l.open.Remove(c.openEntry)
 	c.openEntry = nil
 	l.markUsed(c)
@@ -191,7 +201,7 @@ func (l *Listener) Close() error {
 	return l.socket.Close()
 }
 
-// Connections returns the number of open connections.
+// Connections returns the number of open connections that count toward the limit.
 func (l *Listener) Connections() int {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -202,7 +212,7 @@ func (l *Listener) Connections() int {
 func (l *Listener) CloseAll() {
 	l.mu.Lock()
 	l.closed = true
-	left := make([]*trackedConn, 0, l.open.Len())
+	left := slices.Collect(maps.Keys(l.nodes))
 	for e := l.open.Front(); e != nil; e = e.Next() {
 		left = append(left, e.Value.(*trackedConn))
 	}

@@ -18,7 +18,6 @@ type Peer struct {
 	InFlight  atomic.Int64 // calls that are subject to admission control
 	Pipelines atomic.Int64
 	Accepted  atomic.Bool // true once a call on the connection has been authenticated
-	Node      atomic.Bool // true once the connection is known to come from another node; it is then never drained
 
 	// These fields are set before the first request.
 	IP      string            // from the socket or from a trusted proxy's PROXY header; empty if it is not an IP address
@@ -27,6 +26,7 @@ type Peer struct {
 	Cert    *x509.Certificate // the verified client certificate, or nil
 
 	conn         *trackedConn
+	node         atomic.Bool  // see MarkNode; set only while Listener.mu is held
 	calls        atomic.Int64 // requests and streams of any kind
 	unserved     atomic.Int64 // age of the connection when a series of calls that need the leader began to fail, or 0
 	lastUnserved atomic.Int64 // age of the connection at the last such failure
@@ -59,8 +59,8 @@ func (p *Peer) Hold() bool {
 	c, l := p.conn, p.conn.l
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if c.holds == 0 {
-		if l.held >= l.resident && !p.Node.Load() {
+	if c.holds == 0 && !p.node.Load() {
+		if l.held >= l.resident {
 			return false
 		}
 		l.held++
@@ -77,8 +77,24 @@ func (p *Peer) Release() {
 	c, l := p.conn, p.conn.l
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if c.holds--; c.holds == 0 {
+	if c.holds--; c.holds == 0 && !p.node.Load() {
 		l.held--
+	}
+}
+
+// MarkNode records that the connection comes from another node. Such a connection is never drained, so it must not count
+// toward the limit. Otherwise nodes could occupy the connections that are kept free for heartbeats.
+func (p *Peer) MarkNode() {
+	if p.node.Load() {
+		return
+	}
+	c, l := p.conn, p.conn.l
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if c.openEntry != nil && c.holds == 0 && len(l.nodes) < maxNodeConnections {
+		p.node.Store(true)
+		l.nodes[c] = struct{}{}
+		l.remove(c)
 	}
 }
 

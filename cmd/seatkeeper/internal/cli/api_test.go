@@ -5,9 +5,18 @@ import (
 	"testing"
 
 	"github.com/spf13/cobra"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 
 	"github.com/seatkeeper/seatkeeper/lease"
 )
+
+func TestAProxyWithoutGRPCIsNotMistakenForAnOldNode(t *testing.T) {
+	err := status.Error(codes.Unimplemented, "unexpected HTTP status code received from server: 404 (Not Found)")
+	if got := StatusOf(err).Message; !strings.Contains(got, NotGRPC) {
+		t.Error(got)
+	}
+}
 
 func TestWaitingIsAdvisedOnlyIfItCanHelp(t *testing.T) {
 	for _, c := range []struct {

@@ -5,6 +5,7 @@ import (
 	"crypto/tls"
 	"net"
 	"slices"
+	"strings"
 	"time"
 
 	"google.golang.org/grpc"
@@ -169,7 +170,7 @@ func StatusOf(err error) nodeError {
 		}
 	}
 	message := client.PlainMessage(st.Message())
-	if st.Code() == codes.Unimplemented {
+	if st.Code() == codes.Unimplemented && !strings.Contains(message, NotGRPC) {
 		return nodeError{string(lease.Invalid), "this node is too old to support the request: upgrade it", true}
 	}
 	return nodeError{Message: message}
@@ -185,3 +186,6 @@ func (a *App) Peers(ctx context.Context) (*pb.StatusPeersResponse, error) {
 	answer, err := c.Cluster.StatusPeers(ctx, &pb.StatusPeersRequest{})
 	return answer, APIError(err)
 }
+
+// NotGRPC occurs in the SDK's message for an address that is served by a proxy that does not pass gRPC.
+const NotGRPC = "responds, but not with gRPC"

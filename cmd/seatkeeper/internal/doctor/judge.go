@@ -8,6 +8,7 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
+	"io"
 	"net"
 	"slices"
 	"strconv"
@@ -84,14 +85,22 @@ func (d *Doctor) internalPort(v *Visit) string {
 	return ""
 }
 
+// passGRPC is the advice for a proxy that passes only HTTP/1.1.
+const passGRPC = "configure the proxy at that address to pass TCP or gRPC through (see docs/load-balancers.md)"
+
 func (d *Doctor) checkHandshake(v *Visit) {
 	if v.plainText || strings.Contains(v.tlsErr.Error(), "first record does not look like") {
 		d.Fail("tls", v.address, v.address+" does not use TLS, but its address has https://", "remove https:// from the address, or set tls.cert, tls.key and tls.ca on the node")
 		return
 	}
 	do := "run seatkeeper doctor --config FILE on that host to check its certificate and key"
-	if errors.Is(v.tlsErr, context.DeadlineExceeded) {
+	switch {
+	case errors.Is(v.tlsErr, context.DeadlineExceeded):
 		do = "if seatkeeper doctor --config FILE can connect on that host, the network is dropping large packets (MTU); test with ping -M do -s 1472 HOST"
+	case strings.Contains(v.tlsErr.Error(), "no application protocol"):
+		do = passGRPC
+	case errors.Is(v.tlsErr, io.EOF):
+		do += "; if it is a load balancer, check that it has a healthy node, and that it is in trusted_proxies if it uses the PROXY protocol"
 	}
 	d.Fail("tls", v.address, fmt.Sprintf("TLS handshake with %s failed: %v", v.address, v.tlsErr), do)
 }
@@ -213,6 +222,8 @@ func (d *Doctor) checkResponse(v *Visit, chain bool) {
 		d.Fail("token", v.address, fmt.Sprintf("%s rejected the access token: %s", target, a.Message), "set SEATKEEPER_TOKEN to an access token with the operator role (seatkeeper token create --role operator)")
 	case lease.Reason(a.Reason) == lease.Forbidden:
 		d.Fail("token", v.address, fmt.Sprintf("the access token is not authorized to examine %s: %s", target, a.Message), "use an operator access token that is not scoped to a tenant (seatkeeper token create --role operator)")
+	case strings.Contains(a.Message, cli.NotGRPC):
+		d.Fail("api", v.address, v.address+" "+cli.NotGRPC, passGRPC)
 	case strings.Contains(a.Message, "too old"):
 		d.warn("version", v.address, fmt.Sprintf("%s runs a version that is too old to be examined", target), "upgrade the nodes one at a time (see docs/upgrades.md)")
 	case strings.Contains(a.Message, "certificate required"), v.healthErr != nil && strings.Contains(v.healthErr.Error(), "certificate required"):

@@ -134,7 +134,7 @@ func (s *Server) advice(status int, target string) string {
 	switch {
 	case status == http.StatusProxyAuthRequired && s.user == nil:
 		return "add your credentials to the proxy URL, as in " + s.scheme + "://USER:PASSWORD@" + net.JoinHostPort(s.host, s.port)
-	case status == http.StatusProxyAuthRequired:
+	case status == http.StatusProxyAuthRequired, status == http.StatusUnauthorized && s.user != nil:
 		return "check the user name and password in the proxy URL (only basic authentication is supported)"
 	case status >= http.StatusInternalServerError && status != http.StatusNotImplemented:
 		return "check that the server is running and that the proxy can reach it"
