@@ -115,7 +115,7 @@ func (r *results) latencyFigures() []figure {
 
 func (r *results) electionsFigure() figure {
 	elections, minutes := r.elections()
-	return figure{fmt.Sprintf("Elections during %.0f minutes of full load", minutes), spread{elections}}
+	return figure{fmt.Sprintf("Elections during %.0f min of full load", minutes), spread{elections}}
 }
 
 func (r *results) failoverFigures() []figure {
