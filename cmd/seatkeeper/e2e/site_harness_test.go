@@ -54,8 +54,8 @@ func newSite(t *testing.T) *site {
 		logs, _ := filepath.Glob(s.dir + "/*/var/log/journal")
 		for _, name := range logs {
 			log := string(readAll(t, name))
-			if _, race, found := strings.Cut(log, "DATA RACE"); found {
-				t.Errorf("%s: data race%s", name, race)
+			if races := dataRaces(log); len(races) > 0 {
+				t.Errorf("%s: data race\n%s", name, races[0])
 			} else if t.Failed() {
 				t.Logf("%s:\n%s", name, log[max(0, len(log)-2000):])
 			}
