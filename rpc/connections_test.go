@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	dto "github.com/prometheus/client_model/go"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/connectivity"
 	"google.golang.org/grpc/credentials/insecure"
@@ -121,6 +122,10 @@ func TestWaitingRequestsLeaveConnectionsForHeartbeats(t *testing.T) {
 	if err := preview(metadata.AppendToOutgoingContext(t.Context(), auth.HopKey, "1"), a.dial(t)); err != nil {
 		t.Fatal(err)
 	}
+	eventually(t, "the metric includes the node's connection", func() bool {
+		var gauge dto.Metric
+		return a.metrics.Connections.Write(&gauge) == nil && int(gauge.GetGauge().GetValue()) == openConns(a)+1
+	})
 	wait := func(user string) error {
 		_, err := pb.NewSeatsClient(a.dial(t)).Checkout(t.Context(), &pb.CheckoutRequest{Feature: "mesh", User: user, WaitMs: 600_000})
 		return err

@@ -184,6 +184,8 @@ func repeatable(method string, req any) bool {
 	switch r := req.(type) {
 	case *pb.RenewRequest, *pb.RenewBatchRequest, *pb.VerifyRequest, *pb.StatusRequest, *pb.BookingHoldRequest:
 		return true
+	case *pb.SignInFinishRequest: // an authorization code is valid only once
+		return false
 	case interface {
 		GetSeq() uint64
 		GetSessionId() string

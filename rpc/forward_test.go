@@ -146,3 +146,9 @@ func TestTheSDKNeedsOnlyAFollower(t *testing.T) {
 		t.Errorf("over HTTP: %d, %v", got.status, got.header)
 	}
 }
+
+func TestASignInIsNotFinishedTwice(t *testing.T) {
+	if repeatable(pb.SignIn_SignInFinish_FullMethodName, &pb.SignInFinishRequest{}) {
+		t.Error("an authorization code is valid only once")
+	}
+}

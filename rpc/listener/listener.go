@@ -116,7 +116,7 @@ func (l *Listener) track(socket net.Conn) (*trackedConn, error) {
 	if c.transient = l.open.Len() > l.resident; c.transient {
 		l.scheduleSweep()
 	}
-	l.cfg.Metrics.Connections.Set(float64(l.open.Len()))
+	l.updateGauge()
 	return c, nil
 }
 
@@ -178,7 +178,11 @@ func (l *Listener) forget(c *trackedConn) {
 	if c.openEntry != nil {
 		l.remove(c)
 	}
+	l.updateGauge()
 }
+
+// updateGauge publishes the number of open connections, including those of other nodes. The caller must hold mu.
+func (l *Listener) updateGauge() { l.cfg.Metrics.Connections.Set(float64(l.open.Len() + len(l.nodes))) }
 
 // remove stops counting a connection toward the limit. The caller must hold mu.
 func (l *Listener) remove(c *trackedConn) {
@@ -186,7 +190,7 @@ func (l *Listener) remove(c *trackedConn) {
 	c.openEntry = nil
 	l.markUsed(c)
 	delete(l.draining, c)
-	l.cfg.Metrics.Connections.Set(float64(l.open.Len()))
+	l.updateGauge()
 	select {
 	case l.freed <- struct{}{}:
 	default:
