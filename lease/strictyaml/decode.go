@@ -163,7 +163,7 @@ func sectionsOf(key string, of reflect.Type) (sections []string) {
 func NearestKey(typed string, of reflect.Type) string {
 	best, bestDistance := "", 3
 	eachKey(of, "", func(_ reflect.StructField, name, _ string) {
-		if d := editDistance(typed, name); d < bestDistance {
+		if d := EditDistance(typed, name); d < bestDistance {
 			best, bestDistance = name, d
 		}
 	})
@@ -185,8 +185,8 @@ func eachKey(of reflect.Type, at string, visit func(f reflect.StructField, name,
 	}
 }
 
-// editDistance returns the Levenshtein distance between two strings.
-func editDistance(a, b string) int {
+// EditDistance returns the Levenshtein distance between two strings.
+func EditDistance(a, b string) int {
 	row := make([]int, len(b)+1)
 	for j := range row {
 		row[j] = j

@@ -260,9 +260,14 @@ func (c *Client) Invoke(ctx context.Context, method string, args, reply any, opt
 	case *pb.StatusRequest: // status is cheap and urgent, so do not wait long for an unresponsive node
 		p.attempt = c.cfg.AttemptTimeout
 	}
-	_, err := c.do(ctx, p, func(ctx context.Context, cc grpc.ClientConnInterface, more ...grpc.CallOption) error {
+	got, err := c.do(ctx, p, func(ctx context.Context, cc grpc.ClientConnInterface, more ...grpc.CallOption) error {
 		return cc.Invoke(ctx, method, args, reply, append(opts[:len(opts):len(opts)], more...)...)
 	})
+	request, cancels := args.(*pb.BookingCancelRequest)
+	if canceled, ok := reply.(*pb.BookingCancelResponse); ok && cancels && got.doubted && reasonIs(err, lease.BookingUnknown) {
+		canceled.Booking = &pb.Booking{Id: request.GetId()} // an attempt whose response was lost has canceled the booking
+		return nil
+	}
 	return err
 }
 

@@ -39,9 +39,11 @@ also checks that they recorded each entry identically.
 
 The hash chain alone cannot show that entries were cut off the end of a file. To
 detect that, compare the CHAIN column with a value that you recorded earlier.`,
-		Args: cobra.MinimumNArgs(1),
+		Example:     `  seatkeeper audit verify node-1.jsonl node-2.jsonl node-3.jsonl`,
+		Annotations: cli.Traits(cli.Offline),
+		Args:        cobra.MinimumNArgs(1),
 		RunE: func(_ *cobra.Command, names []string) error {
-			verdicts, err := verifyAudits(names)
+			verdicts, err := verifyAudits(a, names)
 			if err != nil {
 				return err
 			}
@@ -61,7 +63,7 @@ func short(hash string) string { return hash[:min(12, len(hash))] }
 
 // verifyAudits verifies each audit log and compares the logs with each other. verifyAudits keeps only a hash of each
 // entry in memory.
-func verifyAudits(names []string) ([]auditVerdict, error) {
+func verifyAudits(a *cli.App, names []string) ([]auditVerdict, error) {
 	type seenEntry struct {
 		sum  [sha256.Size]byte
 		file string
@@ -69,9 +71,9 @@ func verifyAudits(names []string) ([]auditVerdict, error) {
 	entries := map[uint64]seenEntry{}
 	var out []auditVerdict
 	for _, name := range names {
-		f, err := os.Open(name)
+		f, err := a.Open(name)
 		if err != nil {
-			return nil, cli.Exitf(cli.ExitError1, "%s: %s", name, files.Message(err))
+			return nil, err
 		}
 		r, err := records.VerifyAudit(f, func(index uint64, object []byte) error {
 			sum := sha256.Sum256(object)

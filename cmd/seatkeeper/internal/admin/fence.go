@@ -32,15 +32,12 @@ The command lifts the fences of one tenant, unless you add --all-tenants.
 --feature limits it to one feature and to the license tokens or suite that the
 feature draws on. The command needs the admin role, is recorded in the audit
 log, and raises the alarm fence_lifted.`,
-		Example: `  seatkeeper operator lift-fence --tenant lab --feature cad`,
-		Args:    cobra.NoArgs,
+		Example:     `  seatkeeper operator lift-fence --tenant lab --feature cad`,
+		Annotations: cli.Traits(cli.PerTenant),
+		Args:        cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			for _, name := range []string{"tenant", "feature"} {
-				if f := cmd.Flag(name); f.Changed && f.Value.String() == "" {
-					return cli.Usagef("--%s is empty: give a name, or omit the flag", name)
-				} else if f.Changed && all {
-					return cli.Usagef("--all-tenants lifts every fence: omit either it or --%s", name)
-				}
+			if err := cli.Needs(cmd, !all, "without --all-tenants, which lifts every fence", "tenant", "feature"); err != nil {
+				return err
 			}
 			c, err := a.Dial(0)
 			if err != nil {
@@ -92,13 +89,8 @@ func confirmLift(a *cli.App, scope string, yes bool) error {
 	if yes {
 		return nil
 	}
-	in, ok := a.Stdin.(*os.File)
-	if !ok || !cli.IsTerminal(in) {
+	if !a.Interactive() {
 		return cli.Usagef("no fence was lifted: add --yes to accept the risk")
 	}
-	fmt.Fprint(a.Stderr, "Type yes to continue: ")
-	if answer, _ := bufio.NewReader(in).ReadString('\n'); strings.TrimSpace(answer) != "yes" {
-		return cli.Exitf(cli.ExitError1, "nothing was changed")
-	}
-	return nil
+	return a.Confirm()
 }

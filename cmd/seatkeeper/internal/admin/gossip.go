@@ -24,9 +24,11 @@ func gossipCommand(a *cli.App) *cobra.Command {
 		RunE:  func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
 	cmd.AddCommand(&cobra.Command{
-		Use:   "list-keys",
-		Short: "Show the IDs of each member's gossip keys; the first key is used for encryption",
-		Args:  cobra.NoArgs,
+		Use:         "list-keys",
+		Short:       "Show the IDs of each member's gossip keys; the first key is used for encryption",
+		Example:     `  seatkeeper operator gossip list-keys`,
+		Annotations: cli.Traits(cli.Query),
+		Args:        cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			rings, err := readKeyrings(cmd.Context(), a)
 			if err != nil {
@@ -50,8 +52,9 @@ it again.
 Each node stores the new key in its data directory and uses it until gossip.key
 in its config file changes. Add the printed key to all config files, because a
 node with an empty data directory needs it to join.`,
-		Args: cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error { return rotateGossipKey(cmd.Context(), a) },
+		Example: `  seatkeeper operator gossip rotate-key`,
+		Args:    cobra.NoArgs,
+		RunE:    func(cmd *cobra.Command, _ []string) error { return rotateGossipKey(cmd.Context(), a) },
 	})
 	return cmd
 }
@@ -70,7 +73,7 @@ func (r *keyring) call(ctx context.Context, a *cli.App, request *pb.GossipKeysRe
 		return err
 	}
 	defer link.Close()
-	ctx, cancel := context.WithTimeout(link.With(ctx), cli.CallTimeout)
+	ctx, cancel := context.WithTimeout(link.With(ctx), a.RequestTimeout())
 	defer cancel()
 	answer, err := pb.NewMembershipClient(link.Cc).GossipKeys(ctx, request)
 	switch {

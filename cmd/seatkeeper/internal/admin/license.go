@@ -40,9 +40,11 @@ sends the output of "request" to the vendor.`,
 func licenseKeygenCommand(a *cli.App) *cobra.Command {
 	var out string
 	cmd := &cobra.Command{
-		Use:   "keygen VENDOR",
-		Short: "Create a vendor key pair: VENDOR.signer.key (private) and VENDOR.verifier.key (public)",
-		Args:  cobra.ExactArgs(1),
+		Use:         "keygen VENDOR",
+		Short:       "Create a vendor key pair: VENDOR.signer.key (private) and VENDOR.verifier.key (public)",
+		Example:     `  seatkeeper license keygen acme`,
+		Annotations: cli.Traits(cli.Offline),
+		Args:        cobra.ExactArgs(1),
 		RunE: func(_ *cobra.Command, args []string) error {
 			signer, verifier, err := license.GenerateKey(args[0])
 			if err != nil {
@@ -70,18 +72,6 @@ func licenseKeygenCommand(a *cli.App) *cobra.Command {
 	return cmd
 }
 
-// readInput reads a file, or stdin for "-".
-func readInput(a *cli.App, name string, limit int64) ([]byte, error) {
-	if name == "-" {
-		return io.ReadAll(io.LimitReader(a.Stdin, limit+1))
-	}
-	data, err := files.ReadLimited(name, limit)
-	if err != nil {
-		return nil, cli.Exitf(cli.ExitError1, "%s: %s", name, files.Message(err))
-	}
-	return data, nil
-}
-
 // MaxLicenceInput limits how many bytes of a license file a command reads. The limit is higher than the license
 // parser's limit, so that the parser can reject an oversized file with a more specific error.
 const MaxLicenceInput = 64 * license.MaxFileBytes
@@ -91,21 +81,24 @@ func licenseSignCommand(a *cli.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "sign DOCUMENT --key FILE",
 		Short: "Sign a license document (- for stdin)",
-		Args:  cobra.ExactArgs(1),
-		RunE: func(cmd *cobra.Command, args []string) error {
+		Example: `  seatkeeper license sign acme.txt --key acme.signer.key --out acme.lic
+  seatkeeper license sign acme.txt --key acme.signer.key --for request.txt --out acme.lic`,
+		Annotations: cli.Traits(cli.Offline),
+		Args:        cobra.ExactArgs(1),
+		RunE: func(_ *cobra.Command, args []string) error {
 			if keyFile == "" {
 				return cli.Usagef("no signing key: add --key FILE with the private signing key from `seatkeeper license keygen`")
 			}
-			key, err := readInput(a, keyFile, files.MaxStateBytes)
+			key, err := a.ReadFile(keyFile, files.MaxStateBytes)
 			if err != nil {
 				return err
 			}
-			document, err := readInput(a, args[0], MaxLicenceInput)
+			document, err := a.ReadFile(args[0], MaxLicenceInput)
 			if err != nil {
 				return err
 			}
 			sign := license.Sign
-			if cmd.Flags().Changed("for") { // reject an empty --for (perhaps an unset shell variable), or the license would be valid on any cluster
+			if requestFile != "" {
 				request, err := readRequest(a, requestFile)
 				if err != nil {
 					return err
@@ -120,15 +113,18 @@ func licenseSignCommand(a *cli.App) *cobra.Command {
 				fmt.Fprintf(a.Stderr, "seatkeeper: warning: %s: %s\n", args[0], warning)
 			}
 			if out == "" || out == "-" {
-				_, err = a.Stdout.Write(signed)
+				return a.PrintFile(signed)
+			}
+			if err := files.WriteNew(out, string(signed), 0o644); err != nil {
 				return err
 			}
-			return files.WriteNew(out, string(signed), 0o644)
+			return a.PrintIfStructured(map[string]string{"file": out})
 		},
 	}
 	cmd.Flags().StringVar(&keyFile, "key", "", "file with the vendor's private signing key")
 	cmd.Flags().StringVar(&requestFile, "for", "", "bind the license to one cluster, using this file with the output of \"seatkeeper license request\"")
 	cmd.Flags().StringVar(&out, "out", "", "write the signed file here (default stdout)")
+	cli.Stdio.Mark(cmd, "key", "for", "out")
 	return cmd
 }
 
@@ -140,16 +136,18 @@ func licenseVerifyCommand(a *cli.App) *cobra.Command {
 		Long: `Verifies the signature of a license file with the public keys given by --key, or
 with trusted_keys from the config file if --key is not set. It also checks the
 license dates against this host's clock.`,
-		Args: cobra.ExactArgs(1),
+		Example:     `  seatkeeper license verify acme.lic --key acme.verifier.key`,
+		Annotations: cli.Traits(cli.Offline),
+		Args:        cobra.ExactArgs(1),
 		RunE: func(_ *cobra.Command, args []string) error {
-			trusted, err := verifierKeys(keys)
+			trusted, err := verifierKeys(a, keys)
 			if err != nil {
 				return err
 			}
 			if len(keys) == 0 {
 				trusted = a.Cfg.TrustedKeys
 			}
-			file, err := readInput(a, args[0], MaxLicenceInput)
+			file, err := a.ReadFile(args[0], MaxLicenceInput)
 			if err != nil {
 				return err
 			}
@@ -169,19 +167,20 @@ license dates against this host's clock.`,
 		},
 	}
 	cmd.Flags().StringArrayVar(&keys, "key", nil, "vendor's public key, or a file that contains one (repeatable)")
+	cli.Stdio.Mark(cmd, "key")
 	return cmd
 }
 
 // verifierKeys returns the public keys that the user specified. The user may give either a key or the name of a file
 // that contains a key.
-func verifierKeys(given []string) ([]string, error) {
+func verifierKeys(a *cli.App, given []string) ([]string, error) {
 	var keys []string
 	for _, k := range given {
 		if _, err := license.VendorOf(k); err == nil {
 			keys = append(keys, k)
 			continue
 		}
-		data, err := files.ReadLimited(k, files.MaxStateBytes)
+		data, err := a.ReadFile(k, files.MaxStateBytes)
 		if err != nil {
 			return nil, cli.Exitf(cli.ExitError1, "%s is neither a public key nor a readable file that contains one", k)
 		}
@@ -192,11 +191,13 @@ func verifierKeys(given []string) ([]string, error) {
 
 func licenseInspectCommand(a *cli.App) *cobra.Command {
 	return &cobra.Command{
-		Use:   "inspect FILE",
-		Short: "Show the contents of a license file without verifying its signature",
-		Args:  cobra.ExactArgs(1),
+		Use:         "inspect FILE",
+		Short:       "Show the contents of a license file without verifying its signature",
+		Example:     `  seatkeeper license inspect acme.lic`,
+		Annotations: cli.Traits(cli.Offline),
+		Args:        cobra.ExactArgs(1),
 		RunE: func(_ *cobra.Command, args []string) error {
-			file, err := readInput(a, args[0], MaxLicenceInput)
+			file, err := a.ReadFile(args[0], MaxLicenceInput)
 			if err != nil {
 				return err
 			}
@@ -232,48 +233,17 @@ func day(s string) string {
 	return date
 }
 
-func licenseApplyCommand(a *cli.App) *cobra.Command {
-	var replace bool
-	cmd := &cobra.Command{
-		Use:   "apply FILE",
-		Short: "Install a signed license file on the cluster (- for stdin)",
-		Args:  cobra.ExactArgs(1),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			file, err := readInput(a, args[0], MaxLicenceInput)
-			if err != nil {
-				return err
-			}
-			if _, _, err := license.Inspect(file); license.CodeOf(err) == license.TooLarge {
-				return cli.Exitf(cli.ExitError1, "%s: %w", args[0], err) // the file is too large to send to the cluster
-			}
-			answer, err := applyLicence(cmd.Context(), a, file, replace)
-			if err != nil {
-				return err
-			}
-			return a.Print(answer, func(t *cli.Table) { drawFeatures(t, []*pb.License{answer.License}) })
-		},
-	}
-	cmd.Flags().BoolVar(&replace, "replace", false, "replace the vendor's installed license that has the same ID")
-	return cmd
-}
-
-func applyLicence(ctx context.Context, a *cli.App, file []byte, replace bool) (*pb.LicenseApplyResponse, error) {
-	c, err := a.Dial(0)
-	if err != nil {
-		return nil, err
-	}
-	defer c.Close()
-	answer, err := c.Cluster.LicenseApply(ctx, &pb.LicenseApplyRequest{File: file, Replace: replace})
-	return answer, cli.APIError(err)
-}
-
 func licenseListCommand(a *cli.App) *cobra.Command {
 	var text bool
 	var vendor string
 	cmd := &cobra.Command{
 		Use:   "list [ID]",
 		Short: "List installed licenses",
-		Args:  cobra.MaximumNArgs(1),
+		Example: `  seatkeeper license list
+  seatkeeper license list acme-1 --text > acme.lic`,
+		Aliases:     []string{"ls", "show"},
+		Annotations: cli.Traits(cli.PerTenant, cli.Query),
+		Args:        cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			req := &pb.LicenseListRequest{Tenant: a.Cfg.Client.Tenant, Vendor: vendor}
 			if len(args) == 1 {
@@ -297,36 +267,15 @@ func licenseListCommand(a *cli.App) *cobra.Command {
 				return cli.Usagef("%d vendors have a license with the ID %s: select one with --vendor", len(answer.Licenses), req.Id)
 			}
 			if text {
-				_, err = a.Stdout.Write(answer.Licenses[0].File)
-				return err
+				return a.PrintFile(answer.Licenses[0].File)
+			}
+			if len(answer.Licenses) == 0 {
+				a.WarnOfUnknownName(cmd.Context(), c, "")
 			}
 			return a.Print(answer, func(t *cli.Table) { drawFeatures(t, answer.Licenses) })
 		},
 	}
 	cmd.Flags().BoolVar(&text, "text", false, "print the signed file of the license with the given ID")
 	cmd.Flags().StringVar(&vendor, "vendor", "", "only licenses of this vendor")
-	return cmd
-}
-
-func licenseRemoveCommand(a *cli.App) *cobra.Command {
-	var vendor string
-	cmd := &cobra.Command{
-		Use:   "remove ID",
-		Short: "Remove a license; seats that are in use remain valid until they are released",
-		Args:  cobra.ExactArgs(1),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			c, err := a.Dial(0)
-			if err != nil {
-				return err
-			}
-			defer c.Close()
-			answer, err := c.Cluster.LicenseRemove(cmd.Context(), &pb.LicenseRemoveRequest{Tenant: a.Cfg.Client.Tenant, Id: args[0], Vendor: vendor})
-			if err != nil {
-				return cli.APIError(err)
-			}
-			return a.Print(answer, func(t *cli.Table) { t.Text("license %s removed", args[0]) })
-		},
-	}
-	cmd.Flags().StringVar(&vendor, "vendor", "", "vendor of the license, if several vendors use the same license ID")
 	return cmd
 }

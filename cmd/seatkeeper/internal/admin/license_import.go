@@ -34,15 +34,16 @@ not. Seatkeeper cannot verify the signatures in FlexNet files, so review the
 document and then sign it with your own key ("seatkeeper license sign").
 
 The document is written to stdout or --out, and the import report to stderr or
---account. With -o json or -o yaml, both are written to stdout as one object.
+--account. With -o json or -o yaml, stdout gets both as one object.
 
 Each vendor gets its own document. If the files contain several vendors, select
 one with --vendor, or write all documents to a directory with --out DIR/.`,
 		Example: `  seatkeeper license import license.dat --id site-4711 --tz +01:00 --out site.txt
   seatkeeper license sign site.txt --key acme.signer.key --out site.lic
   seatkeeper license apply site.lic`,
-		Args: cobra.MinimumNArgs(1),
-		RunE: func(_ *cobra.Command, args []string) error { return importLicences(a, args, f) },
+		Annotations: cli.Traits(cli.PerTenant, cli.Offline),
+		Args:        cobra.MinimumNArgs(1),
+		RunE:        func(_ *cobra.Command, args []string) error { return importLicences(a, args, f) },
 	}
 	flags := cmd.Flags()
 	flags.StringVar(&f.id, "id", "", "license ID (required); use the same ID when you import the file again")
@@ -55,6 +56,7 @@ one with --vendor, or write all documents to a directory with --out DIR/.`,
 	flags.StringVar(&f.account, "account", "", "write the import report to this file (default stderr)")
 	flags.StringArrayVar(&f.optionsFiles, "options", nil, "FlexNet options file; license lines that its rules select get separate pools (repeatable)")
 	flags.BoolVar(&f.strict, "strict", false, "exit with an error if any line could not be imported")
+	cli.Stdio.Mark(cmd, "out", "account", "options")
 	return cmd
 }
 
@@ -62,6 +64,9 @@ func importLicences(a *cli.App, args []string, f importFlags) error {
 	options, err := f.options(a.Cfg.Client.Tenant, time.Now())
 	if err != nil {
 		return err
+	}
+	if f.account == "-" && (f.out == "" || f.out == "-") {
+		return cli.Usagef("the document and the import report cannot both go to stdout: add --out FILE, or omit --account")
 	}
 	options.Policy = &lease.Policy{}
 	for _, name := range f.optionsFiles {
@@ -73,7 +78,7 @@ func importLicences(a *cli.App, args []string, f importFlags) error {
 	}
 	var sources []license.Source
 	for _, name := range args {
-		data, err := readInput(a, name, license.MaxImportBytes)
+		data, err := a.ReadFile(name, license.MaxImportBytes)
 		if err != nil {
 			return err
 		}
@@ -81,17 +86,19 @@ func importLicences(a *cli.App, args []string, f importFlags) error {
 	}
 	m, failure := license.ImportFlexNet(sources, options)
 	m.Keep(f.vendor)
-	if format := a.Cfg.Client.Format; format != "table" {
+	text := a.Cfg.Client.Format == "table"
+	if !text {
 		if err := a.Print(importAnswerOf(&m), nil); err != nil {
 			return err
 		}
-	} else {
+	}
+	if text || f.account != "" && f.account != "-" {
 		if err := writeImportReport(a, &m, f.account); err != nil {
 			return err
 		}
-		if failure == nil {
-			failure = writeDocuments(a, &m, f)
-		}
+	}
+	if failure == nil && (text || f.out != "" && f.out != "-") {
+		failure = writeDocuments(a, &m, f)
 	}
 	switch n := m.Summary(); {
 	case failure != nil:
@@ -129,7 +136,9 @@ func (f *importFlags) options(tenant string, now time.Time) (o license.ImportOpt
 
 func writeImportReport(a *cli.App, m *license.Import, file string) error {
 	out := a.Stderr
-	if file != "" {
+	if file == "-" {
+		out = a.Stdout
+	} else if file != "" {
 		w, err := os.Create(file)
 		if err != nil {
 			return err

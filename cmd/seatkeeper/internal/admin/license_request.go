@@ -2,6 +2,7 @@ package admin
 
 import (
 	"context"
+	"encoding/json"
 	"strings"
 	"time"
 
@@ -28,8 +29,9 @@ secret. Send it to the vendor, who passes it to "seatkeeper license sign --for".
 
 The cluster key does not change when nodes are replaced, and restoring a backup
 also restores the key.`,
-		Example: "  seatkeeper license request > request.txt",
-		Args:    cobra.NoArgs,
+		Example:     "  seatkeeper license request > request.txt",
+		Annotations: cli.Traits(cli.PerTenant),
+		Args:        cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			st, err := statusWithKey(cmd.Context(), a)
 			if err != nil {
@@ -63,12 +65,13 @@ func statusWithKey(ctx context.Context, a *cli.App) (*pb.StatusResponse, error) 
 // readRequest reads the license request named by --for. The request is validated before signing, so that an error
 // message can name the request's file.
 func readRequest(a *cli.App, name string) ([]byte, error) {
-	if name == "" {
-		return nil, cli.Usagef("--for is empty: give the file with the customer's output of `seatkeeper license request`")
-	}
-	request, err := readInput(a, name, MaxLicenceInput)
+	request, err := a.ReadFile(name, MaxLicenceInput)
 	if err != nil {
 		return nil, err
+	}
+	var printed struct{ Request string } // the output of "license request -o json"
+	if json.Unmarshal(request, &printed) == nil && printed.Request != "" {
+		request = []byte(printed.Request)
 	}
 	if _, err := license.ParseRequest(request); err != nil {
 		return nil, cli.Exitf(cli.ExitError1, "%s: %w", name, err)

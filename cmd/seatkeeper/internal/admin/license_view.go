@@ -11,6 +11,7 @@ import (
 )
 
 func drawFeatures(t *cli.Table, licences []*pb.License) {
+	t.Secondary("SERIAL", "SHARE", "GRACE", "LIFESPAN", "START", "VENDOR")
 	t.Row("LICENCE", "VENDOR", "FEATURE", "VERSION", "COUNT", "START", "EXPIRY", "STATE", "SERIAL", "LIFESPAN", "GRACE", "SHARE", "TERMS")
 	for _, l := range licences {
 		for _, f := range l.Features {
@@ -147,6 +148,7 @@ func DrawPools(t *cli.Table, pools []*pb.PoolStatus) {
 		}
 		t.Row(cells...)
 	}
+	t.Secondary("EXPIRING")
 	row("NOTES", "FEATURE", "VERSION", "VENDOR", "TOTAL", "IN USE", "FREE", "EXPIRING", "EXPIRY")
 	for _, p := range pools {
 		total, free := fmt.Sprint(p.Total), fmt.Sprint(max(0, p.Total-p.InUse-p.Reserved-p.HeldBack))

@@ -38,13 +38,11 @@ Identify the node by its ID or name. If the gossip port is blocked, give its ID
 and its Raft address. The node becomes a voter once it has caught up, but only
 if the cluster has fewer voters than configured. For example, add-peer never
 adds a fourth voter to a three-voter cluster.`,
-		Args: cobra.MaximumNArgs(2),
+		Example: `  seatkeeper operator raft add-peer node-4`,
+		Args:    cobra.MaximumNArgs(2),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if len(args) > 0 {
-				id = args[0]
-			}
-			if len(args) > 1 {
-				address = args[1]
+			if err := cmp.Or(cli.ArgOrFlag(args, 0, "id", &id), cli.ArgOrFlag(args, 1, "address", &address)); err != nil {
+				return err
 			}
 			if id == "" {
 				return cli.Usagef("no node given: specify the node's ID, which it logs at startup")
@@ -85,7 +83,8 @@ The command fails if OLD still responds. If OLD does not respond but gossip
 still reports it as alive, the command waits. It refuses any step that would
 leave the cluster without a quorum. To resume an interrupted replacement, run
 the command again.`,
-		Args: cobra.ExactArgs(2),
+		Example: `  seatkeeper operator raft replace-peer node-3 node-4`,
+		Args:    cobra.ExactArgs(2),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return replacePeer(cmd.Context(), a, args[0], args[1], timeout)
 		},
@@ -156,14 +155,13 @@ func removePeer(ctx context.Context, c *cli.Conn, ref string) (*pb.RemovePeerRes
 
 // transferLeader transfers leadership and waits until a leader is known. If the outcome of the request is unknown,
 // the transfer counts as successful only if a different node has become the leader.
-func transferLeader(ctx context.Context, c *cli.Conn, to string) (*pb.TransferLeadershipResponse, error) {
+func transferLeader(ctx context.Context, c *cli.Conn, to string, bound time.Duration) (*pb.TransferLeadershipResponse, error) {
 	before, _ := c.Cluster.StatusLeader(ctx, &pb.StatusLeaderRequest{})
 	answer, err := c.Cluster.TransferLeadership(ctx, &pb.TransferLeadershipRequest{To: to})
 	unknownOutcome := client.ReasonOf(err) == client.UnknownOutcome
 	if err != nil && !unknownOutcome || answer.GetLeader() != "" {
 		return answer, err
 	}
-	bound := cli.CallTimeout
 	if unknownOutcome {
 		bound = server.TransferTimeout
 	}
@@ -212,7 +210,9 @@ changed. That last time resets when a new leader is elected.
 The failure tolerance is the number of additional voters that can fail before
 the cluster loses its quorum. Dead voters are never removed automatically, so
 remove or replace them yourself.`,
-		Args: cobra.NoArgs,
+		Example:     `  seatkeeper operator autopilot state`,
+		Annotations: cli.Traits(cli.Query),
+		Args:        cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			c, err := a.Dial(0)
 			if err != nil {

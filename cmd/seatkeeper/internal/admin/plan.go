@@ -35,10 +35,13 @@ count as one request. The columns include:
     BY_POLICY  requests that were denied by an exclusion or a cap`,
 		Example: `  seatkeeper plan cad --since 180d --seats 6..14 --price 4000
   seatkeeper plan cad --since 180d --seats 10 --policy new.yaml`,
-		Annotations:       map[string]string{"csv": "yes"},
+		Annotations:       cli.Traits(cli.PerTenant, cli.Query, cli.CSV),
 		Args:              cobra.ExactArgs(1),
 		ValidArgsFunction: a.CompleteFeatures,
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
+			if err := cli.Needs(cmd, policy != "", "with --policy", "from-options"); err != nil {
+				return err
+			}
 			req.Tenant, req.Feature = a.Cfg.Client.Tenant, args[0]
 			if req.From, req.To, err = span.span(time.Now()); err != nil {
 				return err
@@ -62,12 +65,13 @@ count as one request. The columns include:
 		},
 	}
 	f := cmd.Flags()
-	f.StringVar(&span.since, "since", "", "start of the period: an RFC 3339 time, a date (2026-02-10) or an age (180d); default: all records")
+	f.StringVar(&span.since, "since", "", "start of the period: a date (2026-02-10), a time or an age (180d); default: all records")
 	f.StringVar(&span.until, "until", "", "end of the period, in the same formats as --since")
 	f.StringVar(&seats, "seats", "", "seat counts to try, such as 6..14 or 50,75,100; default: a range around the licensed count")
 	f.StringVar(&policy, "policy", "", "simulate this policy file instead of the current policy")
 	addOptionsFlags(cmd, &fromOptions, &vendor)
 	f.Float64Var(&req.Price, "price", 0, "price of one seat, to show costs")
+	cli.Stdio.Mark(cmd, "policy")
 	return cmd
 }
 

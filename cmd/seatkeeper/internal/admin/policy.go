@@ -2,6 +2,7 @@ package admin
 
 import (
 	"cmp"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
@@ -9,12 +10,14 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+	"google.golang.org/protobuf/encoding/protojson"
 
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/lease/license"
 	"github.com/seatkeeper/seatkeeper/lease/policyfile"
+	"github.com/seatkeeper/seatkeeper/lease/strictyaml"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
@@ -69,8 +72,14 @@ func policyApplyCommand(a *cli.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "apply FILE",
 		Short: "Replace the tenant's policy atomically (- for stdin)",
-		Args:  cobra.ExactArgs(1),
+		Example: `  seatkeeper policy apply policy.yaml
+  seatkeeper policy apply acme.opt --from-options --vendor acme`,
+		Annotations: cli.Traits(cli.PerTenant),
+		Args:        cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
+			if expected < 0 {
+				return cli.Usagef("--expect-version %d is negative: use the version that `seatkeeper policy show` prints", expected)
+			}
 			src, account, err := readValidPolicy(a, args[0], fromOptions)
 			if err != nil {
 				return err
@@ -143,12 +152,12 @@ func readValidPolicy(a *cli.App, name string, fromOptions bool) (*policyfile.Sou
 // readPolicy reads a policy file. If fromOptions is true, the file is a FlexNet options file, and readPolicy also
 // reports how each line was converted.
 func readPolicy(a *cli.App, name string, fromOptions bool) (*policyfile.Source, []license.OptionsLine, error) {
-	data, err := readInput(a, name, policyfile.MaxBytes)
+	data, err := a.ReadFile(name, policyfile.MaxBytes)
 	if err != nil {
 		return nil, nil, err
 	}
 	if !fromOptions {
-		src, err := policyfile.Read(name, data)
+		src, err := parsePolicy(a, name, data)
 		return src, nil, err
 	}
 	o, err := license.ParseOptions(data)
@@ -170,6 +179,45 @@ func readPolicy(a *cli.App, name string, fromOptions bool) (*policyfile.Source, 
 		src.OfGroup = append(src.OfGroup, at(l))
 	}
 	return src, o.Lines, nil
+}
+
+// parsePolicy reads a policy file, or the JSON or YAML output of "policy show". The policy's tenant must agree with
+// --tenant.
+func parsePolicy(a *cli.App, name string, data []byte) (*policyfile.Source, error) {
+	src, err := policyfile.Read(name, data)
+	if err != nil {
+		if text, ok := shownPolicy(data); ok {
+			src, err = policyfile.Read(name, text)
+		}
+	}
+	if err != nil {
+		return nil, err
+	}
+	tenant := src.Policy.Tenant
+	if configured := a.Cfg.Client.Tenant; a.TenantFlag() == "" && tenant != "" && configured != tenant && configured != lease.DefaultTenant {
+		a.Warnf("%s is for tenant %s, although the settings select tenant %s", name, tenant, configured)
+	}
+	return src, a.CheckTenantOf(name, tenant)
+}
+
+// shownPolicy converts the JSON or YAML output of "policy show" to a policy file. It reports false for other input.
+func shownPolicy(data []byte) (text []byte, ok bool) {
+	var shown pb.PolicyGetResponse
+	if !json.Valid(data) {
+		var body any
+		if _, problem := strictyaml.Decode(data, &body); problem != nil {
+			return nil, false
+		}
+		data, _ = json.Marshal(body)
+	}
+	if protojson.Unmarshal(data, &shown) != nil || shown.Policy == nil {
+		return nil, false
+	}
+	p, err := policyOfMessage(shown.Policy)
+	if err == nil {
+		text, err = policyfile.Write(p)
+	}
+	return text, err == nil
 }
 
 // refuseWrongLines returns an error that names the first malformed line of an options file, or nil if there is none.
@@ -206,9 +254,11 @@ func placeOf(s *policyfile.Source, f *pb.PolicyFinding) policyfile.Place {
 
 func policyShowCommand(a *cli.App) *cobra.Command {
 	return &cobra.Command{
-		Use:   "show",
-		Short: "Show the current policy in the format that \"policy apply\" reads",
-		Args:  cobra.NoArgs,
+		Use:         "show",
+		Short:       "Show the current policy in the format that \"policy apply\" reads",
+		Example:     `  seatkeeper policy show > policy.yaml`,
+		Annotations: cli.Traits(cli.PerTenant, cli.Query),
+		Args:        cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			c, err := a.Dial(0)
 			if err != nil {
@@ -227,12 +277,15 @@ func policyShowCommand(a *cli.App) *cobra.Command {
 			if err != nil {
 				return err
 			}
+			if answer.Policy.Version == 0 {
+				a.WarnOfUnknownName(cmd.Context(), c, "")
+			}
 			return a.Print(answer, func(t *cli.Table) {
 				if answer.Policy.Version == 0 {
 					t.Text("# tenant %s has no policy: all users may use all seats", answer.Policy.Tenant)
-					return
+				} else {
+					t.Text("# version %d", answer.Policy.Version)
 				}
-				t.Text("# version %d", answer.Policy.Version)
 				fmt.Fprint(t.W, string(text))
 			})
 		},
@@ -262,7 +315,11 @@ current licenses and leases, unless you add --offline.
 
 Exits with 78 if the policy would be rejected, and with 0 if there are only
 warnings.`,
-		Args: cobra.ExactArgs(1),
+		Example: `  seatkeeper policy check policy.yaml
+  seatkeeper policy check acme.opt --from-options --offline`,
+		Aliases:     []string{"validate"},
+		Annotations: cli.Traits(cli.PerTenant, cli.Query),
+		Args:        cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			src, account, err := readPolicy(a, args[0], fromOptions)
 			if err != nil {

@@ -48,15 +48,15 @@ that owns this data is running elsewhere. The recovered node repeats this check
 when it first starts, and shuts down permanently if the other nodes are back.
 
 See docs/disaster-recovery.md.`,
+		Example:     `  seatkeeper operator recover --config /etc/seatkeeper/seatkeeper.yaml --dry-run`,
+		Annotations: cli.Traits(cli.LocalNode, cli.OwnSettings),
 		Args:        cobra.NoArgs,
-		Annotations: cli.NoSettings(),
 		RunE: func(*cobra.Command, []string) error {
 			l, err := server.LoadServerConfig(a, nil)
 			if err != nil {
 				return err
 			}
-			a.Cfg = l
-			if err := cli.CheckFormat(l.Client.Format); err != nil {
+			if err := a.Use(l); err != nil {
 				return err
 			}
 			if fence < 0 {
@@ -112,8 +112,7 @@ func confirmRecovery(a *cli.App, p cluster.RecoveryPlan, yes bool) error {
 	if yes {
 		return nil
 	}
-	in, ok := a.Stdin.(*os.File)
-	if !ok || !cli.IsTerminal(in) {
+	if !a.Interactive() {
 		return cli.Usagef("a recovery discards changes that only the lost nodes had: review it with --dry-run, then add --yes")
 	}
 	t := cli.NewTable(a.Stderr)
@@ -121,12 +120,7 @@ func confirmRecovery(a *cli.App, p cluster.RecoveryPlan, yes bool) error {
 	if err := t.Flush(); err != nil {
 		return err
 	}
-	fmt.Fprint(a.Stderr, "Type yes to continue: ")
-	answer, _ := bufio.NewReader(in).ReadString('\n')
-	if strings.TrimSpace(answer) != "yes" {
-		return cli.Exitf(cli.ExitError1, "nothing was changed")
-	}
-	return nil
+	return a.Confirm()
 }
 
 func drawRecovery(t *cli.Table, p cluster.RecoveryPlan) {

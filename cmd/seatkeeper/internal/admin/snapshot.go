@@ -69,19 +69,26 @@ func snapshotSaveCommand(a *cli.App) *cobra.Command {
 		Short: "Write a backup of the cluster to a new file",
 		Long: `Downloads a backup from the leader, verifies it, and writes it to FILE, which
 only its owner can read. The backup includes every change that was acknowledged
-before the command started.
+before the command started. If FILE is -, the backup goes to stdout and the
+summary to stderr. Discard that output unless the command exits with 0.
 
 Warning: a backup contains the cluster's private key and the private keys that
 sign borrow tokens. Protect it as you would protect those keys. It also contains
 the licenses, sessions and leases. Session secrets and access tokens are stored
 only as digests.`,
+		Example: `  seatkeeper snapshot save cluster.backup
+  seatkeeper snapshot save - | gzip > cluster.backup.gz`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			info, err := saveSnapshot(cmd.Context(), a, args[0], force)
+			summary, save := a, saveSnapshot
+			if isStdout(a, args[0]) {
+				summary, save = a.OnStderr(), streamSnapshot
+			}
+			info, err := save(cmd.Context(), a, args[0], force)
 			if err != nil {
 				return err
 			}
-			return a.Print(info, func(t *cli.Table) {
+			return summary.Print(info, func(t *cli.Table) {
 				t.Text("saved %s: raft index %d, %s, sha256 %s", info.File, info.Index, byteCount(info.Size), info.SHA256)
 			})
 		},
@@ -94,6 +101,9 @@ func saveSnapshot(ctx context.Context, a *cli.App, name string, force bool) (inf
 	if _, err := os.Lstat(name); err == nil && !force {
 		return info, cli.Exitf(cli.ExitError1, "%s already exists: choose another name or add --force", name)
 	}
+	if target, err := os.Stat(name); err == nil && !target.Mode().IsRegular() {
+		return info, cli.Exitf(cli.ExitError1, "%s is not a regular file: choose another name, or use - and redirect stdout", name)
+	}
 	tmp := name + ".tmp"
 	f, err := os.OpenFile(tmp, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
 	if err != nil {
@@ -103,27 +113,11 @@ func saveSnapshot(ctx context.Context, a *cli.App, name string, force bool) (inf
 		f.Close()
 		os.Remove(tmp) // on success, the file has already been renamed
 	}()
-	c, err := a.Dial(0)
-	if err != nil {
+	if info, err = downloadSnapshot(ctx, a, f); err != nil {
 		return info, err
 	}
-	defer c.Close()
-	bar := newBar(a, "saving", 0)
-	out := bufio.NewWriterSize(f, 1<<20)
-	err = c.Client.SaveSnapshot(ctx, io.MultiWriter(out, bar))
-	bar.End()
-	if err != nil {
-		return info, cli.APIError(err)
-	}
-	if err := errors.Join(f.Chmod(0o600), out.Flush(), f.Sync()); err != nil {
+	if err := errors.Join(f.Chmod(0o600), f.Sync()); err != nil {
 		return info, cli.Exitf(cli.ExitError1, "%s: %s", tmp, files.Message(err))
-	}
-	info, err = readSnapshotFile(tmp, false)
-	if newer := (*fsm.NewerError)(nil); errors.As(err, &newer) {
-		return info, cli.Exitf(cli.ExitError1, "backup not saved: %w: use the same seatkeeper version as the cluster", newer)
-	}
-	if err != nil {
-		return info, fmt.Errorf("the backup that the cluster sent is incomplete or corrupt: %w", err)
 	}
 	if err := os.Rename(tmp, name); err != nil {
 		return info, cli.Exitf(cli.ExitError1, "%s: %w", name, err)
@@ -133,16 +127,79 @@ func saveSnapshot(ctx context.Context, a *cli.App, name string, force bool) (inf
 	return info, nil
 }
 
+// isStdout reports whether a file name is "-" or another name of stdout, such as /dev/stdout.
+func isStdout(a *cli.App, name string) bool {
+	stdout, ok := a.Stdout.(*os.File)
+	if !ok || name == "-" {
+		return name == "-"
+	}
+	open, openErr := stdout.Stat()
+	named, namedErr := os.Stat(name)
+	return openErr == nil && namedErr == nil && os.SameFile(open, named)
+}
+
+func streamSnapshot(ctx context.Context, a *cli.App, name string, _ bool) (SnapshotInfo, error) {
+	if cli.IsTerminal(a.Stdout) {
+		return SnapshotInfo{}, cli.Usagef("a backup cannot be written to a terminal: redirect stdout, or name a file")
+	}
+	info, err := downloadSnapshot(ctx, a, a.Stdout)
+	info.File = name
+	return info, err
+}
+
+// downloadSnapshot copies a backup from the cluster to w, and verifies it on the way.
+func downloadSnapshot(ctx context.Context, a *cli.App, w io.Writer) (info SnapshotInfo, err error) {
+	c, err := a.Dial(0)
+	if err != nil {
+		return info, err
+	}
+	defer c.Close()
+	toCheck, checker := io.Pipe()
+	checked := make(chan error, 1)
+	go func() {
+		b, err := fsm.CheckBackup(toCheck)
+		if err == nil {
+			info.BackupHeader, info.SHA256 = b.Header, hex.EncodeToString(b.Sum[:])
+		}
+		_, _ = io.Copy(io.Discard, toCheck) // let the download finish after an error
+		checked <- err
+	}()
+	bar := newBar(a, "saving", 0)
+	out := bufio.NewWriterSize(w, 1<<20)
+	err = c.Client.SaveSnapshot(ctx, io.MultiWriter(out, checker, bar))
+	checker.Close()
+	checkErr := <-checked
+	bar.End()
+	if err != nil {
+		return info, cli.APIError(err)
+	}
+	if newer, ok := errors.AsType[*fsm.NewerError](checkErr); ok {
+		return info, cli.Exitf(cli.ExitError1, "backup not saved: %w: use the same seatkeeper version as the cluster", newer)
+	}
+	if checkErr != nil {
+		return info, fmt.Errorf("the backup that the cluster sent is incomplete or corrupt: %w", checkErr)
+	}
+	info.Size = bar.Done
+	return info, out.Flush()
+}
+
 func snapshotInspectCommand(a *cli.App) *cobra.Command {
 	return &cobra.Command{
-		Use:   "inspect FILE",
-		Short: "Verify a backup and show its contents, without contacting a cluster",
-		Args:  cobra.ExactArgs(1),
+		Use:         "inspect FILE",
+		Short:       "Verify a backup and show its contents, without contacting a cluster",
+		Example:     `  seatkeeper snapshot inspect cluster.backup`,
+		Annotations: cli.Traits(cli.Offline),
+		Args:        cobra.ExactArgs(1),
 		RunE: func(_ *cobra.Command, args []string) error {
-			info, err := readSnapshotFile(args[0], true)
+			path, err := a.InputPath(args[0], fsm.MaxBackup)
 			if err != nil {
 				return err
 			}
+			info, err := readSnapshotFile(path, true)
+			if err != nil {
+				return err
+			}
+			info.File = args[0]
 			return a.Print(info, func(t *cli.Table) {
 				for _, row := range [][2]any{
 					{"file", info.File}, {"size", byteCount(info.Size)}, {"sha256", info.SHA256}, {"format", info.Format},
@@ -162,7 +219,7 @@ func snapshotRestoreCommand(a *cli.App) *cobra.Command {
 	var yes, forceID bool
 	cmd := &cobra.Command{
 		Use:   "restore FILE",
-		Short: "Replace the state of the cluster with a backup",
+		Short: "Replace the state of all tenants with a backup (- for stdin)",
 		Long: `Verifies the backup, sends it to the leader, and replaces the state of all nodes
 with it. Sessions in the backup remain valid and get a full TTL. Fencing tokens
 and cluster time never go backward.
@@ -177,9 +234,15 @@ The new cluster then takes over the lost cluster's ID, to which licenses may be
 bound.
 
 See docs/disaster-recovery.md.`,
+		Example: `  seatkeeper snapshot restore cluster.backup
+  gunzip < cluster.backup.gz | seatkeeper snapshot restore - --yes`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			info, err := readSnapshotFile(args[0], false)
+			path, err := a.InputPath(args[0], fsm.MaxBackup)
+			if err != nil {
+				return err
+			}
+			info, err := readSnapshotFile(path, false)
 			if err != nil {
 				return err
 			}
@@ -199,21 +262,16 @@ func confirmRestore(a *cli.App, info SnapshotInfo, yes bool) error {
 	if yes {
 		return nil
 	}
-	in, ok := a.Stdin.(*os.File)
-	if !ok || !cli.IsTerminal(in) {
+	if !a.Interactive() {
 		return cli.Usagef("a restore discards all changes made since the backup, including changes to licenses and policies: add --yes to confirm")
 	}
 	fmt.Fprint(a.Stderr, restorePrompt(info.MadeAt))
-	answer, _ := bufio.NewReader(in).ReadString('\n')
-	if strings.TrimSpace(answer) != "yes" {
-		return cli.Exitf(cli.ExitError1, "nothing was changed")
-	}
-	return nil
+	return a.Confirm()
 }
 
 func restorePrompt(madeAt time.Time) string {
 	return fmt.Sprintf("The backup from %s (%s ago) will replace the state of all tenants, including their licenses and policies.\n"+
-		"Sessions, leases, license changes and policy changes since then will be lost.\nType yes to continue: ",
+		"Sessions, leases, license changes and policy changes since then will be lost.\n",
 		madeAt.Local().Format("2006-01-02 15:04:05"), time.Since(madeAt).Round(time.Second))
 }
 
@@ -235,70 +293,9 @@ func restoreSnapshot(ctx context.Context, a *cli.App, info SnapshotInfo, forceID
 		return cli.APIError(err)
 	}
 	return a.Print(r, func(t *cli.Table) {
-		t.Text("restored %s (raft index %d) at raft index %d: %s, %s, sha256 %s", info.File, r.BackupRaftIndex, r.RaftIndex, cli.Plural(r.Sessions, "session"), cli.Plural(r.Leases, "lease"), r.Sha256)
+		t.Text("restored %s (raft index %d) at raft index %d: %s, %s, sha256 %s", a.Named(info.File), r.BackupRaftIndex, r.RaftIndex, cli.Plural(r.Sessions, "session"), cli.Plural(r.Leases, "lease"), r.Sha256)
 		t.Text("checkouts resume in %v at the latest; each feature is fenced until its longest possible lease has expired", (time.Duration(r.CheckoutsWaitMs) * time.Millisecond).Round(time.Second))
 	})
-}
-
-// countedFile is a file that updates a progress bar as it is read.
-type countedFile struct {
-	*os.File
-	bar *Bar
-}
-
-func (c *countedFile) Read(p []byte) (int, error) {
-	n, err := c.File.Read(p)
-	_, _ = c.bar.Write(p[:n])
-	return n, err
-}
-
-func (c *countedFile) Seek(offset int64, whence int) (int64, error) {
-	c.bar.Done = 0
-	return c.File.Seek(offset, whence)
-}
-
-// TransferRedraw is the minimum interval between redraws of a progress bar.
-const TransferRedraw = 100 * time.Millisecond
-
-// Bar is a progress bar for a transfer. The bar is drawn only if stderr is a terminal.
-type Bar struct {
-	W           io.Writer // nil if there is no terminal
-	What        string
-	Done, Total int64 // in bytes; Total is 0 if the size is unknown
-	drawn       time.Time
-}
-
-func newBar(a *cli.App, what string, total int64) *Bar {
-	b := &Bar{What: what, Total: total}
-	if cli.IsTerminal(a.Stderr) {
-		b.W = a.Stderr
-	}
-	return b
-}
-
-func (b *Bar) Write(p []byte) (int, error) {
-	b.Done += int64(len(p))
-	if b.W != nil && time.Since(b.drawn) >= TransferRedraw {
-		b.drawn = time.Now()
-		fmt.Fprintf(b.W, "\r\x1b[K%s", b.Text())
-	}
-	return len(p), nil
-}
-
-func (b *Bar) Text() string {
-	if b.Total == 0 {
-		return fmt.Sprintf("%s %s", b.What, byteCount(b.Done))
-	}
-	const width = 30
-	full := int(min(b.Done, b.Total) * width / b.Total)
-	return fmt.Sprintf("%s [%s%s] %3d%% of %s", b.What, strings.Repeat("=", full), strings.Repeat(" ", width-full), min(b.Done, b.Total)*100/b.Total, byteCount(b.Total))
-}
-
-// End erases the bar, so that the result can be printed in its place.
-func (b *Bar) End() {
-	if b.W != nil {
-		fmt.Fprint(b.W, "\r\x1b[K")
-	}
 }
 
 func byteCount(n int64) string {

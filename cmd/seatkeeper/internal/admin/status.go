@@ -31,15 +31,22 @@ func StatusCommand(a *cli.App) *cobra.Command {
 	var watch bool
 	var every time.Duration
 	cmd := &cobra.Command{
-		Use:   "status",
-		Short: "Show the cluster, its leader, its pools and the seats in use",
+		Use:        "status",
+		SuggestFor: []string{"features", "pools"},
+		Short:      "Show the cluster, its leader, its pools and the seats in use",
 		Long: `Shows the cluster's nodes, its leader, its pools and the seats in use. If there
 is no leader, it shows one node's own state, which may be out of date.
 
 Exits with 0 if the cluster has a leader, 2 if it has none, 69 if no node
 responds, and 1 on any other error.`,
-		Args: cobra.NoArgs,
+		Example: `  seatkeeper status
+  seatkeeper status --watch`,
+		Annotations: cli.Traits(cli.PerTenant),
+		Args:        cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
+			if err := cli.Needs(cmd, watch, "with --watch", "interval"); err != nil {
+				return err
+			}
 			if !watch {
 				return status(cmd.Context(), a)
 			}
@@ -115,13 +122,14 @@ func rowsOf(text string, width int) (rows int) {
 }
 
 func status(ctx context.Context, a *cli.App) error {
-	c, err := cli.DialCluster(a.Cfg.Client, StatusTimeout)
+	timeout := cmp.Or(a.Timeout, StatusTimeout)
+	c, err := cli.DialCluster(a.Cfg.Client, timeout)
 	if err != nil {
 		return err
 	}
 	defer c.Close()
 	req := &pb.StatusRequest{Tenant: a.Cfg.Client.Tenant}
-	answer, err := LeaderStatus(ctx, c, req)
+	answer, err := LeaderStatus(ctx, c, req, timeout)
 	var noLeader error
 	if err = cli.APIError(err); cli.IsUnreachable(err) {
 		// A node that cannot reach a leader can still report its local state.
@@ -137,6 +145,9 @@ func status(ctx context.Context, a *cli.App) error {
 	if err != nil {
 		return err
 	}
+	if len(answer.Pools) == 0 && noLeader == nil {
+		a.WarnOfUnknownName(ctx, c, "")
+	}
 	if err := a.Print(answer, func(t *cli.Table) { drawStatus(t, answer) }); err != nil {
 		return err
 	}
@@ -145,8 +156,8 @@ func status(ctx context.Context, a *cli.App) error {
 
 // LeaderStatus requests the status from the leader. If a node loses leadership while handling the request, its response
 // names no leader, and LeaderStatus retries.
-func LeaderStatus(ctx context.Context, c *cli.Conn, req *pb.StatusRequest) (*pb.StatusResponse, error) {
-	ctx, cancel := context.WithTimeout(ctx, StatusTimeout)
+func LeaderStatus(ctx context.Context, c *cli.Conn, req *pb.StatusRequest, timeout time.Duration) (*pb.StatusResponse, error) {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	tick := time.NewTicker(100 * time.Millisecond)
 	defer tick.Stop()
@@ -170,6 +181,7 @@ func drawStatus(t *cli.Table, s *pb.StatusResponse) {
 	}
 	t.Text("cluster %s  leader %s  epoch %d  term %d  log version %d  sessions %d  leases %d", s.ClusterId, leader, s.Epoch, s.Term, s.LogVersion, s.Sessions, s.Leases)
 	t.Text("")
+	t.Secondary("STATE", "LOG")
 	t.Row("NODE", "ADDRESS", "ROLE", "APPLIED", "STATE", "VERSION", "LOG")
 	for _, n := range s.Nodes {
 		hash := n.StateHash
@@ -188,15 +200,18 @@ func drawStatus(t *cli.Table, s *pb.StatusResponse) {
 
 func MembersCommand(a *cli.App) *cobra.Command {
 	return &cobra.Command{
-		Use:   "members",
-		Short: "List the nodes with their addresses and gossip status",
-		Args:  cobra.NoArgs,
+		Use:         "members",
+		Short:       "List the nodes with their addresses and gossip status",
+		Example:     `  seatkeeper members`,
+		Annotations: cli.Traits(cli.Query),
+		Args:        cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			answer, err := a.Peers(cmd.Context())
 			if err != nil {
 				return err
 			}
 			return a.Print(answer, func(t *cli.Table) {
+				t.Secondary("LOG", "ID")
 				t.Row("NODE", "ADDRESS", "STATUS", "ROLE", "VOTER", "ID", "VERSION", "LOG")
 				for _, p := range answer.Peers {
 					t.Row(p.Name, p.ApiAddress, p.Health, p.State, cli.YesNo(p.Voter), p.Id, cmp.Or(p.Version, "-"), logVersion(p.LogVersion))
@@ -226,9 +241,11 @@ func OperatorCommand(a *cli.App) *cobra.Command {
 
 func listPeersCommand(a *cli.App) *cobra.Command {
 	return &cobra.Command{
-		Use:   "list-peers",
-		Short: "List the members of the Raft cluster",
-		Args:  cobra.NoArgs,
+		Use:         "list-peers",
+		Short:       "List the members of the Raft cluster",
+		Example:     `  seatkeeper operator raft list-peers`,
+		Annotations: cli.Traits(cli.Query),
+		Args:        cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			answer, err := a.Peers(cmd.Context())
 			if err != nil {
@@ -245,6 +262,7 @@ func drawPeers(t *cli.Table, peers []*pb.Peer) {
 	for _, p := range peers {
 		last = max(last, p.AppliedIndex)
 	}
+	t.Secondary("RaftProtocol", "Commit Index")
 	t.Row("Node", "ID", "Address", "State", "Voter", "RaftProtocol", "Commit Index", "Trails Leader By")
 	for _, p := range peers {
 		trails, commit := "-", "-"
@@ -268,11 +286,12 @@ func removePeerCommand(a *cli.App) *cobra.Command {
 ID, or by its name if that is unique. Dead voters are never removed
 automatically. The command refuses to remove a running member, so stop the
 member first.`,
+		Example:           `  seatkeeper operator raft remove-peer node-3`,
 		Args:              cobra.MaximumNArgs(1),
 		ValidArgsFunction: completePeers(a, 1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if len(args) == 1 {
-				id = args[0]
+			if err := cli.ArgOrFlag(args, 0, "id", &id); err != nil {
+				return err
 			}
 			if id == "" {
 				return cli.Usagef("no member given: run `seatkeeper operator raft list-peers` to see the member IDs")
@@ -297,23 +316,22 @@ member first.`,
 func transferLeaderCommand(a *cli.App) *cobra.Command {
 	var to string
 	cmd := &cobra.Command{
-		Use:               "transfer-leader [ID]",
-		Short:             "Transfer leadership to another node, identified by ID or name",
+		Use:   "transfer-leader [ID]",
+		Short: "Transfer leadership to another node, identified by ID or name",
+		Example: `  seatkeeper operator raft transfer-leader
+  seatkeeper operator raft transfer-leader node-2`,
 		Args:              cobra.MaximumNArgs(1),
 		ValidArgsFunction: completePeers(a, 1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if len(args) == 1 {
-				if to != "" && to != args[0] {
-					return cli.Usagef("the argument %s conflicts with --id %s: specify only one node", args[0], to)
-				}
-				to = args[0]
+			if err := cli.ArgOrFlag(args, 0, "id", &to); err != nil {
+				return err
 			}
 			c, err := a.Dial(0)
 			if err != nil {
 				return err
 			}
 			defer c.Close()
-			answer, err := transferLeader(cmd.Context(), c, to)
+			answer, err := transferLeader(cmd.Context(), c, to, a.RequestTimeout())
 			if err != nil {
 				return memberError(err)
 			}

@@ -19,7 +19,7 @@ func TenantCommand(a *cli.App) *cobra.Command {
 		Long: `A tenant is a name that appears in licenses, access tokens and requests. You do
 not need to create one. A tenant is known to the cluster once it has a license
 ("seatkeeper license apply"), seats in use, or its own access token ("seatkeeper
-token create --only-tenant").
+token create --tenant").
 
 All unknown tenants share one small limit on concurrent requests, and their
 requests do not lower the limits of known tenants.`,
@@ -40,7 +40,10 @@ token. The last three columns count each tenant's requests on the leader:
     IN FLIGHT    requests that are being processed now
     WAITING      requests that are waiting because of a concurrency limit
     TURNED AWAY  requests rejected as overloaded since the leader started`,
-		Args: cobra.NoArgs,
+		Example:     `  seatkeeper tenant list`,
+		Aliases:     []string{"ls"},
+		Annotations: cli.Traits(cli.Query),
+		Args:        cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			c, err := a.Dial(0)
 			if err != nil {
@@ -70,6 +73,7 @@ func Tenants(ctx context.Context, c *cli.Conn, name string) (*pb.TenantListRespo
 }
 
 func drawTenants(t *cli.Table, all *pb.TenantListResponse) {
+	t.Secondary("TURNED AWAY", "WAITING", "IN FLIGHT", "TOKENS", "SESSIONS", "POOLS")
 	t.Row("TENANT", "LICENCES", "POOLS", "SEATS", "IN USE", "RESERVED", "QUEUED", "LEASES", "SESSIONS", "TOKENS", "POLICY", "IN FLIGHT", "WAITING", "TURNED AWAY")
 	for _, x := range all.GetTenants() {
 		name := x.GetName()
@@ -149,10 +153,15 @@ func (v tenantView) MarshalJSON() ([]byte, error) {
 
 func tenantShowCommand(a *cli.App) *cobra.Command {
 	return &cobra.Command{
-		Use:   "show TENANT",
-		Short: "Show a tenant's usage, limits, pools and licenses",
-		Args:  cobra.ExactArgs(1),
+		Use:         "show TENANT",
+		Short:       "Show a tenant's usage, limits, pools and licenses",
+		Example:     `  seatkeeper tenant show lab`,
+		Annotations: cli.Traits(cli.PerTenant, cli.Query),
+		Args:        cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
+			if err := cli.ArgOrFlag(args, 0, "tenant", new(a.TenantFlag())); err != nil {
+				return err
+			}
 			c, err := a.Dial(0)
 			if err != nil {
 				return err
@@ -163,7 +172,7 @@ func tenantShowCommand(a *cli.App) *cobra.Command {
 				return cli.APIError(err)
 			}
 			if x := v.use; !x.GetKnown() && x.GetSessions() == 0 && !x.GetPolicy() {
-				return fmt.Errorf("unknown tenant %q: it has no license, seat in use, access token, policy or session; run `seatkeeper tenant list` to see the tenants", args[0])
+				return cli.UnknownTenant(cmd.Context(), c, args[0])
 			}
 			return a.Print(v, func(t *cli.Table) { drawTenant(t, v) })
 		},

@@ -47,9 +47,11 @@ func caCreateCommand(a *cli.App) *cobra.Command {
 	var dir, name string
 	var days int
 	cmd := &cobra.Command{
-		Use:   "create",
-		Short: "Create a CA: ca.pem for all nodes and clients, and the private key ca-key.pem to store elsewhere",
-		Args:  cobra.NoArgs,
+		Use:         "create",
+		Short:       "Create a CA: ca.pem for all nodes and clients, and the private key ca-key.pem to store elsewhere",
+		Example:     `  seatkeeper tls ca create --dir pki`,
+		Annotations: cli.Traits(cli.Offline),
+		Args:        cobra.NoArgs,
 		RunE: func(*cobra.Command, []string) error {
 			if days < 1 || days > certs.MaxCADays {
 				return cli.Usagef("--days %d is out of range: use 1 to %d", days, certs.MaxCADays)
@@ -85,8 +87,14 @@ func certCreateCommand(a *cli.App) *cobra.Command {
 A node certificate is valid for NAME, localhost and each --host. List every name
 and address that clients use to reach the node. A client certificate identifies
 the user NAME and cannot be used by a server.`,
-		Args: cobra.ExactArgs(1),
-		RunE: func(_ *cobra.Command, args []string) error {
+		Example: `  seatkeeper tls cert create node-1 --dir pki --host node-1.example.com
+  seatkeeper tls cert create ann --dir pki --client`,
+		Annotations: cli.Traits(cli.Offline),
+		Args:        cobra.ExactArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if err := cli.Needs(cmd, !client, "for a node certificate, without --client", "peer-name"); err != nil {
+				return err
+			}
 			kind := certs.Kind{Name: args[0], Client: client, Hosts: hosts, Peer: peer}
 			if err := check(kind, days); err != nil {
 				return err

@@ -29,7 +29,9 @@ func certRenewCommand(a *cli.App) *cobra.Command {
 		Long: `Replaces a certificate and its key in --dir with a new pair for the same node
 and hosts, or for the same user. The new certificate is signed by the CA in that
 directory. The previous files are kept as NAME.pem.old and NAME-key.pem.old.`,
-		Args: cobra.ExactArgs(1),
+		Example:     `  seatkeeper tls cert renew node-1 --dir pki`,
+		Annotations: cli.Traits(cli.Offline),
+		Args:        cobra.ExactArgs(1),
 		RunE: func(_ *cobra.Command, args []string) error {
 			name := args[0]
 			if err := check((certs.Kind{Name: name, Client: true, Peer: config.DefaultPeerName}), days); err != nil {

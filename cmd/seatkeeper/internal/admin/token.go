@@ -1,8 +1,10 @@
 package admin
 
 import (
+	"cmp"
 	"crypto/rand"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -59,6 +61,8 @@ If all admin tokens are lost, use --reset to create a new one. Run the command
 on the leader's machine, as root or as the server's user, and pass the leader's
 data directory. The command proves that you have access to the machine by
 writing a single-use file there, which the server checks and deletes.`,
+		Example: `  seatkeeper acl bootstrap > admin.token
+  seatkeeper acl bootstrap --reset --config /etc/seatkeeper/seatkeeper.yaml`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if reset {
@@ -87,6 +91,7 @@ writing a single-use file there, which the server checks and deletes.`,
 	f.StringVar(&description, "description", "first admin token", "description of the access token")
 	f.BoolVar(&reset, "reset", false, "create a new admin token because the existing ones are lost")
 	f.StringVar(&dataDir, "data-dir", "", "data directory of the leader, for --reset")
+	cli.FreeText.Mark(bootstrap, "description")
 	cmd.AddCommand(bootstrap)
 	return cmd
 }
@@ -118,13 +123,21 @@ determines what it can do:
     vendor    install and remove licenses, and read their usage
     admin     do everything
 
-Use --only-tenant or --user to scope the token to one tenant or one user.`,
-		Args: cobra.NoArgs,
+Use --tenant or --user to scope the token to one tenant or one user. The variable
+SEATKEEPER_TENANT and the config file do not scope it.`,
+		Example: `  seatkeeper token create --role client --tenant lab --expires-in 90d
+  seatkeeper token create --role viewer --description monitoring`,
+		Annotations: cli.Traits(cli.PerTenant),
+		Args:        cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if _, err := access.ParseRole(r.Role); err != nil {
 				return cli.Usagef("--%w", err)
 			}
-			if life != 0 && (life < time.Second || life > maxTokenLife) {
+			if flag := a.TenantFlag(); flag != "" && r.Tenant != "" && flag != r.Tenant {
+				return cli.Usagef("--tenant %s conflicts with --only-tenant %s: give only one of them", flag, r.Tenant)
+			}
+			r.Tenant = cmp.Or(r.Tenant, a.TenantFlag())
+			if cmd.Flags().Changed("expires-in") && (life < time.Second || life > maxTokenLife) {
 				return cli.Usagef("--expires-in %v is out of range: use 1s to %v, or omit the flag", life, maxTokenLife)
 			}
 			c, err := a.Dial(0)
@@ -144,10 +157,11 @@ Use --only-tenant or --user to scope the token to one tenant or one user.`,
 	}
 	f := cmd.Flags()
 	f.StringVar(&r.Role, "role", "", "role of the access token: viewer, operator, admin, vendor or client")
-	f.StringVar(&r.Tenant, "only-tenant", "", "scope the access token to this tenant (default: all tenants)")
+	f.StringVar(&r.Tenant, "only-tenant", "", "scope the access token to this tenant, like --tenant (default: all tenants)")
 	f.StringVar(&r.User, "user", "", "scope the access token to this user (default: all users)")
 	f.StringVar(&r.Description, "description", "", "description of the access token")
-	f.DurationVar(&life, "expires-in", 0, "how long the access token is valid, such as 720h (default: it never expires)")
+	f.DurationVar(&life, "expires-in", 0, "how long the access token is valid, such as 90d (default: it never expires)")
+	cli.FreeText.Mark(cmd, "description")
 	_ = cmd.MarkFlagRequired("role")
 	_ = cmd.RegisterFlagCompletionFunc("role", cobra.FixedCompletions(
 		[]string{"viewer", "operator", "admin", "vendor", "client"}, cobra.ShellCompDirectiveNoFileComp))
@@ -158,17 +172,28 @@ Use --only-tenant or --user to scope the token to one tenant or one user.`,
 func printToken(a *cli.App, x *pb.AccessToken, text string) error {
 	n := NewToken{ID: x.GetId(), Token: text, Role: x.GetRole(), Tenant: x.GetTenant(), User: x.GetUser(),
 		Description: x.GetDescription(), Created: x.GetCreated(), Expires: x.GetExpires()}
+	scope := "all tenants"
+	if n.Tenant != "" {
+		scope = "tenant " + n.Tenant
+	}
+	if n.User != "" {
+		scope += " and user " + n.User
+	}
 	return a.Print(n, func(t *cli.Table) {
 		t.Text("%s", n.Token)
-		fmt.Fprintf(a.Stderr, "created access token %s with role %s: save it now, because it is not shown again; to use it, set SEATKEEPER_TOKEN\n", n.ID, n.Role)
+		fmt.Fprintf(a.Stderr, "created access token %s with role %s for %s: save it now, because it is not shown again; to use it, set SEATKEEPER_TOKEN\n", n.ID, n.Role, scope)
 	})
 }
 
 func tokenListCommand(a *cli.App) *cobra.Command {
 	return &cobra.Command{
 		Use:   "list",
-		Short: "List all access tokens, without their secrets",
-		Args:  cobra.NoArgs,
+		Short: "List the access tokens without their secrets; --tenant lists only those scoped to it",
+		Example: `  seatkeeper token list
+  seatkeeper token list --tenant lab`,
+		Aliases:     []string{"ls"},
+		Annotations: cli.Traits(cli.PerTenant, cli.Query),
+		Args:        cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			c, err := a.Dial(0)
 			if err != nil {
@@ -179,7 +204,13 @@ func tokenListCommand(a *cli.App) *cobra.Command {
 			if err != nil {
 				return cli.APIError(err)
 			}
+			if tenant := a.TenantFlag(); tenant != "" {
+				if r.Tokens = slices.DeleteFunc(r.Tokens, func(x *pb.AccessToken) bool { return x.GetTenant() != tenant }); len(r.Tokens) == 0 {
+					a.WarnOfUnknownName(cmd.Context(), c, "")
+				}
+			}
 			return a.Print(r, func(t *cli.Table) {
+				t.Secondary("CREATED")
 				t.Row("ID", "ROLE", "TENANT", "USER", "CREATED", "EXPIRES", "DESCRIPTION")
 				for _, x := range r.GetTokens() {
 					expires := orDash(x.GetExpires())
@@ -195,9 +226,11 @@ func tokenListCommand(a *cli.App) *cobra.Command {
 
 func tokenRevokeCommand(a *cli.App) *cobra.Command {
 	return &cobra.Command{
-		Use:   "revoke ID",
-		Short: "Revoke an access token immediately, using the ID from \"token list\"",
-		Args:  cobra.ExactArgs(1),
+		Use:     "revoke ID",
+		Short:   "Revoke an access token immediately, using the ID from \"token list\"",
+		Example: `  seatkeeper token revoke 5f2c81d09ab34e67`,
+		Aliases: []string{"rm", "delete"},
+		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if _, _, ok := access.Parse(args[0]); ok {
 				return cli.Usagef("give the token's ID, not the token itself: other users on this host can see command-line arguments")
@@ -211,16 +244,18 @@ func tokenRevokeCommand(a *cli.App) *cobra.Command {
 				return cli.APIError(err)
 			}
 			fmt.Fprintf(a.Stderr, "revoked access token %s\n", args[0])
-			return nil
+			return a.PrintIfStructured(map[string]string{"revoked": args[0]})
 		},
 	}
 }
 
 func whoAmICommand(a *cli.App) *cobra.Command {
 	return &cobra.Command{
-		Use:   "whoami",
-		Short: "Show your identity and role on the cluster",
-		Args:  cobra.NoArgs,
+		Use:         "whoami",
+		Short:       "Show your identity and role on the cluster",
+		Example:     `  seatkeeper token whoami`,
+		Annotations: cli.Traits(cli.Query),
+		Args:        cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			c, err := a.Dial(0)
 			if err != nil {

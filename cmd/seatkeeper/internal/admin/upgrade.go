@@ -83,14 +83,16 @@ func upgradeStateCommand(a *cli.App) *cobra.Command {
 version that it supports. Operations that need a newer log version are rejected
 until every member supports it. The cluster's log version then increases
 automatically, and you can no longer downgrade to a release that lacks it.`,
-		Args: cobra.NoArgs,
+		Example:     `  seatkeeper operator upgrade`,
+		Annotations: cli.Traits(cli.PerTenant, cli.Query),
+		Args:        cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			c, err := a.Dial(0)
 			if err != nil {
 				return err
 			}
 			defer c.Close()
-			st, err := LeaderStatus(cmd.Context(), c, &pb.StatusRequest{Tenant: a.Cfg.Client.Tenant})
+			st, err := LeaderStatus(cmd.Context(), c, &pb.StatusRequest{Tenant: a.Cfg.Client.Tenant}, cmp.Or(a.Timeout, StatusTimeout))
 			if err != nil {
 				return cli.APIError(err)
 			}

@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"cmp"
 	"context"
 	"encoding/csv"
 	"errors"
@@ -13,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
+	"github.com/seatkeeper/seatkeeper/lease/timetext"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
@@ -27,16 +29,17 @@ type historyFlags struct {
 }
 
 func (f *historyFlags) add(cmd *cobra.Command) {
-	cmd.Annotations = map[string]string{"csv": "yes"}
 	l := cmd.Flags()
 	l.StringVar(&f.feature, "feature", "", "only this feature")
 	l.StringVar(&f.user, "user", "", "only this user")
 	l.StringVar(&f.host, "host", "", "only this host")
 	l.StringVar(&f.project, "project", "", "only this project")
-	l.StringVar(&f.since, "since", "", "start of the period: an RFC 3339 time, a date (2026-02-10) or an age (24h, 30d)")
+	l.StringVar(&f.since, "since", "", "start of the period: a date (2026-02-10), a time (2026-02-10 08:00:00) or an age (24h, 30d)")
 	l.StringVar(&f.until, "until", "", "end of the period, in the same formats as --since")
 	l.StringVar(&f.since, "from", "", "the same as --since")
 	l.StringVar(&f.until, "to", "", "the same as --until")
+	cmd.MarkFlagsMutuallyExclusive("since", "from")
+	cmd.MarkFlagsMutuallyExclusive("until", "to")
 }
 
 // span returns --since and --until as RFC 3339 times.
@@ -52,6 +55,7 @@ func (f *historyFlags) span(now time.Time) (from, to string, err error) {
 func printRows(a *cli.App, v any, rows [][]any, notes ...string) error {
 	if a.Cfg.Client.Format != "csv" {
 		return a.Print(v, func(t *cli.Table) {
+			t.Secondary("LEASE", "FLEXNET", "FINAL", "VERSION", "PROJECT", "END", "SERVED", "HOST")
 			for _, r := range rows {
 				t.Row(r...)
 			}
@@ -127,7 +131,8 @@ missing.`,
 		Example: `  seatkeeper usage --since 24h
   seatkeeper usage --since 30d --by user -o csv
   seatkeeper usage --since 8h --concurrency 15m --feature cad`,
-		Args: cobra.NoArgs,
+		Annotations: cli.Traits(cli.PerTenant, cli.Query, cli.CSV),
+		Args:        cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			from, to, err := f.span(time.Now())
 			if err != nil {
@@ -135,6 +140,10 @@ missing.`,
 			}
 			if by != "" && !slices.Contains([]string{"user", "host", "feature", "version", "project", "group", "host_group"}, by) {
 				return cli.Usagef("invalid --by %q: use user, host, feature, version, project, group or host_group", by)
+			}
+			if err := cmp.Or(cli.Needs(cmd, heatmap, "with --heatmap", "zone"),
+				cli.Needs(cmd, !peaks && (by == "" || by == "feature" || by == "version"), "without --peaks, and with no --by other than feature or version", "concurrency")); err != nil {
+				return err
 			}
 			c, err := a.Dial(0)
 			if err != nil {
@@ -179,6 +188,9 @@ func usageRecords(ctx context.Context, a *cli.App, c *cli.Conn, f *historyFlags,
 		}
 		req.PageToken = page.NextPageToken
 	}
+	if len(all.Records) == 0 {
+		a.WarnOfUnknownName(ctx, c, f.feature)
+	}
 	rows := [][]any{{"FEATURE", "VERSION", "COUNT", "USER", "HOST", "PROJECT", "START", "END", "SECONDS", "REASON", "LEASE"}}
 	for _, r := range all.Records {
 		rows = append(rows, []any{r.Feature, r.Version, r.Count, r.User, r.Host, r.Project, formatTime(a, r.Start), formatTime(a, r.End), seconds(float64(r.DurationMs) / 1000), r.Reason, r.LeaseId})
@@ -193,6 +205,9 @@ func usageSums(ctx context.Context, a *cli.App, c *cli.Conn, f *historyFlags, fr
 		Project: f.project, From: from, To: to, By: by})
 	if err != nil {
 		return cli.APIError(err)
+	}
+	if len(answer.Sums) == 0 {
+		a.WarnOfUnknownName(ctx, c, f.feature)
 	}
 	rows := [][]any{{"FEATURE", "KEY", "CHECKOUTS", "SEAT_SECONDS", "PEAK", "DENIALS"}}
 	for _, s := range answer.Sums {
@@ -213,6 +228,9 @@ func concurrency(ctx context.Context, a *cli.App, c *cli.Conn, f *historyFlags, 
 	if err != nil {
 		return cli.APIError(err)
 	}
+	if len(answer.Points) == 0 {
+		a.WarnOfUnknownName(ctx, c, f.feature)
+	}
 	rows := [][]any{{"START", "FEATURE", "PEAK", "MEAN"}}
 	for _, p := range answer.Points {
 		rows = append(rows, []any{formatTime(a, p.Start), p.Feature, p.Peak, fmt.Sprintf("%.2f", p.Mean)})
@@ -231,6 +249,9 @@ func usageHeatmap(ctx context.Context, a *cli.App, c *cli.Conn, f *historyFlags,
 		Project: f.project, From: from, To: to, Zone: zone})
 	if err != nil {
 		return cli.APIError(err)
+	}
+	if !slices.ContainsFunc(answer.Cells, func(x *pb.HeatmapCell) bool { return x.Peak > 0 || x.Denials > 0 }) {
+		a.WarnOfUnknownName(ctx, c, f.feature)
 	}
 	rows := [][]any{{"DAY", "HOUR", "MEAN", "PEAK", "DENIALS"}}
 	for _, x := range answer.Cells {
@@ -256,7 +277,8 @@ denial, and --true omits it. FINAL means that retrying could not have succeeded
 at that time.`,
 		Example: `  seatkeeper denials --since 24h --feature cad
   seatkeeper denials --since 30d --true -o csv`,
-		Args: cobra.NoArgs,
+		Annotations: cli.Traits(cli.PerTenant, cli.Query, cli.CSV),
+		Args:        cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			from, to, err := f.span(time.Now())
 			if err != nil {
@@ -280,6 +302,7 @@ at that time.`,
 	cmd.Flags().StringVar(&reason, "reason", "", "only this reason, such as no_seats")
 	cmd.Flags().StringVar(&search, "search", "", "only denials whose user, host, display, project or feature contain all these words")
 	cmd.Flags().BoolVar(&totals, "totals", false, "count the denials by feature, reason and user")
+	cli.FreeText.Mark(cmd, "search")
 	return cmd
 }
 
@@ -292,6 +315,9 @@ func denialTotals(ctx context.Context, a *cli.App, c *cli.Conn, req *pb.DenialsR
 	totals := answer.Totals
 	if totals == nil {
 		return errors.New("this server is too old to count denials: upgrade it, or omit --totals")
+	}
+	if totals.Denials == 0 {
+		a.WarnOfUnknownName(ctx, c, req.Feature)
 	}
 	rows := [][]any{{"BY", "KEY", "DENIALS", "TRUE"}, {"all", "", totals.Denials, totals.TrueDenials}}
 	add := func(by string, counts []*pb.DenialCount) {
@@ -322,6 +348,9 @@ func denials(ctx context.Context, a *cli.App, c *cli.Conn, req *pb.DenialsReques
 	if req.OnlyTrue { // older servers ignore this filter
 		all.Denials = slices.DeleteFunc(all.Denials, func(d *pb.Denial) bool { return d.Served != "" })
 	}
+	if len(all.Denials) == 0 {
+		a.WarnOfUnknownName(ctx, c, req.Feature)
+	}
 	rows := [][]any{{"TIME", "FEATURE", "VERSION", "COUNT", "USER", "HOST", "PROJECT", "REASON", "FLEXNET", "FINAL", "SERVED"}}
 	for _, d := range all.Denials {
 		rows = append(rows, []any{formatTime(a, d.Time), d.Feature, d.Version, d.Count, d.User, d.Host, d.Project, d.Reason, d.Flexnet, cli.YesNo(d.Final), formatTime(a, d.Served)})
@@ -329,22 +358,16 @@ func denials(ctx context.Context, a *cli.App, c *cli.Conn, req *pb.DenialsReques
 	return printRows(a, all, rows, notesOf(all.Truncated)...)
 }
 
-// timeArg parses an RFC 3339 time, a local date or an age such as 30d, and returns it as an RFC 3339 time.
+// timeArg parses a time in this host's time zone, or an age such as 30d, and returns it as an RFC 3339 time.
 func timeArg(flag, s string, now time.Time) (string, error) {
 	if s == "" {
 		return "", nil
 	}
-	if t, err := time.Parse(time.RFC3339, s); err == nil {
+	if t, err := timetext.ParseTime(s, time.Local); err == nil {
 		return t.Format(time.RFC3339), nil
 	}
-	if t, err := time.ParseInLocation(time.DateOnly, s, time.Local); err == nil {
-		return t.Format(time.RFC3339), nil
-	}
-	if n, err := strconv.Atoi(strings.TrimSuffix(s, "d")); err == nil && strings.HasSuffix(s, "d") && n >= 0 {
-		return now.AddDate(0, 0, -n).Format(time.RFC3339), nil
-	}
-	if d, err := time.ParseDuration(s); err == nil && d >= 0 {
+	if d, err := timetext.ParseDuration(s); err == nil && d >= 0 {
 		return now.Add(-d).Format(time.RFC3339), nil
 	}
-	return "", cli.Usagef("invalid %s %q: use a time (2026-02-10T08:00:00Z), a date (2026-02-10) or an age (24h, 30d)", flag, s)
+	return "", cli.Usagef("invalid %s %.80q: use a date (2026-02-10), a time (2026-02-10 08:00:00) or an age (24h, 30d)", flag, s)
 }

@@ -19,6 +19,9 @@ import (
 // elections, but is short enough for interactive use.
 const CallTimeout = 10 * time.Second
 
+// lookupTimeout limits the calls that only improve an error message.
+const lookupTimeout = 3 * time.Second
+
 // Conn is a connection to the cluster for individual API calls. The connection finds the leader and retries failed
 // calls.
 type Conn struct {
@@ -26,12 +29,18 @@ type Conn struct {
 	Seats   pb.SeatsClient
 	Cluster pb.ClusterClient
 	History pb.HistoryClient
+
+	stopWatch func() // see App.watchReach; may be nil
 }
 
-// Dial returns a connection to the configured cluster without sending anything. Each call times out after CallTimeout
-// plus the time that the caller is willing to wait for seats.
+// Dial returns a connection to the configured cluster without sending anything. Each call times out after
+// RequestTimeout plus the time that the caller is willing to wait for seats.
 func (a *App) Dial(wait time.Duration) (*Conn, error) {
-	return DialCluster(a.Cfg.Client, CallTimeout+wait)
+	c, err := DialCluster(a.Cfg.Client, a.RequestTimeout()+wait)
+	if err == nil {
+		c.stopWatch = a.watchReach()
+	}
+	return c, err
 }
 
 func DialCluster(c config.Client, timeout time.Duration) (*Conn, error) {
@@ -81,7 +90,12 @@ func NewClientOf(cfg client.Config) (*client.Client, error) {
 func BadSettings(err error) error { return Usagef("%w", cmp.Or(errors.Unwrap(err), err)) }
 
 // Close closes the network connections. Close does not close the sessions that API calls have opened on the cluster.
-func (c *Conn) Close() { _ = c.Client.Close(context.Background()) }
+func (c *Conn) Close() {
+	if c.stopWatch != nil {
+		c.stopWatch()
+	}
+	_ = c.Client.Close(context.Background())
+}
 
 // Refused is the error for a request that the cluster rejected. Reason is a stable error code, such as "no_seats", that
 // programs can check.

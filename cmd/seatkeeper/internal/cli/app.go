@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -11,6 +12,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/charmbracelet/x/term"
 	"github.com/spf13/cobra"
 
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
@@ -31,6 +33,10 @@ type App struct {
 	Flags map[string]string
 	// Cfg is the result of merging flags, environment variables, the config file and the defaults.
 	Cfg *config.Loaded
+	// Timeout is the value of --timeout, or 0 if the flag was not given.
+	Timeout time.Duration
+	// Width is the width that tables must fit, or 0 if there is no limit.
+	Width int
 	// ClockApart is how long "seatkeeper doctor" waits between its two readings of a node's clock. Zero selects the
 	// default interval.
 	ClockApart time.Duration
@@ -42,10 +48,19 @@ type App struct {
 	started bool
 	// status is the status line that was last sent to systemd.
 	status string
+	// giveUp cancels a Query command. It is nil for other commands.
+	giveUp context.CancelFunc
+	// service is true for a Service command.
+	service bool
+	// stdinUsed is true once a file named "-" has been opened. InputPath sets stdinCopy and stdinPath.
+	stdinUsed bool
+	stdinCopy *os.File
+	stdinPath string
 }
 
 // RunLine runs one command line and returns the exit code.
 func (a *App) RunLine(ctx context.Context, root *cobra.Command, args []string) int {
+	defer a.removeStdinCopy()
 	root.SetArgs(args)
 	cmd, err := root.ExecuteContextC(ctx)
 	if err == nil {
@@ -55,6 +70,7 @@ func (a *App) RunLine(ctx context.Context, root *cobra.Command, args []string) i
 		err = AsUsage(cmd, err)
 	}
 	OfferWait(cmd, err)
+	a.suggestNames(ctx, cmd, err)
 	return a.Report(err)
 }
 
@@ -66,7 +82,7 @@ func (a *App) Report(err error) int {
 	switch {
 	case errors.As(err, &cfg):
 		for _, p := range cfg.Problems {
-			fmt.Fprintf(a.Stderr, "seatkeeper: %s\n", p.Line(cfg.File))
+			fmt.Fprintf(a.Stderr, "seatkeeper: %s\n", p.Line(a.Named(cfg.File)))
 			if p.Excerpt != "" {
 				fmt.Fprintln(a.Stderr, strings.TrimRight(p.Excerpt, "\n"))
 			}
@@ -74,11 +90,11 @@ func (a *App) Report(err error) int {
 		return ExitConfig
 	case errors.As(err, &code):
 		if code.Err != nil {
-			fmt.Fprintf(a.Stderr, "seatkeeper: %s\n", OneLine(code.Err.Error()))
+			fmt.Fprintf(a.Stderr, "seatkeeper: %s\n", a.Named(OneLine(code.Err.Error())))
 		}
 		return code.Code
 	}
-	fmt.Fprintf(a.Stderr, "seatkeeper: %s\n", OneLine(err.Error()))
+	fmt.Fprintf(a.Stderr, "seatkeeper: %s\n", a.Named(OneLine(err.Error())))
 	return ExitError1
 }
 
@@ -86,42 +102,23 @@ func OneLine(s string) string {
 	return strings.Join(strings.FieldsFunc(s, func(r rune) bool { return r == '\n' || r == '\r' }), "; ")
 }
 
-// AddGlobalFlags adds the flags that all commands share, such as --addr and --tenant.
-func (a *App) AddGlobalFlags(root *cobra.Command) {
-	a.Flags = map[string]string{}
-	f := root.PersistentFlags()
-	f.StringVar(&a.ConfigFile, "config", "", "config file (env SEATKEEPER_CONFIG)")
-	for _, g := range []struct{ name, short, key, help string }{
-		{"addr", "", "client.addr", "API addresses: host:port, http(s)://host:port or port@host, comma separated (env SEATKEEPER_ADDR)"},
-		{"tenant", "", "client.tenant", "tenant to act on (env SEATKEEPER_TENANT)"},
-		{"cacert", "", "client.cacert", "CA certificate file for verifying the servers (env SEATKEEPER_CACERT)"},
-		{"client-cert", "", "client.client_cert", "client certificate file (env SEATKEEPER_CLIENT_CERT)"},
-		{"client-key", "", "client.client_key", "key file of the client certificate (env SEATKEEPER_CLIENT_KEY)"},
-		{"proxy", "", "client.proxy", "URL of an HTTP proxy to connect through, or none to ignore HTTPS_PROXY (env SEATKEEPER_PROXY)"},
-		{"output", "o", "client.format", "output format: table, json or yaml (env SEATKEEPER_FORMAT)"},
-	} {
-		f.VarP(&SettingFlag{Into: a.Flags, Key: g.key}, g.name, g.short, g.help)
-	}
-	_ = root.RegisterFlagCompletionFunc("output", cobra.FixedCompletions(
-		[]string{"table", "json", "yaml"}, cobra.ShellCompDirectiveNoFileComp))
-}
-
-// SettingFlag is a flag that overrides a config key. Setting the flag stores its value in Into[Key].
-type SettingFlag struct {
-	Into map[string]string
-	Key  string
-}
-
-func (f *SettingFlag) String() string     { return f.Into[f.Key] }
-func (f *SettingFlag) Type() string       { return "string" }
-func (f *SettingFlag) Set(s string) error { f.Into[f.Key] = s; return nil }
-
-// Prepare loads the settings before a command runs. Commands such as help and completion skip this step, so that they
-// work even if the config file is invalid.
+// Prepare checks the global flags and loads the settings before a command runs. Commands such as help and completion
+// load no settings, so that they work even if the config file is invalid.
 func (a *App) Prepare(cmd *cobra.Command) error {
 	a.started = true
-	if cmd.Annotations["settings"] == "none" || cmd.Name() == "help" || hasParent(cmd, "completion") ||
-		strings.HasPrefix(cmd.Name(), cobra.ShellCompRequestCmd) {
+	if cmd.Name() == "help" || strings.HasPrefix(cmd.Name(), cobra.ShellCompRequestCmd) {
+		return nil
+	}
+	if err := a.CheckFlags(cmd); err != nil {
+		return err
+	}
+	a.service = Service.Of(cmd)
+	if Query.Of(cmd) {
+		ctx, cancel := context.WithCancel(cmp.Or(cmd.Context(), context.Background()))
+		a.giveUp = cancel
+		cmd.SetContext(ctx)
+	}
+	if OwnSettings.Of(cmd) {
 		return nil
 	}
 	if a.ConfigFile == "" {
@@ -132,19 +129,23 @@ func (a *App) Prepare(cmd *cobra.Command) error {
 		return err
 	}
 	cfg.UseNodeTLS()
-	a.Cfg = cfg
-	if cfg.Client.Format == "csv" && cmd.Annotations["csv"] != "" {
+	if cfg.Client.Format == "csv" && CSV.Of(cmd) {
+		a.Cfg = cfg
 		return nil
 	}
-	return CheckFormat(cfg.Client.Format)
+	return a.Use(cfg)
 }
 
-func hasParent(cmd *cobra.Command, name string) bool {
-	return cmd.HasParent() && cmd.Parent().Name() == name
+// Use makes cfg the settings of this run, and checks its output format.
+func (a *App) Use(cfg *config.Loaded) error {
+	a.Cfg = cfg
+	if cfg.Client.Format == "wide" {
+		cfg.Client.Format = "table"
+	} else if f, ok := a.Stdout.(*os.File); ok && IsTerminal(f) {
+		a.Width, _, _ = term.GetSize(f.Fd())
+	}
+	return checkFormat(cfg.Client.Format)
 }
-
-// NoSettings returns the annotation for a command that does not read the client settings.
-func NoSettings() map[string]string { return map[string]string{"settings": "none"} }
 
 // BuildVersion returns the version of this binary, as shown to users and reported to the cluster.
 func BuildVersion() string {
@@ -164,9 +165,11 @@ func VersionLine() string {
 
 func (a *App) VersionCommand() *cobra.Command {
 	return &cobra.Command{
-		Use:   "version",
-		Short: "Print the version of this binary",
-		Args:  cobra.NoArgs,
+		Use:         "version",
+		Short:       "Print the version of this binary",
+		Example:     `  seatkeeper version`,
+		Annotations: Traits(Offline),
+		Args:        cobra.NoArgs,
 		RunE: func(*cobra.Command, []string) error {
 			v := struct {
 				Version string `json:"version"`
@@ -179,15 +182,4 @@ func (a *App) VersionCommand() *cobra.Command {
 			})
 		},
 	}
-}
-
-// IsTerminal reports whether w is a terminal. Any character device counts as a terminal, including /dev/null, where
-// escape codes do no harm.
-func IsTerminal(w io.Writer) bool {
-	f, ok := w.(*os.File)
-	if !ok {
-		return false
-	}
-	info, err := f.Stat()
-	return err == nil && info.Mode()&os.ModeCharDevice != 0
 }

@@ -21,19 +21,15 @@ func (a *App) CompleteFeatures(cmd *cobra.Command, _ []string, typed string) ([]
 		return nil, cobra.ShellCompDirectiveNoFileComp
 	}
 	defer c.Close()
-	st, err := c.Cluster.Status(cmd.Context(), &pb.StatusRequest{Tenant: a.Cfg.Client.Tenant, Stale: true})
-	if err != nil {
-		return nil, cobra.ShellCompDirectiveNoFileComp
-	}
+	features, _ := a.features(cmd.Context(), c, true)
 	before := typed[:strings.LastIndexByte(typed, ',')+1]
 	var list []cobra.Completion
-	for _, p := range st.Pools {
-		if strings.HasPrefix(before+p.Feature, typed) {
-			list = append(list, before+p.Feature)
+	for _, feature := range features {
+		if strings.HasPrefix(before+feature, typed) {
+			list = append(list, before+feature)
 		}
 	}
-	slices.Sort(list)
-	return slices.Compact(list), cobra.ShellCompDirectiveNoFileComp
+	return list, cobra.ShellCompDirectiveNoFileComp
 }
 
 // CompletionTimeout limits the API call that shell completion makes when the user presses Tab.

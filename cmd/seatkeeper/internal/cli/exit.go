@@ -42,20 +42,3 @@ func Exitf(code int, format string, args ...any) error {
 }
 
 func Usagef(format string, args ...any) error { return Exitf(ExitUsage, format, args...) }
-
-// AsUsage converts a command-line parsing error into a usage error. The message suggests subcommands with a similar
-// name and points to the help.
-func AsUsage(cmd *cobra.Command, err error) error {
-	var e *ExitError
-	if errors.As(err, &e) {
-		return err
-	}
-	suggestion := ""
-	if args := cmd.Flags().Args(); len(args) > 0 && cmd.HasAvailableSubCommands() {
-		cmd.SuggestionsMinimumDistance = 2 // maximum edit distance, the same as cobra's default
-		if near := cmd.SuggestionsFor(args[0]); len(near) > 0 {
-			suggestion = ": did you mean " + strings.Join(near, " or ") + "?"
-		}
-	}
-	return Usagef("%w%s (see seatkeeper help%s)", err, suggestion, strings.TrimPrefix(cmd.CommandPath(), "seatkeeper"))
-}

@@ -17,13 +17,11 @@ import (
 )
 
 // Formats are the values of -o.
-var Formats = []string{"table", "json", "yaml"}
+var Formats = []string{"table", "wide", "json", "yaml"}
 
-func CheckFormat(format string) error {
-	for _, f := range Formats {
-		if format == f {
-			return nil
-		}
+func checkFormat(format string) error {
+	if slices.Contains(Formats, format) {
+		return nil
 	}
 	return Usagef("unknown output format %q: use -o %s", format, strings.Join(Formats, "|"))
 }
@@ -34,12 +32,13 @@ var APIJSON = protojson.MarshalOptions{UseProtoNames: true, EmitUnpopulated: tru
 // Print writes an API message, or a struct with JSON tags, in the selected output format. For the table format, Print
 // calls the draw callback instead.
 func (a *App) Print(v any, draw func(*Table)) error {
-	format := "table"
+	format := a.Flags["client.format"]
 	if a.Cfg != nil {
 		format = a.Cfg.Client.Format
 	}
-	if format == "table" {
+	if format != "json" && format != "yaml" {
 		t := NewTable(a.Stdout)
+		t.width = a.Width
 		draw(t)
 		return t.Flush()
 	}
@@ -63,6 +62,35 @@ func (a *App) Print(v any, draw func(*Table)) error {
 	return err
 }
 
+// Structured reports whether -o json or -o yaml was given as a flag.
+func (a *App) Structured() bool {
+	return a.Flags["client.format"] == "json" || a.Flags["client.format"] == "yaml"
+}
+
+// PrintFile writes the contents of a file to stdout. The output format does not apply, because the file must stay valid.
+func (a *App) PrintFile(contents []byte) error {
+	if a.Structured() {
+		a.Warnf("the output is a file with its own format, so it is not converted to %s", a.Flags["client.format"])
+	}
+	_, err := a.Stdout.Write(contents)
+	return err
+}
+
+// PrintIfStructured prints v if Structured is true. It is for commands that otherwise print nothing on stdout.
+func (a *App) PrintIfStructured(v any) error {
+	if !a.Structured() {
+		return nil
+	}
+	return a.Print(v, nil)
+}
+
+// OnStderr returns an App that prints results on stderr, for a command that writes data to stdout.
+func (a *App) OnStderr() *App {
+	other := *a
+	other.Stdout = a.Stderr
+	return &other
+}
+
 func MarshalJSON(v any) ([]byte, error) {
 	if m, ok := v.(proto.Message); ok {
 		return APIJSON.Marshal(m)
@@ -70,39 +98,8 @@ func MarshalJSON(v any) ([]byte, error) {
 	return json.Marshal(v)
 }
 
-// Table writes text in aligned columns.
-type Table struct{ W *tabwriter.Writer }
-
-func NewTable(w io.Writer) *Table {
-	return &Table{tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)}
-}
-
-// Text writes a line of plain text. Table rows above and below the text are aligned separately.
-func (t *Table) Text(format string, args ...any) {
-	t.W.Flush()
-	fmt.Fprintf(t.W, format+"\n", args...)
-	t.W.Flush()
-}
-
-// Row writes one row. An empty cell is printed as a dash, so that tools such as awk can still split the columns.
-func (t *Table) Row(cells ...any) {
-	for i, c := range cells {
-		if i > 0 {
-			fmt.Fprint(t.W, "\t")
-		}
-		s := fmt.Sprint(c)
-		if s == "" {
-			s = "-"
-		}
-		fmt.Fprint(t.W, s)
-	}
-	fmt.Fprintln(t.W)
-}
-
-func (t *Table) Flush() error { return t.W.Flush() }
-
 // Ranges formats 1,2,3,4,7 as "1-4,7". Without ranges, the seat numbers of a large lease would take kilobytes.
-func Ranges[T int | int32](list []T) string {
+func Ranges[T int | int32 | uint32 | uint64](list []T) string {
 	var out []string
 	sorted := slices.Sorted(slices.Values(list))
 	for i, j := 0, 0; i < len(sorted); i = j {

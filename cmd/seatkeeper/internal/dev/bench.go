@@ -1,6 +1,7 @@
 package dev
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -95,7 +96,9 @@ lease in the same session, or in a new session with --fresh.
 The same run measures three baselines: a gRPC echo, an fsync and a Raft round trip. It
 also measures them in sequence, as a single checkout encounters them, so that the
 results can be given as a fraction of these limits.`,
-		Args: cobra.NoArgs,
+		Example:     `  seatkeeper bench cycle --clients 1,64 --via sdk`,
+		Annotations: cli.Traits(cli.PerTenant, cli.OwnTimeouts),
+		Args:        cobra.NoArgs,
 	}
 	var l loadFlags
 	l.add(cmd, []int{1, 64, 256})
@@ -113,9 +116,11 @@ results can be given as a fraction of these limits.`,
 func benchHeartbeatCommand(a *cli.App, f *benchFlags) *cobra.Command {
 	b := bench.Heartbeat{PerMessage: bench.DefaultPerMessage, Window: bench.DefaultWindow}
 	cmd := &cobra.Command{
-		Use:   "heartbeat",
-		Short: "Measure replicated lease renewals",
-		Args:  cobra.NoArgs,
+		Use:         "heartbeat",
+		Short:       "Measure replicated lease renewals",
+		Example:     `  seatkeeper bench heartbeat --sessions 20000`,
+		Annotations: cli.Traits(cli.PerTenant, cli.OwnTimeouts),
+		Args:        cobra.NoArgs,
 	}
 	var l loadFlags
 	l.add(cmd, []int{1, 64})
@@ -133,9 +138,11 @@ func benchHeartbeatCommand(a *cli.App, f *benchFlags) *cobra.Command {
 func benchFailoverCommand(a *cli.App, f *benchFlags) *cobra.Command {
 	b := bench.Failover{Kills: 50, Clients: 16, Rest: 500 * time.Millisecond}
 	cmd := &cobra.Command{
-		Use:   "failover",
-		Short: "Measure the time from a leader crash to the next successful checkout",
-		Args:  cobra.NoArgs,
+		Use:         "failover",
+		Short:       "Measure the time from a leader crash to the next successful checkout",
+		Example:     `  seatkeeper bench failover --kills 10`,
+		Annotations: cli.Traits(cli.OwnTimeouts),
+		Args:        cobra.NoArgs,
 	}
 	cmd.Flags().IntVar(&b.Kills, "kills", b.Kills, "number of times to kill the leader with SIGKILL")
 	cmd.Flags().IntVar(&b.Clients, "clients", b.Clients, "number of raw gRPC clients, and also of SDK clients, that check out continuously")
@@ -157,7 +164,9 @@ either on a connection each or on shared streams.
 
 On a small machine, pin the servers and clients to different CPUs with --server-cpus 0
 --client-cpus 1.`,
-		Args: cobra.NoArgs,
+		Example:     `  seatkeeper bench surge --server-cpus 0 --client-cpus 1`,
+		Annotations: cli.Traits(cli.OwnTimeouts),
+		Args:        cobra.NoArgs,
 	}
 	var l loadFlags
 	l.addTimes(cmd)
@@ -175,9 +184,11 @@ func benchMillionCommand(a *cli.App, f *benchFlags) *cobra.Command {
 	b := bench.Million{Leases: 1_000_000, PerSession: 1, Few: 1000, Expiring: 100_000, Clients: 16,
 		Lifespan: 30 * time.Second, Grace: time.Second, Restart: true}
 	cmd := &cobra.Command{
-		Use:   "million",
-		Short: "Measure latency, memory, expiry, restarts and snapshots with a million leases",
-		Args:  cobra.NoArgs,
+		Use:         "million",
+		Short:       "Measure latency, memory, expiry, restarts and snapshots with a million leases",
+		Example:     `  seatkeeper bench million --leases 100000 --expiring 10000`,
+		Annotations: cli.Traits(cli.OwnTimeouts),
+		Args:        cobra.NoArgs,
 	}
 	var l loadFlags
 	l.addTimes(cmd)
@@ -206,7 +217,7 @@ const millionSnapshots = 8192
 // in a child process.
 func benchAggressorsCommand(a *cli.App, f *benchFlags) *cobra.Command {
 	var g bench.Aggression
-	cmd := &cobra.Command{Use: "aggressors", Hidden: true, Args: cobra.NoArgs}
+	cmd := &cobra.Command{Use: "aggressors", Hidden: true, Annotations: cli.Traits(cli.PerTenant, cli.OwnTimeouts), Args: cobra.NoArgs}
 	var l loadFlags
 	l.addTimes(cmd)
 	cmd.Flags().IntVar(&g.Clients, "clients", 500, "clients")
@@ -271,6 +282,13 @@ func (s surge) Run(ctx context.Context, t *bench.Target, r *load.Report) error {
 func measure(a *cli.App, cmd *cobra.Command, f benchFlags, needs benchNeeds, b bench.Benchmark) (err error) {
 	ctx, stop := signal.NotifyContext(cmd.Context(), cli.StopSignals...)
 	defer stop()
+	running := a.Flags["client.addr"] != ""
+	if err := cmp.Or(cli.Needs(cmd, running, "with --addr", "tenant", "tenants", "cacert", "client-cert", "client-key"),
+		cli.Needs(cmd, !running, "without --addr, when the benchmark starts its own servers", "nodes", "port", "data-dir", "server-cpus"),
+		cli.Needs(cmd, false, "by commands other than bench, which always connects directly", "proxy"),
+		cli.Needs(cmd, len(f.tenants) == 0, "without --tenants", "tenant")); err != nil {
+		return err
+	}
 	t, end, err := benchTarget(ctx, a, f, needs)
 	defer func() { err = errors.Join(err, end()) }()
 	if err != nil {

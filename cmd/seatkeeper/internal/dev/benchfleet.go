@@ -54,7 +54,8 @@ renew its seat at the end counts as having lost it. The storm's callers may be r
 		Example: `  seatkeeper bench fleet --programs 15000 --phases hold,reconnect
   seatkeeper bench fleet --programs 5000 --connections 1000 --phases reconnect
   seatkeeper bench fleet --phases storm --server-binary /usr/bin/seatkeeper`,
-		Args: cobra.NoArgs,
+		Annotations: cli.Traits(cli.PerTenant, cli.OwnTimeouts),
+		Args:        cobra.NoArgs,
 	}
 	p := cmd.Flags()
 	p.StringSliceVar(&b.Phases, "phases", []string{bench.PhaseHold, bench.PhaseReconnect, bench.PhaseStart}, "phases to run: hold, reconnect, start or storm; with --addr, the default omits reconnect")

@@ -37,10 +37,12 @@ var demoFeatures = append(slices.Clone(devFeatures),
 func DemoCommand(a *cli.App) *cobra.Command {
 	var port int
 	cmd := &cobra.Command{
-		Use:    "demo",
-		Short:  "Demonstrate leader failover and recovery from a client crash",
-		Hidden: true, // users run it with "make demo"
-		Args:   cobra.NoArgs,
+		Use:         "demo",
+		Short:       "Demonstrate leader failover and recovery from a client crash",
+		Hidden:      true, // users run it with "make demo"
+		Example:     `  seatkeeper demo`,
+		Annotations: cli.Traits(cli.LocalNode, cli.TextOnly),
+		Args:        cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			ctx, stop := signal.NotifyContext(cmd.Context(), cli.StopSignals...)
 			defer stop()

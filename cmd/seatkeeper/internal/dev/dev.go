@@ -61,7 +61,10 @@ tenant, with 10 seats of cad, 5 of solver and 2 of mesh.
 
 Press Ctrl-C to stop the servers. Unless you use --data-dir, all data is then deleted.
 A server that exits is not restarted, so you can kill one to watch a failover.`,
-		Args: cobra.NoArgs,
+		Example: `  seatkeeper dev
+  seatkeeper dev --nodes 5 --port 9800 --data-dir cluster`,
+		Annotations: cli.Traits(cli.LocalNode),
+		Args:        cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			ctx, stop := signal.NotifyContext(cmd.Context(), cli.StopSignals...)
 			defer stop()
@@ -208,6 +211,7 @@ func applyOwnLicence(ctx context.Context, c pb.ClusterClient, signed []byte) err
 // Ready is the output of "seatkeeper dev" once the cluster is ready to use.
 type Ready struct {
 	Addresses   []string    `json:"addresses"`
+	Dashboard   string      `json:"dashboard"`
 	PIDs        []int       `json:"pids"`
 	DataDir     string      `json:"data_dir"`
 	Temporary   bool        `json:"temporary"`
@@ -232,7 +236,7 @@ type ReadyNode struct {
 
 func printDevReady(a *cli.App, d *Cluster) error {
 	ready := Ready{
-		DataDir: d.Dir, Temporary: d.temporary, Tenant: lease.DefaultTenant, Vendor: d.Vendor.Name,
+		Dashboard: "http://" + d.Nodes[0].API + "/ui/", DataDir: d.Dir, Temporary: d.temporary, Tenant: lease.DefaultTenant, Vendor: d.Vendor.Name,
 		VerifierKey: d.Vendor.VerifierKey, SignerFile: d.Vendor.SignerFile, LicenceFile: d.Vendor.LicenceFile,
 	}
 	for _, n := range d.Nodes {
@@ -256,6 +260,7 @@ func printDevReady(a *cli.App, d *Cluster) error {
 		t.Text("  seatkeeper run cad -- sh -c 'seatkeeper leases'")
 		t.Text("  curl -L --data '{\"feature\":\"cad\",\"user\":\"ann\",\"host\":\"ws1\"}' http://%s/v1/checkout", d.Nodes[0].API)
 		t.Text("")
+		t.Text("The dashboard is at %s", ready.Dashboard)
 		t.Text("Press Ctrl-C to stop the cluster.")
 	})
 }

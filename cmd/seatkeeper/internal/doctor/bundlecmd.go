@@ -50,11 +50,13 @@ The bundle contains no access tokens, keys, session secrets or license signing k
 The logs may contain user and host names.
 
 If authentication is enabled, this command needs an access token with the operator role.`,
+		Example: `  seatkeeper debug bundle
+  seatkeeper debug bundle --node node-2 --duration 30s -o node-2.tar.gz`,
+		Annotations: cli.Traits(cli.PerTenant, cli.OwnSettings, cli.OwnTimeouts),
 		Args:        cobra.NoArgs,
-		Annotations: cli.NoSettings(), // the command must work even if the config file is invalid
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if slices.Contains(cli.Formats, output) {
-				return cli.Usagef("for this command, --output is a file name, not a format; for example, -o seatkeeper-debug.tar.gz")
+				return cli.Usagef("for this command, --output is a file name, not a format; for example, -o seatkeeper-debug.tar.gz (--json prints the summary as JSON)")
 			}
 			if duration < time.Second || duration > maxProfileTime {
 				return cli.Usagef("--duration %s: must be between 1s and %s", duration, maxProfileTime)
@@ -71,6 +73,7 @@ If authentication is enabled, this command needs an access token with the operat
 	f.StringVarP(&output, "output", "o", "", "file to create, readable only by its owner (default seatkeeper-debug-TIME.tar.gz)")
 	f.StringSliceVar(&only, "node", nil, "names or IDs of the nodes to collect from (default: all reachable nodes)")
 	f.DurationVar(&duration, "duration", 5*time.Second, "duration of the CPU profiles, at most 1m")
+	cli.Stdio.Mark(cmd, "output")
 	return cmd
 }
 
@@ -79,9 +82,22 @@ func writeBundle(ctx context.Context, a *cli.App, output string, only []string, 
 	if err != nil {
 		return err
 	}
-	f, err := os.OpenFile(output, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
-	if err != nil {
-		return cli.Exitf(cli.ExitError1, "%s: %s; choose another file name with --output", output, files.Message(err))
+	out, summary, finish := a.Stdout, a.OnStderr(), func(err error) error { return err }
+	folder := "seatkeeper-debug"
+	if output != "-" {
+		f, err := os.OpenFile(output, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
+		if err != nil {
+			return cli.Exitf(cli.ExitError1, "%s: %s; choose another file name with --output", output, files.Message(err))
+		}
+		out, summary, folder = f, a, strings.TrimSuffix(filepath.Base(output), ".tar.gz")
+		finish = func(err error) error {
+			if err = errors.Join(err, f.Close()); err != nil {
+				_ = os.Remove(output)
+			}
+			return err
+		}
+	} else if cli.IsTerminal(out) {
+		return cli.Usagef("a support bundle cannot be written to a terminal: redirect stdout, or name a file")
 	}
 	b := NewBundle()
 	fmt.Fprintln(a.Stderr, "checking the cluster…")
@@ -96,14 +112,16 @@ func writeBundle(ctx context.Context, a *cli.App, output string, only []string, 
 	}
 	fmt.Fprintf(a.Stderr, "collecting from %s for %s…\n", cli.Plural(len(nodes), "node"), duration)
 	names := d.collect(ctx, b, nodes, duration)
-	folder := strings.TrimSuffix(filepath.Base(output), ".tar.gz")
-	err = errors.Join(ctx.Err(), b.Write(f, folder, names, time.Now()), f.Close())
-	if err != nil {
-		_ = os.Remove(output)
+	if err := finish(errors.Join(ctx.Err(), b.Write(out, folder, names, time.Now()))); err != nil {
 		return err
 	}
-	fmt.Fprintf(a.Stdout, "%s: %s from %s, %d missing; review the contents before you send it\n", output,
-		cli.Plural(len(b.Files), "file"), cli.Plural(len(nodes), "node"), len(b.Errors))
+	err = summary.Print(map[string]any{"file": output, "files": len(b.Files), "nodes": len(nodes), "missing": len(b.Errors)}, func(t *cli.Table) {
+		t.Text("%s: %s from %s, %d missing; review the contents before you send it", output,
+			cli.Plural(len(b.Files), "file"), cli.Plural(len(nodes), "node"), len(b.Errors))
+	})
+	if err != nil {
+		return err
+	}
 	switch {
 	case len(unknown) > 0:
 		return cli.Exitf(cli.ExitUnreachable, "--node %s: %w", strings.Join(unknown, ", "), errNotAsked)

@@ -1,6 +1,7 @@
 package doctor
 
 import (
+	"cmp"
 	"bufio"
 	"encoding/json"
 	"errors"
@@ -45,9 +46,14 @@ With --file, the command prints the file that a server writes with --audit-log, 
 the server is running. A {"run": …} line marks each server start, after which the
 entries since the latest snapshot are applied again. A {"dropped": n} line marks entries
 that were not written because the disk was too slow.`,
+		Example: `  seatkeeper debug log --data-dir /var/lib/seatkeeper --from 1000 --to 1010
+  seatkeeper debug log --file /var/log/seatkeeper/applied.jsonl`,
+		Annotations: cli.Traits(cli.LocalNode, cli.OwnSettings, cli.NoConfig, cli.Service),
 		Args:        cobra.NoArgs,
-		Annotations: cli.NoSettings(),
-		RunE: func(*cobra.Command, []string) error {
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if err := cmp.Or(cli.Needs(cmd, file == "", "with --data-dir", "tail"), cli.NotZero(cmd, "to")); err != nil {
+				return err
+			}
 			if (dataDir == "") == (file == "") {
 				return cli.Usagef("specify either --data-dir (of a stopped node) or --file (written by --audit-log)")
 			}
@@ -59,7 +65,7 @@ that were not written because the disk was too slow.`,
 			if dataDir != "" {
 				err = storage.ReplayLog(dataDir, r, out)
 			} else {
-				err = printApplied(file, r, out)
+				err = printApplied(a, file, r, out)
 			}
 			return errors.Join(err, out.Flush())
 		},
@@ -70,14 +76,15 @@ that were not written because the disk was too slow.`,
 	f.Uint64Var(&r.From, "from", 0, "first Raft index to print (default: all)")
 	f.Uint64Var(&r.To, "to", 0, "last Raft index to print (default: all)")
 	f.BoolVar(&r.Tail, "tail", false, "with --data-dir, also print entries that may not have been committed")
+	cli.Stdio.Mark(cmd, "file")
 	return cmd
 }
 
 // printApplied copies the selected lines of an audit log, which a running server may still be writing.
-func printApplied(file string, r storage.Replay, out io.Writer) error {
-	f, err := os.Open(file)
+func printApplied(a *cli.App, file string, r storage.Replay, out io.Writer) error {
+	f, err := a.Open(file)
 	if err != nil {
-		return fmt.Errorf("%s: %s", file, files.Message(err))
+		return err
 	}
 	defer f.Close()
 	in := bufio.NewReaderSize(f, 1<<20)

@@ -116,8 +116,9 @@ type Doctor struct {
 	// Server is the config of the node on this host, or nil if none was given.
 	Server *config.Loaded
 	// The files field names license files that the user wants to check before installing them.
-	files []string
-	Now   func() time.Time
+	files    []string
+	readFile func(name string, limit int64) ([]byte, error)
+	Now      func() time.Time
 	// TryDir measures the free space and fsync latency of a directory's disk.
 	TryDir func(ctx context.Context, dir string) cluster.DiskTried
 

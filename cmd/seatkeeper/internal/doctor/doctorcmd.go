@@ -30,7 +30,11 @@ If authentication is enabled, this command needs an access token with the operat
 
 The exit status is 0 if no check failed, 1 if a check failed, and 69 if no node is
 reachable.`,
-		Annotations: cli.NoSettings(), // an invalid config file is reported as a finding
+		Example: `  seatkeeper doctor -q
+  seatkeeper doctor --config /etc/seatkeeper/seatkeeper.yaml
+  seatkeeper doctor acme.lic`,
+		Annotations: cli.Traits(cli.PerTenant, cli.OwnSettings, cli.OwnTimeouts),
+		Args:        cobra.ArbitraryArgs,
 		RunE: func(cmd *cobra.Command, files []string) error {
 			d, err := newDoctor(a, files)
 			if err != nil {
@@ -62,7 +66,7 @@ func newDoctor(a *cli.App, files []string) (*Doctor, error) {
 	if a.ConfigFile == "" {
 		a.ConfigFile, _ = a.LookupEnv("SEATKEEPER_CONFIG")
 	}
-	d := &Doctor{files: files, TryDir: tryDir, apart: cmp.Or(a.ClockApart, clockApart)}
+	d := &Doctor{files: files, readFile: a.ReadFile, TryDir: tryDir, apart: cmp.Or(a.ClockApart, clockApart)}
 	cfg, err := config.Load(a.ConfigFile, a.LookupEnv, a.Flags)
 	var bad *config.Error
 	if a.ConfigFile != "" && errors.As(err, &bad) {
@@ -74,8 +78,7 @@ func newDoctor(a *cli.App, files []string) (*Doctor, error) {
 	if err != nil {
 		return nil, err
 	}
-	a.Cfg = cfg
-	if err := cli.CheckFormat(cfg.Client.Format); err != nil {
+	if err := a.Use(cfg); err != nil {
 		return nil, err
 	}
 	if err := (client.Config{Proxy: cfg.Client.Proxy}).Validate(); err != nil {

@@ -124,9 +124,9 @@ func (d *Doctor) checkPool(p *pb.PoolStatus) {
 
 // checkFile checks whether the cluster would accept a license file.
 func (d *Doctor) checkFile(ctx context.Context, name string) {
-	data, err := files.ReadLimited(name, admin.MaxLicenceInput)
+	data, err := d.readFile(name, admin.MaxLicenceInput)
 	if err != nil {
-		d.Fail("licence/file", name, fmt.Sprintf("%s: %s", name, files.Message(err)), "specify a signed license file that this user can read")
+		d.Fail("licence/file", name, err.Error(), "specify a signed license file that this user can read")
 		return
 	}
 	l, by, err := license.Inspect(data)

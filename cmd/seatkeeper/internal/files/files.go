@@ -15,6 +15,11 @@ func ReadLimited(name string, limit int64) ([]byte, error) {
 		return nil, err
 	}
 	defer f.Close()
+	return ReadAtMost(f, limit)
+}
+
+// ReadAtMost reads an open file that must not be larger than limit bytes.
+func ReadAtMost(f io.Reader, limit int64) ([]byte, error) {
 	data, err := io.ReadAll(io.LimitReader(f, limit+1))
 	if err != nil {
 		return nil, err
@@ -34,10 +39,15 @@ func Message(err error) string {
 	return err.Error()
 }
 
-// WriteNew creates a file with the given text. WriteNew fails if the file already exists.
+// WriteNew creates a file with the given text. WriteNew fails if the file exists with other contents.
 func WriteNew(name, text string, mode os.FileMode) error {
 	f, err := os.OpenFile(name, os.O_WRONLY|os.O_CREATE|os.O_EXCL, mode)
 	if errors.Is(err, fs.ErrExist) {
+		if info, err := os.Stat(name); err == nil && info.Mode().IsRegular() {
+			if old, err := ReadLimited(name, int64(len(text))); err == nil && string(old) == text {
+				return nil
+			}
+		}
 		return fmt.Errorf("%s already exists: move it or choose another name with --out", name)
 	}
 	if err != nil {

@@ -69,10 +69,10 @@ func eachNode[T any](settings config.Client, ask func(context.Context, *cli.Conn
 // The status method returns the cluster status. If no leader responds, the method returns one node's local state with
 // the leader field cleared.
 func (u *lmutil) status(ctx context.Context, wait time.Duration) (*pb.StatusResponse, error) {
-	ctx, cancel := context.WithTimeout(ctx, cmp.Or(u.timeout, admin.StatusTimeout))
+	ctx, cancel := context.WithTimeout(ctx, u.statusTimeout())
 	defer cancel()
 	return leaderOrAny(ctx, wait, func(ctx context.Context) (*pb.StatusResponse, error) {
-		return admin.LeaderStatus(ctx, u.conn, &pb.StatusRequest{Tenant: u.tenant()})
+		return admin.LeaderStatus(ctx, u.conn, &pb.StatusRequest{Tenant: u.tenant()}, u.statusTimeout())
 	}, eachNode(u.settings, func(ctx context.Context, c *cli.Conn) (*pb.StatusResponse, error) {
 		status, err := c.Cluster.Status(ctx, &pb.StatusRequest{Tenant: u.tenant(), Stale: true})
 		if err != nil {
@@ -90,7 +90,7 @@ func (u *lmutil) status(ctx context.Context, wait time.Duration) (*pb.StatusResp
 
 // The licences method lists the features of all installed licenses.
 func (u *lmutil) licences(ctx context.Context) ([]lmLicence, error) {
-	ctx, cancel := context.WithTimeout(ctx, cmp.Or(u.timeout, admin.StatusTimeout))
+	ctx, cancel := context.WithTimeout(ctx, u.statusTimeout())
 	defer cancel()
 	answer, err := leaderOrAny(ctx, leaderWait, func(ctx context.Context) (*pb.LicenseListResponse, error) {
 		return u.conn.Cluster.LicenseList(ctx, &pb.LicenseListRequest{Tenant: u.tenant()})
@@ -122,7 +122,7 @@ func (u *lmutil) gather(ctx context.Context, f *lmstatFlags, r *lmReport) (err e
 	s := &lmState{}
 	switch r.state = s; {
 	case f.wantsStatus():
-		s.status, err = u.status(ctx, min(cmp.Or(u.timeout, admin.StatusTimeout), admin.StatusTimeout))
+		s.status, err = u.status(ctx, min(u.statusTimeout(), admin.StatusTimeout))
 	case u.several: // fetch the cluster ID, to detect a cluster that is on the license search path twice
 		s.status, err = u.status(ctx, leaderWait)
 	}
@@ -146,3 +146,5 @@ func (u *lmutil) gather(ctx context.Context, f *lmstatFlags, r *lmReport) (err e
 	s.now, s.leases, s.places = u.now(), all.Leases, queue.GetPlaces()
 	return err
 }
+
+func (u *lmutil) statusTimeout() time.Duration { return cmp.Or(u.timeout, u.Timeout, admin.StatusTimeout) }

@@ -61,6 +61,8 @@ func LmArgs(args []string) []string {
 		return append([]string{"lmutil"}, args[1:]...)
 	case isLmTool(name):
 		return append([]string{"lmutil", name}, args[1:]...)
+	case len(args) > 1 && isLmTool(args[1]):
+		return append([]string{"lmutil"}, args[1:]...)
 	}
 	return args[1:]
 }
@@ -84,8 +86,9 @@ type lmutil struct {
 
 func LmutilCommand(a *cli.App) *cobra.Command {
 	cmd := &cobra.Command{
-		Use:   "lmutil TOOL [flags]",
-		Short: "Run FlexNet-compatible tools such as lmstat, lmremove and lmdiag",
+		Use:        "lmutil TOOL [flags]",
+		SuggestFor: []string{"lmstat", "lmremove", "lmdiag"},
+		Short:      "Run FlexNet-compatible tools such as lmstat, lmremove and lmdiag",
 		Long: `Run a FlexNet-compatible tool against the cluster. The tools use FlexNet's flags,
 output formats and exit codes (256 - |code|), so existing scripts, exporters and
 schedulers keep working. If you link or copy the seatkeeper binary to a name such as
@@ -100,8 +103,11 @@ with "_" ("-" in host names). The tools also accept names in that form.
 
 Tools:
 ` + lmToolList(),
+		Example: `  seatkeeper lmutil lmstat -a
+  seatkeeper lmutil lmstat -f cad -c 7800@node-1`,
+		Annotations:        cli.Traits(cli.PerTenant, cli.OwnSettings, cli.TextOnly, cli.Wrapper),
+		Args:               cobra.ArbitraryArgs,
 		DisableFlagParsing: true,
-		Annotations:        cli.NoSettings(),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			args, err := takeSettings(a, cmd, args)
 			if err != nil {
@@ -132,15 +138,21 @@ func takeSettings(a *cli.App, cmd *cobra.Command, args []string) ([]string, erro
 			rest = append(rest, args[i])
 			continue
 		}
-		if !given {
+		if !given && f.NoOptDefVal != "" {
+			value = f.NoOptDefVal
+		} else if !given {
 			if i++; i == len(args) {
 				return nil, cli.Usagef("--%s needs a value", name)
 			}
 			value = args[i]
 		}
+		f.Changed = true
 		if err := f.Value.Set(value); err != nil {
-			return nil, cli.Usagef("--%s: %w", name, err)
+			return nil, cli.Usagef("%w", err)
 		}
+	}
+	if err := a.CheckFlags(cmd); err != nil {
+		return nil, err
 	}
 	if a.ConfigFile == "" {
 		a.ConfigFile, _ = a.LookupEnv("SEATKEEPER_CONFIG")
@@ -183,7 +195,7 @@ func (u *lmutil) connect(e pathEntry) (*lmutil, error) {
 		return &one, e.missing
 	}
 	var err error
-	one.conn, err = cli.DialCluster(one.settings, cmp.Or(u.timeout, cli.CallTimeout))
+	one.conn, err = cli.DialCluster(one.settings, cmp.Or(u.timeout, u.RequestTimeout()))
 	return &one, err
 }
 

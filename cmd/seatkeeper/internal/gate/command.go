@@ -50,8 +50,10 @@ the seats when the pod finishes. Bookings remain valid if this command stops.
 The command needs a Seatkeeper access token with the operator role, and
 Kubernetes permissions to list, watch and patch pods. Inside a pod, it uses the
 pod's service account. See docs/schedulers.md.`,
-		Args: cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error { return o.run(cmd.Context(), a) },
+		Example:     `  seatkeeper gate kubernetes --name farm --namespace cad,solver`,
+		Annotations: cli.Traits(cli.PerTenant, cli.Service),
+		Args:        cobra.NoArgs,
+		RunE:        func(cmd *cobra.Command, _ []string) error { return o.run(cmd.Context(), a) },
 	}
 	f := cmd.Flags()
 	f.StringVar(&o.name, "name", "", "name of this Kubernetes cluster; must be unique within the tenant")
@@ -59,6 +61,7 @@ pod's service account. See docs/schedulers.md.`,
 	f.StringVar(&o.server, "server", "", "URL of the Kubernetes API server (required outside a pod)")
 	f.StringVar(&o.tokenFile, "server-token-file", "", "file with the bearer token for the Kubernetes API server")
 	f.StringVar(&o.caFile, "server-cacert", "", "CA certificate file for verifying the Kubernetes API server")
+	cli.InputPath.Mark(cmd, "server-token-file", "server-cacert")
 	parent := &cobra.Command{
 		Use:   "gate",
 		Short: "Delay jobs until their seats are booked",

@@ -28,7 +28,10 @@ of "lmstat -a". Without FILE, it runs mirror.command from the config file once
 and checks the output. It does not need a cluster.
 
 Exits with 1 if a line is not understood or the report is unusable.`,
-		Args: cobra.MaximumNArgs(1),
+		Example: `  seatkeeper mirror check --config mirror.yaml
+  lmstat -a | seatkeeper mirror check -`,
+		Annotations: cli.Traits(cli.Offline),
+		Args:        cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			data, form, err := reportToCheck(cmd.Context(), a, args)
 			if err != nil {
@@ -68,8 +71,8 @@ func reportToCheck(ctx context.Context, a *cli.App, args []string) (data []byte,
 		data, err = runReportCommand(ctx, &a.Cfg.Mirror)
 		return data, report.Format(a.Cfg.Mirror.Format), err
 	case args[0] == "-":
-		if data, err = io.ReadAll(io.LimitReader(a.Stdin, report.MaxBytes+1)); len(data) > report.MaxBytes {
-			err = fmt.Errorf("input is larger than %d bytes", report.MaxBytes)
+		if data, err = a.ReadFile("-", report.MaxBytes); err != nil {
+			return nil, "", err
 		}
 	default:
 		if data, err = files.ReadLimited(args[0], report.MaxBytes); mirrorSection.Match(data) {

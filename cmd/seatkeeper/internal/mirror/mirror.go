@@ -35,14 +35,19 @@ Pass a config file like this one with --config:
 
 A second process with the same config file runs as a standby. The mirror's
 leases and reservations remain when it stops. See docs/mirror.md.`,
-		Args: cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error { return run(cmd.Context(), a) },
+		Example:     `  seatkeeper mirror --config mirror.yaml`,
+		Annotations: cli.Traits(cli.PerTenant, cli.Service),
+		Args:        cobra.NoArgs,
+		RunE:        func(cmd *cobra.Command, _ []string) error { return run(cmd.Context(), a) },
 	}
 	cmd.AddCommand(checkCommand(a), &cobra.Command{
-		Use:   "remove NAME",
-		Short: "Remove the license, leases, reservations and alarms of a stopped mirror",
-		Args:  cobra.ExactArgs(1),
-		RunE:  func(cmd *cobra.Command, args []string) error { return remove(cmd.Context(), a, args[0]) },
+		Use:         "remove NAME",
+		Short:       "Remove the license, leases, reservations and alarms of a stopped mirror",
+		Example:     `  seatkeeper mirror remove old`,
+		Aliases:     []string{"rm", "delete"},
+		Annotations: cli.Traits(cli.PerTenant),
+		Args:        cobra.ExactArgs(1),
+		RunE:        func(cmd *cobra.Command, args []string) error { return remove(cmd.Context(), a, args[0]) },
 	})
 	return cmd
 }

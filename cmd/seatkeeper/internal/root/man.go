@@ -18,9 +18,13 @@ func manCommand(a *cli.App) *cobra.Command {
 		Use:         "man DIR",
 		Short:       "Write the man pages of all commands to DIR",
 		Hidden:      true,
+		Example:     `  seatkeeper man /usr/local/share/man/man1`,
+		Annotations: cli.Traits(cli.Offline, cli.OwnSettings, cli.NoConfig, cli.TextOnly),
 		Args:        cobra.ExactArgs(1),
-		Annotations: cli.NoSettings(),
 		RunE: func(cmd *cobra.Command, args []string) error {
+			if args[0] == "-" {
+				return cli.Usagef("the man pages are separate files, so they cannot go to stdout: name a directory")
+			}
 			if err := os.MkdirAll(args[0], 0o755); err != nil {
 				return cli.Exitf(cli.ExitError1, "%s: %s", args[0], files.Message(err))
 			}

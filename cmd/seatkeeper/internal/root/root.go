@@ -1,8 +1,11 @@
 package root
 
 import (
+	"cmp"
 	"context"
 	"os"
+	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -43,23 +46,18 @@ state with Raft, usually across three or five nodes.
 Flags override SEATKEEPER_* environment variables, which override the config
 file. Run "seatkeeper config show" to see where each setting comes from.
 
-Exit codes:
-
-    0    success
-    1    error
-    2    usage error ("status" also exits with 2 if there is no leader)
-    69   the cluster is unreachable
-    75   no seat is free
-    77   not allowed
-    78   invalid configuration
-
-"seatkeeper run" exits with the exit code of its command, with 127 if the
-command was not found, or with 128+n if signal n terminated it.`,
+` + exitCodes,
+		Example: `  seatkeeper dev
+  seatkeeper run cad -- /opt/cad/bin/cad
+  seatkeeper help license apply`,
 		Version:       cli.VersionLine(),
 		SilenceErrors: true,
 		SilenceUsage:  true,
 		Args:          cobra.NoArgs,
 		PersistentPreRunE: func(cmd *cobra.Command, _ []string) error {
+			if err := cmp.Or(cmd.ValidateRequiredFlags(), cmd.ValidateFlagGroups()); err != nil {
+				return cli.AsUsage(cmd, err) // cobra checks these only later, when errors are no longer usage errors
+			}
 			return a.Prepare(cmd)
 		},
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
@@ -89,5 +87,27 @@ command was not found, or with 128+n if signal n terminated it.`,
 	grouped("seats", mirror.Command(a), gate.Command(a))
 	grouped("look", admin.PolicyCommand(a), admin.ACLCommand(a), admin.TokenCommand(a), admin.TenantCommand(a), doctor.DoctorCommand(a), top.MonitorCommand(a))
 	root.AddCommand(admin.AuditCommand(a), flexnet.LmutilCommand(a), a.VersionCommand(), dev.DemoCommand(a), manCommand(a), doctor.DebugCommand(a))
+	root.AddCommand(shortcuts(a)...)
+	addHelp(root)
+	cli.ApplyRules(root)
 	return root
+}
+
+// shortcuts returns top-level names for subcommands that people look for there.
+func shortcuts(a *cli.App) []*cobra.Command {
+	take := func(group *cobra.Command, name, as string) *cobra.Command {
+		cmd, _, _ := group.Find([]string{name})
+		group.RemoveCommand(cmd)
+		cmd.Use, cmd.Hidden = as+strings.TrimPrefix(cmd.Use, name), true
+		return cmd
+	}
+	backup := take(admin.SnapshotCommand(a), "save", "backup")
+	backup.AddCommand(admin.SnapshotCommand(a).Commands()...) // "backup save" must not write a file named save
+	backup.Args = cobra.MatchAll(backup.Args, func(_ *cobra.Command, args []string) error {
+		if slices.Contains([]string{"list", "ls", "show", "create", "help"}, args[0]) {
+			return cli.Usagef("`seatkeeper backup` has no subcommand %s: it takes a file name, so use ./%[1]s for a file of that name", args[0])
+		}
+		return nil
+	})
+	return []*cobra.Command{backup, take(admin.SnapshotCommand(a), "restore", "restore"), take(admin.TokenCommand(a), "whoami", "whoami")}
 }

@@ -1,6 +1,7 @@
 package seats
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"encoding/hex"
@@ -60,8 +61,11 @@ SIGTERM stops the agent. It keeps the seats for its next run (--on-exit keep) or
 releases them (--on-exit return). SIGHUP reloads the config file. Changes to
 log.level, agent.on_exit, agent.trusted_users and the limits take effect
 immediately, and other changes need a restart. See docs/agent.md.`,
-		Args: cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error { return runAgent(cmd.Context(), a) },
+		Example: `  seatkeeper agent
+  seatkeeper agent --socket /run/seatkeeper-agent/agent.sock --socket-mode 0666`,
+		Annotations: cli.Traits(cli.PerTenant, cli.Service),
+		Args:        cobra.NoArgs,
+		RunE:        func(cmd *cobra.Command, _ []string) error { return runAgent(cmd.Context(), a) },
 	}
 	for _, f := range []struct{ name, help string }{
 		{"socket", "path of the Unix socket, or \"none\" to disable it"},
@@ -76,6 +80,7 @@ immediately, and other changes need a restart. See docs/agent.md.`,
 		key := "agent." + strings.ReplaceAll(f.name, "-", "_")
 		cmd.PersistentFlags().Var(&cli.SettingFlag{Into: a.Flags, Key: key}, f.name,
 			fmt.Sprintf("%s (env SEATKEEPER_%s)", f.help, strings.ToUpper(strings.ReplaceAll(key, ".", "_"))))
+		cli.Clearable.Mark(cmd, f.name)
 	}
 	cmd.AddCommand(agentStatusCommand(a))
 	return cmd
@@ -137,7 +142,7 @@ func startAgent(a *cli.App, log *slog.Logger) (*servedAgent, error) {
 	if err != nil {
 		return nil, err
 	}
-	sdk.BatchHeartbeats = true
+	sdk.BatchHeartbeats, sdk.CallTimeout = true, cmp.Or(a.Timeout, sdk.CallTimeout)
 	cl, err := cli.NewClientOf(sdk)
 	if err != nil {
 		return nil, err
@@ -336,8 +341,8 @@ func reloadAgent(a *cli.App, log *slog.Logger, level *slog.LevelVar, keeper *age
 func agentClient(a *cli.App) (*http.Client, string, func(*http.Request), error) {
 	c := &a.Cfg.Agent
 	if path := c.SocketPath(a.LookupEnv); path != "" && (c.Listen == "" || a.Cfg.Origin["agent.socket"] != "") {
-		d := &net.Dialer{Timeout: cli.CallTimeout}
-		return &http.Client{Timeout: cli.CallTimeout, Transport: &http.Transport{DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
+		d := &net.Dialer{Timeout: a.RequestTimeout()}
+		return &http.Client{Timeout: a.RequestTimeout(), Transport: &http.Transport{DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
 			return d.DialContext(ctx, "unix", path)
 		}}}, "http://agent", func(*http.Request) {}, nil
 	}
@@ -348,7 +353,7 @@ func agentClient(a *cli.App) (*http.Client, string, func(*http.Request), error) 
 	if err != nil {
 		return nil, "", nil, err
 	}
-	return &http.Client{Timeout: cli.CallTimeout}, "http://" + c.Listen, func(r *http.Request) { r.Header.Set("Authorization", "Bearer "+token) }, nil
+	return &http.Client{Timeout: a.RequestTimeout()}, "http://" + c.Listen, func(r *http.Request) { r.Header.Set("Authorization", "Bearer "+token) }, nil
 }
 
 // isRefusedConn reports whether err means that no process is listening.

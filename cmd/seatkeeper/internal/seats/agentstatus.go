@@ -56,8 +56,13 @@ func agentStatusCommand(a *cli.App) *cobra.Command {
 all sessions. Other users see only their own.
 
 Exits with 0 if the agent responds and with 69 if it does not.`,
-		Args: cobra.NoArgs,
+		Example:     `  seatkeeper agent status`,
+		Annotations: cli.Traits(cli.Offline, cli.LocalRequest),
+		Args:        cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
+			if err := cli.Needs(cmd, false, "when you start the agent", "socket-mode", "socket-group", "host", "on-exit"); err != nil {
+				return err
+			}
 			httpc, base, sign, err := agentClient(a)
 			if err != nil {
 				return err

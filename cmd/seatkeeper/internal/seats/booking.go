@@ -27,6 +27,8 @@ func BookingCommand(a *cli.App) *cobra.Command {
 check out the booked seats. When the job checks out with the booking's ID, the
 seats become leases. Seats that are still unused when the booking expires become
 free again.`,
+		Args: cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
 	cmd.AddCommand(bookingCreateCommand(a), bookingExtendCommand(a), bookingListCommand(a), bookingCancelCommand(a))
 	return cmd
@@ -49,6 +51,7 @@ wait queue like a checkout, and --for counts from the moment the command
 succeeds, even if the booking already existed.`,
 		Example: `  seatkeeper booking create job-4711 solver=4 mesh --for 15m --wait 2h --user ann
   SEATKEEPER_BOOKING=job-4711 seatkeeper run solver=4 -- solve input.dat`,
+		Annotations: cli.Traits(cli.PerTenant),
 		Args: func(_ *cobra.Command, args []string) error {
 			if len(args) < 2 {
 				return cli.Usagef("missing job or feature: use `seatkeeper booking create JOB FEATURE --for 10m`")
@@ -102,9 +105,11 @@ func checkBookingSpan(span time.Duration) error {
 func bookingExtendCommand(a *cli.App) *cobra.Command {
 	var span time.Duration
 	cmd := &cobra.Command{
-		Use:   "extend JOB --for 10m",
-		Short: "Set a booking to expire after the given duration, counted from now",
-		Args:  cobra.ExactArgs(1),
+		Use:         "extend JOB --for 10m",
+		Short:       "Set a booking to expire after the given duration, counted from now",
+		Example:     `  seatkeeper booking extend job-4711 --for 15m`,
+		Annotations: cli.Traits(cli.PerTenant),
+		Args:        cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := checkBookingSpan(span); err != nil {
 				return err
@@ -169,6 +174,7 @@ func awaitBooking(ctx context.Context, a *cli.App, c *cli.Conn, req *pb.BookingH
 }
 
 func drawBookings(t *cli.Table, list []*pb.Booking) {
+	t.Secondary("SINCE", "VERSION")
 	t.Row("JOB", "FEATURE", "VERSION", "BOOKED", "USED", "FOR", "SINCE", "ENDS IN")
 	for _, b := range list {
 		var who []string
@@ -185,9 +191,12 @@ func drawBookings(t *cli.Table, list []*pb.Booking) {
 
 func bookingListCommand(a *cli.App) *cobra.Command {
 	return &cobra.Command{
-		Use:   "list",
-		Short: "List bookings and how many of their seats are in use",
-		Args:  cobra.NoArgs,
+		Use:         "list",
+		Short:       "List bookings and how many of their seats are in use",
+		Example:     `  seatkeeper booking list`,
+		Aliases:     []string{"ls"},
+		Annotations: cli.Traits(cli.PerTenant, cli.Query),
+		Args:        cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			c, err := a.Dial(0)
 			if err != nil {
@@ -203,6 +212,9 @@ func bookingListCommand(a *cli.App) *cobra.Command {
 				answer.Bookings = append(answer.Bookings, page.Bookings...)
 				answer.RaftIndex, answer.Term = page.RaftIndex, page.Term
 				if req.PageToken = page.NextPageToken; req.PageToken == "" {
+					if len(answer.Bookings) == 0 {
+						a.WarnOfUnknownName(cmd.Context(), c, "")
+					}
 					return a.Print(answer, func(t *cli.Table) { drawBookings(t, answer.Bookings) })
 				}
 			}
@@ -215,7 +227,11 @@ func bookingCancelCommand(a *cli.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "cancel JOB",
 		Short: "Cancel a booking or remove it from the wait queue; its job keeps existing leases",
-		Args:  cobra.ExactArgs(1),
+		Example: `  seatkeeper booking cancel job-4711
+  seatkeeper booking cancel job-4711 --take-back --if-exists`,
+		Aliases:     []string{"rm", "delete"},
+		Annotations: cli.Traits(cli.PerTenant),
+		Args:        cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			c, err := a.Dial(0)
 			if err != nil {
@@ -224,7 +240,7 @@ func bookingCancelCommand(a *cli.App) *cobra.Command {
 			defer c.Close()
 			answer, err := c.Client.Queue().BookingCancel(cmd.Context(), &pb.BookingCancelRequest{Id: args[0], Tenant: a.Cfg.Client.Tenant, TakeBack: takeBack})
 			if ifExists && client.ReasonOf(err) == lease.BookingUnknown {
-				return nil
+				return a.PrintIfStructured(&pb.BookingCancelResponse{})
 			}
 			if err != nil {
 				return cli.APIError(err)

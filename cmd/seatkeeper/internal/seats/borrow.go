@@ -33,6 +33,7 @@ func (f *borrowFlags) add(cmd *cobra.Command) {
 	cmd.Flags().StringVar(&f.user, "user", config.OSUser(), "user that the seats are bound to")
 	cmd.Flags().StringVar(&f.host, "host", config.OSHost(), "host that the seats are bound to")
 	cmd.Flags().StringVar(&f.instanceID, "instance-id", "", "bind the seats to this stable workload identity instead of a user and host")
+	cli.FreeText.Mark(cmd, "instance-id")
 }
 
 func (f *borrowFlags) holder() offline.Holder {
@@ -74,8 +75,9 @@ lease is converted without being released, so no other client can take the seat
 in between.`,
 		Example: `  seatkeeper borrow cad:2026.0 --for 72h
   seatkeeper borrow list
-  seatkeeper run cad -- /opt/cad/bin/cad        (online or not)
+  seatkeeper run cad -- /opt/cad/bin/cad        # online or offline
   seatkeeper return cad`,
+		Annotations:       cli.Traits(cli.PerTenant),
 		ValidArgsFunction: a.CompleteFeatures,
 		Args: func(cmd *cobra.Command, args []string) error {
 			if len(args) != 1 {
@@ -84,6 +86,9 @@ in between.`,
 			return nil
 		},
 		RunE: func(cmd *cobra.Command, args []string) error {
+			if near := cli.SimilarCommands(cmd, args[0]); term <= 0 && len(near) > 0 {
+				return cli.Usagef("unknown command %q: did you mean `seatkeeper borrow %s`? To borrow a feature of that name, add --for", args[0], near[0])
+			}
 			if term <= 0 {
 				return cli.Usagef("missing borrow period: add --for with a duration, such as --for 72h")
 			}
@@ -169,12 +174,22 @@ func showSeat(s *client.BorrowedSeat, h offline.Holder) Shown {
 	return x
 }
 
+// ofTenant returns the seats of the tenant that --tenant names, or all seats if the flag was not given.
+func ofTenant(a *cli.App, seats []*client.BorrowedSeat) []*client.BorrowedSeat {
+	return slices.DeleteFunc(seats, func(s *client.BorrowedSeat) bool {
+		return a.TenantFlag() != "" && s.Claims.Tenant != "" && s.Claims.Tenant != a.TenantFlag()
+	})
+}
+
 func borrowListCommand(a *cli.App) *cobra.Command {
 	var f borrowFlags
 	cmd := &cobra.Command{
-		Use:   "list",
-		Short: "List the seats borrowed on this machine (for all machines, use \"leases --state borrowed\")",
-		Args:  cobra.NoArgs,
+		Use:         "list",
+		SuggestFor:  []string{"ls"},
+		Short:       "List the seats borrowed on this machine (for all machines, use \"leases --state borrowed\")",
+		Example:     `  seatkeeper borrow list`,
+		Annotations: cli.Traits(cli.PerTenant, cli.Offline),
+		Args:        cobra.NoArgs,
 		RunE: func(*cobra.Command, []string) error {
 			dir, err := BorrowFolder(a, f.folder)
 			if err != nil {
@@ -191,7 +206,7 @@ func borrowListCommand(a *cli.App) *cobra.Command {
 			list := struct {
 				Seats []Shown `json:"seats"`
 			}{Seats: []Shown{}}
-			for _, s := range append(seats, open...) {
+			for _, s := range ofTenant(a, append(seats, open...)) {
 				list.Seats = append(list.Seats, showSeat(s, f.holder()))
 			}
 			return a.Print(list, func(t *cli.Table) {
@@ -212,7 +227,10 @@ func borrowVerifyCommand(a *cli.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "verify FEATURE[:VERSION]",
 		Short: "Check whether a borrowed seat is valid now",
-		Args:  cobra.ExactArgs(1),
+		Example: `  seatkeeper borrow verify cad
+  seatkeeper borrow verify cad --offline`,
+		Annotations: cli.Traits(cli.PerTenant),
+		Args:        cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			seat, err := findBorrowed(a, f, args[0])
 			if err != nil {
@@ -248,7 +266,7 @@ func findBorrowed(a *cli.App, f borrowFlags, feature string) (*client.BorrowedSe
 	seat, err := client.LookForBorrowed(dir, items[0], f.holder())
 	switch {
 	case err == nil:
-		return seat, nil
+		return seat, a.CheckTenantOf("the borrowed seat of "+items[0].Feature, seat.Claims.Tenant)
 	case offline.CodeOf(err) != "":
 		return nil, cli.Exitf(cli.ExitNotAllowed, "%w", err)
 	case errors.Is(err, fs.ErrNotExist):
@@ -275,10 +293,15 @@ func borrowRenewCommand(a *cli.App) *cobra.Command {
 	var f borrowFlags
 	var term time.Duration
 	cmd := &cobra.Command{
-		Use:   "renew FEATURE[:VERSION]",
-		Short: "Extend the borrow period of a seat",
-		Args:  cobra.ExactArgs(1),
+		Use:         "renew FEATURE[:VERSION]",
+		Short:       "Extend the borrow period of a seat",
+		Example:     `  seatkeeper borrow renew cad --for 7d`,
+		Annotations: cli.Traits(cli.PerTenant),
+		Args:        cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
+			if term < 0 || term == 0 && cmd.Flags().Changed("for") {
+				return cli.Usagef("--for %s is not a valid borrow period: use a duration such as 72h, or omit the flag", term)
+			}
 			seat, err := findBorrowed(a, f, args[0])
 			if err != nil {
 				return err
@@ -306,6 +329,9 @@ func ReturnCommand(a *cli.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "return FEATURE…",
 		Short: "Return borrowed seats early",
+		Example: `  seatkeeper return cad
+  seatkeeper return --all`,
+		Annotations: cli.Traits(cli.PerTenant),
 		Args: func(_ *cobra.Command, args []string) error {
 			if all == (len(args) > 0) {
 				return cli.Usagef("specify either the features to return or --all")
@@ -337,7 +363,8 @@ func returnSeats(ctx context.Context, a *cli.App, f borrowFlags, features []stri
 	if err != nil {
 		return err
 	}
-	seats = append(open, seats...)
+	open = ofTenant(a, open)
+	seats = append(open, ofTenant(a, seats)...)
 	left := featuresToReturn(features, seats)
 	out := struct {
 		Returned []Shown `json:"returned"`
@@ -392,7 +419,10 @@ func borrowKeysCommand(a *cli.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "keys",
 		Short: "List the public keys that verify borrow tokens",
-		Args:  cobra.NoArgs,
+		Example: `  seatkeeper borrow keys
+  seatkeeper borrow keys --jwks > keys.json`,
+		Annotations: cli.Traits(cli.Query),
+		Args:        cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			c, err := a.Dial(0)
 			if err != nil {
@@ -434,9 +464,10 @@ func printJWKS(a *cli.App, answer *pb.BorrowKeysResponse) error {
 
 func borrowRotateCommand(a *cli.App) *cobra.Command {
 	return &cobra.Command{
-		Use:   "rotate",
-		Short: "Rotate the signing key for borrow tokens; existing tokens remain valid",
-		Args:  cobra.NoArgs,
+		Use:     "rotate",
+		Short:   "Rotate the signing key for borrow tokens; existing tokens remain valid",
+		Example: `  seatkeeper borrow rotate`,
+		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			c, err := a.Dial(0)
 			if err != nil {
@@ -468,8 +499,10 @@ about this overdraft.
 The license can forbid --now (borrow-reclaim: off). If it sets a linger or
 minimum checkout time, the seat stays in use until that time has passed, even
 with --now.`,
-		Args: func(_ *cobra.Command, args []string) error {
-			if (len(args) == 1) == (id != 0) || len(args) > 1 {
+		Example:     `  seatkeeper borrow revoke 101`,
+		Annotations: cli.Traits(cli.PerTenant),
+		Args: func(cmd *cobra.Command, args []string) error {
+			if (len(args) == 1) == (id != 0) || cli.NotZero(cmd, "lease") != nil || len(args) > 1 {
 				return cli.Usagef("specify either one handle or --lease: run `seatkeeper leases --state borrowed` to list the borrowed seats")
 			}
 			return nil

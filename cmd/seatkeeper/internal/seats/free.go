@@ -25,6 +25,7 @@ The command exits with 0 even if the number is 0. If it fails, it prints nothing
 to stdout. To see what a specific user could check out, use "seatkeeper
 preview".`,
 		Example:           `  [ "$(seatkeeper free solver)" -ge 4 ] && echo enough`,
+		Annotations:       cli.Traits(cli.PerTenant, cli.Query),
 		Args:              featureArgs,
 		ValidArgsFunction: a.CompleteFeatures,
 		RunE: func(cmd *cobra.Command, args []string) error {

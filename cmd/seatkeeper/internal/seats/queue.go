@@ -84,7 +84,10 @@ func QueueCommand(a *cli.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "queue [FEATURE]",
 		Short: "List the requests that are waiting for seats, in the order they will be served",
-		Args:  cobra.MaximumNArgs(1),
+		Example: `  seatkeeper queue
+  seatkeeper queue solver`,
+		Annotations: cli.Traits(cli.PerTenant, cli.Query),
+		Args:        cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return listQueue(cmd.Context(), a, strings.Join(args, ""))
 		},
@@ -103,7 +106,16 @@ func listQueue(ctx context.Context, a *cli.App, feature string) error {
 	if err != nil {
 		return err
 	}
+	if len(answer.Places) == 0 {
+		unknown := a.UnknownName(ctx, c, feature)
+		if unknown != nil && (feature == "list" || feature == "ls") {
+			return listQueue(ctx, a, "")
+		} else if unknown != nil {
+			return unknown
+		}
+	}
 	return a.Print(answer, func(t *cli.Table) {
+		t.Secondary("SINCE", "PRIORITY", "HOST")
 		t.Row("POSITION", "WANTS", "USER", "HOST", "PRIORITY", "SINCE", "GIVES UP IN", "NOTE", "HANDLE")
 		for _, p := range answer.Places {
 			var notes []string
@@ -126,8 +138,9 @@ func queueCancelCommand(a *cli.App) *cobra.Command {
 		Long: `Removes a waiting request from the queue. "seatkeeper queue" lists the handles. The program
 that was waiting gets a final refusal, and the requests behind it move up. The program may
 queue again with a new request, and so may the scheduler of a waiting booking.`,
-		Example: `  seatkeeper queue cancel 114`,
-		Args:    cobra.MaximumNArgs(1),
+		Example:     `  seatkeeper queue cancel 114`,
+		Annotations: cli.Traits(cli.PerTenant),
+		Args:        cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 0 { // "queue FEATURE" must keep working for a feature named "cancel"
 				fmt.Fprintln(a.Stderr, "seatkeeper: listing the queue of the feature \"cancel\"; to remove a request, run `seatkeeper queue cancel HANDLE`")

@@ -78,6 +78,7 @@ stderr and sets SEATKEEPER_BORROWED_UNTIL for CMD. Borrowed seats are renewed
 while CMD is running and the cluster is reachable.`,
 		Example: `  seatkeeper run cad -- /opt/cad/bin/cad model.prt
   seatkeeper run solver:2026.0,mesh -n 2 --wait 10m -- solve input.dat`,
+		Annotations: cli.Traits(cli.PerTenant, cli.Wrapper),
 		Args: func(cmd *cobra.Command, args []string) error {
 			dash := cmd.ArgsLenAtDash()
 			if dash < 0 || dash == len(args) {

@@ -38,6 +38,7 @@ func (f *seatFlags) add(cmd *cobra.Command) {
 	cmd.Flags().StringVar(&f.vendorDefined, "vendor-defined", "", "application-defined key for sharing a seat between checkouts")
 	cmd.Flags().StringVar(&f.project, "project", "", "project to report with the checkout (default $LM_PROJECT)")
 	cmd.Flags().StringVar(&f.booking, "booking", "", "use the seats of this booking (default $SEATKEEPER_BOOKING, if that booking exists)")
+	cli.FreeText.Mark(cmd, "user", "host", "display", "vendor-defined", "project", "booking")
 }
 
 // The fill method uses environment variables as defaults for the flags that the user did not set.
@@ -127,6 +128,7 @@ SEATKEEPER_SESSION_SECRET.`,
 		Example: `  seatkeeper checkout cad:2026.0 mesh --state job.seat
   seatkeeper renew --state job.seat
   seatkeeper checkin --state job.seat`,
+		Annotations:       cli.Traits(cli.PerTenant),
 		Args:              featureArgs,
 		ValidArgsFunction: a.CompleteFeatures,
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -137,6 +139,7 @@ SEATKEEPER_SESSION_SECRET.`,
 	seats.add(cmd)
 	id.add(cmd)
 	cmd.Flags().StringVar(&seats.instanceID, "instance-id", "", "stable workload identity, such as a pod UID or CI job ID")
+	cli.FreeText.Mark(cmd, "instance-id")
 	cmd.Flags().BoolVar(&seats.partial, "partial", false, "check out the features that are available now, and report why the others were denied")
 	cmd.Flags().DurationVar(&wait, "wait", 0, "how long to wait for free seats")
 	return cmd
@@ -226,6 +229,7 @@ func drawCheckout(t *cli.Table, answer *pb.CheckoutResponse, s *Session) {
 }
 
 func drawLeases(t *cli.Table, leases []*pb.Lease) {
+	t.Secondary("SEATS", "VERSION")
 	t.Row("LEASE", "HANDLE", "FEATURE", "VERSION", "COUNT", "SEATS", "TOKEN", "STATE", "REMAINING")
 	for _, l := range leases {
 		t.Row(l.Id, l.Handle, l.Feature, l.Version, l.Count, cli.Ranges(l.Seats), l.FencingToken, l.State, cli.Millis(l.RemainingMs))
@@ -243,7 +247,9 @@ func RenewCommand(a *cli.App) *cobra.Command {
 Use --idle to report how long the program has been idle. If that time reaches
 both the policy's idle timeout and the minimum that the vendor set, the leases
 are revoked with the reason "timeout" instead of being renewed.`,
-		Args: cobra.NoArgs,
+		Example:     `  seatkeeper renew --state job.seat`,
+		Annotations: cli.Traits(cli.PerTenant),
+		Args:        cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if idle < 0 {
 				return cli.Usagef("--idle %s is negative: give the time since the last user activity, such as 20m", idle)
@@ -296,8 +302,12 @@ func CheckinCommand(a *cli.App) *cobra.Command {
 	var id SessionFlags
 	var all bool
 	cmd := &cobra.Command{
-		Use:   "checkin [LEASE…]",
-		Short: "Release the given leases, or release all leases and close the session",
+		Use:         "checkin [LEASE…]",
+		Short:       "Release the given leases, or release all leases and close the session",
+		Example:     `  seatkeeper checkin --state job.seat`,
+		Aliases:     []string{"release"},
+		Annotations: cli.Traits(cli.PerTenant),
+		Args:        cobra.ArbitraryArgs,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if all && len(args) > 0 {
 				return cli.Usagef("--all cannot be combined with lease IDs: omit one or the other")
@@ -373,6 +383,8 @@ func PreviewCommand(a *cli.App) *cobra.Command {
 		Use:               "preview FEATURE[:VERSION]…",
 		Short:             "Show whether a checkout would succeed, without checking out any seats",
 		Long:              "Shows whether a checkout would succeed, without checking out any seats.\n\nExits with 0 if all seats would be granted, and with 75 if waiting may help.\nFor other denials, it exits with the same code as \"seatkeeper checkout\".",
+		Example:           `  seatkeeper preview cad solver=4 --user ann`,
+		Annotations:       cli.Traits(cli.PerTenant, cli.Query),
 		Args:              featureArgs,
 		ValidArgsFunction: a.CompleteFeatures,
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -411,6 +423,7 @@ func PreviewCommand(a *cli.App) *cobra.Command {
 }
 
 func drawPreview(t *cli.Table, answer *pb.PreviewResponse) {
+	t.Secondary("VERSION", "COUNT")
 	t.Row("FEATURE", "VERSION", "COUNT", "FREE", "GRANTED", "QUEUE", "REASON", "MESSAGE")
 	for _, i := range answer.Items {
 		t.Row(i.Feature, i.Version, i.Count, i.Free, cli.YesNo(i.Granted), positionText(i.Position), i.Reason, i.Message)
@@ -452,10 +465,12 @@ func positionText(n uint32) string {
 func VerifyCommand(a *cli.App) *cobra.Command {
 	var token uint64
 	cmd := &cobra.Command{
-		Use:   "verify LEASE --token N",
-		Short: "Check whether a lease and its fencing token are still valid",
-		Long:  "Exits with 0 if the lease still holds its seat with this fencing token. Exits\nwith 77 if the lease has expired or was revoked, or another lease holds the seat.",
-		Args:  cobra.ExactArgs(1),
+		Use:         "verify LEASE --token N",
+		Short:       "Check whether a lease and its fencing token are still valid",
+		Long:        "Exits with 0 if the lease still holds its seat with this fencing token. Exits\nwith 77 if the lease has expired or was revoked, or another lease holds the seat.",
+		Example:     `  seatkeeper verify 4294967297 --token 17`,
+		Annotations: cli.Traits(cli.PerTenant),
+		Args:        cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			ids, err := cli.LeaseIDs(args)
 			if err != nil {

@@ -32,6 +32,9 @@ func (f *SessionFlags) add(cmd *cobra.Command) {
 	cmd.Flags().StringVar(&f.state, "state", "", "file that stores the session between commands (mode 0600)")
 	cmd.Flags().StringVar(&f.id, "session", "", "session ID; pass its secret in --secret-file or SEATKEEPER_SESSION_SECRET")
 	cmd.Flags().StringVar(&f.secretFile, "secret-file", "", "file that contains the session secret (- for stdin)")
+	cli.Stdio.Mark(cmd, "secret-file")
+	cmd.MarkFlagsMutuallyExclusive("state", "session")
+	cmd.MarkFlagsMutuallyExclusive("state", "secret-file")
 }
 
 // Session is a session that is shared by separate commands. The exported fields of Session are stored in the state
@@ -57,11 +60,11 @@ type Session struct {
 // OpenSession returns the session that the flags identify, or a new session if there is none yet.
 func OpenSession(a *cli.App, f SessionFlags) (*Session, error) {
 	if f.state != "" {
-		s, err := loadState(f)
+		s, err := loadState(a, f)
 		if !errors.Is(err, fs.ErrNotExist) {
 			return s, err
 		}
-	} else if f.id != "" {
+	} else if f.id != "" || f.secretFile != "" {
 		return resumeSession(a, f)
 	}
 	var id, secret [16]byte
@@ -76,7 +79,7 @@ func OpenSession(a *cli.App, f SessionFlags) (*Session, error) {
 // resumeSession returns the existing session that the flags identify, and never creates a new session.
 func resumeSession(a *cli.App, f SessionFlags) (*Session, error) {
 	if f.state != "" {
-		s, err := loadState(f)
+		s, err := loadState(a, f)
 		if errors.Is(err, fs.ErrNotExist) {
 			return nil, cli.Exitf(cli.ExitError1, "%s does not exist: check out a seat first with `seatkeeper checkout FEATURE --state %s`", f.state, f.state)
 		}
@@ -121,29 +124,18 @@ func lockState(ctx context.Context, f SessionFlags, wait time.Duration) (*os.Fil
 }
 
 func sessionSecret(a *cli.App, f SessionFlags) (string, error) {
-	var data []byte
-	var err error
-	switch f.secretFile {
-	case "":
-		if s, ok := a.LookupEnv("SEATKEEPER_SESSION_SECRET"); ok && s != "" {
-			return s, nil
-		}
-		return "", cli.Usagef("no secret for session %s: set SEATKEEPER_SESSION_SECRET or add --secret-file", f.id)
-	case "-":
-		data, err = io.ReadAll(io.LimitReader(a.Stdin, files.MaxStateBytes))
-	default:
-		data, err = files.ReadLimited(f.secretFile, files.MaxStateBytes)
+	if f.secretFile != "" {
+		data, err := a.ReadFile(f.secretFile, files.MaxStateBytes)
+		return strings.TrimSpace(string(data)), err
 	}
-	if err != nil {
-		return "", cli.Exitf(cli.ExitError1, "%s: %s", f.secretFile, files.Message(err))
+	if s, _ := a.LookupEnv("SEATKEEPER_SESSION_SECRET"); s != "" {
+		return s, nil
 	}
-	return strings.TrimSpace(string(data)), nil
+	return "", cli.Usagef("no secret for session %s: set SEATKEEPER_SESSION_SECRET or add --secret-file", f.id)
 }
 
-func loadState(f SessionFlags) (*Session, error) {
-	if f.id != "" {
-		return nil, cli.Usagef("the --state file already contains the session ID: omit --session")
-	}
+// loadState reads a state file. The session's tenant replaces the tenant in the settings.
+func loadState(a *cli.App, f SessionFlags) (*Session, error) {
 	data, err := files.ReadLimited(f.state, files.MaxStateBytes)
 	if err != nil {
 		if errors.Is(err, fs.ErrNotExist) {
@@ -159,6 +151,10 @@ func loadState(f SessionFlags) (*Session, error) {
 	if err != nil || s.ID == "" || s.Secret == "" {
 		return nil, cli.Exitf(cli.ExitError1, "%s is not a valid session state file: remove it and check out again", f.state)
 	}
+	if err := a.CheckTenantOf(f.state, s.Tenant); err != nil || s.Tenant == "" {
+		return s, err
+	}
+	a.Cfg.Client.Tenant = s.Tenant
 	return s, nil
 }
 

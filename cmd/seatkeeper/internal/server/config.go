@@ -3,6 +3,7 @@ package server
 import (
 	"crypto/rand"
 	"encoding/base64"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -10,6 +11,7 @@ import (
 	"strings"
 	"text/template"
 
+	"github.com/goccy/go-yaml"
 	"github.com/hashicorp/go-hclog"
 	"github.com/spf13/cobra"
 
@@ -36,8 +38,9 @@ func configInitCommand(a *cli.App) *cobra.Command {
 		Long: `Writes a config file that lists the settings with their defaults and
 descriptions. The file contains a newly generated gossip key, so only its owner
 can read it. Use the same gossip key on all nodes.`,
+		Example:     `  seatkeeper config init node-1.yaml`,
+		Annotations: cli.Traits(cli.Offline, cli.OwnSettings, cli.NoConfig),
 		Args:        cobra.MaximumNArgs(1),
-		Annotations: cli.NoSettings(),
 		RunE: func(_ *cobra.Command, args []string) error {
 			file := "seatkeeper.yaml"
 			if len(args) == 1 {
@@ -48,14 +51,26 @@ can read it. Use the same gossip key on all nodes.`,
 				return err
 			}
 			if file == "-" {
-				_, err = fmt.Fprint(a.Stdout, text)
-				return err
+				return printConfig(a, []byte(text))
 			}
 			return writeConfig(a, file, text, force)
 		},
 	}
 	cmd.Flags().BoolVar(&force, "force", false, "overwrite FILE")
 	return cmd
+}
+
+// printConfig writes a config file to stdout. A JSON document is also a valid config file, but has no comments.
+func printConfig(a *cli.App, text []byte) error {
+	if a.Flags["client.format"] != "json" {
+		_, err := a.Stdout.Write(text)
+		return err
+	}
+	converted, err := yaml.YAMLToJSON(text)
+	if err != nil {
+		return err
+	}
+	return a.Print(json.RawMessage(converted), nil)
 }
 
 func writeConfig(a *cli.App, file, text string, force bool) error {
@@ -77,16 +92,18 @@ func writeConfig(a *cli.App, file, text string, force bool) error {
 	if err := f.Close(); err != nil {
 		return err
 	}
-	fmt.Fprintf(a.Stderr, "wrote %s: set name, join and trusted_keys, then run `seatkeeper server --config %s`", file, file)
-	return nil
+	fmt.Fprintf(a.Stderr, "wrote %s: set name, join and trusted_keys, then run `seatkeeper server --config %s`\n", file, file)
+	return a.PrintIfStructured(map[string]string{"file": file})
 }
 
 func configValidateCommand(a *cli.App) *cobra.Command {
 	return &cobra.Command{
 		Use:         "validate [FILE]",
 		Short:       "Validate a config file (exit code 78 if a server on this host would reject it)",
+		Example:     `  seatkeeper config validate node-1.yaml`,
+		Aliases:     []string{"check"},
+		Annotations: cli.Traits(cli.Offline, cli.OwnSettings),
 		Args:        cobra.MaximumNArgs(1),
-		Annotations: cli.NoSettings(),
 		RunE: func(_ *cobra.Command, args []string) error {
 			l, err := LoadServerConfig(a, args)
 			if err != nil {
@@ -99,8 +116,10 @@ func configValidateCommand(a *cli.App) *cobra.Command {
 			if err := ClusterConfig(l, log, nil, nil).ValidateStart(); err != nil {
 				return cli.Exitf(cli.ExitConfig, "%w", err)
 			}
-			fmt.Fprintf(a.Stdout, "%s is valid: node %s of cluster %s\n", l.File, l.Name, l.ClusterName)
-			return nil
+			file := a.Named(l.File)
+			return a.Print(map[string]any{"file": file, "valid": true, "name": l.Name, "cluster_name": l.ClusterName}, func(t *cli.Table) {
+				t.Text("%s is valid: node %s of cluster %s", file, l.Name, l.ClusterName)
+			})
 		},
 	}
 }
@@ -109,8 +128,8 @@ func configValidateCommand(a *cli.App) *cobra.Command {
 // --config or SEATKEEPER_CONFIG.
 func LoadServerConfig(a *cli.App, args []string) (*config.Loaded, error) {
 	file := a.ConfigFile
-	if len(args) == 1 {
-		file = args[0]
+	if err := cli.ArgOrFlag(args, 0, "config", &file); err != nil {
+		return nil, err
 	}
 	if file == "" {
 		file, _ = a.LookupEnv("SEATKEEPER_CONFIG")
@@ -118,7 +137,11 @@ func LoadServerConfig(a *cli.App, args []string) (*config.Loaded, error) {
 	if file == "" {
 		return nil, cli.Usagef("no config file: add --config FILE, or create one with `seatkeeper config init`")
 	}
-	l, err := config.Load(file, a.LookupEnv, a.Flags)
+	path, err := a.InputPath(file, cli.MaxSettingsInput)
+	if err != nil {
+		return nil, err
+	}
+	l, err := config.Load(path, a.LookupEnv, a.Flags)
 	if err != nil {
 		return nil, err
 	}
@@ -129,7 +152,10 @@ func configShowCommand(a *cli.App) *cobra.Command {
 	return &cobra.Command{
 		Use:   "show",
 		Short: "Show every setting and where its value comes from",
-		Args:  cobra.NoArgs,
+		Example: `  seatkeeper config show
+  seatkeeper config show --config /etc/seatkeeper/seatkeeper.yaml`,
+		Annotations: cli.Traits(cli.PerTenant, cli.OwnTimeouts),
+		Args:        cobra.NoArgs,
 		RunE: func(*cobra.Command, []string) error {
 			list := a.Cfg.Settings()
 			return a.Print(list, func(t *cli.Table) {

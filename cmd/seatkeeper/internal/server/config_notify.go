@@ -15,8 +15,9 @@ func testNotifyCommand(a *cli.App) *cobra.Command {
 	return &cobra.Command{
 		Use:         "test-notify [FILE]",
 		Short:       "Send a test notification to the webhook or command in a config file",
+		Example:     `  seatkeeper config test-notify /etc/seatkeeper/seatkeeper.yaml`,
+		Annotations: cli.Traits(cli.Offline, cli.OwnSettings),
 		Args:        cobra.MaximumNArgs(1),
-		Annotations: cli.NoSettings(),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			l, err := LoadServerConfig(a, args)
 			if err != nil {
@@ -30,8 +31,7 @@ func testNotifyCommand(a *cli.App) *cobra.Command {
 			if err := notify.Deliver(cmd.Context(), l.Notify, notice); err != nil {
 				return cli.Exitf(cli.ExitError1, "%w", err)
 			}
-			_, err = fmt.Fprintf(a.Stdout, "notification %s was delivered\n", notice.ID)
-			return err
+			return a.Print(map[string]string{"delivered": notice.ID}, func(t *cli.Table) { t.Text("notification %s was delivered", notice.ID) })
 		},
 	}
 }

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -38,8 +39,9 @@ certificate.
 
 Exits with 0 if the node is ready, 1 if it is not, and 69 if it does not
 respond.`,
+		Example:     `  seatkeeper health --config /etc/seatkeeper/seatkeeper.yaml`,
+		Annotations: cli.Traits(cli.LocalNode, cli.LocalRequest, cli.OwnSettings),
 		Args:        cobra.NoArgs,
-		Annotations: cli.NoSettings(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			l, err := LoadServerConfig(a, nil)
 			if err != nil {
@@ -49,12 +51,12 @@ respond.`,
 			if live {
 				path = "/livez"
 			}
-			answer, err := askHealth(cmd.Context(), &l.Config, path)
+			answer, err := askHealth(cmd.Context(), &l.Config, path, cmp.Or(a.Timeout, HealthTimeout))
 			if err != nil {
 				return err
 			}
-			_, err = io.WriteString(a.Stdout, answer)
-			return err
+			answer = strings.TrimSpace(answer)
+			return a.Print(map[string]any{"healthy": true, "message": answer}, func(t *cli.Table) { t.Text("%s", answer) })
 		},
 	}
 	cmd.Flags().BoolVar(&live, "live", false, "check only that the process responds, even if there is no leader")
@@ -63,7 +65,7 @@ respond.`,
 
 // askHealth requests a health endpoint of the configured node and returns the response body. askHealth returns an error
 // if the node is unhealthy.
-func askHealth(ctx context.Context, c *config.Config, path string) (string, error) {
+func askHealth(ctx context.Context, c *config.Config, path string, timeout time.Duration) (string, error) {
 	transport := &http.Transport{DisableKeepAlives: true, Proxy: nil} // the node is on this host
 	scheme := "http"
 	if c.TLS.Cert != "" {
@@ -75,7 +77,7 @@ func askHealth(ctx context.Context, c *config.Config, path string) (string, erro
 		transport.TLSClientConfig.MinVersion = tls.VersionTLS13
 	}
 	address := ownAddress(c.API.Bind)
-	ctx, cancel := context.WithTimeout(ctx, HealthTimeout)
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, scheme+"://"+address+path, nil)
 	if err != nil {

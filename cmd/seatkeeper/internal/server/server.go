@@ -58,8 +58,9 @@ and the node logs which ones are pending.
 At startup, the node waits until its data disk is mounted, its network addresses
 are available, its DNS name resolves, and its certificate is valid according to
 the system clock.`,
+		Example:     `  seatkeeper server --config /etc/seatkeeper/seatkeeper.yaml`,
+		Annotations: cli.Traits(cli.LocalNode, cli.OwnSettings, cli.Service),
 		Args:        cobra.NoArgs,
-		Annotations: cli.NoSettings(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			l, err := LoadServerConfig(a, nil)
 			if err != nil {
@@ -70,6 +71,7 @@ the system clock.`,
 	}
 	cmd.Flags().Var(&cli.SettingFlag{Into: a.Flags, Key: "audit.file"}, "audit-log",
 		"append every Raft entry that this node applies to this file (env SEATKEEPER_AUDIT_FILE)")
+	cli.Clearable.Mark(cmd, "audit-log")
 	return cmd
 }
 

@@ -33,7 +33,11 @@ because past lines are limited to what the node logged. If the client reads too 
 the node disconnects it and reports how many lines it missed.
 
 If authentication is enabled, this command needs an access token with the operator role.`,
-		Args: cobra.NoArgs,
+		Example: `  seatkeeper monitor --level debug
+  seatkeeper monitor --node node-2 --recent 100 --follow=false`,
+		Aliases:     []string{"logs"},
+		Annotations: cli.Traits(cli.OwnTimeouts),
+		Args:        cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if !slices.Contains(config.LogLevels, level) {
 				return cli.Usagef("--level %q: use one of %s", level, strings.Join(config.LogLevels, ", "))

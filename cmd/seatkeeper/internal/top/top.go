@@ -43,9 +43,12 @@ func TopCommand(a *cli.App) *cobra.Command {
 
 This command needs a terminal. In scripts, use seatkeeper status or seatkeeper leases.
 Set NO_COLOR to disable colors.`,
-		Args: cobra.NoArgs,
+		Example: `  seatkeeper top
+  seatkeeper top --interval 5s`,
+		Annotations: cli.Traits(cli.PerTenant, cli.OwnTimeouts, cli.TextOnly),
+		Args:        cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if !cli.IsTerminal(a.Stdout) || !isTerminalInput(a.Stdin) {
+			if !cli.IsTerminal(a.Stdout) || !cli.IsTerminal(a.Stdin) {
 				return cli.Exitf(cli.ExitError1, "top needs a terminal; use seatkeeper status --watch or seatkeeper leases -o json")
 			}
 			if every < topMinInterval {
@@ -56,11 +59,6 @@ Set NO_COLOR to disable colors.`,
 	}
 	cmd.Flags().DurationVar(&every, "interval", time.Second, "refresh interval")
 	return cmd
-}
-
-func isTerminalInput(r any) bool {
-	f, ok := r.(*os.File)
-	return ok && cli.IsTerminal(f)
 }
 
 func top(ctx context.Context, a *cli.App, every time.Duration) error {
@@ -105,7 +103,7 @@ type Cluster struct {
 func (s *Cluster) Look(ctx context.Context, search string) (Frame, error) {
 	var f Frame
 	var err error
-	f.Status, err = admin.LeaderStatus(ctx, s.Conn, &pb.StatusRequest{Tenant: s.tenant})
+	f.Status, err = admin.LeaderStatus(ctx, s.Conn, &pb.StatusRequest{Tenant: s.tenant}, admin.StatusTimeout)
 	if cli.IsUnreachable(cli.APIError(err)) {
 		f.Stale = true
 		ctx, cancel := context.WithTimeout(ctx, admin.StaleTimeout)

@@ -1,0 +1,140 @@
+//go:build linux
+
+package e2e
+
+import (
+	"errors"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/dev"
+	"github.com/seatkeeper/seatkeeper/lease"
+)
+
+// surprises are command lines that once did something other than what they say. They run in order, on one cluster.
+// Each pattern must match the output, in which the lines on stderr begin with "err: ".
+var surprises = []struct {
+	name, script string
+	code         int
+	patterns     []string
+}{
+	{"tenant scopes a token", `t=$(seatkeeper token create --role admin --tenant beta); SEATKEEPER_TOKEN=$t seatkeeper snapshot save all.backup`,
+		77, []string{"err: created .* for tenant beta", "forbidden"}},
+	{"tenant filters tokens", `seatkeeper token list --tenant beta | wc -l`, 0, []string{`^2$`}},
+	{"tenant cannot limit a restore", `seatkeeper snapshot restore none.backup --tenant beta --yes`, 2, []string{"does not accept --tenant"}},
+	{"tenant conflicts with a policy", `echo 'tenant: default' | seatkeeper policy apply - --tenant beta`, 2, []string{"is for tenant default"}},
+	{"tenant conflicts with a license", `seatkeeper license apply "$LICENSE" --replace --tenant beta`, 2, []string{"is for tenant default"}},
+	{"tenant conflicts with a session", `seatkeeper renew --state ann --tenant beta`, 2, []string{"is for tenant default"}},
+
+	{"empty selector", `seatkeeper kill --feature cad --user "" --dry-run`, 2, []string{"--user is empty"}},
+	{"empty tenant", `seatkeeper kill --feature cad --tenant "" --dry-run`, 2, []string{"--tenant is empty"}},
+	{"two names of one flag", `seatkeeper usage --since 1h --from 2h`, 2, []string{"since"}},
+	{"empty argument", `seatkeeper checkout mesh --state m >/dev/null; seatkeeper checkin "" --state m`, 2, []string{"argument is empty"}},
+	{"repeated selector", `seatkeeper kill --user ann --user bob --dry-run`, 2, []string{"--user was given twice"}},
+	{"bulk revocation asks", `echo no | script -qec 'seatkeeper kill --feature cad' /dev/null`, 1, []string{"revokes 3 leases", "nothing was changed"}},
+	{"removal of a used license asks", `echo no | script -qec 'seatkeeper license remove L-1' /dev/null`, 1, []string{"seats in use", "nothing was changed"}},
+
+	{"piped backup", `seatkeeper snapshot save - | gzip >b.gz; gunzip <b.gz | seatkeeper snapshot inspect - && test ! -e ./-`,
+		0, []string{"err: saved -", `^sessions +\d`}},
+	{"backup through a link to stdout", `ln -s /dev/stdout link; seatkeeper snapshot save link --force | seatkeeper snapshot inspect - && test -L link`,
+		0, []string{`^sessions +\d`}},
+	{"certificate on stdin", `SEATKEEPER_CACERT= seatkeeper members --cacert - <"$SEATKEEPER_CACERT"`, 0, []string{"node-3"}},
+	{"two inputs on stdin", `seatkeeper license sign - --key - <"$LICENSE"`, 2, []string{"only once"}},
+	{"config on stdin as JSON", `seatkeeper config validate - -o json <"$CONFIG"`, 0, []string{`"valid": true`}},
+	{"json alias", `seatkeeper token ls --json`, 0, []string{`"tokens": \[`}},
+
+	{"days", `seatkeeper token create --role viewer --expires-in 90d -o json`, 0, []string{`"expires": "2`}},
+	{"time as printed", `seatkeeper usage --since "$(date '+%F %T')"`, 0, []string{"^FEATURE"}},
+
+	{"feature in capitals", `seatkeeper leases --feature CAD`, 1, []string{`did you mean cad\?`}},
+	{"feature with a version", `seatkeeper leases --feature cad:2026.0`, 1, []string{`did you mean cad\?`}},
+	{"misspelled tenant", `seatkeeper leases --tenant defualt`, 1, []string{`did you mean default\?`}},
+	{"misspelled checkout", `seatkeeper checkout cad,mseh`, 1, []string{`no_feature: .*did you mean mesh\?`}},
+	{"unknown handle", `seatkeeper kill 14`, 1, []string{"no lease matches handle 14; the handles in use include 101"}},
+	{"same license again", `seatkeeper license apply "$LICENSE"`, 0, []string{"err: .*already installed", "^L-1"}},
+	{"license dry run", `seatkeeper license apply "$LICENSE" --dry-run`, 0, []string{`^cad +\S+ +\S+ +3 +10 +10`, "nothing changed"}},
+	{"missing policy is applied again", `seatkeeper policy show | seatkeeper policy apply -`, 0, []string{"policy of tenant default"}},
+	{"policy is applied again", `echo 'max: [{feature: cad, user: "007", seats: 1}]' | seatkeeper policy apply - >/dev/null
+		for format in table yaml json; do seatkeeper policy show -o $format | seatkeeper policy apply -; done | grep -c 'already up to date'`, 0, []string{"^3$"}},
+	{"borrow ls", `seatkeeper borrow ls`, 2, []string{"seatkeeper borrow list"}},
+	{"lmstat", `seatkeeper lmstat -a`, 0, []string{"Users of cad"}},
+	{"help topic", `seatkeeper help exit-codes | head -1`, 0, []string{"^Exit codes"}},
+	{"unknown help topic", `seatkeeper help exitcodes`, 2, []string{`did you mean exit-codes\?`}},
+	{"misspelled flag", `seatkeeper leases --featrue cad`, 2, []string{`did you mean --feature\?`}},
+	{"misspelled subcommand", `seatkeeper booking lsit`, 2, []string{`did you mean list\?`}},
+
+	{"table fits a terminal", `script -qec 'stty cols 80; seatkeeper leases' /dev/null | awk '{print} length > 81 {exit 1}'`, 0, []string{"HANDLE.*USER", "-o wide"}},
+	{"wide table", `script -qec 'stty cols 80; seatkeeper leases -o wide' /dev/null`, 0, []string{"HANDLE.*CUSTOMER"}},
+	{"unreachable server", `seatkeeper token revoke 00 --addr 127.0.0.1:1 --timeout 6s`, 69, []string{"err: seatkeeper: cannot reach 127.0.0.1:1, retrying"}},
+
+	{"restore from stdin", `gunzip <b.gz | seatkeeper restore - --yes`, 0, []string{"^restored - "}},
+}
+
+func TestCommandsDoWhatTheySay(t *testing.T) {
+	inFull(t)
+	t.Parallel()
+	if _, err := exec.LookPath("script"); err != nil {
+		t.Skip("the terminal cases need script, from util-linux")
+	}
+	s := startSecure(t, func(c *config.Config) { c.Raft.Timeout = "1s" })
+	settings := s.settings("ann", "")
+	leader := s.ready(settings)
+	token, _ := s.cli(0, settings, "acl", "bootstrap")
+	settings["SEATKEEPER_TOKEN"] = strings.TrimSpace(token)
+	s.applyLicence(settings, licensed("cad", 10, lease.Profiles["default"]), licensed("mesh", 2, lease.Profiles["default"]))
+	follower := s.Nodes[slices.IndexFunc(s.Nodes, func(n *dev.Node) bool { return n != leader })]
+	settings["SEATKEEPER_ADDR"], settings["LICENSE"], settings["CONFIG"] = "https://"+follower.API, filepath.Join(s.Dir, "story.lic"), follower.Config
+
+	dir := t.TempDir()
+	for _, user := range []string{"ann", "bob", "eve"} {
+		s.cli(0, settings, "checkout", "cad", "--user", user, "--state", filepath.Join(dir, user))
+	}
+	env := append(dev.WithoutSettings(os.Environ()), "PATH="+filepath.Dir(programUnderTest(t))+":"+os.Getenv("PATH"))
+	for name, value := range settings {
+		env = append(env, name+"="+value)
+	}
+	for _, c := range surprises {
+		var stderr strings.Builder
+		cmd := exec.CommandContext(t.Context(), "bash", "-o", "pipefail", "-c", c.script)
+		cmd.Dir, cmd.Env, cmd.Stderr = dir, env, &stderr
+		stdout, err := cmd.Output()
+		if _, exited := errors.AsType[*exec.ExitError](err); err != nil && !exited {
+			t.Fatal(err)
+		}
+		output := string(stdout) + regexp.MustCompile(`(?m)^.`).ReplaceAllString(stderr.String(), "err: $0")
+		missing := slices.DeleteFunc(slices.Clone(c.patterns), func(p string) bool { return regexp.MustCompile("(?m)" + p).MatchString(output) })
+		if code := cmd.ProcessState.ExitCode(); code != c.code || len(missing) > 0 {
+			t.Errorf("%s: exit code %d, want %d; missing %q in:\n%s", c.name, code, c.code, missing, output)
+		}
+	}
+}
+
+// variable matches the parts of a command's output that differ between runs: times, durations, IDs and other numbers.
+var variable = regexp.MustCompile(`[\w:.-]*\d[\w:.-]*`)
+
+// The examples on the page about the command line are a transcript of a development cluster.
+func TestCommandLinePageShowsRealOutput(t *testing.T) {
+	inFull(t)
+	t.Parallel()
+	var commands, want strings.Builder
+	for _, block := range regexp.MustCompile("(?s)```console\n(.*?)```").FindAllStringSubmatch(string(readAll(t, "../../../docs/cli.md")), -1) {
+		for line := range strings.Lines(block[1]) {
+			if command, ok := strings.CutPrefix(line, "$ "); ok {
+				commands.WriteString(strings.TrimSpace(command) + " || true\n")
+			} else {
+				want.WriteString(line)
+			}
+		}
+	}
+	got := followPage(t, "mkdir /tmp/tutorial; cd /tmp/tutorial; export SEATKEEPER_ADDR=127.0.0.1:7810\n"+commands.String())
+	words := func(text string) []string { return strings.Fields(variable.ReplaceAllString(text, "N")) }
+	if want.Len() == 0 || !slices.Equal(words(got), words(want.String())) {
+		t.Errorf("the commands in docs/cli.md print:\n%s", got)
+	}
+}

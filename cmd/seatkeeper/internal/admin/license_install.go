@@ -1,0 +1,198 @@
+package admin
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/spf13/cobra"
+
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
+	"github.com/seatkeeper/seatkeeper/lease"
+	"github.com/seatkeeper/seatkeeper/lease/license"
+	"github.com/seatkeeper/seatkeeper/rpc/client"
+	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
+)
+
+func licenseApplyCommand(a *cli.App) *cobra.Command {
+	var replace, dryRun bool
+	cmd := &cobra.Command{
+		Use:   "apply FILE",
+		Short: "Install a signed license file on the cluster (- for stdin)",
+		Long: `Installs a signed license file for the tenant that it names. Applying a file that
+is already installed changes nothing and succeeds. To install a changed license
+with the same ID, add --replace.`,
+		Example: `  seatkeeper license apply acme.lic
+  seatkeeper license apply renewed.lic --replace --dry-run`,
+		Aliases:     []string{"install", "add"},
+		Annotations: cli.Traits(cli.PerTenant),
+		Args:        cobra.ExactArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			file, err := a.ReadFile(args[0], MaxLicenceInput)
+			if err != nil {
+				return err
+			}
+			return applyLicence(cmd.Context(), a, args[0], file, replace, dryRun)
+		},
+	}
+	cmd.Flags().BoolVar(&replace, "replace", false, "replace the vendor's installed license that has the same ID")
+	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "show how the pools would change, without installing the license")
+	return cmd
+}
+
+func applyLicence(ctx context.Context, a *cli.App, name string, file []byte, replace, dryRun bool) error {
+	l, _, err := license.Inspect(file) // the cluster reports every error except for a file that is too large to send
+	if license.CodeOf(err) == license.TooLarge {
+		return cli.Exitf(cli.ExitError1, "%s: %w", name, err)
+	}
+	if err := a.CheckTenantOf(name, l.Tenant); err != nil {
+		return err
+	}
+	c, err := a.Dial(0)
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+	if dryRun {
+		return previewLicence(ctx, a, c, l, file, replace)
+	}
+	answer, err := c.Cluster.LicenseApply(ctx, &pb.LicenseApplyRequest{File: file, Replace: replace})
+	if client.ReasonOf(err) == lease.Invalid {
+		if same := installedCopy(ctx, c, l); same != nil {
+			fmt.Fprintf(a.Stderr, "license %s is already installed; nothing changed\n", l.ID)
+			answer, err = &pb.LicenseApplyResponse{License: same}, nil
+		}
+	}
+	if err != nil {
+		return cli.APIError(err)
+	}
+	return a.Print(answer, func(t *cli.Table) { drawFeatures(t, []*pb.License{answer.License}) })
+}
+
+// installedCopy returns the installed license that has the same text as l, or nil if there is none.
+func installedCopy(ctx context.Context, c *cli.Conn, l lease.Licence) *pb.License {
+	if l.ID == "" {
+		return nil
+	}
+	list, _ := c.Cluster.LicenseList(ctx, &pb.LicenseListRequest{Tenant: l.Tenant, Vendor: l.Vendor, Id: l.ID})
+	for _, installed := range list.GetLicenses() {
+		if other, _, err := license.Inspect(installed.File); err == nil && bytes.Equal(other.Text, l.Text) {
+			installed.File = nil
+			return installed
+		}
+	}
+	return nil
+}
+
+// previewLicence shows the tenant's pools with and without a license. It fails if installing the license would fail.
+func previewLicence(ctx context.Context, a *cli.App, c *cli.Conn, l lease.Licence, file []byte, replace bool) error {
+	answer, err := c.Cluster.LicenseCheck(ctx, &pb.LicenseCheckRequest{File: file})
+	if err != nil {
+		return cli.APIError(err)
+	}
+	if err := a.Print(answer, func(t *cli.Table) { drawPoolChanges(t, answer.Before, answer.After) }); err != nil {
+		return err
+	}
+	outcome := "would be installed"
+	switch {
+	case answer.Replaces == nil:
+	case installedCopy(ctx, c, l) != nil:
+		outcome = "is already installed"
+	case replace:
+		outcome = "would replace the installed one"
+	default:
+		return cli.Refusal(lease.Invalid, fmt.Sprintf("a different license with the ID %s is already installed: add --replace to update it", l.ID), true)
+	}
+	fmt.Fprintf(a.Stderr, "license %s %s; nothing changed\n", l.ID, outcome)
+	return nil
+}
+
+// drawPoolChanges prints one row for each feature, version and vendor, with its seats and expiry before and after a
+// change.
+func drawPoolChanges(t *cli.Table, before, after []*pb.PoolStatus) {
+	type key struct{ feature, version, vendor string }
+	type sum struct {
+		seats, inUse int32
+		uncounted    bool
+		expiry       string
+	}
+	var keys []key
+	sums := map[key]*[2]sum{}
+	for side, pools := range [][]*pb.PoolStatus{before, after} {
+		for _, p := range pools {
+			k := key{p.Feature, p.Version, p.Vendor}
+			if sums[k] == nil {
+				keys, sums[k] = append(keys, k), new([2]sum)
+			}
+			s := &sums[k][side]
+			s.seats, s.inUse, s.uncounted = s.seats+p.Total, s.inUse+p.InUse, s.uncounted || p.Uncounted
+			s.expiry = max(s.expiry, ExpiryOf(p.Expiry, p.Tz)) // "never" sorts after all dates
+		}
+	}
+	t.Secondary("VENDOR")
+	t.Row("FEATURE", "VERSION", "VENDOR", "IN USE", "SEATS NOW", "SEATS AFTER", "EXPIRY NOW", "EXPIRY AFTER")
+	for _, k := range keys {
+		now, next := sums[k][0], sums[k][1]
+		t.Row(k.feature, k.version, k.vendor, now.inUse, seatsOf(now.uncounted, now.seats), seatsOf(next.uncounted, next.seats), now.expiry, next.expiry)
+	}
+}
+
+func licenseRemoveCommand(a *cli.App) *cobra.Command {
+	var vendor string
+	var yes bool
+	cmd := &cobra.Command{
+		Use:         "remove ID",
+		Short:       "Remove a license; seats that are in use remain valid until they are released",
+		Example:     `  seatkeeper license remove acme-1`,
+		Aliases:     []string{"rm", "delete"},
+		Annotations: cli.Traits(cli.PerTenant),
+		Args:        cobra.ExactArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			c, err := a.Dial(0)
+			if err != nil {
+				return err
+			}
+			defer c.Close()
+			if !yes && a.Attended() {
+				if err := confirmRemoval(cmd.Context(), a, c, args[0], vendor); err != nil {
+					return err
+				}
+			}
+			answer, err := c.Cluster.LicenseRemove(cmd.Context(), &pb.LicenseRemoveRequest{Tenant: a.Cfg.Client.Tenant, Id: args[0], Vendor: vendor})
+			if err != nil {
+				return cli.APIError(err)
+			}
+			return a.Print(answer, func(t *cli.Table) { t.Text("license %s removed", args[0]) })
+		},
+	}
+	cmd.Flags().StringVar(&vendor, "vendor", "", "vendor of the license, if several vendors use the same license ID")
+	cmd.Flags().BoolVar(&yes, "yes", false, "do not ask for a confirmation if the license is in use")
+	return cmd
+}
+
+// confirmRemoval asks for confirmation if seats of the license's features are in use.
+func confirmRemoval(ctx context.Context, a *cli.App, c *cli.Conn, id, vendor string) error {
+	list, err := c.Cluster.LicenseList(ctx, &pb.LicenseListRequest{Tenant: a.Cfg.Client.Tenant, Id: id, Vendor: vendor})
+	if err != nil || len(list.Licenses) != 1 { // the removal itself reports an unknown or ambiguous ID
+		return cli.APIError(err)
+	}
+	status, err := c.Cluster.Status(ctx, &pb.StatusRequest{Tenant: a.Cfg.Client.Tenant})
+	if err != nil {
+		return cli.APIError(err)
+	}
+	l, inUse := list.Licenses[0], int32(0)
+	for _, p := range status.Pools {
+		provides := func(f *pb.LicenseFeature) bool {
+			return f.Feature == p.Feature || slices.Contains(p.Packages, f.Feature)
+		}
+		if p.Vendor == l.Vendor && slices.ContainsFunc(l.Features, provides) {
+			inUse += p.InUse
+		}
+	}
+	if inUse == 0 {
+		return nil
+	}
+	fmt.Fprintf(a.Stderr, "The features of license %s have %s in use. If you remove it, new checkouts may be denied.\n", id, cli.Plural(inUse, "seat"))
+	return a.Confirm()
+}

@@ -1,0 +1,74 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"sync"
+	"time"
+
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
+	"github.com/seatkeeper/seatkeeper/rpc/client"
+)
+
+const (
+	// reachDelay is how long a command runs before it checks whether the cluster is reachable at all. Most commands
+	// have finished by then.
+	reachDelay = 1500 * time.Millisecond
+	// reachTimeout limits the connection attempts of that check.
+	reachTimeout = 1500 * time.Millisecond
+)
+
+// watchReach tells the user if no configured address accepts a connection, because the SDK retries silently. If every
+// address refuses the connection, a Query command gives up instead, unless the user has set --timeout. The returned
+// function stops the check.
+func (a *App) watchReach() (stop func()) {
+	if a.service { // services log their own connection problems
+		return nil
+	}
+	ctx, cancel := context.WithCancel(context.Background())
+	var wg sync.WaitGroup
+	wg.Go(func() {
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(reachDelay):
+		}
+		switch reached, refused := probe(ctx, a.Cfg.Client); {
+		case reached || ctx.Err() != nil:
+		case refused && a.giveUp != nil && a.Timeout == 0:
+			a.giveUp()
+		default:
+			fmt.Fprintf(a.Stderr, "seatkeeper: cannot reach %s, retrying\n", a.Cfg.Client.Addr)
+		}
+	})
+	return func() { cancel(); wg.Wait() }
+}
+
+// probe connects to all configured addresses. It reports whether any of them accepted the connection, and whether all
+// of them failed without a timeout.
+func probe(ctx context.Context, c config.Client) (reached, refused bool) {
+	ctx, cancel := context.WithTimeout(ctx, reachTimeout)
+	defer cancel()
+	addresses := config.SplitList(c.Addr)
+	results := make(chan error, len(addresses))
+	for _, address := range addresses {
+		go func() {
+			hostPort, _, err := client.HostPort(address)
+			if err == nil {
+				var conn net.Conn
+				if conn, err = NodeDialer(c, address)(ctx, hostPort); err == nil {
+					conn.Close()
+				}
+			}
+			results <- err
+		}()
+	}
+	for range addresses {
+		if <-results == nil {
+			return true, false
+		}
+	}
+	return false, !errors.Is(ctx.Err(), context.DeadlineExceeded)
+}

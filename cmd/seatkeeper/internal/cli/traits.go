@@ -1,0 +1,73 @@
+package cli
+
+import "github.com/spf13/cobra"
+
+// Trait describes how a command treats the global flags. A command without traits connects to the cluster, acts on all
+// tenants, and therefore refuses --tenant.
+type Trait string
+
+const (
+	// PerTenant commands use --tenant.
+	PerTenant Trait = "per-tenant"
+	// Query commands change nothing. They fail quickly if every address refuses the connection.
+	Query Trait = "query"
+	// Offline commands do not contact the cluster. They only warn about connection flags such as --addr, because
+	// wrapper scripts pass those flags to every command.
+	Offline Trait = "offline"
+	// LocalNode commands run or inspect nodes on this host. They refuse connection flags, which would suggest that
+	// the command acts on another node.
+	LocalNode Trait = "local-node"
+	// LocalRequest commands are Offline or LocalNode commands that send a request to this host, and accept --timeout.
+	LocalRequest Trait = "local-request"
+	// OwnTimeouts commands refuse --timeout.
+	OwnTimeouts Trait = "own-timeouts"
+	// OwnSettings commands load the config file themselves, or not at all.
+	OwnSettings Trait = "own-settings"
+	// NoConfig commands refuse --config.
+	NoConfig Trait = "no-config"
+	// CSV commands also accept -o csv.
+	CSV Trait = "csv"
+	// Service commands print only a log. For them, -o json selects the JSON log format.
+	Service Trait = "service"
+	// TextOnly commands refuse -o json and -o yaml.
+	TextOnly Trait = "text-only"
+	// Wrapper commands pass their arguments and standard input on to another program.
+	Wrapper Trait = "wrapper"
+)
+
+// Traits returns the annotations of a command that has the given traits.
+func Traits(traits ...Trait) map[string]string {
+	annotations := map[string]string{}
+	for _, t := range traits {
+		annotations[string(t)] = "true"
+	}
+	return annotations
+}
+
+// Of reports whether a command has the trait.
+func (t Trait) Of(cmd *cobra.Command) bool { return cmd.Annotations[string(t)] != "" }
+
+// FlagTrait exempts a flag from one of the rules in rules.go.
+type FlagTrait string
+
+const (
+	// FreeText flags may be empty or "-", because neither value makes the command affect more than was intended.
+	FreeText FlagTrait = "free-text"
+	// Clearable flags may be empty, which clears a setting from the environment or the config file.
+	Clearable FlagTrait = "clearable"
+	// Stdio flags name a file, and their command treats "-" as standard input or output.
+	Stdio FlagTrait = "stdio"
+	// InputPath flags name a file that is opened by its path. The value "-" is replaced with a copy of standard input.
+	InputPath FlagTrait = "input-path"
+)
+
+// Mark gives the trait to flags of the command.
+func (t FlagTrait) Mark(cmd *cobra.Command, names ...string) {
+	for _, name := range names {
+		f := cmd.Flag(name)
+		if f.Annotations == nil {
+			f.Annotations = map[string][]string{}
+		}
+		f.Annotations[string(t)] = []string{"true"}
+	}
+}

@@ -1,0 +1,185 @@
+package root_test
+
+import (
+	"bytes"
+	"context"
+	"io"
+	"net"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/emptypb"
+
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/clitest"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/root"
+)
+
+// eachCommand visits every command of a new tree, including the hidden ones.
+func eachCommand(visit func(cmd *cobra.Command, path []string)) {
+	var walk func(cmd *cobra.Command)
+	walk = func(cmd *cobra.Command) {
+		if cmd.Runnable() {
+			visit(cmd, strings.Fields(cmd.CommandPath())[1:])
+		}
+		for _, sub := range cmd.Commands() {
+			walk(sub)
+		}
+	}
+	walk(root.Command(&cli.App{}))
+}
+
+// parse runs a command line through the shared layer, but neither checks the number of arguments nor runs the command.
+func parse(path []string, args ...string) (code int, stderr string) {
+	var errOut bytes.Buffer
+	a := &cli.App{Stdin: strings.NewReader(""), Stdout: io.Discard, Stderr: &errOut, LookupEnv: clitest.NoEnv}
+	tree := root.Command(a)
+	cmd, _, _ := tree.Find(path)
+	cmd.Args, cmd.PreRunE, cmd.DisableFlagParsing = cobra.ArbitraryArgs, nil, false
+	cmd.RunE = func(*cobra.Command, []string) error { return nil }
+	cmd.Flags().VisitAll(func(f *pflag.Flag) { delete(f.Annotations, cobra.BashCompOneRequiredFlag) })
+	return a.RunLine(context.Background(), tree, slices.Concat(path, args)), errOut.String()
+}
+
+// mayBeEmpty lists the flags for which an empty value is harmless, with the commands that have them.
+var mayBeEmpty = map[string]string{
+	"cacert": "*", "client-cert": "*", "client-key": "*", "proxy": "*", "description": "*", "search": "*", "instance-id": "*",
+	"audit-log": "server", "display": "*", "vendor-defined": "*", "booking": "*",
+	"user": "run checkout preview", "project": "run checkout preview", "host": "run checkout preview agent",
+	"socket": "agent", "socket-mode": "agent", "socket-group": "agent", "listen": "agent", "token-file": "agent", "state-dir": "agent", "on-exit": "agent",
+}
+
+func TestEveryFlagOfEveryCommandFollowsTheRules(t *testing.T) {
+	twoValues := map[string][2]string{"bool": {"true", "false"}, "boolfunc": {"true", "false"}, "duration": {"1s", "2s"}}
+	eachCommand(func(cmd *cobra.Command, path []string) {
+		cmd.LocalFlags().VisitAll(func(f *pflag.Flag) {
+			path, flag := path, "--" + f.Name + "="
+			refused := func(why string, args ...string) {
+				if code, stderr := parse(path, args...); code != cli.ExitUsage || !strings.Contains(stderr, why) {
+					t.Errorf("%s %q: exit code %d, stderr %q; want a usage error with %q", cmd.CommandPath(), args, code, stderr, why)
+				}
+			}
+			if f.Name == "tenant" || f.Name == "timeout" {
+				path = []string{"leases"} // the root command has no use for these flags
+			}
+			if allowed := mayBeEmpty[f.Name]; allowed != "*" && (len(path) == 0 || !slices.Contains(strings.Fields(allowed), path[0])) {
+				refused("is empty", flag)
+			} else if code, stderr := parse(path, flag); code != 0 {
+				t.Errorf("%s %s: %s", cmd.CommandPath(), flag, stderr)
+			}
+			if kind := f.Value.Type(); !strings.HasSuffix(kind, "Slice") && !strings.HasSuffix(kind, "Array") {
+				values, ok := twoValues[kind]
+				if !ok {
+					values = [2]string{"1", "2"}
+				}
+				refused("given twice", flag+values[0], flag+values[1])
+			}
+			if f.Value.Type() == "duration" {
+				if code, stderr := parse(path, flag+"1d"); code != 0 {
+					t.Errorf("%s %s1d: %s", cmd.CommandPath(), flag, stderr)
+				}
+			}
+		})
+	})
+}
+
+func TestEveryCommandRefusesEmptyArgumentsAndHasExamples(t *testing.T) {
+	eachCommand(func(cmd *cobra.Command, path []string) {
+		if !cli.Wrapper.Of(cmd) {
+			if code, _, stderr := clitest.Run(t, nil, append(path, "--", "")...); code != cli.ExitUsage || !strings.Contains(stderr, "empty") {
+				t.Errorf("%s with an empty argument: exit code %d, stderr %q", cmd.CommandPath(), code, stderr)
+			}
+		}
+		if cmd.Hidden {
+			return
+		}
+		if _, help, _ := clitest.Run(t, nil, append([]string{"help"}, path...)...); !strings.Contains(help, "\nExamples:\n  ") {
+			t.Errorf("the help of %s has no examples", cmd.CommandPath())
+		}
+	})
+}
+
+func TestEveryCommandHasJSONOutputOrRefusesIt(t *testing.T) {
+	var refusing []string
+	eachCommand(func(cmd *cobra.Command, path []string) {
+		if code, _ := parse(path, "--json"); code != 0 && !cmd.Hidden && path[0] != "completion" {
+			refusing = append(refusing, strings.Join(path, " "))
+		}
+	})
+	if want := []string{"lmutil", "top"}; !slices.Equal(refusing, want) {
+		t.Errorf("%q refuse --json, want %q", refusing, want)
+	}
+}
+
+// tenantArgs gives arguments for the commands that send --tenant to the cluster with their first requests. FILE is an
+// empty policy, and DIR is an empty directory.
+var tenantArgs = map[string]string{
+	"booking cancel": "j", "booking create": "j cad --for 1m", "booking extend": "j --for 1m", "booking list": "",
+	"borrow": "cad --for 1h --folder DIR", "borrow revoke": "101", "checkin": "--session " + someSession, "checkout": "cad",
+	"denials": "", "free": "cad", "kill": "101", "leases": "", "license list": "", "license remove": "x", "license request": "",
+	"lmutil": "lmstat -a", "mirror remove": "old", "operator lift-fence": "--yes", "operator upgrade": "", "plan": "cad",
+	"policy apply": "FILE", "policy check": "FILE", "policy show": "", "preview": "cad", "queue": "", "queue cancel": "101",
+	"renew": "--session " + someSession, "run": "cad --folder DIR -- true", "status": "", "tenant show": "beta",
+	"token create": "--role viewer", "usage": "", "verify": "1 --token 1",
+}
+
+const someSession = "00112233445566778899aabbccddeeff"
+
+// tenantUsedOtherwise lists the commands that use --tenant as a filter or a check, or that need a real cluster or
+// terminal before they send it.
+var tenantUsedOtherwise = []string{
+	"agent", "bench aggressors", "bench cycle", "bench fleet", "bench heartbeat", "borrow list", "borrow renew", "borrow verify",
+	"config show", "debug bundle", "doctor", "gate kubernetes", "license apply", "license import", "mirror", "return", "token list", "top",
+}
+
+func TestEveryCommandUsesOrRefusesTheTenant(t *testing.T) {
+	eachCommand(func(cmd *cobra.Command, path []string) {
+		name := strings.Join(path, " ")
+		args, sent := tenantArgs[name]
+		code, stderr := parse(path, "--tenant", "beta")
+		switch {
+		case sent:
+			if !sendsTenant(t, path, args) {
+				t.Errorf("%s does not send the tenant to the cluster", name)
+			}
+		case slices.Contains(tenantUsedOtherwise, name), name == "help":
+			if code != 0 {
+				t.Errorf("%s: %s", name, stderr)
+			}
+		case code != cli.ExitUsage || !strings.Contains(stderr, "does not accept --tenant"):
+			t.Errorf("%s accepts --tenant, but nothing shows that it uses the flag", cmd.CommandPath())
+		}
+	})
+}
+
+// sendsTenant runs a command with --tenant beta against a server that refuses every request, and reports whether a
+// request contained the tenant.
+func sendsTenant(t *testing.T, path []string, args string) bool {
+	ctx, seen := context.WithCancel(t.Context())
+	defer seen()
+	server := grpc.NewServer(grpc.UnknownServiceHandler(func(_ any, stream grpc.ServerStream) error {
+		var request emptypb.Empty // keeps all fields as unknown fields
+		if stream.RecvMsg(&request) == nil {
+			if wire, _ := proto.Marshal(&request); bytes.Contains(wire, []byte("beta")) {
+				seen()
+			}
+		}
+		return clitest.ProblemError(codes.PermissionDenied, "forbidden", "refused by the test")
+	}))
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	go func() { _ = server.Serve(listener) }()
+	defer server.Stop()
+	args = strings.NewReplacer("FILE", clitest.WriteFile(t, "policy.yaml", "{}"), "DIR", t.TempDir()).Replace(args)
+	env := map[string]string{"SEATKEEPER_ADDR": listener.Addr().String(), "SEATKEEPER_SESSION_SECRET": someSession}
+	clitest.Run(t, env, slices.Concat(path, []string{"--tenant", "beta"}, strings.Fields(args))...)
+	return ctx.Err() != nil
+}
