@@ -64,14 +64,14 @@ var surprises = []struct {
 		for format in table yaml json; do seatkeeper policy show -o $format | seatkeeper policy apply -; done | grep -c 'already up to date'`, 0, []string{"^3$"}},
 	{"borrow ls", `seatkeeper borrow ls`, 2, []string{"seatkeeper borrow list"}},
 	{"lmstat", `seatkeeper lmstat -a`, 0, []string{"Users of cad"}},
-	{"help topic", `seatkeeper help exit-codes | head -1`, 0, []string{"^Exit codes"}},
+	{"help topic", `seatkeeper help exit-codes | sed -n 1p`, 0, []string{"^Exit codes"}},
 	{"unknown help topic", `seatkeeper help exitcodes`, 2, []string{`did you mean exit-codes\?`}},
 	{"misspelled flag", `seatkeeper leases --featrue cad`, 2, []string{`did you mean --feature\?`}},
 	{"misspelled subcommand", `seatkeeper booking lsit`, 2, []string{`did you mean list\?`}},
 
 	{"table fits a terminal", `script -qec 'stty cols 80; seatkeeper leases' /dev/null | awk '{print} length > 81 {exit 1}'`, 0, []string{"HANDLE.*USER", "-o wide"}},
 	{"wide table", `script -qec 'stty cols 80; seatkeeper leases -o wide' /dev/null`, 0, []string{"HANDLE.*CUSTOMER"}},
-	{"unreachable server", `seatkeeper token revoke 00 --addr 127.0.0.1:1 --timeout 6s`, 69, []string{"err: seatkeeper: cannot reach 127.0.0.1:1, retrying"}},
+	{"unreachable server", `seatkeeper token revoke 00 --addr https://127.0.0.1:1 --timeout 6s`, 69, []string{"err: seatkeeper: cannot reach https://127.0.0.1:1, retrying"}},
 
 	{"restore from stdin", `gunzip <b.gz | seatkeeper restore - --yes`, 0, []string{"^restored - "}},
 }

@@ -3,13 +3,11 @@ package admin
 import (
 	"crypto/sha256"
 	"fmt"
-	"os"
 
 	"github.com/spf13/cobra"
 
 	"github.com/seatkeeper/seatkeeper/cluster/records"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
-	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/files"
 )
 
 // auditVerdict is the result of "audit verify" for one file.

@@ -1,11 +1,8 @@
 package admin
 
 import (
-	"bufio"
 	"cmp"
 	"fmt"
-	"os"
-	"strings"
 
 	"github.com/spf13/cobra"
 

@@ -1,10 +1,7 @@
 package admin
 
 import (
-	"bufio"
 	"fmt"
-	"os"
-	"strings"
 	"time"
 
 	"github.com/hashicorp/go-hclog"

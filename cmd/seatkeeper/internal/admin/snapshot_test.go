@@ -48,7 +48,7 @@ func TestFailedSaveLeavesNothing(t *testing.T) {
 	}
 	dir := t.TempDir()
 	file := filepath.Join(dir, "b")
-	code, _, stderr := clitest.Run(t, map[string]string{"SEATKEEPER_ADDR": "127.0.0.1:1"}, "snapshot", "save", file)
+	code, _, stderr := clitest.Run(t, map[string]string{"SEATKEEPER_ADDR": "127.0.0.1:1"}, "snapshot", "save", file, "--timeout", "1s")
 	if code != cli.ExitUnreachable || strings.Count(stderr, "\n") != 1 {
 		t.Errorf("%d, %s", code, stderr)
 	}

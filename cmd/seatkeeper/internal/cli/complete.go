@@ -1,13 +1,10 @@
 package cli
 
 import (
-	"slices"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
-
-	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
 // CompleteFeatures provides shell completion for the tenant's feature names. Completion also works after a comma in a

@@ -1,11 +1,7 @@
 package cli
 
 import (
-	"errors"
 	"fmt"
-	"strings"
-
-	"github.com/spf13/cobra"
 )
 
 // Exit codes come from sysexits.h where possible, and otherwise follow the shell's conventions.

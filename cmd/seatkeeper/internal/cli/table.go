@@ -140,7 +140,7 @@ func (t *Table) writeWrapped(row []string, columns []column) {
 	cells, height := make([][]string, len(columns)), 1
 	for i, c := range columns {
 		if c.index < len(row) {
-			cells[i] = strings.Split(ansi.Wrap(row[c.index], c.width, ","), "\n")
+			cells[i] = strings.Split(ansi.Hardwrap(ansi.Wordwrap(row[c.index], c.width, ","), c.width, false), "\n")
 			height = max(height, len(cells[i]))
 		}
 	}

@@ -147,4 +147,6 @@ func (u *lmutil) gather(ctx context.Context, f *lmstatFlags, r *lmReport) (err e
 	return err
 }
 
-func (u *lmutil) statusTimeout() time.Duration { return cmp.Or(u.timeout, u.Timeout, admin.StatusTimeout) }
+func (u *lmutil) statusTimeout() time.Duration {
+	return cmp.Or(u.timeout, u.Timeout, admin.StatusTimeout)
+}

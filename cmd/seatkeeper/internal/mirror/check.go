@@ -3,7 +3,6 @@ package mirror
 import (
 	"context"
 	"fmt"
-	"io"
 	"maps"
 	"os/signal"
 	"regexp"

@@ -16,7 +16,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/root"
 )
 
-var update = flag.Bool("update", false, "rewrite docs/cli-reference.md")
+var update = flag.Bool("write-reference", false, "rewrite docs/cli-reference.md")
 
 func TestTheCommandReferenceIsCurrent(t *testing.T) {
 	const page = "../../../../docs/cli-reference.md"

@@ -59,7 +59,7 @@ func TestEveryFlagOfEveryCommandFollowsTheRules(t *testing.T) {
 	twoValues := map[string][2]string{"bool": {"true", "false"}, "boolfunc": {"true", "false"}, "duration": {"1s", "2s"}}
 	eachCommand(func(cmd *cobra.Command, path []string) {
 		cmd.LocalFlags().VisitAll(func(f *pflag.Flag) {
-			path, flag := path, "--" + f.Name + "="
+			path, flag := path, "--"+f.Name+"="
 			refused := func(why string, args ...string) {
 				if code, stderr := parse(path, args...); code != cli.ExitUsage || !strings.Contains(stderr, why) {
 					t.Errorf("%s %q: exit code %d, stderr %q; want a usage error with %q", cmd.CommandPath(), args, code, stderr, why)
@@ -125,7 +125,7 @@ var tenantArgs = map[string]string{
 	"denials": "", "free": "cad", "kill": "101", "leases": "", "license list": "", "license remove": "x", "license request": "",
 	"lmutil": "lmstat -a", "mirror remove": "old", "operator lift-fence": "--yes", "operator upgrade": "", "plan": "cad",
 	"policy apply": "FILE", "policy check": "FILE", "policy show": "", "preview": "cad", "queue": "", "queue cancel": "101",
-	"renew": "--session " + someSession, "run": "cad --folder DIR -- true", "status": "", "tenant show": "beta",
+	"renew": "--session " + someSession, "run": "cad --borrow-folder DIR -- true", "status": "", "tenant show": "beta",
 	"token create": "--role viewer", "usage": "", "verify": "1 --token 1",
 }
 

@@ -3,7 +3,6 @@ package top
 import (
 	"context"
 	"fmt"
-	"os"
 	"time"
 
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/admin"
