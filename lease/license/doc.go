@@ -28,8 +28,10 @@
 // The first line names the format and its version. The rest of the file consists of "key: value" lines, which form a
 // header and then one block per feature. Each block starts with its "feature" line. Within the header or a block, keys
 // may appear in any order. A duplicate, unknown or missing key is reported with its line and column. Empty lines and
-// lines that begin with "#" may appear anywhere after the first line. A line must not begin or end with a space,
-// because mail programs alter such lines and would invalidate the signature.
+// lines that begin with "#" may appear anywhere after the first line. Spaces around a line are ignored.
+//
+// The list below gives the syntax of a signed file. An unsigned document may also use the durations and dates of
+// package timetext, such as "borrow: 7d". Sign converts them.
 //
 //	license, serial   A name. Serials must be unique within a file. Different vendors may use
 //	                  the same names.
@@ -94,8 +96,9 @@
 //
 // A signed file is a signed note (golang.org/x/mod/sumdb/note) with one Ed25519 signature. Each key is named
 // after a vendor and is valid only for that vendor's licenses. The signature covers the normalized text, which
-// has no byte order mark, LF line endings and one final newline. A file therefore still verifies after Windows
-// or an editor has changed its line endings. Any other change invalidates the signature.
+// is UTF-8 with no byte order mark, LF line endings, no spaces around its lines and one final newline. A file therefore
+// still verifies after an editor or a mail program has changed its encoding, its line endings or the spaces around its
+// lines. Any change to the text itself invalidates the signature.
 //
 // Verify checks the signature before it parses any other part of the file. Inspect skips verification, so its result
 // is only suitable for display.

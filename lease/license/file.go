@@ -1,13 +1,13 @@
 package license
 
 import (
-	"bytes"
 	"encoding/base64"
 	"encoding/binary"
 	"fmt"
 	"strings"
 	"unicode/utf8"
 
+	"github.com/seatkeeper/seatkeeper/internal/plaintext"
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
@@ -29,29 +29,27 @@ const (
 	signatureBytes = 4 + 64
 )
 
-// normalise converts a file to the canonical form that is signed, verified and stored. The canonical form uses LF line
-// endings, ends with exactly one newline and has no byte order mark.
-func normalise(file []byte) (string, error) {
-	if len(file) > maxRawBytes {
-		return "", tooLarge(len(file))
+// normalise converts a file to the canonical form that is signed, verified and stored. The canonical form is UTF-8
+// without a byte order mark. It uses LF line endings, has no spaces around its lines and ends with exactly one newline.
+// Empty lines at the top are kept, so that errors have the right line numbers. See repair for the second result.
+func normalise(file []byte) (text string, recoded bool, err error) {
+	if len(file) > 2*maxRawBytes { // UTF-16 doubles the size
+		return "", false, tooLarge(len(file))
 	}
-	if bytes.HasPrefix(file, []byte("\xff\xfe")) || bytes.HasPrefix(file, []byte("\xfe\xff")) {
-		return "", failAt(BadSyntax, 1, 1, "the file is UTF-16 text: save it as UTF-8")
+	if text = plaintext.Unicode(file); len(text) > maxRawBytes {
+		return "", false, tooLarge(len(file))
 	}
-	text := strings.TrimPrefix(string(file), utf8BOM)
-	text = strings.ReplaceAll(text, "\r\n", "\n")
-	text = strings.TrimRight(text, "\n") + "\n"
-	if len(text) > MaxFileBytes {
-		return "", tooLarge(len(text))
+	if text, recoded = repair(text); len(text) > MaxFileBytes {
+		return "", false, tooLarge(len(text))
 	}
 	if i := strings.IndexByte(text, '\r'); i >= 0 {
 		line, column := lineAndColumn(text, i)
-		return "", failAt(BadSyntax, line, column, "carriage return inside a line: end lines with LF or CRLF")
+		return "", false, failAt(BadSyntax, line, column, "carriage return inside a line: end lines with LF or CRLF")
 	}
 	if !strings.HasPrefix(text, formatName) && isFlexNet(text) {
-		return "", failf(UnsupportedFormat, "this is a FlexNet license file: convert it with seatkeeper license import, then sign the result with your own key")
+		return "", false, failf(UnsupportedFormat, "this is a FlexNet license file: convert it with seatkeeper license import, then sign the result with your own key")
 	}
-	return text, nil
+	return text, recoded, nil
 }
 
 func tooLarge(size int) error {

@@ -7,8 +7,7 @@ import (
 	"unicode"
 	"unicode/utf8"
 
-	textunicode "golang.org/x/text/encoding/unicode"
-	"golang.org/x/text/transform"
+	"github.com/seatkeeper/seatkeeper/internal/plaintext"
 )
 
 // This file splits FlexNet license and options files into logical lines, and splits each line into words. The only
@@ -17,11 +16,7 @@ import (
 // decodeText converts a file from another program to UTF-8 with LF line endings. Windows saves "Unicode" as
 // UTF-16 with a byte order mark, and some files end their lines with CR alone.
 func decodeText(file []byte) string {
-	decoded, _, err := transform.Bytes(textunicode.BOMOverride(transform.Nop), file)
-	if err != nil { // cannot happen, because invalid input becomes U+FFFD
-		decoded = file
-	}
-	return plainLines.Replace(string(decoded))
+	return plainLines.Replace(plaintext.Unicode(file))
 }
 
 // plainLines normalizes line endings. It also removes byte order marks, DOS end-of-file characters and

@@ -60,11 +60,8 @@ func checkPrefixes(text string) error {
 // Parse parses an unsigned document and leaves the license's Text field empty. Errors are of type *Error, with
 // the code BadSyntax, UnsupportedFormat, DuplicateSerial or TooLarge.
 func Parse(document []byte) (lease.Licence, error) {
-	text, err := normalise(document)
-	if err != nil {
-		return lease.Licence{}, err
-	}
-	return parse(text)
+	_, l, err := readDocument(document)
+	return l, err
 }
 
 // key describes one allowed key of a "key: value" line.
@@ -181,7 +178,8 @@ type parser struct {
 	serials map[string]int // serial → line
 }
 
-// parse parses normalized text.
+// parse parses normalized text in the syntax of a signed file. Released SDKs and servers have the same parser, so this
+// syntax must not be extended.
 func parse(text string) (lease.Licence, error) {
 	p := &parser{
 		header:  section[lease.Licence]{name: "header", keys: headerKeys, line: 1, seen: map[string]bool{}},
@@ -296,10 +294,16 @@ func checkFormat(text string) error {
 	if version, ok := strings.CutPrefix(text, formatName); ok && isDigits(version) {
 		return failAt(UnsupportedFormat, 1, 1, "license format version %.20q is not supported: upgrade Seatkeeper, or ask the vendor for format %s", version, formatVersion)
 	}
+	if strings.HasPrefix(text, formatLine) {
+		if err := checkLine(1, text); err != nil {
+			return err
+		}
+		return failAt(BadSyntax, 1, len(formatLine)+1, "%.40q follows %q: remove it, or move it to its own line", text[len(formatLine):], formatLine)
+	}
 	return failAt(BadSyntax, 1, 1, "not a Seatkeeper license: the first line must be %q", formatLine)
 }
 
-// checkLine rejects invisible characters and anything that a mail program would alter.
+// checkLine rejects invisible characters, and lines that are too long for email.
 func checkLine(number int, text string) error {
 	if len(text) > maxLineBytes {
 		return failAt(BadSyntax, number, 1, "the line has %d bytes, but the limit is %d: shorten or split it", len(text), maxLineBytes)
@@ -316,12 +320,6 @@ func checkLine(number int, text string) error {
 		if !unicode.IsPrint(r) {
 			return failAt(BadSyntax, number, column, "invisible character %U: remove it or use a space", r)
 		}
-	}
-	if text[0] == ' ' {
-		return failAt(BadSyntax, number, 1, "the line begins with a space: remove it, because mail programs alter such lines")
-	}
-	if text[len(text)-1] == ' ' {
-		return failAt(BadSyntax, number, column, "the line ends with a space: remove it, because mail programs alter such lines")
 	}
 	return nil
 }

@@ -86,11 +86,7 @@ func SignFor(document, request []byte, signerKey string) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	text, err := normalise(document)
-	if err != nil {
-		return nil, err
-	}
-	l, err := parse(text)
+	text, l, err := readDocument(document)
 	if err != nil {
 		return nil, err
 	}

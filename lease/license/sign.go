@@ -1,43 +1,23 @@
 package license
 
 import (
-	"crypto/rand"
 	"strings"
+	"unicode/utf8"
 
 	"golang.org/x/mod/sumdb/note"
 
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// GenerateKey creates a key pair for a vendor. The vendor keeps the private signing key (signerKey)
-// secret. Customers add the public key (verifierKey) to trusted_keys. GenerateKey returns a BadKey
-// error if the vendor name contains anything other than letters, digits and "_".
-func GenerateKey(vendor string) (signerKey, verifierKey string, err error) {
-	if err := checkVendor(vendor); err != nil {
-		return "", "", failf(BadKey, "%v", err)
-	}
-	return note.GenerateKey(rand.Reader, vendor)
-}
-
-// VendorOf returns the vendor that a public key belongs to, or a BadKey error if the key is invalid.
-// Surrounding whitespace is ignored.
-func VendorOf(verifierKey string) (string, error) {
-	v, err := verifier(verifierKey)
-	if err != nil {
-		return "", err
-	}
-	return v.Name(), nil
-}
-
-// Sign validates and signs a document, and returns the normalized signed file. Errors are of type *Error. The error
-// code is WrongVendor if the key and the document belong to different vendors. Other possible codes are BadKey and the
-// codes that Parse returns.
+// Sign validates and signs a document, and returns the normalized signed file. It converts durations and dates to the
+// syntax of a signed file. Errors are of type *Error. The error code is WrongVendor if the key and the document belong
+// to different vendors. Other possible codes are BadKey and the codes that Parse returns.
 func Sign(document []byte, signerKey string) ([]byte, error) {
-	text, err := normalise(document)
+	text, _, err := readDocument(document)
 	if err != nil {
 		return nil, err
 	}
-	text = prefixTerms(text)
+	text = prefixTerms(text) // this makes lines longer, so the text is checked again
 	l, err := parse(text)
 	if err != nil {
 		return nil, err
@@ -71,7 +51,7 @@ func Verify(file []byte, trustedKeys []string) (lease.Licence, error) {
 	if err != nil {
 		return lease.Licence{}, err
 	}
-	text, err := normalise(file)
+	text, recoded, err := normalise(file)
 	if err != nil {
 		return lease.Licence{}, err
 	}
@@ -79,10 +59,17 @@ func Verify(file []byte, trustedKeys []string) (lease.Licence, error) {
 	if err != nil {
 		return lease.Licence{}, err
 	}
+	if sig == nil && !utf8.ValidString(text) && strings.HasPrefix(text, formatName) {
+		return lease.Licence{}, failf(NotSigned, "the file has no readable signature and is not UTF-8 text: get an unmodified copy from its vendor, and do not save it in another encoding")
+	}
 	if sig == nil {
 		return lease.Licence{}, failf(NotSigned, "the file has no signature or is truncated: get it again from its vendor, or sign the document first")
 	}
+	text = strings.TrimLeft(text, "\n")
 	document, err := open(text, sig, trusted)
+	if CodeOf(err) == BadSignature && recoded {
+		return lease.Licence{}, failf(BadSignature, "the file was saved in an encoding other than UTF-8 after %s signed it, and its text has changed: get an unmodified copy from its vendor", sig.key())
+	}
 	if err != nil {
 		return lease.Licence{}, err
 	}
@@ -127,7 +114,7 @@ func open(text string, sig *signature, trusted []note.Verifier) (string, error) 
 // license's Text field holds the normalized input. Errors are of type *Error, and their code is BadSignature or one of
 // the codes that Parse returns.
 func Inspect(file []byte) (l lease.Licence, signedBy string, err error) {
-	text, err := normalise(file)
+	text, _, err := normalise(file)
 	if err != nil {
 		return lease.Licence{}, "", err
 	}
@@ -135,51 +122,15 @@ func Inspect(file []byte) (l lease.Licence, signedBy string, err error) {
 	if err != nil {
 		return lease.Licence{}, "", err
 	}
-	l, err = parse(document)
+	if sig == nil {
+		text, l, err = parseDocument(text)
+	} else {
+		text, signedBy = strings.TrimLeft(text, "\n"), sig.key()
+		l, err = parse(strings.TrimLeft(document, "\n"))
+	}
 	if err != nil {
 		return lease.Licence{}, "", err
 	}
 	l.Text = []byte(text)
-	if sig != nil {
-		signedBy = sig.key()
-	}
 	return l, signedBy, nil
-}
-
-const signerKeyPrefix = "PRIVATE+KEY+"
-
-func verifiers(keys []string) ([]note.Verifier, error) {
-	list := make([]note.Verifier, 0, len(keys))
-	for i, key := range keys {
-		v, err := verifier(key)
-		if err != nil {
-			return nil, failf(BadKey, "trusted key %d: %v", i+1, err)
-		}
-		list = append(list, v)
-	}
-	return list, nil
-}
-
-func verifier(key string) (note.Verifier, error) {
-	key = strings.TrimSpace(key)
-	if strings.HasPrefix(key, signerKeyPrefix) {
-		return nil, failf(BadKey, "this is a private signing key: keep it secret, and use the public key (VENDOR+HASH+KEY) here")
-	}
-	v, err := note.NewVerifier(key)
-	if err != nil || checkVendor(v.Name()) != nil {
-		return nil, failf(BadKey, "not a valid public key: copy the whole VENDOR+HASH+KEY line that the vendor provided")
-	}
-	return v, nil
-}
-
-func signer(key string) (note.Signer, error) {
-	key = strings.TrimSpace(key)
-	s, err := note.NewSigner(key)
-	switch {
-	case err == nil:
-		return s, nil
-	case !strings.HasPrefix(key, signerKeyPrefix):
-		return nil, failf(BadKey, "not a private signing key: use the key that begins with %q", signerKeyPrefix)
-	}
-	return nil, failf(BadKey, "the private signing key is damaged: copy the whole line %sVENDOR+HASH+KEY", signerKeyPrefix)
 }

@@ -54,14 +54,14 @@ func TestParseSaysWhatIsWrongWithATerm(t *testing.T) {
 	}
 	for _, c := range []struct{ lines, want string }{
 		{"feature: a\ncount: some", `line 8, column 8: count: "some" is not a count: use 1 to 1000000, or "uncounted"`},
-		{"feature: a\ncount: 1\ngrace: 14", "write \"14 days\""},
+		{"feature: a\ncount: 1\ngrace: 14", "the unit is missing"},
 		{"feature: a\ncount: 1\ngrace: 93 days", "use 0 to 92"},
 		{"feature: a\ncount: 1\ntokens: 5 units", "write \"5 of units\""},
 		{"feature: a\ncount: 1\ntokens: 0 of units", "the price must be at least 1"},
 		{"feature: a\ncount: 1\ntokens: 5 of a", "it cannot be its own pool of license tokens"},
-		{"feature: a\ncount: 1\nborrow: 2d", "use a number of hours such as \"96h\""},
+		{"feature: a\ncount: 1\nborrow: 2y", `unknown unit "y"`},
 		{"feature: a\ncount: 1\nborrow: 9000h", "use 0 to 8784"},
-		{"feature: a\ncount: 1\nlinger: 30", "whole number with h, m, s or ms"},
+		{"feature: a\ncount: 1\nlinger: 30", "the unit is missing"},
 		{"feature: a\ncount: 1\ntz: Europe/Berlin", "write +01:00"},
 		{"feature: a\ncount: 1\ntz: +15:00", "use -14:00 to +14:00"},
 		{"feature: a\ncount: 1\noverdraft: -1", "use 0 to"},

@@ -145,8 +145,8 @@ var units = []struct {
 	span time.Duration
 }{{"h", time.Hour}, {"m", time.Minute}, {"s", time.Second}, {"ms", time.Millisecond}}
 
-// parseSpan parses a duration written as a whole number with a single unit. The syntax is strict so that there are few
-// ways to write the same duration.
+// parseSpan parses a duration in a signed file, which is a whole number with a single unit. See convertSpan for the
+// durations in an unsigned document.
 func parseSpan(s string, limit time.Duration) (time.Duration, error) {
 	digits := len(s) - len(strings.TrimLeft(s, "0123456789"))
 	n, err := strconv.ParseInt(s[:digits], 10, 64)

@@ -1,0 +1,107 @@
+package license
+
+import (
+	"crypto/rand"
+	"strings"
+
+	"golang.org/x/mod/sumdb/note"
+
+	"github.com/seatkeeper/seatkeeper/internal/plaintext"
+)
+
+const (
+	signerKeyPrefix = "PRIVATE+KEY+"
+
+	expectedSigner   = "expected the private signing key from VENDOR.signer.key, which is one line that begins with " + signerKeyPrefix
+	expectedVerifier = "expected the public key from VENDOR.verifier.key, which is one line of the form VENDOR+HASH+KEY"
+)
+
+// GenerateKey creates a key pair for a vendor. The vendor keeps the private signing key (signerKey)
+// secret. Customers add the public key (verifierKey) to trusted_keys. GenerateKey returns a BadKey
+// error if the vendor name contains anything other than letters, digits and "_".
+func GenerateKey(vendor string) (signerKey, verifierKey string, err error) {
+	if err := checkVendor(vendor); err != nil {
+		return "", "", failf(BadKey, "%v", err)
+	}
+	return note.GenerateKey(rand.Reader, vendor)
+}
+
+// VendorOf returns the vendor that a public key belongs to, or a BadKey error if the key is invalid.
+// Surrounding whitespace is ignored.
+func VendorOf(verifierKey string) (string, error) {
+	v, err := verifier(verifierKey)
+	if err != nil {
+		return "", err
+	}
+	return v.Name(), nil
+}
+
+// ParseSignerKey returns the private signing key in the contents of a key file, which may be saved as UTF-16. A BadKey
+// error says what the file contains instead. The caller should add the file's name.
+func ParseSignerKey(file []byte) (string, error) {
+	if _, err := signer(string(file)); err != nil {
+		return "", err
+	}
+	return keyText(string(file)), nil
+}
+
+// HasSignerKey reports whether text contains a private signing key, even a damaged one. Such text must not appear in a
+// message.
+func HasSignerKey(text string) bool { return strings.Contains(text, signerKeyPrefix) }
+
+func keyText(key string) string { return plaintext.Value([]byte(plaintext.Decode([]byte(key)))) }
+
+func verifiers(keys []string) ([]note.Verifier, error) {
+	list := make([]note.Verifier, 0, len(keys))
+	for i, key := range keys {
+		v, err := verifier(key)
+		if err != nil {
+			return nil, failf(BadKey, "trusted key %d: %v", i+1, err)
+		}
+		list = append(list, v)
+	}
+	return list, nil
+}
+
+func verifier(key string) (note.Verifier, error) {
+	key = keyText(key)
+	v, err := note.NewVerifier(key)
+	if err != nil || checkVendor(v.Name()) != nil {
+		return nil, failf(BadKey, "%s; %s", describeKey(key), expectedVerifier)
+	}
+	return v, nil
+}
+
+func signer(key string) (note.Signer, error) {
+	key = keyText(key)
+	s, err := note.NewSigner(key)
+	if err != nil {
+		return nil, failf(BadKey, "%s; %s", describeKey(key), expectedSigner)
+	}
+	return s, nil
+}
+
+// describeKey says what was given in place of the expected key. It never quotes the text, which may be a secret.
+func describeKey(text string) string {
+	_, signerErr := note.NewSigner(text)
+	v, verifierErr := note.NewVerifier(text)
+	switch {
+	case text == "":
+		return "the key is empty"
+	case signerErr == nil:
+		return "this is a private signing key, which must stay secret"
+	case verifierErr == nil && checkVendor(v.Name()) == nil:
+		return "this is a public key"
+	case strings.HasPrefix(text, formatName):
+		return "this is a license, not a key"
+	case strings.HasPrefix(text, "-----BEGIN"):
+		return "this is a PEM file, such as a TLS key or certificate"
+	case strings.ContainsAny(text, "\r\n"):
+		return "the key has more than one line"
+	case strings.Contains(text, "+"):
+		return "the key is damaged or truncated"
+	case strings.HasSuffix(text, ".key"):
+		return "this is the name of a file, not its contents"
+	}
+	return "this is not a Seatkeeper key"
+}

@@ -1,0 +1,112 @@
+package license
+
+import (
+	"strings"
+	"testing"
+
+	"golang.org/x/text/encoding"
+	"golang.org/x/text/encoding/charmap"
+	"golang.org/x/text/encoding/unicode"
+)
+
+func encoded(t *testing.T, e encoding.Encoding, text string) string {
+	t.Helper()
+	out, err := encoding.ReplaceUnsupported(e.NewEncoder()).String(text)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return out
+}
+
+// resaved returns a text in the forms in which editors, shells and web pages return it.
+func resaved(t *testing.T, text string) map[string]string {
+	forms := map[string]string{
+		"UTF-16 without a byte order mark":  encoded(t, unicode.UTF16(unicode.LittleEndian, unicode.IgnoreBOM), text),
+		"Windows-1252":                      encoded(t, charmap.Windows1252, text),
+		"Windows-1252 with no-break spaces": encoded(t, charmap.Windows1252, strings.ReplaceAll(text, "\n", "\u00a0\r\n")),
+		"a space after the first line":      strings.Replace(text, "\n", " \n", 1),
+		"trailing spaces and tabs":          strings.ReplaceAll(text, "\n", " \t\n"),
+		"indented":                          "    " + strings.ReplaceAll(text, "\n", "\n    "),
+		"no-break spaces":                   strings.ReplaceAll(text, " ", "\u00a0") + "\u00a0",
+		"zero-width spaces":                 "\u200b" + text + "\u200b",
+	}
+	for how, file := range savedAs(text) {
+		forms[how] = string(file)
+	}
+	return forms
+}
+
+var sampleWithUmlauts = strings.Replace(sample, "tenant: default\n", "tenant: default\ncustomer: Müller à Zürich\n", 1)
+
+func TestAResavedDocumentIsSignedLikeTheOriginal(t *testing.T) {
+	signer, _ := keyPair(t, "acme")
+	want := signedUnchecked(t, sampleWithUmlauts, signer)
+	for how, document := range resaved(t, sampleWithUmlauts) {
+		if got, err := Sign([]byte(document), signer); err != nil || string(got) != string(want) {
+			t.Errorf("%s: %v\n%s", how, err, got)
+		}
+		if warned := len(Warnings([]byte(document))) > 0; warned != strings.HasPrefix(how, "Windows-1252") {
+			t.Errorf("%s: warnings %q", how, Warnings([]byte(document)))
+		}
+	}
+}
+
+func TestAResavedLicenseVerifiesAndIsStoredAsItWasSigned(t *testing.T) {
+	signer, trusted := keyPair(t, "acme")
+	file := string(signed(t, sampleWithUmlauts, signer))
+	forms := resaved(t, file)
+	forms["empty lines at the top"] = "\r\n\r\n" + file
+	forms["wrapped signature line"] = strings.Replace(file, "— acme ", "— acme\n", 1)
+	for _, dash := range []string{"-", "--", "?", "???"} {
+		forms["em dash replaced by "+dash] = strings.Replace(file, "—", dash, 1)
+	}
+	for _, page := range []*charmap.Charmap{charmap.CodePage437, charmap.CodePage850, charmap.Windows1252} {
+		misread, _ := page.NewDecoder().String(file)
+		forms["redirected by PowerShell with "+page.String()] = string(savedAs(misread)["UTF-16 little-endian"])
+	}
+	for how, form := range forms {
+		if l, err := Verify([]byte(form), []string{trusted}); err != nil || string(l.Text) != file {
+			t.Errorf("Verify, %s: %v\n%s", how, err, l.Text)
+		}
+		if l, by, err := Inspect([]byte(form)); err != nil || by == "" || string(l.Text) != file {
+			t.Errorf("Inspect, %s: signed by %q, %v", how, by, err)
+		}
+	}
+	for how, form := range resaved(t, strings.Replace(file, "count: 10", "count: 90", 1)) {
+		if _, err := Verify([]byte(form), []string{trusted}); CodeOf(err) != BadSignature {
+			t.Errorf("a forged count, %s: %v", how, err)
+		}
+	}
+}
+
+func TestAnEncodingThatLostCharactersIsNamedAsTheCause(t *testing.T) {
+	signer, trusted := keyPair(t, "acme")
+	file := string(signed(t, strings.Replace(sample, "order 4711", "Müller, Москва", 1), signer))
+	for _, page := range []*charmap.Charmap{charmap.Windows1252, charmap.Windows1251, charmap.MacintoshCyrillic} {
+		if _, err := Verify([]byte(encoded(t, page, file)), []string{trusted}); err == nil || !strings.Contains(err.Error(), "encoding") {
+			t.Errorf("%v: %v", page, err)
+		}
+	}
+}
+
+func TestErrorsKeepTheirLineNumbersBelowEmptyLines(t *testing.T) {
+	_, err := Parse([]byte("\n\n" + strings.Replace(sample, "count: 10", "count: ten", 1)))
+	if err == nil || !strings.HasPrefix(err.Error(), "line 13, column 8: count") {
+		t.Error(err)
+	}
+}
+
+func TestResavedKeysWork(t *testing.T) {
+	signer, trusted := keyPair(t, "acme")
+	file := signed(t, sample, signer)
+	for how, key := range resaved(t, signer+"\n") {
+		if got, err := Sign([]byte(sample), key); err != nil || string(got) != string(file) {
+			t.Errorf("private key, %s: %v", how, err)
+		}
+	}
+	for how, key := range resaved(t, trusted+"\n") {
+		if _, err := Verify(file, []string{key}); err != nil {
+			t.Errorf("public key, %s: %v", how, err)
+		}
+	}
+}
