@@ -13,6 +13,7 @@ import (
 
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/lease/strictyaml"
+	"github.com/seatkeeper/seatkeeper/lease/timetext"
 )
 
 // MaxBytes limits the size of a policy file. The limit is several times the size of the largest policy that the ledger
@@ -316,16 +317,17 @@ func (r *policyRule) profileRule(x lease.Rule) (lease.Rule, string, error) {
 	return x, "", nil
 }
 
-// parseSpan reads a time such as 90s, 10m or 1h30m.
+// parseSpan parses the duration in a rule.
 func parseSpan(s string) (time.Duration, error) {
-	d, err := time.ParseDuration(s)
-	if err != nil || d < 0 || d%time.Millisecond != 0 {
-		return 0, fmt.Errorf("%q is not a valid duration: use a value such as 90s, 10m or 1h30m", s)
+	d, err := timetext.ParseDuration(s)
+	if err == nil && (d < 0 || d%time.Millisecond != 0) {
+		return 0, fmt.Errorf("%q is not a valid duration for a rule: use 0 or more whole milliseconds, such as 90s or 1h30m", s)
 	}
-	return d, nil
+	return d, err
 }
 
-// spanText formats a duration without trailing zero units, for example as 10m instead of 10m0s.
+// spanText formats a duration without trailing zero units, for example as 10m instead of 10m0s. It never uses days,
+// because earlier releases must be able to read the result.
 func spanText(d time.Duration) string {
 	s := d.String()
 	if strings.HasSuffix(s, "m0s") {

@@ -98,7 +98,7 @@ func TestAWrongPolicyFileIsRefusedWithItsPlace(t *testing.T) {
 		{"max:\n  - {feature: cad, user: ann}\n", "p.yaml:2:6: max: seats is missing"},
 		{"max:\n  - {feature: cad, user: ann, seats: many}\n", `p.yaml:2:38: "many" is not valid here: expected a whole number`},
 		{"linger:\n  - {feature: cad}\n", "p.yaml:2:6: linger: time is missing"},
-		{"linger:\n  - {feature: cad, time: 3 days}\n", `p.yaml:2:20: linger: "3 days" is not a valid duration`},
+		{"linger:\n  - {feature: cad, time: 3 months}\n", `p.yaml:2:20: linger: "3 months" is not a valid duration`},
 		{"exclude:\n  - {user: ann, seats: 1}\n", "p.yaml:2:17: exclude does not accept this seats or hours value"},
 		{"profile:\n  - {profile: fast}\n", `p.yaml:2:6: unknown profile "fast": use default, lan, wan or ci`},
 		{"max: []\n---\nmax: []\n", "more than one YAML document"},

@@ -7,15 +7,10 @@ import (
 	"fmt"
 	"reflect"
 	"strings"
-	"unicode/utf8"
 
 	"github.com/goccy/go-yaml"
 	"github.com/goccy/go-yaml/ast"
-	"github.com/goccy/go-yaml/lexer"
 	"github.com/goccy/go-yaml/parser"
-	"github.com/goccy/go-yaml/token"
-	"golang.org/x/text/encoding/unicode"
-	"golang.org/x/text/transform"
 )
 
 // Problem is one error in a configuration. The key and the file position are optional.
@@ -44,18 +39,14 @@ type Error struct {
 func (e *Error) Error() string { return e.Problems[0].Line(e.File) }
 
 // Decode decodes a file with a single YAML document into a struct and rejects unknown keys. It returns the syntax
-// tree, so that callers can look up positions. The tree is nil if the file has only comments. Decode accepts a byte
-// order mark and UTF-16, which Windows editors produce.
+// tree, so that callers can look up positions. The tree is nil if the file has only comments. Decode accepts the
+// encodings that Windows editors produce, and the no-break spaces of text that was copied from a web page.
 func Decode[T any](data []byte, into *T) (ast.Node, *Problem) {
 	wrong := func(err error) *Problem {
 		p := yamlProblem(err, reflect.TypeFor[T]())
 		return &p
 	}
-	data, _, err := transform.Bytes(unicode.BOMOverride(transform.Nop), data)
-	if err != nil {
-		return nil, wrong(err)
-	}
-	data = []byte(lineEnds.Replace(string(data)))
+	data = []byte(cleanText(data))
 	if p := checkEncoding(string(data)); p != nil {
 		return nil, p
 	}
@@ -78,30 +69,6 @@ func Decode[T any](data []byte, into *T) (ast.Node, *Problem) {
 		return nil, wrong(err)
 	}
 	return body, nil
-}
-
-// lineEnds converts line endings to LF, because the parser counts a CRLF after a comment as two lines.
-var lineEnds = strings.NewReplacer("\r\n", "\n", "\r", "\n")
-
-// checkEncoding reports the first byte that is not valid UTF-8 text. The YAML parser would silently replace the byte,
-// and a name that contains it would then never match. Invalid bytes are allowed in comments.
-func checkEncoding(text string) *Problem {
-	const bad = "\x00\ufffd" // searching for U+FFFD also finds invalid UTF-8
-	if !strings.ContainsAny(text, bad) {
-		return nil
-	}
-	comments := map[int]int{} // length of each line's comment, in characters
-	for _, tk := range lexer.Tokenize(text) {
-		if tk.Type == token.CommentType {
-			comments[tk.Position.Line] = utf8.RuneCountInString(tk.Value)
-		}
-	}
-	for i, line := range strings.Split(text, "\n") {
-		if at := strings.IndexAny(line, bad); at >= 0 && utf8.RuneCountInString(line[at:]) > comments[i+1] {
-			return &Problem{Row: i + 1, Col: utf8.RuneCountInString(line[:at]) + 1, Message: "the file contains a character that is not UTF-8: save it as UTF-8"}
-		}
-	}
-	return nil
 }
 
 // yamlProblem converts a decoder error into a readable Problem. It uses the target type to suggest valid keys.

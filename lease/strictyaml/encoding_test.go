@@ -7,12 +7,17 @@ import (
 
 func TestCodePagesAndLineEndsGarbleNothing(t *testing.T) {
 	for text, want := range map[string]string{
-		"# B\xfcro\nname: jörg # \xfc\n": "jörg",
-		"# one\nname: j\xf6rg # two\n":   "f:2:8: the file contains a character that is not UTF-8",
-		"name: \"a # \xf6\"\n":           "f:1:12: the file contains a character that is not UTF-8",
-		"n\x00a\x00":                     "f:1:2: the file contains a character that is not UTF-8",
-		"# one\r\n# two\r\nnme: x\r\n":   "f:3:1: unknown key",
-		"# one\rname: ann\r":             "ann",
+		"# B\xfcro\nname: jörg # \xfc\n":                       "jörg",
+		"# one\nname: j\xf6rg # two\n":                         "jörg",
+		"# \xc8\xe2\xe0\xed\nname: ann\n":                      "ann",
+		"# one\nname: \xc8\xe2\xe0\xed # two\n":                "f:2:7: the file contains a character that is not UTF-8",
+		"# jörg\nname: \"a # \xf6\"\n":                         "f:2:12: the file contains a character that is not UTF-8",
+		"n\x00ame":                                             "f:1:2: the file contains a character that is not UTF-8",
+		"name:\u00a0ann\u00a0\u00a0b\u00a0lee\u00a0#\u00a0c\n": "ann\u00a0\u00a0b\u00a0lee",
+		"name\u00a0:\u00a0\"\u00a0ann\\\"\u200b\"\n":           "\u00a0ann\"\u200b",
+		"name: '\u00a0ann'\n":                                  "\u00a0ann",
+		"# one\r\n# two\r\nnme: x\r\n":                         "f:3:1: unknown key",
+		"# one\rname: ann\r":                                   "ann",
 	} {
 		var doc struct {
 			Name string `yaml:"name"`
@@ -22,7 +27,7 @@ func TestCodePagesAndLineEndsGarbleNothing(t *testing.T) {
 		if problem != nil {
 			got = problem.Line("f")
 		}
-		if !strings.HasPrefix(got, want) {
+		if got != want && (problem == nil || !strings.HasPrefix(got, want)) {
 			t.Errorf("%q: %s, want %s", text, got, want)
 		}
 	}

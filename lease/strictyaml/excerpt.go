@@ -30,6 +30,8 @@ func Excerpt(tk *token.Token, of reflect.Type) string {
 	for t := first; t != nil && t.Position.Line == tk.Position.Line && t.Type != token.CommentType; t = t.Next {
 		text, _, _ := strings.Cut(strings.TrimSpace(t.Origin), "\n")
 		switch {
+		case strings.Contains(text, "PRIVATE+KEY+"): // a private signing key, pasted in place of a public key or a path
+			text = hidden
 		case open == nil, t.Type > token.UnknownType && t.Type < token.CommentType: // punctuation, such as brackets and colons
 		case t.Next != nil && t.Next.Type == token.MappingValueType:
 			if shown = open[t.Value]; !keyForm.MatchString(t.Value) {

@@ -1,0 +1,65 @@
+package policyfile
+
+import (
+	"reflect"
+	"strings"
+	"testing"
+	"time"
+
+	"golang.org/x/text/encoding/charmap"
+	"golang.org/x/text/encoding/unicode"
+)
+
+// Earlier releases read durations with time.ParseDuration, which has no days.
+func TestDaysAreReadButWrittenAsHours(t *testing.T) {
+	src, err := Read("p.yaml", []byte("profile: [{lifespan: 1d, grace: 1 min}]\nlinger: [{time: 1d12h}]\nidle_timeout: [{time: 2 weeks}]\n"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	var got []time.Duration
+	for _, r := range src.Policy.Rules {
+		got = append(got, r.Time+r.Grace)
+	}
+	if want := []time.Duration{24*time.Hour + time.Minute, 36 * time.Hour, 336 * time.Hour}; !reflect.DeepEqual(got, want) {
+		t.Errorf("got %v, want %v", got, want)
+	}
+	text, err := Write(src.Policy)
+	if want := "profile:\n  - lifespan: 24h\n    grace: 1m\nlinger:\n  - time: 36h\nidle_timeout:\n  - time: 336h\n"; err != nil || string(text) != want {
+		t.Errorf("written as\n%s%v", text, err)
+	}
+}
+
+func TestAResavedPolicyIsTheSamePolicy(t *testing.T) {
+	text := "# Büro\n" + strings.Replace(everyRule, "[ann,", "[jörg,", 1) + "tenant: lab # ours\n"
+	want, err := Read("p.yaml", []byte(text))
+	if err != nil {
+		t.Fatal(err)
+	}
+	noBreak := strings.ReplaceAll(text, " ", "\u00a0")
+	ansi, _ := charmap.Windows1252.NewEncoder().String(noBreak)
+	wide, _ := unicode.UTF16(unicode.LittleEndian, unicode.IgnoreBOM).NewEncoder().String(text)
+	for how, form := range map[string]string{
+		"no-break spaces":                  noBreak,
+		"a no-break space after each key":  strings.ReplaceAll(text, ": ", "\u00a0: "),
+		"trailing no-break spaces":         strings.ReplaceAll(text, "\n", "\u00a0\n"),
+		"trailing spaces and CRLF":         strings.ReplaceAll(text, "\n", "  \r\n"),
+		"zero-width spaces":                strings.ReplaceAll(text, "ann", "ann\u200b"),
+		"Windows-1252":                     ansi,
+		"UTF-16 without a byte order mark": wide,
+	} {
+		if got, err := Read("p.yaml", []byte(form)); err != nil || !reflect.DeepEqual(got.Policy, want.Policy) {
+			t.Errorf("%s: %v", how, err)
+		}
+	}
+}
+
+// The limits must apply to the text that is decoded, not to its disguise.
+func TestTheLimitsForNetworkInputSeeThroughEncodings(t *testing.T) {
+	nested := "max:\n" + strings.Repeat("- ", 100)
+	wide, _ := unicode.UTF16(unicode.LittleEndian, unicode.IgnoreBOM).NewEncoder().String(nested)
+	for _, text := range []string{strings.ReplaceAll(nested, " ", "\u00a0"), wide} {
+		if _, wrong := ReadUntrusted(text); wrong == nil || !strings.Contains(wrong.Message, "nested too deeply") {
+			t.Errorf("%.20q: %v", text, wrong)
+		}
+	}
+}

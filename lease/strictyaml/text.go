@@ -1,0 +1,58 @@
+package strictyaml
+
+import (
+	"regexp"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/goccy/go-yaml/lexer"
+	"github.com/goccy/go-yaml/token"
+
+	"github.com/seatkeeper/seatkeeper/internal/plaintext"
+)
+
+// cleanText converts a file to the text that the YAML parser reads: UTF-8 with LF line endings and ordinary spaces.
+func cleanText(data []byte) string {
+	text := lineEnds.Replace(plaintext.Decode(data))
+	if plaintext.Spaces(text) == text {
+		return text
+	}
+	return spacing.ReplaceAllStringFunc(text, func(match string) string {
+		if utf8.RuneCountInString(match) > 1 {
+			return match
+		}
+		return plaintext.Spaces(match)
+	})
+}
+
+// lineEnds converts line endings to LF, because the parser counts a CRLF after a comment as two lines.
+var lineEnds = strings.NewReplacer("\r\n", "\n", "\r", "\n")
+
+// spacing matches a single space or invisible character. YAML does not treat a no-break space as whitespace, so one
+// that was pasted from a web page would become part of a key or name. The first three alternatives match the text in
+// which such a character may be intended, so that it is kept.
+var spacing = regexp.MustCompile(`\B"(?:[^"\\\n]|\\.)*"` + // in double quotes
+	`|\B'[^'\n]*'` + // in single quotes
+	`|[^\pC\pZ:,\[{-](?:\p{Zs}+[^\pC\pZ:,\]}#])+` + // between the words of a value
+	`|[\p{Zs}\p{Cf}\x1a]`)
+
+// checkEncoding reports the first byte that is not valid UTF-8 text. The YAML parser would silently replace the byte,
+// and a name that contains it would then never match. Invalid bytes are allowed in comments.
+func checkEncoding(text string) *Problem {
+	const bad = "\x00\ufffd" // searching for U+FFFD also finds invalid UTF-8
+	if !strings.ContainsAny(text, bad) {
+		return nil
+	}
+	comments := map[int]int{} // length of each line's comment, in characters
+	for _, tk := range lexer.Tokenize(text) {
+		if tk.Type == token.CommentType {
+			comments[tk.Position.Line] = utf8.RuneCountInString(tk.Value)
+		}
+	}
+	for i, line := range strings.Split(text, "\n") {
+		if at := strings.IndexAny(line, bad); at >= 0 && utf8.RuneCountInString(line[at:]) > comments[i+1] {
+			return &Problem{Row: i + 1, Col: utf8.RuneCountInString(line[:at]) + 1, Message: "the file contains a character that is not UTF-8: save it as UTF-8"}
+		}
+	}
+	return nil
+}
