@@ -9,10 +9,7 @@ import (
 	"unicode"
 	"unicode/utf8"
 
-	"golang.org/x/text/encoding/charmap"
-	textunicode "golang.org/x/text/encoding/unicode"
-	"golang.org/x/text/transform"
-
+	"github.com/seatkeeper/seatkeeper/internal/plaintext"
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
@@ -106,12 +103,21 @@ func Parse(format Format, data []byte) (*Report, error) {
 		f.Total, f.InUse = min(f.Total, lease.MaxCount), min(f.InUse, lease.MaxCount)
 		f.balance()
 	}
-	return r, r.usable(format)
+	err := r.usable(format)
+	if err != nil {
+		if cause := unsupported(r.Lines); cause != nil {
+			return &Report{Features: map[string]*Feature{}}, cause // an error for each line would hide the cause
+		}
+	}
+	return r, err
 }
 
 func (r *Report) usable(format Format) error {
 	if format == List { // a list has no in-use total that could make up for a skipped line
 		if i := slices.IndexFunc(r.Lines, func(l Line) bool { return l.Fate == NotUnderstood }); i >= 0 {
+			if len(r.Features) == 0 {
+				return fmt.Errorf("line %d: the report is not in a supported format: %s", r.Lines[i].Number, useAList)
+			}
 			return fmt.Errorf("line %d: %s", r.Lines[i].Number, r.Lines[i].Becomes)
 		}
 		return nil
@@ -142,11 +148,10 @@ func Guess(data []byte) Format {
 // lines splits a report into lines and converts each line to UTF-8. The encoding can differ from line to line, because
 // the server prints names in whatever encoding its clients used.
 func lines(data []byte) []string {
-	data, _, _ = transform.Bytes(textunicode.BOMOverride(transform.Nop), data) // invalid input is replaced, so this cannot fail
-	all := strings.Split(strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(string(data)), "\n")
+	all := strings.Split(strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(plaintext.Unicode(data)), "\n")
 	for i, l := range all {
 		if !utf8.ValidString(l) {
-			l, _ = charmap.Windows1252.NewDecoder().String(l) // every byte decodes, so this cannot fail
+			l = plaintext.Windows1252(l)
 		}
 		all[i] = strings.Map(func(c rune) rune {
 			if unicode.IsControl(c) {
