@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/seatkeeper/seatkeeper/lease/timetext"
 	"github.com/seatkeeper/seatkeeper/rpc/agent"
 )
 
@@ -107,6 +108,13 @@ func (c *Agent) Settings() agent.Settings {
 		UserWaiting: c.WaitingPerUser, TrustedUsers: c.TrustedUsers, ReturnOnExit: c.OnExit == onExitReturn}
 }
 
+// Times returns the settings agent.default_ttl and agent.rejoin as durations. An invalid duration is returned as 0.
+func (c *Agent) Times() (defaultTTL, rejoin time.Duration) {
+	defaultTTL, _ = timetext.ParseDuration(c.DefaultTTL)
+	rejoin, _ = timetext.ParseDuration(c.Rejoin)
+	return defaultTTL, rejoin
+}
+
 // Mode returns the file mode of the socket.
 func (c *Agent) Mode() (os.FileMode, error) {
 	switch c.SocketMode {
@@ -135,11 +143,11 @@ func (c *Agent) validate(bad func(key, format string, args ...any)) {
 	if c.OnExit != onExitKeep && c.OnExit != onExitReturn {
 		bad("agent.on_exit", "invalid value %q: use keep (hold the seats for the agent's next run) or return (release them)", c.OnExit)
 	}
-	if d, err := time.ParseDuration(c.DefaultTTL); err != nil || d < agent.MinTTL || d > agent.MaxTTL {
-		bad("agent.default_ttl", "invalid duration %q: use %s to %s", c.DefaultTTL, agent.MinTTL, agent.MaxTTL)
+	if _, err := durationIn(c.DefaultTTL, agent.MinTTL, agent.MaxTTL); err != nil {
+		bad("agent.default_ttl", "%v", err)
 	}
-	if d, err := time.ParseDuration(c.Rejoin); err != nil || d < time.Second || d > agent.MaxTTL {
-		bad("agent.rejoin", "invalid duration %q: use 1s to %s", c.Rejoin, agent.MaxTTL)
+	if _, err := durationIn(c.Rejoin, time.Second, agent.MaxTTL); err != nil {
+		bad("agent.rejoin", "%v", err)
 	}
 	for _, f := range fieldsOf("agent.", reflect.ValueOf(*c)) {
 		if f.Value.Kind() == reflect.Int && f.Value.Int() < 1 {

@@ -32,14 +32,7 @@ const (
 )
 
 func (b *Backups) Interval() (time.Duration, error) {
-	d, err := time.ParseDuration(b.Every)
-	if err != nil {
-		return 0, fmt.Errorf("invalid duration %q: use a value such as 1h or 30m", b.Every)
-	}
-	if d < minBackupEvery || d > maxBackupEvery {
-		return 0, fmt.Errorf("%v is out of range: use %v to %v", d, minBackupEvery, maxBackupEvery)
-	}
-	return d, nil
+	return durationIn(b.Every, minBackupEvery, maxBackupEvery)
 }
 
 func samePath(a, b string) bool {

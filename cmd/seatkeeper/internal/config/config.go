@@ -86,14 +86,7 @@ const MinRaftTimeout, MaxRaftTimeout = 100 * time.Millisecond, time.Second
 
 // Patience returns the Raft timeout as a duration, or an error if the setting is invalid.
 func (r Raft) Patience() (time.Duration, error) {
-	d, err := time.ParseDuration(r.Timeout)
-	if err != nil {
-		return 0, fmt.Errorf("invalid duration %q: use a value such as %v", r.Timeout, cluster.DefaultRaftTimeout)
-	}
-	if d < MinRaftTimeout || d > MaxRaftTimeout {
-		return 0, fmt.Errorf("%v is out of range: use %v to %v, and the same value on all nodes", d, MinRaftTimeout, MaxRaftTimeout)
-	}
-	return d, nil
+	return durationIn(r.Timeout, MinRaftTimeout, MaxRaftTimeout)
 }
 
 // Gossip configures node discovery, which uses both TCP and UDP.
@@ -290,16 +283,12 @@ func (c *Config) Validate() []Problem {
 	}
 	c.validateEndpoints(bad)
 	if _, err := c.Raft.Patience(); err != nil {
-		bad("raft.timeout", "%v", err)
+		bad("raft.timeout", "%v, and the same value on all nodes", err)
 	}
 	c.validateMembership(bad)
 	c.validateTLS(bad)
 	c.OIDC.validate(c.ACL, bad)
-	for i, k := range c.TrustedKeys {
-		if _, err := license.VendorOf(k); err != nil {
-			bad(fmt.Sprintf("trusted_keys[%d]", i), "%v", err)
-		}
-	}
+	c.validateTrustedKeys(bad)
 	if _, err := listener.ParseProxies(c.TrustedProxies); err != nil {
 		bad("trusted_proxies", "%v", err)
 	}
@@ -346,6 +335,14 @@ func (c *Config) Validate() []Problem {
 		bad("backups.dir", "%s is the same as data_dir: choose another directory, preferably on another disk", dir)
 	}
 	return found
+}
+
+func (c *Config) validateTrustedKeys(bad func(key, format string, args ...any)) {
+	for i, k := range c.TrustedKeys {
+		if _, err := license.VendorOf(k); err != nil {
+			bad(fmt.Sprintf("trusted_keys[%d]", i), "%v", err)
+		}
+	}
 }
 
 func (l Log) validate(bad func(key, format string, args ...any)) {

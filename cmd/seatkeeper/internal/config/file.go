@@ -14,6 +14,7 @@ import (
 	"github.com/goccy/go-yaml/token"
 
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/files"
+	"github.com/seatkeeper/seatkeeper/internal/plaintext"
 	"github.com/seatkeeper/seatkeeper/lease/strictyaml"
 )
 
@@ -86,6 +87,15 @@ func (l *Loaded) CheckAgent() error {
 	return l.refused(found)
 }
 
+// CheckTrustedKeys is like Check, but validates only trusted_keys.
+func (l *Loaded) CheckTrustedKeys() error {
+	var found []Problem
+	l.validateTrustedKeys(func(key, format string, args ...any) {
+		found = append(found, Problem{Key: key, Message: key + ": " + fmt.Sprintf(format, args...)})
+	})
+	return l.refused(found)
+}
+
 // refused combines the config problems into one error that says where each invalid value was set. The error is nil if
 // there are no problems.
 func (l *Loaded) refused(found []Problem) error {
@@ -95,8 +105,8 @@ func (l *Loaded) refused(found []Problem) error {
 	for i := range found {
 		p := &found[i]
 		tk := l.places[p.Key]
-		if l.overridden(p.Key) {
-			p.Message += " (from " + l.Origin[p.Key] + ")"
+		if key, _, _ := strings.Cut(p.Key, "["); l.overridden(key) { // a list is overridden as a whole
+			p.Message += " (from " + l.Origin[key] + ")"
 			continue
 		}
 		if tk == nil {
@@ -194,7 +204,7 @@ func (f field) secretFile(lookupEnv func(string) (string, bool)) (source, value 
 	if err != nil {
 		return "", "", &Error{Problems: []Problem{{Key: f.Key, Message: fmt.Sprintf("%s (%s): %s: %s", f.Key, source, name, files.Message(err))}}}
 	}
-	value = strings.TrimSpace(string(text))
+	value = plaintext.Value(text)
 	if value == "" {
 		return "", "", &Error{Problems: []Problem{{Key: f.Key, Message: fmt.Sprintf("%s (%s): %s is empty", f.Key, source, name)}}}
 	}

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/seatkeeper/seatkeeper/lease/license"
+	"github.com/seatkeeper/seatkeeper/lease/timetext"
 	"github.com/seatkeeper/seatkeeper/rpc/mirror/report"
 	"github.com/seatkeeper/seatkeeper/rpc/mirrors"
 )
@@ -26,8 +28,8 @@ func defaultMirror() Mirror { return Mirror{Format: string(report.Lmstat), Every
 
 // Times returns the settings mirror.every and mirror.stale as durations. An invalid duration is returned as 0.
 func (c *Mirror) Times() (every, stale time.Duration) {
-	every, _ = time.ParseDuration(c.Every)
-	stale, _ = time.ParseDuration(c.Stale)
+	every, _ = timetext.ParseDuration(c.Every)
+	stale, _ = timetext.ParseDuration(c.Stale)
 	return every, stale
 }
 
@@ -50,10 +52,13 @@ func (l *Loaded) CheckMirror() error {
 	if c.Key == "" && len(c.Features) == 0 {
 		bad("mirror.key", "is missing: give the file of a private signing key from `seatkeeper license keygen`, or list already installed features in mirror.features")
 	}
-	if every, stale := c.Times(); every < time.Second || every > time.Hour {
-		bad("mirror.every", "invalid duration %q: use 1s to 1h", c.Every)
-	} else if stale < 3*every || stale > 12*time.Hour {
-		bad("mirror.stale", "invalid duration %q: use %v (three times mirror.every) to 12h", c.Stale, 3*every)
+	if license.HasSignerKey(c.Key) {
+		bad("mirror.key", "must be the path of the key file, not the key itself")
+	}
+	if every, err := durationIn(c.Every, time.Second, time.Hour); err != nil {
+		bad("mirror.every", "%v", err)
+	} else if _, err := durationIn(c.Stale, 3*every, 12*time.Hour); err != nil {
+		bad("mirror.stale", "%v (at least three times mirror.every)", err)
 	}
 	if c.Headroom < 0 || c.Headroom > 99 {
 		bad("mirror.headroom_percent", "%d is out of range: use 0 to 99", c.Headroom)

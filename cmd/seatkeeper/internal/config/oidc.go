@@ -1,13 +1,12 @@
 package config
 
 import (
-	"crypto/x509"
-	"fmt"
 	"net/url"
 	"slices"
 	"time"
 
-	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/files"
+	"github.com/seatkeeper/seatkeeper/internal/pemfile"
+	"github.com/seatkeeper/seatkeeper/lease/timetext"
 	"github.com/seatkeeper/seatkeeper/rpc/signin"
 )
 
@@ -51,8 +50,8 @@ func (o *OIDC) validate(acl ACL, bad func(key, format string, args ...any)) {
 	if o.ClientID == "" {
 		bad("oidc.client_id", "must be set to this cluster's client ID at the identity provider")
 	}
-	if d, err := time.ParseDuration(o.ValidFor); err != nil || d < time.Minute || d > maxSignIn {
-		bad("oidc.valid_for", "invalid duration %q: use 1m to %.0fh", o.ValidFor, maxSignIn.Hours())
+	if _, err := durationIn(o.ValidFor, time.Minute, maxSignIn); err != nil {
+		bad("oidc.valid_for", "%v", err)
 	}
 	if !hasRoles || o.RolesClaim == "" {
 		bad("oidc.roles_claim", "no user could sign in: list values of this claim in oidc.admins, oidc.operators, oidc.viewers or oidc.vendors")
@@ -68,16 +67,11 @@ func (o *OIDC) Settings() (signin.Config, error) {
 		NameClaim: o.NameClaim, RolesClaim: o.RolesClaim, TenantClaim: o.TenantClaim, AllTenants: o.AllTenants,
 		Admins: o.Admins, Operators: o.Operators, Viewers: o.Viewers, Vendors: o.Vendors,
 	}}
-	cfg.ValidFor, _ = time.ParseDuration(o.ValidFor)
+	cfg.ValidFor, _ = timetext.ParseDuration(o.ValidFor)
 	if o.CA == "" {
 		return cfg, nil
 	}
-	pem, err := files.ReadLimited(o.CA, maxConfigBytes)
-	if err != nil {
-		return cfg, fmt.Errorf("oidc.ca: %s: %s", o.CA, files.Message(err))
-	}
-	if cfg.Roots = x509.NewCertPool(); !cfg.Roots.AppendCertsFromPEM(pem) {
-		return cfg, fmt.Errorf("oidc.ca: %s contains no certificate: use a PEM file", o.CA)
-	}
-	return cfg, nil
+	var err error
+	cfg.Roots, err = pemfile.File{Setting: "oidc.ca", Path: o.CA}.Pool()
+	return cfg, err
 }
