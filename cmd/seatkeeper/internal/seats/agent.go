@@ -146,8 +146,7 @@ func startAgent(a *cli.App, log *slog.Logger) (*servedAgent, error) {
 	if host == "" {
 		host = config.OSHost()
 	}
-	ttl, _ := time.ParseDuration(c.DefaultTTL) // validated by CheckAgent
-	rejoin, _ := time.ParseDuration(c.Rejoin)
+	ttl, rejoin := c.Times()
 	borrowed, _ := BorrowFolder(a, "") // if there is no borrow directory, there are no borrowed seats
 	keeper, err := agent.New(agent.Config{Settings: c.Settings(), Client: cl, StateDir: c.States(), BorrowFolder: borrowed, Host: host, User: config.OSUser(),
 		DefaultTTL: ttl, Rejoin: rejoin, Face: apierror.Face, Version: cli.BuildVersion(), Logger: log, Registerer: registry, Gatherer: registry})
