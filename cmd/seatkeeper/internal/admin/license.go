@@ -96,7 +96,7 @@ func licenseSignCommand(a *cli.App) *cobra.Command {
 			if keyFile == "" {
 				return cli.Usagef("no signing key: add --key FILE with the private signing key from `seatkeeper license keygen`")
 			}
-			key, err := readInput(a, keyFile, files.MaxStateBytes)
+			key, err := readSignerKey(a, keyFile)
 			if err != nil {
 				return err
 			}
@@ -112,7 +112,10 @@ func licenseSignCommand(a *cli.App) *cobra.Command {
 				}
 				sign = func(document []byte, key string) ([]byte, error) { return license.SignFor(document, request, key) }
 			}
-			signed, err := sign(document, string(key))
+			signed, err := sign(document, key)
+			if license.CodeOf(err) == license.WrongVendor {
+				return cli.Exitf(cli.ExitError1, "%s and --key %s: %w", args[0], keyFile, err)
+			}
 			if err != nil {
 				return cli.Exitf(cli.ExitError1, "%s: %w", args[0], err)
 			}
@@ -142,12 +145,9 @@ with trusted_keys from the config file if --key is not set. It also checks the
 license dates against this host's clock.`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(_ *cobra.Command, args []string) error {
-			trusted, err := verifierKeys(keys)
+			trusted, err := verifierKeys(a, keys)
 			if err != nil {
 				return err
-			}
-			if len(keys) == 0 {
-				trusted = a.Cfg.TrustedKeys
 			}
 			file, err := readInput(a, args[0], MaxLicenceInput)
 			if err != nil {
@@ -170,24 +170,6 @@ license dates against this host's clock.`,
 	}
 	cmd.Flags().StringArrayVar(&keys, "key", nil, "vendor's public key, or a file that contains one (repeatable)")
 	return cmd
-}
-
-// verifierKeys returns the public keys that the user specified. The user may give either a key or the name of a file
-// that contains a key.
-func verifierKeys(given []string) ([]string, error) {
-	var keys []string
-	for _, k := range given {
-		if _, err := license.VendorOf(k); err == nil {
-			keys = append(keys, k)
-			continue
-		}
-		data, err := files.ReadLimited(k, files.MaxStateBytes)
-		if err != nil {
-			return nil, cli.Exitf(cli.ExitError1, "%s is neither a public key nor a readable file that contains one", k)
-		}
-		keys = append(keys, strings.TrimSpace(string(data)))
-	}
-	return keys, nil
 }
 
 func licenseInspectCommand(a *cli.App) *cobra.Command {

@@ -5,13 +5,13 @@ import (
 	"context"
 	"os/exec"
 	"os/signal"
-	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/files"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/seats"
+	"github.com/seatkeeper/seatkeeper/lease/license"
 	"github.com/seatkeeper/seatkeeper/rpc/mirror"
 	"github.com/seatkeeper/seatkeeper/rpc/mirror/report"
 	"github.com/seatkeeper/seatkeeper/rpc/mirrors"
@@ -64,8 +64,8 @@ func run(ctx context.Context, a *cli.App) error {
 		if err != nil {
 			return cli.Exitf(cli.ExitConfig, "mirror.key %s: %s", c.Key, files.Message(err))
 		}
-		if cfg.SignerKey = strings.TrimSpace(string(key)); cfg.SignerKey == "" {
-			return cli.Exitf(cli.ExitConfig, "mirror.key %s is empty: create a private signing key with `seatkeeper license keygen`", c.Key)
+		if cfg.SignerKey, err = license.ParseSignerKey(key); err != nil {
+			return cli.Exitf(cli.ExitConfig, "mirror.key %s: %w", c.Key, err)
 		}
 	}
 	conn, err := a.Dial(0)
