@@ -5,15 +5,13 @@ import (
 	"cmp"
 	"context"
 	"crypto/tls"
-	"crypto/x509"
-	"fmt"
 	"net"
-	"os"
 	"slices"
 	"sync"
 
 	"google.golang.org/grpc/credentials"
 
+	"github.com/seatkeeper/seatkeeper/internal/pemfile"
 	"github.com/seatkeeper/seatkeeper/rpc/proto/wire"
 )
 
@@ -55,9 +53,9 @@ func (t *tlsCredentials) loadPair() error {
 	if t.certFile == "" {
 		return nil
 	}
-	pair, err := tls.LoadX509KeyPair(t.certFile, t.keyFile)
+	pair, err := pemfile.LoadPair(pemfile.File{Setting: "client certificate", Path: t.certFile}, pemfile.File{Setting: "client key", Path: t.keyFile})
 	if err != nil {
-		return fmt.Errorf("cannot load the client certificate: %w", err)
+		return err
 	}
 	if !slices.EqualFunc(pair.Certificate, t.pair.Certificate, bytes.Equal) {
 		t.pair = pair
@@ -71,13 +69,9 @@ func (t *tlsCredentials) loadRoots() error {
 	if t.caFile == "" {
 		return nil
 	}
-	pem, err := os.ReadFile(t.caFile)
+	roots, err := pemfile.File{Setting: "CA certificate", Path: t.caFile}.Pool()
 	if err != nil {
-		return fmt.Errorf("cannot read the CA certificate: %w", err)
-	}
-	roots := x509.NewCertPool()
-	if !roots.AppendCertsFromPEM(pem) {
-		return fmt.Errorf("CA certificate file %s contains no PEM certificate", t.caFile)
+		return err
 	}
 	t.settings.RootCAs = roots
 	return nil

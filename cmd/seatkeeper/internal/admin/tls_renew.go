@@ -2,7 +2,6 @@ package admin
 
 import (
 	"crypto/x509"
-	"encoding/pem"
 	"errors"
 	"io/fs"
 	"os"
@@ -15,6 +14,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/files"
+	"github.com/seatkeeper/seatkeeper/internal/pemfile"
 )
 
 // oldSuffix is appended to the names of the files that a renewal replaces.
@@ -60,20 +60,14 @@ directory. The previous files are kept as NAME.pem.old and NAME-key.pem.old.`,
 
 // kindOf returns the subject and purpose of an existing certificate, so that a renewal can copy them.
 func kindOf(file, name string) (certs.Kind, error) {
-	data, err := files.ReadLimited(file, certs.MaxCertBytes)
+	chain, err := pemfile.File{Path: file}.Certificates()
 	if errors.Is(err, fs.ErrNotExist) {
 		return certs.Kind{}, cli.Exitf(cli.ExitError1, "%s does not exist: create it with `seatkeeper tls cert create`", file)
 	}
 	if err != nil {
-		return certs.Kind{}, cli.Exitf(cli.ExitError1, "%s: %s", file, files.Message(err))
+		return certs.Kind{}, cli.Exitf(cli.ExitError1, "%w", err)
 	}
-	var old *x509.Certificate
-	if b, _ := pem.Decode(data); b != nil {
-		old, err = x509.ParseCertificate(b.Bytes)
-	}
-	if old == nil || err != nil {
-		return certs.Kind{}, cli.Exitf(cli.ExitError1, "%s: the file contains no certificate", file)
-	}
+	old := chain[0]
 	kind := certs.Kind{Name: name, Client: !slices.Contains(old.ExtKeyUsage, x509.ExtKeyUsageServerAuth)}
 	if kind.Client {
 		return kind, nil

@@ -3,7 +3,6 @@ package certs
 import (
 	"crypto/tls"
 	"crypto/x509"
-	"encoding/pem"
 	"errors"
 	"fmt"
 	"os"
@@ -13,15 +12,13 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
-	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/files"
+	"github.com/seatkeeper/seatkeeper/internal/pemfile"
 )
 
 const (
 	// reloadInterval is the minimum time between checks for changed certificate files. Checking the files takes three
 	// stat calls, which cost far less than a TLS handshake. Loading a new certificate one second late is harmless.
 	reloadInterval = time.Second
-	// MaxCertBytes limits the size of a certificate file. A typical certificate chain is a few kilobytes.
-	MaxCertBytes = 1 << 20
 )
 
 // Files holds a node's certificate, its private key and the cluster's CA. The files are reloaded when they change, so a
@@ -83,9 +80,9 @@ func (f *Files) Check() error {
 
 func (f *Files) read() error {
 	cert, key, ca := f.paths[0], f.paths[1], f.paths[2]
-	pair, err := tls.LoadX509KeyPair(cert, key)
+	pair, err := ReadPair(cert, key)
 	if err != nil {
-		return fmt.Errorf("tls.cert %s and tls.key %s: %s", cert, key, files.Message(err))
+		return err
 	}
 	roots, err := ReadRoots(ca)
 	if err != nil {
@@ -102,16 +99,14 @@ func (f *Files) read() error {
 	return nil
 }
 
+// ReadPair loads the files of tls.cert and tls.key.
+func ReadPair(cert, key string) (tls.Certificate, error) {
+	return pemfile.LoadPair(pemfile.File{Setting: "tls.cert", Path: cert}, pemfile.File{Setting: "tls.key", Path: key})
+}
+
+// ReadRoots loads the file of tls.ca.
 func ReadRoots(file string) (*x509.CertPool, error) {
-	pem, err := files.ReadLimited(file, MaxCertBytes)
-	if err != nil {
-		return nil, fmt.Errorf("tls.ca %s: %s", file, files.Message(err))
-	}
-	roots := x509.NewCertPool()
-	if !roots.AppendCertsFromPEM(pem) {
-		return nil, fmt.Errorf("tls.ca %s: the file contains no PEM certificate", file)
-	}
-	return roots, nil
+	return pemfile.File{Setting: "tls.ca", Path: file}.Pool()
 }
 
 // Rest returns the intermediate certificates of a chain, which are all certificates after the first.
@@ -135,17 +130,8 @@ func (f *Files) Shown() []*x509.Certificate {
 }
 
 // ReadCertificates returns the certificates in a PEM file, or nil if the file cannot be read.
-func ReadCertificates(file string) (list []*x509.Certificate) {
-	data, err := files.ReadLimited(file, MaxCertBytes)
-	for err == nil {
-		var b *pem.Block
-		if b, data = pem.Decode(data); b == nil {
-			return list
-		}
-		if c, err := x509.ParseCertificate(b.Bytes); err == nil && b.Type == "CERTIFICATE" {
-			list = append(list, c)
-		}
-	}
+func ReadCertificates(file string) []*x509.Certificate {
+	list, _ := pemfile.File{Path: file}.Certificates()
 	return list
 }
 

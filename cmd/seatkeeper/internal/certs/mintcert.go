@@ -19,6 +19,7 @@ import (
 	"time"
 
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/files"
+	"github.com/seatkeeper/seatkeeper/internal/pemfile"
 )
 
 const (
@@ -105,36 +106,26 @@ func encodePair(t, parent *x509.Certificate, key *ecdsa.PrivateKey, signer crypt
 
 // ReadCA loads a CA for signing and checks that the key matches the certificate.
 func ReadCA(certFile, keyFile string) (*x509.Certificate, crypto.Signer, error) {
-	block := func(file, kind string) ([]byte, error) {
-		data, err := files.ReadLimited(file, MaxCertBytes)
-		if errors.Is(err, fs.ErrNotExist) {
-			return nil, fmt.Errorf("%s does not exist: create a CA with `seatkeeper tls ca create`", file)
-		}
-		if err != nil {
-			return nil, fmt.Errorf("%s: %s", file, files.Message(err))
-		}
-		b, _ := pem.Decode(data)
-		if b == nil || b.Type != kind {
-			return nil, fmt.Errorf("%s: the file contains no PEM %s block", file, kind)
-		}
-		return b.Bytes, nil
+	list, certErr := pemfile.File{Path: certFile}.Certificates()
+	private, keyErr := pemfile.File{Path: keyFile}.PrivateKey()
+	switch {
+	case errors.Is(certErr, fs.ErrNotExist):
+		return nil, nil, fmt.Errorf("%s does not exist: create a CA with `seatkeeper tls ca create`", certFile)
+	case certErr != nil:
+		return nil, nil, certErr
+	case errors.Is(keyErr, fs.ErrNotExist):
+		return nil, nil, fmt.Errorf("%s does not exist: run the command in the directory that has the CA's private key", keyFile)
+	case keyErr != nil:
+		return nil, nil, keyErr
 	}
-	der, err := block(certFile, "CERTIFICATE")
-	if err != nil {
-		return nil, nil, err
-	}
-	raw, err := block(keyFile, "PRIVATE KEY")
-	if err != nil {
-		return nil, nil, err
-	}
-	ca, err := x509.ParseCertificate(der)
-	if err != nil || !ca.IsCA {
+	ca := list[0]
+	if !ca.IsCA {
 		return nil, nil, fmt.Errorf("%s is not a CA certificate", certFile)
 	}
-	parsed, err := x509.ParsePKCS8PrivateKey(raw)
+	parsed, err := x509.ParsePKCS8PrivateKey(private.Bytes)
 	key, ok := parsed.(*ecdsa.PrivateKey)
 	if err != nil || !ok {
-		return nil, nil, fmt.Errorf("%s is not an ECDSA key: use a key from `seatkeeper tls ca create`", keyFile)
+		return nil, nil, fmt.Errorf("%s is not an ECDSA key in PKCS #8 format: use a key from `seatkeeper tls ca create`", keyFile)
 	}
 	if !key.PublicKey.Equal(ca.PublicKey) {
 		return nil, nil, fmt.Errorf("the key %s does not match the certificate %s", keyFile, certFile)

@@ -15,9 +15,8 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
-	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/certs"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
-	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/files"
+	"github.com/seatkeeper/seatkeeper/internal/pemfile"
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/rpc/client"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
@@ -77,16 +76,16 @@ func (l *nodeLink) With(ctx context.Context) context.Context {
 func ClientTLS(c config.Client) (*tls.Config, error) {
 	t := &tls.Config{MinVersion: tls.VersionTLS12}
 	if c.CACert != "" {
-		roots, err := certs.ReadRoots(c.CACert)
+		roots, err := pemfile.File{Setting: "CA certificate", Path: c.CACert}.Pool()
 		if err != nil {
 			return nil, Usagef("%w", err)
 		}
 		t.RootCAs = roots
 	}
 	if c.ClientCert != "" {
-		pair, err := tls.LoadX509KeyPair(c.ClientCert, c.ClientKey)
+		pair, err := pemfile.LoadPair(pemfile.File{Setting: "client certificate", Path: c.ClientCert}, pemfile.File{Setting: "client key", Path: c.ClientKey})
 		if err != nil {
-			return nil, Usagef("client certificate %s: %s", c.ClientCert, files.Message(err))
+			return nil, Usagef("%w", err)
 		}
 		t.Certificates = []tls.Certificate{pair}
 	}

@@ -2,7 +2,6 @@ package doctor
 
 import (
 	"context"
-	"crypto/tls"
 	"crypto/x509"
 	"errors"
 	"fmt"
@@ -78,9 +77,9 @@ func (d *Doctor) checkCertificate() {
 		return
 	}
 	const again = "run seatkeeper tls cert create NAME --host HOST in the CA's directory"
-	pair, err := tls.LoadX509KeyPair(t.Cert, t.Key)
+	pair, err := certs.ReadPair(t.Cert, t.Key)
 	if err != nil {
-		d.Fail("tls/files", d.Server.Name, fmt.Sprintf("tls.cert %s and tls.key %s: %s", t.Cert, t.Key, files.Message(err)), "make sure that the certificate and key match and that this user can read them")
+		d.Fail("tls/files", d.Server.Name, err.Error(), "make sure that the certificate and key match and that this user can read them")
 		return
 	}
 	d.checkDates("tls/dates", d.Server.Name, "the certificate in "+t.Cert, pair.Leaf, renewCertAdvice("NAME"))

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"crypto/tls"
-	"crypto/x509"
 	"net"
 	"net/http"
 	"net/url"
@@ -17,16 +16,12 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
-	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/files"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/seats"
+	"github.com/seatkeeper/seatkeeper/internal/pemfile"
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-const (
-	serviceAccount = "/var/run/secrets/kubernetes.io/serviceaccount/"
-	// maxCABytes is large enough for a complete system CA bundle.
-	maxCABytes = 1 << 20
-)
+const serviceAccount = "/var/run/secrets/kubernetes.io/serviceaccount/"
 
 // nameForm limits the length of --name, because a booking ID must hold the name, a namespace and a pod UID.
 var nameForm = regexp.MustCompile(`^[a-z0-9-]{1,20}$`)
@@ -112,14 +107,11 @@ func (o options) apiServer(a *cli.App) (*kubernetes, error) {
 	// HTTP/2 pings detect a watch whose connection has silently died.
 	transport := &http.Transport{ForceAttemptHTTP2: true, HTTP2: &http.HTTP2Config{SendPingTimeout: 30 * time.Second}}
 	if o.caFile != "" {
-		pem, err := files.ReadLimited(o.caFile, maxCABytes)
+		roots, err := pemfile.File{Setting: "--server-cacert", Path: o.caFile}.Pool()
 		if err != nil {
-			return nil, cli.Exitf(cli.ExitConfig, "--server-cacert %s: %s", o.caFile, files.Message(err))
+			return nil, cli.Exitf(cli.ExitConfig, "%w", err)
 		}
-		transport.TLSClientConfig = &tls.Config{RootCAs: x509.NewCertPool()}
-		if !transport.TLSClientConfig.RootCAs.AppendCertsFromPEM(pem) {
-			return nil, cli.Exitf(cli.ExitConfig, "--server-cacert %s: the file contains no PEM certificate", o.caFile)
-		}
+		transport.TLSClientConfig = &tls.Config{RootCAs: roots}
 	}
 	return &kubernetes{http: &http.Client{Transport: transport}, server: strings.TrimSuffix(o.server, "/"), tokenFile: o.tokenFile}, nil
 }

@@ -10,7 +10,6 @@ import (
 	"io"
 	"io/fs"
 	"os"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -18,6 +17,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/files"
 	"github.com/seatkeeper/seatkeeper/internal/atomicfile"
+	"github.com/seatkeeper/seatkeeper/internal/plaintext"
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/rpc/client"
 )
@@ -137,7 +137,7 @@ func sessionSecret(a *cli.App, f SessionFlags) (string, error) {
 	if err != nil {
 		return "", cli.Exitf(cli.ExitError1, "%s: %s", f.secretFile, files.Message(err))
 	}
-	return strings.TrimSpace(string(data)), nil
+	return plaintext.Value(data), nil
 }
 
 func loadState(f SessionFlags) (*Session, error) {
