@@ -25,6 +25,9 @@ func readDocument(document []byte) (text string, l lease.Licence, err error) {
 
 // parseDocument is like readDocument, for normalized text.
 func parseDocument(text string) (string, lease.Licence, error) {
+	if text == "\n" {
+		return "", lease.Licence{}, failAt(BadSyntax, 1, 1, "the file is empty: a license begins with the line %q", formatLine)
+	}
 	lines := strings.Split(strings.TrimSuffix(text, "\n"), "\n")
 	// Empty lines at the top move below the format line, so that all other lines keep their numbers.
 	if first := slices.IndexFunc(lines, func(line string) bool { return line != "" }); first > 0 {

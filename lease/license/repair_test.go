@@ -96,6 +96,16 @@ func TestErrorsKeepTheirLineNumbersBelowEmptyLines(t *testing.T) {
 	}
 }
 
+func TestAnEmptyFileIsCalledEmpty(t *testing.T) {
+	_, parseErr := Parse([]byte(utf8BOM + "\r\n"))
+	_, verifyErr := Verify(nil, nil)
+	for _, err := range []error{parseErr, verifyErr} {
+		if err == nil || !strings.Contains(err.Error(), "the file is empty") {
+			t.Error(err)
+		}
+	}
+}
+
 func TestResavedKeysWork(t *testing.T) {
 	signer, trusted := keyPair(t, "acme")
 	file := signed(t, sample, signer)

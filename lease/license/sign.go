@@ -59,6 +59,9 @@ func Verify(file []byte, trustedKeys []string) (lease.Licence, error) {
 	if err != nil {
 		return lease.Licence{}, err
 	}
+	if text == "\n" {
+		return lease.Licence{}, failf(NotSigned, "the file is empty: get it again from its vendor")
+	}
 	if sig == nil && !utf8.ValidString(text) && strings.HasPrefix(text, formatName) {
 		return lease.Licence{}, failf(NotSigned, "the file has no readable signature and is not UTF-8 text: get an unmodified copy from its vendor, and do not save it in another encoding")
 	}

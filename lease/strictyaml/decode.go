@@ -79,6 +79,9 @@ func yamlProblem(err error, of reflect.Type) Problem {
 	}
 	tk := ye.GetToken()
 	p := Problem{Message: ye.GetMessage(), Row: tk.Position.Line, Col: tk.Position.Column, Excerpt: Excerpt(tk, of)}
+	if strings.HasPrefix(p.Message, "found character '\t'") {
+		p.Message = "the line is indented with a tab, which YAML does not allow: use spaces"
+	}
 	found := fmt.Sprintf("%q", tk.Value)
 	if openKeys(of) != nil && !keyForm.MatchString(tk.Value) {
 		found = hidden

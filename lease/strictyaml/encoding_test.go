@@ -17,6 +17,7 @@ func TestCodePagesAndLineEndsGarbleNothing(t *testing.T) {
 		"name\u00a0:\u00a0\"\u00a0ann\\\"\u200b\"\n":           "\u00a0ann\"\u200b",
 		"name: '\u00a0ann'\n":                                  "\u00a0ann",
 		"# one\r\n# two\r\nnme: x\r\n":                         "f:3:1: unknown key",
+		"name:\n\t- ann\n":                                     "f:2:1: the line is indented with a tab",
 		"# one\rname: ann\r":                                   "ann",
 	} {
 		var doc struct {
