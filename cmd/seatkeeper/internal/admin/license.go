@@ -87,7 +87,7 @@ func licenseSignCommand(a *cli.App) *cobra.Command {
 			if keyFile == "" {
 				return cli.Usagef("no signing key: add --key FILE with the private signing key from `seatkeeper license keygen`")
 			}
-			key, err := a.ReadFile(keyFile, files.MaxStateBytes)
+			key, err := readSignerKey(a, keyFile)
 			if err != nil {
 				return err
 			}
@@ -103,7 +103,10 @@ func licenseSignCommand(a *cli.App) *cobra.Command {
 				}
 				sign = func(document []byte, key string) ([]byte, error) { return license.SignFor(document, request, key) }
 			}
-			signed, err := sign(document, string(key))
+			signed, err := sign(document, key)
+			if license.CodeOf(err) == license.WrongVendor {
+				return cli.Exitf(cli.ExitError1, "%s and --key %s: %w", args[0], keyFile, err)
+			}
 			if err != nil {
 				return cli.Exitf(cli.ExitError1, "%s: %w", args[0], err)
 			}
@@ -142,9 +145,6 @@ license dates against this host's clock.`,
 			if err != nil {
 				return err
 			}
-			if len(keys) == 0 {
-				trusted = a.Cfg.TrustedKeys
-			}
 			file, err := a.ReadFile(args[0], MaxLicenceInput)
 			if err != nil {
 				return err
@@ -167,24 +167,6 @@ license dates against this host's clock.`,
 	cmd.Flags().StringArrayVar(&keys, "key", nil, "vendor's public key, or a file that contains one (repeatable)")
 	cli.Stdio.Mark(cmd, "key")
 	return cmd
-}
-
-// verifierKeys returns the public keys that the user specified. The user may give either a key or the name of a file
-// that contains a key.
-func verifierKeys(a *cli.App, given []string) ([]string, error) {
-	var keys []string
-	for _, k := range given {
-		if _, err := license.VendorOf(k); err == nil {
-			keys = append(keys, k)
-			continue
-		}
-		data, err := a.ReadFile(k, files.MaxStateBytes)
-		if err != nil {
-			return nil, cli.Exitf(cli.ExitError1, "%s is neither a public key nor a readable file that contains one", k)
-		}
-		keys = append(keys, strings.TrimSpace(string(data)))
-	}
-	return keys, nil
 }
 
 func licenseInspectCommand(a *cli.App) *cobra.Command {

@@ -13,6 +13,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/files"
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/lease/license"
+	"github.com/seatkeeper/seatkeeper/lease/timetext"
 )
 
 // importFlags holds the flags of "license import". Most of the flags supply information that a FlexNet license file
@@ -120,7 +121,11 @@ func (f *importFlags) options(tenant string, now time.Time) (o license.ImportOpt
 	if f.issued == "" {
 		f.issued = now.UTC().Format(time.DateOnly)
 	}
-	if o.Issued, err = license.ParseDay(f.issued); err != nil {
+	issued, err := timetext.ParseTime(f.issued, time.UTC)
+	if err == nil {
+		o.Issued, err = license.ParseDay(issued.Format(time.DateOnly))
+	}
+	if err != nil {
 		return o, cli.Usagef("--issued %w", err)
 	}
 	if o.Zone, err = license.ParseZone(f.tz); err != nil {

@@ -9,7 +9,6 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -17,6 +16,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/files"
 	"github.com/seatkeeper/seatkeeper/internal/atomicfile"
+	"github.com/seatkeeper/seatkeeper/internal/plaintext"
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/rpc/client"
 )
@@ -125,7 +125,7 @@ func lockState(ctx context.Context, f SessionFlags, wait time.Duration) (*os.Fil
 func sessionSecret(a *cli.App, f SessionFlags) (string, error) {
 	if f.secretFile != "" {
 		data, err := a.ReadFile(f.secretFile, files.MaxStateBytes)
-		return strings.TrimSpace(string(data)), err
+		return plaintext.Value(data), err
 	}
 	if s, _ := a.LookupEnv("SEATKEEPER_SESSION_SECRET"); s != "" {
 		return s, nil
