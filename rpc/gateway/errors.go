@@ -27,6 +27,8 @@ type problemBody struct {
 	// Position and Session are set for a queued request. Session is the session that the queued request belongs to.
 	Position uint32          `json:"position,omitempty"`
 	Session  *problemSession `json:"session,omitempty"`
+	// Ticket is set if the request has an entry in the wait queue, even if it then failed for another reason.
+	Ticket uint64 `json:"ticket,omitempty,string"`
 }
 
 type problemSession struct {
@@ -46,7 +48,7 @@ func WriteProblem(w http.ResponseWriter, httpStatus int, code codes.Code, p *pb.
 		h.Set("WWW-Authenticate", `Bearer realm="seatkeeper"`)
 	}
 	body := problemBody{Code: apierror.CodeName(code), Message: p.GetMessage(), Reason: p.GetReason(),
-		Final: p.GetFinal(), RetryAfterMs: p.GetRetryAfterMs(), Position: p.GetPosition()}
+		Final: p.GetFinal(), RetryAfterMs: p.GetRetryAfterMs(), Position: p.GetPosition(), Ticket: p.GetTicket()}
 	if s := p.GetSession(); s != nil {
 		body.Session = &problemSession{s.GetId(), s.GetSecret(), s.GetHeartbeatMs()}
 	}

@@ -8,6 +8,7 @@ import (
 	"io"
 	"net/url"
 	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/grpc-ecosystem/grpc-gateway/v2/runtime"
@@ -61,6 +62,11 @@ func (JsonCodec) Unmarshal(data []byte, v any) error {
 		return errors.New("the body is empty: send a JSON object")
 	}
 	if err := jsonIn.Unmarshal(data, m); err != nil {
+		if strings.Contains(err.Error(), "unknown field") {
+			if explained := checkFields(data, m.ProtoReflect().Descriptor(), ""); explained != nil {
+				return explained
+			}
+		}
 		return errors.New(plainJSONError(err))
 	}
 	return nil
@@ -125,12 +131,12 @@ type queryParser struct{ plain runtime.DefaultQueryParser }
 // Parse implements runtime.QueryParameterParser.
 func (q *queryParser) Parse(m proto.Message, values url.Values, filter *utilities.DoubleArray) error {
 	fields := m.ProtoReflect().Descriptor().Fields()
+	inPath := func(name string) bool { return filter.HasCommonPrefix([]string{name}) }
+	if err := checkParameters(values, slices.DeleteFunc(fieldNames(fields), inPath)); err != nil {
+		return err
+	}
 	for key, vs := range values {
-		f := fields.ByTextName(key)
-		if f == nil {
-			return fmt.Errorf("unknown query parameter %q", key)
-		}
-		if f.Kind() == protoreflect.BoolKind && len(vs) == 1 && vs[0] == "" {
+		if fields.ByTextName(key).Kind() == protoreflect.BoolKind && len(vs) == 1 && vs[0] == "" {
 			values[key] = []string{"true"}
 		}
 	}

@@ -27,7 +27,7 @@ func NewRoutes(conn grpc.ClientConnInterface) (http.Handler, error) {
 			WriteError(w, r, err)
 		}),
 		runtime.WithRoutingErrorHandler(RoutingError),
-		runtime.WithMiddlewares(answerMethodProbe, rejectQueryOnWrite),
+		runtime.WithMiddlewares(answerMethodProbe, rejectQueryOnWrite, keepQuery, dropUnprintableHeaders),
 		runtime.WithIncomingHeaderMatcher(passedHeader),
 		runtime.WithOutgoingHeaderMatcher(func(string) (string, bool) { return "", false }),
 		runtime.WithDisablePathLengthFallback(), // do not treat a form POST as a GET
@@ -35,6 +35,7 @@ func NewRoutes(conn grpc.ClientConnInterface) (http.Handler, error) {
 		runtime.WithWriteContentLength(),
 	)
 	ctx := context.Background()
+	conn = queryGuard{conn}
 	return headAsGet(api), errors.Join(
 		pb.RegisterSeatsHandlerClient(ctx, api, seatsClient{pb.NewSeatsClient(conn)}),
 		pb.RegisterClusterHandlerClient(ctx, api, pb.NewClusterClient(conn)),
@@ -73,6 +74,23 @@ func passedHeader(name string) (string, bool) {
 		}
 	}
 	return "", false
+}
+
+// dropUnprintableHeaders removes the header values that cannot become gRPC metadata. grpc-gateway would skip them too,
+// but it would also write an error to the log, so any caller could flood the log.
+func dropUnprintableHeaders(next runtime.HandlerFunc) runtime.HandlerFunc {
+	unprintable := func(value string) bool {
+		return strings.ContainsFunc(value, func(c rune) bool { return c < ' ' || c > '~' })
+	}
+	return func(w http.ResponseWriter, r *http.Request, params map[string]string) {
+		for name, values := range r.Header {
+			if _, passed := passedHeader(name); passed && slices.ContainsFunc(values, unprintable) {
+				r = r.Clone(r.Context())
+				r.Header[name] = slices.DeleteFunc(r.Header[name], unprintable)
+			}
+		}
+		next(w, r, params)
+	}
 }
 
 // methodProbeKey marks an internal request that only tests whether a path supports an HTTP method. See allowed.
@@ -134,10 +152,13 @@ func headAsGet(next http.Handler) http.Handler {
 }
 
 // ReadOnly refuses all methods except GET and HEAD.
-func ReadOnly(next http.Handler) http.Handler {
+func ReadOnly(next http.Handler) http.Handler { return Only(next, http.MethodGet, http.MethodHead) }
+
+// Only refuses all methods except the given ones.
+func Only(next http.Handler, methods ...string) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if r.Method != http.MethodGet && r.Method != http.MethodHead {
-			w.Header().Set("Allow", "GET, HEAD")
+		if !slices.Contains(methods, r.Method) {
+			w.Header().Set("Allow", strings.Join(methods, ", "))
 			RoutingError(r.Context(), nil, nil, w, r, http.StatusMethodNotAllowed)
 			return
 		}
