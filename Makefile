@@ -32,6 +32,9 @@ TOOLS := bin/tools
 WEB_TOOLS := tools/web/node_modules
 # The messages in this file are on the hot path, so they get generated encoders (vtprotobuf).
 HOT_PROTO := rpc/proto/seatkeeper/v1/seats.proto
+OPENAPI := rpc/gateway/openapi.json
+API_REFERENCE := docs/api-reference.md
+OPENAPI_TOOLS := $(CURDIR)/$(TOOLS)/openapi
 GO_FILES = $(shell git ls-files -co --exclude-standard -- '*.go')
 PLATFORMS := linux/amd64 linux/arm64 darwin/amd64 darwin/arm64 windows/amd64 windows/arm64
 # ROOT is 0 if make runs as root, and empty otherwise. Only root can run the tests that need a chroot.
@@ -43,7 +46,7 @@ HAVE_CC := $(shell command -v gcc >/dev/null 2>&1 || command -v cc >/dev/null 2>
 RACE_TEST := CGO_ENABLED=1 GORACE="atexit_sleep_ms=50 $${GORACE:-}" tools/gotest -race -gcflags=github.com/mattn/go-runewidth=-race=false
 
 # Without cgo, these targets share the build cache of "make build".
-test test-e2e test-next-version test-crash-points test-runbook test-slurm test-kubernetes sim sim-long sim-rules \
+test test-e2e test-next-version test-crash-points test-runbook test-slurm test-kubernetes test-openapi sim sim-long sim-rules \
   vet staticcheck check-imports packages-check install-check: export CGO_ENABLED := 0
 
 .PHONY: help
@@ -226,14 +229,20 @@ $(WEB_TOOLS): tools/web/package-lock.json
 check-imports: ## check the import rules, and the links and test names in the documents
 	@go test -count=1 ./tools/check
 
+# $(call gen-openapi,DIR) writes $(OPENAPI) and $(API_REFERENCE) below DIR. It links the generated Go code.
+gen-openapi = PATH="$(CURDIR)/$(TOOLS):$$PATH" buf generate rpc/proto --template rpc/proto/buf.gen.openapi.yaml && \
+  mkdir -p $(dir $1/$(OPENAPI) $1/$(API_REFERENCE)) && \
+  CGO_ENABLED=0 go run ./tools/openapi bin/openapi/api.swagger.json rpc/proto/openapi.base.yaml $1/$(OPENAPI) $1/$(API_REFERENCE)
+
 .PHONY: gen
-gen: $(TOOLS)/buf $(TOOLS)/protogen ## generate Go code from the .proto files
+gen: $(TOOLS)/buf $(TOOLS)/protogen ## generate the Go code, the OpenAPI document and the API reference from the .proto files
 	@PATH="$(CURDIR)/$(TOOLS):$$PATH" buf generate rpc/proto --template rpc/proto/buf.gen.yaml
 	@PATH="$(CURDIR)/$(TOOLS):$$PATH" buf generate rpc/proto --template rpc/proto/buf.gen.hot.yaml --path $(HOT_PROTO)
 	@PATH="$(CURDIR)/$(TOOLS):$$PATH" buf generate fsm/proto --template fsm/proto/buf.gen.yaml
+	@$(call gen-openapi,.)
 
 .PHONY: gen-check
-gen-check: $(TOOLS)/buf $(TOOLS)/protogen ## check that the generated code matches the .proto files
+gen-check: $(TOOLS)/buf $(TOOLS)/protogen ## check that the generated code and documents match the .proto files
 	@PATH="$(CURDIR)/$(TOOLS):$$PATH" buf lint
 	@tmp=$$(mktemp -d) && trap 'rm -rf "$$tmp"' EXIT && \
 	PATH="$(CURDIR)/$(TOOLS):$$PATH" buf generate rpc/proto --template rpc/proto/buf.gen.yaml -o "$$tmp" && \
@@ -244,7 +253,22 @@ gen-check: $(TOOLS)/buf $(TOOLS)/protogen ## check that the generated code match
 	done && \
 	for f in $$(find rpc/proto fsm/proto -name '*.pb*.go'); do \
 	  [ -f "$$tmp/$$f" ] || { echo "$$f is not generated from any .proto file; remove it" >&2; exit 1; }; \
+	done && \
+	$(call gen-openapi,$$tmp) && \
+	for f in $(OPENAPI) $(API_REFERENCE); do \
+	  cmp -s "$$tmp/$$f" "$$f" || { echo "$$f is out of date; run make gen" >&2; exit 1; }; \
 	done
+
+.PHONY: test-openapi
+test-openapi: $(OPENAPI_TOOLS)/installed ## test the OpenAPI document against a real cluster with a generated client and schemathesis; SEED=n for other inputs (needs Python)
+	@$(OPENAPI_TOOLS)/bin/openapi-python-client generate --path $(OPENAPI) --config tools/openapi/test/client.yaml \
+	  --meta none --output-path bin/openapi/seatkeeper_client --overwrite --fail-on-warning
+	@cd tools/openapi/test && export PATH="$(OPENAPI_TOOLS)/bin:$$PATH" && \
+	  ruff format --no-cache --check && ruff check --no-cache && mypy --cache-dir $(CURDIR)/bin/openapi/mypy
+	@go test -vet=off -count=1 -v -run '^TestOpenAPI' $(E2E) -openapi-tools $(OPENAPI_TOOLS)/bin $(if $(SEED),-openapi-seed $(SEED))
+
+$(OPENAPI_TOOLS)/installed: tools/openapi/test/requirements.txt
+	@python3 -m venv $(@D) && $(@D)/bin/pip install --quiet --disable-pip-version-check -r $< && touch $@
 
 .PHONY: cross-build
 cross-build: ## compile the binary and the Go SDK for every platform
@@ -296,5 +320,6 @@ $(TOOLS)/protogen: tools/protogen/go.mod tools/protogen/go.sum
 	@cd tools/protogen && CGO_ENABLED=0 go build -o $(CURDIR)/$(TOOLS)/ \
 	  google.golang.org/protobuf/cmd/protoc-gen-go google.golang.org/grpc/cmd/protoc-gen-go-grpc \
 	  github.com/grpc-ecosystem/grpc-gateway/v2/protoc-gen-grpc-gateway \
+	  github.com/grpc-ecosystem/grpc-gateway/v2/protoc-gen-openapiv2 \
 	  github.com/planetscale/vtprotobuf/cmd/protoc-gen-go-vtproto
 	@touch $@

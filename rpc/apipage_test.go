@@ -4,16 +4,12 @@ import (
 	"fmt"
 	"os"
 	"regexp"
-	"slices"
 	"strings"
 	"testing"
 
 	"github.com/seatkeeper/seatkeeper/lease/access"
 	"github.com/seatkeeper/seatkeeper/rpc/apierror"
 	"github.com/seatkeeper/seatkeeper/rpc/auth"
-	"github.com/seatkeeper/seatkeeper/rpc/console"
-	"github.com/seatkeeper/seatkeeper/rpc/diagnosis"
-	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
 func readText(t *testing.T, name string) string {
@@ -48,68 +44,28 @@ func comparePage(t *testing.T, page, row string, want map[string]string) {
 	}
 }
 
-// onPage is a rule as the page shows it.
+// onPage formats a rule as the Roles column does.
 func onPage(r auth.Rule) string {
-	var roles []string
-	all := []access.Role{access.Client, access.Viewer, access.Operator, access.Vendor}
-	for _, role := range all {
-		if slices.Contains(r.Roles, role) {
-			roles = append(roles, role.String())
-		}
+	text := ""
+	for _, role := range r.Roles {
+		text += role.String() + ", "
 	}
-	text := strings.Join(roles, ", ")
-	switch {
-	case r.Open:
-		return "–"
-	case len(roles) == 0:
-		text = access.Admin.String()
-	case len(roles) == len(all):
-		text = "any"
-	}
+	text += access.Admin.String()
 	if r.Wide {
 		text += " †"
 	}
 	return text
 }
 
-func TestAPIPageHasEveryCallWithItsRoles(t *testing.T) {
-	want, mapped := map[string]string{}, map[string]bool{auth.MetricsMethod: true}
-	binding := regexp.MustCompile(`(get|put|post|patch|delete): "?(/[^"{,} ]+(?:\{\w+=\*\*\})?)`)
-	for line := range strings.Lines(readText(t, "proto/gateway.yaml")) {
-		m := regexp.MustCompile(`selector: (\S+)\.(\w+),`).FindStringSubmatch(line)
-		if m == nil {
-			continue
-		}
-		method := "/" + m[1] + "/" + m[2]
-		mapped[method] = true
-		for _, b := range binding.FindAllStringSubmatch(line, -1) {
-			want[strings.ToUpper(b[1])+" "+strings.ReplaceAll(b[2], "=**", "")] = onPage(auth.Rules[method])
+// The generated reference has only the calls with an HTTP route, so the guide must list the others.
+func TestAPIPageHasEveryGRPCOnlyCallWithItsRoles(t *testing.T) {
+	want, routes := map[string]string{}, readText(t, "proto/gateway.yaml")
+	for _, m := range ownMethods() {
+		if !strings.Contains(routes, "selector: "+string(m.FullName())+",") {
+			want[fmt.Sprintf("%s.%s", m.Parent().Name(), m.Name())] = onPage(auth.Rules[fullName(m)])
 		}
 	}
-	for method, r := range auth.Rules {
-		if !mapped[method] {
-			want[strings.ReplaceAll(strings.TrimPrefix(method, ownServices), "/", ".")] = onPage(r)
-		}
-	}
-	// What HTTP serves beside the calls of the gateway; all but these need no token.
-	guarded := map[string]string{"/metrics": auth.MetricsMethod, diagnosis.ProfilePath + "{name}": pb.Diagnosis_Collect_FullMethodName,
-		"/v1/snapshot": pb.Operator_SnapshotSave_FullMethodName}
-	named := strings.NewReplacer("diagnosis.ProfilePath+", diagnosis.ProfilePath, "console.Path", console.Path, `"`, "")
-	for _, m := range regexp.MustCompile(`mux\.Handle\(([^,]+),`).FindAllStringSubmatch(readText(t, "http.go"), -1) {
-		path := named.Replace(m[1])
-		if path == "/" || path == "/{$}" {
-			continue // the gateway, and the way to the dashboard
-		}
-		r := auth.Rule{Open: true}
-		if method, ok := guarded[path]; ok {
-			r = auth.Rules[method]
-		}
-		want["GET "+path] = onPage(r)
-	}
-	if len(want) < 55 {
-		t.Fatalf("%d calls found: a pattern misses them", len(want))
-	}
-	comparePage(t, "docs/api.md", "([A-Z]+ /[^`]+|[A-Z]\\w+\\.\\w+)` \\| [^|]+ \\| ([^|]+) \\|$", want)
+	comparePage(t, "docs/api.md", "([A-Z]\\w+\\.\\w+)` \\| [^|]+ \\| ([^|]+) \\|$", want)
 }
 
 func TestAPIPageHasEveryRole(t *testing.T) {

@@ -23,20 +23,33 @@ func (s *Server) newHandler(conn grpc.ClientConnInterface) (http.Handler, error)
 		return nil, err
 	}
 	mux := http.NewServeMux()
-	mux.Handle("/livez", gateway.ReadOnly(http.HandlerFunc(s.livez)))
-	mux.Handle("/readyz", gateway.ReadOnly(http.HandlerFunc(s.readyz)))
-	mux.Handle("/v1/sys/health", gateway.ReadOnly(http.HandlerFunc(s.sysHealth)))
-	mux.Handle("/metrics", gateway.ReadOnly(s.withRole(auth.MetricsMethod, promhttp.HandlerFor(s.cfg.Gatherer, promhttp.HandlerOpts{}))))
-	mux.Handle(diagnosis.ProfilePath+"{name}", gateway.ReadOnly(s.withRole(pb.Diagnosis_Collect_FullMethodName, http.HandlerFunc(s.diagnosis.ServeProfile))))
-	mux.Handle("/.well-known/jwks.json", gateway.ReadOnly(http.HandlerFunc(s.serveJWKS)))
-	mux.Handle("/v1/snapshot", withMetadata(saveOnly(s.operator.serveHTTP)))
-	mux.HandleFunc("POST "+ticketKeysPath, s.serveTicketKeys)
+	for path, handler := range s.handWrittenRoutes() {
+		mux.Handle(path, handler)
+	}
 	s.handleNext(mux)
 	mux.Handle("/", api)
 	mux.Handle(console.Path, console.New(mux, s.stopping))
 	mux.Handle("/{$}", gateway.ReadOnly(http.HandlerFunc(console.Redirect)))
 	mux.Handle("/ui", gateway.ReadOnly(http.HandlerFunc(console.Redirect)))
 	return gateway.Bounded(s.rejectCrossSite(console.Refusals(gateway.OneSlash(gateway.ForwardByDefault(mux, s.ownAddress))))), nil
+}
+
+// handWrittenRoutes returns the API's routes that have no gRPC method, by path. proto/openapi.base.yaml describes them.
+func (s *Server) handWrittenRoutes() map[string]http.Handler {
+	metrics := s.withRole(auth.MetricsMethod, promhttp.HandlerFor(s.cfg.Gatherer, promhttp.HandlerOpts{}))
+	profile := s.withRole(pb.Diagnosis_Collect_FullMethodName, http.HandlerFunc(s.diagnosis.ServeProfile))
+	backup := gateway.NoParameters(withMetadata(http.HandlerFunc(s.operator.serveHTTP)))
+	return map[string]http.Handler{
+		"/livez":                         gateway.ReadOnly(http.HandlerFunc(s.livez)),
+		"/readyz":                        gateway.ReadOnly(http.HandlerFunc(s.readyz)),
+		"/v1/sys/health":                 gateway.ReadOnly(http.HandlerFunc(s.sysHealth)),
+		"/metrics":                       gateway.ReadOnly(metrics),
+		diagnosis.ProfilePath + "{name}": gateway.ReadOnly(profile),
+		"/.well-known/jwks.json":         gateway.ReadOnly(http.HandlerFunc(s.serveJWKS)),
+		"/v1/openapi.json":               gateway.ReadOnly(http.HandlerFunc(gateway.ServeOpenAPI)),
+		"/v1/snapshot":                   gateway.Only(backup, http.MethodGet), // HEAD would create a backup only to discard it
+		ticketKeysPath:                   gateway.Only(http.HandlerFunc(s.serveTicketKeys), http.MethodPost),
+	}
 }
 
 // rejectCrossSite refuses cross-origin browser requests that would change state. Until authentication is enabled, it

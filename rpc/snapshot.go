@@ -250,16 +250,3 @@ func (o *operatorService) serveHTTP(w http.ResponseWriter, r *http.Request) {
 		gateway.WriteError(w, r, err)
 	}
 }
-
-// saveOnly refuses all methods except GET. HEAD is refused too, because a HEAD request would create a backup only to
-// discard it.
-func saveOnly(next http.HandlerFunc) http.Handler {
-	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if r.Method != http.MethodGet {
-			w.Header().Set("Allow", "GET")
-			gateway.RoutingError(r.Context(), nil, nil, w, r, http.StatusMethodNotAllowed)
-			return
-		}
-		next(w, r)
-	})
-}

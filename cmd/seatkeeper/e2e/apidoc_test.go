@@ -4,39 +4,108 @@ package e2e
 
 import (
 	"encoding/json"
+	"fmt"
+	"maps"
 	"os"
 	"os/exec"
+	"path/filepath"
+	"reflect"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
+	"time"
 
-	"github.com/seatkeeper/seatkeeper/lease"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/dev"
+	"github.com/seatkeeper/seatkeeper/lease/license"
 	"github.com/seatkeeper/seatkeeper/rpc/client"
 )
 
-// Each curl example in the API reference must get a response with the fields that the page shows.
+// Each curl example in the API guide must get the response that the page shows.
 func TestAPIPageShowsRealResponses(t *testing.T) {
 	inFull(t)
 	t.Parallel()
 	if _, err := exec.LookPath("curl"); err != nil {
 		t.Skip("curl is missing")
 	}
-	page, err := os.ReadFile("../../../docs/api.md")
+	page := string(readAll(t, "../../../docs/api.md"))
+	examples := regexp.MustCompile("```sh\n([^`]+)```\n\n```json\n([^`]+)```").FindAllStringSubmatch(page, -1)
+	if blocks := strings.Count(page, "```json"); len(examples) != blocks || blocks == 0 {
+		t.Fatalf("only %d of the %d responses follow a command", len(examples), blocks)
+	}
+	s := startStory(t, // the license of "seatkeeper dev"
+		dev.SampleFeature{Name: "cad", Version: "2026.0", Count: 10, Profile: "default", Borrow: "168h"},
+		dev.SampleFeature{Name: "solver", Version: "2026.0", Count: 5, Profile: "default"},
+		dev.SampleFeature{Name: "mesh", Version: "1.0", Count: 2, Profile: "default"})
+	render := []dev.SampleFeature{{Name: "render", Version: "1.0", Count: 4, Profile: "default"}}
+	signed, err := license.Sign(dev.SampleLicence("L-2", s.Vendor.Name, render, time.Now().AddDate(0, 0, -1)), string(readAll(t, s.Vendor.SignerFile)))
 	if err != nil {
 		t.Fatal(err)
 	}
-	examples := regexp.MustCompile("```sh\n([^`]+)```\n\n```json\n([^`]+)```").FindAllStringSubmatch(string(page), -1)
-	if len(examples) != 3 {
-		t.Fatalf("found %d examples, want 3", len(examples))
+	file := filepath.Join(t.TempDir(), "render.lic")
+	if err := os.WriteFile(file, signed, 0o600); err != nil {
+		t.Fatal(err)
 	}
-	node, _, _ := strings.Cut(startStory(t, unshared("cad", 1, lease.DefaultProfile)).Address(), ",")
+	// The examples go to the leader, because a follower's usage history can lag.
+	ours := strings.NewReplacer(client.DefaultAddress, s.leader(t).API, "render.lic", file)
 	sh := startShell(t)
 	for _, example := range examples {
-		var shown any
-		if err := json.Unmarshal([]byte(example[2]), &shown); err != nil {
-			t.Fatal(err)
+		command := example[1]
+		if strings.Count(command, "http://") != strings.Count(command, "http://"+client.DefaultAddress+"/") {
+			t.Fatalf("the example uses another address than %s: %s", client.DefaultAddress, command)
 		}
-		_, got := sh.answer(strings.ReplaceAll(example[1], client.DefaultAddress, node))
-		sameKeys(t, example[1], shown, got)
+		var shown, got any
+		if err := json.Unmarshal([]byte(example[2]), &shown); err != nil {
+			t.Fatalf("%s%v", command, err)
+		}
+		printed := sh.typed(ours.Replace(command))
+		if err := json.Unmarshal([]byte(printed), &got); err != nil {
+			t.Fatalf("%sprints %s%s", command, printed, sh.err.String())
+		}
+		if found := differences("", "", shown, got); len(found) > 0 {
+			t.Errorf("%sprints %s%s", command, printed, strings.Join(found, "\n"))
+		}
 	}
+}
+
+// variableFields are the fields whose values differ between runs, so that only their types are compared.
+var variableFields = strings.Fields(`id session_id secret cluster_id cluster_key token jwks leader address role state_hash
+	raft_index term epoch applied_index fencing_token ticket log_version
+	since until created issued calendar cluster_time_ms remaining_ms renew_after_ms seat_seconds charged_seconds alarms raised`)
+
+// differences compares a response with the one that the page shows. The page can shorten a list by ending it with "…".
+func differences(path, field string, shown, got any) (found []string) {
+	if reflect.TypeOf(shown) != reflect.TypeOf(got) {
+		return []string{fmt.Sprintf("%s: the page shows %#v, but the response has %#v", path, shown, got)}
+	}
+	if object, ok := shown.(map[string]any); ok {
+		got := got.(map[string]any)
+		if a, b := slices.Sorted(maps.Keys(object)), slices.Sorted(maps.Keys(got)); !slices.Equal(a, b) {
+			return []string{fmt.Sprintf("%s: the page shows the fields %v, but the response has %v", path, a, b)}
+		}
+		for name := range object {
+			found = append(found, differences(path+"."+name, name, object[name], got[name])...)
+		}
+		return found
+	}
+	if slices.Contains(variableFields, field) || path == ".nodes[0].version" {
+		return nil
+	}
+	if list, ok := shown.([]any); ok {
+		got := got.([]any)
+		if last := len(list) - 1; last > 0 && list[last] == "…" && len(got) > last {
+			list, got = list[:last], got[:last]
+		}
+		if len(list) != len(got) {
+			return []string{fmt.Sprintf("%s: the page shows %d elements, but the response has %d", path, len(list), len(got))}
+		}
+		for i := range list {
+			found = append(found, differences(fmt.Sprintf("%s[%d]", path, i), field, list[i], got[i])...)
+		}
+		return found
+	}
+	if shown != got {
+		return []string{fmt.Sprintf("%s: the page shows %#v, but the response has %#v", path, shown, got)}
+	}
+	return nil
 }

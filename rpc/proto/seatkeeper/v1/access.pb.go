@@ -505,7 +505,7 @@ func (x *TokenListResponse) GetTokens() []*AccessToken {
 // TokenRevokeRequest is the request for `Access.TokenRevoke`.
 type TokenRevokeRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The public ID of the access token, not its secret text.
+	// The public ID of the access token, not its secret text. Required.
 	Id            string `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -911,9 +911,9 @@ type SignInFinishRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The same URL as in `SignInStartRequest`.
 	RedirectUri string `protobuf:"bytes,1,opt,name=redirect_uri,json=redirectUri,proto3" json:"redirect_uri,omitempty"`
-	// The authorization code from the provider's redirect.
+	// The authorization code from the provider's redirect. Required.
 	Code string `protobuf:"bytes,2,opt,name=code,proto3" json:"code,omitempty"`
-	// The `verifier` from `SignInStartResponse`.
+	// The `verifier` from `SignInStartResponse`. Required.
 	Verifier      string `protobuf:"bytes,3,opt,name=verifier,proto3" json:"verifier,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -326,7 +326,7 @@ func (x *BorrowResponse) GetProof() *Proof {
 // RenewBorrowRequest is the request for `Borrowing.RenewBorrow`.
 type RenewBorrowRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The current borrow token.
+	// The current borrow token. Required.
 	Token string `protobuf:"bytes,1,opt,name=token,proto3" json:"token,omitempty"`
 	// The new borrow period in milliseconds, counted from now. 0 means the same length as the token's period.
 	TermMs uint64 `protobuf:"varint,2,opt,name=term_ms,json=termMs,proto3" json:"term_ms,omitempty"`
@@ -499,7 +499,7 @@ func (x *RenewBorrowResponse) GetProof() *Proof {
 // ReturnBorrowRequest is the request for `Borrowing.ReturnBorrow`.
 type ReturnBorrowRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The borrow token of the seats to return.
+	// The borrow token of the seats to return. Required.
 	Token         string `protobuf:"bytes,1,opt,name=token,proto3" json:"token,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

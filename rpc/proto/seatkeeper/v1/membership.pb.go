@@ -371,7 +371,7 @@ func (x *WaitingServer) GetWhy() string {
 // AddPeerRequest is the request for `Membership.AddPeer`.
 type AddPeerRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The server ID (NAME-INCARNATION), or the name of a live node.
+	// The server ID (NAME-INCARNATION), or the name of a live node. Required.
 	Id string `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
 	// The server's Raft address. Needed only if gossip cannot discover the server.
 	Address       string `protobuf:"bytes,2,opt,name=address,proto3" json:"address,omitempty"`
@@ -472,9 +472,9 @@ func (x *AddPeerResponse) GetId() string {
 // ReplacePeerRequest is the request for `Membership.ReplacePeer`.
 type ReplacePeerRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The server ID or name of the dead member.
+	// The server ID or name of the dead member. Required.
 	Old string `protobuf:"bytes,1,opt,name=old,proto3" json:"old,omitempty"`
-	// The server ID or name of the live node that replaces it.
+	// The server ID or name of the live node that replaces it. Required.
 	New string `protobuf:"bytes,2,opt,name=new,proto3" json:"new,omitempty"`
 	// Set this on every call after the first. It is then not an error if the old member has already been removed.
 	Begun         bool `protobuf:"varint,3,opt,name=begun,proto3" json:"begun,omitempty"`

@@ -352,9 +352,9 @@ func (x *QueuePlace) GetBooks() string {
 // QueueLeaveRequest is the request for `Queue.QueueLeave`.
 type QueueLeaveRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The ID of the session.
+	// The ID of the session. Required.
 	SessionId string `protobuf:"bytes,1,opt,name=session_id,json=sessionId,proto3" json:"session_id,omitempty"`
-	// The secret that was used when the session was opened.
+	// The secret that was used when the session was opened. Required.
 	SessionSecret string `protobuf:"bytes,2,opt,name=session_secret,json=sessionSecret,proto3" json:"session_secret,omitempty"`
 	// The session's incarnation, as in `CheckoutRequest`. 0 means the current one.
 	Incarnation uint64 `protobuf:"varint,3,opt,name=incarnation,proto3" json:"incarnation,omitempty"`
@@ -618,7 +618,7 @@ func (x *QueueCancelResponse) GetTerm() uint64 {
 // BookingCreateRequest is the request for `Queue.BookingCreate`.
 type BookingCreateRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The scheduler's name for the job. It must be unique within the tenant.
+	// The scheduler's name for the job. It must be unique within the tenant. Required.
 	Id string `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
 	// The feature, for a request with one item. Set either `feature` or `items`, not both.
 	Feature string `protobuf:"bytes,2,opt,name=feature,proto3" json:"feature,omitempty"`
@@ -628,7 +628,7 @@ type BookingCreateRequest struct {
 	Count *int32 `protobuf:"varint,4,opt,name=count,proto3,oneof" json:"count,omitempty"`
 	// The features to book, up to 64. Either all are booked or none.
 	Items []*Item `protobuf:"bytes,5,rep,name=items,proto3" json:"items,omitempty"`
-	// How long the booking lasts from now, in milliseconds. It must be between 1 second and 7 days.
+	// How long the booking lasts from now, in milliseconds. It must be between 1 second and 7 days. Required.
 	ForMs uint64 `protobuf:"varint,6,opt,name=for_ms,json=forMs,proto3" json:"for_ms,omitempty"`
 	// If set, only this user may use the booking.
 	User string `protobuf:"bytes,7,opt,name=user,proto3" json:"user,omitempty"`
@@ -818,7 +818,7 @@ func (x *BookingCreateResponse) GetReplayed() bool {
 // BookingHoldRequest is the request for `Queue.BookingHold`.
 type BookingHoldRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The scheduler's name for the job. It must be unique within the tenant.
+	// The scheduler's name for the job. It must be unique within the tenant. Required.
 	Id string `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
 	// The features to book. If the list is empty, the booking must already exist or be in the wait queue.
 	Items []*Item `protobuf:"bytes,2,rep,name=items,proto3" json:"items,omitempty"`

@@ -2722,7 +2722,7 @@ func (x *LiftFenceResponse) GetTenant() string {
 // LicenseApplyRequest is the request for `Cluster.LicenseApply`.
 type LicenseApplyRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The unmodified signed license file. In JSON, it is base64-encoded.
+	// The unmodified signed license file. In JSON, it is base64-encoded. Required.
 	File []byte `protobuf:"bytes,1,opt,name=file,proto3" json:"file,omitempty"`
 	// If true, replaces the installed license with the same vendor and ID.
 	Replace       bool `protobuf:"varint,2,opt,name=replace,proto3" json:"replace,omitempty"`
@@ -2841,7 +2841,7 @@ func (x *LicenseApplyResponse) GetTerm() uint64 {
 // LicenseCheckRequest is the request for `Cluster.LicenseCheck`.
 type LicenseCheckRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The unmodified signed license file. In JSON, it is base64-encoded.
+	// The unmodified signed license file. In JSON, it is base64-encoded. Required.
 	File          []byte `protobuf:"bytes,1,opt,name=file,proto3" json:"file,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -3634,7 +3634,7 @@ func (x *TransferLeadershipResponse) GetLeader() string {
 // RemovePeerRequest is the request for `Cluster.RemovePeer`.
 type RemovePeerRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The member's server ID, or its name if no other member has the same name.
+	// The member's server ID, or its name if no other member has the same name. Required.
 	Id            string `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -40,7 +40,7 @@ type SeatsClient interface {
 	// Checkout requests seats of one or more features, and opens the session if it does not exist. It grants all items or
 	// none, unless `partial` is set.
 	Checkout(ctx context.Context, in *CheckoutRequest, opts ...grpc.CallOption) (*CheckoutResponse, error)
-	// Renew is the heartbeat of a session. It extends all of the session's leases and reports any that were lost.
+	// Renew sends a session's heartbeat. It extends all of the session's leases and reports any that were lost.
 	Renew(ctx context.Context, in *RenewRequest, opts ...grpc.CallOption) (*RenewResponse, error)
 	// RenewBatch sends the heartbeats of up to 4,096 sessions in one message. It is meant for agents that keep sessions
 	// alive on behalf of others. Each session succeeds or fails separately. gRPC only.
@@ -153,7 +153,7 @@ type SeatsServer interface {
 	// Checkout requests seats of one or more features, and opens the session if it does not exist. It grants all items or
 	// none, unless `partial` is set.
 	Checkout(context.Context, *CheckoutRequest) (*CheckoutResponse, error)
-	// Renew is the heartbeat of a session. It extends all of the session's leases and reports any that were lost.
+	// Renew sends a session's heartbeat. It extends all of the session's leases and reports any that were lost.
 	Renew(context.Context, *RenewRequest) (*RenewResponse, error)
 	// RenewBatch sends the heartbeats of up to 4,096 sessions in one message. It is meant for agents that keep sessions
 	// alive on behalf of others. Each session succeeds or fails separately. gRPC only.

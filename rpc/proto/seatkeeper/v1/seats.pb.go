@@ -93,7 +93,7 @@ func (RenewResult) EnumDescriptor() ([]byte, []int) {
 // Item requests seats of one feature.
 type Item struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The name of the feature.
+	// The name of the feature. Required.
 	Feature string `protobuf:"bytes,1,opt,name=feature,proto3" json:"feature,omitempty"`
 	// The lowest license version that is acceptable. Versions are compared as decimal numbers. Empty means any version.
 	Version string `protobuf:"bytes,2,opt,name=version,proto3" json:"version,omitempty"`
@@ -1045,9 +1045,9 @@ func (x *LeaseRef) GetFencingToken() uint64 {
 // RenewRequest is the request for `Seats.Renew`.
 type RenewRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The ID of the session.
+	// The ID of the session. Required.
 	SessionId string `protobuf:"bytes,1,opt,name=session_id,json=sessionId,proto3" json:"session_id,omitempty"`
-	// The secret that was used when the session was opened.
+	// The secret that was used when the session was opened. Required.
 	SessionSecret string `protobuf:"bytes,2,opt,name=session_secret,json=sessionSecret,proto3" json:"session_secret,omitempty"`
 	// The session's incarnation. A restarted process resumes the session by sending a higher number. 0 means the current
 	// one.
@@ -1789,9 +1789,9 @@ func (*PipelineAnswer_Problem) isPipelineAnswer_Of() {}
 // CheckinRequest is the request for `Seats.Checkin`.
 type CheckinRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The ID of the session.
+	// The ID of the session. Required.
 	SessionId string `protobuf:"bytes,1,opt,name=session_id,json=sessionId,proto3" json:"session_id,omitempty"`
-	// The secret that was used when the session was opened.
+	// The secret that was used when the session was opened. Required.
 	SessionSecret string `protobuf:"bytes,2,opt,name=session_secret,json=sessionSecret,proto3" json:"session_secret,omitempty"`
 	// The session's incarnation, as in `CheckoutRequest`. 0 means the current one.
 	Incarnation uint64 `protobuf:"varint,3,opt,name=incarnation,proto3" json:"incarnation,omitempty"`
@@ -2116,7 +2116,7 @@ func (x *NotLeader) GetLeader() string {
 	return ""
 }
 
-// Problem is the error detail of every refusal. A JSON error response has the same fields, except `ticket`.
+// Problem is the error detail of every refusal. A JSON error response has the same fields.
 type Problem struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// A stable reason code, such as "no_seats". Programs should check this field. See docs/errors.md for the list.
