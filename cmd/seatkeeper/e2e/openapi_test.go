@@ -1,0 +1,66 @@
+//go:build linux
+
+package e2e
+
+import (
+	"flag"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/dev"
+	"github.com/seatkeeper/seatkeeper/lease"
+)
+
+var (
+	openAPITools = flag.String("openapi-tools", "", "directory with the python and schemathesis programs that make test-openapi installs")
+	openAPISeed  = flag.Int("openapi-seed", 1, "seed of the requests that schemathesis generates")
+)
+
+// The programs in tools/openapi/test use a cluster with TLS and authentication through one of its followers.
+func TestOpenAPIDocumentDescribesARealCluster(t *testing.T) {
+	if *openAPITools == "" {
+		t.Skip("needs Python packages: make test-openapi runs it")
+	}
+	s := startSecure(t, func(c *config.Config) { c.TLS.ClientCerts = config.ClientCertsNone })
+	s.ready(s.settings("", ""))
+	out, _ := s.cli(0, s.settings("", ""), "acl", "bootstrap")
+	adminToken := strings.TrimSpace(out)
+	admin := s.settings("", adminToken)
+	clientToken, _ := s.cli(0, admin, "token", "create", "--role", "client")
+	cad := licensed("cad", 10, lease.DefaultProfile)
+	cad.Borrow = "168h"
+	s.applyLicence(admin, cad, unshared("mesh", 1, lease.DefaultProfile))
+
+	tests, err := filepath.Abs("../../../tools/openapi/test")
+	if err != nil {
+		t.Fatal(err)
+	}
+	follower := func() string { // the programs transfer the leadership
+		leader := s.ready(admin)
+		return "https://" + s.Nodes[slices.IndexFunc(s.Nodes, func(n *dev.Node) bool { return n != leader })].API
+	}
+	runTool := func(node, token, program string, args ...string) {
+		cmd := exec.CommandContext(t.Context(), filepath.Join(*openAPITools, program), args...)
+		cmd.Dir = t.TempDir() // schemathesis would otherwise replay the examples of earlier runs
+		cmd.Env = append(dev.WithoutSettings(os.Environ()), "NO_PROXY=127.0.0.1", "no_proxy=127.0.0.1", "PYTHONDONTWRITEBYTECODE=1",
+			"PYTHONPATH="+tests+":"+filepath.Join(tests, "../../../bin/openapi"),
+			"SEATKEEPER_ADDR="+node, "SEATKEEPER_CACERT="+admin["SEATKEEPER_CACERT"], "SEATKEEPER_TOKEN="+token)
+		out, err := cmd.CombinedOutput()
+		t.Logf("%s", out)
+		if err != nil {
+			t.Fatalf("%s %s: %v", program, args, err)
+		}
+	}
+	runTool(follower(), strings.TrimSpace(clientToken), "python", "-m", "generated_client")
+	runTool(follower(), adminToken, "python", "-m", "valid_requests", filepath.Join(s.Dir, "story.lic"))
+	node := follower()
+	runTool(node, adminToken, "schemathesis", "--config-file", filepath.Join(tests, "schemathesis.toml"),
+		"run", node+"/v1/openapi.json", "--seed", fmt.Sprint(*openAPISeed))
+	s.ready(admin) // if a request had revoked the access token, the remaining requests would have tested nothing
+}
