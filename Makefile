@@ -235,11 +235,12 @@ gen-openapi = PATH="$(CURDIR)/$(TOOLS):$$PATH" buf generate rpc/proto --template
   CGO_ENABLED=0 go run ./tools/openapi bin/openapi/api.swagger.json rpc/proto/openapi.base.yaml $1/$(OPENAPI) $1/$(API_REFERENCE)
 
 .PHONY: gen
-gen: $(TOOLS)/buf $(TOOLS)/protogen ## generate the Go code, the OpenAPI document and the API reference from the .proto files
+gen: $(TOOLS)/buf $(TOOLS)/protogen ## generate the Go code and the OpenAPI document from the .proto files, and the API and command references
 	@PATH="$(CURDIR)/$(TOOLS):$$PATH" buf generate rpc/proto --template rpc/proto/buf.gen.yaml
 	@PATH="$(CURDIR)/$(TOOLS):$$PATH" buf generate rpc/proto --template rpc/proto/buf.gen.hot.yaml --path $(HOT_PROTO)
 	@PATH="$(CURDIR)/$(TOOLS):$$PATH" buf generate fsm/proto --template fsm/proto/buf.gen.yaml
 	@$(call gen-openapi,.)
+	@CGO_ENABLED=0 go test -count=1 ./cmd/seatkeeper/internal/root -run TestTheCommandReferenceIsCurrent -write-reference
 
 .PHONY: gen-check
 gen-check: $(TOOLS)/buf $(TOOLS)/protogen ## check that the generated code and documents match the .proto files

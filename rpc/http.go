@@ -38,7 +38,7 @@ func (s *Server) newHandler(conn grpc.ClientConnInterface) (http.Handler, error)
 func (s *Server) handWrittenRoutes() map[string]http.Handler {
 	metrics := s.withRole(auth.MetricsMethod, promhttp.HandlerFor(s.cfg.Gatherer, promhttp.HandlerOpts{}))
 	profile := s.withRole(pb.Diagnosis_Collect_FullMethodName, http.HandlerFunc(s.diagnosis.ServeProfile))
-	backup := gateway.NoParameters(withMetadata(http.HandlerFunc(s.operator.serveHTTP)))
+	backup := withMetadata(http.HandlerFunc(s.operator.serveHTTP))
 	return map[string]http.Handler{
 		"/livez":                         gateway.ReadOnly(http.HandlerFunc(s.livez)),
 		"/readyz":                        gateway.ReadOnly(http.HandlerFunc(s.readyz)),

@@ -15,9 +15,6 @@ func TestUnknownNamesAreRefusedWithTheValidOnes(t *testing.T) {
 	for _, c := range []struct{ method, path, body, want string }{
 		{"GET", "/v1/status?limit=1", "", `unknown query parameter "limit"; the valid parameters are tenant, stale`},
 		{"GET", "/v1/status?" + long, "", `"; the valid parameters are tenant, stale`},
-		{"GET", "/v1/tokens?tenant=beta", "", `unknown query parameter "tenant"; this route has no parameters`},
-		{"GET", "/v1/snapshot?tenant=beta", "", `unknown query parameter "tenant"; this route has no parameters`},
-		{"DELETE", "/v1/bookings/a?id=b", "", `unknown query parameter "id"; the valid parameters are tenant, take_back`},
 		{"POST", "/v1/verify", `{"leaseId":"1","lease":"1"}`, `unknown field "lease"; the valid fields are lease_id, fencing_token, tenant`},
 		{"POST", "/v1/verify", `{"` + long + `":1}`, `"; the valid fields are lease_id, fencing_token, tenant`},
 		{"POST", "/v1/signout", `{"all":true}`, `unknown field "all"; this request has no fields`},
@@ -47,5 +44,13 @@ func TestQueuedResponseHasTheTicketThatLeavesTheQueue(t *testing.T) {
 		queued.str(t, "session", "id"), queued.str(t, "session", "secret"), ticket))
 	if queue := a.get(t, "/v1/queue"); left.status != http.StatusOK || dig(queue.body, "places", 0) != nil {
 		t.Errorf("after %s the queue is %s", left.text, queue.text)
+	}
+}
+
+// Released clients may send such parameters, for example to defeat a cache.
+func TestRoutesWithoutParametersStillIgnoreThem(t *testing.T) {
+	a := startAPI(t, newFakeNode(t), nil)
+	if got := a.get(t, "/v1/status/leader?stale"); got.status != http.StatusOK {
+		t.Error(got.text)
 	}
 }

@@ -8,7 +8,6 @@ import (
 	"io"
 	"net/url"
 	"regexp"
-	"slices"
 	"strings"
 
 	"github.com/grpc-ecosystem/grpc-gateway/v2/runtime"
@@ -131,8 +130,7 @@ type queryParser struct{ plain runtime.DefaultQueryParser }
 // Parse implements runtime.QueryParameterParser.
 func (q *queryParser) Parse(m proto.Message, values url.Values, filter *utilities.DoubleArray) error {
 	fields := m.ProtoReflect().Descriptor().Fields()
-	inPath := func(name string) bool { return filter.HasCommonPrefix([]string{name}) }
-	if err := checkParameters(values, slices.DeleteFunc(fieldNames(fields), inPath)); err != nil {
+	if err := checkParameters(values, fieldNames(fields)); err != nil {
 		return err
 	}
 	for key, vs := range values {

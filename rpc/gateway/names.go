@@ -1,20 +1,13 @@
 package gateway
 
 import (
-	"context"
 	"encoding/json"
 	"fmt"
 	"maps"
-	"net/http"
 	"net/url"
 	"slices"
 	"strings"
 
-	"github.com/grpc-ecosystem/grpc-gateway/v2/runtime"
-	"google.golang.org/grpc"
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
-	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 )
 
@@ -29,10 +22,7 @@ func fieldNames(fields protoreflect.FieldDescriptors) []string {
 // checkParameters returns an error that lists the valid names if the query has any other parameter.
 func checkParameters(query url.Values, valid []string) error {
 	for _, name := range slices.Sorted(maps.Keys(query)) {
-		switch {
-		case len(valid) == 0:
-			return fmt.Errorf("unknown query parameter %.40q; this route has no parameters", name)
-		case !slices.Contains(valid, name):
+		if !slices.Contains(valid, name) {
 			return fmt.Errorf("unknown query parameter %.40q; the valid parameters are %s", name, strings.Join(valid, ", "))
 		}
 	}
@@ -87,40 +77,4 @@ func unknownField(name, path string, valid []string) error {
 		return fmt.Errorf("unknown field %.40q%s; this request has no fields", name, path)
 	}
 	return fmt.Errorf("unknown field %.40q%s; the valid fields are %s", name, path, strings.Join(valid, ", "))
-}
-
-// NoParameters wraps a hand-written handler so that it refuses all query parameters.
-func NoParameters(next http.Handler) http.Handler {
-	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if err := checkParameters(r.URL.Query(), nil); err != nil {
-			WriteError(w, r, status.Error(codes.InvalidArgument, err.Error()))
-			return
-		}
-		next.ServeHTTP(w, r)
-	})
-}
-
-// queryKey is the context key under which keepQuery passes a request's query parameters to queryGuard.
-type queryKey struct{}
-
-func keepQuery(next runtime.HandlerFunc) runtime.HandlerFunc {
-	return func(w http.ResponseWriter, r *http.Request, params map[string]string) {
-		if r.URL.RawQuery != "" {
-			r = r.WithContext(context.WithValue(r.Context(), queryKey{}, r.URL.Query()))
-		}
-		next(w, r, params)
-	}
-}
-
-// queryGuard refuses query parameters for a request message that has no fields. The generated handlers do not parse the
-// query string of such a request, so "/v1/tokens?tenant=beta" would list the access tokens of all tenants.
-type queryGuard struct{ grpc.ClientConnInterface }
-
-func (g queryGuard) Invoke(ctx context.Context, method string, args, reply any, opts ...grpc.CallOption) error {
-	if query, ok := ctx.Value(queryKey{}).(url.Values); ok && args.(proto.Message).ProtoReflect().Descriptor().Fields().Len() == 0 {
-		if err := checkParameters(query, nil); err != nil {
-			return status.Error(codes.InvalidArgument, err.Error())
-		}
-	}
-	return g.ClientConnInterface.Invoke(ctx, method, args, reply, opts...)
 }

@@ -27,7 +27,7 @@ func NewRoutes(conn grpc.ClientConnInterface) (http.Handler, error) {
 			WriteError(w, r, err)
 		}),
 		runtime.WithRoutingErrorHandler(RoutingError),
-		runtime.WithMiddlewares(answerMethodProbe, rejectQueryOnWrite, keepQuery, dropUnprintableHeaders),
+		runtime.WithMiddlewares(answerMethodProbe, rejectQueryOnWrite, dropUnprintableHeaders),
 		runtime.WithIncomingHeaderMatcher(passedHeader),
 		runtime.WithOutgoingHeaderMatcher(func(string) (string, bool) { return "", false }),
 		runtime.WithDisablePathLengthFallback(), // do not treat a form POST as a GET
@@ -35,7 +35,6 @@ func NewRoutes(conn grpc.ClientConnInterface) (http.Handler, error) {
 		runtime.WithWriteContentLength(),
 	)
 	ctx := context.Background()
-	conn = queryGuard{conn}
 	return headAsGet(api), errors.Join(
 		pb.RegisterSeatsHandlerClient(ctx, api, seatsClient{pb.NewSeatsClient(conn)}),
 		pb.RegisterClusterHandlerClient(ctx, api, pb.NewClusterClient(conn)),

@@ -27,7 +27,10 @@ func TestOpenAPIDocumentDescribesARealCluster(t *testing.T) {
 	if *openAPITools == "" {
 		t.Skip("needs Python packages: make test-openapi runs it")
 	}
-	s := startSecure(t, func(c *config.Config) { c.TLS.ClientCerts = config.ClientCertsNone })
+	s := startSecure(t, func(c *config.Config) {
+		c.TLS.ClientCerts = config.ClientCertsNone
+		c.Raft.Timeout = "1s" // schemathesis would count the 503 responses of an accidental election as errors
+	})
 	s.ready(s.settings("", ""))
 	out, _ := s.cli(0, s.settings("", ""), "acl", "bootstrap")
 	adminToken := strings.TrimSpace(out)
