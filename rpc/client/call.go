@@ -100,6 +100,9 @@ func (c *Client) do(ctx context.Context, p plan, send try) (answer, error) {
 		}
 		s.answer.sent, s.answer.cluster = sent, v.cluster
 		s.answer.queued = s.answer.queued || v.err != nil && v.err.ticket != 0
+		if v.kind == done || v.kind == refused {
+			notifyObserver(ctx, nil)
+		}
 		switch {
 		case v.kind == done:
 			s.succeeded(addr)

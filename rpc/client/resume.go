@@ -36,6 +36,10 @@ func StatePath(application string) (string, error) {
 // wraps [ErrStateInUse].
 func LockState(path string) (*os.File, error) { return statefile.Lock(path) }
 
+// DiscardStateFile removes and unlocks the session's state file, so that another process can use the path for a new
+// session. This session keeps its leases, but can no longer be resumed after a crash.
+func (s *Session) DiscardStateFile() error { return s.state.Discard() }
+
 // mintOrResume resumes the saved session if there is one, and otherwise generates a new session ID.
 func (s *Session) mintOrResume(ctx context.Context) error {
 	if s.cfg.Remember != nil {

@@ -94,6 +94,9 @@ func (s *search) nextLap(ctx context.Context) (again bool, cause error) {
 		}
 		limit = min(limit, startPause)
 	}
+	if ctx.Err() == nil {
+		notifyObserver(ctx, s.unreachableCause())
+	}
 	if err := s.c.pause(ctx, s.hint, s.laps-1, limit); err != nil {
 		return false, err
 	}

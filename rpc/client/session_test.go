@@ -155,6 +155,31 @@ func TestRestartAfterExpiryMintsANewSession(t *testing.T) {
 	})
 }
 
+func TestDiscardedStateFileBelongsToTheNextSession(t *testing.T) {
+	cfg := SessionConfig{StateFile: filepath.Join(t.TempDir(), "app.json")}
+	bubble(t, func(t *testing.T) {
+		f := newFake(t, "a:1")
+		_, first := f.open(t, f.config("a:1"), cfg)
+		l := take(t, first, "cad")
+		if err := first.DiscardStateFile(); err != nil {
+			t.Fatal(err)
+		}
+		_, second := f.open(t, f.config("a:1"), cfg)
+		if second.ID() == first.ID() || !l.Valid() {
+			t.Fatal("the second session has taken over the first")
+		}
+		f.set(func() { clear(f.sessions) }) // makes the first session generate and save new credentials
+		time.Sleep(time.Hour)
+		take(t, first, "cad")
+		if err := first.Close(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		if saved, err := os.ReadFile(cfg.StateFile); err != nil || !strings.Contains(string(saved), second.ID().String()) {
+			t.Errorf("the state file no longer holds the second session: %v %s", err, saved)
+		}
+	})
+}
+
 func TestCloseReturnsAllAndForgetsTheState(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "app.json")
 	bubble(t, func(t *testing.T) {

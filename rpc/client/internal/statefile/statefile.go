@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"sync"
 
 	"github.com/seatkeeper/seatkeeper/internal/atomicfile"
 	"github.com/seatkeeper/seatkeeper/internal/filelock"
@@ -39,6 +40,9 @@ type State struct {
 type File struct {
 	path string
 	lock *os.File
+
+	mu        sync.Mutex
+	discarded bool // the path may now belong to another process
 }
 
 // Open locks and reads the state file at path. If the file is missing or corrupt, Open returns an empty State, and the
@@ -119,6 +123,11 @@ func (f *File) Remember(id lease.SessionID, secret string, incarnation uint64) e
 	if f == nil {
 		return nil
 	}
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.discarded {
+		return nil
+	}
 	data, err := json.Marshal(State{Version: stateVersion, SessionID: id.String(), Secret: secret, Incarnation: incarnation})
 	if err != nil {
 		return err
@@ -132,6 +141,32 @@ func (f *File) Remember(id lease.SessionID, secret string, incarnation uint64) e
 // Forget removes the state file after its session has been closed.
 func (f *File) Forget() error {
 	if f == nil {
+		return nil
+	}
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.remove()
+}
+
+// Discard removes the state file and releases the lock while the session is still open. After Discard, Remember and
+// Forget do nothing.
+func (f *File) Discard() error {
+	if f == nil {
+		return nil
+	}
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if err := f.remove(); err != nil {
+		return err
+	}
+	f.discarded = true
+	f.Release()
+	return nil
+}
+
+// remove deletes the state file, unless it was discarded. The caller must hold mu.
+func (f *File) remove() error {
+	if f.discarded {
 		return nil
 	}
 	if err := os.Remove(f.path); err != nil && !errors.Is(err, fs.ErrNotExist) {
