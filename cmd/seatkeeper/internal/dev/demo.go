@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"os/signal"
+	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -320,8 +321,10 @@ func (s *demo) crashClient(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	// cat reads from the pipe, so it exits when the demo closes the pipe.
-	s.crashed = exec.Command(binary, "run", "render", "--user", "dan", "--host", "dan-ws", "--", "cat")
+	// cat reads from the pipe, so it exits when the demo closes the pipe. With --state, the seat of a killed "run" is
+	// not released and must expire, like that of any crashed client.
+	state := filepath.Join(s.cluster.Dir, "dan.seat")
+	s.crashed = exec.Command(binary, "run", "render", "--user", "dan", "--host", "dan-ws", "--state", state, "--", "cat")
 	s.crashed.Env = append(WithoutSettings(os.Environ()), "SEATKEEPER_ADDR="+s.cluster.Address())
 	if s.crashedInput, err = s.crashed.StdinPipe(); err != nil {
 		return err
