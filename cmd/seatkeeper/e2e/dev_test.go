@@ -78,7 +78,15 @@ func programUnderTest(t testing.TB) string {
 // start starts the program as a process.
 func start(t *testing.T, env []string, args ...string) *process {
 	t.Helper()
-	p := &process{t: t, cmd: exec.Command(programUnderTest(t), args...), exited: make(chan struct{})}
+	cmd := exec.Command(programUnderTest(t), args...)
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: len(args) > 0 && args[0] == "run"} // for signalJob
+	return startProcess(t, env, cmd)
+}
+
+// startProcess starts a command, and captures its stdout and stderr.
+func startProcess(t *testing.T, env []string, cmd *exec.Cmd) *process {
+	t.Helper()
+	p := &process{t: t, cmd: cmd, exited: make(chan struct{})}
 	p.cmd.Env = append(dev.WithoutSettings(os.Environ()), env...)
 	p.cmd.Stderr = &p.stderr
 	out, w, err := os.Pipe()
@@ -119,11 +127,22 @@ func (p *process) line() string {
 
 func (p *process) signal(s os.Signal) { _ = p.cmd.Process.Signal(s) }
 
-// exitCode waits for the end of the process.
+// signalJob sends a signal to the process group of "seatkeeper run", as a shell or a scheduler does.
+func (p *process) signalJob(s syscall.Signal) { _ = syscall.Kill(-p.cmd.Process.Pid, s) }
+
+// diedOf returns the signal that terminated the process, or -1. The process must have exited.
+func (p *process) diedOf() syscall.Signal {
+	return p.cmd.ProcessState.Sys().(syscall.WaitStatus).Signal()
+}
+
+// exitCode waits for the end of the process, and returns its exit code as a shell reports it.
 func (p *process) exitCode() int {
 	p.t.Helper()
 	select {
 	case <-p.exited:
+		if s := p.diedOf(); s > 0 {
+			return cli.ExitSignal + int(s)
+		}
 		return p.cmd.ProcessState.ExitCode()
 	case <-time.After(patience):
 		p.t.Fatalf("%v does not end", p.cmd.Args)

@@ -9,7 +9,6 @@ import (
 	"net"
 	"net/http"
 	"os"
-	"os/signal"
 	"path/filepath"
 	"strings"
 	"syscall"
@@ -17,13 +16,17 @@ import (
 	"time"
 
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/dev"
-	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/seats"
 	"github.com/seatkeeper/seatkeeper/lease/license"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
 // A dev cluster of one node is enough for what one process does with its signals.
 func startOneNode(t *testing.T) dev.Ready {
+	t.Helper()
+	return startOneNodeWith(t, dev.SampleFeature{Name: "cad", Version: "1.0", Count: 1, Profile: "lifespan 2s grace 1s"})
+}
+
+func startOneNodeWith(t *testing.T, features ...dev.SampleFeature) dev.Ready {
 	t.Helper()
 	port := takePorts(t)
 	d, err := dev.NewCluster(programUnderTest(t), t.TempDir(), 1, port)
@@ -41,7 +44,7 @@ func startOneNode(t *testing.T) dev.Ready {
 	if err := d.WaitReady(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	if err := d.InstallLicence(t.Context(), []dev.SampleFeature{{Name: "cad", Version: "1.0", Count: 1, Profile: "lifespan 2s grace 1s", Borrow: ""}}); err != nil {
+	if err := d.InstallLicence(t.Context(), features); err != nil {
 		t.Fatal(err)
 	}
 	return dev.Ready{Addresses: []string{d.Nodes[0].API}, DataDir: d.Dir, SignerFile: d.Vendor.SignerFile,
@@ -82,17 +85,6 @@ func TestRunTellsOfALostSeat(t *testing.T) {
 				t.Errorf("stderr %q, want one line with the reason", got)
 			}
 		})
-	}
-}
-
-// nohup, and the shell for a script's background jobs, have signals ignored: so must CMD.
-func TestRunLeavesIgnoredSignalsToTheCommand(t *testing.T) {
-	signal.Ignore(syscall.SIGUSR2)
-	defer signal.Reset(syscall.SIGUSR2)
-	_, relay := seats.RelaySignals(t.Context())
-	defer relay.Stop()
-	if !signal.Ignored(syscall.SIGUSR2) {
-		t.Error("run catches a signal that was ignored, and CMD would not ignore it")
 	}
 }
 

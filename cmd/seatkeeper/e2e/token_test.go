@@ -304,7 +304,7 @@ func pausedProcess(t *testing.T, s *story) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	zombie.signal(syscall.SIGSTOP)
+	zombie.signalJob(syscall.SIGSTOP)
 	_, successor := s.sdk(t, "next", nil, client.SessionConfig{})
 	leases, err := successor.CheckoutWait(t.Context(), patience, client.Item{Feature: "process"})
 	if err != nil {
@@ -321,7 +321,7 @@ func pausedProcess(t *testing.T, s *story) {
 		}
 	}
 	verify(zombie.id, zombie.token, cli.ExitNotAllowed)
-	zombie.signal(syscall.SIGCONT)
+	zombie.signalJob(syscall.SIGCONT)
 	eventually(t, "the zombie to learn of its loss", func() error {
 		if !strings.Contains(zombie.stderr.String(), "lost the seat of process") {
 			return fmt.Errorf("stderr: %q", zombie.stderr.String())
@@ -407,7 +407,7 @@ func olderRun(t *testing.T, s *story) {
 	dir := t.TempDir()
 	state, moved := filepath.Join(dir, "state.json"), filepath.Join(dir, "moved.json")
 	old := s.startApplication(t, "older", state)
-	old.signal(syscall.SIGSTOP)
+	old.signalJob(syscall.SIGSTOP)
 	data, err := os.ReadFile(state)
 	if err != nil {
 		t.Fatal(err)
@@ -419,7 +419,7 @@ func olderRun(t *testing.T, s *story) {
 	if newer.id != old.id || newer.token != old.token {
 		t.Errorf("the newer run has lease %d token %d, want %d %d", newer.id, newer.token, old.id, old.token)
 	}
-	old.signal(syscall.SIGCONT)
+	old.signalJob(syscall.SIGCONT)
 	eventually(t, "the older run to be fenced", func() error {
 		if !strings.Contains(old.stderr.String(), "lost the seat of older") || !strings.Contains(old.stderr.String(), "fenced") {
 			return fmt.Errorf("stderr: %q", old.stderr.String())

@@ -1,3 +1,3 @@
-// Package child helps to run the external commands that a config file names. The package kills a canceled command's
-// subprocesses and limits how much output is kept.
+// Package child helps to run external commands. The package follows and terminates the subprocesses of a command, and
+// limits how much output is kept.
 package child

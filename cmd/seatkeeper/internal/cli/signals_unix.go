@@ -5,6 +5,7 @@ package cli
 import (
 	"os"
 	"syscall"
+	"time"
 
 	"golang.org/x/sys/unix"
 )
@@ -16,14 +17,13 @@ var (
 	ReloadSignals = []os.Signal{syscall.SIGHUP}
 	// PassedSignals are forwarded to the child process of "seatkeeper run".
 	PassedSignals = []os.Signal{syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP, syscall.SIGQUIT,
-		syscall.SIGUSR1, syscall.SIGUSR2, syscall.SIGWINCH}
+		syscall.SIGUSR1, syscall.SIGUSR2, syscall.SIGALRM, syscall.SIGXCPU, syscall.SIGWINCH}
 	TerminateSignal os.Signal = syscall.SIGTERM
 )
 
-// FromTerminal reports whether a signal probably came from the terminal, which also sends the signal to the child
-// process. If a signal from the terminal were also forwarded, the child would receive it twice. Many programs exit
-// immediately on a second interrupt.
-func FromTerminal(s os.Signal) bool {
+// MayBeFromTerminal reports whether a terminal can have sent the signal to this process group. That requires a signal
+// that terminals generate, and the group must be in the foreground.
+func MayBeFromTerminal(s os.Signal) bool {
 	switch s {
 	case syscall.SIGINT, syscall.SIGQUIT, syscall.SIGWINCH:
 	default:
@@ -38,19 +38,15 @@ func FromTerminal(s os.Signal) bool {
 	return err == nil && foreground == unix.Getpgrp()
 }
 
-// SignalOf returns the number of the signal that terminated a process, or false if the process exited normally.
-func SignalOf(p *os.ProcessState) (int, bool) {
-	status, ok := p.Sys().(syscall.WaitStatus)
-	if !ok || !status.Signaled() {
-		return 0, false
-	}
-	return int(status.Signal()), true
-}
-
 // EndsProcess reports whether the signal's default action is to terminate the process.
 func EndsProcess(s os.Signal) bool { return s != syscall.SIGWINCH }
 
-func SignalNumber(s os.Signal) int {
-	n, _ := s.(syscall.Signal)
-	return int(n)
+// DieOf terminates this process with a signal that it has caught. A shell stops its script after Ctrl-C only if the
+// running command dies of the signal. DieOf returns if the signal cannot terminate this process.
+func DieOf(s syscall.Signal) {
+	if os.Getpid() == 1 || !restoreDefaultAction(s) { // the kernel discards signals that PID 1 does not handle
+		return
+	}
+	_ = syscall.Kill(os.Getpid(), s)
+	time.Sleep(time.Second) // the signal may be delivered to another thread
 }

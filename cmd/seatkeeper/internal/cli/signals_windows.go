@@ -13,11 +13,9 @@ var (
 	TerminateSignal os.Signal = os.Kill
 )
 
-func FromTerminal(os.Signal) bool { return true }
-
-func SignalOf(*os.ProcessState) (int, bool) { return 0, false }
+func MayBeFromTerminal(os.Signal) bool { return true }
 
 func EndsProcess(os.Signal) bool { return true }
 
-// SignalNumber always returns the number of SIGINT, the only signal that a Windows console sends.
-func SignalNumber(os.Signal) int { return 2 }
+// DieOf does nothing, because a Windows process has only an exit code.
+func DieOf(syscall.Signal) {}

@@ -125,7 +125,7 @@ func holdBooking(ctx context.Context, a *cli.App, req *pb.BookingHoldRequest, sp
 		return err
 	}
 	defer c.Close()
-	ctx, signals := RelaySignals(ctx)
+	ctx, signals := cancelOnSignal(reportOutages(ctx, a, wait))
 	defer signals.Stop()
 	req.Tenant, req.ForMs = a.Cfg.Client.Tenant, uint64(span.Milliseconds())
 	until := time.Now().Add(wait)

@@ -1,11 +1,13 @@
 package seats
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"strconv"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -37,6 +39,7 @@ func pause(ctx context.Context, d time.Duration) {
 func checkoutWaiting(ctx context.Context, a *cli.App, c *cli.Conn, req *pb.CheckoutRequest, wait time.Duration, kept bool) (*pb.CheckoutResponse, error) {
 	until := time.Now().Add(wait)
 	reportPosition := queuePrinter(a)
+	ctx = reportOutages(ctx, a, wait)
 	for poll := time.Duration(0); ; poll = waitPoll { // the first request returns immediately with the queue position
 		left := max(0, time.Until(until))
 		keep := left
@@ -70,6 +73,36 @@ func queuePrinter(a *cli.App) func(position int) {
 			fmt.Fprintf(a.Stderr, "seatkeeper: no free seat; waiting at position %d\n", position)
 		}
 	}
+}
+
+// outageNoticeAfter is how long the cluster must be unreachable before a waiting command says so.
+const outageNoticeAfter = time.Second
+
+// reportOutages returns a context whose calls print one line to stderr when the cluster becomes unreachable, and
+// another when it responds again. A command that does not wait prints nothing, because it soon fails with an error.
+func reportOutages(ctx context.Context, a *cli.App, wait time.Duration) context.Context {
+	if wait <= 0 {
+		return ctx
+	}
+	addr := cmp.Or(a.Cfg.Client.Addr, client.DefaultAddress)
+	var mu sync.Mutex
+	silentSince, reported := time.Now(), false // silentSince is zero while the cluster responds
+	return client.WithRetryObserver(ctx, func(cause error) {
+		mu.Lock()
+		defer mu.Unlock()
+		switch {
+		case cause == nil:
+			if reported {
+				fmt.Fprintf(a.Stderr, "seatkeeper: %s is reachable again\n", addr)
+			}
+			silentSince, reported = time.Time{}, false
+		case silentSince.IsZero():
+			silentSince = time.Now()
+		case !reported && time.Since(silentSince) >= outageNoticeAfter:
+			reported = true
+			fmt.Fprintf(a.Stderr, "seatkeeper: cannot reach %s, retrying (%s)\n", addr, cli.OneLine(cause.Error()))
+		}
+	})
 }
 
 func leaveQueue(a *cli.App, c *cli.Conn, req *pb.CheckoutRequest) {

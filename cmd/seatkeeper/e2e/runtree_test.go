@@ -1,0 +1,518 @@
+//go:build linux
+
+package e2e
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"syscall"
+	"testing"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/dev"
+)
+
+// runCases are the tests of TestRunProcessTree. Each one has a feature of its own with two seats. Leases of the features
+// that are marked as brief expire after 3 seconds. All others outlast the test, so a free seat must have been released.
+var runCases = []struct {
+	feature string
+	brief   bool
+	test    func(runCase)
+}{
+	{"background", true, runCase.holdsSeatForBackgroundProcess},
+	{"daemon", false, runCase.holdsSeatForDaemon},
+	{"opt-out", false, runCase.releasesOnExit},
+	{"sigterm", false, runCase.terminatesDescendants},
+	{"revoked", true, runCase.terminatesDescendantsOnLoss},
+	{"stubborn", true, runCase.killsAfterLoss},
+	{"stubborn-child", false, runCase.killsAfterSignal},
+	{"killed", true, runCase.holdsSeatAfterSIGKILL},
+	{"killed-term", false, runCase.terminatesDescendantsAfterSIGKILL},
+	{"killed-waiting", false, runCase.leavesQueueAfterSIGKILL},
+	{"state", false, runCase.freesStateFile},
+	{"nested", false, runCase.nests},
+	{"init", false, runCase.worksAsInit},
+	{"signals", false, runCase.diesOfReceivedSignals},
+	{"reload", false, runCase.sparesHelpersOnHandledSignal},
+	{"nohup", false, runCase.keepsSignalsIgnored},
+	{"loop", false, runCase.stopsScriptOnCtrlC},
+	{"terminal", false, runCase.sharesTerminal},
+	{"descriptors", false, runCase.passesDescriptors},
+	{"scripts", false, runCase.findsScripts},
+	{"suspended", true, runCase.retakesSeatAfterSuspension},
+	{"displaced", true, runCase.terminatesIfSeatIsGoneAfterSuspension},
+}
+
+func TestRunProcessTree(t *testing.T) {
+	t.Parallel()
+	var features []dev.SampleFeature
+	for _, c := range runCases {
+		profile := "lifespan 10m grace 10m"
+		if c.brief {
+			profile = "lifespan 2s grace 1s"
+		}
+		features = append(features, dev.SampleFeature{Name: c.feature, Version: "1.0", Count: 2, Profile: profile + "\nshare: none"})
+	}
+	ready := startOneNodeWith(t, features...)
+	for _, c := range runCases {
+		t.Run(c.feature, func(t *testing.T) {
+			t.Parallel()
+			c.test(runCase{t, ready, c.feature})
+		})
+	}
+}
+
+type runCase struct {
+	*testing.T
+	ready   dev.Ready
+	feature string
+}
+
+// launcher is a script that starts a program, prints the program's PID and waits for it.
+const launcher = `sh -c 'echo $$; exec sleep 600'; true`
+
+// shell runs a bash script in a new process group. In the script, $RUN is "seatkeeper run FEATURE".
+func (c runCase) shell(script string, prepare ...func(*exec.Cmd)) *process {
+	cmd := exec.Command("bash", "-c", script)
+	cmd.Dir, cmd.SysProcAttr = c.TempDir(), &syscall.SysProcAttr{Setpgid: true}
+	for _, f := range prepare {
+		f(cmd)
+	}
+	p := startProcess(c.T, []string{"SEATKEEPER_ADDR=" + c.ready.Addresses[0], "RUN=" + programUnderTest(c) + " run " + c.feature}, cmd)
+	c.Cleanup(func() {
+		if c.Failed() {
+			p.signalJob(syscall.SIGKILL)
+			c.Logf("stderr: %s", p.stderr.String())
+		}
+	})
+	return p
+}
+
+// run starts "seatkeeper run" with the given flags and a shell script as its command.
+func (c runCase) run(flags, script string, prepare ...func(*exec.Cmd)) *process {
+	return c.shell(`exec $RUN `+flags+` -- sh -c '`+strings.ReplaceAll(script, `'`, `'\''`)+`'`, prepare...)
+}
+
+// program returns the process whose PID is the next line of output.
+func (c runCase) program(p *process) *os.Process {
+	c.Helper()
+	pid, err := strconv.Atoi(p.line())
+	if err != nil {
+		c.Fatal(err)
+	}
+	program, _ := os.FindProcess(pid)
+	c.Cleanup(func() { _ = program.Kill() })
+	return program
+}
+
+func running(p *os.Process) bool {
+	stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", p.Pid))
+	return err == nil && !strings.Contains(string(stat), ") Z ")
+}
+
+func (c runCase) awaitExit(p *os.Process) {
+	c.Helper()
+	eventually(c.T, "the program to exit", func() error {
+		if running(p) {
+			return errNotYet
+		}
+		return nil
+	})
+}
+
+func (c runCase) seats() int32 { return inUse(statusAt(c.ready, c.T), c.feature) }
+
+func (c runCase) wantSeats(want int32) {
+	c.Helper()
+	if got := c.seats(); got != want {
+		c.Fatalf("%d seats are in use, want %d", got, want)
+	}
+}
+
+func (c runCase) awaitSeats(want int32) {
+	c.Helper()
+	eventually(c.T, fmt.Sprint(want, " seats to be in use"), func() error {
+		if got := c.seats(); got != want {
+			return fmt.Errorf("%d are in use", got)
+		}
+		return nil
+	})
+}
+
+// wantRenewed checks that one seat is still held after a younger lease, which nobody renews, has expired.
+func (c runCase) wantRenewed() {
+	c.Helper()
+	runAt(c.ready, c.T, 0, "checkout", c.feature, "--user", "clock")
+	eventually(c.T, "the other lease to expire", func() error {
+		if strings.Contains(runAt(c.ready, c.T, 0, "leases", "--feature", c.feature), "clock") {
+			return errNotYet
+		}
+		return nil
+	})
+	c.awaitSeats(1)
+}
+
+func (c runCase) wantLine(p *process, want string) {
+	c.Helper()
+	if got := p.line(); got != want {
+		c.Fatalf("the command printed %q, want %q", got, want)
+	}
+}
+
+// wantExit checks that the process exits with a code, and does not die of a signal.
+func (c runCase) wantExit(p *process, want int) {
+	c.Helper()
+	if p.exitCode(); p.cmd.ProcessState.ExitCode() != want {
+		c.Fatalf("%v, want exit status %d", p.cmd.ProcessState, want)
+	}
+}
+
+func (c runCase) wantDeath(p *process, want syscall.Signal) {
+	c.Helper()
+	if p.exitCode(); p.diedOf() != want || p.cmd.ProcessState.Sys().(syscall.WaitStatus).CoreDump() {
+		c.Fatalf("%v, want signal: %v", p.cmd.ProcessState, want)
+	}
+}
+
+func (c runCase) holdsSeatForBackgroundProcess() {
+	p := c.run("", `sleep 600 >/dev/null 2>&1 & echo $!; until grep -q sleep /proc/$!/comm; do :; done; exit 7`)
+	program := c.program(p)
+	c.wantExit(p, 7) // also waits for the end of stderr
+	if _, err := io.ReadAll(p.stdout); err != nil {
+		c.Fatal(err)
+	}
+	wantWords(c.T, "stderr", p.stderr.String(), fmt.Sprintf("sleep (pid %d)", program.Pid), "--release-on-exit")
+	c.wantRenewed()
+	_ = program.Kill()
+	c.awaitSeats(0)
+}
+
+func (c runCase) holdsSeatForDaemon() {
+	p := c.run("", `(setsid sh -c 'echo $$; exec sleep 600 >/dev/null 2>&1' &)`)
+	program := c.program(p)
+	c.wantExit(p, 0)
+	p.signalJob(syscall.SIGKILL) // a CI runner cleans up the step's process group
+	c.wantSeats(1)
+	_ = program.Kill()
+	c.awaitSeats(0)
+}
+
+func (c runCase) releasesOnExit() {
+	p := c.run("--release-on-exit", `sleep 600 >/dev/null 2>&1 & echo $!`)
+	helper := c.program(p)
+	c.wantExit(p, 0)
+	c.wantSeats(0)
+	if !running(helper) || p.stderr.String() != "" {
+		c.Errorf("the helper must keep running without a message (running: %t)", running(helper))
+	}
+}
+
+func (c runCase) terminatesDescendants() {
+	p := c.run("", `(setsid sh -c 'echo $$; exec sleep 600' &); `+launcher)
+	first, second := c.program(p), c.program(p)
+	_ = second.Signal(syscall.SIGSTOP)
+	p.signal(syscall.SIGTERM)
+	c.awaitExit(first)
+	c.awaitExit(second)
+	c.wantDeath(p, syscall.SIGTERM)
+	c.awaitSeats(0)
+}
+
+// revoke revokes the seat. On a busy machine, the brief lease may be expired and about to be replaced, so revoke
+// repeats until "run" has noticed.
+func (c runCase) revoke(p *process) {
+	eventually(c.T, "run to lose its seat", func() error {
+		if strings.Contains(p.stderr.String(), "lost the seat") {
+			return nil
+		}
+		run(c.T, nil, "kill", "--feature", c.feature, "--addr", c.ready.Addresses[0])
+		return errNotYet
+	})
+}
+
+func (c runCase) terminatesDescendantsOnLoss() {
+	p := c.run("--on-lost term", launcher)
+	program := c.program(p)
+	c.revoke(p)
+	c.awaitExit(program)
+	c.wantExit(p, 128+int(syscall.SIGTERM)) // "run" itself received no signal
+}
+
+func (c runCase) killsAfterLoss() {
+	p := c.run("--on-lost term --kill-after 100ms", `trap "" TERM; `+launcher)
+	program := c.program(p)
+	c.revoke(p)
+	c.wantExit(p, 128+int(syscall.SIGKILL))
+	c.awaitExit(program)
+	wantWords(c.T, "stderr", p.stderr.String(), "SIGKILL", "--kill-after")
+}
+
+func (c runCase) killsAfterSignal() {
+	p := c.run("--kill-after 100ms", `sh -c 'trap "" TERM; echo $$; exec sleep 600'; true`)
+	program := c.program(p)
+	p.signal(syscall.SIGTERM)
+	c.wantDeath(p, syscall.SIGTERM)
+	c.awaitExit(program)
+	c.awaitSeats(0)
+}
+
+func (c runCase) holdsSeatAfterSIGKILL() {
+	p := c.run("", `echo $$; exec sleep 600 >/dev/null 2>&1`)
+	program := c.program(p)
+	p.signal(syscall.SIGKILL)
+	c.wantDeath(p, syscall.SIGKILL)
+	c.wantRenewed()
+	if !running(program) {
+		c.Fatal("the program was terminated")
+	}
+	_ = program.Kill()
+	c.awaitSeats(0)
+}
+
+func (c runCase) terminatesDescendantsAfterSIGKILL() {
+	p := c.run("--on-lost term", launcher)
+	program := c.program(p)
+	p.signal(syscall.SIGKILL)
+	c.awaitExit(program)
+	c.awaitSeats(0)
+}
+
+func (c runCase) leavesQueueAfterSIGKILL() {
+	runAt(c.ready, c.T, 0, "checkout", c.feature+"=2")
+	p := c.run("--wait 1h", "echo started")
+	p.waitToSay("waiting at position")
+	p.signal(syscall.SIGKILL)
+	eventually(c.T, "the queue to be empty", func() error {
+		if out := runAt(c.ready, c.T, 0, "queue", c.feature); strings.Contains(out, c.feature) {
+			return errors.New(out)
+		}
+		return nil
+	})
+	if out, _ := io.ReadAll(p.stdout); len(out) > 0 {
+		c.Errorf("the command ran: %s", out)
+	}
+}
+
+// A later step may use the same state file while a process of an earlier step is still running.
+func (c runCase) freesStateFile() {
+	flags := "--state " + filepath.Join(c.TempDir(), "state")
+	first := c.run(flags, `sleep 600 >/dev/null 2>&1 & echo $!`)
+	program := c.program(first)
+	c.wantExit(first, 0)
+	second := c.run(flags, `echo $$; exec sleep 600`)
+	c.program(second)
+	c.wantSeats(2)
+	_ = program.Kill()
+	c.awaitSeats(1)
+}
+
+func (c runCase) nests() {
+	p := c.run("", `$RUN -- sh -c 'sleep 600 >/dev/null 2>&1 & echo $!'`)
+	program := c.program(p)
+	c.wantExit(p, 0)
+	c.wantSeats(2)
+	_ = program.Kill()
+	c.awaitSeats(0)
+
+	// SIGKILL from the outer run must not keep the inner one from releasing its seat.
+	p = c.run("--kill-after 100ms", `$RUN -- sh -c 'trap "" TERM; echo $$; exec sleep 600'; true`)
+	program = c.program(p)
+	p.signal(syscall.SIGTERM)
+	c.awaitExit(program)
+	c.awaitSeats(0)
+
+	_, onTerminal := c.terminal()
+	p = c.run("", `exec $RUN -- sh -c 'echo up; exec sleep 600'`, onTerminal)
+	c.wantLine(p, "up")
+	p.signal(syscall.SIGINT)
+	c.wantDeath(p, syscall.SIGINT)
+	c.awaitSeats(0)
+}
+
+func (c runCase) worksAsInit() {
+	const container = "unshare --user --map-root-user --pid --fork --kill-child --mount-proc "
+	if out, err := exec.Command("sh", "-c", container+"true").CombinedOutput(); err != nil {
+		c.Skipf("cannot create a PID namespace: %v: %s", err, out)
+	}
+	p := c.shell(container + `$RUN --kill-after 100ms -- sh -c 'trap "" TERM; sleep 600 & exit 7'`)
+	c.wantExit(p, 7)
+	wantWords(c.T, "stderr", p.stderr.String(), "the container stops")
+	c.wantSeats(0)
+	c.wantExit(c.shell(container+`$RUN -- sh -c 'kill -TERM 1; sleep 600; true'`), 128+int(syscall.SIGTERM))
+	c.wantSeats(0)
+}
+
+func (c runCase) diesOfReceivedSignals() {
+	for _, s := range []syscall.Signal{syscall.SIGTERM, syscall.SIGINT, syscall.SIGHUP, syscall.SIGQUIT, syscall.SIGUSR1, syscall.SIGALRM, syscall.SIGXCPU} {
+		script := launcher
+		if s == syscall.SIGQUIT { // some shells ignore it
+			script = `echo $$; exec sleep 600`
+		}
+		p := c.run("", `ulimit -c 0; `+script)
+		program := c.program(p)
+		p.signal(s)
+		c.awaitExit(program)
+		c.wantDeath(p, s)
+		c.awaitSeats(0)
+	}
+	p := c.run("", `trap "exit 130" INT; echo up; while :; do sleep 0.02; done`)
+	c.wantLine(p, "up")
+	p.signal(syscall.SIGINT)
+	c.wantDeath(p, syscall.SIGINT)
+	c.wantExit(c.run("", `kill -TERM $$`), 128+int(syscall.SIGTERM)) // "run" itself received no signal
+}
+
+func (c runCase) sparesHelpersOnHandledSignal() {
+	p := c.run("", `trap "echo reloaded" HUP; sleep 600 & echo $!; while :; do sleep 0.02; done`)
+	helper := c.program(p)
+	for range 2 {
+		p.signal(syscall.SIGHUP)
+		c.wantLine(p, "reloaded")
+	}
+	if !running(helper) {
+		c.Error("SIGHUP has terminated the helper")
+	}
+}
+
+// nohup ignores SIGHUP, and a shell ignores SIGINT for a script's background jobs. The command must ignore them too.
+func (c runCase) keepsSignalsIgnored() {
+	p := c.shell(`trap "" HUP INT; exec $RUN -- sh -c 'kill -HUP 0; kill -INT 0; echo alive'`)
+	c.wantLine(p, "alive")
+	c.wantExit(p, 0)
+	c.wantSeats(0)
+}
+
+// terminal opens a pseudo-terminal. It returns the keyboard, and a function that makes a command the foreground job.
+func (c runCase) terminal() (keyboard *os.File, attach func(*exec.Cmd)) {
+	must := func(err error) {
+		if err != nil {
+			c.Fatal(err)
+		}
+	}
+	keyboard, err := os.OpenFile("/dev/ptmx", os.O_RDWR|syscall.O_NOCTTY, 0)
+	must(err)
+	c.Cleanup(func() { keyboard.Close() })
+	must(unix.IoctlSetPointerInt(int(keyboard.Fd()), unix.TIOCSPTLCK, 0))
+	number, err := unix.IoctlGetUint32(int(keyboard.Fd()), unix.TIOCGPTN)
+	must(err)
+	tty, err := os.OpenFile(fmt.Sprint("/dev/pts/", number), os.O_RDWR|syscall.O_NOCTTY, 0)
+	must(err)
+	c.Cleanup(func() { tty.Close() })
+	return keyboard, func(cmd *exec.Cmd) {
+		cmd.Stdin, cmd.SysProcAttr = tty, &syscall.SysProcAttr{Setsid: true, Setctty: true}
+	}
+}
+
+const ctrlC, ctrlZ = "\x03", "\x1a"
+
+func (c runCase) stopsScriptOnCtrlC() {
+	keyboard, onTerminal := c.terminal()
+	p := c.shell(`$RUN -- sh -c 'echo up; exec sleep 600'; echo continued`, onTerminal)
+	c.wantLine(p, "up")
+	fmt.Fprint(keyboard, ctrlC)
+	c.wantDeath(p, syscall.SIGINT)
+	if out, _ := io.ReadAll(p.stdout); len(out) > 0 {
+		c.Errorf("the script printed %q after Ctrl-C", out)
+	}
+	c.wantSeats(0)
+}
+
+func (c runCase) sharesTerminal() {
+	keyboard, onTerminal := c.terminal()
+	p := c.run("", `trap "echo int" INT; trap "echo winch" WINCH; read word; echo $word; while :; do sleep 0.02; done`, onTerminal)
+	fmt.Fprintln(keyboard, "typed")
+	c.wantLine(p, "typed")
+	fmt.Fprint(keyboard, ctrlC)
+	c.wantLine(p, "int")
+	p.signal(syscall.SIGWINCH) // takes the same path as a second copy of Ctrl-C would
+	c.wantLine(p, "winch")
+	p.signal(syscall.SIGINT)
+	c.wantLine(p, "int")
+
+	keyboard, onTerminal = c.terminal()
+	p = c.shell(`exec 2>&0; set -m; $RUN -- sh -c 'echo up; read word; echo $word; exit 7'; echo $?; fg >/dev/null`, onTerminal)
+	c.wantLine(p, "up")
+	fmt.Fprint(keyboard, ctrlZ)
+	c.wantLine(p, strconv.Itoa(128+int(syscall.SIGTSTP)))
+	fmt.Fprintln(keyboard, "resumed")
+	c.wantLine(p, "resumed")
+	c.wantExit(p, 7)
+}
+
+// The command inherits descriptors such as those of make's jobserver, and nothing keeps them open behind its back.
+func (c runCase) passesDescriptors() {
+	p := c.shell(`exec $RUN -- sh -c 'sleep 600 3>&- 7>&- & echo $! >&3; echo seven >&7' 3>&1 7>&1 >/dev/null 2>&1`)
+	c.program(p)
+	c.wantLine(p, "seven")
+	if _, err := io.ReadAll(p.stdout); err != nil {
+		c.Fatal(err)
+	}
+	c.wantSeats(1)
+}
+
+func (c runCase) findsScripts() {
+	p := c.shell(`printf 'echo "script $1"' >plain; printf '#!/bin/sh\necho found' >here; printf '\177ELF\0\0' >binary; chmod +x *
+		$RUN -- ./plain 'a b'; PATH=.:$PATH $RUN -- here; $RUN -- ./binary; echo $?`)
+	for _, want := range []string{"script a b", "found", "126"} {
+		c.wantLine(p, want)
+	}
+	c.wantSeats(0)
+}
+
+func (c runCase) retakesSeatAfterSuspension() {
+	runAt(c.ready, c.T, 0, "booking", "create", "job", c.feature+"=2", "--for", "1h")
+	p := c.run("-n 2 --booking job --on-lost term", `echo $$; exec sleep 600`)
+	program := c.program(p)
+	p.signalJob(syscall.SIGSTOP)
+	c.awaitSeats(0)
+	p.signalJob(syscall.SIGCONT)
+	eventually(c.T, "run to take its seats again", func() error {
+		if !running(program) {
+			c.Fatal("the program was terminated")
+		}
+		if !strings.Contains(p.stderr.String(), "checked out a seat of "+c.feature+" again") {
+			return errNotYet
+		}
+		return nil
+	})
+	c.awaitSeats(2)
+}
+
+func (c runCase) terminatesIfSeatIsGoneAfterSuspension() {
+	p := c.run("--on-lost term", `echo $$; exec sleep 600`)
+	c.program(p)
+	p.signalJob(syscall.SIGSTOP)
+	c.awaitSeats(0)
+	runAt(c.ready, c.T, 0, "booking", "create", "other", c.feature+"=2", "--for", "1h")
+	p.signalJob(syscall.SIGCONT)
+	c.wantExit(p, 128+int(syscall.SIGTERM))
+}
+
+func TestWaitingCommandsReportAnUnreachableCluster(t *testing.T) {
+	t.Parallel()
+	addr := fmt.Sprint("127.0.0.1:", takePorts(t))
+	var waiting []*process
+	for _, line := range []string{"run cad --wait 1h -- true", "checkout cad --wait 1h", "booking create job cad --for 1h --wait 1h"} {
+		waiting = append(waiting, start(t, []string{"SEATKEEPER_ADDR=" + addr}, strings.Fields(line)...))
+	}
+	for _, p := range waiting {
+		p.waitToSay("seatkeeper: cannot reach " + addr + ", retrying (connection refused)\n")
+	}
+}
+
+func TestRunRejectsInvalidKillAfter(t *testing.T) {
+	for _, value := range []string{"-1s", "25h"} {
+		code, _, stderr := run(t, nil, "run", "cad", "--addr", fmt.Sprint("127.0.0.1:", takePorts(t)), "--kill-after="+value, "--", "true")
+		if code != cli.ExitUsage || !strings.Contains(stderr, "--kill-after") {
+			t.Errorf("--kill-after=%s: exit code %d: %s", value, code, stderr)
+		}
+	}
+}

@@ -1,0 +1,82 @@
+//go:build unix && !linux
+
+package child
+
+import (
+	"io"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"syscall"
+
+	"golang.org/x/sys/unix"
+)
+
+// markerFD is the lowest number for the descriptor that marks descendants. Shell scripts reuse the numbers below 10.
+const markerFD = 100
+
+// treeSystem follows a tree without a subreaper, which macOS lacks. All descendants inherit the write end of a pipe,
+// and the tree is empty when the last of them has closed it. A process that closes its inherited descriptors escapes.
+type treeSystem struct {
+	// known holds the descendants of the last listing, so that they are still found after their parent has exited.
+	known map[int]Process
+}
+
+func (t *Tree) start(cmd *exec.Cmd) error {
+	r, w, err := os.Pipe()
+	if err != nil {
+		return err
+	}
+	marker, err := unix.FcntlInt(w.Fd(), unix.F_DUPFD, markerFD) // unlike w, the copy stays open across exec
+	w.Close()
+	if err == nil {
+		err = cmd.Start()
+		unix.Close(marker)
+	}
+	if err != nil {
+		r.Close()
+		return err
+	}
+	go func() {
+		defer r.Close()
+		_ = cmd.Wait() // the only possible error is the exit status
+		t.Status = statusOf(cmd.ProcessState.Sys().(syscall.WaitStatus))
+		close(t.Exited)
+		_, _ = io.Copy(io.Discard, r)
+		close(t.Empty)
+	}()
+	return nil
+}
+
+func (t *Tree) descendants() []Process {
+	ps := exec.Command("/bin/ps", "-A", "-o", "pid=", "-o", "ppid=", "-o", "pgid=", "-o", "state=", "-o", "comm=")
+	out, err := ps.Output()
+	if err != nil {
+		return nil
+	}
+	var table []Process
+	for line := range strings.Lines(string(out)) {
+		f := strings.Fields(line)
+		if len(f) < 5 {
+			continue
+		}
+		p := Process{Name: filepath.Base(strings.Join(f[4:], " ")), zombie: f[3][0] == 'Z'}
+		p.PID, _ = strconv.Atoi(f[0])
+		p.parent, _ = strconv.Atoi(f[1])
+		p.group, _ = strconv.Atoi(f[2])
+		if old, ok := t.system.known[p.PID]; ok && p.parent == 1 && p.group == old.group && p.Name == old.Name {
+			p.parent = os.Getpid()
+		}
+		if p.PID > 1 && p.PID != ps.Process.Pid {
+			table = append(table, p)
+		}
+	}
+	found := descendantsIn(table)
+	t.system.known = map[int]Process{}
+	for _, p := range found {
+		t.system.known[p.PID] = p
+	}
+	return found
+}

@@ -1,0 +1,89 @@
+package child
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"runtime"
+	"strconv"
+	"strings"
+	"syscall"
+
+	"golang.org/x/sys/unix"
+)
+
+// supervisorName is the process name of a process that follows a Tree. The kernel allows 15 bytes.
+const supervisorName = "seatkeeper-hold"
+
+// treeSystem is empty on Linux. This process is a subreaper, so the kernel makes it the parent of every orphaned
+// descendant, even of one that has called setsid.
+type treeSystem struct{}
+
+func (t *Tree) start(cmd *exec.Cmd) error {
+	// This fails only in some emulators and sandboxes. The command must still run there, although its orphans escape.
+	if err := unix.Prctl(unix.PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0); err != nil {
+		fmt.Fprintf(cmd.Stderr, "seatkeeper: this system cannot track processes whose parent has exited: PR_SET_CHILD_SUBREAPER: %v\n", err)
+	}
+	_ = os.WriteFile("/proc/self/comm", []byte(supervisorName), 0)
+	started := make(chan error)
+	go func() {
+		runtime.LockOSThread() // Pdeathsig fires when the thread that started the child exits
+		err := cmd.Start()
+		started <- err
+		if err == nil {
+			t.reap(cmd.Process.Pid)
+		}
+	}()
+	return <-started
+}
+
+// reap waits for all children of this process, until none is left.
+func (t *Tree) reap(command int) {
+	defer close(t.Empty)
+	for {
+		var status syscall.WaitStatus
+		pid, err := syscall.Wait4(-1, &status, syscall.WALL, nil)
+		switch {
+		case errors.Is(err, syscall.EINTR):
+		case err != nil:
+			return
+		case pid == command:
+			t.Status, command = statusOf(status), 0
+			close(t.Exited)
+		}
+	}
+}
+
+func (t *Tree) descendants() []Process {
+	// The numbers in a /proc of another PID namespace would name the wrong processes.
+	if self, _ := os.Readlink("/proc/self"); self != strconv.Itoa(os.Getpid()) {
+		return nil
+	}
+	entries, _ := os.ReadDir("/proc")
+	var table []Process
+	for _, e := range entries {
+		if pid, err := strconv.Atoi(e.Name()); err == nil {
+			if p, ok := readProcess(pid); ok {
+				table = append(table, p)
+			}
+		}
+	}
+	return descendantsIn(table)
+}
+
+// readProcess parses /proc/PID/stat, which begins with "PID (NAME) STATE PARENT GROUP". The name may contain spaces and
+// parentheses.
+func readProcess(pid int) (p Process, ok bool) {
+	data, _ := os.ReadFile("/proc/" + strconv.Itoa(pid) + "/stat")
+	stat := string(data)
+	left, right := strings.IndexByte(stat, '('), strings.LastIndexByte(stat, ')')
+	if left < 0 || right < left {
+		return p, false // the process has exited
+	}
+	var state string
+	_, err := fmt.Sscan(stat[right+1:], &state, &p.parent, &p.group)
+	p.PID, p.Name, p.zombie = pid, stat[left+1:right], state == "Z"
+	p.Supervisor = p.Name == supervisorName
+	return p, err == nil
+}

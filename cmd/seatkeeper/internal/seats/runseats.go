@@ -1,0 +1,285 @@
+package seats
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
+	"github.com/seatkeeper/seatkeeper/lease"
+	"github.com/seatkeeper/seatkeeper/lease/offline"
+	"github.com/seatkeeper/seatkeeper/rpc/client"
+	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
+)
+
+// returnTimeout limits how long releasing seats may take after the child exits, because the user is waiting for the
+// prompt. Leases that could not be released expire on their own.
+const returnTimeout = 5 * time.Second
+
+// retakeTimeout limits how long "run" tries to get a seat again before it treats the seat as lost. The timeout is longer
+// than a leader election takes.
+const retakeTimeout = 3 * time.Second
+
+// stateLockWait is how long "run" waits for a state file that is in use. The supervisor of a killed run unlocks the file
+// only after its command has exited.
+const stateLockWait = 3 * time.Second
+
+// heldSeats are the seats of one "seatkeeper run".
+type heldSeats struct {
+	app     *cli.App
+	spec    *runSpec
+	client  *client.Client
+	session *client.Session
+	// env holds the environment variables that describe the seats to the command.
+	env []string
+	// lost receives a value when the command must be terminated, because a seat was lost.
+	lost chan struct{}
+	// stopReacquiring stops the goroutines that check out lost seats again, and waits for them.
+	stopReacquiring func()
+}
+
+func newHeldSeats(a *cli.App, spec *runSpec) *heldSeats {
+	return &heldSeats{app: a, spec: spec, lost: make(chan struct{}, 1), stopReacquiring: func() {}}
+}
+
+// checkOut checks out the seats and keeps them in the background. Call release afterwards, even if checkOut fails.
+func (h *heldSeats) checkOut(ctx context.Context) (err error) {
+	if h.client, err = cli.NewClient(h.spec.Client, h.spec.CallTimeout); err != nil {
+		return err
+	}
+	ctx = reportOutages(ctx, h.app, h.spec.Wait)
+	if h.session, err = h.openSession(ctx); err != nil {
+		return cli.APIError(err)
+	}
+	leases, err := h.session.CheckoutWait(ctx, h.spec.Wait, h.spec.Items...)
+	if err != nil && !h.spec.WaitGiven {
+		leases, err = h.waitInsideBooking(ctx, err)
+	}
+	if err != nil {
+		return cli.APIError(err)
+	}
+	for _, l := range h.session.Leases() {
+		if !slices.ContainsFunc(leases, func(asked *client.Lease) bool { return asked.ID() == l.ID() }) {
+			_ = l.CheckIn(ctx) // release a lease that a crashed earlier run held and this run does not need
+		}
+	}
+	h.env = leaseEnv(h.session, leases)
+	if until := borrowedUntil(leases); !until.IsZero() {
+		fmt.Fprintf(h.app.Stderr, "seatkeeper: using seats that are borrowed until %s\n", until.Local().Format(time.DateTime))
+		h.env = append(h.env, "SEATKEEPER_BORROWED_UNTIL="+until.UTC().Format(time.RFC3339))
+	}
+	if !h.spec.TermOnLoss {
+		var keepers sync.WaitGroup
+		running, stop := context.WithCancel(context.Background())
+		h.stopReacquiring = func() { stop(); keepers.Wait() }
+		for i, l := range leases {
+			keepers.Go(func() { reacquire(running, h.app, h.session, l, h.spec.Items[i]) })
+		}
+	}
+	return nil
+}
+
+func (h *heldSeats) openSession(ctx context.Context) (*client.Session, error) {
+	cfg := client.SessionConfig{
+		InstanceID:      h.spec.InstanceID,
+		Principal:       h.spec.Principal,
+		StateFile:       h.spec.StateFile,
+		BorrowFolder:    h.spec.BorrowFolder,
+		Booking:         h.spec.Booking,
+		BookingOptional: h.spec.BookingOptional,
+		OnQueued:        queuePrinter(h.app),
+		Idle:            idleSince(h.spec.IdleFile),
+		OnStateChange:   h.leaseChanged,
+	}
+	for until := time.Now().Add(stateLockWait); ; pause(ctx, 20*time.Millisecond) {
+		session, err := h.client.OpenSession(ctx, cfg)
+		if !errors.Is(err, client.ErrStateInUse) {
+			return session, err
+		}
+		if ctx.Err() != nil || time.Now().After(until) {
+			return nil, fmt.Errorf("%w: wait until the earlier run's command has exited, or use another file", err)
+		}
+	}
+}
+
+// release checks in the seats.
+func (h *heldSeats) release() {
+	if h.client == nil {
+		return
+	}
+	h.stopReacquiring()
+	ctx, cancel := context.WithTimeout(context.Background(), returnTimeout)
+	defer cancel()
+	if err := h.client.Close(ctx); err != nil {
+		fmt.Fprintf(h.app.Stderr, "seatkeeper: failed to release the seats: %s\n", cli.OneLine(err.Error()))
+	}
+}
+
+// leaveForNextRun stops renewing the seats. The next run with the same state file can take them over until they expire.
+func (h *heldSeats) leaveForNextRun() {
+	h.stopReacquiring()
+	h.session.Suspend()
+}
+
+// discardStateFile frees the state file for the next run, which then gets seats of its own.
+func (h *heldSeats) discardStateFile() {
+	if err := h.session.DiscardStateFile(); err != nil {
+		fmt.Fprintf(h.app.Stderr, "seatkeeper: failed to remove the state file: %s\n", cli.OneLine(err.Error()))
+	}
+}
+
+// expiryMargin is extra waiting time for the leader to revoke a lease after the lease has expired.
+const expiryMargin = 5 * time.Second
+
+// waitInsideBooking retries a denied checkout if other leases of the same booking hold the seats. The leases may belong
+// to a killed job step, so waitInsideBooking waits until they are due to expire. If the leases are renewed, their job
+// step is still running, and the checkout fails.
+func (h *heldSeats) waitInsideBooking(ctx context.Context, refusal error) ([]*client.Lease, error) {
+	a, s, items, booking, who := h.app, h.session, h.spec.Items, h.spec.Booking, h.spec.Principal
+	e, ok := errors.AsType[*client.Error](refusal)
+	if booking == "" || !ok || e.Final || !slices.Contains([]lease.Reason{lease.NoSeats, lease.MaxReached, lease.ReservedForOthers}, e.Reason) {
+		return nil, refusal
+	}
+	req := &pb.PreviewRequest{User: who.User, Host: who.Host, Display: who.Display, VendorDefined: who.VendorDefined, Project: who.Project,
+		Booking: booking, Tenant: a.Cfg.Client.Tenant}
+	for _, it := range items {
+		req.Items = append(req.Items, &pb.Item{Feature: it.Feature, Version: it.Version, Count: int32(it.Count)})
+	}
+	preview, _ := h.client.Seats().Preview(ctx, req) // if this fails, the original denial is returned
+	switch {
+	case preview.GetGranted(): // the old lease has just been released or has expired
+		return s.Checkout(ctx, items...)
+	case preview.GetBookingWaitMs() == 0:
+		return nil, refusal
+	}
+	wait := min(cli.Millis(preview.GetBookingWaitMs())+expiryMargin, lease.MaxWait)
+	fmt.Fprintf(a.Stderr, "seatkeeper: another step holds the seats of booking %s; waiting up to %s for its lease to be released or to expire\n", booking, wait)
+	return s.CheckoutWait(ctx, wait, items...)
+}
+
+// The reacquire function checks out a lost seat again, so that the child process does not keep running without a seat.
+// The function gives up if an operator or the idle timeout revoked the lease. The new checkout joins the wait queue,
+// because a busy pool serves queued requests first.
+func reacquire(ctx context.Context, a *cli.App, s *client.Session, l *client.Lease, item client.Item) {
+	for ctx.Err() == nil {
+		select {
+		case <-ctx.Done():
+			return
+		case <-l.Lost():
+		}
+		if why := string(l.Reason()); why == lease.ReleasedByAdmin.String() || why == lease.ReleasedTimeout.String() {
+			return
+		}
+		got, err := s.CheckoutWait(ctx, lease.MaxWait, item)
+		if err == nil {
+			if got[0].ID() != l.ID() && l.Borrowed() == nil { // leaseChanged reports a restored lease, so report only a new one here
+				fmt.Fprintf(a.Stderr, "seatkeeper: checked out a seat of %s again (lease %d)\n", item.Feature, got[0].ID())
+			}
+			l = got[0]
+			continue
+		}
+		if e := (*client.Error)(nil); errors.As(err, &e) && e.Final && ctx.Err() == nil {
+			fmt.Fprintf(a.Stderr, "seatkeeper: cannot check out a seat of %s again: %s\n", item.Feature, cli.OneLine(e.Message))
+			return
+		}
+		pause(ctx, retryPause)
+	}
+}
+
+// borrowedUntil returns the earliest expiry of the borrowed seats among leases, or the zero time if none is borrowed.
+func borrowedUntil(leases []*client.Lease) (first time.Time) {
+	for _, l := range leases {
+		if seat := l.Borrowed(); seat != nil && (first.IsZero() || seat.Until().Before(first)) {
+			first = seat.Until()
+		}
+	}
+	return first
+}
+
+// idleSince returns a function that measures the time since a file was last modified, or nil if no file is named. A
+// missing file counts as zero idle time.
+func idleSince(file string) func() time.Duration {
+	if file == "" {
+		return nil
+	}
+	return func() time.Duration {
+		info, err := os.Stat(file)
+		if err != nil {
+			return 0
+		}
+		return max(0, time.Since(info.ModTime()))
+	}
+}
+
+// leaseEnv returns the environment variables that tell the child process its session ID, lease IDs and fencing tokens.
+// The child can pass the fencing tokens to resources that check them.
+func leaseEnv(s *client.Session, leases []*client.Lease) []string {
+	var ids, tokens []string
+	for _, l := range leases {
+		ids = append(ids, l.ID().String())
+		tokens = append(tokens, strconv.FormatUint(uint64(l.Token()), 10))
+	}
+	return []string{
+		"SEATKEEPER_SESSION_ID=" + s.ID().String(),
+		"SEATKEEPER_LEASE_ID=" + strings.Join(ids, ","),
+		"SEATKEEPER_FENCING_TOKEN=" + strings.Join(tokens, ","),
+	}
+}
+
+// leaseChanged prints a line to stderr when a seat is lost or restored while the command is running. With
+// --on-lost=term, losing a seat also terminates the command, unless one attempt to take the seat again succeeds. The
+// lease may have expired only because the job was suspended.
+func (h *heldSeats) leaseChanged(c client.Change) {
+	l, stderr := c.Lease, h.app.Stderr
+	id, borrowed := l.ID(), l.Borrowed() != nil
+	switch {
+	case c.To == client.Lost && (borrowed || h.spec.TermOnLoss) && retake(l):
+		if !borrowed && l.ID() != id {
+			fmt.Fprintf(stderr, "seatkeeper: lease %d had expired; checked out a seat of %s again (lease %d)\n", id, l.Feature(), l.ID())
+		}
+	case c.To == client.Lost:
+		fmt.Fprintf(stderr, "seatkeeper: lost the seat of %s (lease %d): %s\n", l.Feature(), id, lostText(cmp.Or(l.Reason(), c.Reason), h.spec.TermOnLoss))
+		if h.spec.TermOnLoss {
+			select {
+			case h.lost <- struct{}{}:
+			default:
+			}
+		}
+	case c.From == client.Lost:
+		fmt.Fprintf(stderr, "seatkeeper: the seat of %s (lease %d) is valid again, because the cluster had not revoked it\n", l.Feature(), id)
+	}
+}
+
+// retake briefly tries to get a lost seat again, and reports whether it succeeded. It does not undo a revocation by an
+// operator or the idle timeout.
+func retake(l *client.Lease) bool {
+	ctx, cancel := context.WithTimeout(context.Background(), retakeTimeout)
+	defer cancel()
+	if string(l.Reason()) == lease.ReleasedMissedHeartbeat.String() {
+		_ = l.Session().Renew(ctx) // the local clock may be the only source of that reason, so ask the cluster
+	}
+	return l.Retake(ctx) == nil
+}
+
+func lostText(reason lease.Reason, terminates bool) string {
+	why := string(reason)
+	switch why {
+	case "":
+		why = "the cluster was unreachable for too long"
+	case string(offline.Expired):
+		why = "the borrow period expired or the seat was returned"
+	case lease.ReleasedTimeout.String():
+		why += " (the seat was idle for longer than the policy allows)"
+	}
+	if terminates {
+		return why + "; sending SIGTERM to the command"
+	}
+	return why + "; the command keeps running (use --on-lost=term to terminate it)"
+}

@@ -1,0 +1,265 @@
+package seats
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"os"
+	"strconv"
+	"strings"
+	"sync"
+	"syscall"
+	"time"
+
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/child"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
+)
+
+const (
+	// exitSettle is how long "run" waits for descendants after the command has exited. It covers processes that exit
+	// together with the command, such as the other end of a pipe.
+	exitSettle = 250 * time.Millisecond
+	// terminateSettle is how long "run" waits for descendants that were told to terminate.
+	terminateSettle = 2 * time.Second
+	// sweepEvery is how often the supervisor looks for processes that were forked while it signaled the tree.
+	sweepEvery = 100 * time.Millisecond
+	// maxNamed limits how many descendants a message names.
+	maxNamed = 10
+)
+
+// supervisor holds the seats for a command and its descendants. runlink.go explains why it is a separate process.
+type supervisor struct {
+	app   *cli.App
+	spec  *runSpec
+	link  *runLink
+	seats *heldSeats
+	tree  *child.Tree
+	// detach disconnects the supervisor from the caller of "run".
+	detach func()
+	// runKilled is link.closed for as long as "run" is expected to be alive, and nil after that.
+	runKilled <-chan struct{}
+
+	// commandOnly holds the signals that have reached the command, but not all of its descendants.
+	commandOnly map[syscall.Signal]jobSignal
+	// terminatedBy is the last signal that was sent to the whole tree, or 0.
+	terminatedBy syscall.Signal
+	sweepUntil   time.Time
+	// killAt is when --kill-after takes effect, or zero. killing is true from then on.
+	killAt  time.Time
+	killing bool
+}
+
+// supervise is the main function of the supervisor. Its exit code does not matter to "run", which gets a runReport.
+func supervise(in, out *os.File) int {
+	link, spec, err := acceptLink(in, out)
+	if err != nil {
+		return cli.ExitError1 // "run" was killed before it sent the runSpec
+	}
+	s := &supervisor{
+		app:  &cli.App{Stderr: os.Stderr, Cfg: &config.Loaded{Config: config.Config{Client: spec.Client}}},
+		spec: spec, link: link, detach: sync.OnceFunc(child.Detach), runKilled: link.closed,
+		commandOnly: map[syscall.Signal]jobSignal{},
+	}
+	if failure, ok := s.start(); !ok {
+		s.seats.release()
+		link.report(failure)
+		return cli.ExitError1
+	}
+	s.follow()
+	return cli.ExitOK
+}
+
+// start checks out the seats and starts the command. A signal or the death of "run" interrupts the checkout.
+func (s *supervisor) start() (failure runReport, ok bool) {
+	s.seats = newHeldSeats(s.app, s.spec)
+	ctx, cancel := context.WithCancel(context.Background())
+	defer cancel()
+	done := make(chan error)
+	go func() { done <- s.seats.checkOut(ctx) }()
+	var interrupt syscall.Signal
+	for interrupt == 0 {
+		select {
+		case sig := <-s.link.signals:
+			if cli.EndsProcess(sig.number) {
+				interrupt = sig.number
+			}
+		case <-s.runKilled:
+			s.detach()
+			interrupt = syscall.SIGKILL
+		case err := <-done:
+			if err == nil {
+				s.tree, err = startCommand(s.spec, s.seats.env)
+			}
+			if err != nil {
+				return errorReport(err), false
+			}
+			return runReport{}, true
+		}
+	}
+	cancel()
+	<-done
+	return runReport{Code: cli.ExitSignal + int(interrupt), Signal: interrupt}, false
+}
+
+// follow reports the result when the command has exited, and releases the seats when they are no longer needed.
+func (s *supervisor) follow() {
+	s.wait(s.tree.Exited, nil)
+	result := s.commandExited()
+	empty := s.wait(s.tree.Empty, time.After(exitSettle))
+	if !empty && s.terminatedBy != 0 {
+		empty = s.awaitTermination()
+	}
+	if !empty && s.spec.IsInit {
+		// The kernel kills all processes when "run" exits, including this one, so the seats must be released first.
+		s.printRunning("terminating them, because the container stops when \"seatkeeper run\" exits")
+		s.spec.KillAfter = cmp.Or(s.spec.KillAfter, terminateSettle)
+		s.terminate(jobSignal{number: syscall.SIGTERM})
+		s.awaitTermination()
+	}
+	// If "run" was killed, the next run with the same state file is entitled to the same leases.
+	resumable := s.spec.StateFile != "" && !s.link.runIsAlive()
+	finish := s.seats.release
+	if resumable {
+		finish = s.seats.leaveForNextRun
+	}
+	if empty || s.spec.IsInit || s.spec.ReleaseOnExit {
+		finish()
+		s.link.report(result)
+		return
+	}
+	s.printRunning("the seats stay checked out until they exit (use --release-on-exit if they need no seat)")
+	if !resumable {
+		s.seats.discardStateFile()
+	}
+	s.runKilled = nil
+	s.detach() // before "run" exits, because the terminal may then hang up
+	result.Detached = true
+	s.link.report(result)
+	s.wait(s.tree.Empty, nil)
+	finish()
+}
+
+// commandExited returns the result of the command. If a signal for the job has ended the command, commandExited passes
+// that signal on to the descendants.
+func (s *supervisor) commandExited() runReport {
+	status := s.tree.Status
+	r := runReport{Code: status.Code, Signal: status.Signal}
+	switch {
+	case status.Signal != 0:
+		r.Code = cli.ExitSignal + int(status.Signal)
+	case status.Code > cli.ExitSignal: // many programs handle signal n, clean up and exit with 128+n
+		r.Signal = syscall.Signal(status.Code - cli.ExitSignal)
+	}
+	if sig, ok := s.commandOnly[r.Signal]; ok {
+		s.terminate(sig)
+	}
+	if s.terminatedBy != 0 {
+		s.sweepUntil = time.Now().Add(terminateSettle) // the command's children have just become orphans
+	}
+	if s.killing && r.Signal == syscall.SIGKILL {
+		r.Signal = s.terminatedBy
+	}
+	return r
+}
+
+// awaitTermination waits for descendants that were told to terminate, and reports whether all have exited. The wait is
+// limited even after SIGKILL, because the supervisor cannot kill the processes of another user.
+func (s *supervisor) awaitTermination() bool {
+	return s.wait(s.tree.Empty, time.After(max(0, time.Until(s.killAt))+terminateSettle))
+}
+
+// wait handles signals and lost seats until done is closed or the timeout fires. It reports whether done was closed.
+func (s *supervisor) wait(done <-chan struct{}, timeout <-chan time.Time) bool {
+	var sweep <-chan time.Time
+	for {
+		switch {
+		case sweep != nil:
+		case s.killing, time.Now().Before(s.sweepUntil):
+			sweep = time.After(sweepEvery)
+		}
+		var kill <-chan time.Time
+		if !s.killAt.IsZero() && !s.killing {
+			kill = time.After(time.Until(s.killAt))
+		}
+		select {
+		case <-done:
+			return true
+		case <-timeout:
+			return isClosed(done) // both are ready if the job was suspended
+		case sig := <-s.link.signals:
+			s.forward(sig)
+		case <-s.seats.lost:
+			s.terminate(jobSignal{number: syscall.SIGTERM})
+		case <-s.runKilled:
+			s.runKilled = nil
+			s.detach()
+			if s.spec.TermOnLoss {
+				s.terminate(jobSignal{number: syscall.SIGTERM})
+			}
+		case <-kill:
+			s.killing = true
+			s.tree.Kill()
+			fmt.Fprintf(s.app.Stderr, "seatkeeper: sent SIGKILL to the processes that were still running after %s (--kill-after)\n", s.spec.KillAfter)
+		case <-sweep:
+			if sweep = nil; s.killing {
+				s.tree.Kill()
+			} else {
+				s.tree.TerminateOrphans()
+			}
+		}
+	}
+}
+
+// forward passes on a signal. SIGTERM and SIGINT ask the whole job to stop. Any other signal may have a special meaning
+// to the command, and so may Ctrl-C to an interactive one, while the same signal would kill its helpers.
+func (s *supervisor) forward(sig jobSignal) {
+	stops := sig.number == syscall.SIGTERM || sig.number == syscall.SIGINT && !sig.fromTerminal
+	if stops || isClosed(s.tree.Exited) && cli.EndsProcess(sig.number) {
+		s.terminate(sig)
+		return
+	}
+	if cli.EndsProcess(sig.number) {
+		s.commandOnly[sig.number] = sig
+	}
+	if !sig.fromTerminal {
+		s.tree.SignalCommand(sig.number)
+	}
+}
+
+// terminate sends a signal to the whole tree and starts the timer of --kill-after.
+func (s *supervisor) terminate(sig jobSignal) {
+	delete(s.commandOnly, sig.number)
+	s.tree.Terminate(sig.number, sig.fromTerminal)
+	s.terminatedBy, s.sweepUntil = sig.number, time.Now().Add(terminateSettle)
+	if s.spec.KillAfter > 0 && s.killAt.IsZero() {
+		s.killAt = time.Now().Add(s.spec.KillAfter)
+	}
+}
+
+// printRunning names the descendants that have outlived the command, and says what follows from that.
+func (s *supervisor) printRunning(consequence string) {
+	running := s.tree.Running()
+	var names []string
+	for _, p := range running[:min(len(running), maxNamed)] {
+		quoted := strconv.Quote(cmp.Or(p.Name, "unknown")) // a name may contain control characters
+		names = append(names, fmt.Sprintf("%s (pid %d)", quoted[1:len(quoted)-1], p.PID))
+	}
+	if len(running) > maxNamed {
+		names = append(names, fmt.Sprintf("and %d more", len(running)-maxNamed))
+	}
+	list := ""
+	if len(names) > 0 {
+		list = ": " + strings.Join(names, ", ")
+	}
+	fmt.Fprintf(s.app.Stderr, "seatkeeper: the command has left processes running%s; %s\n", list, consequence)
+}
+
+func isClosed(c <-chan struct{}) bool {
+	select {
+	case <-c:
+		return true
+	default:
+		return false
+	}
+}
