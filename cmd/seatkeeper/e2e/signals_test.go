@@ -55,7 +55,8 @@ func TestRunTellsOfALostSeat(t *testing.T) {
 	t.Parallel()
 	ready := startOneNode(t)
 	env := []string{"SEATKEEPER_ADDR=" + ready.Addresses[0]}
-	script := `trap "exit 43" TERM; echo up; while :; do sleep 0.02; done`
+	// The shell would report on stderr that SIGTERM has also reached its sleep command.
+	script := `exec 2>/dev/null; trap "exit 43" TERM; echo up; while :; do sleep 0.02; done`
 	for onLost, wantCode := range map[string]int{"term": 43, "warn": 128 + int(syscall.SIGKILL)} {
 		t.Run(onLost, func(t *testing.T) {
 			p := start(t, env, "run", "cad", "--on-lost", onLost, "--", "sh", "-c", "echo $$; "+script)
