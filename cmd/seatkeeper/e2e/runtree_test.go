@@ -147,7 +147,7 @@ func (c runCase) awaitSeats(want int32) {
 	})
 }
 
-// wantRenewed checks that one seat is still held after a younger lease, which nobody renews, has expired.
+// wantRenewed checks that one seat is still held after a younger lease that is never renewed has expired.
 func (c runCase) wantRenewed() {
 	c.Helper()
 	runAt(c.ready, c.T, 0, "checkout", c.feature, "--user", "clock")

@@ -107,7 +107,7 @@ func (t *Tree) Kill() {
 // list returns the processes of the tree, with parents before their children. If the operating system cannot list
 // processes, the result has only the command.
 func (t *Tree) list() []Process {
-	all := t.descendants()
+	all := t.system.descendants()
 	select {
 	case <-t.Exited:
 	default:

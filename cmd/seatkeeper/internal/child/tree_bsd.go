@@ -50,7 +50,7 @@ func (t *Tree) start(cmd *exec.Cmd) error {
 	return nil
 }
 
-func (t *Tree) descendants() []Process {
+func (s *treeSystem) descendants() []Process {
 	ps := exec.Command("/bin/ps", "-A", "-o", "pid=", "-o", "ppid=", "-o", "pgid=", "-o", "state=", "-o", "comm=")
 	out, err := ps.Output()
 	if err != nil {
@@ -66,7 +66,7 @@ func (t *Tree) descendants() []Process {
 		p.PID, _ = strconv.Atoi(f[0])
 		p.parent, _ = strconv.Atoi(f[1])
 		p.group, _ = strconv.Atoi(f[2])
-		if old, ok := t.system.known[p.PID]; ok && p.parent == 1 && p.group == old.group && p.Name == old.Name {
+		if old, ok := s.known[p.PID]; ok && p.parent == 1 && p.group == old.group && p.Name == old.Name {
 			p.parent = os.Getpid()
 		}
 		if p.PID > 1 && p.PID != ps.Process.Pid {
@@ -74,9 +74,9 @@ func (t *Tree) descendants() []Process {
 		}
 	}
 	found := descendantsIn(table)
-	t.system.known = map[int]Process{}
+	s.known = map[int]Process{}
 	for _, p := range found {
-		t.system.known[p.PID] = p
+		s.known[p.PID] = p
 	}
 	return found
 }

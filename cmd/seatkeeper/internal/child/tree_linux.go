@@ -55,7 +55,7 @@ func (t *Tree) reap(command int) {
 	}
 }
 
-func (t *Tree) descendants() []Process {
+func (*treeSystem) descendants() []Process {
 	// The numbers in a /proc of another PID namespace would name the wrong processes.
 	if self, _ := os.Readlink("/proc/self"); self != strconv.Itoa(os.Getpid()) {
 		return nil

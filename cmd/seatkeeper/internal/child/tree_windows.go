@@ -36,7 +36,7 @@ func (t *Tree) start(cmd *exec.Cmd) (err error) {
 		_ = cmd.Wait() // the only possible error is the exit status
 		t.Status = Status{Code: cmd.ProcessState.ExitCode()}
 		close(t.Exited)
-		for len(t.members()) > 0 {
+		for len(t.system.members()) > 0 {
 			time.Sleep(jobPoll)
 		}
 		close(t.Empty)
@@ -64,15 +64,15 @@ func joinNewJob() (windows.Handle, error) {
 }
 
 // members returns the IDs of the job's processes other than this one.
-func (t *Tree) members() (pids []int) {
-	if t.system.job == 0 {
+func (s *treeSystem) members() (pids []int) {
+	if s.job == 0 {
 		return nil
 	}
 	list := new(struct { // JOBOBJECT_BASIC_PROCESS_ID_LIST
 		assigned, listed uint32
 		ids              [maxListed]uintptr
 	})
-	err := windows.QueryInformationJobObject(t.system.job, windows.JobObjectBasicProcessIdList, uintptr(unsafe.Pointer(list)), uint32(unsafe.Sizeof(*list)), nil)
+	err := windows.QueryInformationJobObject(s.job, windows.JobObjectBasicProcessIdList, uintptr(unsafe.Pointer(list)), uint32(unsafe.Sizeof(*list)), nil)
 	if err != nil && !errors.Is(err, windows.ERROR_MORE_DATA) {
 		return nil
 	}
@@ -84,8 +84,8 @@ func (t *Tree) members() (pids []int) {
 	return pids
 }
 
-func (t *Tree) descendants() (all []Process) {
-	for _, pid := range t.members() {
+func (s *treeSystem) descendants() (all []Process) {
+	for _, pid := range s.members() {
 		all = append(all, Process{PID: pid, Name: imageName(pid), parent: os.Getpid()})
 	}
 	return all
