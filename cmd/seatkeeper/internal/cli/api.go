@@ -30,15 +30,15 @@ type Conn struct {
 	Cluster pb.ClusterClient
 	History pb.HistoryClient
 
-	stopWatch func() // see App.watchReach; may be nil
+	stopWatch func() // see App.WatchReach; may be nil
 }
 
 // Dial returns a connection to the configured cluster without sending anything. Each call times out after
 // RequestTimeout plus the time that the caller is willing to wait for seats.
 func (a *App) Dial(wait time.Duration) (*Conn, error) {
 	c, err := DialCluster(a.Cfg.Client, a.RequestTimeout()+wait)
-	if err == nil {
-		c.stopWatch = a.watchReach()
+	if err == nil && wait == 0 && !a.service { // services and commands that wait for seats report outages themselves
+		c.stopWatch = a.WatchReach(a.giveUp)
 	}
 	return c, err
 }

@@ -20,13 +20,10 @@ const (
 	reachTimeout = 1500 * time.Millisecond
 )
 
-// watchReach tells the user if no configured address accepts a connection, because the SDK retries silently. If every
-// address refuses the connection, a Query command gives up instead, unless the user has set --timeout. The returned
+// WatchReach tells the user if no configured address accepts a connection, because the SDK retries silently. If every
+// address refuses the connection and --timeout is not set, it calls onRefused instead, unless that is nil. The returned
 // function stops the check.
-func (a *App) watchReach() (stop func()) {
-	if a.service { // services log their own connection problems
-		return nil
-	}
+func (a *App) WatchReach(onRefused func()) (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	var wg sync.WaitGroup
 	wg.Go(func() {
@@ -37,8 +34,8 @@ func (a *App) watchReach() (stop func()) {
 		}
 		switch reached, refused := probe(ctx, a.Cfg.Client); {
 		case reached || ctx.Err() != nil:
-		case refused && a.giveUp != nil && a.Timeout == 0:
-			a.giveUp()
+		case refused && onRefused != nil && a.Timeout == 0:
+			onRefused()
 		default:
 			fmt.Fprintf(a.Stderr, "seatkeeper: cannot reach %s, retrying\n", a.Cfg.Client.Addr)
 		}

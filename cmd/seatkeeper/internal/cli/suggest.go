@@ -99,12 +99,13 @@ func AsUsage(cmd *cobra.Command, err error) error {
 		err = fmt.Errorf("unknown command %q for %q", args[0], cmd.CommandPath())
 		suggestion = DidYouMean(SimilarCommands(cmd, args[0]))
 	} else if isUnknownFlag {
-		suggestion = DidYouMean(similarFlags(cmd, unknown))
+		suggestion = DidYouMean(SimilarFlags(cmd, unknown))
 	}
 	return Usagef("%w%s (see seatkeeper help%s)", err, suggestion, strings.TrimPrefix(cmd.CommandPath(), "seatkeeper"))
 }
 
-func similarFlags(cmd *cobra.Command, unknown *pflag.NotExistError) []string {
+// SimilarFlags returns the flags that the user may have meant by an unknown flag.
+func SimilarFlags(cmd *cobra.Command, unknown *pflag.NotExistError) []string {
 	typed := unknown.GetSpecifiedName()
 	if rest := unknown.GetSpecifiedShortnames(); rest != "" { // perhaps a long flag with one dash
 		typed, _, _ = strings.Cut(rest, "=")
