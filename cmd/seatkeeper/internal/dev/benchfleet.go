@@ -71,7 +71,7 @@ renew its seat at the end counts as having lost it. The storm's callers may be r
 	p.DurationVar(&b.StormDuration, "storm-duration", 45*time.Second, "duration of the storm")
 	p.IntVar(&own.connections, "connections", 0, "limits.connections of the servers (default: the server's default)")
 	p.StringVar(&own.profile, "profile", "default", "lease profile of the seats: "+strings.Join(license.ProfileNames(), ", "))
-	p.StringVar(&own.binary, "server-binary", "", "seatkeeper binary to run the servers with (default: this one)")
+	p.StringVar(&own.binary, "server-binary", "", "binary to run the servers with (default: this one)")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		if err := b.Validate(); err != nil {
 			return cli.Usagef("%w", err)

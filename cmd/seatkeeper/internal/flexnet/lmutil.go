@@ -91,7 +91,7 @@ func LmutilCommand(a *cli.App) *cobra.Command {
 		Short:      "Run FlexNet-compatible tools such as lmstat, lmremove and lmdiag",
 		Long: `Run a FlexNet-compatible tool against the cluster. The tools use FlexNet's flags,
 output formats and exit codes (256 - |code|), so existing scripts, exporters and
-schedulers keep working. If you link or copy the seatkeeper binary to a name such as
+schedulers keep working. If you link or copy this binary to a name such as
 lmutil, lmstat or lmremove, it runs as that tool.
 
 The tools use the servers given by -c port@host,port@host. Without -c, they use --addr

@@ -32,6 +32,7 @@ func addHelp(root *cobra.Command) {
 		case "help":
 			cmd.Args, cmd.Example = knownTopic, "  seatkeeper help license apply\n  seatkeeper help exit-codes"
 		case "completion":
+			cmd.Long = "Prints a completion script for a shell. The help of each subcommand says how to install its script."
 			cmd.RunE = func(cmd *cobra.Command, _ []string) error { return cmd.Help() }
 			cmd.Annotations = cli.Traits(cli.Offline, cli.OwnSettings)
 			for _, shell := range cmd.Commands() {

@@ -40,7 +40,7 @@ func TopCommand(a *cli.App) *cobra.Command {
 
 ` + topKeys + `
 
-This command needs a terminal. In scripts, use seatkeeper status or seatkeeper leases.
+This command needs a terminal. In scripts, use "seatkeeper status" or "seatkeeper leases".
 Set NO_COLOR to disable colors.`,
 		Example: `  seatkeeper top
   seatkeeper top --interval 5s`,
