@@ -8,6 +8,7 @@ import (
 	"io"
 	"os"
 	"os/exec"
+	"os/signal"
 	"path/filepath"
 	"strconv"
 	"strings"
@@ -33,6 +34,8 @@ var runCases = []struct {
 	{"sigterm", false, runCase.terminatesDescendants},
 	{"revoked", true, runCase.terminatesDescendantsOnLoss},
 	{"stubborn", true, runCase.killsAfterLoss},
+	{"survivor", true, runCase.reportsSurvivorsOfALoss},
+	{"stopped", false, runCase.releasesWhileRunIsStopped},
 	{"stubborn-child", false, runCase.killsAfterSignal},
 	{"killed", true, runCase.holdsSeatAfterSIGKILL},
 	{"killed-term", false, runCase.terminatesDescendantsAfterSIGKILL},
@@ -53,6 +56,11 @@ var runCases = []struct {
 
 func TestRunProcessTree(t *testing.T) {
 	t.Parallel()
+	for _, s := range []os.Signal{syscall.SIGINT, syscall.SIGHUP} {
+		if signal.Ignored(s) { // under nohup or in a background job, the commands would inherit that
+			signal.Notify(make(chan os.Signal, 1), s)
+		}
+	}
 	var features []dev.SampleFeature
 	for _, c := range runCases {
 		profile := "lifespan 10m grace 10m"
@@ -86,8 +94,14 @@ func (c runCase) shell(script string, prepare ...func(*exec.Cmd)) *process {
 	for _, f := range prepare {
 		f(cmd)
 	}
-	p := startProcess(c.T, []string{"SEATKEEPER_ADDR=" + c.ready.Addresses[0], "RUN=" + programUnderTest(c) + " run " + c.feature}, cmd)
+	races := filepath.Join(c.TempDir(), "race") // a detached supervisor has neither stderr nor an exit code to report them
+	p := startProcess(c.T, []string{"SEATKEEPER_ADDR=" + c.ready.Addresses[0], "RUN=" + programUnderTest(c) + " run " + c.feature,
+		"GORACE=" + os.Getenv("GORACE") + " log_path=" + races}, cmd)
 	c.Cleanup(func() {
+		reports, _ := filepath.Glob(races + ".*")
+		for _, report := range reports {
+			c.Errorf("%s", readAll(c, report))
+		}
 		if c.Failed() {
 			p.signalJob(syscall.SIGKILL)
 			c.Logf("stderr: %s", p.stderr.String())
@@ -253,6 +267,24 @@ func (c runCase) killsAfterLoss() {
 	c.wantExit(p, 128+int(syscall.SIGKILL))
 	c.awaitExit(program)
 	wantWords(c.T, "stderr", p.stderr.String(), "SIGKILL", "--kill-after")
+}
+
+func (c runCase) reportsSurvivorsOfALoss() {
+	p := c.run("--on-lost term", `sh -c 'trap "" TERM; echo $$; exec sleep 600 >/dev/null 2>&1'; true`)
+	c.program(p)
+	c.revoke(p)
+	c.wantExit(p, 128+int(syscall.SIGTERM))
+	wantWords(c.T, "stderr", p.stderr.String(), "they have lost a seat")
+}
+
+func (c runCase) releasesWhileRunIsStopped() {
+	p := c.run("--state "+filepath.Join(c.TempDir(), "state"), `echo $$; exec sleep 600`)
+	program := c.program(p)
+	p.signal(syscall.SIGSTOP)
+	_ = program.Kill()
+	c.awaitSeats(0)
+	p.signal(syscall.SIGCONT)
+	c.wantExit(p, 128+int(syscall.SIGKILL))
 }
 
 func (c runCase) killsAfterSignal() {

@@ -78,22 +78,25 @@ on stderr, and a background process holds the seats until they have exited. Use
     128+n  signal n terminated CMD
 
 SIGTERM and SIGINT are forwarded to CMD and all of its descendants. With
---kill-after, SIGKILL follows. Other signals go to CMD, and to its descendants
-only if CMD dies of them. If a signal that "run" received ends CMD, "run"
-releases the seats and dies of the same signal, so Ctrl-C stops a calling script.
+--kill-after, SIGKILL follows. SIGHUP, SIGQUIT, SIGUSR1, SIGUSR2, SIGALRM and
+SIGXCPU go to CMD, and to its descendants only if CMD dies of them. If a signal
+that "run" received terminates CMD, "run" releases the seats and dies of the
+same signal, so Ctrl-C stops a calling script.
 
 A seat can be lost while CMD is running, because the cluster was unreachable or
 the job was suspended for longer than the grace period, or because an operator
 revoked the lease. By default, "run" prints a warning to stderr and lets CMD
 continue. It then waits to check out the seat again, unless an operator or the
-idle timeout revoked it. With --on-lost=term, it tries only once, and otherwise
-sends SIGTERM to CMD and its descendants. They then also get SIGTERM if "run"
-itself is killed.
+idle timeout revoked it.
+
+With --on-lost=term, "run" sends SIGTERM to CMD and its descendants instead. After
+a suspension, it first tries once to check out the seat again. With this flag,
+the processes also get SIGTERM if "run" itself is killed.
 
 If other leases of the same booking hold the seats, such as those of a job step
 that was killed, "run" waits until those leases would expire, unless --wait sets
 another time. With the --state file of the killed step, "run" takes over its
-seats immediately.
+seats as soon as all processes of that step have exited.
 
 With --idle-file FILE, the time since FILE was last modified is reported as idle
 time. If it exceeds the policy's idle timeout, the seats are revoked.

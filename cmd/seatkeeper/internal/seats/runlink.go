@@ -287,6 +287,8 @@ func (l *runLink) receive(caught <-chan os.Signal, forwarded <-chan syscall.Sign
 	}
 }
 
+const pongTimeout = 2 * time.Second
+
 // runIsAlive reports whether the "run" process responds. Looking at l.closed is not enough, because a process that has
 // been sent SIGKILL takes a moment to close its files.
 func (l *runLink) runIsAlive() bool {
@@ -296,6 +298,8 @@ func (l *runLink) runIsAlive() bool {
 		return true
 	case <-l.closed:
 		return false
+	case <-time.After(pongTimeout):
+		return true // "run" is stopped
 	}
 }
 

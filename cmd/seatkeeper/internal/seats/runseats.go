@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
@@ -27,7 +28,8 @@ const returnTimeout = 5 * time.Second
 // than a leader election takes.
 const retakeTimeout = 3 * time.Second
 
-// stateLockWait is how long "run" waits for a state file that is in use. The supervisor of a killed run unlocks the file
+// stateLockWait is how long "run" waits for a state file that is in use, unless --wait is longer.
+// The supervisor of a killed run unlocks the file
 // only after its command has exited.
 const stateLockWait = 3 * time.Second
 
@@ -41,12 +43,20 @@ type heldSeats struct {
 	env []string
 	// lost receives a value when the command must be terminated, because a seat was lost.
 	lost chan struct{}
+	// gaveUp is true once a seat was lost and will not be checked out again.
+	gaveUp atomic.Bool
+	// suspensions is nil unless a lost seat terminates the command.
+	suspensions *suspensionWatch
 	// stopReacquiring stops the goroutines that check out lost seats again, and waits for them.
 	stopReacquiring func()
 }
 
 func newHeldSeats(a *cli.App, spec *runSpec) *heldSeats {
-	return &heldSeats{app: a, spec: spec, lost: make(chan struct{}, 1), stopReacquiring: func() {}}
+	h := &heldSeats{app: a, spec: spec, lost: make(chan struct{}, 1), stopReacquiring: func() {}}
+	if spec.TermOnLoss {
+		h.suspensions = watchSuspensions(context.Background(), client.SystemClock)
+	}
+	return h
 }
 
 // checkOut checks out the seats and keeps them in the background. Call release afterwards, even if checkOut fails.
@@ -101,7 +111,7 @@ func (h *heldSeats) openSession(ctx context.Context) (*client.Session, error) {
 		Idle:            idleSince(h.spec.IdleFile),
 		OnStateChange:   h.leaseChanged,
 	}
-	for until := time.Now().Add(stateLockWait); ; pause(ctx, 20*time.Millisecond) {
+	for until := time.Now().Add(max(stateLockWait, h.spec.Wait)); ; pause(ctx, 20*time.Millisecond) {
 		session, err := h.client.OpenSession(ctx, cfg)
 		if !errors.Is(err, client.ErrStateInUse) {
 			return session, err
@@ -121,7 +131,7 @@ func (h *heldSeats) release() {
 	ctx, cancel := context.WithTimeout(context.Background(), returnTimeout)
 	defer cancel()
 	if err := h.client.Close(ctx); err != nil {
-		fmt.Fprintf(h.app.Stderr, "seatkeeper: failed to release the seats: %s\n", cli.OneLine(err.Error()))
+		fmt.Fprintf(h.app.Stderr, "seatkeeper: %s\n", cli.OneLine(err.Error()))
 	}
 }
 
@@ -237,26 +247,34 @@ func leaseEnv(s *client.Session, leases []*client.Lease) []string {
 }
 
 // leaseChanged prints a line to stderr when a seat is lost or restored while the command is running. With
-// --on-lost=term, losing a seat also terminates the command, unless one attempt to take the seat again succeeds. The
-// lease may have expired only because the job was suspended.
+// --on-lost=term, losing a seat also terminates the command. If the job has just been resumed after a suspension,
+// leaseChanged first makes one attempt to take the seat again.
 func (h *heldSeats) leaseChanged(c client.Change) {
 	l, stderr := c.Lease, h.app.Stderr
 	id, borrowed := l.ID(), l.Borrowed() != nil
 	switch {
-	case c.To == client.Lost && (borrowed || h.spec.TermOnLoss) && retake(l):
+	case c.To == client.Lost && (borrowed || h.spec.TermOnLoss && h.suspensions.justResumed()) && retake(l):
 		if !borrowed && l.ID() != id {
 			fmt.Fprintf(stderr, "seatkeeper: lease %d had expired; checked out a seat of %s again (lease %d)\n", id, l.Feature(), l.ID())
 		}
 	case c.To == client.Lost:
-		fmt.Fprintf(stderr, "seatkeeper: lost the seat of %s (lease %d): %s\n", l.Feature(), id, lostText(cmp.Or(l.Reason(), c.Reason), h.spec.TermOnLoss))
 		if h.spec.TermOnLoss {
-			select {
-			case h.lost <- struct{}{}:
-			default:
-			}
+			defer h.giveUp()
+			defer time.AfterFunc(blockedOutput, h.giveUp).Stop()
 		}
+		fmt.Fprintf(stderr, "seatkeeper: lost the seat of %s (lease %d): %s\n", l.Feature(), id, lostText(cmp.Or(l.Reason(), c.Reason), h.spec.TermOnLoss))
 	case c.From == client.Lost:
 		fmt.Fprintf(stderr, "seatkeeper: the seat of %s (lease %d) is valid again, because the cluster had not revoked it\n", l.Feature(), id)
+	}
+}
+
+// blockedOutput is how long a blocked stderr, such as a full pipe, can delay the termination of the command.
+const blockedOutput = 200 * time.Millisecond
+
+// giveUp asks the supervisor to terminate the command, once.
+func (h *heldSeats) giveUp() {
+	if !h.gaveUp.Swap(true) {
+		h.lost <- struct{}{}
 	}
 }
 

@@ -75,7 +75,7 @@ func (s *supervisor) start() (failure runReport, ok bool) {
 	s.seats = newHeldSeats(s.app, s.spec)
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
-	done := make(chan error)
+	done := make(chan error, 1)
 	go func() { done <- s.seats.checkOut(ctx) }()
 	var interrupt syscall.Signal
 	for interrupt == 0 {
@@ -88,6 +88,10 @@ func (s *supervisor) start() (failure runReport, ok bool) {
 			s.detach()
 			interrupt = syscall.SIGKILL
 		case err := <-done:
+			if len(s.link.signals) > 0 { // handle a signal that arrived at the same time first, because the command would miss it
+				done <- err
+				continue
+			}
 			if err == nil {
 				s.tree, err = startCommand(s.spec, s.seats.env)
 			}
@@ -128,7 +132,11 @@ func (s *supervisor) follow() {
 		s.link.report(result)
 		return
 	}
-	s.printRunning("the seats stay checked out until they exit (use --release-on-exit if they need no seat)")
+	if s.seats.gaveUp.Load() {
+		s.printRunning("they have lost a seat and ignore SIGTERM (use --kill-after to kill them)")
+	} else {
+		s.printRunning("the seats stay checked out until they exit (use --release-on-exit if they need no seat)")
+	}
 	if !resumable {
 		s.seats.discardStateFile()
 	}
@@ -140,7 +148,7 @@ func (s *supervisor) follow() {
 	finish()
 }
 
-// commandExited returns the result of the command. If a signal for the job has ended the command, commandExited passes
+// commandExited returns the result of the command. If a signal for the job has terminated the command, commandExited passes
 // that signal on to the descendants.
 func (s *supervisor) commandExited() runReport {
 	status := s.tree.Status
@@ -151,7 +159,7 @@ func (s *supervisor) commandExited() runReport {
 	case status.Code > cli.ExitSignal: // many programs handle signal n, clean up and exit with 128+n
 		r.Signal = syscall.Signal(status.Code - cli.ExitSignal)
 	}
-	if sig, ok := s.commandOnly[r.Signal]; ok {
+	if sig, ok := s.commandOnly[r.Signal]; ok && !s.spec.ReleaseOnExit { // helper daemons survive a hangup or Ctrl-C
 		s.terminate(sig)
 	}
 	if s.terminatedBy != 0 {
