@@ -17,6 +17,7 @@ func TestUnknownNamesAreRefusedWithTheValidOnes(t *testing.T) {
 		{"GET", "/v1/status?" + long, "", `"; the valid parameters are tenant, stale`},
 		{"POST", "/v1/verify", `{"leaseId":"1","lease":"1"}`, `unknown field "lease"; the valid fields are lease_id, fencing_token, tenant`},
 		{"POST", "/v1/verify", `{"` + long + `":1}`, `"; the valid fields are lease_id, fencing_token, tenant`},
+		{"DELETE", "/v1/bookings/a", `{"tenant":"lab"}`, "takes its fields in the query string"},
 		{"POST", "/v1/signout", `{"all":true}`, `unknown field "all"; this request has no fields`},
 		{"POST", "/v1/checkout", `{"items":[{"feature":"cad"},{"user":"ann"}]}`, `unknown field "user" in items[1]; the valid fields are feature, version, count`},
 		{"PUT", "/v1/policy", `{"policy":{"groups":[{"who":"ann"}]}}`, `unknown field "who" in policy.groups[0]; the valid fields are name, hosts, members, priority, vendor`},

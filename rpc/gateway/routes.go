@@ -2,8 +2,10 @@ package gateway
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"net/http"
 	"slices"
 	"strings"
@@ -27,7 +29,7 @@ func NewRoutes(conn grpc.ClientConnInterface) (http.Handler, error) {
 			WriteError(w, r, err)
 		}),
 		runtime.WithRoutingErrorHandler(RoutingError),
-		runtime.WithMiddlewares(answerMethodProbe, rejectQueryOnWrite, dropUnprintableHeaders),
+		runtime.WithMiddlewares(answerMethodProbe, rejectMisplacedFields, dropUnprintableHeaders),
 		runtime.WithIncomingHeaderMatcher(passedHeader),
 		runtime.WithOutgoingHeaderMatcher(func(string) (string, bool) { return "", false }),
 		runtime.WithDisablePathLengthFallback(), // do not treat a form POST as a GET
@@ -107,17 +109,28 @@ func answerMethodProbe(next runtime.HandlerFunc) runtime.HandlerFunc {
 	}
 }
 
-// rejectQueryOnWrite refuses POST and PUT requests that have a query string, because these requests take their fields
-// only from the body. If the query string were silently ignored, "kill?dry_run=true" would really revoke leases.
-func rejectQueryOnWrite(next runtime.HandlerFunc) runtime.HandlerFunc {
+// rejectMisplacedFields refuses POST and PUT requests that have a query string, and DELETE requests with fields in the
+// body. If the query string were silently ignored, "kill?dry_run=true" would really revoke leases.
+func rejectMisplacedFields(next runtime.HandlerFunc) runtime.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request, params map[string]string) {
 		if r.URL.RawQuery != "" && (r.Method == http.MethodPost || r.Method == http.MethodPut) {
 			name, _, _ := strings.Cut(r.URL.RawQuery, "=")
 			WriteProblem(w, http.StatusBadRequest, codes.InvalidArgument, apierror.InvalidProblem(fmt.Sprintf("%.40q is in the query string, but a %s request takes its fields in the JSON body", name, r.Method)))
 			return
 		}
+		if r.Method == http.MethodDelete && hasFields(r.Body) { // ignoring a tenant in the body would delete in another tenant
+			WriteProblem(w, http.StatusBadRequest, codes.InvalidArgument, apierror.InvalidProblem("a DELETE request takes its fields in the query string, not in the body"))
+			return
+		}
 		next(w, r, params)
 	}
+}
+
+// hasFields reports whether a request body begins with a JSON object that is not empty.
+func hasFields(body io.Reader) bool {
+	d := json.NewDecoder(io.LimitReader(body, MaxBody))
+	first, _ := d.Token()
+	return first == json.Delim('{') && d.More()
 }
 
 // allowed returns the Allow header for a path. The router does not expose its routes, so this function sends it a test

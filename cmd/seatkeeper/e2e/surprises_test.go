@@ -36,6 +36,11 @@ var surprises = []struct {
 	{"empty tenant", `seatkeeper kill --feature cad --tenant "" --dry-run`, 2, []string{"--tenant is empty"}},
 	{"two names of one flag", `seatkeeper usage --since 1h --from 2h`, 2, []string{"since"}},
 	{"empty argument", `seatkeeper checkout mesh --state m >/dev/null; seatkeeper checkin "" --state m`, 2, []string{"argument is empty"}},
+	{"empty user is the default", `seatkeeper checkout mesh --user "" --state u >/dev/null; seatkeeper leases --feature mesh -o json | grep -c '"user": ""'`, 1, []string{"^0$"}},
+	{"state file is not another file", `echo data >input; seatkeeper run cad --state input -- true; cat input`, 0, []string{"not a valid session state file", "^data$"}},
+	{"return selects by user", `export SEATKEEPER_BORROW_FOLDER=$PWD/borrowed; for user in ann bob; do seatkeeper borrow laptop --for 1d --user $user >/dev/null; done
+		seatkeeper return --all --user bob >/dev/null; seatkeeper borrow list -o json | grep '"user"' | xargs`, 0, []string{"^user: ann,$"}},
+	{"new tenant resembles another", `echo {} | seatkeeper policy apply - --tenant Beta`, 0, []string{`"Beta" is new: did you mean beta\?`}},
 	{"repeated selector", `seatkeeper kill --user ann --user bob --dry-run`, 2, []string{"--user was given twice"}},
 	{"bulk revocation asks", `echo no | script -qec 'seatkeeper kill --feature cad' /dev/null`, 1, []string{"revokes 3 leases", "nothing was changed"}},
 	{"removal of a used license asks", `echo no | script -qec 'seatkeeper license remove L-1' /dev/null`, 1, []string{"seats in use", "nothing was changed"}},
@@ -45,7 +50,7 @@ var surprises = []struct {
 	{"backup through a link to stdout", `ln -s /dev/stdout link; seatkeeper snapshot save link --force | seatkeeper snapshot inspect - && test -L link`,
 		0, []string{`^sessions +\d`}},
 	{"certificate on stdin", `SEATKEEPER_CACERT= seatkeeper members --cacert - <"$SEATKEEPER_CACERT"`, 0, []string{"node-3"}},
-	{"two inputs on stdin", `seatkeeper license sign - --key - <"$LICENSE"`, 2, []string{"only once"}},
+	{"two inputs on stdin", `seatkeeper license sign - --key - <"$KEY"`, 2, []string{"only once"}},
 	{"config on stdin as JSON", `seatkeeper config validate - -o json <"$CONFIG"`, 0, []string{`"valid": true`}},
 	{"json alias", `seatkeeper token ls --json`, 0, []string{`"tokens": \[`}},
 
@@ -87,10 +92,13 @@ func TestCommandsDoWhatTheySay(t *testing.T) {
 	leader := s.ready(settings)
 	token, _ := s.cli(0, settings, "acl", "bootstrap")
 	settings["SEATKEEPER_TOKEN"] = strings.TrimSpace(token)
-	s.applyLicence(settings, licensed("cad", 10, lease.Profiles["default"]), licensed("mesh", 2, lease.Profiles["default"]))
+	laptop := licensed("laptop", 2, lease.Profiles["default"])
+	laptop.Borrow = "168h"
+	s.applyLicence(settings, laptop, licensed("cad", 10, lease.Profiles["default"]), licensed("mesh", 2, lease.Profiles["default"]))
 	follower := s.Nodes[slices.IndexFunc(s.Nodes, func(n *dev.Node) bool { return n != leader })]
 	settings["SEATKEEPER_ADDR"], settings["LICENSE"], settings["CONFIG"] = "https://"+follower.API, filepath.Join(s.Dir, "story.lic"), follower.Config
 
+	settings["KEY"] = s.Vendor.SignerFile
 	dir := t.TempDir()
 	for _, user := range []string{"ann", "bob", "eve"} {
 		s.cli(0, settings, "checkout", "cad", "--user", user, "--state", filepath.Join(dir, user))

@@ -65,7 +65,7 @@ log, and raises the alarm fence_lifted.`,
 	cmd.Flags().StringVar(&feature, "feature", "", "lift only the fence of this feature")
 	_ = cmd.RegisterFlagCompletionFunc("feature", a.CompleteFeatures)
 	cmd.Flags().BoolVar(&all, "all-tenants", false, "lift the fences of the whole cluster")
-	cmd.Flags().BoolVar(&yes, "yes", false, "do not ask for a confirmation")
+	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask for a confirmation")
 	return cmd
 }
 

@@ -64,7 +64,7 @@ waiting for seats, use "seatkeeper queue cancel".`,
 	f.StringVar(&req.SessionId, "session", "", "revoke the leases of this session")
 	f.StringVar(&req.Feature, "feature", "", "revoke the leases of this feature")
 	f.BoolVar(&req.DryRun, "dry-run", false, "list the leases that would be revoked, without revoking them")
-	f.BoolVar(&yes, "yes", false, "do not ask for a confirmation")
+	f.BoolVarP(&yes, "yes", "y", false, "do not ask for a confirmation")
 	return cmd
 }
 

@@ -22,7 +22,7 @@ func LeasesCommand(a *cli.App) *cobra.Command {
 		Args:        cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if _, err := lease.ParseState(req.State); err != nil {
-				return cli.Usagef("--%w", err)
+				return cli.Usagef("--state: %w", err)
 			}
 			if err := cli.NotZero(cmd, "handle", "id"); err != nil {
 				return err

@@ -167,7 +167,7 @@ func licenseRemoveCommand(a *cli.App) *cobra.Command {
 		},
 	}
 	cmd.Flags().StringVar(&vendor, "vendor", "", "vendor of the license, if several vendors use the same license ID")
-	cmd.Flags().BoolVar(&yes, "yes", false, "do not ask for a confirmation if the license is in use")
+	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask for a confirmation if the license is in use")
 	return cmd
 }
 

@@ -102,6 +102,7 @@ func policyApplyCommand(a *cli.App) *cobra.Command {
 				return err
 			}
 			defer c.Close()
+			a.WarnOfSimilarTenant(cmd.Context(), c, req.Tenant)
 			if err := refuseTooNew(cmd.Context(), c.Cluster, req.Tenant, src.Policy); err != nil {
 				return err
 			}
@@ -255,6 +256,7 @@ func placeOf(s *policyfile.Source, f *pb.PolicyFinding) policyfile.Place {
 func policyShowCommand(a *cli.App) *cobra.Command {
 	return &cobra.Command{
 		Use:         "show",
+		SuggestFor:  []string{"get", "ls", "list"},
 		Short:       "Show the current policy in the format that \"policy apply\" reads",
 		Example:     `  seatkeeper policy show > policy.yaml`,
 		Annotations: cli.Traits(cli.PerTenant, cli.Query),

@@ -63,7 +63,7 @@ See docs/disaster-recovery.md.`,
 		},
 	}
 	f := cmd.Flags()
-	f.BoolVar(&yes, "yes", false, "do not ask for a confirmation")
+	f.BoolVarP(&yes, "yes", "y", false, "do not ask for a confirmation")
 	f.BoolVar(&dryRun, "dry-run", false, "show what the recovery would do and lose, without changing anything")
 	f.DurationVar(&fence, "fence", 0, "minimum fence of every feature, to cover licenses that this node does not know (default 4m); a feature with longer leases is fenced for longer")
 	return cmd

@@ -46,6 +46,10 @@ func readSnapshotFile(name string, whole bool) (info SnapshotInfo, err error) {
 		return info, cli.Exitf(cli.ExitError1, "%s: %s", name, files.Message(err))
 	}
 	defer f.Close()
+	var magic [2]byte
+	if _, err := f.ReadAt(magic[:], 0); err == nil && magic == [2]byte{0x1f, 0x8b} {
+		return info, cli.Exitf(cli.ExitError1, "%s is compressed with gzip: decompress it first, or pipe it through gunzip and use - as the file", name)
+	}
 	read := fsm.CheckBackup
 	if whole {
 		read = fsm.ReadBackup
@@ -251,7 +255,7 @@ See docs/disaster-recovery.md.`,
 			return restoreSnapshot(cmd.Context(), a, info, forceID)
 		},
 	}
-	cmd.Flags().BoolVar(&yes, "yes", false, "do not ask for a confirmation")
+	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask for a confirmation")
 	cmd.Flags().BoolVar(&forceID, "force-cluster-id", false, "restore a backup from another cluster and take over that cluster's ID")
 	return cmd
 }

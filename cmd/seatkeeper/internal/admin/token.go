@@ -131,20 +131,21 @@ SEATKEEPER_TENANT and the config file do not scope it.`,
 		Args:        cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if _, err := access.ParseRole(r.Role); err != nil {
-				return cli.Usagef("--%w", err)
+				return cli.Usagef("--role: %w", err)
 			}
 			if flag := a.TenantFlag(); flag != "" && r.Tenant != "" && flag != r.Tenant {
 				return cli.Usagef("--tenant %s conflicts with --only-tenant %s: give only one of them", flag, r.Tenant)
 			}
 			r.Tenant = cmp.Or(r.Tenant, a.TenantFlag())
 			if cmd.Flags().Changed("expires-in") && (life < time.Second || life > maxTokenLife) {
-				return cli.Usagef("--expires-in %v is out of range: use 1s to %v, or omit the flag", life, maxTokenLife)
+				return cli.Usagef("--expires-in %v is out of range: use 1s to %dd, or omit the flag", life, maxTokenLife/oneDay)
 			}
 			c, err := a.Dial(0)
 			if err != nil {
 				return err
 			}
 			defer c.Close()
+			a.WarnOfSimilarTenant(cmd.Context(), c, r.Tenant)
 			r.ExpiresInS = uint32(life / time.Second)
 			var text string
 			text, r.TokenId, r.TokenDigest = MintToken()

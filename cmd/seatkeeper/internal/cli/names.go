@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -47,7 +48,7 @@ func (a *App) unknownTenant(ctx context.Context, c *Conn) error {
 		return nil
 	}
 	list, err := c.Client.Tenants().TenantList(ctx, &pb.TenantListRequest{Tenant: name})
-	if err != nil || slices.ContainsFunc(list.Tenants, func(t *pb.TenantUse) bool { return t.Known || t.Policy || t.Sessions > 0 }) {
+	if err != nil || slices.ContainsFunc(list.Tenants, func(t *pb.TenantUse) bool { return t.Known }) {
 		return nil
 	}
 	return UnknownTenant(ctx, c, name)
@@ -55,6 +56,25 @@ func (a *App) unknownTenant(ctx context.Context, c *Conn) error {
 
 // UnknownTenant returns the error for a tenant that the cluster does not know, with a suggestion if there is one.
 func UnknownTenant(ctx context.Context, c *Conn, name string) error {
+	advice := cmp.Or(suggestTenant(ctx, c, name), ": run `seatkeeper tenant list` to see the tenants")
+	return fmt.Errorf("unknown tenant %q%s", name, advice)
+}
+
+// WarnOfSimilarTenant is for commands that may name a tenant for the first time. It prints a warning if the tenant is
+// new and its name resembles that of a known tenant.
+func (a *App) WarnOfSimilarTenant(ctx context.Context, c *Conn, name string) {
+	if name == "" || name == lease.DefaultTenant {
+		return
+	}
+	if advice := suggestTenant(ctx, c, name); advice != "" {
+		a.Warnf("tenant %q is new%s", name, advice)
+	}
+}
+
+// suggestTenant returns a suggestion of known tenants with a similar name. It returns "" if the name is itself known.
+func suggestTenant(ctx context.Context, c *Conn, name string) string {
+	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
+	defer cancel()
 	list, _ := c.Client.Tenants().TenantList(ctx, &pb.TenantListRequest{}) // the first page is enough for a suggestion
 	names := []string{lease.DefaultTenant}
 	for _, t := range list.GetTenants() {
@@ -62,11 +82,10 @@ func UnknownTenant(ctx context.Context, c *Conn, name string) error {
 			names = append(names, t.Name)
 		}
 	}
-	advice := DidYouMean(Similar(name, slices.DeleteFunc(names, func(n string) bool { return n == name })))
-	if advice == "" {
-		advice = ": run `seatkeeper tenant list` to see the tenants"
+	if slices.Contains(names, name) {
+		return ""
 	}
-	return fmt.Errorf("unknown tenant %q%s", name, advice)
+	return DidYouMean(Similar(name, names))
 }
 
 // features returns the names of the configured tenant's features, in order.

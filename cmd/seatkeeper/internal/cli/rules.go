@@ -32,7 +32,11 @@ func ApplyRules(cmd *cobra.Command) {
 		if !Wrapper.Of(cmd) && slices.ContainsFunc(args, isBlank) {
 			return Usagef("an argument is empty, perhaps because a shell variable is not set: give a value, or omit the argument")
 		}
-		return check(cmd, args)
+		err := check(cmd, args)
+		if err != nil && strings.Contains(err.Error(), " arg(s)") { // cobra's message does not say what is expected
+			return Usagef("wrong number of arguments: the usage is `%s`", cmd.Use)
+		}
+		return err
 	}
 	for _, sub := range cmd.Commands() {
 		ApplyRules(sub)

@@ -98,6 +98,8 @@ func AsUsage(cmd *cobra.Command, err error) error {
 		// An unknown command is also the reason why its flags are unknown.
 		err = fmt.Errorf("unknown command %q for %q", args[0], cmd.CommandPath())
 		suggestion = DidYouMean(SimilarCommands(cmd, args[0]))
+	} else if isUnknownFlag && unknown.GetSpecifiedName() == "token" {
+		suggestion = ": set SEATKEEPER_TOKEN instead, because other users can see command-line arguments"
 	} else if isUnknownFlag {
 		suggestion = DidYouMean(SimilarFlags(cmd, unknown))
 	}

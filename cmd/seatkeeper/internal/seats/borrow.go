@@ -40,6 +40,24 @@ func (f *borrowFlags) holder() offline.Holder {
 	return offline.Holder{User: f.user, Host: f.host, InstanceID: f.instanceID}
 }
 
+// selector returns a test for the seats that match those of --user, --host and --instance-id that were given.
+func (f *borrowFlags) selector(cmd *cobra.Command) func(*offline.Claims) bool {
+	given := cmd.Flags().Changed
+	return func(c *offline.Claims) bool {
+		holder := offline.Holder{User: c.User, Host: c.Host, InstanceID: c.InstanceID}
+		if given("user") {
+			holder.User = f.user
+		}
+		if given("host") {
+			holder.Host = f.host
+		}
+		if f.instanceID != "" {
+			return c.InstanceID == f.instanceID
+		}
+		return !given("user") && !given("host") || c.For(holder) == nil
+	}
+}
+
 // BorrowFolder returns the directory for borrow tokens. The command-line flag takes precedence over
 // SEATKEEPER_BORROW_FOLDER, which takes precedence over the default.
 func BorrowFolder(a *cli.App, flag string) (string, error) {
@@ -80,6 +98,9 @@ in between.`,
 		Annotations:       cli.Traits(cli.PerTenant),
 		ValidArgsFunction: a.CompleteFeatures,
 		Args: func(cmd *cobra.Command, args []string) error {
+			if len(args) > 1 && args[0] == "return" {
+				return cli.Usagef("`seatkeeper borrow` has no subcommand return: did you mean `seatkeeper return`?")
+			}
 			if len(args) != 1 {
 				return cli.Usagef("expected one feature: use `seatkeeper borrow FEATURE[:VERSION] --for 72h`")
 			}
@@ -134,6 +155,9 @@ func borrow(ctx context.Context, a *cli.App, f borrowFlags, feature string, coun
 		return cli.APIError(err)
 	}
 	defer s.Release() // unlock the borrowed seat so that other programs can use it
+	if s.Claims.For(offline.Holder{User: config.OSUser(), Host: config.OSHost()}) != nil {
+		a.Warnf("to use this seat, give `seatkeeper run` the same --user, --host or --instance-id")
+	}
 	shown := showSeat(s, f.holder())
 	return a.Print(shown, func(t *cli.Table) {
 		t.Text("borrowed %s of %s %s until %s (lease %s)", cli.Plural(shown.Count, "seat"), shown.Feature, shown.Version, cli.LocalTime(shown.Until), shown.Lease)
@@ -338,14 +362,16 @@ func ReturnCommand(a *cli.App) *cobra.Command {
 			}
 			return nil
 		},
-		RunE: func(cmd *cobra.Command, args []string) error { return returnSeats(cmd.Context(), a, f, args, all) },
+		RunE: func(cmd *cobra.Command, args []string) error {
+			return returnSeats(cmd.Context(), a, f, f.selector(cmd), args, all)
+		},
 	}
 	f.add(cmd)
 	cmd.Flags().BoolVar(&all, "all", false, "return all seats that are borrowed on this machine")
 	return cmd
 }
 
-func returnSeats(ctx context.Context, a *cli.App, f borrowFlags, features []string, all bool) error {
+func returnSeats(ctx context.Context, a *cli.App, f borrowFlags, selected func(*offline.Claims) bool, features []string, all bool) error {
 	dir, err := BorrowFolder(a, f.folder)
 	if err != nil {
 		return err
@@ -370,7 +396,13 @@ func returnSeats(ctx context.Context, a *cli.App, f borrowFlags, features []stri
 		Returned []Shown `json:"returned"`
 	}{Returned: []Shown{}}
 	for i, s := range seats {
+		if !selected(&s.Claims) {
+			continue
+		}
 		if !all && !left[s.Claims.Feature] {
+			if slices.ContainsFunc(out.Returned, func(r Shown) bool { return r.Feature == s.Claims.Feature }) {
+				a.Warnf("another seat of %s is still borrowed (lease %s): run the command again to return it", s.Claims.Feature, s.Claims.LeaseID)
+			}
 			continue
 		}
 		if i < len(open) {

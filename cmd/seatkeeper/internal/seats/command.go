@@ -47,6 +47,9 @@ func startCommand(spec *runSpec, env []string) (*child.Tree, error) {
 	if errors.Is(err, syscall.ENOEXEC) && isText(spec.Path) {
 		tree, err = start("/bin/sh", append([]string{"sh", "--", spec.Path}, spec.Args[1:]...))
 	}
+	if errors.Is(err, fs.ErrNotExist) { // findCommand has found the file itself
+		return nil, cli.Exitf(cli.ExitCannotRun, "%s: cannot be executed, because its interpreter does not exist: check its #! line, and that it has Unix line endings", spec.Args[0])
+	}
 	if err != nil {
 		return nil, cli.Exitf(cli.ExitCannotRun, "%s: cannot be executed: %s", spec.Args[0], files.Message(err))
 	}

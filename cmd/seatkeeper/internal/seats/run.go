@@ -3,6 +3,7 @@ package seats
 import (
 	"errors"
 	"os"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -10,6 +11,7 @@ import (
 
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/files"
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/rpc/client"
 )
@@ -181,6 +183,9 @@ func (o runOptions) spec(a *cli.App, features, command []string) (*runSpec, erro
 	if o.killAfter < 0 || o.killAfter > maxKillAfter {
 		return nil, cli.Usagef("--kill-after %s is out of range: use up to %s, or 0s to never send SIGKILL", o.killAfter, maxKillAfter)
 	}
+	if err := refuseOtherFile(o.state); err != nil {
+		return nil, err
+	}
 	path, err := findCommand(command[0])
 	if err != nil {
 		return nil, err
@@ -196,6 +201,20 @@ func (o runOptions) spec(a *cli.App, features, command []string) (*runSpec, erro
 		Path: path, Args: command, TermOnLoss: o.onLost == "term", KillAfter: o.killAfter, ReleaseOnExit: o.releaseOnExit,
 		IsInit: os.Getpid() == 1,
 	}, nil
+}
+
+// refuseOtherFile returns an error if --state names a file with other contents. The SDK would take it for a corrupt
+// state file, overwrite it and finally remove it.
+func refuseOtherFile(state string) error {
+	if info, err := os.Stat(state); err != nil || !info.Mode().IsRegular() {
+		return nil // the SDK creates the file or reports the problem
+	}
+	data, err := files.ReadLimited(state, files.MaxStateBytes)
+	text := strings.Trim(string(data), "\x00 \r\n") // a power failure can leave a file empty or filled with zeros
+	if err != nil || text == "" || strings.Contains(text, `"session_id"`) {
+		return nil
+	}
+	return cli.Exitf(cli.ExitError1, notAStateFile, state)
 }
 
 // runItems is like ParseItems, but returns the SDK's item type.

@@ -1,6 +1,7 @@
 package seats
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"os"
@@ -41,8 +42,9 @@ func (f *seatFlags) add(cmd *cobra.Command) {
 	cli.FreeText.Mark(cmd, "user", "host", "display", "vendor-defined", "project", "booking")
 }
 
-// The fill method uses environment variables as defaults for the flags that the user did not set.
+// fill applies the defaults to the flags that are empty. An empty user or host would not match any policy rule.
 func (f *seatFlags) fill(a *cli.App) {
+	f.user, f.host = cmp.Or(f.user, config.OSUser()), cmp.Or(f.host, config.OSHost())
 	if f.display == "" {
 		f.display, _ = a.LookupEnv("DISPLAY")
 	}

@@ -133,6 +133,8 @@ func sessionSecret(a *cli.App, f SessionFlags) (string, error) {
 	return "", cli.Usagef("no secret for session %s: set SEATKEEPER_SESSION_SECRET or add --secret-file", f.id)
 }
 
+const notAStateFile = "%s is not a valid session state file: give another path to --state, or remove the file if you do not need it"
+
 // loadState reads a state file. The session's tenant replaces the tenant in the settings.
 func loadState(a *cli.App, f SessionFlags) (*Session, error) {
 	data, err := files.ReadLimited(f.state, files.MaxStateBytes)
@@ -148,7 +150,7 @@ func loadState(a *cli.App, f SessionFlags) (*Session, error) {
 		return nil, cli.Exitf(cli.ExitError1, "%s is the state file of `seatkeeper run` or of an SDK program: use another file", f.state)
 	}
 	if err != nil || s.ID == "" || s.Secret == "" {
-		return nil, cli.Exitf(cli.ExitError1, "%s is not a valid session state file: remove it and check out again", f.state)
+		return nil, cli.Exitf(cli.ExitError1, notAStateFile, f.state)
 	}
 	if err := a.CheckTenantOf(f.state, s.Tenant); err != nil || s.Tenant == "" {
 		return s, err
