@@ -16,9 +16,9 @@ const (
 	// handleSequence numbers leases and queue entries from one sequence of handles. Before log version 2, a lease's
 	// handle was its table row number, which the next lease could reuse immediately.
 	handleSequence = 2
-	// nextSeat applies when a session wants to share a seat that already has the maximum number of sessions. The new
-	// session replaces a session that has stopped sending heartbeats, or takes another seat. Before log version 2, the
-	// new session was refused.
+	// nextSeat is the rule for a shared seat that already has the maximum number of sessions. A new session replaces
+	// a session that has stopped sending heartbeats, or takes another seat. Before log version 2, the new session was
+	// refused.
 	nextSeat = 2
 	// lingeringStaysBooked keeps a booked seat in its booking while the seat lingers, so only the booking's job can
 	// reuse it. Before log version 4, a reused seat was both leased and returned to the booking, so the booking held

@@ -110,8 +110,8 @@ func (r *Run) majorityBack(from, to int64) int64 {
 	return t
 }
 
-// demand returns the first moment in the given interval at which a client that can reach a quorum is waiting for a
-// response.
+// The demand method returns the first time in the interval at which a client is waiting for a response. It counts only
+// clients that can reach a quorum.
 func (r *Run) demand(from, to int64) (at int64, ok bool) {
 	const longest = int64(60e9) // upper bound on the duration of an operation
 	begin, _ := slices.BinarySearchFunc(r.Pairs, from-longest, func(p history.Pair, t int64) int { return cmp.Compare(p.Invoke.Time, t) })

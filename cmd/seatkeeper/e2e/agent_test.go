@@ -585,8 +585,8 @@ func TestAgentSaysWhatIsWrong(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			state := filepath.Join(t.TempDir(), "s")
-			args := append([]string{"agent", "--state-dir", state, "--socket", filepath.Join(dir, "x.sock")}, c.args...)
-			code, _, stderr := run(t, nil, args...)
+			defaults := map[string]string{"SEATKEEPER_AGENT_STATE_DIR": state, "SEATKEEPER_AGENT_SOCKET": filepath.Join(dir, "x.sock")}
+			code, _, stderr := run(t, defaults, append([]string{"agent"}, c.args...)...)
 			if code != c.code || !strings.Contains(stderr, c.want) {
 				t.Errorf("exit code %d, %q: want %d and %q", code, stderr, c.code, c.want)
 			}

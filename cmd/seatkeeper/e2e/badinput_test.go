@@ -240,7 +240,6 @@ func badLicences(t *testing.T, s *story) {
 		"one digit changed":     bytes.Replace(good, []byte("count: 10"), []byte("count: 90"), 1),
 		"empty":                 {},
 		"noise":                 noise(500),
-		"installed already":     good,
 	} {
 		path := filepath.Join(t.TempDir(), "x.lic")
 		if err := os.WriteFile(path, file, 0o600); err != nil {

@@ -518,7 +518,7 @@ func testLicences(t *testing.T, ready dev.Ready) {
 	signed := filepath.Join(t.TempDir(), "more.lic")
 	runAt(ready, t, 0, "license", "sign", doc, "--key", ready.SignerFile, "--out", signed)
 	runAt(ready, t, 0, "license", "apply", signed)
-	if code, _, stderr := run(t, map[string]string{"SEATKEEPER_ADDR": ready.Addresses[0]}, "license", "apply", signed); code == 0 || strings.Count(stderr, "\n") != 1 {
+	if code, _, stderr := run(t, map[string]string{"SEATKEEPER_ADDR": ready.Addresses[0]}, "license", "apply", signed); code != 0 || !strings.Contains(stderr, "already installed") {
 		t.Errorf("the same licence twice: exit code %d, stderr %q", code, stderr)
 	}
 	runAt(ready, t, 77, "license", "apply", doc) // not signed

@@ -8,10 +8,11 @@ import (
 	"github.com/seatkeeper/seatkeeper/rpc/client"
 )
 
-// The borrow method converts a checked-out seat to a borrowed seat without changing its handle. The Go SDK first
-// invalidates the lease, and then a new checkout finds the borrowed seat. Between those two steps, other threads must
-// not see the seat as lost. All seats that share the lease are therefore reported as valid until the new checkout
-// finishes. A seat is never reported as valid beyond the expiry of the old lease or the end of the borrow period.
+// The borrow method converts a checked-out seat to a borrowed seat without changing its handle. Borrowing invalidates
+// the old lease, so the method then checks out again to get a lease on the borrowed seat. Between those two steps,
+// other threads must not see the seat as lost. All seats that share the lease are therefore reported as valid
+// until the new checkout finishes. A seat is never reported as valid beyond the expiry of the old lease or the end of
+// the borrow period.
 func (s *seat) borrow(term time.Duration) error {
 	l, err := s.granted()
 	if err != nil {

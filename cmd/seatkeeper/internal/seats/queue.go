@@ -144,7 +144,7 @@ func listQueue(ctx context.Context, a *cli.App, feature string) error {
 		if unknown != nil && (feature == "list" || feature == "ls") {
 			return listQueue(ctx, a, "")
 		} else if unknown != nil {
-			return unknown
+			a.Warnf("%v", unknown)
 		}
 	}
 	return a.Print(answer, func(t *cli.Table) {
