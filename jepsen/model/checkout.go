@@ -57,7 +57,7 @@ func (h *House) checkout(c *history.Command) {
 	}
 	placements, reason := h.placements(c, tenant, who)
 	for reason == "no_seats" || reason == "sessions_exceeded" {
-		t := h.longestDue(tenant, c.Items)
+		t := h.longestDue(tenant, c)
 		if t == nil {
 			break
 		}
@@ -308,7 +308,7 @@ func (h *House) seat(s *session, w *placement, x *history.AuditLease) *lease {
 		group.occupied = append(group.occupied, n)
 	}
 	h.token(p, x)
-	t := &lease{id: x.ID, token: x.Token, handle: x.Handle, count: w.item.Count, session: s, seatGroup: group}
+	t := &lease{id: x.ID, token: x.Token, count: w.item.Count, session: s, seatGroup: group}
 	group.leases = append(group.leases, t)
 	s.leases = append(s.leases, t)
 	s.life, s.grace = max(s.life, p.terms.LifespanNS), max(s.grace, p.terms.GraceNS)

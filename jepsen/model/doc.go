@@ -5,7 +5,7 @@
 // A pool has numbered seats. A seat group is a single lease, or several leases that share the same seats.
 //
 // The model cannot predict lease identifiers, seat numbers or the date, so it reads them from the log and validates
-// them. Lease IDs and handles must be new, and the chosen seat must be free and licensed. The date used for license
+// them. Lease IDs must be new, and the chosen seat must be free and licensed. The date used for license
 // validity must not go backward. The model predicts everything else, including grants, refusal reasons, fencing tokens,
 // deadlines, session revision numbers, released leases and their reasons, which entries take effect, and the cluster
 // time. When the server's result is wrong, the model continues from that result, so that one bug does not cause a

@@ -43,10 +43,10 @@ type answer struct {
 
 // lease is a live lease in the model.
 type lease struct {
-	id, token, handle uint64
-	count             int
-	session           *session
-	seatGroup         *seatGroup
+	id, token uint64
+	count     int
+	session   *session
+	seatGroup *seatGroup
 	// over is 0 unless another session has taken over this lease's shared seats. After a takeover, over is when the
 	// lease expires.
 	over int64
@@ -195,24 +195,26 @@ func (h *House) replace(t *lease) {
 }
 
 // longestDue returns the lease that expired first among the pools of the requested features, or nil if none has
-// expired. Ties go to the lowest handle. Expired leases in other pools would not help the request, so they remain until
-// the leader expires them.
-func (h *House) longestDue(tenant string, items []history.Item) (first *lease) {
+// expired. Expired leases in other pools would not help the request, so they remain until the leader expires them.
+//
+// The server breaks a tie by a lease's position in its tables, which clients cannot observe. Any of the tied leases is
+// correct, so the model takes the first one that the command released.
+func (h *House) longestDue(tenant string, c *history.Command) (first *lease) {
+	order := func(t *lease) uint {
+		at := slices.IndexFunc(c.Events, func(e history.AuditEvent) bool { return e.Kind == history.EventEnded && e.ID == t.id })
+		return uint(at) // a lease that was not released comes last
+	}
 	for _, t := range h.leases {
 		p := t.seatGroup.pool
 		if t.dueAt() > h.Now || p.tenant != tenant ||
-			!slices.ContainsFunc(items, func(it history.Item) bool { return it.Feature == p.terms.Feature }) {
+			!slices.ContainsFunc(c.Items, func(it history.Item) bool { return it.Feature == p.terms.Feature }) {
 			continue
 		}
-		if first == nil || t.before(first) {
+		if first == nil || cmp.Or(cmp.Compare(t.dueAt(), first.dueAt()), cmp.Compare(order(t), order(first)), cmp.Compare(t.id, first.id)) < 0 {
 			first = t
 		}
 	}
 	return first
-}
-
-func (t *lease) before(o *lease) bool {
-	return cmp.Or(cmp.Compare(t.dueAt(), o.dueAt()), cmp.Compare(t.handle, o.handle), cmp.Compare(t.id, o.id)) < 0
 }
 
 // Live reports whether the lease with this fencing token is held and its grace period has not ended.
