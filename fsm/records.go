@@ -140,7 +140,7 @@ func (m *leaseMessage) of(slot uint32, l *lease.LeaseRecord) *logv1.SnapshotReco
 	x.Slot, x.Id, x.Token, x.Session, x.Group = slot, uint64(l.ID), uint64(l.Token), l.Session, l.Group
 	x.Next, x.Prev, x.Count, x.Granted, x.Since = l.Next, l.Prev, l.Count, int64(l.Granted), int64(l.Since)
 	x.Handle, x.Lifespan, x.Grace = uint32(l.Handle), int64(l.Profile.Lifespan), int64(l.Profile.Grace)
-	x.RequestedVersion = l.RequestedVersion
+	x.RequestedVersion, x.RequestedWait = l.RequestedVersion, int64(l.RequestedWait)
 	m.kind.Lease, m.record.Kind = x, &m.kind
 	return &m.record
 }
@@ -149,8 +149,8 @@ func fromLeaseRecord(x *logv1.LeaseRecord) lease.LeaseRecord {
 	return lease.LeaseRecord{
 		ID: lease.ID(x.Id), Token: lease.Token(x.Token), Session: x.Session, Group: x.Group,
 		Next: x.Next, Prev: x.Prev, Count: x.Count, Granted: lease.Time(x.Granted), Since: lease.Calendar(x.Since), Handle: lease.Handle(x.Handle),
-		RequestedVersion: x.RequestedVersion,
-		Profile:          lease.Profile{Lifespan: time.Duration(x.Lifespan), Grace: time.Duration(x.Grace)},
+		RequestedVersion: x.RequestedVersion, RequestedWait: time.Duration(x.RequestedWait),
+		Profile: lease.Profile{Lifespan: time.Duration(x.Lifespan), Grace: time.Duration(x.Grace)},
 	}
 }
 

@@ -54,8 +54,9 @@ type Book struct {
 	// nextDate is the next date on which an entitlement of any tenant starts or ends, or 0 if there is none.
 	nextDate Calendar
 
-	events   []Event
-	compiled compiledPolicies
+	events    []Event
+	recounted map[string]bool // tenants whose seats were recounted since the last call of TakeRecounted
+	compiled  compiledPolicies
 }
 
 // poolState holds the derived data of one pool.

@@ -43,6 +43,7 @@ func (l *Loader) Lease(slot uint32, r LeaseRecord) {
 	}
 	l.profile(slot, r.Profile)
 	l.b.setRequestedVersion(slot, r.RequestedVersion)
+	l.b.setRequestedWait(slot, r.RequestedWait)
 }
 
 // Group adds a group of seats in use at the given slot.

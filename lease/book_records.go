@@ -108,6 +108,7 @@ type LeaseRecord struct {
 	// profile applies.
 	Profile          Profile
 	RequestedVersion string
+	RequestedWait    time.Duration
 }
 
 // maxMembers bounds the leases that share one group of seats. The limit is one more than the maximum number of sharing
@@ -175,6 +176,7 @@ type tables struct {
 	// notes is sorted by tenant and key. Every change replaces the slice.
 	notes             []*NoteRecord
 	requestedVersions table.Rows[unique.Handle[string]] // by lease slot
+	requestedWaits    table.Rows[uint32]                // by lease slot, in milliseconds
 }
 
 func (t *tables) eachSession(yield func(slot uint32, r *sessionRow) bool) {
@@ -213,7 +215,7 @@ func (f *Frozen) Leases(yield func(slot uint32, r *LeaseRecord) bool) {
 	var x LeaseRecord
 	f.t.eachLease(func(i uint32, r *leaseRow) bool {
 		x = r.record(i)
-		x.RequestedVersion = f.t.requestedVersion(i)
+		x.RequestedVersion, x.RequestedWait = f.t.requestedVersion(i), f.t.requestedWait(i)
 		if h := f.t.handles.At(i); h != nil {
 			x.Handle = *h
 		}

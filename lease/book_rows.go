@@ -2,6 +2,7 @@ package lease
 
 import (
 	"slices"
+	"time"
 	"unique"
 
 	"github.com/seatkeeper/seatkeeper/lease/internal/table"
@@ -239,6 +240,22 @@ func (t *tables) requestedVersion(slot uint32) string {
 func (b *Book) setRequestedVersion(slot uint32, version string) {
 	if version != b.requestedVersion(slot) && b.corrects(requestedVersionIsKept) {
 		*b.requestedVersions.Edit(b.gen, slot) = unique.Make(version)
+	}
+}
+
+func (t *tables) requestedWait(slot uint32) time.Duration {
+	if ms := t.requestedWaits.At(slot); ms != nil {
+		return time.Duration(*ms) * time.Millisecond
+	}
+	return 0
+}
+
+// setRequestedWait stores how long the client was willing to wait. It overwrites any value that an earlier lease left
+// in the slot.
+func (b *Book) setRequestedWait(slot uint32, wait time.Duration) {
+	wait = min(max(wait, 0), MaxWait).Truncate(time.Millisecond)
+	if wait != b.requestedWait(slot) && b.corrects(requestedWaitIsKept) {
+		*b.requestedWaits.Edit(b.gen, slot) = uint32(wait.Milliseconds())
 	}
 }
 

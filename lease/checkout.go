@@ -94,7 +94,7 @@ func (b *Book) grantAll(index uint64, req *request, plans []plan) (reply Reply) 
 		}
 		lease := p.held
 		if lease == 0 {
-			lease = b.grant(index, slot, req.who, p)
+			lease = b.grant(index, slot, req.who, p, req.Wait)
 		} else {
 			b.acceptOffer(lease)
 		}

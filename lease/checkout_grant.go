@@ -1,9 +1,13 @@
 package lease
 
-import "slices"
+import (
+	"slices"
+	"time"
+)
 
-// grant creates a lease on the seats that were chosen for an item, and returns the lease's slot.
-func (b *Book) grant(index uint64, session uint32, who matched, p *plan) uint32 {
+// grant creates a lease on the seats that were chosen for an item, and returns the lease's slot. The wait argument
+// is how long the request was willing to wait.
+func (b *Book) grant(index uint64, session uint32, who matched, p *plan, wait time.Duration) uint32 {
 	if p.lingers != 0 && p.group == 0 { // free the lingering seats, so that the new lease can take them
 		b.release(p.lingers, ReleasedLingerOver)
 	}
@@ -37,6 +41,7 @@ func (b *Book) grant(index uint64, session uint32, who matched, p *plan) uint32 
 	}
 	b.assignHandle(slot)
 	b.setRequestedVersion(slot, p.item.Version)
+	b.setRequestedWait(slot, wait)
 	if p.draw.pool != 0 {
 		b.payForCharge(charge, session, who, p.draw)
 	}
@@ -140,6 +145,7 @@ func (b *Book) leaseEvent(k EventKind, slot uint32) Event {
 	s := b.sessions.At(l.Session)
 	p := b.pools.At(b.groups.At(l.Group).Pool)
 	return Event{
+		InstanceID: b.owner(l.Session).instance(), Wait: b.requestedWait(slot),
 		Kind: k, At: b.Now(), Date: b.Calendar(), Start: l.Granted, StartDate: l.Since,
 		Lease: Ref{l.id(slot), l.Token}, Tenant: p.Tenant, Feature: p.Feature, Version: p.Version,
 		Count: int(l.Count), Session: s.ID, Principal: b.principalOf(l.Session), Vendor: p.Vendor, Charge: l.Group,

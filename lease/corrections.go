@@ -41,6 +41,8 @@ const (
 	// oneAdmissionPath makes all commands use the same code to allow requests (admit), count seats (post) and end
 	// leases (end). The older rules are in the legacy_*.go files.
 	oneAdmissionPath = 5
+	// requestedWaitIsKept stores how long the client was willing to wait with each lease, for capacity planning.
+	requestedWaitIsKept = 5
 )
 
 // LatestLogVersion is the highest log version that this package implements. A new ledger uses it.

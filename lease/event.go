@@ -1,6 +1,9 @@
 package lease
 
-import "slices"
+import (
+	"slices"
+	"time"
+)
 
 // EventKind is the type of an Event.
 type EventKind uint8
@@ -57,12 +60,34 @@ type Event struct {
 	Charge uint32
 	// Ticket identifies the queue entry in Queued and Dequeued events.
 	Ticket uint64
+	// InstanceID identifies the workload, if the client sent an ID.
+	InstanceID string
+	// Wait is how long the request was willing to wait in the queue. A lease from before log version 5 has no wait.
+	Wait time.Duration
+	// The remaining fields are facts for the usage history. They are not set in Granted events.
+	//
+	// Licence is the ID of the license that provides the seats. Shareable is true if other leases can share the seats.
+	// Overdraft is true if one of the seats is beyond the licensed number.
+	Licence              string
+	Shareable, Overdraft bool
+	// Payment is what the lease costs. In a Denied event, it is set only if the license tokens or suite seats were
+	// lacking.
+	Payment Payment
+}
+
+// Payment describes the license tokens or suite seats that pay for a lease. They come from the lease's vendor.
+type Payment struct {
+	Feature, Version string
+	Count            int32
+	// Draw is the same for all live leases that share the payment, which is then as large as the largest Count. Draw is 0
+	// if the payment cannot be shared. The number is reused later.
+	Draw uint32
 }
 
 // Happened returns the number of events that TakeEvents would return.
 func (b *Book) Happened() int { return len(b.events) }
 
-// keptEvents is the capacity of the largest event buffer that TakeEvents keeps for reuse (about 300 KB). The capacity
+// keptEvents is the capacity of the largest event buffer that TakeEvents keeps for reuse (about 400 KB). The capacity
 // is enough for two events per command in a full log entry.
 const keptEvents = 1024
 

@@ -83,6 +83,10 @@ func earlierDate(x, y Calendar) Calendar {
 
 // recountTenant recomputes a tenant's seat totals and the parts of its compiled policy that depend on them.
 func (b *Book) recountTenant(tenant string) {
+	if b.recounted == nil {
+		b.recounted = map[string]bool{}
+	}
+	b.recounted[tenant] = true
 	b.countTotals(tenant)
 	if t := b.compiled.tenants[tenant]; t != nil && b.rulesDependOnLines(t) {
 		b.compilePolicy(t.policy)

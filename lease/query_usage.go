@@ -1,6 +1,9 @@
 package lease
 
-import "slices"
+import (
+	"slices"
+	"time"
+)
 
 // UsageRecord describes how one lease used its seats, from checkout to release. Every lease that ends produces exactly
 // one record.
@@ -18,6 +21,9 @@ type UsageRecord struct {
 	// Vendor is the vendor that signed the license. Charge identifies the lease's seats; see Event.Charge.
 	Vendor string
 	Charge uint32
+	// InstanceID identifies the workload, and Wait is how long its request was willing to wait in the queue.
+	InstanceID string
+	Wait       time.Duration
 }
 
 // SeatMillis returns the usage of the record, in seats × milliseconds of cluster time.
@@ -31,6 +37,7 @@ func (e Event) Usage() UsageRecord {
 		Lease: e.Lease.ID, Tenant: e.Tenant, Feature: e.Feature, Version: e.Version, Count: e.Count,
 		Session: e.Session, Principal: e.Principal, Start: e.Start, End: e.At,
 		StartDate: e.StartDate, EndDate: e.Date, Reason: e.Release, Vendor: e.Vendor, Charge: e.Charge,
+		InstanceID: e.InstanceID, Wait: e.Wait,
 	}
 }
 

@@ -71,6 +71,9 @@ type PlaceRecord struct {
 	Books, By string
 }
 
+// wait returns how long the request is willing to wait in total.
+func (p *PlaceRecord) wait() time.Duration { return p.Until.Sub(p.Joined) }
+
 // Place describes an entry in the wait queue, for responses and listings.
 type Place struct {
 	Ticket  uint64
@@ -425,6 +428,7 @@ func (b *Book) placeEvent(k EventKind, slot uint32, reason Reason) Event {
 		Feature: it.Feature, Version: it.Version, Count: it.Count,
 		Session: b.sessions.At(p.Session).ID, Principal: b.principalOf(p.Session), Reason: reason, Final: k == Denied,
 		Vendor: b.vendorOf(b.owner(p.Session).tenant(), it.Feature), Ticket: p.Ticket,
+		InstanceID: b.owner(p.Session).instance(), Wait: p.wait(), Payment: b.paymentFor(b.owner(p.Session).tenant(), it),
 	}
 }
 

@@ -3,6 +3,7 @@ package lease
 import (
 	"maps"
 	"slices"
+	"time"
 )
 
 // nextToTry returns the next waiter for a pool that is worth retrying. A waiter is worth retrying if it might get its
@@ -124,7 +125,7 @@ func (b *Book) servePlace(index uint64, slot uint32) bool {
 	}, p.Session)
 	plans, refusal := b.planCheckout(&req, nil)
 	if refusal == nil {
-		b.offer(index, &req, plans)
+		b.offer(index, &req, plans, p.wait())
 		b.endPlace(slot, "")
 		b.updateClaims()
 		return true
@@ -181,12 +182,12 @@ func (b *Book) yieldPlace(req *request) {
 const PinOffered PinKind = 60
 
 // offer grants the items of a queue entry. The new leases expire after one TTL unless the client accepts them.
-func (b *Book) offer(index uint64, req *request, plans []plan) {
+func (b *Book) offer(index uint64, req *request, plans []plan, wait time.Duration) {
 	for i := range plans {
 		if plans[i].held != 0 {
 			continue
 		}
-		slot := b.grant(index, req.slot, req.who, &plans[i])
+		slot := b.grant(index, req.slot, req.who, &plans[i], wait)
 		b.pin(slot, Pin{Kind: PinOffered, End: b.Now().Add(b.profileOf(slot).Lifespan)})
 	}
 }

@@ -134,8 +134,9 @@ func (b *Book) release(slot uint32, why Release) Released {
 
 // releaseMatched is like release, but the caller passes in the policy rules that match the lease's holder.
 func (b *Book) releaseMatched(slot uint32, why Release, who matched) Released {
-	e := b.leaseEvent(Ended, slot)
-	e.Release = why
+	e := b.usageEvent(slot, b.drawOf[b.leases.At(slot).Group])
+	st := &b.state[b.poolAt(slot)]
+	e.Release, e.Licence, e.Overdraft = why, st.licenceID(), st.overdrawn(b.seats(e.Charge)[:e.Count])
 	b.events = append(b.events, e)
 	l := b.leases.Edit(b.gen, slot)
 	s := b.sessions.Edit(b.gen, l.Session)

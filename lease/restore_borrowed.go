@@ -109,7 +109,7 @@ func (b *Book) regrantBorrowed(old *Book, slot, session uint32) (kept uint32) {
 	}
 	seats := &b.state[pool].seats
 	others := seats.SetAside(old.seats(l.Group)) // grant the same seat numbers that the borrower was given
-	kept = b.grant(0, session, b.matchSession(session), &p)
+	kept = b.grant(0, session, b.matchSession(session), &p, old.requestedWait(slot))
 	for _, n := range others {
 		seats.Put(n)
 	}

@@ -165,6 +165,11 @@ type Denial struct {
 	// Queued is nonzero if the record describes a wait in the queue. The Queued field is then the start of the wait,
 	// and the Date field is its end. If Reason is empty, the wait ended with a grant.
 	Queued lease.Calendar
+	// InstanceID identifies the workload, and Wait is how long the request was willing to wait in the queue.
+	InstanceID string
+	Wait       time.Duration
+	// Retry is true if the attempt repeats an earlier denied attempt of the same request.
+	Retry bool
 }
 
 // Compare orders IDs chronologically.

@@ -49,6 +49,9 @@ var MethodClasses = map[string]Class{
 
 	pb.History_Heatmap_FullMethodName:      Reading,
 	pb.History_Plan_FullMethodName:         Reading,
+	pb.History_Renewal_FullMethodName:      Reading,
+	pb.Prices_PriceList_FullMethodName:     Reading,
+	pb.Prices_PriceSet_FullMethodName:      Asking,
 	pb.SignIn_SignInOptions_FullMethodName: Reading,
 	pb.SignIn_SignInStart_FullMethodName:   Reading,
 	pb.SignIn_SignInFinish_FullMethodName:  Reading,

@@ -80,6 +80,10 @@ var Rules = map[string]Rule{
 	pb.History_Concurrency_FullMethodName: {Roles: reportReaders},
 	pb.History_Heatmap_FullMethodName:     {Roles: reportReaders},
 	pb.History_Plan_FullMethodName:        {Roles: stateReaders},
+	pb.History_Renewal_FullMethodName:     {Roles: stateReaders}, // a vendor must not see prices or recommendations
+
+	pb.Prices_PriceList_FullMethodName: {Roles: stateReaders},
+	pb.Prices_PriceSet_FullMethodName:  {Roles: operators},
 
 	pb.SignIn_SignInOptions_FullMethodName: {Open: true},
 	pb.SignIn_SignInStart_FullMethodName:   {Open: true},

@@ -18,6 +18,9 @@ http:
     - {selector: seatkeeper.v1.History.UsageSums, get: /v1/usage/sums}
     - {selector: seatkeeper.v1.History.Concurrency, get: /v1/usage/concurrency}
     - {selector: seatkeeper.v1.History.Heatmap, get: /v1/usage/heatmap}
+    - {selector: seatkeeper.v1.History.Renewal, get: /v1/usage/renewal}
+    - {selector: seatkeeper.v1.Prices.PriceList, get: /v1/prices}
+    - {selector: seatkeeper.v1.Prices.PriceSet, post: /v1/prices, body: "*"}
     - {selector: seatkeeper.v1.History.Plan, post: /v1/plan, body: "*"}
     - {selector: seatkeeper.v1.SignIn.SignInOptions, get: /v1/signin}
     - {selector: seatkeeper.v1.SignIn.SignInStart, post: /v1/signin/start, body: "*"}

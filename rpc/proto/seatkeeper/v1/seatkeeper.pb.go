@@ -2055,7 +2055,7 @@ type UsageRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Only this tenant. Empty means the tenant that the access token is scoped to, or else all tenants.
 	Tenant string `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	// Only leases of this feature.
+	// Only leases of this feature, or leases that its license tokens or suite seats paid for.
 	Feature string `protobuf:"bytes,2,opt,name=feature,proto3" json:"feature,omitempty"`
 	// Only leases that ended at or after this time (RFC 3339). Empty means no lower bound.
 	From string `protobuf:"bytes,3,opt,name=from,proto3" json:"from,omitempty"`
@@ -2072,7 +2072,11 @@ type UsageRequest struct {
 	// Only leases of this project.
 	Project string `protobuf:"bytes,83,opt,name=project,proto3" json:"project,omitempty"`
 	// Only leases with this licensed version.
-	Version       string `protobuf:"bytes,84,opt,name=version,proto3" json:"version,omitempty"`
+	Version string `protobuf:"bytes,84,opt,name=version,proto3" json:"version,omitempty"`
+	// Only features of this vendor.
+	Vendor string `protobuf:"bytes,85,opt,name=vendor,proto3" json:"vendor,omitempty"`
+	// If true, the first page has the oldest results instead of the newest, and each further page has newer ones.
+	OldestFirst   bool `protobuf:"varint,86,opt,name=oldest_first,json=oldestFirst,proto3" json:"oldest_first,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2177,6 +2181,20 @@ func (x *UsageRequest) GetVersion() string {
 	return ""
 }
 
+func (x *UsageRequest) GetVendor() string {
+	if x != nil {
+		return x.Vendor
+	}
+	return ""
+}
+
+func (x *UsageRequest) GetOldestFirst() bool {
+	if x != nil {
+		return x.OldestFirst
+	}
+	return false
+}
+
 // UsageRecord describes a lease that has ended.
 type UsageRecord struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -2210,7 +2228,25 @@ type UsageRecord struct {
 	// The user's display or terminal.
 	Display string `protobuf:"bytes,81,opt,name=display,proto3" json:"display,omitempty"`
 	// The vendor that issued the license.
-	Vendor        string `protobuf:"bytes,82,opt,name=vendor,proto3" json:"vendor,omitempty"`
+	Vendor string `protobuf:"bytes,82,opt,name=vendor,proto3" json:"vendor,omitempty"`
+	// The ID of the license that provided the seats when the lease ended. Empty if that is unknown.
+	License string `protobuf:"bytes,83,opt,name=license,proto3" json:"license,omitempty"`
+	// The instance ID of the workload, if the client sent one.
+	InstanceId string `protobuf:"bytes,84,opt,name=instance_id,json=instanceId,proto3" json:"instance_id,omitempty"`
+	// The user's groups when the lease ended.
+	Groups []string `protobuf:"bytes,85,rep,name=groups,proto3" json:"groups,omitempty"`
+	// The host's groups when the lease ended.
+	HostGroups []string `protobuf:"bytes,86,rep,name=host_groups,json=hostGroups,proto3" json:"host_groups,omitempty"`
+	// Leases that overlap in time and have the same number shared their seats. 0 if the seats could not be shared.
+	SharedSeat uint32 `protobuf:"varint,87,opt,name=shared_seat,json=sharedSeat,proto3" json:"shared_seat,omitempty"`
+	// The feature whose license tokens or suite seats paid for the lease, if any.
+	PaidBy string `protobuf:"bytes,88,opt,name=paid_by,json=paidBy,proto3" json:"paid_by,omitempty"`
+	// The number of license tokens or suite seats that the lease needed.
+	Drawn int32 `protobuf:"varint,89,opt,name=drawn,proto3" json:"drawn,omitempty"`
+	// True if the lease used a seat beyond the licensed number.
+	Overdraft bool `protobuf:"varint,90,opt,name=overdraft,proto3" json:"overdraft,omitempty"`
+	// How long the request was willing to wait in the queue, in milliseconds.
+	WaitMs        uint64 `protobuf:"varint,91,opt,name=wait_ms,json=waitMs,proto3" json:"wait_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2350,6 +2386,69 @@ func (x *UsageRecord) GetVendor() string {
 	return ""
 }
 
+func (x *UsageRecord) GetLicense() string {
+	if x != nil {
+		return x.License
+	}
+	return ""
+}
+
+func (x *UsageRecord) GetInstanceId() string {
+	if x != nil {
+		return x.InstanceId
+	}
+	return ""
+}
+
+func (x *UsageRecord) GetGroups() []string {
+	if x != nil {
+		return x.Groups
+	}
+	return nil
+}
+
+func (x *UsageRecord) GetHostGroups() []string {
+	if x != nil {
+		return x.HostGroups
+	}
+	return nil
+}
+
+func (x *UsageRecord) GetSharedSeat() uint32 {
+	if x != nil {
+		return x.SharedSeat
+	}
+	return 0
+}
+
+func (x *UsageRecord) GetPaidBy() string {
+	if x != nil {
+		return x.PaidBy
+	}
+	return ""
+}
+
+func (x *UsageRecord) GetDrawn() int32 {
+	if x != nil {
+		return x.Drawn
+	}
+	return 0
+}
+
+func (x *UsageRecord) GetOverdraft() bool {
+	if x != nil {
+		return x.Overdraft
+	}
+	return false
+}
+
+func (x *UsageRecord) GetWaitMs() uint64 {
+	if x != nil {
+		return x.WaitMs
+	}
+	return 0
+}
+
 // UsageResponse is the response from `Cluster.Usage`.
 type UsageResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -2360,6 +2459,10 @@ type UsageResponse struct {
 	Truncated bool `protobuf:"varint,2,opt,name=truncated,proto3" json:"truncated,omitempty"`
 	// The `page_token` for the next page of older records. Empty if this node has no more.
 	NextPageToken string `protobuf:"bytes,80,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
+	// The periods for which the report has no data.
+	Coverage *Coverage `protobuf:"bytes,81,opt,name=coverage,proto3" json:"coverage,omitempty"`
+	// True if the pages are ordered oldest first. An older server ignores `oldest_first` and leaves this field false.
+	OldestFirst   bool `protobuf:"varint,82,opt,name=oldest_first,json=oldestFirst,proto3" json:"oldest_first,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2413,6 +2516,20 @@ func (x *UsageResponse) GetNextPageToken() string {
 		return x.NextPageToken
 	}
 	return ""
+}
+
+func (x *UsageResponse) GetCoverage() *Coverage {
+	if x != nil {
+		return x.Coverage
+	}
+	return nil
+}
+
+func (x *UsageResponse) GetOldestFirst() bool {
+	if x != nil {
+		return x.OldestFirst
+	}
+	return false
 }
 
 // KillRequest selects the leases to revoke. At least one of `lease_ids`, `handles`, `user`, `host`, `session_id` and
@@ -3727,7 +3844,7 @@ var File_seatkeeper_v1_seatkeeper_proto protoreflect.FileDescriptor
 
 const file_seatkeeper_v1_seatkeeper_proto_rawDesc = "" +
 	"\n" +
-	"\x1eseatkeeper/v1/seatkeeper.proto\x12\rseatkeeper.v1\x1a\x1dseatkeeper/v1/diagnosis.proto\x1a\x1aseatkeeper/v1/policy.proto\x1a seatkeeper/v1/entitlements.proto\x1a\x19seatkeeper/v1/seats.proto\"\xe8\x02\n" +
+	"\x1eseatkeeper/v1/seatkeeper.proto\x12\rseatkeeper.v1\x1a\x1dseatkeeper/v1/diagnosis.proto\x1a\x1aseatkeeper/v1/policy.proto\x1a seatkeeper/v1/entitlements.proto\x1a\x19seatkeeper/v1/seats.proto\x1a\x19seatkeeper/v1/usage.proto\"\xe8\x02\n" +
 	"\x0ePreviewRequest\x12\x18\n" +
 	"\afeature\x18\x01 \x01(\tR\afeature\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\tR\aversion\x12\x19\n" +
@@ -3931,7 +4048,7 @@ const file_seatkeeper_v1_seatkeeper_proto_rawDesc = "" +
 	"\vLeaseTotals\x12\x16\n" +
 	"\x06leases\x18\x01 \x01(\rR\x06leases\x12\x14\n" +
 	"\x05seats\x18\x02 \x01(\rR\x05seats\x12\x14\n" +
-	"\x05users\x18\x03 \x01(\rR\x05users\"\xfc\x01\n" +
+	"\x05users\x18\x03 \x01(\rR\x05users\"\xb7\x02\n" +
 	"\fUsageRequest\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x18\n" +
 	"\afeature\x18\x02 \x01(\tR\afeature\x12\x12\n" +
@@ -3943,7 +4060,9 @@ const file_seatkeeper_v1_seatkeeper_proto_rawDesc = "" +
 	"\x04user\x18Q \x01(\tR\x04user\x12\x12\n" +
 	"\x04host\x18R \x01(\tR\x04host\x12\x18\n" +
 	"\aproject\x18S \x01(\tR\aproject\x12\x18\n" +
-	"\aversion\x18T \x01(\tR\aversion\"\xfe\x02\n" +
+	"\aversion\x18T \x01(\tR\aversion\x12\x16\n" +
+	"\x06vendor\x18U \x01(\tR\x06vendor\x12!\n" +
+	"\foldest_first\x18V \x01(\bR\voldestFirst\"\xf9\x04\n" +
 	"\vUsageRecord\x12\x19\n" +
 	"\blease_id\x18\x01 \x01(\x04R\aleaseId\x12\x18\n" +
 	"\afeature\x18\x02 \x01(\tR\afeature\x12\x18\n" +
@@ -3962,11 +4081,25 @@ const file_seatkeeper_v1_seatkeeper_proto_rawDesc = "" +
 	"durationMs\x12\x18\n" +
 	"\aproject\x18P \x01(\tR\aproject\x12\x18\n" +
 	"\adisplay\x18Q \x01(\tR\adisplay\x12\x16\n" +
-	"\x06vendor\x18R \x01(\tR\x06vendor\"\x8b\x01\n" +
+	"\x06vendor\x18R \x01(\tR\x06vendor\x12\x18\n" +
+	"\alicense\x18S \x01(\tR\alicense\x12\x1f\n" +
+	"\vinstance_id\x18T \x01(\tR\n" +
+	"instanceId\x12\x16\n" +
+	"\x06groups\x18U \x03(\tR\x06groups\x12\x1f\n" +
+	"\vhost_groups\x18V \x03(\tR\n" +
+	"hostGroups\x12\x1f\n" +
+	"\vshared_seat\x18W \x01(\rR\n" +
+	"sharedSeat\x12\x17\n" +
+	"\apaid_by\x18X \x01(\tR\x06paidBy\x12\x14\n" +
+	"\x05drawn\x18Y \x01(\x05R\x05drawn\x12\x1c\n" +
+	"\toverdraft\x18Z \x01(\bR\toverdraft\x12\x17\n" +
+	"\await_ms\x18[ \x01(\x04R\x06waitMs\"\xe3\x01\n" +
 	"\rUsageResponse\x124\n" +
 	"\arecords\x18\x01 \x03(\v2\x1a.seatkeeper.v1.UsageRecordR\arecords\x12\x1c\n" +
 	"\ttruncated\x18\x02 \x01(\bR\ttruncated\x12&\n" +
-	"\x0fnext_page_token\x18P \x01(\tR\rnextPageToken\"\xd6\x01\n" +
+	"\x0fnext_page_token\x18P \x01(\tR\rnextPageToken\x123\n" +
+	"\bcoverage\x18Q \x01(\v2\x17.seatkeeper.v1.CoverageR\bcoverage\x12!\n" +
+	"\foldest_first\x18R \x01(\bR\voldestFirst\"\xd6\x01\n" +
 	"\vKillRequest\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x1b\n" +
 	"\tlease_ids\x18\x02 \x03(\x04R\bleaseIds\x12\x18\n" +
@@ -4151,19 +4284,20 @@ var file_seatkeeper_v1_seatkeeper_proto_goTypes = []any{
 	(*PoolTerms)(nil),                  // 44: seatkeeper.v1.PoolTerms
 	(*PoolEnd)(nil),                    // 45: seatkeeper.v1.PoolEnd
 	(*LeaseDraw)(nil),                  // 46: seatkeeper.v1.LeaseDraw
-	(*LicenseTokens)(nil),              // 47: seatkeeper.v1.LicenseTokens
-	(*LicensePackage)(nil),             // 48: seatkeeper.v1.LicensePackage
-	(*LicenseLineage)(nil),             // 49: seatkeeper.v1.LicenseLineage
-	(*CheckoutRequest)(nil),            // 50: seatkeeper.v1.CheckoutRequest
-	(*RenewRequest)(nil),               // 51: seatkeeper.v1.RenewRequest
-	(*RenewBatchRequest)(nil),          // 52: seatkeeper.v1.RenewBatchRequest
-	(*PipelineRequest)(nil),            // 53: seatkeeper.v1.PipelineRequest
-	(*CheckinRequest)(nil),             // 54: seatkeeper.v1.CheckinRequest
-	(*CheckoutResponse)(nil),           // 55: seatkeeper.v1.CheckoutResponse
-	(*RenewResponse)(nil),              // 56: seatkeeper.v1.RenewResponse
-	(*RenewBatchResponse)(nil),         // 57: seatkeeper.v1.RenewBatchResponse
-	(*PipelineResponse)(nil),           // 58: seatkeeper.v1.PipelineResponse
-	(*CheckinResponse)(nil),            // 59: seatkeeper.v1.CheckinResponse
+	(*Coverage)(nil),                   // 47: seatkeeper.v1.Coverage
+	(*LicenseTokens)(nil),              // 48: seatkeeper.v1.LicenseTokens
+	(*LicensePackage)(nil),             // 49: seatkeeper.v1.LicensePackage
+	(*LicenseLineage)(nil),             // 50: seatkeeper.v1.LicenseLineage
+	(*CheckoutRequest)(nil),            // 51: seatkeeper.v1.CheckoutRequest
+	(*RenewRequest)(nil),               // 52: seatkeeper.v1.RenewRequest
+	(*RenewBatchRequest)(nil),          // 53: seatkeeper.v1.RenewBatchRequest
+	(*PipelineRequest)(nil),            // 54: seatkeeper.v1.PipelineRequest
+	(*CheckinRequest)(nil),             // 55: seatkeeper.v1.CheckinRequest
+	(*CheckoutResponse)(nil),           // 56: seatkeeper.v1.CheckoutResponse
+	(*RenewResponse)(nil),              // 57: seatkeeper.v1.RenewResponse
+	(*RenewBatchResponse)(nil),         // 58: seatkeeper.v1.RenewBatchResponse
+	(*PipelineResponse)(nil),           // 59: seatkeeper.v1.PipelineResponse
+	(*CheckinResponse)(nil),            // 60: seatkeeper.v1.CheckinResponse
 }
 var file_seatkeeper_v1_seatkeeper_proto_depIdxs = []int32{
 	39, // 0: seatkeeper.v1.PreviewRequest.items:type_name -> seatkeeper.v1.Item
@@ -4181,62 +4315,63 @@ var file_seatkeeper_v1_seatkeeper_proto_depIdxs = []int32{
 	15, // 12: seatkeeper.v1.LeasesResponse.leases:type_name -> seatkeeper.v1.LeaseEntry
 	17, // 13: seatkeeper.v1.LeasesResponse.totals:type_name -> seatkeeper.v1.LeaseTotals
 	19, // 14: seatkeeper.v1.UsageResponse.records:type_name -> seatkeeper.v1.UsageRecord
-	15, // 15: seatkeeper.v1.KillResponse.killed:type_name -> seatkeeper.v1.LeaseEntry
-	29, // 16: seatkeeper.v1.LicenseApplyResponse.license:type_name -> seatkeeper.v1.License
-	29, // 17: seatkeeper.v1.LicenseCheckResponse.license:type_name -> seatkeeper.v1.License
-	29, // 18: seatkeeper.v1.LicenseCheckResponse.replaces:type_name -> seatkeeper.v1.License
-	8,  // 19: seatkeeper.v1.LicenseCheckResponse.before:type_name -> seatkeeper.v1.PoolStatus
-	8,  // 20: seatkeeper.v1.LicenseCheckResponse.after:type_name -> seatkeeper.v1.PoolStatus
-	30, // 21: seatkeeper.v1.License.features:type_name -> seatkeeper.v1.LicenseFeature
-	47, // 22: seatkeeper.v1.LicenseFeature.tokens:type_name -> seatkeeper.v1.LicenseTokens
-	48, // 23: seatkeeper.v1.LicenseFeature.package:type_name -> seatkeeper.v1.LicensePackage
-	49, // 24: seatkeeper.v1.LicenseFeature.lineage:type_name -> seatkeeper.v1.LicenseLineage
-	29, // 25: seatkeeper.v1.LicenseListResponse.licenses:type_name -> seatkeeper.v1.License
-	50, // 26: seatkeeper.v1.Seats.Checkout:input_type -> seatkeeper.v1.CheckoutRequest
-	51, // 27: seatkeeper.v1.Seats.Renew:input_type -> seatkeeper.v1.RenewRequest
-	52, // 28: seatkeeper.v1.Seats.RenewBatch:input_type -> seatkeeper.v1.RenewBatchRequest
-	53, // 29: seatkeeper.v1.Seats.Pipeline:input_type -> seatkeeper.v1.PipelineRequest
-	54, // 30: seatkeeper.v1.Seats.Checkin:input_type -> seatkeeper.v1.CheckinRequest
-	0,  // 31: seatkeeper.v1.Seats.Preview:input_type -> seatkeeper.v1.PreviewRequest
-	3,  // 32: seatkeeper.v1.Seats.Verify:input_type -> seatkeeper.v1.VerifyRequest
-	5,  // 33: seatkeeper.v1.Cluster.Status:input_type -> seatkeeper.v1.StatusRequest
-	9,  // 34: seatkeeper.v1.Cluster.StatusLeader:input_type -> seatkeeper.v1.StatusLeaderRequest
-	11, // 35: seatkeeper.v1.Cluster.StatusPeers:input_type -> seatkeeper.v1.StatusPeersRequest
-	14, // 36: seatkeeper.v1.Cluster.Leases:input_type -> seatkeeper.v1.LeasesRequest
-	18, // 37: seatkeeper.v1.Cluster.Usage:input_type -> seatkeeper.v1.UsageRequest
-	21, // 38: seatkeeper.v1.Cluster.Kill:input_type -> seatkeeper.v1.KillRequest
-	23, // 39: seatkeeper.v1.Cluster.LiftFence:input_type -> seatkeeper.v1.LiftFenceRequest
-	25, // 40: seatkeeper.v1.Cluster.LicenseApply:input_type -> seatkeeper.v1.LicenseApplyRequest
-	27, // 41: seatkeeper.v1.Cluster.LicenseCheck:input_type -> seatkeeper.v1.LicenseCheckRequest
-	31, // 42: seatkeeper.v1.Cluster.LicenseList:input_type -> seatkeeper.v1.LicenseListRequest
-	33, // 43: seatkeeper.v1.Cluster.LicenseRemove:input_type -> seatkeeper.v1.LicenseRemoveRequest
-	35, // 44: seatkeeper.v1.Cluster.TransferLeadership:input_type -> seatkeeper.v1.TransferLeadershipRequest
-	37, // 45: seatkeeper.v1.Cluster.RemovePeer:input_type -> seatkeeper.v1.RemovePeerRequest
-	55, // 46: seatkeeper.v1.Seats.Checkout:output_type -> seatkeeper.v1.CheckoutResponse
-	56, // 47: seatkeeper.v1.Seats.Renew:output_type -> seatkeeper.v1.RenewResponse
-	57, // 48: seatkeeper.v1.Seats.RenewBatch:output_type -> seatkeeper.v1.RenewBatchResponse
-	58, // 49: seatkeeper.v1.Seats.Pipeline:output_type -> seatkeeper.v1.PipelineResponse
-	59, // 50: seatkeeper.v1.Seats.Checkin:output_type -> seatkeeper.v1.CheckinResponse
-	1,  // 51: seatkeeper.v1.Seats.Preview:output_type -> seatkeeper.v1.PreviewResponse
-	4,  // 52: seatkeeper.v1.Seats.Verify:output_type -> seatkeeper.v1.VerifyResponse
-	6,  // 53: seatkeeper.v1.Cluster.Status:output_type -> seatkeeper.v1.StatusResponse
-	10, // 54: seatkeeper.v1.Cluster.StatusLeader:output_type -> seatkeeper.v1.StatusLeaderResponse
-	12, // 55: seatkeeper.v1.Cluster.StatusPeers:output_type -> seatkeeper.v1.StatusPeersResponse
-	16, // 56: seatkeeper.v1.Cluster.Leases:output_type -> seatkeeper.v1.LeasesResponse
-	20, // 57: seatkeeper.v1.Cluster.Usage:output_type -> seatkeeper.v1.UsageResponse
-	22, // 58: seatkeeper.v1.Cluster.Kill:output_type -> seatkeeper.v1.KillResponse
-	24, // 59: seatkeeper.v1.Cluster.LiftFence:output_type -> seatkeeper.v1.LiftFenceResponse
-	26, // 60: seatkeeper.v1.Cluster.LicenseApply:output_type -> seatkeeper.v1.LicenseApplyResponse
-	28, // 61: seatkeeper.v1.Cluster.LicenseCheck:output_type -> seatkeeper.v1.LicenseCheckResponse
-	32, // 62: seatkeeper.v1.Cluster.LicenseList:output_type -> seatkeeper.v1.LicenseListResponse
-	34, // 63: seatkeeper.v1.Cluster.LicenseRemove:output_type -> seatkeeper.v1.LicenseRemoveResponse
-	36, // 64: seatkeeper.v1.Cluster.TransferLeadership:output_type -> seatkeeper.v1.TransferLeadershipResponse
-	38, // 65: seatkeeper.v1.Cluster.RemovePeer:output_type -> seatkeeper.v1.RemovePeerResponse
-	46, // [46:66] is the sub-list for method output_type
-	26, // [26:46] is the sub-list for method input_type
-	26, // [26:26] is the sub-list for extension type_name
-	26, // [26:26] is the sub-list for extension extendee
-	0,  // [0:26] is the sub-list for field type_name
+	47, // 15: seatkeeper.v1.UsageResponse.coverage:type_name -> seatkeeper.v1.Coverage
+	15, // 16: seatkeeper.v1.KillResponse.killed:type_name -> seatkeeper.v1.LeaseEntry
+	29, // 17: seatkeeper.v1.LicenseApplyResponse.license:type_name -> seatkeeper.v1.License
+	29, // 18: seatkeeper.v1.LicenseCheckResponse.license:type_name -> seatkeeper.v1.License
+	29, // 19: seatkeeper.v1.LicenseCheckResponse.replaces:type_name -> seatkeeper.v1.License
+	8,  // 20: seatkeeper.v1.LicenseCheckResponse.before:type_name -> seatkeeper.v1.PoolStatus
+	8,  // 21: seatkeeper.v1.LicenseCheckResponse.after:type_name -> seatkeeper.v1.PoolStatus
+	30, // 22: seatkeeper.v1.License.features:type_name -> seatkeeper.v1.LicenseFeature
+	48, // 23: seatkeeper.v1.LicenseFeature.tokens:type_name -> seatkeeper.v1.LicenseTokens
+	49, // 24: seatkeeper.v1.LicenseFeature.package:type_name -> seatkeeper.v1.LicensePackage
+	50, // 25: seatkeeper.v1.LicenseFeature.lineage:type_name -> seatkeeper.v1.LicenseLineage
+	29, // 26: seatkeeper.v1.LicenseListResponse.licenses:type_name -> seatkeeper.v1.License
+	51, // 27: seatkeeper.v1.Seats.Checkout:input_type -> seatkeeper.v1.CheckoutRequest
+	52, // 28: seatkeeper.v1.Seats.Renew:input_type -> seatkeeper.v1.RenewRequest
+	53, // 29: seatkeeper.v1.Seats.RenewBatch:input_type -> seatkeeper.v1.RenewBatchRequest
+	54, // 30: seatkeeper.v1.Seats.Pipeline:input_type -> seatkeeper.v1.PipelineRequest
+	55, // 31: seatkeeper.v1.Seats.Checkin:input_type -> seatkeeper.v1.CheckinRequest
+	0,  // 32: seatkeeper.v1.Seats.Preview:input_type -> seatkeeper.v1.PreviewRequest
+	3,  // 33: seatkeeper.v1.Seats.Verify:input_type -> seatkeeper.v1.VerifyRequest
+	5,  // 34: seatkeeper.v1.Cluster.Status:input_type -> seatkeeper.v1.StatusRequest
+	9,  // 35: seatkeeper.v1.Cluster.StatusLeader:input_type -> seatkeeper.v1.StatusLeaderRequest
+	11, // 36: seatkeeper.v1.Cluster.StatusPeers:input_type -> seatkeeper.v1.StatusPeersRequest
+	14, // 37: seatkeeper.v1.Cluster.Leases:input_type -> seatkeeper.v1.LeasesRequest
+	18, // 38: seatkeeper.v1.Cluster.Usage:input_type -> seatkeeper.v1.UsageRequest
+	21, // 39: seatkeeper.v1.Cluster.Kill:input_type -> seatkeeper.v1.KillRequest
+	23, // 40: seatkeeper.v1.Cluster.LiftFence:input_type -> seatkeeper.v1.LiftFenceRequest
+	25, // 41: seatkeeper.v1.Cluster.LicenseApply:input_type -> seatkeeper.v1.LicenseApplyRequest
+	27, // 42: seatkeeper.v1.Cluster.LicenseCheck:input_type -> seatkeeper.v1.LicenseCheckRequest
+	31, // 43: seatkeeper.v1.Cluster.LicenseList:input_type -> seatkeeper.v1.LicenseListRequest
+	33, // 44: seatkeeper.v1.Cluster.LicenseRemove:input_type -> seatkeeper.v1.LicenseRemoveRequest
+	35, // 45: seatkeeper.v1.Cluster.TransferLeadership:input_type -> seatkeeper.v1.TransferLeadershipRequest
+	37, // 46: seatkeeper.v1.Cluster.RemovePeer:input_type -> seatkeeper.v1.RemovePeerRequest
+	56, // 47: seatkeeper.v1.Seats.Checkout:output_type -> seatkeeper.v1.CheckoutResponse
+	57, // 48: seatkeeper.v1.Seats.Renew:output_type -> seatkeeper.v1.RenewResponse
+	58, // 49: seatkeeper.v1.Seats.RenewBatch:output_type -> seatkeeper.v1.RenewBatchResponse
+	59, // 50: seatkeeper.v1.Seats.Pipeline:output_type -> seatkeeper.v1.PipelineResponse
+	60, // 51: seatkeeper.v1.Seats.Checkin:output_type -> seatkeeper.v1.CheckinResponse
+	1,  // 52: seatkeeper.v1.Seats.Preview:output_type -> seatkeeper.v1.PreviewResponse
+	4,  // 53: seatkeeper.v1.Seats.Verify:output_type -> seatkeeper.v1.VerifyResponse
+	6,  // 54: seatkeeper.v1.Cluster.Status:output_type -> seatkeeper.v1.StatusResponse
+	10, // 55: seatkeeper.v1.Cluster.StatusLeader:output_type -> seatkeeper.v1.StatusLeaderResponse
+	12, // 56: seatkeeper.v1.Cluster.StatusPeers:output_type -> seatkeeper.v1.StatusPeersResponse
+	16, // 57: seatkeeper.v1.Cluster.Leases:output_type -> seatkeeper.v1.LeasesResponse
+	20, // 58: seatkeeper.v1.Cluster.Usage:output_type -> seatkeeper.v1.UsageResponse
+	22, // 59: seatkeeper.v1.Cluster.Kill:output_type -> seatkeeper.v1.KillResponse
+	24, // 60: seatkeeper.v1.Cluster.LiftFence:output_type -> seatkeeper.v1.LiftFenceResponse
+	26, // 61: seatkeeper.v1.Cluster.LicenseApply:output_type -> seatkeeper.v1.LicenseApplyResponse
+	28, // 62: seatkeeper.v1.Cluster.LicenseCheck:output_type -> seatkeeper.v1.LicenseCheckResponse
+	32, // 63: seatkeeper.v1.Cluster.LicenseList:output_type -> seatkeeper.v1.LicenseListResponse
+	34, // 64: seatkeeper.v1.Cluster.LicenseRemove:output_type -> seatkeeper.v1.LicenseRemoveResponse
+	36, // 65: seatkeeper.v1.Cluster.TransferLeadership:output_type -> seatkeeper.v1.TransferLeadershipResponse
+	38, // 66: seatkeeper.v1.Cluster.RemovePeer:output_type -> seatkeeper.v1.RemovePeerResponse
+	47, // [47:67] is the sub-list for method output_type
+	27, // [27:47] is the sub-list for method input_type
+	27, // [27:27] is the sub-list for extension type_name
+	27, // [27:27] is the sub-list for extension extendee
+	0,  // [0:27] is the sub-list for field type_name
 }
 
 func init() { file_seatkeeper_v1_seatkeeper_proto_init() }
@@ -4248,6 +4383,7 @@ func file_seatkeeper_v1_seatkeeper_proto_init() {
 	file_seatkeeper_v1_policy_proto_init()
 	file_seatkeeper_v1_entitlements_proto_init()
 	file_seatkeeper_v1_seats_proto_init()
+	file_seatkeeper_v1_usage_proto_init()
 	file_seatkeeper_v1_seatkeeper_proto_msgTypes[0].OneofWrappers = []any{}
 	file_seatkeeper_v1_seatkeeper_proto_msgTypes[1].OneofWrappers = []any{}
 	file_seatkeeper_v1_seatkeeper_proto_msgTypes[8].OneofWrappers = []any{}

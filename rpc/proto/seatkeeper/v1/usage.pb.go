@@ -21,6 +21,147 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
+// Coverage says how well the history covers the time range of a report.
+type Coverage struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The periods for which the report has no data, oldest first. If there are more than 1,000, the last one also spans
+	// all later ones.
+	Gaps []*HistoryGap `protobuf:"bytes,1,rep,name=gaps,proto3" json:"gaps,omitempty"`
+	// True if the individual records of an old day have been deleted, and the report needed only a part of that day. The
+	// whole UTC day then counts toward the period that contains its noon.
+	Rounded bool `protobuf:"varint,2,opt,name=rounded,proto3" json:"rounded,omitempty"`
+	// Set if the time range includes generated sample data, and then says when that data ends (RFC 3339).
+	SampleUntil   string `protobuf:"bytes,3,opt,name=sample_until,json=sampleUntil,proto3" json:"sample_until,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Coverage) Reset() {
+	*x = Coverage{}
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[0]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Coverage) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Coverage) ProtoMessage() {}
+
+func (x *Coverage) ProtoReflect() protoreflect.Message {
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[0]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Coverage.ProtoReflect.Descriptor instead.
+func (*Coverage) Descriptor() ([]byte, []int) {
+	return file_seatkeeper_v1_usage_proto_rawDescGZIP(), []int{0}
+}
+
+func (x *Coverage) GetGaps() []*HistoryGap {
+	if x != nil {
+		return x.Gaps
+	}
+	return nil
+}
+
+func (x *Coverage) GetRounded() bool {
+	if x != nil {
+		return x.Rounded
+	}
+	return false
+}
+
+func (x *Coverage) GetSampleUntil() string {
+	if x != nil {
+		return x.SampleUntil
+	}
+	return ""
+}
+
+// HistoryGap is a period for which a report has no data.
+type HistoryGap struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The start of the period (RFC 3339). Empty if the period has no known start.
+	From string `protobuf:"bytes,1,opt,name=from,proto3" json:"from,omitempty"`
+	// The end of the period (RFC 3339). Empty if the period lasts until now.
+	To string `protobuf:"bytes,2,opt,name=to,proto3" json:"to,omitempty"`
+	// Why there is no data: "missing" (this node does not have the records), "expired" (the retention settings deleted
+	// the records), "outage" (the cluster was not serving) or "not_started" (the cluster did not exist yet). Only the
+	// first two make a report incomplete.
+	Reason string `protobuf:"bytes,3,opt,name=reason,proto3" json:"reason,omitempty"`
+	// True if only the denials of this period are lacking, and its usage is complete.
+	DenialsOnly   bool `protobuf:"varint,4,opt,name=denials_only,json=denialsOnly,proto3" json:"denials_only,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *HistoryGap) Reset() {
+	*x = HistoryGap{}
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *HistoryGap) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*HistoryGap) ProtoMessage() {}
+
+func (x *HistoryGap) ProtoReflect() protoreflect.Message {
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use HistoryGap.ProtoReflect.Descriptor instead.
+func (*HistoryGap) Descriptor() ([]byte, []int) {
+	return file_seatkeeper_v1_usage_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *HistoryGap) GetFrom() string {
+	if x != nil {
+		return x.From
+	}
+	return ""
+}
+
+func (x *HistoryGap) GetTo() string {
+	if x != nil {
+		return x.To
+	}
+	return ""
+}
+
+func (x *HistoryGap) GetReason() string {
+	if x != nil {
+		return x.Reason
+	}
+	return ""
+}
+
+func (x *HistoryGap) GetDenialsOnly() bool {
+	if x != nil {
+		return x.DenialsOnly
+	}
+	return false
+}
+
 // DenialsRequest selects denials. A denial must match every filter that is set.
 type DenialsRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -47,17 +188,22 @@ type DenialsRequest struct {
 	// Search words. Each word must occur in the denial's user, host, display, project or feature. Case and accents are
 	// ignored.
 	Search string `protobuf:"bytes,11,opt,name=search,proto3" json:"search,omitempty"`
-	// If true, returns only true denials. A denial is a true denial unless the requester got the feature within an hour.
+	// If true, returns only true denials. A true denial is the first attempt of a request that did not get its seats within
+	// an hour.
 	OnlyTrue bool `protobuf:"varint,12,opt,name=only_true,json=onlyTrue,proto3" json:"only_true,omitempty"`
 	// If true, the response includes totals over all matching denials.
-	Totals        bool `protobuf:"varint,13,opt,name=totals,proto3" json:"totals,omitempty"`
+	Totals bool `protobuf:"varint,13,opt,name=totals,proto3" json:"totals,omitempty"`
+	// Only features of this vendor.
+	Vendor string `protobuf:"bytes,14,opt,name=vendor,proto3" json:"vendor,omitempty"`
+	// If true, the first page has the oldest results instead of the newest, and each further page has newer ones.
+	OldestFirst   bool `protobuf:"varint,15,opt,name=oldest_first,json=oldestFirst,proto3" json:"oldest_first,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *DenialsRequest) Reset() {
 	*x = DenialsRequest{}
-	mi := &file_seatkeeper_v1_usage_proto_msgTypes[0]
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -69,7 +215,7 @@ func (x *DenialsRequest) String() string {
 func (*DenialsRequest) ProtoMessage() {}
 
 func (x *DenialsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_usage_proto_msgTypes[0]
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -82,7 +228,7 @@ func (x *DenialsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DenialsRequest.ProtoReflect.Descriptor instead.
 func (*DenialsRequest) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_usage_proto_rawDescGZIP(), []int{0}
+	return file_seatkeeper_v1_usage_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *DenialsRequest) GetTenant() string {
@@ -176,6 +322,20 @@ func (x *DenialsRequest) GetTotals() bool {
 	return false
 }
 
+func (x *DenialsRequest) GetVendor() string {
+	if x != nil {
+		return x.Vendor
+	}
+	return ""
+}
+
+func (x *DenialsRequest) GetOldestFirst() bool {
+	if x != nil {
+		return x.OldestFirst
+	}
+	return false
+}
+
 // Denial is a request for seats that was refused.
 type Denial struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -201,22 +361,32 @@ type Denial struct {
 	Reason string `protobuf:"bytes,10,opt,name=reason,proto3" json:"reason,omitempty"`
 	// True if repeating the request could not have succeeded at the time.
 	Final bool `protobuf:"varint,11,opt,name=final,proto3" json:"final,omitempty"`
-	// When the same session, or the same user and host, got the feature within the next hour (RFC 3339). Empty if that
-	// did not happen, which makes this a true denial.
+	// When the same requester got the feature within the next hour (RFC 3339). Empty if that did not happen.
 	Served string `protobuf:"bytes,12,opt,name=served,proto3" json:"served,omitempty"`
 	// The request's tenant.
 	Tenant string `protobuf:"bytes,13,opt,name=tenant,proto3" json:"tenant,omitempty"`
 	// The vendor that issued the license.
 	Vendor string `protobuf:"bytes,14,opt,name=vendor,proto3" json:"vendor,omitempty"`
 	// The FlexNet error number that corresponds to `reason`. 0 if there is none.
-	Flexnet       int32 `protobuf:"varint,15,opt,name=flexnet,proto3" json:"flexnet,omitempty"`
+	Flexnet int32 `protobuf:"varint,15,opt,name=flexnet,proto3" json:"flexnet,omitempty"`
+	// True if this attempt repeats an earlier denied attempt of the same request. A denial is a true denial if `retry` is
+	// false and `served` is empty.
+	Retry bool `protobuf:"varint,16,opt,name=retry,proto3" json:"retry,omitempty"`
+	// The instance ID of the workload, if the client sent one.
+	InstanceId string `protobuf:"bytes,17,opt,name=instance_id,json=instanceId,proto3" json:"instance_id,omitempty"`
+	// How long the request was willing to wait in the queue, in milliseconds.
+	WaitMs uint64 `protobuf:"varint,18,opt,name=wait_ms,json=waitMs,proto3" json:"wait_ms,omitempty"`
+	// The user's groups at the time of the request.
+	Groups []string `protobuf:"bytes,19,rep,name=groups,proto3" json:"groups,omitempty"`
+	// The feature whose license tokens or suite seats were lacking, if any.
+	PaidBy        string `protobuf:"bytes,20,opt,name=paid_by,json=paidBy,proto3" json:"paid_by,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Denial) Reset() {
 	*x = Denial{}
-	mi := &file_seatkeeper_v1_usage_proto_msgTypes[1]
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -228,7 +398,7 @@ func (x *Denial) String() string {
 func (*Denial) ProtoMessage() {}
 
 func (x *Denial) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_usage_proto_msgTypes[1]
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -241,7 +411,7 @@ func (x *Denial) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Denial.ProtoReflect.Descriptor instead.
 func (*Denial) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_usage_proto_rawDescGZIP(), []int{1}
+	return file_seatkeeper_v1_usage_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *Denial) GetTime() string {
@@ -349,6 +519,41 @@ func (x *Denial) GetFlexnet() int32 {
 	return 0
 }
 
+func (x *Denial) GetRetry() bool {
+	if x != nil {
+		return x.Retry
+	}
+	return false
+}
+
+func (x *Denial) GetInstanceId() string {
+	if x != nil {
+		return x.InstanceId
+	}
+	return ""
+}
+
+func (x *Denial) GetWaitMs() uint64 {
+	if x != nil {
+		return x.WaitMs
+	}
+	return 0
+}
+
+func (x *Denial) GetGroups() []string {
+	if x != nil {
+		return x.Groups
+	}
+	return nil
+}
+
+func (x *Denial) GetPaidBy() string {
+	if x != nil {
+		return x.PaidBy
+	}
+	return ""
+}
+
 // DenialsResponse is the response from `History.Denials`.
 type DenialsResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -360,14 +565,18 @@ type DenialsResponse struct {
 	// The `page_token` for the next page of older denials. Empty if this node has no more.
 	NextPageToken string `protobuf:"bytes,3,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
 	// The totals, if the request asked for them.
-	Totals        *DenialTotals `protobuf:"bytes,4,opt,name=totals,proto3,oneof" json:"totals,omitempty"`
+	Totals *DenialTotals `protobuf:"bytes,4,opt,name=totals,proto3,oneof" json:"totals,omitempty"`
+	// The periods for which the report has no data.
+	Coverage *Coverage `protobuf:"bytes,5,opt,name=coverage,proto3" json:"coverage,omitempty"`
+	// True if the pages are ordered oldest first. An older server ignores `oldest_first` and leaves this field false.
+	OldestFirst   bool `protobuf:"varint,6,opt,name=oldest_first,json=oldestFirst,proto3" json:"oldest_first,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *DenialsResponse) Reset() {
 	*x = DenialsResponse{}
-	mi := &file_seatkeeper_v1_usage_proto_msgTypes[2]
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -379,7 +588,7 @@ func (x *DenialsResponse) String() string {
 func (*DenialsResponse) ProtoMessage() {}
 
 func (x *DenialsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_usage_proto_msgTypes[2]
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -392,7 +601,7 @@ func (x *DenialsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DenialsResponse.ProtoReflect.Descriptor instead.
 func (*DenialsResponse) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_usage_proto_rawDescGZIP(), []int{2}
+	return file_seatkeeper_v1_usage_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *DenialsResponse) GetDenials() []*Denial {
@@ -423,12 +632,26 @@ func (x *DenialsResponse) GetTotals() *DenialTotals {
 	return nil
 }
 
+func (x *DenialsResponse) GetCoverage() *Coverage {
+	if x != nil {
+		return x.Coverage
+	}
+	return nil
+}
+
+func (x *DenialsResponse) GetOldestFirst() bool {
+	if x != nil {
+		return x.OldestFirst
+	}
+	return false
+}
+
 // DenialTotals counts all denials that match a request, across all pages.
 type DenialTotals struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The number of denials.
+	// The number of denied attempts, including retries.
 	Denials uint32 `protobuf:"varint,1,opt,name=denials,proto3" json:"denials,omitempty"`
-	// The number of denials whose requester did not get the feature within an hour.
+	// The number of true denials: requests that did not get their seats within an hour. Retries are not counted.
 	TrueDenials uint32 `protobuf:"varint,2,opt,name=true_denials,json=trueDenials,proto3" json:"true_denials,omitempty"`
 	// The number of distinct users.
 	Users uint32 `protobuf:"varint,3,opt,name=users,proto3" json:"users,omitempty"`
@@ -438,7 +661,7 @@ type DenialTotals struct {
 	ByReason []*DenialCount `protobuf:"bytes,5,rep,name=by_reason,json=byReason,proto3" json:"by_reason,omitempty"`
 	// The 100 users with the most denials, in descending order.
 	ByUser []*DenialCount `protobuf:"bytes,6,rep,name=by_user,json=byUser,proto3" json:"by_user,omitempty"`
-	// True if this node's history may lack records from the time range.
+	// True if records from the time range are missing or have expired.
 	Truncated     bool `protobuf:"varint,7,opt,name=truncated,proto3" json:"truncated,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -446,7 +669,7 @@ type DenialTotals struct {
 
 func (x *DenialTotals) Reset() {
 	*x = DenialTotals{}
-	mi := &file_seatkeeper_v1_usage_proto_msgTypes[3]
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -458,7 +681,7 @@ func (x *DenialTotals) String() string {
 func (*DenialTotals) ProtoMessage() {}
 
 func (x *DenialTotals) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_usage_proto_msgTypes[3]
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -471,7 +694,7 @@ func (x *DenialTotals) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DenialTotals.ProtoReflect.Descriptor instead.
 func (*DenialTotals) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_usage_proto_rawDescGZIP(), []int{3}
+	return file_seatkeeper_v1_usage_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *DenialTotals) GetDenials() uint32 {
@@ -528,9 +751,9 @@ type DenialCount struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The feature, reason code or user.
 	Key string `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"`
-	// The number of denials.
+	// The number of denied attempts, including retries.
 	Denials uint32 `protobuf:"varint,2,opt,name=denials,proto3" json:"denials,omitempty"`
-	// The number of denials whose requester did not get the feature within an hour.
+	// The number of true denials: requests that did not get their seats within an hour. Retries are not counted.
 	TrueDenials   uint32 `protobuf:"varint,3,opt,name=true_denials,json=trueDenials,proto3" json:"true_denials,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -538,7 +761,7 @@ type DenialCount struct {
 
 func (x *DenialCount) Reset() {
 	*x = DenialCount{}
-	mi := &file_seatkeeper_v1_usage_proto_msgTypes[4]
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -550,7 +773,7 @@ func (x *DenialCount) String() string {
 func (*DenialCount) ProtoMessage() {}
 
 func (x *DenialCount) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_usage_proto_msgTypes[4]
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -563,7 +786,7 @@ func (x *DenialCount) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DenialCount.ProtoReflect.Descriptor instead.
 func (*DenialCount) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_usage_proto_rawDescGZIP(), []int{4}
+	return file_seatkeeper_v1_usage_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *DenialCount) GetKey() string {
@@ -605,18 +828,19 @@ type UsageSumsRequest struct {
 	// The end of the time range (RFC 3339). Empty means no upper bound.
 	To string `protobuf:"bytes,7,opt,name=to,proto3" json:"to,omitempty"`
 	// How to group the sums: "feature" (the default), "version", "user", "host", "project", "group" or "host_group".
-	// Groups come from the current policy. A member of several groups counts in each of them, and usage outside any group
-	// has an empty key.
+	// Groups are those of the policy at the time of use. Usage outside any group has an empty key.
 	By string `protobuf:"bytes,8,opt,name=by,proto3" json:"by,omitempty"`
 	// If true, returns one sum for each key over all features, instead of one for each key and feature.
 	AcrossFeatures bool `protobuf:"varint,9,opt,name=across_features,json=acrossFeatures,proto3" json:"across_features,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// Only features of this vendor.
+	Vendor        string `protobuf:"bytes,10,opt,name=vendor,proto3" json:"vendor,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *UsageSumsRequest) Reset() {
 	*x = UsageSumsRequest{}
-	mi := &file_seatkeeper_v1_usage_proto_msgTypes[5]
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -628,7 +852,7 @@ func (x *UsageSumsRequest) String() string {
 func (*UsageSumsRequest) ProtoMessage() {}
 
 func (x *UsageSumsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_usage_proto_msgTypes[5]
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -641,7 +865,7 @@ func (x *UsageSumsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UsageSumsRequest.ProtoReflect.Descriptor instead.
 func (*UsageSumsRequest) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_usage_proto_rawDescGZIP(), []int{5}
+	return file_seatkeeper_v1_usage_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *UsageSumsRequest) GetTenant() string {
@@ -707,6 +931,13 @@ func (x *UsageSumsRequest) GetAcrossFeatures() bool {
 	return false
 }
 
+func (x *UsageSumsRequest) GetVendor() string {
+	if x != nil {
+		return x.Vendor
+	}
+	return ""
+}
+
 // UsageSum is the usage of one feature by one user, host or other group.
 type UsageSum struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -714,25 +945,34 @@ type UsageSum struct {
 	Feature string `protobuf:"bytes,1,opt,name=feature,proto3" json:"feature,omitempty"`
 	// The version, user, host, project or group. Empty if the sums are grouped by feature.
 	Key string `protobuf:"bytes,2,opt,name=key,proto3" json:"key,omitempty"`
-	// The number of leases.
+	// The number of leases that began within the time range.
 	Checkouts uint32 `protobuf:"varint,3,opt,name=checkouts,proto3" json:"checkouts,omitempty"`
-	// The seats of each lease multiplied by its seconds within the time range, summed over all leases.
+	// The seats of each lease multiplied by its seconds within the time range, summed over all leases. A shared seat counts
+	// once for each lease, and a member of several groups counts in each group. Use `charged_seconds` for chargeback.
 	SeatSeconds float64 `protobuf:"fixed64,4,opt,name=seat_seconds,json=seatSeconds,proto3" json:"seat_seconds,omitempty"`
 	// The highest number of seats in use at once. A shared seat counts once.
 	Peak int32 `protobuf:"varint,5,opt,name=peak,proto3" json:"peak,omitempty"`
-	// The number of denials whose requester did not get the feature within an hour.
+	// The number of true denials: requests that did not get their seats within an hour. Retries are not counted.
 	Denials uint32 `protobuf:"varint,6,opt,name=denials,proto3" json:"denials,omitempty"`
 	// The tenant that the sum belongs to.
 	Tenant string `protobuf:"bytes,7,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	// The same as `seat_seconds`, except that a shared seat counts once.
+	// The seats in use multiplied by their seconds within the time range. The time of a shared seat is divided among its
+	// leases, and the time of a member of several groups is divided among the groups, so the sums add up to the total.
 	ChargedSeconds float64 `protobuf:"fixed64,8,opt,name=charged_seconds,json=chargedSeconds,proto3" json:"charged_seconds,omitempty"`
+	// The vendor of the feature. Empty if `across_features` was set.
+	Vendor string `protobuf:"bytes,9,opt,name=vendor,proto3" json:"vendor,omitempty"`
+	// The part of `charged_seconds` in which license tokens or suite seats paid for other features. Sums across features
+	// leave this time out, because they count the features that it paid for.
+	DrawnSeconds float64 `protobuf:"fixed64,10,opt,name=drawn_seconds,json=drawnSeconds,proto3" json:"drawn_seconds,omitempty"`
+	// The number of denied attempts, including retries.
+	DeniedAttempts uint32 `protobuf:"varint,11,opt,name=denied_attempts,json=deniedAttempts,proto3" json:"denied_attempts,omitempty"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
 
 func (x *UsageSum) Reset() {
 	*x = UsageSum{}
-	mi := &file_seatkeeper_v1_usage_proto_msgTypes[6]
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -744,7 +984,7 @@ func (x *UsageSum) String() string {
 func (*UsageSum) ProtoMessage() {}
 
 func (x *UsageSum) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_usage_proto_msgTypes[6]
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -757,7 +997,7 @@ func (x *UsageSum) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UsageSum.ProtoReflect.Descriptor instead.
 func (*UsageSum) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_usage_proto_rawDescGZIP(), []int{6}
+	return file_seatkeeper_v1_usage_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *UsageSum) GetFeature() string {
@@ -816,20 +1056,43 @@ func (x *UsageSum) GetChargedSeconds() float64 {
 	return 0
 }
 
+func (x *UsageSum) GetVendor() string {
+	if x != nil {
+		return x.Vendor
+	}
+	return ""
+}
+
+func (x *UsageSum) GetDrawnSeconds() float64 {
+	if x != nil {
+		return x.DrawnSeconds
+	}
+	return 0
+}
+
+func (x *UsageSum) GetDeniedAttempts() uint32 {
+	if x != nil {
+		return x.DeniedAttempts
+	}
+	return 0
+}
+
 // UsageSumsResponse is the response from `History.UsageSums`.
 type UsageSumsResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The sums, one for each tenant, feature and key.
+	// The sums, one for each tenant, vendor, feature and key.
 	Sums []*UsageSum `protobuf:"bytes,1,rep,name=sums,proto3" json:"sums,omitempty"`
-	// True if this node's history may lack records from the time range.
-	Truncated     bool `protobuf:"varint,2,opt,name=truncated,proto3" json:"truncated,omitempty"`
+	// True if records from the time range are missing or have expired.
+	Truncated bool `protobuf:"varint,2,opt,name=truncated,proto3" json:"truncated,omitempty"`
+	// The periods for which the report has no data.
+	Coverage      *Coverage `protobuf:"bytes,3,opt,name=coverage,proto3" json:"coverage,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *UsageSumsResponse) Reset() {
 	*x = UsageSumsResponse{}
-	mi := &file_seatkeeper_v1_usage_proto_msgTypes[7]
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -841,7 +1104,7 @@ func (x *UsageSumsResponse) String() string {
 func (*UsageSumsResponse) ProtoMessage() {}
 
 func (x *UsageSumsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_usage_proto_msgTypes[7]
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -854,7 +1117,7 @@ func (x *UsageSumsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UsageSumsResponse.ProtoReflect.Descriptor instead.
 func (*UsageSumsResponse) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_usage_proto_rawDescGZIP(), []int{7}
+	return file_seatkeeper_v1_usage_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *UsageSumsResponse) GetSums() []*UsageSum {
@@ -869,6 +1132,13 @@ func (x *UsageSumsResponse) GetTruncated() bool {
 		return x.Truncated
 	}
 	return false
+}
+
+func (x *UsageSumsResponse) GetCoverage() *Coverage {
+	if x != nil {
+		return x.Coverage
+	}
+	return nil
 }
 
 // ConcurrencyRequest is the request for `History.Concurrency`.
@@ -888,17 +1158,25 @@ type ConcurrencyRequest struct {
 	From string `protobuf:"bytes,6,opt,name=from,proto3" json:"from,omitempty"`
 	// The end of the time range (RFC 3339). Empty means now.
 	To string `protobuf:"bytes,7,opt,name=to,proto3" json:"to,omitempty"`
-	// The length of each step, in milliseconds. 0 means 15 minutes. A response can have up to 100,000 points.
+	// The length of each step, in milliseconds. 0 means 15 minutes. A response can have up to 100,000 points. Long time ranges
+	// are much faster if `from` and the step are multiples of 15 minutes.
 	StepMs uint64 `protobuf:"varint,8,opt,name=step_ms,json=stepMs,proto3" json:"step_ms,omitempty"`
 	// If true, returns separate points for each licensed version of a feature.
-	ByVersion     bool `protobuf:"varint,9,opt,name=by_version,json=byVersion,proto3" json:"by_version,omitempty"`
+	ByVersion bool `protobuf:"varint,9,opt,name=by_version,json=byVersion,proto3" json:"by_version,omitempty"`
+	// Only features of this vendor.
+	Vendor string `protobuf:"bytes,10,opt,name=vendor,proto3" json:"vendor,omitempty"`
+	// A calendar unit to use instead of `step_ms`: "day", "week" (from Monday) or "month". The first and the last step are
+	// shorter if the time range begins or ends within a unit.
+	Unit string `protobuf:"bytes,11,opt,name=unit,proto3" json:"unit,omitempty"`
+	// The IANA time zone of `unit`, such as "Europe/Berlin". Empty means UTC.
+	Zone          string `protobuf:"bytes,12,opt,name=zone,proto3" json:"zone,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ConcurrencyRequest) Reset() {
 	*x = ConcurrencyRequest{}
-	mi := &file_seatkeeper_v1_usage_proto_msgTypes[8]
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -910,7 +1188,7 @@ func (x *ConcurrencyRequest) String() string {
 func (*ConcurrencyRequest) ProtoMessage() {}
 
 func (x *ConcurrencyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_usage_proto_msgTypes[8]
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -923,7 +1201,7 @@ func (x *ConcurrencyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConcurrencyRequest.ProtoReflect.Descriptor instead.
 func (*ConcurrencyRequest) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_usage_proto_rawDescGZIP(), []int{8}
+	return file_seatkeeper_v1_usage_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *ConcurrencyRequest) GetTenant() string {
@@ -989,6 +1267,27 @@ func (x *ConcurrencyRequest) GetByVersion() bool {
 	return false
 }
 
+func (x *ConcurrencyRequest) GetVendor() string {
+	if x != nil {
+		return x.Vendor
+	}
+	return ""
+}
+
+func (x *ConcurrencyRequest) GetUnit() string {
+	if x != nil {
+		return x.Unit
+	}
+	return ""
+}
+
+func (x *ConcurrencyRequest) GetZone() string {
+	if x != nil {
+		return x.Zone
+	}
+	return ""
+}
+
 // ConcurrencyPoint is the usage of one feature during one step.
 type ConcurrencyPoint struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -998,19 +1297,27 @@ type ConcurrencyPoint struct {
 	Start string `protobuf:"bytes,2,opt,name=start,proto3" json:"start,omitempty"`
 	// The highest number of seats in use during the step.
 	Peak int32 `protobuf:"varint,3,opt,name=peak,proto3" json:"peak,omitempty"`
-	// The average number of seats in use during the step.
+	// The average number of seats in use during the part of the step that has data.
 	Mean float64 `protobuf:"fixed64,4,opt,name=mean,proto3" json:"mean,omitempty"`
 	// The feature's tenant.
 	Tenant string `protobuf:"bytes,5,opt,name=tenant,proto3" json:"tenant,omitempty"`
 	// The licensed version. Set only if `by_version` was set.
-	Version       string `protobuf:"bytes,6,opt,name=version,proto3" json:"version,omitempty"`
+	Version string `protobuf:"bytes,6,opt,name=version,proto3" json:"version,omitempty"`
+	// The vendor of the feature.
+	Vendor string `protobuf:"bytes,7,opt,name=vendor,proto3" json:"vendor,omitempty"`
+	// The highest number of licensed seats during the step. Absent if the feature is uncounted or the number is unknown.
+	Capacity *int32 `protobuf:"varint,8,opt,name=capacity,proto3,oneof" json:"capacity,omitempty"`
+	// True if there is no data for any part of the step. `peak` and `mean` then mean nothing.
+	NoData bool `protobuf:"varint,9,opt,name=no_data,json=noData,proto3" json:"no_data,omitempty"`
+	// The number of true denials during the step.
+	Denials       uint32 `protobuf:"varint,10,opt,name=denials,proto3" json:"denials,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ConcurrencyPoint) Reset() {
 	*x = ConcurrencyPoint{}
-	mi := &file_seatkeeper_v1_usage_proto_msgTypes[9]
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1022,7 +1329,7 @@ func (x *ConcurrencyPoint) String() string {
 func (*ConcurrencyPoint) ProtoMessage() {}
 
 func (x *ConcurrencyPoint) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_usage_proto_msgTypes[9]
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1035,7 +1342,7 @@ func (x *ConcurrencyPoint) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConcurrencyPoint.ProtoReflect.Descriptor instead.
 func (*ConcurrencyPoint) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_usage_proto_rawDescGZIP(), []int{9}
+	return file_seatkeeper_v1_usage_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *ConcurrencyPoint) GetFeature() string {
@@ -1080,20 +1387,50 @@ func (x *ConcurrencyPoint) GetVersion() string {
 	return ""
 }
 
+func (x *ConcurrencyPoint) GetVendor() string {
+	if x != nil {
+		return x.Vendor
+	}
+	return ""
+}
+
+func (x *ConcurrencyPoint) GetCapacity() int32 {
+	if x != nil && x.Capacity != nil {
+		return *x.Capacity
+	}
+	return 0
+}
+
+func (x *ConcurrencyPoint) GetNoData() bool {
+	if x != nil {
+		return x.NoData
+	}
+	return false
+}
+
+func (x *ConcurrencyPoint) GetDenials() uint32 {
+	if x != nil {
+		return x.Denials
+	}
+	return 0
+}
+
 // ConcurrencyResponse is the response from `History.Concurrency`.
 type ConcurrencyResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The data points for each feature and step.
 	Points []*ConcurrencyPoint `protobuf:"bytes,1,rep,name=points,proto3" json:"points,omitempty"`
-	// True if this node's history may lack records from the time range.
-	Truncated     bool `protobuf:"varint,2,opt,name=truncated,proto3" json:"truncated,omitempty"`
+	// True if records from the time range are missing or have expired.
+	Truncated bool `protobuf:"varint,2,opt,name=truncated,proto3" json:"truncated,omitempty"`
+	// The periods for which the report has no data.
+	Coverage      *Coverage `protobuf:"bytes,3,opt,name=coverage,proto3" json:"coverage,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ConcurrencyResponse) Reset() {
 	*x = ConcurrencyResponse{}
-	mi := &file_seatkeeper_v1_usage_proto_msgTypes[10]
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1105,7 +1442,7 @@ func (x *ConcurrencyResponse) String() string {
 func (*ConcurrencyResponse) ProtoMessage() {}
 
 func (x *ConcurrencyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_usage_proto_msgTypes[10]
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1118,7 +1455,7 @@ func (x *ConcurrencyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConcurrencyResponse.ProtoReflect.Descriptor instead.
 func (*ConcurrencyResponse) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_usage_proto_rawDescGZIP(), []int{10}
+	return file_seatkeeper_v1_usage_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *ConcurrencyResponse) GetPoints() []*ConcurrencyPoint {
@@ -1133,6 +1470,13 @@ func (x *ConcurrencyResponse) GetTruncated() bool {
 		return x.Truncated
 	}
 	return false
+}
+
+func (x *ConcurrencyResponse) GetCoverage() *Coverage {
+	if x != nil {
+		return x.Coverage
+	}
+	return nil
 }
 
 // HeatmapRequest is the request for `History.Heatmap`.
@@ -1153,14 +1497,16 @@ type HeatmapRequest struct {
 	// The end of the time range (RFC 3339). Empty means now.
 	To string `protobuf:"bytes,7,opt,name=to,proto3" json:"to,omitempty"`
 	// The IANA time zone of the weekdays and hours, such as "Europe/Berlin". Empty means UTC.
-	Zone          string `protobuf:"bytes,8,opt,name=zone,proto3" json:"zone,omitempty"`
+	Zone string `protobuf:"bytes,8,opt,name=zone,proto3" json:"zone,omitempty"`
+	// Only features of this vendor.
+	Vendor        string `protobuf:"bytes,9,opt,name=vendor,proto3" json:"vendor,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *HeatmapRequest) Reset() {
 	*x = HeatmapRequest{}
-	mi := &file_seatkeeper_v1_usage_proto_msgTypes[11]
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1172,7 +1518,7 @@ func (x *HeatmapRequest) String() string {
 func (*HeatmapRequest) ProtoMessage() {}
 
 func (x *HeatmapRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_usage_proto_msgTypes[11]
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1185,7 +1531,7 @@ func (x *HeatmapRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeatmapRequest.ProtoReflect.Descriptor instead.
 func (*HeatmapRequest) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_usage_proto_rawDescGZIP(), []int{11}
+	return file_seatkeeper_v1_usage_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *HeatmapRequest) GetTenant() string {
@@ -1244,6 +1590,13 @@ func (x *HeatmapRequest) GetZone() string {
 	return ""
 }
 
+func (x *HeatmapRequest) GetVendor() string {
+	if x != nil {
+		return x.Vendor
+	}
+	return ""
+}
+
 // HeatmapCell is the usage in one hour of the week, over all weeks of the time range.
 type HeatmapCell struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1255,7 +1608,7 @@ type HeatmapCell struct {
 	Mean float64 `protobuf:"fixed64,3,opt,name=mean,proto3" json:"mean,omitempty"`
 	// The highest number of seats in use.
 	Peak int32 `protobuf:"varint,4,opt,name=peak,proto3" json:"peak,omitempty"`
-	// The number of denials whose requester did not get the feature within an hour.
+	// The number of true denials: requests that did not get their seats within an hour. Retries are not counted.
 	Denials       uint32 `protobuf:"varint,5,opt,name=denials,proto3" json:"denials,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1263,7 +1616,7 @@ type HeatmapCell struct {
 
 func (x *HeatmapCell) Reset() {
 	*x = HeatmapCell{}
-	mi := &file_seatkeeper_v1_usage_proto_msgTypes[12]
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1275,7 +1628,7 @@ func (x *HeatmapCell) String() string {
 func (*HeatmapCell) ProtoMessage() {}
 
 func (x *HeatmapCell) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_usage_proto_msgTypes[12]
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1288,7 +1641,7 @@ func (x *HeatmapCell) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeatmapCell.ProtoReflect.Descriptor instead.
 func (*HeatmapCell) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_usage_proto_rawDescGZIP(), []int{12}
+	return file_seatkeeper_v1_usage_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *HeatmapCell) GetWeekday() uint32 {
@@ -1331,15 +1684,17 @@ type HeatmapResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// All 168 hours of the week, starting with Monday 00:00.
 	Cells []*HeatmapCell `protobuf:"bytes,1,rep,name=cells,proto3" json:"cells,omitempty"`
-	// True if this node's history may lack records from the time range.
-	Truncated     bool `protobuf:"varint,2,opt,name=truncated,proto3" json:"truncated,omitempty"`
+	// True if records from the time range are missing or have expired.
+	Truncated bool `protobuf:"varint,2,opt,name=truncated,proto3" json:"truncated,omitempty"`
+	// The periods for which the report has no data.
+	Coverage      *Coverage `protobuf:"bytes,3,opt,name=coverage,proto3" json:"coverage,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *HeatmapResponse) Reset() {
 	*x = HeatmapResponse{}
-	mi := &file_seatkeeper_v1_usage_proto_msgTypes[13]
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1351,7 +1706,7 @@ func (x *HeatmapResponse) String() string {
 func (*HeatmapResponse) ProtoMessage() {}
 
 func (x *HeatmapResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_usage_proto_msgTypes[13]
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1364,7 +1719,7 @@ func (x *HeatmapResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeatmapResponse.ProtoReflect.Descriptor instead.
 func (*HeatmapResponse) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_usage_proto_rawDescGZIP(), []int{13}
+	return file_seatkeeper_v1_usage_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *HeatmapResponse) GetCells() []*HeatmapCell {
@@ -1379,6 +1734,13 @@ func (x *HeatmapResponse) GetTruncated() bool {
 		return x.Truncated
 	}
 	return false
+}
+
+func (x *HeatmapResponse) GetCoverage() *Coverage {
+	if x != nil {
+		return x.Coverage
+	}
+	return nil
 }
 
 // PlanRequest is the request for `History.Plan`.
@@ -1404,7 +1766,7 @@ type PlanRequest struct {
 
 func (x *PlanRequest) Reset() {
 	*x = PlanRequest{}
-	mi := &file_seatkeeper_v1_usage_proto_msgTypes[14]
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1416,7 +1778,7 @@ func (x *PlanRequest) String() string {
 func (*PlanRequest) ProtoMessage() {}
 
 func (x *PlanRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_usage_proto_msgTypes[14]
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1429,7 +1791,7 @@ func (x *PlanRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlanRequest.ProtoReflect.Descriptor instead.
 func (*PlanRequest) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_usage_proto_rawDescGZIP(), []int{14}
+	return file_seatkeeper_v1_usage_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *PlanRequest) GetTenant() string {
@@ -1512,7 +1874,7 @@ type PlanOutcome struct {
 
 func (x *PlanOutcome) Reset() {
 	*x = PlanOutcome{}
-	mi := &file_seatkeeper_v1_usage_proto_msgTypes[15]
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1524,7 +1886,7 @@ func (x *PlanOutcome) String() string {
 func (*PlanOutcome) ProtoMessage() {}
 
 func (x *PlanOutcome) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_usage_proto_msgTypes[15]
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1537,7 +1899,7 @@ func (x *PlanOutcome) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlanOutcome.ProtoReflect.Descriptor instead.
 func (*PlanOutcome) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_usage_proto_rawDescGZIP(), []int{15}
+	return file_seatkeeper_v1_usage_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *PlanOutcome) GetSeats() int32 {
@@ -1642,15 +2004,17 @@ type PlanResponse struct {
 	Outcomes []*PlanOutcome `protobuf:"bytes,10,rep,name=outcomes,proto3" json:"outcomes,omitempty"`
 	// Messages that describe limitations of the result.
 	Notes []string `protobuf:"bytes,11,rep,name=notes,proto3" json:"notes,omitempty"`
-	// True if this node's history may lack records from the time range.
-	Truncated     bool `protobuf:"varint,12,opt,name=truncated,proto3" json:"truncated,omitempty"`
+	// True if records from the time range are missing or have expired.
+	Truncated bool `protobuf:"varint,12,opt,name=truncated,proto3" json:"truncated,omitempty"`
+	// The periods for which the report has no data.
+	Coverage      *Coverage `protobuf:"bytes,13,opt,name=coverage,proto3" json:"coverage,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *PlanResponse) Reset() {
 	*x = PlanResponse{}
-	mi := &file_seatkeeper_v1_usage_proto_msgTypes[16]
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1662,7 +2026,7 @@ func (x *PlanResponse) String() string {
 func (*PlanResponse) ProtoMessage() {}
 
 func (x *PlanResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_usage_proto_msgTypes[16]
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1675,7 +2039,7 @@ func (x *PlanResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlanResponse.ProtoReflect.Descriptor instead.
 func (*PlanResponse) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_usage_proto_rawDescGZIP(), []int{16}
+	return file_seatkeeper_v1_usage_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *PlanResponse) GetDone() bool {
@@ -1762,11 +2126,533 @@ func (x *PlanResponse) GetTruncated() bool {
 	return false
 }
 
+func (x *PlanResponse) GetCoverage() *Coverage {
+	if x != nil {
+		return x.Coverage
+	}
+	return nil
+}
+
+// RenewalRequest is the request for `History.Renewal`.
+type RenewalRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Only this tenant. Empty means the tenant that the access token is scoped to, or else all tenants.
+	Tenant string `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	// Only features of this vendor.
+	Vendor string `protobuf:"bytes,2,opt,name=vendor,proto3" json:"vendor,omitempty"`
+	// Only this feature.
+	Feature string `protobuf:"bytes,3,opt,name=feature,proto3" json:"feature,omitempty"`
+	// The start of the time range (RFC 3339). Empty means 365 days before its end.
+	From string `protobuf:"bytes,4,opt,name=from,proto3" json:"from,omitempty"`
+	// The end of the time range (RFC 3339). Empty means now.
+	To string `protobuf:"bytes,5,opt,name=to,proto3" json:"to,omitempty"`
+	// Divides the cost of the pools that have a price by calendar month and by "group", "host_group", "project" or "user".
+	// Empty means that the response has no `costs`.
+	CostBy string `protobuf:"bytes,6,opt,name=cost_by,json=costBy,proto3" json:"cost_by,omitempty"`
+	// The IANA time zone of the months, such as "Europe/Berlin". Empty means UTC.
+	Zone          string `protobuf:"bytes,7,opt,name=zone,proto3" json:"zone,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RenewalRequest) Reset() {
+	*x = RenewalRequest{}
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[19]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RenewalRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RenewalRequest) ProtoMessage() {}
+
+func (x *RenewalRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[19]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RenewalRequest.ProtoReflect.Descriptor instead.
+func (*RenewalRequest) Descriptor() ([]byte, []int) {
+	return file_seatkeeper_v1_usage_proto_rawDescGZIP(), []int{19}
+}
+
+func (x *RenewalRequest) GetTenant() string {
+	if x != nil {
+		return x.Tenant
+	}
+	return ""
+}
+
+func (x *RenewalRequest) GetVendor() string {
+	if x != nil {
+		return x.Vendor
+	}
+	return ""
+}
+
+func (x *RenewalRequest) GetFeature() string {
+	if x != nil {
+		return x.Feature
+	}
+	return ""
+}
+
+func (x *RenewalRequest) GetFrom() string {
+	if x != nil {
+		return x.From
+	}
+	return ""
+}
+
+func (x *RenewalRequest) GetTo() string {
+	if x != nil {
+		return x.To
+	}
+	return ""
+}
+
+func (x *RenewalRequest) GetCostBy() string {
+	if x != nil {
+		return x.CostBy
+	}
+	return ""
+}
+
+func (x *RenewalRequest) GetZone() string {
+	if x != nil {
+		return x.Zone
+	}
+	return ""
+}
+
+// RenewalPool compares one licensed pool with its use. If only one version of a feature is licensed, its row includes
+// the use of earlier versions.
+type RenewalPool struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The pool's tenant.
+	Tenant string `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	// The vendor that issued the license.
+	Vendor string `protobuf:"bytes,2,opt,name=vendor,proto3" json:"vendor,omitempty"`
+	// The name of the feature.
+	Feature string `protobuf:"bytes,3,opt,name=feature,proto3" json:"feature,omitempty"`
+	// The licensed version.
+	Version string `protobuf:"bytes,4,opt,name=version,proto3" json:"version,omitempty"`
+	// The number of seats that are licensed now. 0 if the license has expired or was removed, or if `uncounted` is true.
+	Seats int32 `protobuf:"varint,5,opt,name=seats,proto3" json:"seats,omitempty"`
+	// True if the number of seats is unlimited.
+	Uncounted bool `protobuf:"varint,6,opt,name=uncounted,proto3" json:"uncounted,omitempty"`
+	// When the first of the seats expire, or when the last ones expired (RFC 3339). Empty if no seat expires.
+	Expiry string `protobuf:"bytes,7,opt,name=expiry,proto3" json:"expiry,omitempty"`
+	// The feature whose license tokens or suite seats pay for this one, if any. That feature's row has the recommendation.
+	PaidBy string `protobuf:"bytes,8,opt,name=paid_by,json=paidBy,proto3" json:"paid_by,omitempty"`
+	// The highest number of seats in use at once.
+	Peak int32 `protobuf:"varint,9,opt,name=peak,proto3" json:"peak,omitempty"`
+	// The number of seats that was enough for 95% of the time in which at least one seat was in use.
+	P95 int32 `protobuf:"varint,10,opt,name=p95,proto3" json:"p95,omitempty"`
+	// The time in which all licensed seats were in use, in hours. Absent if the number of licensed seats was not recorded
+	// for any part of the time range.
+	HoursAtCapacity *float64 `protobuf:"fixed64,11,opt,name=hours_at_capacity,json=hoursAtCapacity,proto3,oneof" json:"hours_at_capacity,omitempty"`
+	// The number of distinct users who held a seat.
+	Users uint32 `protobuf:"varint,12,opt,name=users,proto3" json:"users,omitempty"`
+	// The number of true denials that more seats would have prevented.
+	Denials uint32 `protobuf:"varint,13,opt,name=denials,proto3" json:"denials,omitempty"`
+	// The last time within the time range at which a seat was in use (RFC 3339). Empty if the pool was not used.
+	LastUse string `protobuf:"bytes,14,opt,name=last_use,json=lastUse,proto3" json:"last_use,omitempty"`
+	// The estimated number of seats that would have served 99% of the requests immediately. Absent if another pool pays
+	// for this one, or if the time range has no data.
+	Recommended *int32 `protobuf:"varint,15,opt,name=recommended,proto3,oneof" json:"recommended,omitempty"`
+	// The number of leases that began within the time range.
+	Checkouts uint32 `protobuf:"varint,16,opt,name=checkouts,proto3" json:"checkouts,omitempty"`
+	// The seats in use multiplied by their hours.
+	SeatHours float64 `protobuf:"fixed64,17,opt,name=seat_hours,json=seatHours,proto3" json:"seat_hours,omitempty"`
+	// The price of one seat for one year. Absent if no price is set.
+	Price *float64 `protobuf:"fixed64,18,opt,name=price,proto3,oneof" json:"price,omitempty"`
+	// `seats` multiplied by `price`.
+	AnnualCost *float64 `protobuf:"fixed64,19,opt,name=annual_cost,json=annualCost,proto3,oneof" json:"annual_cost,omitempty"`
+	// How much less the recommended seats would cost each year. Negative if more seats are recommended.
+	AnnualSaving  *float64 `protobuf:"fixed64,20,opt,name=annual_saving,json=annualSaving,proto3,oneof" json:"annual_saving,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RenewalPool) Reset() {
+	*x = RenewalPool{}
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[20]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RenewalPool) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RenewalPool) ProtoMessage() {}
+
+func (x *RenewalPool) ProtoReflect() protoreflect.Message {
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[20]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RenewalPool.ProtoReflect.Descriptor instead.
+func (*RenewalPool) Descriptor() ([]byte, []int) {
+	return file_seatkeeper_v1_usage_proto_rawDescGZIP(), []int{20}
+}
+
+func (x *RenewalPool) GetTenant() string {
+	if x != nil {
+		return x.Tenant
+	}
+	return ""
+}
+
+func (x *RenewalPool) GetVendor() string {
+	if x != nil {
+		return x.Vendor
+	}
+	return ""
+}
+
+func (x *RenewalPool) GetFeature() string {
+	if x != nil {
+		return x.Feature
+	}
+	return ""
+}
+
+func (x *RenewalPool) GetVersion() string {
+	if x != nil {
+		return x.Version
+	}
+	return ""
+}
+
+func (x *RenewalPool) GetSeats() int32 {
+	if x != nil {
+		return x.Seats
+	}
+	return 0
+}
+
+func (x *RenewalPool) GetUncounted() bool {
+	if x != nil {
+		return x.Uncounted
+	}
+	return false
+}
+
+func (x *RenewalPool) GetExpiry() string {
+	if x != nil {
+		return x.Expiry
+	}
+	return ""
+}
+
+func (x *RenewalPool) GetPaidBy() string {
+	if x != nil {
+		return x.PaidBy
+	}
+	return ""
+}
+
+func (x *RenewalPool) GetPeak() int32 {
+	if x != nil {
+		return x.Peak
+	}
+	return 0
+}
+
+func (x *RenewalPool) GetP95() int32 {
+	if x != nil {
+		return x.P95
+	}
+	return 0
+}
+
+func (x *RenewalPool) GetHoursAtCapacity() float64 {
+	if x != nil && x.HoursAtCapacity != nil {
+		return *x.HoursAtCapacity
+	}
+	return 0
+}
+
+func (x *RenewalPool) GetUsers() uint32 {
+	if x != nil {
+		return x.Users
+	}
+	return 0
+}
+
+func (x *RenewalPool) GetDenials() uint32 {
+	if x != nil {
+		return x.Denials
+	}
+	return 0
+}
+
+func (x *RenewalPool) GetLastUse() string {
+	if x != nil {
+		return x.LastUse
+	}
+	return ""
+}
+
+func (x *RenewalPool) GetRecommended() int32 {
+	if x != nil && x.Recommended != nil {
+		return *x.Recommended
+	}
+	return 0
+}
+
+func (x *RenewalPool) GetCheckouts() uint32 {
+	if x != nil {
+		return x.Checkouts
+	}
+	return 0
+}
+
+func (x *RenewalPool) GetSeatHours() float64 {
+	if x != nil {
+		return x.SeatHours
+	}
+	return 0
+}
+
+func (x *RenewalPool) GetPrice() float64 {
+	if x != nil && x.Price != nil {
+		return *x.Price
+	}
+	return 0
+}
+
+func (x *RenewalPool) GetAnnualCost() float64 {
+	if x != nil && x.AnnualCost != nil {
+		return *x.AnnualCost
+	}
+	return 0
+}
+
+func (x *RenewalPool) GetAnnualSaving() float64 {
+	if x != nil && x.AnnualSaving != nil {
+		return *x.AnnualSaving
+	}
+	return 0
+}
+
+// RenewalCost is the part of one month's license cost that falls to one group, project or user. Each feature's cost is
+// divided in proportion to the seat time that was used, so the parts add up to the cost of the month.
+type RenewalCost struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The calendar month, such as "2026-02".
+	Month string `protobuf:"bytes,1,opt,name=month,proto3" json:"month,omitempty"`
+	// The tenant.
+	Tenant string `protobuf:"bytes,2,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	// The group, project or user. Empty for usage outside any group or project.
+	Key string `protobuf:"bytes,3,opt,name=key,proto3" json:"key,omitempty"`
+	// True for the cost of the features that nobody used in this month. `key` is then empty.
+	Unused bool `protobuf:"varint,4,opt,name=unused,proto3" json:"unused,omitempty"`
+	// The cost, rounded to two decimal places.
+	Cost          float64 `protobuf:"fixed64,5,opt,name=cost,proto3" json:"cost,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RenewalCost) Reset() {
+	*x = RenewalCost{}
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[21]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RenewalCost) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RenewalCost) ProtoMessage() {}
+
+func (x *RenewalCost) ProtoReflect() protoreflect.Message {
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[21]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RenewalCost.ProtoReflect.Descriptor instead.
+func (*RenewalCost) Descriptor() ([]byte, []int) {
+	return file_seatkeeper_v1_usage_proto_rawDescGZIP(), []int{21}
+}
+
+func (x *RenewalCost) GetMonth() string {
+	if x != nil {
+		return x.Month
+	}
+	return ""
+}
+
+func (x *RenewalCost) GetTenant() string {
+	if x != nil {
+		return x.Tenant
+	}
+	return ""
+}
+
+func (x *RenewalCost) GetKey() string {
+	if x != nil {
+		return x.Key
+	}
+	return ""
+}
+
+func (x *RenewalCost) GetUnused() bool {
+	if x != nil {
+		return x.Unused
+	}
+	return false
+}
+
+func (x *RenewalCost) GetCost() float64 {
+	if x != nil {
+		return x.Cost
+	}
+	return 0
+}
+
+// RenewalResponse is the response from `History.Renewal`.
+type RenewalResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The start of the time range (RFC 3339), or the time when the cluster started if that is later.
+	From string `protobuf:"bytes,1,opt,name=from,proto3" json:"from,omitempty"`
+	// The end of the time range (RFC 3339).
+	To string `protobuf:"bytes,2,opt,name=to,proto3" json:"to,omitempty"`
+	// One row for each pool that is licensed now or was used within the time range, sorted by tenant, feature, vendor and
+	// version.
+	Pools []*RenewalPool `protobuf:"bytes,3,rep,name=pools,proto3" json:"pools,omitempty"`
+	// The costs, sorted by month, tenant and descending cost.
+	Costs []*RenewalCost `protobuf:"bytes,4,rep,name=costs,proto3" json:"costs,omitempty"`
+	// Messages that describe limitations of the result.
+	Notes []string `protobuf:"bytes,5,rep,name=notes,proto3" json:"notes,omitempty"`
+	// True if records from the time range are missing or have expired.
+	Truncated bool `protobuf:"varint,6,opt,name=truncated,proto3" json:"truncated,omitempty"`
+	// The periods for which the report has no data.
+	Coverage      *Coverage `protobuf:"bytes,7,opt,name=coverage,proto3" json:"coverage,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RenewalResponse) Reset() {
+	*x = RenewalResponse{}
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[22]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RenewalResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RenewalResponse) ProtoMessage() {}
+
+func (x *RenewalResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[22]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RenewalResponse.ProtoReflect.Descriptor instead.
+func (*RenewalResponse) Descriptor() ([]byte, []int) {
+	return file_seatkeeper_v1_usage_proto_rawDescGZIP(), []int{22}
+}
+
+func (x *RenewalResponse) GetFrom() string {
+	if x != nil {
+		return x.From
+	}
+	return ""
+}
+
+func (x *RenewalResponse) GetTo() string {
+	if x != nil {
+		return x.To
+	}
+	return ""
+}
+
+func (x *RenewalResponse) GetPools() []*RenewalPool {
+	if x != nil {
+		return x.Pools
+	}
+	return nil
+}
+
+func (x *RenewalResponse) GetCosts() []*RenewalCost {
+	if x != nil {
+		return x.Costs
+	}
+	return nil
+}
+
+func (x *RenewalResponse) GetNotes() []string {
+	if x != nil {
+		return x.Notes
+	}
+	return nil
+}
+
+func (x *RenewalResponse) GetTruncated() bool {
+	if x != nil {
+		return x.Truncated
+	}
+	return false
+}
+
+func (x *RenewalResponse) GetCoverage() *Coverage {
+	if x != nil {
+		return x.Coverage
+	}
+	return nil
+}
+
 var File_seatkeeper_v1_usage_proto protoreflect.FileDescriptor
 
 const file_seatkeeper_v1_usage_proto_rawDesc = "" +
 	"\n" +
-	"\x19seatkeeper/v1/usage.proto\x12\rseatkeeper.v1\x1a\x1aseatkeeper/v1/policy.proto\"\xc9\x02\n" +
+	"\x19seatkeeper/v1/usage.proto\x12\rseatkeeper.v1\x1a\x1aseatkeeper/v1/policy.proto\"v\n" +
+	"\bCoverage\x12-\n" +
+	"\x04gaps\x18\x01 \x03(\v2\x19.seatkeeper.v1.HistoryGapR\x04gaps\x12\x18\n" +
+	"\arounded\x18\x02 \x01(\bR\arounded\x12!\n" +
+	"\fsample_until\x18\x03 \x01(\tR\vsampleUntil\"k\n" +
+	"\n" +
+	"HistoryGap\x12\x12\n" +
+	"\x04from\x18\x01 \x01(\tR\x04from\x12\x0e\n" +
+	"\x02to\x18\x02 \x01(\tR\x02to\x12\x16\n" +
+	"\x06reason\x18\x03 \x01(\tR\x06reason\x12!\n" +
+	"\fdenials_only\x18\x04 \x01(\bR\vdenialsOnly\"\x84\x03\n" +
 	"\x0eDenialsRequest\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x18\n" +
 	"\afeature\x18\x02 \x01(\tR\afeature\x12\x12\n" +
@@ -1782,7 +2668,9 @@ const file_seatkeeper_v1_usage_proto_rawDesc = "" +
 	" \x01(\tR\x06reason\x12\x16\n" +
 	"\x06search\x18\v \x01(\tR\x06search\x12\x1b\n" +
 	"\tonly_true\x18\f \x01(\bR\bonlyTrue\x12\x16\n" +
-	"\x06totals\x18\r \x01(\bR\x06totals\"\xf1\x02\n" +
+	"\x06totals\x18\r \x01(\bR\x06totals\x12\x16\n" +
+	"\x06vendor\x18\x0e \x01(\tR\x06vendor\x12!\n" +
+	"\foldest_first\x18\x0f \x01(\bR\voldestFirst\"\xf2\x03\n" +
 	"\x06Denial\x12\x12\n" +
 	"\x04time\x18\x01 \x01(\tR\x04time\x12\x18\n" +
 	"\afeature\x18\x02 \x01(\tR\afeature\x12\x18\n" +
@@ -1800,12 +2688,20 @@ const file_seatkeeper_v1_usage_proto_rawDesc = "" +
 	"\x06served\x18\f \x01(\tR\x06served\x12\x16\n" +
 	"\x06tenant\x18\r \x01(\tR\x06tenant\x12\x16\n" +
 	"\x06vendor\x18\x0e \x01(\tR\x06vendor\x12\x18\n" +
-	"\aflexnet\x18\x0f \x01(\x05R\aflexnet\"\xcd\x01\n" +
+	"\aflexnet\x18\x0f \x01(\x05R\aflexnet\x12\x14\n" +
+	"\x05retry\x18\x10 \x01(\bR\x05retry\x12\x1f\n" +
+	"\vinstance_id\x18\x11 \x01(\tR\n" +
+	"instanceId\x12\x17\n" +
+	"\await_ms\x18\x12 \x01(\x04R\x06waitMs\x12\x16\n" +
+	"\x06groups\x18\x13 \x03(\tR\x06groups\x12\x17\n" +
+	"\apaid_by\x18\x14 \x01(\tR\x06paidBy\"\xa5\x02\n" +
 	"\x0fDenialsResponse\x12/\n" +
 	"\adenials\x18\x01 \x03(\v2\x15.seatkeeper.v1.DenialR\adenials\x12\x1c\n" +
 	"\ttruncated\x18\x02 \x01(\bR\ttruncated\x12&\n" +
 	"\x0fnext_page_token\x18\x03 \x01(\tR\rnextPageToken\x128\n" +
-	"\x06totals\x18\x04 \x01(\v2\x1b.seatkeeper.v1.DenialTotalsH\x00R\x06totals\x88\x01\x01B\t\n" +
+	"\x06totals\x18\x04 \x01(\v2\x1b.seatkeeper.v1.DenialTotalsH\x00R\x06totals\x88\x01\x01\x123\n" +
+	"\bcoverage\x18\x05 \x01(\v2\x17.seatkeeper.v1.CoverageR\bcoverage\x12!\n" +
+	"\foldest_first\x18\x06 \x01(\bR\voldestFirstB\t\n" +
 	"\a_totals\"\xa8\x02\n" +
 	"\fDenialTotals\x12\x18\n" +
 	"\adenials\x18\x01 \x01(\rR\adenials\x12!\n" +
@@ -1819,7 +2715,7 @@ const file_seatkeeper_v1_usage_proto_rawDesc = "" +
 	"\vDenialCount\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x18\n" +
 	"\adenials\x18\x02 \x01(\rR\adenials\x12!\n" +
-	"\ftrue_denials\x18\x03 \x01(\rR\vtrueDenials\"\xe3\x01\n" +
+	"\ftrue_denials\x18\x03 \x01(\rR\vtrueDenials\"\xfb\x01\n" +
 	"\x10UsageSumsRequest\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x18\n" +
 	"\afeature\x18\x02 \x01(\tR\afeature\x12\x12\n" +
@@ -1829,7 +2725,9 @@ const file_seatkeeper_v1_usage_proto_rawDesc = "" +
 	"\x04from\x18\x06 \x01(\tR\x04from\x12\x0e\n" +
 	"\x02to\x18\a \x01(\tR\x02to\x12\x0e\n" +
 	"\x02by\x18\b \x01(\tR\x02by\x12'\n" +
-	"\x0facross_features\x18\t \x01(\bR\x0eacrossFeatures\"\xe6\x01\n" +
+	"\x0facross_features\x18\t \x01(\bR\x0eacrossFeatures\x12\x16\n" +
+	"\x06vendor\x18\n" +
+	" \x01(\tR\x06vendor\"\xcc\x02\n" +
 	"\bUsageSum\x12\x18\n" +
 	"\afeature\x18\x01 \x01(\tR\afeature\x12\x10\n" +
 	"\x03key\x18\x02 \x01(\tR\x03key\x12\x1c\n" +
@@ -1838,10 +2736,15 @@ const file_seatkeeper_v1_usage_proto_rawDesc = "" +
 	"\x04peak\x18\x05 \x01(\x05R\x04peak\x12\x18\n" +
 	"\adenials\x18\x06 \x01(\rR\adenials\x12\x16\n" +
 	"\x06tenant\x18\a \x01(\tR\x06tenant\x12'\n" +
-	"\x0fcharged_seconds\x18\b \x01(\x01R\x0echargedSeconds\"^\n" +
+	"\x0fcharged_seconds\x18\b \x01(\x01R\x0echargedSeconds\x12\x16\n" +
+	"\x06vendor\x18\t \x01(\tR\x06vendor\x12#\n" +
+	"\rdrawn_seconds\x18\n" +
+	" \x01(\x01R\fdrawnSeconds\x12'\n" +
+	"\x0fdenied_attempts\x18\v \x01(\rR\x0edeniedAttempts\"\x93\x01\n" +
 	"\x11UsageSumsResponse\x12+\n" +
 	"\x04sums\x18\x01 \x03(\v2\x17.seatkeeper.v1.UsageSumR\x04sums\x12\x1c\n" +
-	"\ttruncated\x18\x02 \x01(\bR\ttruncated\"\xe4\x01\n" +
+	"\ttruncated\x18\x02 \x01(\bR\ttruncated\x123\n" +
+	"\bcoverage\x18\x03 \x01(\v2\x17.seatkeeper.v1.CoverageR\bcoverage\"\xa4\x02\n" +
 	"\x12ConcurrencyRequest\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x18\n" +
 	"\afeature\x18\x02 \x01(\tR\afeature\x12\x12\n" +
@@ -1852,17 +2755,28 @@ const file_seatkeeper_v1_usage_proto_rawDesc = "" +
 	"\x02to\x18\a \x01(\tR\x02to\x12\x17\n" +
 	"\astep_ms\x18\b \x01(\x04R\x06stepMs\x12\x1d\n" +
 	"\n" +
-	"by_version\x18\t \x01(\bR\tbyVersion\"\x9c\x01\n" +
+	"by_version\x18\t \x01(\bR\tbyVersion\x12\x16\n" +
+	"\x06vendor\x18\n" +
+	" \x01(\tR\x06vendor\x12\x12\n" +
+	"\x04unit\x18\v \x01(\tR\x04unit\x12\x12\n" +
+	"\x04zone\x18\f \x01(\tR\x04zone\"\x95\x02\n" +
 	"\x10ConcurrencyPoint\x12\x18\n" +
 	"\afeature\x18\x01 \x01(\tR\afeature\x12\x14\n" +
 	"\x05start\x18\x02 \x01(\tR\x05start\x12\x12\n" +
 	"\x04peak\x18\x03 \x01(\x05R\x04peak\x12\x12\n" +
 	"\x04mean\x18\x04 \x01(\x01R\x04mean\x12\x16\n" +
 	"\x06tenant\x18\x05 \x01(\tR\x06tenant\x12\x18\n" +
-	"\aversion\x18\x06 \x01(\tR\aversion\"l\n" +
+	"\aversion\x18\x06 \x01(\tR\aversion\x12\x16\n" +
+	"\x06vendor\x18\a \x01(\tR\x06vendor\x12\x1f\n" +
+	"\bcapacity\x18\b \x01(\x05H\x00R\bcapacity\x88\x01\x01\x12\x17\n" +
+	"\ano_data\x18\t \x01(\bR\x06noData\x12\x18\n" +
+	"\adenials\x18\n" +
+	" \x01(\rR\adenialsB\v\n" +
+	"\t_capacity\"\xa1\x01\n" +
 	"\x13ConcurrencyResponse\x127\n" +
 	"\x06points\x18\x01 \x03(\v2\x1f.seatkeeper.v1.ConcurrencyPointR\x06points\x12\x1c\n" +
-	"\ttruncated\x18\x02 \x01(\bR\ttruncated\"\xbc\x01\n" +
+	"\ttruncated\x18\x02 \x01(\bR\ttruncated\x123\n" +
+	"\bcoverage\x18\x03 \x01(\v2\x17.seatkeeper.v1.CoverageR\bcoverage\"\xd4\x01\n" +
 	"\x0eHeatmapRequest\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x18\n" +
 	"\afeature\x18\x02 \x01(\tR\afeature\x12\x12\n" +
@@ -1871,16 +2785,18 @@ const file_seatkeeper_v1_usage_proto_rawDesc = "" +
 	"\aproject\x18\x05 \x01(\tR\aproject\x12\x12\n" +
 	"\x04from\x18\x06 \x01(\tR\x04from\x12\x0e\n" +
 	"\x02to\x18\a \x01(\tR\x02to\x12\x12\n" +
-	"\x04zone\x18\b \x01(\tR\x04zone\"}\n" +
+	"\x04zone\x18\b \x01(\tR\x04zone\x12\x16\n" +
+	"\x06vendor\x18\t \x01(\tR\x06vendor\"}\n" +
 	"\vHeatmapCell\x12\x18\n" +
 	"\aweekday\x18\x01 \x01(\rR\aweekday\x12\x12\n" +
 	"\x04hour\x18\x02 \x01(\rR\x04hour\x12\x12\n" +
 	"\x04mean\x18\x03 \x01(\x01R\x04mean\x12\x12\n" +
 	"\x04peak\x18\x04 \x01(\x05R\x04peak\x12\x18\n" +
-	"\adenials\x18\x05 \x01(\rR\adenials\"a\n" +
+	"\adenials\x18\x05 \x01(\rR\adenials\"\x96\x01\n" +
 	"\x0fHeatmapResponse\x120\n" +
 	"\x05cells\x18\x01 \x03(\v2\x1a.seatkeeper.v1.HeatmapCellR\x05cells\x12\x1c\n" +
-	"\ttruncated\x18\x02 \x01(\bR\ttruncated\"\xbe\x01\n" +
+	"\ttruncated\x18\x02 \x01(\bR\ttruncated\x123\n" +
+	"\bcoverage\x18\x03 \x01(\v2\x17.seatkeeper.v1.CoverageR\bcoverage\"\xbe\x01\n" +
 	"\vPlanRequest\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x18\n" +
 	"\afeature\x18\x02 \x01(\tR\afeature\x12\x12\n" +
@@ -1902,7 +2818,7 @@ const file_seatkeeper_v1_usage_proto_rawDesc = "" +
 	"\x04cost\x18\n" +
 	" \x01(\x01R\x04cost\x12\x1f\n" +
 	"\vcost_change\x18\v \x01(\x01R\n" +
-	"costChange\"\xf8\x02\n" +
+	"costChange\"\xad\x03\n" +
 	"\fPlanResponse\x12\x12\n" +
 	"\x04done\x18\x01 \x01(\bR\x04done\x12\x1a\n" +
 	"\breplayed\x18\x02 \x01(\rR\breplayed\x12\x12\n" +
@@ -1916,13 +2832,66 @@ const file_seatkeeper_v1_usage_proto_rawDesc = "" +
 	"\boutcomes\x18\n" +
 	" \x03(\v2\x1a.seatkeeper.v1.PlanOutcomeR\boutcomes\x12\x14\n" +
 	"\x05notes\x18\v \x03(\tR\x05notes\x12\x1c\n" +
-	"\ttruncated\x18\f \x01(\bR\ttruncated2\x84\x03\n" +
+	"\ttruncated\x18\f \x01(\bR\ttruncated\x123\n" +
+	"\bcoverage\x18\r \x01(\v2\x17.seatkeeper.v1.CoverageR\bcoverage\"\xab\x01\n" +
+	"\x0eRenewalRequest\x12\x16\n" +
+	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x16\n" +
+	"\x06vendor\x18\x02 \x01(\tR\x06vendor\x12\x18\n" +
+	"\afeature\x18\x03 \x01(\tR\afeature\x12\x12\n" +
+	"\x04from\x18\x04 \x01(\tR\x04from\x12\x0e\n" +
+	"\x02to\x18\x05 \x01(\tR\x02to\x12\x17\n" +
+	"\acost_by\x18\x06 \x01(\tR\x06costBy\x12\x12\n" +
+	"\x04zone\x18\a \x01(\tR\x04zone\"\x99\x05\n" +
+	"\vRenewalPool\x12\x16\n" +
+	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x16\n" +
+	"\x06vendor\x18\x02 \x01(\tR\x06vendor\x12\x18\n" +
+	"\afeature\x18\x03 \x01(\tR\afeature\x12\x18\n" +
+	"\aversion\x18\x04 \x01(\tR\aversion\x12\x14\n" +
+	"\x05seats\x18\x05 \x01(\x05R\x05seats\x12\x1c\n" +
+	"\tuncounted\x18\x06 \x01(\bR\tuncounted\x12\x16\n" +
+	"\x06expiry\x18\a \x01(\tR\x06expiry\x12\x17\n" +
+	"\apaid_by\x18\b \x01(\tR\x06paidBy\x12\x12\n" +
+	"\x04peak\x18\t \x01(\x05R\x04peak\x12\x10\n" +
+	"\x03p95\x18\n" +
+	" \x01(\x05R\x03p95\x12/\n" +
+	"\x11hours_at_capacity\x18\v \x01(\x01H\x00R\x0fhoursAtCapacity\x88\x01\x01\x12\x14\n" +
+	"\x05users\x18\f \x01(\rR\x05users\x12\x18\n" +
+	"\adenials\x18\r \x01(\rR\adenials\x12\x19\n" +
+	"\blast_use\x18\x0e \x01(\tR\alastUse\x12%\n" +
+	"\vrecommended\x18\x0f \x01(\x05H\x01R\vrecommended\x88\x01\x01\x12\x1c\n" +
+	"\tcheckouts\x18\x10 \x01(\rR\tcheckouts\x12\x1d\n" +
+	"\n" +
+	"seat_hours\x18\x11 \x01(\x01R\tseatHours\x12\x19\n" +
+	"\x05price\x18\x12 \x01(\x01H\x02R\x05price\x88\x01\x01\x12$\n" +
+	"\vannual_cost\x18\x13 \x01(\x01H\x03R\n" +
+	"annualCost\x88\x01\x01\x12(\n" +
+	"\rannual_saving\x18\x14 \x01(\x01H\x04R\fannualSaving\x88\x01\x01B\x14\n" +
+	"\x12_hours_at_capacityB\x0e\n" +
+	"\f_recommendedB\b\n" +
+	"\x06_priceB\x0e\n" +
+	"\f_annual_costB\x10\n" +
+	"\x0e_annual_saving\"y\n" +
+	"\vRenewalCost\x12\x14\n" +
+	"\x05month\x18\x01 \x01(\tR\x05month\x12\x16\n" +
+	"\x06tenant\x18\x02 \x01(\tR\x06tenant\x12\x10\n" +
+	"\x03key\x18\x03 \x01(\tR\x03key\x12\x16\n" +
+	"\x06unused\x18\x04 \x01(\bR\x06unused\x12\x12\n" +
+	"\x04cost\x18\x05 \x01(\x01R\x04cost\"\x82\x02\n" +
+	"\x0fRenewalResponse\x12\x12\n" +
+	"\x04from\x18\x01 \x01(\tR\x04from\x12\x0e\n" +
+	"\x02to\x18\x02 \x01(\tR\x02to\x120\n" +
+	"\x05pools\x18\x03 \x03(\v2\x1a.seatkeeper.v1.RenewalPoolR\x05pools\x120\n" +
+	"\x05costs\x18\x04 \x03(\v2\x1a.seatkeeper.v1.RenewalCostR\x05costs\x12\x14\n" +
+	"\x05notes\x18\x05 \x03(\tR\x05notes\x12\x1c\n" +
+	"\ttruncated\x18\x06 \x01(\bR\ttruncated\x123\n" +
+	"\bcoverage\x18\a \x01(\v2\x17.seatkeeper.v1.CoverageR\bcoverage2\xce\x03\n" +
 	"\aHistory\x12H\n" +
 	"\aDenials\x12\x1d.seatkeeper.v1.DenialsRequest\x1a\x1e.seatkeeper.v1.DenialsResponse\x12N\n" +
 	"\tUsageSums\x12\x1f.seatkeeper.v1.UsageSumsRequest\x1a .seatkeeper.v1.UsageSumsResponse\x12T\n" +
 	"\vConcurrency\x12!.seatkeeper.v1.ConcurrencyRequest\x1a\".seatkeeper.v1.ConcurrencyResponse\x12H\n" +
 	"\aHeatmap\x12\x1d.seatkeeper.v1.HeatmapRequest\x1a\x1e.seatkeeper.v1.HeatmapResponse\x12?\n" +
-	"\x04Plan\x12\x1a.seatkeeper.v1.PlanRequest\x1a\x1b.seatkeeper.v1.PlanResponseBGZEgithub.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1;seatkeeperv1b\x06proto3"
+	"\x04Plan\x12\x1a.seatkeeper.v1.PlanRequest\x1a\x1b.seatkeeper.v1.PlanResponse\x12H\n" +
+	"\aRenewal\x12\x1d.seatkeeper.v1.RenewalRequest\x1a\x1e.seatkeeper.v1.RenewalResponseBGZEgithub.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1;seatkeeperv1b\x06proto3"
 
 var (
 	file_seatkeeper_v1_usage_proto_rawDescOnce sync.Once
@@ -1936,54 +2905,71 @@ func file_seatkeeper_v1_usage_proto_rawDescGZIP() []byte {
 	return file_seatkeeper_v1_usage_proto_rawDescData
 }
 
-var file_seatkeeper_v1_usage_proto_msgTypes = make([]protoimpl.MessageInfo, 17)
+var file_seatkeeper_v1_usage_proto_msgTypes = make([]protoimpl.MessageInfo, 23)
 var file_seatkeeper_v1_usage_proto_goTypes = []any{
-	(*DenialsRequest)(nil),      // 0: seatkeeper.v1.DenialsRequest
-	(*Denial)(nil),              // 1: seatkeeper.v1.Denial
-	(*DenialsResponse)(nil),     // 2: seatkeeper.v1.DenialsResponse
-	(*DenialTotals)(nil),        // 3: seatkeeper.v1.DenialTotals
-	(*DenialCount)(nil),         // 4: seatkeeper.v1.DenialCount
-	(*UsageSumsRequest)(nil),    // 5: seatkeeper.v1.UsageSumsRequest
-	(*UsageSum)(nil),            // 6: seatkeeper.v1.UsageSum
-	(*UsageSumsResponse)(nil),   // 7: seatkeeper.v1.UsageSumsResponse
-	(*ConcurrencyRequest)(nil),  // 8: seatkeeper.v1.ConcurrencyRequest
-	(*ConcurrencyPoint)(nil),    // 9: seatkeeper.v1.ConcurrencyPoint
-	(*ConcurrencyResponse)(nil), // 10: seatkeeper.v1.ConcurrencyResponse
-	(*HeatmapRequest)(nil),      // 11: seatkeeper.v1.HeatmapRequest
-	(*HeatmapCell)(nil),         // 12: seatkeeper.v1.HeatmapCell
-	(*HeatmapResponse)(nil),     // 13: seatkeeper.v1.HeatmapResponse
-	(*PlanRequest)(nil),         // 14: seatkeeper.v1.PlanRequest
-	(*PlanOutcome)(nil),         // 15: seatkeeper.v1.PlanOutcome
-	(*PlanResponse)(nil),        // 16: seatkeeper.v1.PlanResponse
-	(*Policy)(nil),              // 17: seatkeeper.v1.Policy
+	(*Coverage)(nil),            // 0: seatkeeper.v1.Coverage
+	(*HistoryGap)(nil),          // 1: seatkeeper.v1.HistoryGap
+	(*DenialsRequest)(nil),      // 2: seatkeeper.v1.DenialsRequest
+	(*Denial)(nil),              // 3: seatkeeper.v1.Denial
+	(*DenialsResponse)(nil),     // 4: seatkeeper.v1.DenialsResponse
+	(*DenialTotals)(nil),        // 5: seatkeeper.v1.DenialTotals
+	(*DenialCount)(nil),         // 6: seatkeeper.v1.DenialCount
+	(*UsageSumsRequest)(nil),    // 7: seatkeeper.v1.UsageSumsRequest
+	(*UsageSum)(nil),            // 8: seatkeeper.v1.UsageSum
+	(*UsageSumsResponse)(nil),   // 9: seatkeeper.v1.UsageSumsResponse
+	(*ConcurrencyRequest)(nil),  // 10: seatkeeper.v1.ConcurrencyRequest
+	(*ConcurrencyPoint)(nil),    // 11: seatkeeper.v1.ConcurrencyPoint
+	(*ConcurrencyResponse)(nil), // 12: seatkeeper.v1.ConcurrencyResponse
+	(*HeatmapRequest)(nil),      // 13: seatkeeper.v1.HeatmapRequest
+	(*HeatmapCell)(nil),         // 14: seatkeeper.v1.HeatmapCell
+	(*HeatmapResponse)(nil),     // 15: seatkeeper.v1.HeatmapResponse
+	(*PlanRequest)(nil),         // 16: seatkeeper.v1.PlanRequest
+	(*PlanOutcome)(nil),         // 17: seatkeeper.v1.PlanOutcome
+	(*PlanResponse)(nil),        // 18: seatkeeper.v1.PlanResponse
+	(*RenewalRequest)(nil),      // 19: seatkeeper.v1.RenewalRequest
+	(*RenewalPool)(nil),         // 20: seatkeeper.v1.RenewalPool
+	(*RenewalCost)(nil),         // 21: seatkeeper.v1.RenewalCost
+	(*RenewalResponse)(nil),     // 22: seatkeeper.v1.RenewalResponse
+	(*Policy)(nil),              // 23: seatkeeper.v1.Policy
 }
 var file_seatkeeper_v1_usage_proto_depIdxs = []int32{
-	1,  // 0: seatkeeper.v1.DenialsResponse.denials:type_name -> seatkeeper.v1.Denial
-	3,  // 1: seatkeeper.v1.DenialsResponse.totals:type_name -> seatkeeper.v1.DenialTotals
-	4,  // 2: seatkeeper.v1.DenialTotals.by_feature:type_name -> seatkeeper.v1.DenialCount
-	4,  // 3: seatkeeper.v1.DenialTotals.by_reason:type_name -> seatkeeper.v1.DenialCount
-	4,  // 4: seatkeeper.v1.DenialTotals.by_user:type_name -> seatkeeper.v1.DenialCount
-	6,  // 5: seatkeeper.v1.UsageSumsResponse.sums:type_name -> seatkeeper.v1.UsageSum
-	9,  // 6: seatkeeper.v1.ConcurrencyResponse.points:type_name -> seatkeeper.v1.ConcurrencyPoint
-	12, // 7: seatkeeper.v1.HeatmapResponse.cells:type_name -> seatkeeper.v1.HeatmapCell
-	17, // 8: seatkeeper.v1.PlanRequest.policy:type_name -> seatkeeper.v1.Policy
-	15, // 9: seatkeeper.v1.PlanResponse.recorded:type_name -> seatkeeper.v1.PlanOutcome
-	15, // 10: seatkeeper.v1.PlanResponse.outcomes:type_name -> seatkeeper.v1.PlanOutcome
-	0,  // 11: seatkeeper.v1.History.Denials:input_type -> seatkeeper.v1.DenialsRequest
-	5,  // 12: seatkeeper.v1.History.UsageSums:input_type -> seatkeeper.v1.UsageSumsRequest
-	8,  // 13: seatkeeper.v1.History.Concurrency:input_type -> seatkeeper.v1.ConcurrencyRequest
-	11, // 14: seatkeeper.v1.History.Heatmap:input_type -> seatkeeper.v1.HeatmapRequest
-	14, // 15: seatkeeper.v1.History.Plan:input_type -> seatkeeper.v1.PlanRequest
-	2,  // 16: seatkeeper.v1.History.Denials:output_type -> seatkeeper.v1.DenialsResponse
-	7,  // 17: seatkeeper.v1.History.UsageSums:output_type -> seatkeeper.v1.UsageSumsResponse
-	10, // 18: seatkeeper.v1.History.Concurrency:output_type -> seatkeeper.v1.ConcurrencyResponse
-	13, // 19: seatkeeper.v1.History.Heatmap:output_type -> seatkeeper.v1.HeatmapResponse
-	16, // 20: seatkeeper.v1.History.Plan:output_type -> seatkeeper.v1.PlanResponse
-	16, // [16:21] is the sub-list for method output_type
-	11, // [11:16] is the sub-list for method input_type
-	11, // [11:11] is the sub-list for extension type_name
-	11, // [11:11] is the sub-list for extension extendee
-	0,  // [0:11] is the sub-list for field type_name
+	1,  // 0: seatkeeper.v1.Coverage.gaps:type_name -> seatkeeper.v1.HistoryGap
+	3,  // 1: seatkeeper.v1.DenialsResponse.denials:type_name -> seatkeeper.v1.Denial
+	5,  // 2: seatkeeper.v1.DenialsResponse.totals:type_name -> seatkeeper.v1.DenialTotals
+	0,  // 3: seatkeeper.v1.DenialsResponse.coverage:type_name -> seatkeeper.v1.Coverage
+	6,  // 4: seatkeeper.v1.DenialTotals.by_feature:type_name -> seatkeeper.v1.DenialCount
+	6,  // 5: seatkeeper.v1.DenialTotals.by_reason:type_name -> seatkeeper.v1.DenialCount
+	6,  // 6: seatkeeper.v1.DenialTotals.by_user:type_name -> seatkeeper.v1.DenialCount
+	8,  // 7: seatkeeper.v1.UsageSumsResponse.sums:type_name -> seatkeeper.v1.UsageSum
+	0,  // 8: seatkeeper.v1.UsageSumsResponse.coverage:type_name -> seatkeeper.v1.Coverage
+	11, // 9: seatkeeper.v1.ConcurrencyResponse.points:type_name -> seatkeeper.v1.ConcurrencyPoint
+	0,  // 10: seatkeeper.v1.ConcurrencyResponse.coverage:type_name -> seatkeeper.v1.Coverage
+	14, // 11: seatkeeper.v1.HeatmapResponse.cells:type_name -> seatkeeper.v1.HeatmapCell
+	0,  // 12: seatkeeper.v1.HeatmapResponse.coverage:type_name -> seatkeeper.v1.Coverage
+	23, // 13: seatkeeper.v1.PlanRequest.policy:type_name -> seatkeeper.v1.Policy
+	17, // 14: seatkeeper.v1.PlanResponse.recorded:type_name -> seatkeeper.v1.PlanOutcome
+	17, // 15: seatkeeper.v1.PlanResponse.outcomes:type_name -> seatkeeper.v1.PlanOutcome
+	0,  // 16: seatkeeper.v1.PlanResponse.coverage:type_name -> seatkeeper.v1.Coverage
+	20, // 17: seatkeeper.v1.RenewalResponse.pools:type_name -> seatkeeper.v1.RenewalPool
+	21, // 18: seatkeeper.v1.RenewalResponse.costs:type_name -> seatkeeper.v1.RenewalCost
+	0,  // 19: seatkeeper.v1.RenewalResponse.coverage:type_name -> seatkeeper.v1.Coverage
+	2,  // 20: seatkeeper.v1.History.Denials:input_type -> seatkeeper.v1.DenialsRequest
+	7,  // 21: seatkeeper.v1.History.UsageSums:input_type -> seatkeeper.v1.UsageSumsRequest
+	10, // 22: seatkeeper.v1.History.Concurrency:input_type -> seatkeeper.v1.ConcurrencyRequest
+	13, // 23: seatkeeper.v1.History.Heatmap:input_type -> seatkeeper.v1.HeatmapRequest
+	16, // 24: seatkeeper.v1.History.Plan:input_type -> seatkeeper.v1.PlanRequest
+	19, // 25: seatkeeper.v1.History.Renewal:input_type -> seatkeeper.v1.RenewalRequest
+	4,  // 26: seatkeeper.v1.History.Denials:output_type -> seatkeeper.v1.DenialsResponse
+	9,  // 27: seatkeeper.v1.History.UsageSums:output_type -> seatkeeper.v1.UsageSumsResponse
+	12, // 28: seatkeeper.v1.History.Concurrency:output_type -> seatkeeper.v1.ConcurrencyResponse
+	15, // 29: seatkeeper.v1.History.Heatmap:output_type -> seatkeeper.v1.HeatmapResponse
+	18, // 30: seatkeeper.v1.History.Plan:output_type -> seatkeeper.v1.PlanResponse
+	22, // 31: seatkeeper.v1.History.Renewal:output_type -> seatkeeper.v1.RenewalResponse
+	26, // [26:32] is the sub-list for method output_type
+	20, // [20:26] is the sub-list for method input_type
+	20, // [20:20] is the sub-list for extension type_name
+	20, // [20:20] is the sub-list for extension extendee
+	0,  // [0:20] is the sub-list for field type_name
 }
 
 func init() { file_seatkeeper_v1_usage_proto_init() }
@@ -1992,14 +2978,16 @@ func file_seatkeeper_v1_usage_proto_init() {
 		return
 	}
 	file_seatkeeper_v1_policy_proto_init()
-	file_seatkeeper_v1_usage_proto_msgTypes[2].OneofWrappers = []any{}
+	file_seatkeeper_v1_usage_proto_msgTypes[4].OneofWrappers = []any{}
+	file_seatkeeper_v1_usage_proto_msgTypes[11].OneofWrappers = []any{}
+	file_seatkeeper_v1_usage_proto_msgTypes[20].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_seatkeeper_v1_usage_proto_rawDesc), len(file_seatkeeper_v1_usage_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   17,
+			NumMessages:   23,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -24,15 +24,15 @@ const (
 	History_Concurrency_FullMethodName = "/seatkeeper.v1.History/Concurrency"
 	History_Heatmap_FullMethodName     = "/seatkeeper.v1.History/Heatmap"
 	History_Plan_FullMethodName        = "/seatkeeper.v1.History/Plan"
+	History_Renewal_FullMethodName     = "/seatkeeper.v1.History/Renewal"
 )
 
 // HistoryClient is the client API for History service.
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// History reports on past usage and denials. Each node responds from its own history files, and nodes that have applied
-// the same log entries give the same results. A node that caught up from a snapshot has a gap in its history, and sets
-// `truncated` in its responses.
+// History reports on past usage and denials. Each node responds from its own copy of the history, and fetches the periods
+// that it lacks from the other nodes. Every response has a `coverage` field that lists the periods without data.
 type HistoryClient interface {
 	// Denials lists refused requests for seats.
 	Denials(ctx context.Context, in *DenialsRequest, opts ...grpc.CallOption) (*DenialsResponse, error)
@@ -45,6 +45,8 @@ type HistoryClient interface {
 	// Plan simulates the recorded demand for a feature with different seat counts. Each call returns within about a
 	// second. Repeat the same request to the same node until `done` is true.
 	Plan(ctx context.Context, in *PlanRequest, opts ...grpc.CallOption) (*PlanResponse, error)
+	// Renewal compares each licensed pool with its use, and recommends a number of seats.
+	Renewal(ctx context.Context, in *RenewalRequest, opts ...grpc.CallOption) (*RenewalResponse, error)
 }
 
 type historyClient struct {
@@ -105,13 +107,22 @@ func (c *historyClient) Plan(ctx context.Context, in *PlanRequest, opts ...grpc.
 	return out, nil
 }
 
+func (c *historyClient) Renewal(ctx context.Context, in *RenewalRequest, opts ...grpc.CallOption) (*RenewalResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(RenewalResponse)
+	err := c.cc.Invoke(ctx, History_Renewal_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // HistoryServer is the server API for History service.
 // All implementations must embed UnimplementedHistoryServer
 // for forward compatibility.
 //
-// History reports on past usage and denials. Each node responds from its own history files, and nodes that have applied
-// the same log entries give the same results. A node that caught up from a snapshot has a gap in its history, and sets
-// `truncated` in its responses.
+// History reports on past usage and denials. Each node responds from its own copy of the history, and fetches the periods
+// that it lacks from the other nodes. Every response has a `coverage` field that lists the periods without data.
 type HistoryServer interface {
 	// Denials lists refused requests for seats.
 	Denials(context.Context, *DenialsRequest) (*DenialsResponse, error)
@@ -124,6 +135,8 @@ type HistoryServer interface {
 	// Plan simulates the recorded demand for a feature with different seat counts. Each call returns within about a
 	// second. Repeat the same request to the same node until `done` is true.
 	Plan(context.Context, *PlanRequest) (*PlanResponse, error)
+	// Renewal compares each licensed pool with its use, and recommends a number of seats.
+	Renewal(context.Context, *RenewalRequest) (*RenewalResponse, error)
 	mustEmbedUnimplementedHistoryServer()
 }
 
@@ -148,6 +161,9 @@ func (UnimplementedHistoryServer) Heatmap(context.Context, *HeatmapRequest) (*He
 }
 func (UnimplementedHistoryServer) Plan(context.Context, *PlanRequest) (*PlanResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Plan not implemented")
+}
+func (UnimplementedHistoryServer) Renewal(context.Context, *RenewalRequest) (*RenewalResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method Renewal not implemented")
 }
 func (UnimplementedHistoryServer) mustEmbedUnimplementedHistoryServer() {}
 func (UnimplementedHistoryServer) testEmbeddedByValue()                 {}
@@ -260,6 +276,24 @@ func _History_Plan_Handler(srv interface{}, ctx context.Context, dec func(interf
 	return interceptor(ctx, in, info, handler)
 }
 
+func _History_Renewal_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(RenewalRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(HistoryServer).Renewal(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: History_Renewal_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(HistoryServer).Renewal(ctx, req.(*RenewalRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // History_ServiceDesc is the grpc.ServiceDesc for History service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -286,6 +320,10 @@ var History_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "Plan",
 			Handler:    _History_Plan_Handler,
+		},
+		{
+			MethodName: "Renewal",
+			Handler:    _History_Renewal_Handler,
 		},
 	},
 	Streams:  []grpc.StreamDesc{},

@@ -1485,6 +1485,8 @@ type LeaseRecord struct {
 	Handle  uint32                 `protobuf:"varint,11,opt,name=handle,proto3" json:"handle,omitempty"`
 	// Added in log version 4.
 	RequestedVersion string `protobuf:"bytes,12,opt,name=requested_version,json=requestedVersion,proto3" json:"requested_version,omitempty"`
+	// Added in log version 5.
+	RequestedWait int64 `protobuf:"varint,13,opt,name=requested_wait,json=requestedWait,proto3" json:"requested_wait,omitempty"`
 	// lifespan and grace are set if the lease's profile differs from its pool's.
 	Lifespan      int64 `protobuf:"varint,50,opt,name=lifespan,proto3" json:"lifespan,omitempty"`
 	Grace         int64 `protobuf:"varint,51,opt,name=grace,proto3" json:"grace,omitempty"`
@@ -1604,6 +1606,13 @@ func (x *LeaseRecord) GetRequestedVersion() string {
 		return x.RequestedVersion
 	}
 	return ""
+}
+
+func (x *LeaseRecord) GetRequestedWait() int64 {
+	if x != nil {
+		return x.RequestedWait
+	}
+	return 0
 }
 
 func (x *LeaseRecord) GetLifespan() int64 {
@@ -2766,7 +2775,7 @@ const file_seatkeeper_log_v1_snapshot_proto_rawDesc = "" +
 	"\x04pool\x18\x02 \x01(\rR\x04pool\x12\x14\n" +
 	"\x05seats\x18\x03 \x03(\rR\x05seats\x12\x18\n" +
 	"\amembers\x18\x04 \x03(\rR\amembers\x12\x16\n" +
-	"\x06shared\x18\x05 \x01(\bR\x06shared\"\xdc\x02\n" +
+	"\x06shared\x18\x05 \x01(\bR\x06shared\"\x83\x03\n" +
 	"\vLeaseRecord\x12\x12\n" +
 	"\x04slot\x18\x01 \x01(\rR\x04slot\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\x04R\x02id\x12\x14\n" +
@@ -2780,7 +2789,8 @@ const file_seatkeeper_log_v1_snapshot_proto_rawDesc = "" +
 	"\x05since\x18\n" +
 	" \x01(\x03R\x05since\x12\x16\n" +
 	"\x06handle\x18\v \x01(\rR\x06handle\x12+\n" +
-	"\x11requested_version\x18\f \x01(\tR\x10requestedVersion\x12\x1a\n" +
+	"\x11requested_version\x18\f \x01(\tR\x10requestedVersion\x12%\n" +
+	"\x0erequested_wait\x18\r \x01(\x03R\rrequestedWait\x12\x1a\n" +
 	"\blifespan\x182 \x01(\x03R\blifespan\x12\x14\n" +
 	"\x05grace\x183 \x01(\x03R\x05grace\"u\n" +
 	"\tPinRecord\x12\x12\n" +

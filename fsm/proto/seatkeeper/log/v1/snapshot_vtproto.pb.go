@@ -1776,6 +1776,11 @@ func (m *LeaseRecord) MarshalToSizedBufferVTStrict(dAtA []byte) (int, error) {
 		i--
 		dAtA[i] = 0x90
 	}
+	if m.RequestedWait != 0 {
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.RequestedWait))
+		i--
+		dAtA[i] = 0x68
+	}
 	if len(m.RequestedVersion) > 0 {
 		i -= len(m.RequestedVersion)
 		copy(dAtA[i:], m.RequestedVersion)
@@ -3627,6 +3632,9 @@ func (m *LeaseRecord) SizeVT() (n int) {
 	l = len(m.RequestedVersion)
 	if l > 0 {
 		n += 1 + l + protohelpers.SizeOfVarint(uint64(l))
+	}
+	if m.RequestedWait != 0 {
+		n += 1 + protohelpers.SizeOfVarint(uint64(m.RequestedWait))
 	}
 	if m.Lifespan != 0 {
 		n += 2 + protohelpers.SizeOfVarint(uint64(m.Lifespan))
@@ -8108,6 +8116,25 @@ func (m *LeaseRecord) UnmarshalVT(dAtA []byte) error {
 			}
 			m.RequestedVersion = string(dAtA[iNdEx:postIndex])
 			iNdEx = postIndex
+		case 13:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field RequestedWait", wireType)
+			}
+			m.RequestedWait = 0
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				m.RequestedWait |= int64(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
 		case 50:
 			if wireType != 0 {
 				return fmt.Errorf("proto: wrong wireType = %d for field Lifespan", wireType)

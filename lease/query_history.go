@@ -1,0 +1,232 @@
+package lease
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+)
+
+// This file provides the facts that the usage history records. None of them affects who gets a seat.
+
+// usageEvent returns an Ended event for a lease. The draw argument is the slot of the lease's payment, or 0. The method
+// needs no index, so it also works on a frozen view.
+func (b *Book) usageEvent(slot, draw uint32) Event {
+	e := b.leaseEvent(Ended, slot)
+	e.Shareable = b.groups.At(e.Charge).Shared
+	if draw != 0 {
+		payer := b.pools.At(b.draws.At(draw).Pool)
+		e.Payment = Payment{Feature: payer.Feature, Version: payer.Version, Count: int32(b.costOf(slot))}
+		if e.Shareable || payer.Suite {
+			e.Payment.Draw = draw
+		}
+	}
+	return e
+}
+
+// licenceID returns the ID of the license that provides the pool's seats, or "" if it has been removed.
+func (st *poolState) licenceID() string {
+	if st.origin == nil {
+		return st.licence
+	}
+	return cmp.Or(st.origin.Licence, st.licence)
+}
+
+// paymentFor returns what an item would cost in the first of its pools that needs license tokens or suite seats.
+func (b *Book) paymentFor(tenant string, it Item) Payment {
+	for _, i := range b.poolsByFeature[featureKey{tenant, it.Feature}] {
+		if d := &b.pools.At(i).Draw; d.Of != "" {
+			return Payment{Feature: d.Of, Version: d.Version, Count: int32(min(d.cost(it.Count), MaxSeats))}
+		}
+	}
+	return Payment{}
+}
+
+// lackingPayment is like paymentFor, but returns no payment if enough license tokens or suite seats are free.
+func (b *Book) lackingPayment(tenant string, it Item) Payment {
+	p := b.paymentFor(tenant, it)
+	if p.Feature == "" {
+		return p
+	}
+	for _, i := range b.poolsByFeature[featureKey{tenant, p.Feature}] {
+		if b.freeSeats(i) >= int(p.Count) {
+			return Payment{}
+		}
+	}
+	return p
+}
+
+// LiveLeases yields an Ended event for each live lease, as if the lease ended now. The events have no release reason,
+// license or overdraft. Each event is valid only until yield returns.
+func (f *Frozen) LiveLeases(yield func(*Event) bool) {
+	b, drawOf := f.withoutIndexes(), map[uint32]uint32{}
+	b.eachDraw(func(slot uint32, d *DrawRecord) bool {
+		for _, charge := range d.Charges {
+			drawOf[charge] = slot
+		}
+		return true
+	})
+	var e Event
+	b.eachLease(func(slot uint32, l *leaseRow) bool {
+		e = b.usageEvent(slot, drawOf[l.Group])
+		return yield(&e)
+	})
+}
+
+// Unlimited is the number of seats in the Capacity of an uncounted feature.
+const Unlimited = -1
+
+// Capacity is the number of licensed seats of one version of a feature.
+type Capacity struct {
+	Tenant, Vendor, Feature, Version string
+	Seats                            int
+	// Expiry is when the first of the seats expire, or when the last ones expired. It is 0 if no seat expires.
+	Expiry Calendar
+	// PaidBy is the feature whose license tokens or suite seats pay for all of the seats, if any.
+	PaidBy string
+}
+
+// AddSeats adds two numbers of seats, either of which may be Unlimited.
+func AddSeats(a, b int) int {
+	if a == Unlimited || b == Unlimited {
+		return Unlimited
+	}
+	return a + b
+}
+
+// Compare orders capacities by tenant, feature, vendor and version.
+func (c Capacity) Compare(o Capacity) int {
+	return cmp.Or(cmp.Compare(c.Tenant, o.Tenant), cmp.Compare(c.Feature, o.Feature), cmp.Compare(c.Vendor, o.Vendor),
+		CompareVersions(c.Version, o.Version), cmp.Compare(c.Version, o.Version))
+}
+
+// Capacities returns the capacity of each feature version that a tenant has a license line for, sorted. Pools that
+// differ only in their terms are added up. An empty tenant means all tenants.
+func (b *Book) Capacities(tenant string) []Capacity {
+	var list []Capacity
+	for _, i := range b.slotsOfPools(tenant) {
+		p, st := b.pools.At(i), &b.state[i]
+		if !st.licensed() {
+			continue
+		}
+		c := Capacity{Tenant: p.Tenant, Vendor: p.Vendor, Feature: p.Feature, Version: p.Version, Seats: st.total, Expiry: st.expiry, PaidBy: p.Draw.Of}
+		if st.valid && b.uncounted(p) {
+			c.Seats = Unlimited
+		}
+		for _, line := range st.lines {
+			c.Expiry = earlierDate(c.Expiry, line.Expiry)
+		}
+		list = append(list, c)
+	}
+	slices.SortStableFunc(list, Capacity.Compare)
+	merged := list[:0]
+	for _, c := range list {
+		if n := len(merged); n > 0 && merged[n-1].Compare(c) == 0 {
+			merged[n-1].add(c)
+		} else {
+			merged = append(merged, c)
+		}
+	}
+	return merged
+}
+
+// add includes the seats of another pool. A pool without valid seats matters only if no pool has any.
+func (c *Capacity) add(o Capacity) {
+	switch {
+	case c.Seats == 0 && (o.Seats != 0 || o.Expiry > c.Expiry):
+		*c = o
+	case o.Seats != 0:
+		c.Seats, c.Expiry = AddSeats(c.Seats, o.Seats), earlierDate(c.Expiry, o.Expiry)
+		if c.PaidBy != o.PaidBy {
+			c.PaidBy = ""
+		}
+	}
+}
+
+// TakeRecounted returns the tenants whose capacities may have changed since the last call, sorted.
+func (b *Book) TakeRecounted() []string {
+	if len(b.recounted) == 0 {
+		return nil
+	}
+	tenants := slices.Sorted(maps.Keys(b.recounted))
+	b.recounted = nil
+	return tenants
+}
+
+// Policies is an immutable set of the policies of all tenants.
+type Policies struct{ list []*Policy }
+
+// AllPolicies returns the current policies in constant time.
+func (b *Book) AllPolicies() Policies { return Policies{b.policies} }
+
+// AllPolicies returns the policies of the frozen view.
+func (f *Frozen) AllPolicies() Policies { return Policies{f.t.policies} }
+
+// Of returns a tenant's policy, or nil if it has none. The caller must not modify the policy.
+func (p Policies) Of(tenant string) *Policy {
+	if i, found := slices.BinarySearchFunc(p.list, tenant, func(x *Policy, t string) int { return cmp.Compare(x.Tenant, t) }); found {
+		return p.list[i]
+	}
+	return nil
+}
+
+// Regroups reports whether a client can have other groups, or another spelling of its name, than under the earlier
+// policies. It takes constant time if no policy was applied in between.
+func (p Policies) Regroups(earlier Policies) bool {
+	if len(p.list) == len(earlier.list) && (len(p.list) == 0 || &p.list[0] == &earlier.list[0]) {
+		return false
+	}
+	differs := func(x *Policy) bool { return !sameGroups(p.Of(x.Tenant), earlier.Of(x.Tenant)) }
+	return slices.ContainsFunc(p.list, differs) || slices.ContainsFunc(earlier.list, differs)
+}
+
+func sameGroups(a, b *Policy) bool {
+	if a == b {
+		return true
+	}
+	a, b = cmp.Or(a, &Policy{}), cmp.Or(b, &Policy{})
+	return a.FoldCase == b.FoldCase && slices.Equal(a.FoldCaseOf, b.FoldCaseOf) && slices.EqualFunc(a.Groups, b.Groups, func(x, y PolicyGroup) bool {
+		return x.Name == y.Name && x.Vendor == y.Vendor && x.Hosts == y.Hosts && slices.Equal(x.Members, y.Members)
+	})
+}
+
+// Grouping finds the groups of a client according to one policy. It is safe for concurrent use.
+type Grouping struct {
+	policy *Policy
+	match  *matcher
+	number []uint16 // the subject number of each group
+}
+
+// NewGrouping compiles the groups of a policy. The policy may be nil.
+func NewGrouping(p *Policy) *Grouping {
+	p = cmp.Or(p, &Policy{})
+	g := &Grouping{policy: p, match: newMatcher(p)}
+	for _, x := range p.Groups {
+		kind := SubjectGroup
+		if x.Hosts {
+			kind = SubjectHostGroup
+		}
+		g.number = append(g.number, g.match.number[p.keyOf(Subject{kind, x.Name}, x.Vendor)])
+	}
+	return g
+}
+
+// Of returns the user groups and the host groups of a client, in the order in which the policy defines them.
+func (g *Grouping) Of(who Principal) (groups, hostGroups []string) {
+	if len(g.number) == 0 {
+		return nil, nil
+	}
+	is := g.match.of(who)
+	for i, n := range g.number {
+		x, list := &g.policy.Groups[i], &groups
+		if x.Hosts {
+			list = &hostGroups
+		}
+		if is.has(n) && !slices.Contains(*list, x.Name) {
+			*list = append(*list, x.Name)
+		}
+	}
+	return groups, hostGroups
+}
+
+// IgnoresCase reports whether the policy ignores the case of names for the features of a vendor.
+func (g *Grouping) IgnoresCase(vendor string) bool { return g.policy.foldsFor(vendor) }
