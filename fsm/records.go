@@ -247,6 +247,9 @@ func loadRecord(load *lease.Loader, rec *logv1.SnapshotRecord) error {
 	case *logv1.SnapshotRecord_Note:
 		load.Note(lease.NoteRecord{Note: fromNote(k.Note), Until: lease.Time(k.Note.GetTime())})
 		return nil
+	case *logv1.SnapshotRecord_Price:
+		load.Price(fromPriceRecord(k.Price))
+		return nil
 	case *logv1.SnapshotRecord_Fence:
 		load.Fence(fromFence(k.Fence))
 		return nil

@@ -138,6 +138,9 @@ func writeSnapshot(out io.Writer, st Status, f *lease.Frozen, staged stage, toke
 	for _, n := range f.Notes() {
 		w.put(&logv1.SnapshotRecord{Kind: &logv1.SnapshotRecord_Note{Note: toNote(n.Note, int64(n.Until))}})
 	}
+	for _, p := range f.Prices() {
+		w.put(priceRecord(p))
+	}
 	f.Pools(func(slot uint32, p *lease.PoolRecord) bool { return writePool(w, slot, p) })
 	var session sessionMessage
 	var group groupMessage

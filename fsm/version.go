@@ -60,6 +60,7 @@ var since = map[protowire.Number]uint32{
 	150: 5, // install_licence_v5
 	151: 5, // cancel_waiter
 	152: 5, // lift_fence
+	153: 5, // set_prices
 }
 
 // Needs returns the log version that a cluster must have before the command may be proposed. If the command is missing

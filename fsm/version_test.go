@@ -58,7 +58,7 @@ func TestEveryKindOfCommandSaysWhatItNeeds(t *testing.T) {
 			}
 		}
 		switch c := cmd.(type) {
-		case lease.CancelWaiter, lease.LiftFence:
+		case lease.CancelWaiter, lease.LiftFence, lease.SetPrices:
 			want = 5
 		case lease.InstallLicence:
 			if c.Licence.Entitlements[0].MaxLeaseTime != 0 {

@@ -187,6 +187,8 @@ func (b *Book) dispatch(index uint64, cmd Command) Reply {
 		return b.rotateBorrowKey(c)
 	case SetNote:
 		return b.setNote(c)
+	case SetPrices:
+		return b.setPrices(c)
 	case SetClusterKey:
 		b.offerClusterKey(c.Seed)
 		return Reply{}

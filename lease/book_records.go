@@ -173,6 +173,8 @@ type tables struct {
 	profiles table.Rows[Profile] // by lease slot, for leases whose profile comes from the policy
 	// policies is sorted by tenant. Every change replaces the slice.
 	policies []*Policy
+	// prices is sorted by tenant, vendor, feature and version. Every change replaces the slice.
+	prices []*Price
 	// notes is sorted by tenant and key. Every change replaces the slice.
 	notes             []*NoteRecord
 	requestedVersions table.Rows[unique.Handle[string]] // by lease slot

@@ -71,6 +71,7 @@ func TestNoRouteLeadsToAnotherTenant(t *testing.T) {
 	borrowed := a.post(t, "/v1/borrow", `{"feature":"van","user":"hidden-user","host":"ws1","term_ms":"3600000"}`)
 	a.post(t, "/v1/bookings", `{"id":"job","feature":"cad","user":"hidden-user","for_ms":60000}`)
 	a.post(t, "/v1/notes", `{"key":"k","text":"hidden-note","keep_ms":60000}`)
+	a.post(t, "/v1/prices", `{"prices":[{"vendor":"acme","feature":"hidden-price","price":1}]}`)
 	admin := "Bearer " + a.node.give(t, access.Token{Role: access.Admin})
 	conn := a.dial(t)
 

@@ -134,6 +134,7 @@ func New(cfg Config) (*Server, error) {
 		pb.RegisterMembershipServer(r, &membershipService{s: s})
 		pb.RegisterTenantsServer(r, &tenantsService{s: s})
 		pb.RegisterNotesServer(r, &notesService{s: s})
+		pb.RegisterPricesServer(r, &pricesService{s: s})
 	}
 	handler, err := s.newHandler(local)
 	if err != nil {

@@ -37,6 +37,10 @@ var limitRows = map[string]string{
 	"lease.MaxNoteTime":     "Retention time of an operator note",
 	"lease.MaxNotes":        "Operator notes per tenant",
 	"lease.MaxAllNotes":     "Operator notes of all tenants together",
+	"lease.MaxPrice":        "Price of one seat",
+	"lease.MaxPrices":       "Prices per tenant",
+	"lease.MaxAllPrices":    "Prices of all tenants together",
+	"lease.MaxPriceChanges": "Prices that one request sets or removes",
 	"console.maxViewers":    "Visible dashboard tabs per node",
 	"metrics.maxPoolSeries": "Pools that have their own series in `/metrics`",
 

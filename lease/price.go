@@ -1,0 +1,152 @@
+package lease
+
+import (
+	"cmp"
+	"slices"
+)
+
+// Limits of prices. Every snapshot contains all prices, and these limits keep their total size below 15 MiB.
+const (
+	// MaxPrice is in whole currency units. It leaves room to multiply a price in cents by millions of seats.
+	MaxPrice = 10_000_000_000
+	// MaxPrices is the limit for one tenant. MaxAllPrices is the limit for all tenants together.
+	MaxPrices    = 4096
+	MaxAllPrices = 8 * MaxPrices
+	// MaxPriceChanges keeps one command well below the size limit of a log entry.
+	MaxPriceChanges = 512
+)
+
+// PriceKey says which seats a price applies to. An empty Version means every version that has no price of its own.
+type PriceKey struct {
+	Vendor, Feature, Version string
+}
+
+// Price is what one seat or license token costs for one year. Prices have no effect on licensing. A price is independent
+// of licenses, so it can be set before its license is installed, and it remains after the license is removed.
+type Price struct {
+	Tenant string
+	PriceKey
+	Cents int64
+}
+
+// PriceChange sets one price, or removes it. Removing a price that does not exist has no effect.
+type PriceChange struct {
+	PriceKey
+	Cents  int64
+	Remove bool
+}
+
+// SetPrices changes prices of one tenant. Either all changes are made or none is.
+type SetPrices struct {
+	Tenant  string
+	Changes []PriceChange
+	By      string
+}
+
+func (SetPrices) isCommand() {}
+
+// Compare orders keys by vendor, feature and version. Versions are compared as numbers, so 2.0 and 2 are the same key.
+func (k PriceKey) Compare(other PriceKey) int {
+	return cmp.Or(cmp.Compare(k.Vendor, other.Vendor), cmp.Compare(k.Feature, other.Feature),
+		cmp.Compare(min(len(k.Version), 1), min(len(other.Version), 1)), // CompareVersions treats "" like "0"
+		CompareVersions(k.Version, other.Version))
+}
+
+func comparePrices(x *Price, y Price) int {
+	return cmp.Or(cmp.Compare(x.Tenant, y.Tenant), x.Compare(y.PriceKey))
+}
+
+// Check refuses a command that is malformed or exceeds the limits.
+func (c SetPrices) Check() *Refusal {
+	if len(c.Changes) == 0 || len(c.Changes) > MaxPriceChanges {
+		return refuse(Invalid, "a request must set or remove 1 to %d prices", MaxPriceChanges)
+	}
+	keys := make([]PriceKey, len(c.Changes))
+	for i, x := range c.Changes {
+		if refusal := cmp.Or(checkName("vendor", x.Vendor, false), checkName("feature", x.Feature, false)); refusal != nil {
+			return refusal
+		}
+		if err := CheckVersion(x.Version); err != nil {
+			return refuse(Invalid, "the price of %s has an invalid version: %v", x.Feature, err)
+		}
+		if x.Cents < 0 || x.Cents > 100*MaxPrice {
+			return refuse(Invalid, "the price of %s must be between 0 and %d", x.Feature, int64(MaxPrice))
+		}
+		keys[i] = x.PriceKey
+	}
+	slices.SortFunc(keys, PriceKey.Compare)
+	for i := 1; i < len(keys); i++ {
+		if keys[i].Compare(keys[i-1]) == 0 {
+			return refuse(Invalid, "the request changes the same price of %s twice", keys[i].Feature)
+		}
+	}
+	return checkName("tenant", c.Tenant, false)
+}
+
+func (b *Book) setPrices(c SetPrices) Reply {
+	if refusal := c.Check(); refusal != nil {
+		return Reply{Refusal: refusal}
+	}
+	from, to := b.priceRange(c.Tenant)
+	own := slices.Clone(b.prices[from:to])
+	for _, x := range c.Changes {
+		price := Price{c.Tenant, x.PriceKey, x.Cents}
+		switch at, found := slices.BinarySearchFunc(own, price, comparePrices); {
+		case found && x.Remove:
+			own = slices.Delete(own, at, at+1)
+		case found:
+			own[at] = &price
+		case !x.Remove:
+			own = slices.Insert(own, at, &price)
+		}
+	}
+	if len(own) > MaxPrices || len(b.prices)-(to-from)+len(own) > MaxAllPrices {
+		return Reply{Refusal: refuse(Invalid, "the limit of %d prices per tenant or %d per cluster has been reached; remove a price first", MaxPrices, MaxAllPrices)}
+	}
+	b.prices = slices.Concat(b.prices[:from], own, b.prices[to:])
+	return Reply{}
+}
+
+// priceRange returns the part of b.prices that belongs to a tenant.
+func (b *Book) priceRange(tenant string) (from, to int) {
+	from, _ = slices.BinarySearchFunc(b.prices, Price{Tenant: tenant}, comparePrices)
+	for to = from; to < len(b.prices) && b.prices[to].Tenant == tenant; to++ {
+	}
+	return from, to
+}
+
+// Prices returns the prices of a tenant, or of all tenants if the name is empty. They are sorted by tenant, vendor,
+// feature and version.
+func (b *Book) Prices(tenant string) []Price {
+	from, to := 0, len(b.prices)
+	if tenant != "" {
+		from, to = b.priceRange(tenant)
+	}
+	list := make([]Price, to-from)
+	for i, p := range b.prices[from:to] {
+		list[i] = *p
+	}
+	return list
+}
+
+// PriceOf returns the price of one seat for one year. If the version has no price of its own, PriceOf returns the
+// feature's price without a version.
+func (b *Book) PriceOf(tenant, vendor, feature, version string) (cents int64, ok bool) {
+	for _, v := range []string{version, ""} {
+		if at, found := slices.BinarySearchFunc(b.prices, Price{Tenant: tenant, PriceKey: PriceKey{vendor, feature, v}}, comparePrices); found {
+			return b.prices[at].Cents, true
+		}
+	}
+	return 0, false
+}
+
+// Prices returns all prices, sorted by tenant, vendor, feature and version.
+func (f *Frozen) Prices() []*Price { return f.t.prices }
+
+// Price adds a price. Prices must be added in sorted order.
+func (l *Loader) Price(p Price) {
+	if last := len(l.b.prices) - 1; last >= 0 && comparePrices(l.b.prices[last], p) >= 0 {
+		l.fail("the price of %q is out of order", p.Feature)
+	}
+	l.b.prices = append(l.b.prices, &p)
+}
