@@ -30,6 +30,7 @@ tags:
   - name: Policies
   - name: History
   - name: Tenants
+  - name: Prices
   - name: Notes
   - name: Access
   - name: SignIn
