@@ -25,6 +25,8 @@ type Attempt struct {
 	Count                    int
 	Session                  lease.SessionID
 	User, Host, InstanceID   string
+	// ID is an optional nonzero number by which Verdict.Next refers to this attempt.
+	ID int
 }
 
 // Verdict says what became of a denied attempt.
@@ -33,6 +35,9 @@ type Verdict struct {
 	Retry bool
 	// Served is when the requester got the seats, or 0 if that did not happen within ServedWithin.
 	Served lease.Calendar
+	// Next is the ID of the granted or denied attempt that directly repeats this one, or 0 if there is none. No two
+	// verdicts have the same Next.
+	Next int
 }
 
 // Unmet reports whether the attempt is a true denial: the first attempt of a request that was not served in time.
@@ -55,7 +60,7 @@ func LacksSeats(r lease.Reason) bool {
 type Demand[T any] struct {
 	decide  func(T, Verdict)
 	holding map[requester]int // leases by user
-	grants  map[requester][]grant
+	grants  map[requester][]*grant
 	granted []grantOf // newest first
 	denials map[requester]*denial[T]
 	denied  []*denial[T] // newest first
@@ -71,6 +76,8 @@ type grant struct {
 	date    lease.Calendar
 	count   int
 	version string
+	attempt int
+	repeats bool // the grant is the Next of a denial
 }
 
 type grantOf struct {
@@ -86,11 +93,14 @@ type denial[T any] struct {
 	keys    [2]requester
 	served  lease.Calendar
 	decided bool
+	// The "attempt" field is the ID of this attempt. If "repeated" is true, "next" is the ID of the one that repeats it.
+	attempt, next int
+	repeated      bool
 }
 
 // NewDemand returns a Demand that calls decide once for each denial, in no particular order.
 func NewDemand[T any](decide func(T, Verdict)) *Demand[T] {
-	return &Demand[T]{decide: decide, holding: map[requester]int{}, grants: map[requester][]grant{}, denials: map[requester]*denial[T]{}}
+	return &Demand[T]{decide: decide, holding: map[requester]int{}, grants: map[requester][]*grant{}, denials: map[requester]*denial[T]{}}
 }
 
 func (a *Attempt) account() requester {
@@ -122,16 +132,16 @@ func (d *Demand[T]) Holding(a *Attempt, change int) {
 // Granted records the start of a lease.
 func (d *Demand[T]) Granted(a *Attempt) {
 	d.forget(a.Date)
-	keys := a.requesters()
+	keys, g := a.requesters(), &grant{date: a.Date, count: a.Count, version: a.Version, attempt: a.ID}
 	for _, k := range keys {
 		if k == (requester{}) {
 			continue
 		}
 		if later := d.denials[k]; later != nil && later.count <= a.Count { // the later denial began a new request
-			d.settle(later, false)
+			d.separate(later, k)
 		}
 		list := d.grants[k]
-		d.grants[k] = append(list[max(0, len(list)-grantsPerRequester+1):], grant{a.Date, a.Count, a.Version})
+		d.grants[k] = append(list[max(0, len(list)-grantsPerRequester+1):], g)
 	}
 	d.granted = append(d.granted, grantOf{a.Date, keys})
 }
@@ -139,23 +149,39 @@ func (d *Demand[T]) Granted(a *Attempt) {
 // Denied records a denied attempt. A final denial is one that a retry cannot fix, so it is never served.
 func (d *Demand[T]) Denied(id T, a *Attempt, final bool) {
 	d.forget(a.Date)
-	x := &denial[T]{id: id, date: a.Date, count: a.Count, keys: a.requesters()}
+	x := &denial[T]{id: id, date: a.Date, count: a.Count, keys: a.requesters(), attempt: a.ID}
 	parallel := d.holding[a.account()] > 0
 	for _, k := range x.keys {
 		if k == (requester{}) {
 			continue
 		}
-		person := k.user != ""
-		if later := d.denials[k]; later != nil {
-			d.settle(later, later.count == a.Count && (!person || !parallel && later.date-a.Date <= millis(RestartWithin)))
+		person, within := k.user != "", millis(ServedWithin)
+		if person {
+			within = millis(RestartWithin)
+		}
+		separateJobs := person && parallel
+		repeatedAt := func(date lease.Calendar, count int) bool {
+			return !x.repeated && !separateJobs && count == a.Count && date-a.Date <= within
+		}
+		if later := d.denials[k]; later != nil && repeatedAt(later.date, later.count) {
+			x.next, x.repeated = later.attempt, true
+			d.settle(later, true)
+		} else if later != nil {
+			d.separate(later, k)
 		}
 		d.denials[k] = x
-		if final || person && parallel {
+		if final || separateJobs {
 			continue
 		}
-		for _, g := range d.grants[k] {
-			if g.date-a.Date <= millis(ServedWithin) && a.Count <= g.count && lease.CompareVersions(a.Version, g.version) <= 0 && (x.served == 0 || g.date < x.served) {
+		for i, g := range d.grants[k] {
+			if g.date-a.Date > millis(ServedWithin) || a.Count > g.count || lease.CompareVersions(a.Version, g.version) > 0 {
+				continue
+			}
+			if x.served == 0 || g.date < x.served {
 				x.served = g.date
+			}
+			if earliest := i == len(d.grants[k])-1; earliest && !g.repeats && repeatedAt(g.date, g.count) {
+				x.next, x.repeated, g.repeats = g.attempt, true, true
 			}
 		}
 	}
@@ -170,6 +196,16 @@ func (d *Demand[T]) Flush() {
 	d.denied = nil
 }
 
+// separate records that a denial does not repeat the previous attempt of requester k. If k is a user and host, that
+// attempt may belong to another job, so the denial can still turn out to be a retry within its own session.
+func (d *Demand[T]) separate(x *denial[T], k requester) {
+	if k.user != "" && d.denials[x.keys[0]] == x {
+		delete(d.denials, k)
+		return
+	}
+	d.settle(x, false)
+}
+
 func (d *Demand[T]) settle(x *denial[T], retry bool) {
 	if x.decided {
 		return
@@ -180,7 +216,7 @@ func (d *Demand[T]) settle(x *denial[T], retry bool) {
 			delete(d.denials, k)
 		}
 	}
-	d.decide(x.id, Verdict{Retry: retry, Served: x.served})
+	d.decide(x.id, Verdict{Retry: retry, Served: x.served, Next: x.next})
 }
 
 // forget drops the grants and decides the denials that are too far in the future to matter, or that exceed maxTracked.
