@@ -16,9 +16,10 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
-	"github.com/seatkeeper/seatkeeper/cluster/records"
+	"github.com/seatkeeper/seatkeeper/cluster/history"
 	"github.com/seatkeeper/seatkeeper/cluster/storage"
 	"github.com/seatkeeper/seatkeeper/fsm"
+	hv1 "github.com/seatkeeper/seatkeeper/fsm/proto/seatkeeper/history/v1"
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
@@ -153,10 +154,9 @@ func TestRestoreGoesBackButNeverInTimeOrTokens(t *testing.T) {
 		if reason := o.refusedFor(lease.Renew{Session: person(2)}); reason != lease.SessionUnknown {
 			t.Errorf("a session that the backup does not know: %q", reason)
 		}
-		usage := o.leader().Usage(records.Query{Feature: "cad"}).Records
-		ended := map[lease.ID]int{}
+		usage, ended := endedLeases(t, o.leader()), map[lease.ID]int{}
 		for _, u := range usage {
-			ended[u.Lease]++
+			ended[lease.ID(u.Id)]++
 		}
 		if len(usage) != 2 || ended[bob.ID] != 1 || ended[ann.ID] != 0 {
 			t.Errorf("usage records of what was given back and of what was taken away, once each: %+v", usage)
@@ -499,4 +499,14 @@ func backupFile(t *testing.T, n *Node) []byte {
 		t.Fatal(err)
 	}
 	return file.Bytes()
+}
+
+func endedLeases(t *testing.T, n *Node) (list []*hv1.Lease) {
+	t.Helper()
+	if err := n.History().Read(t.Context(), func(r *history.Reader) error {
+		return r.Leases(history.Listing{OldestFirst: true}, func(l *hv1.Lease) bool { list = append(list, l); return true })
+	}); err != nil {
+		t.Fatal(err)
+	}
+	return list
 }

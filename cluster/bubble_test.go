@@ -103,10 +103,12 @@ func (b *bench) add(t *testing.T, s raft.Server, trans raft.Transport, first raf
 	if err := raft.BootstrapCluster(rc, disk, disk, snaps, trans, first); err != nil {
 		t.Fatal(err)
 	}
-	kept, err := records.Open(records.Config{DataDir: t.TempDir(), Logger: testLogger(name)})
+	link := &historyLink{}
+	kept, err := records.Open(records.Config{DataDir: t.TempDir(), Logger: testLogger(name), History: link.config(Config{})})
 	if err != nil {
 		t.Fatal(err)
 	}
+	link.store = kept.History
 	machine := fsm.New(fsm.Options{Observe: kept.Observe, Restored: kept.Restored, Persisting: kept.Persist})
 	began := time.Now()
 	cfg := Config{Name: name, APIAddress: name + ":7800", Logger: testLogger(name),
@@ -115,7 +117,7 @@ func (b *bench) add(t *testing.T, s raft.Server, trans raft.Transport, first raf
 	n, err := New(cfg, Parts{
 		ID: string(s.ID), LogStore: disk, StableStore: disk, Snapshots: snaps, Transport: trans,
 		Clocks: Clocks{Mono: func() time.Duration { return time.Since(began) }, Wall: time.Now},
-		FSM:    machine, history: kept.History, Close: kept.Close,
+		FSM:    machine, history: link, Close: kept.Close,
 		HandOver: func(entry []byte) []byte {
 			if hold := b.hold.Load(); hold != nil {
 				(*hold)(entry)

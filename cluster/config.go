@@ -14,7 +14,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"go.opentelemetry.io/otel/trace"
 
-	"github.com/seatkeeper/seatkeeper/cluster/records"
+	"github.com/seatkeeper/seatkeeper/cluster/history"
 	"github.com/seatkeeper/seatkeeper/cluster/storage"
 	"github.com/seatkeeper/seatkeeper/cluster/transport"
 	"github.com/seatkeeper/seatkeeper/fsm"
@@ -113,8 +113,8 @@ type Config struct {
 	// AuditLog is the path of the audit log file. The node appends one line of JSON for each applied log entry. If the
 	// path is empty, no audit log is written.
 	AuditLog string
-	// History limits the disk space for usage and denial records.
-	History records.HistorySize
+	// History limits the age and the size of the usage history.
+	History history.Retention
 	// DebugLog is the path of a log in the format of FlexNet's debug log. If the path is empty, no debug log is
 	// written.
 	DebugLog string

@@ -60,7 +60,7 @@ func (n *Node) Facts() Facts {
 		}
 	}
 	if n.history != nil {
-		f.HistoryTrouble = n.history.Trouble()
+		f.HistoryTrouble = n.history.trouble()
 	}
 	return f
 }

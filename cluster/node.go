@@ -33,8 +33,8 @@ type Parts struct {
 	FSM         *fsm.FSM
 	// gossip may be nil, in which case the node knows only the members in the Raft configuration.
 	gossip *transport.Gossip
-	// history stores the usage and denial records of applied entries. history may be nil.
-	history *records.History
+	// history connects the usage history to the node. history may be nil.
+	history *historyLink
 	// recorder writes the history, the audit log and the debug log. recorder may be nil.
 	recorder *records.Recorder
 	// storedVersion is the log version recorded in the data directory.
@@ -70,9 +70,9 @@ type Node struct {
 	closeAll     func() error
 	raftPort     raft.WithClose // Raft's transport; nil if it cannot be closed
 	handOver     func([]byte) []byte
-	history      *records.History // nil if no history is kept
-	applies      applies          // recorded only when tracing is on
-	storedOrigin storage.Origin   // read from the data directory at startup
+	history      *historyLink   // nil if no history is kept
+	applies      applies        // recorded only when tracing is on
+	storedOrigin storage.Origin // read from the data directory at startup
 
 	// current is this node's current period of leadership, or nil if the node
 	// is not serving as leader.
@@ -141,6 +141,9 @@ func New(cfg Config, parts Parts) (*Node, error) {
 	n.raftPort, _ = parts.Transport.(raft.WithClose)
 	n.storedVersion = max(parts.storedVersion, fsm.FirstVersion)
 	n.SetLowSpace(cfg.LowSpace)
+	if n.history != nil {
+		n.history.node.Store(n)
+	}
 	m.understands.Set(float64(n.fsm.Understands()))
 	var apiAddresses map[string]string
 	if n.cfg.DataDir != "" {
@@ -325,20 +328,4 @@ func checkLog(logs raft.LogStore, snaps raft.SnapshotStore) error {
 		return fmt.Errorf("raft log entries are missing: the log begins at entry %d but the newest snapshot ends at %d; rebuild this node with an empty data directory", first, upTo)
 	}
 	return nil
-}
-
-// Usage queries the usage records stored on this node.
-func (n *Node) Usage(q records.Query) records.UsagePage {
-	if n.history == nil {
-		return records.UsagePage{}
-	}
-	return n.history.Usage(q)
-}
-
-// Denials queries the denial records stored on this node.
-func (n *Node) Denials(q records.Query) records.DenialPage {
-	if n.history == nil {
-		return records.DenialPage{}
-	}
-	return n.history.Denials(q)
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/seatkeeper/seatkeeper/cluster/history"
 	"github.com/seatkeeper/seatkeeper/cluster/records"
 	"github.com/seatkeeper/seatkeeper/cluster/storage"
 	"github.com/seatkeeper/seatkeeper/cluster/transport"
@@ -53,10 +54,11 @@ func assemble(cfg Config, opened *closers) (*Node, error) {
 	if parts.storedVersion, err = dir.CheckVersion(cfg.Understands); err != nil {
 		return nil, err
 	}
-	if parts.FSM, parts.recorder, err = startMachine(cfg, dir, opened); err != nil {
+	parts.history = &historyLink{}
+	if parts.FSM, parts.recorder, err = startMachine(cfg, dir, parts.history.config(cfg), opened); err != nil {
 		return nil, err
 	}
-	parts.history = parts.recorder.History
+	parts.history.store = parts.recorder.History
 	if parts.storedOrigin, err = dir.Origin(); err != nil {
 		return nil, err
 	}
@@ -124,8 +126,8 @@ func (c *closers) Close() error {
 // startMachine creates the state machine of a real node. The state machine reports its applied index to the log store,
 // and passes its results to the usage history and the log files. If an entry cannot be applied safely, the process
 // exits.
-func startMachine(cfg Config, dir *storage.Dir, opened *closers) (*fsm.FSM, *records.Recorder, error) {
-	recorder, err := records.Open(records.Config{DataDir: cfg.DataDir, History: cfg.History, AuditLog: cfg.AuditLog, DebugLog: cfg.DebugLog,
+func startMachine(cfg Config, dir *storage.Dir, usage history.Config, opened *closers) (*fsm.FSM, *records.Recorder, error) {
+	recorder, err := records.Open(records.Config{DataDir: cfg.DataDir, History: usage, AuditLog: cfg.AuditLog, DebugLog: cfg.DebugLog,
 		NodeID: dir.ID, Version: cfg.Version, Logger: cfg.Logger})
 	if err != nil {
 		return nil, nil, err

@@ -36,6 +36,7 @@ type Outcome struct {
 	Steps []int
 	// StateHash is the hash chain over all entries that had an effect, including this one.
 	StateHash [32]byte
+	ClusterID string // after the entry; empty if the entry is stale
 }
 
 // Status describes the current state of the FSM.
@@ -179,7 +180,7 @@ func (f *FSM) applyEntry(l *raft.Log, e *logv1.Entry, named []*logv1.Command) Ou
 		f.replaced, f.reported = nil, 0
 	}
 	f.status.AppliedIndex, f.status.AppliedTerm = l.Index, l.Term
-	o.Now, o.Epoch = f.book.Now(), f.status.Epoch
+	o.Now, o.Epoch, o.ClusterID = f.book.Now(), f.status.Epoch, f.status.ClusterID
 	f.extendHash(l, o.Replies, f.events.last)
 	o.StateHash = f.status.StateHash
 	f.today.Store(int64(f.book.Calendar()))

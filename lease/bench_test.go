@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/seatkeeper/seatkeeper/lease"
-	"github.com/seatkeeper/seatkeeper/lease/usage"
 )
 
 func manySession(n int) lease.SessionRef {
@@ -300,17 +299,6 @@ func BenchmarkApplyPolicy(b *testing.B) {
 				apply(b, book, lease.ApplyPolicy{Policy: p, Expected: lease.AnyVersion})
 			}
 		})
-	}
-}
-
-// Denials that nobody is served for, of few askers: each also pushes an old one out.
-func BenchmarkUnserved(b *testing.B) {
-	var u usage.Unserved
-	e := lease.Event{Tenant: "t", Feature: "cad", Principal: lease.Principal{User: "ann", Host: "ws1"}}
-	index := uint64(0)
-	for b.Loop() {
-		index++
-		u.Denied(&e, usage.DenialID{Index: index})
 	}
 }
 

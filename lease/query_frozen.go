@@ -35,9 +35,6 @@ func (f *Frozen) TryLicence(x Licence) ([]PoolStatus, []Standing, *Refusal) {
 // LiveUsage runs [Book.LiveUsage] on the frozen view.
 func (f *Frozen) LiveUsage(tenant string) []UsageRecord { return f.withoutIndexes().LiveUsage(tenant) }
 
-// UsageGroups runs [Book.UsageGroups] on the frozen view.
-func (f *Frozen) UsageGroups(hosts bool) *UsageGroups { return f.withoutIndexes().UsageGroups(hosts) }
-
 // LicencesOf returns the licenses of a tenant, sorted by tenant and ID, and the status of each of their
 // entitlements. An empty tenant means all tenants.
 func (f *Frozen) LicencesOf(tenant string) (list []Licence, standings [][]Standing) {

@@ -1,7 +1,6 @@
 package lease
 
 import (
-	"slices"
 	"time"
 )
 
@@ -52,58 +51,4 @@ func (b *Book) LiveUsage(tenant string) []UsageRecord {
 		return true
 	})
 	return out
-}
-
-// UsageGroups looks up which user groups or host groups a client belongs to, according to its tenant's policy.
-type UsageGroups struct {
-	hosts   bool
-	tenants map[string]tenantGroups
-}
-
-type tenantGroups struct {
-	match *matcher
-	names []groupName
-}
-
-type groupName struct {
-	subject uint16
-	name    string
-}
-
-// UsageGroups returns a lookup table that usage reports use to find each user's groups. If hosts is true, the table
-// finds host groups instead.
-func (b *Book) UsageGroups(hosts bool) *UsageGroups {
-	g := &UsageGroups{hosts: hosts, tenants: map[string]tenantGroups{}}
-	for _, p := range b.policies {
-		t := tenantGroups{match: newMatcher(p)}
-		for _, x := range p.Groups {
-			if x.Hosts != hosts {
-				continue
-			}
-			kind := SubjectGroup
-			if hosts {
-				kind = SubjectHostGroup
-			}
-			t.names = append(t.names, groupName{t.match.number[p.keyOf(Subject{kind, x.Name}, x.Vendor)], x.Name})
-		}
-		g.tenants[p.Tenant] = t
-	}
-	return g
-}
-
-// Of returns the groups that a user or host belongs to, in the order in which the policy defines them. If there are no
-// such groups, the result is a single empty name.
-func (g *UsageGroups) Of(tenant string, who Principal) (names []string) {
-	if t, ok := g.tenants[tenant]; ok {
-		is := t.match.of(who)
-		for _, x := range t.names {
-			if is.has(x.subject) && !slices.Contains(names, x.name) {
-				names = append(names, x.name)
-			}
-		}
-	}
-	if names == nil {
-		names = []string{""}
-	}
-	return names
 }

@@ -19,11 +19,10 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 
 	"github.com/seatkeeper/seatkeeper/cluster"
-	"github.com/seatkeeper/seatkeeper/cluster/records"
+	"github.com/seatkeeper/seatkeeper/cluster/history"
 	"github.com/seatkeeper/seatkeeper/fsm"
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/lease/access"
-	"github.com/seatkeeper/seatkeeper/lease/usage"
 )
 
 // fakeNode is a node with a real ledger and no cluster under it.
@@ -43,8 +42,7 @@ type fakeNode struct {
 	refused  func()        // called once, after the next refusal
 	events   []lease.Event
 	more     chan struct{} // closed when events are added
-	usage    []lease.UsageRecord
-	denials  []usage.Denial
+	history  *history.Store
 	moved    string // argument of TransferLeadership
 	removed  string // argument of RemovePeer
 	health   cluster.Autopilot
@@ -285,24 +283,10 @@ func (n *fakeNode) DequeuedSince(m fsm.Mark) ([]lease.Event, fsm.Mark, bool, <-c
 	return slices.Clone(n.events[m.Next:]), fsm.Mark{Next: uint64(len(n.events))}, true, n.more
 }
 
-func (n *fakeNode) Usage(q records.Query) records.UsagePage {
+func (n *fakeNode) History() *history.Store {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	left := 0
-	if q.Limit > 0 {
-		left = max(0, len(n.usage)-q.Limit)
-	}
-	page := records.UsagePage{Records: n.usage[left:], Complete: true}
-	if left > 0 {
-		page.Next = usage.DenialID{Index: uint64(left)}
-	}
-	return page
-}
-
-func (n *fakeNode) Denials(records.Query) records.DenialPage {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	return records.DenialPage{Records: n.denials, Complete: true}
+	return n.history
 }
 
 func (n *fakeNode) set(change func()) {

@@ -9,6 +9,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/seatkeeper/seatkeeper/cluster/history"
+	"github.com/seatkeeper/seatkeeper/cluster/history/simulated"
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/lease/license"
 	"github.com/seatkeeper/seatkeeper/rpc/apierror"
@@ -457,17 +459,25 @@ func TestALicenceIsInstalledAheadOfItsTime(t *testing.T) {
 func TestUsageIsAnsweredFromOwnState(t *testing.T) {
 	node := newFakeNode(t)
 	node.leading = false
-	node.usage = []lease.UsageRecord{{Lease: 7, Tenant: "default", Feature: "cad", Count: 2, Start: 1e9, End: 3e9,
-		StartDate: fakeDay, EndDate: fakeDay + 2000, Reason: lease.ReleasedMissedHeartbeat}}
+	site := simulated.NewSite("c1", fakeDay.Time())
+	node.history = site.Open(history.Config{Dir: t.TempDir()})
+	t.Cleanup(node.history.Close)
+	site.Apply(lease.InstallLicence{Licence: testLicence()})
+	use := func(user string) {
+		c := site.Checkout("cad", 1, lease.Principal{User: user})
+		site.Apply(c)
+		site.ApplyAfter(2*time.Second, simulated.CheckIn(c))
+	}
+	use("ann")
 	a := startAPI(t, node, nil)
 	got := a.get(t, "/v1/usage?from=2026-01-01T00:00:00Z&page_size=1")
-	if got.str(t, "records", 0, "duration_ms") != "2000" || got.str(t, "records", 0, "reason") != "missed_heartbeat" ||
+	if got.str(t, "records", 0, "duration_ms") != "2000" || got.str(t, "records", 0, "user") != "ann" ||
 		got.body["truncated"] != false {
 		t.Error(got.text)
 	}
-	node.set(func() { node.usage = append(node.usage, lease.UsageRecord{Lease: 8}) })
+	use("bob")
 	got = a.get(t, "/v1/usage?page_size=1")
-	if got.str(t, "records", 0, "lease_id") != "8" || got.body["truncated"] != true {
+	if got.str(t, "records", 0, "user") != "bob" || got.body["truncated"] != true {
 		t.Error("more than a page:", got.text)
 	}
 	node.set(func() { node.known = false })

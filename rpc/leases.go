@@ -83,8 +83,8 @@ func filterOf(r *pb.LeasesRequest) (lease.Filter, error) {
 }
 
 // Usage reads this node's local history. A local read is safe because usage records never change.
-func (h *clusterService) Usage(_ context.Context, r *pb.UsageRequest) (*pb.UsageResponse, error) {
-	return h.s.reports.Usage(r)
+func (h *clusterService) Usage(ctx context.Context, r *pb.UsageRequest) (*pb.UsageResponse, error) {
+	return h.s.reports.Usage(ctx, r)
 }
 
 // Kill selects leases with a linearizable read, then revokes them by ID and fencing token. Handles can be reused, but

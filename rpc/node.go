@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/seatkeeper/seatkeeper/cluster"
-	"github.com/seatkeeper/seatkeeper/cluster/records"
+	"github.com/seatkeeper/seatkeeper/cluster/history"
 	"github.com/seatkeeper/seatkeeper/fsm"
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/lease/access"
@@ -59,7 +59,6 @@ type Node interface {
 	// returns the position after those events. The boolean result is false if some events were missed. The returned
 	// channel is closed when further events are available.
 	DequeuedSince(m fsm.Mark) (events []lease.Event, to fsm.Mark, whole bool, more <-chan struct{})
-	// Usage and Denials return the newest matching records in this node's history, ordered oldest first.
-	Usage(q records.Query) records.UsagePage
-	Denials(q records.Query) records.DenialPage
+	// History returns this node's usage history, or nil if it keeps none.
+	History() *history.Store
 }

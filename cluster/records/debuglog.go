@@ -15,6 +15,9 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
+// debugPending limits the events that wait for a slow disk. Further events are dropped.
+const debugPending = 1 << 17
+
 const (
 	debugPlaceFile = "debuglog.place"
 	// debugPlaceEvery is how often the debug log's write position is saved while lines are being added. After a crash,
@@ -94,7 +97,7 @@ func openDebugLog(path, dataDir string, zone *time.Location, log hclog.Logger) (
 	}
 	d.seen = d.place.Index
 	d.text = newDebugText(zone, d.place)
-	d.out = startSpool(historyPending, 0, d.write)
+	d.out = startSpool(debugPending, 0, d.write)
 	return d, nil
 }
 

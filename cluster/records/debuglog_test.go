@@ -335,7 +335,7 @@ func TestDebugLogCatchesUpAfterLeavingEntriesOut(t *testing.T) {
 	l.out.limit = 0
 	l.entry(2, at, move(lease.Ended, "ann", 1))
 	l.out.flush(false)
-	l.out.limit = historyPending
+	l.out.limit = debugPending
 	l.persist()
 	if l.place.Index != 1 {
 		t.Errorf("a restart would go on after entry %d, but only entry 1 is logged", l.place.Index)

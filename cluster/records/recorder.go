@@ -2,11 +2,13 @@ package records
 
 import (
 	"errors"
+	"path/filepath"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 
+	"github.com/seatkeeper/seatkeeper/cluster/history"
 	"github.com/seatkeeper/seatkeeper/fsm"
 	logv1 "github.com/seatkeeper/seatkeeper/fsm/proto/seatkeeper/log/v1"
 	"github.com/seatkeeper/seatkeeper/lease"
@@ -18,22 +20,24 @@ type Config struct {
 	AuditLog, DebugLog string // file paths; empty disables the log
 	NodeID, Version    string // written to the audit log's run line
 	Logger             hclog.Logger
-	History            HistorySize
+	// History configures the usage history. Its directory and logger are set from the fields above.
+	History history.Config
 }
 
 // Recorder passes the state machine's results to the history, the audit log and the debug log.
 type Recorder struct {
-	History *History
+	History *history.Store
 	audit   *auditLog // nil if disabled
 	debug   *debugLog // nil if disabled
 }
 
+// HistoryDir returns the directory of the usage history within a data directory.
+func HistoryDir(dataDir string) string { return filepath.Join(dataDir, "history") }
+
 // Open opens or creates the history and the configured logs.
 func Open(cfg Config) (r *Recorder, err error) {
-	r = &Recorder{}
-	if r.History, err = openHistory(cfg.DataDir, cfg.History, cfg.Logger.Named("history")); err != nil {
-		return nil, err
-	}
+	cfg.History.Dir, cfg.History.Logger = HistoryDir(cfg.DataDir), cfg.Logger.Named("history")
+	r = &Recorder{History: history.Open(cfg.History)}
 	if cfg.AuditLog != "" {
 		r.audit, err = openAuditLog(cfg.AuditLog, cfg.NodeID, cfg.Version, cfg.Logger.Named("audit"))
 	}
@@ -48,7 +52,9 @@ func Open(cfg Config) (r *Recorder, err error) {
 
 // Observe records an applied entry; see fsm.Options.
 func (r *Recorder) Observe(l *raft.Log, e *logv1.Entry, o fsm.Outcome, b *lease.Book, events []lease.Event) {
-	r.History.observe(l, b.Calendar(), events)
+	if !o.Stale {
+		r.History.Observe(history.Entry{Cluster: o.ClusterID, Index: l.Index, Events: events, Recounted: b.TakeRecounted()}, b)
+	}
 	if r.audit != nil {
 		r.audit.addObject(fsm.Audit(l, e, o, b, events))
 	}
@@ -59,7 +65,7 @@ func (r *Recorder) Observe(l *raft.Log, e *logv1.Entry, o fsm.Outcome, b *lease.
 
 // Restored records that a snapshot has replaced the state.
 func (r *Recorder) Restored(s fsm.Status, b *lease.Book) {
-	r.History.restored(s)
+	r.History.Restored(s.ClusterID, s.AppliedIndex, b)
 	if r.audit != nil {
 		r.audit.addLine(fsm.AuditState(s, b))
 	}
@@ -69,8 +75,8 @@ func (r *Recorder) Restored(s fsm.Status, b *lease.Book) {
 }
 
 // Persist waits until the history and the debug log are synced to disk, or until writing them has failed.
-func (r *Recorder) Persist(s fsm.Status) {
-	r.History.persist(s.Calendar)
+func (r *Recorder) Persist(fsm.Status) {
+	r.History.Persist()
 	if r.debug != nil {
 		r.debug.persist()
 	}
@@ -84,8 +90,8 @@ func (r *Recorder) ReopenAudit() {
 }
 
 // Close writes the queued records and closes the files. Close stops waiting if the disk is hung.
-func (r *Recorder) Close() error {
-	err := r.History.close()
+func (r *Recorder) Close() (err error) {
+	r.History.Close()
 	if r.audit != nil {
 		err = errors.Join(err, r.audit.close())
 	}

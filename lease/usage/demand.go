@@ -90,6 +90,7 @@ type denial[T any] struct {
 	id      T
 	date    lease.Calendar
 	count   int
+	version string
 	keys    [2]requester
 	served  lease.Calendar
 	decided bool
@@ -149,7 +150,7 @@ func (d *Demand[T]) Granted(a *Attempt) {
 // Denied records a denied attempt. A final denial is one that a retry cannot fix, so it is never served.
 func (d *Demand[T]) Denied(id T, a *Attempt, final bool) {
 	d.forget(a.Date)
-	x := &denial[T]{id: id, date: a.Date, count: a.Count, keys: a.requesters(), attempt: a.ID}
+	x := &denial[T]{id: id, date: a.Date, count: a.Count, version: a.Version, keys: a.requesters(), attempt: a.ID}
 	parallel := d.holding[a.account()] > 0
 	for _, k := range x.keys {
 		if k == (requester{}) {
@@ -163,7 +164,7 @@ func (d *Demand[T]) Denied(id T, a *Attempt, final bool) {
 		repeatedAt := func(date lease.Calendar, count int) bool {
 			return !x.repeated && !separateJobs && count == a.Count && date-a.Date <= within
 		}
-		if later := d.denials[k]; later != nil && repeatedAt(later.date, later.count) {
+		if later := d.denials[k]; later != nil && later.version == a.Version && repeatedAt(later.date, later.count) {
 			x.next, x.repeated = later.attempt, true
 			d.settle(later, true)
 		} else if later != nil {

@@ -7,11 +7,10 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/seatkeeper/seatkeeper/cluster/records"
+	"github.com/seatkeeper/seatkeeper/cluster/history"
+	hv1 "github.com/seatkeeper/seatkeeper/fsm/proto/seatkeeper/history/v1"
 	"github.com/seatkeeper/seatkeeper/lease"
-	"github.com/seatkeeper/seatkeeper/lease/usage"
 	"github.com/seatkeeper/seatkeeper/rpc/apierror"
-	"github.com/seatkeeper/seatkeeper/rpc/decode"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
@@ -19,85 +18,75 @@ import (
 // different names.
 const maxCounted = 100
 
-func (s *Service) Denials(ctx context.Context, r *pb.DenialsRequest) (*pb.DenialsResponse, error) {
-	q, err := historyQuery(r)
+// Denials implements pb.HistoryServer.
+func (s *Service) Denials(ctx context.Context, req *pb.DenialsRequest) (*pb.DenialsResponse, error) {
+	p, err := newPage[*pb.Denial](req)
 	if err != nil {
 		return nil, err
 	}
-	search, err := parseSearch(r.GetSearch())
+	search, err := parseSearch(req.GetSearch())
 	if err != nil {
 		return nil, err
 	}
-	if _, known := apierror.Forms[lease.Reason(r.GetReason())]; !known && r.GetReason() != "" {
-		return nil, apierror.Invalid(fmt.Sprintf("unknown reason %.40q; use a reason code such as no_seats or excluded", r.GetReason()))
+	if _, known := apierror.Forms[lease.Reason(req.GetReason())]; !known && req.GetReason() != "" {
+		return nil, apierror.Invalid(fmt.Sprintf("unknown reason %.40q; use a reason code such as no_seats or excluded", req.GetReason()))
 	}
-	q.Accept = func(d *usage.Denial) bool {
-		return (r.GetReason() == "" || r.GetReason() == string(d.Reason)) && (!r.GetOnlyTrue() || d.Served == 0) &&
-			search.matches(0, d.Principal, d.Feature)
+	matches := func(d *hv1.Denial) bool {
+		return (req.GetReason() == "" || req.GetReason() == d.Reason) && (!req.GetOnlyTrue() || history.Unmet(d)) &&
+			search.matches(0, history.PrincipalOf(d.Holder), d.Pool.Feature)
 	}
-	paged, err := onePage(q, r.GetPageSize(), r.GetPageToken())
-	if err != nil {
-		return nil, err
+	slots := s.pageSlots
+	if req.GetTotals() {
+		slots = s.historySlots
 	}
-	current, err := s.current()
-	if err != nil {
-		return nil, err
-	}
-	if err := s.historySlots.take(ctx); err != nil {
-		return nil, err
-	}
-	defer s.historySlots.release()
-	page := s.node.Denials(paged)
-	answer := &pb.DenialsResponse{NextPageToken: pageToken(page.Next)}
-	answer.Truncated = !page.Complete || !current || answer.NextPageToken != ""
-	for i := range page.Records {
-		answer.Denials = append(answer.Denials, denialPB(&page.Records[i]))
-	}
-	if r.GetTotals() {
-		answer.Totals = s.denialTotals(q)
-		answer.Totals.Truncated = answer.Totals.Truncated || !current
-	}
-	return answer, nil
-}
-
-// eachDenial runs the callback for each matching denial, without collecting the denials in memory.
-func (s *Service) eachDenial(q records.Query, visit func(*usage.Denial)) (complete bool) {
-	accept := q.Accept
-	q.Accept = func(d *usage.Denial) bool {
-		if accept == nil || accept(d) {
-			visit(d)
+	answer := &pb.DenialsResponse{OldestFirst: p.OldestFirst}
+	return answer, s.read(ctx, slots, func(r reader) error {
+		if err := r.Denials(p.Listing, func(d *hv1.Denial) bool { return !matches(d) || p.add(history.DenialKey(d), denialPB(d)) }); err != nil {
+			return err
 		}
-		return false
-	}
-	return s.node.Denials(q).Complete
+		c, err := r.RecordCoverage(p.From, p.To, history.Denials)
+		if err != nil {
+			return err
+		}
+		coverage, truncated := r.coverage(c, p.To)
+		answer.Denials, answer.NextPageToken, answer.Coverage, answer.Truncated = p.oldestFirst(), p.next, coverage, truncated || p.next != ""
+		if req.GetTotals() {
+			answer.Totals, err = denialTotals(r, p.Listing, matches)
+			answer.Totals.Truncated = truncated
+		}
+		return err
+	})
 }
 
-func isTrueDenial(d *usage.Denial) bool { return d.Served == 0 }
-
-func (s *Service) denialTotals(q records.Query) *pb.DenialTotals {
+func denialTotals(r reader, l history.Listing, matches func(*hv1.Denial) bool) (*pb.DenialTotals, error) {
 	features, reasons, users := denialCounts{}, denialCounts{}, denialCounts{}
-	complete := s.eachDenial(q, func(d *usage.Denial) {
-		features.add(d.Feature, d)
-		reasons.add(string(d.Reason), d)
-		users.add(d.Principal.User, d)
+	err := r.EachDenial(l, func(d *hv1.Denial) error {
+		if matches(d) {
+			features.add(d.Pool.Feature, d)
+			reasons.add(d.Reason, d)
+			users.add(history.NameKey(d.Holder, d.Holder.User), d)
+		}
+		return nil
 	})
-	totals := &pb.DenialTotals{Users: uint32(len(users)), Truncated: !complete,
-		ByFeature: features.largest(), ByReason: reasons.largest(), ByUser: users.largest()}
+	totals := &pb.DenialTotals{Users: uint32(len(users)), ByFeature: features.largest(), ByReason: reasons.largest(), ByUser: users.largest()}
 	for _, c := range reasons {
 		totals.Denials += c.Denials
 		totals.TrueDenials += c.TrueDenials
 	}
-	return totals
+	return totals, err
 }
 
 type denialCounts map[string]*pb.DenialCount
 
-func (c denialCounts) add(key string, d *usage.Denial) {
+func (c denialCounts) add(key string, d *hv1.Denial) {
+	if c[key] == nil && len(c) >= history.MaxKeys {
+		key = history.Other
+	}
 	if c[key] == nil {
 		c[key] = &pb.DenialCount{Key: key}
 	}
 	c[key].Denials++
-	if isTrueDenial(d) {
+	if history.Unmet(d) {
 		c[key].TrueDenials++
 	}
 }
@@ -109,10 +98,12 @@ func (c denialCounts) largest() []*pb.DenialCount {
 	return list[:min(len(list), maxCounted)]
 }
 
-func denialPB(d *usage.Denial) *pb.Denial {
+func denialPB(d *hv1.Denial) *pb.Denial {
+	p, h := d.Pool, d.Holder
 	return &pb.Denial{
-		Time: decode.FormatDate(d.Date), Feature: d.Feature, Version: d.Version, Count: int32(d.Count), User: d.Principal.User, Host: d.Principal.Host,
-		Display: d.Principal.Display, Project: d.Principal.Project, SessionId: d.Session.String(), Reason: string(d.Reason), Final: d.Final,
-		Served: decode.FormatDate(d.Served), Tenant: d.Tenant, Vendor: d.Vendor, Flexnet: int32(d.Reason.FlexNetNumber()),
+		Time: formatDate(d.Date), Tenant: p.Tenant, Vendor: p.Vendor, Feature: p.Feature, Version: p.Version, Count: d.Count, PaidBy: p.PaidBy,
+		User: h.User, Host: h.Host, Display: h.Display, Project: h.Project, Groups: h.Groups,
+		SessionId: history.SessionOf(d.Session).String(), InstanceId: d.InstanceId, WaitMs: uint64(d.Wait),
+		Reason: d.Reason, Final: d.Final, Flexnet: int32(lease.Reason(d.Reason).FlexNetNumber()), Served: formatDate(d.Served), Retry: d.Retry,
 	}
 }

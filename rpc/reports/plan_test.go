@@ -13,7 +13,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/seatkeeper/seatkeeper/fsm"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
@@ -38,7 +37,7 @@ func TestPlanOfARealHistory(t *testing.T) {
 		end := i + 1 + rnd.IntN(17)
 		leaving[end] = append(leaving[end], leave)
 		if i%10_000 == 0 {
-			s.recorder.Persist(fsm.Status{}) // lets a slow disk keep up
+			s.store.Persist() // lets a slow disk keep up
 		}
 	}
 	for _, end := range slices.Sorted(maps.Keys(leaving)) {

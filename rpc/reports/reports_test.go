@@ -1,7 +1,6 @@
 package reports
 
 import (
-	"encoding/binary"
 	"fmt"
 	"maps"
 	"slices"
@@ -9,11 +8,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/hashicorp/go-hclog"
-	"github.com/hashicorp/raft"
-
 	"github.com/seatkeeper/seatkeeper/cluster"
-	"github.com/seatkeeper/seatkeeper/cluster/records"
+	"github.com/seatkeeper/seatkeeper/cluster/history"
+	"github.com/seatkeeper/seatkeeper/cluster/history/simulated"
 	"github.com/seatkeeper/seatkeeper/fsm"
 	"github.com/seatkeeper/seatkeeper/lease"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
@@ -21,12 +18,10 @@ import (
 
 // site is a node with a real ledger and a real history, and a clock that the test moves.
 type site struct {
-	*records.History
-	t        *testing.T
-	api      *Service
-	recorder *records.Recorder
-	book     *lease.Book
-	index    uint64
+	*simulated.Site
+	t     *testing.T
+	api   *Service
+	store *history.Store
 }
 
 // sunday is the day on which Europe's clocks go forward.
@@ -34,11 +29,10 @@ var sunday = time.Date(2026, 3, 29, 0, 0, 0, 0, time.UTC)
 
 // newSite licenses versions 1, 2, … of cad with so many seats.
 func newSite(t *testing.T, seats ...int) *site {
-	recorder := must(records.Open(records.Config{DataDir: t.TempDir(), Logger: hclog.NewNullLogger()}))
-	t.Cleanup(func() { recorder.Close() })
-	s := &site{History: recorder.History, t: t, recorder: recorder, book: lease.NewBook()}
+	s := &site{Site: simulated.NewSite("c1", sunday), t: t}
+	s.store = s.Open(history.Config{Dir: t.TempDir()})
+	t.Cleanup(s.store.Close)
 	s.api = New(s, nil)
-	s.pass(0)
 	l := lease.Licence{ID: "l", Vendor: "acme", Tenant: lease.DefaultTenant}
 	for i, n := range seats {
 		l.Entitlements = append(l.Entitlements, lease.Entitlement{Feature: "cad", Version: fmt.Sprint(i + 1), Serial: fmt.Sprint(i), Count: n,
@@ -55,32 +49,17 @@ func must[T any](v T, err error) T {
 	return v
 }
 
-func (s *site) ID() string                { return "n" }
-func (s *site) Peers() []cluster.Peer     { return []cluster.Peer{{ID: "n"}} }
-func (s *site) Leader() (fsm.Epoch, bool) { return fsm.Epoch{}, true }
-func (s *site) ReadStale(fn func(*lease.Book)) fsm.Status {
-	fn(s.book)
-	return fsm.Status{Calendar: s.book.Calendar()}
-}
-
-func (s *site) pass(d time.Duration) {
-	now := s.book.Now().Add(d)
-	s.book.Advance(now, lease.CalendarOf(sunday.Add(now.Sub(0))))
-}
-
-func (s *site) apply(cmd lease.Command) lease.Reply {
-	s.index++
-	reply := s.book.Apply(s.index, cmd)
-	s.recorder.Observe(&raft.Log{Index: s.index}, nil, fsm.Outcome{}, s.book, s.book.TakeEvents())
-	return reply
-}
+func (s *site) ID() string                          { return "n" }
+func (s *site) Peers() []cluster.Peer               { return []cluster.Peer{{ID: "n"}} }
+func (s *site) Leader() (fsm.Epoch, bool)           { return fsm.Epoch{}, true }
+func (s *site) History() *history.Store             { return s.store }
+func (s *site) pass(d time.Duration)                { s.Pass(d) }
+func (s *site) apply(cmd lease.Command) lease.Reply { return s.Apply(cmd) }
 
 func (s *site) ask(user, version string, wait time.Duration) (leave func(), granted bool) {
-	var session lease.SessionRef
-	binary.BigEndian.PutUint64(session.ID[:], s.index)
-	reply := s.apply(lease.Checkout{Session: session, Ephemeral: true, Principal: lease.Principal{User: user, Host: "desk"},
-		Items: []lease.Item{{Feature: "cad", Version: version, Count: 1}}, Wait: wait})
-	return func() { s.apply(lease.CheckIn{Session: session, Close: true}) }, reply.Refusal == nil
+	c := s.Checkout("cad", 1, lease.Principal{User: user, Host: "desk"})
+	c.Items[0].Version, c.Wait = version, wait
+	return func() { s.Apply(simulated.CheckIn(c)) }, s.Apply(c).Refusal == nil
 }
 
 func (s *site) leases(r *pb.LeasesRequest, size int) (users []string, page LeasePage) {
@@ -153,19 +132,20 @@ func busySite(t *testing.T) *site {
 	s.ask("eve", "2", 0)
 	s.ask("eve", "3", 0)
 	s.ask("kim", "2", 0)
+	s.pass(time.Minute)
 	leave()
 	s.ask("kim", "2", 0)
-	s.pass(time.Hour)
+	s.pass(time.Hour - time.Minute)
 	return s
 }
 
 func TestVersionsHaveTheirOwnFigures(t *testing.T) {
 	s := busySite(t)
-	old := must(s.api.UsageSums(t.Context(), &pb.UsageSumsRequest{By: "version", AcrossFeatures: true})).Sums[0]
+	old := must(s.api.UsageSums(t.Context(), &pb.UsageSumsRequest{By: "version", AcrossFeatures: true, To: s.Now().Format(time.RFC3339)})).Sums[0]
 	s.want("1 14400 7200 1", old.Feature+old.Key, old.SeatSeconds, old.ChargedSeconds, old.Peak)
 	p := must(s.api.Concurrency(t.Context(), &pb.ConcurrencyRequest{From: sunday.Format(time.RFC3339), StepMs: 1e9, ByVersion: true})).Points
 	s.want("1 1 2 1", p[0].Version, p[0].Peak, p[1].Version, p[1].Peak)
-	s.want("0 1", len(must(s.api.Usage(&pb.UsageRequest{Version: "1"})).Records), len(must(s.api.Usage(&pb.UsageRequest{Version: "2"})).Records))
+	s.want("0 1", len(must(s.api.Usage(t.Context(), &pb.UsageRequest{Version: "1"})).Records), len(must(s.api.Usage(t.Context(), &pb.UsageRequest{Version: "2"})).Records))
 }
 
 func TestDenialsAreFilteredAndCountedOverAllPages(t *testing.T) {
@@ -182,10 +162,10 @@ func TestDenialsAreFilteredAndCountedOverAllPages(t *testing.T) {
 func TestHeatmapGoesByTheViewersClock(t *testing.T) {
 	s := busySite(t)
 	for zone, want := range map[string]string{ // weekday, hour, mean, denials
-		"Europe/Berlin": "[7 1 2 0 7 3 2 2]", "Asia/Kolkata": "[7 5 1 0 7 6 2 2 7 7 2 0]", "America/Denver": "[6 18 2 0 6 19 2 2]",
+		"Europe/Berlin": "[7 1 2 0 7 3 2 2]", "Asia/Kolkata": "[7 5 2 0 7 6 2 2 7 7 2 0]", "America/Denver": "[6 18 2 0 6 19 2 2]",
 	} {
 		var got []any
-		for _, c := range must(s.api.Heatmap(t.Context(), &pb.HeatmapRequest{Zone: zone, To: "9999-01-01T00:00:00Z"})).Cells {
+		for _, c := range must(s.api.Heatmap(t.Context(), &pb.HeatmapRequest{Zone: zone, To: s.Now().Format(time.RFC3339)})).Cells {
 			if c.Peak > 0 {
 				got = append(got, c.Weekday, c.Hour, c.Mean, c.Denials)
 			}

@@ -2,29 +2,27 @@ package reports
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
-	"strconv"
-	"strings"
+	"time"
+	_ "time/tzdata" // the container image has no time zone files
 
 	"github.com/seatkeeper/seatkeeper/cluster"
-	"github.com/seatkeeper/seatkeeper/cluster/records"
+	"github.com/seatkeeper/seatkeeper/cluster/history"
 	"github.com/seatkeeper/seatkeeper/fsm"
 	"github.com/seatkeeper/seatkeeper/lease"
-	"github.com/seatkeeper/seatkeeper/lease/usage"
 	"github.com/seatkeeper/seatkeeper/rpc/apierror"
 	"github.com/seatkeeper/seatkeeper/rpc/decode"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
 const (
-	// maxRecords limits how many records one report holds in memory. That many records take about 500 MB.
-	maxRecords = 1_000_000
-	// maxAtOnce limits concurrent reports, to leave CPU time and memory for checkouts.
+	// maxAtOnce limits concurrent reports of each kind, to leave CPU time and memory for checkouts.
 	maxAtOnce = 2
+	// maxGaps limits the gaps that a response lists.
+	maxGaps = 1000
 )
-
-var errTooManyRecords = apierror.Invalid(fmt.Sprintf("more than %d records match; use a shorter time range, or specify a feature", maxRecords))
 
 // Node is the part of a cluster node that reports use. rpc.Node documents its methods.
 type Node interface {
@@ -32,8 +30,7 @@ type Node interface {
 	Peers() []cluster.Peer
 	Leader() (fsm.Epoch, bool)
 	ReadStale(fn func(*lease.Book)) fsm.Status
-	Usage(q records.Query) records.UsagePage
-	Denials(q records.Query) records.DenialPage
+	History() *history.Store
 }
 
 // PolicyDecoder decodes the policy that a request contains.
@@ -44,14 +41,15 @@ type Service struct {
 	pb.UnimplementedHistoryServer
 	node         Node
 	decodePolicy PolicyDecoder
-	// Lease listings have a separate semaphore, so that they do not wait behind reports that read from disk.
-	historySlots, leaseSlots semaphore
-	plans                    planner
+	// Pages of records and lease listings have their own semaphores, so that they do not wait behind long reports.
+	historySlots, pageSlots, leaseSlots semaphore
+	plans                               planner
 }
 
 // New creates the report service for a node.
 func New(node Node, decodePolicy PolicyDecoder) *Service {
-	return &Service{node: node, decodePolicy: decodePolicy, historySlots: make(semaphore, maxAtOnce), leaseSlots: make(semaphore, maxAtOnce)}
+	return &Service{node: node, decodePolicy: decodePolicy,
+		historySlots: make(semaphore, maxAtOnce), pageSlots: make(semaphore, maxAtOnce), leaseSlots: make(semaphore, maxAtOnce)}
 }
 
 // semaphore limits how many reports run at once.
@@ -70,19 +68,63 @@ func (t semaphore) take(ctx context.Context) error {
 
 func (t semaphore) release() { <-t }
 
-// current reports whether this node's history is likely to be up to date. The history counts as up to date if the node
-// knows a leader. If the node is not a cluster member, its history is meaningless, so current returns an error.
-func (s *Service) current() (bool, error) {
-	if !slices.ContainsFunc(s.node.Peers(), func(p cluster.Peer) bool { return p.ID == s.node.ID() }) {
-		return false, &cluster.NotLeaderError{}
-	}
-	_, live := s.node.Leader()
-	return live, nil
+// reader reads the history for one request.
+type reader struct {
+	*history.Reader
+	// current is false if the cluster may have newer log entries than this node.
+	current bool
 }
 
-// historyRequest has the filter fields that all history requests share.
+// read runs a function on this node's history, once one of the given slots is free.
+func (s *Service) read(ctx context.Context, slots semaphore, fn func(reader) error) error {
+	if !slices.ContainsFunc(s.node.Peers(), func(p cluster.Peer) bool { return p.ID == s.node.ID() }) {
+		return &cluster.NotLeaderError{} // the history of a node that is not a member is meaningless
+	}
+	if err := slots.take(ctx); err != nil {
+		return err
+	}
+	defer slots.release()
+	err := history.ErrUnavailable
+	if store := s.node.History(); store != nil {
+		_, led := s.node.Leader()
+		err = store.Read(ctx, func(r *history.Reader) error { return fn(reader{r, led && !r.Stale()}) })
+	}
+	switch {
+	case errors.Is(err, history.ErrUnavailable):
+		return apierror.Overloaded(history.ErrUnavailable.Error() + "; try again, use another node, or run seatkeeper doctor")
+	case errors.Is(err, history.ErrTooManySteps):
+		return apierror.Invalid("the report is too large; use longer steps, or specify a feature")
+	case err != nil && ctx.Err() != nil:
+		return apierror.Overloaded("the report did not finish in time; allow more time, or use a shorter time range")
+	}
+	return err
+}
+
+// coverage converts the coverage of a period that ends at the given date, and reports whether records are lacking.
+func (r reader) coverage(c history.Coverage, to lease.Calendar) (out *pb.Coverage, truncated bool) {
+	if !r.current && (to == 0 || to > r.Now()) {
+		c.Gaps = append(c.Gaps, history.Gap{From: r.Now(), To: to, Reason: history.Missing})
+	}
+	truncated = !c.Complete()
+	if len(c.Gaps) > maxGaps {
+		rest := history.Coverage{Gaps: c.Gaps[maxGaps-1:]}
+		joined := history.Gap{From: rest.Gaps[0].From, To: c.Gaps[len(c.Gaps)-1].To, Reason: history.Missing}
+		if rest.Complete() {
+			joined.Reason = history.Outage
+		}
+		c.Gaps = append(c.Gaps[:maxGaps-1], joined)
+	}
+	out = &pb.Coverage{Rounded: c.Rounded, SampleUntil: decode.FormatDate(c.SampleUntil)}
+	for _, g := range c.Gaps {
+		out.Gaps = append(out.Gaps, &pb.HistoryGap{From: decode.FormatDate(g.From), To: decode.FormatDate(g.To), Reason: string(g.Reason), DenialsOnly: g.DenialsOnly})
+	}
+	return out, truncated
+}
+
+// historyRequest has the filter fields that the history requests share.
 type historyRequest interface {
 	GetTenant() string
+	GetVendor() string
 	GetFeature() string
 	GetUser() string
 	GetHost() string
@@ -91,8 +133,8 @@ type historyRequest interface {
 	GetTo() string
 }
 
-func historyQuery(r historyRequest) (q records.Query, err error) {
-	q = records.Query{Tenant: r.GetTenant(), Feature: r.GetFeature(), User: r.GetUser(), Host: r.GetHost(), Project: r.GetProject()}
+func historyQuery(r historyRequest) (q history.Query, err error) {
+	q.Filter = history.Filter{Tenant: r.GetTenant(), Vendor: r.GetVendor(), Feature: r.GetFeature(), User: r.GetUser(), Host: r.GetHost(), Project: r.GetProject()}
 	if q.From, err = decode.Date("from", r.GetFrom()); err != nil {
 		return q, err
 	}
@@ -102,35 +144,26 @@ func historyQuery(r historyRequest) (q records.Query, err error) {
 	if q.To != 0 && q.From > q.To {
 		return q, apierror.Invalid("the time range is invalid: from is later than to")
 	}
+	if q.From < 0 || q.To < 0 { // before 1970
+		q.From, q.To = max(q.From, min(-q.From, 1)), max(q.To, min(-q.To, 1))
+	}
 	return q, nil
 }
 
-// pageToken encodes the position in the history at which a listing continues.
-func pageToken(id usage.DenialID) string {
-	if id == (usage.DenialID{}) {
-		return ""
+func loadZone(name string) (*time.Location, error) {
+	zone, err := time.LoadLocation(name)
+	if err != nil || zone == time.Local {
+		return nil, apierror.Invalid(fmt.Sprintf("unknown time zone %.40q; use a name such as Europe/Berlin or UTC", name))
 	}
-	return strconv.FormatUint(id.Index, 36) + "." + strconv.FormatUint(uint64(id.Place), 36)
+	return zone, nil
 }
 
-// denialID parses a token that pageToken produced.
-func denialID(token string) (id usage.DenialID, err error) {
-	if token == "" {
-		return id, nil
-	}
-	index, place, _ := strings.Cut(token, ".")
-	p, errPlace := strconv.ParseUint(place, 36, 32)
-	if id.Index, err = strconv.ParseUint(index, 36, 64); err != nil || errPlace != nil {
-		return id, decode.ErrPageToken
-	}
-	id.Place = uint32(p)
-	return id, nil
-}
+func seconds(millis int64) float64 { return float64(millis) / 1000 }
 
-// onePage restricts a query to the requested page.
-func onePage(q records.Query, size uint32, token string) (_ records.Query, err error) {
-	if q.Limit, err = decode.PageSize(size); err == nil {
-		q.Before, err = denialID(token)
+// at returns the value of a timeline's step. An empty list means that all values are 0.
+func at(list []int64, step int) int64 {
+	if step < len(list) {
+		return list[step]
 	}
-	return q, err
+	return 0
 }

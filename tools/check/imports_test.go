@@ -57,7 +57,7 @@ var importRules = []importRule{
 	// Boundaries within the server.
 	{from: "...", except: "cluster/... cmd/...", deny: "cluster/storage",
 		why: "only the node and the offline commands access a data directory"},
-	{from: "cluster/storage cluster/records", deny: "cluster/transport", transitive: true,
+	{from: "cluster/storage cluster/records cluster/history", deny: "cluster/transport", transitive: true,
 		why: "stored data must be readable without a network"},
 	{from: "rpc/admission rpc/console rpc/decode rpc/gateway rpc/listener", deny: "fsm/... cluster/...",
 		why: "these parts of the API reach the node only through the request handlers"},
@@ -83,6 +83,8 @@ var importRules = []importRule{
 		why: "Raft is hidden from both the rules and the API"},
 	{from: "...", except: "cluster/storage", deny: "github.com/hashicorp/raft-boltdb/... go.etcd.io/bbolt/...",
 		why: "only cluster/storage knows the format of the log on disk"},
+	{from: "...", except: "cluster/history", deny: "modernc.org/...",
+		why: "only cluster/history knows the format of the usage database"},
 	{from: "...", except: "cluster/transport", deny: "github.com/hashicorp/memberlist/...",
 		why: "gossip is only a hint for membership"},
 	{from: "...", except: "rpc/... cmd/... bench/... jepsen/... internal/proxytest", deny: "google.golang.org/grpc/... net/http/...",

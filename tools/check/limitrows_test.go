@@ -27,7 +27,9 @@ var limitRows = map[string]string{
 	"fsm.MaxBackup":             "Size of a backup that can be restored",
 
 	"reports.maxPoints":     "Data points in one concurrency report",
-	"reports.maxRecords":    "Usage records in one report or capacity plan",
+	"reports.maxSums":       "Rows in one report of totals or costs",
+	"reports.maxMonths":     "Months in one report of costs",
+	"history.MaxKeys":       "Users, hosts or projects that one day's totals tell apart",
 	"reports.maxAtOnce":     "Reports that a node computes at once",
 	"reports.maxOffset":     "Value of `offset` in a list of leases",
 	"plan.MaxCounts":        "Seat counts that one capacity plan compares",

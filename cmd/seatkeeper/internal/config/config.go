@@ -14,7 +14,6 @@ import (
 	"time"
 
 	"github.com/seatkeeper/seatkeeper/cluster"
-	"github.com/seatkeeper/seatkeeper/cluster/records"
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/lease/license"
 	"github.com/seatkeeper/seatkeeper/rpc"
@@ -234,7 +233,7 @@ func Default() Config {
 		},
 		Snapshots: Snapshots{Entries: cluster.DefaultSnapshotThreshold, Bytes: cluster.DefaultSnapshotBytes},
 		Disk:      Disk{LowPercent: cluster.DefaultLowPercent, LowMiB: cluster.DefaultLowMiB},
-		History:   History{UsageMiB: records.DefaultHistoryMiB, DenialsMiB: records.DefaultHistoryMiB},
+		History:   defaultHistory(),
 		Tracing:   Tracing{SampleRatio: defaultSampleRatio},
 		Backups:   Backups{Every: "1h", Keep: 48},
 		Client:    Client{Addr: loopback(APIPort), Tenant: lease.DefaultTenant, Format: "table"},

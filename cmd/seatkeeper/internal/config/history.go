@@ -1,21 +1,32 @@
 package config
 
 import (
-	"github.com/seatkeeper/seatkeeper/cluster/records"
+	"github.com/seatkeeper/seatkeeper/cluster/history"
 )
 
-// History limits the disk space that a node uses for usage and denial records.
+// History limits the age and the size of a node's usage history.
 type History struct {
-	UsageMiB   int `yaml:"usage_mib"`
-	DenialsMiB int `yaml:"denials_mib"`
+	RecordDays  int `yaml:"record_days"`
+	SummaryDays int `yaml:"summary_days"`
+	UsageMiB    int `yaml:"usage_mib"`
+	DenialsMiB  int `yaml:"denials_mib"`
+}
+
+func defaultHistory() History {
+	return History{history.DefaultRecordDays, history.DefaultSummaryDays, history.DefaultUsageMiB, history.DefaultDenialsMiB}
 }
 
 func (h History) validate(bad func(key, format string, args ...any)) {
-	check := func(key string, mib int) {
-		if mib < 1 || mib > records.MaxHistoryMiB {
-			bad(key, "%d is out of range: use 1 to %d", mib, records.MaxHistoryMiB)
+	check := func(key string, n, most int) {
+		if n < 1 || n > most {
+			bad(key, "%d is out of range: use 1 to %d", n, most)
 		}
 	}
-	check("history.usage_mib", h.UsageMiB)
-	check("history.denials_mib", h.DenialsMiB)
+	check("history.record_days", h.RecordDays, history.MaxDays)
+	check("history.summary_days", h.SummaryDays, history.MaxDays)
+	check("history.usage_mib", h.UsageMiB, history.MaxMiB)
+	check("history.denials_mib", h.DenialsMiB, history.MaxMiB)
+	if h.SummaryDays > 0 && h.RecordDays > h.SummaryDays && h.RecordDays <= history.MaxDays {
+		bad("history.record_days", "%d is more than history.summary_days (%d): keep the summaries at least as long as the records", h.RecordDays, h.SummaryDays)
+	}
 }

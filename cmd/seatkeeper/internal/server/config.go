@@ -238,8 +238,10 @@ log:
 # audit:
 #   file: /var/log/seatkeeper/applied.jsonl
 
-# Disk space for this node's usage and denial records. 64 MiB holds about 300,000 records.
+# How long this node keeps individual usage records and daily summaries, and how much disk space they may take.
 history:
+  record_days: {{.History.RecordDays}}
+  summary_days: {{.History.SummaryDays}}
   usage_mib: {{.History.UsageMiB}}
   denials_mib: {{.History.DenialsMiB}}
 

@@ -22,7 +22,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/seatkeeper/seatkeeper/cluster"
-	"github.com/seatkeeper/seatkeeper/cluster/records"
+	"github.com/seatkeeper/seatkeeper/cluster/history"
 	"github.com/seatkeeper/seatkeeper/cluster/storage"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/certs"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
@@ -213,7 +213,7 @@ func ClusterConfig(l *config.Loaded, log hclog.Logger, reg prometheus.Registerer
 		APIAddress: config.Advertised(l.API.Bind, l.API.Advertise),
 		Join:       l.Join, BootstrapExpect: l.BootstrapExpect, Insecure: l.Insecure,
 		AuditLog: l.Audit.File, DebugLog: debugLogOf(&l.Config), SnapshotThreshold: uint64(l.Snapshots.Entries), SnapshotBytes: int64(l.Snapshots.Bytes),
-		LowSpace: l.Disk.Low(), History: records.HistorySize(l.History),
+		LowSpace: l.Disk.Low(), History: history.Retention(l.History),
 		Version: cli.BuildVersion(), Logger: log, Metrics: reg, Fatal: fatal,
 	}
 }

@@ -2261,7 +2261,7 @@ type RenewalPool struct {
 	// The time in which all licensed seats were in use, in hours. Absent if the number of licensed seats was not recorded
 	// for any part of the time range.
 	HoursAtCapacity *float64 `protobuf:"fixed64,11,opt,name=hours_at_capacity,json=hoursAtCapacity,proto3,oneof" json:"hours_at_capacity,omitempty"`
-	// The number of distinct users who held a seat.
+	// The number of distinct users who held a seat of any version of the feature.
 	Users uint32 `protobuf:"varint,12,opt,name=users,proto3" json:"users,omitempty"`
 	// The number of true denials that more seats would have prevented.
 	Denials uint32 `protobuf:"varint,13,opt,name=denials,proto3" json:"denials,omitempty"`

@@ -1,0 +1,224 @@
+package history
+
+import (
+	"context"
+	"database/sql/driver"
+	_ "embed"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"sync"
+	"sync/atomic"
+
+	hv1 "github.com/seatkeeper/seatkeeper/fsm/proto/seatkeeper/history/v1"
+	"github.com/seatkeeper/seatkeeper/lease"
+)
+
+//go:embed schema.sql
+var schema string
+
+// schemaVersion is stored as SQLite's user_version.
+const schemaVersion = 1
+
+// The two streams of records. Each has its own size limit, so that a flood of denials cannot displace usage records.
+const (
+	Usage   = hv1.Stream_STREAM_USAGE
+	Denials = hv1.Stream_STREAM_DENIALS
+)
+
+var streams = [...]hv1.Stream{Usage, Denials}
+
+// byStream holds one value for each stream.
+type byStream[T any] [Denials + 1]T
+
+// state describes the contents of a database. It is stored in the same transaction as the records.
+type state struct {
+	// Covered is the ranges for which the database has all records.
+	Covered byStream[Ranges]
+	// Deleted is the date before which retention has deleted records.
+	Deleted byStream[lease.Calendar]
+	// Started is when the cluster started, and SampleUntil is when its sample data ends. Both are 0 if unknown.
+	Started, SampleUntil lease.Calendar
+	// DenialBytes estimates the space that the denials take. SummaryBytes is the size of all summaries.
+	DenialBytes, SummaryBytes int64
+	// Migrated is when the files of an earlier release were imported, and MigratedBytes is their size at that time.
+	Migrated      lease.Calendar
+	MigratedBytes int64
+}
+
+func (s *state) noteStart(date lease.Calendar) {
+	if date > 0 && (s.Started == 0 || date < s.Started) {
+		s.Started = date
+	}
+}
+
+// lacking returns the parts of a range that a stream does not cover. Nothing is lacking before the cluster started.
+func (s *state) lacking(stream hv1.Stream, r Range) Ranges {
+	r.After = later(r.After, Before(s.Started))
+	return s.Covered[stream].Lacking(r)
+}
+
+func loadState(c *conn) (s state, err error) {
+	err = c.each("SELECT json FROM state", nil, func(r row) error {
+		if err := json.Unmarshal([]byte(r.text(0)), &s); err != nil {
+			return fmt.Errorf("%w: %w", errDamaged, err)
+		}
+		return nil
+	})
+	return s, err
+}
+
+// database is the open history of one cluster.
+type database struct {
+	cluster, path string
+	// ctx is canceled when the database is about to be closed, so that its readers stop.
+	ctx     context.Context
+	cancel  context.CancelFunc
+	damaged atomic.Bool
+	state   atomic.Pointer[state] // as of the last commit
+
+	mu     sync.Mutex // guards the following fields
+	writer *conn
+	stored map[int64]lease.Calendar // used_until of recently written pools and holders
+}
+
+func openDatabase(cluster, path string) (_ *database, err error) {
+	// SQLite gives its other files the permissions of this one.
+	f, err := os.OpenFile(path, os.O_CREATE|os.O_RDWR, 0o600)
+	if err != nil {
+		return nil, err
+	}
+	f.Close()
+	c, err := openConn(path, "rw")
+	if err != nil {
+		return nil, err
+	}
+	s, err := prepare(c)
+	if err != nil {
+		return nil, errors.Join(err, c.close())
+	}
+	d := &database{cluster: cluster, path: path, writer: c, stored: map[int64]lease.Calendar{}}
+	d.ctx, d.cancel = context.WithCancel(context.Background())
+	d.state.Store(&s)
+	return d, nil
+}
+
+// prepare configures the writer's connection and creates the tables of a new database.
+func prepare(c *conn) (state, error) {
+	// Commits are not synced, because Raft replays the entries since its last snapshot after a crash.
+	if err := c.run("PRAGMA auto_vacuum = INCREMENTAL; PRAGMA journal_mode = WAL; PRAGMA synchronous = NORMAL; PRAGMA journal_size_limit = 4194304"); err != nil {
+		return state{}, err
+	}
+	switch version, err := c.number("PRAGMA user_version"); {
+	case err != nil:
+		return state{}, err
+	case version > schemaVersion:
+		return state{}, fmt.Errorf("the history database has format %d, but this build supports format %d: run the Seatkeeper version that wrote it, or a later one", version, schemaVersion)
+	case version == 0:
+		if err := c.run(fmt.Sprintf("BEGIN; %s; PRAGMA user_version = %d; COMMIT", schema, schemaVersion)); err != nil {
+			return state{}, err
+		}
+	}
+	return loadState(c)
+}
+
+// update is a write transaction.
+type update struct {
+	*conn
+	state
+	stored map[int64]lease.Calendar
+	ids    map[any]int64 // the IDs of the pools and holders that this transaction has seen, by pointer
+}
+
+// update runs a write transaction. Keep it short, because the records of new log entries wait for it.
+func (d *database) update(change func(*update) error) error {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.updateLocked(change)
+}
+
+// updateDurably is like update, but returns only when this transaction and all earlier ones are on disk.
+func (d *database) updateDurably(change func(*update) error) error {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if err := d.writer.run("PRAGMA synchronous = FULL; SELECT 1"); err != nil { // a script is parsed each time, as a pragma must be
+		return err
+	}
+	return errors.Join(d.updateLocked(func(u *update) error {
+		// SQLite does not sync a transaction that has changed nothing.
+		return errors.Join(change(u), u.run("DELETE FROM state"))
+	}), d.writer.run("PRAGMA synchronous = NORMAL; SELECT 1"))
+}
+
+func (d *database) updateLocked(change func(*update) error) (err error) {
+	if err := d.writer.run("BEGIN IMMEDIATE"); err != nil {
+		return err
+	}
+	defer func() {
+		if err != nil {
+			_ = d.writer.run("ROLLBACK") // fails if SQLite has already rolled back
+			clear(d.stored)
+		}
+	}()
+	u := &update{conn: d.writer, state: *d.state.Load(), stored: d.stored, ids: map[any]int64{}}
+	if err := change(u); err != nil {
+		return err
+	}
+	text, err := json.Marshal(u.state)
+	if err != nil {
+		return err
+	}
+	if err := u.run("INSERT OR REPLACE INTO state VALUES (1, ?)", string(text)); err != nil {
+		return err
+	}
+	if err := u.run("COMMIT"); err != nil {
+		return err
+	}
+	d.state.Store(&u.state)
+	return nil
+}
+
+// size returns the bytes that hold data, and the size of the file.
+func (d *database) size() (used, file int64, err error) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	err = d.writer.each("SELECT (page_count - freelist_count) * page_size, page_count * page_size FROM pragma_page_count, pragma_freelist_count, pragma_page_size", nil,
+		func(r row) error { used, file = r.int(0), r.int(1); return nil })
+	return used, file, err
+}
+
+// shrink returns the space of deleted records to the file system.
+func (d *database) shrink() error {
+	for {
+		used, file, err := d.size()
+		if err != nil || used == file || d.ctx.Err() != nil {
+			return err
+		}
+		d.mu.Lock()
+		err = d.writer.run("PRAGMA incremental_vacuum(500); PRAGMA wal_checkpoint(PASSIVE)")
+		d.mu.Unlock()
+		if err != nil {
+			return err
+		}
+	}
+}
+
+// check looks for damage in the whole file.
+func (d *database) check() error {
+	c, err := openConn(d.path, "rw")
+	if err != nil {
+		return err
+	}
+	defer c.close()
+	rows, err := c.Conn.(driver.QueryerContext).QueryContext(d.ctx, "PRAGMA quick_check(1)", nil)
+	if err != nil {
+		return err
+	}
+	defer rows.Close()
+	result := make(row, 1)
+	if err := rows.Next(result); err != nil || result.text(0) == "ok" {
+		return err
+	}
+	return fmt.Errorf("%w: %s", errDamaged, result.text(0))
+}

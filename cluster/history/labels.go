@@ -1,0 +1,120 @@
+package history
+
+import (
+	"strings"
+
+	hv1 "github.com/seatkeeper/seatkeeper/fsm/proto/seatkeeper/history/v1"
+	"github.com/seatkeeper/seatkeeper/lease"
+)
+
+// converter turns the ledger's events into records. Equal pools and holders share one message, which must not be
+// modified. The zero value is ready to use.
+type converter struct {
+	groupings map[*lease.Policy]*lease.Grouping
+	pools     map[poolKey]*hv1.Pool
+	holders   map[holderKey]*hv1.Holder
+}
+
+type poolKey struct{ tenant, vendor, feature, version, license, paidBy, paidByVersion string }
+
+type holderKey struct {
+	grouping   *lease.Grouping
+	ignoreCase bool
+	who        lease.Principal
+}
+
+// maxGroupings limits how many compiled policies a converter keeps.
+const maxGroupings = 256
+
+func (c *converter) pool(k poolKey) *hv1.Pool {
+	if c.pools[k] == nil {
+		if c.pools == nil || len(c.pools) >= maxCached {
+			c.pools = map[poolKey]*hv1.Pool{}
+		}
+		c.pools[k] = &hv1.Pool{Tenant: k.tenant, Vendor: k.vendor, Feature: k.feature, Version: k.version, License: k.license,
+			PaidBy: k.paidBy, PaidByVersion: k.paidByVersion}
+	}
+	return c.pools[k]
+}
+
+func (c *converter) poolOf(e *lease.Event) *hv1.Pool {
+	return c.pool(poolKey{e.Tenant, e.Vendor, e.Feature, e.Version, e.Licence, e.Payment.Feature, e.Payment.Version})
+}
+
+func (c *converter) holderOf(e *lease.Event, policies lease.Policies) *hv1.Holder {
+	policy := policies.Of(e.Tenant)
+	g := c.groupings[policy]
+	if g == nil {
+		if c.groupings == nil || len(c.groupings) >= maxGroupings {
+			c.groupings, c.holders = map[*lease.Policy]*lease.Grouping{}, map[holderKey]*hv1.Holder{}
+		}
+		g = lease.NewGrouping(policy)
+		c.groupings[policy] = g
+	}
+	k := holderKey{g, g.IgnoresCase(e.Vendor), e.Principal}
+	h := c.holders[k]
+	if h == nil {
+		if len(c.holders) >= maxCached {
+			clear(c.holders)
+		}
+		p := &k.who
+		h = &hv1.Holder{User: p.User, Host: p.Host, Project: p.Project, Display: p.Display, Ip: p.IP, VendorDefined: p.VendorDefined, IgnoreCase: k.ignoreCase}
+		h.Groups, h.HostGroups = g.Of(k.who)
+		c.holders[k] = h
+	}
+	return h
+}
+
+// lease fills in the record of an Ended event. The record shares memory with the event.
+func (c *converter) lease(l *hv1.Lease, e *lease.Event, at Position, ending hv1.Ending, policies lease.Policies) *hv1.Lease {
+	*l = hv1.Lease{
+		Date: int64(at.Date), Index: at.Index, Id: uint64(e.Lease.ID), Ending: ending, Pool: c.poolOf(e), Holder: c.holderOf(e, policies),
+		Start: int64(e.StartDate), Count: int32(e.Count), SharedPayment: e.Payment.Draw, Drawn: e.Payment.Count, Overdraft: e.Overdraft,
+		Wait: e.Wait.Milliseconds(), Session: e.Session[:], InstanceId: e.InstanceID,
+	}
+	if e.Shareable {
+		l.SharedSeat = e.Charge
+	}
+	if ending == ended {
+		l.Duration, l.Reason = max(e.At.Sub(e.Start).Milliseconds(), 0), uint32(e.Release)
+	}
+	return l
+}
+
+// The reasons for writing a lease record.
+const (
+	ended    = hv1.Ending_ENDING_UNSPECIFIED
+	midnight = hv1.Ending_ENDING_MIDNIGHT
+	cut      = hv1.Ending_ENDING_CUT
+)
+
+// denial returns the record of a Denied or Dequeued event. The record shares memory with the event.
+func (c *converter) denial(e *lease.Event, at Position, event int, policies lease.Policies) *hv1.Denial {
+	d := &hv1.Denial{
+		Date: int64(at.Date), Index: at.Index, Event: int64(event), Pool: c.poolOf(e), Holder: c.holderOf(e, policies), Count: int32(e.Count),
+		Drawn: e.Payment.Count, Reason: string(e.Reason), Final: e.Final, Wait: e.Wait.Milliseconds(), Session: e.Session[:], InstanceId: e.InstanceID,
+	}
+	if e.Kind == lease.Dequeued {
+		d.Queued = int64(e.StartDate)
+	}
+	return d
+}
+
+// NameKey returns the spelling under which a holder's user, host or project name is counted.
+func NameKey(h *hv1.Holder, name string) string {
+	if h.IgnoreCase {
+		return strings.ToLower(name)
+	}
+	return name
+}
+
+// PrincipalOf returns the client that a holder describes.
+func PrincipalOf(h *hv1.Holder) lease.Principal {
+	return lease.Principal{User: h.User, Host: h.Host, IP: h.Ip, Display: h.Display, VendorDefined: h.VendorDefined, Project: h.Project}
+}
+
+// SessionOf returns the session ID of a record.
+func SessionOf(b []byte) (id lease.SessionID) {
+	copy(id[:], b)
+	return id
+}

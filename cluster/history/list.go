@@ -1,0 +1,168 @@
+package history
+
+import (
+	"slices"
+
+	hv1 "github.com/seatkeeper/seatkeeper/fsm/proto/seatkeeper/history/v1"
+	"github.com/seatkeeper/seatkeeper/lease"
+)
+
+// Key identifies a record. It is the same on all nodes, so a listing can continue on another node.
+type Key struct {
+	Position
+	Number int64
+}
+
+// LeaseKey returns the key of a lease record.
+func LeaseKey(l *hv1.Lease) Key { return Key{Position{lease.Calendar(l.Date), l.Index}, int64(l.Id)} }
+
+// DenialKey returns the key of a denial record.
+func DenialKey(d *hv1.Denial) Key { return Key{Position{lease.Calendar(d.Date), d.Index}, d.Event} }
+
+// Listing selects individual records by their date. A bound of 0 leaves that end of the period open.
+type Listing struct {
+	Filter
+	From, To    lease.Calendar
+	OldestFirst bool
+	// After is the last record of the previous page, or zero for the first page.
+	After Key
+}
+
+// days returns the condition for each day of a listing, in the listing's order. One query for each day keeps the time
+// between checks for cancellation short, even if few records match.
+func (r *Reader) days(l *Listing, stream hv1.Stream, number string) (list []where) {
+	all, after := r.dates(max(l.From, DayOf(r.oldestRecord(stream))), r.end(l.To)), ""
+	switch {
+	case l.After == (Key{}):
+	case l.OldestFirst:
+		all.After, after = later(all.After, Position{l.After.Date, l.After.Index - 1}), ">"
+	default:
+		all.Through, after = earlier(all.Through, l.After.Position), "<"
+	}
+	for _, day := range all.byDay() {
+		w := inRange(day)
+		if after != "" {
+			w = w.and("(+date, +log_index, +"+number+") "+after+" (?, ?, ?)", l.After.Date, l.After.Index, l.After.Number)
+		}
+		list = append(list, w.ofPools(&l.Filter, stream == Usage).ofHolders(&l.Filter, "0"))
+	}
+	if !l.OldestFirst {
+		slices.Reverse(list)
+	}
+	return list
+}
+
+// Leases visits the leases that ended in a period, until visit returns false. A filter for a pool of license tokens or
+// a suite matches the leases that it paid for.
+func (r *Reader) Leases(l Listing, visit func(*hv1.Lease) bool) error {
+	more := true
+	for _, w := range r.days(&l, Usage, "id") {
+		err := r.leases(leaseColumns, w.and("ending = 0"), !l.OldestFirst, func(x *hv1.Lease) error {
+			if more = visit(x); !more {
+				return errStop
+			}
+			return nil
+		})
+		if err != nil || !more {
+			return err
+		}
+	}
+	return nil
+}
+
+// LiveLeases visits the live leases that match a filter, as records that end now.
+func (r *Reader) LiveLeases(f Filter, visit func(*hv1.Lease) bool) {
+	for e := range r.view.Ledger.LiveLeases {
+		if !f.matchesFeature(e.Tenant, e.Vendor, e.Feature) {
+			continue
+		}
+		event := *e
+		if l := r.convert.lease(&hv1.Lease{}, &event, r.at, cut, r.view.Ledger.AllPolicies()); f.matchesHolder(l.Holder) && !visit(l) {
+			return
+		}
+	}
+}
+
+// Attempts visits the denied attempts and the waits in the queue of a period, until visit returns false. The attempts
+// may lack their verdicts.
+func (r *Reader) Attempts(l Listing, visit func(*hv1.Denial) bool) error {
+	more := true
+	for _, w := range r.days(&l, Denials, "event") {
+		err := r.denials(w, !l.OldestFirst, func(x *hv1.Denial) error {
+			if more = visit(x); !more {
+				return errStop
+			}
+			return nil
+		})
+		if err != nil || !more {
+			return err
+		}
+	}
+	return nil
+}
+
+// The sizes of the batches in which Denials computes verdicts. The first batch fills a page of the API.
+const (
+	firstVerdictBatch = 1 << 10
+	maxVerdictBatch   = 1 << 15
+)
+
+// Denials visits the denied attempts of a period with their verdicts, until visit returns false.
+func (r *Reader) Denials(l Listing, visit func(*hv1.Denial) bool) error {
+	for size := firstVerdictBatch; ; size = min(8*size, maxVerdictBatch) {
+		var list []*hv1.Denial
+		err := r.Attempts(l, func(d *hv1.Denial) bool {
+			if d.Queued == 0 {
+				list = append(list, d)
+			}
+			return len(list) < size
+		})
+		if err != nil {
+			return err
+		}
+		if err := r.addVerdicts(list, &l.Filter); err != nil {
+			return err
+		}
+		for _, d := range list {
+			if !visit(d) {
+				return nil
+			}
+		}
+		if len(list) < size {
+			return nil
+		}
+		l.After = DenialKey(list[size-1])
+	}
+}
+
+// addVerdicts computes the verdicts that the attempts lack.
+func (r *Reader) addVerdicts(list []*hv1.Denial, f *Filter) error {
+	undecided := map[Key]*hv1.Denial{}
+	from, to := r.Now(), lease.Calendar(0)
+	for _, d := range list {
+		if !d.Decided {
+			undecided[DenialKey(d)] = d
+			from, to = min(from, lease.Calendar(d.Date)), max(to, lease.Calendar(d.Date)+1)
+		}
+	}
+	if len(undecided) == 0 {
+		return nil
+	}
+	return r.decide(from, to, f, func(decided *hv1.Denial) error {
+		if d := undecided[DenialKey(decided)]; d != nil {
+			d.Retry, d.Served = decided.Retry, decided.Served
+		}
+		return nil
+	})
+}
+
+// EachDenial is like Denials, but visits all attempts in no particular order, which is faster.
+func (r *Reader) EachDenial(l Listing, visit func(*hv1.Denial) error) error {
+	to := r.end(l.To)
+	for day := DayOf(max(l.From, r.oldestRecord(Denials))); day < to; day += Day {
+		if err := r.eachDenial(max(day, l.From), min(day+Day, to), &l.Filter, visit); err != nil {
+			return err
+		}
+	}
+	return nil
+}

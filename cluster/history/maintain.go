@@ -1,0 +1,150 @@
+package history
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"time"
+
+	"github.com/seatkeeper/seatkeeper/lease"
+)
+
+const (
+	maintenanceInterval = 5 * time.Second
+	// checkInterval is how often the whole database file is checked for damage.
+	checkInterval = 24 * time.Hour
+	// batchRows is how many records one transaction of background work changes.
+	batchRows = 2000
+)
+
+// maintainer is the state of the background work on one database.
+type maintainer struct {
+	db *database
+	// summarized caches the stored summaries' measures of lacking records. A fetched summary may be better.
+	summarized map[lease.Calendar]int64
+	checked    time.Time
+	salvaged   bool
+	squeezed   time.Time // when records were last deleted for lack of space
+	givenUp    int64     // the bytes that were deleted because the disk was short of space
+}
+
+func (s *Store) keepMaintaining() {
+	ticker := time.NewTicker(maintenanceInterval)
+	defer ticker.Stop()
+	for {
+		select {
+		case <-ticker.C:
+		case <-s.maintenanceDue:
+		case <-s.ctx.Done():
+			return
+		}
+		err := s.Maintain(s.ctx)
+		if errors.Is(err, ErrUnavailable) || isDamage(err) || s.ctx.Err() != nil {
+			err = nil // reported in other ways
+		}
+		s.report(func(st *Status) { st.MaintenanceError = err })
+	}
+}
+
+// Maintain does the work that is due: it migrates old files, summarizes past days and enforces the retention settings. The
+// store does this by itself every few seconds, so a caller needs Maintain only to wait for the result.
+func (s *Store) Maintain(ctx context.Context) error {
+	s.maintaining.Lock()
+	defer s.maintaining.Unlock()
+	m := &s.maintainer
+	err := s.use(func(d *database) error {
+		if m.db == d {
+			return nil
+		}
+		return d.scan(ctx, func(sc *scanner) error {
+			days, err := sc.summarized()
+			if err == nil {
+				*m = maintainer{db: d, summarized: days}
+				s.setFloors(byStream[lease.Calendar]{}, 0)
+			}
+			return err
+		})
+	})
+	if err != nil {
+		return err
+	}
+	// A step runs even if an earlier one failed, because deleting records can cure a full disk.
+	return errors.Join(s.salvage(ctx), s.migrate(ctx), s.summarize(ctx, 0), s.enforceRetention(ctx), s.checkFile())
+}
+
+func (s *Store) latest() lease.Calendar {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.observer.at.Date
+}
+
+// summarize brings the summaries of past days up to date. A day is summarized once the verdicts on its denials are final,
+// or as soon as it is over if it begins before the date "early".
+func (s *Store) summarize(ctx context.Context, early lease.Calendar) error {
+	m, st, now := &s.maintainer, s.maintainer.db.state.Load(), s.latest()
+	if len(st.Covered[Usage]) == 0 {
+		return nil
+	}
+	for day := DayOf(st.Covered[Usage][0].After.edge()); day+Day <= now; day += Day {
+		if day+Day+verdictWindow > now && day >= early || len(st.Covered[Usage].Within(Dates(day, day+Day))) == 0 {
+			continue
+		}
+		if had, found := m.summarized[day]; found && had <= st.lackingFor(day, now) {
+			continue
+		}
+		err := s.read(ctx, func(d *database, r *Reader) error {
+			if d != m.db || r.at.Date < day+Day {
+				return ErrUnavailable
+			}
+			head, err := r.summary(day, 0)
+			lacking := r.lackingFor(day, r.Now())
+			if err == nil && (head == nil || lacking < head.Lacking) {
+				err = r.summarizeDay(d, day)
+			}
+			if err == nil {
+				m.summarized[day] = lacking
+			}
+			return err
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// checkFile looks for damage once a day, so that it is found while the other nodes still have the records.
+func (s *Store) checkFile() error {
+	m := &s.maintainer
+	var damage error
+	if _, err := os.Stat(m.db.path + damagedSuffix); err == nil {
+		damage = fmt.Errorf("a damaged database was replaced and kept as %s; delete that file to clear this alarm", m.db.path+damagedSuffix)
+	}
+	s.report(func(st *Status) { st.Damage = damage })
+	if now := s.cfg.Wall(); now.Sub(m.checked) >= checkInterval {
+		m.checked = now
+		return s.use((*database).check)
+	}
+	return nil
+}
+
+// salvage copies what can still be read from a damaged database.
+func (s *Store) salvage(ctx context.Context) error {
+	m := &s.maintainer
+	path := m.db.path + damagedSuffix
+	if _, err := os.Stat(path); err != nil || m.salvaged {
+		return nil
+	}
+	m.salvaged = true
+	var has Inventory
+	_ = scan(ctx, path, func(sc *scanner) (err error) { has, err = sc.inventory(m.db.cluster); return err })
+	wanted, err := s.Wanted(ctx, has)
+	for _, sel := range wanted {
+		in := s.NewImport()
+		_ = scan(ctx, path, func(sc *scanner) error { // the part stays a gap if it cannot be read
+			return sc.export(m.db.cluster, sel, func(c *Chunk) error { return in.Add(ctx, c) })
+		})
+	}
+	return err
+}

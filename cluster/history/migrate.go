@@ -1,0 +1,196 @@
+package history
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"hash/crc32"
+
+	"github.com/seatkeeper/seatkeeper/fsm"
+	hv1 "github.com/seatkeeper/seatkeeper/fsm/proto/seatkeeper/history/v1"
+	logv1 "github.com/seatkeeper/seatkeeper/fsm/proto/seatkeeper/log/v1"
+	"github.com/seatkeeper/seatkeeper/lease"
+)
+
+const (
+	// sqliteVersion is the first log version that no build without this store supports. Until the cluster has reached it,
+	// a node can be downgraded, so the old files are kept.
+	sqliteVersion = 5
+	// placesPerEvent converts the position of an old record within its log entry to the number of its event.
+	placesPerEvent = 1024
+)
+
+// migrate imports the history files of earlier releases, and deletes them once the node cannot be downgraded. Records are
+// imported with the keys that they would have today, and their ranges count as covered only at the end. An interrupted
+// migration therefore simply starts again.
+func (s *Store) migrate(ctx context.Context) error {
+	old, err := findOldFiles(s.cfg.Dir)
+	if err != nil || len(old.usage)+len(old.denials) == 0 {
+		return err
+	}
+	if s.maintainer.db.state.Load().MigratedBytes != old.bytes {
+		// The old records lack groups and payments. Those are taken from the ledger, so it must have caught up first.
+		if end := old.end(); s.latest() < end.Date && s.cfg.View().Index < uint64(end.Index) {
+			return nil
+		}
+		if err := s.read(ctx, func(d *database, r *Reader) error { return (&migration{Reader: r, db: d}).run(old) }); err != nil {
+			return fmt.Errorf("cannot migrate the history files of an earlier release: %w", err)
+		}
+		s.cfg.Logger.Info("migrated the history files of an earlier release", "files", len(old.usage)+len(old.denials), "bytes", old.bytes)
+	}
+	if s.cfg.View().Ledger.Header().LogVersion < sqliteVersion {
+		return nil
+	}
+	return old.remove()
+}
+
+// migration imports old files into a database.
+type migration struct {
+	*Reader
+	db      *database
+	pending Chunk
+	payers  map[poolKey]lease.Draw
+	outages outageFinder
+	// earliest is the earliest date of any record or lease.
+	earliest lease.Calendar
+}
+
+func (m *migration) run(old oldFiles) error {
+	m.payers, m.earliest = map[poolKey]lease.Draw{}, m.Now()
+	versions := map[poolKey]string{}
+	for _, p := range m.view.Ledger.Pools {
+		versions[poolKey{tenant: p.Tenant, vendor: p.Vendor, feature: p.Feature}] = p.Version
+	}
+	for _, p := range m.view.Ledger.Pools {
+		k := poolKey{tenant: p.Tenant, vendor: p.Vendor, feature: p.Feature, version: p.Version}
+		if _, several := m.payers[k]; !several || p.Draw.Of == "" { // a pool that costs nothing is used first
+			draw := p.Draw
+			draw.Version = cmp.Or(draw.Version, versions[poolKey{tenant: p.Tenant, vendor: p.Vendor, feature: draw.Of}])
+			m.payers[k] = draw
+		}
+	}
+	var lastDenial Position
+	usage, err := readOldFiles(old.usage, func(r *logv1.HistoryRecord) error {
+		if r.GetDenial() != nil {
+			lastDenial = oldPosition(r)
+		}
+		return m.add(r)
+	})
+	if err != nil {
+		return err
+	}
+	denials, err := readOldFiles(old.denials, m.add)
+	if err != nil {
+		return err
+	}
+	if len(usage) > 0 { // the leases that outlasted the old files need records for the midnights within those files
+		day := min(DayOf(usage[len(usage)-1].Through.Date), DayOf(m.at.Date))
+		q := spanQuery{day: day, from: day, to: day + Day, columns: leaseColumns, where: func(w where) where { return w }, live: func(*hv1.Lease) bool { return true }}
+		if err := m.spans(q, func(s span) error { return m.addMidnights(s.Lease, day) }); err != nil {
+			return err
+		}
+	}
+	// The first release stored denials in the usage files.
+	if len(old.denials) == 0 {
+		lastDenial = everything.Through
+	}
+	for _, r := range usage.Within(Range{Through: lastDenial}) {
+		denials = denials.With(r)
+	}
+	return m.db.updateDurably(func(u *update) error {
+		covered := byStream[Ranges]{Usage: usage, Denials: denials}
+		for stream, list := range covered {
+			for _, r := range list {
+				if r.After == (Position{}) { // the files go back to the start of the cluster
+					u.noteStart(m.earliest)
+					r.After = Before(m.earliest)
+				}
+				u.Covered[stream] = u.Covered[stream].With(r)
+			}
+		}
+		for _, o := range m.outages.records() {
+			// An outage in a range that was already covered has its exact record.
+			if at := (Position{lease.Calendar(o.Date), o.Index}); !m.Covered[Usage].contains(at) {
+				if err := u.addOutage(o); err != nil {
+					return err
+				}
+			}
+		}
+		u.Migrated, u.MigratedBytes = m.at.Date, old.bytes
+		return m.store(u)
+	})
+}
+
+func (m *migration) add(r *logv1.HistoryRecord) error {
+	at, policies := oldPosition(r), m.view.Ledger.AllPolicies()
+	if at.Date > 0 {
+		m.earliest = min(m.earliest, at.Date)
+	}
+	switch x, d := r.GetUsage(), r.GetDenial(); {
+	case x != nil && x.Count > 0:
+		e := &lease.Event{
+			Lease: lease.Ref{ID: lease.ID(x.Lease)}, Tenant: x.Tenant, Vendor: x.Vendor, Feature: x.Feature, Version: x.Version, Count: int(x.Count),
+			Session: SessionOf(x.Session), Principal: fsm.FromPrincipal(x.Principal), Start: lease.Time(x.Start), At: lease.Time(x.End),
+			StartDate: lease.Calendar(x.StartDate), Release: lease.Release(x.Reason), Charge: x.Charge, Shareable: true,
+		}
+		m.addPayment(e)
+		m.outages.add(e, at)
+		l := m.convert.lease(&hv1.Lease{}, e, at, ended, policies)
+		m.pending.Leases = append(m.pending.Leases, l)
+		return m.addMidnights(l, DayOf(at.Date))
+	case d != nil || r.GetWait() != nil:
+		kind := lease.Denied
+		if d == nil {
+			kind, d = lease.Dequeued, r.GetWait()
+		}
+		e := &lease.Event{
+			Kind: kind, Tenant: d.Tenant, Vendor: d.Vendor, Feature: d.Feature, Version: d.Version, Count: int(d.Count), Session: SessionOf(d.Session),
+			Principal: fsm.FromPrincipal(d.Principal), Reason: lease.Reason(d.Reason), Final: d.Final, StartDate: lease.Calendar(d.StartDate),
+		}
+		m.pending.Denials = append(m.pending.Denials, m.convert.denial(e, at, int(r.Place/placesPerEvent), policies))
+	}
+	return m.storeIfFull()
+}
+
+// addPayment assumes that a lease cost what its feature costs today. The components of a suite in one session share the
+// suite's seats.
+func (m *migration) addPayment(e *lease.Event) {
+	d := m.payers[poolKey{tenant: e.Tenant, vendor: e.Vendor, feature: e.Feature, version: e.Version}]
+	if d.Of == "" {
+		return
+	}
+	// The high bits keep these numbers apart from those of the ledger.
+	shared := 1<<31 | e.Charge
+	if d.Suite {
+		shared = 1<<30 | crc32.ChecksumIEEE(append(e.Session[:], d.Of...))>>2
+	}
+	e.Payment = lease.Payment{Feature: d.Of, Version: d.Version, Count: int32((e.Count*d.Cost + d.Per - 1) / d.Per), Draw: shared}
+}
+
+// addMidnights adds the records that a lease would have got at each midnight up to the given one.
+func (m *migration) addMidnights(l *hv1.Lease, last lease.Calendar) error {
+	start := lease.Calendar(l.Start)
+	if start > 0 {
+		m.earliest = min(m.earliest, start)
+	}
+	for day := last; day > max(start, last-maxSkippedDays*Day); day -= Day {
+		at := Before(day)
+		m.pending.Leases = append(m.pending.Leases, &hv1.Lease{Date: int64(at.Date), Index: at.Index, Id: l.Id, Ending: midnight, Pool: l.Pool, Holder: l.Holder,
+			Start: l.Start, Count: l.Count, SharedSeat: l.SharedSeat, SharedPayment: l.SharedPayment, Drawn: l.Drawn, Session: l.Session})
+	}
+	return m.storeIfFull()
+}
+
+func (m *migration) storeIfFull() error {
+	if len(m.pending.Leases)+len(m.pending.Denials) < batchRows {
+		return nil
+	}
+	return errors.Join(m.canceled(), m.db.update(m.store))
+}
+
+func (m *migration) store(u *update) error {
+	err := errors.Join(addLacking(nil, m.pending.Leases, u.addLease), addLacking(nil, m.pending.Denials, u.addDenial))
+	m.pending.Leases, m.pending.Denials = nil, nil
+	return err
+}

@@ -1,0 +1,191 @@
+package history
+
+import (
+	"maps"
+	"slices"
+	"time"
+
+	hv1 "github.com/seatkeeper/seatkeeper/fsm/proto/seatkeeper/history/v1"
+	"github.com/seatkeeper/seatkeeper/lease"
+)
+
+const (
+	// minOutage is how far the date must advance without cluster time for the difference to count as an outage. Elections
+	// and the differences between the nodes' clocks are shorter.
+	minOutage lease.Calendar = 10_000
+	// maxSkippedDays limits the days that get records when one entry advances the date, as a wrong clock can.
+	maxSkippedDays = 4000
+)
+
+// observer holds what the store remembers about the previous log entry. A node can derive all of it from a snapshot, so
+// all nodes produce the same records.
+type observer struct {
+	cluster  string
+	at       Position
+	now      lease.Time
+	queued   Position // the end of the range that has been passed to the writer or given up
+	policies lease.Policies
+	book     *lease.Book // only compared, to notice that a restore has replaced the ledger
+	capacity map[string][]lease.Capacity
+	// restate is true if the next entry must record all capacities, because the record at midnight may be missing.
+	restate bool
+}
+
+// entry is the work that one log entry causes for the writer.
+type entry struct {
+	cluster string
+	covers  Range // ends at the entry
+	starts  bool  // the first entry of the cluster
+	events  []lease.Event
+	// policies were in force before the entry. If regrouped is set, the entry changed them to the given ones.
+	policies   lease.Policies
+	regrouped  *lease.Policies
+	midnights  []lease.Calendar
+	live       *lease.Frozen // the ledger after the entry; set if there is a midnight or regrouped is set
+	capacities []capacityAt
+	outages    []*hv1.Outage
+}
+
+type capacityAt struct {
+	at   Position
+	list []lease.Capacity
+}
+
+// Entry is a log entry that has taken effect.
+type Entry struct {
+	Cluster string // the cluster ID after the entry
+	Index   uint64
+	Events  []lease.Event
+	// Recounted lists the tenants whose numbers of seats may have changed.
+	Recounted []string
+}
+
+// Observe records a log entry, given the ledger after it. The caller holds the state machine's write lock, and must not
+// modify the events afterward. Observe does no I/O.
+func (s *Store) Observe(applied Entry, b *lease.Book) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	o, at := &s.observer, Position{b.Calendar(), int64(applied.Index)}
+	cluster, events := applied.Cluster, applied.Events
+	if at.Date == 0 {
+		return // no entry has had a date yet
+	}
+	starts := o.at.Date == 0
+	if cluster != o.cluster || starts {
+		if !starts { // another cluster's backup was restored, and the events end the leases of the replaced cluster
+			s.enqueue(entry{cluster: o.cluster, covers: Range{o.queued, at}, events: events, policies: o.policies})
+			events = nil
+		}
+		first := Position{at.Date, at.Index - 1}
+		if starts {
+			first = Before(at.Date)
+		}
+		o.reset(cluster, first, b)
+	}
+	e := entry{cluster: cluster, covers: Range{o.queued, at}, starts: starts, events: events, policies: o.policies}
+	if at.Date-o.at.Date >= minOutage || DayOf(at.Date) != DayOf(o.at.Date) {
+		o.passTime(&e, b.Now().Sub(o.now))
+	}
+	o.noteCapacities(&e, b, applied.Recounted)
+	policies := b.AllPolicies()
+	if policies.Regroups(o.policies) {
+		e.regrouped = new(policies)
+	}
+	if e.regrouped != nil || len(e.midnights) > 0 {
+		e.live = b.Freeze()
+	}
+	o.at, o.now, o.policies, o.book = at, b.Now(), policies, b
+	if starts || e.live != nil || len(e.capacities)+len(e.outages) > 0 || slices.ContainsFunc(events, isRecorded) {
+		s.enqueue(e)
+	}
+}
+
+func isRecorded(e lease.Event) bool { return e.Kind != lease.Granted && e.Kind != lease.Queued }
+
+// Restored records that a snapshot has replaced the state. The entries that led to the snapshot are missing unless the
+// database already has them.
+func (s *Store) Restored(cluster string, index uint64, b *lease.Book) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.enqueueProgress()
+	s.observer.reset(cluster, Position{b.Calendar(), int64(index)}, b)
+	s.enqueueProgress() // opens the database
+}
+
+func (o *observer) reset(cluster string, at Position, b *lease.Book) {
+	*o = observer{cluster: cluster, at: at, queued: at, now: b.Now(), policies: b.AllPolicies(), book: b, capacity: map[string][]lease.Capacity{}, restate: true}
+	if at.Index == lastIndex {
+		o.at.Date++
+	}
+	for _, c := range b.Capacities("") {
+		o.capacity[c.Tenant] = append(o.capacity[c.Tenant], c)
+	}
+}
+
+// passTime notes the midnights and the outage since the previous entry. The argument is the cluster time that has passed.
+func (o *observer) passTime(e *entry, served time.Duration) {
+	at := e.covers.Through
+	down := o.at.Date + lease.Calendar(max(served.Milliseconds(), 0)) // when the outage began
+	if at.Date-down < minOutage {
+		down = at.Date
+	}
+	for day, n := DayOf(o.at.Date), 0; day <= at.Date; day, n = day+Day, n+1 {
+		if n == maxSkippedDays {
+			day = DayOf(at.Date)
+		}
+		if from, to := max(down, day), min(at.Date, day+Day); from < to {
+			e.outages = append(e.outages, &hv1.Outage{Date: int64(from), Index: at.Index, End: int64(to)})
+		}
+		if day > down && day+Day <= at.Date {
+			continue // the cluster was down all day
+		}
+		if day > o.at.Date {
+			o.recordAll(e, Position{day, 0})
+		}
+		if day+Day <= at.Date {
+			e.midnights = append(e.midnights, day+Day)
+		}
+	}
+}
+
+func (o *observer) recordAll(e *entry, at Position) {
+	for _, list := range o.capacity {
+		e.capacities = append(e.capacities, capacityAt{at, list})
+	}
+}
+
+// noteCapacities records the capacities that the entry has changed.
+func (o *observer) noteCapacities(e *entry, b *lease.Book, tenants []string) {
+	if b != o.book {
+		tenants = slices.AppendSeq(slices.Clip(tenants), maps.Keys(o.capacity))
+	}
+	for _, tenant := range tenants {
+		list := b.Capacities(tenant)
+		if changed := capacityChanges(o.capacity[tenant], list); len(changed) > 0 {
+			e.capacities = append(e.capacities, capacityAt{e.covers.Through, changed})
+		}
+		if o.capacity[tenant] = list; len(list) == 0 {
+			delete(o.capacity, tenant)
+		}
+	}
+	if o.restate {
+		o.recordAll(e, e.covers.Through)
+		o.restate = false
+	}
+}
+
+// capacityChanges compares two sorted lists. A pool that has disappeared has 0 seats.
+func capacityChanges(was, is []lease.Capacity) (changed []lease.Capacity) {
+	for _, c := range is {
+		if i, found := slices.BinarySearchFunc(was, c, lease.Capacity.Compare); !found || was[i].Seats != c.Seats {
+			changed = append(changed, c)
+		}
+	}
+	for _, c := range was {
+		if _, found := slices.BinarySearchFunc(is, c, lease.Capacity.Compare); !found {
+			c.Seats = 0
+			changed = append(changed, c)
+		}
+	}
+	return changed
+}

@@ -1,0 +1,180 @@
+package history
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+
+	hv1 "github.com/seatkeeper/seatkeeper/fsm/proto/seatkeeper/history/v1"
+	"github.com/seatkeeper/seatkeeper/lease"
+)
+
+// Reader reads the history and the live leases as of one log entry. It is not safe for concurrent use.
+type Reader struct {
+	*scanner
+	view    View
+	at      Position
+	wall    lease.Calendar
+	convert converter
+	// oldestSummary is the first day that has a summary, or 0. Records before the date expired are past their retention.
+	oldestSummary, expired lease.Calendar
+}
+
+// Read runs a function on the history as of now. The Reader is valid until the function returns, and stops with an error
+// when ctx is canceled.
+func (s *Store) Read(ctx context.Context, fn func(*Reader) error) error {
+	return s.read(ctx, func(_ *database, r *Reader) error { return fn(r) })
+}
+
+func (s *Store) read(ctx context.Context, fn func(*database, *Reader) error) error {
+	view := s.cfg.View() // first, so that every lease is either in the view or in the database
+	if err := s.flush(ctx, false); err != nil {
+		return err
+	}
+	err := s.use(func(d *database) error {
+		if d.cluster != view.Cluster {
+			return ErrUnavailable
+		}
+		return d.scan(ctx, func(sc *scanner) error {
+			oldest, err := sc.number("SELECT min(day) FROM summaries")
+			if err != nil {
+				return err
+			}
+			at := view.Position()
+			return fn(d, &Reader{scanner: sc, view: view, at: at, wall: lease.CalendarOf(s.cfg.Wall()),
+				oldestSummary: lease.Calendar(oldest), expired: s.ageFloor(&sc.state, at.Date, s.cfg.RecordDays)})
+		})
+	})
+	if isDamage(err) {
+		return fmt.Errorf("%w: %w", ErrUnavailable, err)
+	}
+	return err
+}
+
+// Now returns the date at which the history ends, which is just after the newest log entry.
+func (r *Reader) Now() lease.Calendar { return r.at.Date + 1 }
+
+// maxLag is how old the newest log entry of a node may be by its own clock. The leader writes an entry every second, so
+// the margin is for clocks that disagree.
+const maxLag = 5 * 60 * 1000
+
+// Stale reports whether this node has evidently not caught up with the cluster.
+func (r *Reader) Stale() bool {
+	return r.wall-r.at.Date > maxLag && r.view.Ledger.Header().HeldSince == 0
+}
+
+// Start returns when the cluster started, or 0 if that is unknown.
+func (r *Reader) Start() lease.Calendar { return r.Started }
+
+// dates returns the range of a period, without the entries that were applied after the view.
+func (r *Reader) dates(from, to lease.Calendar) Range {
+	return Range{Before(from), earlier(Before(to), r.at)}
+}
+
+// end returns the end of a period whose end may be open (0) or in the future.
+func (r *Reader) end(to lease.Calendar) lease.Calendar { return min(cmp.Or(to, r.Now()), r.Now()) }
+
+// oldestRecord returns the date at which a stream's records begin.
+func (r *Reader) oldestRecord(stream hv1.Stream) lease.Calendar {
+	if list := r.Covered[stream]; len(list) > 0 {
+		return list[0].After.edge()
+	}
+	return r.Now()
+}
+
+// GapReason says why a period has no data.
+type GapReason string
+
+// The reasons for a gap. Only the first two make a report incomplete.
+const (
+	Missing    GapReason = "missing"
+	Expired    GapReason = "expired"
+	Outage     GapReason = "outage"
+	NotStarted GapReason = "not_started"
+)
+
+// Gap is a period without data. From is 0 if the period has no known start.
+type Gap struct {
+	From, To lease.Calendar
+	Reason   GapReason
+	// DenialsOnly is true if the usage of the period is complete.
+	DenialsOnly bool
+}
+
+// Coverage says how well the history covers the period of a report.
+type Coverage struct {
+	Gaps []Gap // sorted
+	// Rounded is true if a whole day had to stand for a part of it.
+	Rounded bool
+	// SampleUntil is when the sample data ends, if the period includes any.
+	SampleUntil lease.Calendar
+}
+
+// Complete reports whether no records are lacking.
+func (c *Coverage) Complete() bool {
+	return !slices.ContainsFunc(c.Gaps, func(g Gap) bool { return g.Reason == Missing || g.Reason == Expired })
+}
+
+// Add includes more gaps, and joins those that touch.
+func (c *Coverage) Add(gaps ...Gap) {
+	for _, g := range gaps {
+		i := len(c.Gaps) - 1
+		for i >= 0 && c.Gaps[i].To >= g.From && (c.Gaps[i].Reason != g.Reason || c.Gaps[i].DenialsOnly != g.DenialsOnly) {
+			i--
+		}
+		if i >= 0 && c.Gaps[i].To >= g.From && c.Gaps[i].From <= g.To {
+			c.Gaps[i].From, c.Gaps[i].To = min(c.Gaps[i].From, g.From), max(c.Gaps[i].To, g.To)
+		} else {
+			c.Gaps = append(c.Gaps, g)
+		}
+	}
+}
+
+// coverage returns the Coverage of a period without the gaps that come after the start of the cluster.
+func (r *Reader) coverage(from, to lease.Calendar) (c Coverage) {
+	if from != 0 && from < r.Started {
+		c.Add(Gap{From: from, To: min(to, r.Started), Reason: NotStarted})
+	}
+	if from < r.SampleUntil {
+		c.SampleUntil = r.SampleUntil
+	}
+	return c
+}
+
+// RecordCoverage returns the coverage of the individual records of the given streams.
+func (r *Reader) RecordCoverage(from, to lease.Calendar, of ...hv1.Stream) (Coverage, error) {
+	to = r.end(to)
+	c := r.coverage(from, to)
+	gaps, err := r.recordGaps(from, to, of...)
+	c.Add(gaps...)
+	return c, err
+}
+
+// recordGaps returns the outages in a period, and the parts for which records are lacking.
+func (r *Reader) recordGaps(from, to lease.Calendar, of ...hv1.Stream) (gaps []Gap, err error) {
+	var reported Ranges
+	for _, stream := range of {
+		for _, lacking := range r.lacking(stream, r.dates(from, to)) {
+			for _, x := range reported.Lacking(lacking) {
+				g := Gap{Reason: Missing, DenialsOnly: len(of) > 1 && stream == Denials}
+				if g.From, g.To = x.Span(); g.From == g.To {
+					continue
+				}
+				if oldest := r.oldestRecord(stream); g.To <= oldest && (g.To <= max(r.Deleted[stream], r.expired) || r.oldestSummary != 0 && r.oldestSummary < DayOf(oldest)) {
+					g.Reason = Expired
+				}
+				gaps = append(gaps, g)
+			}
+			reported = reported.With(lacking)
+		}
+	}
+	err = r.outages(inRange(r.dates(DayOf(from), to)), func(o *hv1.Outage) error {
+		if g := (Gap{From: max(from, lease.Calendar(o.Date)), To: min(to, lease.Calendar(o.End)), Reason: Outage}); g.From < g.To {
+			gaps = append(gaps, g)
+		}
+		return nil
+	})
+	slices.SortStableFunc(gaps, func(a, b Gap) int { return cmp.Compare(a.From, b.From) })
+	return gaps, err
+}

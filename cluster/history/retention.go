@@ -1,0 +1,226 @@
+package history
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	hv1 "github.com/seatkeeper/seatkeeper/fsm/proto/seatkeeper/history/v1"
+	"github.com/seatkeeper/seatkeeper/lease"
+)
+
+const (
+	// keptBytes is the size of the records that are kept even if the disk is short of space. Deleting less than that would
+	// not help the disk.
+	keptBytes = 16 << 20
+	// squeezedFor is how long the alarm about deleted records lasts.
+	squeezedFor = 48 * time.Hour
+)
+
+var recordTables = byStream[string]{Usage: "leases", Denials: "denials"}
+
+// ageFloor returns the date before which records are older than the given number of days. Migrated records count as
+// written at the migration, so that an upgrade deletes nothing. The node's own clock must agree that a record is old.
+func (s *Store) ageFloor(st *state, now lease.Calendar, days int) lease.Calendar {
+	floor := DayOf(min(now, lease.CalendarOf(s.cfg.Wall()))) - lease.Calendar(days)*Day
+	if floor <= st.Migrated {
+		return 0
+	}
+	return floor
+}
+
+// floors returns the dates before which the store does not keep records and summaries.
+func (s *Store) floors(st *state) (records byStream[lease.Calendar], summaries lease.Calendar) {
+	s.mu.Lock()
+	records, summaries, now := s.floor, s.summaryFloor, s.observer.at.Date
+	s.mu.Unlock()
+	summaries = max(summaries, s.ageFloor(st, now, s.cfg.SummaryDays))
+	for _, stream := range streams {
+		records[stream] = max(records[stream], s.ageFloor(st, now, s.cfg.RecordDays), summaries)
+	}
+	return records, summaries
+}
+
+func (s *Store) setFloors(records byStream[lease.Calendar], summaries lease.Calendar) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.floor, s.summaryFloor = records, summaries
+}
+
+// enforceRetention deletes the records that are too old, and then the oldest records until the database fits its limits
+// and the disk.
+func (s *Store) enforceRetention(ctx context.Context) error {
+	m := &s.maintainer
+	if s.cfg.Wall().Sub(m.squeezed) > squeezedFor {
+		s.report(func(st *Status) { st.Squeezed = nil })
+	}
+	var used, file int64
+	measure := func() error {
+		return s.use(func(d *database) (err error) { used, file, err = d.size(); return err })
+	}
+	if err := measure(); err != nil {
+		return err
+	}
+	fits := int64(s.cfg.UsageMiB+s.cfg.DenialsMiB) << 20
+	if s.cfg.Headroom != nil {
+		switch headroom := s.cfg.Headroom(); {
+		case headroom < 0:
+			fits = min(fits, max(file+headroom, m.db.state.Load().SummaryBytes+keptBytes))
+		case m.givenUp > 0 && headroom > 2*m.givenUp+keptBytes: // there is room to fetch the deleted records again
+			m.givenUp = 0
+			s.setFloors(byStream[lease.Calendar]{}, 0)
+			s.report(func(st *Status) { st.Squeezed = nil })
+		}
+	}
+	for ctx.Err() == nil {
+		deleted, err := s.deleteSome(ctx, used, fits)
+		if err == nil {
+			err = measure()
+		}
+		if err != nil {
+			return err
+		}
+		if !deleted {
+			break
+		}
+	}
+	if file > min(fits, used+used/4+keptBytes) {
+		if err := errors.Join(s.use((*database).shrink), measure()); err != nil {
+			return err
+		}
+	}
+	s.report(func(st *Status) { st.Bytes = file })
+	return ctx.Err()
+}
+
+// deleteSome deletes one batch of records or summaries, if any must go. The arguments are the bytes that the database
+// uses and may use.
+func (s *Store) deleteSome(ctx context.Context, used, fits int64) (deleted bool, err error) {
+	m := &s.maintainer
+	st := m.db.state.Load()
+	floors, summaryFloor := s.floors(st)
+	oldest := func(stream hv1.Stream) lease.Calendar {
+		if list := st.Covered[stream]; len(list) > 0 {
+			return list[0].After.edge()
+		}
+		return everything.Through.Date
+	}
+	for _, stream := range streams {
+		if oldest(stream) < floors[stream] {
+			_, err := s.deleteOldest(ctx, stream, floors[stream])
+			return true, err
+		}
+	}
+	var first lease.Calendar
+	if err := s.use(func(d *database) error {
+		return d.scan(ctx, func(sc *scanner) error {
+			day, err := sc.number("SELECT min(day) FROM summaries")
+			first = lease.Calendar(day)
+			return err
+		})
+	}); err != nil {
+		return false, err
+	}
+	usageLimit := int64(s.cfg.UsageMiB) << 20
+	if tooLarge := st.SummaryBytes > usageLimit/2; first != 0 && (first < summaryFloor || tooLarge) {
+		if first >= summaryFloor {
+			s.squeeze(fmt.Sprintf("history.usage_mib (%d)", s.cfg.UsageMiB), "daily summaries", first+Day, &s.summaryFloor)
+		}
+		return true, s.use(func(d *database) error {
+			return d.update(func(u *update) error {
+				u.Deleted[Usage] = max(u.Deleted[Usage], first+Day)
+				return u.deleteSummaries(0, first+Day)
+			})
+		})
+	}
+	type excess struct {
+		stream hv1.Stream
+		over   bool
+		limit  string
+	}
+	const disk = "the free space on the disk"
+	for _, x := range []excess{
+		{Denials, st.DenialBytes > int64(s.cfg.DenialsMiB)<<20, fmt.Sprintf("history.denials_mib (%d)", s.cfg.DenialsMiB)},
+		{Usage, used-st.DenialBytes > usageLimit, fmt.Sprintf("history.usage_mib (%d)", s.cfg.UsageMiB)},
+		{Denials, used > fits && oldest(Denials) <= oldest(Usage), disk},
+		{Usage, used > fits, disk},
+		{Denials, used > fits, disk},
+	} {
+		if !x.over {
+			continue
+		}
+		switch before, err := s.deleteOldest(ctx, x.stream, 0); {
+		case err != nil:
+			return false, err
+		case before != 0:
+			if x.limit == disk {
+				m.givenUp = max(m.givenUp, used-fits)
+			}
+			s.squeeze(x.limit, recordTables[x.stream], before, &s.floor[x.stream])
+			return true, nil
+		}
+	}
+	return false, nil
+}
+
+// squeeze raises the alarm about deleted records, and raises one of the store's floors so that they are not fetched again.
+func (s *Store) squeeze(limit, what string, before lease.Calendar, floor *lease.Calendar) {
+	s.maintainer.squeezed = s.cfg.Wall()
+	s.report(func(st *Status) {
+		*floor = max(*floor, before)
+		st.Squeezed = fmt.Errorf("%s was too small, so the %s from before %s were deleted early", limit, what, before.Time().Format("2006-01-02 15:04 UTC"))
+	})
+}
+
+// deleteOldest deletes one batch of a stream's oldest records, after it has summarized their days. If limit is not 0, it
+// deletes nothing at or after that date. The result is the date before which the stream now has no records, or 0 if there
+// was nothing to delete.
+func (s *Store) deleteOldest(ctx context.Context, stream hv1.Stream, limit lease.Calendar) (before lease.Calendar, err error) {
+	table := recordTables[stream]
+	err = s.use(func(d *database) error {
+		return d.scan(ctx, func(sc *scanner) error {
+			date, err := sc.number("SELECT max(date) + 1 FROM (SELECT date FROM "+table+" ORDER BY date LIMIT ?)", int64(batchRows))
+			before = lease.Calendar(date)
+			return err
+		})
+	})
+	if limit != 0 && (before == 0 || before > limit) {
+		before = limit
+	}
+	if err != nil || before == 0 {
+		return 0, err
+	}
+	// If the disk is too full even for a summary, the records must go anyway.
+	if err := s.summarize(ctx, before); err != nil && (limit != 0 || ctx.Err() != nil) {
+		return 0, err
+	}
+	return before, s.use(func(d *database) error {
+		return d.update(func(u *update) error { return u.deleteBefore(stream, before) })
+	})
+}
+
+func (u *update) deleteBefore(stream hv1.Stream, date lease.Calendar) error {
+	u.Covered[stream] = u.Covered[stream].Within(Range{Before(date), everything.Through})
+	u.Deleted[stream] = max(u.Deleted[stream], date)
+	clear(u.stored)
+	labelsBefore := date
+	if stream == Denials {
+		freed, err := u.number(`SELECT (SELECT total(? + octet_length(reason) + ifnull(octet_length(instance_id), 0)) FROM denials WHERE date < ?2)
+			+ (SELECT total(size) FROM pools WHERE stream = ?3 AND used_until <= ?2)
+			+ (SELECT total(size) FROM holders WHERE stream = ?3 AND used_until <= ?2) | 0`, int64(rowBytes), date, int64(stream))
+		if err != nil {
+			return err
+		}
+		u.DenialBytes -= freed
+	} else {
+		labelsBefore = DayOf(date) // the rest of the day needs the capacities from its start
+		if err := errors.Join(u.run("DELETE FROM capacities WHERE date < ?", labelsBefore), u.run("DELETE FROM outages WHERE until <= ?", date)); err != nil {
+			return err
+		}
+	}
+	return errors.Join(
+		u.run("DELETE FROM "+recordTables[stream]+" WHERE date < ?", date),
+		u.run("DELETE FROM pools WHERE stream = ? AND used_until <= ?", int64(stream), labelsBefore),
+		u.run("DELETE FROM holders WHERE stream = ? AND used_until <= ?", int64(stream), date))
+}

@@ -1,0 +1,236 @@
+package history
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"strings"
+
+	hv1 "github.com/seatkeeper/seatkeeper/fsm/proto/seatkeeper/history/v1"
+	"github.com/seatkeeper/seatkeeper/lease"
+)
+
+// Filter selects records. An empty field matches everything. The user, host and project match in any case if the policy
+// ignored case at the time.
+type Filter struct {
+	Tenant, Vendor, Feature, Version string
+	User, Host, Project              string
+}
+
+func (f *Filter) selectsHolders() bool { return f.User+f.Host+f.Project != "" }
+
+func (f *Filter) matchesFeature(tenant, vendor, feature string) bool {
+	return (f.Tenant == "" || f.Tenant == tenant) && (f.Vendor == "" || f.Vendor == vendor) && (f.Feature == "" || f.Feature == feature)
+}
+
+func (f *Filter) matchesHolder(h *hv1.Holder) bool {
+	is := func(want, name string) bool { return want == "" || NameKey(h, want) == NameKey(h, name) }
+	return is(f.User, h.User) && is(f.Host, h.Host) && is(f.Project, h.Project)
+}
+
+// where is the condition of a query.
+type where struct {
+	text string
+	args []any
+}
+
+func (w where) and(text string, args ...any) where {
+	return where{w.text + " AND " + text, append(w.args[:len(w.args):len(w.args)], args...)}
+}
+
+func inRange(r Range) where {
+	return where{"(date, log_index) > (?, ?) AND (date, log_index) <= (?, ?)", []any{r.After.Date, r.After.Index, r.Through.Date, r.Through.Index}}
+}
+
+// ofPools adds the filter's conditions on the pool. If payers is true, the feature also matches the leases that it pays
+// for.
+func (w where) ofPools(f *Filter, payers bool) where {
+	if f.Tenant+f.Vendor+f.Feature+f.Version == "" {
+		return w
+	}
+	return w.and(`+pool IN (SELECT id FROM pools WHERE ? IN ('', tenant) AND ? IN ('', vendor) AND ? IN ('', version)
+		AND (? IN ('', feature) OR ? AND paid_by = ?))`, f.Tenant, f.Vendor, f.Version, f.Feature, payers, f.Feature)
+}
+
+// ofHolders adds the filter's conditions on the holder. Records for which the condition "unless" is true are kept too.
+func (w where) ofHolders(f *Filter, unless string) where {
+	if !f.selectsHolders() {
+		return w
+	}
+	return w.and("("+unless+` OR +holder IN (SELECT id FROM holders WHERE (? IN ('', user) OR user_key = ?)
+		AND (? IN ('', host) OR host_key = ?) AND (? IN ('', project) OR project_key = ?)))`,
+		f.User, strings.ToLower(f.User), f.Host, strings.ToLower(f.Host), f.Project, strings.ToLower(f.Project))
+}
+
+// scanner reads the records of a database within one transaction, so they are consistent with its state.
+type scanner struct {
+	*conn
+	state
+	ctx     context.Context
+	rows    int
+	pools   map[int64]*hv1.Pool
+	holders map[int64]*hv1.Holder
+}
+
+// scan runs a function in a read transaction on its own connection.
+func scan(ctx context.Context, path string, fn func(*scanner) error) error {
+	c, err := openConn(path, "rw")
+	if err != nil {
+		return err
+	}
+	defer c.close()
+	s := &scanner{conn: c, ctx: ctx, pools: map[int64]*hv1.Pool{}, holders: map[int64]*hv1.Holder{}}
+	if err := c.run("PRAGMA query_only = 1; BEGIN"); err != nil {
+		return err
+	}
+	if s.state, err = loadState(c); err != nil {
+		return err
+	}
+	return fn(s)
+}
+
+// scan is like the function scan, but also stops when the database is closed.
+func (d *database) scan(ctx context.Context, fn func(*scanner) error) error {
+	both, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	defer context.AfterFunc(d.ctx, func() { cancel(ErrUnavailable) })()
+	return scan(both, d.path, fn)
+}
+
+// canceled returns an error if the caller has given up.
+func (s *scanner) canceled() error { return context.Cause(s.ctx) }
+
+// eachRecord is like conn.each, but stops when the caller has given up.
+func (s *scanner) eachRecord(query string, args []any, visit func(row) error) error {
+	if err := s.canceled(); err != nil {
+		return err
+	}
+	return s.each(query, args, func(r row) error {
+		if s.rows++; s.rows%1024 == 0 {
+			if err := s.canceled(); err != nil {
+				return err
+			}
+		}
+		return visit(r)
+	})
+}
+
+func label[T any](s *scanner, cache map[int64]*T, id int64, query string, decode func(row) *T) (*T, error) {
+	found := cache[id]
+	if found != nil {
+		return found, nil
+	}
+	if err := s.each(query, []any{id}, func(r row) error { found = decode(r); return nil }); err != nil {
+		return nil, err
+	}
+	if found == nil {
+		return nil, fmt.Errorf("%w: a record refers to a pool or holder that is missing", errDamaged)
+	}
+	if len(cache) >= maxCached {
+		clear(cache)
+	}
+	cache[id] = found
+	return found, nil
+}
+
+func (s *scanner) pool(id int64) (*hv1.Pool, error) {
+	return label(s, s.pools, id, "SELECT tenant, vendor, feature, version, license, paid_by, paid_by_version FROM pools WHERE id = ?", func(r row) *hv1.Pool {
+		return &hv1.Pool{Tenant: r.text(0), Vendor: r.text(1), Feature: r.text(2), Version: r.text(3), License: r.text(4), PaidBy: r.text(5), PaidByVersion: r.text(6)}
+	})
+}
+
+func (s *scanner) holder(id int64) (*hv1.Holder, error) {
+	return label(s, s.holders, id, "SELECT user, host, project, display, ip, vendor_defined, groups, host_groups, ignore_case FROM holders WHERE id = ?", func(r row) *hv1.Holder {
+		return &hv1.Holder{User: r.text(0), Host: r.text(1), Project: r.text(2), Display: r.text(3), Ip: r.text(4), VendorDefined: r.text(5),
+			Groups: listOf(r.text(6)), HostGroups: listOf(r.text(7)), IgnoreCase: r.bool(8)}
+	})
+}
+
+func listOf(text string) (list []string) {
+	if text != "[]" {
+		_ = json.Unmarshal([]byte(text), &list) // listText wrote it
+	}
+	return list
+}
+
+func (s *scanner) labelsOf(pool, holder int64) (p *hv1.Pool, h *hv1.Holder, err error) {
+	if p, err = s.pool(pool); err == nil {
+		h, err = s.holder(holder)
+	}
+	return p, h, err
+}
+
+func orderBy(last string, newestFirst bool) string {
+	if newestFirst {
+		return " ORDER BY date DESC, log_index DESC, " + last + " DESC"
+	}
+	return " ORDER BY date, log_index, " + last
+}
+
+// The columns of a lease that are needed to add up usage, and all of its columns.
+const (
+	usageColumns = "date, log_index, id, pool, holder, start, count, shared_seat, shared_payment, drawn"
+	leaseColumns = usageColumns + ", ending, duration, reason, overdraft, wait, session, instance_id"
+)
+
+// leases visits lease records in order. The callback may keep them.
+func (s *scanner) leases(columns string, w where, newestFirst bool, visit func(*hv1.Lease) error) error {
+	return s.eachRecord("SELECT "+columns+" FROM leases WHERE "+w.text+orderBy("id", newestFirst), w.args, func(r row) (err error) {
+		l := &hv1.Lease{Date: r.int(0), Index: r.int(1), Id: uint64(r.int(2)), Start: r.int(5), Count: int32(r.int(6)),
+			SharedSeat: uint32(r.int(7)), SharedPayment: uint32(r.int(8)), Drawn: int32(r.int(9))}
+		if columns == leaseColumns {
+			l.Ending, l.Duration, l.Reason, l.Overdraft = hv1.Ending(r.int(10)), r.int(11), uint32(r.int(12)), r.bool(13)
+			l.Wait, l.Session, l.InstanceId = r.int(14), r.bytes(15), r.text(16)
+		}
+		if l.Pool, l.Holder, err = s.labelsOf(r.int(3), r.int(4)); err != nil {
+			return err
+		}
+		return visit(l)
+	})
+}
+
+// denials visits denial and wait records in order. The callback may keep them.
+func (s *scanner) denials(w where, newestFirst bool, visit func(*hv1.Denial) error) error {
+	return s.eachRecord("SELECT * FROM denials WHERE "+w.text+orderBy("event", newestFirst), w.args, func(r row) (err error) {
+		d := &hv1.Denial{Date: r.int(0), Index: r.int(1), Event: r.int(2), Count: int32(r.int(5)), Drawn: int32(r.int(6)), Reason: r.text(7), Final: r.bool(8),
+			Queued: r.int(9), Wait: r.int(10), Session: r.bytes(11), InstanceId: r.text(12), Decided: r.bool(13), Retry: r.bool(14), Served: r.int(15)}
+		if d.Pool, d.Holder, err = s.labelsOf(r.int(3), r.int(4)); err != nil {
+			return err
+		}
+		return visit(d)
+	})
+}
+
+func (s *scanner) capacities(w where, visit func(*hv1.Capacity) error) error {
+	return s.eachRecord("SELECT * FROM capacities WHERE "+w.text+orderBy("pool", false), w.args, func(r row) error {
+		pool, err := s.pool(r.int(2))
+		if err != nil {
+			return err
+		}
+		return visit(&hv1.Capacity{Date: r.int(0), Index: r.int(1), Pool: pool, Seats: r.int(3)})
+	})
+}
+
+func (s *scanner) outages(w where, visit func(*hv1.Outage) error) error {
+	return s.eachRecord("SELECT * FROM outages WHERE "+w.text+" ORDER BY date, log_index", w.args, func(r row) error {
+		return visit(&hv1.Outage{Date: r.int(0), Index: r.int(1), End: r.int(2)})
+	})
+}
+
+// summary returns one part of a day's summary, or nil if the day has none.
+func (s *scanner) summary(day lease.Calendar, part hv1.Part) (found *hv1.Summary, err error) {
+	err = s.eachRecord("SELECT data FROM summaries WHERE day = ? AND part = ?", []any{day, int64(part)}, func(r row) error {
+		found = &hv1.Summary{}
+		if err := found.UnmarshalVT(r.bytes(0)); err != nil {
+			return fmt.Errorf("%w: %w", errDamaged, err)
+		}
+		return nil
+	})
+	return found, err
+}
+
+// summarized returns the days that have a summary, with its measure of lacking records.
+func (s *scanner) summarized() (map[lease.Calendar]int64, error) {
+	days := map[lease.Calendar]int64{}
+	return days, s.each("SELECT day, lacking FROM summaries WHERE part = 0", nil, func(r row) error { days[r.date(0)] = r.int(1); return nil })
+}

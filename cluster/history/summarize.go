@@ -1,0 +1,309 @@
+package history
+
+import (
+	"errors"
+	"slices"
+
+	hv1 "github.com/seatkeeper/seatkeeper/fsm/proto/seatkeeper/history/v1"
+	"github.com/seatkeeper/seatkeeper/lease"
+)
+
+// Query selects the usage that a report adds up. A bound of 0 leaves that end of the period open.
+type Query struct {
+	Filter
+	From, To lease.Calendar
+	Parts    []hv1.Part
+	Scope    Scope
+	// Cuts lists dates in ascending order that no piece may span, such as the starts of months.
+	Cuts []lease.Calendar
+	// Steps lists the edges of the steps of a report that needs only timelines, in ascending order. No step of a piece
+	// spans one of these edges, but a piece may extend beyond the period. Without Steps, a piece has 15-minute steps.
+	Steps []lease.Calendar
+	// NoDenials lets a report that needs no figures about denials skip their records.
+	NoDenials bool
+}
+
+// Piece is the usage of a period within one UTC day.
+type Piece struct {
+	// Edges are the edges of the timelines' steps, including the start and the end of the piece.
+	Edges  []lease.Calendar
+	Series map[hv1.Part][]*hv1.Series
+	Gaps   []Gap
+	window *window
+}
+
+// From returns the start of the piece.
+func (p *Piece) From() lease.Calendar { return p.Edges[0] }
+
+// To returns the end of the piece.
+func (p *Piece) To() lease.Calendar { return p.Edges[len(p.Edges)-1] }
+
+// Known returns how many milliseconds between two dates of the piece have data.
+func (p *Piece) Known(from, to lease.Calendar) int64 {
+	if p.window == nil {
+		p.window = newWindow(p.Edges, p.Gaps)
+	}
+	return p.window.time(from, to)
+}
+
+// maxStepValues limits the values in all timelines of a piece whose steps the caller chose.
+const maxStepValues = 2_000_000
+
+// ErrTooManySteps is returned if the timelines of one day would take too much memory.
+var ErrTooManySteps = errors.New("too many steps")
+
+// Summarize visits the pieces of a period, oldest first. It reads a day's stored summary where it can, and otherwise the
+// day's records. Its memory therefore does not depend on the length of the period.
+func (r *Reader) Summarize(q Query, visit func(*Piece) error) (Coverage, error) {
+	to := r.end(q.To)
+	c := r.coverage(q.From, to)
+	oldest := DayOf(min(r.oldestRecord(Usage), r.oldestRecord(Denials)))
+	if r.oldestSummary != 0 {
+		oldest = min(oldest, r.oldestSummary)
+	}
+	if q.From < oldest {
+		gaps, err := r.recordGaps(q.From, min(oldest, to), Usage)
+		if err != nil {
+			return c, err
+		}
+		c.Add(gaps...)
+	}
+	for from := max(q.From, oldest, r.Started); from < to; {
+		until := min(DayOf(from)+Day, to)
+		if i, _ := slices.BinarySearch(q.Cuts, from+1); i < len(q.Cuts) {
+			until = min(until, q.Cuts[i])
+		}
+		p, err := r.piece(&q, from, until, &c)
+		if err != nil {
+			return c, err
+		}
+		if p != nil {
+			for _, g := range p.Gaps {
+				if g.From, g.To = max(g.From, from), min(g.To, until); g.From < g.To && g.Reason != NotStarted && !(q.NoDenials && g.DenialsOnly) {
+					c.Add(g)
+				}
+			}
+			if err := visit(p); err != nil {
+				return c, err
+			}
+		}
+		from = until
+	}
+	return c, nil
+}
+
+// piece returns the usage of a period within one day. It returns nil if the day has been rounded to another period.
+func (r *Reader) piece(q *Query, from, to lease.Calendar, c *Coverage) (*Piece, error) {
+	day := DayOf(from)
+	head, err := r.summary(day, hv1.Part_PART_UNSPECIFIED)
+	if err != nil {
+		return nil, err
+	}
+	if head == nil || q.selectsHolders() {
+		return r.pieceOfRecords(q, from, to)
+	}
+	edges := q.edges(from, to)
+	whole := from <= max(day, r.Started) && to == day+Day
+	aligned := !slices.ContainsFunc(edges, func(e lease.Calendar) bool { return e%Quarter != 0 && e != r.Started })
+	hasRecords := r.lacking(Usage, Dates(day, day+Day)).length() <= missingUsage(head)
+	current := head.Lacking <= r.lackingFor(day, r.Now())
+	if hasRecords && !(current && aligned && (whole || q.Steps != nil)) {
+		return r.pieceOfRecords(q, from, to)
+	}
+	p, exact, err := r.pieceOfSummary(q, head)
+	switch noon := day + Day/2; {
+	case err != nil:
+		return nil, err
+	case !exact && hasRecords:
+		return r.pieceOfRecords(q, from, to)
+	case q.Steps != nil:
+		c.Rounded = c.Rounded || !aligned
+	case !whole:
+		if c.Rounded = true; from > max(noon, r.Started) || to <= max(noon, r.Started) {
+			return nil, nil
+		}
+	}
+	return p, nil
+}
+
+// edges returns the edges of the steps of a period.
+func (q *Query) edges(from, to lease.Calendar) []lease.Calendar {
+	edges := []lease.Calendar{from}
+	if q.Steps != nil {
+		first, _ := slices.BinarySearch(q.Steps, from+1)
+		end, _ := slices.BinarySearch(q.Steps, to)
+		return append(append(edges, q.Steps[first:end]...), to)
+	}
+	for e := from - from%Quarter + Quarter; e < to; e += Quarter {
+		edges = append(edges, e)
+	}
+	return append(edges, to)
+}
+
+func missingUsage(head *hv1.Summary) (total lease.Calendar) {
+	for _, g := range head.Gaps {
+		if g.Stream == Usage {
+			total += lease.Calendar(g.To - g.From)
+		}
+	}
+	return total
+}
+
+// lackingFor measures how many records that matter for a day's summary are lacking. The records around the day matter
+// only for the verdicts on its denials, so they weigh less.
+func (s *state) lackingFor(day, now lease.Calendar) (score int64) {
+	const weightOfDay = 1000
+	end := day + Day
+	for _, stream := range streams {
+		around := Dates(day-verdictWindow, end+verdictWindow)
+		if stream == Usage { // a grant is recorded when its lease ends, which can be at any time of the next day
+			around.Through = later(around.Through, earlier(Before(end+Day), Before(now-1)))
+		}
+		within, near := s.lacking(stream, Dates(day, end)), s.lacking(stream, around)
+		score += weightOfDay*(int64(within.length())+int64(len(within))) + int64(near.length())
+	}
+	return score
+}
+
+// pieceOfSummary reads a stored summary. The result is not exact if it would have to add up the peaks of several series.
+func (r *Reader) pieceOfSummary(q *Query, head *hv1.Summary) (p *Piece, exact bool, err error) {
+	day := lease.Calendar(head.Day)
+	p = &Piece{Edges: (&Query{}).edges(day, day+Day), Series: map[hv1.Part][]*hv1.Series{}, Gaps: r.beforeStart(day)}
+	for _, g := range head.Gaps {
+		gap := Gap{From: lease.Calendar(g.From), To: lease.Calendar(g.To), Reason: Missing, DenialsOnly: g.Stream == Denials}
+		if g.Stream == hv1.Stream_STREAM_UNSPECIFIED {
+			gap.Reason = Outage
+		}
+		p.Gaps = append(p.Gaps, gap)
+	}
+	scope, exact := q.Scope, true
+	if q.Vendor+q.Feature != "" {
+		scope = EachFeature
+	}
+	for _, part := range q.Parts {
+		s, err := r.summary(day, part)
+		if err != nil {
+			return nil, false, err
+		}
+		list := slices.DeleteFunc(s.GetSeries(), func(s *hv1.Series) bool {
+			return scopeOf(s) != scope || !q.matchesFeature(s.Tenant, s.Vendor, s.Feature) || scope != q.Scope && s.Version != ""
+		})
+		if scope != q.Scope {
+			exact = exact && len(list) <= 1 && q.Feature != ""
+			for _, s := range list {
+				s.Vendor, s.Feature = "", ""
+			}
+		}
+		p.Series[part] = list
+	}
+	return p, exact, nil
+}
+
+func (r *Reader) beforeStart(from lease.Calendar) []Gap {
+	if from >= r.Started {
+		return nil
+	}
+	return []Gap{{From: from, To: r.Started, Reason: NotStarted}}
+}
+
+func (r *Reader) pieceOfRecords(q *Query, from, to lease.Calendar) (*Piece, error) {
+	t, p, err := r.tallyUsage(q, from, to, []Scope{q.Scope})
+	if err != nil {
+		return nil, err
+	}
+	if !q.NoDenials {
+		f := q.Filter
+		f.Feature = "" // a denial also counts toward the feature that pays for it
+		if err := r.eachDenial(from, to, &f, func(d *hv1.Denial) error { t.addDenial(d); return nil }); err != nil {
+			return nil, err
+		}
+	}
+	p.Series = t.finish()
+	return p, nil
+}
+
+// tallyUsage adds up everything in a period within one day, except the denied attempts.
+func (r *Reader) tallyUsage(q *Query, from, to lease.Calendar, scopes []Scope) (*tally, *Piece, error) {
+	gaps, err := r.recordGaps(from, to, Usage, Denials)
+	if err != nil {
+		return nil, nil, err
+	}
+	p := &Piece{Edges: q.edges(from, to), Gaps: append(r.beforeStart(from), gaps...)}
+	p.window = newWindow(p.Edges, p.Gaps)
+	day, f := DayOf(from), &q.Filter
+	t := newTally(p.window, f, q.Parts, scopes)
+	if slices.Contains(q.Parts, hv1.Part_PART_TIMELINE) {
+		if err := r.capacities(inRange(r.dates(day, to)).ofPools(f, false), t.addCapacities()); err != nil {
+			return nil, nil, err
+		}
+		waits := inRange(r.dates(from, to)).and("queued != 0").ofPools(f, true).ofHolders(f, "0")
+		if err := r.denials(waits, false, func(d *hv1.Denial) error { t.addDenial(d); return nil }); err != nil {
+			return nil, nil, err
+		}
+	}
+	return t, p, r.spans(spanQuery{
+		day: day, from: from, to: to, columns: usageColumns,
+		// The part of a shared seat that falls to a holder depends on the other holders, so those are read too.
+		where: func(w where) where { return w.ofPools(f, true).ofHolders(f, "shared_seat OR shared_payment") },
+		live: func(l *hv1.Lease) bool {
+			p := l.Pool
+			return f.matchesFeature(p.Tenant, p.Vendor, p.Feature) || f.matchesFeature(p.Tenant, p.Vendor, p.PaidBy)
+		},
+	}, func(s span) error {
+		t.addSpan(s)
+		if q.Steps != nil && t.allocated > maxStepValues {
+			return ErrTooManySteps
+		}
+		return nil
+	})
+}
+
+// allParts lists the parts of a stored summary, apart from the one that has the gaps.
+var allParts = []hv1.Part{hv1.Part_PART_TIMELINE, hv1.Part_PART_FEATURE, hv1.Part_PART_VERSION, hv1.Part_PART_USER, hv1.Part_PART_HOST,
+	hv1.Part_PART_PROJECT, hv1.Part_PART_GROUP, hv1.Part_PART_HOST_GROUP}
+
+// summarizeDay computes and stores the summary of a day and the verdicts on its denials.
+func (r *Reader) summarizeDay(d *database, day lease.Calendar) error {
+	t, p, err := r.tallyUsage(&Query{Parts: allParts}, day, day+Day, []Scope{EachFeature, EachTenant, AllTenants})
+	if err != nil {
+		return err
+	}
+	var decided []*hv1.Denial
+	store := func(u *update) error {
+		for _, x := range decided {
+			if err := u.run("UPDATE denials SET decided = 1, retry = ?, served = ? WHERE (date, log_index, event) = (?, ?, ?)", x.Retry, x.Served, x.Date, x.Index, x.Event); err != nil {
+				return err
+			}
+		}
+		decided = decided[:0]
+		return nil
+	}
+	err = r.decide(day, day+Day, &Filter{}, func(x *hv1.Denial) error {
+		t.addDenial(x)
+		if decided = append(decided, x); len(decided) < batchRows {
+			return nil
+		}
+		return d.update(store)
+	})
+	if err != nil {
+		return err
+	}
+	head := &hv1.Summary{Day: int64(day), Lacking: r.lackingFor(day, r.Now())}
+	for _, g := range p.Gaps {
+		gap := &hv1.Gap{From: int64(g.From), To: int64(g.To), Stream: Usage}
+		switch {
+		case g.Reason == NotStarted:
+			continue
+		case g.Reason == Outage:
+			gap.Stream = hv1.Stream_STREAM_UNSPECIFIED
+		case g.DenialsOnly:
+			gap.Stream = Denials
+		}
+		head.Gaps = append(head.Gaps, gap)
+	}
+	parts, series := []*hv1.Summary{head}, t.finish()
+	for _, part := range allParts {
+		parts = append(parts, &hv1.Summary{Day: head.Day, Part: part, Lacking: head.Lacking, Series: series[part]})
+	}
+	return d.update(func(u *update) error { return errors.Join(store(u), u.addSummary(parts)) })
+}

@@ -1,0 +1,285 @@
+package history
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+
+	hv1 "github.com/seatkeeper/seatkeeper/fsm/proto/seatkeeper/history/v1"
+	"github.com/seatkeeper/seatkeeper/lease"
+	"github.com/seatkeeper/seatkeeper/lease/usage"
+)
+
+const (
+	// MaxKeys limits the totals of one part in one day, because clients can send any number of names. Further names are
+	// counted under the key Other.
+	MaxKeys = 100_000
+	Other   = "(other)"
+)
+
+// Scope says which features a series adds up.
+type Scope uint8
+
+// The scopes of a series. A series of several features does not count license tokens and suite seats, because it counts
+// the features that they pay for.
+const (
+	EachFeature Scope = iota
+	EachTenant
+	AllTenants // only for timelines
+)
+
+func scopeOf(s *hv1.Series) Scope {
+	switch {
+	case s.Feature != "":
+		return EachFeature
+	case s.Tenant != "":
+		return EachTenant
+	}
+	return AllTenants
+}
+
+// tally adds up the records of a period within one day.
+type tally struct {
+	*window
+	filter *Filter
+	parts  []hv1.Part
+	scopes []Scope
+	series map[seriesKey]*series
+	ofPool map[poolUse][]*series
+	keys   map[partScope]int // the number of totals
+	sweep
+}
+
+type seriesKey struct {
+	part                             hv1.Part
+	tenant, vendor, feature, version string
+}
+
+type partScope struct {
+	part  hv1.Part
+	scope Scope
+}
+
+// poolUse is a pool's own seats, or the license tokens or suite seats that pay for them.
+type poolUse struct {
+	pool    *hv1.Pool
+	payment bool
+}
+
+type series struct {
+	seriesKey
+	scope Scope
+	cells map[string]*cell
+}
+
+// cell is one total or one timeline.
+type cell struct {
+	total *hv1.Total
+	line  *timeline
+	level int64 // the seats in use at the sweep's position
+}
+
+// target is a cell that a record counts toward. A holder's charged time is divided among its groups, and the target is
+// number "nth" of "of" groups.
+type target struct {
+	*cell
+	nth, of int64
+}
+
+func newTally(w *window, f *Filter, parts []hv1.Part, scopes []Scope) *tally {
+	return &tally{window: w, filter: f, parts: parts, scopes: scopes, series: map[seriesKey]*series{}, ofPool: map[poolUse][]*series{},
+		keys: map[partScope]int{}, sweep: sweep{shares: map[shareKey]*share{}}}
+}
+
+func (u poolUse) feature() (name, version string) {
+	if u.payment {
+		return u.pool.PaidBy, u.pool.PaidByVersion
+	}
+	return u.pool.Feature, u.pool.Version
+}
+
+// seriesOf returns the series that the use of a pool counts toward.
+func (t *tally) seriesOf(u poolUse) []*series {
+	list, known := t.ofPool[u]
+	if known {
+		return list
+	}
+	p := u.pool
+	feature, version := u.feature()
+	if !t.filter.matchesFeature(p.Tenant, p.Vendor, feature) {
+		return nil
+	}
+	tenant, unlicensed := p.Tenant, p.Vendor == ""
+	if unlicensed && len(t.series) >= MaxKeys {
+		feature = Other
+	}
+	for _, scope := range t.scopes {
+		for _, part := range t.parts {
+			add := func(k seriesKey) {
+				if k.part = part; t.series[k] == nil {
+					t.series[k] = &series{k, scope, map[string]*cell{}}
+				}
+				list = append(list, t.series[k])
+			}
+			switch line := part == hv1.Part_PART_TIMELINE; {
+			case scope != EachFeature && u.payment && t.filter.Feature == "", scope == EachFeature && line && unlicensed:
+			case scope == EachFeature:
+				add(seriesKey{tenant: tenant, vendor: p.Vendor, feature: feature})
+				if line && version != "" {
+					add(seriesKey{tenant: tenant, vendor: p.Vendor, feature: feature, version: version})
+				}
+			case scope == EachTenant:
+				add(seriesKey{tenant: tenant})
+			case line:
+				add(seriesKey{})
+			}
+		}
+	}
+	if len(t.ofPool) >= maxCached {
+		clear(t.ofPool)
+	}
+	t.ofPool[u] = list
+	return list
+}
+
+func (t *tally) cellOf(s *series, key string) *cell {
+	c := s.cells[key]
+	if c != nil {
+		return c
+	}
+	if t.keys[partScope{s.part, s.scope}] >= MaxKeys && key != Other && key != "" {
+		return t.cellOf(s, Other)
+	}
+	t.keys[partScope{s.part, s.scope}]++
+	c = &cell{total: &hv1.Total{Key: key}}
+	if s.part == hv1.Part_PART_TIMELINE {
+		c.line = &timeline{Timeline: &hv1.Timeline{}, at: t.to(), levels: map[int64]int64{}}
+	}
+	s.cells[key] = c
+	return c
+}
+
+// targets returns the cells that a record counts toward. If versions is false, the timelines of single versions are left
+// out.
+func (t *tally) targets(u poolUse, h *hv1.Holder, versions bool) (list []target) {
+	if !t.filter.matchesHolder(h) {
+		return nil
+	}
+	all := t.seriesOf(u)
+	list = make([]target, 0, len(all))
+	for _, s := range all {
+		var key string
+		var groups []string
+		switch s.part {
+		case hv1.Part_PART_TIMELINE:
+			if s.version != "" && !versions {
+				continue
+			}
+		case hv1.Part_PART_VERSION:
+			_, key = u.feature()
+		case hv1.Part_PART_USER:
+			key = NameKey(h, h.User)
+		case hv1.Part_PART_HOST:
+			key = NameKey(h, h.Host)
+		case hv1.Part_PART_PROJECT:
+			key = NameKey(h, h.Project)
+		case hv1.Part_PART_GROUP:
+			groups = h.Groups
+		case hv1.Part_PART_HOST_GROUP:
+			groups = h.HostGroups
+		}
+		if len(groups) == 0 {
+			list = append(list, target{t.cellOf(s, key), 0, 1})
+		}
+		for i, name := range groups {
+			list = append(list, target{t.cellOf(s, name), int64(i), int64(len(groups))})
+		}
+	}
+	return list
+}
+
+// addCapacities sets the licensed seats of the timelines. The records must be in order of time and begin at midnight.
+func (t *tally) addCapacities() func(*hv1.Capacity) error {
+	versions := map[*series]map[string]int{}
+	return func(c *hv1.Capacity) error {
+		for _, s := range t.seriesOf(poolUse{pool: c.Pool}) {
+			if s.part != hv1.Part_PART_TIMELINE || s.scope != EachFeature {
+				continue
+			}
+			if versions[s] == nil {
+				versions[s] = map[string]int{}
+			}
+			versions[s][c.Pool.Version] = int(c.Seats)
+			total := 0
+			for _, seats := range versions[s] {
+				total = lease.AddSeats(total, seats)
+			}
+			t.cellOf(s, "").line.setCapacity(max(lease.Calendar(c.Date), t.from()), int64(total))
+		}
+		return nil
+	}
+}
+
+// addDenial counts a denied attempt, which must have its verdict, or a wait in the queue.
+func (t *tally) addDenial(d *hv1.Denial) {
+	waited, short := d.Queued != 0, usage.LacksSeats(lease.Reason(d.Reason))
+	if waited && d.Reason != "" && lease.Reason(d.Reason) != lease.Left {
+		return // the wait also has a denial record
+	}
+	unmet, step := !waited && Unmet(d), t.stepAt(lease.Calendar(d.Date))
+	if waited {
+		step = t.stepAt(lease.Calendar(d.Queued))
+	}
+	count := func(u poolUse, seats int32) {
+		for _, c := range t.targets(u, d.Holder, false) {
+			switch {
+			case c.line != nil:
+				if waited || short && !d.Retry {
+					*t.value(&c.line.Refused, step) += int64(seats)
+				}
+				if unmet {
+					*t.value(&c.line.Denials, step)++
+				}
+				if unmet && short {
+					*t.value(&c.line.Unmet, step) += int64(seats)
+				}
+			case !waited && !u.payment:
+				c.total.Attempts++
+				if unmet {
+					c.total.Denials++
+				}
+			}
+			if unmet && short {
+				c.total.Shortages++
+			}
+		}
+	}
+	count(poolUse{pool: d.Pool}, d.Count)
+	if d.Drawn > 0 && (waited || short) {
+		count(poolUse{d.Pool, true}, d.Drawn)
+	}
+}
+
+// finish returns the sorted series of each part.
+func (t *tally) finish() map[hv1.Part][]*hv1.Series {
+	t.sweepTo(t.from())
+	parts := map[hv1.Part][]*hv1.Series{}
+	for _, s := range slices.SortedFunc(maps.Values(t.series), func(a, b *series) int {
+		return cmp.Or(cmp.Compare(a.tenant, b.tenant), cmp.Compare(a.feature, b.feature), cmp.Compare(a.vendor, b.vendor), cmp.Compare(a.version, b.version))
+	}) {
+		out := &hv1.Series{Tenant: s.tenant, Vendor: s.vendor, Feature: s.feature, Version: s.version}
+		for _, key := range slices.Sorted(maps.Keys(s.cells)) {
+			switch c := s.cells[key]; {
+			case c.line != nil:
+				c.line.finish()
+				out.Timeline = c.line.Timeline
+			case c.total.Peak+c.total.Attempts+c.total.Shortages > 0:
+				out.Totals = append(out.Totals, c.total)
+			}
+		}
+		if out.Timeline != nil || out.Totals != nil {
+			parts[s.part] = append(parts[s.part], out)
+		}
+	}
+	return parts
+}

@@ -1,0 +1,312 @@
+package history
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+
+	hv1 "github.com/seatkeeper/seatkeeper/fsm/proto/seatkeeper/history/v1"
+	"github.com/seatkeeper/seatkeeper/lease"
+)
+
+// Chunk is the unit in which history is copied between nodes and to and from backups.
+type Chunk = hv1.Chunk
+
+// MaxChunkBytes limits the size of an encoded Chunk. Only the summary of a day with very many names comes near it.
+const MaxChunkBytes = 256 << 20
+
+// ErrBadChunk is returned for a chunk that cannot be part of this cluster's history.
+var ErrBadChunk = errors.New("invalid usage history")
+
+// Inventory says which parts of a cluster's history a node has.
+type Inventory struct {
+	Cluster string `json:"cluster"`
+	// Started is when the cluster started, or 0 if that is unknown.
+	Started lease.Calendar `json:"started"`
+	// Usage and Denials are the ranges for which the node has the records.
+	Usage   Ranges `json:"usage"`
+	Denials Ranges `json:"denials"`
+	// Summaries lists the days that have a summary, each with its measure of lacking records (lower is better).
+	Summaries map[lease.Calendar]int64 `json:"summaries"`
+}
+
+// Of returns the ranges of a stream.
+func (i *Inventory) Of(stream hv1.Stream) Ranges {
+	if stream == Denials {
+		return i.Denials
+	}
+	return i.Usage
+}
+
+// Selection is a part of the history within one day: either a range of one stream, or the day's summary.
+type Selection struct {
+	Stream  hv1.Stream     `json:"stream,omitempty"`
+	Range   Range          `json:"range,omitzero"`
+	Summary lease.Calendar `json:"summary,omitempty"`
+}
+
+// Beyond returns the parts of this inventory that another lacks: first the summaries, and then the records from the newest
+// to the oldest. Records after the position upTo are left out.
+func (i *Inventory) Beyond(other *Inventory, upTo Position) (parts []Selection) {
+	for _, day := range slices.Backward(slices.Sorted(maps.Keys(i.Summaries))) {
+		if lacking, found := other.Summaries[day]; !found || i.Summaries[day] < lacking {
+			parts = append(parts, Selection{Summary: day})
+		}
+	}
+	summaries := len(parts)
+	for _, stream := range streams {
+		for _, have := range i.Of(stream).Within(Range{Through: upTo}) {
+			for _, lacking := range other.Of(stream).Lacking(have) {
+				for _, r := range lacking.byDay() {
+					parts = append(parts, Selection{Stream: stream, Range: r})
+				}
+			}
+		}
+	}
+	slices.SortStableFunc(parts[summaries:], func(a, b Selection) int { return b.Range.Through.Compare(a.Range.Through) })
+	return parts
+}
+
+func (s *scanner) inventory(cluster string) (Inventory, error) {
+	days, err := s.summarized()
+	return Inventory{Cluster: cluster, Started: s.Started, Usage: s.Covered[Usage], Denials: s.Covered[Denials], Summaries: days}, err
+}
+
+// scanNow runs a function in a read transaction that includes all observed entries.
+func (s *Store) scanNow(ctx context.Context, fn func(cluster string, sc *scanner) error) error {
+	if err := s.flush(ctx, false); err != nil {
+		return err
+	}
+	return s.use(func(d *database) error {
+		return d.scan(ctx, func(sc *scanner) error { return fn(d.cluster, sc) })
+	})
+}
+
+// Inventory returns what the store has.
+func (s *Store) Inventory(ctx context.Context) (i Inventory, err error) {
+	err = s.scanNow(ctx, func(cluster string, sc *scanner) error { i, err = sc.inventory(cluster); return err })
+	return i, err
+}
+
+// Wanted returns the parts of another node's inventory that this store lacks and would keep. It leaves out the entries
+// that this node has not applied yet, because it will record those itself.
+func (s *Store) Wanted(ctx context.Context, offered Inventory) (wanted []Selection, err error) {
+	s.mu.Lock()
+	applied := s.observer.at
+	s.mu.Unlock()
+	err = s.scanNow(ctx, func(cluster string, sc *scanner) error {
+		own, err := sc.inventory(cluster)
+		if err != nil || cluster != offered.Cluster {
+			return err
+		}
+		floors, summaryFloor := s.floors(&sc.state)
+		own.Usage, own.Denials = own.Usage.With(Dates(0, floors[Usage])), own.Denials.With(Dates(0, floors[Denials]))
+		wanted = slices.DeleteFunc(offered.Beyond(&own, applied), func(sel Selection) bool { return sel.Summary != 0 && sel.Summary < summaryFloor })
+		return nil
+	})
+	return wanted, err
+}
+
+// Export passes a part of the history to send, in chunks. Ranges that the store lacks are skipped. The same records always
+// give the same chunks.
+func (s *Store) Export(ctx context.Context, sel Selection, send func(*Chunk) error) error {
+	return s.scanNow(ctx, func(cluster string, sc *scanner) error { return sc.export(cluster, sel, send) })
+}
+
+// chunker collects records and sends them in chunks of at most batchRows.
+type chunker struct {
+	*Chunk
+	rows int
+	send func(*Chunk) error
+}
+
+func (s *scanner) newChunker(cluster string, stream hv1.Stream, send func(*Chunk) error) *chunker {
+	return &chunker{Chunk: &Chunk{ClusterId: cluster, Started: int64(s.Started), SampleUntil: int64(s.SampleUntil), Stream: stream}, send: send}
+}
+
+func (c *chunker) added() error {
+	if c.rows++; c.rows < batchRows {
+		return nil
+	}
+	return c.flush()
+}
+
+func (c *chunker) flush() error {
+	full := c.Chunk
+	c.Chunk, c.rows = &Chunk{ClusterId: full.ClusterId, Started: full.Started, SampleUntil: full.SampleUntil, Stream: full.Stream}, 0
+	return c.send(full)
+}
+
+func (s *scanner) export(cluster string, sel Selection, send func(*Chunk) error) error {
+	c := s.newChunker(cluster, sel.Stream, send)
+	if sel.Summary != 0 {
+		for _, part := range append([]hv1.Part{hv1.Part_PART_UNSPECIFIED}, allParts...) {
+			summary, err := s.summary(sel.Summary, part)
+			if err != nil || summary == nil {
+				return err
+			}
+			c.Summaries = append(c.Summaries, summary)
+		}
+		return c.flush()
+	}
+	if sel.Stream != Usage && sel.Stream != Denials {
+		return fmt.Errorf("unknown stream %d", sel.Stream)
+	}
+	for _, r := range s.Covered[sel.Stream].Within(sel.Range) {
+		if err := s.exportRange(c, inRange(r)); err != nil {
+			return err
+		}
+		c.Completes = r.message()
+		if err := c.flush(); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (s *scanner) exportRange(c *chunker, w where) error {
+	if c.Stream == Denials {
+		return s.denials(w, false, func(d *hv1.Denial) error { c.Denials = append(c.Denials, d); return c.added() })
+	}
+	if err := s.outages(w, func(o *hv1.Outage) error { c.Outages = append(c.Outages, o); return c.added() }); err != nil {
+		return err
+	}
+	if err := s.capacities(w, func(x *hv1.Capacity) error { c.Capacities = append(c.Capacities, x); return c.added() }); err != nil {
+		return err
+	}
+	return s.leases(leaseColumns, w, false, func(l *hv1.Lease) error { c.Leases = append(c.Leases, l); return c.added() })
+}
+
+// ExportLive passes records of the live leases of a view to send. A backup needs them, because the use of those leases
+// since midnight is not recorded yet. They must be imported before the usage records that end at the view's position.
+func ExportLive(v View, send func(*Chunk) error) error {
+	var convert converter
+	c, at := (&scanner{}).newChunker(v.Cluster, Usage, send), v.Position()
+	for e := range v.Ledger.LiveLeases {
+		if e.StartDate >= at.Date {
+			continue
+		}
+		event := *e
+		c.Leases = append(c.Leases, convert.lease(&hv1.Lease{}, &event, at, cut, v.Ledger.AllPolicies()))
+		if err := c.added(); err != nil {
+			return err
+		}
+	}
+	if c.rows == 0 {
+		return nil
+	}
+	return c.flush()
+}
+
+// Import adds the chunks of one export to a store.
+type Import struct {
+	store *Store
+	db    *database
+	err   error
+}
+
+// NewImport begins an import.
+func (s *Store) NewImport() *Import { return &Import{store: s} }
+
+// Add stores the records of a chunk that the store lacks and would keep, so importing the same history again changes
+// nothing. Chunks must be added in the order of their export. After an error, all further calls fail.
+func (in *Import) Add(ctx context.Context, c *Chunk) error {
+	s := in.store
+	if in.err == nil && in.db == nil {
+		in.err = s.flush(ctx, false) // the entry that restored a backup may have changed the cluster ID
+	}
+	if in.err == nil {
+		in.err = errors.Join(ctx.Err(), checkChunk(c))
+	}
+	if in.err != nil {
+		return in.err
+	}
+	in.err = s.use(func(d *database) error {
+		switch {
+		case d.cluster != c.ClusterId:
+			return fmt.Errorf("%w: it belongs to cluster %.40s, but this is cluster %s", ErrBadChunk, c.ClusterId, d.cluster)
+		case in.db != nil && in.db != d: // the earlier chunks were lost with a damaged database
+			return ErrUnavailable
+		}
+		in.db = d
+		return d.update(func(u *update) error {
+			floors, summaryFloor := s.floors(&u.state)
+			return u.addChunk(c, floors[c.Stream], summaryFloor)
+		})
+	})
+	if c.Completes != nil || c.Summaries != nil {
+		wake(s.maintenanceDue)
+	}
+	return in.err
+}
+
+// latestDate is later than any date that the ledger accepts.
+const latestDate = 253402300800000 // the year 10000
+
+// checkChunk refuses a chunk that would make reports fail.
+func checkChunk(c *Chunk) error {
+	validDate := func(dates ...int64) bool {
+		return !slices.ContainsFunc(dates, func(d int64) bool { return d < 0 || d > latestDate })
+	}
+	ok := validDate(c.Started, c.SampleUntil, c.Completes.GetAfterDate(), c.Completes.GetThroughDate()) &&
+		(c.Stream == Usage && c.Denials == nil || c.Stream == Denials && len(c.Leases)+len(c.Capacities)+len(c.Outages) == 0 || c.Stream == 0 && c.Completes == nil) &&
+		!slices.ContainsFunc(c.Leases, func(l *hv1.Lease) bool {
+			return l.Pool == nil || l.Holder == nil || l.Count < 1 || l.Drawn < 0 || !validDate(l.Date, l.Start)
+		}) &&
+		!slices.ContainsFunc(c.Denials, func(d *hv1.Denial) bool { return d.Pool == nil || d.Holder == nil || !validDate(d.Date) }) &&
+		!slices.ContainsFunc(c.Capacities, func(x *hv1.Capacity) bool { return x.Pool == nil || !validDate(x.Date) })
+	for i, s := range c.Summaries {
+		ok = ok && len(c.Summaries) == len(allParts)+1 && int(s.Part) == i && s.Day == c.Summaries[0].Day && s.Day > 0 && validDate(s.Day) && lease.Calendar(s.Day)%Day == 0
+		for _, x := range s.Series {
+			l := x.GetTimeline()
+			for _, list := range [][]int64{l.GetPeaks(), l.GetCharged(), l.GetGranted(), l.GetRefused(), l.GetUnmet(), l.GetDenials()} {
+				ok = ok && (len(list) == 0 || len(list) == int(Day/Quarter))
+			}
+			ok = ok && len(l.GetLevels()) == len(l.GetLevelTimes()) && (l != nil) == (s.Part == hv1.Part_PART_TIMELINE)
+		}
+	}
+	if !ok {
+		return fmt.Errorf("%w: a record is malformed", ErrBadChunk)
+	}
+	return nil
+}
+
+func (u *update) addChunk(c *Chunk, floor, summaryFloor lease.Calendar) error {
+	u.noteStart(lease.Calendar(c.Started))
+	u.SampleUntil = max(u.SampleUntil, lease.Calendar(c.SampleUntil))
+	if len(c.Summaries) > 0 && lease.Calendar(c.Summaries[0].Day) >= summaryFloor {
+		if err := u.addSummary(c.Summaries); err != nil {
+			return err
+		}
+	}
+	if c.Stream == hv1.Stream_STREAM_UNSPECIFIED {
+		return nil
+	}
+	have := u.Covered[c.Stream].With(Dates(0, floor))
+	if err := errors.Join(addLacking(have, c.Leases, u.addLease), addLacking(have, c.Denials, u.addDenial),
+		addLacking(have, c.Capacities, u.addCapacity), addLacking(have, c.Outages, u.addOutage)); err != nil {
+		return err
+	}
+	if c.Completes != nil {
+		u.Covered[c.Stream] = u.Covered[c.Stream].With(rangeOf(c.Completes).within(Range{Before(floor), everything.Through}))
+	}
+	return nil
+}
+
+type record interface {
+	GetDate() int64
+	GetIndex() int64
+}
+
+func addLacking[R record](have Ranges, records []R, add func(R) error) error {
+	for _, r := range records {
+		if !have.contains(Position{lease.Calendar(r.GetDate()), r.GetIndex()}) {
+			if err := add(r); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}

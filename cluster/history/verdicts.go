@@ -1,0 +1,108 @@
+package history
+
+import (
+	"iter"
+	"time"
+
+	hv1 "github.com/seatkeeper/seatkeeper/fsm/proto/seatkeeper/history/v1"
+	"github.com/seatkeeper/seatkeeper/lease"
+	"github.com/seatkeeper/seatkeeper/lease/usage"
+)
+
+// verdictWindow is how far before and after a denial the records matter for its verdict.
+const verdictWindow = lease.Calendar(usage.ServedWithin / time.Millisecond)
+
+// Unmet reports whether a denied attempt is a true denial.
+func Unmet(d *hv1.Denial) bool {
+	return usage.Verdict{Retry: d.Retry, Served: lease.Calendar(d.Served)}.Unmet()
+}
+
+// eachDenial visits the denied attempts of a period within one day, with their verdicts and in no particular order.
+func (r *Reader) eachDenial(from, to lease.Calendar, f *Filter, visit func(*hv1.Denial) error) error {
+	w := inRange(r.dates(from, to)).and("queued = 0").ofPools(f, false).ofHolders(f, "0")
+	switch undecided, err := r.number("SELECT 1 FROM denials WHERE NOT decided AND "+w.text, w.args...); {
+	case err != nil:
+		return err
+	case undecided == 0:
+		return r.denials(w, true, visit)
+	}
+	return r.decide(from, to, f, func(d *hv1.Denial) error {
+		if f.matchesFeature(d.Pool.Tenant, d.Pool.Vendor, d.Pool.Feature) && f.matchesHolder(d.Holder) {
+			return visit(d)
+		}
+		return nil
+	})
+}
+
+// decide computes the verdicts on the denied attempts of a period, and visits the attempts in no particular order. It
+// covers at least the features of the attempts that match the filter.
+func (r *Reader) decide(from, to lease.Calendar, f *Filter, visit func(*hv1.Denial) error) (err error) {
+	denied := inRange(r.dates(from, to)).and("queued = 0").ofPools(f, false).ofHolders(f, "0")
+	if found, err := r.number("SELECT 1 FROM denials WHERE "+denied.text, denied.args...); err != nil || found == 0 {
+		return err
+	}
+	ofFeatures := func(w where) where {
+		return w.and(`+pool IN (SELECT id FROM pools WHERE (tenant, feature) IN
+			(SELECT tenant, feature FROM pools WHERE id IN (SELECT pool FROM denials WHERE `+denied.text+")))", denied.args...)
+	}
+	var failed error
+	demand := usage.NewDemand(func(d *hv1.Denial, v usage.Verdict) {
+		if date := lease.Calendar(d.Date); from <= date && date < to && failed == nil {
+			d.Retry, d.Served = v.Retry, int64(v.Served)
+			failed = visit(d)
+		}
+	})
+	first, last := max(from-verdictWindow, 0), min(to+verdictWindow, r.Now())
+	next, stop := iter.Pull(func(yield func(*hv1.Denial) bool) {
+		err := r.denials(ofFeatures(inRange(r.dates(first, last)).and("queued = 0")), true, func(d *hv1.Denial) error {
+			if !yield(d) {
+				return errStop
+			}
+			return nil
+		})
+		if failed == nil {
+			failed = err
+		}
+	})
+	defer stop()
+
+	// Sweep backward through the denials and the starts and ends of leases. A denial in the same millisecond as a grant
+	// counts as coming after the grant.
+	var held starts[span]
+	begin := func(at lease.Calendar, s span) {
+		a := attemptOf(at, s.Pool, s.Holder, s.Count, s.Session, s.InstanceId)
+		if demand.Holding(&a, -1); s.granted() {
+			demand.Granted(&a)
+		}
+	}
+	d, more := next()
+	sweepTo := func(date lease.Calendar) {
+		for ; more && lease.Calendar(d.Date) >= date && failed == nil; d, more = next() {
+			held.takeSince(lease.Calendar(d.Date)+1, begin)
+			a := attemptOf(lease.Calendar(d.Date), d.Pool, d.Holder, d.Count, d.Session, d.InstanceId)
+			demand.Denied(d, &a, d.Final)
+		}
+		held.takeSince(date, begin)
+	}
+	for day := DayOf(last - 1); day >= DayOf(first); day -= Day {
+		q := spanQuery{day: day, from: first, to: last, columns: leaseColumns, where: ofFeatures, live: func(*hv1.Lease) bool { return true }}
+		err := r.spans(q, func(s span) error {
+			sweepTo(s.until)
+			a := attemptOf(s.until, s.Pool, s.Holder, s.Count, nil, "")
+			demand.Holding(&a, 1)
+			held.add(s.from, s)
+			return failed
+		})
+		if err != nil {
+			return err
+		}
+	}
+	sweepTo(0)
+	demand.Flush()
+	return failed
+}
+
+func attemptOf(date lease.Calendar, p *hv1.Pool, h *hv1.Holder, count int32, session []byte, instance string) usage.Attempt {
+	return usage.Attempt{Date: date, Tenant: p.Tenant, Feature: p.Feature, Version: p.Version, Count: int(count), Session: SessionOf(session),
+		User: NameKey(h, h.User), Host: NameKey(h, h.Host), InstanceID: instance}
+}

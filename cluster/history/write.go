@@ -1,0 +1,221 @@
+package history
+
+import (
+	"context"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	hv1 "github.com/seatkeeper/seatkeeper/fsm/proto/seatkeeper/history/v1"
+	"github.com/seatkeeper/seatkeeper/lease"
+)
+
+const (
+	// maxQueued limits the events that wait for a slow disk. The range of further entries is left as a gap.
+	maxQueued = 1 << 18
+	// writeDelay batches many entries into one transaction. The delay loses nothing, because readers flush the queue and
+	// Raft replays the entries after a crash.
+	writeDelay = 250 * time.Millisecond
+	// writeAt is the number of queued events at which the delay is skipped, so that the events do not pile up in memory.
+	writeAt = 1 << 13
+)
+
+// batch is the entries for one write.
+type batch struct {
+	entries []entry
+	events  int
+	durable bool
+	written chan struct{} // closed after the write, even if it failed; nil unless somebody is waiting
+}
+
+// enqueue passes an entry to the writer. The caller holds s.mu.
+func (s *Store) enqueue(e entry) {
+	s.observer.queued = e.covers.Through
+	b := &s.next
+	if b.events > maxQueued {
+		s.status.WriteError = errTooSlow
+		return
+	}
+	b.entries, b.events = append(b.entries, e), b.events+len(e.events)+1
+	switch {
+	case b.events >= writeAt:
+		wake(s.writeDue)
+	case len(b.entries) == 1:
+		s.delay.Reset(writeDelay)
+	}
+}
+
+// enqueueProgress tells the writer about the entries that had nothing to record. The caller holds s.mu.
+func (s *Store) enqueueProgress() {
+	if o := &s.observer; o.at.Date != 0 {
+		s.enqueue(entry{cluster: o.cluster, covers: Range{o.queued, later(o.at, o.queued)}})
+	}
+}
+
+func wake(c chan struct{}) {
+	select {
+	case c <- struct{}{}:
+	default:
+	}
+}
+
+// flush waits until the writer has processed all observed entries.
+func (s *Store) flush(ctx context.Context, durable bool) error {
+	s.mu.Lock()
+	s.enqueueProgress()
+	if s.next.written == nil {
+		s.next.written = make(chan struct{})
+	}
+	written := s.next.written
+	s.next.durable = s.next.durable || durable
+	s.mu.Unlock()
+	wake(s.writeDue)
+	select {
+	case <-written:
+		return nil
+	case <-s.ctx.Done():
+		return ErrUnavailable
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+// Persist waits until all observed entries are on disk, or until writing them has failed. Call it before a snapshot is
+// stored, because Raft does not replay the entries that a snapshot contains.
+func (s *Store) Persist() { _ = s.flush(context.Background(), true) }
+
+func (s *Store) keepWriting() {
+	var convert converter
+	for last := false; !last; {
+		select {
+		case <-s.writeDue:
+		case <-s.delay.C:
+		case <-s.ctx.Done():
+			last = true
+		}
+		s.mu.Lock()
+		if last {
+			s.enqueueProgress()
+		}
+		b := s.next
+		s.next = batch{}
+		s.mu.Unlock()
+		s.write(b.entries, b.durable || last, &convert)
+		if b.written != nil {
+			close(b.written)
+		}
+	}
+}
+
+// write stores entries. If it fails, their range stays a gap, which the node fills from a peer.
+func (s *Store) write(entries []entry, durable bool, convert *converter) {
+	for len(entries) > 0 {
+		n := 1
+		for n < len(entries) && entries[n].cluster == entries[0].cluster {
+			n++
+		}
+		err := s.writeTo(entries[0].cluster, entries[:n], durable, convert)
+		if isDamage(err) { // the second attempt goes to a new database
+			err = s.writeTo(entries[0].cluster, entries[:n], durable, convert)
+		}
+		s.report(func(st *Status) { st.WriteError = err })
+		entries = entries[n:]
+	}
+}
+
+func (s *Store) writeTo(cluster string, entries []entry, durable bool, convert *converter) error {
+	if err := s.switchTo(cluster); err != nil {
+		return err
+	}
+	return s.use(func(d *database) error {
+		transaction := d.update
+		if durable {
+			transaction = d.updateDurably
+		}
+		return transaction(func(u *update) error {
+			for i := range entries {
+				if err := u.addEntry(&entries[i], convert); err != nil {
+					return err
+				}
+			}
+			return nil
+		})
+	})
+}
+
+func (u *update) addEntry(e *entry, convert *converter) error {
+	if e.starts {
+		u.noteStart(e.covers.Through.Date)
+	}
+	for _, stream := range streams {
+		if len(u.Covered[stream].Lacking(e.covers)) == 0 {
+			continue // Raft has replayed the entry, or it was fetched from a peer
+		}
+		add := u.addUsageOf
+		if stream == Denials {
+			add = u.addDenialsOf
+		}
+		if err := add(e, convert); err != nil {
+			return err
+		}
+		u.Covered[stream] = u.Covered[stream].With(e.covers)
+	}
+	return nil
+}
+
+func (u *update) addDenialsOf(e *entry, convert *converter) error {
+	for i := range e.events {
+		if x := &e.events[i]; x.Kind == lease.Denied || x.Kind == lease.Dequeued {
+			if err := u.addDenial(convert.denial(x, e.covers.Through, i, e.policies)); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+func (u *update) addUsageOf(e *entry, convert *converter) error {
+	for _, o := range e.outages {
+		if err := u.addOutage(o); err != nil {
+			return err
+		}
+	}
+	for _, x := range e.capacities {
+		for _, c := range x.list {
+			pool := convert.pool(poolKey{tenant: c.Tenant, vendor: c.Vendor, feature: c.Feature, version: c.Version})
+			if err := u.addCapacity(&hv1.Capacity{Date: int64(x.at.Date), Index: x.at.Index, Pool: pool, Seats: int64(c.Seats)}); err != nil {
+				return err
+			}
+		}
+	}
+	var l hv1.Lease
+	add := func(x *lease.Event, ending hv1.Ending, wanted bool) error {
+		for _, m := range e.midnights {
+			if x.StartDate < m {
+				if err := u.addLease(convert.lease(&l, x, Before(m), midnight, e.policies)); err != nil {
+					return err
+				}
+			}
+		}
+		if !wanted {
+			return nil
+		}
+		return u.addLease(convert.lease(&l, x, e.covers.Through, ending, e.policies))
+	}
+	if e.live != nil {
+		for x := range e.live.LiveLeases {
+			regrouped := e.regrouped != nil && x.StartDate < x.Date && !proto.Equal(convert.holderOf(x, e.policies), convert.holderOf(x, *e.regrouped))
+			if err := add(x, cut, regrouped); err != nil {
+				return err
+			}
+		}
+	}
+	for i := range e.events {
+		if x := &e.events[i]; x.Kind == lease.Ended {
+			if err := add(x, ended, true); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}

@@ -1,0 +1,188 @@
+package reports
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"sort"
+	"time"
+
+	"github.com/seatkeeper/seatkeeper/cluster/history"
+	hv1 "github.com/seatkeeper/seatkeeper/fsm/proto/seatkeeper/history/v1"
+	"github.com/seatkeeper/seatkeeper/lease"
+	"github.com/seatkeeper/seatkeeper/rpc/apierror"
+	"github.com/seatkeeper/seatkeeper/rpc/decode"
+	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
+)
+
+// Defaults and limits of concurrency reports.
+const (
+	defaultStep = 15 * time.Minute
+	maxStep     = 365 * 24 * time.Hour
+	// maxPoints limits the size of a response. The limit is enough for one day of data on 300 features, in five-minute
+	// steps.
+	maxPoints = 100_000
+)
+
+var errTooManyPoints = apierror.Invalid(fmt.Sprintf(
+	"the report is too large: it exceeds the limit of %d points; use longer steps or a shorter time range, or specify a feature", maxPoints))
+
+// Concurrency implements pb.HistoryServer.
+func (s *Service) Concurrency(ctx context.Context, req *pb.ConcurrencyRequest) (*pb.ConcurrencyResponse, error) {
+	q, err := historyQuery(req)
+	if err != nil {
+		return nil, err
+	}
+	if q.From == 0 {
+		return nil, apierror.Invalid("from is missing; specify the start of the time range")
+	}
+	next, zone, err := stepOf(req)
+	if err != nil {
+		return nil, err
+	}
+	answer := &pb.ConcurrencyResponse{}
+	return answer, s.read(ctx, s.historySlots, func(r reader) error {
+		q.Parts, q.Steps = []hv1.Part{hv1.Part_PART_TIMELINE}, next.edges(q.From, cmp.Or(q.To, max(r.Now(), q.From+1)), zone, maxPoints)
+		if q.Steps == nil {
+			return errTooManyPoints
+		}
+		chart := &chart{edges: q.Steps, known: make([]int64, len(q.Steps)-1), lines: map[featureKey]*line{}, byVersion: req.GetByVersion(), unused: q.Feature != ""}
+		c, err := r.Summarize(q, chart.add)
+		answer.Coverage, answer.Truncated = r.coverage(c, q.To)
+		answer.Points = chart.points()
+		return err
+	})
+}
+
+// stepOf returns the function that finds the start of the next step.
+func stepOf(req *pb.ConcurrencyRequest) (calendarUnit, *time.Location, error) {
+	zone, err := loadZone(req.GetZone())
+	unit, known := calendarUnits[req.GetUnit()]
+	switch {
+	case err != nil:
+		return nil, nil, err
+	case req.GetUnit() != "" && !known:
+		return nil, nil, apierror.Invalid(fmt.Sprintf("unknown unit %.40q; use day, week or month", req.GetUnit()))
+	case known && req.GetStepMs() != 0:
+		return nil, nil, apierror.Invalid("unit and step_ms cannot be combined; specify one of them")
+	case known:
+		return unit, zone, nil
+	case req.GetZone() != "":
+		return nil, nil, apierror.Invalid("zone applies only to a calendar unit; specify unit, or omit zone")
+	}
+	step := cmp.Or(time.Duration(min(req.GetStepMs(), uint64(maxStep.Milliseconds())))*time.Millisecond, defaultStep)
+	return func(t time.Time) time.Time { return t.Add(step) }, zone, nil
+}
+
+// chart adds up the pieces of a concurrency report.
+type chart struct {
+	edges     []lease.Calendar
+	known     []int64 // the milliseconds of each step that have data
+	lines     map[featureKey]*line
+	drawn     int // the number of lines that have steps
+	byVersion bool
+	unused    bool // also list the features that are licensed but were not used
+}
+
+type line struct {
+	steps    []step // nil until the feature is used
+	capacity capacityHistory
+}
+
+type step struct{ peak, charged, denials int64 }
+
+// stepAt returns the step that contains a date, or -1.
+func (c *chart) stepAt(date lease.Calendar) int {
+	if i := sort.Search(len(c.edges), func(i int) bool { return c.edges[i] > date }); i < len(c.edges) {
+		return i - 1
+	}
+	return -1
+}
+
+func (c *chart) add(p *history.Piece) error {
+	to := make([]int, len(p.Edges)-1) // the chart's step for each step of the piece
+	for i := range to {
+		if to[i] = c.stepAt(p.Edges[i]); to[i] >= 0 {
+			c.known[to[i]] += p.Known(p.Edges[i], p.Edges[i+1])
+		}
+	}
+	for _, s := range p.Series[hv1.Part_PART_TIMELINE] {
+		if (s.Version != "") != c.byVersion {
+			continue
+		}
+		l, t := c.lines[keyOf(s)], s.Timeline
+		if l == nil {
+			l = &line{}
+			c.lines[keyOf(s)] = l
+		}
+		l.capacity.add(t.Capacity, p.To())
+		for i, n := range to {
+			if n < 0 || l.steps == nil && !c.unused && at(t.Peaks, i)+at(t.Denials, i) == 0 {
+				continue
+			}
+			if l.steps == nil {
+				if c.drawn++; c.drawn*len(c.known) > maxPoints {
+					return errTooManyPoints
+				}
+				l.steps = make([]step, len(c.known))
+			}
+			x := &l.steps[n]
+			x.peak, x.charged, x.denials = max(x.peak, at(t.Peaks, i)), x.charged+at(t.Charged, i), x.denials+at(t.Denials, i)
+		}
+	}
+	return nil
+}
+
+func (c *chart) points() (points []*pb.ConcurrencyPoint) {
+	for _, k := range slices.SortedFunc(maps.Keys(c.lines), featureKey.compare) {
+		l := c.lines[k]
+		for i, x := range l.steps {
+			p := &pb.ConcurrencyPoint{Tenant: k.tenant, Vendor: k.vendor, Feature: k.feature, Version: k.version, Start: decode.FormatDate(c.edges[i]),
+				Peak: int32(x.peak), Mean: float64(x.charged) / float64(max(c.known[i], 1)), Denials: uint32(x.denials), NoData: c.known[i] == 0}
+			if seats, known := l.capacity.highest(c.edges[i], c.edges[i+1]); known {
+				p.Capacity = new(int32(seats))
+			}
+			points = append(points, p)
+		}
+	}
+	return points
+}
+
+// capacityHistory lists the periods in which a number of licensed seats was recorded, oldest first.
+type capacityHistory []capacityPeriod
+
+type capacityPeriod struct {
+	from, to lease.Calendar
+	seats    int64
+}
+
+// add appends the capacity of a piece that ends at the given date.
+func (h *capacityHistory) add(steps []*hv1.Step, end lease.Calendar) {
+	for i, s := range steps {
+		p := capacityPeriod{lease.Calendar(s.Date), end, s.Seats}
+		if i+1 < len(steps) {
+			p.to = lease.Calendar(steps[i+1].Date)
+		}
+		if n := len(*h); n > 0 && (*h)[n-1].to == p.from && (*h)[n-1].seats == p.seats {
+			(*h)[n-1].to = p.to
+		} else {
+			*h = append(*h, p)
+		}
+	}
+}
+
+// highest returns the highest number of seats in a period. The result is unknown if the feature was uncounted.
+func (h capacityHistory) highest(from, to lease.Calendar) (seats int64, known bool) {
+	for _, p := range h[sort.Search(len(h), func(i int) bool { return h[i].to > from }):] {
+		if p.from >= to {
+			break
+		}
+		if p.seats == lease.Unlimited {
+			return 0, false
+		}
+		seats, known = max(seats, p.seats), true
+	}
+	return seats, known
+}

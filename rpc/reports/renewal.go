@@ -1,0 +1,248 @@
+package reports
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"math/big"
+	"math/bits"
+	"slices"
+	"strings"
+
+	"github.com/seatkeeper/seatkeeper/cluster/history"
+	hv1 "github.com/seatkeeper/seatkeeper/fsm/proto/seatkeeper/history/v1"
+	"github.com/seatkeeper/seatkeeper/lease"
+	"github.com/seatkeeper/seatkeeper/rpc/apierror"
+	"github.com/seatkeeper/seatkeeper/rpc/decode"
+	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
+)
+
+const (
+	renewalPeriod = 365 * history.Day
+	// A period with less data than fewDays is too short for a reliable recommendation.
+	fewDays       = 28
+	millisPerHour = 3600_000.0
+)
+
+// Renewal implements pb.HistoryServer.
+func (s *Service) Renewal(ctx context.Context, req *pb.RenewalRequest) (*pb.RenewalResponse, error) {
+	q, err := historyQuery(&pb.UsageRequest{Tenant: req.GetTenant(), Vendor: req.GetVendor(), Feature: req.GetFeature(), From: req.GetFrom(), To: req.GetTo()})
+	if err != nil {
+		return nil, err
+	}
+	zone, err := loadZone(req.GetZone())
+	if err != nil {
+		return nil, err
+	}
+	if by := req.GetCostBy(); !slices.Contains([]string{"", "group", "host_group", "project", "user"}, by) {
+		return nil, apierror.Invalid("cost_by must be group, host_group, project or user")
+	}
+	report := &renewal{features: map[featureKey]*featureUse{}, users: map[string]int{}, prices: &prices{node: s.node, known: map[featureKey]*int64{}}}
+	s.node.ReadStale(func(b *lease.Book) {
+		for _, c := range b.Capacities(q.Tenant) {
+			if (q.Vendor == "" || q.Vendor == c.Vendor) && (q.Feature == "" || q.Feature == c.Feature) {
+				f := report.feature(featureKey{c.Tenant, c.Vendor, c.Feature, ""})
+				f.licensed = append(f.licensed, c)
+			}
+		}
+	})
+	answer := &pb.RenewalResponse{}
+	return answer, s.read(ctx, s.historySlots, func(r reader) error {
+		to := min(cmp.Or(q.To, r.Now()), r.Now())
+		q.From = min(max(cmp.Or(q.From, to-renewalPeriod), r.Start(), 1), to)
+		q.Parts = []hv1.Part{hv1.Part_PART_TIMELINE, hv1.Part_PART_VERSION, hv1.Part_PART_USER}
+		if req.GetCostBy() != "" {
+			if q.Cuts = calendarUnits["month"].edges(q.From, to, zone, maxMonths); q.Cuts == nil {
+				return apierror.Invalid(fmt.Sprintf("costs can be computed for at most %d months; use a shorter time range", maxMonths))
+			}
+			report.costs = newCostReport(report, groupings[req.GetCostBy()], q.Cuts, zone)
+			q.Parts = slices.Compact(append(q.Parts, report.costs.by))
+		}
+		c, err := r.Summarize(q, report.add)
+		if err == nil && report.costs != nil {
+			answer.Costs, err = report.costs.finish()
+		}
+		answer.From, answer.To, answer.Pools = decode.FormatDate(q.From), decode.FormatDate(to), report.pools()
+		answer.Coverage, answer.Truncated = r.coverage(c, q.To)
+		answer.Notes = report.notes(answer)
+		return err
+	})
+}
+
+// renewal adds up the pieces of a renewal report.
+type renewal struct {
+	features map[featureKey]*featureUse
+	users    map[string]int // numbers the users
+	known    int64          // the milliseconds that have data
+	prices   *prices
+	costs    *costReport // nil unless costs were requested
+	// unknownCapacity is true if a feature was used while its number of seats was not recorded.
+	unknownCapacity bool
+}
+
+// featureUse is the use of one vendor's feature.
+type featureUse struct {
+	licensed []lease.Capacity // by version
+	all      poolUse
+	versions map[string]*poolUse
+	totals   map[string]*hv1.Total // by the licensed version of a lease, or the requested version of a denial
+	users    big.Int               // a bit for each user's number
+}
+
+func (r *renewal) feature(k featureKey) *featureUse {
+	if k.version = ""; r.features[k] == nil {
+		r.features[k] = &featureUse{versions: map[string]*poolUse{}, totals: map[string]*hv1.Total{}}
+	}
+	return r.features[k]
+}
+
+func (f *featureUse) version(name string) *poolUse {
+	if f.versions[name] == nil {
+		f.versions[name] = &poolUse{}
+	}
+	return f.versions[name]
+}
+
+func (r *renewal) add(p *history.Piece) error {
+	r.known += p.Known(p.From(), p.To())
+	for _, s := range p.Series[hv1.Part_PART_TIMELINE] {
+		f := r.feature(keyOf(s))
+		use := &f.all
+		if s.Version != "" {
+			use = f.version(s.Version)
+		}
+		use.add(p, s.Timeline)
+		r.unknownCapacity = r.unknownCapacity || s.Timeline.Peaks != nil && s.Timeline.Capacity == nil
+	}
+	for _, s := range p.Series[hv1.Part_PART_VERSION] {
+		if f := r.features[keyOf(s)]; f != nil { // otherwise the feature was only requested, and never licensed
+			for _, t := range s.Totals {
+				if sum := f.totals[t.Key]; sum != nil {
+					addTotal(sum, t)
+				} else if t.Peak+t.Shortages > 0 && len(f.totals) < maxVersions {
+					f.totals[t.Key] = t
+				}
+			}
+		}
+	}
+	for _, s := range p.Series[hv1.Part_PART_USER] {
+		f := r.features[keyOf(s)]
+		for _, t := range s.Totals {
+			if f == nil || t.Peak == 0 {
+				continue
+			}
+			n, found := r.users[t.Key]
+			if !found && len(r.users) < maxSums {
+				n, r.users[t.Key] = len(r.users), len(r.users)
+			}
+			if f.users.Bit(n) == 0 {
+				f.users.SetBit(&f.users, n, 1)
+			}
+		}
+	}
+	if r.costs == nil {
+		return nil
+	}
+	return r.costs.add(p)
+}
+
+// maxVersions limits the versions of a feature that a report tells apart, because clients can request any version.
+const maxVersions = 10_000
+
+func (r *renewal) pools() (rows []*pb.RenewalPool) {
+	for _, k := range slices.SortedFunc(maps.Keys(r.features), func(a, b featureKey) int {
+		return cmp.Or(cmp.Compare(a.tenant, b.tenant), cmp.Compare(strings.ToLower(a.feature), strings.ToLower(b.feature)), a.compare(b))
+	}) {
+		rows = append(rows, r.rowsOf(k, r.features[k])...)
+	}
+	return rows
+}
+
+// rowsOf returns the rows of a feature. A renewal often raises the version, so a feature with one licensed version gets a
+// single row that includes the use of all versions.
+func (r *renewal) rowsOf(k featureKey, f *featureUse) (rows []*pb.RenewalPool) {
+	pools := f.pools()
+	users := 0
+	for _, word := range f.users.Bits() {
+		users += bits.OnesCount(uint(word))
+	}
+	shortfall := f.all.recommended()
+	for _, c := range pools {
+		use := &f.all
+		if len(pools) > 1 {
+			use = f.version(c.Version)
+		}
+		row := &pb.RenewalPool{Tenant: k.tenant, Vendor: k.vendor, Feature: k.feature, Version: c.Version, Seats: int32(max(c.Seats, 0)),
+			Uncounted: c.Seats == lease.Unlimited, Expiry: decode.FormatDate(c.Expiry), PaidBy: c.PaidBy}
+		if use.describe(row); use.peak > 0 {
+			row.Users = uint32(users)
+		}
+		if c.PaidBy == "" && r.known > 0 {
+			row.Recommended = new(int32(use.recommended()))
+			shortfall -= int64(*row.Recommended)
+		}
+		rows = append(rows, row)
+	}
+	if len(rows) == 0 {
+		return nil
+	}
+	// Refused requests are known only for the feature as a whole. The newest version can serve all of them.
+	if newest := rows[len(rows)-1]; shortfall > 0 && newest.Recommended != nil && f.all.refused {
+		*newest.Recommended += int32(shortfall)
+	}
+	for version, t := range f.totals {
+		rowFor(rows, func(x *pb.RenewalPool) bool { return x.Version == version }).Checkouts += uint32(t.Checkouts)
+		rowFor(rows, func(x *pb.RenewalPool) bool { return x.Seats > 0 && lease.CompareVersions(version, x.Version) <= 0 }).Denials += uint32(t.Shortages)
+	}
+	for _, row := range rows {
+		r.prices.describe(row)
+	}
+	return rows
+}
+
+// rowFor returns the first row that fits, or else the last one.
+func rowFor(rows []*pb.RenewalPool, fits func(*pb.RenewalPool) bool) *pb.RenewalPool {
+	if i := slices.IndexFunc(rows, fits); i >= 0 {
+		return rows[i]
+	}
+	return rows[len(rows)-1]
+}
+
+// pools returns the versions that get a row, in ascending order.
+func (f *featureUse) pools() []lease.Capacity {
+	all := slices.Clone(f.licensed)
+	for version, use := range f.versions {
+		if use.peak > 0 && !slices.ContainsFunc(f.licensed, func(c lease.Capacity) bool { return c.Version == version }) {
+			all = append(all, lease.Capacity{Version: version})
+		}
+	}
+	slices.SortFunc(all, func(a, b lease.Capacity) int {
+		return cmp.Or(lease.CompareVersions(a.Version, b.Version), cmp.Compare(a.Version, b.Version))
+	})
+	switch valid := slices.DeleteFunc(slices.Clone(all), func(c lease.Capacity) bool { return c.Seats == 0 }); len(valid) {
+	case 0:
+		return all[max(len(all)-1, 0):]
+	case 1:
+		return valid
+	}
+	return slices.DeleteFunc(all, func(c lease.Capacity) bool { return c.Seats == 0 && f.version(c.Version).peak == 0 })
+}
+
+func (r *renewal) notes(answer *pb.RenewalResponse) (notes []string) {
+	if days := float64(r.known) / float64(history.Day); r.known == 0 {
+		notes = append(notes, "The period has no usage data, so no seats are recommended.")
+	} else if days < fewDays {
+		notes = append(notes, fmt.Sprintf("The period has only %.1f days of usage data. Do not base a renewal on less than a month.", days))
+	}
+	if slices.ContainsFunc(answer.Pools, func(p *pb.RenewalPool) bool { return !p.Uncounted && p.Seats > 0 && p.GetRecommended() > p.Seats }) {
+		notes = append(notes, "Where more seats are recommended than are licensed, the number is an estimate from the refused requests. Check it with a capacity plan.")
+	}
+	if r.unknownCapacity {
+		notes = append(notes, "The number of licensed seats was not recorded for a part of the period. Hours at capacity leave that part out.")
+	}
+	if r.costs != nil && !slices.ContainsFunc(answer.Pools, func(p *pb.RenewalPool) bool { return p.Price != nil }) {
+		notes = append(notes, "No pool has a price, so there are no costs to divide.")
+	}
+	return notes
+}

@@ -1,0 +1,117 @@
+package reports
+
+import (
+	"maps"
+	"math"
+	"slices"
+
+	"github.com/seatkeeper/seatkeeper/cluster/history"
+	hv1 "github.com/seatkeeper/seatkeeper/fsm/proto/seatkeeper/history/v1"
+	"github.com/seatkeeper/seatkeeper/lease"
+	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
+)
+
+const (
+	// servedShare is the share of requests that the recommended seats would have served immediately, and servedSigmas is
+	// the same quantile of the normal distribution.
+	servedShare  = 0.99
+	servedSigmas = 2.33
+)
+
+// poolUse adds up the timelines of a feature or of one version.
+type poolUse struct {
+	peak, charged, full, lastUse int64
+	// usedUnrecorded is the start of the first piece in which seats were used before their number was recorded, or 0.
+	usedUnrecorded lease.Calendar
+	refused        bool
+	capacity       capacityHistory
+	// levels has the time for which each number of seats was in use. demand has the seats that were requested while each
+	// number of seats was needed.
+	levels, demand histogram
+}
+
+// histogram maps a number of seats to a weight.
+type histogram map[int64]int64
+
+func (h *histogram) add(seats, weight int64) {
+	if *h == nil {
+		*h = histogram{}
+	}
+	(*h)[seats] += weight
+}
+
+// quantile returns the smallest number of seats that covers a share of the weight.
+func (h histogram) quantile(share float64) int64 {
+	var total, covered int64
+	for _, weight := range h {
+		total += weight
+	}
+	for _, seats := range slices.Sorted(maps.Keys(h)) {
+		if covered += h[seats]; float64(covered) >= share*float64(total) {
+			return seats
+		}
+	}
+	return 0
+}
+
+func (u *poolUse) add(p *history.Piece, t *hv1.Timeline) {
+	u.capacity.add(t.Capacity, p.To())
+	u.full, u.lastUse = u.full+t.Full, max(u.lastUse, t.LastUse)
+	for i, level := range t.Levels {
+		u.levels.add(level, t.LevelTimes[i])
+	}
+	if t.Peaks != nil {
+		if u.peak = max(u.peak, slices.Max(t.Peaks)); u.usedUnrecorded == 0 && len(u.capacity) == 0 {
+			u.usedUnrecorded = p.From()
+		}
+	}
+	charged := sum(t.Charged)
+	u.charged, u.refused = u.charged+charged, u.refused || t.Refused != nil
+	hold := float64(charged) / float64(max(sum(t.Granted), 1)) / float64(history.Quarter)
+	for i := range len(p.Edges) - 1 {
+		if requested := at(t.Granted, i) + at(t.Unmet, i); requested+at(t.Refused, i) > 0 {
+			u.demand.add(needed(t, i, hold), max(requested, at(t.Refused, i)))
+		}
+	}
+}
+
+func sum(list []int64) (total int64) {
+	for _, n := range list {
+		total += n
+	}
+	return total
+}
+
+// needed estimates how many seats would have served all requests of a 15-minute step. The last argument is the mean
+// length of a lease, in steps.
+//
+// Without refusals, that is the peak. Otherwise the peak only shows the limit. With unlimited seats, the number in use
+// would have been about the number requested during the preceding length of a lease. If leases are shorter than a step, that
+// number is not recorded, but it varies around its mean as a Poisson distribution does.
+func needed(t *hv1.Timeline, step int, hold float64) int64 {
+	peak := at(t.Peaks, step)
+	if at(t.Refused, step) == 0 {
+		return peak
+	}
+	var requested, refused float64
+	for i := step; i >= 0 && float64(step-i) < hold; i-- {
+		weight := min(hold-float64(step-i), 1)
+		requested += weight * float64(at(t.Granted, i)+at(t.Unmet, i))
+		refused += float64(at(t.Refused, i))
+	}
+	requested += servedSigmas * math.Sqrt(requested*max(1-hold, 0))
+	return max(peak+1, min(int64(math.Round(requested)), peak+int64(refused)))
+}
+
+// recommended returns the seats that would have served nearly all requests. Leases that began before the period made no
+// request in it, so the result is at least the 95th percentile.
+func (u *poolUse) recommended() int64 { return max(u.demand.quantile(servedShare), u.p95()) }
+
+func (u *poolUse) p95() int64 { return u.levels.quantile(0.95) }
+
+func (u *poolUse) describe(row *pb.RenewalPool) {
+	row.Peak, row.P95, row.SeatHours, row.LastUse = int32(u.peak), int32(u.p95()), float64(u.charged)/millisPerHour, formatDate(u.lastUse)
+	if len(u.capacity) > 0 {
+		row.HoursAtCapacity = new(float64(u.full) / millisPerHour)
+	}
+}
