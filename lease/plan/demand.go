@@ -2,7 +2,9 @@ package plan
 
 import (
 	"cmp"
+	"encoding/binary"
 	"slices"
+	"strconv"
 	"time"
 
 	"github.com/seatkeeper/seatkeeper/lease"
@@ -16,20 +18,19 @@ type millis = lease.Calendar
 const (
 	hour = millis(time.Hour / time.Millisecond)
 	day  = 24 * hour
-	// A checkout counts as a retry if the same session's previous checkout failed no more than retryWithin earlier.
-	retryWithin = millis(usage.ServedWithin / time.Millisecond)
-	// restartWithin is the time limit for counting a checkout from a new session of the same user as a retry. After a
-	// longer gap, the user is assumed to have done other work instead of waiting.
-	restartWithin = hour / 6
 )
 
+func hours(span millis) float64 { return float64(span) / float64(hour) }
+
+// try is the part of an attempt that a replay needs.
 type try struct {
 	at, waited millis
+	wait       uint32 // the requested wait in milliseconds
 	queued     bool
-	reason     lease.Reason // empty if the checkout was granted
+	result     result
 }
 
-func (t try) served() bool { return t.reason == "" }
+func (t try) served() bool { return t.result == granted }
 func (t try) end() millis  { return t.at + t.waited }
 
 // refused reports whether the checkout was denied or had to wait in the queue.
@@ -43,179 +44,144 @@ type work struct {
 }
 
 type request struct {
-	who     *lease.Principal
-	person  int
-	session lease.SessionID
-	items   []lease.Item // always one item; the slice is shared by all requests for the same item
-	tries   []try        // the recorded checkout attempts
-	work    work
+	who   *client
+	tries []try // the recorded checkout attempts
+	work  work
+	job   bool // the request has an instance ID, so it is independent of the user's other requests
 }
 
-func (r *request) first() try { return r.tries[0] }
-func (r *request) last() try  { return r.tries[len(r.tries)-1] }
+func (r *request) first() try  { return r.tries[0] }
+func (r *request) last() try   { return r.tries[len(r.tries)-1] }
+func (r *request) day() millis { return r.first().at / day }
 
-// lacksSeats reports whether more seats would have prevented a denial.
-func lacksSeats(r lease.Reason) bool {
-	return r == lease.NoSeats || r == lease.ReservedForOthers || r == lease.TooManyRequested
-}
+// reading is one way to interpret attempts that have the same user and host, different sessions and no instance ID.
+type reading bool
 
-// byPolicy reports whether a denial was caused by a rule rather than by a lack of seats.
-func byPolicy(r lease.Reason) bool {
-	return r == lease.Excluded || r == lease.NotIncluded || r == lease.MaxReached || r == lease.SessionsExceeded
-}
+const (
+	joinByUser    reading = true  // they can be retries, as in the denials report
+	joinBySession reading = false // they are separate jobs
+)
 
-// demand holds the seat requests in a time range, ordered by the time of their first checkout attempt.
+// demand holds the requests of a history, ordered by the time of their first attempt.
 type demand struct {
-	requests []request
-	people   int
-	from, to millis
-	habits   habits
+	*history
+	requests    []request
+	habits      habits
+	trueDenials int
 }
 
-func newDemand(in *Input, s stock, linger func(*lease.UsageRecord) millis) *demand {
-	list := singleTries(in, s, linger)
-	list = joinTries(list, retryWithin, func(r *request) (lease.SessionID, bool) { return r.session, !r.session.IsZero() })
-	// A person retries by restarting the program, which opens a new session. A session that retries automatically is
-	// not merged with the user's other sessions, because one user may run many jobs at once.
-	list = joinTries(list, restartWithin, func(r *request) ([2]string, bool) {
-		return [2]string{r.who.User, r.who.Host}, r.who.User != "" && len(r.tries) == 1
-	})
-	people := map[string]int{}
-	for i := range list {
-		name := cmp.Or(list[i].who.User, list[i].who.Host)
-		if _, known := people[name]; !known {
-			people[name] = len(people)
-		}
-		list[i].person = people[name]
-	}
-	d := &demand{requests: list, people: len(people), to: in.To, habits: learnHabits(list, len(people))}
-	for i := range list {
-		if r := &list[i]; !r.last().served() {
-			r.work = d.habits.work(r.person, seededRand(i, 0, forWork))
+func (h *history) demand(how reading) *demand {
+	next, trueDenials := h.retries(how)
+	isRetry, count := make([]bool, len(next)), len(next)
+	for _, n := range next {
+		if n != 0 {
+			isRetry[n-1], count = true, count-1
 		}
 	}
-	if len(list) > 0 {
-		d.from = list[0].first().at
+	d := &demand{history: h, requests: make([]request, 0, count), trueDenials: trueDenials}
+	tries := make([]try, 0, h.tries)
+	for i := range h.attempts {
+		if isRetry[i] {
+			continue
+		}
+		var first, last *attempt
+		start := len(tries)
+		for n := int32(i + 1); n != 0; n = next[n-1] {
+			if a := &h.attempts[n-1]; a.result != deniedOtherwise {
+				first, last, tries = cmp.Or(first, a), a, append(tries, a.try)
+			}
+		}
+		if first == nil {
+			continue
+		}
+		d.requests = append(d.requests, request{who: first.who, tries: tries[start:], job: last.instance != 0,
+			work: work{max(0, last.held-last.linger), last.returned}})
+	}
+	// A request that began with an irrelevant denial starts at its next attempt, which can change the order.
+	slices.SortStableFunc(d.requests, func(a, b request) int { return cmp.Compare(a.first().at, b.first().at) })
+	d.habits = learnHabits(d.requests, len(h.people))
+	for i := range d.requests {
+		if r := &d.requests[i]; !r.last().served() {
+			r.work = d.habits.work(r.who.person, seededRand(i, 0, forWork))
+		}
 	}
 	return d
 }
 
-// singleTries creates one request for each checkout attempt in the records.
-func singleTries(in *Input, s stock, linger func(*lease.UsageRecord) millis) []request {
-	type waitEnd struct {
-		session lease.SessionID
-		date    millis
+// retries passes the attempts to usage.Demand. For each attempt, it returns the position of the attempt that repeats it,
+// counted from 1, or 0 if there is none.
+func (h *history) retries(how reading) (next []int32, trueDenials int) {
+	// Within one millisecond, leases end before others begin, and denials come last. A lease that lasts less than a
+	// millisecond is never held.
+	const leaseEnds, leaseBegins, denied = 0, 1, 2
+	type event struct {
+		date          millis
+		kind, attempt int32
 	}
-	waits := map[waitEnd]*usage.Denial{}
-	for i := range in.Denials {
-		if d := &in.Denials[i]; d.Queued != 0 {
-			waits[waitEnd{d.Session, d.Date}] = d
+	events := make([]event, 0, len(h.attempts)+h.leases)
+	for i := range h.attempts {
+		switch a := &h.attempts[i]; {
+		case a.served():
+			events = append(events, event{a.end(), leaseBegins, int32(i)})
+			if a.held > 0 {
+				events = append(events, event{a.end() + a.held, leaseEnds, int32(i)})
+			}
+		case !a.abandoned:
+			events = append(events, event{a.end(), denied, int32(i)})
 		}
 	}
-	wait := func(d *usage.Denial, reason lease.Reason) try {
-		at := max(d.Queued, in.From)
-		return try{at: at, waited: d.Date - at, queued: true, reason: reason}
-	}
-	principals := map[lease.Principal]*lease.Principal{}
-	shared := func(p lease.Principal) *lease.Principal { // copies p so that the records can be garbage collected
-		if principals[p] == nil {
-			principals[p] = new(p)
-		}
-		return principals[p]
-	}
-	items := map[lease.Item][]lease.Item{}
-	itemsOf := func(version string, count int) []lease.Item {
-		item := s.item(version, count)
-		if items[item] == nil {
-			items[item] = []lease.Item{item}
-		}
-		return items[item]
-	}
-	list := make([]request, 0, len(in.Usage)+len(in.Denials))
-	for i := range in.Usage {
-		u := &in.Usage[i]
-		t, version := try{at: max(u.StartDate, in.From)}, u.Version
-		if w := waits[waitEnd{u.Session, u.StartDate}]; w != nil && w.Reason == "" {
-			t, version = wait(w, ""), w.Version
-		}
-		end := u.EndDate
-		if u.Reason == 0 { // the lease is still active
-			end = max(end, in.To)
-		}
-		returned := u.Reason == lease.ReleasedNormal || u.Reason == lease.ReleasedClientExit || u.Reason == lease.ReleasedLingerOver
-		list = append(list, request{who: shared(u.Principal), session: u.Session, items: itemsOf(version, u.Count), tries: []try{t},
-			work: work{max(0, end-linger(u)-t.end()), returned}})
-	}
-	for i := range in.Denials {
-		d := &in.Denials[i]
-		t := try{at: d.Date, reason: d.Reason}
-		switch {
-		case d.Queued != 0 && d.Reason != "":
-			t = wait(d, lease.NoSeats)
-		case waits[waitEnd{d.Session, d.Date}] != nil: // this denial belongs to a queue wait that is counted separately
-			continue
-		case !lacksSeats(d.Reason) && !byPolicy(d.Reason): // no seat count or policy would prevent this denial
-			continue
-		}
-		list = append(list, request{who: shared(d.Principal), session: d.Session, items: itemsOf(d.Version, d.Count), tries: []try{t}})
-	}
-	list = slices.DeleteFunc(list, func(r request) bool { return r.first().at >= in.To })
-	slices.SortFunc(list, func(a, b request) int {
-		x, y := a.first(), b.first()
-		return cmp.Or(cmp.Compare(x.at, y.at), cmp.Compare(x.action(), y.action()), cmp.Compare(x.waited, y.waited))
+	slices.SortFunc(events, func(a, b event) int {
+		return cmp.Or(cmp.Compare(b.date, a.date), cmp.Compare(b.kind, a.kind), cmp.Compare(b.attempt, a.attempt))
 	})
-	return list
-}
-
-// joinTries merges each retry into the request that it repeats. A request counts as a retry if the same client failed
-// to get seats shortly before.
-func joinTries[K comparable](list []request, within millis, requesterOf func(*request) (K, bool)) []request {
-	unserved := map[K]int{}
-	joined := list[:0]
-	for i := range list {
-		requester, known := requesterOf(&list[i])
-		r := list[i]
-		at, open := unserved[requester]
-		if known && open && r.retries(&joined[at], within) {
-			joined[at].tries, joined[at].work = append(joined[at].tries, r.tries...), r.work
-		} else {
-			at, joined = len(joined), append(joined, r)
+	next = make([]int32, len(h.attempts))
+	d := usage.NewDemand(func(i int32, v usage.Verdict) {
+		if next[i] = int32(v.Next); v.Unmet() && h.attempts[i].result == deniedForSeats {
+			trueDenials++
 		}
-		switch {
-		case !known:
-		case r.last().served():
-			delete(unserved, requester)
-		default:
-			unserved[requester] = at
+	})
+	for _, e := range events {
+		a := &h.attempts[e.attempt]
+		x := usage.Attempt{ID: int(e.attempt) + 1, Date: a.end(), Version: a.who.version, Count: a.who.count}
+		binary.LittleEndian.PutUint64(x.Session[:], a.session)
+		if a.instance != 0 {
+			x.InstanceID = strconv.FormatUint(a.instance, 32)
+		}
+		if how == joinByUser {
+			x.User, x.Host = a.who.User, a.who.Host
+		}
+		switch e.kind {
+		case leaseEnds:
+			d.Holding(&x, 1)
+		case leaseBegins:
+			if a.held > 0 {
+				d.Holding(&x, -1)
+			}
+			if !a.carriedOver {
+				d.Granted(&x)
+			}
+		case denied:
+			d.Denied(e.attempt, &x, a.final)
 		}
 	}
-	return joined
-}
-
-func (r *request) retries(earlier *request, within millis) bool {
-	pause := r.first().at - earlier.last().end()
-	now, then := r.items[0], earlier.items[0]
-	return now.Count == then.Count && 0 <= pause && pause <= within && lease.CompareVersions(then.Version, now.Version) <= 0
+	d.Flush()
+	return next, trueDenials
 }
 
 // recorded totals the refusals and waits that really happened, according to the records.
-func (d *demand) recorded() (o Outcome) {
-	people := map[int]bool{}
+func (d *demand) recorded() Outcome {
+	t := newTally(d.people)
 	for i := range d.requests {
-		switch r := &d.requests[i]; {
-		case byPolicy(r.first().reason):
-			o.RefusedByPolicy++
+		r := &d.requests[i]
+		switch t.asked(r); {
+		case r.first().result == deniedByPolicy:
+			t.RefusedByPolicy++
 		case r.first().refused():
-			o.Refused++
-			people[r.person] = true
-			o.HoursWaited += hours(r.last().end() - r.first().at)
+			t.refused(r)
+			t.HoursWaited += hours(r.last().end() - r.first().at)
 			if !r.last().served() {
-				o.GaveUp++
+				t.GaveUp++
 			}
 		}
 	}
-	o.PeopleRefused = len(people)
-	return o
+	return t.Outcome
 }
-
-func hours(span millis) float64 { return float64(span) / float64(hour) }

@@ -10,6 +10,9 @@ import (
 // giveUp is a special value for the pause before a retry, and means that the user never retried.
 const giveUp millis = -1
 
+// assumedWork is how long a denied request would have held its seats if the records contain no lease at all.
+const assumedWork = hour
+
 // behavior is the recorded behavior of one user or of all users.
 type behavior struct {
 	works  []work
@@ -29,7 +32,7 @@ type habits struct {
 func learnHabits(requests []request, people int) habits {
 	h := habits{of: make([]behavior, people)}
 	for i := range requests {
-		h.of[requests[i].person].learn(&requests[i])
+		h.of[requests[i].who.person].learn(&requests[i])
 		h.all.learn(&requests[i])
 	}
 	for _, c := range append(slices.Clip(h.of), h.all) {
@@ -46,7 +49,7 @@ func (c *behavior) learn(r *request) {
 		c.works = append(c.works, r.work)
 		c.busyUntil = max(c.busyUntil, r.last().end()+r.work.length)
 	}
-	if !r.first().refused() || byPolicy(r.first().reason) {
+	if !r.first().refused() || r.first().result == deniedByPolicy {
 		return
 	}
 	c.queued = append(c.queued, r.first().queued)
@@ -59,7 +62,7 @@ func (c *behavior) learn(r *request) {
 		}
 		pause := giveUp
 		if n+1 < len(r.tries) {
-			pause = r.tries[n+1].at - t.end()
+			pause = max(0, r.tries[n+1].at-t.end())
 		}
 		if n == len(c.pauses) {
 			c.pauses = append(c.pauses, nil)
@@ -93,14 +96,14 @@ func draw[T any](d *rand.PCG, lists ...[]T) (picked T, ok bool) {
 }
 
 func (h *habits) work(person int, d *rand.PCG) work {
-	w, _ := draw(d, h.of[person].works, h.all.works)
+	w, _ := draw(d, h.of[person].works, h.all.works, []work{{length: assumedWork, returned: true}})
 	return w
 }
 
-// oneAtATime reports whether a user normally holds only one lease at a time. The result is false for a build farm, for
-// example.
+// oneAtATime reports whether a user normally holds only one lease at a time. The result is false for a build farm, and
+// for a user with too few leases to tell.
 func (h *habits) oneAtATime(person int) bool {
-	return h.of[person].overlaps*10 < len(h.of[person].works)
+	return (h.of[person].overlaps+1)*10 <= len(h.of[person].works)
 }
 
 func (h *habits) queues(person int, d *rand.PCG) bool {

@@ -97,18 +97,15 @@ func withRules(p lease.Policy, keep func(lease.RuleKind) bool) lease.Policy {
 // lingering returns a function that computes how long a recorded lease lingered after its check-in. The linger time
 // must be subtracted from the recorded duration, because the replay adds linger time again. The function simulates a
 // checkout and a check-in, so that the linger rules need not be duplicated here.
-func (s stock) lingering(policy lease.Policy) (func(*lease.UsageRecord) millis, error) {
+func (s stock) lingering(policy lease.Policy) (func(*client) millis, error) {
 	s = slices.Clone(s)
 	for i := range s {
 		s[i].MinCheckout = 0
 	}
 	b, err := s.ledger(min(s.licensed()+1, lease.MaxCount), withRules(policy, func(k lease.RuleKind) bool { return k == lease.RuleLinger }))
-	return func(u *lease.UsageRecord) (linger millis) {
-		if u.Reason != lease.ReleasedLingerOver {
-			return 0
-		}
+	return func(c *client) (linger millis) {
 		session := sessionOf(0)
-		b.Apply(1, lease.Checkout{Session: session, Principal: u.Principal, Items: []lease.Item{s.item(u.Version, 1)}, Ephemeral: true})
+		b.Apply(1, lease.Checkout{Session: session, Principal: c.Principal, Items: []lease.Item{s.item(c.version, 1)}, Ephemeral: true})
 		b.Apply(1, lease.CheckIn{Session: session})
 		if left, _ := b.Leases(lease.Filter{Session: session.ID}, 0, 1); len(left) > 0 {
 			linger = millis(left[0].Remaining.Milliseconds())

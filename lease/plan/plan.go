@@ -11,60 +11,41 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/seatkeeper/seatkeeper/lease"
-	"github.com/seatkeeper/seatkeeper/lease/usage"
 )
 
 const (
 	// MaxCounts limits how many different seat counts one call of Make can simulate.
 	MaxCounts = 32
+	// DefaultTarget is the percentage of refused requests that a recommendation stays below, unless Input sets another.
+	DefaultTarget = 1.0
 	// replaysAtOnce is how many replays run in parallel. By default nine seat counts are replayed, which takes exactly
 	// three rounds.
 	replaysAtOnce = 3
-	// A seat count is recommended only if the fraction of refused requests stays below the "tolerated" constant.
-	tolerated = 0.01
-	// If the records have fewer than fewRefusals refusals, the estimates of user behavior are unreliable.
-	fewRefusals = 30
 )
 
-// Input holds the records of one tenant and feature, and the scenarios to replay.
-type Input struct {
-	Feature  string
-	From, To lease.Calendar
-	Usage    []lease.UsageRecord
-	Denials  []usage.Denial // includes queue waits
-	// Pools and Policy are the tenant's current pools and policy.
-	Pools  []lease.PoolStatus
-	Policy lease.Policy
-	// Trial is an optional policy to simulate instead of the current one.
-	Trial *lease.Policy
-	// Counts lists the seat counts to simulate. If the list is empty, Make picks counts near the licensed number of
-	// seats.
-	Counts []int
-}
-
-// Outcome is the result of replaying the recorded requests with one seat count.
-type Outcome struct {
-	Seats, Peak int
-	// Refused counts the requests whose first checkout found no free seat. GaveUp counts the refused requests that
-	// never got a seat.
-	Refused, GaveUp, PeopleRefused int
-	// RefusedByPolicy counts the requests whose first checkout was denied by an EXCLUDE or MAX
-	// rule.
-	RefusedByPolicy              int
-	HoursWaited, SeatHoursUnused float64
-}
-
-// Result is a capacity plan for one feature.
+// Result is a capacity plan for one feature. If Requests is 0, the feature was not used and there are no outcomes.
 type Result struct {
 	From, To                   lease.Calendar
 	Requests, People, Licensed int
-	// Recommended is the smallest seat count that refuses under 1% of the requests, or 0 if there is none.
-	Recommended int
+	// Target is the percentage of refused requests that the recommendations stay below.
+	Target float64
+	// Recommended is the smallest seat count that meets the target both for all requests and for those of interactive
+	// users, or 0 if there is none. RecommendedHigh is the same if the ambiguous retries were separate jobs.
+	Recommended, RecommendedHigh int
+	// RecommendedInteractive is the smallest seat count that meets the target for interactive users. It is 0 unless
+	// the records have both interactive users and batch accounts.
+	RecommendedInteractive int
+	// Retries counts the attempts that were joined to an earlier attempt. AmbiguousRetries counts those that have only
+	// the user and host in common with it.
+	Retries, AmbiguousRetries int
+	// TrueDenials counts the true denials for lack of seats, as usage.Demand defines them.
+	TrueDenials int
 	// Recorded holds the refusals and waits that actually happened.
 	Recorded Outcome
 	// Outcomes holds the results for the requested and recommended seat counts, in ascending order.
 	Outcomes []Outcome
-	Notes    []string
+	// Notes holds the findings and limitations of this plan, followed by its assumptions.
+	Notes []string
 }
 
 // Make replays the recorded requests once for each seat count. It calls the progress callback after each replay,
@@ -77,42 +58,77 @@ func Make(ctx context.Context, in Input, progress func()) (*Result, error) {
 	if err != nil {
 		return nil, err
 	}
-	linger, err := s.lingering(in.Policy)
+	h, err := newHistory(&in, s)
 	if err != nil {
 		return nil, err
 	}
-	d := newDemand(&in, s, linger)
-	in.Usage, in.Denials = nil, nil // free the records, so that the garbage collector does not scan them during the replays
-	if len(d.habits.all.works) == 0 {
-		return nil, fmt.Errorf("this node has no usage records for %s in that time range: choose a longer range", in.Feature)
+	r := &Result{From: h.from, To: h.to, People: len(h.people), Licensed: s.licensed(), Target: cmp.Or(in.Target, DefaultTarget)}
+	if h.tries == 0 {
+		r.Notes = append([]string{in.Feature + " was not used in this period, so there is no demand to replay."}, coverageNotes(&in, r)...)
+		return r, nil
 	}
+	in.records = records{dropped: in.records.dropped} // the history replaces the records, so their memory can be freed
+	newSearch := func(d *demand) *search {
+		return &search{target: r.Target, outcomes: map[int]Outcome{}, run: func(seats int) (Outcome, error) {
+			defer progress()
+			return d.replay(ctx, s, seats, *cmp.Or(in.Trial, &in.Policy))
+		}}
+	}
+
+	d := h.demand(joinByUser)
+	h.findBatchAccounts(d.requests)
+	r.Requests, r.Retries, r.TrueDenials, r.Recorded = len(d.requests), h.tries-len(d.requests), d.trueDenials, d.recorded()
 	counts := slices.Compact(slices.Sorted(slices.Values(in.Counts)))
 	if len(counts) == 0 {
 		counts = countsAround(s.licensed())
 	}
-	run := func(seats int) (Outcome, error) {
-		defer progress()
-		return d.replay(ctx, s, seats, *cmp.Or(in.Trial, &in.Policy))
+	x := newSearch(d)
+	if x.outcomes, x.err = replayAll(counts, x.run); x.err != nil {
+		return nil, x.err
 	}
-	outcomes, err := replayAll(counts, run)
-	enough := func(seats int) bool {
-		if _, done := outcomes[seats]; !done && err == nil {
-			outcomes[seats], err = run(seats)
-		}
-		return float64(outcomes[seats].Refused) < tolerated*float64(len(d.requests))
+	r.Recommended = x.smallest(1, counts, Outcome.worstPercent)
+	var overall Outcome // at the count that would be recommended if only the total mattered
+	if n := r.Recorded.InteractiveRequests; 0 < n && n < r.Requests {
+		r.RecommendedInteractive = x.smallest(1, counts, Outcome.InteractiveRefusedPercent)
+		overall = x.outcomes[x.smallest(1, counts, Outcome.RefusedPercent)]
 	}
-	r := &Result{From: d.from, To: d.to, Requests: len(d.requests), People: d.people, Licensed: s.licensed(), Recorded: d.recorded()}
-	r.Recommended = smallest(counts, enough)
-	if err != nil {
-		return nil, err
+	if x.err != nil {
+		return nil, x.err
 	}
-	for _, seats := range slices.Sorted(maps.Keys(outcomes)) {
+	for _, seats := range slices.Sorted(maps.Keys(x.outcomes)) {
 		if seats == r.Recommended || slices.Contains(counts, seats) {
-			r.Outcomes = append(r.Outcomes, outcomes[seats])
+			r.Outcomes = append(r.Outcomes, x.outcomes[seats])
 		}
 	}
-	r.Notes = notes(&in, s, r)
+
+	if r.RecommendedHigh = r.Recommended; r.Retries > 0 {
+		separate := h.demand(joinBySession)
+		if r.AmbiguousRetries = max(0, len(separate.requests)-r.Requests); r.AmbiguousRetries > 0 && r.Recommended > 0 {
+			x = newSearch(separate)
+			if r.RecommendedHigh = x.smallest(r.Recommended, nil, Outcome.worstPercent); x.err != nil {
+				return nil, x.err
+			}
+		}
+	}
+	r.Notes = slices.Concat(findings(r, overall), coverageNotes(&in, r), stockNotes(&in, s), assumptions(h, r))
 	return r, nil
+}
+
+// search looks for the seat count that meets a target. It replays each count only once, and stops at the first error.
+type search struct {
+	target   float64
+	run      func(seats int) (Outcome, error)
+	outcomes map[int]Outcome
+	err      error
+}
+
+func (x *search) smallest(least int, counts []int, percent func(Outcome) float64) int {
+	return smallest(least, counts, func(seats int) bool {
+		if _, done := x.outcomes[seats]; !done && x.err == nil {
+			x.outcomes[seats], x.err = x.run(seats)
+		}
+		return percent(x.outcomes[seats]) < x.target
+	})
 }
 
 func replayAll(counts []int, run func(seats int) (Outcome, error)) (map[int]Outcome, error) {
@@ -148,10 +164,10 @@ func countsAround(licensed int) (counts []int) {
 	return counts
 }
 
-// smallest returns the smallest seat count that the callback accepts, or 0 if there is none. The given counts must be
-// sorted. They are tried first, and the search then continues between or above them.
-func smallest(counts []int, enough func(seats int) bool) int {
-	low, high := 0, 0 // low is too few seats; high is enough
+// smallest returns the smallest seat count from "least" upward that the callback accepts, or 0 if there is none. The
+// given counts must be sorted. They are tried first, and the search then continues between or above them.
+func smallest(least int, counts []int, enough func(seats int) bool) int {
+	low, high := least-1, 0 // low is too few seats; high is enough
 	for _, n := range counts {
 		if !enough(n) {
 			low, high = n, 0
@@ -170,25 +186,4 @@ func smallest(counts []int, enough func(seats int) bool) int {
 		}
 	}
 	return low + 1 + sort.Search(high-low-1, func(i int) bool { return enough(low + 1 + i) })
-}
-
-func notes(in *Input, s stock, r *Result) (list []string) {
-	if r.Recorded.Refused == 0 {
-		list = append(list, "No request was refused for lack of seats in this period, so the plan assumes that refused requests give up immediately.")
-	} else if r.Recorded.Refused < fewRefusals {
-		list = append(list, "The records contain few refusals, so wait times and abandoned requests are rough estimates.")
-	}
-	if r.To-r.From < 7*day {
-		list = append(list, "The records cover less than a week.")
-	}
-	if s[0].Version != s.newest().Version {
-		list = append(list, fmt.Sprintf("Seats are added to version %s and taken from the oldest version first.", s.newest().Version))
-	}
-	if slices.ContainsFunc(s, func(p lease.PoolStatus) bool { return p.Draw.Of != "" || p.Uncounted }) {
-		list = append(list, in.Feature+" is uncounted, or uses license tokens or a suite. The plan treats it as a feature with its own seats.")
-	}
-	if in.Trial != nil && slices.ContainsFunc(in.Trial.Rules, func(r lease.Rule) bool { return r.Kind == lease.RuleIdleTimeout }) {
-		list = append(list, "Idle time is not recorded, so a changed idle_timeout has no effect here.")
-	}
-	return list
 }

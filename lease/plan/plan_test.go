@@ -3,6 +3,7 @@ package plan_test
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -10,16 +11,41 @@ import (
 
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/lease/plan"
+	"github.com/seatkeeper/seatkeeper/lease/usage"
 )
 
-func inputOf(seats int, used ...lease.UsageRecord) plan.Input {
-	return plan.Input{Feature: "cad", To: monday + 10*day, Usage: used, Counts: []int{seats},
-		Pools: []lease.PoolStatus{{Vendor: "acme", Feature: "cad", Version: "1", Total: seats, Share: lease.DefaultShareRule}}}
+// input holds records that a test can still change.
+type input struct {
+	plan.Input
+	Usage   []lease.UsageRecord
+	Denials []usage.Denial
 }
 
-func mustPlan(t *testing.T, in plan.Input) *plan.Result {
+func inputOf(seats int, used ...lease.UsageRecord) input {
+	return input{Usage: used, Input: plan.Input{Feature: "cad", To: monday + 10*day, Counts: []int{seats},
+		Pools: []lease.PoolStatus{{Vendor: "acme", Feature: "cad", Version: "1", Total: seats, Share: lease.DefaultShareRule}}}}
+}
+
+func (in input) withRecords() plan.Input {
+	for i := range in.Usage {
+		in.AddLease(&in.Usage[i])
+	}
+	for i := range in.Denials {
+		in.AddDenial(&in.Denials[i])
+	}
+	return in.Input
+}
+
+func wantNote(t *testing.T, r *plan.Result, want string) {
 	t.Helper()
-	result, err := plan.Make(t.Context(), in, func() {})
+	if notes := strings.Join(r.Notes, "\n"); !strings.Contains(notes, want) {
+		t.Errorf("no note says %q:\n%s", want, notes)
+	}
+}
+
+func mustPlan(t *testing.T, in input) *plan.Result {
+	t.Helper()
+	result, err := plan.Make(t.Context(), in.withRecords(), func() {})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -36,24 +62,24 @@ func TestTheLedgersRulesJudgeAReplay(t *testing.T) {
 	policy := func(rules ...lease.Rule) *lease.Policy { return &lease.Policy{Rules: rules} }
 	ann := lease.Subject{Type: lease.SubjectUser, Name: "ann"}
 	linger := policy(lease.Rule{Kind: lease.RuleLinger, Who: ann, Time: 2 * time.Hour})
-	lingered := func(in *plan.Input) { in.Policy, in.Usage[0].Reason = *linger, lease.ReleasedLingerOver }
+	lingered := func(in *input) { in.Policy, in.Usage[0].Reason = *linger, lease.ReleasedLingerOver }
 	for name, c := range map[string]struct {
-		change                                    func(*plan.Input)
+		change                                    func(*input)
 		refused, byPolicy, recommended, hoursUsed int
 	}{
-		"as it was":          {func(*plan.Input) {}, 0, 0, 1, 5},
-		"a shared seat":      {func(in *plan.Input) { in.Usage[1] = use("ann", 1, 2) }, 0, 0, 1, 4},
-		"a lease of days":    {func(in *plan.Input) { in.Usage[0], in.Usage[1] = use("ann", 0, 200), use("bob", 190, 191) }, 1, 0, 2, 200},
-		"many seats at once": {func(in *plan.Input) { in.Usage[1].Count = 37 }, 1, 0, 37, 4},
-		"a new exclusion":    {func(in *plan.Input) { in.Trial = policy(lease.Rule{Kind: lease.RuleExclude, Who: ann}) }, 0, 1, 1, 1},
-		"a new reservation": {func(in *plan.Input) {
+		"as it was":          {func(*input) {}, 0, 0, 1, 5},
+		"a shared seat":      {func(in *input) { in.Usage[1] = use("ann", 1, 2) }, 0, 0, 1, 4},
+		"a lease of days":    {func(in *input) { in.Usage[0], in.Usage[1] = use("ann", 0, 200), use("bob", 190, 191) }, 1, 0, 2, 200},
+		"many seats at once": {func(in *input) { in.Usage[1].Count = 37 }, 1, 0, 37, 4},
+		"a new exclusion":    {func(in *input) { in.Trial = policy(lease.Rule{Kind: lease.RuleExclude, Who: ann}) }, 0, 1, 1, 1},
+		"a new reservation": {func(in *input) {
 			in.Trial = policy(lease.Rule{Kind: lease.RuleReserve, Feature: "cad", Who: ann, Seats: 1})
 		}, 1, 0, 2, 4},
-		"a new linger":        {func(in *plan.Input) { in.Trial = linger }, 1, 0, 2, 6},
-		"a lost lease":        {func(in *plan.Input) { in.Trial, in.Usage[0].Reason = linger, lease.ReleasedMissedHeartbeat }, 0, 0, 1, 5},
+		"a new linger":        {func(in *input) { in.Trial = linger }, 1, 0, 2, 6},
+		"a lost lease":        {func(in *input) { in.Trial, in.Usage[0].Reason = linger, lease.ReleasedMissedHeartbeat }, 0, 0, 1, 5},
 		"a recorded linger":   {lingered, 0, 0, 1, 5},
-		"a linger taken away": {func(in *plan.Input) { lingered(in); in.Trial = policy() }, 0, 0, 1, 3},
-		"two versions": {func(in *plan.Input) {
+		"a linger taken away": {func(in *input) { lingered(in); in.Trial = policy() }, 0, 0, 1, 3},
+		"two versions": {func(in *input) {
 			in.Pools = append(in.Pools, in.Pools[0])
 			in.Pools[1].Version, in.Usage[1].Version = "2", "2"
 		}, 0, 0, 1, 5},
@@ -68,22 +94,106 @@ func TestTheLedgersRulesJudgeAReplay(t *testing.T) {
 }
 
 func TestWhatCannotBePlannedIsRefused(t *testing.T) {
-	for want, change := range map[string]func(*plan.Input){
-		"no license has":                   func(in *plan.Input) { in.Feature = "cam" },
-		"no usage records":                 func(in *plan.Input) { in.Usage = nil },
-		"each from 1":                      func(in *plan.Input) { in.Counts = []int{0} },
-		"at most 32":                       func(in *plan.Input) { in.Counts = slices.Repeat([]int{1}, 33) },
-		"is a license token pool or suite": func(in *plan.Input) { in.Pools[0].Draw.Of = "cad" },
+	for want, change := range map[string]func(*input){
+		"no license has":                   func(in *input) { in.Feature = "cam" },
+		"each from 1":                      func(in *input) { in.Counts = []int{0} },
+		"at most 32":                       func(in *input) { in.Counts = slices.Repeat([]int{1}, 33) },
+		"is a license token pool or suite": func(in *input) { in.Pools[0].Draw.Of = "cad" },
 	} {
 		in := inputOf(1, use("ann", 0, 1))
 		change(&in)
-		if _, err := plan.Make(t.Context(), in, func() {}); err == nil || !strings.Contains(err.Error(), want) {
+		if _, err := plan.Make(t.Context(), in.withRecords(), func() {}); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%v, want %q", err, want)
 		}
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	if _, err := plan.Make(ctx, inputOf(1, use("ann", 0, 1)), func() {}); !errors.Is(err, context.Canceled) {
+	if _, err := plan.Make(ctx, inputOf(1, use("ann", 0, 1)).withRecords(), func() {}); !errors.Is(err, context.Canceled) {
 		t.Errorf("a cancelled plan: %v", err)
+	}
+}
+
+func TestAPlanStopsWhenItIsCanceled(t *testing.T) {
+	in := record(2, jobs(1, 100, 5, 1, false))
+	in.Counts = []int{1}
+	ctx, cancel := context.WithCancel(t.Context())
+	replays := 0
+	if _, err := plan.Make(ctx, in.withRecords(), func() { replays++; cancel() }); !errors.Is(err, context.Canceled) || replays > 2 {
+		t.Errorf("after %d replays: %v", replays, err)
+	}
+}
+
+func TestAnUnusedFeatureIsNotAnError(t *testing.T) {
+	in := inputOf(50)
+	in.Denials = []usage.Denial{{Date: monday, Count: 1, Reason: lease.Invalid}}
+	r := mustPlan(t, in)
+	if r.Requests != 0 || r.Recommended != 0 || len(r.Outcomes) != 0 || r.Licensed != 50 {
+		t.Errorf("%+v", r)
+	}
+	wantNote(t, r, "cad was not used")
+
+	in.Denials[0].Reason = lease.NoSeats
+	if r = mustPlan(t, in); r.Recommended != 1 {
+		t.Errorf("one denial and no lease: %+v", r)
+	}
+	wantNote(t, r, "held its seats for 1 hour")
+}
+
+func TestTheSeatsOfTwoVendorsAddUp(t *testing.T) {
+	in := inputOf(2)
+	in.Pools, in.Counts = append(in.Pools, in.Pools[0]), []int{1, 4, 5, 7}
+	in.Pools[1].Vendor, in.Pools[1].Total = "bolt", 3
+	for i := range 6 {
+		in.Usage = append(in.Usage, use(fmt.Sprint("user", i), 0, 1))
+	}
+	r := mustPlan(t, in)
+	for _, o := range r.Outcomes {
+		if o.Refused != max(0, 6-o.Seats) || r.Licensed != 5 || r.Recommended != 6 {
+			t.Errorf("%+v; %d licensed, %d recommended", o, r.Licensed, r.Recommended)
+		}
+	}
+	wantNote(t, r, "(acme, bolt)")
+}
+
+func TestAGapIsNotUnusedTime(t *testing.T) {
+	in := inputOf(1, use("ann", 0, 4), use("bob", 100, 101))
+	in.Gaps = []plan.Gap{{To: monday}, {From: monday + day, To: monday + 3*day}, {From: monday + 9*day, To: monday + 20*day}}
+	r := mustPlan(t, in)
+	if got := r.Outcomes[0].SeatHoursUnused; got != 7*24-5 {
+		t.Errorf("%v unused hours", got)
+	}
+	wantNote(t, r, "no data for 3 days")
+}
+
+func TestARequestQueuesForAsLongAsItAsked(t *testing.T) {
+	for wait, want := range map[time.Duration]string{0: "1 0", time.Hour: "1 1", 5 * time.Hour: "0 3"} {
+		in := inputOf(2, use("ann", 0, 4), use("bob", 1, 2))
+		in.Usage[0].Wait, in.Usage[1].Wait, in.Counts = time.Minute, wait, []int{1}
+		if o := mustPlan(t, in).Outcomes[0]; fmt.Sprint(o.GaveUp, o.HoursWaited) != want {
+			t.Errorf("with a wait of %v: %+v, want %s", wait, o, want)
+		}
+	}
+}
+
+// Ann holds the only seat. The account ci tries five times in five minutes.
+func TestAmbiguousAttemptsGiveARange(t *testing.T) {
+	for instances, want := range map[string]string{"": "2 4 4 2 6", "aaaaa": "2 4 0 2 2", "abcde": "6 0 0 6 6"} {
+		in := inputOf(1, use("ann", 0, 4))
+		in.Pools[0].Share = unshared
+		for i := range 5 {
+			d := usage.Denial{Date: monday + hour + date(i)*minute, Count: 1, Reason: lease.NoSeats, Session: lease.SessionID{byte(i + 1)},
+				Principal: lease.Principal{User: "ci", Host: "build"}}
+			if instances != "" {
+				d.InstanceID = instances[i : i+1]
+			}
+			in.Denials = append(in.Denials, d)
+		}
+		r := mustPlan(t, in)
+		if got := fmt.Sprint(r.Requests, r.Retries, r.AmbiguousRetries, r.Recommended, r.RecommendedHigh); got != want {
+			t.Errorf("instances %q: got %s, want %s", instances, got, want)
+		}
+		if wantNote(t, r, "Assumption: an attempt is a retry"); instances == "" {
+			wantNote(t, r, "You need 2 to 6 seats")
+		}
 	}
 }

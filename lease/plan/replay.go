@@ -3,11 +3,11 @@ package plan
 import (
 	"container/heap"
 	"context"
+	"math/rand/v2"
 	"runtime"
 	"time"
 
 	"github.com/seatkeeper/seatkeeper/lease"
-	"github.com/seatkeeper/seatkeeper/lease/usage"
 )
 
 // action is one step in the replay of a request, such as a checkout or a check-in. Actions in the same millisecond run
@@ -59,7 +59,7 @@ func (a *agenda) Pop() any {
 // requestState is the progress of one request during a replay.
 type requestState struct {
 	lease                    lease.ID // 0 while the request holds no lease
-	try                      int
+	try                      int32
 	queues, waiting, refused bool
 }
 
@@ -73,15 +73,16 @@ const yieldEvery = 256
 // replay holds the state of one simulation of the recorded requests.
 type replay struct {
 	*demand
-	book          *lease.Book
-	events        []lease.Event // events of the last command
-	index         uint64
-	now           millis
-	agenda        agenda
-	states        []requestState // by request
-	charges       usage.Charges
-	refusedPeople map[int]bool
-	outcome       Outcome
+	book    *lease.Book
+	events  []lease.Event // events of the last command
+	index   uint64
+	now     millis
+	agenda  agenda
+	states  []requestState // by request
+	charges charges
+	tally   tally
+	gaps    []Gap // the gaps that have not ended yet
+	outcome *Outcome
 	// The replay may grant a lease that the real cluster denied. satisfiedUntil records when each user's extra lease
 	// ends. The user would not have needed another seat before then, so the replay skips the user's requests until
 	// that time.
@@ -94,19 +95,21 @@ func (d *demand) replay(ctx context.Context, s stock, seats int, policy lease.Po
 		return Outcome{}, err
 	}
 	p := &replay{demand: d, book: book, now: d.from, states: make([]requestState, len(d.requests)),
-		refusedPeople: map[int]bool{}, outcome: Outcome{Seats: seats}, satisfiedUntil: make([]millis, d.people)}
+		tally: newTally(d.people), gaps: d.gaps, satisfiedUntil: make([]millis, len(d.people))}
+	p.outcome = &p.tally.Outcome
+	p.outcome.Seats = seats
 	for i := range d.requests {
 		first := d.requests[i].first()
 		if err := p.runUntil(ctx, step{first.at, first.action(), i}); err != nil {
 			return Outcome{}, err
 		}
-		if p.now >= p.satisfiedUntil[d.requests[i].person] {
+		if r := &d.requests[i]; r.job || p.now >= p.satisfiedUntil[r.who.person] {
+			p.tally.asked(r)
 			p.ask(i)
 		}
 	}
 	err = p.runUntil(ctx, step{at: d.to})
-	p.outcome.PeopleRefused = len(p.refusedPeople)
-	return p.outcome, err
+	return *p.outcome, err
 }
 
 // runUntil performs all steps that are scheduled before the given step, and then advances the
@@ -123,7 +126,10 @@ func (p *replay) runUntil(ctx context.Context, next step) error {
 }
 
 func (p *replay) advance(to millis) {
-	p.outcome.SeatHoursUnused += float64(max(0, p.outcome.Seats-p.charges.Seats)) * hours(to-p.now)
+	for len(p.gaps) > 0 && p.gaps[0].To <= p.now {
+		p.gaps = p.gaps[1:]
+	}
+	p.outcome.SeatHoursUnused += float64(max(0, p.outcome.Seats-p.charges.seats)) * hours(to-p.now-lacking(p.gaps, p.now, to))
 	p.now = to
 	p.book.Advance(lease.Time(to-p.from)*lease.Time(time.Millisecond), to)
 }
@@ -167,30 +173,30 @@ func (p *replay) apply(cmd lease.Command) *lease.Refusal {
 	for k := range p.events {
 		switch e := &p.events[k]; e.Kind {
 		case lease.Granted:
-			p.charges.Change(e.Charge, e.Count, true)
+			p.charges.change(e.Charge, e.Count, true)
 			p.granted(requestOf(e.Session), e.Lease.ID)
 		case lease.Ended:
-			p.charges.Change(e.Charge, e.Count, false)
+			p.charges.change(e.Charge, e.Count, false)
 			p.states[requestOf(e.Session)].lease = 0
 		}
 	}
-	p.outcome.Peak = max(p.outcome.Peak, p.charges.Seats)
+	p.outcome.Peak = max(p.outcome.Peak, p.charges.seats)
 	return refusal
 }
 
 func (p *replay) ask(i int) {
 	r, c := &p.requests[i], &p.states[i]
 	var known try
-	if c.try < len(r.tries) {
+	if int(c.try) < len(r.tries) {
 		known = r.tries[c.try]
 	}
-	d := seededRand(i, c.try, forQueue)
-	if known.refused() {
-		c.queues = known.queued
+	d := seededRand(i, int(c.try), forQueue)
+	if known.refused() || known.wait > 0 || known.at >= p.waitsKnownFrom {
+		c.queues = known.queued || known.wait > 0
 	} else if c.try == 0 {
-		c.queues = p.habits.queues(r.person, d)
+		c.queues = p.habits.queues(r.who.person, d)
 	}
-	cmd := lease.Checkout{Session: sessionOf(i), Principal: *r.who, Items: r.items, Ephemeral: true, Tentative: true}
+	cmd := lease.Checkout{Session: sessionOf(i), Principal: r.who.Principal, Items: r.who.items, Ephemeral: true, Tentative: true}
 	if c.queues {
 		cmd.Wait = lease.MaxWait
 	}
@@ -199,25 +205,33 @@ func (p *replay) ask(i int) {
 	case refusal == nil:
 		return
 	case c.try > 0:
-	case byPolicy(refusal.Reason):
+	case resultOf(refusal.Reason) == deniedByPolicy:
 		p.outcome.RefusedByPolicy++
 	default:
-		p.outcome.Refused++
-		c.refused, p.refusedPeople[r.person] = true, true
+		c.refused = true
+		p.tally.refused(r)
 	}
 	switch {
 	case refusal.Final:
 		p.gaveUp(i)
 	case refusal.Reason == lease.InQueue:
-		patience := known.waited
-		if known.served() {
-			patience = p.habits.patience(r.person, known.waited, d)
-		}
 		c.waiting = true
-		p.schedule(min(patience, day), leaveQueue, i)
+		p.schedule(min(p.patience(r, known, d), day), leaveQueue, i)
 	default:
 		p.failed(i)
 	}
+}
+
+// patience returns how long an attempt stays in the queue if it gets no seat.
+func (p *replay) patience(r *request, t try, d *rand.PCG) millis {
+	switch requested := millis(t.wait); {
+	case t.queued && !t.served():
+		return t.waited
+	case requested > 0 && requested >= t.waited:
+		return requested
+	}
+	// The requested wait was not recorded, or the client extended it.
+	return p.habits.patience(r.who.person, t.waited, d)
 }
 
 // failed schedules a retry after a failed checkout, or abandons the request. Recorded retries are replayed first.
@@ -225,13 +239,14 @@ func (p *replay) ask(i int) {
 func (p *replay) failed(i int) {
 	r, c := &p.requests[i], &p.states[i]
 	c.try++
-	if c.try < len(r.tries) {
-		next := r.tries[c.try]
+	n := int(c.try)
+	if n < len(r.tries) {
+		next := r.tries[n]
 		p.schedule(max(0, next.at-p.now), next.action(), i)
 		return
 	}
-	if r.last().served() && c.try < len(r.tries)+maxDrawnTries && p.now < r.last().at+day {
-		if pause := p.habits.pause(r.person, c.try-1, seededRand(i, c.try, forPause)); pause != giveUp {
+	if r.last().served() && n < len(r.tries)+maxDrawnTries && p.now < r.last().at+day {
+		if pause := p.habits.pause(r.who.person, n-1, seededRand(i, n, forPause)); pause != giveUp {
 			p.schedule(pause, ask, i)
 			return
 		}
@@ -257,8 +272,8 @@ func (p *replay) granted(i int, id lease.ID) {
 	p.countWait(i)
 	r := &p.requests[i]
 	length := r.work.length
-	if !r.last().served() && p.habits.oneAtATime(r.person) {
-		p.satisfiedUntil[r.person] = p.now + length
+	if !r.last().served() && !r.job && p.habits.oneAtATime(r.who.person) {
+		p.satisfiedUntil[r.who.person] = p.now + length
 	}
 	p.schedule(length, finish, i)
 	if length >= day {

@@ -90,7 +90,7 @@ type world struct {
 	sessions uint64
 	requests int
 	truth    plan.Outcome
-	records  plan.Input
+	records  input
 }
 
 func live(tasks []task, seats int) *world {
@@ -189,9 +189,9 @@ func (t *task) who() lease.Principal {
 
 var (
 	seed = flag.Uint64("seed", 1, "of the simulated office")
-	// These days make about 300,000 records. In two years the highest counts refuse so few that chance
+	// These days make almost plan.MaxRecords records. In two years the highest counts refuse so few that chance
 	// alone moves them by a tenth.
-	days = flag.Int("days", 4700, "that the simulated office lives")
+	days = flag.Int("days", 3400, "that the simulated office lives")
 )
 
 func TestPlanPredictsAWorldWithOtherCounts(t *testing.T) {

@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"math"
-	"slices"
 	"time"
 
 	"github.com/seatkeeper/seatkeeper/cluster/history"
@@ -29,6 +28,9 @@ func (s *Service) Plan(_ context.Context, r *pb.PlanRequest) (*pb.PlanResponse, 
 	if price := r.GetPrice(); math.IsNaN(price) || price < 0 || price > maxPrice {
 		return nil, apierror.Invalid(fmt.Sprintf("price %v is out of range; give the price of one seat, from 0 to %.0f", price, maxPrice))
 	}
+	if target := r.GetTargetPercent(); !(0 <= target && target < 100) { // also rejects NaN
+		return nil, apierror.Invalid(fmt.Sprintf("target_percent %v is out of range; give a percentage above 0 and below 100", target))
+	}
 	return s.plans.poll(r, s.makePlan)
 }
 
@@ -37,6 +39,7 @@ func (s *Service) makePlan(ctx context.Context, r *pb.PlanRequest, progress func
 	if err != nil {
 		return nil, err
 	}
+	in.Target = r.GetTargetPercent()
 	result, err := plan.Make(ctx, in, progress)
 	if err != nil {
 		return nil, apierror.Invalid(err.Error())
@@ -44,10 +47,12 @@ func (s *Service) makePlan(ctx context.Context, r *pb.PlanRequest, progress func
 	answer := &pb.PlanResponse{
 		Done: true, Replayed: uint32(len(result.Outcomes)), From: decode.FormatDate(result.From), To: decode.FormatDate(result.To),
 		Requests: uint32(result.Requests), People: uint32(result.People), Licensed: int32(result.Licensed),
-		Recommended: int32(result.Recommended), Recorded: outcomePB(result.Recorded, result.Requests), Notes: result.Notes, Truncated: truncated, Coverage: coverage,
+		Recommended: int32(result.Recommended), Recorded: outcomePB(result.Recorded), Notes: result.Notes, Truncated: truncated, Coverage: coverage,
+		TargetPercent: result.Target, RecommendedHigh: int32(result.RecommendedHigh), RecommendedInteractive: int32(result.RecommendedInteractive),
+		Retries: uint32(result.Retries), AmbiguousRetries: uint32(result.AmbiguousRetries), TrueDenials: uint32(result.TrueDenials),
 	}
 	for _, o := range result.Outcomes {
-		x := outcomePB(o, result.Requests)
+		x := outcomePB(o)
 		if price := r.GetPrice(); price > 0 {
 			x.Cost, x.CostChange = price*float64(o.Seats), price*float64(o.Seats-result.Licensed)
 		}
@@ -74,44 +79,46 @@ func (s *Service) planInput(ctx context.Context, r *pb.PlanRequest) (in plan.Inp
 	for _, n := range r.GetSeats() {
 		in.Counts = append(in.Counts, int(n))
 	}
-	const maxRecords = 1_000_000
 	err = s.read(ctx, s.historySlots, func(r reader) error {
 		in.Feature, in.From, in.To = q.Feature, q.From, min(cmp.Or(q.To, r.Now()), r.Now())
 		add := func(l *hv1.Lease) bool {
-			if l.Pool.Feature == q.Feature && lease.Calendar(l.Start) < in.To {
-				in.Usage = append(in.Usage, lease.UsageRecord{Lease: lease.ID(l.Id), Tenant: l.Pool.Tenant, Vendor: l.Pool.Vendor, Feature: l.Pool.Feature,
-					Version: l.Pool.Version, Count: int(l.Count), Session: history.SessionOf(l.Session), Principal: history.PrincipalOf(l.Holder),
-					StartDate: lease.Calendar(l.Start), EndDate: lease.Calendar(l.Date), Reason: lease.Release(l.Reason),
-					InstanceID: l.InstanceId, Wait: time.Duration(l.Wait) * time.Millisecond})
+			if l.Pool.Feature != q.Feature || lease.Calendar(l.Start) >= in.To {
+				return true
 			}
-			return len(in.Usage) < maxRecords
+			return in.AddLease(&lease.UsageRecord{Lease: lease.ID(l.Id), Tenant: l.Pool.Tenant, Vendor: l.Pool.Vendor, Feature: l.Pool.Feature,
+				Version: l.Pool.Version, Count: int(l.Count), Session: history.SessionOf(l.Session), Principal: history.PrincipalOf(l.Holder),
+				StartDate: lease.Calendar(l.Start), EndDate: lease.Calendar(l.Date), Reason: lease.Release(l.Reason),
+				InstanceID: l.InstanceId, Wait: time.Duration(l.Wait) * time.Millisecond})
 		}
 		r.LiveLeases(q.Filter, add)
 		if err := r.Leases(history.Listing{Filter: q.Filter, From: q.From}, add); err != nil {
 			return err
 		}
 		err := r.Attempts(history.Listing{Filter: q.Filter, From: q.From, To: q.To}, func(d *hv1.Denial) bool {
-			in.Denials = append(in.Denials, usage.Denial{Date: lease.Calendar(d.Date), Tenant: d.Pool.Tenant, Vendor: d.Pool.Vendor, Feature: d.Pool.Feature,
+			return in.AddDenial(&usage.Denial{Date: lease.Calendar(d.Date), Tenant: d.Pool.Tenant, Vendor: d.Pool.Vendor, Feature: d.Pool.Feature,
 				Version: d.Pool.Version, Count: int(d.Count), Session: history.SessionOf(d.Session), Principal: history.PrincipalOf(d.Holder),
 				Reason: lease.Reason(d.Reason), Final: d.Final, Queued: lease.Calendar(d.Queued), InstanceID: d.InstanceId, Wait: time.Duration(d.Wait) * time.Millisecond})
-			return len(in.Denials) < maxRecords
 		})
 		if err != nil {
 			return err
 		}
-		slices.Reverse(in.Usage)
-		slices.Reverse(in.Denials)
 		c, err := r.RecordCoverage(q.From, q.To, history.Usage, history.Denials)
+		for _, g := range c.Gaps {
+			if !g.DenialsOnly {
+				in.Gaps = append(in.Gaps, plan.Gap{From: g.From, To: cmp.Or(g.To, in.To)})
+			}
+		}
 		coverage, truncated = r.coverage(c, q.To)
 		return err
 	})
 	return in, coverage, truncated, err
 }
 
-func outcomePB(o plan.Outcome, requests int) *pb.PlanOutcome {
+func outcomePB(o plan.Outcome) *pb.PlanOutcome {
 	return &pb.PlanOutcome{
-		Seats: int32(o.Seats), Refused: uint32(o.Refused), RefusedPercent: 100 * float64(o.Refused) / float64(requests),
+		Seats: int32(o.Seats), Refused: uint32(o.Refused), RefusedPercent: o.RefusedPercent(),
 		GaveUp: uint32(o.GaveUp), PeopleRefused: uint32(o.PeopleRefused), RefusedByPolicy: uint32(o.RefusedByPolicy),
 		HoursWaited: o.HoursWaited, SeatHoursUnused: o.SeatHoursUnused, Peak: int32(o.Peak),
+		UserDaysRefusedPercent: o.UserDaysRefusedPercent(), InteractiveRefusedPercent: o.InteractiveRefusedPercent(),
 	}
 }

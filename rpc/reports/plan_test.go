@@ -2,6 +2,7 @@ package reports
 
 import (
 	"context"
+	"encoding/binary"
 	"flag"
 	"fmt"
 	"maps"
@@ -13,6 +14,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/seatkeeper/seatkeeper/lease"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
@@ -87,4 +89,60 @@ func TestANodeMakesOnePlanAtATimeAndNotForEver(t *testing.T) {
 			t.Errorf("%d plans were started; after %v: %v", started.Load(), time.Since(began), err)
 		}
 	})
+}
+
+func (s *site) plan(r *pb.PlanRequest) (answer *pb.PlanResponse) {
+	for !answer.GetDone() {
+		answer = must(s.api.Plan(s.t.Context(), r))
+	}
+	return answer
+}
+
+// submit asks for a seat from a new session.
+func (s *site) submit(user, instance string) {
+	var session lease.SessionRef
+	binary.BigEndian.PutUint64(session.ID[:], s.index)
+	s.apply(lease.Checkout{Session: session, Ephemeral: true, Principal: lease.Principal{User: user, Host: "build"}, InstanceID: instance,
+		Items: []lease.Item{{Feature: "sim", Count: 1}}})
+	s.pass(50 * time.Millisecond)
+}
+
+func newSiteWithSim(t *testing.T) *site {
+	s := newSite(t, 1)
+	s.apply(lease.InstallLicence{Licence: lease.Licence{ID: "sim", Vendor: "acme", Tenant: lease.DefaultTenant, Entitlements: []lease.Entitlement{
+		{Feature: "sim", Version: "1", Serial: "sim", Count: 2, Share: lease.ShareRule{MaxSessions: 1}, Profile: lease.Profile{Lifespan: lease.MaxLifespan}}}}})
+	return s
+}
+
+func TestTwentyJobsNeedTwentySeats(t *testing.T) {
+	s := newSiteWithSim(t)
+	for i := range 20 {
+		s.submit("ci", fmt.Sprint("j", i))
+	}
+	p := s.plan(&pb.PlanRequest{Feature: "sim"})
+	s.want("20 18 20 20 1", p.Requests, p.Recorded.Refused, p.Recommended, p.RecommendedHigh, p.TargetPercent)
+	s.want("11", s.plan(&pb.PlanRequest{Feature: "sim", TargetPercent: 50}).Recommended)
+	unused := s.plan(&pb.PlanRequest{Feature: "cad"})
+	s.want("0 0 1 0", unused.Requests, unused.Recommended, unused.Licensed, unused.Recorded.RefusedPercent)
+	for _, target := range []float64{-1, 100, math.NaN()} {
+		if _, err := s.api.Plan(t.Context(), &pb.PlanRequest{Feature: "sim", TargetPercent: target}); err == nil {
+			t.Errorf("the target %v is accepted", target)
+		}
+	}
+}
+
+func TestThePlanAgreesWithTheDenialsReport(t *testing.T) {
+	s, rnd := newSiteWithSim(t), rand.New(rand.NewPCG(1, 0))
+	s.submit("ci", "")
+	s.submit("ci", "")
+	for range 200 {
+		s.submit([]string{"ci", "ann", "bob"}[rnd.IntN(3)], []string{"", "", "j1", "j2"}[rnd.IntN(4)])
+		s.pass(time.Duration(rnd.IntN(6)) * time.Minute)
+	}
+	unmet := len(must(s.api.Denials(t.Context(), &pb.DenialsRequest{Feature: "sim", OnlyTrue: true, PageSize: 1000})).Denials)
+	p := s.plan(&pb.PlanRequest{Feature: "sim"})
+	s.want(fmt.Sprint(unmet, unmet, unmet, 200-unmet), p.TrueDenials, p.Recorded.Refused, p.Recorded.GaveUp, p.Retries)
+	if p.AmbiguousRetries == 0 || p.AmbiguousRetries == p.Retries {
+		t.Errorf("%d of %d retries are ambiguous; the test needs both kinds", p.AmbiguousRetries, p.Retries)
+	}
 }

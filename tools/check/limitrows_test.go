@@ -32,6 +32,7 @@ var limitRows = map[string]string{
 	"history.MaxKeys":       "Users, hosts or projects that one day's totals tell apart",
 	"reports.maxAtOnce":     "Reports that a node computes at once",
 	"reports.maxOffset":     "Value of `offset` in a list of leases",
+	"plan.MaxRecords":       "Records that one capacity plan replays",
 	"plan.MaxCounts":        "Seat counts that one capacity plan compares",
 	"reports.planTimeout":   "Time to compute one capacity plan",
 	"lease.MaxNoteKey":      "Length of an operator note's key, in bytes",

@@ -1,7 +1,9 @@
 package admin
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strconv"
@@ -18,7 +20,7 @@ import (
 
 func PlanCommand(a *cli.App) *cobra.Command {
 	var span historyFlags
-	var seats, policy string
+	var seats, policy, target string
 	var fromOptions bool
 	req := &pb.PlanRequest{}
 	var vendor string
@@ -32,9 +34,15 @@ count as one request. The columns include:
     REFUSED    requests that found no free seat on their first attempt
     PEOPLE     users who made those requests
     GAVE_UP    requests that never got a seat
-    BY_POLICY  requests that were denied by an exclusion or a cap`,
+    BY_POLICY  requests that were denied by an exclusion or a cap
+    USER_DAYS  percentage of user-days on which the user had a request refused
+
+The recommended count meets --target for all requests, and also for the requests
+of interactive users, so that many batch jobs cannot hide their refusals. The
+plan gives a range if it cannot tell retries from separate jobs.`,
 		Example: `  seatkeeper plan cad --since 180d --seats 6..14 --price 4000
-  seatkeeper plan cad --since 180d --seats 10 --policy new.yaml`,
+  seatkeeper plan cad --since 180d --seats 10 --policy new.yaml
+  seatkeeper plan sim --since 30d --target 5%`,
 		Annotations:       cli.Traits(cli.PerTenant, cli.Query, cli.CSV),
 		Args:              cobra.ExactArgs(1),
 		ValidArgsFunction: a.CompleteFeatures,
@@ -47,6 +55,9 @@ count as one request. The columns include:
 				return err
 			}
 			if req.Seats, err = parseCounts(seats); err != nil {
+				return err
+			}
+			if req.TargetPercent, err = parseTarget(target); err != nil {
 				return err
 			}
 			if policy != "" {
@@ -68,6 +79,7 @@ count as one request. The columns include:
 	f.StringVar(&span.since, "since", "", "start of the period: a date (2026-02-10), a time or an age (180d); default: all records")
 	f.StringVar(&span.until, "until", "", "end of the period, in the same formats as --since")
 	f.StringVar(&seats, "seats", "", "seat counts to try, such as 6..14 or 50,75,100; default: a range around the licensed count")
+	f.StringVar(&target, "target", "1%", "recommend a seat count that refuses less than this percentage of the requests")
 	f.StringVar(&policy, "policy", "", "simulate this policy file instead of the current policy")
 	addOptionsFlags(cmd, &fromOptions, &vendor)
 	f.Float64Var(&req.Price, "price", 0, "price of one seat, to show costs")
@@ -96,6 +108,16 @@ func parseCounts(text string) (counts []int32, err error) {
 	return counts, nil
 }
 
+// parseTarget requires the percent sign, because 0.05 could mean either 5% or 0.05%.
+func parseTarget(text string) (float64, error) {
+	number, isPercent := strings.CutSuffix(text, "%")
+	percent, err := strconv.ParseFloat(strings.TrimSpace(number), 64)
+	if !isPercent || err != nil || !(0 < percent && percent < 100) {
+		return 0, cli.Usagef("invalid --target %q: give a percentage above 0%% and below 100%%, such as 1%% or 0.5%%", text)
+	}
+	return percent, nil
+}
+
 func runPlan(ctx context.Context, a *cli.App, req *pb.PlanRequest) error {
 	c, err := a.Dial(0)
 	if err != nil {
@@ -108,17 +130,21 @@ func runPlan(ctx context.Context, a *cli.App, req *pb.PlanRequest) error {
 			return cli.APIError(err)
 		}
 	}
+	if answer.TargetPercent == 0 && req.TargetPercent != plan.DefaultTarget {
+		return errors.New("the node ignored --target because it runs an older release; upgrade the node, or omit --target")
+	}
 	rows := [][]any{{"SEATS", "REFUSED", "PERCENT", "PEOPLE", "GAVE_UP", "BY_POLICY", "HOURS_WAITED", "SEAT_HOURS_UNUSED", "PEAK"}}
 	if req.Price > 0 {
 		rows[0] = append(rows[0], "COST", "CHANGE")
 	}
+	rows[0] = append(rows[0], "USER_DAYS")
 	for _, o := range answer.Outcomes {
 		row := []any{o.Seats, o.Refused, fmt.Sprintf("%.2f", o.RefusedPercent), o.PeopleRefused, o.GaveUp, o.RefusedByPolicy,
 			fmt.Sprintf("%.1f", o.HoursWaited), fmt.Sprintf("%.1f", o.SeatHoursUnused), o.Peak}
 		if req.Price > 0 {
 			row = append(row, money(o.Cost), money(o.CostChange))
 		}
-		rows = append(rows, row)
+		rows = append(rows, append(row, fmt.Sprintf("%.2f", o.UserDaysRefusedPercent)))
 	}
 	return printRows(a, answer, rows, slices.Concat(planSummary(a, answer), answer.Notes, notesOf(answer.Truncated))...)
 }
@@ -130,9 +156,16 @@ type money float64
 func (m money) String() string { return fmt.Sprintf("%.2f", float64(m)) }
 
 func planSummary(a *cli.App, p *pb.PlanResponse) []string {
-	verdict := "No count keeps refusals below 1 %"
+	if p.Requests == 0 {
+		return []string{fmt.Sprintf("The licensed count is %d.", p.Licensed)}
+	}
+	target := cmp.Or(p.TargetPercent, plan.DefaultTarget)
+	verdict := fmt.Sprintf("No count keeps refusals below %g %%", target)
 	if p.Recommended > 0 {
-		verdict = fmt.Sprintf("The smallest count that keeps refusals below 1 %% is %d", p.Recommended)
+		verdict = fmt.Sprintf("The smallest count that keeps refusals below %g %% is %d", target, p.Recommended)
+	}
+	if p.RecommendedHigh > p.Recommended {
+		verdict += fmt.Sprintf(" to %d", p.RecommendedHigh)
 	}
 	return []string{
 		fmt.Sprintf("%s; the licensed count is %d.", verdict, p.Licensed),

@@ -1759,7 +1759,9 @@ type PlanRequest struct {
 	// A policy to simulate instead of the current one. Optional.
 	Policy *Policy `protobuf:"bytes,6,opt,name=policy,proto3" json:"policy,omitempty"`
 	// The price of one seat, in any currency. 0 means that no costs are computed.
-	Price         float64 `protobuf:"fixed64,7,opt,name=price,proto3" json:"price,omitempty"`
+	Price float64 `protobuf:"fixed64,7,opt,name=price,proto3" json:"price,omitempty"`
+	// The percentage of refused requests that the recommendation must stay below. It must be less than 100. 0 means 1%.
+	TargetPercent float64 `protobuf:"fixed64,8,opt,name=target_percent,json=targetPercent,proto3" json:"target_percent,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1843,6 +1845,13 @@ func (x *PlanRequest) GetPrice() float64 {
 	return 0
 }
 
+func (x *PlanRequest) GetTargetPercent() float64 {
+	if x != nil {
+		return x.TargetPercent
+	}
+	return 0
+}
+
 // PlanOutcome is the result of serving the recorded demand with one seat count.
 type PlanOutcome struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1867,9 +1876,15 @@ type PlanOutcome struct {
 	// The seat count multiplied by the request's `price`.
 	Cost float64 `protobuf:"fixed64,10,opt,name=cost,proto3" json:"cost,omitempty"`
 	// The difference between `cost` and the cost of the licensed count.
-	CostChange    float64 `protobuf:"fixed64,11,opt,name=cost_change,json=costChange,proto3" json:"cost_change,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	CostChange float64 `protobuf:"fixed64,11,opt,name=cost_change,json=costChange,proto3" json:"cost_change,omitempty"`
+	// The percentage of user-days on which the user had a request refused. A user-day is a UTC day on which a user made
+	// a request.
+	UserDaysRefusedPercent float64 `protobuf:"fixed64,12,opt,name=user_days_refused_percent,json=userDaysRefusedPercent,proto3" json:"user_days_refused_percent,omitempty"`
+	// The percentage of the interactive users' requests that were refused. An interactive user averages at most 50
+	// requests on the days when the user is active. The other users are batch accounts.
+	InteractiveRefusedPercent float64 `protobuf:"fixed64,13,opt,name=interactive_refused_percent,json=interactiveRefusedPercent,proto3" json:"interactive_refused_percent,omitempty"`
+	unknownFields             protoimpl.UnknownFields
+	sizeCache                 protoimpl.SizeCache
 }
 
 func (x *PlanOutcome) Reset() {
@@ -1979,6 +1994,20 @@ func (x *PlanOutcome) GetCostChange() float64 {
 	return 0
 }
 
+func (x *PlanOutcome) GetUserDaysRefusedPercent() float64 {
+	if x != nil {
+		return x.UserDaysRefusedPercent
+	}
+	return 0
+}
+
+func (x *PlanOutcome) GetInteractiveRefusedPercent() float64 {
+	if x != nil {
+		return x.InteractiveRefusedPercent
+	}
+	return 0
+}
+
 // PlanResponse is the response from `History.Plan`.
 type PlanResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1986,28 +2015,43 @@ type PlanResponse struct {
 	Done bool `protobuf:"varint,1,opt,name=done,proto3" json:"done,omitempty"`
 	// The number of seat counts that have been simulated so far.
 	Replayed uint32 `protobuf:"varint,2,opt,name=replayed,proto3" json:"replayed,omitempty"`
-	// The start of the part of the time range that has records (RFC 3339).
+	// The start of the part of the time range that was replayed (RFC 3339).
 	From string `protobuf:"bytes,3,opt,name=from,proto3" json:"from,omitempty"`
-	// The end of the part of the time range that has records (RFC 3339).
+	// The end of the part of the time range that was replayed (RFC 3339).
 	To string `protobuf:"bytes,4,opt,name=to,proto3" json:"to,omitempty"`
-	// The number of recorded requests. A request and its retries count once.
+	// The number of recorded requests. A request and its retries count once. 0 if the feature was not used.
 	Requests uint32 `protobuf:"varint,5,opt,name=requests,proto3" json:"requests,omitempty"`
 	// The number of distinct users who made requests.
 	People uint32 `protobuf:"varint,6,opt,name=people,proto3" json:"people,omitempty"`
 	// The number of seats that are licensed now.
 	Licensed int32 `protobuf:"varint,7,opt,name=licensed,proto3" json:"licensed,omitempty"`
-	// The smallest seat count that refuses less than 1% of the requests. 0 if there is no such count.
+	// The smallest seat count that refuses less than `target_percent` of all requests and of the interactive users'
+	// requests. 0 if there is no such count, or if `requests` is 0.
 	Recommended int32 `protobuf:"varint,8,opt,name=recommended,proto3" json:"recommended,omitempty"`
 	// The refusals and waits that actually happened.
 	Recorded *PlanOutcome `protobuf:"bytes,9,opt,name=recorded,proto3" json:"recorded,omitempty"`
 	// The results for the requested seat counts and the recommended one, in ascending order.
 	Outcomes []*PlanOutcome `protobuf:"bytes,10,rep,name=outcomes,proto3" json:"outcomes,omitempty"`
-	// Messages that describe limitations of the result.
+	// Sentences that state the findings, limitations and assumptions of the plan. Show them with the result.
 	Notes []string `protobuf:"bytes,11,rep,name=notes,proto3" json:"notes,omitempty"`
 	// True if records from the time range are missing or have expired.
 	Truncated bool `protobuf:"varint,12,opt,name=truncated,proto3" json:"truncated,omitempty"`
 	// The periods for which the report has no data.
-	Coverage      *Coverage `protobuf:"bytes,13,opt,name=coverage,proto3" json:"coverage,omitempty"`
+	Coverage *Coverage `protobuf:"bytes,13,opt,name=coverage,proto3" json:"coverage,omitempty"`
+	// The target that the recommendations meet, in percent.
+	TargetPercent float64 `protobuf:"fixed64,14,opt,name=target_percent,json=targetPercent,proto3" json:"target_percent,omitempty"`
+	// The recommended count if the `ambiguous_retries` were separate jobs. It equals `recommended` if that makes no
+	// difference.
+	RecommendedHigh int32 `protobuf:"varint,15,opt,name=recommended_high,json=recommendedHigh,proto3" json:"recommended_high,omitempty"`
+	// The smallest seat count that meets the target for interactive users. 0 unless the records have both interactive
+	// users and batch accounts.
+	RecommendedInteractive int32 `protobuf:"varint,16,opt,name=recommended_interactive,json=recommendedInteractive,proto3" json:"recommended_interactive,omitempty"`
+	// The number of attempts that were joined to an earlier attempt as retries.
+	Retries uint32 `protobuf:"varint,17,opt,name=retries,proto3" json:"retries,omitempty"`
+	// The number of `retries` that have only the user and host in common with the earlier attempt.
+	AmbiguousRetries uint32 `protobuf:"varint,18,opt,name=ambiguous_retries,json=ambiguousRetries,proto3" json:"ambiguous_retries,omitempty"`
+	// The number of recorded true denials that more seats would have prevented.
+	TrueDenials   uint32 `protobuf:"varint,19,opt,name=true_denials,json=trueDenials,proto3" json:"true_denials,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2131,6 +2175,48 @@ func (x *PlanResponse) GetCoverage() *Coverage {
 		return x.Coverage
 	}
 	return nil
+}
+
+func (x *PlanResponse) GetTargetPercent() float64 {
+	if x != nil {
+		return x.TargetPercent
+	}
+	return 0
+}
+
+func (x *PlanResponse) GetRecommendedHigh() int32 {
+	if x != nil {
+		return x.RecommendedHigh
+	}
+	return 0
+}
+
+func (x *PlanResponse) GetRecommendedInteractive() int32 {
+	if x != nil {
+		return x.RecommendedInteractive
+	}
+	return 0
+}
+
+func (x *PlanResponse) GetRetries() uint32 {
+	if x != nil {
+		return x.Retries
+	}
+	return 0
+}
+
+func (x *PlanResponse) GetAmbiguousRetries() uint32 {
+	if x != nil {
+		return x.AmbiguousRetries
+	}
+	return 0
+}
+
+func (x *PlanResponse) GetTrueDenials() uint32 {
+	if x != nil {
+		return x.TrueDenials
+	}
+	return 0
 }
 
 // RenewalRequest is the request for `History.Renewal`.
@@ -2796,7 +2882,7 @@ const file_seatkeeper_v1_usage_proto_rawDesc = "" +
 	"\x0fHeatmapResponse\x120\n" +
 	"\x05cells\x18\x01 \x03(\v2\x1a.seatkeeper.v1.HeatmapCellR\x05cells\x12\x1c\n" +
 	"\ttruncated\x18\x02 \x01(\bR\ttruncated\x123\n" +
-	"\bcoverage\x18\x03 \x01(\v2\x17.seatkeeper.v1.CoverageR\bcoverage\"\xbe\x01\n" +
+	"\bcoverage\x18\x03 \x01(\v2\x17.seatkeeper.v1.CoverageR\bcoverage\"\xe5\x01\n" +
 	"\vPlanRequest\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x18\n" +
 	"\afeature\x18\x02 \x01(\tR\afeature\x12\x12\n" +
@@ -2804,7 +2890,8 @@ const file_seatkeeper_v1_usage_proto_rawDesc = "" +
 	"\x02to\x18\x04 \x01(\tR\x02to\x12\x14\n" +
 	"\x05seats\x18\x05 \x03(\x05R\x05seats\x12-\n" +
 	"\x06policy\x18\x06 \x01(\v2\x15.seatkeeper.v1.PolicyR\x06policy\x12\x14\n" +
-	"\x05price\x18\a \x01(\x01R\x05price\"\xea\x02\n" +
+	"\x05price\x18\a \x01(\x01R\x05price\x12%\n" +
+	"\x0etarget_percent\x18\b \x01(\x01R\rtargetPercent\"\xe5\x03\n" +
 	"\vPlanOutcome\x12\x14\n" +
 	"\x05seats\x18\x01 \x01(\x05R\x05seats\x12\x18\n" +
 	"\arefused\x18\x02 \x01(\rR\arefused\x12'\n" +
@@ -2818,7 +2905,9 @@ const file_seatkeeper_v1_usage_proto_rawDesc = "" +
 	"\x04cost\x18\n" +
 	" \x01(\x01R\x04cost\x12\x1f\n" +
 	"\vcost_change\x18\v \x01(\x01R\n" +
-	"costChange\"\xad\x03\n" +
+	"costChange\x129\n" +
+	"\x19user_days_refused_percent\x18\f \x01(\x01R\x16userDaysRefusedPercent\x12>\n" +
+	"\x1binteractive_refused_percent\x18\r \x01(\x01R\x19interactiveRefusedPercent\"\xa2\x05\n" +
 	"\fPlanResponse\x12\x12\n" +
 	"\x04done\x18\x01 \x01(\bR\x04done\x12\x1a\n" +
 	"\breplayed\x18\x02 \x01(\rR\breplayed\x12\x12\n" +
@@ -2833,7 +2922,13 @@ const file_seatkeeper_v1_usage_proto_rawDesc = "" +
 	" \x03(\v2\x1a.seatkeeper.v1.PlanOutcomeR\boutcomes\x12\x14\n" +
 	"\x05notes\x18\v \x03(\tR\x05notes\x12\x1c\n" +
 	"\ttruncated\x18\f \x01(\bR\ttruncated\x123\n" +
-	"\bcoverage\x18\r \x01(\v2\x17.seatkeeper.v1.CoverageR\bcoverage\"\xab\x01\n" +
+	"\bcoverage\x18\r \x01(\v2\x17.seatkeeper.v1.CoverageR\bcoverage\x12%\n" +
+	"\x0etarget_percent\x18\x0e \x01(\x01R\rtargetPercent\x12)\n" +
+	"\x10recommended_high\x18\x0f \x01(\x05R\x0frecommendedHigh\x127\n" +
+	"\x17recommended_interactive\x18\x10 \x01(\x05R\x16recommendedInteractive\x12\x18\n" +
+	"\aretries\x18\x11 \x01(\rR\aretries\x12+\n" +
+	"\x11ambiguous_retries\x18\x12 \x01(\rR\x10ambiguousRetries\x12!\n" +
+	"\ftrue_denials\x18\x13 \x01(\rR\vtrueDenials\"\xab\x01\n" +
 	"\x0eRenewalRequest\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x16\n" +
 	"\x06vendor\x18\x02 \x01(\tR\x06vendor\x12\x18\n" +

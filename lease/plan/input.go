@@ -1,0 +1,192 @@
+package plan
+
+import (
+	"container/heap"
+	"hash/maphash"
+	"math"
+	"time"
+
+	"github.com/seatkeeper/seatkeeper/lease"
+	"github.com/seatkeeper/seatkeeper/lease/usage"
+)
+
+const (
+	// MaxRecords limits the leases, denials and queue waits that one plan replays. Together with maxClientBytes, it
+	// keeps the memory of a plan below 100 MB.
+	MaxRecords = 250_000
+	// maxClientBytes limits the memory for distinct clients, because every record can have different names.
+	maxClientBytes = 16 << 20
+	// clientOverhead is roughly the memory that a plan needs for one client in addition to its names.
+	clientOverhead = 600
+)
+
+// Input describes the scenarios to replay. AddLease and AddDenial add the records of its tenant and feature. Each Input
+// can be passed to Make only once.
+type Input struct {
+	Feature  string
+	From, To lease.Calendar
+	// Gaps lists the periods that have no records, oldest first. They must not overlap.
+	Gaps []Gap
+	// Pools and Policy are the tenant's current pools and policy.
+	Pools  []lease.PoolStatus
+	Policy lease.Policy
+	// Trial is an optional policy to simulate instead of the current one.
+	Trial *lease.Policy
+	// Counts lists the seat counts to simulate. If the list is empty, Make picks counts near the licensed number of
+	// seats.
+	Counts []int
+	// Target is the percentage of refused requests that the recommendation stays below. 0 means DefaultTarget.
+	Target float64
+
+	records records
+}
+
+// Gap is a period that has no records.
+type Gap struct{ From, To lease.Calendar }
+
+// lacking returns how much of a period lies within the gaps.
+func lacking(gaps []Gap, from, to millis) (total millis) {
+	for _, g := range gaps {
+		if g.From >= to {
+			break
+		}
+		total += max(0, min(g.To, to)-max(g.From, from))
+	}
+	return total
+}
+
+// AddLease adds a finished or active lease. An Input accepts records in any order, and keeps the most recent ones that
+// fit its limits. The result is false if the lease ended too early to be kept, so a caller that reads the newest records
+// first can stop.
+func (in *Input) AddLease(u *lease.UsageRecord) bool {
+	r := record{kind: leaseRecord, start: u.StartDate, date: u.EndDate, release: u.Reason, wait: waitOf(u.Wait)}
+	if u.Reason == 0 { // the lease is still active
+		r.date = math.MaxInt64
+	}
+	return in.records.add(r, clientKey{u.Principal, u.Version, u.Count}, u.Session, u.InstanceID)
+}
+
+// AddDenial adds a denial or a queue wait. Its result has the same meaning as that of AddLease.
+func (in *Input) AddDenial(d *usage.Denial) bool {
+	r := record{kind: denialRecord, start: d.Date, date: d.Date, result: resultOf(d.Reason), final: d.Final, wait: waitOf(d.Wait)}
+	if d.Queued != 0 {
+		r.kind, r.start = waitRecord, d.Queued
+	}
+	return in.records.add(r, clientKey{d.Principal, d.Version, d.Count}, d.Session, d.InstanceID)
+}
+
+func waitOf(d time.Duration) uint32 { return uint32(min(max(d, 0), lease.MaxWait).Milliseconds()) }
+
+// result says whether an attempt was granted, or what caused its denial.
+type result uint8
+
+const (
+	granted result = iota
+	deniedForSeats
+	deniedByPolicy
+	deniedOtherwise // no seat count or policy would have prevented the denial
+)
+
+func resultOf(r lease.Reason) result {
+	switch {
+	case r == "":
+		return granted
+	case usage.LacksSeats(r):
+		return deniedForSeats
+	case r == lease.Excluded || r == lease.NotIncluded || r == lease.MaxReached || r == lease.SessionsExceeded:
+		return deniedByPolicy
+	}
+	return deniedOtherwise
+}
+
+type recordKind uint8
+
+const (
+	leaseRecord recordKind = iota
+	waitRecord
+	denialRecord
+)
+
+// record is the compact form of a lease, a queue wait or a denial.
+type record struct {
+	start, date       millis // date is the end of a lease or wait
+	who               *client
+	session, instance uint64 // hashes; 0 if there is no ID
+	wait              uint32 // the requested wait in milliseconds
+	kind              recordKind
+	result            result
+	final             bool
+	release           lease.Release
+}
+
+type clientKey struct {
+	lease.Principal
+	version string
+	count   int
+}
+
+func (k *clientKey) size() int {
+	return clientOverhead + len(k.User) + len(k.Host) + len(k.IP) + len(k.Display) + len(k.VendorDefined) + len(k.Project) + len(k.version)
+}
+
+// client says who asks for what. Many records share one client.
+type client struct {
+	clientKey
+	records int
+	person  int          // the index in history.people
+	items   []lease.Item // always one item
+}
+
+// records keeps the most recent records in a heap, with the oldest on top.
+type records struct {
+	list        []record
+	clients     map[clientKey]*client
+	clientBytes int
+	dropped     millis // the date of the newest record that was dropped, or 0
+}
+
+var idSeed = maphash.MakeSeed()
+
+func hashOf[T comparable](id T) uint64 {
+	if id == *new(T) {
+		return 0
+	}
+	return maphash.Comparable(idSeed, id) | 1
+}
+
+func (s *records) add(r record, key clientKey, session lease.SessionID, instance string) bool {
+	if s.dropped != 0 && r.date < s.dropped {
+		return false
+	}
+	if s.clients == nil {
+		s.clients = map[clientKey]*client{}
+	}
+	if r.who = s.clients[key]; r.who == nil {
+		r.who = &client{clientKey: key}
+		s.clients[key], s.clientBytes = r.who, s.clientBytes+key.size()
+	}
+	r.who.records++
+	r.session, r.instance = hashOf(session), hashOf(instance)
+	s.list = append(s.list, r)
+	heap.Fix(s, len(s.list)-1) // Push would allocate
+	for len(s.list) > MaxRecords || s.clientBytes > maxClientBytes {
+		heap.Pop(s)
+	}
+	return s.dropped == 0 || r.date > s.dropped
+}
+
+func (s *records) Len() int           { return len(s.list) }
+func (s *records) Less(i, j int) bool { return s.list[i].date < s.list[j].date }
+func (s *records) Swap(i, j int)      { s.list[i], s.list[j] = s.list[j], s.list[i] }
+func (s *records) Push(r any)         { s.list = append(s.list, r.(record)) }
+
+// Pop drops a record, and its client if no other record has the same one.
+func (s *records) Pop() any {
+	r := s.list[len(s.list)-1]
+	s.list, s.dropped = s.list[:len(s.list)-1], r.date
+	if r.who.records--; r.who.records == 0 {
+		delete(s.clients, r.who.clientKey)
+		s.clientBytes -= r.who.size()
+	}
+	return nil
+}
