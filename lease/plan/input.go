@@ -13,7 +13,7 @@ import (
 const (
 	// MaxRecords limits the leases, denials and queue waits that one plan replays. Together with maxClientBytes, it
 	// keeps the memory of a plan below 100 MB.
-	MaxRecords = 250_000
+	MaxRecords = 150_000
 	// maxClientBytes limits the memory for distinct clients, because every record can have different names.
 	maxClientBytes = 16 << 20
 	// clientOverhead is roughly the memory that a plan needs for one client in addition to its names.

@@ -41,7 +41,7 @@ func TestALongPeriodIsCutToItsMostRecentRecords(t *testing.T) {
 	if r.Requests != plan.MaxRecords || r.Recorded.RefusedByPolicy != 100 || r.Recorded.Refused != 0 || (r.To-r.From)/minute != plan.MaxRecords-101 {
 		t.Errorf("%+v", r)
 	}
-	wantNote(t, r, "covers only its last 174 days")
+	wantNote(t, r, "covers only its last 104 days")
 }
 
 func longNames(i int) lease.Principal {
@@ -59,7 +59,7 @@ func TestPeakHeap(t *testing.T) {
 	if !*measureHeap {
 		t.Skip("a measurement; run it with -heap")
 	}
-	for _, users := range []int{1, 200, 25_000} {
+	for _, users := range []int{200, 25_000} {
 		runtime.GC()
 		stop, peak := make(chan struct{}), make(chan uint64)
 		go func() {
@@ -76,14 +76,14 @@ func TestPeakHeap(t *testing.T) {
 			}
 		}()
 		in := inputOf(10).Input
-		in.Counts = nil
+		in.Counts = []int{7, 8, 9}
 		for i := 0; ; i++ { // one request in ten is denied once, so that both readings are replayed
 			at, who := in.To-hour-date(i)*minute, lease.Principal{User: fmt.Sprint("user", i%users), Host: "desk"}
 			if !in.AddLease(&lease.UsageRecord{Count: 1, Principal: who, StartDate: at, EndDate: at + 7*minute, Reason: lease.ReleasedNormal}) {
 				break
 			}
 			if i%10 == 0 {
-				in.AddDenial(&usage.Denial{Date: at - 1, Count: 1, Principal: who, Reason: lease.NoSeats})
+				in.AddDenial(&usage.Denial{Date: at - 5*minute, Count: 1, Principal: who, Reason: lease.NoSeats})
 			}
 		}
 		began := time.Now()

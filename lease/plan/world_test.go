@@ -191,7 +191,7 @@ var (
 	seed = flag.Uint64("seed", 1, "of the simulated office")
 	// These days make almost plan.MaxRecords records. In two years the highest counts refuse so few that chance
 	// alone moves them by a tenth.
-	days = flag.Int("days", 3400, "that the simulated office lives")
+	days = flag.Int("days", 2000, "that the simulated office lives")
 )
 
 func TestPlanPredictsAWorldWithOtherCounts(t *testing.T) {
