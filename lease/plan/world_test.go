@@ -191,7 +191,7 @@ var (
 	seed = flag.Uint64("seed", 1, "of the simulated office")
 	// These days make almost plan.MaxRecords records. In two years the highest counts refuse so few that chance
 	// alone moves them by a tenth.
-	days = flag.Int("days", 2000, "that the simulated office lives")
+	days = flag.Int("days", 1700, "that the simulated office lives")
 )
 
 func TestPlanPredictsAWorldWithOtherCounts(t *testing.T) {
@@ -201,6 +201,9 @@ func TestPlanPredictsAWorldWithOtherCounts(t *testing.T) {
 	const bought = 10
 	tasks := tasksOf(*seed, *days)
 	in := live(tasks, bought).records
+	if n := len(in.Usage) + len(in.Denials); n > plan.MaxRecords {
+		t.Fatalf("%d records do not fit one plan; use fewer -days", n)
+	}
 	in.Counts = []int{6, 7, 8, 9, 10, 11, 12, 13, 14}
 	result := mustPlan(t, in)
 	t.Logf("seed %d: %d records, %d requests; the plan, the world, and the error", *seed, len(in.Usage)+len(in.Denials), result.Requests)
