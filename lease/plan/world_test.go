@@ -189,7 +189,7 @@ func (t *task) who() lease.Principal {
 
 var (
 	seed = flag.Uint64("seed", 1, "of the simulated office")
-	// These days make almost plan.MaxRecords records. In two years the highest counts refuse so few that chance
+	// These days make about 110,000 records, which fit one plan. In two years the highest counts refuse so few that chance
 	// alone moves them by a tenth.
 	days = flag.Int("days", 1700, "that the simulated office lives")
 )

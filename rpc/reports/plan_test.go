@@ -101,7 +101,7 @@ func (s *site) plan(r *pb.PlanRequest) (answer *pb.PlanResponse) {
 // submit asks for a seat from a new session.
 func (s *site) submit(user, instance string) {
 	var session lease.SessionRef
-	binary.BigEndian.PutUint64(session.ID[:], s.index)
+	binary.BigEndian.PutUint64(session.ID[:], rand.Uint64())
 	s.apply(lease.Checkout{Session: session, Ephemeral: true, Principal: lease.Principal{User: user, Host: "build"}, InstanceID: instance,
 		Items: []lease.Item{{Feature: "sim", Count: 1}}})
 	s.pass(50 * time.Millisecond)
