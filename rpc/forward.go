@@ -21,6 +21,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/rpc/auth"
 	"github.com/seatkeeper/seatkeeper/rpc/listener"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
+	"github.com/seatkeeper/seatkeeper/rpc/proto/wire"
 )
 
 const (
@@ -43,7 +44,7 @@ func (s *Server) forward(ctx context.Context, method string, req any, local func
 	if _, known := s.otherLeader(); !known {
 		return nil, &cluster.NotLeaderError{} // fail at once, so that the client tries another node
 	}
-	wait, began := waitOf(req), time.Now()
+	wait, began := extraTime(method, req), time.Now()
 	if wait > 0 {
 		conn := listener.PeerOf(ctx)
 		if !conn.Hold() {
@@ -73,6 +74,7 @@ func (s *Server) forward(ctx context.Context, method string, req any, local func
 	for {
 		reply, err := s.forwardOnce(ctx, method, req)
 		switch {
+		case errors.Is(err, cluster.ErrUnknown) && wire.IsRead(method): // a read has no outcome to be unsure of
 		case errors.Is(err, cluster.ErrUnknown) && repeatable(method, req):
 			failure = cluster.ErrUnknown
 		case !errors.Is(err, errLeaderUnreachable):

@@ -49,7 +49,7 @@ func (s *Server) intercept(ctx context.Context, req any, info *grpc.UnaryServerI
 		// A panic in one request must not crash the leader and disrupt all other clients. Replicated commands are
 		// applied elsewhere, where a panic does stop the process.
 		if bug := recover(); bug != nil {
-			resp, err = nil, s.reportPanic(info.FullMethod, bug, debug.Stack())
+			resp, err = nil, forMethod(info.FullMethod, status.Convert(s.reportPanic(info.FullMethod, bug, debug.Stack()))).Err()
 		}
 	}()
 	serve := s.serve
@@ -69,7 +69,7 @@ func (s *Server) intercept(ctx context.Context, req any, info *grpc.UnaryServerI
 	if missedLeader(err) {
 		s.sendElsewhere(conn)
 	}
-	st := s.errorStatus(err)
+	st := forMethod(info.FullMethod, s.errorStatus(err))
 	s.metrics.Answered(info.FullMethod, st, time.Since(start))
 	return nil, st.Err()
 }
@@ -185,7 +185,7 @@ func (s *Server) serveLocally(ctx context.Context, req any, method string, who a
 	if err != nil {
 		return nil, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, s.cfg.RequestTimeout+waitOf(req))
+	ctx, cancel := context.WithTimeout(ctx, s.cfg.RequestTimeout+extraTime(method, req))
 	defer cancel()
 	a := &admittedCall{Context: ctx, caller: who}
 	a.ticket = s.admission.NewTicket(s.bucketFor(tenant, who), admission.MethodClasses[method], admission.ClientOf(req, who.IP))
@@ -202,6 +202,9 @@ func (s *Server) serveLocally(ctx context.Context, req any, method string, who a
 	defer t.Leave()
 	if err := s.auth.CheckSessions(who, req); err != nil {
 		return nil, err
+	}
+	if wire.IsReport(method) {
+		return s.serveReport(a, req, next)
 	}
 	return next(a, req)
 }
@@ -241,7 +244,15 @@ func callerOf(ctx context.Context) auth.Caller {
 	return c
 }
 
-// waitOf returns how long the request may wait for seats, in addition to the request timeout.
+// extraTime returns how long a request may wait for seats or compute a report, in addition to the request timeout.
+func extraTime(method string, req any) time.Duration {
+	if wire.IsReport(method) {
+		return wire.ReportTimeout
+	}
+	return waitOf(req)
+}
+
+// waitOf returns how long the request may wait for seats.
 func waitOf(req any) time.Duration {
 	switch r := req.(type) {
 	case *pb.CheckoutRequest:
@@ -255,6 +266,15 @@ func waitOf(req any) time.Duration {
 // errorStatus converts a handler's error to the status that the client receives.
 func (s *Server) errorStatus(err error) *status.Status {
 	return apierror.StatusOf(err, s.cfg.Node.ID(), s.cfg.Node.Leader)
+}
+
+// forMethod corrects the status of a failed read. A read has no effect, so its outcome is never unknown, and the client
+// can try another node.
+func forMethod(method string, st *status.Status) *status.Status {
+	if problem, _ := apierror.Details(st); wire.IsRead(method) && problem.GetReason() == string(apierror.UnknownOutcome) {
+		return apierror.Refused(&lease.Refusal{Reason: apierror.NotLeader, Message: "the read failed: " + problem.GetMessage()})
+	}
+	return st
 }
 
 // clusterKey is the metadata key with which a request asks for the cluster ID. The response header returns the ID under

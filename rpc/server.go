@@ -34,29 +34,30 @@ import (
 
 // Server serves the API of one node.
 type Server struct {
-	cfg        Config
-	metrics    *metrics.API
-	admission  *admission.Gate
-	auth       auth.Authenticator
-	known      knownTenants
-	peers      *peerConns
-	polled     *peerConns // separate connections for status requests, which close them on a timeout
-	waiters    *waiterLimit
-	watch      *watch
-	pipelines  atomic.Int64
-	clusterID  atomic.Pointer[clusterIDCopy]
-	streamed   *semaphore.Weighted // limits the heartbeats and check-ins in flight on pipelines
-	pipes      pipeTimes
-	grpc       *grpc.Server // serves connections that carry only gRPC
-	mixed      *grpc.Server // serves the gRPC calls that arrive through http
-	tickets    ticketKeys
-	leaderless atomic.Bool // the node has had no leader for Config.LeaderlessAfter
-	http       *http.Server
-	operator   *operatorService
-	diagnosis  *diagnosis.Service
-	reports    *reports.Service
-	trusted    atomic.Pointer[[]string] // the vendors' public keys
-	signer     *proof.Signer
+	cfg         Config
+	metrics     *metrics.API
+	admission   *admission.Gate
+	auth        auth.Authenticator
+	known       knownTenants
+	peers       *peerConns
+	polled      *peerConns // separate connections for status requests, which close them on a timeout
+	waiters     *waiterLimit
+	openReports *waiterLimit
+	watch       *watch
+	pipelines   atomic.Int64
+	clusterID   atomic.Pointer[clusterIDCopy]
+	streamed    *semaphore.Weighted // limits the heartbeats and check-ins in flight on pipelines
+	pipes       pipeTimes
+	grpc        *grpc.Server // serves connections that carry only gRPC
+	mixed       *grpc.Server // serves the gRPC calls that arrive through http
+	tickets     ticketKeys
+	leaderless  atomic.Bool // the node has had no leader for Config.LeaderlessAfter
+	http        *http.Server
+	operator    *operatorService
+	diagnosis   *diagnosis.Service
+	reports     *reports.Service
+	trusted     atomic.Pointer[[]string] // the vendors' public keys
+	signer      *proof.Signer
 
 	stopOnce sync.Once
 	stopping chan struct{} // closed by Shutdown, which makes waiting requests return
@@ -87,19 +88,20 @@ func New(cfg Config) (*Server, error) {
 		}
 	}
 	s := &Server{
-		cfg:       cfg,
-		metrics:   m,
-		admission: admission.New(cfg.Limits, cfg.AdmitWait, cfg.Node.EntryTime, m),
-		auth:      auth.Authenticator{Node: cfg.Node, TokensRequired: cfg.TokensRequired, BindUser: cfg.BindUser, PeerName: cfg.PeerName, Proxies: cfg.TrustedProxies},
-		known:     knownTenants{node: cfg.Node},
-		peers:     newPeerConns(cfg.PeerTLS),
-		polled:    newPeerConns(cfg.PeerTLS),
-		waiters:   newWaiterLimit(cfg.Waiters),
-		watch:     newWatch(cfg.Node),
-		streamed:  semaphore.NewWeighted(maxStreamedRenewals),
-		pipes:     defaultPipeTimes,
-		signer:    proof.NewSigner(),
-		stopping:  make(chan struct{}),
+		cfg:         cfg,
+		metrics:     m,
+		admission:   admission.New(cfg.Limits, cfg.AdmitWait, cfg.Node.EntryTime, m),
+		auth:        auth.Authenticator{Node: cfg.Node, TokensRequired: cfg.TokensRequired, BindUser: cfg.BindUser, PeerName: cfg.PeerName, Proxies: cfg.TrustedProxies},
+		known:       knownTenants{node: cfg.Node},
+		peers:       newPeerConns(cfg.PeerTLS),
+		polled:      newPeerConns(cfg.PeerTLS),
+		waiters:     newWaiterLimit(cfg.Waiters),
+		openReports: newWaiterLimit(maxReports),
+		watch:       newWatch(cfg.Node),
+		streamed:    semaphore.NewWeighted(maxStreamedRenewals),
+		pipes:       defaultPipeTimes,
+		signer:      proof.NewSigner(),
+		stopping:    make(chan struct{}),
 	}
 	s.SetTrustedKeys(cfg.TrustedKeys)
 	s.reports = reports.New(cfg.Node, policyOf)

@@ -14,12 +14,17 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/rpc/client/internal/route"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
+	"github.com/seatkeeper/seatkeeper/rpc/proto/wire"
 )
 
 // plan is the retry policy of one call.
 type plan struct {
 	// once prevents a retry after an attempt whose outcome is unknown.
 	once bool
+	// read marks a request that changes nothing, so its outcome is never unknown.
+	read bool
+	// retryUntil, if not zero, is the time after which no new round over the nodes begins.
+	retryUntil time.Time
 	// attempt is the timeout of one attempt on one node. If it is 0, Config.AttemptTimeout is used.
 	attempt time.Duration
 	// pauseLimit caps the delay between two rounds over the nodes. If it is 0, Config.RetryInterval is used.
@@ -246,14 +251,29 @@ func olderNode(ctx context.Context, addr string, cc grpc.ClientConnInterface, wh
 	return addr + " runs " + version + ", which does not support this request (" + what + "): upgrade the node, or use a client of the same version"
 }
 
+// reportSlack lets a node's own timeout for a report expire first, because its error says what to do.
+const reportSlack = time.Minute
+
 // oneLap is a context key that limits a call to one attempt per node.
 type oneLap struct{}
 
 // Invoke implements [grpc.ClientConnInterface], so that you can pass a Client to any generated gRPC client.
-// The call is retried and redirected like the SDK's own requests.
+// The call is retried and redirected like the SDK's own requests. A report on the usage history may take up to 15
+// minutes once a node has accepted it, unless ctx has an earlier deadline.
 func (c *Client) Invoke(ctx context.Context, method string, args, reply any, opts ...grpc.CallOption) error {
 	p := plan{once: !repeatable(args), attempt: max(operatorAttempt, c.cfg.AttemptTimeout), laps: c.cfg.RetryCount, tryOtherClusters: isSeatMethod(method)}
-	p.urgent = !requestsSeats(method)
+	p.urgent, p.read = !requestsSeats(method), wire.IsRead(method)
+	if wire.IsReport(method) {
+		// A report may take minutes, and sending it to another node would only double the work. Keepalive pings detect a
+		// node that has died. The call timeout therefore limits only the search for a node that accepts the report.
+		p.attempt = wire.ReportTimeout + reportSlack
+		if _, limited := ctx.Deadline(); !limited {
+			p.retryUntil = time.Now().Add(c.cfg.CallTimeout)
+			var cancel context.CancelFunc
+			ctx, cancel = context.WithTimeout(ctx, c.cfg.CallTimeout+p.attempt)
+			defer cancel()
+		}
+	}
 	if ctx.Value(oneLap{}) != nil {
 		p.laps = 1
 	}

@@ -28,6 +28,7 @@ import (
 // fakeCluster is a small model of a cluster behind real gRPC servers on in-memory
 // connections: nodes of which one leads, sessions, seats, seqs, deadlines.
 type fakeCluster struct {
+	reports  int // calls of Usage
 	mu       sync.Mutex
 	id       string // that its nodes name; empty: they are too old for that
 	total    int

@@ -70,7 +70,7 @@ func (s *search) note(addr string, v verdict) {
 	if s.plan.patience > 0 && v.err.Reason == Unreachable && isNoServerError(v.err.Message) {
 		s.c.links.drop(addr) // otherwise gRPC would keep reconnecting to a node that is down
 	}
-	s.answer.doubted = s.answer.doubted || v.kind == doubtful
+	s.answer.doubted = s.answer.doubted || v.kind == doubtful && !s.plan.read
 	if v.err.Reason == Unreachable {
 		s.lap.Unreached = append(s.lap.Unreached, addr)
 	}
@@ -86,6 +86,8 @@ func (s *search) nextLap(ctx context.Context) (again bool, cause error) {
 	switch {
 	case p.laps > 0 && s.laps >= p.laps, s.allPassed():
 		return false, nil
+	case !p.retryUntil.IsZero() && !time.Now().Before(p.retryUntil):
+		return false, context.DeadlineExceeded
 	case !p.retryTLS && s.tries > 0 && s.misconfigured == s.tries:
 		return false, nil // retrying cannot help until someone changes the setup
 	case p.starting && p.laps == 0 && !s.mayRecover:

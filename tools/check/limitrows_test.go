@@ -35,6 +35,8 @@ var limitRows = map[string]string{
 	"plan.MaxRecords":       "Records that one capacity plan replays",
 	"plan.MaxCounts":        "Seat counts that one capacity plan compares",
 	"reports.planTimeout":   "Time to compute one capacity plan",
+	"wire.ReportTimeout":    "Time to compute one report",
+	"rpc.maxReports":        "Reports in progress on one node, including those that wait",
 	"lease.MaxNoteKey":      "Length of an operator note's key, in bytes",
 	"lease.MaxNoteText":     "Length of an operator note's text, in bytes",
 	"lease.MaxNoteTime":     "Retention time of an operator note",
