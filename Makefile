@@ -221,6 +221,7 @@ web-check: $(WEB_TOOLS) $(TOOLS)/buf ## lint the dashboard's JavaScript and chec
 	@$(TOOLS)/buf build rpc/proto --exclude-source-info -o '-#format=json' | node tools/web/api-types.mjs rpc/proto/gateway.yaml > bin/api.d.ts
 	@$(WEB_TOOLS)/.bin/tsc -p tools/web
 	@$(WEB_TOOLS)/.bin/oxlint -c tools/web/oxlint.json rpc/console/assets tools/web/api-types.mjs
+	@node --test --test-reporter=dot tools/web/csv.test.mjs
 
 $(WEB_TOOLS): tools/web/package-lock.json
 	@cd tools/web && npm ci --ignore-scripts --no-audit --no-fund

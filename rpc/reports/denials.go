@@ -62,9 +62,9 @@ func denialTotals(r reader, l history.Listing, matches func(*hv1.Denial) bool) (
 	features, reasons, users := denialCounts{}, denialCounts{}, denialCounts{}
 	err := r.EachDenial(l, func(d *hv1.Denial) error {
 		if matches(d) {
-			features.add(d.Pool.Feature, d)
-			reasons.add(d.Reason, d)
-			users.add(history.NameKey(d.Holder, d.Holder.User), d)
+			features.add(denialKey{d.Pool.Tenant, d.Pool.Vendor, d.Pool.Feature}, d)
+			reasons.add(denialKey{name: d.Reason}, d)
+			users.add(denialKey{name: history.NameKey(d.Holder, d.Holder.User)}, d)
 		}
 		return nil
 	})
@@ -72,28 +72,35 @@ func denialTotals(r reader, l history.Listing, matches func(*hv1.Denial) bool) (
 	for _, c := range reasons {
 		totals.Denials += c.Denials
 		totals.TrueDenials += c.TrueDenials
+		totals.Retries += c.Retries
 	}
 	return totals, err
 }
 
-type denialCounts map[string]*pb.DenialCount
+// denialKey identifies a feature, a reason or a user. Only a feature has a tenant and a vendor.
+type denialKey struct{ tenant, vendor, name string }
 
-func (c denialCounts) add(key string, d *hv1.Denial) {
+type denialCounts map[denialKey]*pb.DenialCount
+
+func (c denialCounts) add(key denialKey, d *hv1.Denial) {
 	if c[key] == nil && len(c) >= history.MaxKeys {
-		key = history.Other
+		key = denialKey{name: history.Other}
 	}
 	if c[key] == nil {
-		c[key] = &pb.DenialCount{Key: key}
+		c[key] = &pb.DenialCount{Key: key.name, Tenant: key.tenant, Vendor: key.vendor}
 	}
 	c[key].Denials++
 	if history.Unmet(d) {
 		c[key].TrueDenials++
 	}
+	if d.Retry {
+		c[key].Retries++
+	}
 }
 
 func (c denialCounts) largest() []*pb.DenialCount {
 	list := slices.SortedFunc(maps.Values(c), func(a, b *pb.DenialCount) int {
-		return cmp.Or(cmp.Compare(b.Denials, a.Denials), cmp.Compare(a.Key, b.Key))
+		return cmp.Or(cmp.Compare(b.Denials, a.Denials), cmp.Compare(a.Key, b.Key), cmp.Compare(a.Tenant, b.Tenant), cmp.Compare(a.Vendor, b.Vendor))
 	})
 	return list[:min(len(list), maxCounted)]
 }

@@ -52,7 +52,7 @@ var threatTests = []struct{ test, threat string }{
 	{"TestWhatLooksLikeASecretIsTakenOut", "A support bundle leaks secrets"},
 	{"TestARecordIsPrivateAndSurvives", "A local user reads session secrets from the agent's state directory"},
 	{"TestNoFileTurnsTextIntoMarkup", "A user or host name injects HTML or a spreadsheet formula"},
-	{"TestNamesAreNoFormulasInASpreadsheet", "A user or host name injects HTML or a spreadsheet formula"},
+	{"TestNamesStayTextInASpreadsheet", "A user or host name injects HTML or a spreadsheet formula"},
 	{"TestACommandGetsTheNoticeAsDataAndNoSecret", "A user or host name injects shell commands into `notify.command`"},
 }
 

@@ -134,6 +134,13 @@ func startStory(t testing.TB, features ...dev.SampleFeature) *story {
 	if err != nil {
 		t.Fatal(err)
 	}
+	return startConfigured(t, d, features)
+}
+
+// startConfigured starts the servers of a cluster whose config files are ready, and installs the license.
+func startConfigured(t testing.TB, d *dev.Cluster, features []dev.SampleFeature) *story {
+	t.Helper()
+	var err error
 	s := &story{Cluster: d, t: t}
 	t.Cleanup(s.end)
 	if err := d.Start(); err != nil {

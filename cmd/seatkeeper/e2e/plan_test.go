@@ -27,9 +27,9 @@ func TestPlanAndReportsFromTheShell(t *testing.T) {
 		"plan cad --price -1":                                    "price -1",
 		"leases --sort -user":                                    `Jürgen.*\n.*ann`,
 		"leases --search jurgen":                                 `^HANDLE.*\n.*Jürgen.*\n$`,
-		"denials --totals --reason no_seats -o csv":              `all,,1,1\nfeature,cad,1,1\n`,
+		"denials --totals --reason no_seats -o csv":              `all,,1,1,0,.*\nfeature,cad,1,1,0,default,.*\n`,
 		"usage --heatmap --zone Asia/Tokyo":                      `day +\d+ +[\d.]+ +2 +`,
-		"usage --concurrency 48h --by version -o csv":            `VERSION\n.*,cad,2,.*,\d`,
+		"usage --concurrency 48h --by version -o csv":            `MEAN,VERSION,.*\n.*,cad,2,.*,\d`,
 	} {
 		eventually(t, command, func() error { // a follower may answer
 			if _, out, stderr := s.cli(t, strings.Fields(command)...); !regexp.MustCompile(want).MatchString(out + stderr) {

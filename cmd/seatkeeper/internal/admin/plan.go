@@ -8,7 +8,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 
@@ -51,9 +50,6 @@ plan gives a range if it cannot tell retries from separate jobs.`,
 				return err
 			}
 			req.Tenant, req.Feature = a.Cfg.Client.Tenant, args[0]
-			if req.From, req.To, err = span.span(time.Now()); err != nil {
-				return err
-			}
 			if req.Seats, err = parseCounts(seats); err != nil {
 				return err
 			}
@@ -72,12 +68,11 @@ plan gives a range if it cannot tell retries from separate jobs.`,
 				}
 				req.Policy, req.Tenant = policyMessage(src.Policy), tenantOfPolicy(a, src)
 			}
-			return runPlan(cmd.Context(), a, req)
+			return runPlan(cmd.Context(), a, &span, req)
 		},
 	}
 	f := cmd.Flags()
-	f.StringVar(&span.since, "since", "", "start of the period: a date (2026-02-10), a time or an age (180d); default: all records")
-	f.StringVar(&span.until, "until", "", "end of the period, in the same formats as --since")
+	span.addPeriod(cmd)
 	f.StringVar(&seats, "seats", "", "seat counts to try, such as 6..14 or 50,75,100; default: a range around the licensed count")
 	f.StringVar(&target, "target", "1%", "recommend a seat count that refuses less than this percentage of the requests")
 	f.StringVar(&policy, "policy", "", "simulate this policy file instead of the current policy")
@@ -118,15 +113,16 @@ func parseTarget(text string) (float64, error) {
 	return percent, nil
 }
 
-func runPlan(ctx context.Context, a *cli.App, req *pb.PlanRequest) error {
-	c, err := a.Dial(0)
+func runPlan(ctx context.Context, a *cli.App, span *historyFlags, req *pb.PlanRequest) error {
+	r, err := span.open(a, false)
 	if err != nil {
 		return err
 	}
-	defer c.Close()
+	defer r.conn.Close()
+	req.From, req.To = apiTime(r.from), apiTime(r.to)
 	var answer *pb.PlanResponse
 	for !answer.GetDone() {
-		if answer, err = c.History.Plan(ctx, req); err != nil {
+		if answer, err = r.conn.History.Plan(ctx, req); err != nil {
 			return cli.APIError(err)
 		}
 	}
@@ -146,7 +142,7 @@ func runPlan(ctx context.Context, a *cli.App, req *pb.PlanRequest) error {
 		}
 		rows = append(rows, append(row, fmt.Sprintf("%.2f", o.UserDaysRefusedPercent)))
 	}
-	return printRows(a, answer, rows, slices.Concat(planSummary(a, answer), answer.Notes, notesOf(answer.Truncated))...)
+	return r.print(answer, rows, slices.Concat(planSummary(r, answer), answer.Notes)...)
 }
 
 // money is a cost to print in a report. Costs need a separate type because CSV output escapes strings that start with a
@@ -155,7 +151,7 @@ type money float64
 
 func (m money) String() string { return fmt.Sprintf("%.2f", float64(m)) }
 
-func planSummary(a *cli.App, p *pb.PlanResponse) []string {
+func planSummary(r *report, p *pb.PlanResponse) []string {
 	if p.Requests == 0 {
 		return []string{fmt.Sprintf("The licensed count is %d.", p.Licensed)}
 	}
@@ -170,6 +166,6 @@ func planSummary(a *cli.App, p *pb.PlanResponse) []string {
 	return []string{
 		fmt.Sprintf("%s; the licensed count is %d.", verdict, p.Licensed),
 		fmt.Sprintf("Recorded from %s to %s: %s from %s, %d refused, %d gave up.",
-			formatTime(a, p.From), formatTime(a, p.To), cli.Plural(p.Requests, "request"), cli.Plural(p.People, "user"), p.Recorded.GetRefused(), p.Recorded.GetGaveUp()),
+			r.formatTime(p.From), r.formatTime(p.To), cli.Plural(p.Requests, "request"), cli.Plural(p.People, "user"), p.Recorded.GetRefused(), p.Recorded.GetGaveUp()),
 	}
 }

@@ -127,6 +127,7 @@ var tenantArgs = map[string]string{
 	"policy apply": "FILE", "policy check": "FILE", "policy show": "", "preview": "cad", "queue": "", "queue cancel": "101",
 	"renew": "--session " + someSession, "run": "cad --borrow-folder DIR -- true", "status": "", "tenant show": "beta",
 	"token create": "--role viewer", "usage": "", "verify": "1 --token 1",
+	"price list": "", "price remove": "cad", "price set": "cad 1", "usage renewal": "",
 }
 
 const someSession = "00112233445566778899aabbccddeeff"

@@ -662,7 +662,9 @@ type DenialTotals struct {
 	// The 100 users with the most denials, in descending order.
 	ByUser []*DenialCount `protobuf:"bytes,6,rep,name=by_user,json=byUser,proto3" json:"by_user,omitempty"`
 	// True if records from the time range are missing or have expired.
-	Truncated     bool `protobuf:"varint,7,opt,name=truncated,proto3" json:"truncated,omitempty"`
+	Truncated bool `protobuf:"varint,7,opt,name=truncated,proto3" json:"truncated,omitempty"`
+	// The number of denied attempts that repeat an earlier attempt of the same request.
+	Retries       uint32 `protobuf:"varint,8,opt,name=retries,proto3" json:"retries,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -746,6 +748,13 @@ func (x *DenialTotals) GetTruncated() bool {
 	return false
 }
 
+func (x *DenialTotals) GetRetries() uint32 {
+	if x != nil {
+		return x.Retries
+	}
+	return 0
+}
+
 // DenialCount is the number of denials for one feature, reason or user.
 type DenialCount struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -754,7 +763,13 @@ type DenialCount struct {
 	// The number of denied attempts, including retries.
 	Denials uint32 `protobuf:"varint,2,opt,name=denials,proto3" json:"denials,omitempty"`
 	// The number of true denials: requests that did not get their seats within an hour. Retries are not counted.
-	TrueDenials   uint32 `protobuf:"varint,3,opt,name=true_denials,json=trueDenials,proto3" json:"true_denials,omitempty"`
+	TrueDenials uint32 `protobuf:"varint,3,opt,name=true_denials,json=trueDenials,proto3" json:"true_denials,omitempty"`
+	// The number of denied attempts that repeat an earlier attempt of the same request.
+	Retries uint32 `protobuf:"varint,4,opt,name=retries,proto3" json:"retries,omitempty"`
+	// The tenant of the feature. Empty for a reason or a user.
+	Tenant string `protobuf:"bytes,5,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	// The vendor of the feature. Empty for a reason, a user or a feature that has no license.
+	Vendor        string `protobuf:"bytes,6,opt,name=vendor,proto3" json:"vendor,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -808,6 +823,27 @@ func (x *DenialCount) GetTrueDenials() uint32 {
 		return x.TrueDenials
 	}
 	return 0
+}
+
+func (x *DenialCount) GetRetries() uint32 {
+	if x != nil {
+		return x.Retries
+	}
+	return 0
+}
+
+func (x *DenialCount) GetTenant() string {
+	if x != nil {
+		return x.Tenant
+	}
+	return ""
+}
+
+func (x *DenialCount) GetVendor() string {
+	if x != nil {
+		return x.Vendor
+	}
+	return ""
 }
 
 // UsageSumsRequest is the request for `History.UsageSums`.
@@ -2788,7 +2824,7 @@ const file_seatkeeper_v1_usage_proto_rawDesc = "" +
 	"\x06totals\x18\x04 \x01(\v2\x1b.seatkeeper.v1.DenialTotalsH\x00R\x06totals\x88\x01\x01\x123\n" +
 	"\bcoverage\x18\x05 \x01(\v2\x17.seatkeeper.v1.CoverageR\bcoverage\x12!\n" +
 	"\foldest_first\x18\x06 \x01(\bR\voldestFirstB\t\n" +
-	"\a_totals\"\xa8\x02\n" +
+	"\a_totals\"\xc2\x02\n" +
 	"\fDenialTotals\x12\x18\n" +
 	"\adenials\x18\x01 \x01(\rR\adenials\x12!\n" +
 	"\ftrue_denials\x18\x02 \x01(\rR\vtrueDenials\x12\x14\n" +
@@ -2797,11 +2833,15 @@ const file_seatkeeper_v1_usage_proto_rawDesc = "" +
 	"by_feature\x18\x04 \x03(\v2\x1a.seatkeeper.v1.DenialCountR\tbyFeature\x127\n" +
 	"\tby_reason\x18\x05 \x03(\v2\x1a.seatkeeper.v1.DenialCountR\bbyReason\x123\n" +
 	"\aby_user\x18\x06 \x03(\v2\x1a.seatkeeper.v1.DenialCountR\x06byUser\x12\x1c\n" +
-	"\ttruncated\x18\a \x01(\bR\ttruncated\"\\\n" +
+	"\ttruncated\x18\a \x01(\bR\ttruncated\x12\x18\n" +
+	"\aretries\x18\b \x01(\rR\aretries\"\xa6\x01\n" +
 	"\vDenialCount\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x18\n" +
 	"\adenials\x18\x02 \x01(\rR\adenials\x12!\n" +
-	"\ftrue_denials\x18\x03 \x01(\rR\vtrueDenials\"\xfb\x01\n" +
+	"\ftrue_denials\x18\x03 \x01(\rR\vtrueDenials\x12\x18\n" +
+	"\aretries\x18\x04 \x01(\rR\aretries\x12\x16\n" +
+	"\x06tenant\x18\x05 \x01(\tR\x06tenant\x12\x16\n" +
+	"\x06vendor\x18\x06 \x01(\tR\x06vendor\"\xfb\x01\n" +
 	"\x10UsageSumsRequest\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x18\n" +
 	"\afeature\x18\x02 \x01(\tR\afeature\x12\x12\n" +

@@ -1,0 +1,318 @@
+package admin
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"math"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/charmbracelet/x/ansi"
+	"github.com/spf13/cobra"
+
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
+	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
+)
+
+// noteWidth is the width at which the sentences below a renewal table are wrapped.
+const noteWidth = 118
+
+func renewalCommand(a *cli.App) *cobra.Command {
+	var f historyFlags
+	var costBy string
+	cmd := &cobra.Command{
+		Use:   "renewal",
+		Short: "Compare licensed seats with their use, and recommend how many to renew",
+		Long: `Prints one row for each licensed pool, including unused pools. The default
+period is the last 365 days. The columns include:
+
+    P95       seats that were enough for 95% of the time in which any was in use
+    HRS_FULL  hours in which all licensed seats were in use
+    DENIALS   true denials that more seats would have prevented
+    RENEW     recommended seats, enough to serve 99% of the requests at once
+    COST      yearly cost of the licensed seats
+    SAVING    how much less the recommended seats would cost each year
+
+Costs appear once you have set prices with "seatkeeper price set". --cost-by
+divides each month's cost in proportion to the seat time that was used.`,
+		Example: `  seatkeeper usage renewal
+  seatkeeper usage renewal --period last-year --vendor acme -o csv
+  seatkeeper usage renewal --period last-quarter --cost-by project`,
+		Annotations: cli.Traits(cli.PerTenant, cli.Query, cli.CSV),
+		Args:        cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if costBy != "" && !slices.Contains([]string{"group", "host_group", "project", "user"}, costBy) {
+				return cli.Usagef("invalid --cost-by %.80q: use group, host_group, project or user", costBy)
+			}
+			r, err := f.open(a, costBy != "")
+			if err != nil {
+				return err
+			}
+			defer r.conn.Close()
+			return runRenewal(cmd.Context(), r, costBy)
+		},
+	}
+	f.addPools(cmd)
+	f.addPeriod(cmd)
+	cmd.Flags().StringVar(&costBy, "cost-by", "", "show the cost by month and by group, host_group, project or user")
+	return cmd
+}
+
+// renewal is a renewal report that is ready to print.
+type renewal struct {
+	*report
+	*pb.RenewalResponse
+	// licenseZones has the time zone in which each pool's license expires, by tenant, vendor, feature and version.
+	licenseZones map[[4]string]string
+	// noData is true if the history has nothing for the period, so that a zero would not mean "unused".
+	noData bool
+}
+
+func runRenewal(ctx context.Context, r *report, costBy string) error {
+	req := &pb.RenewalRequest{Tenant: r.tenant, Vendor: r.vendor, Feature: r.feature, From: apiTime(r.from), To: apiTime(r.to), CostBy: costBy}
+	if costBy != "" {
+		req.Zone = r.loc.String()
+	}
+	response, err := fetch(ctx, r, r.conn.History.Renewal, req)
+	if err != nil {
+		return err
+	}
+	if len(response.Pools) == 0 {
+		r.a.WarnOfUnknownName(ctx, r.conn, r.feature)
+	}
+	v := &renewal{report: r, RenewalResponse: response, licenseZones: map[[4]string]string{},
+		noData: gapsSpan(response.Coverage, response.From, response.To)}
+	if costBy != "" {
+		return v.printReport(v.costRows(costBy), func(t *cli.Table) { v.drawCosts(t, costBy) })
+	}
+	status, err := r.conn.Cluster.Status(ctx, &pb.StatusRequest{Tenant: r.tenant, Stale: true})
+	if err != nil {
+		return cli.APIError(err)
+	}
+	for _, p := range status.Pools {
+		v.licenseZones[[4]string{p.Tenant, p.Vendor, p.Feature, p.Version}] = p.Tz
+	}
+	return v.printReport(v.poolRows(), v.drawPools)
+}
+
+// printReport prints rows as CSV, or draws a table. A table is meant to be handed on, so it includes all notes.
+func (v *renewal) printReport(rows [][]any, draw func(*cli.Table)) error {
+	if !v.isTable() {
+		return v.print(v.RenewalResponse, rows, v.Notes...)
+	}
+	return v.a.Print(nil, func(t *cli.Table) {
+		t.Text("Usage from %s to %s", v.localTime(v.From, "2006-01-02 15:04"), v.localTime(v.To, "2006-01-02 15:04 MST"))
+		draw(t)
+		coverage := v.describeCoverage(v.RenewalResponse)
+		for _, note := range slices.Concat(coverage.warnings, v.Notes, coverage.remarks) {
+			drawNote(t, "%s", note)
+		}
+	})
+}
+
+func drawNote(t *cli.Table, format string, args ...any) {
+	t.Text("%s", ansi.Wordwrap(cli.Printable(fmt.Sprintf(format, args...)), noteWidth, ""))
+}
+
+func (v *renewal) priced() bool {
+	return slices.ContainsFunc(v.Pools, func(p *pb.RenewalPool) bool { return p.Price != nil })
+}
+
+// poolCells holds the cells of a pool that the table and the CSV have in common.
+type poolCells struct {
+	seats, expires, peak, p95, hoursFull, users, denials, lastUse, recommended, cost, saving any
+}
+
+func (v *renewal) cells(p *pb.RenewalPool) poolCells {
+	unknown := v.unknown()
+	c := poolCells{seats: p.Seats, expires: ExpiryOf(p.Expiry, v.licenseZones[[4]string{p.Tenant, p.Vendor, p.Feature, p.Version}]),
+		peak: p.Peak, p95: p.P95, users: p.Users, denials: p.Denials, lastUse: p.LastUse,
+		hoursFull: unknown, recommended: unknown, cost: amount(p.AnnualCost, unknown), saving: amount(p.AnnualSaving, unknown)}
+	if v.isTable() {
+		c.lastUse = cmp.Or(v.localTime(p.LastUse, time.DateOnly), "unused")
+	}
+	switch {
+	case p.Uncounted:
+		c.seats, c.hoursFull = "uncounted", ""
+	case p.Seats == 0 && p.Expiry == "":
+		c.expires = "removed"
+	}
+	if p.HoursAtCapacity != nil && !p.Uncounted {
+		c.hoursFull = fmt.Sprintf("%.1f", *p.HoursAtCapacity)
+	}
+	switch {
+	case p.Recommended != nil:
+		c.recommended = *p.Recommended
+	case p.PaidBy != "":
+		c.recommended, c.saving = "", ""
+		c.cost = amount(p.AnnualCost, "")
+	}
+	if v.noData {
+		c.peak, c.p95, c.users, c.denials, c.lastUse = unknown, unknown, unknown, unknown, unknown
+	}
+	return c
+}
+
+// amount returns the cell for an optional amount of money.
+func amount(value *float64, absent string) any {
+	if value == nil {
+		return absent
+	}
+	return money(*value)
+}
+
+func (v *renewal) poolRows() [][]any {
+	rows := [][]any{{"TENANT", "VENDOR", "FEATURE", "VERSION", "SEATS", "EXPIRES", "PEAK", "P95", "HOURS_AT_CAPACITY", "USERS", "DENIALS",
+		"LAST_USE", "RECOMMENDED", "PRICE", "ANNUAL_COST", "ANNUAL_SAVING", "PAID_BY", "CHECKOUTS", "SEAT_HOURS"}}
+	for _, p := range v.Pools {
+		c := v.cells(p)
+		var checkouts, seatHours any = p.Checkouts, fmt.Sprintf("%.2f", p.SeatHours)
+		if v.noData {
+			checkouts, seatHours = "", ""
+		}
+		rows = append(rows, []any{p.Tenant, p.Vendor, p.Feature, p.Version, c.seats, c.expires, c.peak, c.p95, c.hoursFull, c.users, c.denials,
+			c.lastUse, c.recommended, amount(p.Price, ""), c.cost, c.saving, p.PaidBy, checkouts, seatHours})
+	}
+	return rows
+}
+
+// drawPools draws one table for each vendor, because licenses are renewed vendor by vendor.
+func (v *renewal) drawPools(t *cli.Table) {
+	byVendor := map[[2]string][]*pb.RenewalPool{}
+	var vendors [][2]string
+	for _, p := range v.Pools {
+		key := [2]string{p.Tenant, p.Vendor}
+		if byVendor[key] == nil {
+			vendors = append(vendors, key)
+		}
+		byVendor[key] = append(byVendor[key], p)
+	}
+	slices.SortFunc(vendors, func(x, y [2]string) int { return slices.Compare(x[:], y[:]) })
+	for _, key := range vendors {
+		heading := "Vendor " + cmp.Or(key[1], "unknown")
+		if vendors[0][0] != vendors[len(vendors)-1][0] {
+			heading += ", tenant " + key[0]
+		}
+		t.Text("\n%s", cli.Printable(heading))
+		v.drawVendor(t, byVendor[key])
+	}
+	t.Text("")
+	if len(v.Pools) == 0 {
+		t.Text("No pool is licensed, and none was used in this period.")
+		return
+	}
+	v.drawSummary(t)
+}
+
+func (v *renewal) drawVendor(t *cli.Table, pools []*pb.RenewalPool) {
+	versions := map[string]int{}
+	for _, p := range pools {
+		versions[p.Feature]++
+	}
+	priced := v.priced()
+	rows := [][]any{{"FEATURE", "SEATS", "EXPIRES", "PEAK", "P95", "HRS_FULL", "USERS", "DENIALS", "LAST_USE", "RENEW", "COST", "SAVING"}}
+	for _, p := range pools {
+		name, c := p.Feature, v.cells(p)
+		if versions[name] > 1 {
+			name += ":" + p.Version
+		}
+		rows = append(rows, []any{name, c.seats, c.expires, c.peak, c.p95, c.hoursFull, c.users, c.denials, c.lastUse, c.recommended, c.cost, c.saving})
+	}
+	if priced && len(pools) > 1 {
+		rows = append(rows, []any{"Total", " ", " ", " ", " ", " ", " ", " ", " ", " ", total(pools, annualCost), total(pools, annualSaving)})
+	}
+	alignRight(rows, 1, 3, 4, 5, 6, 7, 9, 10, 11)
+	t.Secondary("USERS", "P95", "HRS_FULL", "LAST_USE", "EXPIRES", "DENIALS")
+	for _, row := range rows {
+		if !priced {
+			row = row[:len(row)-2]
+		}
+		t.Row(row...)
+	}
+}
+
+func (v *renewal) drawSummary(t *cli.Table) {
+	var paid []string
+	unpriced := 0
+	for _, p := range v.Pools {
+		if p.PaidBy != "" {
+			paid = append(paid, p.Feature+" by "+p.PaidBy)
+		} else if p.AnnualCost == nil {
+			unpriced++
+		}
+	}
+	if v.priced() {
+		drawNote(t, "Total yearly cost: %v. Yearly saving with the recommended seats: %v.", total(v.Pools, annualCost), total(v.Pools, annualSaving))
+		if unpriced > 0 {
+			drawNote(t, "The totals leave out %s whose cost is unknown.", cli.Plural(unpriced, "pool"))
+		}
+	}
+	drawNote(t, "RENEW is the recommended number of seats. P95 seats were enough for 95%% of the time in which any seat was in use.")
+	drawNote(t, "HRS_FULL counts the hours in which all seats were in use. DENIALS counts requests that more seats would have served.")
+	if len(paid) > 0 {
+		drawNote(t, "Paid for by license tokens or a suite, whose row has the recommendation: %s.", strings.Join(slices.Compact(paid), ", "))
+	}
+}
+
+func annualCost(p *pb.RenewalPool) *float64   { return p.AnnualCost }
+func annualSaving(p *pb.RenewalPool) *float64 { return p.AnnualSaving }
+
+// total adds up the amounts that are known, in whole cents. It returns "unknown" if none is known.
+func total[T any](items []T, of func(T) *float64) any {
+	var cents float64
+	known := false
+	for _, x := range items {
+		if value := of(x); value != nil {
+			cents, known = cents+math.Round(*value*100), true
+		}
+	}
+	if !known {
+		return "unknown"
+	}
+	return money(cents / 100)
+}
+
+// alignRight pads the cells of some columns on the left, so that their digits line up.
+func alignRight(rows [][]any, columns ...int) {
+	for _, i := range columns {
+		width := 0
+		for _, row := range rows {
+			row[i] = cmp.Or(fmt.Sprint(row[i]), "-")
+			width = max(width, len(row[i].(string)))
+		}
+		for _, row := range rows {
+			row[i] = fmt.Sprintf("%*s", width, row[i])
+		}
+	}
+}
+
+func (v *renewal) costRows(by string) [][]any {
+	rows := [][]any{{"MONTH", "TENANT", strings.ToUpper(by), "UNUSED", "COST"}}
+	for _, c := range v.Costs {
+		rows = append(rows, []any{c.Month, c.Tenant, c.Key, cli.YesNo(c.Unused), money(c.Cost)})
+	}
+	return rows
+}
+
+func (v *renewal) drawCosts(t *cli.Table, by string) {
+	rows := [][]any{{"MONTH", strings.ToUpper(by), "COST"}}
+	for _, c := range v.Costs {
+		key := cmp.Or(c.Key, "(none)")
+		if c.Unused {
+			key = "(unused features)"
+		}
+		rows = append(rows, []any{c.Month, key, money(c.Cost)})
+	}
+	if slices.ContainsFunc(v.Costs, func(c *pb.RenewalCost) bool { return c.Tenant != v.Costs[0].Tenant }) {
+		addColumn(rows, "TENANT", v.Costs, (*pb.RenewalCost).GetTenant)
+	}
+	rows = append(rows, []any{"Total", " ", total(v.Costs, func(c *pb.RenewalCost) *float64 { return &c.Cost })})
+	alignRight(rows, 2)
+	t.Text("")
+	for _, row := range rows {
+		t.Row(row...)
+	}
+	t.Text("")
+}

@@ -1,0 +1,49 @@
+package cli
+
+import (
+	"encoding/csv"
+	"encoding/json"
+	"os"
+	"strings"
+	"testing"
+)
+
+// The dashboard's test, tools/web/csv.test.mjs, reads the same cases.
+func TestNamesStayTextInASpreadsheet(t *testing.T) {
+	data, err := os.ReadFile("testdata/csv-cases.json")
+	if err != nil {
+		t.Fatal(err)
+	}
+	var cases []struct{ Name, Text string }
+	if err := json.Unmarshal(data, &cases); err != nil {
+		t.Fatal(err)
+	}
+	for _, c := range cases {
+		line := csvLine(t, "cad", c.Name, "ws1")
+		if row, err := csv.NewReader(strings.NewReader(line)).Read(); err != nil || len(row) != 3 || row[1] != c.Text {
+			t.Errorf("%q is read back as %q (%v), want %q", c.Name, row, err, c.Text)
+		}
+		// A spreadsheet that splits at semicolons ignores the quotes, because they do not begin a cell.
+		for _, cell := range strings.FieldsFunc(line, func(r rune) bool { return r == ';' || r == '\r' || r == '\n' }) {
+			if strings.IndexAny(strings.TrimLeft(cell, " \t\""), "=+-@＝＋－＠") == 0 {
+				t.Errorf("%q yields the formula %q", c.Name, cell)
+			}
+		}
+	}
+}
+
+func TestCSVQuotesOnlyWhereNeeded(t *testing.T) {
+	if got, want := csvLine(t, "ann lee", "", -5, 1.5, "a,b", "a;b", " a", `a"b`), `ann lee,,-5,1.5,"a,b","a;b"," a","a""b"`+"\n"; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+func csvLine(t *testing.T, cells ...any) string {
+	var out strings.Builder
+	w := NewCSVWriter(&out)
+	w.Row(cells...)
+	if err := w.Flush(); err != nil {
+		t.Fatal(err)
+	}
+	return out.String()
+}
