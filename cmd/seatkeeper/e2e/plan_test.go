@@ -20,7 +20,7 @@ func TestPlanAndReportsFromTheShell(t *testing.T) {
 	}
 	policy := write(t, "new.yaml", "exclude:\n  - user: eve\n")
 	for command, want := range map[string]string{
-		"plan cad --since 180d --seats 1..2 --price 4000 -o csv": `\n1,2,66.67,.*,4000.00,-4000.00\n2,1,33.33,.*\n3,0,`,
+		"plan cad --since 180d --seats 1..2 --price 4000 -o csv": `\n1,2,66.67,.*,4000.00,-4000.00,.*\n2,1,33.33,.*\n3,0,`,
 		"plan cad --seats 2 --policy " + policy:                  `\n2 +0 +0.00 +0 +0 +1 (?s:.*)below 1 % is 2`,
 		"plan cam":                                               "no license has the feature",
 		"plan cad --seats 1..33":                                 "at most 32 counts",
