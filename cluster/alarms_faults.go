@@ -16,21 +16,25 @@ import (
 // response lists the node's kinds of faults. Every node can therefore show the faults of all members. The error text is
 // not sent because it contains local file names.
 const (
-	FaultCertificate = "certificate"
-	FaultConfig      = "config"
-	FaultBackup      = "backup"
-	FaultDataDir     = "data_dir"
-	FaultMTU         = "mtu"
-	FaultNotify      = "notify"
+	FaultCertificate  = "certificate"
+	FaultConfig       = "config"
+	FaultBackup       = "backup"
+	FaultDataDir      = "data_dir"
+	FaultMTU          = "mtu"
+	FaultNotify       = "notify"
+	FaultHistory      = "history"
+	FaultHistorySpace = "history_space"
 )
 
 var faultTexts = map[string]string{
-	FaultCertificate: "its TLS certificate on disk cannot be loaded, so it is still using the previous one and would fail to restart",
-	FaultConfig:      "its config file is invalid, so it is still using the previous config and would fail to restart",
-	FaultBackup:      "it cannot write backups",
-	FaultDataDir:     "its data directory is missing, so it will lose all its data when it restarts",
-	FaultMTU:         "large packets from it do not reach another node (MTU mismatch)",
-	FaultNotify:      "it cannot deliver notifications",
+	FaultCertificate:  "its TLS certificate on disk cannot be loaded, so it is still using the previous one and would fail to restart",
+	FaultConfig:       "its config file is invalid, so it is still using the previous config and would fail to restart",
+	FaultBackup:       "it cannot write backups",
+	FaultDataDir:      "its data directory is missing, so it will lose all its data when it restarts",
+	FaultMTU:          "large packets from it do not reach another node (MTU mismatch)",
+	FaultNotify:       "it cannot deliver notifications",
+	FaultHistory:      "it cannot write its usage history, or found it damaged",
+	FaultHistorySpace: "it has deleted usage history early for lack of space",
 }
 
 // faults holds the faults of this node and the faults that the other members last reported.
@@ -83,6 +87,13 @@ func (f *faults) recordReports(reports []report) {
 		}
 	}
 	f.said = said
+}
+
+// historyRevision returns the revision of a member's usage history as of its last response, or 0.
+func (f *faults) historyRevision(id string) uint32 {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.said[id].History
 }
 
 func (f *faults) alarms(self string) (out []lease.Alarm) {

@@ -99,6 +99,9 @@ func (n *Node) fullAnswer(q transport.Question) transport.Answer {
 	a.LogVersion, a.Build, a.Wall = n.fsm.Understands(), n.cfg.Version, n.clocks.Wall().UnixMilli()
 	own, keysID := n.faults.ofSelf()
 	a.Faults, a.KeysID = slices.Sorted(maps.Keys(own)), keysID
+	if store := n.History(); store != nil {
+		a.History = store.Revision()
+	}
 	if q.UpTo > 0 {
 		d := n.fsm.Digest(q.UpTo)
 		a.Index, a.Hash = d.Index, d.Hash[:]

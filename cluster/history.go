@@ -1,7 +1,10 @@
 package cluster
 
 import (
+	"cmp"
+	"fmt"
 	"math"
+	"sync"
 	"sync/atomic"
 
 	"github.com/seatkeeper/seatkeeper/cluster/history"
@@ -18,6 +21,9 @@ const historyMargin = 1.3
 type historyLink struct {
 	store *history.Store
 	node  atomic.Pointer[Node]
+	// inventories has the last history.Inventory that each member sent, by server ID.
+	inventories sync.Map
+	fetching    atomic.Int64 // how many parts remain to be fetched from the current peer
 }
 
 func (h *historyLink) config(cfg Config) history.Config {
@@ -45,7 +51,34 @@ func (h *historyLink) headroom() int64 {
 	return int64(free) - int64(historyMargin*min(float64(low.MiB)*(1<<20), float64(low.Percent)/100*float64(total)))
 }
 
-func (h *historyLink) trouble() string { return "" }
+// updateHistoryAlarms raises or clears the alarms about this node's history, and updates its metrics.
+func (n *Node) updateHistoryAlarms() {
+	st := n.history.store.Status()
+	n.SetFault(FaultHistory, cmp.Or(st.WriteError, st.MaintenanceError, st.Damage))
+	n.SetFault(FaultHistorySpace, st.Squeezed)
+	n.metrics.historyBytes.Set(float64(st.Bytes))
+}
+
+// trouble describes the periods that the history lacks, or returns "" if there are none.
+func (h *historyLink) trouble() string {
+	st := h.store.Status()
+	missing := st.Missing
+	if len(missing) == 0 {
+		return ""
+	}
+	const layout = "2006-01-02 15:04:05 UTC"
+	from, to := missing[len(missing)-1].Span()
+	text := fmt.Sprintf("no data from %s to %s", from.Time().Format(layout), to.Time().Format(layout))
+	if len(missing) == 1 && st.OpenEnded {
+		text = "no data before " + to.Time().Format(layout)
+	} else if len(missing) > 1 {
+		text += fmt.Sprintf(", which is the last of %d gaps", len(missing))
+	}
+	if parts := h.fetching.Load(); parts > 0 {
+		text += fmt.Sprintf("; it is fetching history from another node (parts left: %d)", parts)
+	}
+	return text
+}
 
 // History returns this node's usage history, or nil if it keeps none.
 func (n *Node) History() *history.Store {

@@ -11,24 +11,25 @@ import (
 // metrics holds this package's Prometheus metrics. The Raft, bolt and memberlist libraries report their metrics through
 // go-metrics, which the main program sets up.
 type metrics struct {
-	reg       prometheus.Registerer
-	all       []prometheus.Collector
-	proposals *prometheus.CounterVec
-	done      prometheus.Counter // proposals with the outcome "done"
-	batch     prometheus.Histogram
-	commit    prometheus.Histogram
-	queue     prometheus.Gauge
-	inFlight  prometheus.Gauge
-	epoch     prometheus.Gauge
-	leading   prometheus.Gauge
-	led       prometheus.Counter
-	lost      prometheus.Gauge
-	diskFree  prometheus.Gauge
-	diskAlarm prometheus.Gauge
-	healthy   prometheus.Gauge
-	tolerance prometheus.Gauge
-	voters    prometheus.Gauge
-	differing prometheus.Gauge
+	reg          prometheus.Registerer
+	all          []prometheus.Collector
+	proposals    *prometheus.CounterVec
+	done         prometheus.Counter // proposals with the outcome "done"
+	batch        prometheus.Histogram
+	commit       prometheus.Histogram
+	queue        prometheus.Gauge
+	inFlight     prometheus.Gauge
+	epoch        prometheus.Gauge
+	leading      prometheus.Gauge
+	led          prometheus.Counter
+	lost         prometheus.Gauge
+	diskFree     prometheus.Gauge
+	diskAlarm    prometheus.Gauge
+	historyBytes prometheus.Gauge
+	healthy      prometheus.Gauge
+	tolerance    prometheus.Gauge
+	voters       prometheus.Gauge
+	differing    prometheus.Gauge
 	// unsaved is the size of the log that a restart would replay.
 	unsaved prometheus.Gauge
 	// The logVersion and understands gauges show the progress of an upgrade.
@@ -57,27 +58,28 @@ func newMetrics(reg prometheus.Registerer) (*metrics, error) {
 		commit: prometheus.NewHistogram(prometheus.HistogramOpts{Namespace: ns, Subsystem: sub,
 			Name: "commit_seconds", Help: "Time from passing an entry to Raft until it is applied.",
 			Buckets: prometheus.ExponentialBuckets(0.0005, 2, 16)}),
-		queue:       gauge("queue_commands", "Commands waiting for a batch."),
-		inFlight:    gauge("entries_in_flight", "Entries passed to Raft that have not completed yet."),
-		epoch:       gauge("epoch", "Log index at which this node's current leadership began; 0 if it is not the leader."),
-		leading:     gauge("is_leader", "1 while this node is the leader and is ready to serve requests."),
-		led:         counter("leaderships_total", "Number of times this node became the leader."),
-		lost:        gauge("lost_seconds", "Time during this node's current leadership that did not count toward lease expiration because it could not commit."),
-		diskFree:    gauge("disk_free_ratio", "Fraction of the data directory's disk that is free, from 0 to 1."),
-		diskAlarm:   gauge("disk_alarm", "1 while the data directory's disk is nearly full. The node then transfers leadership to a voter with free space, if there is one."),
-		healthy:     gauge("healthy", "1 on the leader while all members are healthy; 0 otherwise, and on other nodes."),
-		tolerance:   gauge("failure_tolerance", "Number of voters that can fail without losing quorum. Reported by the leader; 0 on other nodes."),
-		voters:      gauge("voters", "Number of voters. Reported by the leader; 0 on other nodes."),
-		differing:   gauge("ledgers_differing", "Members whose replicated state differed from this node's at the last comparison. Should be 0."),
-		unsaved:     gauge("log_unsaved_bytes", "Size in bytes of the log entries applied since the last snapshot, which a restart would replay."),
-		logVersion:  gauge("log_version", "The cluster's log version as seen by this node. Every member supports it."),
-		understands: gauge("log_version_understood", "Highest log version that this node's build supports."),
-		expired:     counter("expirations_total", "Expirations proposed by this node."),
-		verifies:    counter("verifies_total", "Leadership checks performed for consistent reads. Concurrent reads share one check."),
-		reads:       counter("reads_total", "Consistent reads attempted."),
+		queue:        gauge("queue_commands", "Commands waiting for a batch."),
+		inFlight:     gauge("entries_in_flight", "Entries passed to Raft that have not completed yet."),
+		epoch:        gauge("epoch", "Log index at which this node's current leadership began; 0 if it is not the leader."),
+		leading:      gauge("is_leader", "1 while this node is the leader and is ready to serve requests."),
+		led:          counter("leaderships_total", "Number of times this node became the leader."),
+		lost:         gauge("lost_seconds", "Time during this node's current leadership that did not count toward lease expiration because it could not commit."),
+		diskFree:     gauge("disk_free_ratio", "Fraction of the data directory's disk that is free, from 0 to 1."),
+		diskAlarm:    gauge("disk_alarm", "1 while the data directory's disk is nearly full. The node then transfers leadership to a voter with free space, if there is one."),
+		historyBytes: gauge("history_bytes", "Size of the usage history database."),
+		healthy:      gauge("healthy", "1 on the leader while all members are healthy; 0 otherwise, and on other nodes."),
+		tolerance:    gauge("failure_tolerance", "Number of voters that can fail without losing quorum. Reported by the leader; 0 on other nodes."),
+		voters:       gauge("voters", "Number of voters. Reported by the leader; 0 on other nodes."),
+		differing:    gauge("ledgers_differing", "Members whose replicated state differed from this node's at the last comparison. Should be 0."),
+		unsaved:      gauge("log_unsaved_bytes", "Size in bytes of the log entries applied since the last snapshot, which a restart would replay."),
+		logVersion:   gauge("log_version", "The cluster's log version as seen by this node. Every member supports it."),
+		understands:  gauge("log_version_understood", "Highest log version that this node's build supports."),
+		expired:      counter("expirations_total", "Expirations proposed by this node."),
+		verifies:     counter("verifies_total", "Leadership checks performed for consistent reads. Concurrent reads share one check."),
+		reads:        counter("reads_total", "Consistent reads attempted."),
 	}
 	m.done = m.proposals.WithLabelValues("done")
-	m.all = []prometheus.Collector{m.proposals, m.batch, m.commit, m.queue, m.inFlight, m.epoch, m.leading, m.led, m.lost, m.diskFree, m.diskAlarm, m.healthy, m.tolerance, m.voters, m.differing, m.unsaved, m.logVersion, m.understands, m.expired, m.verifies, m.reads}
+	m.all = []prometheus.Collector{m.proposals, m.batch, m.commit, m.queue, m.inFlight, m.epoch, m.leading, m.led, m.lost, m.diskFree, m.diskAlarm, m.historyBytes, m.healthy, m.tolerance, m.voters, m.differing, m.unsaved, m.logVersion, m.understands, m.expired, m.verifies, m.reads}
 	if reg == nil {
 		return m, nil
 	}

@@ -6,6 +6,7 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
+	"net"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -168,6 +169,10 @@ func New(cfg Config, parts Parts) (*Node, error) {
 		n.tasks.Go(func() { n.watchVersions(ctx) })
 		n.tasks.Go(func() { n.watchDates(ctx) })
 		n.tasks.Go(func() { n.keepTokensSaved(ctx) })
+	}
+	if n.history != nil && n.locator != nil {
+		n.locator.SetHistoryServer(func(conn net.Conn) { n.serveHistory(ctx, conn) })
+		n.tasks.Go(func() { n.keepHistoryComplete(ctx) })
 	}
 	if n.gossip != nil {
 		n.tasks.Go(func() { n.publishSelf(ctx) })

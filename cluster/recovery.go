@@ -7,8 +7,10 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 
+	"github.com/seatkeeper/seatkeeper/cluster/records"
 	"github.com/seatkeeper/seatkeeper/cluster/storage"
 	"github.com/seatkeeper/seatkeeper/fsm"
 )
@@ -108,7 +110,7 @@ func (r *Recovery) read() (err error) {
 	}()
 	id, machine := r.dir.ID, r.next.State
 	r.Plan = RecoveryPlan{DataDir: r.opts.DataDir, OldID: id, Address: r.opts.RaftAddress}
-	from, err := r.replay(r.dir.Log, r.dir.Snapshots)
+	from, err := r.replay(machine)
 	if err != nil {
 		return err
 	}
@@ -138,12 +140,13 @@ func (r *Recovery) read() (err error) {
 }
 
 // replay restores the newest snapshot and applies the log entries after it. It returns the snapshot's index.
-func (r *Recovery) replay(log raft.LogStore, snaps raft.SnapshotStore) (from uint64, err error) {
+func (r *Recovery) replay(machine *fsm.FSM) (from uint64, err error) {
+	log, snaps := r.dir.Log, r.dir.Snapshots
 	list, err := snaps.List()
 	if err != nil {
 		return 0, err
 	}
-	p, machine := &r.Plan, r.next.State
+	p := &r.Plan
 	if len(list) > 0 {
 		meta, state, err := snaps.Open(list[0].ID)
 		if err != nil {
@@ -178,4 +181,19 @@ func (r *Recovery) replay(log raft.LogStore, snaps raft.SnapshotStore) (from uin
 
 // Commit writes the recovered state to the data directory and returns the path where the old files are kept. See
 // storage.Dir.Replace.
-func (r *Recovery) Commit() (kept string, err error) { return r.dir.Replace(r.next) }
+func (r *Recovery) Commit() (kept string, err error) {
+	r.completeHistory()
+	return r.dir.Replace(r.next)
+}
+
+// completeHistory replays the log into the usage history. After a crash, the history lacks the last entries, and the
+// recovered node will not replay them. If this fails, reports state the gap.
+func (r *Recovery) completeHistory() {
+	recorder, err := records.Open(records.Config{DataDir: r.opts.DataDir, Logger: hclog.NewNullLogger()})
+	if err != nil {
+		return
+	}
+	defer recorder.Close()
+	_, _ = r.replay(fsm.New(fsm.Options{Observe: recorder.Observe, Restored: recorder.Restored}))
+	recorder.History.Persist()
+}

@@ -283,6 +283,9 @@ func (n *fakeNode) DequeuedSince(m fsm.Mark) ([]lease.Event, fsm.Mark, bool, <-c
 	return slices.Clone(n.events[m.Next:]), fsm.Mark{Next: uint64(len(n.events))}, true, n.more
 }
 
+func (n *fakeNode) CheckHistoryKept(context.Context, string) error      { return nil }
+func (n *fakeNode) HistoryPending(context.Context, string) (int, error) { return 0, nil }
+
 func (n *fakeNode) History() *history.Store {
 	n.mu.Lock()
 	defer n.mu.Unlock()

@@ -3,6 +3,7 @@ package rpc
 import (
 	"context"
 	"errors"
+	"fmt"
 	"time"
 
 	"github.com/seatkeeper/seatkeeper/cluster"
@@ -20,6 +21,11 @@ type membership interface {
 	AddPeer(ctx context.Context, ref, address string) (id string, err error)
 	// ReplacePeer performs the next step of replacing a member.
 	ReplacePeer(ctx context.Context, old, next string, begun bool) (cluster.Replacement, error)
+	// CheckHistoryKept returns an error if removing a member would lose usage history. The error wraps
+	// cluster.ErrCopyingHistory if waiting will help.
+	CheckHistoryKept(ctx context.Context, id string) error
+	// HistoryPending returns how many parts of the usage history a member has yet to fetch.
+	HistoryPending(ctx context.Context, id string) (parts int, err error)
 	// ChangeGossipKeys changes the gossip keys of this node only. ChangeGossipKeys also works on a follower.
 	ChangeGossipKeys(ids []string, fresh []byte) (inUse []string, err error)
 }
@@ -74,9 +80,26 @@ func (h *membershipService) ReplacePeer(ctx context.Context, r *pb.ReplacePeerRe
 	case r.GetNew() == "":
 		return nil, apierror.Invalid("new is missing; specify the live node that replaces the dead member")
 	}
-	x, err := h.s.cfg.Node.ReplacePeer(ctx, r.GetOld(), r.GetNew(), r.GetBegun())
+	node, keepHistory := h.s.cfg.Node, !r.GetDiscardHistory()
+	if r.GetBegun() && keepHistory && node.Leading() {
+		switch err := node.CheckHistoryKept(ctx, r.GetOld()); {
+		case errors.Is(err, cluster.ErrCopyingHistory):
+			return &pb.ReplacePeerResponse{Old: r.GetOld(), New: r.GetNew(), Step: "waiting because " + cluster.ErrCopyingHistory.Error()}, nil
+		case err != nil:
+			return nil, membershipError(err)
+		}
+	}
+	x, err := node.ReplacePeer(ctx, r.GetOld(), r.GetNew(), r.GetBegun())
 	if err != nil {
 		return nil, membershipError(err)
+	}
+	if x.Done && keepHistory {
+		switch parts, err := node.HistoryPending(ctx, x.New); {
+		case err != nil:
+			x.Done, x.Step = false, fmt.Sprintf("%s is a voter; waiting until it has the usage history (%v)", x.New, err)
+		case parts > 0:
+			x.Done, x.Step = false, fmt.Sprintf("%s is a voter, and is fetching the usage history (parts left: %d)", x.New, parts)
+		}
 	}
 	return &pb.ReplacePeerResponse{Old: x.Old, New: x.New, Done: x.Done, Step: x.Step}, nil
 }

@@ -206,6 +206,11 @@ func (h *clusterService) RemovePeer(ctx context.Context, r *pb.RemovePeerRequest
 	if err != nil {
 		return nil, err
 	}
+	if !r.GetDiscardHistory() {
+		if err := node.CheckHistoryKept(ctx, p.ID); err != nil {
+			return nil, membershipError(err)
+		}
+	}
 	if err := node.RemovePeer(ctx, p.ID); err != nil {
 		return nil, membershipError(err)
 	}

@@ -101,6 +101,7 @@ func (s *Store) summarize(ctx context.Context, early lease.Calendar) error {
 			lacking := r.lackingFor(day, r.Now())
 			if err == nil && (head == nil || lacking < head.Lacking) {
 				err = r.summarizeDay(d, day)
+				s.revision.Add(1)
 			}
 			if err == nil {
 				m.summarized[day] = lacking

@@ -37,6 +37,7 @@ func (s *Store) migrate(ctx context.Context) error {
 		if err := s.read(ctx, func(d *database, r *Reader) error { return (&migration{Reader: r, db: d}).run(old) }); err != nil {
 			return fmt.Errorf("cannot migrate the history files of an earlier release: %w", err)
 		}
+		s.revision.Add(1)
 		s.cfg.Logger.Info("migrated the history files of an earlier release", "files", len(old.usage)+len(old.denials), "bytes", old.bytes)
 	}
 	if s.cfg.View().Ledger.Header().LogVersion < sqliteVersion {

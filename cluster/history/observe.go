@@ -110,6 +110,7 @@ func (s *Store) Restored(cluster string, index uint64, b *lease.Book) {
 	s.enqueueProgress()
 	s.observer.reset(cluster, Position{b.Calendar(), int64(index)}, b)
 	s.enqueueProgress() // opens the database
+	s.revision.Add(1)
 }
 
 func (o *observer) reset(cluster string, at Position, b *lease.Book) {

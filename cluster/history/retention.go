@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	hv1 "github.com/seatkeeper/seatkeeper/fsm/proto/seatkeeper/history/v1"
@@ -69,6 +70,7 @@ func (s *Store) enforceRetention(ctx context.Context) error {
 			fits = min(fits, max(file+headroom, m.db.state.Load().SummaryBytes+keptBytes))
 		case m.givenUp > 0 && headroom > 2*m.givenUp+keptBytes: // there is room to fetch the deleted records again
 			m.givenUp = 0
+			defer s.revision.Add(1)
 			s.setFloors(byStream[lease.Calendar]{}, 0)
 			s.report(func(st *Status) { st.Squeezed = nil })
 		}
@@ -90,8 +92,18 @@ func (s *Store) enforceRetention(ctx context.Context) error {
 			return err
 		}
 	}
-	s.report(func(st *Status) { st.Bytes = file })
+	st := m.db.state.Load()
+	floors, _ := s.floors(st)
+	missing := slices.DeleteFunc(st.lacking(Usage, Range{Before(max(floors[Usage], st.Deleted[Usage])), lastCovered(st)}), func(r Range) bool { return Ranges{r}.length() == 0 })
+	s.report(func(status *Status) { status.Bytes, status.Missing, status.OpenEnded = file, missing, st.Started == 0 })
 	return ctx.Err()
+}
+
+func lastCovered(st *state) Position {
+	if list := st.Covered[Usage]; len(list) > 0 {
+		return list[len(list)-1].Through
+	}
+	return Position{}
 }
 
 // deleteSome deletes one batch of records or summaries, if any must go. The arguments are the bytes that the database

@@ -6,10 +6,12 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"math/rand/v2"
 	"net/url"
 	"os"
 	"path/filepath"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -52,7 +54,7 @@ type Config struct {
 	Dir string
 	Retention
 	Logger hclog.Logger
-	// View returns the current state of the node. It must not be called while the state machine's lock is held.
+	// View returns the current state of the node. If View is nil, the store only records entries.
 	View func() View
 	// Headroom returns how many more bytes the history may take from its disk. A negative number asks the history to
 	// shrink. If Headroom is nil, only Retention limits the size.
@@ -73,12 +75,16 @@ func (v View) Position() Position { return Position{v.Ledger.Header().Calendar, 
 
 // Status describes the health of a Store. Each error is nil if there is no such problem.
 type Status struct {
-	// WriteError is why the last write failed. MaintenanceError is why summarizing, deleting or migrating records failed.
+	// WriteError is why a recent write failed. MaintenanceError is why summarizing, deleting or migrating records failed.
 	WriteError, MaintenanceError error
 	// Damage is set while the file of a damaged database exists.
 	Damage error
 	// Squeezed is set if records were recently deleted before their time, for lack of space.
 	Squeezed error
+	// Missing lists the periods whose usage records the store should have but lacks.
+	// OpenEnded is true if the first of them has no known start.
+	Missing   Ranges
+	OpenEnded bool
 	// Bytes is the size of the database file.
 	Bytes int64
 }
@@ -92,6 +98,7 @@ type Store struct {
 	writeDue       chan struct{}
 	maintenanceDue chan struct{}
 	delay          *time.Timer
+	revision       atomic.Uint32
 
 	// swap is held for reading while db is in use. Only the writer goroutine replaces db.
 	swap sync.RWMutex
@@ -100,10 +107,12 @@ type Store struct {
 	maintaining sync.Mutex // guards maintainer
 	maintainer  maintainer
 
-	mu       sync.Mutex // guards the following fields, and is never held during I/O
-	observer observer
-	next     batch
-	status   Status
+	mu          sync.Mutex // guards the following fields, and is never held during I/O
+	observer    observer
+	next        batch
+	status      Status
+	writeFailed bool // the last write failed
+	failedAt    time.Time
 	// floor is the date before which records were deleted for lack of space, and must not be fetched again.
 	floor        byStream[lease.Calendar]
 	summaryFloor lease.Calendar
@@ -120,11 +129,14 @@ func Open(cfg Config) *Store {
 		cfg.Wall = time.Now
 	}
 	s := &Store{cfg: cfg, done: make(chan struct{}), writeDue: make(chan struct{}, 1), maintenanceDue: make(chan struct{}, 1), delay: time.NewTimer(writeDelay)}
+	s.revision.Store(rand.Uint32()) // differs from the revision before a restart
 	s.ctx, s.stop = context.WithCancel(context.Background())
 	go func() {
 		defer close(s.done)
 		var maintenance sync.WaitGroup
-		maintenance.Go(s.keepMaintaining)
+		if cfg.View != nil {
+			maintenance.Go(s.keepMaintaining)
+		}
 		s.keepWriting()
 		s.closeDatabase()
 		maintenance.Wait()
@@ -146,6 +158,13 @@ func (s *Store) Close() {
 func (s *Store) Status() Status {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if s.status.WriteError != nil && s.cfg.Wall().Sub(s.failedAt) > failedFor {
+		if s.writeFailed {
+			s.enqueueProgress() // find out whether writing works again
+		} else {
+			s.status.WriteError = nil
+		}
+	}
 	return s.status
 }
 
@@ -213,6 +232,7 @@ func (s *Store) switchTo(cluster string) error {
 	s.swap.Lock()
 	s.db = d
 	s.swap.Unlock()
+	s.revision.Add(1)
 	wake(s.maintenanceDue)
 	return nil
 }

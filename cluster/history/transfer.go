@@ -14,9 +14,6 @@ import (
 // Chunk is the unit in which history is copied between nodes and to and from backups.
 type Chunk = hv1.Chunk
 
-// MaxChunkBytes limits the size of an encoded Chunk. Only the summary of a day with very many names comes near it.
-const MaxChunkBytes = 256 << 20
-
 // ErrBadChunk is returned for a chunk that cannot be part of this cluster's history.
 var ErrBadChunk = errors.New("invalid usage history")
 
@@ -45,19 +42,48 @@ type Selection struct {
 	Stream  hv1.Stream     `json:"stream,omitempty"`
 	Range   Range          `json:"range,omitzero"`
 	Summary lease.Calendar `json:"summary,omitempty"`
+	// Improves is true if the summary would only replace a less complete one.
+	Improves bool `json:"-"`
 }
+
+// SpanOf returns the earliest and the latest date of some parts.
+func SpanOf(parts []Selection) (from, to lease.Calendar) {
+	from = everything.Through.Date
+	for _, part := range parts {
+		start, end := part.Range.Span()
+		if part.Summary != 0 {
+			start, end = part.Summary, part.Summary+Day
+		}
+		from, to = min(from, start), max(to, end)
+	}
+	return from, to
+}
+
+// Keeps reports whether the retention settings currently allow the store to keep any of a part.
+func (s *Store) Keeps(part Selection) (keeps bool) {
+	_ = s.use(func(d *database) error {
+		records, summaries := s.floors(d.state.Load())
+		keeps = part.Summary != 0 && part.Summary >= summaries || part.Summary == 0 && part.Range.Through.Date >= records[part.Stream]
+		return nil
+	})
+	return keeps
+}
+
+// Revision returns a nonzero number that changes whenever the store gains or misses anything other than the records of
+// new log entries.
+func (s *Store) Revision() uint32 { return s.revision.Load()<<1 | 1 }
 
 // Beyond returns the parts of this inventory that another lacks: first the summaries, and then the records from the newest
 // to the oldest. Records after the position upTo are left out.
 func (i *Inventory) Beyond(other *Inventory, upTo Position) (parts []Selection) {
 	for _, day := range slices.Backward(slices.Sorted(maps.Keys(i.Summaries))) {
 		if lacking, found := other.Summaries[day]; !found || i.Summaries[day] < lacking {
-			parts = append(parts, Selection{Summary: day})
+			parts = append(parts, Selection{Summary: day, Improves: found})
 		}
 	}
 	summaries := len(parts)
 	for _, stream := range streams {
-		for _, have := range i.Of(stream).Within(Range{Through: upTo}) {
+		for _, have := range i.Of(stream).Within(Range{Before(1), upTo}) {
 			for _, lacking := range other.Of(stream).Lacking(have) {
 				for _, r := range lacking.byDay() {
 					parts = append(parts, Selection{Stream: stream, Range: r})
@@ -237,7 +263,7 @@ func (in *Import) Add(ctx context.Context, c *Chunk) error {
 		})
 	})
 	if c.Completes != nil || c.Summaries != nil {
-		wake(s.maintenanceDue)
+		s.revision.Add(1)
 	}
 	return in.err
 }

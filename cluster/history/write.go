@@ -1,6 +1,7 @@
 package history
 
 import (
+	"cmp"
 	"context"
 	"time"
 
@@ -25,6 +26,7 @@ type batch struct {
 	entries []entry
 	events  int
 	durable bool
+	dropped bool          // later entries did not fit
 	written chan struct{} // closed after the write, even if it failed; nil unless somebody is waiting
 }
 
@@ -33,7 +35,7 @@ func (s *Store) enqueue(e entry) {
 	s.observer.queued = e.covers.Through
 	b := &s.next
 	if b.events > maxQueued {
-		s.status.WriteError = errTooSlow
+		b.dropped = true
 		return
 	}
 	b.entries, b.events = append(b.entries, e), b.events+len(e.events)+1
@@ -100,7 +102,13 @@ func (s *Store) keepWriting() {
 		b := s.next
 		s.next = batch{}
 		s.mu.Unlock()
-		s.write(b.entries, b.durable || last, &convert)
+		if len(b.entries) > 0 {
+			err := s.write(b.entries, b.durable || last, &convert)
+			if err == nil && b.dropped {
+				err = errTooSlow
+			}
+			s.reportWrite(err)
+		}
 		if b.written != nil {
 			close(b.written)
 		}
@@ -108,7 +116,7 @@ func (s *Store) keepWriting() {
 }
 
 // write stores entries. If it fails, their range stays a gap, which the node fills from a peer.
-func (s *Store) write(entries []entry, durable bool, convert *converter) {
+func (s *Store) write(entries []entry, durable bool, convert *converter) (failed error) {
 	for len(entries) > 0 {
 		n := 1
 		for n < len(entries) && entries[n].cluster == entries[0].cluster {
@@ -118,8 +126,22 @@ func (s *Store) write(entries []entry, durable bool, convert *converter) {
 		if isDamage(err) { // the second attempt goes to a new database
 			err = s.writeTo(entries[0].cluster, entries[:n], durable, convert)
 		}
-		s.report(func(st *Status) { st.WriteError = err })
-		entries = entries[n:]
+		entries, failed = entries[n:], cmp.Or(failed, err)
+	}
+	return failed
+}
+
+// failedFor is how long a failed write is reported, so that an alarm about a slow or nearly full disk does not flap.
+const failedFor = time.Minute
+
+func (s *Store) reportWrite(err error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if err != nil || s.writeFailed {
+		s.revision.Add(1) // there is a gap to fetch
+	}
+	if s.writeFailed = err != nil; s.writeFailed {
+		s.status.WriteError, s.failedAt = err, s.cfg.Wall()
 	}
 }
 

@@ -127,12 +127,13 @@ type stream struct {
 	id        string
 	log       hclog.Logger
 	Dialer
-	responder atomic.Pointer[Responder] // nil until the node can respond to queries
-	metrics   *Metrics
-	rate      rateLimit
-	queries   queryPool
-	peers     chan net.Conn // connections that have sent a valid greeting, for Accept
-	done      chan struct{} // closed when the accept loop exits
+	responder     atomic.Pointer[Responder] // nil until the node can respond to queries
+	historyServer atomic.Pointer[func(net.Conn)]
+	metrics       *Metrics
+	rate          rateLimit
+	queries       queryPool
+	peers         chan net.Conn // connections that have sent a valid greeting, for Accept
+	done          chan struct{} // closed when the accept loop exits
 
 	mu        sync.Mutex
 	warned    map[string]bool       // wrong server IDs that were already logged

@@ -91,6 +91,10 @@ func (s *stream) readGreeting(raw net.Conn) (*greeted, error) {
 		}
 		return nil, errAsked
 	}
+	if id, ok := strings.CutPrefix(strings.TrimSuffix(string(line), "\n"), historyGreeting); ok {
+		s.serveHistory(raw, &greeted{Conn: conn, r: r, gone: func() {}}, id)
+		return nil, errAsked
+	}
 	id, ok := strings.CutPrefix(strings.TrimSuffix(string(line), "\n"), greeting)
 	if !ok {
 		return nil, io.EOF
@@ -136,8 +140,8 @@ func (s *stream) promote(conn net.Conn, greeted bool) bool {
 	return stay
 }
 
-// errAsked means that a connection is not for Raft, because it carried status queries or an MTU probe that have already
-// been handled.
+// errAsked means that a connection is not for Raft, because it carried status queries, usage history or an MTU probe
+// that have already been handled.
 var errAsked = errors.New("answered")
 
 func (s *stream) dropUngreeted(conn net.Conn) {

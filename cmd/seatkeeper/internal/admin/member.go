@@ -69,12 +69,13 @@ adds a fourth voter to a three-voter cluster.`,
 
 func replacePeerCommand(a *cli.App) *cobra.Command {
 	var timeout time.Duration
+	var discardHistory bool
 	cmd := &cobra.Command{
 		Use:   "replace-peer OLD NEW",
 		Short: "Replace a dead member with a new node",
 		Long: `Replaces the dead member OLD with the running node NEW. Identify each by its ID
 or name. NEW joins as a non-voter and becomes a voter once it has caught up. OLD
-is then removed.
+is then removed. The command finishes when NEW also has the usage history.
 
 A node that was rebuilt with an empty data directory at its old address has a
 new ID, so you can give its name as both OLD and NEW. In that case OLD is
@@ -87,15 +88,16 @@ the command again.`,
 		Example: `  seatkeeper operator raft replace-peer node-3 node-4`,
 		Args:    cobra.ExactArgs(2),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return replacePeer(cmd.Context(), a, args[0], args[1], timeout)
+			return replacePeer(cmd.Context(), a, &pb.ReplacePeerRequest{Old: args[0], New: args[1], DiscardHistory: discardHistory}, timeout)
 		},
 		ValidArgsFunction: completePeers(a, 2),
 	}
 	cmd.Flags().DurationVar(&timeout, "timeout", replaceTimeout, "give up after this time; completed steps are not undone")
+	cmd.Flags().BoolVar(&discardHistory, "discard-history", false, "go ahead even if OLD has the last copy of some usage history, and do not wait until NEW has the history")
 	return cmd
 }
 
-func replacePeer(ctx context.Context, a *cli.App, old, next string, timeout time.Duration) error {
+func replacePeer(ctx context.Context, a *cli.App, r *pb.ReplacePeerRequest, timeout time.Duration) error {
 	c, err := a.Dial(0)
 	if err != nil {
 		return err
@@ -103,7 +105,6 @@ func replacePeer(ctx context.Context, a *cli.App, old, next string, timeout time
 	defer c.Close()
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	r := &pb.ReplacePeerRequest{Old: old, New: next}
 	poll := time.NewTicker(replacePoll)
 	defer poll.Stop()
 	for lastStep := ""; ; {
@@ -129,7 +130,7 @@ func replacePeer(ctx context.Context, a *cli.App, old, next string, timeout time
 
 // removePeer removes a member. If the outcome of the request is unknown, removePeer checks the member list instead. The
 // member list is up to date, because a new leader applies all committed entries before it responds.
-func removePeer(ctx context.Context, c *cli.Conn, ref string) (*pb.RemovePeerResponse, error) {
+func removePeer(ctx context.Context, c *cli.Conn, ref string, discardHistory bool) (*pb.RemovePeerResponse, error) {
 	members := func() ([]*pb.ServerHealth, error) {
 		state, err := c.Client.Membership().AutopilotState(ctx, &pb.AutopilotStateRequest{})
 		return state.GetServers(), err
@@ -140,7 +141,7 @@ func removePeer(ctx context.Context, c *cli.Conn, ref string) (*pb.RemovePeerRes
 		!slices.ContainsFunc(before[i+1:], func(x *pb.ServerHealth) bool { return x.Name == ref }) {
 		id = before[i].Id
 	}
-	answer, err := c.Cluster.RemovePeer(ctx, &pb.RemovePeerRequest{Id: id})
+	answer, err := c.Cluster.RemovePeer(ctx, &pb.RemovePeerRequest{Id: id, DiscardHistory: discardHistory})
 	if client.ReasonOf(err) != client.UnknownOutcome {
 		return answer, err
 	}

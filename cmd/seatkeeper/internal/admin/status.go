@@ -278,6 +278,7 @@ func drawPeers(t *cli.Table, peers []*pb.Peer) {
 }
 
 func removePeerCommand(a *cli.App) *cobra.Command {
+	var discardHistory bool
 	var id string
 	cmd := &cobra.Command{
 		Use:   "remove-peer ID",
@@ -301,7 +302,7 @@ member first.`,
 				return err
 			}
 			defer c.Close()
-			answer, err := removePeer(cmd.Context(), c, id)
+			answer, err := removePeer(cmd.Context(), c, id, discardHistory)
 			if err != nil {
 				return memberError(err)
 			}
@@ -309,6 +310,7 @@ member first.`,
 		},
 	}
 	cmd.Flags().StringVar(&id, "id", "", "ID of the member (an alternative to the argument, as in Consul)")
+	cmd.Flags().BoolVar(&discardHistory, "discard-history", false, "remove the member even if it has the last copy of some usage history")
 	_ = cmd.RegisterFlagCompletionFunc("id", completePeers(a, 1))
 	return cmd
 }

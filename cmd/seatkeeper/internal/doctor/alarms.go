@@ -17,14 +17,16 @@ const mtuAdvice = "use the same MTU on all interfaces, tunnels and switches betw
 // alarmFindings maps each kind of alarm to the severity, check name and advice that doctor reports. By default, an
 // alarm is reported as a warning with the check name "alarm".
 var alarmFindings = map[string]Finding{
-	cluster.FaultCertificate: {Level: LevelFail, Check: "tls/reload", Do: "do not restart the node yet; install a matching certificate and key that the server's user can read (chown seatkeeper: FILES), then run systemctl reload seatkeeper"},
-	cluster.FaultConfig:      {Level: LevelFail, Check: "config/reload", Do: "do not restart the node yet; fix the errors that seatkeeper config validate FILE reports, then run systemctl reload seatkeeper"},
-	cluster.FaultBackup:      {Level: LevelFail, Check: "backup", Do: "on every node, make sure that backups.dir exists, has free space and is writable by the server's user (with systemd, also add it to ReadWritePaths=); until then, back up with seatkeeper snapshot save FILE"},
-	cluster.FaultDataDir:     {Level: LevelFail, Check: "disk/gone", Do: "first run seatkeeper snapshot save FILE; if the data directory was moved, move it back; otherwise restart the node and replace its old ID (see docs/membership.md)"},
-	cluster.FaultMTU:         {Level: LevelFail, Check: "reach/mtu", Do: mtuAdvice},
-	cluster.FaultNotify:      {Level: LevelFail, Check: "notify", Do: "fix the webhook or command that receives notifications, or correct notify in the config and reload; test it with seatkeeper config test-notify FILE"},
-	cluster.AlarmTrustedKeys: {Level: LevelFail, Check: "config/trusted_keys", Do: "set the same trusted_keys in every node's config, then run systemctl reload seatkeeper"},
-	cluster.AlarmName:        {Level: LevelFail, Check: "cluster/name", Do: "stop the newer node, remove it (seatkeeper operator raft remove-peer ID), and start it with a unique name and an empty data directory"},
+	cluster.FaultCertificate:  {Level: LevelFail, Check: "tls/reload", Do: "do not restart the node yet; install a matching certificate and key that the server's user can read (chown seatkeeper: FILES), then run systemctl reload seatkeeper"},
+	cluster.FaultConfig:       {Level: LevelFail, Check: "config/reload", Do: "do not restart the node yet; fix the errors that seatkeeper config validate FILE reports, then run systemctl reload seatkeeper"},
+	cluster.FaultBackup:       {Level: LevelFail, Check: "backup", Do: "on every node, make sure that backups.dir exists, has free space and is writable by the server's user (with systemd, also add it to ReadWritePaths=); until then, back up with seatkeeper snapshot save FILE"},
+	cluster.FaultDataDir:      {Level: LevelFail, Check: "disk/gone", Do: "first run seatkeeper snapshot save FILE; if the data directory was moved, move it back; otherwise restart the node and replace its old ID (see docs/membership.md)"},
+	cluster.FaultMTU:          {Level: LevelFail, Check: "reach/mtu", Do: mtuAdvice},
+	cluster.FaultNotify:       {Level: LevelFail, Check: "notify", Do: "fix the webhook or command that receives notifications, or correct notify in the config and reload; test it with seatkeeper config test-notify FILE"},
+	cluster.FaultHistory:      {Level: LevelFail, Check: "history/store", Do: "check the node's disk; leases are not affected, and the node fetches lost records from the other nodes (see docs/history.md)"},
+	cluster.FaultHistorySpace: {Level: LevelWarn, Check: "history/space", Do: "raise history.usage_mib or history.denials_mib, lower history.record_days, or free some disk space (see docs/history.md)"},
+	cluster.AlarmTrustedKeys:  {Level: LevelFail, Check: "config/trusted_keys", Do: "set the same trusted_keys in every node's config, then run systemctl reload seatkeeper"},
+	cluster.AlarmName:         {Level: LevelFail, Check: "cluster/name", Do: "stop the newer node, remove it (seatkeeper operator raft remove-peer ID), and start it with a unique name and an empty data directory"},
 
 	cluster.AlarmJoin:      {Do: "if the node belongs to another cluster, separate the two clusters' gossip (see docs/troubleshooting.md); otherwise replace the node (see docs/membership.md)"},
 	cluster.AlarmDisk:      {Do: "check whether the disk is full, slow or failing (see docs/troubleshooting.md)"},

@@ -96,7 +96,7 @@ func (d *Doctor) checkNode(w *pb.ExamineResponse) {
 }
 
 // checkHistory reports nodes with an incomplete usage history, and suggests a node that has the complete history. Gaps
-// on all nodes are normal after the cluster has been recovered or moved, and need no fix.
+// on all nodes are normal after a restore into a new cluster, and cannot be fixed.
 func (d *Doctor) checkHistory(nodes []*Visit) {
 	whole := slices.IndexFunc(nodes, func(v *Visit) bool { return v.Who.HistoryTrouble == "" })
 	for _, v := range nodes {
@@ -105,11 +105,11 @@ func (d *Doctor) checkHistory(nodes []*Visit) {
 		switch {
 		case trouble == "":
 		case whole >= 0:
-			d.warn("history", name, what, "query another node for that period with --addr "+nodes[whole].ownAddress())
-		case strings.Contains(trouble, "damaged"):
+			d.warn("history", name, what, "the node fetches that period from the other nodes; until then, query another node with --addr "+nodes[whole].ownAddress())
+		case strings.Contains(trouble, "damaged"): // from an earlier release
 			d.warn("history", name, what, "check the node's disk; no reachable node has the complete history")
 		default:
-			d.ok("history", name, "the history on %s is incomplete, which is normal on all nodes after a recovery or a move", name)
+			d.ok("history", name, "the history on %s is incomplete (%s), which is normal on all nodes after a restore into a new cluster", name, trouble)
 		}
 	}
 }

@@ -1,0 +1,233 @@
+package cluster
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"slices"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/seatkeeper/seatkeeper/cluster/history"
+)
+
+const (
+	// historyLook is how often a node checks whether its own history or that of a peer has changed.
+	historyLook = 500 * time.Millisecond
+	// historyRetry is the pause after a failed comparison with a peer. historyRecheck is how often a node compares its
+	// history with a peer even if neither has changed.
+	historyRetry   = 5 * time.Second
+	historyRecheck = 30 * time.Minute
+	// maxHistoryRequest limits a request, which contains at most one inventory.
+	maxHistoryRequest = 4 << 20
+)
+
+// historyRequest asks a peer for a part of its history, or else for its inventory. Requests and responses are
+// history frames. The response to a request for a part is a sequence of chunks.
+type historyRequest struct {
+	From string             `json:"from"`
+	Part *history.Selection `json:"part,omitempty"`
+	// Offer is the sender's inventory, if the sender wants to know how much of it the peer still has to fetch.
+	Offer *history.Inventory `json:"offer,omitempty"`
+}
+
+type inventoryResponse struct {
+	Inventory history.Inventory `json:"inventory"`
+	Wanted    int               `json:"wanted"`
+}
+
+// historyPeer is a connection to the history server of another node.
+type historyPeer struct {
+	from string
+	out  *history.FrameWriter
+	in   *history.FrameReader
+}
+
+// withHistoryPeer connects to a member for the duration of a function.
+func (n *Node) withHistoryPeer(ctx context.Context, s raft.Server, fn func(*historyPeer) error) error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	conn, err := n.locator.DialHistory(ctx, s)
+	if err != nil {
+		return err
+	}
+	defer conn.Close()
+	return fn(&historyPeer{n.id, history.NewFrameWriter(conn), history.NewFrameReader(bufio.NewReader(conn))})
+}
+
+func (p *historyPeer) inventory(offer *history.Inventory) (r inventoryResponse, err error) {
+	if err = p.out.JSON(historyRequest{From: p.from, Offer: offer}); err == nil {
+		err = p.in.JSON(&r)
+	}
+	return r, err
+}
+
+func (p *historyPeer) fetch(part history.Selection, add func(*history.Chunk) error) error {
+	if err := p.out.JSON(historyRequest{From: p.from, Part: &part}); err != nil {
+		return err
+	}
+	return p.in.Chunks(add)
+}
+
+// serveHistory responds to the requests of a member. After an error, it closes the connection without ending the response.
+func (n *Node) serveHistory(ctx context.Context, conn net.Conn) {
+	store := n.history.store
+	in, out := history.NewFrameReader(bufio.NewReader(conn)), history.NewFrameWriter(conn)
+	in.Limit = maxHistoryRequest
+	for err := error(nil); err == nil; {
+		var r historyRequest
+		if in.JSON(&r) != nil || !n.isMember(r.From) {
+			return
+		}
+		if r.Part != nil {
+			if err = store.Export(ctx, *r.Part, out.Chunk); err == nil {
+				err = out.End()
+			}
+			continue
+		}
+		var response inventoryResponse
+		if r.Offer != nil {
+			var wanted []history.Selection
+			if wanted, err = store.Wanted(ctx, *r.Offer); err != nil {
+				return
+			}
+			response.Wanted = len(wanted)
+		}
+		if response.Inventory, err = store.Inventory(ctx); err == nil {
+			err = out.JSON(response)
+		}
+	}
+}
+
+// keepHistoryComplete fetches the parts of the history that this node lacks. Each node reports a revision of its history
+// in its regular responses to the other members, so an idle cluster opens no connections for this.
+func (n *Node) keepHistoryComplete(ctx context.Context) {
+	type comparison struct {
+		own, peer uint32
+		next      time.Time // the earliest time for the next attempt after a failure, or else for a recheck
+		failed    bool
+	}
+	ticker := time.NewTicker(historyLook)
+	defer ticker.Stop()
+	last := map[raft.ServerID]comparison{}
+	for {
+		select {
+		case <-ticker.C:
+		case <-ctx.Done():
+			return
+		}
+		n.updateHistoryAlarms()
+		servers := n.configuration().Servers
+		for id := range last {
+			if !hasServer(servers, string(id)) {
+				delete(last, id)
+				n.history.inventories.Delete(string(id))
+			}
+		}
+		for _, s := range servers {
+			was, now := last[s.ID], comparison{own: n.history.store.Revision(), peer: n.faults.historyRevision(string(s.ID))}
+			unchanged := was.own == now.own && was.peer == now.peer
+			if string(s.ID) == n.id || now.peer == 0 || (unchanged || was.failed) && time.Now().Before(was.next) {
+				continue
+			}
+			err := n.fetchHistory(ctx, s)
+			if now.next, now.failed = time.Now().Add(historyRecheck), err != nil; now.failed {
+				now.next = time.Now().Add(historyRetry)
+				n.log.Debug("failed to fetch usage history; will retry", "from", s.ID, "error", err)
+			}
+			last[s.ID] = now
+		}
+	}
+}
+
+// fetchHistory copies the parts of a member's history that this node lacks.
+func (n *Node) fetchHistory(ctx context.Context, s raft.Server) error {
+	h := n.history
+	return n.withHistoryPeer(ctx, s, func(p *historyPeer) error {
+		r, err := p.inventory(nil)
+		if err != nil {
+			return err
+		}
+		h.inventories.Store(string(s.ID), r.Inventory)
+		wanted, err := h.store.Wanted(ctx, r.Inventory)
+		if err != nil || len(wanted) == 0 {
+			return err
+		}
+		defer h.fetching.Store(0)
+		for i, part := range wanted {
+			h.fetching.Store(int64(len(wanted) - i))
+			n.updateHistoryAlarms()
+			if !h.store.Keeps(part) { // the size limit was reached in the meantime
+				continue
+			}
+			in := h.store.NewImport()
+			if err := p.fetch(part, func(c *history.Chunk) error { return in.Add(ctx, c) }); err != nil {
+				return err
+			}
+		}
+		n.log.Info("fetched usage history", "from", s.ID, "parts", len(wanted))
+		return nil
+	})
+}
+
+// ErrCopyingHistory is returned while a member cannot be removed yet, because its history is still being copied.
+var ErrCopyingHistory = errors.New("the leader is still fetching usage history from other members")
+
+// CheckHistoryKept returns an error if a member had a part of the usage history that this node lacks, when this node last
+// compared their histories. The error wraps ErrCopyingHistory if a member that is still running has that part too.
+func (n *Node) CheckHistoryKept(ctx context.Context, id string) error {
+	lacking := n.historyOnlyAt(ctx, id)
+	if len(lacking) == 0 {
+		return nil
+	}
+	for _, s := range n.configuration().Servers {
+		if string(s.ID) != id && n.inContact(string(s.ID)) && len(n.historyOnlyAt(ctx, string(s.ID))) > 0 {
+			return fmt.Errorf("cannot remove %s yet: %w; try again in a few minutes", id, ErrCopyingHistory)
+		}
+	}
+	from, to := history.SpanOf(lacking)
+	const layout = "2006-01-02 15:04 UTC"
+	return fmt.Errorf("cannot remove %s: it has the last copy of usage history between %s and %s; start it again until the other nodes have fetched that history, or add --discard-history",
+		id, from.Time().Format(layout), to.Time().Format(layout))
+}
+
+// historyOnlyAt returns the parts of a member's last known inventory that this node lacks and would keep.
+func (n *Node) historyOnlyAt(ctx context.Context, id string) []history.Selection {
+	if n.history == nil {
+		return nil
+	}
+	known, found := n.history.inventories.Load(id)
+	if !found {
+		return nil
+	}
+	// If this node's history is unavailable, a change of membership is more urgent than the check.
+	wanted, _ := n.history.store.Wanted(ctx, known.(history.Inventory))
+	return slices.DeleteFunc(wanted, func(s history.Selection) bool { return s.Improves })
+}
+
+// HistoryPending returns how many parts of this node's usage history a member has yet to fetch. A member whose build has no
+// shared history needs none.
+func (n *Node) HistoryPending(ctx context.Context, id string) (parts int, err error) {
+	s, member := n.servers()[id]
+	if n.history == nil || n.locator == nil || !member || id == n.id {
+		return 0, nil
+	}
+	if r := n.askServer(ctx, s, 0); r.err != nil || r.History == 0 {
+		return 0, r.err
+	}
+	own, err := n.history.store.Inventory(ctx)
+	if err != nil {
+		return 0, err
+	}
+	err = n.withHistoryPeer(ctx, s, func(p *historyPeer) error {
+		r, err := p.inventory(&own)
+		if parts = r.Wanted; err == nil && r.Inventory.Cluster != own.Cluster {
+			err = errors.New("it has not caught up yet")
+		}
+		return err
+	})
+	return parts, err
+}
