@@ -86,6 +86,9 @@ func (f *FSM) Backup(madeBy, version string, now time.Time) *Backup {
 	return &Backup{Header: h, LogVersion: st.LogVersion, snap: &snapshot{status: st, frozen: f.book.Freeze(), tokens: f.tokens.Load()}}
 }
 
+// Ledger returns the ledger of a backup that is yet to be written.
+func (b *Backup) Ledger() *lease.Frozen { return b.snap.frozen }
+
 // WriteTo writes the backup in chunks of about 64 KiB.
 func (b *Backup) WriteTo(w io.Writer) (int64, error) {
 	header, err := json.Marshal(b.Header)

@@ -3,7 +3,6 @@ package rpc
 import (
 	"bytes"
 	"context"
-	"encoding/hex"
 	"errors"
 	"fmt"
 	"io"
@@ -15,9 +14,12 @@ import (
 	"google.golang.org/grpc/metadata"
 
 	"github.com/seatkeeper/seatkeeper/cluster"
+	"github.com/seatkeeper/seatkeeper/cluster/backupfile"
+	"github.com/seatkeeper/seatkeeper/cluster/history"
 	"github.com/seatkeeper/seatkeeper/fsm"
 	"github.com/seatkeeper/seatkeeper/rpc/apierror"
 	"github.com/seatkeeper/seatkeeper/rpc/auth"
+	"github.com/seatkeeper/seatkeeper/rpc/decode"
 	"github.com/seatkeeper/seatkeeper/rpc/gateway"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
@@ -47,12 +49,13 @@ type backups interface {
 // operatorService implements the Operator service.
 type operatorService struct {
 	pb.UnimplementedOperatorServer
-	s     *Server
-	saves chan struct{}
+	s *Server
+	// Copies of the history have their own limit, so that they cannot block a backup.
+	saves, copies chan struct{}
 }
 
 func newOperatorService(s *Server) *operatorService {
-	return &operatorService{s: s, saves: make(chan struct{}, maxSaves)}
+	return &operatorService{s: s, saves: make(chan struct{}, maxSaves), copies: make(chan struct{}, maxSaves)}
 }
 
 // answer authenticates the caller, runs the operation, updates the metrics and converts any error to a gRPC status. If
@@ -64,11 +67,13 @@ func (o *operatorService) answer(ctx context.Context, method string, work func(c
 	if err == nil {
 		err = work(context.WithValue(ctx, callerKey{}, who))
 	}
-	if isNotLeader(err) && auth.AsksForward(ctx) {
+	if isNotLeader(err) && auth.AsksForward(ctx) && forward != nil {
 		err = o.s.withLeader(ctx, handoverGrace, forward)
 	}
 	switch {
-	case errors.Is(err, cluster.ErrBadBackup):
+	case errors.Is(err, history.ErrUnavailable):
+		err = apierror.Overloaded(history.ErrUnavailable.Error() + "; run seatkeeper doctor")
+	case errors.Is(err, cluster.ErrBadBackup), errors.Is(err, history.ErrBadChunk):
 		err = apierror.Invalid(err.Error())
 	case errors.Is(err, cluster.ErrRestoring):
 		err = apierror.Overloaded("not restored: " + err.Error())
@@ -84,7 +89,7 @@ func (o *operatorService) answer(ctx context.Context, method string, work func(c
 
 // save writes a backup to w in chunks. Before the first chunk is written, the callback receives the backup's Raft
 // index.
-func (o *operatorService) save(ctx context.Context, begin func(index string), w io.Writer) error {
+func (o *operatorService) save(ctx context.Context, r *pb.SnapshotSaveRequest, begin func(index string), w io.Writer) error {
 	select {
 	case o.saves <- struct{}{}:
 		defer func() { <-o.saves }()
@@ -96,8 +101,11 @@ func (o *operatorService) save(ctx context.Context, begin func(index string), w 
 		return err
 	}
 	begin(strconv.FormatUint(b.Header.Index, 10))
-	_, err = b.WriteTo(chunked{w})
-	return err
+	var store *history.Store
+	if !r.GetWithoutHistory() {
+		store = o.s.cfg.Node.History()
+	}
+	return backupfile.New(ctx, b, store).Write(ctx, chunked{w})
 }
 
 // chunked is a writer that splits its input into writes of at most snapshotChunk bytes.
@@ -113,23 +121,23 @@ func (c chunked) Write(p []byte) (n int, err error) {
 }
 
 // SnapshotSave implements pb.OperatorServer.
-func (o *operatorService) SnapshotSave(_ *pb.SnapshotSaveRequest, stream grpc.ServerStreamingServer[pb.SnapshotSaveResponse]) error {
+func (o *operatorService) SnapshotSave(r *pb.SnapshotSaveRequest, stream grpc.ServerStreamingServer[pb.SnapshotSaveResponse]) error {
 	begin := func(index string) { _ = stream.SetHeader(metadata.Pairs(backupIndexKey, index)) }
-	return o.download(stream.Context(), begin, o.sender(stream))
+	return o.download(stream.Context(), r, begin, o.sender(func(data []byte) error { return stream.Send(&pb.SnapshotSaveResponse{Data: data}) }))
 }
 
 // download writes a backup, which it either creates on this node or fetches from the leader.
-func (o *operatorService) download(ctx context.Context, begin func(index string), w io.Writer) error {
+func (o *operatorService) download(ctx context.Context, r *pb.SnapshotSaveRequest, begin func(index string), w io.Writer) error {
 	return o.answer(ctx, pb.Operator_SnapshotSave_FullMethodName,
-		func(ctx context.Context) error { return o.save(ctx, begin, w) },
-		func(ctx context.Context, leader *grpc.ClientConn) error { return forwardSave(ctx, leader, begin, w) })
+		func(ctx context.Context) error { return o.save(ctx, r, begin, w) },
+		func(ctx context.Context, leader *grpc.ClientConn) error { return forwardSave(ctx, leader, r, begin, w) })
 }
 
 // sender returns a writer that sends each write as one message. A write fails if the client stops reading.
-func (o *operatorService) sender(stream grpc.ServerStreamingServer[pb.SnapshotSaveResponse]) io.Writer {
+func (o *operatorService) sender(send func(data []byte) error) io.Writer {
 	return writerFunc(func(p []byte) (int, error) {
-		m := &pb.SnapshotSaveResponse{Data: bytes.Clone(p)} // Send may still use the data after a timeout
-		if err := o.within(gateway.WriteTimeout, func() error { return stream.Send(m) }); err != nil {
+		data := bytes.Clone(p) // send may still use the data after a timeout
+		if err := o.within(gateway.WriteTimeout, func() error { return send(data) }); err != nil {
 			return 0, err
 		}
 		return len(p), nil
@@ -160,77 +168,36 @@ func (o *operatorService) within(limit time.Duration, step func() error) error {
 	}
 }
 
-// SnapshotRestore implements pb.OperatorServer.
-func (o *operatorService) SnapshotRestore(stream grpc.ClientStreamingServer[pb.SnapshotRestoreRequest, pb.SnapshotRestoreResponse]) error {
-	in := &receiver{o: o, stream: stream}
-	return o.answer(stream.Context(), pb.Operator_SnapshotRestore_FullMethodName, func(ctx context.Context) error {
-		if !o.s.cfg.Node.Leading() {
-			return &cluster.NotLeaderError{} // refuse before the client uploads the backup
-		}
-		first, err := in.next()
-		if err != nil && !errors.Is(err, io.EOF) { // Restore rejects an empty upload
-			return err
-		}
-		in.left = first.GetData()
-		r, err := o.s.cfg.Node.Restore(ctx, in, cluster.RestoreOptions{TakeClusterID: first.GetForceClusterId(), By: callerOf(ctx).Name})
+// HistorySave implements pb.OperatorServer.
+func (o *operatorService) HistorySave(r *pb.HistorySaveRequest, stream grpc.ServerStreamingServer[pb.HistorySaveResponse]) error {
+	return o.answer(stream.Context(), pb.Operator_HistorySave_FullMethodName, func(ctx context.Context) error {
+		from, err := decode.Date("from", r.GetFrom())
 		if err != nil {
 			return err
 		}
-		return stream.SendAndClose(&pb.SnapshotRestoreResponse{
-			RaftIndex: r.Index, BackupRaftIndex: r.Backup.Index, Sha256: hex.EncodeToString(r.Sum[:]), ClusterId: r.Backup.ClusterID,
-			Sessions: uint32(r.Backup.Sessions), Leases: uint32(r.Backup.Leases), CheckoutsWaitMs: apierror.MillisUp(r.Fence),
-		})
-	}, func(ctx context.Context, leader *grpc.ClientConn) error {
-		if in.began {
-			return errLeaderUnreachable // this node lost its leadership and has consumed part of the upload
+		select {
+		case o.copies <- struct{}{}:
+			defer func() { <-o.copies }()
+		default:
+			return apierror.Overloaded(fmt.Sprintf("%d copies of the usage history are already being downloaded; try again later", maxSaves))
 		}
-		return forwardRestore(ctx, leader, in)
-	})
-}
-
-// receiver is an io.Reader over the chunks of an uploaded backup.
-type receiver struct {
-	o      *operatorService
-	stream grpc.ClientStreamingServer[pb.SnapshotRestoreRequest, pb.SnapshotRestoreResponse]
-	left   []byte
-	began  bool
-}
-
-func (r *receiver) next() (m *pb.SnapshotRestoreRequest, err error) {
-	r.began = true
-	got := make(chan *pb.SnapshotRestoreRequest, 1)
-	err = r.o.within(gateway.BodyTimeout, func() error {
-		m, err := r.stream.Recv()
-		got <- m
-		return err
-	})
-	if err != nil {
-		if errors.Is(err, io.EOF) {
-			return nil, io.EOF
+		store := o.s.cfg.Node.History()
+		if store == nil {
+			return history.ErrUnavailable
 		}
-		return nil, fmt.Errorf("%w: the upload was interrupted (%w)", cluster.ErrNotApplied, err)
-	}
-	return <-got, nil
-}
-
-func (r *receiver) Read(p []byte) (int, error) {
-	for len(r.left) == 0 {
-		m, err := r.next()
+		source, err := backupfile.OfHistory(ctx, store, max(from, 0))
 		if err != nil {
-			return 0, err
+			return err
 		}
-		r.left = m.GetData()
-	}
-	n := copy(p, r.left)
-	r.left = r.left[n:]
-	return n, nil
+		return source.Write(ctx, chunked{o.sender(func(data []byte) error { return stream.Send(&pb.HistorySaveResponse{Data: data}) })})
+	}, nil)
 }
 
 // serveHTTP serves GET /v1/snapshot. A truncated download cannot be mistaken for a backup, because a backup ends with
 // its checksum.
 func (o *operatorService) serveHTTP(w http.ResponseWriter, r *http.Request) {
 	began := false
-	err := o.download(r.Context(), func(index string) {
+	err := o.download(r.Context(), &pb.SnapshotSaveRequest{}, func(index string) {
 		began = true
 		w.Header().Set("Content-Type", "application/octet-stream")
 		w.Header().Set("Content-Disposition", fmt.Sprintf(`attachment; filename="seatkeeper-%s.backup"`, index))

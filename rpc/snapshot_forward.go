@@ -14,8 +14,8 @@ import (
 
 // forwardSave copies a backup from the leader to w. Before the first chunk is written, the callback receives the
 // backup's Raft index.
-func forwardSave(ctx context.Context, leader *grpc.ClientConn, begin func(index string), w io.Writer) error {
-	from, err := pb.NewOperatorClient(leader).SnapshotSave(ctx, &pb.SnapshotSaveRequest{})
+func forwardSave(ctx context.Context, leader *grpc.ClientConn, r *pb.SnapshotSaveRequest, begin func(index string), w io.Writer) error {
+	from, err := pb.NewOperatorClient(leader).SnapshotSave(ctx, r)
 	if err != nil {
 		return err
 	}

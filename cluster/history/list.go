@@ -148,7 +148,7 @@ func (r *Reader) addVerdicts(list []*hv1.Denial, f *Filter) error {
 	if len(undecided) == 0 {
 		return nil
 	}
-	return r.decide(from, to, f, func(decided *hv1.Denial) error {
+	return r.decide(from, to, r.attemptsOf(from, to, f, false), func(decided *hv1.Denial) error {
 		if d := undecided[DenialKey(decided)]; d != nil {
 			d.Retry, d.Served = decided.Retry, decided.Served
 		}
@@ -160,7 +160,7 @@ func (r *Reader) addVerdicts(list []*hv1.Denial, f *Filter) error {
 func (r *Reader) EachDenial(l Listing, visit func(*hv1.Denial) error) error {
 	to := r.end(l.To)
 	for day := DayOf(max(l.From, r.oldestRecord(Denials))); day < to; day += Day {
-		if err := r.eachDenial(max(day, l.From), min(day+Day, to), &l.Filter, visit); err != nil {
+		if err := r.eachDenial(max(day, l.From), min(day+Day, to), &l.Filter, false, visit); err != nil {
 			return err
 		}
 	}

@@ -154,6 +154,9 @@ func (s *Store) Close() {
 	}
 }
 
+// View returns the current state of the node.
+func (s *Store) View() View { return s.cfg.View() }
+
 // Status returns the health of the store. It does not block.
 func (s *Store) Status() Status {
 	s.mu.Lock()

@@ -19,8 +19,8 @@ type Query struct {
 	// Steps lists the edges of the steps of a report that needs only timelines, in ascending order. No step of a piece
 	// spans one of these edges, but a piece may extend beyond the period. Without Steps, a piece has 15-minute steps.
 	Steps []lease.Calendar
-	// NoDenials lets a report that needs no figures about denials skip their records.
-	NoDenials bool
+	// Stored makes every piece a whole stored summary, even that of an unfinished day.
+	Stored bool
 }
 
 // Piece is the usage of a period within one UTC day.
@@ -79,7 +79,7 @@ func (r *Reader) Summarize(q Query, visit func(*Piece) error) (Coverage, error) 
 		}
 		if p != nil {
 			for _, g := range p.Gaps {
-				if g.From, g.To = max(g.From, from), min(g.To, until); g.From < g.To && g.Reason != NotStarted && !(q.NoDenials && g.DenialsOnly) {
+				if g.From, g.To = max(g.From, from), min(g.To, until); g.From < g.To && g.Reason != NotStarted {
 					c.Add(g)
 				}
 			}
@@ -101,6 +101,10 @@ func (r *Reader) piece(q *Query, from, to lease.Calendar, c *Coverage) (*Piece, 
 	}
 	if head == nil || q.selectsHolders() {
 		return r.pieceOfRecords(q, from, to)
+	}
+	if q.Stored {
+		p, _, err := r.pieceOfSummary(q, head)
+		return p, err
 	}
 	edges := q.edges(from, to)
 	whole := from <= max(day, r.Started) && to == day+Day
@@ -211,12 +215,8 @@ func (r *Reader) pieceOfRecords(q *Query, from, to lease.Calendar) (*Piece, erro
 	if err != nil {
 		return nil, err
 	}
-	if !q.NoDenials {
-		f := q.Filter
-		f.Feature = "" // a denial also counts toward the feature that pays for it
-		if err := r.eachDenial(from, to, &f, func(d *hv1.Denial) error { t.addDenial(d); return nil }); err != nil {
-			return nil, err
-		}
+	if err := r.eachDenial(from, to, &q.Filter, true, func(d *hv1.Denial) error { t.addDenial(d); return nil }); err != nil {
+		return nil, err
 	}
 	p.Series = t.finish()
 	return p, nil
@@ -278,7 +278,7 @@ func (r *Reader) summarizeDay(d *database, day lease.Calendar) error {
 		decided = decided[:0]
 		return nil
 	}
-	err = r.decide(day, day+Day, &Filter{}, func(x *hv1.Denial) error {
+	err = r.decide(day, day+Day, r.attemptsOf(day, day+Day, &Filter{}, false), func(x *hv1.Denial) error {
 		t.addDenial(x)
 		if decided = append(decided, x); len(decided) < batchRows {
 			return nil

@@ -244,7 +244,7 @@ func (in *Import) Add(ctx context.Context, c *Chunk) error {
 		in.err = s.flush(ctx, false) // the entry that restored a backup may have changed the cluster ID
 	}
 	if in.err == nil {
-		in.err = errors.Join(ctx.Err(), checkChunk(c))
+		in.err = errors.Join(ctx.Err(), CheckChunk(c))
 	}
 	if in.err != nil {
 		return in.err
@@ -271,8 +271,8 @@ func (in *Import) Add(ctx context.Context, c *Chunk) error {
 // latestDate is later than any date that the ledger accepts.
 const latestDate = 253402300800000 // the year 10000
 
-// checkChunk refuses a chunk that would make reports fail.
-func checkChunk(c *Chunk) error {
+// CheckChunk refuses a chunk that would make reports fail.
+func CheckChunk(c *Chunk) error {
 	validDate := func(dates ...int64) bool {
 		return !slices.ContainsFunc(dates, func(d int64) bool { return d < 0 || d > latestDate })
 	}

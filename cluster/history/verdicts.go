@@ -17,17 +17,24 @@ func Unmet(d *hv1.Denial) bool {
 	return usage.Verdict{Retry: d.Retry, Served: lease.Calendar(d.Served)}.Unmet()
 }
 
+// attemptsOf returns the condition for the denied attempts of a period. If payers is true, the filter's feature also
+// matches the attempts that lacked its license tokens or suite seats.
+func (r *Reader) attemptsOf(from, to lease.Calendar, f *Filter, payers bool) where {
+	return inRange(r.dates(from, to)).and("queued = 0").ofPools(f, payers).ofHolders(f, "0")
+}
+
 // eachDenial visits the denied attempts of a period within one day, with their verdicts and in no particular order.
-func (r *Reader) eachDenial(from, to lease.Calendar, f *Filter, visit func(*hv1.Denial) error) error {
-	w := inRange(r.dates(from, to)).and("queued = 0").ofPools(f, false).ofHolders(f, "0")
+func (r *Reader) eachDenial(from, to lease.Calendar, f *Filter, payers bool, visit func(*hv1.Denial) error) error {
+	w := r.attemptsOf(from, to, f, payers)
 	switch undecided, err := r.number("SELECT 1 FROM denials WHERE NOT decided AND "+w.text, w.args...); {
 	case err != nil:
 		return err
 	case undecided == 0:
 		return r.denials(w, true, visit)
 	}
-	return r.decide(from, to, f, func(d *hv1.Denial) error {
-		if f.matchesFeature(d.Pool.Tenant, d.Pool.Vendor, d.Pool.Feature) && f.matchesHolder(d.Holder) {
+	return r.decide(from, to, w, func(d *hv1.Denial) error {
+		p := d.Pool
+		if (f.matchesFeature(p.Tenant, p.Vendor, p.Feature) || payers && f.matchesFeature(p.Tenant, p.Vendor, p.PaidBy)) && f.matchesHolder(d.Holder) {
 			return visit(d)
 		}
 		return nil
@@ -35,9 +42,8 @@ func (r *Reader) eachDenial(from, to lease.Calendar, f *Filter, visit func(*hv1.
 }
 
 // decide computes the verdicts on the denied attempts of a period, and visits the attempts in no particular order. It
-// covers at least the features of the attempts that match the filter.
-func (r *Reader) decide(from, to lease.Calendar, f *Filter, visit func(*hv1.Denial) error) (err error) {
-	denied := inRange(r.dates(from, to)).and("queued = 0").ofPools(f, false).ofHolders(f, "0")
+// covers the features of the attempts that match the condition.
+func (r *Reader) decide(from, to lease.Calendar, denied where, visit func(*hv1.Denial) error) error {
 	if found, err := r.number("SELECT 1 FROM denials WHERE "+denied.text, denied.args...); err != nil || found == 0 {
 		return err
 	}

@@ -76,6 +76,7 @@ var MethodClasses = map[string]Class{
 	pb.Cluster_RemovePeer_FullMethodName:         Keeping,
 	pb.Operator_SnapshotSave_FullMethodName:      Keeping,
 	pb.Operator_SnapshotRestore_FullMethodName:   Keeping,
+	pb.Operator_HistorySave_FullMethodName:       Reading,
 	pb.Borrowing_RenewBorrow_FullMethodName:      Keeping,
 	pb.Borrowing_ReturnBorrow_FullMethodName:     Keeping,
 	pb.Borrowing_RevokeBorrow_FullMethodName:     Keeping,

@@ -61,6 +61,7 @@ var Rules = map[string]Rule{
 
 	pb.Operator_SnapshotSave_FullMethodName:    {Roles: adminsOnly, Wide: true}, // backups contain token digests and keys
 	pb.Operator_SnapshotRestore_FullMethodName: {Roles: adminsOnly, Wide: true},
+	pb.Operator_HistorySave_FullMethodName:     {Roles: stateReaders, Wide: true},
 
 	pb.Borrowing_Borrow_FullMethodName:          {Roles: seatUsers, Acts: true},
 	pb.Borrowing_RenewBorrow_FullMethodName:     {Roles: seatUsers},

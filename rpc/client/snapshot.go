@@ -19,14 +19,38 @@ const (
 	uploadPiece = 64 << 10
 )
 
-// SaveSnapshot writes a backup of the cluster to w. If SaveSnapshot fails, discard the data that was written. An
-// incomplete backup lacks the final checksum and cannot be restored.
+// SaveSnapshot writes a backup of the cluster to w, including its usage history. If SaveSnapshot fails, discard the data
+// that was written. An incomplete backup lacks the final checksum and cannot be restored.
 func (c *Client) SaveSnapshot(ctx context.Context, w io.Writer) error {
+	return download(ctx, c, w, pb.OperatorClient.SnapshotSave, &pb.SnapshotSaveRequest{})
+}
+
+// SaveState is like SaveSnapshot, but leaves out the usage history.
+func (c *Client) SaveState(ctx context.Context, w io.Writer) error {
+	return download(ctx, c, w, pb.OperatorClient.SnapshotSave, &pb.SnapshotSaveRequest{WithoutHistory: true})
+}
+
+// SaveHistory is like SaveSnapshot, but writes only the usage history. Unless since is zero, the history begins with the
+// UTC day of that time.
+func (c *Client) SaveHistory(ctx context.Context, w io.Writer, since time.Time) error {
+	r := &pb.HistorySaveRequest{}
+	if !since.IsZero() {
+		r.From = since.Format(time.RFC3339)
+	}
+	return download(ctx, c, w, pb.OperatorClient.HistorySave, r)
+}
+
+// download copies the data of a streaming call to w.
+func download[Request, Response any, Piece interface {
+	*Response
+	GetData() []byte
+}](ctx context.Context, c *Client, w io.Writer,
+	call func(pb.OperatorClient, context.Context, Request, ...grpc.CallOption) (grpc.ServerStreamingClient[Response], error), r Request) error {
 	written := false
 	return c.transfer(ctx, func(ctx context.Context, cc grpc.ClientConnInterface, opts ...grpc.CallOption) error {
-		stream, err := pb.NewOperatorClient(cc).SnapshotSave(ctx, &pb.SnapshotSaveRequest{}, opts...)
+		stream, err := call(pb.NewOperatorClient(cc), ctx, r, opts...)
 		for err == nil {
-			var m *pb.SnapshotSaveResponse
+			var m Piece
 			if m, err = stream.Recv(); err == nil {
 				written = true
 				if _, err := w.Write(m.GetData()); err != nil {
@@ -49,8 +73,20 @@ func (c *Client) SaveSnapshot(ctx context.Context, w io.Writer) error {
 //
 // The error's reason is lease.Invalid if the backup cannot be restored to this cluster, and lease.Overloaded
 // if another restore is in progress. If the reason is UnknownOutcome, the restore may have taken effect.
-// After any other error, the cluster is unchanged.
-func (c *Client) RestoreSnapshot(ctx context.Context, backup io.ReadSeeker, forceClusterID bool) (r *pb.SnapshotRestoreResponse, err error) {
+// After any other error, the cluster is unchanged. If the state was restored but its usage history was not, the
+// response has a HistoryError.
+func (c *Client) RestoreSnapshot(ctx context.Context, backup io.ReadSeeker, forceClusterID bool) (*pb.SnapshotRestoreResponse, error) {
+	return c.upload(ctx, backup, forceClusterID, false)
+}
+
+// RestoreHistory adds the usage history of a backup to the cluster's, and leaves the state unchanged. The backup must be
+// one of this cluster. It is safe to repeat the call after any error.
+func (c *Client) RestoreHistory(ctx context.Context, backup io.ReadSeeker) error {
+	_, err := c.upload(ctx, backup, false, true)
+	return err
+}
+
+func (c *Client) upload(ctx context.Context, backup io.ReadSeeker, forceClusterID, historyOnly bool) (r *pb.SnapshotRestoreResponse, err error) {
 	err = c.transfer(ctx, func(ctx context.Context, cc grpc.ClientConnInterface, opts ...grpc.CallOption) error {
 		if _, err := backup.Seek(0, io.SeekStart); err != nil {
 			return &localError{err}
@@ -68,7 +104,7 @@ func (c *Client) RestoreSnapshot(ctx context.Context, backup io.ReadSeeker, forc
 			if n == 0 && !first {
 				break
 			}
-			if stream.Send(&pb.SnapshotRestoreRequest{Data: buf[:n], ForceClusterId: first && forceClusterID}) != nil {
+			if stream.Send(&pb.SnapshotRestoreRequest{Data: buf[:n], ForceClusterId: first && forceClusterID, HistoryOnly: first && historyOnly}) != nil {
 				break // CloseAndRecv returns the cause
 			}
 		}

@@ -60,7 +60,7 @@ paths:
     get:
       tags: [Operator]
       operationId: SnapshotSave
-      summary: Downloads a backup of the replicated state.
+      summary: Downloads a backup of the replicated state and the usage history.
       description: A backup contains the cluster's private keys. It ends with a checksum, so a truncated download cannot be restored.
       x-auth-rule: /seatkeeper.v1.Operator/SnapshotSave
       parameters:

@@ -13,7 +13,8 @@ import (
 // countedFile is a file that updates a progress bar as it is read.
 type countedFile struct {
 	*os.File
-	bar *Bar
+	bar   *Bar
+	start int64 // the progress before this file
 }
 
 func (c *countedFile) Read(p []byte) (int, error) {
@@ -23,7 +24,7 @@ func (c *countedFile) Read(p []byte) (int, error) {
 }
 
 func (c *countedFile) Seek(offset int64, whence int) (int64, error) {
-	c.bar.Done = 0
+	c.bar.Done = c.start
 	return c.File.Seek(offset, whence)
 }
 

@@ -13,6 +13,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/seatkeeper/seatkeeper/cluster/backupfile"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/files"
 	"github.com/seatkeeper/seatkeeper/fsm"
@@ -36,10 +37,18 @@ type SnapshotInfo struct {
 	File   string `json:"file"`
 	Size   int64  `json:"size,string"`
 	SHA256 string `json:"sha256"`
+	// History is nil if the backup has no usage history.
+	History  *backupfile.History `json:"history,omitempty"`
+	hasState bool
+	dayFiles []string
+}
+
+func infoOf(f backupfile.File) SnapshotInfo {
+	return SnapshotInfo{BackupHeader: f.Header, SHA256: hex.EncodeToString(f.Sum[:]), History: f.History, hasState: f.HasState, dayFiles: f.DayFiles}
 }
 
 // readSnapshotFile opens and verifies a backup. If the whole argument is true, readSnapshotFile also decodes the
-// replicated state in the backup.
+// replicated state and the usage history in the backup.
 func readSnapshotFile(name string, whole bool) (info SnapshotInfo, err error) {
 	f, err := os.Open(name)
 	if err != nil {
@@ -50,11 +59,7 @@ func readSnapshotFile(name string, whole bool) (info SnapshotInfo, err error) {
 	if _, err := f.ReadAt(magic[:], 0); err == nil && magic == [2]byte{0x1f, 0x8b} {
 		return info, cli.Exitf(cli.ExitError1, "%s is compressed with gzip: decompress it first, or pipe it through gunzip and use - as the file", name)
 	}
-	read := fsm.CheckBackup
-	if whole {
-		read = fsm.ReadBackup
-	}
-	b, err := read(f)
+	b, err := backupfile.Check(f, whole)
 	if err != nil {
 		return info, cli.Exitf(cli.ExitError1, "%s: %w", name, err)
 	}
@@ -62,18 +67,23 @@ func readSnapshotFile(name string, whole bool) (info SnapshotInfo, err error) {
 	if err != nil {
 		return info, cli.Exitf(cli.ExitError1, "%s: %s", name, files.Message(err))
 	}
-	return SnapshotInfo{b.Header, name, size, hex.EncodeToString(b.Sum[:])}, nil
+	info = infoOf(b)
+	info.File, info.Size = name, size
+	return info, nil
 }
 
+type saveOptions struct{ force, noHistory bool }
+
 func snapshotSaveCommand(a *cli.App) *cobra.Command {
-	var force bool
+	var o saveOptions
 	cmd := &cobra.Command{
 		Use:   "save FILE",
 		Short: "Write a backup of the cluster to a new file",
 		Long: `Downloads a backup from the leader, verifies it, and writes it to FILE, which
 only its owner can read. The backup includes every change that was acknowledged
-before the command started. If FILE is -, the backup goes to stdout and the
-summary to stderr. Discard that output unless the command exits with 0.
+before the command started, and the usage history. If FILE is -, the backup goes
+to stdout and the summary to stderr. Discard that output unless the command exits
+with 0.
 
 Warning: a backup contains the cluster's private key and the private keys that
 sign borrow tokens. Protect it as you would protect those keys. It also contains
@@ -87,21 +97,25 @@ only as digests.`,
 			if isStdout(a, args[0]) {
 				summary, save = a.OnStderr(), streamSnapshot
 			}
-			info, err := save(cmd.Context(), a, args[0], force)
+			info, err := save(cmd.Context(), a, args[0], o)
 			if err != nil {
 				return err
+			}
+			if h := info.History; h != nil && h.Error != "" {
+				a.Warnf("the backup has the whole state, but not all of the usage history: %s", h.Error)
 			}
 			return summary.Print(info, func(t *cli.Table) {
 				t.Text("saved %s: raft index %d, %s, sha256 %s", info.File, info.Index, byteCount(info.Size), info.SHA256)
 			})
 		},
 	}
-	cmd.Flags().BoolVar(&force, "force", false, "overwrite FILE if it exists")
+	cmd.Flags().BoolVar(&o.force, "force", false, "overwrite FILE if it exists")
+	cmd.Flags().BoolVar(&o.noHistory, "no-history", false, "leave out the usage history")
 	return cmd
 }
 
-func saveSnapshot(ctx context.Context, a *cli.App, name string, force bool) (info SnapshotInfo, err error) {
-	if _, err := os.Lstat(name); err == nil && !force {
+func saveSnapshot(ctx context.Context, a *cli.App, name string, o saveOptions) (info SnapshotInfo, err error) {
+	if _, err := os.Lstat(name); err == nil && !o.force {
 		return info, cli.Exitf(cli.ExitError1, "%s already exists: choose another name or add --force", name)
 	}
 	if target, err := os.Stat(name); err == nil && !target.Mode().IsRegular() {
@@ -116,7 +130,7 @@ func saveSnapshot(ctx context.Context, a *cli.App, name string, force bool) (inf
 		f.Close()
 		os.Remove(tmp) // on success, the file has already been renamed
 	}()
-	if info, err = downloadSnapshot(ctx, a, f); err != nil {
+	if info, err = downloadSnapshot(ctx, a, f, o); err != nil {
 		return info, err
 	}
 	if err := errors.Join(f.Chmod(0o600), f.Sync()); err != nil {
@@ -141,17 +155,17 @@ func isStdout(a *cli.App, name string) bool {
 	return openErr == nil && namedErr == nil && os.SameFile(open, named)
 }
 
-func streamSnapshot(ctx context.Context, a *cli.App, name string, _ bool) (SnapshotInfo, error) {
+func streamSnapshot(ctx context.Context, a *cli.App, name string, o saveOptions) (SnapshotInfo, error) {
 	if cli.IsTerminal(a.Stdout) {
 		return SnapshotInfo{}, cli.Usagef("a backup cannot be written to a terminal: redirect stdout, or name a file")
 	}
-	info, err := downloadSnapshot(ctx, a, a.Stdout)
+	info, err := downloadSnapshot(ctx, a, a.Stdout, o)
 	info.File = name
 	return info, err
 }
 
 // downloadSnapshot copies a backup from the cluster to w, and verifies it on the way.
-func downloadSnapshot(ctx context.Context, a *cli.App, w io.Writer) (info SnapshotInfo, err error) {
+func downloadSnapshot(ctx context.Context, a *cli.App, w io.Writer, o saveOptions) (info SnapshotInfo, err error) {
 	c, err := a.Dial(0)
 	if err != nil {
 		return info, err
@@ -160,16 +174,20 @@ func downloadSnapshot(ctx context.Context, a *cli.App, w io.Writer) (info Snapsh
 	toCheck, checker := io.Pipe()
 	checked := make(chan error, 1)
 	go func() {
-		b, err := fsm.CheckBackup(toCheck)
+		b, err := backupfile.Check(toCheck, false)
 		if err == nil {
-			info.BackupHeader, info.SHA256 = b.Header, hex.EncodeToString(b.Sum[:])
+			info = infoOf(b)
 		}
 		_, _ = io.Copy(io.Discard, toCheck) // let the download finish after an error
 		checked <- err
 	}()
 	bar := newBar(a, "saving", 0)
 	out := bufio.NewWriterSize(w, 1<<20)
-	err = c.Client.SaveSnapshot(ctx, io.MultiWriter(out, checker, bar))
+	save := c.Client.SaveSnapshot
+	if o.noHistory {
+		save = c.Client.SaveState
+	}
+	err = save(ctx, io.MultiWriter(out, checker, bar))
 	checker.Close()
 	checkErr := <-checked
 	bar.End()
@@ -194,7 +212,7 @@ func snapshotInspectCommand(a *cli.App) *cobra.Command {
 		Annotations: cli.Traits(cli.Offline),
 		Args:        cobra.ExactArgs(1),
 		RunE: func(_ *cobra.Command, args []string) error {
-			path, err := a.InputPath(args[0], fsm.MaxBackup)
+			path, err := a.InputPath(args[0], maxBackupFile)
 			if err != nil {
 				return err
 			}
@@ -202,6 +220,7 @@ func snapshotInspectCommand(a *cli.App) *cobra.Command {
 			if err != nil {
 				return err
 			}
+			findDayFiles(a, info, true)
 			info.File = args[0]
 			return a.Print(info, func(t *cli.Table) {
 				for _, row := range [][2]any{
@@ -210,6 +229,7 @@ func snapshotInspectCommand(a *cli.App) *cobra.Command {
 					{"cluster time", time.Duration(info.ClusterTime).Round(time.Millisecond)},
 					{"made", info.MadeAt.Format(time.RFC3339) + " by " + info.MadeBy + ", version " + info.Version},
 					{"licences", info.Licences}, {"sessions", info.Sessions}, {"leases", info.Leases}, {"seats in use", info.SeatsInUse},
+					{"usage history", describeHistory(info.History)},
 				} {
 					t.Row(row[0], row[1])
 				}
@@ -219,7 +239,7 @@ func snapshotInspectCommand(a *cli.App) *cobra.Command {
 }
 
 func snapshotRestoreCommand(a *cli.App) *cobra.Command {
-	var yes, forceID bool
+	var yes, forceID, historyOnly bool
 	cmd := &cobra.Command{
 		Use:   "restore FILE",
 		Short: "Replace the state of all tenants with a backup (- for stdin)",
@@ -231,6 +251,9 @@ Sessions and leases that were created after the backup are lost. Their holders
 may still be using the seats, so each feature is fenced: it grants no seats
 until its longest possible lease has expired.
 
+The backup's usage history is added to the cluster's. A scheduled backup keeps
+the history of past days in the directory "history" next to it.
+
 Warning: never use --force-cluster-id while the original cluster is still
 running. That flag is for restoring into a new cluster that replaces a lost one.
 The new cluster then takes over the lost cluster's ID, to which licenses may be
@@ -241,7 +264,7 @@ See docs/disaster-recovery.md.`,
   gunzip < cluster.backup.gz | seatkeeper snapshot restore - --yes`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			path, err := a.InputPath(args[0], fsm.MaxBackup)
+			path, err := a.InputPath(args[0], maxBackupFile)
 			if err != nil {
 				return err
 			}
@@ -249,14 +272,25 @@ See docs/disaster-recovery.md.`,
 			if err != nil {
 				return err
 			}
+			days := findDayFiles(a, info, false)
+			switch {
+			case historyOnly && info.History == nil:
+				return cli.Exitf(cli.ExitError1, "%s has no usage history", a.Named(path))
+			case historyOnly:
+				return restoreOnlyHistory(cmd.Context(), a, info, days)
+			case !info.hasState:
+				return cli.Exitf(cli.ExitError1, "%s has only usage history: add --history-only", a.Named(path))
+			}
 			if err := confirmRestore(a, info, yes); err != nil {
 				return err
 			}
-			return restoreSnapshot(cmd.Context(), a, info, forceID)
+			return restoreSnapshot(cmd.Context(), a, info, days, forceID)
 		},
 	}
 	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask for a confirmation")
 	cmd.Flags().BoolVar(&forceID, "force-cluster-id", false, "restore a backup from another cluster and take over that cluster's ID")
+	cmd.Flags().BoolVar(&historyOnly, "history-only", false, "only add the backup's usage history, and leave the state unchanged")
+	cmd.MarkFlagsMutuallyExclusive("history-only", "force-cluster-id")
 	return cmd
 }
 
@@ -278,7 +312,7 @@ func restorePrompt(madeAt time.Time) string {
 		madeAt.Local().Format("2006-01-02 15:04:05"), time.Since(madeAt).Round(time.Second))
 }
 
-func restoreSnapshot(ctx context.Context, a *cli.App, info SnapshotInfo, forceID bool) error {
+func restoreSnapshot(ctx context.Context, a *cli.App, info SnapshotInfo, days []string, forceID bool) error {
 	f, err := os.Open(info.File)
 	if err != nil {
 		return cli.Exitf(cli.ExitError1, "%s: %s", info.File, files.Message(err))
@@ -290,15 +324,24 @@ func restoreSnapshot(ctx context.Context, a *cli.App, info SnapshotInfo, forceID
 	}
 	defer c.Close()
 	bar := newBar(a, "sending", info.Size)
-	r, err := c.Client.RestoreSnapshot(ctx, &countedFile{f, bar}, forceID)
+	r, err := c.Client.RestoreSnapshot(ctx, &countedFile{File: f, bar: bar}, forceID)
 	bar.End()
 	if err != nil {
 		return cli.APIError(err)
 	}
-	return a.Print(r, func(t *cli.Table) {
+	if r.HistoryError == "" {
+		if err := restoreHistory(ctx, a, c, days); err != nil {
+			r.HistoryError = err.Error()
+		}
+	}
+	err = a.Print(r, func(t *cli.Table) {
 		t.Text("restored %s (raft index %d) at raft index %d: %s, %s, sha256 %s", a.Named(info.File), r.BackupRaftIndex, r.RaftIndex, cli.Plural(r.Sessions, "session"), cli.Plural(r.Leases, "lease"), r.Sha256)
 		t.Text("checkouts resume in %v at the latest; each feature is fenced until its longest possible lease has expired", (time.Duration(r.CheckoutsWaitMs) * time.Millisecond).Round(time.Second))
 	})
+	if err == nil && r.HistoryError != "" {
+		return historyNotRestored(r.HistoryError)
+	}
+	return err
 }
 
 func byteCount(n int64) string {

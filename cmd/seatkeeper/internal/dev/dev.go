@@ -23,9 +23,11 @@ import (
 // SampleFeature is one entry of the sample license.
 type SampleFeature struct {
 	Name, Version string
-	Count         int
+	Count         int // 0 means uncounted
 	Profile       string
 	Borrow        string // the maximum borrow period, such as 168h; empty disables borrowing
+	Expiry string // a date; empty means never
+	Tokens string // the cost in license tokens, such as "20 of units"
 }
 
 // devFeatures are the features that a dev cluster is licensed for.
@@ -40,8 +42,15 @@ func SampleLicence(id, vendor string, features []SampleFeature, issued time.Time
 	doc := fmt.Sprintf("seatkeeper-license/1\nlicense: %s\nvendor: %s\ntenant: %s\ncluster: any\nissued: %s\n",
 		id, vendor, lease.DefaultTenant, issued.UTC().Format(time.DateOnly))
 	for i, f := range features {
-		doc += fmt.Sprintf("\nfeature: %s\nversion: %s\ncount: %d\nexpiry: never\nserial: %s-%d\nprofile: %s\n",
-			f.Name, f.Version, f.Count, id, i+1, f.Profile)
+		count := "uncounted"
+		if f.Count > 0 {
+			count = strconv.Itoa(f.Count)
+		}
+		doc += fmt.Sprintf("\nfeature: %s\nversion: %s\ncount: %s\nexpiry: %s\nserial: %s-%d\nprofile: %s\n",
+			f.Name, f.Version, count, cmp.Or(f.Expiry, "never"), id, i+1, f.Profile)
+		if f.Tokens != "" {
+			doc += "tokens: " + f.Tokens + "\n"
+		}
 		if f.Borrow != "" {
 			doc += "borrow: " + f.Borrow + "\n"
 		}
@@ -52,6 +61,7 @@ func SampleLicence(id, vendor string, features []SampleFeature, issued time.Time
 func DevCommand(a *cli.App) *cobra.Command {
 	var nodes, port int
 	var dir string
+	var sample bool
 	cmd := &cobra.Command{
 		Use:   "dev",
 		Short: "Run a local development cluster with a sample license",
@@ -59,26 +69,32 @@ func DevCommand(a *cli.App) *cobra.Command {
 variable that clients need. The cluster has a signed sample license for the default
 tenant, with 10 seats of cad, 5 of solver and 2 of mesh.
 
+With --sample-history, the cluster also gets a generated year of usage, and the
+licenses and prices that belong to it, so that you can try the reports. Every report
+that includes this year labels it as sample data.
+
 Press Ctrl-C to stop the servers. Unless you use --data-dir, all data is then deleted.
 A server that exits is not restarted, so you can kill one to watch a failover.`,
 		Example: `  seatkeeper dev
+  seatkeeper dev --sample-history
   seatkeeper dev --nodes 5 --port 9800 --data-dir cluster`,
 		Annotations: cli.Traits(cli.LocalNode),
 		Args:        cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			ctx, stop := signal.NotifyContext(cmd.Context(), cli.StopSignals...)
 			defer stop()
-			return dev(ctx, a, nodes, port, dir)
+			return dev(ctx, a, nodes, port, dir, sample)
 		},
 	}
 	cmd.Flags().IntVar(&nodes, "nodes", 3, "number of servers")
 	cmd.Flags().IntVar(&port, "port", config.APIPort, "API port of the first node; each further node adds 10, and a node's Raft and gossip ports are its API port +1 and +2")
 	cmd.Flags().StringVar(&dir, "data-dir", "", "directory in which to keep the cluster's data (default: a temporary directory, removed on exit)")
+	cmd.Flags().BoolVar(&sample, "sample-history", false, "load a generated year of usage history")
 	return cmd
 }
 
 // dev runs a cluster until ctx is canceled.
-func dev(ctx context.Context, a *cli.App, nodes, port int, dir string) (err error) {
+func dev(ctx context.Context, a *cli.App, nodes, port int, dir string, sample bool) (err error) {
 	d, err := startDev(ctx, nodes, port, dir, devFeatures, "--port")
 	if d != nil {
 		defer func() {
@@ -92,7 +108,13 @@ func dev(ctx context.Context, a *cli.App, nodes, port int, dir string) (err erro
 	if err != nil {
 		return err
 	}
-	if err := printDevReady(a, d); err != nil {
+	if sample {
+		fmt.Fprintln(a.Stderr, "Generating a year of sample usage...")
+		if err := d.LoadSampleHistory(ctx); err != nil {
+			return err
+		}
+	}
+	if err := printDevReady(a, d, sample); err != nil {
 		return err
 	}
 	for _, n := range d.Nodes {
@@ -179,12 +201,7 @@ func (d *Cluster) InstallLicence(ctx context.Context, features []SampleFeature) 
 	if err == nil && len(have.Licenses) > 0 {
 		return nil
 	}
-	key, err := files.ReadLimited(d.Vendor.SignerFile, files.MaxStateBytes)
-	if err != nil {
-		return err
-	}
-	// Issue the license as of yesterday, because the clocks of a machine and its containers may differ.
-	signed, err := license.Sign(SampleLicence(id, d.Vendor.Name, features, time.Now().AddDate(0, 0, -1)), string(key))
+	signed, err := d.sign(id, features)
 	if err != nil {
 		return err
 	}
@@ -192,6 +209,15 @@ func (d *Cluster) InstallLicence(ctx context.Context, features []SampleFeature) 
 		return err
 	}
 	return applyOwnLicence(ctx, c.Cluster, signed)
+}
+
+func (d *Cluster) sign(id string, features []SampleFeature) ([]byte, error) {
+	key, err := files.ReadLimited(d.Vendor.SignerFile, files.MaxStateBytes)
+	if err != nil {
+		return nil, err
+	}
+	// Issue the license as of yesterday, because the clocks of a machine and its containers may differ.
+	return license.Sign(SampleLicence(id, d.Vendor.Name, features, time.Now().AddDate(0, 0, -1)), string(key))
 }
 
 // applyTries limits the attempts to install a license. A busy machine may go through several leader changes meanwhile.
@@ -234,7 +260,7 @@ type ReadyNode struct {
 	Log           string `json:"log"`
 }
 
-func printDevReady(a *cli.App, d *Cluster) error {
+func printDevReady(a *cli.App, d *Cluster, sample bool) error {
 	ready := Ready{
 		Dashboard: "http://" + d.Nodes[0].API + "/ui/", DataDir: d.Dir, Temporary: d.temporary, Tenant: lease.DefaultTenant, Vendor: d.Vendor.Name,
 		VerifierKey: d.Vendor.VerifierKey, SignerFile: d.Vendor.SignerFile, LicenceFile: d.Vendor.LicenceFile,
@@ -258,6 +284,9 @@ func printDevReady(a *cli.App, d *Cluster) error {
 		t.Text("")
 		t.Text("  export SEATKEEPER_ADDR=%s", d.Address())
 		t.Text("  seatkeeper run cad -- sh -c 'seatkeeper leases'")
+		if sample {
+			t.Text("  seatkeeper usage renewal")
+		}
 		t.Text("  curl -L --data '{\"feature\":\"cad\",\"user\":\"ann\",\"host\":\"ws1\"}' http://%s/v1/checkout", d.Nodes[0].API)
 		t.Text("")
 		t.Text("The dashboard is at %s", ready.Dashboard)

@@ -17,6 +17,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/seatkeeper/seatkeeper/cluster"
+	"github.com/seatkeeper/seatkeeper/cluster/backupfile"
+	"github.com/seatkeeper/seatkeeper/cluster/history"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/files"
 	"github.com/seatkeeper/seatkeeper/fsm"
@@ -31,11 +33,15 @@ const (
 	backupTime   = "20060102T150405Z"
 )
 
+// abandonedAfter is the age at which an unfinished or unused file is assumed to be left over from a killed process.
+const abandonedAfter = time.Hour
+
 // backupSource is the subset of cluster.Node that a backupScheduler uses.
 type backupSource interface {
 	Leading() bool
 	SetFault(kind string, err error)
 	Backup(ctx context.Context) (*fsm.Backup, error)
+	History() *history.Store
 }
 
 // backupScheduler writes periodic backups while its node is the leader.
@@ -50,6 +56,7 @@ type backupScheduler struct {
 	failed  prometheus.Counter
 
 	lastErr       error     // the error of the last backup attempt
+	incomplete    error     // why the last backup lacks usage history
 	retry         time.Time // the earliest time for the next attempt after a failure
 	dirWritableAt time.Time // when the directory last passed the write check; zero if the check failed
 }
@@ -75,7 +82,7 @@ func (k *backupScheduler) run(ctx context.Context) {
 	ticker := time.NewTicker(config.BackupLook)
 	defer ticker.Stop()
 	for {
-		k.node.SetFault(cluster.FaultBackup, cmp.Or(k.probeDir(), k.lastErr))
+		k.node.SetFault(cluster.FaultBackup, cmp.Or(k.probeDir(), k.lastErr, k.incomplete))
 		select {
 		case <-ctx.Done():
 			return
@@ -99,7 +106,7 @@ func (k *backupScheduler) writeIfDue(ctx context.Context) {
 		}
 	}
 	if !k.node.Leading() {
-		k.lastErr = nil // only the leader writes backups, so a follower clears its backup error
+		k.lastErr, k.incomplete = nil, nil // only the leader writes backups, so a follower clears its backup error
 	}
 }
 
@@ -135,10 +142,14 @@ func (k *backupScheduler) backUp(ctx context.Context) (name string, err error) {
 		}
 	}
 	name = filepath.Join(k.dir, backupPrefix+now.Format(backupTime)+backupSuffix)
-	if err := k.write(ctx, name); err != nil {
+	historyErr, err := k.write(ctx, name)
+	if err != nil {
 		return "", err
 	}
-	return name, k.prune()
+	if k.incomplete = nil; historyErr != nil {
+		k.incomplete = fmt.Errorf("the last backup has the whole state, but not all of the usage history: %w", historyErr)
+	}
+	return name, cmp.Or(k.prune(), k.pruneDays())
 }
 
 // The list method returns the names of the backups in the directory, oldest first. Files that are not backups are
@@ -164,16 +175,27 @@ func backupTimeOf(name string) (time.Time, bool) {
 	return t, ok && also && err == nil
 }
 
-// The write method creates a backup file atomically. The backup is written to a temporary file and verified before the
-// file gets its final name.
-func (k *backupScheduler) write(ctx context.Context, name string) (err error) {
+// The write method creates a backup. A problem with the usage history does not prevent the backup of the state, and is
+// returned as the first result.
+func (k *backupScheduler) write(ctx context.Context, name string) (historyErr, err error) {
 	b, err := k.node.Backup(ctx)
 	if err != nil {
 		if leader := (*cluster.NotLeaderError)(nil); errors.As(err, &leader) {
-			return errors.New("this node lost leadership during the backup; the next leader will write it")
+			return nil, errors.New("this node lost leadership during the backup; the next leader will write it")
 		}
-		return err
+		return nil, err
 	}
+	source := backupfile.New(ctx, b, k.node.History())
+	days := source.SplitDays()
+	if err := writeVerified(ctx, name, source); err != nil {
+		return nil, err
+	}
+	return cmp.Or(source.HistoryError(), k.writeDays(ctx, days)), nil
+}
+
+// writeVerified creates a backup file atomically. The file is written under a temporary name and verified before it gets
+// its final name.
+func writeVerified(ctx context.Context, name string, source *backupfile.Source) (err error) {
 	tmp := name + ".tmp"
 	f, err := os.OpenFile(tmp, os.O_RDWR|os.O_CREATE|os.O_TRUNC, 0o600)
 	if err != nil {
@@ -185,7 +207,7 @@ func (k *backupScheduler) write(ctx context.Context, name string) (err error) {
 		}
 	}()
 	out := bufio.NewWriterSize(f, 1<<20)
-	if _, err = b.WriteTo(out); err != nil {
+	if err = source.Write(ctx, out); err != nil {
 		return err
 	}
 	if err = errors.Join(out.Flush(), f.Sync()); err != nil {
@@ -194,13 +216,13 @@ func (k *backupScheduler) write(ctx context.Context, name string) (err error) {
 	if _, err = f.Seek(0, io.SeekStart); err != nil {
 		return err
 	}
-	if _, err = fsm.CheckBackup(bufio.NewReaderSize(f, 1<<20)); err != nil {
+	if _, err = backupfile.Check(f, false); err != nil {
 		return fmt.Errorf("failed to verify the written backup: %w", err)
 	}
 	if err = os.Rename(tmp, name); err != nil {
 		return err
 	}
-	_ = atomicfile.SyncDir(k.dir) // best effort: some file systems cannot sync a directory
+	_ = atomicfile.SyncDir(filepath.Dir(name)) // best effort: some file systems cannot sync a directory
 	return nil
 }
 
@@ -219,7 +241,7 @@ func (k *backupScheduler) prune() error {
 	}
 	left, _ := filepath.Glob(filepath.Join(k.dir, backupPrefix+"*"+backupSuffix+".tmp"))
 	for _, name := range left {
-		if info, err := os.Stat(name); err == nil && k.now().Sub(info.ModTime()) > time.Hour {
+		if info, err := os.Stat(name); err == nil && k.now().Sub(info.ModTime()) > abandonedAfter {
 			_ = os.Remove(name)
 		}
 	}

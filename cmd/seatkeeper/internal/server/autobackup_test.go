@@ -14,6 +14,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/seatkeeper/seatkeeper/cluster/history"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
 	"github.com/seatkeeper/seatkeeper/fsm"
 )
@@ -27,6 +28,7 @@ type leaderOf struct {
 }
 
 func (l *leaderOf) SetFault(_ string, err error) { l.faults <- err }
+func (l *leaderOf) History() *history.Store      { return nil }
 func (l *leaderOf) Leading() bool                { return true }
 func (l *leaderOf) Backup(context.Context) (*fsm.Backup, error) {
 	l.mu.Lock()

@@ -477,9 +477,12 @@ type ReplacePeerRequest struct {
 	// The server ID or name of the live node that replaces it. Required.
 	New string `protobuf:"bytes,2,opt,name=new,proto3" json:"new,omitempty"`
 	// Set this on every call after the first. It is then not an error if the old member has already been removed.
-	Begun         bool `protobuf:"varint,3,opt,name=begun,proto3" json:"begun,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Begun bool `protobuf:"varint,3,opt,name=begun,proto3" json:"begun,omitempty"`
+	// If true, the member is removed even if it has the last copy of a part of the usage history,
+	// and the replacement does not wait until the new member has the history.
+	DiscardHistory bool `protobuf:"varint,4,opt,name=discard_history,json=discardHistory,proto3" json:"discard_history,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *ReplacePeerRequest) Reset() {
@@ -529,6 +532,13 @@ func (x *ReplacePeerRequest) GetNew() string {
 func (x *ReplacePeerRequest) GetBegun() bool {
 	if x != nil {
 		return x.Begun
+	}
+	return false
+}
+
+func (x *ReplacePeerRequest) GetDiscardHistory() bool {
+	if x != nil {
+		return x.DiscardHistory
 	}
 	return false
 }
@@ -755,11 +765,12 @@ const file_seatkeeper_v1_membership_proto_rawDesc = "" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\aaddress\x18\x02 \x01(\tR\aaddress\"!\n" +
 	"\x0fAddPeerResponse\x12\x0e\n" +
-	"\x02id\x18\x01 \x01(\tR\x02id\"N\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\"w\n" +
 	"\x12ReplacePeerRequest\x12\x10\n" +
 	"\x03old\x18\x01 \x01(\tR\x03old\x12\x10\n" +
 	"\x03new\x18\x02 \x01(\tR\x03new\x12\x14\n" +
-	"\x05begun\x18\x03 \x01(\bR\x05begun\"a\n" +
+	"\x05begun\x18\x03 \x01(\bR\x05begun\x12'\n" +
+	"\x0fdiscard_history\x18\x04 \x01(\bR\x0ediscardHistory\"a\n" +
 	"\x13ReplacePeerResponse\x12\x10\n" +
 	"\x03old\x18\x01 \x01(\tR\x03old\x12\x10\n" +
 	"\x03new\x18\x02 \x01(\tR\x03new\x12\x12\n" +

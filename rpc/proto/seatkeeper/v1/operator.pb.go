@@ -23,9 +23,11 @@ const (
 
 // SnapshotSaveRequest is the request for `Operator.SnapshotSave`.
 type SnapshotSaveRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// If true, the backup has no usage history.
+	WithoutHistory bool `protobuf:"varint,1,opt,name=without_history,json=withoutHistory,proto3" json:"without_history,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *SnapshotSaveRequest) Reset() {
@@ -56,6 +58,13 @@ func (x *SnapshotSaveRequest) ProtoReflect() protoreflect.Message {
 // Deprecated: Use SnapshotSaveRequest.ProtoReflect.Descriptor instead.
 func (*SnapshotSaveRequest) Descriptor() ([]byte, []int) {
 	return file_seatkeeper_v1_operator_proto_rawDescGZIP(), []int{0}
+}
+
+func (x *SnapshotSaveRequest) GetWithoutHistory() bool {
+	if x != nil {
+		return x.WithoutHistory
+	}
+	return false
 }
 
 // SnapshotSaveResponse is the response from `Operator.SnapshotSave`.
@@ -112,8 +121,11 @@ type SnapshotRestoreRequest struct {
 	// If true, accepts a backup of a different cluster and adopts that cluster's ID. Only the first message's value is
 	// used.
 	ForceClusterId bool `protobuf:"varint,2,opt,name=force_cluster_id,json=forceClusterId,proto3" json:"force_cluster_id,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// If true, only adds the file's usage history to the cluster's, and leaves the state unchanged. Adding the same history
+	// again changes nothing. Only the first message's value is used.
+	HistoryOnly   bool `protobuf:"varint,3,opt,name=history_only,json=historyOnly,proto3" json:"history_only,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *SnapshotRestoreRequest) Reset() {
@@ -160,6 +172,13 @@ func (x *SnapshotRestoreRequest) GetForceClusterId() bool {
 	return false
 }
 
+func (x *SnapshotRestoreRequest) GetHistoryOnly() bool {
+	if x != nil {
+		return x.HistoryOnly
+	}
+	return false
+}
+
 // SnapshotRestoreResponse is the response from `Operator.SnapshotRestore`.
 type SnapshotRestoreResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -177,8 +196,11 @@ type SnapshotRestoreResponse struct {
 	Leases uint32 `protobuf:"varint,6,opt,name=leases,proto3" json:"leases,omitempty"`
 	// The time until all features grant seats again, in milliseconds. Features with shorter TTLs resume earlier.
 	CheckoutsWaitMs uint32 `protobuf:"varint,7,opt,name=checkouts_wait_ms,json=checkoutsWaitMs,proto3" json:"checkouts_wait_ms,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// Why a part of the backup's usage history was not added, although the state was restored. Empty if there was no
+	// problem.
+	HistoryError  string `protobuf:"bytes,8,opt,name=history_error,json=historyError,proto3" json:"history_error,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *SnapshotRestoreResponse) Reset() {
@@ -260,17 +282,118 @@ func (x *SnapshotRestoreResponse) GetCheckoutsWaitMs() uint32 {
 	return 0
 }
 
+func (x *SnapshotRestoreResponse) GetHistoryError() string {
+	if x != nil {
+		return x.HistoryError
+	}
+	return ""
+}
+
+// HistorySaveRequest is the request for `Operator.HistorySave`.
+type HistorySaveRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Leaves out the UTC days before the one that contains this time (RFC 3339). Empty means no lower bound.
+	From          string `protobuf:"bytes,1,opt,name=from,proto3" json:"from,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *HistorySaveRequest) Reset() {
+	*x = HistorySaveRequest{}
+	mi := &file_seatkeeper_v1_operator_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *HistorySaveRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*HistorySaveRequest) ProtoMessage() {}
+
+func (x *HistorySaveRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_seatkeeper_v1_operator_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use HistorySaveRequest.ProtoReflect.Descriptor instead.
+func (*HistorySaveRequest) Descriptor() ([]byte, []int) {
+	return file_seatkeeper_v1_operator_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *HistorySaveRequest) GetFrom() string {
+	if x != nil {
+		return x.From
+	}
+	return ""
+}
+
+// HistorySaveResponse is the response from `Operator.HistorySave`.
+type HistorySaveResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The next chunk of the file.
+	Data          []byte `protobuf:"bytes,1,opt,name=data,proto3" json:"data,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *HistorySaveResponse) Reset() {
+	*x = HistorySaveResponse{}
+	mi := &file_seatkeeper_v1_operator_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *HistorySaveResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*HistorySaveResponse) ProtoMessage() {}
+
+func (x *HistorySaveResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_seatkeeper_v1_operator_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use HistorySaveResponse.ProtoReflect.Descriptor instead.
+func (*HistorySaveResponse) Descriptor() ([]byte, []int) {
+	return file_seatkeeper_v1_operator_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *HistorySaveResponse) GetData() []byte {
+	if x != nil {
+		return x.Data
+	}
+	return nil
+}
+
 var File_seatkeeper_v1_operator_proto protoreflect.FileDescriptor
 
 const file_seatkeeper_v1_operator_proto_rawDesc = "" +
 	"\n" +
-	"\x1cseatkeeper/v1/operator.proto\x12\rseatkeeper.v1\"\x15\n" +
-	"\x13SnapshotSaveRequest\"*\n" +
+	"\x1cseatkeeper/v1/operator.proto\x12\rseatkeeper.v1\">\n" +
+	"\x13SnapshotSaveRequest\x12'\n" +
+	"\x0fwithout_history\x18\x01 \x01(\bR\x0ewithoutHistory\"*\n" +
 	"\x14SnapshotSaveResponse\x12\x12\n" +
-	"\x04data\x18\x01 \x01(\fR\x04data\"V\n" +
+	"\x04data\x18\x01 \x01(\fR\x04data\"y\n" +
 	"\x16SnapshotRestoreRequest\x12\x12\n" +
 	"\x04data\x18\x01 \x01(\fR\x04data\x12(\n" +
-	"\x10force_cluster_id\x18\x02 \x01(\bR\x0eforceClusterId\"\xfb\x01\n" +
+	"\x10force_cluster_id\x18\x02 \x01(\bR\x0eforceClusterId\x12!\n" +
+	"\fhistory_only\x18\x03 \x01(\bR\vhistoryOnly\"\xa0\x02\n" +
 	"\x17SnapshotRestoreResponse\x12\x1d\n" +
 	"\n" +
 	"raft_index\x18\x01 \x01(\x04R\traftIndex\x12*\n" +
@@ -280,10 +403,16 @@ const file_seatkeeper_v1_operator_proto_rawDesc = "" +
 	"cluster_id\x18\x04 \x01(\tR\tclusterId\x12\x1a\n" +
 	"\bsessions\x18\x05 \x01(\rR\bsessions\x12\x16\n" +
 	"\x06leases\x18\x06 \x01(\rR\x06leases\x12*\n" +
-	"\x11checkouts_wait_ms\x18\a \x01(\rR\x0fcheckoutsWaitMs2\xc9\x01\n" +
+	"\x11checkouts_wait_ms\x18\a \x01(\rR\x0fcheckoutsWaitMs\x12#\n" +
+	"\rhistory_error\x18\b \x01(\tR\fhistoryError\"(\n" +
+	"\x12HistorySaveRequest\x12\x12\n" +
+	"\x04from\x18\x01 \x01(\tR\x04from\")\n" +
+	"\x13HistorySaveResponse\x12\x12\n" +
+	"\x04data\x18\x01 \x01(\fR\x04data2\xa1\x02\n" +
 	"\bOperator\x12Y\n" +
 	"\fSnapshotSave\x12\".seatkeeper.v1.SnapshotSaveRequest\x1a#.seatkeeper.v1.SnapshotSaveResponse0\x01\x12b\n" +
-	"\x0fSnapshotRestore\x12%.seatkeeper.v1.SnapshotRestoreRequest\x1a&.seatkeeper.v1.SnapshotRestoreResponse(\x01BGZEgithub.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1;seatkeeperv1b\x06proto3"
+	"\x0fSnapshotRestore\x12%.seatkeeper.v1.SnapshotRestoreRequest\x1a&.seatkeeper.v1.SnapshotRestoreResponse(\x01\x12V\n" +
+	"\vHistorySave\x12!.seatkeeper.v1.HistorySaveRequest\x1a\".seatkeeper.v1.HistorySaveResponse0\x01BGZEgithub.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1;seatkeeperv1b\x06proto3"
 
 var (
 	file_seatkeeper_v1_operator_proto_rawDescOnce sync.Once
@@ -297,20 +426,24 @@ func file_seatkeeper_v1_operator_proto_rawDescGZIP() []byte {
 	return file_seatkeeper_v1_operator_proto_rawDescData
 }
 
-var file_seatkeeper_v1_operator_proto_msgTypes = make([]protoimpl.MessageInfo, 4)
+var file_seatkeeper_v1_operator_proto_msgTypes = make([]protoimpl.MessageInfo, 6)
 var file_seatkeeper_v1_operator_proto_goTypes = []any{
 	(*SnapshotSaveRequest)(nil),     // 0: seatkeeper.v1.SnapshotSaveRequest
 	(*SnapshotSaveResponse)(nil),    // 1: seatkeeper.v1.SnapshotSaveResponse
 	(*SnapshotRestoreRequest)(nil),  // 2: seatkeeper.v1.SnapshotRestoreRequest
 	(*SnapshotRestoreResponse)(nil), // 3: seatkeeper.v1.SnapshotRestoreResponse
+	(*HistorySaveRequest)(nil),      // 4: seatkeeper.v1.HistorySaveRequest
+	(*HistorySaveResponse)(nil),     // 5: seatkeeper.v1.HistorySaveResponse
 }
 var file_seatkeeper_v1_operator_proto_depIdxs = []int32{
 	0, // 0: seatkeeper.v1.Operator.SnapshotSave:input_type -> seatkeeper.v1.SnapshotSaveRequest
 	2, // 1: seatkeeper.v1.Operator.SnapshotRestore:input_type -> seatkeeper.v1.SnapshotRestoreRequest
-	1, // 2: seatkeeper.v1.Operator.SnapshotSave:output_type -> seatkeeper.v1.SnapshotSaveResponse
-	3, // 3: seatkeeper.v1.Operator.SnapshotRestore:output_type -> seatkeeper.v1.SnapshotRestoreResponse
-	2, // [2:4] is the sub-list for method output_type
-	0, // [0:2] is the sub-list for method input_type
+	4, // 2: seatkeeper.v1.Operator.HistorySave:input_type -> seatkeeper.v1.HistorySaveRequest
+	1, // 3: seatkeeper.v1.Operator.SnapshotSave:output_type -> seatkeeper.v1.SnapshotSaveResponse
+	3, // 4: seatkeeper.v1.Operator.SnapshotRestore:output_type -> seatkeeper.v1.SnapshotRestoreResponse
+	5, // 5: seatkeeper.v1.Operator.HistorySave:output_type -> seatkeeper.v1.HistorySaveResponse
+	3, // [3:6] is the sub-list for method output_type
+	0, // [0:3] is the sub-list for method input_type
 	0, // [0:0] is the sub-list for extension type_name
 	0, // [0:0] is the sub-list for extension extendee
 	0, // [0:0] is the sub-list for field type_name
@@ -327,7 +460,7 @@ func file_seatkeeper_v1_operator_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_seatkeeper_v1_operator_proto_rawDesc), len(file_seatkeeper_v1_operator_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   4,
+			NumMessages:   6,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -21,21 +21,25 @@ const _ = grpc.SupportPackageIsVersion9
 const (
 	Operator_SnapshotSave_FullMethodName    = "/seatkeeper.v1.Operator/SnapshotSave"
 	Operator_SnapshotRestore_FullMethodName = "/seatkeeper.v1.Operator/SnapshotRestore"
+	Operator_HistorySave_FullMethodName     = "/seatkeeper.v1.Operator/HistorySave"
 )
 
 // OperatorClient is the client API for Operator service.
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// Operator creates and restores backups. Its calls are gRPC streams that only the leader serves. A backup can also be
-// downloaded with GET /v1/snapshot.
+// Operator creates and restores backups. Its calls are gRPC streams. A backup can also be downloaded with
+// GET /v1/snapshot.
 type OperatorClient interface {
-	// SnapshotSave streams a backup of the replicated state. The backup is a file with a header and a checksum.
+	// SnapshotSave streams a backup of the replicated state and the usage history from the leader. The backup is a file with
+	// a header and a checksum.
 	SnapshotSave(ctx context.Context, in *SnapshotSaveRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[SnapshotSaveResponse], error)
 	// SnapshotRestore verifies a backup and replaces the cluster's state with it. Each feature is then fenced, which
 	// means that it grants no seats until any leases granted after the backup have expired. After any error except
-	// "unknown_outcome", nothing has changed.
+	// "unknown_outcome", nothing has changed. The backup's usage history is added to the cluster's after the state.
 	SnapshotRestore(ctx context.Context, opts ...grpc.CallOption) (grpc.ClientStreamingClient[SnapshotRestoreRequest, SnapshotRestoreResponse], error)
+	// HistorySave streams this node's usage history as a backup file without the state.
+	HistorySave(ctx context.Context, in *HistorySaveRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[HistorySaveResponse], error)
 }
 
 type operatorClient struct {
@@ -78,19 +82,41 @@ func (c *operatorClient) SnapshotRestore(ctx context.Context, opts ...grpc.CallO
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type Operator_SnapshotRestoreClient = grpc.ClientStreamingClient[SnapshotRestoreRequest, SnapshotRestoreResponse]
 
+func (c *operatorClient) HistorySave(ctx context.Context, in *HistorySaveRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[HistorySaveResponse], error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	stream, err := c.cc.NewStream(ctx, &Operator_ServiceDesc.Streams[2], Operator_HistorySave_FullMethodName, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	x := &grpc.GenericClientStream[HistorySaveRequest, HistorySaveResponse]{ClientStream: stream}
+	if err := x.ClientStream.SendMsg(in); err != nil {
+		return nil, err
+	}
+	if err := x.ClientStream.CloseSend(); err != nil {
+		return nil, err
+	}
+	return x, nil
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type Operator_HistorySaveClient = grpc.ServerStreamingClient[HistorySaveResponse]
+
 // OperatorServer is the server API for Operator service.
 // All implementations must embed UnimplementedOperatorServer
 // for forward compatibility.
 //
-// Operator creates and restores backups. Its calls are gRPC streams that only the leader serves. A backup can also be
-// downloaded with GET /v1/snapshot.
+// Operator creates and restores backups. Its calls are gRPC streams. A backup can also be downloaded with
+// GET /v1/snapshot.
 type OperatorServer interface {
-	// SnapshotSave streams a backup of the replicated state. The backup is a file with a header and a checksum.
+	// SnapshotSave streams a backup of the replicated state and the usage history from the leader. The backup is a file with
+	// a header and a checksum.
 	SnapshotSave(*SnapshotSaveRequest, grpc.ServerStreamingServer[SnapshotSaveResponse]) error
 	// SnapshotRestore verifies a backup and replaces the cluster's state with it. Each feature is then fenced, which
 	// means that it grants no seats until any leases granted after the backup have expired. After any error except
-	// "unknown_outcome", nothing has changed.
+	// "unknown_outcome", nothing has changed. The backup's usage history is added to the cluster's after the state.
 	SnapshotRestore(grpc.ClientStreamingServer[SnapshotRestoreRequest, SnapshotRestoreResponse]) error
+	// HistorySave streams this node's usage history as a backup file without the state.
+	HistorySave(*HistorySaveRequest, grpc.ServerStreamingServer[HistorySaveResponse]) error
 	mustEmbedUnimplementedOperatorServer()
 }
 
@@ -106,6 +132,9 @@ func (UnimplementedOperatorServer) SnapshotSave(*SnapshotSaveRequest, grpc.Serve
 }
 func (UnimplementedOperatorServer) SnapshotRestore(grpc.ClientStreamingServer[SnapshotRestoreRequest, SnapshotRestoreResponse]) error {
 	return status.Error(codes.Unimplemented, "method SnapshotRestore not implemented")
+}
+func (UnimplementedOperatorServer) HistorySave(*HistorySaveRequest, grpc.ServerStreamingServer[HistorySaveResponse]) error {
+	return status.Error(codes.Unimplemented, "method HistorySave not implemented")
 }
 func (UnimplementedOperatorServer) mustEmbedUnimplementedOperatorServer() {}
 func (UnimplementedOperatorServer) testEmbeddedByValue()                  {}
@@ -146,6 +175,17 @@ func _Operator_SnapshotRestore_Handler(srv interface{}, stream grpc.ServerStream
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type Operator_SnapshotRestoreServer = grpc.ClientStreamingServer[SnapshotRestoreRequest, SnapshotRestoreResponse]
 
+func _Operator_HistorySave_Handler(srv interface{}, stream grpc.ServerStream) error {
+	m := new(HistorySaveRequest)
+	if err := stream.RecvMsg(m); err != nil {
+		return err
+	}
+	return srv.(OperatorServer).HistorySave(m, &grpc.GenericServerStream[HistorySaveRequest, HistorySaveResponse]{ServerStream: stream})
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type Operator_HistorySaveServer = grpc.ServerStreamingServer[HistorySaveResponse]
+
 // Operator_ServiceDesc is the grpc.ServiceDesc for Operator service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -163,6 +203,11 @@ var Operator_ServiceDesc = grpc.ServiceDesc{
 			StreamName:    "SnapshotRestore",
 			Handler:       _Operator_SnapshotRestore_Handler,
 			ClientStreams: true,
+		},
+		{
+			StreamName:    "HistorySave",
+			Handler:       _Operator_HistorySave_Handler,
+			ServerStreams: true,
 		},
 	},
 	Metadata: "seatkeeper/v1/operator.proto",

@@ -3752,9 +3752,11 @@ func (x *TransferLeadershipResponse) GetLeader() string {
 type RemovePeerRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The member's server ID, or its name if no other member has the same name. Required.
-	Id            string `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Id string `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	// If true, the member is removed even if it has the last copy of a part of the usage history.
+	DiscardHistory bool `protobuf:"varint,2,opt,name=discard_history,json=discardHistory,proto3" json:"discard_history,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *RemovePeerRequest) Reset() {
@@ -3792,6 +3794,13 @@ func (x *RemovePeerRequest) GetId() string {
 		return x.Id
 	}
 	return ""
+}
+
+func (x *RemovePeerRequest) GetDiscardHistory() bool {
+	if x != nil {
+		return x.DiscardHistory
+	}
+	return false
 }
 
 // RemovePeerResponse is the response from `Cluster.RemovePeer`.
@@ -4193,9 +4202,10 @@ const file_seatkeeper_v1_seatkeeper_proto_rawDesc = "" +
 	"\x19TransferLeadershipRequest\x12\x0e\n" +
 	"\x02to\x18\x01 \x01(\tR\x02to\"4\n" +
 	"\x1aTransferLeadershipResponse\x12\x16\n" +
-	"\x06leader\x18\x01 \x01(\tR\x06leader\"#\n" +
+	"\x06leader\x18\x01 \x01(\tR\x06leader\"L\n" +
 	"\x11RemovePeerRequest\x12\x0e\n" +
-	"\x02id\x18\x01 \x01(\tR\x02id\"$\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\x12'\n" +
+	"\x0fdiscard_history\x18\x02 \x01(\bR\x0ediscardHistory\"$\n" +
 	"\x12RemovePeerResponse\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id2\x97\x04\n" +
 	"\x05Seats\x12K\n" +

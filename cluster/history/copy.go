@@ -1,0 +1,161 @@
+package history
+
+import (
+	"context"
+	_ "embed"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	hv1 "github.com/seatkeeper/seatkeeper/fsm/proto/seatkeeper/history/v1"
+	"github.com/seatkeeper/seatkeeper/lease"
+)
+
+//go:embed views.sql
+var views string
+
+// Copy builds a database for SQL tools from exported history. It has the tables of a node's database, and the views and
+// tables of views.sql.
+type Copy struct{ db *database }
+
+// NewCopy begins a copy in an empty file.
+func NewCopy(path string) (*Copy, error) {
+	d, err := openDatabase("", path)
+	return &Copy{d}, err
+}
+
+// Add stores a chunk.
+func (c *Copy) Add(chunk *Chunk) error {
+	if err := CheckChunk(chunk); err != nil {
+		return err
+	}
+	return c.db.update(func(u *update) error { return u.addChunk(chunk, 0, 0) })
+}
+
+// Close closes the file.
+func (c *Copy) Close() error { return c.db.writer.close() }
+
+// Finish summarizes the newest days and creates the views. It returns the coverage of the period from a date to the end
+// of the history.
+func (c *Copy) Finish(ctx context.Context, from lease.Calendar) (coverage Coverage, err error) {
+	d := c.db
+	read := func(fn func(*Reader) error) error {
+		return d.scan(ctx, func(sc *scanner) error {
+			oldest, err := sc.number("SELECT min(day) FROM summaries")
+			if err != nil {
+				return err
+			}
+			return fn(&Reader{scanner: sc, view: View{Ledger: lease.NewBook().Freeze()}, at: lastCovered(&sc.state), oldestSummary: lease.Calendar(oldest)})
+		})
+	}
+	if err := read(func(r *Reader) error {
+		for day := DayOf(r.oldestRecord(Usage)); day <= r.at.Date && r.at.Date > 0; day += Day {
+			head, err := r.summary(day, 0)
+			if err == nil && head == nil {
+				err = r.summarizeDay(d, day)
+			}
+			if err != nil {
+				return err
+			}
+		}
+		return nil
+	}); err != nil {
+		return coverage, err
+	}
+	if err := d.update(createViews); err != nil {
+		return coverage, err
+	}
+	if err := read(func(r *Reader) (err error) {
+		coverage, err = r.Summarize(Query{From: from, Parts: allParts, Stored: true}, func(p *Piece) error {
+			return d.update(func(u *update) error { return u.expand(p) })
+		})
+		return err
+	}); err != nil {
+		return coverage, err
+	}
+	if err := d.update(func(u *update) (err error) {
+		for _, g := range coverage.Gaps {
+			err = errors.Join(err, u.run("INSERT INTO gaps VALUES (?,?,?,?)", timeText(g.From), timeText(g.To), string(g.Reason), g.DenialsOnly))
+		}
+		return errors.Join(err, u.run("DROP TABLE summaries"))
+	}); err != nil {
+		return coverage, err
+	}
+	// A file without a write-ahead log can be read from a read-only directory.
+	return coverage, errors.Join(d.shrink(), d.writer.run("PRAGMA journal_mode = DELETE"))
+}
+
+func createViews(u *update) error {
+	if err := u.run(views); err != nil {
+		return err
+	}
+	const lastReason = 255
+	for n := int64(1); n <= lastReason; n++ {
+		if name := lease.Release(n).String(); !strings.HasSuffix(name, fmt.Sprint(n)) {
+			if err := u.run("INSERT INTO end_reasons VALUES (?,?)", n, name); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+func timeText(date lease.Calendar) any {
+	if date == 0 {
+		return nil
+	}
+	return date.Time().Format(time.RFC3339)
+}
+
+// expand stores the summary of a day as rows.
+func (u *update) expand(p *Piece) error {
+	day := p.From().Time().Format(time.DateOnly)
+	hours := func(millis int64) float64 { return float64(millis) / float64(hour) }
+	for _, part := range allParts {
+		groupedBy := strings.ToLower(strings.TrimPrefix(part.String(), "PART_"))
+		for _, s := range p.Series[part] {
+			for _, t := range s.Totals {
+				if err := u.run("INSERT INTO daily_usage VALUES (?,?,?,?,?,?,?,?,?,?,?)", groupedBy, day, s.Tenant, s.Vendor, s.Feature, t.Key,
+					t.Checkouts, hours(t.Charged), t.Peak, t.Denials, t.Attempts); err != nil {
+					return err
+				}
+			}
+			l := s.Timeline
+			if l == nil || s.Version != "" {
+				continue
+			}
+			if len(l.Capacity) > 0 {
+				if err := u.run("INSERT INTO daily_capacity VALUES (?,?,?,?,?,?)", day, s.Tenant, s.Vendor, s.Feature, licensedBefore(l, p.To()), hours(l.Full)); err != nil {
+					return err
+				}
+			}
+			for i, peak := range l.Peaks {
+				if peak == 0 {
+					continue
+				}
+				var mean float64
+				if l.Charged != nil {
+					mean = float64(l.Charged[i]) / float64(max(p.Known(p.Edges[i], p.Edges[i+1]), 1))
+				}
+				if err := u.run("INSERT INTO concurrency VALUES (?,?,?,?,?,?,?)", timeText(p.Edges[i]), s.Tenant, s.Vendor, s.Feature, peak, mean, licensedBefore(l, p.Edges[i+1])); err != nil {
+					return err
+				}
+			}
+		}
+	}
+	return nil
+}
+
+// licensedBefore returns the licensed seats just before a date, or nil if they are unknown or unlimited.
+func licensedBefore(l *hv1.Timeline, date lease.Calendar) (seats any) {
+	for _, step := range l.Capacity {
+		if lease.Calendar(step.Date) >= date {
+			break
+		}
+		if seats = step.Seats; step.Seats == lease.Unlimited {
+			seats = nil
+		}
+	}
+	return seats
+}
