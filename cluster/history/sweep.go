@@ -19,6 +19,7 @@ type leg struct {
 	targets []target
 	count   int64
 	payment bool
+	granted bool     // the leg begins with the grant of its lease
 	key     shareKey // zero if the seats cannot be shared
 }
 
@@ -49,7 +50,7 @@ func (t *tally) addLeg(s span, use poolUse, count int32, shared uint32, from, un
 	if length <= 0 && !granted {
 		return
 	}
-	l := &leg{targets: t.targets(use, s.Holder, true), count: int64(count), payment: use.payment}
+	l := &leg{targets: t.targets(use, s.Holder, true), count: int64(count), payment: use.payment, granted: granted}
 	for _, c := range l.targets {
 		c.total.Shared += l.count * max(length, 0)
 		if granted {
@@ -111,6 +112,9 @@ func (t *tally) changeLevels(l *leg, sharers []*leg, at lease.Calendar, sign int
 		}
 		if c.line != nil {
 			c.line.sweepTo(t.window, at, c.level)
+			if sign < 0 && l.granted {
+				c.line.grants[c.level] += l.count
+			}
 		}
 		c.level += sign * extra
 		c.total.Peak = max(c.total.Peak, c.level)

@@ -153,7 +153,7 @@ func (t *tally) cellOf(s *series, key string) *cell {
 	t.keys[partScope{s.part, s.scope}]++
 	c = &cell{total: &hv1.Total{Key: key}}
 	if s.part == hv1.Part_PART_TIMELINE {
-		c.line = &timeline{Timeline: &hv1.Timeline{}, at: t.to(), levels: map[int64]int64{}}
+		c.line = &timeline{Timeline: &hv1.Timeline{}, at: t.to(), levels: map[int64]int64{}, grants: map[int64]int64{}}
 	}
 	s.cells[key] = c
 	return c

@@ -64,9 +64,9 @@ func (w *window) time(from, to lease.Calendar) int64 {
 // timeline builds a Timeline during a sweep backward in time.
 type timeline struct {
 	*hv1.Timeline
-	at       lease.Calendar // everything after this date has been added
-	capacity int            // the number of capacity steps that begin before that date
-	levels   map[int64]int64
+	at             lease.Calendar // everything after this date has been added
+	capacity       int            // the number of capacity steps that begin before that date
+	levels, grants map[int64]int64
 }
 
 // value returns a pointer to the value of a step, and allocates the list if necessary.
@@ -121,8 +121,14 @@ func (l *timeline) setCapacity(date lease.Calendar, seats int64) {
 }
 
 func (l *timeline) finish() {
-	l.Levels = slices.Sorted(maps.Keys(l.levels))
-	for _, level := range l.Levels {
-		l.LevelTimes = append(l.LevelTimes, l.levels[level])
+	l.Levels, l.LevelTimes = sortedPairs(l.levels)
+	l.GrantLevels, l.GrantSeats = sortedPairs(l.grants)
+}
+
+func sortedPairs(m map[int64]int64) (keys, values []int64) {
+	keys = slices.Sorted(maps.Keys(m))
+	for _, k := range keys {
+		values = append(values, m[k])
 	}
+	return keys, values
 }

@@ -290,7 +290,8 @@ func CheckChunk(c *Chunk) error {
 			for _, list := range [][]int64{l.GetPeaks(), l.GetCharged(), l.GetGranted(), l.GetRefused(), l.GetUnmet(), l.GetDenials()} {
 				ok = ok && (len(list) == 0 || len(list) == int(Day/Quarter))
 			}
-			ok = ok && len(l.GetLevels()) == len(l.GetLevelTimes()) && (l != nil) == (s.Part == hv1.Part_PART_TIMELINE)
+			ok = ok && len(l.GetLevels()) == len(l.GetLevelTimes()) && len(l.GetGrantLevels()) == len(l.GetGrantSeats()) &&
+				(l != nil) == (s.Part == hv1.Part_PART_TIMELINE)
 		}
 	}
 	if !ok {

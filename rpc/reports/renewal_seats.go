@@ -25,8 +25,8 @@ type poolUse struct {
 	usedUnrecorded lease.Calendar
 	refused        bool
 	capacity       capacityHistory
-	// levels has the time for which each number of seats was in use. demand has the seats that were requested while each
-	// number of seats was needed.
+	// levels has the time for which each number of seats was in use. demand has the requested seats by the number of
+	// seats that was needed to serve them.
 	levels, demand histogram
 }
 
@@ -68,9 +68,12 @@ func (u *poolUse) add(p *history.Piece, t *hv1.Timeline) {
 	charged := sum(t.Charged)
 	u.charged, u.refused = u.charged+charged, u.refused || t.Refused != nil
 	hold := float64(charged) / float64(max(sum(t.Granted), 1)) / float64(history.Quarter)
-	for i := range len(p.Edges) - 1 {
-		if requested := at(t.Granted, i) + at(t.Unmet, i); requested+at(t.Refused, i) > 0 {
-			u.demand.add(needed(t, i, hold), max(requested, at(t.Refused, i)))
+	for i, level := range t.GrantLevels {
+		u.demand.add(level, t.GrantSeats[i])
+	}
+	for i, refused := range t.Refused {
+		if refused > 0 {
+			u.demand.add(needed(t, i, hold), refused)
 		}
 	}
 }
@@ -82,24 +85,21 @@ func sum(list []int64) (total int64) {
 	return total
 }
 
-// needed estimates how many seats would have served all requests of a 15-minute step. The last argument is the mean
-// length of a lease, in steps.
+// needed estimates how many seats the refused requests of a 15-minute step needed. The last argument is the mean length
+// of a lease, in steps.
 //
-// Without refusals, that is the peak. Otherwise the peak only shows the limit. With unlimited seats, the number in use
-// would have been about the number requested during the preceding length of a lease. If leases are shorter than a step, that
-// number is not recorded, but it varies around its mean as a Poisson distribution does.
+// With unlimited seats, the number in use would have been about the number requested during the preceding length of a
+// lease. If leases are shorter than a step, the step's average hides a part of the variation of that number. The estimate
+// adds that part, assuming a Poisson distribution.
 func needed(t *hv1.Timeline, step int, hold float64) int64 {
 	peak := at(t.Peaks, step)
-	if at(t.Refused, step) == 0 {
-		return peak
-	}
 	var requested, refused float64
 	for i := step; i >= 0 && float64(step-i) < hold; i-- {
 		weight := min(hold-float64(step-i), 1)
 		requested += weight * float64(at(t.Granted, i)+at(t.Unmet, i))
 		refused += float64(at(t.Refused, i))
 	}
-	requested += servedSigmas * math.Sqrt(requested*max(1-hold, 0))
+	requested += servedSigmas * math.Sqrt(requested) * max(1-math.Sqrt(hold), 0)
 	return max(peak+1, min(int64(math.Round(requested)), peak+int64(refused)))
 }
 

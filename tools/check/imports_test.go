@@ -57,7 +57,7 @@ var importRules = []importRule{
 	// Boundaries within the server.
 	{from: "...", except: "cluster/... cmd/...", deny: "cluster/storage",
 		why: "only the node and the offline commands access a data directory"},
-	{from: "cluster/storage cluster/records cluster/history", deny: "cluster/transport", transitive: true,
+	{from: "cluster/storage cluster/records cluster/history cluster/backupfile", deny: "cluster/transport", transitive: true,
 		why: "stored data must be readable without a network"},
 	{from: "rpc/admission rpc/console rpc/decode rpc/gateway rpc/listener", deny: "fsm/... cluster/...",
 		why: "these parts of the API reach the node only through the request handlers"},

@@ -3,8 +3,11 @@ package simulated
 import (
 	"container/heap"
 	"context"
+	"encoding/binary"
 	"math"
 	"math/rand/v2"
+	"slices"
+	"strconv"
 	"time"
 
 	"github.com/seatkeeper/seatkeeper/lease"

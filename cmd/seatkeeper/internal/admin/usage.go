@@ -73,7 +73,7 @@ JSON or YAML export exits with 1, unless you add --allow-gaps.`,
 	for _, other := range []string{"by", "peaks", "concurrency"} {
 		cmd.MarkFlagsMutuallyExclusive("heatmap", other)
 	}
-	cmd.AddCommand(renewalCommand(a))
+	cmd.AddCommand(renewalCommand(a), usageDatabaseCommand(a))
 	return cmd
 }
 

@@ -20,8 +20,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease/timetext"
 )
 
-// UsageDatabaseCommand returns the command "usage database".
-func UsageDatabaseCommand(a *cli.App) *cobra.Command {
+func usageDatabaseCommand(a *cli.App) *cobra.Command {
 	var since string
 	var force, allowGaps bool
 	cmd := &cobra.Command{

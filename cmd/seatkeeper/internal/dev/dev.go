@@ -1,12 +1,14 @@
 package dev
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
 	"os/signal"
+	"strconv"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -26,8 +28,8 @@ type SampleFeature struct {
 	Count         int // 0 means uncounted
 	Profile       string
 	Borrow        string // the maximum borrow period, such as 168h; empty disables borrowing
-	Expiry string // a date; empty means never
-	Tokens string // the cost in license tokens, such as "20 of units"
+	Expiry        string // a date; empty means never
+	Tokens        string // the cost in license tokens, such as "20 of units"
 }
 
 // devFeatures are the features that a dev cluster is licensed for.

@@ -2,11 +2,13 @@ package dev
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"math"
 	"os"
+	"slices"
 	"time"
 
 	"github.com/seatkeeper/seatkeeper/cluster/backupfile"
@@ -111,7 +113,7 @@ func (d *Cluster) LoadSampleHistory(ctx context.Context) error {
 	for feature, price := range samplePrices {
 		prices.Prices = append(prices.Prices, &pb.Price{Vendor: d.Vendor.Name, Feature: feature, Price: &price})
 	}
-	if _, err := c.Prices.PriceSet(ctx, prices); err != nil {
+	if _, err := pb.NewPricesClient(c.Client).PriceSet(ctx, prices); err != nil {
 		return cli.APIError(err)
 	}
 	file, err := sampleHistory(ctx, status.ClusterId, d.Vendor.Name, slices.Concat(devFeatures, extra), started.Add(time.Second))

@@ -1430,8 +1430,11 @@ type Timeline struct {
 	Levels     []int64 `protobuf:"varint,8,rep,packed,name=levels,proto3" json:"levels,omitempty"`
 	LevelTimes []int64 `protobuf:"varint,9,rep,packed,name=level_times,json=levelTimes,proto3" json:"level_times,omitempty"`
 	// The milliseconds in which all licensed seats were in use.
-	Full          int64 `protobuf:"varint,10,opt,name=full,proto3" json:"full,omitempty"`
-	LastUse       int64 `protobuf:"varint,11,opt,name=last_use,json=lastUse,proto3" json:"last_use,omitempty"`
+	Full    int64 `protobuf:"varint,10,opt,name=full,proto3" json:"full,omitempty"`
+	LastUse int64 `protobuf:"varint,11,opt,name=last_use,json=lastUse,proto3" json:"last_use,omitempty"`
+	// How many seats were granted by requests that left each number of seats in use, in ascending order of that number.
+	GrantLevels   []int64 `protobuf:"varint,12,rep,packed,name=grant_levels,json=grantLevels,proto3" json:"grant_levels,omitempty"`
+	GrantSeats    []int64 `protobuf:"varint,13,rep,packed,name=grant_seats,json=grantSeats,proto3" json:"grant_seats,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1541,6 +1544,20 @@ func (x *Timeline) GetLastUse() int64 {
 		return x.LastUse
 	}
 	return 0
+}
+
+func (x *Timeline) GetGrantLevels() []int64 {
+	if x != nil {
+		return x.GrantLevels
+	}
+	return nil
+}
+
+func (x *Timeline) GetGrantSeats() []int64 {
+	if x != nil {
+		return x.GrantSeats
+	}
+	return nil
 }
 
 // Step is the number of licensed seats from a date on. -1 means uncounted.
@@ -1718,7 +1735,7 @@ const file_seatkeeper_history_v1_history_proto_rawDesc = "" +
 	"\x04peak\x18\x06 \x01(\x03R\x04peak\x12\x1a\n" +
 	"\battempts\x18\a \x01(\x03R\battempts\x12\x18\n" +
 	"\adenials\x18\b \x01(\x03R\adenials\x12\x1c\n" +
-	"\tshortages\x18\t \x01(\x03R\tshortages\"\xbf\x02\n" +
+	"\tshortages\x18\t \x01(\x03R\tshortages\"\x83\x03\n" +
 	"\bTimeline\x12\x14\n" +
 	"\x05peaks\x18\x01 \x03(\x03R\x05peaks\x12\x18\n" +
 	"\acharged\x18\x02 \x03(\x03R\acharged\x12\x18\n" +
@@ -1732,7 +1749,10 @@ const file_seatkeeper_history_v1_history_proto_rawDesc = "" +
 	"levelTimes\x12\x12\n" +
 	"\x04full\x18\n" +
 	" \x01(\x03R\x04full\x12\x19\n" +
-	"\blast_use\x18\v \x01(\x03R\alastUse\"0\n" +
+	"\blast_use\x18\v \x01(\x03R\alastUse\x12!\n" +
+	"\fgrant_levels\x18\f \x03(\x03R\vgrantLevels\x12\x1f\n" +
+	"\vgrant_seats\x18\r \x03(\x03R\n" +
+	"grantSeats\"0\n" +
 	"\x04Step\x12\x12\n" +
 	"\x04date\x18\x01 \x01(\x03R\x04date\x12\x14\n" +
 	"\x05seats\x18\x02 \x01(\x03R\x05seats*F\n" +
