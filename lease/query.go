@@ -62,6 +62,9 @@ type Filter struct {
 	ID                          ID
 	Handle                      Handle
 	Search                      string // see matchesSearch
+	Vendor                      string
+	// IncludeDrawn makes Feature also match the leases that its license tokens or suite seats pay for.
+	IncludeDrawn bool
 }
 
 // PreviewItem is the predicted result for one item of a checkout.
@@ -204,7 +207,8 @@ func (b *Book) matches(slot uint32, f Filter) bool {
 	l := b.leases.At(slot)
 	s := b.sessions.At(l.Session)
 	p := b.pools.At(b.groups.At(l.Group).Pool)
-	return (f.Tenant == "" || f.Tenant == p.Tenant) && (f.Feature == "" || f.Feature == p.Feature) &&
+	return (f.Tenant == "" || f.Tenant == p.Tenant) && (f.Vendor == "" || f.Vendor == p.Vendor) &&
+		(f.Feature == "" || f.Feature == p.Feature || f.IncludeDrawn && f.Feature == p.Draw.Of) &&
 		(f.User == "" || f.User == b.principalOf(l.Session).User) && (f.Host == "" || f.Host == b.principalOf(l.Session).Host) &&
 		(f.State == 0 || f.State == b.stateOf(slot)) && (f.Session.IsZero() || f.Session == s.ID) &&
 		(f.ID == 0 || f.ID == l.id(slot)) && (f.Handle == 0 || f.Handle == b.handleOf(slot)) && (f.Search == "" || b.matchesSearch(slot, f.Search))

@@ -122,6 +122,7 @@ func entryPB(l lease.Lease) *pb.LeaseEntry {
 		User:             l.Principal.User,
 		Host:             l.Principal.Host,
 		Display:          l.Principal.Display,
+		Project:          l.Principal.Project,
 		SessionId:        l.Session.String(),
 		State:            l.State.String(),
 		FencingToken:     uint64(l.Token),

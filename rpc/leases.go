@@ -71,7 +71,7 @@ func (h *clusterService) searchLeases(ctx context.Context, r *pb.LeasesRequest, 
 
 func filterOf(r *pb.LeasesRequest) (lease.Filter, error) {
 	f := lease.Filter{Tenant: r.GetTenant(), Feature: r.GetFeature(), User: r.GetUser(), Host: r.GetHost(),
-		ID: lease.ID(r.GetId()), Handle: lease.Handle(r.GetHandle())}
+		ID: lease.ID(r.GetId()), Handle: lease.Handle(r.GetHandle()), Vendor: r.GetVendor(), IncludeDrawn: r.GetIncludeDrawn()}
 	var err error
 	if f.State, err = lease.ParseState(r.GetState()); err != nil {
 		return f, apierror.Invalid(err.Error())

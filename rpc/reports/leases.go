@@ -124,7 +124,7 @@ func (s *Service) Leases(ctx context.Context, r *pb.LeasesRequest, f lease.Filte
 	if err != nil {
 		return page, err
 	}
-	count := leaseCount{users: map[string]bool{}}
+	count := leaseCount{feature: f.Feature, users: map[string]bool{}, draws: map[uint32]bool{}}
 	err = s.eachLease(ctx, f, func(l *lease.Lease) {
 		if !search.matches(l.Handle, l.Principal, l.Feature, l.InstanceID) {
 			return
@@ -171,17 +171,25 @@ func (s *Service) eachLease(ctx context.Context, f lease.Filter, visit func(*lea
 }
 
 type leaseCount struct {
+	feature          string // the feature that the listing selects, if any
 	leases, unshared int
 	shared           usage.Charges
 	users            map[string]bool
+	draws            map[uint32]bool
 }
 
 func (c *leaseCount) add(l *lease.Lease) {
 	c.leases++
 	c.users[l.Principal.User] = true
-	if l.Sharers == 0 {
+	switch {
+	case l.Drawn != nil && l.Drawn.Feature == c.feature: // count the license tokens or suite seats that pay for the lease
+		if !c.draws[l.Drawn.ID] {
+			c.unshared += l.Drawn.Seats
+		}
+		c.draws[l.Drawn.ID] = true
+	case l.Sharers == 0:
 		c.unshared += l.Count
-	} else {
+	default:
 		c.shared.Change(l.Charge, l.Count, true)
 	}
 }

@@ -27,7 +27,7 @@ func LeasesCommand(a *cli.App) *cobra.Command {
 			if err := cli.NotZero(cmd, "handle", "id"); err != nil {
 				return err
 			}
-			req.Tenant = a.Cfg.Client.Tenant
+			req.Tenant, req.IncludeDrawn = a.Cfg.Client.Tenant, true
 			c, err := a.Dial(0)
 			if err != nil {
 				return err
@@ -46,7 +46,7 @@ func LeasesCommand(a *cli.App) *cobra.Command {
 		},
 	}
 	f := cmd.Flags()
-	f.StringVar(&req.Feature, "feature", "", "only leases of this feature")
+	f.StringVar(&req.Feature, "feature", "", "only leases of this feature, or leases that its license tokens or suite seats pay for")
 	_ = cmd.RegisterFlagCompletionFunc("feature", a.CompleteFeatures)
 	f.StringVar(&req.User, "user", "", "only leases of this user")
 	f.StringVar(&req.Host, "host", "", "only leases from this host")

@@ -1463,7 +1463,12 @@ type LeasesRequest struct {
 	// The number of leases to skip, up to 100,000.
 	Offset uint32 `protobuf:"varint,112,opt,name=offset,proto3" json:"offset,omitempty"`
 	// If true, the response includes totals over all matching leases.
-	Totals        bool `protobuf:"varint,113,opt,name=totals,proto3" json:"totals,omitempty"`
+	Totals bool `protobuf:"varint,113,opt,name=totals,proto3" json:"totals,omitempty"`
+	// If true, `feature` also selects the leases that its license tokens or suite seats pay for. The totals then count
+	// the tokens or suite seats that those leases use.
+	IncludeDrawn bool `protobuf:"varint,114,opt,name=include_drawn,json=includeDrawn,proto3" json:"include_drawn,omitempty"`
+	// Only features of this vendor.
+	Vendor        string `protobuf:"bytes,115,opt,name=vendor,proto3" json:"vendor,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1603,6 +1608,20 @@ func (x *LeasesRequest) GetTotals() bool {
 	return false
 }
 
+func (x *LeasesRequest) GetIncludeDrawn() bool {
+	if x != nil {
+		return x.IncludeDrawn
+	}
+	return false
+}
+
+func (x *LeasesRequest) GetVendor() string {
+	if x != nil {
+		return x.Vendor
+	}
+	return ""
+}
+
 // LeaseEntry describes a lease and its holder, for operators.
 type LeaseEntry struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1666,7 +1685,9 @@ type LeaseEntry struct {
 	Draw *LeaseDraw `protobuf:"bytes,83,opt,name=draw,proto3,oneof" json:"draw,omitempty"`
 	// How much longer the license's linger or minimum checkout time keeps the seats in use, in milliseconds. Set only in
 	// responses to `Kill` and `RevokeBorrow`, and only if such a term applies.
-	LingerMs      *uint32 `protobuf:"varint,84,opt,name=linger_ms,json=lingerMs,proto3,oneof" json:"linger_ms,omitempty"`
+	LingerMs *uint32 `protobuf:"varint,84,opt,name=linger_ms,json=lingerMs,proto3,oneof" json:"linger_ms,omitempty"`
+	// The project that the usage is attributed to.
+	Project       string `protobuf:"bytes,85,opt,name=project,proto3" json:"project,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1902,6 +1923,13 @@ func (x *LeaseEntry) GetLingerMs() uint32 {
 		return *x.LingerMs
 	}
 	return 0
+}
+
+func (x *LeaseEntry) GetProject() string {
+	if x != nil {
+		return x.Project
+	}
+	return ""
 }
 
 // LeasesResponse is the response from `Cluster.Leases`.
@@ -3984,7 +4012,7 @@ const file_seatkeeper_v1_seatkeeper_proto_rawDesc = "" +
 	"\x04name\x18\b \x01(\tR\x04name\x12\x19\n" +
 	"\aversion\x18\x82\x01 \x01(\tR\aversion\x12 \n" +
 	"\vlog_version\x18\x83\x01 \x01(\rR\n" +
-	"logVersion\"\xf4\x02\n" +
+	"logVersion\"\xb1\x03\n" +
 	"\rLeasesRequest\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x18\n" +
 	"\afeature\x18\x02 \x01(\tR\afeature\x12\x12\n" +
@@ -4003,7 +4031,9 @@ const file_seatkeeper_v1_seatkeeper_proto_rawDesc = "" +
 	"\x06search\x18n \x01(\tR\x06search\x12\x12\n" +
 	"\x04sort\x18o \x01(\tR\x04sort\x12\x16\n" +
 	"\x06offset\x18p \x01(\rR\x06offset\x12\x16\n" +
-	"\x06totals\x18q \x01(\bR\x06totals\"\xed\x06\n" +
+	"\x06totals\x18q \x01(\bR\x06totals\x12#\n" +
+	"\rinclude_drawn\x18r \x01(\bR\fincludeDrawn\x12\x16\n" +
+	"\x06vendor\x18s \x01(\tR\x06vendor\"\x87\a\n" +
 	"\n" +
 	"LeaseEntry\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x16\n" +
@@ -4039,7 +4069,8 @@ const file_seatkeeper_v1_seatkeeper_proto_rawDesc = "" +
 	"\vlicense_end\x18\x15 \x01(\tR\n" +
 	"licenseEnd\x121\n" +
 	"\x04draw\x18S \x01(\v2\x18.seatkeeper.v1.LeaseDrawH\x02R\x04draw\x88\x01\x01\x12 \n" +
-	"\tlinger_ms\x18T \x01(\rH\x03R\blingerMs\x88\x01\x01B\b\n" +
+	"\tlinger_ms\x18T \x01(\rH\x03R\blingerMs\x88\x01\x01\x12\x18\n" +
+	"\aproject\x18U \x01(\tR\aprojectB\b\n" +
 	"\x06_untilB\f\n" +
 	"\n" +
 	"_overdraftB\a\n" +
