@@ -16,7 +16,7 @@ import (
 )
 
 // sections are the parts of the dashboard, by their address.
-var sections = []string{"overview", "allocations", "waiting", "denials", "usage", "licences", "policy", "cluster", "tokens"}
+var sections = []string{"overview", "allocations", "waiting", "denials", "usage", "renewal", "user", "licences", "policy", "cluster", "tokens"}
 
 // An administrator's day in the browser, on a follower of a real cluster.
 func TestDashboardChangesTheCluster(t *testing.T) {
@@ -180,9 +180,9 @@ func testConsoleAside(p *page) {
 func testConsoleDenials(t *testing.T, p *page) {
 	p.open("overview")
 	p.press("3 true denials")
-	p.see(".head", "3 denials, 3 true, 3 users")
-	p.press("no seats available")
-	p.see(".head", "2 denials, 2 true")
+	p.see(".head", "3 true denials, 3 attempts, 3 users")
+	p.press("Show only no seats available")
+	p.see(".head", "2 true denials, 2 attempts")
 	p.fill("search", "BOB")
 	p.count("tbody tr", "", 1)
 	if csv := p.download(); strings.Count(csv, "\r\n") != 2 || !strings.Contains(csv, `"bob","ws3"`) {
@@ -195,6 +195,9 @@ func testConsoleAllSeats(p *page) {
 	p.see(".head", "6 leases, 4 seats, 3 users")
 	p.fill("search", "jurgen\tcad")
 	p.see(".head", "3 leases, 1 seat")
+	if csv := p.download(); strings.Count(csv, "jürgen") != 3 {
+		p.t.Errorf("the file: %s", csv)
+	}
 	p.count("td", "shared by 3", 3)
 	p.press("Revoke cad from jürgen")
 	p.press("Revoke all leases of jürgen")
@@ -237,6 +240,9 @@ func testConsoleTokens(p *page) {
 		return eval[string](p, `document.getElementById('secret').value`)
 	}
 	p.open("tokens")
+	// The cluster creates the first token, but its response is lost. The retry must not create another.
+	p.script(`const send = fetch; window.fetch = (url, init) => init.method === 'POST' && url.endsWith('/v1/tokens')
+		? (window.fetch = send, send(url, init).then(() => { throw new Error('lost'); })) : send(url, init)`)
 	create("by mistake", "admin")
 	p.press("Revoke token by mistake")
 	p.agree("revoke")
@@ -247,7 +253,7 @@ func testConsoleTokens(p *page) {
 	p.fill("token", secret)
 	p.press("Sign in")
 	p.see("#source", "signed in as client")
-	for _, section := range []string{"allocations", "waiting", "denials", "usage", "licences", "policy", "tokens"} {
+	for _, section := range []string{"allocations", "waiting", "denials", "usage", "renewal", "licences", "policy", "tokens"} {
 		p.open(section)
 		p.see(".empty:not(.error)", "The client role cannot view")
 	}

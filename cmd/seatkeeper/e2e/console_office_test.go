@@ -59,7 +59,7 @@ func officeRecords(pools []*pb.PoolStatus) map[string]proto.Message {
 		p.Tenant, p.Vendor = "default", "acme"
 		sums.Sums = append(sums.Sums, &pb.UsageSum{Tenant: p.Tenant, Feature: p.Feature, Checkouts: uint32(p.InUse) * 43, ChargedSeconds: float64(p.InUse) * 5e5, Peak: p.InUse + 5})
 		for ago := int32(24); ago > 0; ago-- {
-			day.Points = append(day.Points, &pb.ConcurrencyPoint{Tenant: p.Tenant, Feature: p.Feature, Version: p.Version,
+			day.Points = append(day.Points, &pb.ConcurrencyPoint{Tenant: p.Tenant, Vendor: p.Vendor, Feature: p.Feature, Version: p.Version,
 				Start: time.Now().Add(-time.Duration(ago) * time.Hour).Format(time.RFC3339), Peak: (p.InUse + 5) * 4 / (ago + 3)})
 		}
 	}
@@ -68,7 +68,8 @@ func officeRecords(pools []*pb.PoolStatus) map[string]proto.Message {
 		mean := max(0, 42-6*math.Abs(float64(hour-13))) / (1 + math.Pow(float64(weekday-3), 4)/20)
 		week.Cells = append(week.Cells, &pb.HeatmapCell{Weekday: uint32(weekday), Hour: uint32(hour), Mean: mean})
 	}
-	plan := &pb.PlanResponse{Done: true, Truncated: true, Requests: 900, People: 41, Licensed: 10, Recommended: 9, From: "2026-11-21T08:00:00Z", To: "2026-12-21T08:00:00Z"}
+	plan := &pb.PlanResponse{Done: true, TargetPercent: 1, Coverage: &pb.Coverage{Gaps: []*pb.HistoryGap{{To: "2026-11-21T08:00:00Z", Reason: "expired"}}},
+		Requests: 900, People: 41, Licensed: 10, Recommended: 9, From: "2026-11-21T08:00:00Z", To: "2026-12-21T08:00:00Z"}
 	for i, refused := range []uint32{140, 61, 22, 6, 0} {
 		seats := float64(6 + i)
 		plan.Outcomes = append(plan.Outcomes, &pb.PlanOutcome{Seats: int32(seats), Refused: refused, RefusedPercent: float64(refused) / 9, PeopleRefused: refused / 4,
@@ -96,14 +97,17 @@ func TestDashboardOfAnOffice(t *testing.T) {
 		p.press("Simulate")
 		p.see(".verdict", "maths: 9 seats keep denials below 1 %; 10 licensed")
 		p.see("td", "−4,000")
-		p.see(".empty", "no data for part of the period")
+		p.see(".coverage", "Incomplete: no data before 2026-11-21 08:00")
+		p.waitFor("a bar as long as its share", `parseInt(document.querySelector('[data-label="Share denied"] i').style.width) === 15`)
+		p.see(".notes", "from 2026-11-21 08:00 to 2026-12-21 08:00")
 		p.everyLook("office-usage")
 	})
 	p.run("a higher version serves, a lower one does not", func(t *testing.T) {
 		defer p.leave()
 		p.do(chromedp.Navigate(openPage(t, map[string]proto.Message{"/v1/status": &pb.StatusResponse{Leader: "n1", Pools: []*pb.PoolStatus{
 			{Feature: "cad", Version: "1.0", Total: 1, InUse: 1}, {Feature: "cad", Version: "2.0", Total: 8},
-			{Feature: "mesh", Version: "1.0", Total: 8}, {Feature: "mesh", Version: "2.0", Total: 1, InUse: 1}}}})))
+			{Feature: "mesh", Version: "1.0", Total: 8}, {Feature: "mesh", Version: "2.0", Total: 1, InUse: 1}}},
+			"/v1/denials": &pb.DenialsResponse{Totals: &pb.DenialTotals{ByFeature: []*pb.DenialCount{{Key: "cad", Denials: 1}, {Key: "mesh", Denials: 1}}}}})))
 		p.see(".findings", "mesh 2.0: no seats available")
 		p.count(".findings li", "", 1)
 	})
@@ -157,6 +161,12 @@ func testOfficeOverview(p *page) {
 		p.see(".plot .now", "55, peak 60")
 		p.waitFor("a line that rises", `document.querySelector('tr:last-child .spark .line').getBBox().height > 50`)
 	})
+	p.run("the seats begin on a phone's first screen", func(*testing.T) {
+		p.press("3 licenses expiring") // collapse the list again
+		p.look(390, 844, false)
+		defer p.look(1366, 768, false)
+		p.waitFor("the first row", `document.querySelector('tbody tr').getBoundingClientRect().top + scrollY < innerHeight`)
+	})
 	p.run("colours have their word", func(*testing.T) {
 		p.see(".legend", "heartbeat overdue")
 		p.see("td[data-label=Overdue]", "9")
@@ -168,7 +178,7 @@ func testOfficeOverview(p *page) {
 		p.script(`getSelection().selectAllChildren(document.querySelector('tbody')); window.copied = new DataTransfer();
 			document.dispatchEvent(new ClipboardEvent('copy', { clipboardData: copied })); getSelection().empty()`)
 		rows := strings.Split(eval[string](p, `copied.getData('text/plain')`), "\n")
-		if len(rows) != 7 || !strings.Contains(rows[4], "\t6 of 10\t4\t") || !strings.Contains(rows[4], "\t2026-12-24\t") {
+		if len(rows) != 7 || !strings.Contains(rows[3], "\t6 of 10\t4\t") || !strings.Contains(rows[3], "\t2026-12-24\t") {
 			t.Errorf("copied: %q", rows)
 		}
 	})
@@ -189,7 +199,7 @@ func testOfficeOverview(p *page) {
 func testOfficeAllocations(p *page) {
 	p.open("allocations")
 	p.run("loans and overdrafts are named", func(*testing.T) {
-		p.see("td[data-label=Deadline]", "expires 2020-12-28")
+		p.see("td[data-label=State]", "borrowed until 2020-12-28")
 		p.see("td[data-label=Seats]", "1 overdraft")
 	})
 	p.run("focus stays below the header", func(t *testing.T) {
@@ -197,6 +207,13 @@ func testOfficeAllocations(p *page) {
 		p.do(chromedp.KeyEvent(kb.Tab))
 		if eval[bool](p, `document.activeElement.getBoundingClientRect().top < document.querySelector('header').offsetHeight`) {
 			t.Error("the header covers the focus")
+		}
+	})
+	p.run("fifty rows fit on six screens of a phone", func(t *testing.T) {
+		p.look(390, 844, false)
+		defer p.look(1366, 768, false)
+		if height := eval[int](p, `document.querySelector('tbody').offsetHeight`); height > 6*844 {
+			t.Errorf("the rows are %d pixels high", height)
 		}
 	})
 	p.run("fifty rows print as a table with a date", func(t *testing.T) {

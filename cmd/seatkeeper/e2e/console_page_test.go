@@ -81,10 +81,10 @@ func TestDashboardOfTwoTenants(t *testing.T) {
 	ui := openPage(t, map[string]proto.Message{
 		"/v1/status": &pb.StatusResponse{Leader: "n1", Calendar: "2026-12-20T00:00:00Z", Leases: 2, Nodes: []*pb.NodeStatus{{Id: "n1", Role: "leader", Address: "127.0.0.1:1"}},
 			Pools: []*pb.PoolStatus{
-				{Tenant: "acme", Feature: "cad", Version: "1.0", Total: 1, InUse: 1, Ends: []*pb.PoolEnd{{Seats: 1, At: "2027-01-01T08:00:00Z", Tz: "-08:00"}}},
-				{Tenant: "default", Feature: "cad", Version: "1.0", Total: 1, InUse: 1},
-				{Tenant: "default", Feature: "mesh", Version: "1.0", Total: 2, Reserved: 2},
-				{Tenant: "default", Feature: "solver", Version: "1.0", Total: 2, Reserved: 2, ReservedFor: []*pb.PoolReservation{{WhoType: "user", Who: "ann", Seats: 2}}},
+				{Tenant: "acme", Feature: "cad", Version: "1.0", Total: 1, InUse: 1, Queued: 1, Ends: []*pb.PoolEnd{{Seats: 1, At: "2027-01-01T08:00:00Z", Tz: "-08:00"}}},
+				{Tenant: "default", Feature: "cad", Version: "1.0", Total: 1, InUse: 1, Queued: 1},
+				{Tenant: "default", Feature: "mesh", Version: "1.0", Total: 2, Reserved: 2, Queued: 1},
+				{Tenant: "default", Feature: "solver", Version: "1.0", Total: 2, Reserved: 2, Queued: 1, ReservedFor: []*pb.PoolReservation{{WhoType: "user", Who: "ann", Seats: 2}}},
 			}},
 		"/v1/leases": &pb.LeasesResponse{Leases: []*pb.LeaseEntry{mine, theirs}},
 	})
@@ -93,8 +93,8 @@ func TestDashboardOfTwoTenants(t *testing.T) {
 
 	p.do(chromedp.Navigate(ui))
 	for text, to := range map[string]string{
-		"cad of tenant acme: no seats available":                                        "#allocations?feature=cad&tenant=acme",
-		"cad of tenant default: no seats available":                                     "#allocations?feature=cad&tenant=default",
+		"cad of tenant acme: no seats available":                                        "#feature?name=cad&tenant=acme",
+		"cad of tenant default: no seats available":                                     "#feature?name=cad",
 		"cad 1.0 of tenant acme: license expires in 11 days (valid through 2026-12-31)": "#licences",
 		"mesh of tenant default: all seats are reserved":                                "#waiting",
 		"solver of tenant default: all seats are reserved":                              "#policy",

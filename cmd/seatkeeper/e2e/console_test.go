@@ -105,8 +105,8 @@ func TestDashboardInARealBrowser(t *testing.T) {
 				t.Errorf("Content-Security-Policy is %q, want %s in it", csp, want)
 			}
 		}
-		p.see(".tile .value", s.leader(t).Name)
-		p.see(".tile .value", "17")
+		p.see(".chips", s.leader(t).Name+" leader")
+		p.see(".tile .value", "0 of 3")
 		p.see("#link", "Live")
 		p.see(".tile .value", "No alerts")
 		for _, section := range sections {
@@ -124,7 +124,7 @@ func TestDashboardInARealBrowser(t *testing.T) {
 		}
 		s.checkout(t, "cad", "ann", "ws1")
 		p.see("tbody tr", "2 of 2")
-		p.see(".findings", "mesh: no seats available")
+		p.see(".tile .value", "1 of 3")
 		if !eval[bool](p, `window.sameDocument === true`) {
 			t.Error("the page was loaded again")
 		}
@@ -144,7 +144,7 @@ func TestDashboardInARealBrowser(t *testing.T) {
 		p.t = t
 		for _, section := range sections {
 			p.open(section)
-			if n := eval[int](p, `document.querySelectorAll('td img, td script, td b, td i:not(.used, .late, .kept)').length`); n != 0 || eval[bool](p, `'owned' in window`) {
+			if n := eval[int](p, `document.querySelectorAll('td img, td script, td b, td i:not(.used, .late, .kept, .unpaid)').length`); n != 0 || eval[bool](p, `'owned' in window`) {
 				t.Errorf("%s: %d elements came out of a name", section, n)
 			}
 			p.namesAll(section, 8) // the links to the sections, at least
@@ -351,11 +351,11 @@ func testConsoleLeaderDies(t *testing.T, p *page, s *story) {
 	old := s.leader(t)
 	serving := s.Nodes[slices.IndexFunc(s.Nodes, func(n *dev.Node) bool { return n != old })]
 	p.do(chromedp.Navigate("http://" + serving.API + "/ui/"))
-	p.see(".tile .value", old.Name)
+	p.see(".chips", old.Name+" leader")
 	eval[bool](p, `(window.sameDocument = true)`)
 	old.Kill()
 	next := s.leader(t)
-	p.see(".tile .value", next.Name)
+	p.see(".chips", next.Name+" leader")
 	p.see(".chips", old.Name+" unreachable")
 	p.see(".findings", "is unreachable")
 	p.see("#link", "Live")

@@ -50,6 +50,7 @@ func pointer(x, y float64) chromedp.Action[chromedp.Void] {
 // testConsolePlots reads a plot by pointer and by arrow keys.
 func testConsolePlots(t *testing.T, p *page, ui string) {
 	p.do(chromedp.Navigate(ui))
+	p.see(".card .head", "from usage records") // the records add charts, which moves the others
 	p.see(".plot .now", "of 10, peak")
 	x := eval[float64](p, `(() => { const f = document.querySelector('.field'); f.scrollIntoView({ block: 'center' }); return f.getBoundingClientRect().right - 2; })()`)
 	y := eval[float64](p, `(() => { const r = document.querySelector('.field').getBoundingClientRect(); return r.top + r.height / 2; })()`)
@@ -210,7 +211,7 @@ func TestDashboardSaysSinceWhenItIsOld(t *testing.T) {
 	p.screenshot("no-leader")
 	p.do(chromedp.Navigate("http://" + serving.API + "/ui/#overview"))
 	p.see(".findings", "No leader")
-	p.see(".tile .value", "none")
+	p.see(".tile .value", "No leader")
 	p.screenshot("no-leader-overview")
 
 	for _, n := range others {
@@ -242,6 +243,9 @@ func TestDashboardSaysSinceWhenItIsOld(t *testing.T) {
 
 // testConsolePages goes through pages of ten thousand leases, and back by the browser.
 func testConsolePages(t *testing.T, p *page) {
+	if rows := strings.Count(p.download(), "user-"); rows != 10_000 {
+		t.Errorf("the CSV file has %d leases, want 10,000", rows)
+	}
 	p.do(chromedp.Click("//button[text()='Next']"))
 	p.see(".card .head", "51–100 of 10,000")
 	p.do(chromedp.Reload())

@@ -59,13 +59,30 @@ const query = (params) => {
 // TIMEOUT limits one request. It is a little longer than the server's own timeout of ten seconds.
 const TIMEOUT = 12_000;
 
-/** @param {string} method @param {string} path @param {object | null} [params] @param {object} [body] */
-export async function call(method, path, params, body) {
+// A report can take much longer. The server limits its duration, so REPORT_TIMEOUT only detects a dead connection.
+const REPORT = /^\/v1\/(usage|denials|plan)/;
+const REPORT_TIMEOUT = 600_000;
+
+// A node computes two reports at once. Further ones wait here, so that they do not occupy the browser's few connections.
+let freeSlots = 2;
+/** @type {((value?: unknown) => void)[]} */
+const waiting = [];
+
+/** @param {string} method @param {string} path @param {object | null} [params] @param {object} [body] @param {AbortSignal} [signal] */
+export async function call(method, path, params, body, signal = new AbortController().signal) {
+  const send = (/** @type {number} */ timeout) => request(method, path, params, body, AbortSignal.any([signal, AbortSignal.timeout(timeout)]));
+  if (!REPORT.test(path)) return send(TIMEOUT);
+  if (--freeSlots < 0) await new Promise((resolve) => { waiting.push(resolve); });
+  return send(REPORT_TIMEOUT).finally(() => { freeSlots++; waiting.shift()?.(); });
+}
+
+/** @param {string} method @param {string} path @param {object | null | undefined} params @param {object | undefined} body @param {AbortSignal} signal */
+async function request(method, path, params, body, signal) {
   let resp;
   try {
     resp = await fetch(`..${path}${query(params)}`, {
       method, headers: headers(body ? { 'Content-Type': 'application/json' } : {}), body: body && JSON.stringify(body),
-      cache: 'no-store', credentials: 'omit', redirect: 'error', signal: AbortSignal.timeout(TIMEOUT),
+      cache: 'no-store', credentials: 'omit', redirect: 'error', signal,
     });
     if (status(resp) < 400) return await resp.json();
   } catch { // browsers word network errors differently, and none of them is helpful
@@ -74,7 +91,7 @@ export async function call(method, path, params, body) {
   throw await toProblem(resp);
 }
 
-/** @type {<P extends keyof Api.GET>(path: P, params?: Api.GET[P]['request']) => Promise<Api.GET[P]['response']>} */
-export const get = (path, params) => call('GET', path, params);
-/** @type {<P extends keyof Api.POST>(path: P, body: Api.POST[P]['request']) => Promise<Api.POST[P]['response']>} */
-export const post = (path, body) => call('POST', path, null, body);
+/** @type {<P extends keyof Api.GET>(path: P, params?: Api.GET[P]['request'], signal?: AbortSignal) => Promise<Api.GET[P]['response']>} */
+export const get = (path, params, signal) => call('GET', path, params, undefined, signal);
+/** @type {<P extends keyof Api.POST>(path: P, body: Api.POST[P]['request'], signal?: AbortSignal) => Promise<Api.POST[P]['response']>} */
+export const post = (path, body, signal) => call('POST', path, null, body, signal);

@@ -8,6 +8,8 @@ import { Stream } from './stream.js';
 import { Link } from './link.js';
 import { History } from './history.js';
 import { Notes } from './notes.js';
+import { Denied } from './denied.js';
+import { urlOf } from './pages.js';
 import { evaluate } from './verdict.js';
 import { setOptions } from './filters.js';
 import { closeDialogs } from './dialog.js';
@@ -17,6 +19,9 @@ import { leases } from './leases.js';
 import { queue } from './queue.js';
 import { denials } from './denials.js';
 import { usage } from './usage.js';
+import { renewal } from './renewal.js';
+import { feature } from './feature.js';
+import { user } from './user.js';
 import { licences } from './licences.js';
 import { policy } from './policy.js';
 import { cluster } from './cluster.js';
@@ -28,19 +33,27 @@ import { signIn, signOut } from './signin.js';
  * A View is one section of the dashboard. Views are created only after the first frame has arrived.
  * @typedef {object} View
  * @property {HTMLElement[]} parts
+ * @property {string} [title] the name of the feature or user, if parts has a heading with that name
  * @property {(params: URLSearchParams) => void} [show] restores the view's state from the URL
  * @property {() => void} [update] draws the newest frame
  * @property {() => unknown} [load] fetches the data that frames do not include
+ * @property {() => unknown} [poll] reloads only the data that changes quickly; the default is load
  * @property {number} [every] the reload interval in milliseconds; if absent, the view loads only on demand
  */
 
-/** @type {Record<string, {title: string, make(app: App): View}>} */
+/**
+ * The view of a named section shows one feature or user. It is created anew for each URL.
+ * @type {Record<string, {title: string, named?: boolean, make(app: App, params: URLSearchParams): View}>}
+ */
 const SECTIONS = {
   overview: { title: 'Overview', make: overview },
   allocations: { title: 'Leases', make: leases },
   waiting: { title: 'Queue', make: queue },
   denials: { title: 'Denials', make: denials },
   usage: { title: 'Usage', make: usage },
+  renewal: { title: 'Renewal', make: renewal },
+  feature: { title: 'Feature', named: true, make: feature },
+  user: { title: 'Users', named: true, make: user },
   licences: { title: 'Licenses', make: licences },
   policy: { title: 'Policy', make: policy },
   cluster: { title: 'Cluster', make: cluster },
@@ -56,6 +69,8 @@ export class App {
   #view;
   #section = 'overview';
   #timer = 0;
+  #visit = new AbortController();
+  #denied = new Denied();
   #links = Object.fromEntries(Object.entries(SECTIONS).map(([name, { title }]) => [name, h('a', { href: `#${name}`, text: title })]));
   #signInDialog = signIn((value) => { token.set(value); location.reload(); });
   #tenants = /** @type {HTMLSelectElement} */ (byId('tenants'));
@@ -75,7 +90,7 @@ export class App {
   });
 
   start() {
-    byId('nav').append(...Object.values(this.#links));
+    byId('nav').append(...Object.values(this.#links).filter((a) => a !== this.#links.feature));
     this.#links.tokens.hidden = true;
     byId('main').append(h('p', { class: 'empty', text: LOADING }));
     document.body.append(this.#signInDialog.el);
@@ -97,6 +112,9 @@ export class App {
   }
 
   get status() { return this.frame.status; }
+
+  // leaving is aborted when the user leaves the current page.
+  get leaving() { return this.#visit.signal; }
 
   // oneTenant is the tenant to use for requests that need exactly one, such as reading a policy.
   get oneTenant() { return this.tenant || this.frame.who.tenant || 'default'; }
@@ -122,14 +140,20 @@ export class App {
     return err.message;
   }
 
-  refresh() { this.#view?.load?.(); }
+  refresh() { return this.#view?.load?.(); }
+
+  // assess updates the alerts and draws the page.
+  assess() {
+    this.findings = evaluate(this.frame, this.#denied.attempts);
+    this.redraw();
+  }
 
   redraw() {
     this.#view?.update?.();
     const wrong = this.findings.filter((f) => f.level !== 'note' && !this.notes.of(f)).length;
     const count = wrong ? `(${wrong}) ` : '';
     const prefix = { live: count, opening: count, paused: '', lost: 'Disconnected: ' }[this.link.state];
-    setText(byId('title'), `${prefix}${SECTIONS[this.#section].title} · Seatkeeper`);
+    setText(byId('title'), `${prefix}${this.#view?.title ?? SECTIONS[this.#section].title} · Seatkeeper`);
   }
 
   /**
@@ -138,10 +162,9 @@ export class App {
    * @param {Record<string, string>} params @param {boolean} [step] adds a history entry, so that Back restores the previous state
    */
   address(params, step) {
-    const query = new URLSearchParams(Object.entries(params).filter(([, v]) => v));
-    const to = `#${this.#section}${query.size ? `?${query}` : ''}`;
+    const to = urlOf(this.#section, params);
     history[step ? 'pushState' : 'replaceState'](null, '', to);
-    this.#links[this.#section].href = to;
+    if (!SECTIONS[this.#section].named) this.#links[this.#section].href = to;
   }
 
   /** @param {Frame} frame */
@@ -153,9 +176,8 @@ export class App {
     this.link.heard = now();
     if (resumed) this.past.resume();
     this.past.add(frame.status.pools);
-    this.findings = evaluate(frame);
+    this.assess();
     if (first) this.#route();
-    else this.redraw();
     if (resumed || licensed) this.#offerTenants();
     if (!resumed) return;
     if (!first && this.#view?.every) this.refresh();
@@ -169,6 +191,7 @@ export class App {
     this.link.set(state, this.#frame, why?.message);
     if (changed) this.redraw();
     if (!this.#frame) return;
+    if (state === 'live') this.#denied.load(this);
     const { self, who, status } = this.#frame;
     const tenant = this.tenant || who.tenant;
     const whose = joined(`cluster ${status.cluster_id || '–'}`, tenant && `tenant ${tenant}`);
@@ -182,27 +205,31 @@ export class App {
     if (!this.#frame || this.#stream.ended) return;
     const [name, query] = location.hash.slice(1).split('?');
     this.#section = Object.hasOwn(SECTIONS, name) ? name : 'overview';
-    const { title, make } = SECTIONS[this.#section];
-    const view = this.#views[this.#section] ??= make(this);
+    const { title, named, make } = SECTIONS[this.#section];
+    const params = new URLSearchParams(query);
+    this.#visit.abort();
+    this.#visit = new AbortController();
+    const view = named ? make(this, params) : this.#views[this.#section] ??= make(this, params);
     if (this.#view !== view) {
       const main = byId('main');
       const inside = main.contains(document.activeElement);
-      if (this.#view) setText(byId('section'), title);
+      if (this.#view) setText(byId('section'), view.title ?? title);
       this.#view = view;
       report('');
       closeDialogs();
-      main.replaceChildren(h('div', null, h('h1', { class: 'unseen', text: title }), view.parts));
+      main.replaceChildren(h('div', null, !view.title && h('h1', { class: 'unseen', text: title }), view.parts));
       if (inside) main.focus({ preventScroll: true }); // the focused link has just been removed
       window.scrollTo(0, 0);
     }
     const current = this.#links[this.#section];
     for (const a of Object.values(this.#links)) setAttr(a, 'aria-current', a === current && 'page');
-    if (name === this.#section) current.href = location.hash;
-    view.show?.(new URLSearchParams(query));
+    if (name === this.#section && !named) current.href = location.hash;
+    byId('nav').scrollLeft = current.offsetLeft - byId('nav').clientWidth / 2; // on a phone, the menu is wider than the screen
+    view.show?.(params);
     this.redraw();
     this.refresh();
     clearInterval(this.#timer);
-    if (view.every) this.#timer = setInterval(() => { if (this.link.state === 'live') this.refresh(); }, view.every);
+    if (view.every) this.#timer = setInterval(() => { if (this.link.state === 'live') (view.poll ?? view.load)?.(); }, view.every);
   }
 
   // fitHeader tells the stylesheet the header's height, which grows when the banner is shown, so that the header
@@ -222,7 +249,7 @@ export class App {
   /** @param {string} tenant */
   #chooseTenant(tenant) {
     this.#tenants.value = this.tenant; // reset the menu in case the user comes back, or stays because of unsaved edits
-    location.assign(`${location.pathname}${tenant && `?${new URLSearchParams({ tenant })}`}#${this.#section}`);
+    location.assign(`${location.pathname}${tenant && `?${new URLSearchParams({ tenant })}`}#${this.#section === 'feature' ? 'overview' : this.#section}`);
   }
 
   /** @param {KeyboardEvent} e */
@@ -248,6 +275,7 @@ export class App {
   /** signIn hides all cluster data and opens the sign-in dialog. @param {Problem} why */
   #signIn(why) {
     this.#stream.stop();
+    this.#visit.abort();
     clearInterval(this.#timer);
     for (const id of ['main', 'banner', 'session', 'nav', 'outcome']) byId(id).hidden = true;
     closeDialogs();

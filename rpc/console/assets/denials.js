@@ -1,107 +1,118 @@
 // The Denials section lists denied checkouts and their reasons, with totals for the selected period.
-import { h, setText, button, card, report, Rows } from './dom.js';
-import { GAP, number, plural, when, words } from './format.js';
+import { h, setText, setAttr, button, card, Rows } from './dom.js';
+import { instant, number, plural, when } from './format.js';
 import { get } from './api.js';
-import { tenantColumn } from './pools.js';
+import { now } from './clock.js';
+import { multiTenant, tenantColumn } from './pools.js';
+import { featureColumn, featurePage, userColumn, userPage } from './pages.js';
 import { Table } from './table.js';
 import { Filters, choice, setOptions, period, searchField } from './filters.js';
 import { reader } from './reader.js';
-import { download } from './csv.js';
+import { exportButton } from './export.js';
+import { DENIED, denialAdvice, denialCause } from './reasons.js';
 /** @import { App, View } from './app.js' */
 /** @import { Column } from './table.js' */
+/** @import { Filter } from './filters.js' */
 
 const PAGE = 50;
+const FEW = 10; // the number of denials on the page of a feature or user
 const TOP = 5;
-const MAX_EXPORTED = 50_000;
 
-/** @type {Record<string, string>} labels for the common reason codes */
-const REASONS = {
-  no_seats: 'no seats available',
-  no_feature: 'feature not licensed',
-  version: 'version not licensed',
-  license_expired: 'license expired',
-  not_started: 'license not yet valid',
-  excluded: 'excluded by policy',
-  not_included: 'not on the policy’s include list',
-  max_reached: 'policy limit reached',
-  reserved_for_others: 'free seats are reserved',
-  too_many_requested: 'more seats requested than licensed',
-  borrow_off: 'borrowing not allowed',
-  borrow_none_left: 'borrow limit reached',
-  borrow_too_long: 'borrow period too long',
-  sessions_exceeded: 'session limit reached',
-  overloaded: 'server overloaded',
-};
+/** @param {Api.Denial} d */
+const cause = (d) => (d.paid_by && d.reason === 'no_seats' ? `not enough ${d.paid_by} available` : denialCause(d.reason));
 
-/** @param {string} code */
-const reasonText = (code) => REASONS[code] ?? words(code);
+/** @param {Api.Denial} d */
+function outcome(d) {
+  if (d.served) return `granted at ${when(d.served)}`;
+  return d.retry ? 'retry' : 'true denial';
+}
 
 /** @param {App} app @returns {Column<Api.Denial>[]} */
 const columns = (app) => [
-  { name: 'Feature', text: (d) => d.feature, detail: (d) => d.version },
+  featureColumn(app),
   tenantColumn(app),
   { name: 'Time', text: (d) => when(d.time) },
-  { name: 'User', kind: 'name', text: (d) => d.user },
+  userColumn,
   { name: 'Host', kind: 'name', text: (d) => d.host },
   { name: 'Seats', kind: 'num', text: (d) => number(d.count) },
-  { name: 'Reason', kind: 'text', text: (d) => reasonText(d.reason), detail: (d) => `(${d.reason})` },
+  { name: 'Reason', kind: 'text line', text: cause, detail: (d) => `(${d.reason})` },
   { name: 'Retryable', text: (d) => (d.final ? 'no' : 'yes') },
-  { name: 'Granted at', text: (d) => when(d.served) },
+  { name: 'Outcome', text: outcome },
 ];
 
+/** @param {{denials: number, true_denials: number}} c */
+const counts = (c) => `${plural(c.true_denials, 'true denial')}, ${plural(c.denials, 'attempt')}`;
+
 /**
- * ranking lists the highest denial counts. Clicking an entry filters the table by it.
- * @param {string} title @param {(key: string) => void} choose
+ * recentDenials lists the newest denials of one feature or user.
+ * @param {App} app @param {() => Filter} filter
+ * @param {Column<Api.Denial>} [action] is given on a user's page, where the list also says what to do
  */
-function ranking(title, choose, name = (/** @type {string} */ key) => key || 'unspecified') {
+export function recentDenials(app, filter, action) {
+  const omitted = ['Tenant', 'Retryable', action ? 'User' : 'Feature'];
+  const kept = columns(app).filter((c) => !omitted.includes(c.name));
+  /** @type {Table<Api.Denial>} */
+  const table = new Table('Denials', action
+    ? [...kept.map((c) => ({ ...c, ...(c.name === 'Reason' && { detail: undefined }), ...(c.name === 'Host' && { kind: 'text' }) })),
+      { name: 'What to do', kind: 'text line', text: (d) => denialAdvice(d.reason) }, action]
+    : kept);
+  const count = h('span', { class: 'muted' });
+  /** @param {Api.DenialsResponse} answer */
+  function draw({ denials: found, totals, next_page_token: more }) {
+    table.set(found.toReversed());
+    setText(count, totals?.denials ? counts(totals) : '');
+    if (!found.length) return `No denials in this period.${action ? ' If a checkout failed anyway, run seatkeeper doctor on the user’s computer.' : ''}`;
+    return more && `Showing the newest ${FEW} attempts.`;
+  }
+  const ask = (/** @type {AbortSignal} */ signal) => get('/v1/denials', { ...filter(), totals: true, page_size: FEW }, signal);
+  return { count, ...reader(app, { call: 'GET /v1/denials', what: 'denials', ask, draw }, table.el) };
+}
+
+/**
+ * ranking lists the highest denial counts. Clicking a count filters the table by its entry.
+ * @param {string} title @param {(key: string) => void} choose
+ * @param {{name?: (key: string) => string, link?: (key: string) => string | false}} entry
+ */
+function ranking(title, choose, { name = (key) => key || 'unspecified', link }) {
   const list = h('ul');
-  let most = 1;
+  let all = 1;
   const rows = new Rows(list, (/** @type {Api.DenialCount} */ c) => c.key, ({ key }) => {
-    const count = h('span', { class: 'muted' });
-    const el = h('li', null, button(name(key), () => choose(key), 'other'), count);
+    const count = button('', () => choose(key), 'other');
+    const el = h('li', null, h('a', { text: name(key), href: link?.(key) || null }), count);
     return {
       el,
       update(c) {
-        setText(count, `${number(c.denials)} (${number(c.true_denials)} true)`);
-        el.style.setProperty('--share', String(c.denials / most));
+        setText(count, `${number(c.true_denials)} true, ${plural(c.denials, 'attempt')}`);
+        setAttr(count, 'aria-label', `Show only ${name(key)}: ${count.textContent}`);
+        el.style.setProperty('--share', String(c.denials / all));
       },
     };
   });
-  /** @param {Api.DenialCount[]} counts */
-  function set(counts = []) {
-    most = Math.max(1, ...counts.map((c) => c.denials));
-    rows.set(counts.slice(0, TOP));
+  /** @param {Api.DenialCount[] | undefined} entries @param {number | undefined} total */
+  function set(entries, total) {
+    all = total || 1;
+    rows.set(entries?.slice(0, TOP) ?? []);
   }
   return { el: h('div', null, h('h3', { text: title }), list), set };
-}
-
-/** @param {Partial<Api.DenialsRequest>} filter */
-async function save(filter) {
-  const found = [];
-  let token = '';
-  do {
-    const page = await get('/v1/denials', { ...filter, page_token: token });
-    found.unshift(...page.denials);
-    token = page.next_page_token;
-  } while (token && found.length < MAX_EXPORTED);
-  const fields = /** @type {const} */ (['time', 'tenant', 'feature', 'version', 'count', 'user', 'host', 'project', 'reason', 'served']);
-  download('denials.csv', [[...fields], ...found.map((d) => fields.map((name) => d[name]))]);
-  if (token) report(`The file contains only the newest ${number(found.length)} denials. To export all of them, run: seatkeeper denials -o csv`);
 }
 
 /** @param {App} app @returns {View} */
 export function denials(app) {
   const search = searchField('search', 'User, host or feature');
   const feature = choice('feature', { '': 'All features' });
-  const reason = choice('reason', { '': 'All reasons', ...REASONS });
-  const only = choice('only', { '': 'All denials', true: 'True denials' });
+  const reason = choice('reason', { '': 'All reasons', ...Object.fromEntries(Object.keys(DENIED).map((code) => [code, denialCause(code)])) });
+  const only = choice('only', { '': 'All attempts', true: 'True denials' });
   const days = period(7);
   const filters = new Filters({ Search: search, Feature: feature, Reason: reason, Show: only, ...days.fields }, () => goToPage([]));
   const narrow = (/** @type {string} */ id) => (/** @type {string} */ key) => {
     filters.restore(new URLSearchParams({ ...filters.params(), [id]: key }));
     goToPage([]);
   };
-  const [features, reasons, users] = [ranking('By feature', narrow('feature')), ranking('By reason', narrow('reason'), reasonText), ranking('By user', narrow('search'))];
+  // The totals do not say which tenant a name belongs to, so they have links only if the page shows one tenant.
+  const tenant = () => !multiTenant(app.status) && (app.status.pools[0]?.tenant ?? app.oneTenant);
+  const features = ranking('By feature', narrow('feature'), { link: (key) => tenant() && featurePage(app.status, { tenant: String(tenant()), feature: key }, days.params()) });
+  const reasons = ranking('By reason', narrow('reason'), { name: denialCause });
+  const users = ranking('By user', narrow('search'), { link: (key) => tenant() && userPage({ tenant: String(tenant()), user: key }, days.params()) });
   const rankings = h('div', { class: 'rankings' }, features.el, reasons.el, users.el);
   const table = new Table('Denials', columns(app));
   const count = h('span', { class: 'muted' });
@@ -112,9 +123,14 @@ export function denials(app) {
   let pages = [];
   let following = '';
   const filter = () => ({ tenant: app.tenant, search: search.value.trim(), feature: feature.value, reason: reason.value, only_true: Boolean(only.value), ...days.range() });
-  const ask = () => get('/v1/denials', { ...filter(), totals: true, page_size: PAGE, page_token: pages.at(-1) });
+  const ask = (/** @type {AbortSignal} */ signal) => get('/v1/denials', { ...filter(), totals: true, page_size: PAGE, page_token: pages.at(-1) }, signal);
   const list = reader(app, { call: 'GET /v1/denials', what: 'denials', ask, draw }, rankings, table.el, pager);
-  const csv = button('Download CSV', () => save(filter()).catch((err) => report(`Export failed: ${app.explain(err)}`)));
+  const csv = exportButton(app, {
+    name: 'denials',
+    fields: ['time', 'tenant', 'feature', 'version', 'count', 'user', 'host', 'project', 'reason', 'served', 'vendor', 'retry'],
+    filter: () => ({ ...filter(), to: filter().to || instant(now() + 1000) }), // a fixed end, so that new denials cannot prolong the export
+    page: (asked, token, signal) => get('/v1/denials', { ...asked, oldest_first: true, page_token: token }, signal).then((page) => ({ ...page, items: page.denials })),
+  });
 
   /** @param {string[]} tokens */
   function goToPage(tokens) {
@@ -127,17 +143,16 @@ export function denials(app) {
   function draw({ denials: found, totals, next_page_token: next }) {
     following = next;
     table.set(found.toReversed());
-    features.set(totals?.by_feature);
-    reasons.set(totals?.by_reason);
-    users.set(totals?.by_user);
+    features.set(totals?.by_feature, totals?.denials);
+    reasons.set(totals?.by_reason, totals?.denials);
+    users.set(totals?.by_user, totals?.denials);
     rankings.hidden = csv.hidden = !found.length;
     newer.disabled = !pages.length;
     older.disabled = !next;
     pager.hidden = newer.disabled && older.disabled;
-    setText(count, totals?.denials ? `${plural(totals.denials, 'denial')}, ${number(totals.true_denials)} true, ${plural(totals.users, 'user')}` : '');
-    const gap = totals?.truncated ? ` ${GAP}` : '';
-    if (found.length) return `A true denial is one where the user did not get the seat within the next hour.${gap}`;
-    return ([search, feature, reason, only].some((f) => f.value) ? 'No results.' : 'No denials in this period.') + gap;
+    setText(count, totals?.denials ? `${counts(totals)}, ${plural(totals.users, 'user')}` : '');
+    if (found.length) return 'A true denial is a request that did not get its seats within an hour. Its retries count only as attempts.';
+    return [search, feature, reason, only].some((f) => f.value) ? 'No results.' : 'No denials in this period.';
   }
 
   const allowed = app.may('GET /v1/denials');

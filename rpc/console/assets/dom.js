@@ -101,6 +101,22 @@ export function report(text) {
 export const card = (title, tools, ...kids) => h('section', { class: 'card', 'aria-label': title },
   h('div', { class: 'head' }, h('h2', { text: title }), h('div', { class: 'tools' }, tools)), kids);
 
+/** heading creates the title of a feature's or user's page. @param {string} name @param {string} kind @param {Child} tools */
+export const heading = (name, kind, tools) => h('div', { class: 'heading' }, h('div', null, h('p', { class: 'muted', text: kind }), h('h1', { text: name })), tools);
+
+/** tile creates a box with one prominent value. @param {string} label @param {HTMLElement} [foot] */
+export function tile(label, foot) {
+  const value = h('p', { class: 'value' });
+  const more = h('p', { class: 'muted' });
+  /** @param {string} answer @param {string | false} level @param {string} detail */
+  function set(answer, level, detail) {
+    setText(value, answer);
+    setAttr(value, 'data-level', level);
+    setText(more, detail);
+  }
+  return { el: h('section', { class: 'tile', 'aria-label': label }, h('h2', { text: label }), value, more, foot), set };
+}
+
 /** @param {string} text @param {() => unknown} click @param {string} [kind] */
 export const button = (text, click, kind) => h('button', { type: 'button', class: kind, text, on: { click } });
 

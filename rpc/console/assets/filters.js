@@ -1,7 +1,9 @@
 // Filter fields above a list. Each field's value is stored in the URL under the field's id.
 import { h, labelled } from './dom.js';
 import { now } from './clock.js';
-import { DAY, day, instant } from './format.js';
+import { DAY, QUARTER_HOUR, byName, day, instant } from './format.js';
+
+/** @typedef {{tenant: string, vendor?: string, feature?: string, user?: string, project?: string, from: string, to: string}} Filter */
 
 export const DEBOUNCE = 250; // milliseconds to wait after the last keystroke
 
@@ -30,7 +32,7 @@ export const choice = (id, options, preset = '') => h('select', { id },
  * @param {HTMLSelectElement} select @param {string[]} names
  */
 export function setOptions(select, names, chosen = select.value) {
-  const list = [...new Set([...names, chosen])].filter(Boolean).toSorted();
+  const list = [...new Set([...names, chosen])].filter(Boolean).toSorted(byName);
   const [first, ...rest] = select.options;
   if (list.join('\n') !== rest.map((o) => o.value).join('\n')) select.replaceChildren(first, ...list.map((x) => h('option', { value: x, text: x })));
   if (select.value !== chosen) select.value = chosen;
@@ -75,25 +77,47 @@ export class Filters {
   }
 }
 
-const PERIODS = { 1: 'Last 24 hours', 7: 'Last 7 days', 30: 'Last 30 days', 90: 'Last 90 days', 180: 'Last 180 days', 365: 'Last 365 days', dates: 'Custom range' };
+const PERIODS = {
+  1: 'Last 24 hours', 7: 'Last 7 days', 30: 'Last 30 days', 90: 'Last 90 days', 180: 'Last 180 days', 365: 'Last 12 months',
+  month: 'Last month', quarter: 'Last quarter', dates: 'Custom range',
+};
+
+/** daysOf returns the first and the last local date of a time range. @param {{from: string, to: string}} range */
+export const daysOf = ({ from, to }) => [day(Date.parse(from)), day(to ? Date.parse(to) - 1 : now())];
 
 /**
- * period creates the fields that select a time range, which is either the last N days or a range of local dates.
+ * bounds returns the start and the end of a period from PERIODS in local time. Every period starts on a quarter hour,
+ * because the server keeps summaries of those.
+ * @param {string} name @returns {[number, number]}
+ */
+function bounds(name) {
+  const today = new Date(now());
+  const [year, month] = [today.getFullYear(), today.getMonth()];
+  const startOf = (/** @type {number} */ m) => new Date(year, m, 1).getTime();
+  const quarter = month - (month % 3);
+  if (name === 'month') return [startOf(month - 1), startOf(month)];
+  if (name === 'quarter') return [startOf(quarter - 3), startOf(quarter)];
+  if (name === '365') return [new Date(year - 1, month, today.getDate()).getTime(), Infinity];
+  return [Math.floor((now() - Number(name) * DAY) / QUARTER_HOUR) * QUARTER_HOUR, Infinity];
+}
+
+/**
+ * period creates the fields that select a time range, which is one of PERIODS or a range of local dates.
  * @param {number} preset days
  */
 export function period(preset) {
   const days = choice('days', PERIODS, String(preset));
   const [first, last] = ['from', 'to'].map((id) => h('input', { type: 'date', id, max: '9999-12-31' }));
+  const dated = () => days.value === 'dates';
   return {
     fields: { Period: days, From: first, To: last },
+    /** params returns the URL parameters that select the same period on another page. @returns {Record<string, string>} */
+    params: () => ({ days: days.value, ...(dated() && { from: first.value, to: last.value }) }),
     // range returns the selected time range. It also shows or hides the date fields.
     range() {
-      const dated = days.value === 'dates';
-      showField(first, dated);
-      showField(last, dated);
-      if (!dated) return { from: instant(now() - Number(days.value) * DAY), to: '' };
-      const from = Date.parse(`${first.value || day(now() - preset * DAY)}T00:00`);
-      const to = Date.parse(`${last.value}T24:00`);
+      showField(first, dated());
+      showField(last, dated());
+      const [from, to] = dated() ? [Date.parse(`${first.value || day(now() - preset * DAY)}T00:00`), Date.parse(`${last.value}T24:00`)] : bounds(days.value);
       return { from: instant(from), to: to < now() ? instant(to) : '' };
     },
   };

@@ -7,7 +7,7 @@ import { confirm } from './dialog.js';
 /** @import { App } from './app.js' */
 /** @import { Finding } from './verdict.js' */
 
-const SHOWN = 5; // further findings are collapsed
+const PHONE = matchMedia('(max-width: 36rem)');
 const DATES = 2; // if there are more license expiry findings than this, they are collapsed into one row
 const LEVELS = { bad: 'Critical', warn: 'Warning', note: 'Info' };
 
@@ -86,11 +86,13 @@ export function findings(app) {
     const folded = dated.length > DATES;
     const rest = open.filter((f) => !folded || f.about !== 'licence');
     const urgent = dated.filter((f) => f.level === 'bad').length;
-    first.rows.set(rest.slice(0, SHOWN));
+    const shown = PHONE.matches ? 2 : 5; // further findings are collapsed, so that the seats stay in view
+    first.rows.set(rest.slice(0, shown));
     dates.set(folded ? dated : [], `${plural(dated.length, 'license')} expiring or expired${urgent ? `, ${number(urgent)} critical` : ''}`, dated[0]?.level);
-    more.set(rest.slice(SHOWN), `${number(rest.length - SHOWN)} more`);
+    more.set(rest.slice(shown), `${number(rest.length - shown)} more`);
     aside.set(noted, `${number(noted.length)} silenced`);
     el.hidden = !app.findings.length;
   }
+  PHONE.addEventListener('change', update);
   return { el, update };
 }

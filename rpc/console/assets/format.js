@@ -2,17 +2,33 @@
 import { now } from './clock.js';
 
 export const NO_LICENCE = 'No license is installed. Upload one on the Licenses page, or run: seatkeeper license apply FILE';
-export const GAP = 'Incomplete: this node has no data for part of the period.';
+export const UNKNOWN = 'unknown';
 export const DAY = 86400e3;
+export const QUARTER_HOUR = 900e3;
+export const ZONE = new Intl.DateTimeFormat().resolvedOptions().timeZone;
+export const MONTHS = ['Jan', 'Feb', 'Mar', 'Apr', 'May', 'Jun', 'Jul', 'Aug', 'Sep', 'Oct', 'Nov', 'Dec'];
 
 const plain = new Intl.NumberFormat('en', { maximumFractionDigits: 1 });
 const tenths = new Intl.NumberFormat('en', { minimumFractionDigits: 1, maximumFractionDigits: 1 });
+const cents = new Intl.NumberFormat('en', { minimumFractionDigits: 2, maximumFractionDigits: 2 });
+
+// byName compares names regardless of case, and the numbers in them by value.
+export const byName = new Intl.Collator('en', { numeric: true }).compare;
 
 /** @param {number | string} n the API sends 64-bit integers as strings */
 export const number = (n) => plain.format(typeof n === 'string' ? BigInt(n) : n);
 
 /** @param {number} n */
 export const decimal = (n) => tenths.format(n);
+
+/** percent formats a fraction of 1. @param {number} share */
+export const percent = (share) => `${decimal(share * 100)} %`;
+
+/** money formats an amount in an unspecified currency. It omits the decimals of a whole amount. @param {number} n */
+export const money = (n) => cents.format(n).replace(/\.00$/, '');
+
+/** @param {number} n */
+export const signedMoney = (n) => (n <= -0.005 ? '\u2212' : '') + money(Math.abs(n));
 
 /** @param {number} n */
 export const unlessZero = (n) => (n ? number(n) : '');
@@ -66,11 +82,19 @@ export const minute = (t) => local(t).slice(11, 19);
 /** instant formats a time for the API, as RFC 3339 in UTC. @param {number} t */
 export const instant = (t) => `${new Date(t).toISOString().slice(0, 19)}Z`;
 
+/** stamp formats an RFC 3339 time in local time, with its date. @param {string} text */
+export const stamp = (text) => `${day(Date.parse(text))} ${hour(Date.parse(text))}`;
+
+/** monthName turns "2026-02" into "Feb 2026". @param {string} month */
+export const monthName = (month) => `${MONTHS[Number(month.slice(5)) - 1]} ${month.slice(0, 4)}`;
+
 /**
- * moment formats a time for a chart that spans width milliseconds. It includes seconds only for short spans.
+ * moment formats a time for a chart that spans width milliseconds. It includes seconds only for short spans, and
+ * only the date for long ones.
  * @param {number} t @param {number} width
  */
 export function moment(t, width) {
+  if (width > 70 * DAY) return day(t);
   const text = (width < 600e3 ? minute : hour)(t);
   return day(t) === day(now()) ? text : `${day(t)} ${text}`;
 }

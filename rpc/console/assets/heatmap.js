@@ -1,18 +1,17 @@
 // A heatmap of usage by weekday and hour in local time. It is a table whose cells are shaded by value.
 import { h, card } from './dom.js';
-import { decimal, number, two } from './format.js';
+import { ZONE, decimal, number, two } from './format.js';
 import { get } from './api.js';
 import { choice } from './filters.js';
 import { reader } from './reader.js';
 /** @import { App } from './app.js' */
-/** @import { Filter } from './usage.js' */
+/** @import { Filter } from './filters.js' */
 
 const WEEKDAYS = ['Mon', 'Tue', 'Wed', 'Thu', 'Fri', 'Sat', 'Sun'];
 const MEASURES = { mean: 'Average concurrent use', peak: 'Peak concurrent use', denials: 'True denials' };
 
 /** @param {App} app @param {() => Filter} filter */
 export function heatmap(app, filter) {
-  const zone = new Intl.DateTimeFormat().resolvedOptions().timeZone;
   const measure = choice('measure', MEASURES);
   measure.setAttribute('aria-label', 'Heatmap metric');
   const body = h('tbody');
@@ -34,9 +33,9 @@ export function heatmap(app, filter) {
     }
     body.replaceChildren(...WEEKDAYS.map((text, i) => h('tr', null, h('th', { scope: 'row', text }), cells.filter((c) => c.weekday === i + 1).map(cell))));
     const top = cells.find((c) => most && c[field] === most);
-    return `${top ? `Highest on ${WEEKDAYS[top.weekday - 1]} at ${two(top.hour)}:00 (${number(most)}).` : 'None in this period.'} Time zone: ${zone}.`;
+    return `${top ? `Highest on ${WEEKDAYS[top.weekday - 1]} at ${two(top.hour)}:00 (${number(most)}).` : 'None in this period.'} Time zone: ${ZONE}.`;
   }
-  const ask = () => get('/v1/usage/heatmap', { ...filter(), zone });
+  const ask = (/** @type {AbortSignal} */ signal) => get('/v1/usage/heatmap', { ...filter(), zone: ZONE }, signal);
   const week = reader(app, { call: 'GET /v1/usage/heatmap', what: 'usage', ask, draw(answer) { cells = answer.cells; return shade(); } }, grid);
   measure.addEventListener('change', () => week.remark(shade()));
   return { el: card('Weekly pattern', measure, week.el), load: week.load };

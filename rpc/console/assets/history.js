@@ -3,20 +3,22 @@
 // takes two points.
 import { get } from './api.js';
 import { now } from './clock.js';
-import { DAY, hour, instant } from './format.js';
+import { DAY, QUARTER_HOUR, hour, instant } from './format.js';
 import { counted, grouped, sum, versionKey } from './pools.js';
+import { blanks, created } from './coverage.js';
+import { toPoint } from './chart.js';
 /** @import { App } from './app.js' */
 /** @import { Point, Series } from './chart.js' */
 
 const MAX_POINTS = 3000; // per feature version
 const MAX_VERSIONS = 500;
-const STEP = 300e3; // the resolution of the usage records; it is multiplied by the number of pools in hundreds, rounded up
+const POOLS_PER_STEP = 300; // the step of the recorded usage is a quarter hour for each this many pools
 
 export class History {
   /** @type {Map<string, Point[]>} */
   seen = new Map();
   since = 0;
-  /** @type {{from: number, points: Map<string, Api.ConcurrencyPoint[]>, source: string} | undefined} */
+  /** @type {{from: number, points: Map<string, Api.ConcurrencyPoint[]>, source: string, coverage: Api.Coverage | null} | undefined} */
   records;
 
   // resume discards the live data after a disconnect, because only the usage records can fill the gap.
@@ -35,7 +37,7 @@ export class History {
       const [used, total] = [sum(pools, (p) => p.in_use), sum(pools.filter(counted), (p) => p.total)];
       if (points.at(-1)?.used !== used || points.at(-1)?.total !== total) points.push({ t, used, total });
       if (points.length > MAX_POINTS) { // merge the two oldest points and keep their peak
-        points[0].used = Math.max(points[0].used, points[1].used);
+        points[0].used = Math.max(points[0].used ?? 0, points[1].used ?? 0);
         points.splice(1, 1);
       }
     }
@@ -48,16 +50,18 @@ export class History {
       this.add(app.status.pools);
     }
     if (this.records || !app.may('GET /v1/usage/concurrency')) return;
-    const age = Number(app.status.cluster_time_ms) + STEP;
-    const from = now() - Math.min(DAY, age);
-    const step = STEP * Math.ceil((app.status.pools.length + 1) / 100);
+    const step = QUARTER_HOUR * Math.ceil((app.status.pools.length + 1) / POOLS_PER_STEP);
+    const start = Math.floor((now() - DAY) / QUARTER_HOUR) * QUARTER_HOUR;
     try {
-      const answer = await get('/v1/usage/concurrency', { tenant: app.tenant, from: instant(from), step_ms: String(step), by_version: true });
-      const source = `${age < DAY ? 'since the cluster was created' : 'last 24 hours'}, ${answer.truncated ? 'incomplete on this node' : 'from usage records'}`;
-      this.records = { from, source, points: grouped(answer.points, versionKey) };
+      const { points, coverage } = await get('/v1/usage/concurrency', { tenant: app.tenant, from: instant(start), step_ms: String(step), by_version: true }, app.leaving);
+      const source = `${created(coverage) ? 'since the cluster was created' : 'last 24 hours'}, from usage records`;
+      this.records = { from: created(coverage) || start, source, coverage, points: grouped(points, versionKey) };
     } catch { /* the charts show live data only, and their heading says so */ }
     app.redraw();
   }
+
+  /** @param {Api.PoolStatus} pool */
+  wasUsed(pool) { return Boolean(this.records?.points.has(versionKey(pool)) || this.seen.get(versionKey(pool))?.some((p) => p.used)); }
 
   source() { return this.records?.source ?? `live data since ${hour(this.since)}`; }
 
@@ -65,8 +69,9 @@ export class History {
   day(pool) {
     const seen = this.seen.get(versionKey(pool)) ?? [{ t: now(), used: pool.in_use, total: counted(pool) ? pool.total : 0 }];
     if (!this.records) return { points: seen, from: this.since, until: now() };
-    const [{ from }, { total }] = [this.records, seen[0]];
-    const before = this.records.points.get(versionKey(pool))?.map((p) => ({ t: Date.parse(p.start), used: p.peak, total })) ?? [{ t: from, used: 0, total }];
-    return { points: [...before.filter((p) => p.t < seen[0].t), ...seen], from, until: now() };
+    const { from, points, coverage } = this.records;
+    const before = points.get(versionKey(pool))?.map(toPoint) ?? [{ t: from, used: 0, total: 0 }];
+    const gaps = blanks(coverage).map(([start, end]) => /** @type {[number, number]} */ ([start, Math.min(end, seen[0].t)]));
+    return { points: [...before.filter((p) => p.t < seen[0].t), ...seen], from, until: now(), blanks: gaps };
   }
 }

@@ -4,38 +4,40 @@ import { NO_LICENCE, joined, number, plural, seats, span, when } from './format.
 import { get } from './api.js';
 import { now } from './clock.js';
 import { multiTenant, tenantColumn } from './pools.js';
+import { featureColumn, urlOf, userColumn } from './pages.js';
 import { Table, actionColumn } from './table.js';
 import { Filters, choice, setOptions, searchField, showField } from './filters.js';
 import { reader } from './reader.js';
+import { exportButton } from './export.js';
 import { revokeLease } from './takeback.js';
 /** @import { App, View } from './app.js' */
 /** @import { Column } from './table.js' */
 
 const STATES = ['active', 'expiring', 'borrowed', 'lingering', 'quarantined'];
 const SIZES = [50, 100, 250, 1000];
+const FEW = 10; // the number of leases on the page of a feature or user
 /** @type {Record<string, string>} maps sort keys in the URL to the API's names, where they differ */
-const ORDERS = { seats: 'count', due: 'remaining' };
+const ORDERS = { seats: 'count' };
 
-/** @param {Api.LeaseEntry} l */
+/** due says when a lease ends. It returns '' for a lease that its heartbeats keep active. @param {Api.LeaseEntry} l */
 function due(l) {
-  if (l.until) return `expires ${when(l.until)}`;
-  if (l.state === 'expiring') return `expires in ${span(l.grace_ms)}`;
-  return `${l.state === 'lingering' ? 'released' : 'heartbeat'} in ${span(l.remaining_ms)}`;
+  if (l.until) return `until ${when(l.until)}`;
+  if (l.state === 'expiring') return `in ${span(l.grace_ms)}`;
+  return l.state === 'lingering' ? `for ${span(l.remaining_ms)}` : '';
 }
 
 /** @param {App} app @returns {Column<Api.LeaseEntry>[]} */
 const columns = (app) => [
-  { name: 'Feature', by: 'feature', text: (l) => l.feature, detail: (l) => l.version },
-  { name: 'User', kind: 'name', by: 'user', text: (l) => l.user },
+  { ...featureColumn(app), by: 'feature' },
+  { ...userColumn, by: 'user' },
   { name: 'Host', kind: 'name', by: 'host', text: (l) => l.host },
-  { name: 'Display', kind: 'name', by: 'display', text: (l) => l.display },
+  { name: 'Project', kind: 'name', optional: true, text: (l) => l.project },
   { ...tenantColumn(app), by: 'tenant' },
   { name: 'Seats', by: 'seats', text: (l) => number(l.count), hint: (l) => `seats ${seats(l.seats)}`,
-    detail: (l) => joined(l.sharers && `shared by ${number(l.sharers + 1)}`, l.overdraft && 'overdraft') },
-  { name: 'State', by: 'state', text: (l) => l.state, level: (l) => (l.state === 'quarantined' ? 'bad' : l.state === 'expiring' && 'warn') },
-  { name: 'Deadline', by: 'due', text: due },
-  { name: 'Since', kind: 'num', by: 'since', text: (l) => when(l.since), hint: (l) => `held for ${span(now() - Date.parse(l.since))}` },
-  { name: 'Handle', kind: 'num', by: 'handle', text: (l) => String(l.handle) },
+    detail: (l) => joined(l.draw && `(${number(l.draw.seats)} of ${l.draw.feature})`, l.sharers && `shared by ${number(l.sharers + 1)}`, l.overdraft && 'overdraft') },
+  { name: 'State', by: 'state', text: (l) => l.state, detail: due, level: (l) => (l.state === 'quarantined' ? 'bad' : l.state === 'expiring' && 'warn') },
+  { name: 'Since', kind: 'num', by: 'since', text: (l) => when(l.since) },
+  { name: 'Duration', kind: 'num', text: (l) => span(now() - Date.parse(l.since)) },
   actionColumn('Revoke…', {
     shown: () => app.may('POST /v1/kill'),
     label: (l) => `Revoke ${l.feature} from ${l.user || 'its holder'} on ${l.host || 'an unknown host'}, handle ${l.handle}`,
@@ -43,9 +45,36 @@ const columns = (app) => [
   }),
 ];
 
+/** @param {Api.LeaseTotals} totals */
+const summary = (totals) => `${plural(totals.leases, 'lease')}, ${plural(totals.seats, 'seat')}, ${plural(totals.users, 'user')}`;
+
+/**
+ * holders lists the oldest current leases of one feature or user.
+ * @param {App} app @param {Partial<Api.LeasesRequest>} subject
+ * @param {(l: Api.LeaseEntry) => boolean} named reports whether a lease's row must name its feature
+ */
+export function holders(app, subject, named) {
+  const omitted = ['Tenant', subject.user && 'User'];
+  const [feature, ...rest] = columns(app).filter((c) => !omitted.includes(c.name) || !c.name);
+  const table = new Table('Leases', [{ ...feature, shown: (all) => all.some(named) }, ...rest], { key: (l) => l.id });
+  const count = h('span', { class: 'muted' });
+  const all = h('a', { text: 'All leases', hidden: true,
+    href: urlOf('allocations', { feature: subject.feature ?? '', search: subject.user ?? '', tenant: multiTenant(app.status) ? subject.tenant ?? '' : '' }) });
+  /** @param {Api.LeasesResponse} answer */
+  function draw({ leases: found, totals }) {
+    table.set(found);
+    all.hidden = !found.length;
+    setText(count, totals?.leases ? summary(totals) : '');
+    if (!found.length) return 'No seats are checked out.';
+    return Number(totals?.leases) > FEW ? `Showing the ${FEW} oldest leases.` : '';
+  }
+  const ask = (/** @type {AbortSignal} */ signal) => get('/v1/leases', { ...subject, stale: app.frame.stale, sort: 'since', page_size: FEW, totals: true }, signal);
+  return { tools: [count, all], ...reader(app, { call: 'GET /v1/leases', what: 'leases', ask, draw }, table.el) };
+}
+
 /** @param {App} app @returns {View} */
 export function leases(app) {
-  const search = searchField('search', 'User, host, display, feature or handle');
+  const search = searchField('search', 'User, host, project, feature or handle');
   const feature = choice('feature', { '': 'All features' });
   const tenant = choice('tenant', { '': 'All tenants' });
   const state = choice('state', { '': 'All states', ...Object.fromEntries(STATES.map((x) => [x, x])) });
@@ -57,6 +86,13 @@ export function leases(app) {
   const next = button('Next', () => goToPage(page + 1, true));
   const pager = h('div', { class: 'pager', role: 'navigation', 'aria-label': 'Lease pages' }, back, next);
   const list = reader(app, { call: 'GET /v1/leases', what: 'leases', ask, draw }, table.el, pager);
+  const csv = exportButton(app, {
+    name: 'leases',
+    fields: ['handle', 'tenant', 'vendor', 'feature', 'version', 'count', 'user', 'host', 'display', 'project', 'state', 'since', 'until'],
+    filter,
+    page: (asked, token, signal) => get('/v1/leases', { ...asked, page_token: token }, signal).then((answer) => ({ ...answer, items: answer.leases })),
+  });
+  csv.hidden = true;
   let page = 1;
   let taken = '';
   const offset = () => (page - 1) * Number(size.value);
@@ -68,11 +104,16 @@ export function leases(app) {
     list.load();
   }
 
-  function ask() {
-    return get('/v1/leases', {
-      search: search.value.trim(), feature: feature.value, tenant: tenant.value || app.tenant, state: state.value, stale: app.frame.stale,
-      sort: (table.turned ? '-' : '') + (ORDERS[table.by] ?? table.by), page_size: Number(size.value), offset: offset(), totals: true,
-    });
+  function filter() {
+    return {
+      search: search.value.trim(), feature: feature.value, include_drawn: Boolean(feature.value), tenant: tenant.value || app.tenant, state: state.value,
+      stale: app.frame.stale, sort: (table.turned ? '-' : '') + (ORDERS[table.by] ?? table.by),
+    };
+  }
+
+  /** @param {AbortSignal} signal */
+  function ask(signal) {
+    return get('/v1/leases', { ...filter(), page_size: Number(size.value), offset: offset(), totals: true }, signal);
   }
 
   /** @param {Api.LeasesResponse} answer */
@@ -80,11 +121,12 @@ export function leases(app) {
     const all = totals?.leases ?? found.length;
     if (!found.length && page > 1) goToPage(Math.min(page - 1, Math.ceil(all / Number(size.value)))); // this page no longer has any rows
     table.set(found);
+    csv.hidden = !found.length;
     back.disabled = page === 1;
     next.disabled = offset() + found.length >= all;
     pager.hidden = back.disabled && next.disabled;
     const range = pager.hidden ? '' : `${number(offset() + 1)}–${number(offset() + found.length)} of `;
-    setText(count, totals?.leases ? `${range}${plural(all, 'lease')}, ${plural(Number(totals.seats), 'seat')}, ${plural(totals.users, 'user')}` : '');
+    setText(count, totals?.leases ? range + summary(totals) : '');
     if (found.length && !totals) return 'The leader runs an older release. Until it is upgraded, only the first page is shown, and it is not sorted.';
     if (found.length) return app.may('POST /v1/kill') ? '' : `Revoking a lease requires the operator role. You are signed in as ${app.frame.who.role}.`;
     if (!app.status.pools.length) return NO_LICENCE;
@@ -92,7 +134,7 @@ export function leases(app) {
   }
 
   return {
-    parts: [card('Leases', count, app.may('GET /v1/leases') && filters.el, list.el)],
+    parts: [card('Leases', [count, csv], app.may('GET /v1/leases') && filters.el, list.el)],
     every: 3000,
     load: list.load,
     show(params) {

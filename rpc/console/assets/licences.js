@@ -1,8 +1,9 @@
 // The Licenses section lists the installed licenses and highlights those that expire soon.
 import { h, setText, card } from './dom.js';
-import { NO_LICENCE, dayIn, howSoon, joined, lastDay, number, plural, setting, words } from './format.js';
+import { NO_LICENCE, byName, dayIn, howSoon, joined, lastDay, number, plural, setting, words } from './format.js';
 import { get } from './api.js';
 import { ending, endsOf, tenantColumn, today } from './pools.js';
+import { featurePage } from './pages.js';
 import { Table } from './table.js';
 import { Filters, matches, searchField } from './filters.js';
 import { reader } from './reader.js';
@@ -28,7 +29,7 @@ function levelOf(status, tenant, line) {
 
 /** @param {App} app @returns {Column<Line>[]} */
 const columns = (app) => [
-  { name: 'Feature', text: (l) => l.feature, detail: (l) => l.version },
+  { name: 'Feature', text: (l) => l.feature, detail: (l) => l.version, link: (l) => featurePage(app.status, { ...l, vendor: l.licence.vendor }) },
   tenantColumn(app),
   { name: 'Seats', kind: 'num', text: (l) => (l.count ? number(l.count) : 'uncounted') },
   { name: 'Expires', kind: 'ends', text: (l) => lastDay(l.expiry, l.lineage?.tz), level: (l) => l.level },
@@ -47,14 +48,14 @@ export function licences(app) {
   const count = h('span', { class: 'muted' });
   const search = searchField('filter', 'Filter entries');
   const filters = new Filters({ 'Filter license entries': search }, () => { app.address(filters.params()); list.load(); });
-  const list = reader(app, { call: 'GET /v1/licenses', what: 'licenses', ask: () => get('/v1/licenses', { tenant: app.tenant }), draw }, table.el);
+  const list = reader(app, { call: 'GET /v1/licenses', what: 'licenses', ask: (signal) => get('/v1/licenses', { tenant: app.tenant }, signal), draw }, table.el);
   let ends = '';
 
   /** @param {Api.LicenseListResponse} answer */
   function draw({ licenses }) {
     const lines = licenses.flatMap((licence) => licence.features.map((l) => ({ ...l, licence, tenant: licence.tenant, level: levelOf(app.status, licence.tenant, l) })));
     const matching = lines.filter((l) => matches(search.value, l.feature, l.version, l.serial, l.licence.id, l.licence.vendor, l.tenant, l.state));
-    table.set(matching.toSorted((a, b) => (a.expiry || 'never').localeCompare(b.expiry || 'never') || a.feature.localeCompare(b.feature)), SHOWN);
+    table.set(matching.toSorted((a, b) => (a.expiry || 'never').localeCompare(b.expiry || 'never') || byName(a.feature, b.feature)), SHOWN);
     const due = lines.filter((l) => l.level).length;
     setText(count, joined(licenses.length && `${number(licenses.length)} installed`, due && `${plural(due, 'entry', 'entries')} to renew`));
     if (!matching.length) return lines.length ? 'No results.' : NO_LICENCE;

@@ -1,13 +1,14 @@
 // The capacity planning card. Like "seatkeeper plan", it replays recorded demand against different seat counts.
 import { h, setText, card, labelled } from './dom.js';
-import { GAP, decimal, joined, number, plural, signed, when } from './format.js';
+import { decimal, joined, money, number, percent, plural, signed, stamp } from './format.js';
 import { post } from './api.js';
 import { counted, featureKey, multiTenant } from './pools.js';
 import { Table } from './table.js';
 import { choice, setOptions } from './filters.js';
+import { coverageNotice } from './coverage.js';
 import { meter } from './chart.js';
 /** @import { App } from './app.js' */
-/** @import { Filter } from './usage.js' */
+/** @import { Filter } from './filters.js' */
 
 const TITLE = 'Capacity planning';
 const MAX_COUNTS = 32;
@@ -24,61 +25,91 @@ function countsOf(text) {
   return counts;
 }
 
+/** @param {Api.PlanResponse} answer */
+function verdict({ recommended, recommended_high: high, target_percent: target }) {
+  const goal = `denials below ${target} %`;
+  if (!recommended) return `no seat count keeps ${goal}`;
+  if (high > recommended) return `${number(recommended)} to ${number(high)} seats keep ${goal}`;
+  return `${plural(recommended, 'seat keeps', 'seats keep')} ${goal}`;
+}
+
 /** @param {string} feature @param {Api.PlanResponse} answer */
-function result(feature, { outcomes, licensed, recommended, recorded, requests, people, from, to, notes }) {
-  const worst = Math.max(...outcomes.map((o) => o.refused));
+function result(feature, answer) {
+  const { outcomes, licensed, recommended, recommended_high: high, recommended_interactive: interactive } = answer;
   const priced = () => outcomes.some((o) => o.cost);
   /** @type {Table<Api.PlanOutcome>} */
   const table = new Table('Results by seat count', [
     { name: 'Seats', text: (o) => number(o.seats), level: (o) => o.seats === recommended && 'ok',
-      detail: (o) => joined(o.seats === licensed && 'licensed', o.seats === recommended && 'recommended') },
-    { name: 'Relative denials', kind: 'wide', make: () => meter((o) => o.refused / worst) },
-    { name: 'Denied', kind: 'num', text: (o) => number(o.refused), detail: (o) => `(${decimal(o.refused_percent)} %)` },
+      detail: (o) => joined(o.seats === licensed && 'licensed', o.seats === recommended && 'recommended', high > recommended && o.seats === high && 'upper estimate') },
+    { name: 'Share denied', kind: 'wide', make: () => meter((o) => o.refused_percent / 100, (o) => percent(o.refused_percent / 100)) },
+    { name: 'Denied', kind: 'num', text: (o) => number(o.refused) },
+    { name: 'Interactive requests denied', kind: 'num', shown: () => interactive > 0, text: (o) => percent(o.interactive_refused_percent / 100) },
     { name: 'Users denied', kind: 'num', text: (o) => number(o.people_refused) },
+    { name: 'User-days with a denial', kind: 'num', text: (o) => percent(o.user_days_refused_percent / 100) },
     { name: 'Hours waited', kind: 'num', text: (o) => decimal(o.hours_waited) },
     { name: 'Unused seat hours', kind: 'num', text: (o) => number(Math.round(o.seat_hours_unused)) },
-    { name: 'Cost', kind: 'num', shown: priced, text: (o) => number(o.cost) },
+    { name: 'Cost', kind: 'num', shown: priced, text: (o) => money(o.cost) },
     { name: 'Cost change', kind: 'num', shown: priced, text: (o) => signed(o.cost_change) },
   ]);
+  table.el.classList.add('dense');
   table.set(outcomes);
-  const verdict = recommended ? `${plural(recommended, 'seat keeps', 'seats keep')} denials below 1 %` : 'no seat count keeps denials below 1 %';
-  const basis = `Based on ${plural(requests, 'request')} by ${plural(people, 'user')} from ${when(from)} to ${when(to)}. Actual denials: ${number(recorded?.refused ?? 0)}.`;
-  return [h('p', { class: 'verdict', text: `${feature}: ${verdict}; ${number(licensed)} licensed.` }), table.el, h('p', { class: 'empty', text: [basis, ...notes].join(' ') })];
+  const basis = `Based on ${plural(answer.requests, 'request')} by ${plural(answer.people, 'user')} from ${stamp(answer.from)} to ${stamp(answer.to)}, `
+    + `with ${plural(answer.retries, 'retry', 'retries')} and ${plural(answer.true_denials, 'true denial')}.`;
+  return [h('p', { class: 'verdict', text: `${feature}: ${verdict(answer)}; ${number(licensed)} licensed.` }), table.el,
+    h('ul', { class: 'notes' }, [basis, ...answer.notes].map((text) => h('li', { text })))];
 }
 
 /** @param {App} app @param {() => Filter} filter */
 export function plan(app, filter) {
-  if (!app.may('POST /v1/plan')) return { el: card(TITLE, null, h('p', { class: 'empty', text: app.deniedMessage('capacity plans') })), update() {} };
+  if (!app.may('POST /v1/plan')) return { el: card(TITLE, null, h('p', { class: 'empty', text: app.deniedMessage('capacity plans') })), update() {}, reset() {} };
   const feature = choice('plan-feature', { '': 'Select a feature' });
   feature.required = true;
   const seats = h('input', { id: 'plan-seats', placeholder: 'e.g. 6..14', autocomplete: 'off' });
   seats.addEventListener('input', () => seats.setCustomValidity(countsOf(seats.value) ? '' : `Enter a range (6..14) or a list (5, 10, 20) of at most ${MAX_COUNTS} seat counts.`));
+  const target = h('input', { id: 'plan-target', type: 'number', min: 0.01, max: 99.99, step: 0.01, value: 1, required: true });
   const price = h('input', { id: 'plan-price', type: 'number', min: 0, step: 'any', placeholder: 'optional' });
   const start = h('button', { type: 'submit', class: 'main', text: 'Simulate' });
-  const form = h('form', { class: 'filters' }, labelled('Feature', feature), labelled('Seat counts', seats), labelled('Price per seat', price), start);
-  const progress = h('p', { class: 'empty', role: 'status', text: 'Replays the checkout requests of the selected period against different seat counts.' });
+  const form = h('form', { class: 'filters' }, labelled('Feature', feature), labelled('Seat counts', seats), labelled('Denial target in %', target), labelled('Price per seat', price), start);
+  const progress = h('p', { class: 'empty', role: 'status' });
   const shown = h('div', { 'aria-live': 'polite' });
+  const covered = coverageNotice();
+  const el = card(TITLE, null, form, covered.el, shown, progress);
   const nameOf = (/** @type {Api.PoolStatus} */ p) => (multiTenant(app.status) ? featureKey(p) : p.feature);
+  const offer = (chosen = feature.value) => setOptions(feature, app.status.pools.filter(counted).map(nameOf), chosen);
+  let running = new AbortController();
 
-  async function replay() {
+  /** @param {AbortSignal} signal */
+  async function replay(signal) {
     const name = feature.value;
     const pool = app.status.pools.find((p) => nameOf(p) === name);
     const { from, to } = filter();
-    const request = { tenant: pool?.tenant, feature: pool?.feature ?? name, from, to, seats: countsOf(seats.value) ?? [], price: Number(price.value) };
+    const request = { tenant: pool?.tenant, feature: pool?.feature ?? name, from, to, seats: countsOf(seats.value) ?? [], price: Number(price.value), target_percent: Number(target.value) };
     let answer;
     do { // each call waits up to a second; repeating the same request continues the computation
       setText(progress, `Simulating… ${answer ? `${answer.replayed} done` : ''}`);
-      answer = await post('/v1/plan', request);
+      answer = await post('/v1/plan', request, signal);
     } while (!answer.done);
-    setText(progress, [!answer.requests && `No requests for ${name} in this period.`, answer.truncated && GAP].filter(Boolean).join(' '));
+    covered.set(answer.coverage);
+    setText(progress, answer.requests ? '' : `No requests for ${name} in this period.`);
     if (answer.requests) shown.append(...result(name, answer));
   }
-  form.addEventListener('submit', async (e) => {
-    e.preventDefault();
-    start.disabled = true;
+
+  /** reset stops the simulation and removes its result, which belongs to another period. @param {string | null} [chosen] the feature to select */
+  function reset(chosen) {
+    running.abort();
+    running = new AbortController();
     shown.replaceChildren();
-    await replay().catch((err) => setText(progress, `Simulation failed: ${app.explain(err)}`));
-    start.disabled = false;
+    covered.set(null);
+    setText(progress, 'Replays the checkout requests of the selected period against different seat counts.');
+    if (!chosen) return;
+    offer(chosen);
+    start.focus();
+  }
+  form.addEventListener('submit', (e) => {
+    e.preventDefault();
+    reset();
+    const signal = AbortSignal.any([running.signal, app.leaving]);
+    replay(signal).catch((err) => signal.aborted || setText(progress, `Simulation failed: ${app.explain(err)}`));
   });
-  return { el: card(TITLE, null, form, shown, progress), update: () => setOptions(feature, app.status.pools.filter(counted).map(nameOf)) };
+  return { el, reset, update: () => offer() };
 }

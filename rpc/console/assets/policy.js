@@ -3,6 +3,7 @@ import { h, setText, button, card } from './dom.js';
 import { joined, unlessZero, words } from './format.js';
 import { get } from './api.js';
 import { multiTenant } from './pools.js';
+import { featurePage, userPage } from './pages.js';
 import { Table } from './table.js';
 import { reader } from './reader.js';
 import { amount, features, ofVendor, whom } from './rules.js';
@@ -16,8 +17,8 @@ export function policy(app) {
   /** @type {Table<Api.PolicyRule>} */
   const rules = new Table('Rules', [
     { name: 'Rule', text: (r) => words(r.kind) },
-    { name: 'Feature', kind: 'text', text: features },
-    { name: 'Applies to', kind: 'text', text: whom },
+    { name: 'Feature', kind: 'text', text: features, link: (r) => featurePage(app.status, { ...r, tenant: app.oneTenant }) },
+    { name: 'Applies to', kind: 'text', text: whom, link: (r) => (r.who_type === 'user' && !/[*?]/.test(r.who) ? userPage({ tenant: app.oneTenant, user: r.who }) : '') },
     { name: 'Value', kind: 'text', text: amount },
   ]);
   /** @type {Table<Api.PolicyGroup>} */
@@ -31,7 +32,7 @@ export function policy(app) {
   groupCard.hidden = true;
   const whose = h('span', { class: 'muted' });
   const editor = new PolicyEditor(app);
-  const list = reader(app, { call: 'GET /v1/policy', what: 'the policy', ask: () => get('/v1/policy', { tenant: app.oneTenant }), draw }, rules.el);
+  const list = reader(app, { call: 'GET /v1/policy', what: 'the policy', ask: (signal) => get('/v1/policy', { tenant: app.oneTenant }, signal), draw }, rules.el);
 
   /** @param {Api.PolicyGetResponse} answer */
   function draw(answer) {

@@ -7,14 +7,19 @@ const URGENT = 7 * DAY;
 
 /** @param {{tenant: string, feature: string}} p */
 export const featureKey = (p) => `${p.tenant}/${p.feature}`;
-/** @param {{tenant: string, feature: string, version: string}} p */
-export const versionKey = (p) => `${featureKey(p)}/${p.version}`;
+/** productKey keeps apart the features of two vendors that have the same name. @param {{tenant: string, vendor: string, feature: string}} p */
+export const productKey = (p) => `${p.vendor}/${featureKey(p)}`;
+/** @param {{tenant: string, vendor: string, feature: string, version: string}} p */
+export const versionKey = (p) => `${productKey(p)} ${p.version}`;
 
 /** counted reports whether a pool has a limited number of seats. @param {Api.PoolStatus} p */
 export const counted = (p) => p.total > 0 && !p.uncounted;
 
 /** @param {Api.PoolStatus} p */
 export const free = (p) => p.free ?? Math.max(0, p.total - p.in_use - p.reserved - p.held_back);
+
+/** unpaid counts the idle seats of a pool for which too few license tokens or suite seats are left. @param {Api.PoolStatus} p */
+export const unpaid = (p) => (p.draw && counted(p) ? Math.max(0, p.total - p.in_use - p.reserved - p.held_back - free(p)) : 0);
 
 /**
  * endsOf returns the expiries of a pool's seats. A leader on an older release reports neither free seats nor
@@ -57,9 +62,6 @@ export const tenantColumn = (app) => ({
   text: (/** @type {{tenant: string}} */ item) => item.tenant,
   shown: (/** @type {{tenant: string}[]} */ items) => multiTenant(app.status, items),
 });
-
-/** allocationsOf returns the URL of the list of a pool's leases. @param {Api.StatusResponse} status @param {Api.PoolStatus} p */
-export const allocationsOf = (status, p) => `#allocations?${new URLSearchParams({ feature: p.feature, ...(multiTenant(status) && { tenant: p.tenant }) })}`;
 
 /** today returns the time that the cluster uses to check license dates. @param {Api.StatusResponse} status */
 export const today = (status) => Date.parse(status.calendar) || now();

@@ -3,30 +3,47 @@ import { h, card, facts } from './dom.js';
 import { number, span, unlessZero, when } from './format.js';
 import { call, get } from './api.js';
 import { multiTenant, tenantColumn } from './pools.js';
+import { featurePage, userColumn } from './pages.js';
 import { Table, actionColumn } from './table.js';
 import { reader } from './reader.js';
 import { confirm } from './dialog.js';
 /** @import { App, View } from './app.js' */
+/** @import { Column } from './table.js' */
 
 const MAX_ROWS = 200; // per list; nobody reads more rows than this
 
 /** @param {{items: {feature: string, version: string, count?: number}[]}} asked */
 const items = (asked) => asked.items.map(({ feature, version, count = 1 }) => `${count > 1 ? `${count} × ` : ''}${feature} ${version}`.trim()).join(', ');
 
+/** itemsColumn shows the features of a request, each with a link to its page. @param {App} app */
+const itemsColumn = (app) => ({
+  name: 'Feature',
+  make() {
+    const el = h('span');
+    /** @param {{tenant: string, items: {feature: string, version: string, count?: number}[]}} asked */
+    function update({ tenant, items: list }) {
+      if (el.textContent === items({ items: list })) return;
+      el.replaceChildren(...list.flatMap((x, i) => [i ? ', ' : '', h('a', { text: items({ items: [x] }), href: featurePage(app.status, { tenant, feature: x.feature }) })]));
+    }
+    return { el, update };
+  },
+});
+
 /** @param {Api.Booking} b */
 const taken = (b) => b.items.map((x) => `${x.used} of ${x.count}`).join(', ');
 
-/** @param {App} app */
-const firstPage = (app) => ({ tenant: app.tenant, limit: MAX_ROWS, stale: app.frame.stale });
-
-/** @param {App} app */
-function waiters(app) {
+/**
+ * waiters lists the requests in the queue.
+ * @param {App} app @param {string} tenant
+ * @param {(place: Api.QueuePlace) => boolean} [wanted] selects among the requests on the API's largest page
+ */
+export function waiters(app, tenant, wanted) {
   /** @type {Table<Api.QueuePlace>} */
   const table = new Table('Queue', [
-    { name: 'Feature', text: (/** @type {Api.QueuePlace} */ p) => items(p) },
+    /** @type {Column<Api.QueuePlace>} */ (itemsColumn(app)),
     tenantColumn(app),
     { name: 'Position', text: (p) => number(p.position) },
-    { name: 'User', kind: 'name', text: (p) => p.user },
+    userColumn,
     { name: 'Host', kind: 'name', text: (p) => p.host },
     { name: 'Job', kind: 'name', optional: true, text: (p) => p.books || p.booking },
     { name: 'Priority', optional: true, text: (p) => unlessZero(p.priority) },
@@ -37,10 +54,14 @@ function waiters(app) {
   ], { key: (p) => p.ticket });
   /** @param {Api.QueueListResponse} answer */
   function draw(answer) {
-    table.set(answer.places);
-    return answer.places.length ? answer.next_page_token && 'More requests are queued. To see all, run: seatkeeper queue' : 'The queue is empty.';
+    const places = wanted ? answer.places.filter(wanted) : answer.places;
+    table.set(places, MAX_ROWS);
+    if (answer.next_page_token || places.length > MAX_ROWS) return 'More requests are queued. To see all, run: seatkeeper queue';
+    if (places.length) return '';
+    return wanted ? 'No requests are waiting.' : 'The queue is empty.';
   }
-  return reader(app, { call: 'GET /v1/queue', what: 'the queue', ask: () => get('/v1/queue', firstPage(app)), draw }, table.el);
+  const ask = (/** @type {AbortSignal} */ signal) => get('/v1/queue', { tenant, limit: wanted ? 0 : MAX_ROWS, stale: app.frame.stale }, signal);
+  return reader(app, { call: 'GET /v1/queue', what: 'the queue', ask, draw }, table.el);
 }
 
 /**
@@ -71,11 +92,11 @@ function cancelWaiting(app, p) {
 function bookings(app) {
   /** @type {Table<Api.Booking>} */
   const table = new Table('Bookings', [
-    { name: 'Feature', text: items },
+    /** @type {Column<Api.Booking>} */ (itemsColumn(app)),
     tenantColumn(app),
     { name: 'Job', kind: 'name', text: (b) => b.id },
     { name: 'Checked out', text: taken },
-    { name: 'User', kind: 'name', optional: true, text: (b) => b.user },
+    { ...userColumn, optional: true },
     { name: 'Host', kind: 'name', optional: true, text: (b) => b.host },
     { name: 'Project', kind: 'name', optional: true, text: (b) => b.project },
     { name: 'Booked by', kind: 'name', optional: true, text: (b) => b.by },
@@ -88,11 +109,12 @@ function bookings(app) {
     table.set(answer.bookings);
     return answer.bookings.length ? answer.next_page_token && 'There are more bookings. To see all, run: seatkeeper booking list' : 'No bookings.';
   }
-  return reader(app, { call: 'GET /v1/bookings', what: 'bookings', ask: () => get('/v1/bookings', firstPage(app)), draw }, table.el);
+  const ask = (/** @type {AbortSignal} */ signal) => get('/v1/bookings', { tenant: app.tenant, limit: MAX_ROWS, stale: app.frame.stale }, signal);
+  return reader(app, { call: 'GET /v1/bookings', what: 'bookings', ask, draw }, table.el);
 }
 
 /** @param {App} app @returns {View} */
 export function queue(app) {
-  const [waiting, booked] = [waiters(app), bookings(app)];
+  const [waiting, booked] = [waiters(app, app.tenant), bookings(app)];
   return { parts: [card('Queue', null, waiting.el), card('Bookings', null, booked.el)], every: 3000, load() { waiting.load(); booked.load(); } };
 }

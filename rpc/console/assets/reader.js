@@ -1,23 +1,26 @@
-// Loads one part of the page from the API, and shows a message if the result is empty, stale or not allowed for the
-// user's role.
+// Loads one part of the page from the API, and shows a message if the result is empty, incomplete, stale or not
+// allowed for the user's role.
 import { h, setText, setAttr, LOADING } from './dom.js';
 import { minute } from './format.js';
 import { now } from './clock.js';
+import { coverageNotice } from './coverage.js';
 /** @import { App } from './app.js' */
 
 /**
- * reader runs one request at a time. draw renders the response and returns the message to show below it.
- * @template T
+ * reader runs one request at a time. It aborts that request if the filters change or the user leaves the page. draw
+ * renders the response and returns the message to show below it.
+ * @template {object} T
  * @param {App} app
- * @param {{call: Api.Call, what: string, ask(): Promise<T>, draw(answer: T): string}} source
+ * @param {{call: Api.Call, what: string, ask(signal: AbortSignal): Promise<T>, draw(answer: T): string}} source
  * @param {HTMLElement[]} parts the elements that draw fills in
  */
 export function reader(app, { call, what, ask, draw }, ...parts) {
-  const body = h('div', { hidden: true }, parts);
+  const covered = coverageNotice();
+  const body = h('div', { hidden: true }, covered.el, parts);
   const note = h('p', { class: 'empty', role: 'status', text: LOADING });
   let shown = { address: '', at: 0 };
-  let busy = false;
-  let again = false;
+  /** @type {{address: string, stop: AbortController, signal: AbortSignal, again: boolean} | undefined} */
+  let running;
 
   /** @param {string} text */
   function remark(text, wrong = false) {
@@ -25,26 +28,28 @@ export function reader(app, { call, what, ask, draw }, ...parts) {
     note.classList.toggle('error', wrong);
   }
 
-  async function read() {
-    const address = location.hash;
-    setAttr(body, 'aria-busy', address !== shown.address);
+  /** @param {string} address @param {AbortSignal} signal */
+  async function read(address, signal) {
+    const changed = address !== shown.address;
+    setAttr(body, 'aria-busy', changed);
+    if (changed && !note.matches('.error')) remark(LOADING);
     let answer;
     try {
-      answer = await ask();
+      answer = await ask(signal);
     } catch (err) {
-      body.hidden = address !== shown.address; // do not show the previous search's rows as results of a new search
-      remark(`${body.hidden ? 'Could not load the data' : `Refresh failed (last updated at ${minute(shown.at)})`}: ${app.explain(err)}`, true);
-      return;
-    } finally {
+      if (signal.aborted) return;
       setAttr(body, 'aria-busy', false);
-    }
-    if (address !== location.hash) {
-      again = body.isConnected;
+      body.hidden = changed; // do not show the previous search's rows as results of a new search
+      remark(`${changed ? 'Could not load the data' : `Refresh failed (last updated at ${minute(shown.at)})`}: ${app.explain(err)}`, true);
       return;
     }
+    if (signal.aborted) return;
     shown = { address, at: now() };
+    setAttr(body, 'aria-busy', false);
     body.hidden = false;
-    remark(draw(answer));
+    covered.set(/** @type {{coverage?: Api.Coverage}} */ (answer).coverage);
+    const message = draw(answer);
+    if (!signal.aborted) remark(message); // draw may have started to load another page
   }
 
   async function load() {
@@ -52,11 +57,17 @@ export function reader(app, { call, what, ask, draw }, ...parts) {
       remark(app.deniedMessage(what));
       return;
     }
-    again = busy;
-    if (busy) return;
-    busy = true;
-    await read().finally(() => { busy = false; });
-    if (again) await load();
+    const address = location.hash;
+    if (running?.address === address && !running.signal.aborted) {
+      running.again = true;
+      return;
+    }
+    running?.stop.abort();
+    const stop = new AbortController();
+    const run = { address, stop, signal: AbortSignal.any([stop.signal, app.leaving]), again: false };
+    running = run;
+    await read(address, run.signal).finally(() => { if (running === run) running = undefined; });
+    if (run.again && !run.signal.aborted) await load();
   }
   return { el: h('div', null, body, note), load, remark };
 }

@@ -1,5 +1,6 @@
 // Tables that are defined by their columns, sort on a header click and copy to the clipboard as rows.
 import { h, setText, setAttr, button, labelled, Rows } from './dom.js';
+import { UNKNOWN, byName } from './format.js';
 import { asText } from './csv.js';
 /** @import { Part } from './dom.js' */
 
@@ -19,8 +20,6 @@ import { asText } from './csv.js';
  * @property {string} [by] the column's sort key
  * @property {(item: T) => string | number} [value] the value to sort by, unless the server sorts
  */
-
-const collator = new Intl.Collator('en', { numeric: true });
 
 /** @template T @param {Column<T>} column @param {number} index @returns {Part<T>} */
 function cell(column, index) {
@@ -42,6 +41,7 @@ function cell(column, index) {
       setAttr(text, 'href', column.link?.(item) || null);
       setAttr(el, 'data-level', column.level?.(item) || null);
       setAttr(el, 'data-none', !main && !more);
+      setAttr(el, 'data-unknown', main === UNKNOWN);
       setAttr(el, 'title', column.kind === 'name' ? el.textContent : column.hint?.(item)); // long names are truncated, so the tooltip has the full name
     },
   };
@@ -92,7 +92,7 @@ export class Table {
     if (!value) return items;
     return items.toSorted((a, b) => {
       const [x, y] = this.turned ? [value(b), value(a)] : [value(a), value(b)];
-      return typeof x === 'string' ? collator.compare(x, String(y)) : x - Number(y) || 0;
+      return typeof x === 'string' ? byName(x, String(y)) : x - Number(y) || 0;
     });
   }
 
@@ -113,7 +113,7 @@ export class Table {
    */
   head({ name, kind, by }) {
     const click = () => (by && this.by !== by ? this.sort(by, false) : this.sort(this.turned ? '' : this.by, !this.turned));
-    return h('th', { scope: 'col', class: kind }, by ? button(name, click, 'sort') : name || h('span', { class: 'unseen', text: 'Action' }));
+    return h('th', { scope: 'col', class: kind }, by && this.sorted ? button(name, click, 'sort') : name || h('span', { class: 'unseen', text: 'Action' }));
   }
 
   /** @param {Column<T>[]} columns */
@@ -134,14 +134,14 @@ export class Table {
 /**
  * actionColumn creates a column with a button in each row for which offered returns true. label returns the button's
  * name for screen readers.
- * @template T @param {string} text @param {{shown(): boolean, offered?(item: T): boolean, label(item: T): string, run(item: T): unknown}} action
+ * @template T @param {string} text @param {{shown(): boolean, offered?(item: T): boolean, label(item: T): string, run(item: T): unknown, kind?: string}} action
  * @returns {Column<T>}
  */
-export function actionColumn(text, { shown, offered = () => true, label, run }) {
+export function actionColumn(text, { shown, offered = () => true, label, run, kind = 'quiet kill' }) {
   const make = () => {
     /** @type {T} */
     let current;
-    const el = button(text, () => run(current), 'quiet kill');
+    const el = button(text, () => run(current), kind);
     return { el, update(/** @type {T} */ item) { current = item; el.hidden = !offered(item); setAttr(el, 'aria-label', label(item)); } };
   };
   return { name: '', kind: 'act', shown, make };
@@ -162,7 +162,7 @@ export function copyRows(event) {
   const lines = [...around.closest('.card')?.querySelectorAll('tr') ?? []]
     .map((tr) => [...tr.cells].filter((c) => range.intersectsNode(c) && !c.matches('.act, .wide, .day')))
     .filter((cells) => cells.length)
-    .map((cells) => cells.flatMap(fields).map((c) => asText(c.textContent.replace(/\s+/g, ' ').trim())).join('\t'));
+    .map((cells) => cells.flatMap(fields).map((c) => asText((c.querySelector('input')?.value ?? c.textContent).replace(/\s+/g, ' ').trim())).join('\t'));
   if (!lines.length) return;
   event.clipboardData?.setData('text/plain', lines.join('\n'));
   event.preventDefault();

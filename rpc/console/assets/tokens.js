@@ -2,6 +2,7 @@
 import { h, button, card, facts, labelled } from './dom.js';
 import { DAY, when } from './format.js';
 import { get, post, token } from './api.js';
+import { userPage } from './pages.js';
 import { Table, actionColumn } from './table.js';
 import { Filters, choice, matches, searchField } from './filters.js';
 import { reader } from './reader.js';
@@ -28,17 +29,35 @@ function showOnce(secret) {
   field.select();
 }
 
+/** @param {number} bytes */
+const randomHex = (bytes) => Array.from(crypto.getRandomValues(new Uint8Array(bytes)), (b) => b.toString(16).padStart(2, '0')).join('');
+
+// mint generates an access token in the browser, so that repeating a request with an unknown outcome cannot create a
+// second token. Browsers offer SHA-256 only over HTTPS and on loopback. Elsewhere, the server generates the token.
+async function mint() {
+  if (!isSecureContext) return {};
+  const id = randomHex(8);
+  const secret = `skt_${id}_${randomHex(32)}`;
+  const digest = new Uint8Array(await crypto.subtle.digest('SHA-256', new TextEncoder().encode(secret)));
+  return { secret, proof: { token_id: id, token_digest: btoa(String.fromCharCode(...digest)) } };
+}
+
 /** @param {App} app */
 function create(app) {
   const description = h('input', { id: 'description', required: true, maxlength: 120, autocomplete: 'off' });
   const role = choice('role', ROLES);
   const [tenant, user] = [app.tenant, ''].map((value) => h('input', { value, placeholder: 'any', maxlength: 120, autocomplete: 'off' }));
   const days = choice('expires', { 1: 'After 1 day', 30: 'After 30 days', 90: 'After 90 days', 365: 'After 1 year', never: 'Never' }, '90');
+  /** @type {Map<string, Awaited<ReturnType<typeof mint>>>} one token for each distinct request, because a retry keeps the first request's role */
+  const minted = new Map();
   async function run() {
-    const made = await post('/v1/tokens', { description: description.value, role: role.value, tenant: tenant.value.trim(), user: user.value.trim(),
-      expires_in_s: days.value === 'never' ? 0 : (Number(days.value) * DAY) / 1000 });
+    const asked = { description: description.value, role: role.value, tenant: tenant.value.trim(), user: user.value.trim(),
+      expires_in_s: days.value === 'never' ? 0 : (Number(days.value) * DAY) / 1000 };
+    const own = minted.get(JSON.stringify(asked)) ?? await mint();
+    minted.set(JSON.stringify(asked), own);
+    const made = await post('/v1/tokens', { ...asked, ...own.proof });
     dialog.close();
-    showOnce(made.secret);
+    showOnce(own.secret ?? made.secret);
     return `Created access token ${made.token?.id}`;
   }
   const dialog = confirm(app, { id: 'create', title: 'New access token', yes: 'Create', run }, labelled('Description', description), labelled('Role', role),
@@ -67,14 +86,14 @@ export function tokens(app) {
     { name: 'ID', kind: 'mono', text: (t) => t.id },
     { name: 'Role', text: (t) => t.role },
     { name: 'Tenant', text: (t) => t.tenant || 'any' },
-    { name: 'User', kind: 'name', text: (t) => t.user || 'any' },
+    { name: 'User', kind: 'name', text: (t) => t.user || 'any', link: (t) => userPage(t) },
     { name: 'Created', text: (t) => when(t.created) },
     { name: 'Expires', text: (t) => when(t.expires) || 'never', detail: (t) => (t.expired ? 'expired' : '') },
     actionColumn('Revoke…', { shown: () => true, label: (t) => `Revoke token ${t.description || t.id}`, run: (t) => revoke(app, t) }),
   ], { key: (t) => t.id });
   const search = searchField('filter', 'Filter tokens');
   const filters = new Filters({ 'Filter tokens': search }, () => { app.address(filters.params()); list.load(); });
-  const list = reader(app, { call: 'GET /v1/tokens', what: 'access tokens', ask: () => get('/v1/tokens'), draw }, table.el);
+  const list = reader(app, { call: 'GET /v1/tokens', what: 'access tokens', ask: (signal) => get('/v1/tokens', {}, signal), draw }, table.el);
 
   /** @param {Api.TokenListResponse} answer */
   function draw(answer) {

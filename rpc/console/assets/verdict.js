@@ -1,7 +1,8 @@
 // Derives the dashboard's alerts (called findings in the code) from a frame. Each problem produces one finding, and
 // cluster problems are listed first.
 import { nodeName, number, plural } from './format.js';
-import { allocationsOf, counted, ending, endsOf, featureKey, free, grouped, mirrorOf, multiTenant, sum } from './pools.js';
+import { counted, ending, endsOf, featureKey, free, grouped, mirrorOf, multiTenant, sum } from './pools.js';
+import { featurePage } from './pages.js';
 /** @import { Frame } from './stream.js' */
 
 /**
@@ -34,10 +35,20 @@ const REMEDY = {
 /** @param {Finding} f */
 const rank = (f) => (f.about === 'cluster' ? 0 : 3) + ['bad', 'warn', 'note'].indexOf(f.level);
 
-/** @param {Frame} frame @returns {Finding[]} */
-export function evaluate(frame) {
+/**
+ * @param {Frame} frame @param {Map<string, number>} denied the recently denied attempts, by featureKey
+ * @returns {Finding[]}
+ */
+export function evaluate(frame, denied) {
   const { status } = frame;
-  const seats = [...grouped(status.pools, featureKey).values()].flatMap((pools) => checkSeats(status, pools) ?? []);
+  const features = grouped(status.pools, featureKey);
+  // If a feature lacks seats because its token pool or suite does, then only that pool raises an alert.
+  const payerOf = (/** @type {Api.PoolStatus[]} */ [{ tenant, draw }]) => {
+    const key = draw ? featureKey({ tenant, feature: draw.feature }) : '';
+    return draw && features.get(key)?.every((p) => counted(p) && free(p) < draw.cost) ? key : '';
+  };
+  const blocked = grouped([...features.values()], payerOf);
+  const seats = (blocked.get('') ?? []).flatMap((pools) => checkSeats(status, pools, blocked.get(featureKey(pools[0])) ?? [], denied) ?? []);
   return [...checkNodes(frame), ...seats, ...checkAlarms(status, seats), ...checkLicenses(status)].toSorted((a, b) => rank(a) - rank(b));
 }
 
@@ -93,6 +104,7 @@ function* checkLicenses(status) {
   const common = /** @type {const} */ ({ about: 'licence', to: '#licences', remedy: REMEDY.licence });
   if (!status.pools.length) yield { ...common, level: 'warn', key: 'unlicensed', text: 'No license is installed, so all checkouts are denied' };
   for (const p of status.pools) {
+    if (p.draw?.suite) continue; // the suite's own pool has the same dates
     for (const end of endsOf(p)) {
       const { level, text, date } = ending(status, p, end);
       if (level) yield { ...common, level, tenant: p.tenant, key: `ends/${p.feature}/${p.version}/${date}`, text: `${nameOf(status, p)}: ${text} (valid through ${date})` };
@@ -108,21 +120,26 @@ const overdraftLeft = (p) => Math.max(0, p.overdraft_allowed - beyond(p));
 
 /**
  * checkSeats evaluates all pools of a feature together, because a seat is valid for its own version and all lower
- * ones.
+ * ones. A full feature raises an alert only if requests are waiting or were denied recently.
  * @param {Api.StatusResponse} status @param {Api.PoolStatus[]} pools sorted by ascending version
+ * @param {Api.PoolStatus[][]} blocked the features that these pools can no longer pay for
+ * @param {Map<string, number>} denied
  * @returns {Finding | undefined}
  */
-function checkSeats(status, pools) {
+function checkSeats(status, pools, blocked, denied) {
   const [first] = pools;
   /** @type {(level: Finding['level'], kind: string, text: string, remedy?: string, to?: string) => Finding} */
-  const finding = (level, kind, text, remedy, to = allocationsOf(status, first)) => (
+  const finding = (level, kind, text, remedy, to = featurePage(status, { ...first, vendor: '' })) => (
     { about: 'seats', tenant: first.tenant, feature: first.feature, key: `${kind}/${first.feature}`, level, text, remedy, to });
-  const open = pools.findLastIndex((p) => p.total > 0 && (p.uncounted || free(p) > 0));
+  const demand = (/** @type {Api.PoolStatus[]} */ of) => sum(of, (p) => p.queued) + (denied.get(featureKey(of[0])) ?? 0);
+  const starved = blocked.filter(demand).map(([p]) => p.feature);
+  const open = starved.length ? -1 : pools.findLastIndex((p) => p.total > 0 && (p.uncounted || free(p) > 0));
   const full = pools.slice(open + 1).filter((p) => counted(p) && p.version !== pools[open]?.version);
   const left = sum(full, overdraftLeft);
   const overdraft = left ? `The overdraft allows ${plural(left, 'more seat')}.` : '';
-  const queued = sum(pools, (p) => p.queued);
-  const wait = queued ? `, ${plural(queued, 'request')} queued` : '';
+  const queued = Math.max(sum(pools, (p) => p.queued), sum(blocked.flat(), (p) => p.queued));
+  const attempts = sum([pools, ...blocked], ([p]) => denied.get(featureKey(p)) ?? 0);
+  const wait = (queued ? `, ${plural(queued, 'request')} queued` : '') + (attempts ? `, ${plural(attempts, 'attempt')} denied in the last hour` : '');
 
   // Skip pools whose license has expired. Their seats are either covered by a successor or reported by an alarm.
   const over = pools.find((p) => counted(p) && p.over_use > 0) ?? pools.find((p) => counted(p) && beyond(p) > 0);
@@ -132,11 +149,13 @@ function checkSeats(status, pools) {
   }
   if (!full.length) return queued ? finding('note', 'queued', `${nameOf(status, first, '')}: ${plural(queued, 'request')} in the queue`, '', '#waiting') : undefined;
   const name = nameOf(status, first, open < 0 ? '' : full[0].version);
-  if (full.some((p) => p.in_use > 0 || !p.reserved)) return finding('warn', 'full', `${name}: no seats available${wait}`, overdraft || REMEDY.full);
+  const lack = starved.length ? ` for ${starved.slice(0, 3).join(', ')}${starved.length > 3 ? ' and others' : ''}` : '';
+  if (full.some((p) => p.in_use > 0 || !p.reserved)) return wait ? finding('warn', 'full', `${name}: no seats available${lack}${wait}`, overdraft || REMEDY.full) : undefined;
   // A mirror's reservations do not appear in the policy, so link to the Cluster section. A mirror that blocks all its
   // pools raises a single alarm there.
   const [mirror] = full.flatMap((p) => p.reserved_for).flatMap((r) => (r.who_type === 'project' && mirrorOf(r.who)) || []);
   if (mirror) return finding('note', 'mirrored', `${name}: mirror ${mirror} has reserved the seats for its third-party license server${wait}`, '', '#cluster');
+  if (!wait) return undefined;
   const booked = full.some((p) => p.reserved > sum(p.reserved_for, (r) => r.seats));
   return finding('warn', 'reserved', `${name}: all seats are reserved${wait}`, REMEDY.reserved, booked ? '#waiting' : '#policy');
 }

@@ -1,0 +1,324 @@
+//go:build linux
+
+package e2e
+
+import (
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"net/url"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/chromedp/chromedp"
+	"github.com/chromedp/chromedp/kb"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
+	"github.com/seatkeeper/seatkeeper/lease"
+	"github.com/seatkeeper/seatkeeper/rpc/client"
+	"github.com/seatkeeper/seatkeeper/rpc/console"
+	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
+)
+
+// oddName has markup, and the characters that have a meaning in a URL.
+const oddName = `<b>a&b=c?d#e/f %41+ü</b>`
+
+// cell waits until the first row that starts with the given text has exactly the wanted value in a column.
+func (p *page) cell(table, row, column, want string) {
+	p.t.Helper()
+	p.waitFor(fmt.Sprintf("%q as %s of %s", want, column, row), fmt.Sprintf(`[...document.querySelectorAll('.scroll[aria-label=%q] tbody tr')]
+		.find((r) => r.textContent.startsWith(%s))?.querySelector('[data-label=%q]')?.textContent === %s`, table, quoteJS(row), column, quoteJS(want)))
+}
+
+// loaded waits until every card has its data, and fails if one has an error.
+func (p *page) loaded() {
+	p.t.Helper()
+	p.waitFor("all reports", `!document.querySelector('[aria-busy]') && !document.body.innerText.includes('Loading…')`)
+	p.count(".empty.error", "", 0)
+}
+
+// The renewal report and the pages of features and users, on a follower of a real cluster.
+func TestDashboardReports(t *testing.T) {
+	inFull(t)
+	t.Parallel()
+	p := openBrowser(t)
+	s := startStory(t, unshared("cad", 2, longProfile), licensed("Unused/#1", 50, longProfile))
+	defer p.leave()
+	s.apply(t, s.sign(t, "tokens", tokenFeatures))
+	for _, c := range [][2]string{{"cad", oddName}, {"cam", "ann"}, {"cam", "bob"}, {"paint", "kim"}, {"cad", "ann"}} {
+		if err := s.ask(t.Context(), &pb.CheckoutRequest{Feature: c[0], User: c[1], Host: "ws1", Project: "apollo"}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	deny := func(feature, user string) {
+		t.Helper()
+		if err := s.ask(t.Context(), &pb.CheckoutRequest{Feature: feature, User: user, Host: "ws9"}); client.ReasonOf(err) != lease.NoSeats {
+			t.Fatalf("%s for %s: %v", feature, user, err)
+		}
+	}
+	p.look(1366, 768, false)
+	p.do(chromedp.Navigate("http://" + s.follower(t).API + "/ui/"))
+
+	p.run("only a full pool that is in demand raises a warning", func(t *testing.T) {
+		p.cell("Seats by feature", "render", "Free", "0 limited by studio")
+		p.see(".tile .value", "No alerts")
+		if got := eval[string](p, `[...document.querySelectorAll('td.first a')].map((a) => a.text).join(' ')`); got != "cad cam paint render studio units Unused/#1" {
+			t.Errorf("the features are in the order %s", got)
+		}
+		deny("paint", "eve")
+		deny("render", "zoe")
+		p.see(".findings", "studio: no seats available for paint, render, 2 attempts denied")
+		p.count(".findings li", "", 1)
+		p.everyLook("reports-overview")
+	})
+	if code, _, stderr := s.cli(t, "kill", "--user", oddName, "--yes"); code != 0 {
+		t.Fatal(stderr)
+	}
+	s.checkout(t, "cad", "bob", "ws2")
+	for range 3 {
+		deny("cad", oddName)
+	}
+	p.run("a token pool", func(*testing.T) {
+		p.press("units")
+		p.see("h1", "units")
+		p.see("[aria-label='Current leases'] .head", "2 leases, 10 seats, 2 users")
+		p.cell("Leases", "cam", "Project", "apollo")
+		p.see(".plot .now", "peak 10, 20 licensed")
+		p.cell("Renewal figures by version", "1", "Peak", "10")
+		p.count("[aria-label='Top users'] td.first a", "", 2)
+		p.see("[aria-label='Top projects'] tbody tr", "100.0 %")
+		p.loaded()
+		p.everyLook("reports-feature")
+	})
+	p.run("a user", func(t *testing.T) { testUserPage(t, p, s) })
+	p.run("the link to the plan", func(*testing.T) {
+		p.open("overview")
+		p.press("cad")
+		p.press("Plan capacity")
+		p.press("Simulate")
+		p.see(".verdict", "cad: ")
+	})
+	p.run("renewal", func(t *testing.T) { testRenewalPage(t, p) })
+	p.run("roles", func(t *testing.T) { testReportRoles(t, p, s) })
+}
+
+func testUserPage(t *testing.T, p *page, s *story) {
+	p.open("denials")
+	p.press(oddName)
+	p.waitFor("the name as text", `document.querySelector('h1').textContent === `+quoteJS(oddName)+` && !document.querySelector('main b')`)
+	p.do(chromedp.Reload())
+	p.see("[aria-label='Why was I denied?'] .head", "1 true denial, 3 attempts")
+	p.cell("Denials", "cad", "Reason", "no seats available")
+	p.cell("Ended leases", "cad", "Reason", "revoked by an operator")
+	p.cell("Usage by feature", "cad", "Checkouts", "1")
+	p.press("Check now whether cad")
+	p.see(".verdict", "No: no seats available")
+	p.loaded()
+	p.everyLook("reports-user")
+	if code, _, stderr := s.cli(t, "kill", "--user", "bob", "--feature", "cad", "--yes"); code != 0 {
+		t.Fatal(stderr)
+	}
+	p.press("Check now whether cad")
+	p.see(".verdict", "Yes")
+	if n := s.inUse(t, "cad"); n != 1 {
+		t.Errorf("%d seats are in use after the check, want 1", n)
+	}
+	if err := s.ask(t.Context(), &pb.CheckoutRequest{Feature: "paint", User: oddName, Host: "ws9", QueueMs: 600_000}); client.ReasonOf(err) != "queued" {
+		t.Fatal(err)
+	}
+	p.cell("Queue", "paint", "Position", "1")
+
+	p.open("user")
+	p.fill("name", "ann")
+	p.press("Show")
+	p.see("[aria-label='Current leases'] .head", "2 leases")
+	p.see(".empty", "No requests are waiting")
+}
+
+func testRenewalPage(t *testing.T, p *page) {
+	setPrice := func(price string) {
+		p.script(`document.querySelector('[aria-label^="Annual price per seat of Unused"]').id = 'price'`)
+		p.do(typeInto("price", price), chromedp.KeyEvent(kb.Enter))
+	}
+	p.open("renewal")
+	p.cell("Pools", "Unused/#1", "Last use", "not used")
+	p.cell("Pools", "units", "Peak", "10")
+	p.cell("Pools", "cad", "True denials", "1")
+	p.cell("Pools", "cam", "Recommended", "see units")
+	setPrice("-1")
+	p.see("#said", "The price was not saved")
+	setPrice("99")
+	p.cell("Pools", "Unused/#1", "Annual cost", "4,950")
+	setPrice(kb.Delete)
+	p.see(".tile", "No pool has a price")
+	setPrice("1200.50")
+	p.cell("Pools", "Unused/#1", "Annual cost", "60,025")
+	p.see("[aria-label='Annual saving'] .value", "60,025")
+	if csv := p.download(); !strings.Contains(csv, ",1200.5,60025,60025\r\n") {
+		t.Errorf("the file lacks the price, cost and saving: %s", csv)
+	}
+	p.everyLook("reports-renewal")
+	p.press("Unused/#1")
+	p.cell("Seats by feature", "Unused/#1", "In use", "0 of 50")
+	p.loaded()
+	p.open("renewal?days=dates&from=2020-01-01&to=2020-03-31")
+	p.cell("Pools", "cad", "Peak", "unknown")
+	p.cell("Pools", "cad", "Last use", "unknown")
+}
+
+func testReportRoles(t *testing.T, p *page, s *story) {
+	_, admin, _ := s.cli(t, "acl", "bootstrap")
+	signIn := func(args ...string) {
+		t.Helper()
+		env := map[string]string{"SEATKEEPER_ADDR": s.Address(), "SEATKEEPER_TOKEN": strings.TrimSpace(admin)}
+		code, token, stderr := run(t, env, append([]string{"token", "create", "--role"}, args...)...)
+		if code != 0 {
+			t.Fatal(stderr)
+		}
+		p.fill("token", strings.TrimSpace(token))
+		p.press("Sign in")
+		p.see("#source", "signed in as "+args[0])
+	}
+	signIn("viewer")
+	p.open("renewal")
+	p.cell("Pools", "Unused/#1", "Price per seat", "1,200.50")
+	p.count("input.price", "", 0)
+	p.press("Sign out")
+
+	signIn("client", "--user", "ann")
+	p.open("user")
+	p.see("h1", "ann")
+	p.see(".empty", "The client role cannot view denials")
+	p.fill("check-feature", "cam")
+	p.press("Check")
+	p.see(".verdict", "Yes")
+	p.script(`location.hash = 'feature?name=cad'`)
+	p.see(".empty", "The client role cannot view the renewal report")
+	p.loaded()
+}
+
+// Two vendors license hpc. The history lacks July, and begins with sample data.
+func TestDashboardShowsWhatAReportLacks(t *testing.T) {
+	inFull(t)
+	t.Parallel()
+	p := openBrowser(t)
+	coverage := &pb.Coverage{SampleUntil: "2020-02-01T00:00:00Z", Gaps: []*pb.HistoryGap{{From: "2020-07-01T00:00:00Z", To: "2020-08-01T00:00:00Z", Reason: "missing"}}}
+	chart := &pb.ConcurrencyResponse{Coverage: coverage}
+	sums := &pb.UsageSumsResponse{Coverage: coverage}
+	status := &pb.StatusResponse{Leader: "n1"}
+	for vendor, hours := range map[string]float64{"acme": 30, "initech": 10} {
+		status.Pools = append(status.Pools, &pb.PoolStatus{Tenant: "default", Vendor: vendor, Feature: "hpc", Version: "1.0", Total: 40})
+		sums.Sums = append(sums.Sums, &pb.UsageSum{Tenant: "default", Vendor: vendor, Feature: "hpc", ChargedSeconds: hours * 3600, SeatSeconds: 1e9})
+		for month := time.January; month <= time.December; month++ {
+			chart.Points = append(chart.Points, &pb.ConcurrencyPoint{Tenant: "default", Vendor: vendor, Feature: "hpc", Peak: 10, Mean: hours, Capacity: proto.Int32(40),
+				NoData: month == time.July, Start: time.Date(2020, month, 1, 0, 0, 0, 0, time.UTC).Format(time.RFC3339)})
+		}
+	}
+	ui := openPage(t, map[string]proto.Message{"/v1/status": status, "/v1/usage/concurrency": chart, "/v1/usage/sums": sums,
+		"/v1/usage/heatmap": &pb.HeatmapResponse{Coverage: coverage},
+		"/v1/usage/renewal": &pb.RenewalResponse{From: "2020-01-01T00:00:00Z", To: "2021-01-01T00:00:00Z", Coverage: coverage,
+			Pools: []*pb.RenewalPool{{Tenant: "default", Vendor: "acme", Feature: "hpc", Seats: 40, Peak: 10, Recommended: proto.Int32(10)}},
+			Costs: []*pb.RenewalCost{{Month: "2020-01", Key: "design", Cost: 10.25}, {Month: "2020-01", Unused: true, Cost: 5}, {Month: "2020-02", Key: "design", Cost: 20}}}})
+	defer p.leave()
+	p.look(1366, 768, false)
+	p.do(chromedp.Navigate(ui + "#usage?days=dates&from=2020-01-01&to=2020-12-31"))
+	const gap = "Incomplete: no data from 2020-07-01 00:00 to 2020-08-01 00:00."
+	p.count(".coverage", gap, 3)
+	p.count(".coverage", "Usage before 2020-02-01", 3)
+	p.cell("Usage by feature", "hpcacme", "Share of total", "75.0 %")
+	p.cell("Usage by feature", "hpcinitech", "Seat hours", "10.0")
+	p.count(`.plot a[href*="vendor=initech"]`, "hpc", 1)
+	p.see(".axis", "Jan 2020")
+	p.see(".axis", "Oct")
+	// The chart is 600 by 100 units, so 10 of 40 seats are at a height of 75. The middle of July is at 322.
+	p.waitFor("a line with a gap, scaled to the capacity", `((line, total) => line.isPointInStroke({ x: 100, y: 75 }) && total.getBBox().y === 0 &&
+		![75, 100].some((y) => line.isPointInStroke({ x: 322, y })))(document.querySelector('.plot .line'), document.querySelector('.plot .total'))`)
+	p.script(`HTMLAnchorElement.prototype.click = function () { window.named = this.download; }`)
+	p.download()
+	if name := eval[string](p, `window.named`); !strings.HasSuffix(name, "-sample-incomplete.csv") {
+		t.Errorf("the file is named %s", name)
+	}
+	p.everyLook("gaps-usage")
+
+	p.open("renewal")
+	p.see(".coverage", gap)
+	p.cell("Pools", "hpc", "Hours at capacity", "unknown")
+	p.cell("Cost by month and group", "design", "Total", "30.25")
+	p.cell("Cost by month and group", "Total", "Jan 2020", "15.25")
+}
+
+// The API of this test records the requests for charts. It never responds to a renewal report, and has three pages of
+// denials.
+func TestDashboardRequests(t *testing.T) {
+	inFull(t)
+	t.Parallel()
+	p := openBrowser(t)
+	charts, started, aborted := make(chan url.Values, 16), make(chan url.Values, 16), make(chan url.Values, 16)
+	api := http.NewServeMux()
+	api.Handle("/", cannedAPI(t, map[string]proto.Message{"/v1/status": &pb.StatusResponse{Leader: "n1"},
+		"/v1/usage/sums": &pb.UsageSumsResponse{}, "/v1/usage/heatmap": &pb.HeatmapResponse{}}))
+	api.HandleFunc("/v1/usage/renewal", func(_ http.ResponseWriter, r *http.Request) {
+		started <- r.URL.Query()
+		<-r.Context().Done()
+		aborted <- r.URL.Query()
+	})
+	api.HandleFunc("/v1/usage/concurrency", func(w http.ResponseWriter, r *http.Request) {
+		charts <- r.URL.Query()
+		fmt.Fprint(w, `{"points": []}`)
+	})
+	api.HandleFunc("/v1/denials", func(w http.ResponseWriter, r *http.Request) {
+		n, _ := strconv.Atoi(r.FormValue("page_token"))
+		answer := &pb.DenialsResponse{Denials: []*pb.Denial{{User: fmt.Sprintf("page-%d-%s", n, r.FormValue("oldest_first"))}}}
+		if n < 2 {
+			answer.NextPageToken = strconv.Itoa(n + 1)
+		}
+		data, _ := cli.APIJSON.Marshal(answer)
+		_, _ = w.Write(data)
+	})
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		w.Header().Set("Date", "Wed, 15 Apr 2026 10:07:00 GMT") // the page takes its clock from this header
+		api.ServeHTTP(w, r)
+	}))
+	t.Cleanup(server.Close)
+	defer p.leave()
+	expect := func(what string, requests chan url.Values, want ...string) {
+		t.Helper()
+		select {
+		case got := <-requests:
+			for i := 0; i < len(want); i += 2 {
+				if got.Get(want[i]) != want[i+1] {
+					t.Errorf("%s: %s is %q, want %q", what, want[i], got.Get(want[i]), want[i+1])
+				}
+			}
+		case <-time.After(patience):
+			t.Fatalf("%s did not happen", what)
+		}
+	}
+
+	// Berlin is one hour ahead of UTC until 29 March 2026, and two hours after that.
+	p.inZone("Europe/Berlin")
+	p.do(chromedp.Navigate(server.URL + console.Path + "#renewal"))
+	expect("the last 12 months", started, "from", "2025-04-14T22:00:00Z", "to", "", "zone", "Europe/Berlin")
+	p.see(".empty", "Loading…")
+	p.fill("days", "month")
+	expect("an abort by a filter", aborted, "to", "")
+	expect("the last month", started, "from", "2026-02-28T23:00:00Z", "to", "2026-03-31T22:00:00Z")
+	p.fill("days", "quarter")
+	expect("a second abort by a filter", aborted)
+	expect("the last quarter", started, "from", "2025-12-31T23:00:00Z", "to", "2026-03-31T22:00:00Z")
+	p.open("usage?days=90")
+	expect("an abort by leaving", aborted, "from", "2025-12-31T23:00:00Z")
+	expect("a chart of 90 days", charts, "unit", "day", "zone", "Europe/Berlin", "step_ms", "")
+	p.fill("days", "1")
+	expect("a chart of one day", charts, "from", "2026-04-14T10:00:00Z", "step_ms", "900000")
+
+	p.open("denials")
+	csv := p.download()
+	first, last := strings.Index(csv, "page-0-true"), strings.Index(csv, "page-2-true")
+	if strings.Count(csv, "\r\n") != 4 || first < 0 || last < first {
+		t.Errorf("the file does not have all pages, oldest first: %s", csv)
+	}
+}

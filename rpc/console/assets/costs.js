@@ -1,0 +1,59 @@
+// The renewal report's table of costs. It has one column for each month, and one row for each group, project or user.
+import { h, setText, button } from './dom.js';
+import { money, monthName, number } from './format.js';
+import { grouped, multiTenant, sum } from './pools.js';
+import { userPage } from './pages.js';
+import { Table } from './table.js';
+import { daysOf } from './filters.js';
+import { save, toLines } from './export.js';
+/** @import { App } from './app.js' */
+/** @typedef {{name: string, tenant?: string, link?: string, parts: Api.RenewalCost[]}} Row */
+
+const SHOWN = 100;
+/** @type {Record<string, string>} */
+export const COST_BY = { group: 'Group', project: 'Project', host_group: 'Host group', user: 'User' };
+
+/** @param {Api.RenewalCost[]} parts */
+const total = (parts) => sum(parts, (c) => c.cost);
+
+/** @param {App} app @param {Api.RenewalCost[]} all @param {string} by @returns {Row[]} */
+function rowsOf(app, all, by) {
+  const rows = [...grouped(all, (c) => `${c.tenant}/${c.unused}/${c.key}`).values()].toSorted((a, b) => total(b) - total(a)).map((parts) => {
+    const [{ tenant, key, unused }] = parts;
+    const name = unused ? 'Unused features' : key || `No ${COST_BY[by].toLowerCase()}`;
+    return { name, tenant: multiTenant(app.status, all) ? tenant : '', link: by === 'user' ? userPage({ tenant, user: key }) : '', parts };
+  });
+  const rest = rows.splice(SHOWN);
+  return [...rows, ...(rest.length ? [{ name: `${number(rest.length)} more in the CSV file`, parts: rest.flatMap((r) => r.parts) }] : []), { name: 'Total', parts: all }];
+}
+
+/** @param {App} app */
+export function costs(app) {
+  const title = h('h3');
+  const holder = h('div', { class: 'totaled' });
+  /** @type {() => void} */
+  let download;
+  const el = h('div', { id: 'costs', hidden: true }, h('div', { class: 'head' }, title, button('Download costs as CSV', () => download())), holder);
+
+  /** @param {Api.RenewalResponse} answer @param {string} by */
+  function set(answer, by) {
+    el.hidden = !answer.costs.length;
+    setText(title, `Cost by month and ${COST_BY[by].toLowerCase()}`);
+    const months = [...new Set(answer.costs.map((c) => c.month))];
+    /** @type {Table<Row>} */
+    const table = new Table(title.textContent, [
+      { name: COST_BY[by], text: (r) => r.name, detail: (r) => r.tenant ?? '', link: (r) => r.link ?? '' },
+      ...months.map((month) => ({ name: monthName(month), kind: 'num', text(/** @type {Row} */ r) {
+        const parts = r.parts.filter((c) => c.month === month);
+        return parts.length ? money(total(parts)) : '';
+      } })),
+      { name: 'Total', kind: 'num strong', text: (r) => money(total(r.parts)) },
+    ]);
+    table.set(rowsOf(app, answer.costs, by));
+    table.el.classList.add('dense');
+    holder.replaceChildren(table.el);
+    download = () => save(`cost-by-${by}-${daysOf(answer).join('-to-')}`,
+      [['month', 'tenant', by, 'unused', 'cost'], ...toLines(answer.costs, ['month', 'tenant', 'key', 'unused', 'cost'])], answer.coverage);
+  }
+  return { el, set };
+}

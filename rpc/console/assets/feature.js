@@ -1,0 +1,99 @@
+// The page of one feature shows its seats, its use over time, who holds and waits for seats, and who was denied.
+import { h, setText, card, heading } from './dom.js';
+import { joined } from './format.js';
+import { get } from './api.js';
+import { featureKey, multiTenant, versionKey } from './pools.js';
+import { featurePage, urlOf } from './pages.js';
+import { Table } from './table.js';
+import { Filters, period } from './filters.js';
+import { reader } from './reader.js';
+import { poolTable } from './seats.js';
+import { AMOUNTS, figures, hasData } from './renewal.js';
+import { peaks } from './peaks.js';
+import { sums } from './sums.js';
+import { holders } from './leases.js';
+import { waiters } from './queue.js';
+import { recentDenials } from './denials.js';
+/** @import { App, View } from './app.js' */
+/** @import { Filter } from './filters.js' */
+
+const TOP = 10;
+
+/** renewalFigures shows the feature's rows of the renewal report. @param {App} app @param {() => Filter} filter */
+function renewalFigures(app, filter) {
+  let known = false;
+  /** @type {Table<Api.RenewalPool>} */
+  const table = new Table('Renewal figures by version', [{ name: 'Version', text: (p) => p.version, detail: (p) => p.vendor }, ...figures(() => known), ...AMOUNTS], { key: versionKey });
+  /** @param {Api.RenewalResponse} answer */
+  function draw(answer) {
+    known = hasData(answer);
+    table.set(answer.pools);
+    return answer.pools.length ? answer.notes.join(' ') : 'The feature was neither licensed nor used in this period.';
+  }
+  return reader(app, { call: 'GET /v1/usage/renewal', what: 'the renewal report', ask: (signal) => get('/v1/usage/renewal', filter(), signal), draw }, table.el);
+}
+
+/** @param {App} app @param {URLSearchParams} params @returns {View} */
+export function feature(app, params) {
+  const [name, vendor, tenant] = [params.get('name') ?? '', params.get('vendor') ?? '', params.get('tenant') || app.oneTenant];
+  if (!name) return { parts: [card('Feature', null, h('p', { class: 'empty', text: 'The link does not name a feature. Select one in the overview.' }))] };
+  const subject = { tenant, vendor, feature: name };
+  const mine = () => app.status.pools.filter((p) => p.tenant === tenant && (!vendor || p.vendor === vendor));
+  const paidFor = () => [...new Set(mine().filter((p) => p.draw?.feature === name).map((p) => p.feature))];
+  const days = period(30);
+  const filters = new Filters(days.fields, () => {
+    app.address({ name, vendor, tenant: params.get('tenant') ?? '', ...filters.params() });
+    load();
+  });
+  const filter = () => ({ ...subject, ...days.range() });
+
+  const seats = poolTable(app);
+  const unlicensed = h('p', { class: 'empty' });
+  const pays = h('p', { class: 'empty' });
+  const held = holders(app, { ...subject, include_drawn: true }, (l) => l.feature !== name);
+  const waiting = waiters(app, tenant, (place) => place.items.some((x) => x.feature === name || paidFor().includes(x.feature)));
+  const [users, projects] = ['user', 'project'].map((by) => sums(app, { filter, grouping: () => by, period: days.params, most: TOP, brief: true }));
+  const [overTime, renewal, denied] = [peaks(app, filter, days.params), renewalFigures(app, filter), recentDenials(app, filter)];
+  const [toPlan, toDenials] = ['Plan capacity', 'All denials'].map((text) => h('a', { text }));
+  toPlan.hidden = !app.may('POST /v1/plan');
+
+  function poll() { held.load(); waiting.load(); }
+
+  function load() {
+    toPlan.href = urlOf('usage', { feature: name, plan: multiTenant(app.status) ? featureKey(subject) : name, ...days.params() });
+    toDenials.href = urlOf('denials', { feature: name, ...days.params() });
+    poll();
+    for (const part of [overTime, renewal, users, projects, denied]) part.load();
+  }
+
+  function update() {
+    const pools = mine().filter((p) => p.feature === name);
+    seats.table.set(pools);
+    seats.legend.hidden = !pools.length;
+    setText(unlicensed, pools.length ? '' : 'No installed license includes this feature.');
+    const others = paidFor();
+    if (pays.dataset.of === others.join()) return;
+    pays.dataset.of = others.join();
+    pays.replaceChildren(...others.flatMap((other, i) => [i ? ', ' : 'Requests for the features that this pool pays for are listed on their own pages: ',
+      h('a', { text: other, href: featurePage(app.status, { ...subject, feature: other }) })]));
+  }
+
+  return {
+    title: name,
+    parts: [
+      heading(name, joined('Feature', vendor && `vendor ${vendor}`, multiTenant(app.status, [subject]) && `tenant ${tenant}`), filters.el),
+      card('Seats', null, seats.table.el, seats.legend, unlicensed),
+      card('Peak concurrent use', null, overTime.el),
+      card('Renewal figures', toPlan, renewal.el),
+      card('Current leases', held.tools, held.el),
+      card('Queue', null, waiting.el),
+      h('div', { class: 'pair' }, card('Top users', users.tools, users.el), card('Top projects', projects.tools, projects.el)),
+      card('Recent denials', [denied.count, toDenials], denied.el, pays),
+    ],
+    every: 5000,
+    poll,
+    load,
+    update,
+    show: (query) => filters.restore(query),
+  };
+}

@@ -1,0 +1,42 @@
+// Links to the pages of features and users, and the table columns that show them.
+import { featureKey, grouped } from './pools.js';
+
+/** @typedef {{tenant: string, feature: string, vendor?: string}} Feature */
+
+/** @type {WeakMap<Api.StatusResponse, Map<string, Api.PoolStatus[]>>} */
+const byFeature = new WeakMap();
+
+/**
+ * rivalVendor returns an item's vendor if another vendor licenses a feature of the same name, and '' otherwise.
+ * @param {Api.StatusResponse} status @param {Feature} item
+ */
+export function rivalVendor(status, { vendor = '', ...item }) {
+  if (!byFeature.has(status)) byFeature.set(status, grouped(status.pools, featureKey));
+  return byFeature.get(status)?.get(featureKey(item))?.some((p) => p.vendor !== vendor) ? vendor : '';
+}
+
+/** urlOf returns the URL of a section, without the parameters that are empty. @param {string} section @param {Record<string, string>} params */
+export function urlOf(section, params) {
+  const query = new URLSearchParams(Object.entries(params).filter(([, v]) => v));
+  return `#${section}${query.size ? `?${query}` : ''}`;
+}
+
+/** @param {string} tenant */
+const unlessDefault = (tenant) => (tenant === 'default' ? '' : tenant);
+
+/** @param {Api.StatusResponse} status @param {Feature} item @param {Record<string, string>} [period] */
+export const featurePage = (status, item, period) => item.feature
+  && urlOf('feature', { name: item.feature, vendor: rivalVendor(status, item), tenant: unlessDefault(item.tenant), ...period });
+
+/** @param {{tenant: string, user: string}} item @param {Record<string, string>} [period] */
+export const userPage = ({ tenant, user }, period) => user && urlOf('user', { name: user, tenant: unlessDefault(tenant), ...period });
+
+/** @param {{status: Api.StatusResponse}} app */
+export const featureColumn = (app) => ({
+  name: 'Feature',
+  text: (/** @type {Feature} */ item) => item.feature,
+  link: (/** @type {Feature} */ item) => featurePage(app.status, item),
+  detail: (/** @type {Feature & {version?: string}} */ item) => [item.version, rivalVendor(app.status, item)].filter(Boolean).join(' · '),
+});
+
+export const userColumn = { name: 'User', kind: 'name', text: (/** @type {{user: string}} */ item) => item.user, link: (/** @type {{tenant: string, user: string}} */ item) => userPage(item) };

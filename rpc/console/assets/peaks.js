@@ -1,0 +1,59 @@
+// Charts of peak concurrent use in a period, with the licensed seats and the true denials.
+import { h, legend } from './dom.js';
+import { DAY, QUARTER_HOUR, ZONE, day, hour, joined } from './format.js';
+import { get } from './api.js';
+import { now } from './clock.js';
+import { grouped, multiTenant, productKey, sum } from './pools.js';
+import { featurePage, rivalVendor } from './pages.js';
+import { blanks, created } from './coverage.js';
+import { reader } from './reader.js';
+import { plot, toPoint } from './chart.js';
+/** @import { App } from './app.js' */
+/** @import { Filter } from './filters.js' */
+
+const PLOTS = 8;
+
+/**
+ * resolution chooses the shortest step that gives about the given number of points or fewer. The server reads all of
+ * these steps from its summaries, so long periods are fast.
+ * @param {number} width milliseconds @param {number} points
+ */
+function resolution(width, points) {
+  const least = width / points;
+  const step = [QUARTER_HOUR, DAY / 24, DAY / 6].find((ms) => ms >= least);
+  if (step) return { step_ms: String(step) };
+  if (least <= DAY) return { unit: 'day', zone: ZONE };
+  return { unit: least <= 7 * DAY ? 'week' : 'month', zone: ZONE };
+}
+
+/** @param {App} app @param {() => Filter} filter @param {() => Record<string, string>} period the period's URL parameters */
+export function peaks(app, filter, period) {
+  const plots = h('div', { class: 'plots' });
+  const key = legend({ curve: 'peak seats in use', total: 'seats licensed', denied: 'true denials', blank: 'no data' });
+  const range = () => ({ from: Date.parse(filter().from), until: Date.parse(filter().to) || now() });
+  /** @param {AbortSignal} signal */
+  function ask(signal) {
+    const { from, until } = range();
+    return get('/v1/usage/concurrency', { ...filter(), ...resolution(until - from, filter().feature ? 400 : 200) }, signal);
+  }
+  /** @param {Api.ConcurrencyResponse} answer */
+  function draw(answer) {
+    const features = [...grouped(answer.points, productKey).values()].toSorted((a, b) => sum(b, (p) => p.mean) - sum(a, (p) => p.mean));
+    const { from, until } = range();
+    const start = created(answer.coverage);
+    plots.replaceChildren(...features.slice(0, PLOTS).map((points) => {
+      const [first] = points;
+      const note = joined(rivalVendor(app.status, first), multiTenant(app.status) && first.tenant);
+      const curve = plot(first.feature, note, featurePage(app.status, first, period()), { live: false });
+      curve.update({ from: start || from, until, points: points.map(toPoint), blanks: blanks(answer.coverage) });
+      return curve.el;
+    }));
+    key.hidden = !features.length;
+    if (!features.length) return 'No usage was recorded in this period.';
+    return [
+      start && `The cluster has no history before ${day(start)} ${hour(start)}.`,
+      features.length > PLOTS && `Showing the ${PLOTS} most used features. Select a feature to see another.`,
+    ].filter(Boolean).join(' ');
+  }
+  return reader(app, { call: 'GET /v1/usage/concurrency', what: 'usage', ask, draw }, plots, key);
+}

@@ -1,0 +1,72 @@
+// The table of pools and their current use, for the overview and for the page of a feature.
+import { h, setAttr, legend } from './dom.js';
+import { joined, lastDay, number, unlessZero } from './format.js';
+import { counted, ending, endsOf, free, multiTenant, unpaid, versionKey } from './pools.js';
+import { featurePage } from './pages.js';
+import { Table } from './table.js';
+import { spark } from './chart.js';
+/** @import { App } from './app.js' */
+/** @import { Column } from './table.js' */
+
+// bar creates a stacked bar that shows the used, overdue, reserved and otherwise unavailable seats of a pool.
+function bar() {
+  const parts = ['used', 'late', 'kept', 'unpaid'].map((kind) => h('i', { class: kind }));
+  const el = h('span', { class: 'bar', role: 'img' }, parts);
+  /** @param {Api.PoolStatus} p */
+  function update(p) {
+    const late = Math.min(p.in_use, p.expiring);
+    [p.in_use - late, late, p.reserved, unpaid(p)].forEach((n, i) => { parts[i].style.width = `${(n / Math.max(p.total, p.in_use + p.reserved, 1)) * 100}%`; });
+    el.hidden = !counted(p);
+    setAttr(el, 'aria-label', `${p.in_use} of ${p.total} in use, ${late} overdue, ${p.reserved} reserved, ${free(p)} free`);
+  }
+  return { el, update };
+}
+
+/** @param {Api.PoolStatus} p */
+export const fullness = (p) => (counted(p) ? p.in_use / p.total : 0);
+
+/** payment says which license tokens or suite seats pay for a pool. @param {Api.PoolStatus} p */
+function payment({ draw }) {
+  if (!draw) return '';
+  return draw.suite ? `suite ${draw.feature}` : `${number(draw.cost)} ${draw.feature} per ${draw.per > 1 ? `${number(draw.per)} seats` : 'seat'}`;
+}
+
+/** @param {App} app @param {boolean} charted @returns {Column<Api.PoolStatus>[]} */
+function columns(app, charted) {
+  /** @param {Api.PoolStatus} p */
+  const end = (p) => (endsOf(p).length ? ending(app.status, p, endsOf(p)[0])
+    : { level: '', date: p.total || p.expiry ? lastDay(p.expiry, p.tz) : 'no valid license', text: p.expiry && 'renewed' });
+  const today = () => {
+    const line = spark();
+    return { el: line.el, update: (/** @type {Api.PoolStatus} */ p) => line.update(app.past.day(p)) };
+  };
+  return [
+    { name: 'Feature', by: 'feature', value: (p) => `${p.feature} ${p.version}`, text: (p) => p.feature, link: (p) => featurePage(app.status, p),
+      detail: (p) => joined(p.version, multiTenant(app.status) && p.tenant, p.vendor) },
+    { name: 'Paid with', optional: true, text: payment, link: (p) => (p.draw ? featurePage(app.status, { ...p, feature: p.draw.feature }) : '') },
+    { name: 'Utilization', kind: 'wide', by: 'use', value: fullness, make: bar },
+    { name: 'In use', kind: 'num', by: 'seats', value: (p) => p.in_use, text: (p) => number(p.in_use) + (p.uncounted ? ', uncounted' : ` of ${number(p.total)}`) },
+    { name: 'Free', kind: 'num strong stacked', by: 'free', value: (p) => (p.uncounted ? Infinity : free(p)), text: (p) => (counted(p) ? number(free(p)) : ''),
+      level: (p) => counted(p) && !free(p) && 'warn', detail: (p) => (unpaid(p) ? `limited by ${p.draw?.feature}` : '') },
+    { name: 'Overdue', kind: 'num', by: 'late', value: (p) => p.expiring, text: (p) => unlessZero(p.expiring) },
+    { name: 'Queued', kind: 'num', by: 'queued', value: (p) => p.queued, text: (p) => unlessZero(p.queued) },
+    { name: 'Reserved', kind: 'num', by: 'kept', value: (p) => p.reserved, text: (p) => unlessZero(p.reserved),
+      hint: (p) => p.reserved_for.map((r) => `${r.seats} for ${r.who_type} ${r.who}`).join(', ') },
+    { name: 'Today', kind: 'day', make: today, shown: () => charted },
+    { name: 'Expires', kind: 'ends', by: 'ends', value: (p) => end(p).date, text: (p) => end(p).date, level: (p) => end(p).level,
+      detail: (p) => end(p).text.replace(/^license /, '') },
+  ];
+}
+
+/**
+ * @param {App} app
+ * @param {() => void} [sorted] is called when the sort order changes; only the overview's table is sorted and has charts
+ */
+export function poolTable(app, sorted) {
+  // The row key includes the index, because two pools of one version can differ only in terms that the status omits.
+  const key = (/** @type {Api.PoolStatus} */ p) => `${versionKey(p)}/${app.status.pools.indexOf(p)}`;
+  return {
+    table: new Table('Seats by feature', columns(app, Boolean(sorted)), { key, sorted }),
+    legend: legend({ used: 'in use', late: 'heartbeat overdue', kept: 'reserved', unpaid: 'no license tokens or suite seats left', free: 'free' }),
+  };
+}

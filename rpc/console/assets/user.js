@@ -1,0 +1,126 @@
+// The page of one user explains why the user was denied a seat or lost one, and shows the user's seats and usage.
+import { h, card, heading, labelled } from './dom.js';
+import { joined, number, span, when } from './format.js';
+import { get } from './api.js';
+import { multiTenant } from './pools.js';
+import { featureColumn, urlOf, userPage } from './pages.js';
+import { Table, actionColumn } from './table.js';
+import { Filters, choice, period, searchField } from './filters.js';
+import { reader } from './reader.js';
+import { exportButton } from './export.js';
+import { endAdvice, endCause, wasLost } from './reasons.js';
+import { sums } from './sums.js';
+import { holders } from './leases.js';
+import { waiters } from './queue.js';
+import { recentDenials } from './denials.js';
+import { preview } from './preview.js';
+/** @import { App, View } from './app.js' */
+/** @import { Filter } from './filters.js' */
+
+const SHOWN = 10;
+const SEARCHED = 5000; // how many of the newest ended leases are searched for lost ones
+
+/** lookup creates the form that opens a user's page. @param {string} tenant */
+function lookup(tenant) {
+  const name = searchField('name', 'Exact name');
+  name.required = true;
+  const form = h('form', { class: 'filters' }, labelled('User', name), h('button', { type: 'submit', class: 'main', text: 'Show' }));
+  form.addEventListener('submit', (e) => {
+    e.preventDefault();
+    location.hash = userPage({ tenant, user: name.value.trim() }) || location.hash;
+  });
+  return card('Find a user', null, form, h('p', { class: 'empty', text: 'A user’s page explains why the user was denied a seat or lost one. To browse all users, group the Usage page by user.' }));
+}
+
+/** @param {App} app @param {() => Filter} filter @param {() => boolean} all includes the leases that the user released */
+function endedLeases(app, filter, all) {
+  /** @type {Table<Api.UsageRecord>} */
+  const table = new Table('Ended leases', [
+    /** @type {import('./table.js').Column<Api.UsageRecord>} */ (featureColumn(app)),
+    { name: 'Ended', text: (r) => when(r.end) },
+    { name: 'Held for', text: (r) => span(Number(r.duration_ms)) },
+    { name: 'Host', kind: 'text', text: (r) => r.host },
+    { name: 'Reason', kind: 'text line', text: (r) => endCause(r.reason), level: (r) => wasLost(r.reason) && 'warn' },
+    { name: 'What to do', kind: 'text line', optional: true, text: (r) => endAdvice(r.reason) },
+  ]);
+  /** @param {AbortSignal} signal */
+  async function ask(signal) {
+    const asked = { ...filter(), page_size: all() ? SHOWN + 1 : 0 };
+    const found = [];
+    let [page, searched] = [/** @type {Api.UsageResponse | undefined} */ (undefined), 0];
+    do {
+      page = await get('/v1/usage', { ...asked, page_token: page?.next_page_token }, signal);
+      found.push(...page.records.toReversed().filter((r) => all() || wasLost(r.reason)));
+      searched += page.records.length;
+    } while (page.next_page_token && found.length <= SHOWN && searched < SEARCHED);
+    return { found, searched, more: Boolean(page.next_page_token), coverage: page.coverage };
+  }
+  /** @param {Awaited<ReturnType<typeof ask>>} answer */
+  function draw({ found, searched, more }) {
+    table.set(found, SHOWN);
+    if (found.length > SHOWN) return `Showing the newest ${SHOWN}. The CSV file has all ended leases.`;
+    if (more) return `Only the newest ${number(searched)} ended leases were searched. Select a shorter period, or download the CSV file.`;
+    if (found.length) return '';
+    return searched ? 'No seat was lost in this period. The user released every lease that ended.' : 'No lease of this user ended in this period.';
+  }
+  const csv = exportButton(app, {
+    name: 'usage',
+    fields: ['start', 'end', 'tenant', 'vendor', 'feature', 'version', 'count', 'user', 'host', 'project', 'reason', 'paid_by', 'drawn'],
+    filter,
+    page: (asked, token, signal) => get('/v1/usage', { ...asked, oldest_first: true, page_token: token }, signal).then((page) => ({ ...page, items: page.records })),
+  });
+  return { csv, ...reader(app, { call: 'GET /v1/usage', what: 'ended leases', ask, draw }, table.el) };
+}
+
+/** @param {App} app @param {URLSearchParams} params @returns {View} */
+export function user(app, params) {
+  const [name, tenant] = [params.get('name') || app.frame.who.user, params.get('tenant') || app.oneTenant];
+  if (!name) return { parts: [lookup(tenant)] };
+  const subject = { tenant, user: name };
+  const days = period(30);
+  const which = choice('ended', { '': 'Only lost seats', all: 'All' });
+  const filters = new Filters({ ...days.fields, 'Ended leases': which }, () => {
+    app.address({ name, tenant: params.get('tenant') ?? '', ...filters.params() });
+    load();
+  });
+  const filter = () => ({ ...subject, ...days.range() });
+
+  const check = preview(app, subject);
+  const denied = recentDenials(app, filter, actionColumn('Check now', {
+    shown: () => check.allowed,
+    label: (d) => `Check now whether ${d.feature} is available on ${d.host || 'an unknown host'}`,
+    run: check.repeat,
+    kind: 'quiet check',
+  }));
+  const ended = endedLeases(app, filter, () => Boolean(which.value));
+  const held = holders(app, subject, () => true);
+  const waiting = waiters(app, tenant, (place) => place.user === name);
+  const used = sums(app, { filter, grouping: () => 'feature', period: days.params, most: 100, brief: true });
+  const toDenials = h('a', { text: 'All denials' });
+
+  function poll() { held.load(); waiting.load(); }
+
+  function load() {
+    toDenials.href = urlOf('denials', { search: name, ...days.params() });
+    poll();
+    for (const part of [denied, ended, used]) part.load();
+  }
+
+  return {
+    title: name,
+    parts: [
+      heading(name, joined('User', multiTenant(app.status, [subject]) && `tenant ${tenant}`), filters.el),
+      card('Why was I denied?', [denied.count, toDenials], denied.el),
+      check.el,
+      card('Why did I lose my seat?', app.may('GET /v1/usage') && ended.csv, ended.el),
+      card('Current leases', held.tools, held.el),
+      card('Queue', null, waiting.el),
+      card('Usage', used.tools, used.el),
+    ],
+    every: 5000,
+    poll,
+    load,
+    update: check.update,
+    show: (query) => filters.restore(query),
+  };
+}
