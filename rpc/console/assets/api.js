@@ -95,3 +95,20 @@ async function request(method, path, params, body, signal) {
 export const get = (path, params, signal) => call('GET', path, params, undefined, signal);
 /** @type {<P extends keyof Api.POST>(path: P, body: Api.POST[P]['request'], signal?: AbortSignal) => Promise<Api.POST[P]['response']>} */
 export const post = (path, body, signal) => call('POST', path, null, body, signal);
+
+const RETRIES = 10;
+
+/** @param {number} ms */
+export const pause = (ms) => new Promise((resolve) => { setTimeout(resolve, ms); });
+
+/** retried repeats an idempotent request while the cluster elects a leader. @template T @param {() => Promise<T>} send */
+export async function retried(send) {
+  for (let i = 0; ; i++) {
+    try {
+      return await send();
+    } catch (err) {
+      if (i === RETRIES || !(err instanceof Problem) || !['not_leader', 'unknown_outcome'].includes(err.reason)) throw err;
+      await pause(500);
+    }
+  }
+}

@@ -1,7 +1,7 @@
 // The card that asks the cluster whether a user's checkout would be granted now. It takes no seat.
 import { h, setText, setAttr, card, labelled } from './dom.js';
 import { minute, number, plural } from './format.js';
-import { post } from './api.js';
+import { post, retried } from './api.js';
 import { now } from './clock.js';
 import { choice, setOptions } from './filters.js';
 import { denialCause } from './reasons.js';
@@ -40,7 +40,7 @@ export function preview(app, subject) {
     const asked = { ...subject, feature: feature.value, version: version.value.trim(), count: Number(count.value), host: host.value, project: project.value, display };
     say('', false, 'Checking…');
     try {
-      const { granted, items: [item] } = await post('/v1/preview', asked, signal);
+      const { granted, items: [item] } = await retried(() => post('/v1/preview', asked, signal));
       const at = `Checked at ${minute(now())}.`;
       if (granted) say(`Yes: a checkout of ${plural(asked.count, 'seat')} of ${asked.feature} would be granted.`, 'ok', at);
       else {

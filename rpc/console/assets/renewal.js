@@ -1,7 +1,7 @@
 // The Renewal section compares each licensed pool with its use, and shows what the pools cost.
 import { h, setText, setAttr, button, card, report, tile } from './dom.js';
 import { UNKNOWN, ZONE, day, decimal, joined, lastDay, money, number, plural, signedMoney } from './format.js';
-import { get, post } from './api.js';
+import { get, pause, post, retried } from './api.js';
 import { grouped, multiTenant, productKey, sum, versionKey } from './pools.js';
 import { featurePage } from './pages.js';
 import { Table } from './table.js';
@@ -81,14 +81,14 @@ function priceField(app, pools) {
     const entered = el.value;
     const price = entered ? Number(entered) : undefined;
     try {
-      report(await setPrice(pool, pools(), price));
+      report(await retried(() => setPrice(pool, pools(), price)));
       // The serving node computes the report from its own state, which can lag behind the leader for a moment.
       for (let i = 0; i < RELOADS && pool.price !== price && el.value === entered; i++) {
-        await new Promise((resolve) => { setTimeout(resolve, i * 200); });
+        await pause(i * 200);
         if (el.isConnected) await app.refresh();
       }
     } catch (err) {
-      report(`The price was not saved: ${app.explain(err)}`);
+      report(`Saving the price failed: ${app.explain(err)}`);
     }
     edited = el.value !== entered;
     update(pool);
