@@ -253,7 +253,7 @@ func testConsolePages(t *testing.T, p *page) {
 	p.do(chromedp.NavigateBack())
 	p.see(".card .head", "1–50 of 10,000")
 	p.do(chromedp.Click("//button[text()='User']"))
-	p.press("User")
+	p.do(chromedp.Click("//button[text()='User']"))
 	p.see("tbody tr:first-child", "user-9999") // of all leases, not of the page
 	p.open("allocations?page=3")
 	p.see(".card .head", "101–150 of 10,000")
