@@ -70,7 +70,7 @@ func TestDashboardReports(t *testing.T) {
 		}
 		deny("paint", "eve")
 		deny("render", "zoe")
-		p.see(".findings", "studio: no seats available for paint, render, 2 attempts denied")
+		p.see(".findings", "studio: no seats available (needed for paint, render), 2 attempts denied")
 		p.count(".findings li", "", 1)
 		p.everyLook("reports-overview")
 	})

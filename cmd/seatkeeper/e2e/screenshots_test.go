@@ -13,35 +13,46 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// TestScreenshotsOfTheManual shows a small site in the dashboard of a real cluster. "make screenshots"
-// saves the pages in docs/images.
+// TestScreenshotsOfTheManual shows a small site with the sample history in the dashboard of a real cluster.
+// "make screenshots" saves the pages in docs/images.
 func TestScreenshotsOfTheManual(t *testing.T) {
 	inFull(t)
 	t.Parallel()
 	p := openBrowser(t)
-	s := startStory(t, unshared("cad", 10, longProfile), unshared("solver", 8, longProfile), unshared("mesh", 2, longProfile))
+	s := startStory(t, unshared("cad", 10, longProfile), unshared("solver", 5, longProfile), unshared("mesh", 2, longProfile))
 	defer p.leave()
-	for i := 1; i <= 6; i++ {
-		s.checkout(t, "cad", fmt.Sprintf("designer-%d", i), fmt.Sprintf("ws-%02d", i))
-	}
-	for i := 1; i <= 3; i++ {
-		s.checkout(t, "solver", "batch", fmt.Sprintf("farm-%02d", i))
-	}
-	for i := 1; i <= 5; i++ {
-		err := s.ask(t.Context(), &pb.CheckoutRequest{Feature: "mesh", User: fmt.Sprintf("analyst-%d", i), Host: fmt.Sprintf("ws-%02d", 10+i)})
-		if denied := client.ReasonOf(err) == lease.NoSeats; denied != (i > 2) || !denied && err != nil {
-			t.Fatalf("checkout %d of two mesh seats: %v", i, err)
+	eventually(t, "the sample history", func() error { return s.LoadSampleHistory(t.Context()) })
+	ask := func(feature, team string, n int, want lease.Reason) {
+		t.Helper()
+		user := fmt.Sprintf("%s-%02d", team, n)
+		err := s.ask(t.Context(), &pb.CheckoutRequest{Feature: feature, User: user, Host: "ws-" + user, Project: "turbine"})
+		if (err == nil) != (want == "") || err != nil && client.ReasonOf(err) != want {
+			t.Fatalf("%s for %s: %v", feature, user, err)
 		}
 	}
-	p.look(1200, 640, false)
+	for n := 1; n <= 5; n++ {
+		ask("cad", "design", n, "")
+		ask("solver", "analysis", n, "")
+	}
+	ask("cfd", "analysis", 6, "")
+	ask("mesh", "analysis", 7, "")
+	ask("solver", "analysis", 7, lease.NoSeats)
+	if code, _, stderr := s.cli(t, "kill", "--user", "analysis-07", "--yes"); code != 0 {
+		t.Fatal(stderr)
+	}
+	p.look(1366, 640, false)
 	p.do(chromedp.Navigate("http://" + s.follower(t).API + "/ui/"))
-	for _, page := range []struct{ section, file, shows string }{
-		{"overview", "overview", "solver"},
-		{"allocations", "leases", "designer-6"},
-		{"denials", "denials", "analyst-5"},
+	for _, page := range []struct{ url, file, shows string }{
+		{"overview", "overview", "solver: no seats available"},
+		{"allocations", "leases", "design-05"},
+		{"denials?days=1&feature=solver&only=true", "denials", "analysis-07"},
+		{"renewal", "renewal", "Sample data"},
+		{"feature?name=cad&days=365", "feature", "Sample data"},
+		{"user?name=analysis-07&days=1", "user", "revoked by an operator"},
 	} {
-		p.open(page.section)
+		p.script(`location.hash = %q`, page.url)
 		p.see("main", page.shows)
+		p.loaded()
 		p.screenshot(page.file)
 	}
 }

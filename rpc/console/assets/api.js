@@ -59,9 +59,9 @@ const query = (params) => {
 // TIMEOUT limits one request. It is a little longer than the server's own timeout of ten seconds.
 const TIMEOUT = 12_000;
 
-// A report can take much longer. The server limits its duration, so REPORT_TIMEOUT only detects a dead connection.
+// A report can take much longer. The server allows it 15 minutes, so REPORT_TIMEOUT only detects a dead connection.
 const REPORT = /^\/v1\/(usage|denials|plan)/;
-const REPORT_TIMEOUT = 600_000;
+const REPORT_TIMEOUT = 16 * 60_000;
 
 // A node computes two reports at once. Further ones wait here, so that they do not occupy the browser's few connections.
 let freeSlots = 2;

@@ -74,7 +74,7 @@ export function feature(app, params) {
     const others = paidFor();
     if (pays.dataset.of === others.join()) return;
     pays.dataset.of = others.join();
-    pays.replaceChildren(...others.flatMap((other, i) => [i ? ', ' : 'Requests for the features that this pool pays for are listed on their own pages: ',
+    pays.replaceChildren(...others.flatMap((other, i) => [i ? ', ' : 'Denials of the features that this pool pays for are listed on their own pages: ',
       h('a', { text: other, href: featurePage(app.status, { ...subject, feature: other }) })]));
   }
 

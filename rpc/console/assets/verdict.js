@@ -149,7 +149,7 @@ function checkSeats(status, pools, blocked, denied) {
   }
   if (!full.length) return queued ? finding('note', 'queued', `${nameOf(status, first, '')}: ${plural(queued, 'request')} in the queue`, '', '#waiting') : undefined;
   const name = nameOf(status, first, open < 0 ? '' : full[0].version);
-  const lack = starved.length ? ` for ${starved.slice(0, 3).join(', ')}${starved.length > 3 ? ' and others' : ''}` : '';
+  const lack = starved.length ? ` (needed for ${starved.slice(0, 3).join(', ')}${starved.length > 3 ? ' and others' : ''})` : '';
   if (full.some((p) => p.in_use > 0 || !p.reserved)) return wait ? finding('warn', 'full', `${name}: no seats available${lack}${wait}`, overdraft || REMEDY.full) : undefined;
   // A mirror's reservations do not appear in the policy, so link to the Cluster section. A mirror that blocks all its
   // pools raises a single alarm there.
