@@ -19,7 +19,9 @@ func TestScreenshotsOfTheManual(t *testing.T) {
 	inFull(t)
 	t.Parallel()
 	p := openBrowser(t)
-	s := startStory(t, unshared("cad", 10, longProfile), unshared("solver", 5, longProfile), unshared("mesh", 2, longProfile))
+	cad, solver, mesh := unshared("cad", 10, longProfile), unshared("solver", 5, longProfile), unshared("mesh", 2, longProfile)
+	cad.Version, solver.Version, mesh.Version = "2026.0", "2026.0", "1.0" // as in the sample history
+	s := startStory(t, cad, solver, mesh)
 	defer p.leave()
 	eventually(t, "the sample history", func() error { return s.LoadSampleHistory(t.Context()) })
 	ask := func(feature, team string, n int, want lease.Reason) {
@@ -45,10 +47,10 @@ func TestScreenshotsOfTheManual(t *testing.T) {
 	for _, page := range []struct{ url, file, shows string }{
 		{"overview", "overview", "solver: no seats available"},
 		{"allocations", "leases", "design-05"},
-		{"denials?days=1&feature=solver&only=true", "denials", "analysis-07"},
+		{"denials?days=7&only=true", "denials", "analysis-07"},
 		{"renewal", "renewal", "Sample data"},
 		{"feature?name=cad&days=365", "feature", "Sample data"},
-		{"user?name=analysis-07&days=1", "user", "revoked by an operator"},
+		{"user?name=analysis-07&days=7", "user", "revoked by an operator"},
 	} {
 		p.script(`location.hash = %q`, page.url)
 		p.see("main", page.shows)

@@ -1,6 +1,6 @@
 // The renewal report's table of costs. It has one column for each month, and one row for each group, project or user.
 import { h, setText, button } from './dom.js';
-import { money, monthName, number } from './format.js';
+import { exactMoney, monthName, number } from './format.js';
 import { grouped, multiTenant, sum } from './pools.js';
 import { userPage } from './pages.js';
 import { Table } from './table.js';
@@ -45,9 +45,9 @@ export function costs(app) {
       { name: COST_BY[by], text: (r) => r.name, detail: (r) => r.tenant ?? '', link: (r) => r.link ?? '' },
       ...months.map((month) => ({ name: monthName(month), kind: 'num', text(/** @type {Row} */ r) {
         const parts = r.parts.filter((c) => c.month === month);
-        return parts.length ? money(total(parts)) : '';
+        return parts.length ? exactMoney(total(parts)) : '';
       } })),
-      { name: 'Total', kind: 'num strong', text: (r) => money(total(r.parts)) },
+      { name: 'Total', kind: 'num strong', text: (r) => exactMoney(total(r.parts)) },
     ]);
     table.set(rowsOf(app, answer.costs, by));
     table.el.classList.add('dense');

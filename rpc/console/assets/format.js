@@ -24,8 +24,11 @@ export const decimal = (n) => tenths.format(n);
 /** percent formats a fraction of 1. @param {number} share */
 export const percent = (share) => `${decimal(share * 100)} %`;
 
+/** exactMoney formats an amount with two decimals, so that a column of amounts lines up. @param {number} n */
+export const exactMoney = (n) => cents.format(n);
+
 /** money formats an amount in an unspecified currency. It omits the decimals of a whole amount. @param {number} n */
-export const money = (n) => cents.format(n).replace(/\.00$/, '');
+export const money = (n) => exactMoney(n).replace(/\.00$/, '');
 
 /** @param {number} n */
 export const signedMoney = (n) => (n <= -0.005 ? '\u2212' : '') + money(Math.abs(n));
