@@ -167,7 +167,11 @@ func TestStreamsAreJudgedToo(t *testing.T) {
 		if !m.IsStreamingClient() && !m.IsStreamingServer() {
 			continue
 		}
-		for text, want := range map[string]codes.Code{"": codes.Unauthenticated, viewer: codes.PermissionDenied} {
+		refused := viewer
+		if fullName(m) == pb.Operator_HistorySave_FullMethodName { // viewers may read the history
+			refused = client
+		}
+		for text, want := range map[string]codes.Code{"": codes.Unauthenticated, refused: codes.PermissionDenied} {
 			ctx := t.Context()
 			if text != "" {
 				ctx = withToken(ctx, text)

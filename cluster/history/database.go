@@ -45,6 +45,8 @@ type state struct {
 	// Migrated is when the files of an earlier release were imported, and MigratedBytes is their size at that time.
 	Migrated      lease.Calendar
 	MigratedBytes int64
+	// AfterMigration is the space that the history took just after that.
+	AfterMigration sizes
 }
 
 func (s *state) noteStart(date lease.Calendar) {
@@ -129,6 +131,7 @@ type update struct {
 	state
 	stored map[int64]lease.Calendar
 	ids    map[any]int64 // the IDs of the pools and holders that this transaction has seen, by pointer
+	leases []any         // the values of the leases that have not been inserted yet
 }
 
 // update runs a write transaction. Keep it short, because the records of new log entries wait for it.
@@ -165,6 +168,9 @@ func (d *database) updateLocked(change func(*update) error) (err error) {
 	if err := change(u); err != nil {
 		return err
 	}
+	if err := u.flushLeases(); err != nil {
+		return err
+	}
 	text, err := json.Marshal(u.state)
 	if err != nil {
 		return err
@@ -175,7 +181,7 @@ func (d *database) updateLocked(change func(*update) error) (err error) {
 	if err := u.run("COMMIT"); err != nil {
 		return err
 	}
-	d.state.Store(&u.state)
+	d.state.Store(new(u.state))
 	return nil
 }
 

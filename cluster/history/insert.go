@@ -4,6 +4,7 @@ import (
 	"crypto/sha256"
 	"encoding/binary"
 	"encoding/json"
+	"slices"
 	"strings"
 
 	hv1 "github.com/seatkeeper/seatkeeper/fsm/proto/seatkeeper/history/v1"
@@ -26,9 +27,34 @@ func (u *update) addLease(l *hv1.Lease) error {
 	if err != nil {
 		return err
 	}
-	return u.run("INSERT OR IGNORE INTO leases VALUES (?,?,?,?,?,?,?,?,?,?,?,?,?,?,?,?,?)",
-		l.Date, l.Index, int64(l.Id), int64(l.Ending), pool, holder, l.Start, l.Duration, int64(l.Reason), int64(l.Count),
-		int64(l.SharedSeat), int64(l.SharedPayment), int64(l.Drawn), l.Overdraft, l.Wait, l.Session, orNull(l.InstanceId))
+	u.leases = append(u.leases, l.Date, l.Index, int64(l.Id), int64(l.Ending), pool, holder, l.Start, l.Duration, int64(l.Reason), int64(l.Count),
+		int64(l.SharedSeat), int64(l.SharedPayment), int64(l.Drawn), l.Overdraft, l.Wait, slices.Clone(l.Session), orNull(l.InstanceId))
+	if len(u.leases) < leasesPerInsert*leaseValues {
+		return nil
+	}
+	values := u.leases
+	u.leases = u.leases[:0]
+	return u.run(insertLeases, values...)
+}
+
+// Leases are inserted several at a time, which saves about a third of the time.
+const (
+	leasesPerInsert = 64
+	leaseValues     = 17
+	leaseRow        = "(?,?,?,?,?,?,?,?,?,?,?,?,?,?,?,?,?)"
+	insertLease     = "INSERT OR IGNORE INTO leases VALUES " + leaseRow
+)
+
+var insertLeases = insertLease + strings.Repeat(","+leaseRow, leasesPerInsert-1)
+
+// flushLeases inserts the leases that addLease has held back.
+func (u *update) flushLeases() error {
+	for values := range slices.Chunk(u.leases, leaseValues) {
+		if err := u.run(insertLease, values...); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // orNull stores an empty text as NULL, which is cheaper to pass to SQLite.

@@ -25,6 +25,7 @@ type maintainer struct {
 	summarized map[lease.Calendar]int64
 	checked    time.Time
 	salvaged   bool
+	migrating  bool      // the files of an earlier release have not been imported completely
 	squeezed   time.Time // when records were last deleted for lack of space
 	givenUp    int64     // the bytes that were deleted because the disk was short of space
 }

@@ -25,18 +25,20 @@ const (
 // imported with the keys that they would have today, and their ranges count as covered only at the end. An interrupted
 // migration therefore simply starts again.
 func (s *Store) migrate(ctx context.Context) error {
+	m := &s.maintainer
 	old, err := findOldFiles(s.cfg.Dir)
-	if err != nil || len(old.usage)+len(old.denials) == 0 {
+	if m.migrating = err == nil && old.bytes > 0 && m.db.state.Load().MigratedBytes != old.bytes; err != nil || len(old.usage)+len(old.denials) == 0 {
 		return err
 	}
-	if s.maintainer.db.state.Load().MigratedBytes != old.bytes {
+	if m.migrating {
 		// The old records lack groups and payments. Those are taken from the ledger, so it must have caught up first.
 		if end := old.end(); s.latest() < end.Date && s.cfg.View().Index < uint64(end.Index) {
 			return nil
 		}
-		if err := s.read(ctx, func(d *database, r *Reader) error { return (&migration{Reader: r, db: d}).run(old) }); err != nil {
+		if err := s.importOldFiles(ctx, old); err != nil {
 			return fmt.Errorf("cannot migrate the history files of an earlier release: %w", err)
 		}
+		m.migrating = false
 		s.revision.Add(1)
 		s.cfg.Logger.Info("migrated the history files of an earlier release", "files", len(old.usage)+len(old.denials), "bytes", old.bytes)
 	}
@@ -44,6 +46,25 @@ func (s *Store) migrate(ctx context.Context) error {
 		return nil
 	}
 	return old.remove()
+}
+
+func (s *Store) importOldFiles(ctx context.Context, old oldFiles) error {
+	if err := s.read(ctx, func(d *database, r *Reader) error { return (&migration{Reader: r, db: d}).run(old) }); err != nil {
+		return err
+	}
+	if err := s.summarize(ctx, 0); err != nil {
+		return err
+	}
+	return s.use(func(d *database) error {
+		used, _, err := d.size()
+		if err != nil || d != s.maintainer.db {
+			return cmp.Or(err, ErrUnavailable)
+		}
+		return d.updateDurably(func(u *update) error {
+			u.MigratedBytes, u.AfterMigration = old.bytes, u.sizes(used)
+			return nil
+		})
+	})
 }
 
 // migration imports old files into a database.
@@ -118,7 +139,7 @@ func (m *migration) run(old oldFiles) error {
 				}
 			}
 		}
-		u.Migrated, u.MigratedBytes = m.at.Date, old.bytes
+		u.Migrated = m.at.Date
 		return m.store(u)
 	})
 }

@@ -73,10 +73,9 @@ func (old oldFiles) end() (last Position) {
 	return last
 }
 
-// remove deletes the files, oldest first. If it is interrupted, the remaining files are a valid history with a later
-// start.
+// remove deletes the files. If it is interrupted, the remaining files are imported again, which changes nothing.
 func (old oldFiles) remove() error {
-	for _, path := range slices.Concat(old.denials, old.usage) {
+	for _, path := range slices.Concat(old.usage, old.denials) {
 		if err := os.Remove(path); err != nil {
 			return err
 		}

@@ -21,6 +21,25 @@ const (
 
 var recordTables = byStream[string]{Usage: "leases", Denials: "denials"}
 
+// sizes has the bytes of each kind of data. Usage includes Summaries.
+type sizes struct{ Usage, Denials, Summaries int64 }
+
+func (s *state) sizes(used int64) sizes {
+	return sizes{used - s.DenialBytes, s.DenialBytes, s.SummaryBytes}
+}
+
+// limits returns how much space the history may take. Migrated history can be larger than its old files were, because it has
+// summaries. It may keep that size until new records have displaced it, so that an upgrade deletes nothing.
+func (s *Store) limits(st *state) sizes {
+	usage := int64(s.cfg.UsageMiB) << 20
+	l := sizes{usage, int64(s.cfg.DenialsMiB) << 20, usage / 2}
+	if list, had := st.Covered[Usage], st.AfterMigration; len(list) > 0 && list[0].After.Date < st.Migrated {
+		const slack = 16 // leaves room for the first new records
+		l = sizes{max(l.Usage, had.Usage+had.Usage/slack), max(l.Denials, had.Denials+had.Denials/slack), max(l.Summaries, had.Summaries+had.Summaries/slack)}
+	}
+	return l
+}
+
 // ageFloor returns the date before which records are older than the given number of days. Migrated records count as
 // written at the migration, so that an upgrade deletes nothing. The node's own clock must agree that a record is old.
 func (s *Store) ageFloor(st *state, now lease.Calendar, days int) lease.Calendar {
@@ -63,7 +82,8 @@ func (s *Store) enforceRetention(ctx context.Context) error {
 	if err := measure(); err != nil {
 		return err
 	}
-	fits := int64(s.cfg.UsageMiB+s.cfg.DenialsMiB) << 20
+	limits := s.limits(m.db.state.Load())
+	fits := limits.Usage + limits.Denials
 	if s.cfg.Headroom != nil {
 		switch headroom := s.cfg.Headroom(); {
 		case headroom < 0:
@@ -75,7 +95,7 @@ func (s *Store) enforceRetention(ctx context.Context) error {
 			s.report(func(st *Status) { st.Squeezed = nil })
 		}
 	}
-	for ctx.Err() == nil {
+	for ctx.Err() == nil && !m.migrating {
 		deleted, err := s.deleteSome(ctx, used, fits)
 		if err == nil {
 			err = measure()
@@ -134,8 +154,8 @@ func (s *Store) deleteSome(ctx context.Context, used, fits int64) (deleted bool,
 	}); err != nil {
 		return false, err
 	}
-	usageLimit := int64(s.cfg.UsageMiB) << 20
-	if tooLarge := st.SummaryBytes > usageLimit/2; first != 0 && (first < summaryFloor || tooLarge) {
+	size, limits := st.sizes(used), s.limits(st)
+	if tooLarge := size.Summaries > limits.Summaries; first != 0 && (first < summaryFloor || tooLarge) {
 		if first >= summaryFloor {
 			s.squeeze(fmt.Sprintf("history.usage_mib (%d)", s.cfg.UsageMiB), "daily summaries", first+Day, &s.summaryFloor)
 		}
@@ -153,8 +173,8 @@ func (s *Store) deleteSome(ctx context.Context, used, fits int64) (deleted bool,
 	}
 	const disk = "the free space on the disk"
 	for _, x := range []excess{
-		{Denials, st.DenialBytes > int64(s.cfg.DenialsMiB)<<20, fmt.Sprintf("history.denials_mib (%d)", s.cfg.DenialsMiB)},
-		{Usage, used-st.DenialBytes > usageLimit, fmt.Sprintf("history.usage_mib (%d)", s.cfg.UsageMiB)},
+		{Denials, size.Denials > limits.Denials, fmt.Sprintf("history.denials_mib (%d)", s.cfg.DenialsMiB)},
+		{Usage, size.Usage > limits.Usage, fmt.Sprintf("history.usage_mib (%d)", s.cfg.UsageMiB)},
 		{Denials, used > fits && oldest(Denials) <= oldest(Usage), disk},
 		{Usage, used > fits, disk},
 		{Denials, used > fits, disk},

@@ -90,8 +90,14 @@ func (r *Reader) decide(from, to lease.Calendar, denied where, visit func(*hv1.D
 		}
 		held.takeSince(date, begin)
 	}
+	// Only the leases of users who were denied can matter.
+	const user = "iif(ignore_case, user_key, user)"
+	ofDenied := func(w where) where {
+		return ofFeatures(w).and("+holder IN (SELECT id FROM holders WHERE stream = ? AND used_until > ? AND "+user+" IN (SELECT "+user+
+			" FROM holders WHERE id IN (SELECT holder FROM denials WHERE "+denied.text+")))", append([]any{int64(Usage), first}, denied.args...)...)
+	}
 	for day := DayOf(last - 1); day >= DayOf(first); day -= Day {
-		q := spanQuery{day: day, from: first, to: last, columns: leaseColumns, where: ofFeatures, live: func(*hv1.Lease) bool { return true }}
+		q := spanQuery{day: day, from: first, to: last, columns: leaseColumns, where: ofDenied, live: func(*hv1.Lease) bool { return true }}
 		err := r.spans(q, func(s span) error {
 			sweepTo(s.until)
 			a := attemptOf(s.until, s.Pool, s.Holder, s.Count, nil, "")
