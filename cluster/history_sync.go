@@ -204,7 +204,7 @@ func (n *Node) historyOnlyAt(ctx context.Context, id string) []history.Selection
 		return nil
 	}
 	// If this node's history is unavailable, a change of membership is more urgent than the check.
-	wanted, _ := n.history.store.Wanted(ctx, known.(history.Inventory))
+	wanted, _ := n.history.store.Lacks(ctx, known.(history.Inventory))
 	return slices.DeleteFunc(wanted, func(s history.Selection) bool { return s.Improves })
 }
 

@@ -64,14 +64,16 @@ type Event struct {
 	InstanceID string
 	// Wait is how long the request was willing to wait in the queue. A lease from before log version 5 has no wait.
 	Wait time.Duration
+	// Capped is true in a Dequeued event if the request was waiting for a limit in the policy, and not for free seats.
+	Capped bool
 	// The remaining fields are facts for the usage history. They are not set in Granted events.
 	//
 	// Licence is the ID of the license that provides the seats. Shareable is true if other leases can share the seats.
 	// Overdraft is true if one of the seats is beyond the licensed number.
 	Licence              string
 	Shareable, Overdraft bool
-	// Payment is what the lease costs. In a Denied event, it is set only if the license tokens or suite seats were
-	// lacking.
+	// Payment is what the lease costs. For a request that was denied or had to wait, it is set only if the license tokens
+	// or suite seats were the limit.
 	Payment Payment
 }
 

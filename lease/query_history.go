@@ -31,28 +31,22 @@ func (st *poolState) licenceID() string {
 	return cmp.Or(st.origin.Licence, st.licence)
 }
 
-// paymentFor returns what an item would cost in the first of its pools that needs license tokens or suite seats.
-func (b *Book) paymentFor(tenant string, it Item) Payment {
+// lackingPayment returns what an item costs, if license tokens or suite seats limit it: either too few of them are free,
+// or the feature has no limit of its own.
+func (b *Book) lackingPayment(tenant string, it Item) Payment {
 	for _, i := range b.poolsByFeature[featureKey{tenant, it.Feature}] {
-		if d := &b.pools.At(i).Draw; d.Of != "" {
-			return Payment{Feature: d.Of, Version: d.Version, Count: int32(min(d.cost(it.Count), MaxSeats))}
+		p := b.pools.At(i)
+		if p.Draw.Of == "" {
+			continue
 		}
+		cost := min(p.Draw.cost(it.Count), MaxSeats)
+		enough := func(payer uint32) bool { return b.freeSeats(payer) >= cost }
+		if p.Uncounted || !slices.ContainsFunc(b.poolsByFeature[featureKey{tenant, p.Draw.Of}], enough) {
+			return Payment{Feature: p.Draw.Of, Version: p.Draw.Version, Count: int32(cost)}
+		}
+		break
 	}
 	return Payment{}
-}
-
-// lackingPayment is like paymentFor, but returns no payment if enough license tokens or suite seats are free.
-func (b *Book) lackingPayment(tenant string, it Item) Payment {
-	p := b.paymentFor(tenant, it)
-	if p.Feature == "" {
-		return p
-	}
-	for _, i := range b.poolsByFeature[featureKey{tenant, p.Feature}] {
-		if b.freeSeats(i) >= int(p.Count) {
-			return Payment{}
-		}
-	}
-	return p
 }
 
 // LiveLeases yields an Ended event for each live lease, as if the lease ended now. The events have no release reason,

@@ -428,7 +428,8 @@ func (b *Book) placeEvent(k EventKind, slot uint32, reason Reason) Event {
 		Feature: it.Feature, Version: it.Version, Count: it.Count,
 		Session: b.sessions.At(p.Session).ID, Principal: b.principalOf(p.Session), Reason: reason, Final: k == Denied,
 		Vendor: b.vendorOf(b.owner(p.Session).tenant(), it.Feature), Ticket: p.Ticket,
-		InstanceID: b.owner(p.Session).instance(), Wait: p.wait(), Payment: b.paymentFor(b.owner(p.Session).tenant(), it),
+		InstanceID: b.owner(p.Session).instance(), Wait: p.wait(), Capped: p.Cap != 0,
+		Payment: b.lackingPayment(b.owner(p.Session).tenant(), it),
 	}
 }
 

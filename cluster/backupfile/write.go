@@ -151,7 +151,7 @@ func (s *Source) Write(ctx context.Context, w io.Writer) error {
 	return err
 }
 
-func (s *Source) writeHistory(ctx context.Context, frames *history.FrameWriter) error {
+func (s *Source) writeHistory(ctx context.Context, frames *history.FrameWriter) (lost error) {
 	if err := s.HistoryError(); err != nil {
 		return err
 	}
@@ -161,7 +161,9 @@ func (s *Source) writeHistory(ctx context.Context, frames *history.FrameWriter) 
 		}
 	}
 	for _, part := range s.parts {
+		whole := false
 		err := s.store.Export(ctx, part, func(c *history.Chunk) error {
+			whole = whole || part.IsCompletedBy(c)
 			if c.ClusterId != s.file.Header.ClusterID { // another cluster's backup was restored in the meantime
 				return history.ErrUnavailable
 			}
@@ -170,6 +172,10 @@ func (s *Source) writeHistory(ctx context.Context, frames *history.FrameWriter) 
 		if err != nil {
 			return err
 		}
+		// Records expire all the time, so the rest of the history is still worth writing.
+		if !whole && (s.view == nil || part.Summary != 0 || s.store.Keeps(part)) {
+			lost = fmt.Errorf("the history of %s was deleted while the backup was being written", dayOf(part).Time().Format(time.DateOnly))
+		}
 	}
-	return nil
+	return lost
 }

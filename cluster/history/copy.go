@@ -1,6 +1,7 @@
 package history
 
 import (
+	"cmp"
 	"context"
 	_ "embed"
 	"errors"
@@ -30,7 +31,10 @@ func (c *Copy) Add(chunk *Chunk) error {
 	if err := CheckChunk(chunk); err != nil {
 		return err
 	}
-	return c.db.update(func(u *update) error { return u.addChunk(chunk, 0, 0) })
+	return c.db.update(func(u *update) error {
+		u.noteSource(chunk)
+		return u.addChunk(chunk, 0, 0, everything.Through)
+	})
 }
 
 // Close closes the file.
@@ -42,18 +46,16 @@ func (c *Copy) Finish(ctx context.Context, from lease.Calendar) (coverage Covera
 	d := c.db
 	read := func(fn func(*Reader) error) error {
 		return d.scan(ctx, func(sc *scanner) error {
-			oldest, err := sc.number("SELECT min(day) FROM summaries")
-			if err != nil {
-				return err
-			}
-			return fn(&Reader{scanner: sc, view: View{Ledger: lease.NewBook().Freeze()}, at: lastCovered(&sc.state), oldestSummary: lease.Calendar(oldest)})
+			return fn(&Reader{scanner: sc, view: View{Ledger: lease.NewBook().Freeze()}, at: lastCovered(&sc.state)})
 		})
 	}
 	if err := read(func(r *Reader) error {
 		for day := DayOf(r.oldestRecord(Usage)); day <= r.at.Date && r.at.Date > 0; day += Day {
-			head, err := r.summary(day, 0)
-			if err == nil && head == nil {
-				err = r.summarizeDay(d, day)
+			// The verdicts are missing from the newest days, and from days with gaps.
+			undecided, err := r.number("SELECT 1 FROM denials WHERE date >= ? AND date < ? AND queued = 0 AND NOT decided", day, day+Day)
+			head, headErr := r.summary(day, 0)
+			if err = cmp.Or(err, headErr); err == nil && (head == nil || undecided != 0) {
+				err = r.summarizeDay(d, day, true)
 			}
 			if err != nil {
 				return err

@@ -21,6 +21,9 @@ var schema string
 // schemaVersion is stored as SQLite's user_version.
 const schemaVersion = 1
 
+// walBytes is the usual size of SQLite's write-ahead log.
+const walBytes = 4 << 20
+
 // The two streams of records. Each has its own size limit, so that a flood of denials cannot displace usage records.
 const (
 	Usage   = hv1.Stream_STREAM_USAGE
@@ -109,7 +112,7 @@ func openDatabase(cluster, path string) (_ *database, err error) {
 // prepare configures the writer's connection and creates the tables of a new database.
 func prepare(c *conn) (state, error) {
 	// Commits are not synced, because Raft replays the entries since its last snapshot after a crash.
-	if err := c.run("PRAGMA auto_vacuum = INCREMENTAL; PRAGMA journal_mode = WAL; PRAGMA synchronous = NORMAL; PRAGMA journal_size_limit = 4194304"); err != nil {
+	if err := c.run("PRAGMA auto_vacuum = INCREMENTAL; PRAGMA journal_mode = WAL; PRAGMA synchronous = NORMAL; PRAGMA journal_size_limit = " + fmt.Sprint(walBytes)); err != nil {
 		return state{}, err
 	}
 	switch version, err := c.number("PRAGMA user_version"); {
@@ -192,6 +195,23 @@ func (d *database) size() (used, file int64, err error) {
 	err = d.writer.each("SELECT (page_count - freelist_count) * page_size, page_count * page_size FROM pragma_page_count, pragma_freelist_count, pragma_page_size", nil,
 		func(r row) error { used, file = r.int(0), r.int(1); return nil })
 	return used, file, err
+}
+
+// onDisk returns the size of the database's files.
+func (d *database) onDisk() (size int64) {
+	for _, suffix := range []string{"", "-wal"} {
+		if info, err := os.Stat(d.path + suffix); err == nil {
+			size += info.Size()
+		}
+	}
+	return size
+}
+
+// checkpoint moves the write-ahead log into the database file, as far as the readers allow.
+func (d *database) checkpoint() error {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.writer.run("PRAGMA wal_checkpoint(PASSIVE)")
 }
 
 // shrink returns the space of deleted records to the file system.

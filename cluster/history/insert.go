@@ -16,8 +16,9 @@ const (
 	labelPeriod = 6 * hour
 	// maxCached limits each in-memory cache of pools and holders.
 	maxCached = 1 << 15
-	// rowBytes estimates the size of a denial, pool or holder without its text.
-	rowBytes = 72
+	// A denial, pool or holder is estimated to take rowBytes and twice the length of its text. The rest of the database
+	// counts as usage, so the estimate is high enough for half-empty pages. Otherwise denials could displace usage records.
+	rowBytes = 128
 )
 
 // Inserting a record that the database already has changes nothing.
@@ -70,10 +71,10 @@ func (u *update) addDenial(d *hv1.Denial) error {
 	if err != nil {
 		return err
 	}
-	added, err := u.exec("INSERT OR IGNORE INTO denials VALUES (?,?,?,?,?,?,?,?,?,?,?,?,?,?,?,?)",
+	added, err := u.exec("INSERT OR IGNORE INTO denials VALUES (?,?,?,?,?,?,?,?,?,?,?,?,?,?,?,?,?)",
 		d.Date, d.Index, d.Event, pool, holder, int64(d.Count), int64(d.Drawn), d.Reason, d.Final, d.Queued, d.Wait, d.Session,
-		orNull(d.InstanceId), d.Decided, d.Retry, d.Served)
-	u.DenialBytes += added * int64(rowBytes+len(d.Reason)+len(d.InstanceId))
+		orNull(d.InstanceId), d.Decided, d.Retry, d.Served, d.Capped)
+	u.DenialBytes += added * int64(rowBytes+2*(len(d.Reason)+len(d.InstanceId)))
 	return err
 }
 
@@ -185,7 +186,7 @@ func (u *update) keepLabel(table string, stream hv1.Stream, id, date int64, colu
 		values, size := columns(), int64(rowBytes)
 		for _, v := range values {
 			if text, ok := v.(string); ok {
-				size += int64(len(text))
+				size += 2 * int64(len(text))
 			}
 		}
 		query := "INSERT INTO " + table + " VALUES (?,?,?,?" + strings.Repeat(",?", len(values)) + ")"

@@ -95,7 +95,7 @@ func (c *converter) denial(e *lease.Event, at Position, event int, policies leas
 		Drawn: e.Payment.Count, Reason: string(e.Reason), Final: e.Final, Wait: e.Wait.Milliseconds(), Session: e.Session[:], InstanceId: e.InstanceID,
 	}
 	if e.Kind == lease.Dequeued {
-		d.Queued = int64(e.StartDate)
+		d.Queued, d.Capped = int64(e.StartDate), e.Capped
 	}
 	return d
 }

@@ -20,14 +20,11 @@ const (
 
 // maintainer is the state of the background work on one database.
 type maintainer struct {
-	db *database
-	// summarized caches the stored summaries' measures of lacking records. A fetched summary may be better.
-	summarized map[lease.Calendar]int64
-	checked    time.Time
-	salvaged   bool
-	migrating  bool      // the files of an earlier release have not been imported completely
-	squeezed   time.Time // when records were last deleted for lack of space
-	givenUp    int64     // the bytes that were deleted because the disk was short of space
+	db        *database
+	checked   time.Time
+	salvaged  bool
+	migrating bool      // the files of an earlier release have not been imported completely
+	squeezed  time.Time // when records were last deleted for lack of space
 }
 
 func (s *Store) keepMaintaining() {
@@ -55,17 +52,11 @@ func (s *Store) Maintain(ctx context.Context) error {
 	defer s.maintaining.Unlock()
 	m := &s.maintainer
 	err := s.use(func(d *database) error {
-		if m.db == d {
-			return nil
+		if m.db != d {
+			*m = maintainer{db: d}
+			s.setFloors(byStream[lease.Calendar]{}, 0)
 		}
-		return d.scan(ctx, func(sc *scanner) error {
-			days, err := sc.summarized()
-			if err == nil {
-				*m = maintainer{db: d, summarized: days}
-				s.setFloors(byStream[lease.Calendar]{}, 0)
-			}
-			return err
-		})
+		return nil
 	})
 	if err != nil {
 		return err
@@ -74,24 +65,42 @@ func (s *Store) Maintain(ctx context.Context) error {
 	return errors.Join(s.salvage(ctx), s.migrate(ctx), s.summarize(ctx, 0), s.enforceRetention(ctx), s.checkFile())
 }
 
-func (s *Store) latest() lease.Calendar {
+// maintain runs a function on the database that Maintain began with. It fails if that database has been replaced.
+func (s *Store) maintain(fn func(*database) error) error {
+	return s.use(func(d *database) error {
+		if d != s.maintainer.db {
+			return ErrUnavailable
+		}
+		return fn(d)
+	})
+}
+
+// applied returns the position of the newest log entry.
+func (s *Store) applied() Position {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.observer.at.Date
+	return s.observer.at
 }
 
 // summarize brings the summaries of past days up to date. A day is summarized once the verdicts on its denials are final,
 // or as soon as it is over if it begins before the date "early".
 func (s *Store) summarize(ctx context.Context, early lease.Calendar) error {
-	m, st, now := &s.maintainer, s.maintainer.db.state.Load(), s.latest()
+	m, st, now := &s.maintainer, s.maintainer.db.state.Load(), s.applied().Date
 	if len(st.Covered[Usage]) == 0 {
 		return nil
 	}
-	for day := DayOf(st.Covered[Usage][0].After.edge()); day+Day <= now; day += Day {
+	first := DayOf(st.Covered[Usage][0].After.edge())
+	var summarized map[lease.Calendar]int64
+	if err := s.maintain(func(d *database) error {
+		return d.scan(ctx, func(sc *scanner) (err error) { summarized, err = sc.summarized(first); return err })
+	}); err != nil {
+		return err
+	}
+	for day := first; day+Day <= now; day += Day {
 		if day+Day+verdictWindow > now && day >= early || len(st.Covered[Usage].Within(Dates(day, day+Day))) == 0 {
 			continue
 		}
-		if had, found := m.summarized[day]; found && had <= st.lackingFor(day, now) {
+		if had, found := summarized[day]; found && had <= st.lackingFor(day, now) {
 			continue
 		}
 		err := s.read(ctx, func(d *database, r *Reader) error {
@@ -101,11 +110,8 @@ func (s *Store) summarize(ctx context.Context, early lease.Calendar) error {
 			head, err := r.summary(day, 0)
 			lacking := r.lackingFor(day, r.Now())
 			if err == nil && (head == nil || lacking < head.Lacking) {
-				err = r.summarizeDay(d, day)
+				err = r.summarizeDay(d, day, lacking == 0)
 				s.revision.Add(1)
-			}
-			if err == nil {
-				m.summarized[day] = lacking
 			}
 			return err
 		})
@@ -126,7 +132,7 @@ func (s *Store) checkFile() error {
 	s.report(func(st *Status) { st.Damage = damage })
 	if now := s.cfg.Wall(); now.Sub(m.checked) >= checkInterval {
 		m.checked = now
-		return s.use((*database).check)
+		return s.maintain((*database).check)
 	}
 	return nil
 }
@@ -144,9 +150,13 @@ func (s *Store) salvage(ctx context.Context) error {
 	wanted, err := s.Wanted(ctx, has)
 	for _, sel := range wanted {
 		in := s.NewImport()
-		_ = scan(ctx, path, func(sc *scanner) error { // the part stays a gap if it cannot be read
+		failed := scan(ctx, path, func(sc *scanner) error { // the part stays a gap if it cannot be read
 			return sc.export(m.db.cluster, sel, func(c *Chunk) error { return in.Add(ctx, c) })
 		})
+		if errors.Is(failed, errNoSpace) {
+			m.salvaged = false
+			return failed
+		}
 	}
 	return err
 }

@@ -32,7 +32,7 @@ func (s *Store) migrate(ctx context.Context) error {
 	}
 	if m.migrating {
 		// The old records lack groups and payments. Those are taken from the ledger, so it must have caught up first.
-		if end := old.end(); s.latest() < end.Date && s.cfg.View().Index < uint64(end.Index) {
+		if end := old.end(); s.applied().Date < end.Date && s.cfg.View().Index < uint64(end.Index) {
 			return nil
 		}
 		if err := s.importOldFiles(ctx, old); err != nil {
@@ -49,16 +49,21 @@ func (s *Store) migrate(ctx context.Context) error {
 }
 
 func (s *Store) importOldFiles(ctx context.Context, old oldFiles) error {
-	if err := s.read(ctx, func(d *database, r *Reader) error { return (&migration{Reader: r, db: d}).run(old) }); err != nil {
+	const growth = 3 // the new records and their summaries can be this much larger than the old files
+	if s.cfg.Headroom != nil && growth*old.bytes > max(s.cfg.Headroom(), keptBytes) {
+		return fmt.Errorf("%w: free %d MiB more", errNoSpace, (growth*old.bytes-s.cfg.Headroom())>>20+1)
+	}
+	m := &migration{store: s, ctx: ctx, view: s.cfg.View()}
+	if err := m.run(old); err != nil {
 		return err
 	}
 	if err := s.summarize(ctx, 0); err != nil {
 		return err
 	}
-	return s.use(func(d *database) error {
+	return s.maintain(func(d *database) error {
 		used, _, err := d.size()
-		if err != nil || d != s.maintainer.db {
-			return cmp.Or(err, ErrUnavailable)
+		if err != nil {
+			return err
 		}
 		return d.updateDurably(func(u *update) error {
 			u.MigratedBytes, u.AfterMigration = old.bytes, u.sizes(used)
@@ -69,8 +74,10 @@ func (s *Store) importOldFiles(ctx context.Context, old oldFiles) error {
 
 // migration imports old files into a database.
 type migration struct {
-	*Reader
-	db      *database
+	store   *Store
+	ctx     context.Context
+	view    View
+	convert converter
 	pending Chunk
 	payers  map[poolKey]lease.Draw
 	outages outageFinder
@@ -79,7 +86,7 @@ type migration struct {
 }
 
 func (m *migration) run(old oldFiles) error {
-	m.payers, m.earliest = map[poolKey]lease.Draw{}, m.Now()
+	m.payers, m.earliest = map[poolKey]lease.Draw{}, m.view.Position().Date
 	versions := map[poolKey]string{}
 	for _, p := range m.view.Ledger.Pools {
 		versions[poolKey{tenant: p.Tenant, vendor: p.Vendor, feature: p.Feature}] = p.Version
@@ -107,9 +114,7 @@ func (m *migration) run(old oldFiles) error {
 		return err
 	}
 	if len(usage) > 0 { // the leases that outlasted the old files need records for the midnights within those files
-		day := min(DayOf(usage[len(usage)-1].Through.Date), DayOf(m.at.Date))
-		q := spanQuery{day: day, from: day, to: day + Day, columns: leaseColumns, where: func(w where) where { return w }, live: func(*hv1.Lease) bool { return true }}
-		if err := m.spans(q, func(s span) error { return m.addMidnights(s.Lease, day) }); err != nil {
+		if err := m.addOutlasting(DayOf(usage[len(usage)-1].Through.Date)); err != nil {
 			return err
 		}
 	}
@@ -120,7 +125,8 @@ func (m *migration) run(old oldFiles) error {
 	for _, r := range usage.Within(Range{Through: lastDenial}) {
 		denials = denials.With(r)
 	}
-	return m.db.updateDurably(func(u *update) error {
+	return m.update(func(u *update) error {
+		before := u.Covered[Usage]
 		covered := byStream[Ranges]{Usage: usage, Denials: denials}
 		for stream, list := range covered {
 			for _, r := range list {
@@ -133,14 +139,23 @@ func (m *migration) run(old oldFiles) error {
 		}
 		for _, o := range m.outages.records() {
 			// An outage in a range that was already covered has its exact record.
-			if at := (Position{lease.Calendar(o.Date), o.Index}); !m.Covered[Usage].contains(at) {
+			if at := (Position{lease.Calendar(o.Date), o.Index}); !before.contains(at) {
 				if err := u.addOutage(o); err != nil {
 					return err
 				}
 			}
 		}
-		u.Migrated = m.at.Date
-		return m.store(u)
+		u.Migrated = max(u.Migrated, m.view.Position().Date)
+		return nil
+	})
+}
+
+// addOutlasting adds the earlier midnights of the leases that were live at the start of a day.
+func (m *migration) addOutlasting(day lease.Calendar) error {
+	return m.store.read(m.ctx, func(_ *database, r *Reader) error {
+		day = min(day, DayOf(r.at.Date))
+		q := spanQuery{day: day, from: day, to: day + Day, columns: leaseColumns, where: func(w where) where { return w }, live: func(*hv1.Lease) bool { return true }}
+		return r.spans(q, func(s span) error { m.addMidnights(s.Lease, day); return nil })
 	})
 }
 
@@ -160,7 +175,7 @@ func (m *migration) add(r *logv1.HistoryRecord) error {
 		m.outages.add(e, at)
 		l := m.convert.lease(&hv1.Lease{}, e, at, ended, policies)
 		m.pending.Leases = append(m.pending.Leases, l)
-		return m.addMidnights(l, DayOf(at.Date))
+		m.addMidnights(l, DayOf(at.Date))
 	case d != nil || r.GetWait() != nil:
 		kind := lease.Denied
 		if d == nil {
@@ -172,7 +187,10 @@ func (m *migration) add(r *logv1.HistoryRecord) error {
 		}
 		m.pending.Denials = append(m.pending.Denials, m.convert.denial(e, at, int(r.Place/placesPerEvent), policies))
 	}
-	return m.storeIfFull()
+	if len(m.pending.Leases)+len(m.pending.Denials) < batchRows {
+		return nil
+	}
+	return m.update(func(*update) error { return m.ctx.Err() })
 }
 
 // addPayment assumes that a lease cost what its feature costs today. The components of a suite in one session share the
@@ -190,29 +208,51 @@ func (m *migration) addPayment(e *lease.Event) {
 	e.Payment = lease.Payment{Feature: d.Of, Version: d.Version, Count: int32((e.Count*d.Cost + d.Per - 1) / d.Per), Draw: shared}
 }
 
-// addMidnights adds the records that a lease would have got at each midnight up to the given one.
-func (m *migration) addMidnights(l *hv1.Lease, last lease.Calendar) error {
-	start := lease.Calendar(l.Start)
-	if start > 0 {
-		m.earliest = min(m.earliest, start)
+func (m *migration) addMidnights(l *hv1.Lease, last lease.Calendar) {
+	if l.Start > 0 {
+		m.earliest = min(m.earliest, lease.Calendar(l.Start))
 	}
-	for day := last; day > max(start, last-maxSkippedDays*Day); day -= Day {
+	m.pending.Leases = append(m.pending.Leases, midnightsOf(l, last)...)
+}
+
+// midnightsOf returns the records that a lease would have got at each midnight up to the given one, newest first.
+func midnightsOf(l *hv1.Lease, last lease.Calendar) (list []*hv1.Lease) {
+	for day := last; day > max(lease.Calendar(l.Start), last-maxSkippedDays*Day); day -= Day {
 		at := Before(day)
-		m.pending.Leases = append(m.pending.Leases, &hv1.Lease{Date: int64(at.Date), Index: at.Index, Id: l.Id, Ending: midnight, Pool: l.Pool, Holder: l.Holder,
+		list = append(list, &hv1.Lease{Date: int64(at.Date), Index: at.Index, Id: l.Id, Ending: midnight, Pool: l.Pool, Holder: l.Holder,
 			Start: l.Start, Count: l.Count, SharedSeat: l.SharedSeat, SharedPayment: l.SharedPayment, Drawn: l.Drawn, Session: l.Session})
 	}
-	return m.storeIfFull()
+	return list
 }
 
-func (m *migration) storeIfFull() error {
-	if len(m.pending.Leases)+len(m.pending.Denials) < batchRows {
-		return nil
-	}
-	return errors.Join(m.canceled(), m.db.update(m.store))
-}
-
-func (m *migration) store(u *update) error {
-	err := errors.Join(addLacking(nil, m.pending.Leases, u.addLease), addLacking(nil, m.pending.Denials, u.addDenial))
+// update stores the pending records together with another change.
+func (m *migration) update(change func(*update) error) error {
+	leases, denials := m.pending.Leases, m.pending.Denials
 	m.pending.Leases, m.pending.Denials = nil, nil
-	return err
+	return m.store.maintain(func(d *database) error {
+		return d.update(func(u *update) error {
+			return errors.Join(addLacking(nil, leases, u.addLease), addLacking(nil, denials, u.addDenial), change(u))
+		})
+	})
+}
+
+// addFetchedLease stores a lease from a peer or a backup. If the lease ended in a gap of migrated files, the days before
+// that gap lack its midnight records, and are summarized again.
+func (u *update) addFetchedLease(l *hv1.Lease) error {
+	if l.Ending != ended || lease.Calendar(l.Date) > u.Migrated {
+		return u.addLease(l)
+	}
+	for _, x := range midnightsOf(l, DayOf(lease.Calendar(l.Date))) {
+		if !u.Covered[Usage].contains(LeaseKey(x).Position) {
+			continue
+		}
+		found, err := u.number("SELECT 1 FROM leases WHERE (date, log_index, id) = (?, ?, ?)", x.Date, x.Index, int64(x.Id))
+		if day := DayOf(lease.Calendar(x.Date)); err == nil && found == 0 {
+			err = errors.Join(u.addLease(x), u.deleteSummaries(day, day+Day))
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return u.addLease(l)
 }

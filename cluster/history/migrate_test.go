@@ -160,3 +160,25 @@ func TestAnInterruptedMigrationEndsWhole(t *testing.T) {
 		n.close()
 	}
 }
+
+// A lease that ended in a gap of one node's files has its earlier days restored when the node fetches the gap.
+func TestFetchingAMigratedGapRepairsTheDaysBeforeIt(t *testing.T) {
+	const h = time.Hour
+	whole, gapped := newOldHistory(t), newOldHistory(t)
+	for _, o := range []*oldHistory{whole, gapped} {
+		o.lease("00000001.rec", "cad", "bob", 1*h, 2*h, 0, 0)
+		o.lease("00000001.rec", "cad", "bob", 3*day, 3*day+h, 0, 0)
+	}
+	whole.lease("00000001.rec", "cad", "ann", 10*h, 3*day+10*h, 0, 0)
+	gapped.add("00000001.rec", 3*day+10*h, &logv1.HistoryRecord{Kind: &logv1.HistoryRecord_Gap{Gap: true}})
+	gapped.upgrade(6 * day)
+	site := whole.upgrade(6 * day)
+	a, b := open(t, site, history.Config{Dir: whole.dir}), open(t, site, history.Config{Dir: gapped.dir})
+	a.maintain()
+	b.maintain()
+	b.fetch(a)
+	b.maintain()
+	if c := b.contents(); c.totals["cad "].Charged != (74 * h).Milliseconds() || !c.summed.Complete() {
+		t.Errorf("the totals are %v, with the coverage %+v", c.totals["cad "], c.summed)
+	}
+}

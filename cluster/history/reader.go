@@ -17,8 +17,7 @@ type Reader struct {
 	at      Position
 	wall    lease.Calendar
 	convert converter
-	// oldestSummary is the first day that has a summary, or 0. Records before the date expired are past their retention.
-	oldestSummary, expired lease.Calendar
+	expired lease.Calendar // the records before this date are past their retention
 }
 
 // Read runs a function on the history as of now. The Reader is valid until the function returns, and stops with an error
@@ -37,13 +36,9 @@ func (s *Store) read(ctx context.Context, fn func(*database, *Reader) error) err
 			return ErrUnavailable
 		}
 		return d.scan(ctx, func(sc *scanner) error {
-			oldest, err := sc.number("SELECT min(day) FROM summaries")
-			if err != nil {
-				return err
-			}
 			at := view.Position()
 			return fn(d, &Reader{scanner: sc, view: view, at: at, wall: lease.CalendarOf(s.cfg.Wall()),
-				oldestSummary: lease.Calendar(oldest), expired: s.ageFloor(&sc.state, at.Date, s.cfg.RecordDays)})
+				expired: s.ageFloor(&sc.state, at.Date, s.cfg.RecordDays)})
 		})
 	})
 	if isDamage(err) {
@@ -112,7 +107,7 @@ type Coverage struct {
 }
 
 // Complete reports whether no records are lacking.
-func (c *Coverage) Complete() bool {
+func (c Coverage) Complete() bool {
 	return !slices.ContainsFunc(c.Gaps, func(g Gap) bool { return g.Reason == Missing || g.Reason == Expired })
 }
 
@@ -161,8 +156,11 @@ func (r *Reader) recordGaps(from, to lease.Calendar, of ...hv1.Stream) (gaps []G
 				if g.From, g.To = x.Span(); g.From == g.To {
 					continue
 				}
-				if oldest := r.oldestRecord(stream); g.To <= oldest && (g.To <= max(r.Deleted[stream], r.expired) || r.oldestSummary != 0 && r.oldestSummary < DayOf(oldest)) {
-					g.Reason = Expired
+				if expired := max(r.Deleted[stream], r.expired); g.From < min(expired, r.oldestRecord(stream)) {
+					gaps = append(gaps, Gap{g.From, min(g.To, expired), Expired, g.DenialsOnly})
+					if g.From = expired; g.From >= g.To {
+						continue
+					}
 				}
 				gaps = append(gaps, g)
 			}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"time"
 
@@ -50,14 +51,21 @@ func (s *Store) ageFloor(st *state, now lease.Calendar, days int) lease.Calendar
 	return floor
 }
 
-// floors returns the dates before which the store does not keep records and summaries.
+// ageFloors returns the dates before which records and summaries are too old.
+func (s *Store) ageFloors(st *state) (records byStream[lease.Calendar], summaries lease.Calendar) {
+	now := s.applied().Date
+	floor := s.ageFloor(st, now, s.cfg.RecordDays)
+	return byStream[lease.Calendar]{Usage: floor, Denials: floor}, s.ageFloor(st, now, s.cfg.SummaryDays)
+}
+
+// floors returns the dates before which the store does not keep records and summaries, for their age or for lack of space.
 func (s *Store) floors(st *state) (records byStream[lease.Calendar], summaries lease.Calendar) {
+	records, summaries = s.ageFloors(st)
 	s.mu.Lock()
-	records, summaries, now := s.floor, s.summaryFloor, s.observer.at.Date
-	s.mu.Unlock()
-	summaries = max(summaries, s.ageFloor(st, now, s.cfg.SummaryDays))
+	defer s.mu.Unlock()
+	summaries = max(summaries, s.summaryFloor)
 	for _, stream := range streams {
-		records[stream] = max(records[stream], s.ageFloor(st, now, s.cfg.RecordDays), summaries)
+		records[stream] = max(records[stream], s.floor[stream], summaries)
 	}
 	return records, summaries
 }
@@ -77,25 +85,32 @@ func (s *Store) enforceRetention(ctx context.Context) error {
 	}
 	var used, file int64
 	measure := func() error {
-		return s.use(func(d *database) (err error) { used, file, err = d.size(); return err })
+		return s.maintain(func(d *database) (err error) { used, file, err = d.size(); return err })
 	}
 	if err := measure(); err != nil {
 		return err
 	}
 	limits := s.limits(m.db.state.Load())
 	fits := limits.Usage + limits.Denials
+	if m.migrating {
+		fits = math.MaxInt64
+	}
 	if s.cfg.Headroom != nil {
-		switch headroom := s.cfg.Headroom(); {
+		switch headroom, givenUp := s.cfg.Headroom(), s.givenUp.Load(); {
 		case headroom < 0:
-			fits = min(fits, max(file+headroom, m.db.state.Load().SummaryBytes+keptBytes))
-		case m.givenUp > 0 && headroom > 2*m.givenUp+keptBytes: // there is room to fetch the deleted records again
-			m.givenUp = 0
+			// While a long report runs, the files cannot shrink. Their excess will be freed without further deletions.
+			if err := s.maintain((*database).checkpoint); err != nil {
+				return err
+			}
+			fits = min(fits, max(m.db.onDisk()+s.cfg.Headroom()-walBytes, m.db.state.Load().SummaryBytes+keptBytes))
+		case givenUp > 0 && headroom > 2*givenUp+keptBytes: // there is room to fetch the deleted records again
+			s.givenUp.Store(0)
 			defer s.revision.Add(1)
 			s.setFloors(byStream[lease.Calendar]{}, 0)
 			s.report(func(st *Status) { st.Squeezed = nil })
 		}
 	}
-	for ctx.Err() == nil && !m.migrating {
+	for ctx.Err() == nil {
 		deleted, err := s.deleteSome(ctx, used, fits)
 		if err == nil {
 			err = measure()
@@ -108,7 +123,7 @@ func (s *Store) enforceRetention(ctx context.Context) error {
 		}
 	}
 	if file > min(fits, used+used/4+keptBytes) {
-		if err := errors.Join(s.use((*database).shrink), measure()); err != nil {
+		if err := errors.Join(s.maintain((*database).shrink), measure()); err != nil {
 			return err
 		}
 	}
@@ -132,6 +147,10 @@ func (s *Store) deleteSome(ctx context.Context, used, fits int64) (deleted bool,
 	m := &s.maintainer
 	st := m.db.state.Load()
 	floors, summaryFloor := s.floors(st)
+	size, limits := st.sizes(used), s.limits(st)
+	if m.migrating { // only a shortage of disk space can justify deleting records now
+		floors, summaryFloor, limits = byStream[lease.Calendar]{}, 0, size
+	}
 	oldest := func(stream hv1.Stream) lease.Calendar {
 		if list := st.Covered[stream]; len(list) > 0 {
 			return list[0].After.edge()
@@ -145,7 +164,7 @@ func (s *Store) deleteSome(ctx context.Context, used, fits int64) (deleted bool,
 		}
 	}
 	var first lease.Calendar
-	if err := s.use(func(d *database) error {
+	if err := s.maintain(func(d *database) error {
 		return d.scan(ctx, func(sc *scanner) error {
 			day, err := sc.number("SELECT min(day) FROM summaries")
 			first = lease.Calendar(day)
@@ -154,12 +173,11 @@ func (s *Store) deleteSome(ctx context.Context, used, fits int64) (deleted bool,
 	}); err != nil {
 		return false, err
 	}
-	size, limits := st.sizes(used), s.limits(st)
 	if tooLarge := size.Summaries > limits.Summaries; first != 0 && (first < summaryFloor || tooLarge) {
 		if first >= summaryFloor {
 			s.squeeze(fmt.Sprintf("history.usage_mib (%d)", s.cfg.UsageMiB), "daily summaries", first+Day, &s.summaryFloor)
 		}
-		return true, s.use(func(d *database) error {
+		return true, s.maintain(func(d *database) error {
 			return d.update(func(u *update) error {
 				u.Deleted[Usage] = max(u.Deleted[Usage], first+Day)
 				return u.deleteSummaries(0, first+Day)
@@ -187,7 +205,7 @@ func (s *Store) deleteSome(ctx context.Context, used, fits int64) (deleted bool,
 			return false, err
 		case before != 0:
 			if x.limit == disk {
-				m.givenUp = max(m.givenUp, used-fits)
+				s.givenUp.Store(max(s.givenUp.Load(), used-fits))
 			}
 			s.squeeze(x.limit, recordTables[x.stream], before, &s.floor[x.stream])
 			return true, nil
@@ -210,7 +228,7 @@ func (s *Store) squeeze(limit, what string, before lease.Calendar, floor *lease.
 // was nothing to delete.
 func (s *Store) deleteOldest(ctx context.Context, stream hv1.Stream, limit lease.Calendar) (before lease.Calendar, err error) {
 	table := recordTables[stream]
-	err = s.use(func(d *database) error {
+	err = s.maintain(func(d *database) error {
 		return d.scan(ctx, func(sc *scanner) error {
 			date, err := sc.number("SELECT max(date) + 1 FROM (SELECT date FROM "+table+" ORDER BY date LIMIT ?)", int64(batchRows))
 			before = lease.Calendar(date)
@@ -227,7 +245,7 @@ func (s *Store) deleteOldest(ctx context.Context, stream hv1.Stream, limit lease
 	if err := s.summarize(ctx, before); err != nil && (limit != 0 || ctx.Err() != nil) {
 		return 0, err
 	}
-	return before, s.use(func(d *database) error {
+	return before, s.maintain(func(d *database) error {
 		return d.update(func(u *update) error { return u.deleteBefore(stream, before) })
 	})
 }
@@ -238,7 +256,7 @@ func (u *update) deleteBefore(stream hv1.Stream, date lease.Calendar) error {
 	clear(u.stored)
 	labelsBefore := date
 	if stream == Denials {
-		freed, err := u.number(`SELECT (SELECT total(? + octet_length(reason) + ifnull(octet_length(instance_id), 0)) FROM denials WHERE date < ?2)
+		freed, err := u.number(`SELECT (SELECT total(? + 2 * (octet_length(reason) + ifnull(octet_length(instance_id), 0))) FROM denials WHERE date < ?2)
 			+ (SELECT total(size) FROM pools WHERE stream = ?3 AND used_until <= ?2)
 			+ (SELECT total(size) FROM holders WHERE stream = ?3 AND used_until <= ?2) | 0`, int64(rowBytes), date, int64(stream))
 		if err != nil {
@@ -247,7 +265,7 @@ func (u *update) deleteBefore(stream hv1.Stream, date lease.Calendar) error {
 		u.DenialBytes -= freed
 	} else {
 		labelsBefore = DayOf(date) // the rest of the day needs the capacities from its start
-		if err := errors.Join(u.run("DELETE FROM capacities WHERE date < ?", labelsBefore), u.run("DELETE FROM outages WHERE until <= ?", date)); err != nil {
+		if err := errors.Join(u.run("DELETE FROM capacities WHERE date < ?", labelsBefore), u.run("DELETE FROM outages WHERE until < ?", date)); err != nil {
 			return err
 		}
 	}

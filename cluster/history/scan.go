@@ -193,7 +193,7 @@ func (s *scanner) leases(columns string, w where, newestFirst bool, visit func(*
 func (s *scanner) denials(w where, newestFirst bool, visit func(*hv1.Denial) error) error {
 	return s.eachRecord("SELECT * FROM denials WHERE "+w.text+orderBy("event", newestFirst), w.args, func(r row) (err error) {
 		d := &hv1.Denial{Date: r.int(0), Index: r.int(1), Event: r.int(2), Count: int32(r.int(5)), Drawn: int32(r.int(6)), Reason: r.text(7), Final: r.bool(8),
-			Queued: r.int(9), Wait: r.int(10), Session: r.bytes(11), InstanceId: r.text(12), Decided: r.bool(13), Retry: r.bool(14), Served: r.int(15)}
+			Queued: r.int(9), Wait: r.int(10), Session: r.bytes(11), InstanceId: r.text(12), Decided: r.bool(13), Retry: r.bool(14), Served: r.int(15), Capped: r.bool(16)}
 		if d.Pool, d.Holder, err = s.labelsOf(r.int(3), r.int(4)); err != nil {
 			return err
 		}
@@ -229,8 +229,8 @@ func (s *scanner) summary(day lease.Calendar, part hv1.Part) (found *hv1.Summary
 	return found, err
 }
 
-// summarized returns the days that have a summary, with its measure of lacking records.
-func (s *scanner) summarized() (map[lease.Calendar]int64, error) {
+// summarized returns the days from a date on that have a summary, with its measure of lacking records.
+func (s *scanner) summarized(from lease.Calendar) (map[lease.Calendar]int64, error) {
 	days := map[lease.Calendar]int64{}
-	return days, s.each("SELECT day, lacking FROM summaries WHERE part = 0", nil, func(r row) error { days[r.date(0)] = r.int(1); return nil })
+	return days, s.each("SELECT day, lacking FROM summaries WHERE day >= ? AND part = 0", []any{from}, func(r row) error { days[r.date(0)] = r.int(1); return nil })
 }

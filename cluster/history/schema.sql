@@ -30,6 +30,7 @@ CREATE INDEX cuts ON leases (date) WHERE ending = 2;
 CREATE TABLE denials (
   date INTEGER, log_index INTEGER, event INTEGER, pool INTEGER, holder INTEGER, count INTEGER, drawn INTEGER, reason TEXT,
   final INTEGER, queued INTEGER, wait INTEGER, session BLOB, instance_id TEXT, decided INTEGER, retry INTEGER, served INTEGER,
+  capped INTEGER,
   PRIMARY KEY (date, log_index, event)
 ) WITHOUT ROWID;
 

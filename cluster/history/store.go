@@ -39,6 +39,7 @@ const damagedSuffix = ".damaged"
 var (
 	// ErrUnavailable is returned while the node has no usable history database.
 	ErrUnavailable = errors.New("this node's usage history is unavailable")
+	errNoSpace     = errors.New("the disk has too little free space for more usage history")
 	errTooSlow     = errors.New("the disk is too slow, so records were dropped")
 )
 
@@ -98,6 +99,7 @@ type Store struct {
 	writeDue       chan struct{}
 	maintenanceDue chan struct{}
 	delay          *time.Timer
+	givenUp        atomic.Int64 // roughly the bytes that were deleted because the disk was short of space
 	revision       atomic.Uint32
 
 	// swap is held for reading while db is in use. Only the writer goroutine replaces db.

@@ -58,8 +58,11 @@ func (r *Reader) Summarize(q Query, visit func(*Piece) error) (Coverage, error) 
 	to := r.end(q.To)
 	c := r.coverage(q.From, to)
 	oldest := DayOf(min(r.oldestRecord(Usage), r.oldestRecord(Denials)))
-	if r.oldestSummary != 0 {
-		oldest = min(oldest, r.oldestSummary)
+	switch day, err := r.number("SELECT min(day) FROM summaries"); {
+	case err != nil:
+		return c, err
+	case day != 0:
+		oldest = min(oldest, lease.Calendar(day))
 	}
 	if q.From < oldest {
 		gaps, err := r.recordGaps(q.From, min(oldest, to), Usage)
@@ -89,7 +92,27 @@ func (r *Reader) Summarize(q Query, visit func(*Piece) error) (Coverage, error) 
 		}
 		from = until
 	}
-	return c, nil
+	gaps, err := r.gapAfter(to)
+	c.Add(gaps...)
+	return c, err
+}
+
+// gapAfter returns the gap later on the same day that hides some of the use before a date, if there is one. A lease is
+// recorded when it ends or at midnight, so the leases that ended in such a gap are missing altogether.
+func (r *Reader) gapAfter(date lease.Calendar) ([]Gap, error) {
+	if date%Day == 0 || !r.Covered[Usage].contains(Before(date)) {
+		return nil, nil
+	}
+	for _, gap := range r.lacking(Usage, r.dates(date, DayOf(date)+Day)) {
+		if from, to := gap.Span(); from < to {
+			backedUp, err := r.number("SELECT 1 FROM outages WHERE date = ? AND until = date", gap.After.Date)
+			if err != nil || backedUp != 0 {
+				return nil, err
+			}
+			return []Gap{{From: from, To: to, Reason: Missing}}, nil
+		}
+	}
+	return nil, nil
 }
 
 // piece returns the usage of a period within one day. It returns nil if the day has been rounded to another period.
@@ -115,10 +138,13 @@ func (r *Reader) piece(q *Query, from, to lease.Calendar, c *Coverage) (*Piece, 
 		return r.pieceOfRecords(q, from, to)
 	}
 	p, exact, err := r.pieceOfSummary(q, head)
+	if rounded := !aligned || q.Steps == nil && !whole; rounded && exact && day >= max(r.Deleted[Usage], r.expired) {
+		exact = false // the records have not expired, so they are missing
+	}
 	switch noon := day + Day/2; {
 	case err != nil:
 		return nil, err
-	case !exact && hasRecords:
+	case !exact:
 		return r.pieceOfRecords(q, from, to)
 	case q.Steps != nil:
 		c.Rounded = c.Rounded || !aligned
@@ -194,6 +220,13 @@ func (r *Reader) pieceOfSummary(q *Query, head *hv1.Summary) (p *Piece, exact bo
 		})
 		if scope != q.Scope {
 			exact = exact && len(list) <= 1 && q.Feature != ""
+			if len(list) == 0 && exact { // a feature without a license has denials, but no timeline
+				all, err := r.summary(day, hv1.Part_PART_FEATURE)
+				if err != nil {
+					return nil, false, err
+				}
+				exact = !slices.ContainsFunc(all.GetSeries(), func(s *hv1.Series) bool { return q.matchesFeature(s.Tenant, s.Vendor, s.Feature) })
+			}
 			for _, s := range list {
 				s.Vendor, s.Feature = "", ""
 			}
@@ -262,8 +295,9 @@ func (r *Reader) tallyUsage(q *Query, from, to lease.Calendar, scopes []Scope) (
 var allParts = []hv1.Part{hv1.Part_PART_TIMELINE, hv1.Part_PART_FEATURE, hv1.Part_PART_VERSION, hv1.Part_PART_USER, hv1.Part_PART_HOST,
 	hv1.Part_PART_PROJECT, hv1.Part_PART_GROUP, hv1.Part_PART_HOST_GROUP}
 
-// summarizeDay computes and stores the summary of a day and the verdicts on its denials.
-func (r *Reader) summarizeDay(d *database, day lease.Calendar) error {
+// summarizeDay computes and stores the summary of a day. If final is true, it also stores the verdicts on the day's denials,
+// which reports then no longer compute.
+func (r *Reader) summarizeDay(d *database, day lease.Calendar, final bool) error {
 	t, p, err := r.tallyUsage(&Query{Parts: allParts}, day, day+Day, []Scope{EachFeature, EachTenant, AllTenants})
 	if err != nil {
 		return err
@@ -279,7 +313,9 @@ func (r *Reader) summarizeDay(d *database, day lease.Calendar) error {
 		return nil
 	}
 	err = r.decide(day, day+Day, r.attemptsOf(day, day+Day, &Filter{}, false), func(x *hv1.Denial) error {
-		t.addDenial(x)
+		if t.addDenial(x); !final {
+			return nil
+		}
 		if decided = append(decided, x); len(decided) < batchRows {
 			return nil
 		}

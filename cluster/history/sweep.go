@@ -113,7 +113,7 @@ func (t *tally) changeLevels(l *leg, sharers []*leg, at lease.Calendar, sign int
 		if c.line != nil {
 			c.line.sweepTo(t.window, at, c.level)
 			if sign < 0 && l.granted {
-				c.line.grants[c.level] += l.count
+				c.line.grants[c.level]++
 			}
 		}
 		c.level += sign * extra

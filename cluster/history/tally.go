@@ -223,8 +223,8 @@ func (t *tally) addCapacities() func(*hv1.Capacity) error {
 // addDenial counts a denied attempt, which must have its verdict, or a wait in the queue.
 func (t *tally) addDenial(d *hv1.Denial) {
 	waited, short := d.Queued != 0, usage.LacksSeats(lease.Reason(d.Reason))
-	if waited && d.Reason != "" && lease.Reason(d.Reason) != lease.Left {
-		return // the wait also has a denial record
+	if waited && (d.Capped || d.Reason != "" && lease.Reason(d.Reason) != lease.Left) {
+		return // more seats would not have helped, or the wait also has a denial record
 	}
 	unmet, step := !waited && Unmet(d), t.stepAt(lease.Calendar(d.Date))
 	if waited {
@@ -235,12 +235,13 @@ func (t *tally) addDenial(d *hv1.Denial) {
 			switch {
 			case c.line != nil:
 				if waited || short && !d.Retry {
-					*t.value(&c.line.Refused, step) += int64(seats)
+					*t.value(&c.line.Refused, step)++
+					*t.value(&c.line.RefusedSeats, step) += int64(seats)
 				}
 				if unmet {
 					*t.value(&c.line.Denials, step)++
 				}
-				if unmet && short {
+				if unmet && short && lease.Reason(d.Reason) != lease.TooManyRequested {
 					*t.value(&c.line.Unmet, step) += int64(seats)
 				}
 			case !waited && !u.payment:

@@ -122,7 +122,7 @@ func (l *timeline) setCapacity(date lease.Calendar, seats int64) {
 
 func (l *timeline) finish() {
 	l.Levels, l.LevelTimes = sortedPairs(l.levels)
-	l.GrantLevels, l.GrantSeats = sortedPairs(l.grants)
+	l.GrantLevels, l.GrantCounts = sortedPairs(l.grants)
 }
 
 func sortedPairs(m map[int64]int64) (keys, values []int64) {

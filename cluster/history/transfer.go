@@ -1,6 +1,7 @@
 package history
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -44,6 +45,11 @@ type Selection struct {
 	Summary lease.Calendar `json:"summary,omitempty"`
 	// Improves is true if the summary would only replace a less complete one.
 	Improves bool `json:"-"`
+}
+
+// IsCompletedBy reports whether a chunk is the last one of a complete export of the part.
+func (s Selection) IsCompletedBy(c *Chunk) bool {
+	return len(c.Summaries) > 0 || c.Completes != nil && rangeOf(c.Completes) == s.Range
 }
 
 // SpanOf returns the earliest and the latest date of some parts.
@@ -96,7 +102,7 @@ func (i *Inventory) Beyond(other *Inventory, upTo Position) (parts []Selection) 
 }
 
 func (s *scanner) inventory(cluster string) (Inventory, error) {
-	days, err := s.summarized()
+	days, err := s.summarized(0)
 	return Inventory{Cluster: cluster, Started: s.Started, Usage: s.Covered[Usage], Denials: s.Covered[Denials], Summaries: days}, err
 }
 
@@ -118,16 +124,26 @@ func (s *Store) Inventory(ctx context.Context) (i Inventory, err error) {
 
 // Wanted returns the parts of another node's inventory that this store lacks and would keep. It leaves out the entries
 // that this node has not applied yet, because it will record those itself.
-func (s *Store) Wanted(ctx context.Context, offered Inventory) (wanted []Selection, err error) {
-	s.mu.Lock()
-	applied := s.observer.at
-	s.mu.Unlock()
+func (s *Store) Wanted(ctx context.Context, offered Inventory) ([]Selection, error) {
+	return s.lacks(ctx, offered, s.floors)
+}
+
+// Lacks is like Wanted, but includes the records that the store has given up only while its disk is short of space.
+func (s *Store) Lacks(ctx context.Context, offered Inventory) ([]Selection, error) {
+	if s.givenUp.Load() > 0 {
+		return s.lacks(ctx, offered, s.ageFloors)
+	}
+	return s.Wanted(ctx, offered)
+}
+
+func (s *Store) lacks(ctx context.Context, offered Inventory, floorsOf func(*state) (byStream[lease.Calendar], lease.Calendar)) (wanted []Selection, err error) {
+	applied := s.applied()
 	err = s.scanNow(ctx, func(cluster string, sc *scanner) error {
 		own, err := sc.inventory(cluster)
 		if err != nil || cluster != offered.Cluster {
 			return err
 		}
-		floors, summaryFloor := s.floors(&sc.state)
+		floors, summaryFloor := floorsOf(&sc.state)
 		own.Usage, own.Denials = own.Usage.With(Dates(0, floors[Usage])), own.Denials.With(Dates(0, floors[Denials]))
 		wanted = slices.DeleteFunc(offered.Beyond(&own, applied), func(sel Selection) bool { return sel.Summary != 0 && sel.Summary < summaryFloor })
 		return nil
@@ -144,12 +160,17 @@ func (s *Store) Export(ctx context.Context, sel Selection, send func(*Chunk) err
 // chunker collects records and sends them in chunks of at most batchRows.
 type chunker struct {
 	*Chunk
-	rows int
-	send func(*Chunk) error
+	empty func() *Chunk
+	rows  int
+	send  func(*Chunk) error
 }
 
 func (s *scanner) newChunker(cluster string, stream hv1.Stream, send func(*Chunk) error) *chunker {
-	return &chunker{Chunk: &Chunk{ClusterId: cluster, Started: int64(s.Started), SampleUntil: int64(s.SampleUntil), Stream: stream}, send: send}
+	empty := func() *Chunk {
+		return &Chunk{ClusterId: cluster, Stream: stream, Started: int64(s.Started), SampleUntil: int64(s.SampleUntil),
+			Migrated: int64(s.Migrated), UsageDeleted: int64(s.Deleted[Usage]), DenialsDeleted: int64(s.Deleted[Denials])}
+	}
+	return &chunker{Chunk: empty(), empty: empty, send: send}
 }
 
 func (c *chunker) added() error {
@@ -161,7 +182,7 @@ func (c *chunker) added() error {
 
 func (c *chunker) flush() error {
 	full := c.Chunk
-	c.Chunk, c.rows = &Chunk{ClusterId: full.ClusterId, Started: full.Started, SampleUntil: full.SampleUntil, Stream: full.Stream}, 0
+	c.Chunk, c.rows = c.empty(), 0
 	return c.send(full)
 }
 
@@ -220,9 +241,7 @@ func ExportLive(v View, send func(*Chunk) error) error {
 			return err
 		}
 	}
-	if c.rows == 0 {
-		return nil
-	}
+	c.Outages = []*hv1.Outage{{Date: int64(at.Date), Index: at.Index, End: int64(at.Date)}}
 	return c.flush()
 }
 
@@ -257,9 +276,15 @@ func (in *Import) Add(ctx context.Context, c *Chunk) error {
 			return ErrUnavailable
 		}
 		in.db = d
+		if s.cfg.Headroom != nil && s.cfg.Headroom() < 0 {
+			if used, _, err := d.size(); err != nil || used > d.state.Load().SummaryBytes+keptBytes {
+				return cmp.Or(err, errNoSpace)
+			}
+		}
 		return d.update(func(u *update) error {
+			u.noteSource(c)
 			floors, summaryFloor := s.floors(&u.state)
-			return u.addChunk(c, floors[c.Stream], summaryFloor)
+			return u.addChunk(c, floors[c.Stream], summaryFloor, s.applied())
 		})
 	})
 	if c.Completes != nil || c.Summaries != nil {
@@ -276,7 +301,7 @@ func CheckChunk(c *Chunk) error {
 	validDate := func(dates ...int64) bool {
 		return !slices.ContainsFunc(dates, func(d int64) bool { return d < 0 || d > latestDate })
 	}
-	ok := validDate(c.Started, c.SampleUntil, c.Completes.GetAfterDate(), c.Completes.GetThroughDate()) &&
+	ok := validDate(c.Started, c.SampleUntil, c.Migrated, c.Completes.GetAfterDate(), c.Completes.GetThroughDate()) &&
 		(c.Stream == Usage && c.Denials == nil || c.Stream == Denials && len(c.Leases)+len(c.Capacities)+len(c.Outages) == 0 || c.Stream == 0 && c.Completes == nil) &&
 		!slices.ContainsFunc(c.Leases, func(l *hv1.Lease) bool {
 			return l.Pool == nil || l.Holder == nil || l.Count < 1 || l.Drawn < 0 || !validDate(l.Date, l.Start)
@@ -287,10 +312,10 @@ func CheckChunk(c *Chunk) error {
 		ok = ok && len(c.Summaries) == len(allParts)+1 && int(s.Part) == i && s.Day == c.Summaries[0].Day && s.Day > 0 && validDate(s.Day) && lease.Calendar(s.Day)%Day == 0
 		for _, x := range s.Series {
 			l := x.GetTimeline()
-			for _, list := range [][]int64{l.GetPeaks(), l.GetCharged(), l.GetGranted(), l.GetRefused(), l.GetUnmet(), l.GetDenials()} {
+			for _, list := range [][]int64{l.GetPeaks(), l.GetCharged(), l.GetGranted(), l.GetRefused(), l.GetRefusedSeats(), l.GetUnmet(), l.GetDenials()} {
 				ok = ok && (len(list) == 0 || len(list) == int(Day/Quarter))
 			}
-			ok = ok && len(l.GetLevels()) == len(l.GetLevelTimes()) && len(l.GetGrantLevels()) == len(l.GetGrantSeats()) &&
+			ok = ok && len(l.GetLevels()) == len(l.GetLevelTimes()) && len(l.GetGrantLevels()) == len(l.GetGrantCounts()) &&
 				(l != nil) == (s.Part == hv1.Part_PART_TIMELINE)
 		}
 	}
@@ -300,9 +325,20 @@ func CheckChunk(c *Chunk) error {
 	return nil
 }
 
-func (u *update) addChunk(c *Chunk, floor, summaryFloor lease.Calendar) error {
+// noteSource adopts what a chunk says about the history as a whole.
+func (u *update) noteSource(c *Chunk) {
 	u.noteStart(lease.Calendar(c.Started))
-	u.SampleUntil = max(u.SampleUntil, lease.Calendar(c.SampleUntil))
+	u.SampleUntil, u.Migrated = max(u.SampleUntil, lease.Calendar(c.SampleUntil)), max(u.Migrated, lease.Calendar(c.Migrated))
+	if len(c.Summaries) > 0 { // the records of this day will not follow if the source has deleted them
+		end := lease.Calendar(c.Summaries[0].Day) + Day
+		u.Deleted[Usage] = max(u.Deleted[Usage], min(end, lease.Calendar(c.UsageDeleted)))
+		u.Deleted[Denials] = max(u.Deleted[Denials], min(end, lease.Calendar(c.DenialsDeleted)))
+	}
+}
+
+// addChunk stores the contents of a chunk, except for records and summaries before their floors. The coverage does not
+// extend beyond the position upTo, because the node must still record the entries after it.
+func (u *update) addChunk(c *Chunk, floor, summaryFloor lease.Calendar, upTo Position) error {
 	if len(c.Summaries) > 0 && lease.Calendar(c.Summaries[0].Day) >= summaryFloor {
 		if err := u.addSummary(c.Summaries); err != nil {
 			return err
@@ -312,12 +348,12 @@ func (u *update) addChunk(c *Chunk, floor, summaryFloor lease.Calendar) error {
 		return nil
 	}
 	have := u.Covered[c.Stream].With(Dates(0, floor))
-	if err := errors.Join(addLacking(have, c.Leases, u.addLease), addLacking(have, c.Denials, u.addDenial),
+	if err := errors.Join(addLacking(have, c.Leases, u.addFetchedLease), addLacking(have, c.Denials, u.addDenial),
 		addLacking(have, c.Capacities, u.addCapacity), addLacking(have, c.Outages, u.addOutage)); err != nil {
 		return err
 	}
 	if c.Completes != nil {
-		u.Covered[c.Stream] = u.Covered[c.Stream].With(rangeOf(c.Completes).within(Range{Before(floor), everything.Through}))
+		u.Covered[c.Stream] = u.Covered[c.Stream].With(rangeOf(c.Completes).within(Range{Before(floor), upTo}))
 	}
 	return nil
 }

@@ -104,7 +104,7 @@ func (c *chart) stepAt(date lease.Calendar) int {
 func (c *chart) add(p *history.Piece) error {
 	to := make([]int, len(p.Edges)-1) // the chart's step for each step of the piece
 	for i := range to {
-		if to[i] = c.stepAt(p.Edges[i]); to[i] >= 0 {
+		if to[i] = c.stepAt(max(p.Edges[i], min(c.edges[0], p.Edges[i+1]-1))); to[i] >= 0 {
 			c.known[to[i]] += p.Known(p.Edges[i], p.Edges[i+1])
 		}
 	}

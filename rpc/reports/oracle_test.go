@@ -338,3 +338,37 @@ func TestSummariesOutliveTheRecords(t *testing.T) {
 		}
 	}
 }
+
+// A lease that ends in a gap has no record, so the time before the gap is incomplete too. The verdict on a denial before
+// the gap must not outlast the gap.
+func TestAGapAffectsTheHoursBeforeIt(t *testing.T) {
+	full, dir := newEmptySite(t), t.TempDir()
+	start := func() *site {
+		n := &site{Site: full.Site, t: t, store: full.Open(history.Config{Dir: dir})}
+		t.Cleanup(n.store.Close)
+		n.api = New(n, nil)
+		return n
+	}
+	flaky := start()
+	full.license("a", "acme", "cad", "1.0", 1)
+	release := full.hold("cad", "ann", "")
+	full.Pass(10 * time.Hour)
+	full.hold("cad", "bob", "") // denied
+	full.Pass(time.Minute)
+	full.Close(flaky.store)
+	full.Pass(time.Minute)
+	release()
+	release = full.hold("cad", "bob", "")
+	full.Pass(time.Hour)
+	release()
+	full.Pass(48 * time.Hour)
+	flaky = start()
+	flaky.maintain()
+	full.maintain()
+	if morning := flaky.sums("user", sunday, sunday.Add(9*time.Hour)); !morning.Truncated {
+		t.Errorf("a report that lacks a lease claims to be complete: %v", morning)
+	}
+	flaky.fetch(full)
+	flaky.maintain()
+	flaky.wantSameReports(full)
+}

@@ -86,7 +86,7 @@ func (s *Service) planInput(ctx context.Context, r *pb.PlanRequest) (in plan.Inp
 				return true
 			}
 			return in.AddLease(&lease.UsageRecord{Lease: lease.ID(l.Id), Tenant: l.Pool.Tenant, Vendor: l.Pool.Vendor, Feature: l.Pool.Feature,
-				Version: l.Pool.Version, Count: int(l.Count), Session: history.SessionOf(l.Session), Principal: history.PrincipalOf(l.Holder),
+				Version: l.Pool.Version, Count: int(l.Count), Session: history.SessionOf(l.Session), Principal: countedAs(l.Holder),
 				StartDate: lease.Calendar(l.Start), EndDate: lease.Calendar(l.Date), Reason: lease.Release(l.Reason),
 				InstanceID: l.InstanceId, Wait: time.Duration(l.Wait) * time.Millisecond})
 		}
@@ -96,7 +96,7 @@ func (s *Service) planInput(ctx context.Context, r *pb.PlanRequest) (in plan.Inp
 		}
 		err := r.Attempts(history.Listing{Filter: q.Filter, From: q.From, To: q.To}, func(d *hv1.Denial) bool {
 			return in.AddDenial(&usage.Denial{Date: lease.Calendar(d.Date), Tenant: d.Pool.Tenant, Vendor: d.Pool.Vendor, Feature: d.Pool.Feature,
-				Version: d.Pool.Version, Count: int(d.Count), Session: history.SessionOf(d.Session), Principal: history.PrincipalOf(d.Holder),
+				Version: d.Pool.Version, Count: int(d.Count), Session: history.SessionOf(d.Session), Principal: countedAs(d.Holder),
 				Reason: lease.Reason(d.Reason), Final: d.Final, Queued: lease.Calendar(d.Queued), InstanceID: d.InstanceId, Wait: time.Duration(d.Wait) * time.Millisecond})
 		})
 		if err != nil {
@@ -112,6 +112,13 @@ func (s *Service) planInput(ctx context.Context, r *pb.PlanRequest) (in plan.Inp
 		return err
 	})
 	return in, coverage, truncated, err
+}
+
+// countedAs returns a client with its user and host spelled as the other reports count them.
+func countedAs(h *hv1.Holder) lease.Principal {
+	who := history.PrincipalOf(h)
+	who.User, who.Host = history.NameKey(h, who.User), history.NameKey(h, who.Host)
+	return who
 }
 
 func outcomePB(o plan.Outcome) *pb.PlanOutcome {

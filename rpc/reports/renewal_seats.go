@@ -25,8 +25,8 @@ type poolUse struct {
 	usedUnrecorded lease.Calendar
 	refused        bool
 	capacity       capacityHistory
-	// levels has the time for which each number of seats was in use. demand has the requested seats by the number of
-	// seats that was needed to serve them.
+	// levels has the time for which each number of seats was in use. demand counts the requests by the number of seats
+	// that was needed to serve them.
 	levels, demand histogram
 }
 
@@ -69,11 +69,11 @@ func (u *poolUse) add(p *history.Piece, t *hv1.Timeline) {
 	u.charged, u.refused = u.charged+charged, u.refused || t.Refused != nil
 	hold := float64(charged) / float64(max(sum(t.Granted), 1)) / float64(history.Quarter)
 	for i, level := range t.GrantLevels {
-		u.demand.add(level, t.GrantSeats[i])
+		u.demand.add(level, t.GrantCounts[i])
 	}
 	for i, refused := range t.Refused {
 		if refused > 0 {
-			u.demand.add(needed(t, i, hold), refused)
+			u.demand.add(needed(t, i, hold, licensedAt(t, p.Edges[i+1]-1)), refused)
 		}
 	}
 }
@@ -85,22 +85,34 @@ func sum(list []int64) (total int64) {
 	return total
 }
 
-// needed estimates how many seats the refused requests of a 15-minute step needed. The last argument is the mean length
+// licensedAt returns the licensed seats at a date, or 0 if they are unknown or unlimited.
+func licensedAt(t *hv1.Timeline, date lease.Calendar) (seats int64) {
+	for _, step := range t.Capacity {
+		if lease.Calendar(step.Date) <= date {
+			seats = max(step.Seats, 0)
+		}
+	}
+	return seats
+}
+
+// needed estimates how many seats the refused requests of a 15-minute step needed. The hold argument is the mean length
 // of a lease, in steps.
 //
 // With unlimited seats, the number in use would have been about the number requested during the preceding length of a
 // lease. If leases are shorter than a step, the step's average hides a part of the variation of that number. The estimate
 // adds that part, assuming a Poisson distribution.
-func needed(t *hv1.Timeline, step int, hold float64) int64 {
-	peak := at(t.Peaks, step)
+func needed(t *hv1.Timeline, step int, hold float64, licensed int64) int64 {
+	peak, size := at(t.Peaks, step), (at(t.RefusedSeats, step)+t.Refused[step]-1)/t.Refused[step]
+	// Seats can be reserved or booked, so a pool that refuses a request is too small even if its peak is low.
+	least := max(peak+size, licensed+1)
 	var requested, refused float64
 	for i := step; i >= 0 && float64(step-i) < hold; i-- {
 		weight := min(hold-float64(step-i), 1)
 		requested += weight * float64(at(t.Granted, i)+at(t.Unmet, i))
-		refused += float64(at(t.Refused, i))
+		refused += float64(at(t.RefusedSeats, i))
 	}
 	requested += servedSigmas * math.Sqrt(requested) * max(1-math.Sqrt(hold), 0)
-	return max(peak+1, min(int64(math.Round(requested)), peak+int64(refused)))
+	return max(least, min(int64(math.Round(requested)), peak+int64(refused)))
 }
 
 // recommended returns the seats that would have served nearly all requests. Leases that began before the period made no

@@ -209,3 +209,23 @@ func TestACanceledReportStops(t *testing.T) {
 		t.Error("a canceled report has no error")
 	}
 }
+
+func TestRecommendationsCountRequestsOfSeveralSeats(t *testing.T) {
+	s := newMixedSite(t)
+	s.Apply(s.Checkout("sim", 1000, lease.Principal{User: "typo"}))
+	for i := range 200 {
+		release := s.hold("sim", "ann", "")
+		var jobs []lease.Checkout
+		for range 3 { // two jobs of 40 tokens run, and the third is served a minute later
+			jobs = append(jobs, s.Checkout("cfd", 2, lease.Principal{User: fmt.Sprint("u", i, "-", len(jobs))}))
+			s.Apply(jobs[len(jobs)-1])
+		}
+		s.ApplyAfter(time.Minute, simulated.CheckIn(jobs[0]))
+		s.Apply(jobs[2])
+		s.ApplyAfter(time.Hour, simulated.CheckIn(jobs[1]))
+		s.Apply(simulated.CheckIn(jobs[2]))
+		release()
+	}
+	rows, _ := s.renewal(&pb.RenewalRequest{})
+	s.want("1 80 120", rows["acme/sim/1.0"].GetRecommended(), rows["acme/units/1.0"].Peak, rows["acme/units/1.0"].GetRecommended())
+}

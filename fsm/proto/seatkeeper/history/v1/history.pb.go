@@ -214,9 +214,14 @@ type Chunk struct {
 	Outages    []*Outage   `protobuf:"bytes,8,rep,name=outages,proto3" json:"outages,omitempty"`
 	Denials    []*Denial   `protobuf:"bytes,9,rep,name=denials,proto3" json:"denials,omitempty"`
 	// All parts of one day's summary.
-	Summaries     []*Summary `protobuf:"bytes,10,rep,name=summaries,proto3" json:"summaries,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Summaries []*Summary `protobuf:"bytes,10,rep,name=summaries,proto3" json:"summaries,omitempty"`
+	// When the history of an earlier release was migrated, and the dates before which retention has deleted the records of
+	// each stream. 0 if that has not happened.
+	Migrated       int64 `protobuf:"varint,11,opt,name=migrated,proto3" json:"migrated,omitempty"`
+	UsageDeleted   int64 `protobuf:"varint,12,opt,name=usage_deleted,json=usageDeleted,proto3" json:"usage_deleted,omitempty"`
+	DenialsDeleted int64 `protobuf:"varint,13,opt,name=denials_deleted,json=denialsDeleted,proto3" json:"denials_deleted,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *Chunk) Reset() {
@@ -317,6 +322,27 @@ func (x *Chunk) GetSummaries() []*Summary {
 		return x.Summaries
 	}
 	return nil
+}
+
+func (x *Chunk) GetMigrated() int64 {
+	if x != nil {
+		return x.Migrated
+	}
+	return 0
+}
+
+func (x *Chunk) GetUsageDeleted() int64 {
+	if x != nil {
+		return x.UsageDeleted
+	}
+	return 0
+}
+
+func (x *Chunk) GetDenialsDeleted() int64 {
+	if x != nil {
+		return x.DenialsDeleted
+	}
+	return 0
 }
 
 // Range is the positions after the first one, up to and including the second. A position is the date and the index of a
@@ -791,9 +817,11 @@ type Denial struct {
 	Session    []byte `protobuf:"bytes,12,opt,name=session,proto3" json:"session,omitempty"`
 	InstanceId string `protobuf:"bytes,13,opt,name=instance_id,json=instanceId,proto3" json:"instance_id,omitempty"`
 	// The verdict on a denied attempt. It is stored once the records around the attempt are complete.
-	Decided       bool  `protobuf:"varint,14,opt,name=decided,proto3" json:"decided,omitempty"`
-	Retry         bool  `protobuf:"varint,15,opt,name=retry,proto3" json:"retry,omitempty"`
-	Served        int64 `protobuf:"varint,16,opt,name=served,proto3" json:"served,omitempty"`
+	Decided bool  `protobuf:"varint,14,opt,name=decided,proto3" json:"decided,omitempty"`
+	Retry   bool  `protobuf:"varint,15,opt,name=retry,proto3" json:"retry,omitempty"`
+	Served  int64 `protobuf:"varint,16,opt,name=served,proto3" json:"served,omitempty"`
+	// True if a wait was for a limit in the policy, and not for free seats.
+	Capped        bool `protobuf:"varint,17,opt,name=capped,proto3" json:"capped,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -940,6 +968,13 @@ func (x *Denial) GetServed() int64 {
 	return 0
 }
 
+func (x *Denial) GetCapped() bool {
+	if x != nil {
+		return x.Capped
+	}
+	return false
+}
+
 // Capacity is the number of licensed seats from this date on. Every day begins with a record for each pool.
 type Capacity struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1010,7 +1045,8 @@ func (x *Capacity) GetSeats() int64 {
 	return 0
 }
 
-// Outage is a period within one UTC day in which the cluster did not serve.
+// Outage is a period within one UTC day in which the cluster did not serve. An empty period marks the end of a backup,
+// at which all live leases have a record.
 type Outage struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Date          int64                  `protobuf:"varint,1,opt,name=date,proto3" json:"date,omitempty"`
@@ -1419,9 +1455,11 @@ type Timeline struct {
 	Charged []int64 `protobuf:"varint,2,rep,packed,name=charged,proto3" json:"charged,omitempty"`
 	// The seats of the leases that began.
 	Granted []int64 `protobuf:"varint,3,rep,packed,name=granted,proto3" json:"granted,omitempty"`
-	// The seats of the requests that found no free seat, and of those that never got one.
-	Refused []int64 `protobuf:"varint,4,rep,packed,name=refused,proto3" json:"refused,omitempty"`
-	Unmet   []int64 `protobuf:"varint,5,rep,packed,name=unmet,proto3" json:"unmet,omitempty"`
+	// The number of requests that found no free seat, and their seats.
+	Refused      []int64 `protobuf:"varint,4,rep,packed,name=refused,proto3" json:"refused,omitempty"`
+	RefusedSeats []int64 `protobuf:"varint,14,rep,packed,name=refused_seats,json=refusedSeats,proto3" json:"refused_seats,omitempty"`
+	// The seats of the requests that never got them, although the license has that many.
+	Unmet []int64 `protobuf:"varint,5,rep,packed,name=unmet,proto3" json:"unmet,omitempty"`
 	// The number of true denials.
 	Denials []int64 `protobuf:"varint,6,rep,packed,name=denials,proto3" json:"denials,omitempty"`
 	// The licensed seats, in order of time. They are unknown before the first element.
@@ -1432,9 +1470,9 @@ type Timeline struct {
 	// The milliseconds in which all licensed seats were in use.
 	Full    int64 `protobuf:"varint,10,opt,name=full,proto3" json:"full,omitempty"`
 	LastUse int64 `protobuf:"varint,11,opt,name=last_use,json=lastUse,proto3" json:"last_use,omitempty"`
-	// How many seats were granted by requests that left each number of seats in use, in ascending order of that number.
+	// How many grants left each number of seats in use, in ascending order of that number.
 	GrantLevels   []int64 `protobuf:"varint,12,rep,packed,name=grant_levels,json=grantLevels,proto3" json:"grant_levels,omitempty"`
-	GrantSeats    []int64 `protobuf:"varint,13,rep,packed,name=grant_seats,json=grantSeats,proto3" json:"grant_seats,omitempty"`
+	GrantCounts   []int64 `protobuf:"varint,13,rep,packed,name=grant_counts,json=grantCounts,proto3" json:"grant_counts,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1497,6 +1535,13 @@ func (x *Timeline) GetRefused() []int64 {
 	return nil
 }
 
+func (x *Timeline) GetRefusedSeats() []int64 {
+	if x != nil {
+		return x.RefusedSeats
+	}
+	return nil
+}
+
 func (x *Timeline) GetUnmet() []int64 {
 	if x != nil {
 		return x.Unmet
@@ -1553,9 +1598,9 @@ func (x *Timeline) GetGrantLevels() []int64 {
 	return nil
 }
 
-func (x *Timeline) GetGrantSeats() []int64 {
+func (x *Timeline) GetGrantCounts() []int64 {
 	if x != nil {
-		return x.GrantSeats
+		return x.GrantCounts
 	}
 	return nil
 }
@@ -1617,7 +1662,7 @@ var File_seatkeeper_history_v1_history_proto protoreflect.FileDescriptor
 
 const file_seatkeeper_history_v1_history_proto_rawDesc = "" +
 	"\n" +
-	"#seatkeeper/history/v1/history.proto\x12\x15seatkeeper.history.v1\"\xfd\x03\n" +
+	"#seatkeeper/history/v1/history.proto\x12\x15seatkeeper.history.v1\"\xe7\x04\n" +
 	"\x05Chunk\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x18\n" +
@@ -1632,7 +1677,10 @@ const file_seatkeeper_history_v1_history_proto_rawDesc = "" +
 	"\aoutages\x18\b \x03(\v2\x1d.seatkeeper.history.v1.OutageR\aoutages\x127\n" +
 	"\adenials\x18\t \x03(\v2\x1d.seatkeeper.history.v1.DenialR\adenials\x12<\n" +
 	"\tsummaries\x18\n" +
-	" \x03(\v2\x1e.seatkeeper.history.v1.SummaryR\tsummaries\"\x8f\x01\n" +
+	" \x03(\v2\x1e.seatkeeper.history.v1.SummaryR\tsummaries\x12\x1a\n" +
+	"\bmigrated\x18\v \x01(\x03R\bmigrated\x12#\n" +
+	"\rusage_deleted\x18\f \x01(\x03R\fusageDeleted\x12'\n" +
+	"\x0fdenials_deleted\x18\r \x01(\x03R\x0edenialsDeleted\"\x8f\x01\n" +
 	"\x05Range\x12\x1d\n" +
 	"\n" +
 	"after_date\x18\x01 \x01(\x03R\tafterDate\x12\x1f\n" +
@@ -1680,7 +1728,7 @@ const file_seatkeeper_history_v1_history_proto_rawDesc = "" +
 	"\x04wait\x18\x0f \x01(\x03R\x04wait\x12\x18\n" +
 	"\asession\x18\x10 \x01(\fR\asession\x12\x1f\n" +
 	"\vinstance_id\x18\x11 \x01(\tR\n" +
-	"instanceId\"\xb9\x03\n" +
+	"instanceId\"\xd1\x03\n" +
 	"\x06Denial\x12\x12\n" +
 	"\x04date\x18\x01 \x01(\x03R\x04date\x12\x14\n" +
 	"\x05index\x18\x02 \x01(\x03R\x05index\x12\x14\n" +
@@ -1699,7 +1747,8 @@ const file_seatkeeper_history_v1_history_proto_rawDesc = "" +
 	"instanceId\x12\x18\n" +
 	"\adecided\x18\x0e \x01(\bR\adecided\x12\x14\n" +
 	"\x05retry\x18\x0f \x01(\bR\x05retry\x12\x16\n" +
-	"\x06served\x18\x10 \x01(\x03R\x06served\"{\n" +
+	"\x06served\x18\x10 \x01(\x03R\x06served\x12\x16\n" +
+	"\x06capped\x18\x11 \x01(\bR\x06capped\"{\n" +
 	"\bCapacity\x12\x12\n" +
 	"\x04date\x18\x01 \x01(\x03R\x04date\x12\x14\n" +
 	"\x05index\x18\x02 \x01(\x03R\x05index\x12/\n" +
@@ -1735,12 +1784,13 @@ const file_seatkeeper_history_v1_history_proto_rawDesc = "" +
 	"\x04peak\x18\x06 \x01(\x03R\x04peak\x12\x1a\n" +
 	"\battempts\x18\a \x01(\x03R\battempts\x12\x18\n" +
 	"\adenials\x18\b \x01(\x03R\adenials\x12\x1c\n" +
-	"\tshortages\x18\t \x01(\x03R\tshortages\"\x83\x03\n" +
+	"\tshortages\x18\t \x01(\x03R\tshortages\"\xaa\x03\n" +
 	"\bTimeline\x12\x14\n" +
 	"\x05peaks\x18\x01 \x03(\x03R\x05peaks\x12\x18\n" +
 	"\acharged\x18\x02 \x03(\x03R\acharged\x12\x18\n" +
 	"\agranted\x18\x03 \x03(\x03R\agranted\x12\x18\n" +
-	"\arefused\x18\x04 \x03(\x03R\arefused\x12\x14\n" +
+	"\arefused\x18\x04 \x03(\x03R\arefused\x12#\n" +
+	"\rrefused_seats\x18\x0e \x03(\x03R\frefusedSeats\x12\x14\n" +
 	"\x05unmet\x18\x05 \x03(\x03R\x05unmet\x12\x18\n" +
 	"\adenials\x18\x06 \x03(\x03R\adenials\x127\n" +
 	"\bcapacity\x18\a \x03(\v2\x1b.seatkeeper.history.v1.StepR\bcapacity\x12\x16\n" +
@@ -1750,9 +1800,8 @@ const file_seatkeeper_history_v1_history_proto_rawDesc = "" +
 	"\x04full\x18\n" +
 	" \x01(\x03R\x04full\x12\x19\n" +
 	"\blast_use\x18\v \x01(\x03R\alastUse\x12!\n" +
-	"\fgrant_levels\x18\f \x03(\x03R\vgrantLevels\x12\x1f\n" +
-	"\vgrant_seats\x18\r \x03(\x03R\n" +
-	"grantSeats\"0\n" +
+	"\fgrant_levels\x18\f \x03(\x03R\vgrantLevels\x12!\n" +
+	"\fgrant_counts\x18\r \x03(\x03R\vgrantCounts\"0\n" +
 	"\x04Step\x12\x12\n" +
 	"\x04date\x18\x01 \x01(\x03R\x04date\x12\x14\n" +
 	"\x05seats\x18\x02 \x01(\x03R\x05seats*F\n" +

@@ -48,6 +48,21 @@ func (m *Chunk) MarshalToSizedBufferVTStrict(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if m.DenialsDeleted != 0 {
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.DenialsDeleted))
+		i--
+		dAtA[i] = 0x68
+	}
+	if m.UsageDeleted != 0 {
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.UsageDeleted))
+		i--
+		dAtA[i] = 0x60
+	}
+	if m.Migrated != 0 {
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.Migrated))
+		i--
+		dAtA[i] = 0x58
+	}
 	if len(m.Summaries) > 0 {
 		for iNdEx := len(m.Summaries) - 1; iNdEx >= 0; iNdEx-- {
 			size, err := m.Summaries[iNdEx].MarshalToSizedBufferVTStrict(dAtA[:i])
@@ -551,6 +566,18 @@ func (m *Denial) MarshalToSizedBufferVTStrict(dAtA []byte) (int, error) {
 	if m.unknownFields != nil {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
+	}
+	if m.Capped {
+		i--
+		if m.Capped {
+			dAtA[i] = 1
+		} else {
+			dAtA[i] = 0
+		}
+		i--
+		dAtA[i] = 0x1
+		i--
+		dAtA[i] = 0x88
 	}
 	if m.Served != 0 {
 		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.Served))
@@ -1087,14 +1114,14 @@ func (m *Timeline) MarshalToSizedBufferVTStrict(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
-	if len(m.GrantSeats) > 0 {
+	if len(m.RefusedSeats) > 0 {
 		var pksize2 int
-		for _, num := range m.GrantSeats {
+		for _, num := range m.RefusedSeats {
 			pksize2 += protohelpers.SizeOfVarint(uint64(num))
 		}
 		i -= pksize2
 		j1 := i
-		for _, num1 := range m.GrantSeats {
+		for _, num1 := range m.RefusedSeats {
 			num := uint64(num1)
 			for num >= 1<<7 {
 				dAtA[j1] = uint8(uint64(num)&0x7f | 0x80)
@@ -1106,16 +1133,16 @@ func (m *Timeline) MarshalToSizedBufferVTStrict(dAtA []byte) (int, error) {
 		}
 		i = protohelpers.EncodeVarint(dAtA, i, uint64(pksize2))
 		i--
-		dAtA[i] = 0x6a
+		dAtA[i] = 0x72
 	}
-	if len(m.GrantLevels) > 0 {
+	if len(m.GrantCounts) > 0 {
 		var pksize4 int
-		for _, num := range m.GrantLevels {
+		for _, num := range m.GrantCounts {
 			pksize4 += protohelpers.SizeOfVarint(uint64(num))
 		}
 		i -= pksize4
 		j3 := i
-		for _, num1 := range m.GrantLevels {
+		for _, num1 := range m.GrantCounts {
 			num := uint64(num1)
 			for num >= 1<<7 {
 				dAtA[j3] = uint8(uint64(num)&0x7f | 0x80)
@@ -1126,6 +1153,27 @@ func (m *Timeline) MarshalToSizedBufferVTStrict(dAtA []byte) (int, error) {
 			j3++
 		}
 		i = protohelpers.EncodeVarint(dAtA, i, uint64(pksize4))
+		i--
+		dAtA[i] = 0x6a
+	}
+	if len(m.GrantLevels) > 0 {
+		var pksize6 int
+		for _, num := range m.GrantLevels {
+			pksize6 += protohelpers.SizeOfVarint(uint64(num))
+		}
+		i -= pksize6
+		j5 := i
+		for _, num1 := range m.GrantLevels {
+			num := uint64(num1)
+			for num >= 1<<7 {
+				dAtA[j5] = uint8(uint64(num)&0x7f | 0x80)
+				num >>= 7
+				j5++
+			}
+			dAtA[j5] = uint8(num)
+			j5++
+		}
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(pksize6))
 		i--
 		dAtA[i] = 0x62
 	}
@@ -1140,34 +1188,13 @@ func (m *Timeline) MarshalToSizedBufferVTStrict(dAtA []byte) (int, error) {
 		dAtA[i] = 0x50
 	}
 	if len(m.LevelTimes) > 0 {
-		var pksize6 int
-		for _, num := range m.LevelTimes {
-			pksize6 += protohelpers.SizeOfVarint(uint64(num))
-		}
-		i -= pksize6
-		j5 := i
-		for _, num1 := range m.LevelTimes {
-			num := uint64(num1)
-			for num >= 1<<7 {
-				dAtA[j5] = uint8(uint64(num)&0x7f | 0x80)
-				num >>= 7
-				j5++
-			}
-			dAtA[j5] = uint8(num)
-			j5++
-		}
-		i = protohelpers.EncodeVarint(dAtA, i, uint64(pksize6))
-		i--
-		dAtA[i] = 0x4a
-	}
-	if len(m.Levels) > 0 {
 		var pksize8 int
-		for _, num := range m.Levels {
+		for _, num := range m.LevelTimes {
 			pksize8 += protohelpers.SizeOfVarint(uint64(num))
 		}
 		i -= pksize8
 		j7 := i
-		for _, num1 := range m.Levels {
+		for _, num1 := range m.LevelTimes {
 			num := uint64(num1)
 			for num >= 1<<7 {
 				dAtA[j7] = uint8(uint64(num)&0x7f | 0x80)
@@ -1178,6 +1205,27 @@ func (m *Timeline) MarshalToSizedBufferVTStrict(dAtA []byte) (int, error) {
 			j7++
 		}
 		i = protohelpers.EncodeVarint(dAtA, i, uint64(pksize8))
+		i--
+		dAtA[i] = 0x4a
+	}
+	if len(m.Levels) > 0 {
+		var pksize10 int
+		for _, num := range m.Levels {
+			pksize10 += protohelpers.SizeOfVarint(uint64(num))
+		}
+		i -= pksize10
+		j9 := i
+		for _, num1 := range m.Levels {
+			num := uint64(num1)
+			for num >= 1<<7 {
+				dAtA[j9] = uint8(uint64(num)&0x7f | 0x80)
+				num >>= 7
+				j9++
+			}
+			dAtA[j9] = uint8(num)
+			j9++
+		}
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(pksize10))
 		i--
 		dAtA[i] = 0x42
 	}
@@ -1194,34 +1242,13 @@ func (m *Timeline) MarshalToSizedBufferVTStrict(dAtA []byte) (int, error) {
 		}
 	}
 	if len(m.Denials) > 0 {
-		var pksize10 int
-		for _, num := range m.Denials {
-			pksize10 += protohelpers.SizeOfVarint(uint64(num))
-		}
-		i -= pksize10
-		j9 := i
-		for _, num1 := range m.Denials {
-			num := uint64(num1)
-			for num >= 1<<7 {
-				dAtA[j9] = uint8(uint64(num)&0x7f | 0x80)
-				num >>= 7
-				j9++
-			}
-			dAtA[j9] = uint8(num)
-			j9++
-		}
-		i = protohelpers.EncodeVarint(dAtA, i, uint64(pksize10))
-		i--
-		dAtA[i] = 0x32
-	}
-	if len(m.Unmet) > 0 {
 		var pksize12 int
-		for _, num := range m.Unmet {
+		for _, num := range m.Denials {
 			pksize12 += protohelpers.SizeOfVarint(uint64(num))
 		}
 		i -= pksize12
 		j11 := i
-		for _, num1 := range m.Unmet {
+		for _, num1 := range m.Denials {
 			num := uint64(num1)
 			for num >= 1<<7 {
 				dAtA[j11] = uint8(uint64(num)&0x7f | 0x80)
@@ -1233,16 +1260,16 @@ func (m *Timeline) MarshalToSizedBufferVTStrict(dAtA []byte) (int, error) {
 		}
 		i = protohelpers.EncodeVarint(dAtA, i, uint64(pksize12))
 		i--
-		dAtA[i] = 0x2a
+		dAtA[i] = 0x32
 	}
-	if len(m.Refused) > 0 {
+	if len(m.Unmet) > 0 {
 		var pksize14 int
-		for _, num := range m.Refused {
+		for _, num := range m.Unmet {
 			pksize14 += protohelpers.SizeOfVarint(uint64(num))
 		}
 		i -= pksize14
 		j13 := i
-		for _, num1 := range m.Refused {
+		for _, num1 := range m.Unmet {
 			num := uint64(num1)
 			for num >= 1<<7 {
 				dAtA[j13] = uint8(uint64(num)&0x7f | 0x80)
@@ -1254,16 +1281,16 @@ func (m *Timeline) MarshalToSizedBufferVTStrict(dAtA []byte) (int, error) {
 		}
 		i = protohelpers.EncodeVarint(dAtA, i, uint64(pksize14))
 		i--
-		dAtA[i] = 0x22
+		dAtA[i] = 0x2a
 	}
-	if len(m.Granted) > 0 {
+	if len(m.Refused) > 0 {
 		var pksize16 int
-		for _, num := range m.Granted {
+		for _, num := range m.Refused {
 			pksize16 += protohelpers.SizeOfVarint(uint64(num))
 		}
 		i -= pksize16
 		j15 := i
-		for _, num1 := range m.Granted {
+		for _, num1 := range m.Refused {
 			num := uint64(num1)
 			for num >= 1<<7 {
 				dAtA[j15] = uint8(uint64(num)&0x7f | 0x80)
@@ -1275,16 +1302,16 @@ func (m *Timeline) MarshalToSizedBufferVTStrict(dAtA []byte) (int, error) {
 		}
 		i = protohelpers.EncodeVarint(dAtA, i, uint64(pksize16))
 		i--
-		dAtA[i] = 0x1a
+		dAtA[i] = 0x22
 	}
-	if len(m.Charged) > 0 {
+	if len(m.Granted) > 0 {
 		var pksize18 int
-		for _, num := range m.Charged {
+		for _, num := range m.Granted {
 			pksize18 += protohelpers.SizeOfVarint(uint64(num))
 		}
 		i -= pksize18
 		j17 := i
-		for _, num1 := range m.Charged {
+		for _, num1 := range m.Granted {
 			num := uint64(num1)
 			for num >= 1<<7 {
 				dAtA[j17] = uint8(uint64(num)&0x7f | 0x80)
@@ -1296,16 +1323,16 @@ func (m *Timeline) MarshalToSizedBufferVTStrict(dAtA []byte) (int, error) {
 		}
 		i = protohelpers.EncodeVarint(dAtA, i, uint64(pksize18))
 		i--
-		dAtA[i] = 0x12
+		dAtA[i] = 0x1a
 	}
-	if len(m.Peaks) > 0 {
+	if len(m.Charged) > 0 {
 		var pksize20 int
-		for _, num := range m.Peaks {
+		for _, num := range m.Charged {
 			pksize20 += protohelpers.SizeOfVarint(uint64(num))
 		}
 		i -= pksize20
 		j19 := i
-		for _, num1 := range m.Peaks {
+		for _, num1 := range m.Charged {
 			num := uint64(num1)
 			for num >= 1<<7 {
 				dAtA[j19] = uint8(uint64(num)&0x7f | 0x80)
@@ -1316,6 +1343,27 @@ func (m *Timeline) MarshalToSizedBufferVTStrict(dAtA []byte) (int, error) {
 			j19++
 		}
 		i = protohelpers.EncodeVarint(dAtA, i, uint64(pksize20))
+		i--
+		dAtA[i] = 0x12
+	}
+	if len(m.Peaks) > 0 {
+		var pksize22 int
+		for _, num := range m.Peaks {
+			pksize22 += protohelpers.SizeOfVarint(uint64(num))
+		}
+		i -= pksize22
+		j21 := i
+		for _, num1 := range m.Peaks {
+			num := uint64(num1)
+			for num >= 1<<7 {
+				dAtA[j21] = uint8(uint64(num)&0x7f | 0x80)
+				num >>= 7
+				j21++
+			}
+			dAtA[j21] = uint8(num)
+			j21++
+		}
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(pksize22))
 		i--
 		dAtA[i] = 0xa
 	}
@@ -1417,6 +1465,15 @@ func (m *Chunk) SizeVT() (n int) {
 			l = e.SizeVT()
 			n += 1 + l + protohelpers.SizeOfVarint(uint64(l))
 		}
+	}
+	if m.Migrated != 0 {
+		n += 1 + protohelpers.SizeOfVarint(uint64(m.Migrated))
+	}
+	if m.UsageDeleted != 0 {
+		n += 1 + protohelpers.SizeOfVarint(uint64(m.UsageDeleted))
+	}
+	if m.DenialsDeleted != 0 {
+		n += 1 + protohelpers.SizeOfVarint(uint64(m.DenialsDeleted))
 	}
 	n += len(m.unknownFields)
 	return n
@@ -1654,6 +1711,9 @@ func (m *Denial) SizeVT() (n int) {
 	}
 	if m.Served != 0 {
 		n += 2 + protohelpers.SizeOfVarint(uint64(m.Served))
+	}
+	if m.Capped {
+		n += 3
 	}
 	n += len(m.unknownFields)
 	return n
@@ -1906,9 +1966,16 @@ func (m *Timeline) SizeVT() (n int) {
 		}
 		n += 1 + protohelpers.SizeOfVarint(uint64(l)) + l
 	}
-	if len(m.GrantSeats) > 0 {
+	if len(m.GrantCounts) > 0 {
 		l = 0
-		for _, e := range m.GrantSeats {
+		for _, e := range m.GrantCounts {
+			l += protohelpers.SizeOfVarint(uint64(e))
+		}
+		n += 1 + protohelpers.SizeOfVarint(uint64(l)) + l
+	}
+	if len(m.RefusedSeats) > 0 {
+		l = 0
+		for _, e := range m.RefusedSeats {
 			l += protohelpers.SizeOfVarint(uint64(e))
 		}
 		n += 1 + protohelpers.SizeOfVarint(uint64(l)) + l
@@ -2257,6 +2324,63 @@ func (m *Chunk) UnmarshalVT(dAtA []byte) error {
 				return err
 			}
 			iNdEx = postIndex
+		case 11:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field Migrated", wireType)
+			}
+			m.Migrated = 0
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				m.Migrated |= int64(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+		case 12:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field UsageDeleted", wireType)
+			}
+			m.UsageDeleted = 0
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				m.UsageDeleted |= int64(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+		case 13:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field DenialsDeleted", wireType)
+			}
+			m.DenialsDeleted = 0
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				m.DenialsDeleted |= int64(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
 		default:
 			iNdEx = preIndex
 			skippy, err := protohelpers.Skip(dAtA[iNdEx:])
@@ -3856,6 +3980,26 @@ func (m *Denial) UnmarshalVT(dAtA []byte) error {
 					break
 				}
 			}
+		case 17:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field Capped", wireType)
+			}
+			var v int
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				v |= int(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+			m.Capped = bool(v != 0)
 		default:
 			iNdEx = preIndex
 			skippy, err := protohelpers.Skip(dAtA[iNdEx:])
@@ -5700,7 +5844,7 @@ func (m *Timeline) UnmarshalVT(dAtA []byte) error {
 						break
 					}
 				}
-				m.GrantSeats = append(m.GrantSeats, v)
+				m.GrantCounts = append(m.GrantCounts, v)
 			} else if wireType == 2 {
 				var packedLen int
 				for shift := uint(0); ; shift += 7 {
@@ -5735,8 +5879,8 @@ func (m *Timeline) UnmarshalVT(dAtA []byte) error {
 					}
 				}
 				elementCount = count
-				if elementCount != 0 && len(m.GrantSeats) == 0 {
-					m.GrantSeats = make([]int64, 0, elementCount)
+				if elementCount != 0 && len(m.GrantCounts) == 0 {
+					m.GrantCounts = make([]int64, 0, elementCount)
 				}
 				for iNdEx < postIndex {
 					var v int64
@@ -5754,10 +5898,86 @@ func (m *Timeline) UnmarshalVT(dAtA []byte) error {
 							break
 						}
 					}
-					m.GrantSeats = append(m.GrantSeats, v)
+					m.GrantCounts = append(m.GrantCounts, v)
 				}
 			} else {
-				return fmt.Errorf("proto: wrong wireType = %d for field GrantSeats", wireType)
+				return fmt.Errorf("proto: wrong wireType = %d for field GrantCounts", wireType)
+			}
+		case 14:
+			if wireType == 0 {
+				var v int64
+				for shift := uint(0); ; shift += 7 {
+					if shift >= 64 {
+						return protohelpers.ErrIntOverflow
+					}
+					if iNdEx >= l {
+						return io.ErrUnexpectedEOF
+					}
+					b := dAtA[iNdEx]
+					iNdEx++
+					v |= int64(b&0x7F) << shift
+					if b < 0x80 {
+						break
+					}
+				}
+				m.RefusedSeats = append(m.RefusedSeats, v)
+			} else if wireType == 2 {
+				var packedLen int
+				for shift := uint(0); ; shift += 7 {
+					if shift >= 64 {
+						return protohelpers.ErrIntOverflow
+					}
+					if iNdEx >= l {
+						return io.ErrUnexpectedEOF
+					}
+					b := dAtA[iNdEx]
+					iNdEx++
+					packedLen |= int(b&0x7F) << shift
+					if b < 0x80 {
+						break
+					}
+				}
+				if packedLen < 0 {
+					return protohelpers.ErrInvalidLength
+				}
+				postIndex := iNdEx + packedLen
+				if postIndex < 0 {
+					return protohelpers.ErrInvalidLength
+				}
+				if postIndex > l {
+					return io.ErrUnexpectedEOF
+				}
+				var elementCount int
+				var count int
+				for _, integer := range dAtA[iNdEx:postIndex] {
+					if integer < 128 {
+						count++
+					}
+				}
+				elementCount = count
+				if elementCount != 0 && len(m.RefusedSeats) == 0 {
+					m.RefusedSeats = make([]int64, 0, elementCount)
+				}
+				for iNdEx < postIndex {
+					var v int64
+					for shift := uint(0); ; shift += 7 {
+						if shift >= 64 {
+							return protohelpers.ErrIntOverflow
+						}
+						if iNdEx >= l {
+							return io.ErrUnexpectedEOF
+						}
+						b := dAtA[iNdEx]
+						iNdEx++
+						v |= int64(b&0x7F) << shift
+						if b < 0x80 {
+							break
+						}
+					}
+					m.RefusedSeats = append(m.RefusedSeats, v)
+				}
+			} else {
+				return fmt.Errorf("proto: wrong wireType = %d for field RefusedSeats", wireType)
 			}
 		default:
 			iNdEx = preIndex
