@@ -85,7 +85,7 @@ type database struct {
 
 	mu     sync.Mutex // guards the following fields
 	writer *conn
-	stored map[int64]lease.Calendar // used_until of recently written pools and holders
+	stored map[int64]lifetime // of recently written pools and holders
 }
 
 func openDatabase(cluster, path string) (_ *database, err error) {
@@ -103,7 +103,7 @@ func openDatabase(cluster, path string) (_ *database, err error) {
 	if err != nil {
 		return nil, errors.Join(err, c.close())
 	}
-	d := &database{cluster: cluster, path: path, writer: c, stored: map[int64]lease.Calendar{}}
+	d := &database{cluster: cluster, path: path, writer: c, stored: map[int64]lifetime{}}
 	d.ctx, d.cancel = context.WithCancel(context.Background())
 	d.state.Store(&s)
 	return d, nil
@@ -132,7 +132,7 @@ func prepare(c *conn) (state, error) {
 type update struct {
 	*conn
 	state
-	stored map[int64]lease.Calendar
+	stored map[int64]lifetime
 	ids    map[any]int64 // the IDs of the pools and holders that this transaction has seen, by pointer
 	leases []any         // the values of the leases that have not been inserted yet
 }

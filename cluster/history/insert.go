@@ -1,6 +1,7 @@
 package history
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"encoding/binary"
 	"encoding/json"
@@ -12,8 +13,8 @@ import (
 )
 
 const (
-	// labelPeriod is how often the used_until column of a pool or holder is updated while records refer to it.
-	labelPeriod = 6 * hour
+	// maxAhead limits how far the used_until column of a pool or holder runs ahead of its last record.
+	maxAhead = Day
 	// maxCached limits each in-memory cache of pools and holders.
 	maxCached = 1 << 15
 	// A denial, pool or holder is estimated to take rowBytes and twice the length of its text. The rest of the database
@@ -172,12 +173,19 @@ func (u *update) idOf(stream hv1.Stream, label interface{ MarshalVTStrict() ([]b
 	return id | int64(stream-Usage)
 }
 
-// keepLabel makes sure that a pool or holder is stored for as long as a record with the given date.
+// lifetime is when a pool or holder was first seen recently, and its used_until column.
+type lifetime struct{ since, until lease.Calendar }
+
+// keepLabel makes sure that a pool or holder is stored for as long as a record with the given date. The longer it has been
+// in use, the further ahead it is kept. A regular client then causes few updates, and a name that is used only briefly is
+// deleted along with its records.
 func (u *update) keepLabel(table string, stream hv1.Stream, id, date int64, columns func() []any) error {
-	if u.stored[id] > lease.Calendar(date) {
+	now, known := lease.Calendar(date), u.stored[id]
+	if known.until > now {
 		return nil
 	}
-	until := lease.Calendar(date) - lease.Calendar(date)%labelPeriod + labelPeriod
+	since := cmp.Or(known.since, now)
+	until := now + 1 + min(4*(now-since), maxAhead)
 	found, err := u.exec("UPDATE "+table+" SET used_until = max(used_until, ?) WHERE id = ?", until, id)
 	if err != nil {
 		return err
@@ -200,6 +208,6 @@ func (u *update) keepLabel(table string, stream hv1.Stream, id, date int64, colu
 	if len(u.stored) >= maxCached {
 		clear(u.stored)
 	}
-	u.stored[id] = until
+	u.stored[id] = lifetime{since, until}
 	return nil
 }

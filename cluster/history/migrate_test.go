@@ -178,7 +178,7 @@ func TestFetchingAMigratedGapRepairsTheDaysBeforeIt(t *testing.T) {
 	b.maintain()
 	b.fetch(a)
 	b.maintain()
-	if c := b.contents(); c.totals["cad "].Charged != (74 * h).Milliseconds() || !c.summed.Complete() {
+	if c := b.contents(); c.totals["cad "].Charged != (74*h).Milliseconds() || !c.summed.Complete() {
 		t.Errorf("the totals are %v, with the coverage %+v", c.totals["cad "], c.summed)
 	}
 }

@@ -156,7 +156,11 @@ func (r *Reader) recordGaps(from, to lease.Calendar, of ...hv1.Stream) (gaps []G
 				if g.From, g.To = x.Span(); g.From == g.To {
 					continue
 				}
-				if expired := max(r.Deleted[stream], r.expired); g.From < min(expired, r.oldestRecord(stream)) {
+				expired := r.Deleted[stream]
+				if g.From != 0 || g.To <= r.expired { // a period of unknown start may not reach back to the age limit
+					expired = max(expired, r.expired)
+				}
+				if g.From < min(expired, r.oldestRecord(stream)) {
 					gaps = append(gaps, Gap{g.From, min(g.To, expired), Expired, g.DenialsOnly})
 					if g.From = expired; g.From >= g.To {
 						continue

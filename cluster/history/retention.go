@@ -16,6 +16,10 @@ const (
 	// keptBytes is the size of the records that are kept even if the disk is short of space. Deleting less than that would
 	// not help the disk.
 	keptBytes = 16 << 20
+	// A deletion takes minBatch records, and one more for each largeRow bytes of excess, so that it frees little more than
+	// it must.
+	minBatch = 200
+	largeRow = 1 << 10
 	// squeezedFor is how long the alarm about deleted records lasts.
 	squeezedFor = 48 * time.Hour
 )
@@ -90,11 +94,7 @@ func (s *Store) enforceRetention(ctx context.Context) error {
 	if err := measure(); err != nil {
 		return err
 	}
-	limits := s.limits(m.db.state.Load())
-	fits := limits.Usage + limits.Denials
-	if m.migrating {
-		fits = math.MaxInt64
-	}
+	fits := int64(math.MaxInt64) // on the disk
 	if s.cfg.Headroom != nil {
 		switch headroom, givenUp := s.cfg.Headroom(), s.givenUp.Load(); {
 		case headroom < 0:
@@ -102,7 +102,7 @@ func (s *Store) enforceRetention(ctx context.Context) error {
 			if err := s.maintain((*database).checkpoint); err != nil {
 				return err
 			}
-			fits = min(fits, max(m.db.onDisk()+s.cfg.Headroom()-walBytes, m.db.state.Load().SummaryBytes+keptBytes))
+			fits = max(m.db.onDisk()+s.cfg.Headroom()-walBytes, m.db.state.Load().SummaryBytes+keptBytes)
 		case givenUp > 0 && headroom > 2*givenUp+keptBytes: // there is room to fetch the deleted records again
 			s.givenUp.Store(0)
 			defer s.revision.Add(1)
@@ -122,7 +122,7 @@ func (s *Store) enforceRetention(ctx context.Context) error {
 			break
 		}
 	}
-	if file > min(fits, used+used/4+keptBytes) {
+	if limits := s.limits(m.db.state.Load()); file > min(fits, limits.Usage+limits.Denials, used+used/4+keptBytes) {
 		if err := errors.Join(s.maintain((*database).shrink), measure()); err != nil {
 			return err
 		}
@@ -159,7 +159,7 @@ func (s *Store) deleteSome(ctx context.Context, used, fits int64) (deleted bool,
 	}
 	for _, stream := range streams {
 		if oldest(stream) < floors[stream] {
-			_, err := s.deleteOldest(ctx, stream, floors[stream])
+			_, err := s.deleteOldest(ctx, stream, batchRows, floors[stream])
 			return true, err
 		}
 	}
@@ -186,21 +186,24 @@ func (s *Store) deleteSome(ctx context.Context, used, fits int64) (deleted bool,
 	}
 	type excess struct {
 		stream hv1.Stream
-		over   bool
+		bytes  int64
 		limit  string
+	}
+	older, newer := Denials, Usage
+	if oldest(Usage) < oldest(Denials) {
+		older, newer = Usage, Denials
 	}
 	const disk = "the free space on the disk"
 	for _, x := range []excess{
-		{Denials, size.Denials > limits.Denials, fmt.Sprintf("history.denials_mib (%d)", s.cfg.DenialsMiB)},
-		{Usage, size.Usage > limits.Usage, fmt.Sprintf("history.usage_mib (%d)", s.cfg.UsageMiB)},
-		{Denials, used > fits && oldest(Denials) <= oldest(Usage), disk},
-		{Usage, used > fits, disk},
-		{Denials, used > fits, disk},
+		{Denials, size.Denials - limits.Denials, fmt.Sprintf("history.denials_mib (%d)", s.cfg.DenialsMiB)},
+		{Usage, size.Usage - limits.Usage, fmt.Sprintf("history.usage_mib (%d)", s.cfg.UsageMiB)},
+		{older, used - fits, disk},
+		{newer, used - fits, disk},
 	} {
-		if !x.over {
+		if x.bytes <= 0 {
 			continue
 		}
-		switch before, err := s.deleteOldest(ctx, x.stream, 0); {
+		switch before, err := s.deleteOldest(ctx, x.stream, min(x.bytes/largeRow+minBatch, batchRows), 0); {
 		case err != nil:
 			return false, err
 		case before != 0:
@@ -221,56 +224,4 @@ func (s *Store) squeeze(limit, what string, before lease.Calendar, floor *lease.
 		*floor = max(*floor, before)
 		st.Squeezed = fmt.Errorf("%s was too small, so the %s from before %s were deleted early", limit, what, before.Time().Format("2006-01-02 15:04 UTC"))
 	})
-}
-
-// deleteOldest deletes one batch of a stream's oldest records, after it has summarized their days. If limit is not 0, it
-// deletes nothing at or after that date. The result is the date before which the stream now has no records, or 0 if there
-// was nothing to delete.
-func (s *Store) deleteOldest(ctx context.Context, stream hv1.Stream, limit lease.Calendar) (before lease.Calendar, err error) {
-	table := recordTables[stream]
-	err = s.maintain(func(d *database) error {
-		return d.scan(ctx, func(sc *scanner) error {
-			date, err := sc.number("SELECT max(date) + 1 FROM (SELECT date FROM "+table+" ORDER BY date LIMIT ?)", int64(batchRows))
-			before = lease.Calendar(date)
-			return err
-		})
-	})
-	if limit != 0 && (before == 0 || before > limit) {
-		before = limit
-	}
-	if err != nil || before == 0 {
-		return 0, err
-	}
-	// If the disk is too full even for a summary, the records must go anyway.
-	if err := s.summarize(ctx, before); err != nil && (limit != 0 || ctx.Err() != nil) {
-		return 0, err
-	}
-	return before, s.maintain(func(d *database) error {
-		return d.update(func(u *update) error { return u.deleteBefore(stream, before) })
-	})
-}
-
-func (u *update) deleteBefore(stream hv1.Stream, date lease.Calendar) error {
-	u.Covered[stream] = u.Covered[stream].Within(Range{Before(date), everything.Through})
-	u.Deleted[stream] = max(u.Deleted[stream], date)
-	clear(u.stored)
-	labelsBefore := date
-	if stream == Denials {
-		freed, err := u.number(`SELECT (SELECT total(? + 2 * (octet_length(reason) + ifnull(octet_length(instance_id), 0))) FROM denials WHERE date < ?2)
-			+ (SELECT total(size) FROM pools WHERE stream = ?3 AND used_until <= ?2)
-			+ (SELECT total(size) FROM holders WHERE stream = ?3 AND used_until <= ?2) | 0`, int64(rowBytes), date, int64(stream))
-		if err != nil {
-			return err
-		}
-		u.DenialBytes -= freed
-	} else {
-		labelsBefore = DayOf(date) // the rest of the day needs the capacities from its start
-		if err := errors.Join(u.run("DELETE FROM capacities WHERE date < ?", labelsBefore), u.run("DELETE FROM outages WHERE until < ?", date)); err != nil {
-			return err
-		}
-	}
-	return errors.Join(
-		u.run("DELETE FROM "+recordTables[stream]+" WHERE date < ?", date),
-		u.run("DELETE FROM pools WHERE stream = ? AND used_until <= ?", int64(stream), labelsBefore),
-		u.run("DELETE FROM holders WHERE stream = ? AND used_until <= ?", int64(stream), date))
 }

@@ -205,7 +205,14 @@ func TestTheHistoryGivesUpDiskSpaceAndFetchesItsRecordsAgain(t *testing.T) {
 	var disk atomic.Int64 // the space that the history may take
 	disk.Store(1 << 30)
 	dir := t.TempDir()
-	size := func() int64 { return must(os.Stat(history.FileOf(dir, "c1"))).Size() }
+	size := func() (total int64) {
+		for _, file := range must(os.ReadDir(dir)) {
+			if info, err := file.Info(); err == nil {
+				total += info.Size()
+			}
+		}
+		return total
+	}
 	tight := open(t, site, history.Config{Dir: dir, Headroom: func() int64 { return disk.Load() - size() }})
 	peer := open(t, site, history.Config{})
 	license(site)
@@ -216,10 +223,11 @@ func TestTheHistoryGivesUpDiskSpaceAndFetchesItsRecordsAgain(t *testing.T) {
 		tight.Persist()
 		peer.Persist()
 	}
-	if status := tight.maintain(); status.Squeezed != nil || size() < 21<<20 {
+	if status := tight.maintain(); status.Squeezed != nil || status.Bytes < 23<<20 {
 		t.Fatalf("with enough space, the file has %d bytes and the status is %+v", size(), status)
 	}
-	disk.Store(19 << 20)
+	disk.Store(23 << 20)
+	tight.maintain() // the next pass trims the write-ahead log that the deletions have grown
 	if status, c := tight.maintain(), tight.contents(); status.Squeezed == nil || size() > disk.Load() || c.leases < days*perDay/2 || c.totals["cad "].Checkouts != days*perDay {
 		t.Errorf("the file has %d bytes and %d records; the status is %+v", size(), c.leases, status)
 	}

@@ -233,7 +233,7 @@ func (r *renewal) notes(answer *pb.RenewalResponse) (notes []string) {
 	if days := float64(r.known) / float64(history.Day); r.known == 0 {
 		notes = append(notes, "The period has no usage data, so no seats are recommended.")
 	} else if days < fewDays {
-		notes = append(notes, fmt.Sprintf("The period has only %.1f days of usage data. Do not base a renewal on less than a month.", days))
+		notes = append(notes, "The period has less than four weeks of usage data, which is too little to base a renewal on.")
 	}
 	if slices.ContainsFunc(answer.Pools, func(p *pb.RenewalPool) bool { return !p.Uncounted && p.Seats > 0 && p.GetRecommended() > p.Seats }) {
 		notes = append(notes, "Where more seats are recommended than are licensed, the number is an estimate from the refused requests. Check it with a capacity plan.")

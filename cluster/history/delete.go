@@ -1,0 +1,61 @@
+package history
+
+import (
+	"context"
+	"errors"
+
+	hv1 "github.com/seatkeeper/seatkeeper/fsm/proto/seatkeeper/history/v1"
+	"github.com/seatkeeper/seatkeeper/lease"
+)
+
+// deleteOldest deletes one batch of a stream's oldest records, after it has summarized their days. If limit is not 0, it
+// deletes nothing at or after that date. The result is the date before which the stream now has no records, or 0 if there
+// was nothing to delete.
+func (s *Store) deleteOldest(ctx context.Context, stream hv1.Stream, rows int64, limit lease.Calendar) (before lease.Calendar, err error) {
+	table := recordTables[stream]
+	err = s.maintain(func(d *database) error {
+		return d.scan(ctx, func(sc *scanner) error {
+			date, err := sc.number("SELECT max(date) + 1 FROM (SELECT date FROM "+table+" ORDER BY date LIMIT ?)", rows)
+			before = lease.Calendar(date)
+			return err
+		})
+	})
+	if limit != 0 && (before == 0 || before > limit) {
+		before = limit
+	}
+	if err != nil || before == 0 {
+		return 0, err
+	}
+	// If the disk is too full even for a summary, the records must go anyway.
+	if err := s.summarize(ctx, before); err != nil && (limit != 0 || ctx.Err() != nil) {
+		return 0, err
+	}
+	return before, s.maintain(func(d *database) error {
+		return d.update(func(u *update) error { return u.deleteBefore(stream, before) })
+	})
+}
+
+func (u *update) deleteBefore(stream hv1.Stream, date lease.Calendar) error {
+	u.Covered[stream] = u.Covered[stream].Within(Range{Before(date), everything.Through})
+	u.Deleted[stream] = max(u.Deleted[stream], date)
+	clear(u.stored)
+	labelsBefore := date
+	if stream == Denials {
+		freed, err := u.number(`SELECT (SELECT total(? + 2 * (octet_length(reason) + ifnull(octet_length(instance_id), 0))) FROM denials WHERE date < ?2)
+			+ (SELECT total(size) FROM pools WHERE stream = ?3 AND used_until <= ?2)
+			+ (SELECT total(size) FROM holders WHERE stream = ?3 AND used_until <= ?2) | 0`, int64(rowBytes), date, int64(stream))
+		if err != nil {
+			return err
+		}
+		u.DenialBytes -= freed
+	} else {
+		labelsBefore = DayOf(date) // the rest of the day needs the capacities from its start
+		if err := errors.Join(u.run("DELETE FROM capacities WHERE date < ?", labelsBefore), u.run("DELETE FROM outages WHERE until < ?", date)); err != nil {
+			return err
+		}
+	}
+	return errors.Join(
+		u.run("DELETE FROM "+recordTables[stream]+" WHERE date < ?", date),
+		u.run("DELETE FROM pools WHERE stream = ? AND used_until <= ?", int64(stream), labelsBefore),
+		u.run("DELETE FROM holders WHERE stream = ? AND used_until <= ?", int64(stream), date))
+}
