@@ -201,6 +201,9 @@ func TestAFloodOfDenialsDisplacesNoUsage(t *testing.T) {
 }
 
 func TestTheHistoryGivesUpDiskSpaceAndFetchesItsRecordsAgain(t *testing.T) {
+	if testing.Short() {
+		t.Skip("the history must be larger than the 16 MiB that it never gives up")
+	}
 	site := simulated.NewSite("c1", monday)
 	var disk atomic.Int64 // the space that the history may take
 	disk.Store(1 << 30)
