@@ -116,7 +116,8 @@ func save(t *testing.T, s *story, file string) {
 		t.Fatal(err)
 	}
 	damaged := file + "-damaged"
-	if err := os.WriteFile(damaged, bytes.Replace(data, []byte("early"), []byte("eerly"), 1), 0o600); err != nil {
+	data[len(data)/2] ^= 1
+	if err := os.WriteFile(damaged, data, 0o600); err != nil {
 		t.Fatal(err)
 	}
 	for _, args := range [][]string{{"inspect", damaged}, {"restore", "--yes", damaged}, {"inspect", "/etc/hostname"}} {

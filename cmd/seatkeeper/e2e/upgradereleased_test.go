@@ -63,8 +63,8 @@ func releasedBuild(t *testing.T, commit string) string {
 // keysOfTheFirstRelease are those of a config file that a small cluster needs.
 var keysOfTheFirstRelease = []string{"name", "cluster_name", "data_dir", "api", "raft", "gossip", "join", "bootstrap_expect", "trusted_keys"}
 
-// writeForRelease leaves of a node's config file what the first release knows.
-func writeForRelease(t *testing.T, n *dev.Node) {
+// writeForRelease reduces a node's config file to keys that the first release knows, and appends some lines.
+func writeForRelease(t *testing.T, n *dev.Node, lines ...string) {
 	t.Helper()
 	text, err := os.ReadFile(n.Config)
 	if err != nil {
@@ -85,7 +85,7 @@ func writeForRelease(t *testing.T, n *dev.Node) {
 		few[section] = of
 	}
 	if text, err = yaml.Marshal(few); err == nil {
-		err = os.WriteFile(n.Config, text, 0o600)
+		err = os.WriteFile(n.Config, append(text, strings.Join(lines, "")...), 0o600)
 	}
 	if err != nil {
 		t.Fatal(err)
@@ -93,14 +93,14 @@ func writeForRelease(t *testing.T, n *dev.Node) {
 }
 
 // startRelease starts a three-node cluster of a release, without a license.
-func startRelease(t *testing.T, commit string) *story {
+func startRelease(t *testing.T, commit string, configLines ...string) *story {
 	t.Helper()
 	d, err := dev.NewCluster(releasedBuild(t, commit), t.TempDir(), 3, takePorts(t))
 	if err != nil {
 		t.Fatal(err)
 	}
 	for _, n := range d.Nodes {
-		writeForRelease(t, n)
+		writeForRelease(t, n, configLines...)
 	}
 	s := &story{Cluster: d, t: t}
 	t.Cleanup(s.end)

@@ -1,0 +1,80 @@
+//go:build linux
+
+package e2e
+
+import (
+	"database/sql"
+	"encoding/json"
+	"math"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+	_ "modernc.org/sqlite" // the driver of the SQL tool that this test stands for
+
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/dev"
+	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
+)
+
+func TestSampleHistoryIsLoadedOnceAndCopiedForSQL(t *testing.T) {
+	inFull(t)
+	t.Parallel()
+	args := []string{"dev", "--sample-history", "--nodes", "1", "--port", strconv.Itoa(takePorts(t)), "--data-dir", t.TempDir(), "-o", "json"}
+	startDev := func() (p *process, ready dev.Ready) {
+		p = start(t, nil, args...)
+		if err := json.Unmarshal([]byte(p.line()), &ready); err != nil {
+			t.Fatal(err)
+		}
+		return p, ready
+	}
+	sums := func(ready dev.Ready) *pb.UsageSumsResponse {
+		var r pb.UsageSumsResponse
+		mustJSON(t, runAt(ready, t, cli.ExitOK, "usage", "--by", "feature", "-o", "json"), &r)
+		return &r
+	}
+	p, ready := startDev()
+	before := sums(ready)
+	if len(before.Sums) == 0 || before.Coverage.GetSampleUntil() == "" {
+		t.Fatalf("want sums that are labeled as sample data, got %v", before)
+	}
+	if _, stdout, stderr := run(t, map[string]string{"SEATKEEPER_ADDR": ready.Addresses[0]}, "usage", "--by", "feature"); !strings.Contains(strings.ToLower(stdout+stderr), "sample data") {
+		t.Errorf("the table has no label:\n%s%s", stdout, stderr)
+	}
+
+	file := filepath.Join(t.TempDir(), "usage.db")
+	runAt(ready, t, cli.ExitOK, "usage", "database", file)
+	db, err := sql.Open("sqlite", "file:"+file+"?mode=ro")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer db.Close()
+	for _, x := range before.Sums {
+		for query, want := range map[string]float64{
+			"SELECT total(checkouts) FROM daily_usage WHERE grouped_by = 'feature' AND feature = ?1":  float64(x.Checkouts),
+			"SELECT total(seat_hours) FROM daily_usage WHERE grouped_by = 'feature' AND feature = ?1": x.ChargedSeconds / time.Hour.Seconds(),
+			"SELECT total(seat_hours) FROM daily_usage WHERE grouped_by = 'group' AND feature = ?1":   x.ChargedSeconds / time.Hour.Seconds(),
+			"SELECT total(true_denials) FROM daily_usage WHERE grouped_by = 'user' AND feature = ?1":  float64(x.Denials),
+			"SELECT ifnull(max(peak), 0) FROM concurrency WHERE feature = ?1":                         float64(x.Peak),
+			"SELECT count(*) FROM ended_leases WHERE feature = ?1 OR paid_by = ?1":                    float64(x.Checkouts),
+			"SELECT count(*) FROM denied_attempts WHERE feature = ?1":                                 float64(x.DeniedAttempts),
+		} {
+			var got float64
+			if err := db.QueryRow(query, x.Feature).Scan(&got); err != nil || math.Abs(got-want) > 0.01 {
+				t.Errorf("%s gives %v (%v) for %s, but the CLI gives %v", query, got, err, x.Feature, want)
+			}
+		}
+	}
+
+	p.signal(syscall.SIGTERM)
+	p.exitCode()
+	_, ready = startDev()
+	after := sums(ready)
+	if !proto.Equal(&pb.UsageSumsResponse{Sums: after.Sums}, &pb.UsageSumsResponse{Sums: before.Sums}) || after.Coverage.GetSampleUntil() != before.Coverage.GetSampleUntil() {
+		t.Errorf("a second start changed the sums from %v to %v", before, after)
+	}
+}

@@ -1,0 +1,480 @@
+//go:build linux
+
+package e2e
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/dev"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/seats"
+	"github.com/seatkeeper/seatkeeper/lease"
+	"github.com/seatkeeper/seatkeeper/rpc/client"
+	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
+)
+
+// historyProfile lets a lease outlast a test without heartbeats.
+var historyProfile = lease.Profile{Lifespan: 30 * time.Minute, Grace: time.Minute}
+
+var historyFeatures = []dev.SampleFeature{unshared("cad", 4, historyProfile), unshared("solver", 1, historyProfile)}
+
+// historyCluster is a cluster together with the periods in which the test has used it.
+type historyCluster struct {
+	*story
+	settings config.Client // for TLS and authentication; the address is not set
+	periods  []*closedPeriod
+	denied   int // how many users have been denied
+}
+
+// closedPeriod is a period in which the test knows every checkout, and the reports on it when it ended.
+type closedPeriod struct {
+	from, to time.Time
+	reports  *historyReports
+}
+
+// startHistoryCluster starts servers that take snapshots as often as possible.
+func startHistoryCluster(t *testing.T, nodes int) *historyCluster {
+	t.Helper()
+	d, err := dev.NewCluster(programUnderTest(t), t.TempDir(), nodes, takePorts(t))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, n := range d.Nodes {
+		configure(n, t, func(c *config.Config) { c.Snapshots.Entries = config.MinSnapshotEntries })
+	}
+	h := &historyCluster{story: startConfigured(t, d, historyFeatures)}
+	h.defineGroups(t)
+	return h
+}
+
+func (h *historyCluster) defineGroups(t *testing.T) {
+	t.Helper()
+	h.must(t, h.Nodes, "policy", "apply", write(t, "policy.yaml", "groups:\n  - {name: design, members: [ann, bob]}\n  - {name: analysis, members: [cy, keeper]}\n"))
+}
+
+func (h *historyCluster) settingsFor(nodes []*dev.Node) config.Client {
+	var list []string
+	for _, n := range nodes {
+		if list = append(list, n.API); h.settings.CACert != "" {
+			list[len(list)-1] = "https://" + n.API
+		}
+	}
+	c := h.settings
+	c.Addr = strings.Join(list, ",")
+	return c
+}
+
+// dial connects to some nodes. The caller closes the connection.
+func (h *historyCluster) dial(t *testing.T, nodes ...*dev.Node) *cli.Conn {
+	t.Helper()
+	c, err := cli.DialCluster(h.settingsFor(nodes), cli.CallTimeout)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return c
+}
+
+// reconnect replaces the connection to the cluster, after its nodes or the access token have changed.
+func (h *historyCluster) reconnect(t *testing.T) {
+	t.Helper()
+	if h.conn != nil {
+		h.conn.Close()
+	}
+	h.conn = h.dial(t, h.Nodes...)
+}
+
+// try runs a command with the addresses of some nodes.
+func (h *historyCluster) try(t *testing.T, nodes []*dev.Node, args ...string) (code int, stdout, stderr string) {
+	t.Helper()
+	c := h.settingsFor(nodes)
+	env := map[string]string{"SEATKEEPER_ADDR": c.Addr, "SEATKEEPER_CACERT": c.CACert, "SEATKEEPER_TOKEN": c.Token,
+		"SEATKEEPER_CLIENT_CERT": c.ClientCert, "SEATKEEPER_CLIENT_KEY": c.ClientKey}
+	maps.DeleteFunc(env, func(_, value string) bool { return value == "" })
+	return run(t, env, args...)
+}
+
+// must is like try for a command that must succeed. It returns stdout followed by stderr.
+func (h *historyCluster) must(t *testing.T, nodes []*dev.Node, args ...string) string {
+	t.Helper()
+	code, stdout, stderr := h.try(t, nodes, args...)
+	if code != cli.ExitOK {
+		t.Fatalf("seatkeeper %s: exit code %d\n%s%s", strings.Join(args, " "), code, stdout, stderr)
+	}
+	return stdout + stderr
+}
+
+func (h *historyCluster) followers(t *testing.T) []*dev.Node {
+	t.Helper()
+	leader := h.leader(t)
+	return slices.DeleteFunc(slices.Clone(h.Nodes), func(n *dev.Node) bool { return n == leader })
+}
+
+func stopNode(n *dev.Node) {
+	n.Signal(cli.TerminateSignal)
+	<-n.Exited
+}
+
+func startNode(t *testing.T, n *dev.Node) {
+	t.Helper()
+	if err := n.Start(); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// heldSeat is a lease in a session of its own.
+type heldSeat struct {
+	id              uint64
+	user            string
+	count           int32
+	session, secret string
+	// The lease began, and later ended, between the two times of each pair.
+	began, ended [2]time.Time
+}
+
+// seatSeconds returns the least and the most seat time that the leases can have taken.
+func seatSeconds(leases ...heldSeat) (bounds [2]float64) {
+	for _, x := range leases {
+		bounds[0] += float64(x.count) * x.ended[0].Sub(x.began[1]).Seconds()
+		bounds[1] += float64(x.count) * x.ended[1].Sub(x.began[0]).Seconds()
+	}
+	return bounds
+}
+
+// request asks for seats in a new session, and returns a lease ID of 0 if none is free. Requests are numbered, so a retry has
+// no second effect.
+func (h *historyCluster) request(t *testing.T, user, feature string, count int32) heldSeat {
+	t.Helper()
+	session, err := seats.OpenSession(&cli.App{}, seats.SessionFlags{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	seat := heldSeat{user: user, count: count, session: session.ID, secret: session.Secret}
+	seat.began[0] = time.Now()
+	eventually(t, "a response to the checkout of "+user, func() error {
+		r, err := h.conn.Seats.Checkout(t.Context(), &pb.CheckoutRequest{Items: []*pb.Item{{Feature: feature, Count: count}},
+			User: user, Host: user + "-ws", SessionId: seat.session, SessionSecret: seat.secret, Seq: 1})
+		if err == nil {
+			seat.id = r.Leases[0].Id
+		} else if client.ReasonOf(err) == lease.NoSeats {
+			return nil
+		}
+		return err
+	})
+	seat.began[1] = time.Now()
+	return seat
+}
+
+func (h *historyCluster) hold(t *testing.T, user, feature string, count int32) heldSeat {
+	t.Helper()
+	seat := h.request(t, user, feature, count)
+	if seat.id == 0 {
+		t.Fatalf("%s got no seat of %s", user, feature)
+	}
+	return seat
+}
+
+// release checks a lease in, and returns the times between which it ended.
+func (h *historyCluster) release(t *testing.T, seat heldSeat) [2]time.Time {
+	t.Helper()
+	before := time.Now()
+	eventually(t, "the check-in of "+seat.user, func() error {
+		_, err := h.conn.Seats.Checkin(t.Context(), &pb.CheckinRequest{SessionId: seat.session, SessionSecret: seat.secret, Seq: 2})
+		return err
+	})
+	return [2]time.Time{before, time.Now()}
+}
+
+// stillHolds checks that a seat is the only lease of solver.
+func (h *historyCluster) stillHolds(t *testing.T, seat heldSeat) {
+	t.Helper()
+	if got := h.leases(t, "solver"); len(got) != 1 || got[0].Id != seat.id || got[0].State != "active" {
+		t.Errorf("the leases of solver are %v, want lease %d", got, seat.id)
+	}
+}
+
+func parseTime(t *testing.T, text string) time.Time {
+	t.Helper()
+	at, err := time.Parse(time.RFC3339, text)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return at
+}
+
+// date returns the cluster's date.
+func (h *historyCluster) date(t *testing.T) (now time.Time) {
+	t.Helper()
+	eventually(t, "the cluster's date", func() error {
+		st, err := h.StatusNow(t.Context(), h.conn)
+		if err == nil {
+			now = parseTime(t, st.Calendar)
+		}
+		return err
+	})
+	return now
+}
+
+// nextSecond waits until the cluster's date has passed a full second, and returns that second.
+func (h *historyCluster) nextSecond(t *testing.T) time.Time {
+	t.Helper()
+	next := h.date(t).Truncate(time.Second).Add(time.Second)
+	eventually(t, "the next second", func() error {
+		if h.writeEntry(t); h.date(t).Before(next) {
+			return errNotYet
+		}
+		return nil
+	})
+	return next
+}
+
+// writeEntry adds a log entry that leaves no record in the history.
+func (h *historyCluster) writeEntry(t *testing.T) {
+	_, _ = h.conn.Seats.Renew(t.Context(), &pb.RenewRequest{SessionId: strings.Repeat("0", 31) + "1", SessionSecret: "none"})
+}
+
+// snapshotAfter writes log entries, and then more until each of the nodes has a snapshot that includes them. After a
+// restart, such a node cannot rebuild its earlier history from the log.
+func (h *historyCluster) snapshotAfter(t *testing.T, entries int, nodes ...*dev.Node) {
+	t.Helper()
+	for range entries {
+		h.writeEntry(t)
+	}
+	want := h.status(t).RaftIndex
+	for range config.MinSnapshotEntries {
+		h.writeEntry(t)
+	}
+	for _, n := range nodes {
+		eventually(t, "a snapshot on "+n.Name, func() error {
+			h.writeEntry(t)
+			list, err := os.ReadDir(filepath.Join(n.Dir, "snapshots"))
+			for _, e := range list {
+				var term, index uint64
+				if _, err := fmt.Sscanf(e.Name(), "%d-%d-", &term, &index); err == nil && index >= want && !strings.HasSuffix(e.Name(), ".tmp") {
+					return nil
+				}
+			}
+			return errors.Join(err, fmt.Errorf("none of %v includes entry %d", list, want))
+		})
+	}
+}
+
+// useAllSeats takes all four seats of cad, has two more users denied, and checks the seats in again.
+func (h *historyCluster) useAllSeats(t *testing.T) (used []heldSeat, denied []string) {
+	t.Helper()
+	used = []heldSeat{h.hold(t, "ann", "cad", 2), h.hold(t, "bob", "cad", 1), h.hold(t, "cy", "cad", 1)}
+	for i := range 2 {
+		denied = append(denied, fmt.Sprint("late-", h.denied))
+		h.denied++
+		if seat := h.request(t, denied[i], "cad", 1); seat.id != 0 {
+			t.Fatalf("%s got a fifth seat", denied[i])
+		}
+	}
+	h.nextSecond(t)
+	for i := range used {
+		used[i].ended = h.release(t, used[i])
+	}
+	return used, denied
+}
+
+// work uses the cluster for a new period, and checks the leader's reports on that period against what it did. The
+// argument is the number of seats of solver that the user "keeper" holds throughout.
+func (h *historyCluster) work(t *testing.T, kept int32) *closedPeriod {
+	t.Helper()
+	p := &closedPeriod{from: h.nextSecond(t)}
+	used, denied := h.useAllSeats(t)
+	p.to = h.nextSecond(t)
+	eventually(t, "complete reports on the new period", func() (err error) {
+		if p.reports, err = h.reportsOf(t, h.leader(t), p.from, p.to); err == nil && len(p.reports.gaps()) > 0 {
+			err = fmt.Errorf("gaps: %v", p.reports.gaps())
+		}
+		return err
+	})
+	r := p.reports
+	if len(r.usage.Records) != len(used) || len(r.denials.Denials) != len(denied) {
+		t.Fatalf("want %v and denials of %v, got %v and %v", used, denied, r.usage, r.denials)
+	}
+	for i, x := range r.usage.Records {
+		if seat := used[i]; x.LeaseId != seat.id || x.User != seat.user || x.Count != seat.count || x.Feature != "cad" {
+			t.Errorf("record %v, want %+v", x, seat)
+		}
+	}
+	for i, x := range r.denials.Denials {
+		if x.User != denied[i] || x.Reason != "no_seats" {
+			t.Errorf("denial %v, want no_seats for %s", x, denied[i])
+		}
+	}
+	if x := r.denials.Totals; x.GetDenials() != 2 || x.GetTrueDenials() != 2 || x.GetUsers() != 2 {
+		t.Errorf("denial totals %v, want 2 true denials of 2 users", x)
+	}
+	keeper := heldSeat{count: kept, began: [2]time.Time{p.from, p.from}, ended: [2]time.Time{p.to, p.to}}
+	checkSum(t, r.byUser, "cad", "ann", 1, used[0])
+	checkSum(t, r.byUser, "cad", "bob", 1, used[1])
+	checkSum(t, r.byUser, "cad", "cy", 1, used[2])
+	checkSum(t, r.byUser, "solver", "keeper", 0, keeper)
+	checkSum(t, r.byGroup, "cad", "design", 2, used[0], used[1])
+	checkSum(t, r.byGroup, "cad", "analysis", 1, used[2])
+	checkSum(t, r.byGroup, "solver", "analysis", 0, keeper)
+	peaks := map[string]int32{}
+	for _, x := range r.concurrency.Points {
+		peaks[x.Feature] = max(peaks[x.Feature], x.Peak)
+	}
+	if peaks["cad"] != 4 || peaks["solver"] != kept {
+		t.Errorf("peaks %v, want 4 of cad and %d of solver", peaks, kept)
+	}
+	if x := r.renewal.Pools; len(x) != 2 || x[0].Peak != 4 || x[0].Users != 3 || x[0].Checkouts != 3 || x[0].Denials != 2 || x[1].Peak != kept {
+		t.Errorf("renewal %v, want cad with a peak of 4, 3 users, 3 checkouts and 2 denials, and solver with a peak of %d", x, kept)
+	}
+	h.periods = append(h.periods, p)
+	return p
+}
+
+// checkSum checks one row of sums against the leases that it should include. An absent row counts as zero.
+func checkSum(t *testing.T, sums *pb.UsageSumsResponse, feature, key string, checkouts uint32, leases ...heldSeat) {
+	t.Helper()
+	var got *pb.UsageSum
+	for _, x := range sums.Sums {
+		if x.Feature == feature && x.Key == key {
+			got = x
+		}
+	}
+	const rounding = 0.01
+	seconds := seatSeconds(leases...)
+	if got.GetCheckouts() != checkouts || got.GetChargedSeconds() < seconds[0]-rounding || got.GetChargedSeconds() > seconds[1]+rounding {
+		t.Errorf("the sum of %s for %s is {%v}, want %d checkouts and %.3f seconds", feature, key, got, checkouts, seconds)
+	}
+}
+
+// historyReports is one node's reports on one period.
+type historyReports struct {
+	usage           *pb.UsageResponse
+	byUser, byGroup *pb.UsageSumsResponse
+	denials         *pb.DenialsResponse
+	concurrency     *pb.ConcurrencyResponse
+	renewal         *pb.RenewalResponse
+}
+
+type coveredReport interface {
+	proto.Message
+	GetCoverage() *pb.Coverage
+	GetTruncated() bool
+}
+
+func (r *historyReports) all() []coveredReport {
+	return []coveredReport{r.usage, r.byUser, r.byGroup, r.denials, r.concurrency, r.renewal}
+}
+
+// gaps returns the periods that any of the reports lacks.
+func (r *historyReports) gaps() (gaps []*pb.HistoryGap) {
+	for _, report := range r.all() {
+		gaps = append(gaps, missingIn(report)...)
+	}
+	return gaps
+}
+
+func missingIn(report coveredReport) []*pb.HistoryGap {
+	return slices.DeleteFunc(slices.Clone(report.GetCoverage().GetGaps()), func(g *pb.HistoryGap) bool { return g.Reason == "outage" || g.Reason == "not_started" })
+}
+
+func (r *historyReports) differFrom(want *historyReports) error {
+	for i, report := range r.all() {
+		if other := want.all()[i]; !proto.Equal(report, other) {
+			return fmt.Errorf("%T differs:\n got %v\nwant %v", report, report, other)
+		}
+	}
+	return nil
+}
+
+// reportsOf asks one node for its reports.
+func (h *historyCluster) reportsOf(t *testing.T, n *dev.Node, start, end time.Time) (*historyReports, error) {
+	t.Helper()
+	c := h.dial(t, n)
+	defer c.Close()
+	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	defer cancel()
+	from, to := start.Format(time.RFC3339), end.Format(time.RFC3339)
+	var r historyReports
+	var errs [6]error
+	r.usage, errs[0] = c.Cluster.Usage(ctx, &pb.UsageRequest{From: from, To: to})
+	r.byUser, errs[1] = c.History.UsageSums(ctx, &pb.UsageSumsRequest{From: from, To: to, By: "user"})
+	r.byGroup, errs[2] = c.History.UsageSums(ctx, &pb.UsageSumsRequest{From: from, To: to, By: "group"})
+	r.denials, errs[3] = c.History.Denials(ctx, &pb.DenialsRequest{From: from, To: to, Totals: true})
+	r.concurrency, errs[4] = c.History.Concurrency(ctx, &pb.ConcurrencyRequest{From: from, To: to, StepMs: 15 * 60_000})
+	r.renewal, errs[5] = c.History.Renewal(ctx, &pb.RenewalRequest{From: from, To: to})
+	return &r, errors.Join(errs[:]...)
+}
+
+// checkUnchanged waits until every node reports on each closed period exactly as the leader did at the time, and until
+// all nodes agree on the whole time since the first period. It returns the reports on that whole time.
+func (h *historyCluster) checkUnchanged(t *testing.T) (whole *historyReports) {
+	t.Helper()
+	for _, n := range h.Nodes {
+		for i, p := range h.periods {
+			eventually(t, fmt.Sprintf("the reports of %s on period %d", n.Name, i), func() error {
+				got, err := h.reportsOf(t, n, p.from, p.to)
+				if err != nil {
+					return err
+				}
+				return got.differFrom(p.reports)
+			})
+		}
+	}
+	to := h.nextSecond(t)
+	eventually(t, "equal reports on all nodes", func() error {
+		for i, n := range h.Nodes {
+			got, err := h.reportsOf(t, n, h.periods[0].from, to)
+			if i == 0 {
+				whole = got
+			}
+			if err == nil {
+				err = got.differFrom(whole)
+			}
+			if err != nil {
+				return fmt.Errorf("%s: %w", n.Name, err)
+			}
+		}
+		return nil
+	})
+	return whole
+}
+
+// checkComplete is like checkUnchanged, and also waits until no report lacks any period.
+func (h *historyCluster) checkComplete(t *testing.T) (whole *historyReports) {
+	t.Helper()
+	eventually(t, "reports without gaps", func() error {
+		if whole = h.checkUnchanged(t); len(whole.gaps()) > 0 {
+			return fmt.Errorf("gaps: %v", whole.gaps())
+		}
+		return nil
+	})
+	return whole
+}
+
+// awaitHistoryAlarm waits until the alarm "history" about a node is raised or cleared.
+func (h *historyCluster) awaitHistoryAlarm(t *testing.T, n *dev.Node, raised bool) {
+	t.Helper()
+	eventually(t, fmt.Sprintf("the history alarm of %s (raised: %t)", n.Name, raised), func() error {
+		st, err := h.StatusNow(t.Context(), h.conn)
+		if err == nil && raised != slices.ContainsFunc(st.Raised, func(a *pb.Alarm) bool { return a.Kind == "history" && h.Node(a.Subject) == n }) {
+			err = fmt.Errorf("alarms: %v", st.Raised)
+		}
+		return err
+	})
+}
+
+// historyFile returns the path of a node's history database.
+func (h *historyCluster) historyFile(t *testing.T, n *dev.Node) string {
+	t.Helper()
+	return filepath.Join(n.Dir, "history", "usage-"+h.status(t).ClusterId+".db")
+}

@@ -1,0 +1,260 @@
+//go:build linux
+
+package e2e
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/seatkeeper/seatkeeper/cluster"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/dev"
+)
+
+// One cluster goes through each failure that its leases survive, while one lease stays live. The first step compacts the
+// log, so that no node can rebuild the first periods by replaying it.
+func TestHistorySurvivesTheLossOfNodesAndFiles(t *testing.T) {
+	inFull(t)
+	t.Parallel()
+	h := startHistoryCluster(t, 3)
+	kept := h.hold(t, "keeper", "solver", 1)
+	h.work(t, 1)
+	for _, step := range []struct {
+		name string
+		run  func(*testing.T)
+	}{
+		{"long outage", h.missManyEntries},
+		{"damaged pages", func(t *testing.T) {
+			h.damageDatabase(t, func(size int64) (from, to int64) { return size / 3, 2 * size / 3 })
+		}},
+		{"damaged header", func(t *testing.T) { h.damageDatabase(t, func(int64) (from, to int64) { return 0, 100 }) }},
+		{"full disk", h.fillHistoryDisk},
+		{"replace every node", h.replaceEveryNode},
+	} {
+		if !t.Run(step.name, func(t *testing.T) {
+			step.run(t)
+			whole := h.checkComplete(t)
+			if n := len(h.periods); len(whole.usage.Records) != 3*n || len(whole.denials.Denials) != 2*n {
+				t.Errorf("%d records and %d denials in %d periods", len(whole.usage.Records), len(whole.denials.Denials), n)
+			}
+			h.stillHolds(t, kept)
+		}) {
+			return
+		}
+	}
+	t.Run("recover", func(t *testing.T) { h.recoverAfterKill(t, kept) })
+}
+
+func (h *historyCluster) missManyEntries(t *testing.T) {
+	down := h.followers(t)[0]
+	down.Kill()
+	h.work(t, 1)
+	h.snapshotAfter(t, cluster.DefaultTrailingLogs, slices.DeleteFunc(slices.Clone(h.Nodes), func(n *dev.Node) bool { return n == down })...)
+	startNode(t, down)
+	h.allAgree(t)
+	if !bytes.Contains(readAll(t, down.LogPath()), []byte("Installed remote snapshot")) {
+		t.Errorf("%s did not catch up from a snapshot", down.Name)
+	}
+}
+
+// overwrite replaces a part of a file with bytes that mean nothing to SQLite.
+func overwrite(t *testing.T, path string, part func(size int64) (from, to int64)) {
+	t.Helper()
+	f, err := os.OpenFile(path, os.O_WRONLY, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer f.Close()
+	info, err := f.Stat()
+	if err == nil {
+		from, to := part(info.Size())
+		_, err = f.WriteAt(bytes.Repeat([]byte{0xa5}, int(to-from)), from)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func (h *historyCluster) damageDatabase(t *testing.T, part func(size int64) (from, to int64)) {
+	n := h.followers(t)[0]
+	file := h.historyFile(t, n)
+	stopNode(n)
+	overwrite(t, file, part)
+	startNode(t, n)
+	h.awaitHistoryAlarm(t, n, true)
+	eventually(t, "a finding of doctor", func() error {
+		if code, stdout, stderr := h.cli(t, "doctor"); code == cli.ExitOK || !strings.Contains(stdout, "history/store") || !strings.Contains(stdout, ".damaged") {
+			return fmt.Errorf("exit code %d: %s%s", code, stdout, stderr)
+		}
+		return nil
+	})
+	h.checkComplete(t)
+	h.awaitHistoryAlarm(t, n, true)
+	if err := os.Remove(file + ".damaged"); err != nil {
+		t.Fatal(err)
+	}
+	h.awaitHistoryAlarm(t, n, false)
+}
+
+// fillHistoryDisk gives a node's history a disk of its own, and fills that disk for one period.
+func (h *historyCluster) fillHistoryDisk(t *testing.T) {
+	const size = 16 << 20
+	n := h.followers(t)[0]
+	dir := filepath.Join(n.Dir, "history")
+	stopNode(n)
+	err := syscall.Mount("tmpfs", dir, "tmpfs", 0, fmt.Sprintf("size=%d,mode=0700", size))
+	if err == nil {
+		h.t.Cleanup(func() { _ = syscall.Unmount(dir, syscall.MNT_DETACH) })
+	}
+	startNode(t, n)
+	if err != nil {
+		t.Skipf("cannot mount a small file system: %v", err)
+	}
+	h.checkComplete(t)
+	filler := filepath.Join(dir, "filler")
+	if err := os.WriteFile(filler, make([]byte, size), 0o600); !errors.Is(err, syscall.ENOSPC) {
+		t.Fatalf("the disk is not full: %v", err)
+	}
+	p := h.work(t, 1)
+	h.awaitHistoryAlarm(t, n, true)
+	if got, err := h.reportsOf(t, n, p.from, p.to); err == nil && len(got.gaps()) == 0 {
+		t.Errorf("%s reports no gap, although it could not write: %v", n.Name, got.usage)
+	}
+	if err := os.Remove(filler); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// replaceEveryNode stops each old node as soon as the command has replaced the previous one.
+func (h *historyCluster) replaceEveryNode(t *testing.T) {
+	for i, old := range slices.Clone(h.Nodes) {
+		id := idOf(h.autopilot(t), old.Name)
+		stopNode(old)
+		fresh := h.replace(t, old, id, fmt.Sprint("node-", 4+i))
+		got, err := h.reportsOf(t, fresh, h.periods[0].from, h.periods[0].to)
+		if err == nil {
+			err = got.differFrom(h.periods[0].reports)
+		}
+		if err != nil {
+			t.Errorf("replace-peer finished before %s had the history: %v", fresh.Name, err)
+		}
+		h.reconnect(t)
+	}
+}
+
+// recoverAfterKill kills all nodes right after a check-in, whose record is probably still in memory.
+func (h *historyCluster) recoverAfterKill(t *testing.T, kept heldSeat) {
+	left, lost := h.leader(t), h.followers(t)
+	h.work(t, 1)
+	h.release(t, kept)
+	left.Kill()
+	for _, n := range lost {
+		n.Kill()
+	}
+	if code, stdout, stderr := recoverNode(t, left, "--yes", "--fence", "1s"); code != cli.ExitOK {
+		t.Fatalf("recover: %d, %s%s", code, stdout, stderr)
+	}
+	startNode(t, left)
+	h.leader(t)
+	for _, n := range lost {
+		if err := os.RemoveAll(n.Dir); err != nil {
+			t.Fatal(err)
+		}
+		configure(n, t, func(c *config.Config) { c.Join = []string{left.Gossip} })
+		startNode(t, n)
+	}
+	h.allAgree(t)
+	if records := h.checkComplete(t).usage.Records; len(records) != 3*len(h.periods)+1 || records[len(records)-1].LeaseId != kept.id {
+		t.Errorf("want 3 records for each of %d periods and then lease %d, got %v", len(h.periods), kept.id, records)
+	}
+}
+
+// destroyHistory overwrites the databases of running nodes, and waits until the nodes have replaced them.
+func (h *historyCluster) destroyHistory(t *testing.T, nodes ...*dev.Node) {
+	t.Helper()
+	files := map[*dev.Node]string{}
+	for _, n := range nodes {
+		files[n] = h.historyFile(t, n)
+		if err := os.Remove(files[n] + ".damaged"); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			t.Fatal(err)
+		}
+	}
+	all := func(size int64) (from, to int64) { return 0, size }
+	for _, file := range files {
+		overwrite(t, file, all)
+		overwrite(t, file+"-wal", all)
+	}
+	for n, file := range files {
+		eventually(t, n.Name+" replaces its database", func() error {
+			_, _ = h.reportsOf(t, n, h.periods[0].from, h.periods[0].to)
+			_, err := os.Stat(file + ".damaged")
+			return err
+		})
+	}
+}
+
+func TestTheLastCopyOfHistoryIsNotDiscardedByAccident(t *testing.T) {
+	inFull(t)
+	t.Parallel()
+	for _, command := range []string{"remove-peer", "replace-peer"} {
+		t.Run(command, func(t *testing.T) {
+			t.Parallel()
+			h := startHistoryCluster(t, 3)
+			p := h.addPastDays(t, 2)
+			h.checkComplete(t)
+			last := h.followers(t)[0]
+			others := slices.DeleteFunc(slices.Clone(h.Nodes), func(n *dev.Node) bool { return n == last })
+			// The other nodes fetch the history from the last one, so they know what it has.
+			h.destroyHistory(t, others...)
+			h.checkComplete(t)
+			id := idOf(h.autopilot(t), last.Name)
+			stopNode(last)
+			h.destroyHistory(t, others...)
+
+			args := []string{"operator", "raft", command, id}
+			if command == "replace-peer" {
+				args = append(args, h.newNode(t, "node-4").Name)
+			}
+			eventually(t, "a refusal", func() error {
+				code, stdout, stderr := h.cli(t, args...)
+				if code == cli.ExitOK {
+					t.Fatalf("the last copy was discarded: %s", stdout)
+				}
+				if !strings.Contains(stderr, "last copy of usage history") || !strings.Contains(stderr, "--discard-history") {
+					return errors.New(stderr)
+				}
+				return nil
+			})
+			if idOf(h.autopilot(t), last.Name) != id {
+				t.Fatalf("%s was removed despite the refusal", id)
+			}
+			eventually(t, "the removal", func() error {
+				if code, _, stderr := h.cli(t, append(args, "--discard-history")...); code != cli.ExitOK {
+					return errors.New(stderr)
+				}
+				return nil
+			})
+			if state := h.autopilot(t); idOf(state, last.Name) != "" {
+				t.Errorf("%s is still a member: %v", id, state)
+			}
+			for _, n := range others {
+				got, err := h.reportsOf(t, n, p.from, p.to)
+				if err != nil {
+					t.Fatal(err)
+				}
+				if len(got.usage.Records) > 0 || len(missingIn(got.usage)) == 0 {
+					t.Errorf("%s must say that it lacks the period, but reports %v", n.Name, got.usage)
+				}
+			}
+		})
+	}
+}

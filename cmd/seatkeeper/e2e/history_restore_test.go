@@ -1,0 +1,270 @@
+//go:build linux
+
+package e2e
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/seatkeeper/seatkeeper/cluster/backupfile"
+	"github.com/seatkeeper/seatkeeper/cluster/history"
+	"github.com/seatkeeper/seatkeeper/cluster/history/simulated"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/dev"
+	"github.com/seatkeeper/seatkeeper/lease"
+	"github.com/seatkeeper/seatkeeper/lease/license"
+	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
+)
+
+// awaitFirstStart waits until a new cluster has all its voters and this build's log version. With TLS, it creates the
+// first access token.
+func (h *historyCluster) awaitFirstStart(t *testing.T) {
+	t.Helper()
+	h.settings.Token = ""
+	h.reconnect(t)
+	eventually(t, "a new cluster", func() error {
+		st, err := h.StatusNow(t.Context(), h.conn)
+		if err == nil && (st.LogVersion != thisVersion || len(st.Nodes) != len(h.Nodes)) {
+			err = fmt.Errorf("%v", st)
+		}
+		return err
+	})
+	if h.settings.CACert != "" {
+		code, token, stderr := h.try(t, h.Nodes, "acl", "bootstrap")
+		if code != cli.ExitOK {
+			t.Fatal(stderr)
+		}
+		h.settings.Token = strings.TrimSpace(token)
+		h.reconnect(t)
+	}
+}
+
+// loseAllData replaces the cluster with a new, empty one on the same machines.
+func (h *historyCluster) loseAllData(t *testing.T) {
+	t.Helper()
+	for _, n := range h.Nodes {
+		n.Kill()
+		if err := os.RemoveAll(n.Dir); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if err := h.Start(); err != nil {
+		t.Fatal(err)
+	}
+	h.awaitFirstStart(t)
+}
+
+// The cluster has TLS and access tokens, and the commands are given only a follower's address.
+func TestHistoryIsRestoredIntoANewCluster(t *testing.T) {
+	inFull(t)
+	t.Parallel()
+	s := startSecure(t, nil)
+	h := &historyCluster{story: &story{Cluster: s.Cluster, t: t}, settings: config.Client{CACert: filepath.Join(s.pki, "ca.pem"),
+		ClientCert: filepath.Join(s.pki, "ann.pem"), ClientKey: filepath.Join(s.pki, "ann-key.pem")}}
+	t.Cleanup(func() { h.conn.Close() })
+	h.awaitFirstStart(t)
+	signed, err := license.Sign(dev.SampleLicence("L-1", s.Vendor.Name, historyFeatures, time.Now().AddDate(0, 0, -1)), strings.TrimSpace(string(readAll(t, s.Vendor.SignerFile))))
+	if err != nil {
+		t.Fatal(err)
+	}
+	h.must(t, h.Nodes, "license", "apply", write(t, "site.lic", string(signed)))
+	h.defineGroups(t)
+	kept := h.hold(t, "keeper", "solver", 1)
+	first := h.work(t, 1)
+
+	file := filepath.Join(t.TempDir(), "cluster.backup")
+	h.must(t, h.followers(t)[:1], "snapshot", "save", file)
+	saved := h.nextSecond(t)
+	h.release(t, h.hold(t, "forgotten", "cad", 1))
+	h.loseAllData(t)
+	beforeRestore := h.date(t)
+	restore := func() {
+		t.Helper()
+		h.must(t, h.followers(t)[:1], "snapshot", "restore", file, "--yes", "--force-cluster-id")
+		h.must(t, h.Nodes, "operator", "lift-fence", "--all-tenants", "--yes")
+	}
+	restore()
+	h.stillHolds(t, kept)
+	restored := h.nextSecond(t)
+	whole := h.checkUnchanged(t)
+	for _, report := range whole.all() {
+		gaps := missingIn(report)
+		if len(gaps) != 1 || gaps[0].Reason != "missing" || !report.GetTruncated() {
+			t.Fatalf("want one missing period, got %v", report)
+		}
+		if from, to := parseTime(t, gaps[0].From), parseTime(t, gaps[0].To); from.Before(first.to) || from.After(saved) || to.Before(beforeRestore) || to.After(restored) {
+			t.Errorf("%T lacks %v, but the backup was made at about %v and restored at about %v", report, gaps[0], saved, restored)
+		}
+	}
+
+	h.work(t, 1)
+	restore()
+	h.stillHolds(t, kept)
+	h.work(t, 1)
+	ended := h.release(t, kept)
+	h.work(t, 0)
+	restore() // the lease in the backup has ended by now
+	whole = h.checkUnchanged(t)
+	if len(whole.usage.Records) != 3*len(h.periods)+1 {
+		t.Errorf("want 3 records for each of %d periods and one for the lease in the backup, got %v", len(h.periods), whole.usage.Records)
+	}
+	// The lease counts until its check-in, but not during the missing period.
+	gap := missingIn(whole.byUser)[0]
+	second := func(text string) [2]time.Time { // the report rounds the ends of a gap
+		return [2]time.Time{parseTime(t, text).Add(-time.Second), parseTime(t, text).Add(time.Second)}
+	}
+	checkSum(t, whole.byUser, "solver", "keeper", 0, heldSeat{count: 1, began: [2]time.Time{first.from, first.from}, ended: second(gap.From)},
+		heldSeat{count: 1, began: second(gap.To), ended: ended})
+}
+
+func TestReportsSayThatABackupHadNoHistory(t *testing.T) {
+	inFull(t)
+	t.Parallel()
+	h := startHistoryCluster(t, 1)
+	p := h.work(t, 0)
+	state, full := filepath.Join(t.TempDir(), "state.backup"), filepath.Join(t.TempDir(), "full.backup")
+	h.does(t, "snapshot", "save", "--no-history", state)
+	h.does(t, "snapshot", "save", full)
+	h.loseAllData(t)
+	h.does(t, "snapshot", "restore", state, "--yes", "--force-cluster-id")
+	got, err := h.reportsOf(t, h.Nodes[0], p.from, p.to)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, report := range got.all() {
+		if gaps := missingIn(report); len(gaps) != 1 || gaps[0].Reason != "missing" || !report.GetTruncated() {
+			t.Errorf("%T does not say that it lacks the period: %v", report, report)
+		}
+	}
+	if code, stdout, stderr := h.cli(t, "usage", "-o", "csv"); code != cli.ExitError1 {
+		t.Errorf("an export of all time exits with %d: %s%s", code, stdout, stderr)
+	}
+
+	h.does(t, "snapshot", "restore", full, "--history-only")
+	h.checkUnchanged(t)
+}
+
+// addPastDays gives the cluster a history in which ann used cad for an hour on each of some days before it started.
+// These records never pass through the log.
+func (h *historyCluster) addPastDays(t *testing.T, days int) *closedPeriod {
+	t.Helper()
+	until := h.date(t)
+	site := simulated.NewSite(h.status(t).ClusterId, until.Truncate(24*time.Hour).AddDate(0, 0, -days))
+	store := site.Open(history.Config{Dir: t.TempDir()})
+	defer store.Close()
+	licence, err := license.Parse(dev.SampleLicence("L-1", h.Vendor.Name, historyFeatures, site.Now().AddDate(0, 0, -1)))
+	if err != nil {
+		t.Fatal(err)
+	}
+	site.Install(licence)
+	for range days {
+		c := site.Checkout("cad", 1, lease.Principal{User: "ann", Host: "ann-ws"})
+		site.ApplyAfter(9*time.Hour, c)
+		site.ApplyAfter(time.Hour, simulated.CheckIn(c))
+		site.Pass(14 * time.Hour)
+	}
+	site.Pass(until.Sub(site.Now()))
+	store.Persist()
+	if err := store.Maintain(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	source, err := backupfile.OfHistory(t.Context(), store, 0)
+	var file strings.Builder
+	if err == nil {
+		err = source.Write(t.Context(), &file)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	h.does(t, "snapshot", "restore", "--history-only", write(t, "past.backup", file.String()))
+	p := &closedPeriod{from: until.Truncate(24*time.Hour).AddDate(0, 0, -days), to: h.nextSecond(t)}
+	if p.reports, err = h.reportsOf(t, h.leader(t), p.from, p.to); err != nil || len(p.reports.usage.Records) != days {
+		t.Fatalf("want %d records, got %v, %v", days, p.reports.usage, err)
+	}
+	h.periods = append(h.periods, p)
+	return p
+}
+
+func TestScheduledBackupsSharePastDays(t *testing.T) {
+	inFull(t)
+	t.Parallel()
+	const days = 4
+	h := startHistoryCluster(t, 1)
+	past := h.addPastDays(t, days)
+	h.work(t, 0)
+
+	dir := t.TempDir()
+	glob := func(pattern string) []string {
+		list, _ := filepath.Glob(filepath.Join(dir, pattern))
+		return list
+	}
+	restartWith := func(backups string) {
+		stopNode(h.Nodes[0])
+		configure(h.Nodes[0], t, func(c *config.Config) { c.Backups.Dir, c.Backups.Keep = backups, 2 })
+		startNode(t, h.Nodes[0])
+	}
+	awaitBackup := func(n int) (newest string) {
+		eventually(t, "a scheduled backup", func() error {
+			if written := strings.Count(string(readAll(t, h.Nodes[0].LogPath())), "backup written"); written < n {
+				return errNotYet
+			}
+			return nil
+		})
+		return slices.Max(glob("*.snap"))
+	}
+	restartWith(dir)
+	first := awaitBackup(1)
+	dayFiles := glob("history/*")
+	if len(dayFiles) < days-1 { // yesterday is summarized only an hour after midnight
+		t.Fatalf("day files: %v, want one for each of %d days", dayFiles, days)
+	}
+	unused := filepath.Join(dir, "history", "2001-01-01-0000000000000000.history")
+	old := time.Now().Add(-48 * time.Hour).Truncate(time.Second)
+	err := os.WriteFile(unused, readAll(t, dayFiles[0]), 0o600)
+	for _, name := range append(dayFiles, unused) {
+		err = errors.Join(err, os.Chtimes(name, old, old))
+	}
+	// The schedule follows the names of the files, so the next backup is due once the first one looks old.
+	if err := errors.Join(err, os.Rename(first, filepath.Join(dir, "seatkeeper-20010101T000000Z.snap"))); err != nil {
+		t.Fatal(err)
+	}
+	second := awaitBackup(2)
+	if _, err := os.Stat(unused); err == nil {
+		t.Error("a day file that no backup needs was kept")
+	}
+	for _, name := range dayFiles {
+		if info, err := os.Stat(name); err != nil || !info.ModTime().Equal(old) {
+			t.Errorf("%s was deleted or written again: %v", name, err)
+		}
+	}
+	for _, name := range glob("*.snap") {
+		if out := h.must(t, h.Nodes, "snapshot", "inspect", name); strings.Contains(out, "missing") {
+			t.Errorf("%s is incomplete: %s", name, out)
+		}
+	}
+
+	restartWith("")
+	h.loseAllData(t)
+	alone := write(t, "copy.snap", string(readAll(t, second)))
+	if out := h.must(t, h.Nodes, "snapshot", "restore", alone, "--yes", "--force-cluster-id"); !strings.Contains(out, `needs the directory "history"`) {
+		t.Errorf("no warning about the missing days: %s", out)
+	}
+	if pools := h.status(t).Pools; len(pools) != len(historyFeatures) {
+		t.Errorf("the state was not restored: %v", pools)
+	}
+	got, err := h.reportsOf(t, h.Nodes[0], past.from, past.to)
+	if err != nil || len(got.usage.Records) > 1 || !slices.ContainsFunc(missingIn(got.usage), func(g *pb.HistoryGap) bool { return g.Reason == "missing" }) {
+		t.Errorf("the backup alone gives %v, %v; want the past days to be missing", got.usage, err)
+	}
+
+	h.loseAllData(t)
+	h.does(t, "snapshot", "restore", second, "--yes", "--force-cluster-id")
+	h.checkUnchanged(t)
+}
