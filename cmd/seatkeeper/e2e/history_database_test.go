@@ -6,7 +6,10 @@ import (
 	"database/sql"
 	"encoding/json"
 	"math"
+	"os"
+	"os/exec"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -14,7 +17,7 @@ import (
 	"time"
 
 	"google.golang.org/protobuf/proto"
-	_ "modernc.org/sqlite" // the driver of the SQL tool that this test stands for
+	_ "modernc.org/sqlite" // the driver of the SQL tool that reads the copy
 
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/dev"
@@ -24,9 +27,16 @@ import (
 func TestSampleHistoryIsLoadedOnceAndCopiedForSQL(t *testing.T) {
 	inFull(t)
 	t.Parallel()
+	// Under the race detector, SQLite would take many minutes to store and summarize a year.
+	binary := filepath.Join(t.TempDir(), "seatkeeper")
+	build := exec.CommandContext(t.Context(), "go", "build", "-o", binary, "..")
+	build.Env = append(os.Environ(), "CGO_ENABLED=0")
+	if out, err := build.CombinedOutput(); err != nil {
+		t.Fatalf("go build: %v\n%s", err, out)
+	}
 	args := []string{"dev", "--sample-history", "--nodes", "1", "--port", strconv.Itoa(takePorts(t)), "--data-dir", t.TempDir(), "-o", "json"}
 	startDev := func() (p *process, ready dev.Ready) {
-		p = start(t, nil, args...)
+		p = startProcess(t, nil, exec.Command(binary, args...))
 		if err := json.Unmarshal([]byte(p.line()), &ready); err != nil {
 			t.Fatal(err)
 		}
@@ -39,7 +49,7 @@ func TestSampleHistoryIsLoadedOnceAndCopiedForSQL(t *testing.T) {
 	}
 	p, ready := startDev()
 	before := sums(ready)
-	if len(before.Sums) == 0 || before.Coverage.GetSampleUntil() == "" {
+	if !slices.ContainsFunc(before.Sums, func(x *pb.UsageSum) bool { return x.Feature == "solver" }) || before.Coverage.GetSampleUntil() == "" {
 		t.Fatalf("want sums that are labeled as sample data, got %v", before)
 	}
 	if _, stdout, stderr := run(t, map[string]string{"SEATKEEPER_ADDR": ready.Addresses[0]}, "usage", "--by", "feature"); !strings.Contains(strings.ToLower(stdout+stderr), "sample data") {
@@ -47,13 +57,18 @@ func TestSampleHistoryIsLoadedOnceAndCopiedForSQL(t *testing.T) {
 	}
 
 	file := filepath.Join(t.TempDir(), "usage.db")
-	runAt(ready, t, cli.ExitOK, "usage", "database", file)
+	if save := startProcess(t, []string{"SEATKEEPER_ADDR=" + ready.Addresses[0]}, exec.Command(binary, "usage", "database", file)); save.exitCode() != cli.ExitOK {
+		t.Fatal(save.stderr.String())
+	}
 	db, err := sql.Open("sqlite", "file:"+file+"?mode=ro")
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer db.Close()
 	for _, x := range before.Sums {
+		if x.Feature != "solver" && x.Feature != "units" { // a feature with many denials, and a token pool
+			continue
+		}
 		for query, want := range map[string]float64{
 			"SELECT total(checkouts) FROM daily_usage WHERE grouped_by = 'feature' AND feature = ?1":  float64(x.Checkouts),
 			"SELECT total(seat_hours) FROM daily_usage WHERE grouped_by = 'feature' AND feature = ?1": x.ChargedSeconds / time.Hour.Seconds(),

@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -246,12 +247,20 @@ func (h *historyCluster) writeEntry(t *testing.T) {
 
 // snapshotAfter writes log entries, and then more until each of the nodes has a snapshot that includes them. After a
 // restart, such a node cannot rebuild its earlier history from the log.
-func (h *historyCluster) snapshotAfter(t *testing.T, entries int, nodes ...*dev.Node) {
+func (h *historyCluster) snapshotAfter(t *testing.T, entries uint64, nodes ...*dev.Node) {
 	t.Helper()
-	for range entries {
-		h.writeEntry(t)
+	want := h.status(t).RaftIndex + entries
+	for h.status(t).RaftIndex < want {
+		var writers sync.WaitGroup
+		for range 3 { // the leader would batch the commands of more writers into fewer entries
+			writers.Go(func() {
+				for range 100 {
+					h.writeEntry(t)
+				}
+			})
+		}
+		writers.Wait()
 	}
-	want := h.status(t).RaftIndex
 	for range config.MinSnapshotEntries {
 		h.writeEntry(t)
 	}

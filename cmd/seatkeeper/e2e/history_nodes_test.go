@@ -251,7 +251,7 @@ func TestTheLastCopyOfHistoryIsNotDiscardedByAccident(t *testing.T) {
 				if err != nil {
 					t.Fatal(err)
 				}
-				if len(got.usage.Records) > 0 || len(missingIn(got.usage)) == 0 {
+				if len(got.usage.Records) > 0 || len(got.usage.Coverage.GetGaps()) == 0 {
 					t.Errorf("%s must say that it lacks the period, but reports %v", n.Name, got.usage)
 				}
 			}

@@ -155,7 +155,7 @@ func TestReportsSayThatABackupHadNoHistory(t *testing.T) {
 // These records never pass through the log.
 func (h *historyCluster) addPastDays(t *testing.T, days int) *closedPeriod {
 	t.Helper()
-	until := h.date(t)
+	until := h.nextSecond(t)
 	site := simulated.NewSite(h.status(t).ClusterId, until.Truncate(24*time.Hour).AddDate(0, 0, -days))
 	store := site.Open(history.Config{Dir: t.TempDir()})
 	defer store.Close()
@@ -184,7 +184,7 @@ func (h *historyCluster) addPastDays(t *testing.T, days int) *closedPeriod {
 		t.Fatal(err)
 	}
 	h.does(t, "snapshot", "restore", "--history-only", write(t, "past.backup", file.String()))
-	p := &closedPeriod{from: until.Truncate(24*time.Hour).AddDate(0, 0, -days), to: h.nextSecond(t)}
+	p := &closedPeriod{from: until.Truncate(24*time.Hour).AddDate(0, 0, -days), to: until}
 	if p.reports, err = h.reportsOf(t, h.leader(t), p.from, p.to); err != nil || len(p.reports.usage.Records) != days {
 		t.Fatalf("want %d records, got %v, %v", days, p.reports.usage, err)
 	}
