@@ -11,7 +11,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
@@ -245,36 +244,21 @@ func (h *historyCluster) writeEntry(t *testing.T) {
 	_, _ = h.conn.Seats.Renew(t.Context(), &pb.RenewRequest{SessionId: strings.Repeat("0", 31) + "1", SessionSecret: "none"})
 }
 
-// snapshotAfter writes log entries, and then more until each of the nodes has a snapshot that includes them. After a
-// restart, such a node cannot rebuild its earlier history from the log.
-func (h *historyCluster) snapshotAfter(t *testing.T, entries uint64, nodes ...*dev.Node) {
+// awaitSnapshots repeats a write until each of the nodes has a snapshot that includes a log index. After a restart, such
+// a node cannot rebuild its earlier history from the log.
+func awaitSnapshots(t *testing.T, index uint64, nodes []*dev.Node, write func()) {
 	t.Helper()
-	want := h.status(t).RaftIndex + entries
-	for h.status(t).RaftIndex < want {
-		var writers sync.WaitGroup
-		for range 3 { // the leader would batch the commands of more writers into fewer entries
-			writers.Go(func() {
-				for range 100 {
-					h.writeEntry(t)
-				}
-			})
-		}
-		writers.Wait()
-	}
-	for range config.MinSnapshotEntries {
-		h.writeEntry(t)
-	}
 	for _, n := range nodes {
 		eventually(t, "a snapshot on "+n.Name, func() error {
-			h.writeEntry(t)
+			write()
 			list, err := os.ReadDir(filepath.Join(n.Dir, "snapshots"))
 			for _, e := range list {
-				var term, index uint64
-				if _, err := fmt.Sscanf(e.Name(), "%d-%d-", &term, &index); err == nil && index >= want && !strings.HasSuffix(e.Name(), ".tmp") {
+				var term, last uint64
+				if _, err := fmt.Sscanf(e.Name(), "%d-%d-", &term, &last); err == nil && last >= index && !strings.HasSuffix(e.Name(), ".tmp") {
 					return nil
 				}
 			}
-			return errors.Join(err, fmt.Errorf("none of %v includes entry %d", list, want))
+			return errors.Join(err, fmt.Errorf("none of %v includes entry %d", list, index))
 		})
 	}
 }

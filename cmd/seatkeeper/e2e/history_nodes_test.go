@@ -18,6 +18,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/dev"
+	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
 // One cluster goes through each failure that its leases survive, while one lease stays live. The first step compacts the
@@ -58,7 +59,21 @@ func (h *historyCluster) missManyEntries(t *testing.T) {
 	down := h.followers(t)[0]
 	down.Kill()
 	h.work(t, 1)
-	h.snapshotAfter(t, cluster.DefaultTrailingLogs, slices.DeleteFunc(slices.Clone(h.Nodes), func(n *dev.Node) bool { return n == down })...)
+	// A node keeps 64 MiB of its log at most, which large entries reach much sooner than small ones.
+	const names, nameBytes = 512, 128
+	group := &pb.PolicyGroup{Name: "padding"}
+	for i := range names {
+		group.Members = append(group.Members, fmt.Sprintf("%0*d", nameBytes, i))
+	}
+	pad := func() {
+		_, _ = pb.NewPoliciesClient(h.conn.Client).PolicyApply(t.Context(), &pb.PolicyApplyRequest{Tenant: "padding", Policy: &pb.Policy{Groups: []*pb.PolicyGroup{group}}})
+	}
+	const entries = cluster.MaxEntriesInFlight + 100
+	compacted := h.status(t).RaftIndex + entries
+	for range entries {
+		pad()
+	}
+	awaitSnapshots(t, compacted, slices.DeleteFunc(slices.Clone(h.Nodes), func(n *dev.Node) bool { return n == down }), pad)
 	startNode(t, down)
 	h.allAgree(t)
 	if !bytes.Contains(readAll(t, down.LogPath()), []byte("Installed remote snapshot")) {

@@ -58,7 +58,11 @@ func TestHistoryOfEarlierReleasesIsMigrated(t *testing.T) {
 			kept := h.hold(t, "keeper", "solver", 1)
 			_, denied := h.useAllSeats(t)
 			h.release(t, h.hold(t, denied[0], "cad", 1)) // this denial is not a true one
-			h.snapshotAfter(t, 0, h.Nodes...)
+			recorded := h.status(t).RaftIndex
+			for range config.MinSnapshotEntries {
+				h.writeEntry(t)
+			}
+			awaitSnapshots(t, recorded, h.Nodes, func() { h.writeEntry(t) })
 			before, err := h.releasedListings(t, h.leader(t))
 			if err != nil || len(before) != 4+2 {
 				t.Fatalf("the release lists %q, %v; want 4 records and 2 denials", before, err)
