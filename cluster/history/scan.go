@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"strings"
 
+	"google.golang.org/protobuf/encoding/protowire"
+
 	hv1 "github.com/seatkeeper/seatkeeper/fsm/proto/seatkeeper/history/v1"
 	"github.com/seatkeeper/seatkeeper/lease"
 )
@@ -227,6 +229,49 @@ func (s *scanner) summary(day lease.Calendar, part hv1.Part) (found *hv1.Summary
 		return nil
 	})
 	return found, err
+}
+
+// series returns some of the series in one part of a day's summary. It does not decode the numbers of the others, which
+// is a large share of a report's time. The callback sees only the names of a series.
+func (s *scanner) series(day lease.Calendar, part hv1.Part, wanted func(*hv1.Series) bool) (list []*hv1.Series, err error) {
+	err = s.eachRecord("SELECT data FROM summaries WHERE day = ? AND part = ?", []any{day, int64(part)}, func(r row) (err error) {
+		if list, err = decodeSeries(r.bytes(0), wanted); err != nil {
+			return fmt.Errorf("%w: %w", errDamaged, err)
+		}
+		return nil
+	})
+	return list, err
+}
+
+// decodeSeries relies on the fields of a stored summary being encoded in the order of their numbers.
+func decodeSeries(summary []byte, wanted func(*hv1.Series) bool) (list []*hv1.Series, err error) {
+	const summarySeries, seriesTotals = 5, 5 // field numbers
+	for rest := summary[offsetOf(summary, summarySeries):]; len(rest) > 0; {
+		number, _, size := protowire.ConsumeField(rest)
+		if number != summarySeries {
+			return list, protowire.ParseError(size)
+		}
+		data, _ := protowire.ConsumeBytes(rest[1:size])
+		series, names := &hv1.Series{}, offsetOf(data, seriesTotals)
+		if err = series.UnmarshalVT(data[:names]); err == nil && wanted(series) {
+			list, err = append(list, series), series.UnmarshalVT(data[names:])
+		}
+		if rest = rest[size:]; err != nil {
+			return nil, err
+		}
+	}
+	return list, nil
+}
+
+// offsetOf returns the offset of the first field of a message that has at least the given number or is invalid.
+func offsetOf(message []byte, field protowire.Number) (offset int) {
+	for {
+		number, _, size := protowire.ConsumeField(message[offset:])
+		if size < 0 || number >= field {
+			return offset
+		}
+		offset += size
+	}
 }
 
 // summarized returns the days from a date on that have a summary, with its measure of lacking records.

@@ -211,21 +211,20 @@ func (r *Reader) pieceOfSummary(q *Query, head *hv1.Summary) (p *Piece, exact bo
 		scope = EachFeature
 	}
 	for _, part := range q.Parts {
-		s, err := r.summary(day, part)
+		list, err := r.series(day, part, func(s *hv1.Series) bool {
+			return scopeOf(s) == scope && q.matchesFeature(s.Tenant, s.Vendor, s.Feature) && (scope == q.Scope || s.Version == "")
+		})
 		if err != nil {
 			return nil, false, err
 		}
-		list := slices.DeleteFunc(s.GetSeries(), func(s *hv1.Series) bool {
-			return scopeOf(s) != scope || !q.matchesFeature(s.Tenant, s.Vendor, s.Feature) || scope != q.Scope && s.Version != ""
-		})
 		if scope != q.Scope {
 			exact = exact && len(list) <= 1 && q.Feature != ""
 			if len(list) == 0 && exact { // a feature without a license has denials, but no timeline
-				all, err := r.summary(day, hv1.Part_PART_FEATURE)
+				matching, err := r.series(day, hv1.Part_PART_FEATURE, func(s *hv1.Series) bool { return q.matchesFeature(s.Tenant, s.Vendor, s.Feature) })
 				if err != nil {
 					return nil, false, err
 				}
-				exact = !slices.ContainsFunc(all.GetSeries(), func(s *hv1.Series) bool { return q.matchesFeature(s.Tenant, s.Vendor, s.Feature) })
+				exact = len(matching) == 0
 			}
 			for _, s := range list {
 				s.Vendor, s.Feature = "", ""

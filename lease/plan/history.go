@@ -105,7 +105,8 @@ func compareAttempts(a, b attempt) int {
 		return cmp.Compare(a.at, b.at)
 	}
 	return cmp.Or(cmp.Compare(a.action(), b.action()), cmp.Compare(a.waited, b.waited), cmp.Compare(a.held, b.held), cmp.Compare(a.wait, b.wait),
-		cmp.Compare(a.who.User, b.who.User), cmp.Compare(a.who.Host, b.who.Host), cmp.Compare(a.who.count, b.who.count))
+		cmp.Compare(a.who.User, b.who.User), cmp.Compare(a.who.Host, b.who.Host), cmp.Compare(a.who.count, b.who.count),
+		cmp.Compare(a.session, b.session), cmp.Compare(a.instance, b.instance), cmp.Compare(a.result, b.result))
 }
 
 // index counts the tries, numbers the people, and finds the first attempt and the first requested wait.

@@ -2,8 +2,9 @@ package plan
 
 import (
 	"container/heap"
-	"hash/maphash"
+	"hash/fnv"
 	"math"
+	"slices"
 	"time"
 
 	"github.com/seatkeeper/seatkeeper/lease"
@@ -75,6 +76,9 @@ func (in *Input) AddDenial(d *usage.Denial) bool {
 	return in.records.add(r, clientKey{d.Principal, d.Version, d.Count}, d.Session, d.InstanceID)
 }
 
+// Truncated reports whether records were left out because of the limits.
+func (in *Input) Truncated() bool { return in.records.dropped != 0 }
+
 func waitOf(d time.Duration) uint32 { return uint32(min(max(d, 0), lease.MaxWait).Milliseconds()) }
 
 // result says whether an attempt was granted, or what caused its denial.
@@ -145,13 +149,14 @@ type records struct {
 	dropped     millis // the date of the newest record that was dropped, or 0
 }
 
-var idSeed = maphash.MakeSeed()
-
-func hashOf[T comparable](id T) uint64 {
-	if id == *new(T) {
+// hashOf returns the same value on every node, because it decides the order of simultaneous attempts.
+func hashOf(id []byte) uint64 {
+	if !slices.ContainsFunc(id, func(b byte) bool { return b != 0 }) {
 		return 0
 	}
-	return maphash.Comparable(idSeed, id) | 1
+	h := fnv.New64a()
+	h.Write(id)
+	return h.Sum64() | 1
 }
 
 func (s *records) add(r record, key clientKey, session lease.SessionID, instance string) bool {
@@ -166,7 +171,7 @@ func (s *records) add(r record, key clientKey, session lease.SessionID, instance
 		s.clients[key], s.clientBytes = r.who, s.clientBytes+key.size()
 	}
 	r.who.records++
-	r.session, r.instance = hashOf(session), hashOf(instance)
+	r.session, r.instance = hashOf(session[:]), hashOf([]byte(instance))
 	s.list = append(s.list, r)
 	heap.Fix(s, len(s.list)-1) // Push would allocate
 	for len(s.list) > MaxRecords || s.clientBytes > maxClientBytes {

@@ -43,7 +43,7 @@ func findings(r *Result, overall Outcome) (list []string) {
 }
 
 func coverageNotes(in *Input, r *Result) (list []string) {
-	if in.records.dropped != 0 {
+	if in.Truncated() {
 		list = append(list, fmt.Sprintf("The period has more records than one plan can replay, so the plan covers only its last %s. To plan an earlier part, choose an earlier end.", span(r.To-r.From)))
 	}
 	missing := lacking(in.Gaps, r.From, r.To)

@@ -111,7 +111,7 @@ func (s *Service) planInput(ctx context.Context, r *pb.PlanRequest) (in plan.Inp
 		coverage, truncated = r.coverage(c, q.To)
 		return err
 	})
-	return in, coverage, truncated, err
+	return in, coverage, truncated || in.Truncated(), err
 }
 
 // countedAs returns a client with its user and host spelled as the other reports count them.

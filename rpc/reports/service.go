@@ -91,7 +91,9 @@ func (s *Service) read(ctx context.Context, slots semaphore, fn func(reader) err
 	}
 	switch {
 	case errors.Is(err, history.ErrUnavailable):
-		return apierror.Overloaded(history.ErrUnavailable.Error() + "; try again, use another node, or run seatkeeper doctor")
+		// This reason makes a client try another node.
+		return &lease.Refusal{Reason: apierror.NotLeader, RetryAfter: time.Second,
+			Message: history.ErrUnavailable.Error() + "; try again, use another node, or run seatkeeper doctor"}
 	case errors.Is(err, history.ErrTooManySteps):
 		return apierror.Invalid("the report is too large; use longer steps, or specify a feature")
 	case err != nil && ctx.Err() != nil:

@@ -71,19 +71,19 @@ export function recentDenials(app, filter, action) {
 /**
  * ranking lists the highest denial counts. Clicking a count filters the table by its entry.
  * @param {string} title @param {(key: string) => void} choose
- * @param {{name?: (key: string) => string, link?: (key: string) => string | false}} entry
+ * @param {{name?: (c: Api.DenialCount) => string, link?: (c: Api.DenialCount) => string | false}} entry
  */
-function ranking(title, choose, { name = (key) => key || 'unspecified', link }) {
+function ranking(title, choose, { name = (c) => c.key || 'unspecified', link }) {
   const list = h('ul');
   let all = 1;
-  const rows = new Rows(list, (/** @type {Api.DenialCount} */ c) => c.key, ({ key }) => {
-    const count = button('', () => choose(key), 'other');
-    const el = h('li', null, h('a', { text: name(key), href: link?.(key) || null }), count);
+  const rows = new Rows(list, (/** @type {Api.DenialCount} */ c) => `${c.tenant}/${c.vendor}/${c.key}`, (first) => {
+    const count = button('', () => choose(first.key), 'other');
+    const el = h('li', null, h('a', { text: name(first), href: link?.(first) || null }), count);
     return {
       el,
       update(c) {
         setText(count, `${number(c.true_denials)} true, ${plural(c.denials, 'attempt')}`);
-        setAttr(count, 'aria-label', `Show only ${name(key)}: ${count.textContent}`);
+        setAttr(count, 'aria-label', `Show only ${name(c)}: ${count.textContent}`);
         el.style.setProperty('--share', String(c.denials / all));
       },
     };
@@ -108,11 +108,14 @@ export function denials(app) {
     filters.restore(new URLSearchParams({ ...filters.params(), [id]: key }));
     goToPage([]);
   };
-  // The totals do not say which tenant a name belongs to, so they have links only if the page shows one tenant.
+  // The totals do not say which tenant a user belongs to, so users have links only if the page shows one tenant.
   const tenant = () => !multiTenant(app.status) && (app.status.pools[0]?.tenant ?? app.oneTenant);
-  const features = ranking('By feature', narrow('feature'), { link: (key) => tenant() && featurePage(app.status, { tenant: String(tenant()), feature: key }, days.params()) });
-  const reasons = ranking('By reason', narrow('reason'), { name: denialCause });
-  const users = ranking('By user', narrow('search'), { link: (key) => tenant() && userPage({ tenant: String(tenant()), user: key }, days.params()) });
+  const features = ranking('By feature', narrow('feature'), {
+    name: (c) => (multiTenant(app.status) ? `${c.key} (${c.tenant})` : c.key),
+    link: (c) => featurePage(app.status, { tenant: c.tenant, vendor: c.vendor, feature: c.key }, days.params()),
+  });
+  const reasons = ranking('By reason', narrow('reason'), { name: (c) => denialCause(c.key) });
+  const users = ranking('By user', narrow('search'), { link: (c) => tenant() && userPage({ tenant: String(tenant()), user: c.key }, days.params()) });
   const rankings = h('div', { class: 'rankings' }, features.el, reasons.el, users.el);
   const table = new Table('Denials', columns(app));
   const count = h('span', { class: 'muted' });

@@ -23,7 +23,10 @@ export class Denied {
     try {
       for (const tenant of [...tenants].slice(0, MAX_TENANTS)) {
         const { totals } = await get('/v1/denials', { tenant, from: instant(now() - RECENT), totals: true, page_size: 1 });
-        for (const c of totals?.by_feature ?? []) attempts.set(featureKey({ tenant, feature: c.key }), c.denials);
+        for (const c of totals?.by_feature ?? []) {
+          const key = featureKey({ tenant, feature: c.key });
+          attempts.set(key, (attempts.get(key) ?? 0) + c.denials); // several vendors can have a feature of this name
+        }
       }
       this.attempts = attempts;
     } catch { /* keep the previous counts, so that an alert does not disappear because a request failed */ }

@@ -55,7 +55,6 @@ export function feature(app, params) {
   const [users, projects] = ['user', 'project'].map((by) => sums(app, { filter, grouping: () => by, period: days.params, most: TOP, brief: true }));
   const [overTime, renewal, denied] = [peaks(app, filter, days.params), renewalFigures(app, filter), recentDenials(app, filter)];
   const [toPlan, toDenials] = ['Plan capacity', 'All denials'].map((text) => h('a', { text }));
-  toPlan.hidden = !app.may('POST /v1/plan');
 
   function poll() { held.load(); waiting.load(); }
 
@@ -72,6 +71,7 @@ export function feature(app, params) {
     seats.legend.hidden = !pools.length;
     setText(unlicensed, pools.length ? '' : 'No installed license includes this feature.');
     const others = paidFor();
+    toPlan.hidden = !app.may('POST /v1/plan') || others.length > 0; // a pool that pays has no demand of its own
     if (pays.dataset.of === others.join()) return;
     pays.dataset.of = others.join();
     pays.replaceChildren(...others.flatMap((other, i) => [i ? ', ' : 'Denials of the features that this pool pays for are listed on their own pages: ',

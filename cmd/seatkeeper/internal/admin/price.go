@@ -86,7 +86,7 @@ func parsePrice(text string) (float64, error) {
 
 // vendorToPrice returns the vendor of a new price. It warns if no installed license matches the price.
 func vendorToPrice(ctx context.Context, a *cli.App, c *cli.Conn, key lease.PriceKey) (string, error) {
-	status, err := c.Cluster.Status(ctx, &pb.StatusRequest{Tenant: a.Cfg.Client.Tenant})
+	status, err := c.Cluster.Status(ctx, &pb.StatusRequest{Tenant: tenantOfPrice(a)})
 	if err != nil {
 		return "", cli.APIError(err)
 	}
@@ -132,15 +132,18 @@ func priceName(key lease.PriceKey) string {
 // changePrice sets a price, or removes it if the price is nil.
 func changePrice(ctx context.Context, a *cli.App, c *cli.Conn, key lease.PriceKey, price *float64, done string) error {
 	change := &pb.Price{Vendor: key.Vendor, Feature: key.Feature, Version: key.Version, Price: price}
-	if _, err := pb.NewPricesClient(c.Client).PriceSet(ctx, &pb.PriceSetRequest{Tenant: a.Cfg.Client.Tenant, Prices: []*pb.Price{change}}); err != nil {
+	if _, err := pb.NewPricesClient(c.Client).PriceSet(ctx, &pb.PriceSetRequest{Tenant: tenantOfPrice(a), Prices: []*pb.Price{change}}); err != nil {
 		return cli.APIError(err)
 	}
-	change.Tenant = a.Cfg.Client.Tenant
+	change.Tenant = tenantOfPrice(a)
 	return a.Print(change, func(t *cli.Table) { t.Text("price of %s %s", priceName(key), done) })
 }
 
-func listPrices(ctx context.Context, a *cli.App, c *cli.Conn) (*pb.PriceListResponse, error) {
-	list, err := pb.NewPricesClient(c.Client).PriceList(ctx, &pb.PriceListRequest{Tenant: a.Cfg.Client.Tenant})
+// tenantOfPrice returns the tenant whose price a command changes. An empty name would match all tenants in a lookup.
+func tenantOfPrice(a *cli.App) string { return cmp.Or(a.Cfg.Client.Tenant, lease.DefaultTenant) }
+
+func listPrices(ctx context.Context, c *cli.Conn, tenant string) (*pb.PriceListResponse, error) {
+	list, err := pb.NewPricesClient(c.Client).PriceList(ctx, &pb.PriceListRequest{Tenant: tenant})
 	return list, cli.APIError(err)
 }
 
@@ -158,7 +161,7 @@ func priceListCommand(a *cli.App) *cobra.Command {
 				return err
 			}
 			defer c.Close()
-			list, err := listPrices(cmd.Context(), a, c)
+			list, err := listPrices(cmd.Context(), c, a.Cfg.Client.Tenant)
 			if err != nil {
 				return err
 			}
@@ -189,7 +192,7 @@ func priceRemoveCommand(a *cli.App) *cobra.Command {
 				return err
 			}
 			defer c.Close()
-			list, err := listPrices(cmd.Context(), a, c)
+			list, err := listPrices(cmd.Context(), c, tenantOfPrice(a))
 			if err != nil {
 				return err
 			}

@@ -71,6 +71,7 @@ type renewal struct {
 }
 
 func runRenewal(ctx context.Context, r *report, costBy string) error {
+	r.impliedStart = true
 	req := &pb.RenewalRequest{Tenant: r.tenant, Vendor: r.vendor, Feature: r.feature, From: apiTime(r.from), To: apiTime(r.to), CostBy: costBy}
 	if costBy != "" {
 		req.Zone = r.loc.String()

@@ -20,6 +20,8 @@ type report struct {
 	tenant   string
 	from, to time.Time // zero if the period is open on that side
 	loc      *time.Location
+	// impliedStart is true if the server chooses a start when the request has none.
+	impliedStart bool
 }
 
 // open checks the period and connects to the cluster. The caller must close the report's connection. If zoneByName is

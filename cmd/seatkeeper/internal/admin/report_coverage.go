@@ -19,7 +19,7 @@ type coverageNotes struct {
 
 // describeCoverage turns the coverage of a response into sentences.
 func (r *report) describeCoverage(response covered) (notes coverageNotes) {
-	coverage, hasStart := response.GetCoverage(), r.since != "" || r.period != ""
+	coverage, hasStart := response.GetCoverage(), !r.from.IsZero() || r.impliedStart
 	var outages []*pb.HistoryGap
 	explained := false // whether a gap explains why the response is truncated
 	for _, gap := range coverage.GetGaps() {
@@ -46,8 +46,11 @@ func (r *report) describeCoverage(response covered) (notes coverageNotes) {
 			notes.addGap(lack + ", because this node does not have the records.")
 		}
 	}
-	if response.GetTruncated() && !explained {
+	switch unexplained := response.GetTruncated() && !explained; {
+	case unexplained && coverage == nil:
 		notes.addGap("this node lacks some records, and cannot say from which period.")
+	case unexplained:
+		notes.addGap("the period has too many records for this report, so the oldest were left out.")
 	}
 	if len(outages) > 0 {
 		notes.remarks = append(notes.remarks, r.outageText(outages))

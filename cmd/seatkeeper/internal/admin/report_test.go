@@ -179,13 +179,13 @@ func TestReportsStateTheirGaps(t *testing.T) {
 		{gap("missing"), true, "-o csv", 1, "Incomplete: no data " + span},
 		{gap("missing"), true, "-o json", 1, "add --allow-gaps"},
 		{gap("missing"), true, "-o yaml --allow-gaps --zone UTC", 0, "Incomplete: no data from 2026-11-01 00:00:00 UTC"},
-		{gap("expired"), true, "-o csv", 0, "The report has no data " + span},
 		{gap("expired"), true, "-o csv --since 2026-01-01", 1, "retention"},
 		{gap("expired"), true, "-o csv --period 2026-11", 1, "retention"},
 		{gap("outage"), false, "-o csv", 0, "not serving " + span},
 		{gap("not_started"), false, "-o csv --since 2026-01-01", 0, "begins at 2026-11-02 01:00:00 CET"},
 		{&pb.Coverage{Rounded: true}, false, "-o csv", 0, "Rounded"},
 		{&pb.Coverage{SampleUntil: "2026-11-02T00:00:00Z"}, false, "", 0, "Sample data"},
+		{&pb.Coverage{}, true, "-o csv", 1, "Incomplete: the period has too many records"},
 		{nil, true, "-o csv", 1, "Incomplete: this node lacks some records"},
 	} {
 		for _, command := range []string{"usage ", "usage --concurrency 1h "} {
@@ -194,6 +194,13 @@ func TestReportsStateTheirGaps(t *testing.T) {
 			if code != c.code || !strings.Contains(out, "cad") || strings.Count(out+stderr, c.says) != 1 {
 				t.Errorf("%s%s with %v: exit code %d, want %d and %q\n%s%s", command, c.flags, c.coverage, code, c.code, c.says, out, stderr)
 			}
+		}
+	}
+	// Only a report that asks for all available history is complete without the expired records.
+	for command, want := range map[string]int{"usage": 0, "usage --concurrency 1h": 1} {
+		h := &historyServer{records: someRecords(3), coverage: gap("expired"), truncated: true}
+		if code, _, stderr := h.run(t, command+" -o csv"); code != want || !strings.Contains(stderr, "no data "+span) {
+			t.Errorf("%s: exit code %d, want %d\n%s", command, code, want, stderr)
 		}
 	}
 }

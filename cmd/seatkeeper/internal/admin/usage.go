@@ -49,6 +49,9 @@ JSON or YAML export exits with 1, unless you add --allow-gaps.`,
 			if err != nil {
 				return err
 			}
+			if _, named := a.LocalZone(); !named && f.zone == "" && step.length != 0 {
+				step.unit = "" // calendar units need the name of the time zone
+			}
 			r, err := f.open(a, step.unit != "")
 			if err != nil {
 				return err
