@@ -39,7 +39,7 @@ func (u *update) addLease(l *hv1.Lease) error {
 	return u.run(insertLeases, values...)
 }
 
-// Leases are inserted several at a time, which saves about a third of the time.
+// Leases are inserted several at a time, because every statement has a fixed cost.
 const (
 	leasesPerInsert = 64
 	leaseValues     = 17
