@@ -4,6 +4,9 @@ import (
 	"context"
 	"fmt"
 	"math"
+	"time"
+
+	"google.golang.org/protobuf/proto"
 
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/rpc/apierror"
@@ -25,11 +28,32 @@ func (h *pricesService) PriceList(ctx context.Context, r *pb.PriceListRequest) (
 	if _, err := h.s.cfg.Node.Read(ctx, func(b *lease.Book) { prices = b.Prices(r.GetTenant()) }); err != nil {
 		return nil, err
 	}
+	return priceList(prices), nil
+}
+
+// awaitPrices lets a follower catch up, so that a report that follows a price change uses the new price. It gives up
+// soon, because reports must also work without a leader.
+func (s *Server) awaitPrices(ctx context.Context, tenant string) {
+	const patience, poll = time.Second, 20 * time.Millisecond
+	ctx, cancel := context.WithTimeout(ctx, patience)
+	defer cancel()
+	latest, err := s.forwardOnce(ctx, pb.Prices_PriceList_FullMethodName, &pb.PriceListRequest{Tenant: tenant})
+	for err == nil && ctx.Err() == nil {
+		var prices []lease.Price
+		s.cfg.Node.ReadStale(func(b *lease.Book) { prices = b.Prices(tenant) })
+		if proto.Equal(priceList(prices), latest.(proto.Message)) {
+			return
+		}
+		time.Sleep(poll)
+	}
+}
+
+func priceList(prices []lease.Price) *pb.PriceListResponse {
 	response := &pb.PriceListResponse{}
 	for _, p := range prices {
 		response.Prices = append(response.Prices, &pb.Price{Tenant: p.Tenant, Vendor: p.Vendor, Feature: p.Feature, Version: p.Version, Price: new(float64(p.Cents) / 100)})
 	}
-	return response, nil
+	return response
 }
 
 func (h *pricesService) PriceSet(ctx context.Context, r *pb.PriceSetRequest) (*pb.PriceSetResponse, error) {

@@ -105,6 +105,7 @@ func New(cfg Config) (*Server, error) {
 	}
 	s.SetTrustedKeys(cfg.TrustedKeys)
 	s.reports = reports.New(cfg.Node, policyOf)
+	s.reports.AwaitPrices = s.awaitPrices
 	// gRPC calls run on reusable worker goroutines, whose stacks have already grown to the size that a call needs. A
 	// new goroutine for each call would have to grow its stack twice before it reaches the state machine. When all
 	// workers are busy, gRPC starts a new goroutine for the call.

@@ -16,7 +16,7 @@ import (
 type Chunk = hv1.Chunk
 
 // ErrBadChunk is returned for a chunk that cannot be part of this cluster's history.
-var ErrBadChunk = errors.New("invalid usage history")
+var ErrBadChunk = errors.New("cannot import the usage history")
 
 // Inventory says which parts of a cluster's history a node has.
 type Inventory struct {

@@ -66,7 +66,7 @@ func (s stock) ledger(seats int, policy lease.Policy) (*lease.Book, error) {
 			continue
 		}
 		id := strconv.Itoa(i)
-		p.Uncounted, p.Draw = false, lease.Draw{}
+		p.Terms.Uncounted, p.Draw = false, lease.Draw{}
 		setup = append(setup, lease.InstallLicence{Licence: lease.Licence{ID: id, Vendor: p.Vendor, Tenant: lease.DefaultTenant,
 			Entitlements: []lease.Entitlement{{
 				Feature: p.Feature, Version: p.Version, Count: count, Serial: id, Share: p.Share, Terms: p.Terms,

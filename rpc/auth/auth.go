@@ -258,7 +258,7 @@ func bindField(m proto.Message, name protoreflect.Name, to string) error {
 	case "":
 		msg.Set(f, protoreflect.ValueOfString(to))
 	default:
-		return apierror.Forbidden(fmt.Sprintf("your credentials are scoped to %s %.80q, so you cannot act for %.80q", name, to, got))
+		return apierror.Forbidden(fmt.Sprintf("your credentials are scoped to %s %.80q, so you cannot act for %.80q; set the %[1]s to %.80[2]q", name, to, got))
 	}
 	return nil
 }

@@ -65,6 +65,20 @@ func TestPlanOfARealHistory(t *testing.T) {
 	}
 }
 
+func TestAFeatureThatTokensPayForCanBePlanned(t *testing.T) {
+	s := newMixedSite(t)
+	for i := range 7 { // the tokens pay for five seats
+		s.Pass(time.Minute)
+		s.hold("cfd", fmt.Sprint("u", i), "")
+	}
+	s.Pass(time.Hour)
+	var answer *pb.PlanResponse
+	for !answer.GetDone() {
+		answer = must(s.api.Plan(t.Context(), &pb.PlanRequest{Feature: "cfd", Seats: []int32{5}}))
+	}
+	s.want("5 2 7", answer.Licensed, answer.Outcomes[0].Refused, answer.Recommended)
+}
+
 func TestANodeMakesOnePlanAtATimeAndNotForEver(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var p planner

@@ -38,6 +38,9 @@ func (s *Service) Renewal(ctx context.Context, req *pb.RenewalRequest) (*pb.Rene
 	if by := req.GetCostBy(); !slices.Contains([]string{"", "group", "host_group", "project", "user"}, by) {
 		return nil, apierror.Invalid("cost_by must be group, host_group, project or user")
 	}
+	if s.AwaitPrices != nil {
+		s.AwaitPrices(ctx, q.Tenant)
+	}
 	report := &renewal{features: map[featureKey]*featureUse{}, users: map[string]int{}, prices: &prices{node: s.node, known: map[featureKey]*int64{}}}
 	s.node.ReadStale(func(b *lease.Book) {
 		for _, c := range b.Capacities(q.Tenant) {
@@ -50,7 +53,9 @@ func (s *Service) Renewal(ctx context.Context, req *pb.RenewalRequest) (*pb.Rene
 	answer := &pb.RenewalResponse{}
 	return answer, s.read(ctx, s.historySlots, func(r reader) error {
 		to := min(cmp.Or(q.To, r.Now()), r.Now())
-		q.From = min(max(cmp.Or(q.From, to-renewalPeriod), r.Start(), 1), to)
+		if q.From = min(max(cmp.Or(q.From, to-renewalPeriod), 1), to); r.Start() < to {
+			q.From = max(q.From, r.Start())
+		}
 		q.Parts = []hv1.Part{hv1.Part_PART_TIMELINE, hv1.Part_PART_VERSION, hv1.Part_PART_USER}
 		if req.GetCostBy() != "" {
 			if q.Cuts = calendarUnits["month"].edges(q.From, to, zone, maxMonths); q.Cuts == nil {
@@ -63,6 +68,7 @@ func (s *Service) Renewal(ctx context.Context, req *pb.RenewalRequest) (*pb.Rene
 		if err == nil && report.costs != nil {
 			answer.Costs, err = report.costs.finish()
 		}
+		report.missing = missingUsage(c)
 		answer.From, answer.To, answer.Pools = decode.FormatDate(q.From), decode.FormatDate(to), report.pools()
 		answer.Coverage, answer.Truncated = r.coverage(c, q.To)
 		answer.Notes = report.notes(answer)
@@ -75,6 +81,7 @@ type renewal struct {
 	features map[featureKey]*featureUse
 	users    map[string]int // numbers the users
 	known    int64          // the milliseconds that have data
+	missing  int64          // the milliseconds for which this node lacks the records
 	prices   *prices
 	costs    *costReport // nil unless costs were requested
 	// unknownCapacity is true if a feature was used while its number of seats was not recorded.
@@ -150,6 +157,20 @@ func (r *renewal) add(p *history.Piece) error {
 // maxVersions limits the versions of a feature that a report tells apart, because clients can request any version.
 const maxVersions = 10_000
 
+func missingUsage(c history.Coverage) (millis int64) {
+	for _, g := range c.Gaps {
+		if g.Reason == history.Missing && !g.DenialsOnly {
+			millis += int64(g.To - g.From)
+		}
+	}
+	return millis
+}
+
+// canRecommend is false if only a small remainder of the period has data, because used features would look unused.
+func (r *renewal) canRecommend() bool {
+	return r.known > min(r.missing, int64(fewDays*history.Day))
+}
+
 func (r *renewal) pools() (rows []*pb.RenewalPool) {
 	for _, k := range slices.SortedFunc(maps.Keys(r.features), func(a, b featureKey) int {
 		return cmp.Or(cmp.Compare(a.tenant, b.tenant), cmp.Compare(strings.ToLower(a.feature), strings.ToLower(b.feature)), a.compare(b))
@@ -178,7 +199,7 @@ func (r *renewal) rowsOf(k featureKey, f *featureUse) (rows []*pb.RenewalPool) {
 		if use.describe(row); use.peak > 0 {
 			row.Users = uint32(users)
 		}
-		if c.PaidBy == "" && r.known > 0 {
+		if c.PaidBy == "" && r.canRecommend() {
 			row.Recommended = new(int32(use.recommended()))
 			shortfall -= int64(*row.Recommended)
 		}
@@ -232,6 +253,8 @@ func (f *featureUse) pools() []lease.Capacity {
 func (r *renewal) notes(answer *pb.RenewalResponse) (notes []string) {
 	if days := float64(r.known) / float64(history.Day); r.known == 0 {
 		notes = append(notes, "The period has no usage data, so no seats are recommended.")
+	} else if !r.canRecommend() {
+		notes = append(notes, "Most of the period has no usage data, so no seats are recommended. Choose a period that has data.")
 	} else if days < fewDays {
 		notes = append(notes, "The period has less than four weeks of usage data, which is too little to base a renewal on.")
 	}
@@ -242,7 +265,7 @@ func (r *renewal) notes(answer *pb.RenewalResponse) (notes []string) {
 		notes = append(notes, "The number of licensed seats was not recorded for a part of the period. Hours at capacity leave that part out.")
 	}
 	if r.costs != nil && !slices.ContainsFunc(answer.Pools, func(p *pb.RenewalPool) bool { return p.Price != nil }) {
-		notes = append(notes, "No pool has a price, so there are no costs to divide.")
+		notes = append(notes, "No pool in this report has a price, so there are no costs to divide.")
 	}
 	return notes
 }

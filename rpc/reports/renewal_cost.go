@@ -41,7 +41,7 @@ func (p *prices) of(k featureKey) (cents int64, found bool) {
 
 func (p *prices) describe(row *pb.RenewalPool) {
 	cents, found := p.of(featureKey{row.Tenant, row.Vendor, row.Feature, row.Version})
-	if !found {
+	if !found || row.PaidBy != "" { // the cost is that of the pool that pays
 		return
 	}
 	times := func(seats int32) *float64 { return new(float64(cents) * float64(seats) / 100) }
@@ -145,6 +145,9 @@ func (c *costReport) closeMonth() {
 // period for which they were licensed.
 func (c *costReport) yearlyCostTime(k featureKey, f *featureUse, from, to lease.Calendar) (total float64) {
 	for _, version := range slices.Sorted(maps.Keys(f.versions)) {
+		if slices.ContainsFunc(f.licensed, func(c lease.Capacity) bool { return c.Version == version && c.PaidBy != "" }) {
+			continue
+		}
 		k.version = version
 		price, _ := c.report.prices.of(k)
 		use := f.versions[version]

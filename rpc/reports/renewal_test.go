@@ -44,6 +44,7 @@ func (s *site) price(feature string, cents int64) {
 func TestRenewalComparesEachPoolWithItsUse(t *testing.T) {
 	s := newMixedSite(t)
 	s.price("unused", 100_00)
+	s.price("cfd", 999_00)
 	s.hold("sim", "u0", "")
 	s.Pass(19*time.Hour + 30*time.Minute)
 	var leave []func()
@@ -61,9 +62,25 @@ func TestRenewalComparesEachPoolWithItsUse(t *testing.T) {
 	s.want("4 4 1 0.5 4 2 4 23.5 true", sim.Seats, sim.Peak, sim.P95, sim.GetHoursAtCapacity(), sim.Users, sim.Denials, sim.Checkouts, sim.SeatHours, sim.GetRecommended() > 4)
 	s.want("2027-07-01T00:00:00Z", sim.Expiry)
 	s.want("100 100 50 0.5 5 1 2026-03-29T20:00:00Z", units.Seats, units.Peak, units.SeatHours, units.GetHoursAtCapacity(), units.Users, units.Denials, units.LastUse)
-	s.want("units 5 true", cfd.PaidBy, cfd.Peak, cfd.Recommended == nil)
+	s.want("units 5 true true", cfd.PaidBy, cfd.Peak, cfd.Recommended == nil, cfd.AnnualCost == nil)
+	_, costs := s.renewal(&pb.RenewalRequest{Feature: "cfd", CostBy: "user"})
+	s.want("0", len(costs.Costs))
+	_, earlier := s.renewal(&pb.RenewalRequest{From: "2024-01-01T00:00:00Z", To: "2025-01-01T00:00:00Z"})
+	s.want("2024-01-01T00:00:00Z 2025-01-01T00:00:00Z", earlier.From, earlier.To)
 	s.want("50 0 0 5000 5000 true", unused.Seats, unused.Peak, unused.GetRecommended(), unused.GetAnnualCost(), unused.GetAnnualSaving(), unused.LastUse == "")
 	s.want("8 true", len(answer.Pools), sim.Price == nil)
+}
+
+func TestNothingIsRecommendedIfMostOfThePeriodIsMissing(t *testing.T) {
+	for _, c := range []struct {
+		known, missing lease.Calendar // days
+		want           bool
+	}{{0, 0, false}, {1, 0, true}, {1, 364, false}, {10, 2, true}, {60, 305, true}} {
+		gaps := history.Coverage{Gaps: []history.Gap{{From: 1, To: 1 + c.missing*history.Day, Reason: history.Missing}}}
+		if r := (renewal{known: int64(c.known * history.Day), missing: missingUsage(gaps)}); r.canRecommend() != c.want {
+			t.Errorf("with %d known and %d missing days: want %v", c.known, c.missing, c.want)
+		}
+	}
 }
 
 func TestRenewalKeepsVendorsApartAndFollowsAnUpgrade(t *testing.T) {

@@ -39,6 +39,9 @@ type PolicyDecoder func(request interface{ GetTenant() string }, policy *pb.Poli
 // Service implements the History service, and the listings of the Cluster service that read many records.
 type Service struct {
 	pb.UnimplementedHistoryServer
+	// AwaitPrices, if set, waits briefly until this node has the latest prices of a tenant.
+	AwaitPrices func(ctx context.Context, tenant string)
+
 	node         Node
 	decodePolicy PolicyDecoder
 	// Pages of records and lease listings have their own semaphores, so that they do not wait behind long reports.

@@ -273,3 +273,16 @@ func TestTheLastCopyOfHistoryIsNotDiscardedByAccident(t *testing.T) {
 		})
 	}
 }
+
+func TestAFollowerReportsAPriceThatWasJustSet(t *testing.T) {
+	inFull(t)
+	t.Parallel()
+	h := startHistoryCluster(t, 3)
+	for i, n := range slices.Repeat(h.followers(t), 4) {
+		price := fmt.Sprintf("%d.25", 100+i)
+		h.must(t, h.Nodes, "price", "set", "solver", price)
+		if out := h.must(t, []*dev.Node{n}, "usage", "renewal", "--feature", "solver", "-o", "csv", "--allow-gaps"); !strings.Contains(out, ","+price+",") {
+			t.Errorf("%s does not report the price %s:\n%s", n.Name, price, out)
+		}
+	}
+}

@@ -253,6 +253,9 @@ func TestScheduledBackupsSharePastDays(t *testing.T) {
 	restartWith("")
 	h.loseAllData(t)
 	alone := write(t, "copy.snap", string(readAll(t, second)))
+	if code, _, stderr := h.try(t, h.Nodes, "snapshot", "inspect", alone); code != cli.ExitError1 || !strings.Contains(stderr, "state is intact") {
+		t.Errorf("inspecting a backup without its past days: exit code %d, %s", code, stderr)
+	}
 	if out := h.must(t, h.Nodes, "snapshot", "restore", alone, "--yes", "--force-cluster-id"); !strings.Contains(out, `needs the directory "history"`) {
 		t.Errorf("no warning about the missing days: %s", out)
 	}

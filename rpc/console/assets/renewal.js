@@ -131,7 +131,7 @@ function totals() {
     if (priced.length) cost.set(money(sum(priced, (p) => p.annual_cost ?? 0)), false, unpriced ? `Excludes ${plural(unpriced, 'pool')} without a price.` : 'For all licensed seats.');
     else cost.set('Unknown', false, 'No pool has a price.');
     if (savings.length) saving.set(signedMoney(less - more), less > more && 'ok', `With the recommended seats${more ? `, after ${money(more)} for additional seats` : ''}.`);
-    else saving.set('Unknown', false, priced.length ? 'The period has no data.' : 'No pool has a price.');
+    else saving.set('Unknown', false, priced.length ? 'The period has too little data.' : 'No pool has a price.');
     if (hasData(answer)) unused.set(`${number(licensed.filter((p) => !p.last_use).length)} of ${number(licensed.length)}`, false, 'Nobody used these pools in the period.');
     else unused.set('Unknown', false, 'The period has no data.');
   }

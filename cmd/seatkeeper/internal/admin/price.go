@@ -105,6 +105,9 @@ func vendorToPrice(ctx context.Context, a *cli.App, c *cli.Conn, key lease.Price
 	}) {
 		a.Warnf("%v", cmp.Or(a.UnknownName(ctx, c, key.Feature), fmt.Errorf("no installed license has %s", priceName(key))))
 	}
+	if i := slices.IndexFunc(pools, func(p *pb.PoolStatus) bool { return p.Vendor == key.Vendor && p.Draw != nil }); i >= 0 {
+		a.Warnf("reports ignore this price where %s pays for %s: set the price of %[1]s", pools[i].Draw.Feature, key.Feature)
+	}
 	return key.Vendor, nil
 }
 

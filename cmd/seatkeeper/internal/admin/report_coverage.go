@@ -31,7 +31,9 @@ func (r *report) describeCoverage(response covered) (notes coverageNotes) {
 		case "outage":
 			outages = append(outages, gap)
 		case "not_started":
-			if !r.from.IsZero() {
+			if gap.To == apiTime(r.to) {
+				notes.remarks = append(notes.remarks, "The cluster did not exist yet in this period.")
+			} else if !r.from.IsZero() {
 				notes.remarks = append(notes.remarks, "The history begins at "+r.gapTime(gap.To)+", when the cluster started.")
 			}
 		case "expired":

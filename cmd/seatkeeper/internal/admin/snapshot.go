@@ -220,9 +220,9 @@ func snapshotInspectCommand(a *cli.App) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			findDayFiles(a, info, true)
+			lacking := len(info.dayFiles) - len(findDayFiles(a, info, true))
 			info.File = args[0]
-			return a.Print(info, func(t *cli.Table) {
+			err = a.Print(info, func(t *cli.Table) {
 				for _, row := range [][2]any{
 					{"file", info.File}, {"size", byteCount(info.Size)}, {"sha256", info.SHA256}, {"format", info.Format},
 					{"log version", max(info.LogVersion, fsm.FirstVersion)}, {"cluster", info.ClusterID}, {"raft index", info.Index}, {"term", info.Term},
@@ -234,6 +234,10 @@ func snapshotInspectCommand(a *cli.App) *cobra.Command {
 					t.Row(row[0], row[1])
 				}
 			})
+			if err == nil && lacking > 0 {
+				return cli.Exitf(cli.ExitError1, "the backup's state is intact, but its usage history lacks %s", cli.Plural(lacking, "day"))
+			}
+			return err
 		},
 	}
 }
