@@ -133,7 +133,8 @@ def administer(node: Node, license_file: Path) -> None:
     token = node.call("POST /v1/tokens", {"role": "viewer"})["token"]
     node.call("POST /v1/tokens/revoke", {"id": token["id"]})
     node.call("POST /v1/signout", {})
-    node.call("POST /v1/prices", {"prices": [{"vendor": "acme", "feature": "cad", "price": 1234.5}]})
+    price = {"vendor": "acme", "feature": "cad", "price": 1234.5}
+    node.call("POST /v1/prices", {"prices": [price]})
     node.call("POST /v1/notes", {"key": "k", "text": "hello", "keep_ms": "3600000"})
     node.call("POST /v1/operator/gossip-keys", {})
 
