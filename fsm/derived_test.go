@@ -13,7 +13,7 @@ import (
 // have derived the same, whatever came before: that shows a mistake long before an answer does.
 
 // notCompared are the fields of a ledger that are no state, or that snapshots show.
-var notCompared = []string{"tables", "gen", "spanUse", "lastRefused", "events"}
+var notCompared = []string{"tables", "gen", "spanUse", "lastRefused", "events", "recounted"}
 
 // ownOrder are types that keep the same in an order of their own: by a seed, or by what was last
 // asked. Their owners check them.
