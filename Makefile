@@ -15,7 +15,7 @@ LDFLAGS := -s -w -X main.version=$(VERSION)
 export GOFLAGS := -trimpath -tags=hashicorpmetrics $(GOFLAGS)
 SEEDS ?= 25
 # Test two packages at a time, because the cluster tests run real elections with real timeouts.
-TEST_FLAGS := -vet=off -timeout 30m -p 2
+TEST_FLAGS := -vet=off -timeout 45m -p 2
 E2E := ./cmd/seatkeeper/e2e
 MODULE := github.com/seatkeeper/seatkeeper
 # The packages with unit and integration tests, slowest first. check-imports runs tools/check.
