@@ -116,7 +116,7 @@ func (s *Store) scanNow(ctx context.Context, fn func(cluster string, sc *scanner
 	})
 }
 
-// Inventory returns what the store has.
+// Inventory lists the ranges of records and the daily summaries in the store.
 func (s *Store) Inventory(ctx context.Context) (i Inventory, err error) {
 	err = s.scanNow(ctx, func(cluster string, sc *scanner) error { i, err = sc.inventory(cluster); return err })
 	return i, err

@@ -27,7 +27,7 @@ type batch struct {
 	events  int
 	durable bool
 	dropped bool          // later entries did not fit
-	written chan struct{} // closed after the write, even if it failed; nil unless somebody is waiting
+	written chan struct{} // closed after the write, even if it failed; nil unless a caller is waiting
 }
 
 // enqueue passes an entry to the writer. The caller holds s.mu.

@@ -217,7 +217,7 @@ func TestACanceledReportStops(t *testing.T) {
 	err := s.api.read(ctx, s.api.historySlots, func(r reader) error {
 		cancel()
 		_, err := r.Summarize(history.Query{Parts: []hv1.Part{hv1.Part_PART_USER}}, func(*history.Piece) error {
-			t.Error("the report went on")
+			t.Error("the report continued after it was canceled")
 			return nil
 		})
 		return err

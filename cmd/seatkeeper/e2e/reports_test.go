@@ -73,7 +73,7 @@ func reportedFeature(name, count, more string) string {
 	return fmt.Sprintf("feature: %s\nversion: 1\ncount: %s\nexpiry: never\nserial: %[1]s-1\nprofile: wan\n%[3]s\n\n", name, count, more)
 }
 
-// startWithTwoVendors starts a story whose servers also trust the vendor umbra. It returns the file of umbra's signing key.
+// startWithTwoVendors starts a test cluster whose servers also trust the vendor umbra. It returns the file of umbra's signing key.
 func startWithTwoVendors(t *testing.T, features ...dev.SampleFeature) (s *story, keyFile string) {
 	t.Helper()
 	signer, public, err := license.GenerateKey("umbra")
