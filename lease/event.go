@@ -72,6 +72,8 @@ type Event struct {
 	// Overdraft is true if one of the seats is beyond the licensed number.
 	Licence              string
 	Shareable, Overdraft bool
+	// External is set if the seats belong to a third-party license server, whoever granted them.
+	External ExternalSource
 	// Payment is what the lease costs. For a request that was denied or had to wait, it is set only if the license tokens
 	// or suite seats were the limit.
 	Payment Payment

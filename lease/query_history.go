@@ -77,6 +77,9 @@ type Capacity struct {
 	Expiry Calendar
 	// PaidBy is the feature whose license tokens or suite seats pay for all of the seats, if any.
 	PaidBy string
+	// Mirrored is true if some of the seats belong to a third-party license server. Stale is true while the report about
+	// those seats is out of date, so that their use is unknown.
+	Mirrored, Stale bool
 }
 
 // AddSeats adds two numbers of seats, either of which may be Unlimited.
