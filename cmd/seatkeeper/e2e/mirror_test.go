@@ -90,7 +90,7 @@ func TestMirrorCheckAccountsForReportsAndMistakes(t *testing.T) {
 		code int
 		want string
 	}{
-		{[]string{"../../../rpc/mirror/report/testdata/rlmstat.txt"}, 0, "(paint: 3 for ann@ws-01)"},
+		{[]string{"../internal/mirror/report/testdata/rlmstat.txt"}, 0, "(paint: 3 for ann@ws-01)"},
 		{[]string{write(t, "list", "ann ws1 flow 1\nbob flow\n")}, 1, "line 2: expected USER HOST"},
 		{[]string{config("")}, cli.ExitUsage, "is a config file"},
 		{[]string{"--config", config("command: [sh, -c, '" + header + "; exit 241']")}, 0, "unlisted"},

@@ -1,21 +1,27 @@
 package mirror
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
-	"maps"
 	"os/signal"
 	"regexp"
 	"slices"
+	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/files"
-	"github.com/seatkeeper/seatkeeper/rpc/mirror/report"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/mirror/report"
 )
 
 var mirrorSection = regexp.MustCompile(`(?m)^mirror:\s`)
+
+// notGiven stands for a value that the report does not give.
+const notGiven = "unknown"
 
 func checkCommand(a *cli.App) *cobra.Command {
 	var format string
@@ -26,7 +32,11 @@ func checkCommand(a *cli.App) *cobra.Command {
 of "lmstat -a". Without FILE, it runs mirror.command from the config file once
 and checks the output. It does not need a cluster.
 
-Exits with 1 if a line is not understood or the report is unusable.`,
+After the lines, it lists each pool with its holders, server, vendor, version,
+expiry, reserved seats and queued requests.
+
+Exits with 1 if a line is not understood, if the report says that a server or
+vendor daemon is down, or if the report is empty or unusable.`,
 		Example: `  seatkeeper mirror check --config mirror.yaml
   lmstat -a | seatkeeper mirror check -`,
 		Annotations: cli.Traits(cli.Offline),
@@ -42,14 +52,14 @@ Exits with 1 if a line is not understood or the report is unusable.`,
 			if err := form.Check(); err != nil {
 				return cli.Usagef("--format %w", err)
 			}
-			r, parseErr := report.Parse(form, data)
-			if err := a.Print(r, func(t *cli.Table) { draw(t, r) }); err != nil {
+			r, parseErr := report.Parse(form, data, time.Now())
+			if err := a.Print(checkResult{sumByFeature(r.Pools), r}, func(t *cli.Table) { draw(t, r) }); err != nil {
 				return err
 			}
-			if i := slices.IndexFunc(r.Lines, func(l report.Line) bool { return l.Fate == report.NotUnderstood }); parseErr == nil && i >= 0 {
-				return fmt.Errorf("line %d is not understood: %s", r.Lines[i].Number, r.Lines[i].Becomes)
+			if guessed := len(args) > 0 && format == ""; guessed && parseErr == nil && len(r.Lines) == 0 {
+				return errors.New("the report is empty; if it is a list with no seats in use, add --format list")
 			}
-			return parseErr
+			return cmp.Or(parseErr, incomplete(r))
 		},
 	}
 	cmd.Flags().StringVar(&format, "format", "", "report format: lmstat, rlmstat or list (default: detected from FILE)")
@@ -84,22 +94,74 @@ func reportToCheck(ctx context.Context, a *cli.App, args []string) (data []byte,
 	return data, report.Guess(data), nil
 }
 
+// incomplete returns an error if some pools or holders may be missing from a report.
+func incomplete(r *report.Report) error {
+	var problems []error
+	for _, f := range r.Failures {
+		problems = append(problems, f)
+	}
+	if i := slices.IndexFunc(r.Lines, func(l report.Line) bool { return l.Fate == report.NotUnderstood }); i >= 0 {
+		problems = append(problems, fmt.Errorf("line %d is not understood: %s", r.Lines[i].Number, r.Lines[i].Becomes))
+	}
+	return errors.Join(problems...)
+}
+
+// checkResult is the structured output of mirror check.
+type checkResult struct {
+	Features map[string]*featureSum `json:"features"`
+	*report.Report
+}
+
+// featureSum holds a feature's seats, summed over all servers, vendors and versions.
+type featureSum struct {
+	Total    int             `json:"total"`
+	InUse    int             `json:"in_use"`
+	Reserved int             `json:"reserved"`
+	Holders  []report.Holder `json:"holders"`
+}
+
+func sumByFeature(pools []report.Pool) map[string]*featureSum {
+	sums := map[string]*featureSum{}
+	for _, p := range pools {
+		if sums[p.Feature] == nil {
+			sums[p.Feature] = &featureSum{}
+		}
+		f := sums[p.Feature]
+		f.Total += p.Total // only a list can have NoTotal, and it has one pool for each feature
+		f.InUse, f.Reserved, f.Holders = f.InUse+p.InUse(), f.Reserved+p.Reserved(), append(f.Holders, p.Holders...)
+	}
+	return sums
+}
+
 func draw(t *cli.Table, r *report.Report) {
 	for _, l := range r.Lines {
 		t.Text("%d: %s: %s (%s)", l.Number, l.Fate, l.Text, l.Becomes)
 	}
 	t.Text("")
-	t.Row("FEATURE", "TOTAL", "IN USE", "HOLDER", "SEATS")
-	for _, name := range slices.Sorted(maps.Keys(r.Features)) {
-		f, total := r.Features[name], ""
-		if f.Total != report.NoTotal {
-			total = fmt.Sprint(f.Total)
+	t.Row("FEATURE", "TOTAL", "IN USE", "HOLDER", "SEATS", "SERVER", "VENDOR", "VERSION", "EXPIRY", "RESERVED", "QUEUED")
+	for _, p := range slices.SortedStableFunc(slices.Values(r.Pools), func(a, b report.Pool) int { return strings.Compare(a.Feature, b.Feature) }) {
+		total, holders := "", p.Holders
+		if p.Total != report.NoTotal {
+			total = fmt.Sprint(p.Total)
 		}
-		if len(f.Holders) == 0 {
-			t.Row(name, total, 0, "", 0)
+		if len(holders) == 0 {
+			holders = []report.Holder{{}}
 		}
-		for _, h := range f.Holders {
-			t.Row(name, total, f.InUse, h.Name(), h.Count)
+		inUse, reserved := p.InUse(), p.Reserved()
+		for _, h := range holders {
+			t.Row(p.Feature, total, inUse, h.Name(), h.Count, cmp.Or(p.Server, notGiven), cmp.Or(p.Vendor, notGiven),
+				cmp.Or(p.Version, notGiven), firstExpiry(p.Ends), reserved, len(p.Queue))
 		}
 	}
+}
+
+// firstExpiry returns the last day on which all seats of a pool are valid.
+func firstExpiry(ends []report.End) string {
+	switch {
+	case len(ends) == 0:
+		return notGiven
+	case ends[0].At.IsZero():
+		return "never"
+	}
+	return ends[0].At.Add(-12 * time.Hour).Format(time.DateOnly)
 }

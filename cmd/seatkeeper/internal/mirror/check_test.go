@@ -1,0 +1,72 @@
+package mirror_test
+
+import (
+	"encoding/json"
+	"strings"
+	"testing"
+
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/clitest"
+)
+
+const twoServers = `License server status: 1@a
+acme: UP v11.19.0
+Users of dual:  (Total of 5 licenses issued;  Total of 5 licenses in use)
+  "dual" v9.0, vendor: acme, expiry: 31-dec-2030
+    ann ws1 ws1 (v8.0) (a/1 101), start Mon 3/2 8:00, 2 licenses
+	3 RESERVATIONs for USER batch (a/1)
+    eve ws2 ws2 9.0 (v9.0) (a/1 201) queued for 2 licenses
+------------
+License server status: 1@b
+Users of dual:  (Total of 4 licenses issued;  Total of 0 licenses in use)
+`
+
+func check(t *testing.T, text string, flags ...string) (code int, stdout, stderr string) {
+	t.Helper()
+	return clitest.Run(t, nil, append([]string{"mirror", "check", clitest.WriteFile(t, "report.txt", text)}, flags...)...)
+}
+
+func TestCheckShowsEachPool(t *testing.T) {
+	const want = "FEATURE TOTAL IN USE HOLDER SEATS SERVER VENDOR VERSION EXPIRY RESERVED QUEUED " +
+		"dual 5 2 ann@ws1 2 1@a acme unknown 2030-12-31 3 1 " +
+		"dual 4 0 - 0 1@b unknown unknown unknown 0 0"
+	if code, out, stderr := check(t, twoServers); code != 0 || !strings.HasSuffix(strings.Join(strings.Fields(out), " "), want) {
+		t.Errorf("exit code %d:\n%s%s", code, out, stderr)
+	}
+}
+
+func TestCheckKeepsItsReleasedJSONFields(t *testing.T) {
+	_, out, _ := check(t, twoServers, "-o", "json")
+	var got struct {
+		Features map[string]struct {
+			Total, Reserved int
+			InUse           int `json:"in_use"`
+			Holders         []struct{ User, Handle string }
+		}
+		Lines []struct{ Line int }
+		Pools []struct{ Server string }
+	}
+	if err := json.Unmarshal([]byte(out), &got); err != nil {
+		t.Fatal(err)
+	}
+	f := got.Features["dual"]
+	if f.Total != 9 || f.InUse != 2 || f.Reserved != 3 || len(f.Holders) != 1 || f.Holders[0].Handle != "(a/1 101), start Mon 3/2 8:00" ||
+		len(got.Lines) != 10 || len(got.Pools) != 2 || got.Pools[1].Server != "1@b" {
+		t.Error(out)
+	}
+}
+
+func TestCheckFailsForAnIncompleteReport(t *testing.T) {
+	for _, c := range []struct{ text, want string }{
+		{"", "the report is empty"},
+		{" \n\n", "the report is empty"},
+		{twoServers + "------------\nError getting status: Cannot connect to license server system. (-15,570)", "-15,570"},
+		{twoServers + "zeta: The desired vendor daemon is down. (-97,121)", "1@b"},
+	} {
+		if code, _, stderr := check(t, c.text); code != 1 || !strings.Contains(stderr, c.want) {
+			t.Errorf("exit code %d, want 1 and %q: %s", code, c.want, stderr)
+		}
+	}
+	if code, _, stderr := check(t, "", "--format", "list"); code != 0 {
+		t.Errorf("a list with no seats in use: exit code %d: %s", code, stderr)
+	}
+}
