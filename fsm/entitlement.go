@@ -29,8 +29,13 @@ func toInstall(c lease.InstallLicence) *logv1.Command {
 	return &logv1.Command{Kind: &logv1.Command_InstallLicence{InstallLicence: x}}
 }
 
-// lineNeedsVersion5 reports whether builds before log version 5 would ignore a term of the entitlement.
-func lineNeedsVersion5(e lease.Entitlement) bool { return e.MaxLeaseTime != 0 || e.NoBorrowReclaim }
+// lineNeedsVersion5 reports whether builds before log version 5 would ignore a term of the entitlement, or could not
+// parse a feature name in the license's text.
+func lineNeedsVersion5(e lease.Entitlement) bool {
+	hasPlus := func(name string) bool { return strings.Contains(name, "+") }
+	return e.MaxLeaseTime != 0 || e.NoBorrowReclaim || hasPlus(e.Feature) || hasPlus(e.Draw.Of) || slices.ContainsFunc(e.Supersedes, hasPlus) ||
+		slices.ContainsFunc(e.Package.Components, func(c lease.Component) bool { return hasPlus(c.Feature) })
+}
 
 // lineNeedsVersion4 reports whether an entitlement requires log version 4. Older builds would ignore or reject part of
 // the entitlement, or misread a policy rule that refers to it.

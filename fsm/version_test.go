@@ -163,3 +163,18 @@ func TestRaisedVersionIsInSnapshotsAndBackups(t *testing.T) {
 		}
 	}
 }
+
+// Older builds cannot parse the text of such a license.
+func TestAPlusSignInAFeatureNameNeedsVersion5(t *testing.T) {
+	for _, e := range []lease.Entitlement{
+		{Feature: "c++"},
+		{Feature: "f", Supersedes: []string{"c++"}},
+		{Feature: "f", Terms: lease.Terms{Draw: lease.Draw{Of: "c++"}}},
+		{Feature: "f", Package: lease.Package{Components: []lease.Component{{Feature: "c++"}}}},
+	} {
+		encoded, err := fsm.EncodeCommand(lease.InstallLicence{Licence: lease.Licence{Entitlements: []lease.Entitlement{e}}})
+		if err != nil || encoded.Needs() != 5 {
+			t.Errorf("%+v needs version %d (%v)", e, encoded.Needs(), err)
+		}
+	}
+}

@@ -41,6 +41,9 @@ const (
 	// oneAdmissionPath makes all commands use the same code to allow requests (admit), count seats (post) and end
 	// leases (end). The older rules are in the legacy_*.go files.
 	oneAdmissionPath = 5
+	// hostGroupsHaveOwnNames lets a group and a host group have the same name, as in FlexNet. Before log version 5, such
+	// a policy was refused.
+	hostGroupsHaveOwnNames = 5
 	// requestedWaitIsKept stores how long the client was willing to wait with each lease, for capacity planning.
 	requestedWaitIsKept = 5
 )

@@ -130,6 +130,22 @@ func (b *Book) checkNamesV3(p *Policy) *Refusal {
 	return nil
 }
 
+// checkGroupNamesV4 refuses a policy in which a group and a host group have the same name. It has no effect from log
+// version 5 on.
+func (b *Book) checkGroupNamesV4(p *Policy) *Refusal {
+	if b.corrects(hostGroupsHaveOwnNames) {
+		return nil
+	}
+	seen := map[string]bool{}
+	for _, g := range p.Groups {
+		if seen[p.fold(g.Name)] {
+			return refuse(Invalid, "a group and a host group are both named %s, which needs log version 5; rename one of them, or finish upgrading the cluster", g.Name)
+		}
+		seen[p.fold(g.Name)] = true
+	}
+	return nil
+}
+
 // borrowRefusalV4 returns a refusal if a request may not borrow n more seats of the pool.
 func (b *Book) borrowRefusalV4(pool uint32, req *request, n int) *Refusal {
 	p, st := b.pools.At(pool), &b.state[pool]

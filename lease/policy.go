@@ -23,7 +23,8 @@ type Policy struct {
 	Rules      []Rule
 }
 
-// PolicyGroup is a set of users, or a set of hosts if Hosts is true.
+// PolicyGroup is a set of users, or a set of hosts if Hosts is true. A set of users and a set of hosts can have the
+// same name.
 type PolicyGroup struct {
 	Name  string
 	Hosts bool
@@ -235,18 +236,18 @@ func (p *Policy) Faults() (list []PolicyFault) {
 		}
 	}
 	patterns := 0
-	seen, groups := map[string]bool{}, map[Subject]bool{}
+	groups := map[Subject]bool{}
 	for i, g := range p.Groups {
-		key := p.fold(g.Name)
+		key := Subject{g.SubjectType(), p.fold(g.Name)}
 		switch r := cmp.Or(checkName("group name", g.Name, false), checkName("vendor", g.Vendor, true)); {
 		case r != nil:
 			add(-1, i, "%s", r.Message)
-		case seen[key]:
-			add(-1, i, "group %s is defined twice; put all its members into one definition", g.Name)
+		case groups[key]:
+			add(-1, i, "%s is defined twice; put all its members into one definition", Subject{key.Type, g.Name})
 		case g.Priority < -MaxPriority || g.Priority > MaxPriority:
 			add(-1, i, "group %s: priority %d is not between -%d and %d", g.Name, g.Priority, MaxPriority, MaxPriority)
 		}
-		seen[key], groups[Subject{g.subjectType(), key}] = true, true
+		groups[key] = true
 		if checkName("", g.Name, false) != nil {
 			continue
 		}
@@ -297,7 +298,8 @@ func (p *Policy) fold(name string) string {
 	return name
 }
 
-func (g *PolicyGroup) subjectType() SubjectType {
+// SubjectType returns the type with which rules refer to the group.
+func (g *PolicyGroup) SubjectType() SubjectType {
 	if g.Hosts {
 		return SubjectHostGroup
 	}

@@ -40,7 +40,7 @@ func (b *Book) applyPolicy(c ApplyPolicy) Reply {
 	if found && reflect.DeepEqual(*b.policies[at], p) {
 		return Reply{PolicyVersion: p.Version, PolicySame: true}
 	}
-	if r := cmp.Or(p.Check(), b.checkNamesV3(&p)); r != nil {
+	if r := cmp.Or(p.Check(), b.checkNamesV3(&p), b.checkGroupNamesV4(&p)); r != nil {
 		r.Message += "; nothing changed"
 		return Reply{Refusal: r}
 	}

@@ -123,7 +123,7 @@ func (b *Book) ExplainPolicy(p Policy) []Finding {
 	wrong := slices.ContainsFunc(list, func(f Finding) bool { return f.Severity == FindingError })
 	e := explainer{b: b, p: &p, used: map[string]bool{}}
 	if !wrong {
-		if r := b.checkPolicySize(&p); r != nil {
+		if r := cmp.Or(b.checkGroupNamesV4(&p), b.checkPolicySize(&p)); r != nil {
 			return []Finding{{Rule: -1, Group: -1, Severity: FindingError, Means: "the whole policy", Now: r.Message}}
 		}
 		e.count()

@@ -288,3 +288,24 @@ func TestCapsAndExclusionsHoldInEveryKindOfPool(t *testing.T) {
 		})
 	}
 }
+
+func TestAGroupAndAHostGroupShareANameFromLogVersion5(t *testing.T) {
+	users, hosts := lease.PolicyGroup{Name: "Lab", Members: []string{"ann"}}, lease.PolicyGroup{Name: "lab", Hosts: true, Members: []string{"pc"}}
+	p := lease.Policy{FoldCase: true, Groups: []lease.PolicyGroup{users, hosts},
+		Rules: []lease.Rule{rule(lease.RuleExclude, "cad", lease.Subject{Type: lease.SubjectHostGroup, Name: "lab"}, 0)}}
+	w := newWorld(t, feature("cad", 3))
+	if err := w.SetLogVersion(4); err != nil {
+		t.Fatal(err)
+	}
+	w.refused(lease.Invalid, lease.ApplyPolicy{Policy: p}) // as on the nodes that have not been upgraded
+	if f := w.ExplainPolicy(p)[0]; f.Severity != lease.FindingError || !strings.Contains(f.Now, "log version 5") {
+		t.Errorf("%+v", f)
+	}
+	if err := w.SetLogVersion(5); err != nil {
+		t.Fatal(err)
+	}
+	w.refused(lease.Invalid, lease.ApplyPolicy{Policy: lease.Policy{Groups: []lease.PolicyGroup{users, hosts, hosts}}})
+	w.must(lease.ApplyPolicy{Policy: p})
+	w.must(as(checkout(1, "cad", 1), "ann", "ws"))
+	w.refused(lease.Excluded, as(checkout(2, "cad", 1), "bob", "pc"))
+}

@@ -1,7 +1,6 @@
 package license
 
 import (
-	"bytes"
 	"cmp"
 	"fmt"
 	"slices"
@@ -18,7 +17,8 @@ type Source struct {
 
 // ImportOptions supplies the settings that a FlexNet file does not contain.
 type ImportOptions struct {
-	// ID is the license ID. If the files have several vendors, each license gets the ID "ID-vendor".
+	// ID is the license ID. If the files have several vendors, each license gets the ID "ID-vendor". If a vendor's
+	// lines need several licenses, the further ones have the suffix "-part2", "-part3" and so on.
 	ID, Tenant, Cluster string
 	// Issued is the date of issue, a whole UTC day.
 	Issued lease.Calendar
@@ -71,7 +71,7 @@ type LineAccount struct {
 	Notes   []Note  `json:"notes"`
 }
 
-// Document is the unsigned license of one vendor. To sign it, call Sign with that vendor's key.
+// Document is an unsigned license of one vendor. To sign it, call Sign with that vendor's key.
 type Document struct {
 	Vendor  string
 	Licence lease.Licence
@@ -172,7 +172,7 @@ func (m *importer) line(file string, l flexLine) {
 	}
 	m.accounts = append(m.accounts, a)
 	if l.openLine != 0 {
-		a.reject(flexWord{line: l.openLine, column: l.openColumn}, "this quote is not closed before line %d ends: close it", l.last)
+		a.reject(flexWord{line: l.openLine, column: l.openColumn}, "this %s is not closed before line %d ends: close it", l.unclosed, l.last)
 		return
 	}
 	if last := l.words[len(l.words)-1]; l.cut && minWords[a.Keyword] > 0 {
@@ -391,74 +391,6 @@ func (m *importer) upgrade() {
 			up.account.note(up.account.start(), "only %d of %d seats were available to upgrade", found, want)
 		}
 	}
-}
-
-// write creates one document for each vendor.
-func (m *importer) write() error {
-	var vendors []string
-	by := map[string][]*flexFeature{}
-	for _, f := range m.features {
-		if f.gone {
-			continue
-		}
-		if by[f.vendor] == nil {
-			vendors = append(vendors, f.vendor)
-		}
-		by[f.vendor] = append(by[f.vendor], f)
-		f.account.Became = f.text()
-	}
-	if len(vendors) == 0 {
-		return failf(NothingToImport, "these files contain no seats that can be imported: see the import report for each line")
-	}
-	for _, v := range vendors {
-		if n := len(by[v]); n > lease.MaxEntitlements {
-			return failf(TooLarge, "vendor %s has %d features and increments, but a license can have at most %d: split the file and import each part with a different --id", v, n, lease.MaxEntitlements)
-		}
-		l := lease.Licence{ID: m.options.ID, Vendor: v, Tenant: m.options.Tenant, Cluster: m.options.Cluster, Issued: m.options.Issued}
-		if len(vendors) > 1 {
-			l.ID += "-" + v
-		}
-		text := formatImported(l, by[v])
-		if len(text)+maxLineBytes > MaxFileBytes { // leave room for the signature line
-			m.dropUnusedAttributes(by[v])
-			text = formatImported(l, by[v])
-		}
-		for _, f := range by[v] {
-			l.Entitlements = append(l.Entitlements, f.e)
-		}
-		if len(text) > MaxFileBytes {
-			return failf(TooLarge, "the document for vendor %s would have %d bytes, but a license can have at most %d: split the file and import each part with a different --id", v, len(text), MaxFileBytes)
-		}
-		if _, err := Parse(text); err != nil {
-			return fmt.Errorf("the document for vendor %s is invalid: %w", v, err)
-		}
-		m.out.Documents = append(m.out.Documents, Document{Vendor: v, Licence: l, Text: text})
-	}
-	return nil
-}
-
-func formatImported(header lease.Licence, lines []*flexFeature) []byte {
-	var b bytes.Buffer
-	formatHeader(&b, &header)
-	b.WriteString("\n# Imported from FlexNet license lines, whose signatures were not checked.\n")
-	for _, f := range lines {
-		fmt.Fprintf(&b, "\n# %s of %s\n", f.account.Keyword, printable(f.account.place()))
-		for _, n := range f.account.Notes {
-			fmt.Fprintf(&b, "# %s\n", printableNote(n.Text))
-		}
-		formatBlock(&b, &f.e)
-	}
-	return b.Bytes()
-}
-
-// printableNote shortens a note so that it fits on a comment line. A note can be too long only if it quotes text from
-// the imported file.
-func printableNote(s string) string {
-	const limit = 500
-	if len(s) > limit {
-		s = strings.ToValidUTF8(s[:limit], "") + "..."
-	}
-	return strings.TrimSpace(s)
 }
 
 // Summary counts the lines by outcome.

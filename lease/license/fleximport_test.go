@@ -129,12 +129,7 @@ func TestAnImportedFileCountsAsItsLinesDo(t *testing.T) {
 }
 
 func TestImportSaysWhichLimitIsBroken(t *testing.T) {
-	var b strings.Builder
-	for i := range lease.MaxEntitlements + 1 {
-		fmt.Fprintf(&b, "INCREMENT f%d acme 1.0 permanent 1\n", i)
-	}
 	for _, c := range []struct{ data, want string }{
-		{b.String(), "2001 features and increments, but a license can have at most 2000"},
 		{strings.Repeat("#\n", MaxImportBytes), "the limit is 64 files and 16777216 bytes"},
 		{"SERVER a b\n", "these files contain no seats that can be imported"},
 	} {

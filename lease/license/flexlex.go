@@ -11,7 +11,7 @@ import (
 )
 
 // This file splits FlexNet license and options files into logical lines, and splits each line into words. The only
-// error detected here is an unclosed quote. Each word records its position for use in messages.
+// error detected here is an unclosed quote or brace. Each word records its position for use in messages.
 
 // decodeText converts a file from another program to UTF-8 with LF line endings. Windows saves "Unicode" as
 // UTF-16 with a byte order mark, and some files end their lines with CR alone.
@@ -41,7 +41,8 @@ func legacyText(text string) string {
 	return b.String()
 }
 
-// flexWord is one word of a logical line, with its quotes removed. KEY="a b" is a single word.
+// flexWord is one word of a logical line, with its quotes removed. KEY="a b" is a single word, and so is
+// AUTH={ a b }.
 type flexWord struct {
 	text         string
 	quoted       bool // part of the word was quoted
@@ -52,8 +53,9 @@ type flexWord struct {
 type flexLine struct {
 	words      []flexWord
 	line, last int // the first and last physical line
-	// openLine and openColumn locate an unclosed quote. They are 0 if there is none.
+	// openLine and openColumn locate an unclosed quote or brace. They are 0 if there is none.
 	openLine, openColumn int
+	unclosed             string // "quote" or "brace"
 	// The "cut" flag is set if the line ends in a backslash but no continuation line follows.
 	cut bool
 }
@@ -85,7 +87,9 @@ func cutLines(text string, next func(l *flexLexer, physical []string) int) (line
 		}
 		l.endWord()
 		if l.inQuote {
-			l.openLine, l.openColumn = l.quoteLine, l.quoteColumn
+			l.openLine, l.openColumn, l.unclosed = l.quoteLine, l.quoteColumn, "quote"
+		} else if l.inBraces {
+			l.openLine, l.openColumn, l.unclosed = l.braceLine, l.braceColumn, "brace"
 		}
 		if len(l.words) == 0 { // a backslash alone
 			l.words = []flexWord{{text: text, line: l.line, column: 1}}
@@ -147,7 +151,7 @@ func (l *flexLexer) nextOfLicence(physical []string) int {
 	if least == 0 && !l.cut {
 		return 0
 	}
-	next, unfinished := 0, l.cut || l.inQuote || len(l.words) < least
+	next, unfinished := 0, l.cut || l.inQuote || l.inBraces || len(l.words) < least
 	for at := l.last; at < len(physical); at++ {
 		text := physical[at]
 		switch word := firstWord(text); {
@@ -176,7 +180,13 @@ type flexLexer struct {
 	in, quoted, inQuote    bool
 	wordLine, wordColumn   int
 	quoteLine, quoteColumn int
+	inBraces               bool
+	braceLine, braceColumn int
 }
+
+// takesBraces matches the keys whose value can be a list in braces. In any other value, a brace is an ordinary
+// character.
+var takesBraces = regexp.MustCompile(`(?i)^(AUTH|SUPERSEDE_SIGN)=$`)
 
 // read consumes one physical line and reports whether it ends in a backslash.
 func (l *flexLexer) read(text string, number int) (more bool) {
@@ -194,16 +204,21 @@ func (l *flexLexer) read(text string, number int) (more bool) {
 			if l.inQuote = !l.inQuote; l.inQuote {
 				l.quoteLine, l.quoteColumn = number, column
 			}
-		case unicode.IsSpace(r) && !l.inQuote:
+		case unicode.IsSpace(r) && !l.inQuote && !l.inBraces:
 			l.endWord()
 		case unicode.IsSpace(r):
 			l.word.WriteByte(' ')
 		default:
+			if r == '{' && !l.inQuote && takesBraces.MatchString(l.word.String()) {
+				l.inBraces, l.braceLine, l.braceColumn = true, number, column
+			} else if r == '}' && !l.inQuote {
+				l.inBraces = false
+			}
 			l.begin(number, column)
 			l.word.WriteRune(r)
 		}
 	}
-	if !l.inQuote {
+	if !l.inQuote && !l.inBraces {
 		l.endWord()
 	} else if !more {
 		l.word.WriteByte(' ')

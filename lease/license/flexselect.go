@@ -124,19 +124,3 @@ func (m *importer) keepSelectedApart() {
 		f.account.note(f.account.start(), "policy rules select this line as %s, so its seats are kept in a separate pool", printable(names))
 	}
 }
-
-// dropUnusedAttributes shrinks a document by removing the attributes that no known rule refers to.
-func (m *importer) dropUnusedAttributes(lines []*flexFeature) {
-	named := map[string]bool{}
-	for _, r := range m.selectors() {
-		_, key, value, _ := lease.SplitSelector(r.Feature)
-		named[key+"="+value] = true
-	}
-	for _, f := range lines {
-		if f.e.Attributes = slices.DeleteFunc(f.e.Attributes, func(a string) bool { return !named[a] }); len(f.e.Attributes) == 0 {
-			f.e.Attributes = nil
-		}
-	}
-	a := lines[0].account
-	a.note(a.start(), "the document would be too large with all attributes, so it keeps only those used by the rules in --options")
-}

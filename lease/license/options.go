@@ -183,7 +183,7 @@ func (r *optionsReader) line(logical flexLine) {
 	curly := slices.IndexFunc(words, func(w flexWord) bool { return strings.ContainsAny(w.text, "“”„") })
 	switch {
 	case logical.openLine != 0:
-		fail(flexWord{line: logical.openLine, column: logical.openColumn}, "this quote is not closed: close it")
+		fail(flexWord{line: logical.openLine, column: logical.openColumn}, "this %s is not closed: close it", logical.unclosed)
 	case (known || isGroup) && curly >= 0:
 		fail(words[curly], "a typographic quote would become part of the name: use a straight quote (\") instead")
 	case keyword == "FQDN_MATCHING":

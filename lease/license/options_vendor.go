@@ -91,11 +91,12 @@ func (v VendorNames) replaces(vendor string, r lease.Rule) bool {
 }
 
 // mergeGroups adds the groups that are kept from the old policy to the policy built from an options file. If a group
-// in the file has the same name as an old group, the vendor's name is appended to the name of the file's group.
+// in the file has the same kind and name as an old group, the vendor's name is appended to the name of the file's
+// group.
 func mergeGroups(p *lease.Policy, old []lease.PolicyGroup, kept []lease.Rule, foldCase bool, vendor string) {
 	inUse := func(g lease.PolicyGroup) bool {
 		return slices.ContainsFunc(kept, func(r lease.Rule) bool {
-			return r.Who.Type >= lease.SubjectGroup && strings.EqualFold(r.Who.Name, g.Name)
+			return r.Who.Type == g.SubjectType() && strings.EqualFold(r.Who.Name, g.Name)
 		})
 	}
 	old, asWritten := slices.Clone(old), slices.Clone(p.Rules)
@@ -104,7 +105,7 @@ func mergeGroups(p *lease.Policy, old []lease.PolicyGroup, kept []lease.Rule, fo
 		name := g.Name
 		for g.Vendor = vendor; ; g.Name += "_" + vendor {
 			at := slices.IndexFunc(old, func(x lease.PolicyGroup) bool {
-				return x.Name == g.Name || p.FoldCase && strings.EqualFold(x.Name, g.Name)
+				return x.Hosts == g.Hosts && (x.Name == g.Name || p.FoldCase && strings.EqualFold(x.Name, g.Name))
 			})
 			if at < 0 {
 				break
@@ -115,7 +116,7 @@ func mergeGroups(p *lease.Policy, old []lease.PolicyGroup, kept []lease.Rule, fo
 			}
 		}
 		for n, r := range asWritten {
-			if r.Who.Type >= lease.SubjectGroup && (r.Who.Name == name || foldCase && strings.EqualFold(r.Who.Name, name)) {
+			if r.Who.Type == g.SubjectType() && (r.Who.Name == name || foldCase && strings.EqualFold(r.Who.Name, name)) {
 				p.Rules[n].Who.Name = g.Name
 			}
 		}

@@ -47,8 +47,8 @@ func checkFeature(s string) error {
 		return checkName(s)
 	}
 	for i := range len(s) {
-		if !isWord(s[i]) && (i == 0 || strings.IndexByte("-./:#", s[i]) < 0) {
-			return fmt.Errorf("%.40q is not a valid name: start with a letter, digit or \"_\"; later characters may also be - . / : #", s)
+		if !isWord(s[i]) && (i == 0 || strings.IndexByte("-./:#+", s[i]) < 0) {
+			return fmt.Errorf("%.40q is not a valid name: start with a letter, digit or \"_\"; later characters may also be - . / : # +", s)
 		}
 	}
 	return nil

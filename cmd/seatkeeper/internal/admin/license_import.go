@@ -2,8 +2,10 @@ package admin
 
 import (
 	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -38,7 +40,9 @@ The document is written to stdout or --out, and the import report to stderr or
 --account. With -o json or -o yaml, stdout gets both as one object.
 
 Each vendor gets its own document. If the files contain several vendors, select
-one with --vendor, or write all documents to a directory with --out DIR/.`,
+one with --vendor, or write all documents to a directory with --out DIR/. If a
+vendor's lines are too large for one license, they are split into several
+documents, which also needs --out DIR/.`,
 		Example: `  seatkeeper license import license.dat --id site-4711 --tz +01:00 --out site.txt
   seatkeeper license sign site.txt --key acme.signer.key --out site.lic
   seatkeeper license apply site.lic`,
@@ -168,24 +172,42 @@ func writeDocuments(a *cli.App, m *license.Import, f importFlags) error {
 	for _, d := range m.Documents {
 		vendors = append(vendors, d.Vendor)
 	}
+	vendors = slices.Compact(vendors)
 	folder := strings.HasSuffix(f.out, "/") || strings.HasSuffix(f.out, string(os.PathSeparator))
 	switch {
 	case len(vendors) == 0:
 		return fmt.Errorf("no line of vendor %q could be imported", f.vendor)
 	case folder:
-		for _, d := range m.Documents {
-			if err := files.WriteNew(filepath.Join(f.out, d.Licence.ID+".txt"), string(d.Text), 0o644); err != nil {
-				return err
-			}
-		}
-		return nil
+		return writeToDirectory(a, m.Documents, f.out)
 	case len(vendors) > 1:
 		return fmt.Errorf("the files contain %d vendors (%s), and each needs its own document: add --vendor NAME or --out DIR/", len(vendors), strings.Join(vendors, ", "))
+	case len(m.Documents) > 1:
+		return fmt.Errorf("the lines of vendor %s are too large for one license, and need %d documents: add --out DIR/", vendors[0], len(m.Documents))
 	case f.out == "" || f.out == "-":
 		_, err := a.Stdout.Write(m.Documents[0].Text)
 		return err
 	}
 	return files.WriteNew(f.out, string(m.Documents[0].Text), 0o644)
+}
+
+func writeToDirectory(a *cli.App, documents []license.Document, dir string) error {
+	if err := os.MkdirAll(dir, 0o755); err != nil {
+		return err
+	}
+	names := map[string][]string{} // by vendor
+	for _, d := range documents {
+		name := d.Licence.ID + ".txt"
+		if err := files.WriteNew(filepath.Join(dir, name), string(d.Text), 0o644); err != nil {
+			return err
+		}
+		names[d.Vendor] = append(names[d.Vendor], name)
+	}
+	for _, vendor := range slices.Sorted(maps.Keys(names)) {
+		if parts := names[vendor]; len(parts) > 1 {
+			fmt.Fprintf(a.Stderr, "the lines of vendor %s are too large for one license; sign and apply all of these documents, in this order: %s\n", vendor, strings.Join(parts, ", "))
+		}
+	}
+	return nil
 }
 
 // importAnswer is the JSON output of "license import".

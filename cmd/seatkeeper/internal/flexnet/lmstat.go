@@ -212,6 +212,10 @@ func (r lmReport) covers(other lmReport) bool {
 // writeReports prints the reports. writeReports returns an error only if no license server system has the requested
 // data.
 func (u *lmutil) writeReports(ctx context.Context, reports []lmReport, f *lmstatFlags) error {
+	vendorFirst, err := u.vendorFirst()
+	if err != nil {
+		return err
+	}
 	lmHeading(u.stdout, u.now())
 	var failure error
 	var served []*lmSystem
@@ -240,7 +244,7 @@ func (u *lmutil) writeReports(ctx context.Context, reports []lmReport, f *lmstat
 		return failure
 	}
 	if f.licences {
-		writeLicences(u.stdout, licences)
+		writeLicences(u.stdout, licences, vendorFirst)
 	}
 	switch {
 	case f.wantsStatus() && len(served) == 0:
@@ -253,6 +257,20 @@ func (u *lmutil) writeReports(ctx context.Context, reports []lmReport, f *lmstat
 		return u.noSuch(view.Feature, lmNoFeature)
 	}
 	return nil
+}
+
+// vendorFirst reports whether lmstat -i prints the vendor before the expiry. The setting is an environment variable,
+// because the tools that need it run lmstat with fixed flags.
+func (u *lmutil) vendorFirst() (bool, error) {
+	const name = "SEATKEEPER_LMSTAT_COLUMNS"
+	switch value, _ := u.LookupEnv(name); value {
+	case "", "expires-first":
+		return false, nil
+	case "vendor-first":
+		return true, nil
+	default:
+		return false, cli.Exitf(cli.ExitConfig, "%s is %.40q: use expires-first or vendor-first", name, value)
+	}
 }
 
 // noSuch prints an error for a requested vendor or feature that does not exist.

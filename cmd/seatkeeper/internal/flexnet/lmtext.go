@@ -299,19 +299,30 @@ type lmLicence struct {
 	Expiry                   string
 }
 
-// writeLicences prints the output of lmstat -i, which lists the licensed seats without their usage.
-func writeLicences(w io.Writer, list []lmLicence) {
+// writeLicences prints the output of lmstat -i, which lists the licensed seats without their usage. Newer
+// versions of FlexNet print the vendor before the expiry, and some tools can read only one of the two layouts.
+func writeLicences(w io.Writer, list []lmLicence, vendorFirst bool) {
 	fmt.Fprint(w, `
 NOTE: lmstat -i does not give information from the server,
       but only reads the license file.  For this reason,
       lmstat -a is recommended instead.
 
-Feature                         Version     #licenses    Expires      Vendor
-_______                         _________   _________    __________   ______
 `)
-	for _, l := range list {
+	row := func(feature, version, count, expiry, vendor string) {
 		// The explicit spaces keep the columns apart even when a value overflows its width.
-		fmt.Fprintf(w, "%-31s %-11s %-12d %-12s %s\n", l.Feature, l.Version, l.Count, l.Expiry, l.Vendor)
+		if vendorFirst {
+			fmt.Fprintf(w, "%-31s %-11s %-12s %-13s %s\n", feature, version, count, vendor, expiry)
+		} else {
+			fmt.Fprintf(w, "%-31s %-11s %-12s %-12s %s\n", feature, version, count, expiry, vendor)
+		}
+	}
+	row("Feature", "Version", "#licenses", "Expires", "Vendor")
+	row("_______", "_________", "_________", "__________", "______")
+	for _, l := range list {
+		if vendorFirst && l.Expiry == lmNever {
+			l.Expiry = "permanent(no expiration date)"
+		}
+		row(l.Feature, l.Version, strconv.Itoa(l.Count), l.Expiry, l.Vendor)
 	}
 }
 

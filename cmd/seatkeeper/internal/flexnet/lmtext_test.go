@@ -100,7 +100,7 @@ func TestLmstatTextIsThatOfTheFormat(t *testing.T) {
 	writeLicences(&out, []lmLicence{
 		{"cad", "2026.0", "acme", 10, "31-dec-2027"}, {"mesh", "1.0", "acme", 1, lmNever},
 		{"a_feature_name_longer_than_its_column", "1.0", "acme", 0, lmNever},
-	})
+	}, false)
 	golden(t, "lmstat-i.golden", out.String())
 }
 
