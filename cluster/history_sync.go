@@ -22,7 +22,7 @@ const (
 	historyRetry   = 5 * time.Second
 	historyRecheck = 30 * time.Minute
 	// maxHistoryRequest limits a request, which contains at most one inventory.
-	maxHistoryRequest = 4 << 20
+	maxHistoryRequest = 32 << 20
 )
 
 // historyRequest asks a peer for a part of its history, or else for its inventory. Requests and responses are

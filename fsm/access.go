@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -51,7 +52,11 @@ func (f *FSM) storeTokens(table *access.Table, refusal *lease.Refusal) lease.Rep
 func toAccess(cmd lease.Command) *logv1.Command {
 	switch c := cmd.(type) {
 	case CreateToken:
-		return &logv1.Command{Kind: &logv1.Command_CreateToken{CreateToken: &logv1.CreateToken{Token: toToken(&c.Token), First: c.First, ResetAdmin: c.Reset, By: c.By}}}
+		x := &logv1.CreateToken{Token: toToken(&c.Token), First: c.First, ResetAdmin: c.Reset, By: c.By}
+		if c.Token.Role == access.Mirror { // earlier builds would refuse the role
+			return &logv1.Command{Kind: &logv1.Command_CreateTokenV5{CreateTokenV5: x}}
+		}
+		return &logv1.Command{Kind: &logv1.Command_CreateToken{CreateToken: x}}
 	case RevokeToken:
 		return &logv1.Command{Kind: &logv1.Command_RevokeToken{RevokeToken: &logv1.RevokeToken{Id: c.ID, By: c.By}}}
 	}
@@ -61,8 +66,9 @@ func toAccess(cmd lease.Command) *logv1.Command {
 // fromAccess decodes an access token command. It returns nil for other commands.
 func fromAccess(pb *logv1.Command) lease.Command {
 	switch k := pb.GetKind().(type) {
-	case *logv1.Command_CreateToken:
-		return CreateToken{Token: fromToken(k.CreateToken.GetToken()), First: k.CreateToken.GetFirst(), Reset: k.CreateToken.GetResetAdmin(), By: k.CreateToken.GetBy()}
+	case *logv1.Command_CreateToken, *logv1.Command_CreateTokenV5:
+		x := cmp.Or(pb.GetCreateToken(), pb.GetCreateTokenV5())
+		return CreateToken{Token: fromToken(x.GetToken()), First: x.GetFirst(), Reset: x.GetResetAdmin(), By: x.GetBy()}
 	case *logv1.Command_RevokeToken:
 		return RevokeToken{ID: k.RevokeToken.GetId(), By: k.RevokeToken.GetBy()}
 	}

@@ -78,6 +78,7 @@ type AuditCommand struct {
 	Note string `json:"note,omitempty"`
 	// Prices lists the changes of a set_prices command.
 	Prices []AuditPrice `json:"prices,omitempty"`
+	Mirror *AuditMirror `json:"mirror,omitempty"`
 	// Access is the ID of an access token that was created or revoked. For a new token, the role follows the ID.
 	Access string `json:"access,omitempty"`
 	// LogVersion is the new log version set by a raise_version command.
@@ -321,6 +322,8 @@ func auditCommand(cmd lease.Command) AuditCommand {
 		return AuditCommand{Kind: "remove_licence", Tenant: c.Tenant, Licence: &AuditLicence{ID: c.ID, Tenant: c.Tenant, Vendor: c.Vendor}, By: c.By}
 	case lease.SetNote:
 		return AuditCommand{Kind: "set_note", Tenant: c.Tenant, Note: c.Key, ForNS: int64(c.Keep), By: c.Author}
+	case lease.ClaimMirror, lease.UpdateMirror, lease.RemoveMirror, lease.ReserveForMirror:
+		return auditMirror(c)
 	case lease.SetPrices:
 		return auditPrices(c)
 	case lease.SetClusterKey:

@@ -12,6 +12,7 @@ import (
 
 	logv1 "github.com/seatkeeper/seatkeeper/fsm/proto/seatkeeper/log/v1"
 	"github.com/seatkeeper/seatkeeper/lease"
+	"github.com/seatkeeper/seatkeeper/lease/access"
 )
 
 // KeepEvents is how many ended waits the ring holds.
@@ -56,6 +57,7 @@ func EveryCommand() []lease.Command {
 		&lease.Borrow{}, &lease.RenewBorrow{}, &lease.ReturnEarly{}, &lease.RevokeBorrow{}, &lease.RotateBorrowKey{}, &lease.SetClusterKey{},
 		&lease.Leave{}, &lease.Dequeue{}, &lease.MakeBooking{}, &lease.HoldBooking{}, &lease.CancelBooking{}, &lease.ExpireBooking{},
 		&CreateToken{}, &RevokeToken{}, &RaiseVersion{}, &lease.SetNote{}, &lease.CancelWaiter{}, &lease.LiftFence{}, &lease.SetPrices{},
+		&lease.ClaimMirror{}, &lease.UpdateMirror{}, &lease.RemoveMirror{}, &lease.ReserveForMirror{},
 	} {
 		v := reflect.ValueOf(c).Elem()
 		Fill(v, &n)
@@ -70,6 +72,12 @@ func EveryCommand() []lease.Command {
 				e.MaxLeaseTime, e.NoBorrowReclaim = 0, false
 			}
 			out = append(out, *install)
+		}
+		if create, ok := c.(*CreateToken); ok { // once with a role of log version 5, and once with an older one
+			create.Token.Role = access.Mirror
+			out[len(out)-1] = *create
+			create.Token.Role = access.Client
+			out = append(out, *create)
 		}
 		switch c.(type) {
 		case *lease.InstallLicence, *lease.RemoveLicence, *lease.ApplyPolicy: // and as before AuthorsVersion

@@ -194,7 +194,7 @@ func setAll(m protoreflect.Message, fd protoreflect.FieldDescriptor, n *int64, d
 			return protoreflect.ValueOfBool(true)
 		case protoreflect.Uint32Kind:
 			return protoreflect.ValueOfUint32(uint32(*n))
-		case protoreflect.Uint64Kind:
+		case protoreflect.Uint64Kind, protoreflect.Fixed64Kind:
 			return protoreflect.ValueOfUint64(uint64(*n))
 		}
 		return protoreflect.ValueOfInt64(*n) // int64 and sint64

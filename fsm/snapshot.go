@@ -141,6 +141,7 @@ func writeSnapshot(out io.Writer, st Status, f *lease.Frozen, staged stage, toke
 	for _, p := range f.Prices() {
 		w.put(priceRecord(p))
 	}
+	writeMirrors(w, f)
 	f.Pools(func(slot uint32, p *lease.PoolRecord) bool { return writePool(w, slot, p) })
 	var session sessionMessage
 	var group groupMessage

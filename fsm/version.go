@@ -61,6 +61,11 @@ var since = map[protowire.Number]uint32{
 	151: 5, // cancel_waiter
 	152: 5, // lift_fence
 	153: 5, // set_prices
+	154: 5, // claim_mirror
+	155: 5, // update_mirror
+	156: 5, // remove_mirror
+	157: 5, // reserve_for_mirror
+	158: 5, // create_token_v5
 }
 
 // Needs returns the log version that a cluster must have before the command may be proposed. If the command is missing

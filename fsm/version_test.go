@@ -15,6 +15,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/fsm"
 	logv1 "github.com/seatkeeper/seatkeeper/fsm/proto/seatkeeper/log/v1"
 	"github.com/seatkeeper/seatkeeper/lease"
+	"github.com/seatkeeper/seatkeeper/lease/access"
 )
 
 // Who adds a command says from which log version on it may be proposed.
@@ -58,8 +59,12 @@ func TestEveryKindOfCommandSaysWhatItNeeds(t *testing.T) {
 			}
 		}
 		switch c := cmd.(type) {
-		case lease.CancelWaiter, lease.LiftFence, lease.SetPrices:
+		case lease.CancelWaiter, lease.LiftFence, lease.SetPrices, lease.ClaimMirror, lease.UpdateMirror, lease.RemoveMirror, lease.ReserveForMirror:
 			want = 5
+		case fsm.CreateToken:
+			if c.Token.Role == access.Mirror {
+				want = 5
+			}
 		case lease.InstallLicence:
 			if c.Licence.Entitlements[0].MaxLeaseTime != 0 {
 				want = 5

@@ -60,5 +60,5 @@ func (b *Book) Raised(tenant string) (out []Alarm) {
 		out = append(out, Alarm{AlarmRevoked, fmt.Sprintf("%s/%s/%d", o.Tenant, o.Feature, o.ID),
 			fmt.Sprintf("feature %s: borrowed lease %d was reclaimed early, so %s may be in use twice until %s", o.Feature, o.ID, seatsText(o.Count), o.Until.Time().Format(time.DateTime))})
 	}
-	return out
+	return append(out, b.mirrorAlarms(tenant)...)
 }

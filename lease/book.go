@@ -50,6 +50,7 @@ type Book struct {
 	serials                                         map[vendorSerial]*Licence
 	queue                                           queueState
 	booking                                         bookingState
+	external                                        externalIndex
 	offers                                          int // leases granted from the queue but not yet accepted
 	// nextDate is the next date on which an entitlement of any tenant starts or ends, or 0 if there is none.
 	nextDate Calendar
@@ -95,6 +96,8 @@ type poolState struct {
 	// the next two fields are 0. See holdBack.
 	siblings       *siblings
 	over, heldBack int
+	// mirrored is nil unless the seats belong to a third-party license server.
+	mirrored *mirrorGroup
 }
 
 // licensed reports whether an installed license has a line for the pool, whether or not it is currently valid.
@@ -189,6 +192,14 @@ func (b *Book) dispatch(index uint64, cmd Command) Reply {
 		return b.setNote(c)
 	case SetPrices:
 		return b.setPrices(c)
+	case ClaimMirror:
+		return b.claimMirror(index, c)
+	case UpdateMirror:
+		return b.updateMirror(index, c)
+	case RemoveMirror:
+		return b.removeMirror(c)
+	case ReserveForMirror:
+		return b.reserveForMirror(c)
 	case SetClusterKey:
 		b.offerClusterKey(c.Seed)
 		return Reply{}
@@ -286,6 +297,7 @@ func (b *Book) reindex() error {
 	b.indexReclaimed()
 	b.reindexQueue()
 	b.reindexBookings()
+	b.reindexExternal()
 	toServe := b.toServe // rebuilding the indexes must not cause waiting requests to be retried
 	b.recount()
 	b.compilePolicies()

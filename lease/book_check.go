@@ -44,7 +44,7 @@ func (b *Book) checkIndexes() (err error) {
 }
 
 func (b *Book) checkRules() error {
-	for _, check := range []func() error{b.checkLeases, b.checkGroups, b.checkPools, b.checkHeldBack, b.checkSessions, b.checkPins, b.checkDraws, b.checkPinned, b.checkQueue, b.checkBookings, b.checkPolicies, b.checkTenants} {
+	for _, check := range []func() error{b.checkLeases, b.checkGroups, b.checkPools, b.checkHeldBack, b.checkSessions, b.checkPins, b.checkDraws, b.checkPinned, b.checkQueue, b.checkBookings, b.checkExternal, b.checkPolicies, b.checkTenants} {
 		if err := check(); err != nil {
 			return err
 		}

@@ -90,7 +90,7 @@ func (l *Loader) Finish() (*Book, error) {
 }
 
 func (l *Loader) checkRecords() {
-	for _, check := range []func(){l.checkPools, l.checkSessions, l.checkGroups, l.checkLeases, l.checkLicences, l.checkDraws, l.checkQueue, l.checkBookings} {
+	for _, check := range []func(){l.checkPools, l.checkSessions, l.checkGroups, l.checkLeases, l.checkLicences, l.checkDraws, l.checkQueue, l.checkBookings, l.checkExternal} {
 		if l.err == nil {
 			check()
 		}

@@ -175,6 +175,10 @@ type tables struct {
 	policies []*Policy
 	// prices is sorted by tenant, vendor, feature and version. Every change replaces the slice.
 	prices []*Price
+	// mirrors is sorted by tenant and name. Every change replaces the slice.
+	mirrors         []*MirrorRecord
+	externalPools   table.Rows[*ExternalPoolRecord]
+	externalHolders table.Rows[*ExternalHolderRecord]
 	// notes is sorted by tenant and key. Every change replaces the slice.
 	notes             []*NoteRecord
 	requestedVersions table.Rows[unique.Handle[string]] // by lease slot

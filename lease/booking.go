@@ -307,6 +307,7 @@ func (b *Book) cancelBooking(c CancelBooking) Reply {
 		return Reply{Refusal: unknownBooking(c.ID)}
 	}
 	x := b.showBooking(slot)
+	b.endJobLeases(b.bookingAt(slot).Number)
 	b.endBooking(slot)
 	return Reply{Booking: &x}
 }

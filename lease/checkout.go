@@ -199,7 +199,7 @@ func (b *Book) sameItems(session uint32, items []Item) bool {
 		if slot := b.findLease(ref.ID); slot != 0 {
 			p := b.pools.At(b.poolAt(slot))
 			matches = func(it Item) bool {
-				return it.Feature == p.Feature && it.Count == int(b.leases.At(slot).Count) && CompareVersions(p.Version, it.Version) >= 0
+				return it.Feature == p.Feature && it.Count == int(b.leases.At(slot).Count) && p.covers(it.Version)
 			}
 		} else if at := slices.IndexFunc(lost, func(x Lost) bool { return x.ID == ref.ID }); at >= 0 {
 			matches = func(it Item) bool { return it.Feature == lost[at].Feature }

@@ -55,6 +55,7 @@ func (b *Book) recordDenial(req *request, item Item, refusal *Refusal) {
 		Kind: Denied, At: b.Now(), Date: b.Calendar(), Tenant: req.Tenant, Session: req.Session.ID, Principal: req.who.Principal,
 		Feature: item.Feature, Version: item.Version, Count: item.Count, Vendor: b.vendorOf(req.Tenant, item.Feature),
 		Reason: refusal.Reason, Final: refusal.Final, InstanceID: req.InstanceID, Wait: min(req.Wait, MaxWait), Payment: b.lackingPayment(req.Tenant, item),
+		External: b.sourceOfFeature(req.Tenant, item.Feature),
 	})
 }
 

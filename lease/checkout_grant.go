@@ -61,6 +61,7 @@ func (b *Book) grant(index uint64, session uint32, who matched, p *plan, wait ti
 	b.extendSpan(s, b.profileOf(slot))
 	b.dueLeases.Push(p.pool, slot, b.leaseDue(slot))
 	b.liveLeases++
+	b.postMirrored(p.pool, who.Principal, p.item.Count)
 	if len(b.crowds.of) > 0 {
 		b.reindexGroup(b.groupOf(slot))
 	}
@@ -149,6 +150,7 @@ func (b *Book) leaseEvent(k EventKind, slot uint32) Event {
 		Kind: k, At: b.Now(), Date: b.Calendar(), Start: l.Granted, StartDate: l.Since,
 		Lease: Ref{l.id(slot), l.Token}, Tenant: p.Tenant, Feature: p.Feature, Version: p.Version,
 		Count: int(l.Count), Session: s.ID, Principal: b.principalOf(l.Session), Vendor: p.Vendor, Charge: l.Group,
+		External: b.sourceOf(b.groups.At(l.Group).Pool),
 	}
 }
 
@@ -186,6 +188,9 @@ func (b *Book) showLease(slot uint32) Lease {
 	if pin := b.pinAt(slot); pin != nil {
 		x.State, x.Deadline, x.Until = b.stateOf(slot), pin.End, pin.Until
 		x.Remaining, x.Grace = max(0, pin.End.Sub(b.Now())), 0
+	}
+	if b.isExternal(slot) {
+		b.showExternalLease(slot, &x)
 	}
 	return x
 }

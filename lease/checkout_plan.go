@@ -41,6 +41,9 @@ func (b *Book) planCheckout(req *request, buffer []plan) ([]plan, *Refusal) {
 	if _, r := b.bookingOf(req); r != nil {
 		return nil, r
 	}
+	if r := b.refuseMirrorProject(req); r != nil {
+		return nil, r
+	}
 	plans := slices.Grow(buffer[:0], len(req.Items))
 	fresh := 0
 	for _, it := range req.Items {
@@ -252,7 +255,7 @@ func (b *Book) heldBy(s *sessionRow, it Item) (held uint32) {
 	}
 	b.eachLeaseOf(s, func(slot uint32, l *leaseRow) {
 		p := b.pools.At(b.groups.At(l.Group).Pool)
-		if held == 0 && b.stillHeld(slot) && p.Feature == it.Feature && CompareVersions(p.Version, it.Version) >= 0 {
+		if held == 0 && b.stillHeld(slot) && p.Feature == it.Feature && p.covers(it.Version) {
 			held = slot
 		}
 	})
@@ -271,7 +274,7 @@ func (b *Book) fittingPools(tenant string, it Item) ([]uint32, *Refusal) {
 		if !st.licensed() || b.pools.At(i).Suite {
 			continue // suite seats cannot be checked out directly, and an unlicensed pool only tracks old leases
 		}
-		if v := b.pools.At(i).Version; CompareVersions(v, it.Version) < 0 {
+		if v, known := b.versionLimit(i); known && CompareVersions(v, it.Version) < 0 {
 			highest = v
 			continue
 		}

@@ -63,7 +63,7 @@ func (b *Book) SetLogVersion(v uint32) error {
 	if v == b.LogVersion {
 		return nil
 	}
-	named := b.corrects(handleSequence)
+	named, migrated := b.corrects(handleSequence), b.corrects(ExternalPoolsVersion)
 	if b.LogVersion = v; !named && b.corrects(handleSequence) {
 		b.assignAllHandles()
 	}
@@ -73,6 +73,9 @@ func (b *Book) SetLogVersion(v uint32) error {
 	if b.legacy() {
 		b.markAllForService()
 		return nil
+	}
+	if !migrated {
+		b.migrateMirrors()
 	}
 	b.rebook() // older rules may have left bookings in pools without a license
 	b.rebuildWaitlists()

@@ -19,13 +19,14 @@
 //   - A queue entry ([Place]) is a request that waits for seats. It has a claim on the waitlist of each pool
 //     that could serve it.
 //   - A booking holds seats for a job that a scheduler is about to start.
+//   - A mirror reports the seats of a third-party license server, which the ledger stores as external pools.
 //   - A slot is the index of a row in one of the ledger's tables. Slot 0 means "none".
 //
 // # Files
 //
 // File names begin with their subject: book (the tables, and how they are loaded and checked), checkout,
 // session, release, seats (free, oversold, lingering, pinned and reclaimed seats), share, draw, queue, booking,
-// borrow, licence, policy, query, restore and fence. Start with checkout.go and admission.go. The legacy_*.go
+// borrow, licence, policy, external (mirrors), query, restore and fence. Start with checkout.go and admission.go. The legacy_*.go
 // files hold the rules of log versions 1 to 4.
 //
 // # Determinism

@@ -66,14 +66,15 @@ type Event struct {
 	Wait time.Duration
 	// Capped is true in a Dequeued event if the request was waiting for a limit in the policy, and not for free seats.
 	Capped bool
+	// External is set if the seats belong to a third-party license server, whoever granted them. If only the server's
+	// report shows the checkout, InstanceID is MirrorProjectPrefix and the mirror's name.
+	External ExternalSource
 	// The remaining fields are facts for the usage history. They are not set in Granted events.
 	//
 	// Licence is the ID of the license that provides the seats. Shareable is true if other leases can share the seats.
 	// Overdraft is true if one of the seats is beyond the licensed number.
 	Licence              string
 	Shareable, Overdraft bool
-	// External is set if the seats belong to a third-party license server, whoever granted them.
-	External ExternalSource
 	// Payment is what the lease costs. For a request that was denied or had to wait, it is set only if the license tokens
 	// or suite seats were the limit.
 	Payment Payment

@@ -210,18 +210,6 @@ func TestSurplusReservationsAreRefused(t *testing.T) {
 	w.tooLarge("257 reservations", install("default", "P", packageLines(1, 1)...))
 }
 
-func TestAMirrorClosesAPoolThatHasTheMostReservations(t *testing.T) {
-	closed := rule(lease.RuleReserve, "cad", lease.Subject{Type: lease.SubjectProject, Name: "mirror:old"}, 1000)
-	for _, n := range []int{256, 300} { // 300 were possible before log version 5
-		w, site := newWorld(t, feature("cad", 1000)), rulesPerUser(lease.RuleReserve, "cad", n)
-		w.equal("older rules", w.SetLogVersion(4), error(nil))
-		w.must(policyFor("default", site...))
-		w.equal("latest rules", w.SetLogVersion(lease.LatestLogVersion), error(nil))
-		w.must(policyFor("default", append(site, closed)...))
-		w.refused(lease.ReservedForOthers, request("default", 1, "ann", seatOf("cad")))
-	}
-}
-
 func TestPolicyCheckWarnsThatAReservationDoesNotKeepItsPayer(t *testing.T) {
 	render, suite := feature("render", 10), packageLines(1, 2)[0]
 	render.Draw, suite.Package.Suite = lease.Draw{Of: "units", Cost: 5, Per: 1}, true

@@ -14,6 +14,8 @@ type PoolKey struct {
 	Profile                          Profile
 	Share                            ShareRule
 	Terms
+	// Source is set if the pool was created for an external pool.
+	Source ExternalSource
 }
 
 // poolKey returns the key of the pool that an entitlement's seats belong to.
@@ -27,7 +29,7 @@ func (k *PoolKey) feature() featureKey { return featureKey{k.Tenant, k.Feature} 
 // leaves newer seats for requests that need them. Within a version, seats that cost nothing come first, which saves
 // license tokens and suite seats for other features. Different pools never compare as equal.
 func (k *PoolKey) compare(o *PoolKey) int {
-	return cmp.Or(k.compareWithoutSuite(o), compareBool(k.Suite, o.Suite))
+	return cmp.Or(k.compareWithoutSuite(o), compareBool(k.Suite, o.Suite), cmp.Compare(k.Source.Mirror, o.Source.Mirror), cmp.Compare(k.Source.Server, o.Source.Server))
 }
 
 func (k *PoolKey) compareWithoutSuite(o *PoolKey) int {

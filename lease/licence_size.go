@@ -2,7 +2,6 @@ package lease
 
 import (
 	"slices"
-	"strings"
 )
 
 // Limits on the total size of licenses and policies. The lines of a file, the components of a package and the rules of
@@ -19,27 +18,6 @@ const (
 	// packages. A line counts once for each rule. Rules for all features are compiled only once, so they do not count.
 	MaxPolicyReach = 1_000_000
 )
-
-// MirrorProjectPrefix starts the project name in every reservation that a mirror makes.
-const MirrorProjectPrefix = "mirror:"
-
-func (r *Rule) ofMirror() bool {
-	return r.Kind == RuleReserve && r.Who.Type == SubjectProject && strings.HasPrefix(r.Who.Name, MirrorProjectPrefix)
-}
-
-// reservationCount counts the reservations of one feature.
-type reservationCount struct{ site, mirrors int }
-
-// add counts a reservation and reports whether the count is still within its limit. Before log version 5,
-// mirrors have no separate limit.
-func (n *reservationCount) add(r *Rule, legacy bool) bool {
-	if r.ofMirror() && !legacy {
-		n.mirrors++
-		return n.mirrors <= MaxMirrorReservations
-	}
-	n.site++
-	return n.site <= MaxReservations
-}
 
 func (e *Entitlement) expandedLines() int {
 	if e.Package.Suite {
@@ -64,25 +42,18 @@ func (x *Licence) ExpandedLines() int { return countLines(x) }
 // policySize measures how many license lines and reservations a policy involves with a given set of licenses.
 type policySize struct {
 	reach int
-	// most holds the highest reservation counts of any feature. siteFeature is the feature with the most reservations
-	// from the site's rules, and mirrorFeature is the feature with the most from mirrors. Ties go to the first name in
-	// sorted order.
-	most                       reservationCount
-	siteFeature, mirrorFeature string
+	// most is the highest number of reservations of any feature, and feature is the first feature that has that many.
+	most    int
+	feature string
 }
 
 func sizeOfPolicy(p *Policy, licences []*Licence) (size policySize) {
-	rules, reserved := map[string]int{}, map[string]reservationCount{}
+	rules, reserved := map[string]int{}, map[string]int{}
 	for i := range p.Rules {
 		r := &p.Rules[i]
 		name := selectorOf(r.Feature).name
-		if !r.ofMirror() {
-			rules[name]++
-		}
-		if r.Kind == RuleReserve {
-			n := reserved[name]
-			n.add(r, false)
-			reserved[name] = n
+		if rules[name]++; r.Kind == RuleReserve {
+			reserved[name]++
 		}
 	}
 	for _, x := range licences {
@@ -94,24 +65,20 @@ func sizeOfPolicy(p *Policy, licences []*Licence) (size policySize) {
 			}
 		}
 	}
-	packages := packagesIn(licences, func(name string) bool { return reserved[name] != reservationCount{} })
-	total := map[string]reservationCount{}
+	packages := packagesIn(licences, func(name string) bool { return reserved[name] > 0 })
+	total := map[string]int{}
 	for name, n := range reserved {
 		features := []string{name}
 		if pkg := packages[name]; pkg != nil {
 			features = pkg.outsideSuites
 		}
 		for _, feature := range features {
-			sum := total[feature]
-			total[feature] = reservationCount{sum.site + n.site, sum.mirrors + n.mirrors}
+			total[feature] += n
 		}
 	}
 	for feature, n := range total {
-		if n.site > size.most.site || n.site == size.most.site && feature < size.siteFeature {
-			size.most.site, size.siteFeature = n.site, feature
-		}
-		if n.mirrors > size.most.mirrors || n.mirrors == size.most.mirrors && feature < size.mirrorFeature {
-			size.most.mirrors, size.mirrorFeature = n.mirrors, feature
+		if n > size.most || n == size.most && feature < size.feature {
+			size.most, size.feature = n, feature
 		}
 	}
 	return size
@@ -124,29 +91,15 @@ func (s policySize) refuse(tolerated policySize, legacy bool) *Refusal {
 	case s.reach > max(MaxPolicyReach, tolerated.reach):
 		return refuse(Invalid, "the rules of the policy would apply to %d license entries in total, counting each component of a package; the limit is %d, so combine rules by using groups", s.reach, MaxPolicyReach)
 	case legacy:
-	case s.most.site > max(MaxReservations, tolerated.most.site):
-		return refuse(Invalid, "feature %s would have %d reservations, including those of its packages; the limit is %d, so reserve seats for groups instead", s.siteFeature, s.most.site, MaxReservations)
-	case s.most.mirrors > max(MaxMirrorReservations, tolerated.most.mirrors):
-		return refuse(Invalid, "feature %s would have reservations from %d mirrors; the limit is %d, so remove a mirror", s.mirrorFeature, s.most.mirrors, MaxMirrorReservations)
+	case s.most > max(MaxReservations, tolerated.most):
+		return refuse(Invalid, "feature %s would have %d reservations, including those of its packages; the limit is %d, so reserve seats for groups instead", s.feature, s.most, MaxReservations)
 	}
 	return nil
 }
 
-// checkPolicySize refuses a policy that is too large for its tenant's licenses. A policy from an earlier release may
-// already exceed the limits. Mirrors must still be able to update their reservations in that policy, so their changes
-// are accepted.
+// checkPolicySize refuses a policy that is too large for its tenant's licenses.
 func (t *tables) checkPolicySize(p *Policy) *Refusal {
-	legacy := t.LogVersion < oneAdmissionPath
-	size := sizeOfPolicy(p, t.licencesOf(p.Tenant))
-	refusal := size.refuse(policySize{}, legacy)
-	if at, found := t.findPolicy(p.Tenant); refusal != nil && found && slices.Equal(siteRules(p), siteRules(t.policies[at])) {
-		return size.refuse(sizeOfPolicy(t.policies[at], t.licencesOf(p.Tenant)), legacy)
-	}
-	return refusal
-}
-
-func siteRules(p *Policy) []Rule {
-	return slices.DeleteFunc(slices.Clone(p.Rules), func(r Rule) bool { return r.ofMirror() })
+	return sizeOfPolicy(p, t.licencesOf(p.Tenant)).refuse(policySize{}, t.LogVersion < oneAdmissionPath)
 }
 
 // checkLicenceSize refuses a license that is too large, alone or with the other licenses and the policy of its tenant.

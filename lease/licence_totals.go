@@ -83,10 +83,7 @@ func earlierDate(x, y Calendar) Calendar {
 
 // recountTenant recomputes a tenant's seat totals and the parts of its compiled policy that depend on them.
 func (b *Book) recountTenant(tenant string) {
-	if b.recounted == nil {
-		b.recounted = map[string]bool{}
-	}
-	b.recounted[tenant] = true
+	b.noteRecounted(tenant)
 	b.countTotals(tenant)
 	if t := b.compiled.tenants[tenant]; t != nil && b.rulesDependOnLines(t) {
 		b.compilePolicy(t.policy)
@@ -145,6 +142,9 @@ func (b *Book) countTotals(tenant string) {
 		b.boundByPayers(i)
 	}
 	b.countEnds(terms)
+	for _, i := range c.pools {
+		b.countExternalTotal(i)
+	}
 }
 
 func (st *poolState) add(e *Entitlement, pkg string, s Standing) {
@@ -228,7 +228,7 @@ func (b *Book) componentsOf(tenant, name string) string {
 func (b *Book) dropUnusedPools(tenant string) {
 	drop := map[uint32]bool{}
 	for _, i := range b.poolsOf(tenant) {
-		if b.state[i].licence == "" && b.pools.At(i).Charged == 0 {
+		if b.state[i].licence == "" && !b.state[i].valid && b.pools.At(i).Charged == 0 {
 			drop[i] = true
 		}
 	}

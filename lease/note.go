@@ -82,7 +82,9 @@ func (b *Book) setNote(c SetNote) Reply {
 		at, _ := slices.BinarySearchFunc(kept, c.Note, compareNotes)
 		kept = slices.Insert(kept, at, &NoteRecord{c.Note, b.Now().Add(c.Keep)})
 	}
-	b.notes = kept
+	if b.notes = kept; b.corrects(ExternalPoolsVersion) {
+		b.followLegacyNote(c)
+	}
 	return Reply{}
 }
 

@@ -182,10 +182,6 @@ const (
 	// MaxReservations bounds the reservations of one feature, including those of its packages, because a
 	// checkout may have to go through all of them.
 	MaxReservations = 256
-	// MaxMirrorReservations bounds the additional reservations that mirrors make for one feature. These
-	// reservations are counted separately, so that a large site policy cannot prevent a mirror from
-	// reserving seats.
-	MaxMirrorReservations = 64
 	// MaxLinger bounds a policy's linger and minimum checkout times. A seat that stayed unavailable for more than a
 	// month would effectively be lost.
 	MaxLinger = 30 * 24 * time.Hour

@@ -48,6 +48,9 @@ func (b *Book) applyPolicy(c ApplyPolicy) Reply {
 		return Reply{Refusal: refuse(Overloaded, "the cluster has reached its limit of %d policies", MaxPolicies)}
 	}
 	if !b.legacy() {
+		if _, _, hidden := SplitHiddenRules(p); hidden { // the command was prepared just before the log version was raised
+			return Reply{Refusal: refuse(StaleRequest, "the policy was not applied, because group names that begin with %s are reserved", versionGroup)}
+		}
 		if r := b.checkPolicySize(&p); r != nil {
 			r.Message += "; nothing changed"
 			return Reply{Refusal: r}

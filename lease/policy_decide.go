@@ -42,6 +42,9 @@ func (b *Book) refuseReserved(pool uint32, who matched, n, booked, available int
 	if n > free || n <= free-others || others == 0 {
 		return nil
 	}
+	if kept := b.keptByMirror(pool); kept > 0 && (b.keptByPolicy(pool) == 0 || n > free-kept) {
+		return b.refuseMirrored(pool)
+	}
 	x := b.rulesOf(pool)
 	if available > 0 {
 		return refuse(ReservedForOthers, "feature %s: the request needs %s, but only %d %s available (%d reserved for others: %s); request fewer, or try again later",
@@ -59,7 +62,7 @@ type Reservation struct {
 
 // reserved returns the reservations that are holding free seats of a pool, in policy order.
 func (b *Book) reserved(pool uint32) (list []Reservation) {
-	left := b.keptByReservations(pool)
+	left := b.keptByPolicy(pool)
 	if left == 0 {
 		return nil
 	}

@@ -150,9 +150,9 @@ type explainer struct {
 	b       *Book
 	p       *Policy
 	t       *tenantRules
-	used    map[string]bool             // groups that a rule names
-	wanted  map[[3]string]int           // seats reserved by earlier rules, keyed by feature, selector and vendor
-	above   map[string]reservationCount // number of earlier reservations, by feature
+	used    map[string]bool   // groups that a rule names
+	wanted  map[[3]string]int // seats reserved by earlier rules, keyed by feature, selector and vendor
+	above   map[string]int    // number of earlier reservations, by feature
 	reached map[reachKey]reachList
 	held    map[ruleFeature]int // seats held by matching users; for a per-user or per-host rule, the most that one holds
 }
@@ -181,7 +181,7 @@ func (e *explainer) evaluateGroup(g *PolicyGroup) (Severity, string) {
 // count adds up, for each rule, the seats that matching users currently hold.
 func (e *explainer) count() {
 	e.t, e.held = e.b.compileTenant(e.p), map[ruleFeature]int{}
-	e.wanted, e.above, e.reached = map[[3]string]int{}, map[string]reservationCount{}, map[reachKey]reachList{}
+	e.wanted, e.above, e.reached = map[[3]string]int{}, map[string]int{}, map[reachKey]reachList{}
 	pools, shares, compiler := map[uint32]*poolRules{}, map[capKey]int{}, e.b.newPoolCompiler(e.t)
 	e.b.eachGroup(func(slot uint32, g *groupRow) bool {
 		p := e.b.pools.At(g.Pool)
@@ -316,9 +316,7 @@ func (e *explainer) evaluateFeature(i int, x reach, describe bool) (Severity, st
 	total, overdraft, charged := x.total, x.overdraft, x.charged
 	switch r.Kind {
 	case RuleReserve:
-		above := e.above[name]
-		counts := above.add(r, e.b.legacy())
-		if e.above[name] = above; !counts {
+		if e.above[name]++; e.above[name] > MaxReservations {
 			return FindingWarning, fmt.Sprintf("this rule is ignored, because %s already has the maximum of %d reservations; reserve seats for groups instead", name, MaxReservations)
 		}
 		seatsOf := [3]string{name, r.Feature, r.Vendor}

@@ -17,7 +17,7 @@ import (
 // seat counts.
 
 // class is a bit set of the reservations of one feature.
-type class [(MaxReservations + MaxMirrorReservations) / 64]uint64
+type class [MaxReservations / 64]uint64
 
 func (c *class) add(n int)      { c[n/64] |= 1 << (n % 64) }
 func (c *class) has(n int) bool { return c[n/64]>>(n%64)&1 != 0 }
@@ -360,7 +360,7 @@ func (b *Book) wantedByReservations(pool uint32) int {
 	if x.alike {
 		short := x.short
 		for _, i := range x.pools[:slices.Index(x.pools, pool)] {
-			short -= b.unbooked(i)
+			short -= b.reservable(i)
 		}
 		return max(0, short)
 	}
@@ -375,20 +375,37 @@ func (b *Book) wantedByReservations(pool uint32) int {
 func (b *Book) fillersBefore(x *poolRules, pool uint32) map[class]int {
 	seats := maps.Clone(x.held)
 	for _, i := range x.pools[:slices.Index(x.pools, pool)] {
-		seats[b.rulesOf(i).keeps] += b.unbooked(i)
+		seats[b.rulesOf(i).keeps] += b.reservable(i)
 	}
 	return seats
 }
 
-// keptByReservations returns how many free seats of a pool are held for reservations. The result can be less than the
-// reservations need, for example if other users took the seats before the policy was applied.
+// reservable returns the free seats of a pool that the policy's reservations can hold.
+func (b *Book) reservable(pool uint32) int { return b.unbooked(pool) - b.keptByMirror(pool) }
+
+// keptByPolicy returns how many free seats of a pool are held for the policy's reservations. The result can be less than
+// the reservations need, for example if other users took the seats before the policy was applied.
+func (b *Book) keptByPolicy(pool uint32) int {
+	wanted := b.wantedByReservations(pool)
+	if wanted == 0 {
+		return 0
+	}
+	return min(wanted, b.reservable(pool))
+}
+
+// keptByReservations returns how many free, unbooked seats of a pool are not available to everybody.
 func (b *Book) keptByReservations(pool uint32) int {
-	return min(b.wantedByReservations(pool), b.unbooked(pool))
+	return b.keptByMirror(pool) + b.keptByPolicy(pool)
 }
 
 // unreservedFor returns how many of n free seats a client may take. A client may take unreserved seats and the seats
 // that are reserved for that client.
 func (b *Book) unreservedFor(pool uint32, who matched, n int) int {
+	kept := min(n, b.keptByMirror(pool))
+	return b.ownExternal(pool, who.Principal, kept) + b.unreservedByPolicy(pool, who, n-kept)
+}
+
+func (b *Book) unreservedByPolicy(pool uint32, who matched, n int) int {
 	x := b.rulesOf(pool)
 	if x == nil || x.shortfall() == 0 {
 		return n
@@ -403,7 +420,7 @@ func (b *Book) unreservedFor(pool uint32, who matched, n int) int {
 	seats := maps.Clone(x.held)
 	for _, i := range x.pools {
 		if i != pool {
-			seats[b.rulesOf(i).keeps] += b.unbooked(i)
+			seats[b.rulesOf(i).keeps] += b.reservable(i)
 		}
 	}
 	mine := maps.Clone(seats)

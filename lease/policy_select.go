@@ -196,7 +196,7 @@ func (b *Book) indexReservations(t *tenantRules) {
 				own = append(own, i)
 			}
 		}
-		if own = b.countedReservations(t, own); len(own) == 0 {
+		if own = countedReservations(own); len(own) == 0 {
 			continue
 		}
 		for _, feature := range t.featuresOf(int(own[0])) {
@@ -204,7 +204,7 @@ func (b *Book) indexReservations(t *tenantRules) {
 			if others := t.reserves[feature]; others != nil {
 				list = slices.Concat(others, own)
 				slices.Sort(list)
-				list = b.countedReservations(t, list)
+				list = countedReservations(list)
 			}
 			t.reserves[feature] = list
 		}
@@ -213,10 +213,7 @@ func (b *Book) indexReservations(t *tenantRules) {
 
 // countedReservations shortens a sorted list of RESERVE rules to the maximum number that one feature may have. Only a
 // policy that was applied before log version 5 can exceed the limit.
-func (b *Book) countedReservations(t *tenantRules, rules []uint16) []uint16 {
-	var n reservationCount
-	return slices.DeleteFunc(rules, func(i uint16) bool { return !n.add(&t.policy.Rules[i], b.legacy()) })
-}
+func countedReservations(rules []uint16) []uint16 { return rules[:min(len(rules), MaxReservations)] }
 
 // rulesDependOnLines reports whether a tenant's rules may apply to different pools after a license is installed, is
 // removed, starts or expires.

@@ -90,6 +90,9 @@ func idleFloor(p *PoolRecord) time.Duration {
 // killRefused returns a refusal if the policy does not yet allow an operator to kill a lease. Otherwise it
 // returns nil.
 func (b *Book) killRefused(slot uint32) *Refusal {
+	if b.isExternal(slot) {
+		return b.refuseExternalKill(slot)
+	}
 	l := b.leases.At(slot)
 	x, is := b.rulesForSession(b.groups.At(l.Group).Pool, l.Session)
 	r := x.setting(RuleMinKill, is)

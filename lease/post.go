@@ -80,6 +80,7 @@ func (b *Book) postBookedLine(r *BookingRecord, l *BookedLine, sign int) {
 	}
 	b.booking.digest += uint64(sign) * l.digest(r.Number)
 	b.postBooker(r, l, sign)
+	b.postMirrored(l.Pool, r.Only, sign*(l.Item.Count-l.Used))
 }
 
 // postBooker counts the unused seats of a booked item toward the MAX limits and reservations of the booking's user,

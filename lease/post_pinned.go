@@ -27,8 +27,15 @@ type pinnedSeats struct {
 type pinEnd func(p *Pin) (end int64, counted bool)
 
 func borrowedUntil(p *Pin) (int64, bool) { return int64(p.Until), p.Kind == PinBorrowed }
-func borrowedEnd(p *Pin) (int64, bool)   { return int64(p.End), p.Kind == PinBorrowed }
-func fixedEnd(p *Pin) (int64, bool)      { return int64(p.End), p.Kind != PinOffered }
+
+// A direct checkout on a third-party server counts like a borrowed seat that is never returned.
+func borrowedEnd(p *Pin) (int64, bool) {
+	return int64(p.End), p.Kind == PinBorrowed || p.Kind == PinExternal
+}
+
+func fixedEnd(p *Pin) (int64, bool) {
+	return int64(p.End), p.Kind != PinOffered && p.Kind != PinExternalJob
+}
 
 // pinnedStep is a number of seats that stay in use until a fixed time.
 type pinnedStep struct {

@@ -52,6 +52,9 @@ type PoolStatus struct {
 	// Ends lists the next dates when seats expire unless the license is renewed, earliest first. A past date is listed
 	// if the seats are still in their grace days, or if this version has no other licensed seats.
 	Ends []End
+	// External is nil unless the seats belong to a third-party license server. Reserved then includes the seats that the
+	// mirror keeps free, and Queued includes that server's own queue.
+	External *ExternalStatus
 }
 
 // Filter selects the leases in a listing. An empty field matches every lease.
@@ -98,8 +101,12 @@ func (b *Book) Pools(tenant string) []PoolStatus {
 				InGrace: st.inGrace, GraceEnd: st.graceEnd, LicensedOverdraft: st.overdraft, Packages: st.packages, Ends: st.ends,
 				Tenant: p.Tenant, Vendor: p.Vendor, Feature: p.Feature, Version: p.Version,
 				Total: st.total, Free: b.freeForAnybody(i), InUse: int(p.Charged), Reserved: b.keptByReservations(i) + b.booked(i), Queued: b.waiting(i),
-				ReservedFor: b.reserved(i), OverdraftAllowed: b.overdraft(i), Expiring: b.expiringIn(i), Expiry: st.expiry, Zone: st.zone,
+				ReservedFor: append(b.reserved(i), b.reservedExternally(i)...), OverdraftAllowed: b.overdraft(i), Expiring: b.expiringIn(i), Expiry: st.expiry, Zone: st.zone,
 			})
+			if x := b.showExternal(i); x != nil {
+				out[len(out)-1].External = x
+				out[len(out)-1].Queued += len(x.Queue)
+			}
 		}
 	}
 	if len(out) == 0 {
@@ -115,7 +122,7 @@ func (b *Book) listedPools(tenant string) []uint32 {
 		if x.Feature != y.Feature {
 			return strings.Compare(x.Feature, y.Feature)
 		}
-		return cmp.Or(CompareVersions(x.Version, y.Version), cmp.Compare(x.Vendor, y.Vendor), cmp.Compare(i, j))
+		return cmp.Or(CompareVersions(x.Version, y.Version), cmp.Compare(x.Vendor, y.Vendor), cmp.Compare(x.Source.Server, y.Source.Server), cmp.Compare(i, j))
 	})
 	return list
 }
@@ -233,6 +240,7 @@ func (b *Book) Preview(c Checkout) (items []PreviewItem, ok bool) {
 	if r := normalize(&c); r != nil {
 		return []PreviewItem{{Refusal: r}}, false
 	}
+	c.InstanceID = cmp.Or(c.InstanceID, c.Principal.Project) // a mirror of an earlier release previews without its instance ID
 	slot := b.findSession(c.Session.ID)
 	if slot != 0 && (b.sessions.At(slot).closed() || b.owner(slot).tenant() != c.Tenant) {
 		slot = 0

@@ -15,6 +15,7 @@ func (f *Frozen) ExplainPolicy(p Policy) []Finding {
 	}
 	b := NewBook()
 	b.tables = f.t
+	b.indexExternalPools()
 	f.Pools(func(i uint32, pool *PoolRecord) bool {
 		if pool.Tenant == p.Tenant {
 			b.indexPool(i, pool)

@@ -59,9 +59,18 @@ func (f *Frozen) LiveLeases(yield func(*Event) bool) {
 		}
 		return true
 	})
+	licensed := map[featureKey]ExternalSource{}
+	for _, p := range f.ExternalPools {
+		if p.Licensed {
+			licensed[p.feature()] = cmp.Or(licensed[p.feature()], p.source())
+		}
+	}
 	var e Event
 	b.eachLease(func(slot uint32, l *leaseRow) bool {
 		e = b.usageEvent(slot, drawOf[l.Group])
+		if p := b.pools.At(b.poolAt(slot)); len(licensed) > 0 && p.canMirror() {
+			e.External = licensed[p.feature()]
+		}
 		return yield(&e)
 	})
 }
@@ -80,6 +89,8 @@ type Capacity struct {
 	// Mirrored is true if some of the seats belong to a third-party license server. Stale is true while the report about
 	// those seats is out of date, so that their use is unknown.
 	Mirrored, Stale bool
+	// ExpiryUnknown is true if Expiry is 0 only because a report does not say when some of the seats expire.
+	ExpiryUnknown bool
 }
 
 // AddSeats adds two numbers of seats, either of which may be Unlimited.
@@ -112,13 +123,21 @@ func (b *Book) Capacities(tenant string) []Capacity {
 		for _, line := range st.lines {
 			c.Expiry = earlierDate(c.Expiry, line.Expiry)
 		}
+		if g := st.mirrored; g != nil {
+			c.Mirrored, c.Stale = true, b.staleRecord(g) != nil
+		}
+		if x := b.externalPoolOf(i); x != nil {
+			if c.ExpiryUnknown = len(x.Ends) == 0; !c.ExpiryUnknown {
+				c.Expiry = x.Ends[0].At
+			}
+		}
 		list = append(list, c)
 	}
 	slices.SortStableFunc(list, Capacity.Compare)
 	merged := list[:0]
 	for _, c := range list {
 		if n := len(merged); n > 0 && merged[n-1].Compare(c) == 0 {
-			merged[n-1].add(c)
+			merged[n-1].Add(c)
 		} else {
 			merged = append(merged, c)
 		}
@@ -126,17 +145,47 @@ func (b *Book) Capacities(tenant string) []Capacity {
 	return merged
 }
 
-// add includes the seats of another pool. A pool without valid seats matters only if no pool has any.
-func (c *Capacity) add(o Capacity) {
+// Add includes the seats of another pool. A pool without valid seats matters only if no pool has any.
+func (c *Capacity) Add(o Capacity) {
 	switch {
 	case c.Seats == 0 && (o.Seats != 0 || o.Expiry > c.Expiry):
 		*c = o
 	case o.Seats != 0:
 		c.Seats, c.Expiry = AddSeats(c.Seats, o.Seats), earlierDate(c.Expiry, o.Expiry)
+		c.Mirrored, c.Stale, c.ExpiryUnknown = c.Mirrored || o.Mirrored, c.Stale || o.Stale, c.Expiry == 0 && (c.ExpiryUnknown || o.ExpiryUnknown)
 		if c.PaidBy != o.PaidBy {
 			c.PaidBy = ""
 		}
 	}
+}
+
+func (b *Book) noteRecounted(tenant string) {
+	if b.recounted == nil {
+		b.recounted = map[string]bool{}
+	}
+	b.recounted[tenant] = true
+}
+
+// PolledPool is a pool that a mirror polls on a third-party license server.
+type PolledPool struct {
+	ExternalSource
+	Tenant, Vendor, Feature string
+	// Stale is true while the report about the pool is out of date.
+	Stale bool
+}
+
+// PolledPools returns the polled pools of a tenant. An empty tenant means all tenants.
+func (b *Book) PolledPools(tenant string) (list []PolledPool) {
+	for _, m := range b.mirrors {
+		if tenant != "" && tenant != m.Tenant {
+			continue
+		}
+		for _, slot := range b.external.pools[m.key()] {
+			p := b.externalPoolAt(slot)
+			list = append(list, PolledPool{p.source(), p.Tenant, p.Vendor, p.Feature, b.stale(p)})
+		}
+	}
+	return list
 }
 
 // TakeRecounted returns the tenants whose capacities may have changed since the last call, sorted.

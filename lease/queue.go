@@ -429,7 +429,7 @@ func (b *Book) placeEvent(k EventKind, slot uint32, reason Reason) Event {
 		Session: b.sessions.At(p.Session).ID, Principal: b.principalOf(p.Session), Reason: reason, Final: k == Denied,
 		Vendor: b.vendorOf(b.owner(p.Session).tenant(), it.Feature), Ticket: p.Ticket,
 		InstanceID: b.owner(p.Session).instance(), Wait: p.wait(), Capped: p.Cap != 0,
-		Payment: b.lackingPayment(b.owner(p.Session).tenant(), it),
+		Payment: b.lackingPayment(b.owner(p.Session).tenant(), it), External: b.sourceOfFeature(b.owner(p.Session).tenant(), it.Feature),
 	}
 }
 

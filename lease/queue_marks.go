@@ -85,7 +85,7 @@ func (b *Book) markForReview(places []uint32) {
 // borrowed. If the seats now stay in use past a request's deadline, the request may be impossible to serve. An
 // impossible request must stop blocking free seats.
 func (b *Book) reviewDeadlines(pool uint32, pin *Pin) {
-	if pool == 0 || pin == nil || pin.Kind == PinOffered || b.queue.n == 0 || b.legacy() {
+	if pool == 0 || pin == nil || pin.Kind == PinOffered || pin.Kind == PinExternalJob || b.queue.n == 0 || b.legacy() {
 		return
 	}
 	for _, i := range b.poolsByFeature[b.pools.At(pool).feature()] {

@@ -76,6 +76,9 @@ func (b *Book) keepsFor(pool, place uint32) bool {
 	if p.Booking != "" && b.booked(pool) > 0 {
 		return true
 	}
+	if b.ownExternal(pool, b.principalOf(p.Session), b.keptByMirror(pool)) > 0 {
+		return true
+	}
 	x, is := b.rulesForSession(pool, p.Session)
 	if x == nil || x.shortfall() == 0 {
 		return false

@@ -138,6 +138,10 @@ func (b *Book) releaseMatched(slot uint32, why Release, who matched) Released {
 	st := &b.state[b.poolAt(slot)]
 	e.Release, e.Licence, e.Overdraft = why, st.licenceID(), st.overdrawn(b.seats(e.Charge)[:e.Count])
 	b.events = append(b.events, e)
+	if len(b.external.holdersOf) > 0 {
+		b.detachHolders(slot)
+	}
+	b.postMirrored(b.poolAt(slot), e.Principal, -e.Count)
 	l := b.leases.Edit(b.gen, slot)
 	s := b.sessions.Edit(b.gen, l.Session)
 	b.unlink(s, l)

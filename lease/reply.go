@@ -27,6 +27,8 @@ type Reply struct {
 	Place *Place
 	// Booking is the booking that was made or cancelled.
 	Booking *Booking
+	// Claim is the fencing token that ClaimMirror issued.
+	Claim uint64
 	// Replayed is true if the request is a duplicate of one that was already carried out.
 	Replayed bool
 }
@@ -79,6 +81,9 @@ type Lease struct {
 	RequestedVersion string
 	// Drawn is nil unless the lease is paid for with license tokens or suite seats.
 	Drawn *Drawn
+	// External is nil unless the lease stands for a checkout on a third-party license server. Remaining is then the time
+	// until that server's report is stale.
+	External *ExternalLease
 }
 
 // Drawn describes the license tokens or suite seats that pay for a lease. If two leases have the same Drawn.ID, the

@@ -75,6 +75,7 @@ func (b *Book) resume(old *Book, known bool, chosen time.Duration) {
 		b.restoreBookings(old, known, b.Now()-was)
 	}
 	b.acceptAllOffers()
+	b.suspendMirrors()
 	old.endMissing(b)
 	b.settleReservations()
 	old.settleReservations()

@@ -12,7 +12,7 @@ func (b *Book) available(pool uint32, req *request) int {
 // availableWith is like available, for a request whose booking holds seats of the pool.
 func (b *Book) availableWith(pool uint32, req *request, booked int) int {
 	free := b.freeSeats(pool)
-	if req.who.is == nil && b.queue.n == 0 && len(b.booking.kept) == 0 {
+	if req.who.is == nil && b.queue.n == 0 && len(b.booking.kept) == 0 && b.state[pool].mirrored == nil {
 		return free // there are no reservations, waiters or bookings
 	}
 	unbooked := b.unbooked(pool)
@@ -69,6 +69,9 @@ func (b *Book) mostFor(who matched, by deadline, pools ...uint32) (most int) {
 	seats := map[class]int{}
 	for _, i := range pools {
 		x, n := b.rulesOf(i), b.seatsBy(i, by)
+		if g := b.mirroredIn(i); g != nil {
+			n = min(n, b.mostMirrored(g, who.Principal, by))
+		}
 		if x == nil {
 			most += n
 			continue

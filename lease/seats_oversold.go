@@ -10,7 +10,7 @@ import "fmt"
 // All data in this file is derived from the seats in use and the licensed totals.
 
 // siblings lists the pools of one feature and vendor, lowest version first. A feature with only one pool has no such
-// list.
+// list, and neither have external pools, because each is limited by its own server.
 type siblings struct {
 	pools []uint32
 	over  int // the total number of seats in use beyond each pool's capacity
@@ -29,12 +29,12 @@ func (b *Book) groupSiblings(tenant string) {
 	for _, i := range b.poolsOf(tenant) {
 		p := b.pools.At(i)
 		list := b.poolsByFeature[p.feature()]
-		if b.state[i].siblings != nil || len(list) < 2 {
+		if b.state[i].siblings != nil || len(list) < 2 || p.mirrored() {
 			continue
 		}
 		k := &siblings{}
 		for _, other := range list {
-			if q := b.pools.At(other); q.Vendor == p.Vendor && q.Suite == p.Suite {
+			if q := b.pools.At(other); q.Vendor == p.Vendor && q.Suite == p.Suite && !q.mirrored() {
 				k.pools = append(k.pools, other)
 			}
 		}
@@ -48,6 +48,7 @@ func (b *Book) groupSiblings(tenant string) {
 		}
 		b.holdBack(k)
 	}
+	b.groupMirrored(tenant)
 }
 
 func (b *Book) overUse(pool uint32) int {
@@ -112,7 +113,7 @@ func (b *Book) checkHeldBack() (err error) {
 	}
 	over, spare, heldBack, n := map[name]int{}, map[name]int{}, map[name]int{}, map[name]int{}
 	b.pools.All(func(i uint32, p *PoolRecord) bool {
-		if p.Feature == "" {
+		if p.Feature == "" || p.mirrored() {
 			return true
 		}
 		k, held := name{p.Tenant, p.Vendor, p.Feature, p.Suite}, b.state[i].heldBack
@@ -139,6 +140,9 @@ func (b *Book) checkHeldBack() (err error) {
 func (b *Book) oversoldAlarms(pool uint32, p *PoolRecord, reported map[*siblings]int) (list []string) {
 	st := &b.state[pool]
 	over, heldBack := int(p.Charged)-st.total, 0
+	if over > 0 && st.mirrored != nil && p.mirrored() { // the mirror's alarm covers the seats that were granted to jobs
+		over = b.listedSeats(pool) - st.total
+	}
 	if st.siblings != nil {
 		for _, i := range st.siblings.pools {
 			heldBack += b.state[i].heldBack

@@ -135,7 +135,7 @@ func (b *Book) stateOf(slot uint32) State {
 		switch {
 		case p.Kind == PinLingering, p.Kind == PinReplaced, p.Kind == PinKilled:
 			return Lingering
-		case p.Kind == PinOffered:
+		case p.Kind == PinOffered, p.external():
 			return Active
 		case p.Revoked:
 			return Quarantined
@@ -177,7 +177,7 @@ func (l *Loader) Pin(r PinRecord) {
 		l.fail("a fixed end time is stored for row %d of the lease table, but the row is empty", r.Slot)
 	case l.b.pinAt(r.Slot) != nil:
 		l.fail("the lease in row %d has two fixed end times", r.Slot)
-	case (r.Kind < PinBorrowed || r.Kind > PinKilled) && r.Kind != PinOffered, r.Revoked && r.Kind != PinBorrowed, r.End < 0:
+	case (r.Kind < PinBorrowed || r.Kind > PinKilled) && r.Kind != PinOffered && !r.external(), r.Revoked && r.Kind != PinBorrowed, r.End < 0:
 		l.fail("the lease in row %d has an invalid record of its fixed end time", r.Slot)
 	default:
 		kept := r.Pin
@@ -226,7 +226,7 @@ func (b *Book) keepPins(later *Book) {
 func (b *Book) movePins(by Time) {
 	var slots []uint32
 	b.pins.All(func(i uint32, p **Pin) bool {
-		if *p != nil {
+		if *p != nil && !(*p).external() {
 			slots = append(slots, i)
 		}
 		return true

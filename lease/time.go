@@ -46,6 +46,7 @@ func (b *Book) Advance(t Time, wall Calendar) {
 	if b.nextDate != 0 && b.Header.Calendar >= b.nextDate {
 		b.recountDueTenants()
 	}
+	b.noteStaleReports()
 	if len(b.fences) > 0 && b.Now() >= b.lastFenceEnd {
 		b.setFences(nil)
 	}

@@ -2,6 +2,7 @@ package rpc
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"math"
 	"time"
@@ -11,7 +12,6 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease/policyfile"
 	"github.com/seatkeeper/seatkeeper/rpc/apierror"
 	"github.com/seatkeeper/seatkeeper/rpc/decode"
-	"github.com/seatkeeper/seatkeeper/rpc/mirrors"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
@@ -31,7 +31,7 @@ func (h *policyService) PolicyGet(ctx context.Context, r *pb.PolicyGetRequest) (
 	if err != nil {
 		return nil, err
 	}
-	p = mirrors.SitePolicy(p)
+	p = lease.SitePolicy(p)
 	answer := &pb.PolicyGetResponse{Policy: policyPB(p), RaftIndex: st.AppliedIndex, Term: st.AppliedTerm}
 	if r.GetWithText() {
 		text, err := policyfile.Write(p)
@@ -52,15 +52,26 @@ func (h *policyService) PolicyApply(ctx context.Context, r *pb.PolicyApplyReques
 	if r.ExpectedVersion != nil {
 		cmd.Expected = r.GetExpectedVersion()
 	}
-	applied, stored, err := h.change(ctx, p.Tenant, func(old lease.Policy) (lease.ApplyPolicy, error) { return mirrors.ReplaceSitePolicy(old, cmd) })
+	var view *lease.Frozen
+	if _, err = h.s.cfg.Node.Read(ctx, func(b *lease.Book) { view = fsm.Freeze(b) }); err != nil {
+		return nil, err
+	}
+	if refusal := view.CheckPolicySize(&p); refusal != nil {
+		return nil, refusal
+	}
+	applied, stored, err := h.editHiddenRules(ctx, p.Tenant, func(old lease.Policy) (lease.ApplyPolicy, error) { return keepHiddenRules(old, cmd) })
+	if errors.Is(err, errNoHiddenRules) {
+		if applied, err = h.s.replicate(ctx, cmd); err == nil {
+			stored = lease.Policy{Version: applied.Reply.PolicyVersion}
+		}
+	}
 	if err != nil {
 		return nil, err
 	}
 	answer := &pb.PolicyApplyResponse{
-		Version: mirrors.SitePolicy(stored).Version, Unchanged: applied.Reply.PolicySame,
+		Version: lease.SitePolicy(stored).Version, Unchanged: applied.Reply.PolicySame,
 		RaftIndex: applied.Index, Term: applied.Term,
 	}
-	var view *lease.Frozen
 	h.s.cfg.Node.ReadStale(func(b *lease.Book) { view = fsm.Freeze(b) }) // this node has just applied the policy
 	for _, f := range view.ExplainPolicy(p) {
 		if f.Severity == lease.FindingWarning {
@@ -84,7 +95,7 @@ func (h *policyService) PolicyCheck(ctx context.Context, r *pb.PolicyCheckReques
 	if err != nil {
 		return nil, err
 	}
-	answer := &pb.PolicyCheckResponse{Version: mirrors.SitePolicy(stored).Version, RaftIndex: st.AppliedIndex, Term: st.AppliedTerm}
+	answer := &pb.PolicyCheckResponse{Version: lease.SitePolicy(stored).Version, RaftIndex: st.AppliedIndex, Term: st.AppliedTerm}
 	for _, f := range view.ExplainPolicy(p) {
 		answer.Findings = append(answer.Findings, findingPB(f))
 	}

@@ -39,14 +39,17 @@ func (h *queueService) QueueList(ctx context.Context, r *pb.QueueListRequest) (*
 		}
 	}
 	var places []lease.Place
+	var external []lease.ExternalPoolRecord
 	var more bool
 	st, err := h.s.read(ctx, r.GetStale(), func(b *lease.Book) {
-		places, more = b.QueueAfter(r.GetTenant(), r.GetFeature(), after, pageOf(r.GetLimit()))
+		if places, more = b.QueueAfter(r.GetTenant(), r.GetFeature(), after, pageOf(r.GetLimit())); r.GetPageToken() == "" {
+			external = b.ExternalQueues(r.GetTenant(), r.GetFeature(), pageOf(r.GetLimit()))
+		}
 	})
 	if err != nil {
 		return nil, err
 	}
-	answer := &pb.QueueListResponse{RaftIndex: st.AppliedIndex, Term: st.AppliedTerm}
+	answer := &pb.QueueListResponse{External: externalQueuesPB(external), RaftIndex: st.AppliedIndex, Term: st.AppliedTerm}
 	if more {
 		last := places[len(places)-1]
 		answer.NextPageToken = fmt.Sprintf(queuePageToken, last.Priority, last.Ticket)

@@ -137,6 +137,8 @@ func New(cfg Config) (*Server, error) {
 		pb.RegisterMembershipServer(r, &membershipService{s: s})
 		pb.RegisterTenantsServer(r, &tenantsService{s: s})
 		pb.RegisterNotesServer(r, &notesService{s: s})
+		pb.RegisterMirrorsServer(r, &mirrorService{s: s})
+		pb.RegisterDebugLogsServer(r, &debugLogsService{s: s})
 		pb.RegisterPricesServer(r, &pricesService{s: s})
 	}
 	handler, err := s.newHandler(local)

@@ -12,7 +12,6 @@ import (
 	"github.com/seatkeeper/seatkeeper/rpc/apierror"
 	"github.com/seatkeeper/seatkeeper/rpc/auth"
 	"github.com/seatkeeper/seatkeeper/rpc/diagnosis"
-	"github.com/seatkeeper/seatkeeper/rpc/mirrors"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
@@ -43,7 +42,6 @@ func (h *clusterService) Status(ctx context.Context, r *pb.StatusRequest) (*pb.S
 	var key string
 	st, err := h.s.read(ctx, r.GetStale(), func(b *lease.Book) {
 		pools, alarms = b.Pools(r.GetTenant()), b.Raised(r.GetTenant())
-		alarms = append(alarms, mirrors.Alarms(b, r.GetTenant())...)
 		sessions, leases = b.CountsOf(r.GetTenant())
 		key = proof.KeyOf(b)
 	})

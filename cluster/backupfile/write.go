@@ -61,7 +61,11 @@ func (s *Source) addHistory(ctx context.Context, store *history.Store, view hist
 	s.parts = slices.DeleteFunc(s.inventory.Beyond(&history.Inventory{}, view.Position()), func(p history.Selection) bool { return dayOf(p) < from })
 	if len(s.parts) > 0 {
 		first, last := history.SpanOf(s.parts)
-		h.From, h.To = max(first, s.inventory.Started).Time(), last.Time()
+		started := s.inventory.Started
+		for _, l := range s.inventory.Logs {
+			started = min(started, l.From)
+		}
+		h.From, h.To = max(first, started).Time(), last.Time()
 	}
 	return nil
 }

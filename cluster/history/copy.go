@@ -4,8 +4,10 @@ import (
 	"cmp"
 	"context"
 	_ "embed"
+	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -54,7 +56,7 @@ func (c *Copy) Finish(ctx context.Context, from lease.Calendar) (coverage Covera
 			// The verdicts are missing from the newest days, and from days with gaps.
 			undecided, err := r.number("SELECT 1 FROM denials WHERE date >= ? AND date < ? AND queued = 0 AND NOT decided", day, day+Day)
 			head, headErr := r.summary(day, 0)
-			if err = cmp.Or(err, headErr); err == nil && (head == nil || undecided != 0) {
+			if err = cmp.Or(err, headErr); err == nil && (head == nil || undecided != 0 || r.lackingFor(day, r.Now()) < head.Lacking) {
 				err = r.summarizeDay(d, day, true)
 			}
 			if err != nil {
@@ -80,12 +82,37 @@ func (c *Copy) Finish(ctx context.Context, from lease.Calendar) (coverage Covera
 		for _, g := range coverage.Gaps {
 			err = errors.Join(err, u.run("INSERT INTO gaps VALUES (?,?,?,?)", timeText(g.From), timeText(g.To), string(g.Reason), g.DenialsOnly))
 		}
-		return errors.Join(err, u.run("DROP TABLE summaries"))
+		for _, g := range coverage.External {
+			err = errors.Join(err, u.run("INSERT INTO external_gaps VALUES (?,?,?,?,?,?,?)", timeText(g.From), timeText(g.To), g.Tenant, g.Vendor, orNull(g.Feature), g.Server, g.Stale))
+		}
+		return errors.Join(err, u.deleteReplaced(), u.run("DROP TABLE summaries"))
 	}); err != nil {
 		return coverage, err
 	}
 	// A file without a write-ahead log can be read from a read-only directory.
 	return coverage, errors.Join(d.shrink(), d.writer.run("PRAGMA journal_mode = DELETE"))
+}
+
+// deleteReplaced deletes the records that reports leave out, because a debug log has replaced them.
+func (u *update) deleteReplaced() (err error) {
+	remove := func(table string, w where) {
+		err = errors.Join(err, u.run("DELETE FROM "+table+" WHERE "+w.text, w.args...))
+	}
+	var mirrored []int64
+	pools := map[int64]Source{}
+	err = u.each("SELECT id, tenant, vendor, mirror, server FROM pools WHERE mirror != ''", nil, func(r row) error {
+		mirrored, pools[r.int(0)] = append(mirrored, r.int(0)), Source{Tenant: r.text(1), Vendor: r.text(2), Mirror: r.text(3), Server: r.text(4)}
+		return nil
+	})
+	for _, l := range u.logs {
+		for _, r := range u.logs.winning(l.ID).Lacking(Dates(DayOf(l.From), DayOf(l.To)+Day)) {
+			remove("leases", inRange(r).and("log_index = ?", -l.ID))
+			remove("denials", inRange(r).and("log_index = ?", -l.ID))
+		}
+		ids, _ := json.Marshal(slices.DeleteFunc(slices.Clone(mirrored), func(id int64) bool { return !l.mayBe(pools[id]) })) // cannot fail for numbers
+		remove("leases", inRange(l.period()).and("pool IN (SELECT value FROM json_each(?))", string(ids)))
+	}
+	return err
 }
 
 func createViews(u *update) error {

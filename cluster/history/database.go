@@ -50,6 +50,8 @@ type state struct {
 	MigratedBytes int64
 	// AfterMigration is the space that the history took just after that.
 	AfterMigration sizes
+	// The imports of debug logs have a table of their own, because most transactions do not change them.
+	logs logs
 }
 
 func (s *state) noteStart(date lease.Calendar) {
@@ -71,8 +73,14 @@ func loadState(c *conn) (s state, err error) {
 		}
 		return nil
 	})
+	if err == nil {
+		s.logs, err = loadLogs(c)
+	}
 	return s, err
 }
+
+// held returns the time for which the database has any records of a stream.
+func (s *state) held(stream hv1.Stream) Ranges { return s.Covered[stream].union(s.logs.held(stream)) }
 
 // database is the open history of one cluster.
 type database struct {
@@ -82,6 +90,7 @@ type database struct {
 	cancel  context.CancelFunc
 	damaged atomic.Bool
 	state   atomic.Pointer[state] // as of the last commit
+	ownLogs sync.Map              // the IDs of the imports that were started since the database was opened
 
 	mu     sync.Mutex // guards the following fields
 	writer *conn

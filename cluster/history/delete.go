@@ -38,6 +38,9 @@ func (s *Store) deleteOldest(ctx context.Context, stream hv1.Stream, rows int64,
 func (u *update) deleteBefore(stream hv1.Stream, date lease.Calendar) error {
 	u.Covered[stream] = u.Covered[stream].Within(Range{Before(date), everything.Through})
 	u.Deleted[stream] = max(u.Deleted[stream], date)
+	if err := u.trimLogs(stream, date); err != nil {
+		return err
+	}
 	clear(u.stored)
 	labelsBefore := date
 	if stream == Denials {
@@ -50,7 +53,8 @@ func (u *update) deleteBefore(stream hv1.Stream, date lease.Calendar) error {
 		u.DenialBytes -= freed
 	} else {
 		labelsBefore = DayOf(date) // the rest of the day needs the capacities from its start
-		if err := errors.Join(u.run("DELETE FROM capacities WHERE date < ?", labelsBefore), u.run("DELETE FROM outages WHERE until < ?", date)); err != nil {
+		if err := errors.Join(u.run("DELETE FROM capacities WHERE date < ?", labelsBefore), u.run("DELETE FROM pollings WHERE date < ?", labelsBefore),
+			u.run("DELETE FROM outages WHERE until < ?", date)); err != nil {
 			return err
 		}
 	}

@@ -87,6 +87,14 @@ func (u *update) addCapacity(c *hv1.Capacity) error {
 	return u.run("INSERT OR IGNORE INTO capacities VALUES (?,?,?,?)", c.Date, c.Index, pool, c.Seats)
 }
 
+func (u *update) addPolling(p *hv1.Polling) error {
+	pool, err := u.poolID(Usage, p.Date, p.Source)
+	if err != nil {
+		return err
+	}
+	return u.run("INSERT OR IGNORE INTO pollings VALUES (?,?,?,?)", p.Date, p.Index, pool, int64(p.State))
+}
+
 func (u *update) addOutage(o *hv1.Outage) error {
 	return u.run("INSERT OR IGNORE INTO outages VALUES (?,?,?)", o.Date, o.Index, o.End)
 }
@@ -142,7 +150,8 @@ func (u *update) labels(stream hv1.Stream, date int64, p *hv1.Pool, h *hv1.Holde
 func (u *update) poolID(stream hv1.Stream, date int64, p *hv1.Pool) (int64, error) {
 	id := u.idOf(stream, p)
 	return id, u.keepLabel("pools", stream, id, date, func() []any {
-		return []any{p.GetTenant(), p.GetVendor(), p.GetFeature(), p.GetVersion(), p.GetLicense(), p.GetPaidBy(), p.GetPaidByVersion()}
+		return []any{p.GetTenant(), p.GetVendor(), p.GetFeature(), p.GetVersion(), p.GetLicense(), p.GetPaidBy(), p.GetPaidByVersion(),
+			p.GetMirror(), p.GetServer(), p.GetPolled()}
 	})
 }
 

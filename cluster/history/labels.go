@@ -15,7 +15,11 @@ type converter struct {
 	holders   map[holderKey]*hv1.Holder
 }
 
-type poolKey struct{ tenant, vendor, feature, version, license, paidBy, paidByVersion string }
+type poolKey struct {
+	tenant, vendor, feature, version, license, paidBy, paidByVersion string
+	external                                                         lease.ExternalSource
+	polled                                                           bool
+}
 
 type holderKey struct {
 	grouping   *lease.Grouping
@@ -32,13 +36,14 @@ func (c *converter) pool(k poolKey) *hv1.Pool {
 			c.pools = map[poolKey]*hv1.Pool{}
 		}
 		c.pools[k] = &hv1.Pool{Tenant: k.tenant, Vendor: k.vendor, Feature: k.feature, Version: k.version, License: k.license,
-			PaidBy: k.paidBy, PaidByVersion: k.paidByVersion}
+			PaidBy: k.paidBy, PaidByVersion: k.paidByVersion, Mirror: k.external.Mirror, Server: k.external.Server, Polled: k.polled}
 	}
 	return c.pools[k]
 }
 
 func (c *converter) poolOf(e *lease.Event) *hv1.Pool {
-	return c.pool(poolKey{e.Tenant, e.Vendor, e.Feature, e.Version, e.Licence, e.Payment.Feature, e.Payment.Version})
+	polled := e.External.Mirror != "" && e.InstanceID == lease.MirrorProjectPrefix+e.External.Mirror
+	return c.pool(poolKey{e.Tenant, e.Vendor, e.Feature, e.Version, e.Licence, e.Payment.Feature, e.Payment.Version, e.External, polled})
 }
 
 func (c *converter) holderOf(e *lease.Event, policies lease.Policies) *hv1.Holder {

@@ -58,6 +58,9 @@ func (r *Reader) Leases(l Listing, visit func(*hv1.Lease) bool) error {
 	more := true
 	for _, w := range r.days(&l, Usage, "id") {
 		err := r.leases(leaseColumns, w.and("ending = 0"), !l.OldestFirst, func(x *hv1.Lease) error {
+			if counts, err := r.countsLease(x); err != nil || !counts {
+				return err
+			}
 			if more = visit(x); !more {
 				return errStop
 			}
@@ -88,7 +91,7 @@ func (r *Reader) LiveLeases(f Filter, visit func(*hv1.Lease) bool) {
 func (r *Reader) Attempts(l Listing, visit func(*hv1.Denial) bool) error {
 	more := true
 	for _, w := range r.days(&l, Denials, "event") {
-		err := r.denials(w, !l.OldestFirst, func(x *hv1.Denial) error {
+		err := r.countedDenials(w, !l.OldestFirst, func(x *hv1.Denial) error {
 			if more = visit(x); !more {
 				return errStop
 			}

@@ -86,10 +86,11 @@ func (s *Store) applied() Position {
 // or as soon as it is over if it begins before the date "early".
 func (s *Store) summarize(ctx context.Context, early lease.Calendar) error {
 	m, st, now := &s.maintainer, s.maintainer.db.state.Load(), s.applied().Date
-	if len(st.Covered[Usage]) == 0 {
+	held := st.held(Usage)
+	if len(held) == 0 {
 		return nil
 	}
-	first := DayOf(st.Covered[Usage][0].After.edge())
+	first := DayOf(held[0].After.edge())
 	var summarized map[lease.Calendar]int64
 	if err := s.maintain(func(d *database) error {
 		return d.scan(ctx, func(sc *scanner) (err error) { summarized, err = sc.summarized(first); return err })
@@ -97,7 +98,7 @@ func (s *Store) summarize(ctx context.Context, early lease.Calendar) error {
 		return err
 	}
 	for day := first; day+Day <= now; day += Day {
-		if day+Day+verdictWindow > now && day >= early || len(st.Covered[Usage].Within(Dates(day, day+Day))) == 0 {
+		if day+Day+verdictWindow > now && day >= early || len(held.Within(Dates(day, day+Day))) == 0 {
 			continue
 		}
 		if had, found := summarized[day]; found && had <= st.lackingFor(day, now) {
@@ -110,7 +111,7 @@ func (s *Store) summarize(ctx context.Context, early lease.Calendar) error {
 			head, err := r.summary(day, 0)
 			lacking := r.lackingFor(day, r.Now())
 			if err == nil && (head == nil || lacking < head.Lacking) {
-				err = r.summarizeDay(d, day, lacking == 0)
+				err = r.summarizeDay(d, day, r.unrecorded(day, r.Now()) == 0)
 				s.revision.Add(1)
 			}
 			return err

@@ -27,6 +27,7 @@ type observer struct {
 	policies lease.Policies
 	book     *lease.Book // only compared, to notice that a restore has replaced the ledger
 	capacity map[string][]lease.Capacity
+	polling  map[string]pollingStates
 	// restate is true if the next entry must record all capacities, because the record at midnight may be missing.
 	restate bool
 }
@@ -44,6 +45,7 @@ type entry struct {
 	live       *lease.Frozen // the ledger after the entry; set if there is a midnight or regrouped is set
 	capacities []capacityAt
 	outages    []*hv1.Outage
+	pollings   []*hv1.Polling
 }
 
 type capacityAt struct {
@@ -95,7 +97,7 @@ func (s *Store) Observe(applied Entry, b *lease.Book) {
 		e.live = b.Freeze()
 	}
 	o.at, o.now, o.policies, o.book = at, b.Now(), policies, b
-	if starts || e.live != nil || len(e.capacities)+len(e.outages) > 0 || slices.ContainsFunc(events, isRecorded) {
+	if starts || e.live != nil || len(e.capacities)+len(e.outages)+len(e.pollings) > 0 || slices.ContainsFunc(events, isRecorded) {
 		s.enqueue(e)
 	}
 }
@@ -114,7 +116,8 @@ func (s *Store) Restored(cluster string, index uint64, b *lease.Book) {
 }
 
 func (o *observer) reset(cluster string, at Position, b *lease.Book) {
-	*o = observer{cluster: cluster, at: at, queued: at, now: b.Now(), policies: b.AllPolicies(), book: b, capacity: map[string][]lease.Capacity{}, restate: true}
+	*o = observer{cluster: cluster, at: at, queued: at, now: b.Now(), policies: b.AllPolicies(), book: b, capacity: map[string][]lease.Capacity{}, restate: true,
+		polling: pollingStatesOf(b, "")}
 	if at.Index == lastIndex {
 		o.at.Date++
 	}
@@ -153,12 +156,16 @@ func (o *observer) recordAll(e *entry, at Position) {
 	for _, list := range o.capacity {
 		e.capacities = append(e.capacities, capacityAt{at, list})
 	}
+	for _, states := range o.polling {
+		e.pollings = append(e.pollings, states.changesFrom(nil, at)...)
+	}
 }
 
-// noteCapacities records the capacities that the entry has changed.
+// noteCapacities records the capacities and the polling states that the entry has changed.
 func (o *observer) noteCapacities(e *entry, b *lease.Book, tenants []string) {
 	if b != o.book {
 		tenants = slices.AppendSeq(slices.Clip(tenants), maps.Keys(o.capacity))
+		tenants = slices.AppendSeq(tenants, maps.Keys(o.polling))
 	}
 	for _, tenant := range tenants {
 		list := b.Capacities(tenant)
@@ -167,6 +174,11 @@ func (o *observer) noteCapacities(e *entry, b *lease.Book, tenants []string) {
 		}
 		if o.capacity[tenant] = list; len(list) == 0 {
 			delete(o.capacity, tenant)
+		}
+		states := pollingStatesOf(b, tenant)[tenant]
+		e.pollings = append(e.pollings, states.changesFrom(o.polling[tenant], e.covers.Through)...)
+		if o.polling[tenant] = states; len(states) == 0 {
+			delete(o.polling, tenant)
 		}
 	}
 	if o.restate {

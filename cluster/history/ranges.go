@@ -113,6 +113,21 @@ func (list Ranges) With(r Range) Ranges {
 	return slices.Concat(list[:first], Ranges{r}, list[end:])
 }
 
+func (list Ranges) union(other Ranges) Ranges {
+	for _, r := range other {
+		list = list.With(r)
+	}
+	return list
+}
+
+// without returns the parts of the list that another list does not cover.
+func (list Ranges) without(other Ranges) (parts Ranges) {
+	for _, r := range list {
+		parts = append(parts, other.Lacking(r)...)
+	}
+	return parts
+}
+
 // Within returns the parts of the list that lie in a range.
 func (list Ranges) Within(r Range) (parts Ranges) {
 	for _, x := range list[list.search(r.After):] {

@@ -13,11 +13,13 @@ import (
 // Reader reads the history and the live leases as of one log entry. It is not safe for concurrent use.
 type Reader struct {
 	*scanner
-	view    View
-	at      Position
-	wall    lease.Calendar
-	convert converter
-	expired lease.Calendar // the records before this date are past their retention
+	view     View
+	at       Position
+	wall     lease.Calendar
+	convert  converter
+	expired  lease.Calendar  // the records before this date are past their retention
+	mask     *mask           // of the day that was read last
+	mirrored map[polled]bool // the features that are or were mirrored; nil until needed
 }
 
 // Read runs a function on the history as of now. The Reader is valid until the function returns, and stops with an error
@@ -59,8 +61,14 @@ func (r *Reader) Stale() bool {
 	return r.wall-r.at.Date > maxLag && r.view.Ledger.Header().HeldSince == 0
 }
 
-// Start returns when the cluster started, or 0 if that is unknown.
-func (r *Reader) Start() lease.Calendar { return r.Started }
+// Start returns when the history of a filter begins: when the cluster started, or earlier if a debug log covers that time.
+// It returns 0 if the start is unknown.
+func (r *Reader) Start(f *Filter) lease.Calendar {
+	if logged := r.logs.matching(f).periods(); len(logged) > 0 {
+		return min(r.Started, logged[0].After.edge())
+	}
+	return r.Started
+}
 
 // dates returns the range of a period, without the entries that were applied after the view.
 func (r *Reader) dates(from, to lease.Calendar) Range {
@@ -72,7 +80,7 @@ func (r *Reader) end(to lease.Calendar) lease.Calendar { return min(cmp.Or(to, r
 
 // oldestRecord returns the date at which a stream's records begin.
 func (r *Reader) oldestRecord(stream hv1.Stream) lease.Calendar {
-	if list := r.Covered[stream]; len(list) > 0 {
+	if list := r.held(stream); len(list) > 0 {
 		return list[0].After.edge()
 	}
 	return r.Now()
@@ -87,6 +95,8 @@ const (
 	Expired    GapReason = "expired"
 	Outage     GapReason = "outage"
 	NotStarted GapReason = "not_started"
+	// NotLogged is a period before the cluster started that follows a debug log.
+	NotLogged GapReason = "not_logged"
 )
 
 // Gap is a period without data. From is 0 if the period has no known start.
@@ -99,7 +109,8 @@ type Gap struct {
 
 // Coverage says how well the history covers the period of a report.
 type Coverage struct {
-	Gaps []Gap // sorted
+	Gaps     []Gap // sorted
+	External []ExternalGap
 	// Rounded is true if a whole day had to stand for a part of it.
 	Rounded bool
 	// SampleUntil is when the sample data ends, if the period includes any.
@@ -126,29 +137,67 @@ func (c *Coverage) Add(gaps ...Gap) {
 	}
 }
 
-// coverage returns the Coverage of a period without the gaps that come after the start of the cluster.
-func (r *Reader) coverage(from, to lease.Calendar) (c Coverage) {
-	if from != 0 && from < r.Started {
-		c.Add(Gap{From: from, To: min(to, r.Started), Reason: NotStarted})
+// coverage returns the Coverage of a period without the gaps in the cluster's own records.
+func (r *Reader) coverage(f *Filter, from, to lease.Calendar) (c Coverage, err error) {
+	start := r.Start(f)
+	if from != 0 && from < start {
+		c.Add(Gap{From: from, To: min(to, start), Reason: NotStarted})
+	}
+	for _, x := range r.logs.matching(f).periods().Lacking(Dates(max(from, start), min(to, r.Started))) {
+		g := Gap{Reason: NotLogged}
+		g.From, g.To = x.Span()
+		c.Add(g)
 	}
 	if from < r.SampleUntil {
 		c.SampleUntil = r.SampleUntil
 	}
-	return c
-}
-
-// RecordCoverage returns the coverage of the individual records of the given streams.
-func (r *Reader) RecordCoverage(from, to lease.Calendar, of ...hv1.Stream) (Coverage, error) {
-	to = r.end(to)
-	c := r.coverage(from, to)
-	gaps, err := r.recordGaps(from, to, of...)
-	c.Add(gaps...)
+	c.External, err = r.externalGaps(f, from, to)
 	return c, err
 }
 
-// recordGaps returns the outages in a period, and the parts for which records are lacking.
-func (r *Reader) recordGaps(from, to lease.Calendar, of ...hv1.Stream) (gaps []Gap, err error) {
+// sortGaps restores the order of the gaps, and joins those that touch.
+func (c *Coverage) sortGaps() {
+	gaps := c.Gaps
+	slices.SortStableFunc(gaps, func(a, b Gap) int { return cmp.Compare(a.From, b.From) })
+	c.Gaps = nil
+	c.Add(gaps...)
+}
+
+// RecordCoverage returns the coverage of the individual records of the given streams.
+func (r *Reader) RecordCoverage(f *Filter, from, to lease.Calendar, of ...hv1.Stream) (Coverage, error) {
+	to = r.end(to)
+	c, err := r.coverage(f, from, to)
+	if err != nil {
+		return c, err
+	}
+	gaps, err := r.recordGaps(f, from, to, of...)
+	c.Gaps = slices.Concat(c.Gaps, gaps, r.logGaps(f, from, to, of...))
+	c.sortGaps()
+	return c, err
+}
+
+// logGaps returns the parts of a period for which the records of a debug log are lacking.
+func (r *Reader) logGaps(f *Filter, from, to lease.Calendar, of ...hv1.Stream) (gaps []Gap) {
 	var reported Ranges
+	for _, stream := range of {
+		// The two streams of the newest records arrive one after the other.
+		lacking := r.logs.matching(f).lacking(stream, Dates(from, min(to, r.Now()-logLag)))
+		for _, x := range lacking.without(reported) {
+			from, to := x.Span()
+			denialsOnly, expired := len(of) > 1 && stream == Denials, min(max(r.Deleted[stream], r.expired, from), to)
+			gaps = append(gaps, Gap{from, expired, Expired, denialsOnly}, Gap{expired, to, Missing, denialsOnly})
+		}
+		reported = reported.union(lacking)
+	}
+	return slices.DeleteFunc(gaps, func(g Gap) bool { return g.From == g.To })
+}
+
+// recordGaps returns the outages in a period, and the parts for which the cluster's own records are lacking.
+func (r *Reader) recordGaps(f *Filter, from, to lease.Calendar, of ...hv1.Stream) (gaps []Gap, err error) {
+	var reported Ranges
+	if own := r.Covered[Usage]; r.Started == 0 && len(own) > 0 { // a log from before the first record may predate the cluster
+		reported = r.logs.matching(f).periods().Within(Range{everything.After, own[0].After})
+	}
 	for _, stream := range of {
 		for _, lacking := range r.lacking(stream, r.dates(from, to)) {
 			for _, x := range reported.Lacking(lacking) {
@@ -160,7 +209,7 @@ func (r *Reader) recordGaps(from, to lease.Calendar, of ...hv1.Stream) (gaps []G
 				if g.From != 0 || g.To <= r.expired { // a period of unknown start may not reach back to the age limit
 					expired = max(expired, r.expired)
 				}
-				if g.From < min(expired, r.oldestRecord(stream)) {
+				if own := r.Covered[stream]; g.From < expired && (len(own) == 0 || g.From < own[0].After.edge()) {
 					gaps = append(gaps, Gap{g.From, min(g.To, expired), Expired, g.DenialsOnly})
 					if g.From = expired; g.From >= g.To {
 						continue

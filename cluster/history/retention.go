@@ -152,7 +152,7 @@ func (s *Store) deleteSome(ctx context.Context, used, fits int64) (deleted bool,
 		floors, summaryFloor, limits = byStream[lease.Calendar]{}, 0, size
 	}
 	oldest := func(stream hv1.Stream) lease.Calendar {
-		if list := st.Covered[stream]; len(list) > 0 {
+		if list := st.held(stream); len(list) > 0 {
 			return list[0].After.edge()
 		}
 		return everything.Through.Date
@@ -180,7 +180,7 @@ func (s *Store) deleteSome(ctx context.Context, used, fits int64) (deleted bool,
 		return true, s.maintain(func(d *database) error {
 			return d.update(func(u *update) error {
 				u.Deleted[Usage] = max(u.Deleted[Usage], first+Day)
-				return u.deleteSummaries(0, first+Day)
+				return errors.Join(u.deleteSummaries(0, first+Day), u.forgetLogs(first+Day))
 			})
 		})
 	}

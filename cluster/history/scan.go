@@ -136,8 +136,9 @@ func label[T any](s *scanner, cache map[int64]*T, id int64, query string, decode
 }
 
 func (s *scanner) pool(id int64) (*hv1.Pool, error) {
-	return label(s, s.pools, id, "SELECT tenant, vendor, feature, version, license, paid_by, paid_by_version FROM pools WHERE id = ?", func(r row) *hv1.Pool {
-		return &hv1.Pool{Tenant: r.text(0), Vendor: r.text(1), Feature: r.text(2), Version: r.text(3), License: r.text(4), PaidBy: r.text(5), PaidByVersion: r.text(6)}
+	return label(s, s.pools, id, "SELECT tenant, vendor, feature, version, license, paid_by, paid_by_version, mirror, server, polled FROM pools WHERE id = ?", func(r row) *hv1.Pool {
+		return &hv1.Pool{Tenant: r.text(0), Vendor: r.text(1), Feature: r.text(2), Version: r.text(3), License: r.text(4), PaidBy: r.text(5), PaidByVersion: r.text(6),
+			Mirror: r.text(7), Server: r.text(8), Polled: r.bool(9)}
 	})
 }
 
@@ -171,17 +172,17 @@ func orderBy(last string, newestFirst bool) string {
 
 // The columns of a lease that are needed to add up usage, and all of its columns.
 const (
-	usageColumns = "date, log_index, id, pool, holder, start, count, shared_seat, shared_payment, drawn"
-	leaseColumns = usageColumns + ", ending, duration, reason, overdraft, wait, session, instance_id"
+	usageColumns = "date, log_index, id, pool, holder, start, count, shared_seat, shared_payment, drawn, ending"
+	leaseColumns = usageColumns + ", duration, reason, overdraft, wait, session, instance_id"
 )
 
 // leases visits lease records in order. The callback may keep them.
 func (s *scanner) leases(columns string, w where, newestFirst bool, visit func(*hv1.Lease) error) error {
 	return s.eachRecord("SELECT "+columns+" FROM leases WHERE "+w.text+orderBy("id", newestFirst), w.args, func(r row) (err error) {
 		l := &hv1.Lease{Date: r.int(0), Index: r.int(1), Id: uint64(r.int(2)), Start: r.int(5), Count: int32(r.int(6)),
-			SharedSeat: uint32(r.int(7)), SharedPayment: uint32(r.int(8)), Drawn: int32(r.int(9))}
+			SharedSeat: uint32(r.int(7)), SharedPayment: uint32(r.int(8)), Drawn: int32(r.int(9)), Ending: hv1.Ending(r.int(10))}
 		if columns == leaseColumns {
-			l.Ending, l.Duration, l.Reason, l.Overdraft = hv1.Ending(r.int(10)), r.int(11), uint32(r.int(12)), r.bool(13)
+			l.Duration, l.Reason, l.Overdraft = r.int(11), uint32(r.int(12)), r.bool(13)
 			l.Wait, l.Session, l.InstanceId = r.int(14), r.bytes(15), r.text(16)
 		}
 		if l.Pool, l.Holder, err = s.labelsOf(r.int(3), r.int(4)); err != nil {
@@ -210,6 +211,16 @@ func (s *scanner) capacities(w where, visit func(*hv1.Capacity) error) error {
 			return err
 		}
 		return visit(&hv1.Capacity{Date: r.int(0), Index: r.int(1), Pool: pool, Seats: r.int(3)})
+	})
+}
+
+func (s *scanner) pollings(w where, visit func(*hv1.Polling) error) error {
+	return s.eachRecord("SELECT * FROM pollings WHERE "+w.text+orderBy("pool", false), w.args, func(r row) error {
+		pool, err := s.pool(r.int(2))
+		if err != nil {
+			return err
+		}
+		return visit(&hv1.Polling{Date: r.int(0), Index: r.int(1), Source: pool, State: hv1.PollingState(r.int(3))})
 	})
 }
 

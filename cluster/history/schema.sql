@@ -3,11 +3,15 @@
 -- One row of JSON that says which ranges of the log the database covers.
 CREATE TABLE state (id INTEGER PRIMARY KEY, json TEXT NOT NULL);
 
+-- One row of JSON for each import of a debug log. Its leases and denials have the negated ID as their log_index.
+CREATE TABLE logs (id INTEGER PRIMARY KEY, json TEXT NOT NULL);
+
 -- Pools and holders are stored once. The ID is a hash of the other columns, so it needs no index. A row is deleted
 -- when all records of its stream up to used_until have been deleted.
 CREATE TABLE pools (
   id INTEGER PRIMARY KEY, stream INTEGER, used_until INTEGER, size INTEGER,
-  tenant TEXT, vendor TEXT, feature TEXT, version TEXT, license TEXT, paid_by TEXT, paid_by_version TEXT
+  tenant TEXT, vendor TEXT, feature TEXT, version TEXT, license TEXT, paid_by TEXT, paid_by_version TEXT,
+  mirror TEXT, server TEXT, polled INTEGER
 );
 CREATE INDEX pools_by_age ON pools (stream, used_until);
 
@@ -35,6 +39,8 @@ CREATE TABLE denials (
 ) WITHOUT ROWID;
 
 CREATE TABLE capacities (date INTEGER, log_index INTEGER, pool INTEGER, seats INTEGER, PRIMARY KEY (date, log_index, pool)) WITHOUT ROWID;
+
+CREATE TABLE pollings (date INTEGER, log_index INTEGER, pool INTEGER, state INTEGER, PRIMARY KEY (date, log_index, pool)) WITHOUT ROWID;
 
 CREATE TABLE outages (date INTEGER, log_index INTEGER, until INTEGER, PRIMARY KEY (date, log_index)) WITHOUT ROWID;
 

@@ -23,6 +23,11 @@ type spanQuery struct {
 	// where narrows the records, and live narrows the live leases in the same way.
 	where func(where) where
 	live  func(*hv1.Lease) bool
+	// jobs keeps the leases that Seatkeeper granted from a mirrored pool, even where a log has the same checkouts. Only those
+	// leases have the session that serves a denial.
+	jobs bool
+	// unserved is the periods that only the records of a log count in.
+	unserved Ranges
 }
 
 // spans visits spans in descending order of their ends. The live leases count as ending now.
@@ -36,18 +41,51 @@ func (r *Reader) spans(q spanQuery, visit func(span) error) error {
 	if err != nil {
 		return err
 	}
+	m, err := r.maskOf(q.day)
+	if err != nil {
+		return err
+	}
+	// A span that the mask has shortened waits until it is next in the order of ends.
+	var shortened starts[span]
+	var failed error
+	visitSince := func(date lease.Calendar) {
+		shortened.takeSince(date, func(_ lease.Calendar, s span) {
+			if failed == nil {
+				failed = visit(s)
+			}
+		})
+	}
 	visitRecord := func(l *hv1.Lease) error {
 		at := Position{lease.Calendar(l.Date), l.Index}
 		s := span{l, max(q.day, lease.Calendar(l.Start)), at.edge()}
+		if l.Ending == midnight {
+			s.until = q.day + Day
+		}
 		for _, c := range cuts[l.Id] {
-			if c.Compare(at) < 0 {
+			if c.Compare(at) < 0 && l.Index >= 0 {
 				s.from = max(s.from, c.Date)
 			}
 		}
 		if s.from >= q.to {
 			return nil
 		}
-		return visit(s)
+		parts, whole := m.partsOf(s, &q)
+		if whole && at.Date >= q.day+Day-1 && len(m.logs) > 0 { // a log's midnight records sort among the last millisecond's
+			parts = []span{s}
+		} else if whole {
+			if visitSince(s.until); failed != nil {
+				return failed
+			}
+			return visit(s)
+		} else if at.Date < q.day+Day-1 && at.Date < r.at.Date {
+			visitSince(s.until)
+		}
+		for _, part := range parts {
+			if part.from < q.to && part.until >= q.from {
+				shortened.add(part.until, part)
+			}
+		}
+		return failed
 	}
 	if q.day == DayOf(r.at.Date) {
 		for e := range r.view.Ledger.LiveLeases {
@@ -62,7 +100,45 @@ func (r *Reader) spans(q spanQuery, visit func(span) error) error {
 			}
 		}
 	}
-	return r.leases(q.columns, q.where(inRange(r.dates(max(q.day, q.from), q.day+Day)).and("start < ?", q.to)), true, visitRecord)
+	// The records of a log do not depend on the view, and those of its open checkouts are dated at the end of the day.
+	w = inRange(Dates(max(q.day, q.from), q.day+Day)).and("start < ?", q.to)
+	if q.day == DayOf(r.at.Date) {
+		w = w.and("(+log_index < 0 OR (+date, +log_index) <= (?, ?))", r.at.Date, r.at.Index)
+	}
+	if err := r.leases(q.columns, q.where(w), true, visitRecord); err != nil {
+		return err
+	}
+	visitSince(0)
+	return failed
+}
+
+// partsOf returns the parts of a span that count, or reports that all of it counts.
+func (m *mask) partsOf(s span, q *spanQuery) (parts []span, whole bool) {
+	var counted Ranges
+	all, unserved := Dates(s.from, max(s.until, s.from+1)), Ranges(nil)
+	if s.Index < 0 {
+		counted = m.logged(s.Index).Within(all)
+	} else {
+		hidden := m.unknown(s.Pool)
+		if s.Pool.Polled || !q.jobs {
+			hidden = hidden.union(m.replaced(s.Pool))
+		}
+		if unserved = q.unserved; len(hidden)+len(unserved) == 0 {
+			return nil, true
+		}
+		counted = hidden.Lacking(all)
+	}
+	if len(counted) > 0 && counted[0].After == all.After && s.granted() && unserved.contains(Position{s.from, 0}) {
+		parts = append(parts, span{s.Lease, s.from, s.from}) // the checkout still counts
+	}
+	if counted = counted.without(unserved); len(counted) == 1 && counted[0] == all {
+		return nil, true
+	}
+	for _, x := range counted {
+		from, until := x.Span()
+		parts = append(parts, span{s.Lease, from, min(until, s.until)})
+	}
+	return parts, false
 }
 
 // starts holds the items that are in progress during a sweep backward in time, and yields the one that started last.

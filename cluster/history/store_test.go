@@ -105,7 +105,7 @@ func (n *node) read(by hv1.Part) (c contents, err error) {
 			return nil
 		})
 		var listErr error
-		c.listed, listErr = r.RecordCoverage(0, 0, history.Usage)
+		c.listed, listErr = r.RecordCoverage(&history.Filter{}, 0, 0, history.Usage)
 		return cmp.Or(err, listErr,
 			r.Leases(history.Listing{}, func(*hv1.Lease) bool { c.leases++; return true }),
 			r.Denials(history.Listing{}, func(*hv1.Denial) bool { c.denials++; return true }))

@@ -29,6 +29,7 @@ type Piece struct {
 	Edges  []lease.Calendar
 	Series map[hv1.Part][]*hv1.Series
 	Gaps   []Gap
+	logged Ranges
 	window *window
 }
 
@@ -41,7 +42,7 @@ func (p *Piece) To() lease.Calendar { return p.Edges[len(p.Edges)-1] }
 // Known returns how many milliseconds between two dates of the piece have data.
 func (p *Piece) Known(from, to lease.Calendar) int64 {
 	if p.window == nil {
-		p.window = newWindow(p.Edges, p.Gaps)
+		p.window = newWindow(p.Edges, p.Gaps, p.logged)
 	}
 	return p.window.time(from, to)
 }
@@ -56,7 +57,10 @@ var ErrTooManySteps = errors.New("too many steps")
 // day's records. Its memory therefore does not depend on the length of the period.
 func (r *Reader) Summarize(q Query, visit func(*Piece) error) (Coverage, error) {
 	to := r.end(q.To)
-	c := r.coverage(q.From, to)
+	c, err := r.coverage(&q.Filter, q.From, to)
+	if err != nil {
+		return c, err
+	}
 	oldest := DayOf(min(r.oldestRecord(Usage), r.oldestRecord(Denials)))
 	switch day, err := r.number("SELECT min(day) FROM summaries"); {
 	case err != nil:
@@ -65,13 +69,15 @@ func (r *Reader) Summarize(q Query, visit func(*Piece) error) (Coverage, error) 
 		oldest = min(oldest, lease.Calendar(day))
 	}
 	if q.From < oldest {
-		gaps, err := r.recordGaps(q.From, min(oldest, to), Usage)
+		gaps, err := r.recordGaps(&q.Filter, q.From, min(oldest, to), Usage)
 		if err != nil {
 			return c, err
 		}
-		c.Add(gaps...)
+		c.Add(append(gaps, r.logGaps(&q.Filter, q.From, min(oldest, to), Usage)...)...)
 	}
-	for from := max(q.From, oldest, r.Started); from < to; {
+	// A summary does not say whether it had all records of the logs.
+	c.Add(slices.DeleteFunc(r.logGaps(&q.Filter, q.From, to, Usage, Denials), func(g Gap) bool { return g.Reason != Missing })...)
+	for from := max(q.From, oldest, r.Start(&q.Filter)); from < to; {
 		until := min(DayOf(from)+Day, to)
 		if i, _ := slices.BinarySearch(q.Cuts, from+1); i < len(q.Cuts) {
 			until = min(until, q.Cuts[i])
@@ -94,6 +100,7 @@ func (r *Reader) Summarize(q Query, visit func(*Piece) error) (Coverage, error) 
 	}
 	gaps, err := r.gapAfter(to)
 	c.Add(gaps...)
+	c.sortGaps()
 	return c, err
 }
 
@@ -129,10 +136,10 @@ func (r *Reader) piece(q *Query, from, to lease.Calendar, c *Coverage) (*Piece, 
 		p, _, err := r.pieceOfSummary(q, head)
 		return p, err
 	}
-	edges := q.edges(from, to)
-	whole := from <= max(day, r.Started) && to == day+Day
-	aligned := !slices.ContainsFunc(edges, func(e lease.Calendar) bool { return e%Quarter != 0 && e != r.Started })
-	hasRecords := r.lacking(Usage, Dates(day, day+Day)).length() <= missingUsage(head)
+	edges, start := q.edges(from, to), r.Start(&q.Filter)
+	whole := from <= max(day, start) && to == day+Day
+	aligned := !slices.ContainsFunc(edges, func(e lease.Calendar) bool { return e%Quarter != 0 && e != start })
+	hasRecords := r.lacking(Usage, Dates(day, day+Day)).length() <= missingUsage(head) && len(r.logs.lacking(Usage, Dates(day, day+Day))) == 0
 	current := head.Lacking <= r.lackingFor(day, r.Now())
 	if hasRecords && !(current && aligned && (whole || q.Steps != nil)) {
 		return r.pieceOfRecords(q, from, to)
@@ -149,7 +156,7 @@ func (r *Reader) piece(q *Query, from, to lease.Calendar, c *Coverage) (*Piece, 
 	case q.Steps != nil:
 		c.Rounded = c.Rounded || !aligned
 	case !whole:
-		if c.Rounded = true; from > max(noon, r.Started) || to <= max(noon, r.Started) {
+		if c.Rounded = true; from > max(noon, start) || to <= max(noon, start) {
 			return nil, nil
 		}
 	}
@@ -179,10 +186,23 @@ func missingUsage(head *hv1.Summary) (total lease.Calendar) {
 	return total
 }
 
-// lackingFor measures how many records that matter for a day's summary are lacking. The records around the day matter
-// only for the verdicts on its denials, so they weigh less.
-func (s *state) lackingFor(day, now lease.Calendar) (score int64) {
-	const weightOfDay = 1000
+// The records around a day matter only for the verdicts on its denials, so its own records weigh more.
+const weightOfDay = 1000
+
+// lackingFor measures how many records that matter for a day's summary are lacking. The records of debug logs lower the
+// measure, so a summary is computed again when its day gains such records.
+func (s *state) lackingFor(day, now lease.Calendar) int64 {
+	score := s.unrecorded(day, now)
+	for i := range s.logs {
+		for _, held := range s.logs[i].Held {
+			score -= int64(weightOfDay*held.Within(Dates(day, day+Day)).length() + held.Within(Dates(day-verdictWindow, day+Day+verdictWindow)).length())
+		}
+	}
+	return score
+}
+
+// unrecorded is the part of lackingFor that concerns the cluster's own records.
+func (s *state) unrecorded(day, now lease.Calendar) (score int64) {
 	end := day + Day
 	for _, stream := range streams {
 		around := Dates(day-verdictWindow, end+verdictWindow)
@@ -198,7 +218,8 @@ func (s *state) lackingFor(day, now lease.Calendar) (score int64) {
 // pieceOfSummary reads a stored summary. The result is not exact if it would have to add up the peaks of several series.
 func (r *Reader) pieceOfSummary(q *Query, head *hv1.Summary) (p *Piece, exact bool, err error) {
 	day := lease.Calendar(head.Day)
-	p = &Piece{Edges: (&Query{}).edges(day, day+Day), Series: map[hv1.Part][]*hv1.Series{}, Gaps: r.beforeStart(day)}
+	p = &Piece{Edges: (&Query{}).edges(day, day+Day), Series: map[hv1.Part][]*hv1.Series{}, Gaps: r.beforeStart(day),
+		logged: r.logs.overlapping(day, day+Day).matching(&q.Filter).periods()}
 	for _, g := range head.Gaps {
 		gap := Gap{From: lease.Calendar(g.From), To: lease.Calendar(g.To), Reason: Missing, DenialsOnly: g.Stream == Denials}
 		if g.Stream == hv1.Stream_STREAM_UNSPECIFIED {
@@ -250,31 +271,31 @@ func (r *Reader) pieceOfRecords(q *Query, from, to lease.Calendar) (*Piece, erro
 	if err := r.eachDenial(from, to, &q.Filter, true, func(d *hv1.Denial) error { t.addDenial(d); return nil }); err != nil {
 		return nil, err
 	}
-	p.Series = t.finish()
+	p.Series, p.Gaps = t.finish(), append(p.Gaps, r.logGaps(&q.Filter, from, to, Usage, Denials)...)
 	return p, nil
 }
 
 // tallyUsage adds up everything in a period within one day, except the denied attempts.
 func (r *Reader) tallyUsage(q *Query, from, to lease.Calendar, scopes []Scope) (*tally, *Piece, error) {
-	gaps, err := r.recordGaps(from, to, Usage, Denials)
+	gaps, err := r.recordGaps(&q.Filter, from, to, Usage, Denials)
 	if err != nil {
 		return nil, nil, err
 	}
 	p := &Piece{Edges: q.edges(from, to), Gaps: append(r.beforeStart(from), gaps...)}
-	p.window = newWindow(p.Edges, p.Gaps)
 	day, f := DayOf(from), &q.Filter
+	p.window = newWindow(p.Edges, p.Gaps, r.logs.overlapping(from, to).matching(f).held(Usage))
 	t := newTally(p.window, f, q.Parts, scopes)
 	if slices.Contains(q.Parts, hv1.Part_PART_TIMELINE) {
 		if err := r.capacities(inRange(r.dates(day, to)).ofPools(f, false), t.addCapacities()); err != nil {
 			return nil, nil, err
 		}
 		waits := inRange(r.dates(from, to)).and("queued != 0").ofPools(f, true).ofHolders(f, "0")
-		if err := r.denials(waits, false, func(d *hv1.Denial) error { t.addDenial(d); return nil }); err != nil {
+		if err := r.countedDenials(waits, false, func(d *hv1.Denial) error { t.addDenial(d); return nil }); err != nil {
 			return nil, nil, err
 		}
 	}
 	return t, p, r.spans(spanQuery{
-		day: day, from: from, to: to, columns: usageColumns,
+		day: day, from: from, to: to, columns: usageColumns, unserved: p.window.unserved,
 		// The part of a shared seat that falls to a holder depends on the other holders, so those are read too.
 		where: func(w where) where { return w.ofPools(f, true).ofHolders(f, "shared_seat OR shared_payment") },
 		live: func(l *hv1.Lease) bool {
@@ -303,6 +324,9 @@ func (r *Reader) summarizeDay(d *database, day lease.Calendar, final bool) error
 	}
 	var decided []*hv1.Denial
 	store := func(u *update) error {
+		if u.lackingFor(day, r.Now()) < r.lackingFor(day, r.Now()) { // records have arrived that can change the verdicts
+			decided = nil
+		}
 		for _, x := range decided {
 			if err := u.run("UPDATE denials SET decided = 1, retry = ?, served = ? WHERE (date, log_index, event) = (?, ?, ?)", x.Retry, x.Served, x.Date, x.Index, x.Event); err != nil {
 				return err
@@ -324,6 +348,9 @@ func (r *Reader) summarizeDay(d *database, day lease.Calendar, final bool) error
 		return err
 	}
 	head := &hv1.Summary{Day: int64(day), Lacking: r.lackingFor(day, r.Now())}
+	if err := r.pollings(inRange(r.dates(day, day+Day)), func(x *hv1.Polling) error { head.Pollings = append(head.Pollings, x); return nil }); err != nil {
+		return err
+	}
 	for _, g := range p.Gaps {
 		gap := &hv1.Gap{From: int64(g.From), To: int64(g.To), Stream: Usage}
 		switch {

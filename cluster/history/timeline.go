@@ -11,21 +11,29 @@ import (
 
 // window divides a period into slots, each of which lies in one step and either has data or has none.
 type window struct {
-	edges  []lease.Calendar // of the steps, including the start and the end of the period
-	bounds []lease.Calendar // of the slots, including the start and the end of the period
-	step   []int            // by slot
-	known  []lease.Calendar // by bound: the time with data since the start of the period
+	edges    []lease.Calendar // of the steps, including the start and the end of the period
+	bounds   []lease.Calendar // of the slots, including the start and the end of the period
+	step     []int            // by slot
+	known    []lease.Calendar // by bound: the time with data since the start of the period
+	unserved Ranges           // the time in which only debug logs have data
 	// allocated counts the values in the timelines of this period.
 	allocated int
 }
 
-func newWindow(edges []lease.Calendar, gaps []Gap) *window {
+// newWindow returns the window of a period. A debug log supplies data even during a gap.
+func newWindow(edges []lease.Calendar, gaps []Gap, logged Ranges) *window {
 	w := &window{edges: edges, bounds: slices.Clone(edges)}
 	var unknown Ranges
 	for _, g := range gaps {
 		if from, to := max(g.From, w.from()), min(g.To, w.to()); from < to && !g.DenialsOnly {
-			w.bounds, unknown = append(w.bounds, from, to), unknown.With(Dates(from, to))
+			unknown = unknown.With(Dates(from, to))
 		}
+	}
+	unlogged := unknown.without(logged)
+	w.unserved, unknown = unknown.without(unlogged), unlogged
+	for _, x := range unknown {
+		from, to := x.Span()
+		w.bounds = append(w.bounds, from, to)
 	}
 	slices.Sort(w.bounds)
 	w.bounds = slices.Compact(w.bounds)

@@ -28,6 +28,12 @@ type Inventory struct {
 	Denials Ranges `json:"denials"`
 	// Summaries lists the days that have a summary, each with its measure of lacking records (lower is better).
 	Summaries map[lease.Calendar]int64 `json:"summaries"`
+	// Logs lists the imports of debug logs.
+	Logs logs `json:"logs,omitempty"`
+
+	// The node keeps no records and no summaries before these dates.
+	floors       byStream[lease.Calendar]
+	summaryFloor lease.Calendar
 }
 
 // Of returns the ranges of a stream.
@@ -43,6 +49,9 @@ type Selection struct {
 	Stream  hv1.Stream     `json:"stream,omitempty"`
 	Range   Range          `json:"range,omitzero"`
 	Summary lease.Calendar `json:"summary,omitempty"`
+	// Log is set if the range is one of an imported debug log. Continues is true if the receiver has the range before it.
+	Log       int64 `json:"log,omitempty"`
+	Continues bool  `json:"continues,omitempty"`
 	// Improves is true if the summary would only replace a less complete one.
 	Improves bool `json:"-"`
 }
@@ -80,16 +89,16 @@ func (s *Store) Keeps(part Selection) (keeps bool) {
 func (s *Store) Revision() uint32 { return s.revision.Load()<<1 | 1 }
 
 // Beyond returns the parts of this inventory that another lacks: first the summaries, and then the records from the newest
-// to the oldest. Records after the position upTo are left out.
+// to the oldest. The cluster's own records after the position upTo are left out.
 func (i *Inventory) Beyond(other *Inventory, upTo Position) (parts []Selection) {
 	for _, day := range slices.Backward(slices.Sorted(maps.Keys(i.Summaries))) {
-		if lacking, found := other.Summaries[day]; !found || i.Summaries[day] < lacking {
+		if lacking, found := other.Summaries[day]; day >= other.summaryFloor && (!found || i.Summaries[day] < lacking) {
 			parts = append(parts, Selection{Summary: day, Improves: found})
 		}
 	}
 	summaries := len(parts)
 	for _, stream := range streams {
-		for _, have := range i.Of(stream).Within(Range{Before(1), upTo}) {
+		for _, have := range i.Of(stream).Within(Range{Before(max(other.floors[stream], 1)), upTo}) {
 			for _, lacking := range other.Of(stream).Lacking(have) {
 				for _, r := range lacking.byDay() {
 					parts = append(parts, Selection{Stream: stream, Range: r})
@@ -97,13 +106,14 @@ func (i *Inventory) Beyond(other *Inventory, upTo Position) (parts []Selection) 
 			}
 		}
 	}
+	parts = append(parts, i.Logs.beyond(other.Logs, other.floors, other.summaryFloor)...)
 	slices.SortStableFunc(parts[summaries:], func(a, b Selection) int { return b.Range.Through.Compare(a.Range.Through) })
 	return parts
 }
 
 func (s *scanner) inventory(cluster string) (Inventory, error) {
 	days, err := s.summarized(0)
-	return Inventory{Cluster: cluster, Started: s.Started, Usage: s.Covered[Usage], Denials: s.Covered[Denials], Summaries: days}, err
+	return Inventory{Cluster: cluster, Started: s.Started, Usage: s.Covered[Usage], Denials: s.Covered[Denials], Summaries: days, Logs: s.logs}, err
 }
 
 // scanNow runs a function in a read transaction that includes all observed entries.
@@ -143,9 +153,8 @@ func (s *Store) lacks(ctx context.Context, offered Inventory, floorsOf func(*sta
 		if err != nil || cluster != offered.Cluster {
 			return err
 		}
-		floors, summaryFloor := floorsOf(&sc.state)
-		own.Usage, own.Denials = own.Usage.With(Dates(0, floors[Usage])), own.Denials.With(Dates(0, floors[Denials]))
-		wanted = slices.DeleteFunc(offered.Beyond(&own, applied), func(sel Selection) bool { return sel.Summary != 0 && sel.Summary < summaryFloor })
+		own.floors, own.summaryFloor = floorsOf(&sc.state)
+		wanted = offered.Beyond(&own, applied)
 		return nil
 	})
 	return wanted, err
@@ -183,6 +192,7 @@ func (c *chunker) added() error {
 func (c *chunker) flush() error {
 	full := c.Chunk
 	c.Chunk, c.rows = c.empty(), 0
+	c.Log = full.Log
 	return c.send(full)
 }
 
@@ -198,11 +208,14 @@ func (s *scanner) export(cluster string, sel Selection, send func(*Chunk) error)
 		}
 		return c.flush()
 	}
-	if sel.Stream != Usage && sel.Stream != Denials {
+	if sel.Stream != Usage && sel.Stream != Denials && (sel.Log == 0 || sel.Stream != 0) {
 		return fmt.Errorf("unknown stream %d", sel.Stream)
 	}
+	if sel.Log != 0 {
+		return s.exportLog(c, sel)
+	}
 	for _, r := range s.Covered[sel.Stream].Within(sel.Range) {
-		if err := s.exportRange(c, inRange(r)); err != nil {
+		if err := s.exportRange(c, inRange(r).and("+log_index >= 0")); err != nil {
 			return err
 		}
 		c.Completes = r.message()
@@ -218,6 +231,9 @@ func (s *scanner) exportRange(c *chunker, w where) error {
 		return s.denials(w, false, func(d *hv1.Denial) error { c.Denials = append(c.Denials, d); return c.added() })
 	}
 	if err := s.outages(w, func(o *hv1.Outage) error { c.Outages = append(c.Outages, o); return c.added() }); err != nil {
+		return err
+	}
+	if err := s.pollings(w, func(x *hv1.Polling) error { c.Pollings = append(c.Pollings, x); return c.added() }); err != nil {
 		return err
 	}
 	if err := s.capacities(w, func(x *hv1.Capacity) error { c.Capacities = append(c.Capacities, x); return c.added() }); err != nil {
@@ -276,10 +292,8 @@ func (in *Import) Add(ctx context.Context, c *Chunk) error {
 			return ErrUnavailable
 		}
 		in.db = d
-		if s.cfg.Headroom != nil && s.cfg.Headroom() < 0 {
-			if used, _, err := d.size(); err != nil || used > d.state.Load().SummaryBytes+keptBytes {
-				return cmp.Or(err, errNoSpace)
-			}
+		if err := s.checkSpace(d); err != nil {
+			return err
 		}
 		return d.update(func(u *update) error {
 			u.noteSource(c)
@@ -293,6 +307,16 @@ func (in *Import) Add(ctx context.Context, c *Chunk) error {
 	return in.err
 }
 
+// checkSpace returns an error if the disk has no room for records other than those of new log entries.
+func (s *Store) checkSpace(d *database) error {
+	if s.cfg.Headroom != nil && s.cfg.Headroom() < 0 {
+		if used, _, err := d.size(); err != nil || used > d.state.Load().SummaryBytes+keptBytes {
+			return cmp.Or(err, errNoSpace)
+		}
+	}
+	return nil
+}
+
 // latestDate is later than any date that the ledger accepts.
 const latestDate = 253402300800000 // the year 10000
 
@@ -301,8 +325,13 @@ func CheckChunk(c *Chunk) error {
 	validDate := func(dates ...int64) bool {
 		return !slices.ContainsFunc(dates, func(d int64) bool { return d < 0 || d > latestDate })
 	}
+	badPolling := func(p *hv1.Polling) bool {
+		return p.Source == nil || !validDate(p.Date) || p.State < notPolled || p.State > stale
+	}
 	ok := validDate(c.Started, c.SampleUntil, c.Migrated, c.Completes.GetAfterDate(), c.Completes.GetThroughDate()) &&
-		(c.Stream == Usage && c.Denials == nil || c.Stream == Denials && len(c.Leases)+len(c.Capacities)+len(c.Outages) == 0 || c.Stream == 0 && c.Completes == nil) &&
+		(c.Stream == Usage && c.Denials == nil || c.Stream == Denials && len(c.Leases)+len(c.Capacities)+len(c.Outages)+len(c.Pollings) == 0 ||
+			c.Stream == 0 && (c.Completes == nil || c.Log != nil) && len(c.Leases)+len(c.Denials) == 0) &&
+		validLog(c) && !slices.ContainsFunc(c.Pollings, badPolling) &&
 		!slices.ContainsFunc(c.Leases, func(l *hv1.Lease) bool {
 			return l.Pool == nil || l.Holder == nil || l.Count < 1 || l.Drawn < 0 || !validDate(l.Date, l.Start)
 		}) &&
@@ -310,6 +339,7 @@ func CheckChunk(c *Chunk) error {
 		!slices.ContainsFunc(c.Capacities, func(x *hv1.Capacity) bool { return x.Pool == nil || !validDate(x.Date) })
 	for i, s := range c.Summaries {
 		ok = ok && len(c.Summaries) == len(allParts)+1 && int(s.Part) == i && s.Day == c.Summaries[0].Day && s.Day > 0 && validDate(s.Day) && lease.Calendar(s.Day)%Day == 0
+		ok = ok && !slices.ContainsFunc(s.Pollings, badPolling)
 		for _, x := range s.Series {
 			l := x.GetTimeline()
 			for _, list := range [][]int64{l.GetPeaks(), l.GetCharged(), l.GetGranted(), l.GetRefused(), l.GetRefusedSeats(), l.GetUnmet(), l.GetDenials()} {
@@ -344,12 +374,15 @@ func (u *update) addChunk(c *Chunk, floor, summaryFloor lease.Calendar, upTo Pos
 			return err
 		}
 	}
+	if c.Log != nil {
+		return u.addLogChunk(c, floor)
+	}
 	if c.Stream == hv1.Stream_STREAM_UNSPECIFIED {
 		return nil
 	}
 	have := u.Covered[c.Stream].With(Dates(0, floor))
 	if err := errors.Join(addLacking(have, c.Leases, u.addFetchedLease), addLacking(have, c.Denials, u.addDenial),
-		addLacking(have, c.Capacities, u.addCapacity), addLacking(have, c.Outages, u.addOutage)); err != nil {
+		addLacking(have, c.Capacities, u.addCapacity), addLacking(have, c.Outages, u.addOutage), addLacking(have, c.Pollings, u.addPolling)); err != nil {
 		return err
 	}
 	if c.Completes != nil {

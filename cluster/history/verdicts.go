@@ -30,7 +30,7 @@ func (r *Reader) eachDenial(from, to lease.Calendar, f *Filter, payers bool, vis
 	case err != nil:
 		return err
 	case undecided == 0:
-		return r.denials(w, true, visit)
+		return r.countedDenials(w, true, visit)
 	}
 	return r.decide(from, to, w, func(d *hv1.Denial) error {
 		p := d.Pool
@@ -60,7 +60,7 @@ func (r *Reader) decide(from, to lease.Calendar, denied where, visit func(*hv1.D
 	})
 	first, last := max(from-verdictWindow, 0), min(to+verdictWindow, r.Now())
 	next, stop := iter.Pull(func(yield func(*hv1.Denial) bool) {
-		err := r.denials(ofFeatures(inRange(r.dates(first, last)).and("queued = 0")), true, func(d *hv1.Denial) error {
+		err := r.countedDenials(ofFeatures(inRange(r.dates(first, last)).and("queued = 0")), true, func(d *hv1.Denial) error {
 			if !yield(d) {
 				return errStop
 			}
@@ -97,7 +97,7 @@ func (r *Reader) decide(from, to lease.Calendar, denied where, visit func(*hv1.D
 			" FROM holders WHERE id IN (SELECT holder FROM denials WHERE "+denied.text+")))", append([]any{int64(Usage), first}, denied.args...)...)
 	}
 	for day := DayOf(last - 1); day >= DayOf(first); day -= Day {
-		q := spanQuery{day: day, from: first, to: last, columns: leaseColumns, where: ofDenied, live: func(*hv1.Lease) bool { return true }}
+		q := spanQuery{day: day, from: first, to: last, columns: leaseColumns, where: ofDenied, jobs: true, live: func(*hv1.Lease) bool { return true }}
 		err := r.spans(q, func(s span) error {
 			sweepTo(s.until)
 			a := attemptOf(s.until, s.Pool, s.Holder, s.Count, nil, "")

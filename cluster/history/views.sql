@@ -5,7 +5,7 @@ CREATE TABLE end_reasons (id INTEGER PRIMARY KEY, name TEXT);
 CREATE VIEW ended_leases AS SELECT
   strftime('%Y-%m-%dT%H:%M:%fZ', l.start / 1000.0, 'unixepoch') AS started,
   strftime('%Y-%m-%dT%H:%M:%fZ', l.date / 1000.0, 'unixepoch') AS ended,
-  l.date AS ended_ms, l.duration / 1000.0 AS seconds, r.name AS reason, l.id AS lease_id,
+  l.date AS ended_ms, l.duration / 1000.0 AS seconds, r.name AS reason, iif(l.log_index < 0, NULL, l.id) AS lease_id,
   p.tenant, p.vendor, p.feature, p.version, p.license, l.count AS seats,
   iif(h.ignore_case, h.user_key, h.user) AS user, iif(h.ignore_case, h.host_key, h.host) AS host,
   iif(h.ignore_case, h.project_key, h.project) AS project, h.groups AS user_groups, h.host_groups, l.instance_id,
@@ -39,3 +39,5 @@ CREATE TABLE daily_capacity (
 ) WITHOUT ROWID;
 
 CREATE TABLE gaps (started TEXT, ended TEXT, reason TEXT, denials_only INTEGER);
+
+CREATE TABLE external_gaps (started TEXT, ended TEXT, tenant TEXT, vendor TEXT, feature TEXT, server TEXT, stale INTEGER);

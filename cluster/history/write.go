@@ -202,6 +202,11 @@ func (u *update) addUsageOf(e *entry, convert *converter) error {
 			return err
 		}
 	}
+	for _, p := range e.pollings {
+		if err := u.addPolling(p); err != nil {
+			return err
+		}
+	}
 	for _, x := range e.capacities {
 		for _, c := range x.list {
 			pool := convert.pool(poolKey{tenant: c.Tenant, vendor: c.Vendor, feature: c.Feature, version: c.Version})

@@ -11,16 +11,23 @@ import (
 	"golang.org/x/text/encoding/unicode"
 )
 
-// Unicode converts UTF-16 to UTF-8 and removes a leading byte order mark. It recognizes UTF-16 without a byte order
-// mark if the first two characters are in Latin-1. Any other input is returned as it is, even if it is not valid UTF-8.
-func Unicode(data []byte) string {
-	var order unicode.Endianness
+// UTF16Order reports whether text that begins with the given bytes is in UTF-16, and in which byte order. It recognizes
+// UTF-16 without a byte order mark if the first two characters are in Latin-1.
+func UTF16Order(data []byte) (order unicode.Endianness, ok bool) {
 	switch unmarked := len(data) >= 4; {
 	case bytes.HasPrefix(data, []byte("\xff\xfe")), unmarked && data[0] != 0 && data[1] == 0 && data[2] != 0 && data[3] == 0:
-		order = unicode.LittleEndian
+		return unicode.LittleEndian, true
 	case bytes.HasPrefix(data, []byte("\xfe\xff")), unmarked && data[0] == 0 && data[1] != 0 && data[2] == 0 && data[3] != 0:
-		order = unicode.BigEndian
-	default:
+		return unicode.BigEndian, true
+	}
+	return order, false
+}
+
+// Unicode converts UTF-16 to UTF-8 and removes a leading byte order mark. Any other input is returned as it is, even if
+// it is not valid UTF-8.
+func Unicode(data []byte) string {
+	order, ok := UTF16Order(data)
+	if !ok {
 		return strings.TrimPrefix(string(data), "\ufeff")
 	}
 	decoded, _ := unicode.UTF16(order, unicode.UseBOM).NewDecoder().Bytes(data) // invalid input becomes U+FFFD, so this cannot fail

@@ -23,9 +23,11 @@ const (
 	Vendor Role = 4
 	// The Client role can check seats out and in.
 	Client Role = 5
+	// The Mirror role can report the seats and the usage of third-party license servers.
+	Mirror Role = 6
 )
 
-var roleNames = map[Role]string{Viewer: "viewer", Operator: "operator", Admin: "admin", Vendor: "vendor", Client: "client"}
+var roleNames = map[Role]string{Viewer: "viewer", Operator: "operator", Admin: "admin", Vendor: "vendor", Client: "client", Mirror: "mirror"}
 
 func (r Role) String() string {
 	if name, ok := roleNames[r]; ok {
@@ -41,7 +43,7 @@ func ParseRole(name string) (Role, error) {
 			return r, nil
 		}
 	}
-	return 0, fmt.Errorf("unknown role %.40q: use viewer, operator, admin, vendor or client", name)
+	return 0, fmt.Errorf("unknown role %.40q: use viewer, operator, admin, vendor, client or mirror", name)
 }
 
 // Digest is the SHA-256 of a token's text. The text itself is never stored.

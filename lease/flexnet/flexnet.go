@@ -43,6 +43,22 @@ func ErrorOf(reason string) (e Error, known bool) {
 	return Error{Code: otherCode, Text: strings.ReplaceAll(reason, "_", " ") + "."}, false
 }
 
+// ReasonOf translates a FlexNet error code into a lease.Reason. It returns "" if there is no equivalent.
+func ReasonOf(code int) string {
+	switch code {
+	case -18: // the server does not support the feature
+		return "no_feature"
+	case -24: // the free seats are kept for queued users
+		return "no_seats"
+	}
+	for reason, e := range errorsByReason {
+		if e.Code == code {
+			return reason
+		}
+	}
+	return ""
+}
+
 // Word turns a name into a single word. It replaces spaces, control characters, quotes, commas, "@" and
 // parentheses with "_". An empty name becomes "unknown".
 func Word(s string) string {

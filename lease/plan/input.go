@@ -28,6 +28,8 @@ type Input struct {
 	From, To lease.Calendar
 	// Gaps lists the periods that have no records, oldest first. They must not overlap.
 	Gaps []Gap
+	// DenialsUnknown is true if a third-party license server may have denied requests that have no record.
+	DenialsUnknown bool
 	// Pools and Policy are the tenant's current pools and policy.
 	Pools  []lease.PoolStatus
 	Policy lease.Policy

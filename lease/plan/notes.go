@@ -50,6 +50,9 @@ func coverageNotes(in *Input, r *Result) (list []string) {
 	if missing > 0 {
 		list = append(list, fmt.Sprintf("The history has no data for %s of this period. That time does not count as unused, and its demand is unknown.", span(missing)))
 	}
+	if in.DenialsUnknown {
+		list = append(list, "This plan is a lower bound. It leaves out the requests that the third-party license server denied while no debug log was imported.")
+	}
 	if r.Requests > 0 && r.To-r.From-missing < 7*day {
 		list = append(list, "The records cover less than a week.")
 	}
@@ -84,7 +87,7 @@ func assumptions(h *history, r *Result) []string {
 	}
 	refusal := "refused requests queue, retry or give up as they did in the records"
 	if r.Recorded.Refused == 0 {
-		refusal = "refused requests give up immediately, because no request was refused for lack of seats in this period"
+		refusal = "refused requests give up immediately, because the records of this period have no refusal for lack of seats"
 	} else if r.Recorded.Refused < fewRefusals {
 		refusal += ". The records contain few refusals, so wait times and abandoned requests are rough estimates"
 	}

@@ -111,10 +111,20 @@ func (a *Authenticator) Authenticate(ctx context.Context, method string, req any
 	if err := who.Bind(r, req); err != nil {
 		return who, err
 	}
+	if r.Acts && who.Token != nil && who.Token.Role == access.Client && strings.HasPrefix(projectOf(req), lease.MirrorProjectPrefix) {
+		return who, apierror.Forbidden("projects that begin with " + lease.MirrorProjectPrefix + " are reserved for mirrors; use another project")
+	}
 	if r.Acts && who.relayed && who.IP == "" {
 		return who, a.checkUnknownOrigin(req)
 	}
 	return who, nil
+}
+
+func projectOf(req any) string {
+	if r, ok := req.(interface{ GetProject() string }); ok {
+		return r.GetProject()
+	}
+	return ""
 }
 
 // checkUnknownOrigin handles a request whose client IP address is unknown. The request is refused if the tenant's

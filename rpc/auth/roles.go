@@ -22,11 +22,12 @@ type Rule struct {
 
 // These are the sets of roles that Rules uses. Admins may call every method, so they are not listed.
 var (
-	allRoles      = []access.Role{access.Client, access.Viewer, access.Operator, access.Vendor}
+	allRoles      = []access.Role{access.Client, access.Viewer, access.Operator, access.Vendor, access.Mirror}
 	reportReaders = []access.Role{access.Viewer, access.Operator, access.Vendor}
 	stateReaders  = []access.Role{access.Viewer, access.Operator}
 	seatUsers     = []access.Role{access.Client, access.Operator}
 	operators     = []access.Role{access.Operator}
+	mirrors       = []access.Role{access.Mirror, access.Operator}
 	vendors       = []access.Role{access.Vendor}
 	adminsOnly    []access.Role
 )
@@ -74,7 +75,13 @@ var Rules = map[string]Rule{
 	pb.Policies_PolicyApply_FullMethodName: {Roles: operators},
 	pb.Policies_PolicyCheck_FullMethodName: {Roles: stateReaders},
 
-	pb.Policies_PolicyReserve_FullMethodName: {Roles: operators}, // called by mirrors
+	pb.Policies_PolicyReserve_FullMethodName: {Roles: operators}, // called by mirrors of earlier releases
+
+	pb.Mirrors_MirrorList_FullMethodName:   {Roles: []access.Role{access.Mirror, access.Viewer, access.Operator}},
+	pb.Mirrors_MirrorClaim_FullMethodName:  {Roles: mirrors},
+	pb.Mirrors_MirrorPools_FullMethodName:  {Roles: mirrors},
+	pb.Mirrors_MirrorUpdate_FullMethodName: {Roles: mirrors},
+	pb.Mirrors_MirrorRemove_FullMethodName: {Roles: mirrors},
 
 	pb.History_Denials_FullMethodName:     {Roles: reportReaders},
 	pb.History_UsageSums_FullMethodName:   {Roles: reportReaders},
@@ -82,6 +89,10 @@ var Rules = map[string]Rule{
 	pb.History_Heatmap_FullMethodName:     {Roles: reportReaders},
 	pb.History_Plan_FullMethodName:        {Roles: stateReaders},
 	pb.History_Renewal_FullMethodName:     {Roles: stateReaders}, // a vendor must not see prices or recommendations
+
+	pb.DebugLogs_DebugLogState_FullMethodName:  {Roles: mirrors},
+	pb.DebugLogs_DebugLogAppend_FullMethodName: {Roles: mirrors},
+	pb.DebugLogs_DebugLogSync_FullMethodName:   {Roles: mirrors},
 
 	pb.Prices_PriceList_FullMethodName: {Roles: stateReaders},
 	pb.Prices_PriceSet_FullMethodName:  {Roles: operators},

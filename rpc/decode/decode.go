@@ -43,6 +43,9 @@ func CheckName(field, value string) error {
 	return nil
 }
 
+// OtherReason is the reason of a denial in an imported debug log that has no equivalent in Seatkeeper.
+const OtherReason lease.Reason = "other"
+
 // CheckNames calls CheckName for each pair of field name and value.
 func CheckNames(pairs ...string) error {
 	for i := 0; i+1 < len(pairs); i += 2 {

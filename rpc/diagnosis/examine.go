@@ -19,7 +19,6 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/lease/access"
 	"github.com/seatkeeper/seatkeeper/rpc/auth"
-	"github.com/seatkeeper/seatkeeper/rpc/mirrors"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
@@ -56,7 +55,7 @@ func (d *Service) Examine(ctx context.Context, r *pb.ExamineRequest) (*pb.Examin
 	}
 	node := d.node
 	var alarms []lease.Alarm
-	st := node.ReadStale(func(b *lease.Book) { alarms = append(b.Raised(""), mirrors.Alarms(b, "")...) })
+	st := node.ReadStale(func(b *lease.Book) { alarms = b.Raised("") })
 	alarms = append(alarms, node.Raised()...)
 	f := d.node.Facts()
 	_, mono := d.node.Clocks()

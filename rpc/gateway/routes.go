@@ -50,6 +50,8 @@ func NewRoutes(conn grpc.ClientConnInterface) (http.Handler, error) {
 		pb.RegisterMembershipHandlerClient(ctx, api, pb.NewMembershipClient(conn)),
 		pb.RegisterTenantsHandlerClient(ctx, api, pb.NewTenantsClient(conn)),
 		pb.RegisterNotesHandlerClient(ctx, api, pb.NewNotesClient(conn)),
+		pb.RegisterMirrorsHandlerClient(ctx, api, pb.NewMirrorsClient(conn)),
+		pb.RegisterDebugLogsHandlerClient(ctx, api, pb.NewDebugLogsClient(conn)),
 		pb.RegisterPricesHandlerClient(ctx, api, pb.NewPricesClient(conn)),
 	)
 }

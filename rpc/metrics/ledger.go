@@ -9,7 +9,6 @@ import (
 
 	"github.com/seatkeeper/seatkeeper/fsm"
 	"github.com/seatkeeper/seatkeeper/lease"
-	"github.com/seatkeeper/seatkeeper/rpc/mirrors"
 )
 
 // maxPoolSeries limits how many pools are exported individually in /metrics. Each pool has about ten time series, and
@@ -73,7 +72,7 @@ func (m *poolMetrics) Collect(to chan<- prometheus.Metric) {
 		pools = b.Pools("")
 		sessions, leases = b.Counts()
 		unleased, _ = b.Unleased()
-		alarms = append(b.Raised(""), mirrors.Alarms(b, "")...)
+		alarms = b.Raised("")
 	})
 	gauge := func(d *prometheus.Desc, v float64, labels ...string) {
 		to <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, v, labels...)

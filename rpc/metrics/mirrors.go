@@ -5,7 +5,6 @@ import (
 
 	"github.com/seatkeeper/seatkeeper/fsm"
 	"github.com/seatkeeper/seatkeeper/lease"
-	"github.com/seatkeeper/seatkeeper/rpc/mirrors"
 )
 
 type mirrorAges struct {
@@ -23,8 +22,8 @@ func NewMirrors(read func(func(*lease.Book)) fsm.Status) prometheus.Collector {
 func (c *mirrorAges) Describe(to chan<- *prometheus.Desc) { to <- c.age }
 
 func (c *mirrorAges) Collect(to chan<- prometheus.Metric) {
-	var list []mirrors.Mirror
-	c.read(func(b *lease.Book) { list = mirrors.List(b, "") })
+	var list []lease.MirrorStatus
+	c.read(func(b *lease.Book) { list = b.Mirrors("") })
 	for _, m := range list {
 		to <- prometheus.MustNewConstMetric(c.age, prometheus.GaugeValue, m.ReportAge.Seconds(), m.Tenant, m.Name)
 	}

@@ -19,6 +19,14 @@ http:
     - {selector: seatkeeper.v1.History.Concurrency, get: /v1/usage/concurrency}
     - {selector: seatkeeper.v1.History.Heatmap, get: /v1/usage/heatmap}
     - {selector: seatkeeper.v1.History.Renewal, get: /v1/usage/renewal}
+    - {selector: seatkeeper.v1.Mirrors.MirrorList, get: /v1/mirrors}
+    - {selector: seatkeeper.v1.Mirrors.MirrorPools, get: /v1/mirrors/pools}
+    - {selector: seatkeeper.v1.Mirrors.MirrorClaim, post: /v1/mirrors/claim, body: "*"}
+    - {selector: seatkeeper.v1.Mirrors.MirrorUpdate, post: /v1/mirrors/update, body: "*"}
+    - {selector: seatkeeper.v1.Mirrors.MirrorRemove, post: /v1/mirrors/remove, body: "*"}
+    - {selector: seatkeeper.v1.DebugLogs.DebugLogState, post: /v1/debug-logs/state, body: "*"}
+    - {selector: seatkeeper.v1.DebugLogs.DebugLogAppend, post: /v1/debug-logs/append, body: "*"}
+    - {selector: seatkeeper.v1.DebugLogs.DebugLogSync, post: /v1/debug-logs/sync, body: "*"}
     - {selector: seatkeeper.v1.Prices.PriceList, get: /v1/prices}
     - {selector: seatkeeper.v1.Prices.PriceSet, post: /v1/prices, body: "*"}
     - {selector: seatkeeper.v1.History.Plan, post: /v1/plan, body: "*"}

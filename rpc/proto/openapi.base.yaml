@@ -31,6 +31,8 @@ tags:
   - name: History
   - name: Tenants
   - name: Prices
+  - name: DebugLogs
+  - name: Mirrors
   - name: Notes
   - name: Access
   - name: SignIn

@@ -51,6 +51,10 @@ func (s *Service) Concurrency(ctx context.Context, req *pb.ConcurrencyRequest) (
 		chart := &chart{edges: q.Steps, known: make([]int64, len(q.Steps)-1), lines: map[featureKey]*line{}, byVersion: req.GetByVersion(), unused: q.Feature != ""}
 		c, err := r.Summarize(q, chart.add)
 		answer.Coverage, answer.Truncated = r.coverage(c, q.To)
+		for k, l := range chart.lines {
+			gaps, gapsErr := r.externalGapsOf(c, k)
+			l.stale, err = staleTime(gaps), cmp.Or(err, gapsErr)
+		}
 		answer.Points = chart.points()
 		return err
 	})
@@ -89,6 +93,7 @@ type chart struct {
 type line struct {
 	steps    []step // nil until the feature is used
 	capacity capacityHistory
+	stale    history.Ranges // when a mirror had no current report about the feature
 }
 
 type step struct{ peak, charged, denials int64 }
@@ -141,6 +146,9 @@ func (c *chart) points() (points []*pb.ConcurrencyPoint) {
 		for i, x := range l.steps {
 			p := &pb.ConcurrencyPoint{Tenant: k.tenant, Vendor: k.vendor, Feature: k.feature, Version: k.version, Start: decode.FormatDate(c.edges[i]),
 				Peak: int32(x.peak), Mean: float64(x.charged) / float64(max(c.known[i], 1)), Denials: uint32(x.denials), NoData: c.known[i] == 0}
+			if x.peak == 0 && l.stale != nil && len(l.stale.Lacking(history.Dates(c.edges[i], c.edges[i+1]))) == 0 {
+				p.NoData = true
+			}
 			if seats, known := l.capacity.highest(c.edges[i], c.edges[i+1]); known {
 				p.Capacity = new(int32(seats))
 			}

@@ -11,6 +11,7 @@ import (
 	hv1 "github.com/seatkeeper/seatkeeper/fsm/proto/seatkeeper/history/v1"
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/rpc/apierror"
+	"github.com/seatkeeper/seatkeeper/rpc/decode"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
@@ -28,7 +29,7 @@ func (s *Service) Denials(ctx context.Context, req *pb.DenialsRequest) (*pb.Deni
 	if err != nil {
 		return nil, err
 	}
-	if _, known := apierror.Forms[lease.Reason(req.GetReason())]; !known && req.GetReason() != "" {
+	if _, known := apierror.Forms[lease.Reason(req.GetReason())]; !known && req.GetReason() != "" && req.GetReason() != string(decode.OtherReason) {
 		return nil, apierror.Invalid(fmt.Sprintf("unknown reason %.40q; use a reason code such as no_seats or excluded", req.GetReason()))
 	}
 	matches := func(d *hv1.Denial) bool {
@@ -44,7 +45,7 @@ func (s *Service) Denials(ctx context.Context, req *pb.DenialsRequest) (*pb.Deni
 		if err := r.Denials(p.Listing, func(d *hv1.Denial) bool { return !matches(d) || p.add(history.DenialKey(d), denialPB(d)) }); err != nil {
 			return err
 		}
-		c, err := r.RecordCoverage(p.From, p.To, history.Denials)
+		c, err := r.RecordCoverage(&p.Filter, p.From, p.To, history.Denials)
 		if err != nil {
 			return err
 		}
@@ -110,7 +111,7 @@ func denialPB(d *hv1.Denial) *pb.Denial {
 	return &pb.Denial{
 		Time: formatDate(d.Date), Tenant: p.Tenant, Vendor: p.Vendor, Feature: p.Feature, Version: p.Version, Count: d.Count, PaidBy: p.PaidBy,
 		User: h.User, Host: h.Host, Display: h.Display, Project: h.Project, Groups: h.Groups,
-		SessionId: history.SessionOf(d.Session).String(), InstanceId: d.InstanceId, WaitMs: uint64(d.Wait),
+		SessionId: sessionText(d.Session), InstanceId: d.InstanceId, WaitMs: uint64(d.Wait),
 		Reason: d.Reason, Final: d.Final, Flexnet: int32(lease.Reason(d.Reason).FlexNetNumber()), Served: formatDate(d.Served), Retry: d.Retry,
 	}
 }

@@ -1,6 +1,7 @@
 package reports
 
 import (
+	"math"
 	"slices"
 	"strconv"
 	"strings"
@@ -74,7 +75,7 @@ func parsePageToken(token string) (k history.Key, err error) {
 		}
 	}
 	const latestDate = 1 << 48
-	if len(fields) != len(numbers) || numbers[0] < 1 || numbers[0] > latestDate || numbers[1] < 0 {
+	if len(fields) != len(numbers) || numbers[0] < 1 || numbers[0] > latestDate || numbers[1] == math.MinInt64 {
 		return k, decode.ErrPageToken
 	}
 	return history.Key{Position: history.Position{Date: lease.Calendar(numbers[0]), Index: numbers[1]}, Number: numbers[2]}, nil

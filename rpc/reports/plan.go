@@ -14,7 +14,6 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease/usage"
 	"github.com/seatkeeper/seatkeeper/rpc/apierror"
 	"github.com/seatkeeper/seatkeeper/rpc/decode"
-	"github.com/seatkeeper/seatkeeper/rpc/mirrors"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
@@ -49,7 +48,7 @@ func (s *Service) makePlan(ctx context.Context, r *pb.PlanRequest, progress func
 		Requests: uint32(result.Requests), People: uint32(result.People), Licensed: int32(result.Licensed),
 		Recommended: int32(result.Recommended), Recorded: outcomePB(result.Recorded), Notes: result.Notes, Truncated: truncated, Coverage: coverage,
 		TargetPercent: result.Target, RecommendedHigh: int32(result.RecommendedHigh), RecommendedInteractive: int32(result.RecommendedInteractive),
-		Retries: uint32(result.Retries), AmbiguousRetries: uint32(result.AmbiguousRetries), TrueDenials: uint32(result.TrueDenials),
+		Retries: uint32(result.Retries), AmbiguousRetries: uint32(result.AmbiguousRetries), TrueDenials: uint32(result.TrueDenials), LowerBound: in.DenialsUnknown,
 	}
 	for _, o := range result.Outcomes {
 		x := outcomePB(o)
@@ -68,7 +67,7 @@ func (s *Service) planInput(ctx context.Context, r *pb.PlanRequest) (in plan.Inp
 	if err != nil {
 		return in, nil, false, err
 	}
-	s.node.ReadStale(func(b *lease.Book) { in.Pools, in.Policy = b.Pools(tenant), mirrors.SitePolicy(b.Policy(tenant)) })
+	s.node.ReadStale(func(b *lease.Book) { in.Pools, in.Policy = b.Pools(tenant), lease.SitePolicy(b.Policy(tenant)) })
 	if r.GetPolicy() != nil {
 		trial, err := s.decodePolicy(span, r.GetPolicy())
 		if err != nil {
@@ -102,12 +101,18 @@ func (s *Service) planInput(ctx context.Context, r *pb.PlanRequest) (in plan.Inp
 		if err != nil {
 			return err
 		}
-		c, err := r.RecordCoverage(q.From, q.To, history.Usage, history.Denials)
+		c, err := r.RecordCoverage(&q.Filter, q.From, q.To, history.Usage, history.Denials)
+		unknown := staleTime(c.External)
 		for _, g := range c.Gaps {
 			if !g.DenialsOnly {
-				in.Gaps = append(in.Gaps, plan.Gap{From: g.From, To: cmp.Or(g.To, in.To)})
+				unknown = unknown.With(history.Dates(g.From, cmp.Or(g.To, in.To)))
 			}
 		}
+		for _, x := range unknown {
+			from, to := x.Span()
+			in.Gaps = append(in.Gaps, plan.Gap{From: from, To: to})
+		}
+		in.DenialsUnknown = len(c.External) > 0
 		coverage, truncated = r.coverage(c, q.To)
 		return err
 	})

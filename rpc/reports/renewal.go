@@ -41,20 +41,23 @@ func (s *Service) Renewal(ctx context.Context, req *pb.RenewalRequest) (*pb.Rene
 	if s.AwaitPrices != nil {
 		s.AwaitPrices(ctx, q.Tenant)
 	}
-	report := &renewal{features: map[featureKey]*featureUse{}, users: map[string]int{}, prices: &prices{node: s.node, known: map[featureKey]*int64{}}}
+	report := &renewal{features: map[featureKey]*featureUse{}, named: map[featureKey]featureKey{}, users: map[string]int{},
+		prices: &prices{node: s.node, known: map[featureKey]*int64{}}}
 	s.node.ReadStale(func(b *lease.Book) {
 		for _, c := range b.Capacities(q.Tenant) {
-			if (q.Vendor == "" || q.Vendor == c.Vendor) && (q.Feature == "" || q.Feature == c.Feature) {
+			if (q.Vendor == "" || q.Vendor == c.Vendor || c.Mirrored && c.Vendor == lease.UnknownVendor) && (q.Feature == "" || q.Feature == c.Feature) {
 				f := report.feature(featureKey{c.Tenant, c.Vendor, c.Feature, ""})
-				f.licensed = append(f.licensed, c)
+				if f.licensed = append(f.licensed, c); c.Mirrored {
+					report.named[featureKey{c.Tenant, lease.UnknownVendor, c.Feature, ""}] = featureKey{c.Tenant, c.Vendor, c.Feature, ""}
+				}
 			}
 		}
 	})
 	answer := &pb.RenewalResponse{}
 	return answer, s.read(ctx, s.historySlots, func(r reader) error {
 		to := min(cmp.Or(q.To, r.Now()), r.Now())
-		if q.From = min(max(cmp.Or(q.From, to-renewalPeriod), 1), to); r.Start() < to {
-			q.From = max(q.From, r.Start())
+		if q.From = min(max(cmp.Or(q.From, to-renewalPeriod), 1), to); r.Start(&q.Filter) < to {
+			q.From = max(q.From, r.Start(&q.Filter))
 		}
 		q.Parts = []hv1.Part{hv1.Part_PART_TIMELINE, hv1.Part_PART_VERSION, hv1.Part_PART_USER}
 		if req.GetCostBy() != "" {
@@ -69,6 +72,13 @@ func (s *Service) Renewal(ctx context.Context, req *pb.RenewalRequest) (*pb.Rene
 			answer.Costs, err = report.costs.finish()
 		}
 		report.missing = missingUsage(c)
+		for k, f := range report.features {
+			if k.vendor == lease.UnknownVendor && q.Vendor != "" && q.Vendor != k.vendor { // no log says that it is this vendor's
+				delete(report.features, k)
+			}
+			gaps, gapsErr := r.externalGapsOf(c, k)
+			f.lowerBound, err = len(gaps) > 0, cmp.Or(err, gapsErr)
+		}
 		answer.From, answer.To, answer.Pools = decode.FormatDate(q.From), decode.FormatDate(to), report.pools()
 		answer.Coverage, answer.Truncated = r.coverage(c, q.To)
 		answer.Notes = report.notes(answer)
@@ -79,13 +89,16 @@ func (s *Service) Renewal(ctx context.Context, req *pb.RenewalRequest) (*pb.Rene
 // renewal adds up the pieces of a renewal report.
 type renewal struct {
 	features map[featureKey]*featureUse
-	users    map[string]int // numbers the users
-	known    int64          // the milliseconds that have data
-	missing  int64          // the milliseconds for which this node lacks the records
-	prices   *prices
-	costs    *costReport // nil unless costs were requested
+	// named has the key under which the use of a mirrored feature counts if its vendor was unknown at the time.
+	named   map[featureKey]featureKey
+	users   map[string]int // numbers the users
+	known   int64          // the milliseconds that have data
+	missing int64          // the milliseconds for which this node lacks the records
+	prices  *prices
+	costs   *costReport // nil unless costs were requested
 	// unknownCapacity is true if a feature was used while its number of seats was not recorded.
-	unknownCapacity bool
+	// assumedCapacity is true if the current seats of a mirrored pool were used instead.
+	unknownCapacity, assumedCapacity bool
 }
 
 // featureUse is the use of one vendor's feature.
@@ -95,6 +108,8 @@ type featureUse struct {
 	versions map[string]*poolUse
 	totals   map[string]*hv1.Total // by the licensed version of a lease, or the requested version of a denial
 	users    big.Int               // a bit for each user's number
+	// lowerBound is true if a third-party license server may have denied requests that have no record.
+	lowerBound bool
 }
 
 func (r *renewal) feature(k featureKey) *featureUse {
@@ -103,6 +118,39 @@ func (r *renewal) feature(k featureKey) *featureUse {
 	}
 	return r.features[k]
 }
+
+// usedFeature returns the feature that a series belongs to. A mirror's report may not name the vendor of a pool that a debug
+// log or a later report names, and the feature then gets one row under that name.
+func (r *renewal) usedFeature(s *hv1.Series) *featureUse {
+	k, unnamed := r.keyOf(s), featureKey{s.Tenant, lease.UnknownVendor, s.Feature, ""}
+	if f := r.features[unnamed]; r.features[k] == nil && f != nil && f.mirroredSeats() != 0 {
+		delete(r.features, unnamed)
+		r.features[k], r.named[unnamed] = f, k
+	}
+	return r.feature(k)
+}
+
+// keyOf returns the key of the feature that a series belongs to.
+func (r *renewal) keyOf(s *hv1.Series) featureKey {
+	k := featureKey{s.Tenant, s.Vendor, s.Feature, ""}
+	if r.features[k] != nil {
+		return k
+	}
+	return cmp.Or(r.named[k], k)
+}
+
+// mirroredSeats returns the current seats of the feature if it is mirrored, and otherwise 0.
+func (f *featureUse) mirroredSeats() (seats int) {
+	for _, c := range f.licensed {
+		if c.Mirrored {
+			seats = lease.AddSeats(seats, c.Seats)
+		}
+	}
+	return seats
+}
+
+// unversioned reports whether the feature has use without a version, as in a debug log.
+func (f *featureUse) unversioned() bool { return f.totals[""].GetPeak() > 0 }
 
 func (f *featureUse) version(name string) *poolUse {
 	if f.versions[name] == nil {
@@ -114,16 +162,19 @@ func (f *featureUse) version(name string) *poolUse {
 func (r *renewal) add(p *history.Piece) error {
 	r.known += p.Known(p.From(), p.To())
 	for _, s := range p.Series[hv1.Part_PART_TIMELINE] {
-		f := r.feature(keyOf(s))
+		f := r.usedFeature(s)
 		use := &f.all
 		if s.Version != "" {
 			use = f.version(s.Version)
+		}
+		if seats := f.mirroredSeats(); seats != 0 && s.Version == "" {
+			r.assumedCapacity = assumeCapacity(s.Timeline, p.From(), int64(seats)) || r.assumedCapacity
 		}
 		use.add(p, s.Timeline)
 		r.unknownCapacity = r.unknownCapacity || s.Timeline.Peaks != nil && s.Timeline.Capacity == nil
 	}
 	for _, s := range p.Series[hv1.Part_PART_VERSION] {
-		if f := r.features[keyOf(s)]; f != nil { // otherwise the feature was only requested, and never licensed
+		if f := r.features[r.keyOf(s)]; f != nil { // otherwise the feature was only requested, and never licensed
 			for _, t := range s.Totals {
 				if sum := f.totals[t.Key]; sum != nil {
 					addTotal(sum, t)
@@ -134,7 +185,7 @@ func (r *renewal) add(p *history.Piece) error {
 		}
 	}
 	for _, s := range p.Series[hv1.Part_PART_USER] {
-		f := r.features[keyOf(s)]
+		f := r.features[r.keyOf(s)]
 		for _, t := range s.Totals {
 			if f == nil || t.Peak == 0 {
 				continue
@@ -195,7 +246,9 @@ func (r *renewal) rowsOf(k featureKey, f *featureUse) (rows []*pb.RenewalPool) {
 			use = f.version(c.Version)
 		}
 		row := &pb.RenewalPool{Tenant: k.tenant, Vendor: k.vendor, Feature: k.feature, Version: c.Version, Seats: int32(max(c.Seats, 0)),
-			Uncounted: c.Seats == lease.Unlimited, Expiry: decode.FormatDate(c.Expiry), PaidBy: c.PaidBy}
+			Uncounted: c.Seats == lease.Unlimited, Expiry: decode.FormatDate(c.Expiry), PaidBy: c.PaidBy,
+			SeatsUnknown: len(f.licensed) == 0 && f.unversioned(), LowerBound: f.lowerBound}
+		row.ExpiryUnknown = c.ExpiryUnknown || row.SeatsUnknown
 		if use.describe(row); use.peak > 0 {
 			row.Users = uint32(users)
 		}
@@ -241,11 +294,20 @@ func (f *featureUse) pools() []lease.Capacity {
 	slices.SortFunc(all, func(a, b lease.Capacity) int {
 		return cmp.Or(lease.CompareVersions(a.Version, b.Version), cmp.Compare(a.Version, b.Version))
 	})
-	switch valid := slices.DeleteFunc(slices.Clone(all), func(c lease.Capacity) bool { return c.Seats == 0 }); len(valid) {
-	case 0:
+	switch valid := slices.DeleteFunc(slices.Clone(all), func(c lease.Capacity) bool { return c.Seats == 0 }); {
+	case len(all) == 0 && f.unversioned():
+		return []lease.Capacity{{}}
+	case len(valid) == 0:
 		return all[max(len(all)-1, 0):]
-	case 1:
+	case len(valid) == 1:
 		return valid
+	case f.unversioned(): // the use cannot be divided among the versions
+		sum := valid[0]
+		for _, c := range valid[1:] {
+			sum.Add(c)
+		}
+		sum.Version = ""
+		return []lease.Capacity{sum}
 	}
 	return slices.DeleteFunc(all, func(c lease.Capacity) bool { return c.Seats == 0 && f.version(c.Version).peak == 0 })
 }
@@ -260,6 +322,12 @@ func (r *renewal) notes(answer *pb.RenewalResponse) (notes []string) {
 	}
 	if slices.ContainsFunc(answer.Pools, func(p *pb.RenewalPool) bool { return !p.Uncounted && p.Seats > 0 && p.GetRecommended() > p.Seats }) {
 		notes = append(notes, "Where more seats are recommended than are licensed, the number is an estimate from the refused requests. Check it with a capacity plan.")
+	}
+	if slices.ContainsFunc(answer.Pools, (*pb.RenewalPool).GetLowerBound) {
+		notes = append(notes, "The denials and recommended seats of mirrored pools are lower bounds, because no debug log covers a part of the period.")
+	}
+	if r.assumedCapacity {
+		notes = append(notes, "A debug log does not state the number of seats. For the time before a pool was mirrored, the report assumes its current number.")
 	}
 	if r.unknownCapacity {
 		notes = append(notes, "The number of licensed seats was not recorded for a part of the period. Hours at capacity leave that part out.")

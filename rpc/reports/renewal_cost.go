@@ -45,7 +45,7 @@ func (p *prices) describe(row *pb.RenewalPool) {
 		return
 	}
 	times := func(seats int32) *float64 { return new(float64(cents) * float64(seats) / 100) }
-	if row.Price = times(1); row.Uncounted {
+	if row.Price = times(1); row.Uncounted || row.SeatsUnknown {
 		return
 	}
 	if row.AnnualCost = times(row.Seats); row.Recommended != nil && row.Seats > 0 {
@@ -73,7 +73,7 @@ func (c *costReport) add(p *history.Piece) error {
 		c.closeMonth()
 	}
 	for _, s := range p.Series[c.by] {
-		k := keyOf(s)
+		k := c.report.keyOf(s)
 		if c.used[k] == nil {
 			c.used[k] = map[string]int64{}
 		}
@@ -144,13 +144,17 @@ func (c *costReport) closeMonth() {
 // yearlyCostTime returns the yearly cost of a feature's licensed seats, in cents, multiplied by the milliseconds of a
 // period for which they were licensed.
 func (c *costReport) yearlyCostTime(k featureKey, f *featureUse, from, to lease.Calendar) (total float64) {
-	for _, version := range slices.Sorted(maps.Keys(f.versions)) {
+	uses := f.versions
+	if pools := f.pools(); len(pools) == 1 && (f.unversioned() || pools[0].Mirrored && pools[0].Version == "") {
+		uses = map[string]*poolUse{pools[0].Version: &f.all}
+	}
+	for _, version := range slices.Sorted(maps.Keys(uses)) {
 		if slices.ContainsFunc(f.licensed, func(c lease.Capacity) bool { return c.Version == version && c.PaidBy != "" }) {
 			continue
 		}
 		k.version = version
 		price, _ := c.report.prices.of(k)
-		use := f.versions[version]
+		use := uses[version]
 		add := func(seats int64, start, end lease.Calendar) {
 			total += float64(price) * float64(max(seats, 0)) * float64(max(min(end, to)-max(start, from), 0))
 		}

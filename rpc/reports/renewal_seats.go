@@ -78,6 +78,21 @@ func (u *poolUse) add(p *history.Piece, t *hv1.Timeline) {
 	}
 }
 
+// assumeCapacity applies a mirrored pool's current seats to the time before its capacity was recorded. It reports whether that
+// has changed the timeline.
+func assumeCapacity(t *hv1.Timeline, from lease.Calendar, seats int64) (changed bool) {
+	if t.Capacity == nil {
+		t.Capacity, changed = []*hv1.Step{{Date: int64(from), Seats: seats}}, true
+	}
+	if len(t.Capacity) > 1 || t.Capacity[0].Seats != seats || seats == lease.Unlimited {
+		return changed
+	}
+	first, _ := slices.BinarySearch(t.Levels, seats)
+	full := sum(t.LevelTimes[first:])
+	changed, t.Full = changed || full != t.Full, full
+	return changed
+}
+
 func sum(list []int64) (total int64) {
 	for _, n := range list {
 		total += n

@@ -123,7 +123,34 @@ func (r reader) coverage(c history.Coverage, to lease.Calendar) (out *pb.Coverag
 	for _, g := range c.Gaps {
 		out.Gaps = append(out.Gaps, &pb.HistoryGap{From: decode.FormatDate(g.From), To: decode.FormatDate(g.To), Reason: string(g.Reason), DenialsOnly: g.DenialsOnly})
 	}
+	for _, g := range c.External[:min(len(c.External), maxGaps)] {
+		out.ExternalGaps = append(out.ExternalGaps, &pb.ExternalGap{From: decode.FormatDate(g.From), To: decode.FormatDate(g.To),
+			Tenant: g.Tenant, Mirror: g.Mirror, Server: g.Server, Vendor: g.Vendor, Feature: g.Feature, Stale: g.Stale})
+	}
 	return out, truncated
+}
+
+// externalGapsOf returns the external gaps that concern a feature.
+func (r reader) externalGapsOf(c history.Coverage, k featureKey) (gaps []history.ExternalGap, err error) {
+	for _, g := range c.External {
+		switch concerns, err := r.Concerns(&g, &history.Filter{Tenant: k.tenant, Vendor: k.vendor, Feature: k.feature}); {
+		case err != nil:
+			return nil, err
+		case concerns:
+			gaps = append(gaps, g)
+		}
+	}
+	return gaps, nil
+}
+
+// staleTime returns the time in which the gaps leave the usage unknown.
+func staleTime(gaps []history.ExternalGap) (stale history.Ranges) {
+	for _, g := range gaps {
+		if g.Stale {
+			stale = stale.With(history.Dates(g.From, g.To))
+		}
+	}
+	return stale
 }
 
 // historyRequest has the filter fields that the history requests share.

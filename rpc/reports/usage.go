@@ -22,7 +22,7 @@ func (s *Service) Usage(ctx context.Context, req *pb.UsageRequest) (*pb.UsageRes
 		if err := r.Leases(p.Listing, func(l *hv1.Lease) bool { return p.add(history.LeaseKey(l), usagePB(l)) }); err != nil {
 			return err
 		}
-		c, err := r.RecordCoverage(p.From, p.To, history.Usage)
+		c, err := r.RecordCoverage(&p.Filter, p.From, p.To, history.Usage)
 		answer.Coverage, answer.Truncated = r.coverage(c, p.To)
 		answer.Records, answer.NextPageToken, answer.Truncated = p.oldestFirst(), p.next, answer.Truncated || p.next != ""
 		return err
@@ -31,12 +31,24 @@ func (s *Service) Usage(ctx context.Context, req *pb.UsageRequest) (*pb.UsageRes
 
 func formatDate(millis int64) string { return decode.FormatDate(lease.Calendar(millis)) }
 
+// sessionText returns "" for a record from a debug log, which has no session.
+func sessionText(session []byte) string {
+	if id := history.SessionOf(session); !id.IsZero() {
+		return id.String()
+	}
+	return ""
+}
+
 func usagePB(l *hv1.Lease) *pb.UsageRecord {
 	p, h := l.Pool, l.Holder
+	id := l.Id
+	if l.Index < 0 { // a checkout from a debug log was never a lease
+		id = 0
+	}
 	return &pb.UsageRecord{
-		LeaseId: l.Id, Tenant: p.Tenant, Vendor: p.Vendor, Feature: p.Feature, Version: p.Version, License: p.License, Count: l.Count,
+		LeaseId: id, Tenant: p.Tenant, Vendor: p.Vendor, Feature: p.Feature, Version: p.Version, License: p.License, Count: l.Count,
 		User: h.User, Host: h.Host, Project: h.Project, Display: h.Display, Groups: h.Groups, HostGroups: h.HostGroups,
-		SessionId: history.SessionOf(l.Session).String(), InstanceId: l.InstanceId, WaitMs: uint64(l.Wait),
+		SessionId: sessionText(l.Session), InstanceId: l.InstanceId, WaitMs: uint64(l.Wait),
 		Start: formatDate(l.Start), End: formatDate(l.Date), DurationMs: uint64(l.Duration), Reason: lease.Release(l.Reason).String(),
 		SharedSeat: l.SharedSeat, PaidBy: p.PaidBy, Drawn: l.Drawn, Overdraft: l.Overdraft,
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"net"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -79,6 +80,9 @@ func (c *Cluster) Apply(cmd lease.Command) *lease.Reply {
 // Read runs the callback on the replicated state.
 func (c *Cluster) Read(fn func(*lease.Book)) { c.node.ReadStale(fn) }
 
+// LogBytes returns the total size of the commands that have been proposed.
+func (c *Cluster) LogBytes() int64 { return c.node.logged.Load() }
+
 // License installs a license for the given number of seats of a feature. The seats cannot be shared.
 func (c *Cluster) License(feature string, count int) {
 	if r := c.Apply(lease.InstallLicence{Licence: lease.Licence{ID: feature, Vendor: "acme", Tenant: lease.DefaultTenant,
@@ -90,6 +94,7 @@ func (c *Cluster) License(feature string, count int) {
 type node struct {
 	rpc.Node // nil, so calling a method that is not defined below panics
 	started  time.Time
+	logged   atomic.Int64
 
 	mu    sync.Mutex
 	book  *lease.Book
@@ -117,6 +122,11 @@ func (n *node) ReadStale(fn func(*lease.Book)) fsm.Status {
 }
 
 func (n *node) Propose(_ context.Context, cmd lease.Command) (applied cluster.Applied, err error) {
+	encoded, err := fsm.EncodeCommand(cmd)
+	if err != nil {
+		return applied, err
+	}
+	n.logged.Add(int64(len(encoded)))
 	n.ReadStale(func(*lease.Book) { applied = n.apply(cmd) })
 	return applied, nil
 }

@@ -35,7 +35,7 @@ type importRule struct {
 
 const (
 	// clientPackages use a cluster only through its API.
-	clientPackages = "rpc/client/... rpc/agent/... rpc/mirror/... sdk/... bench/... jepsen/..."
+	clientPackages = "rpc/client/... rpc/agent/... sdk/... bench/... jepsen/..."
 	// sharedCommandPackages are the helpers of the command groups.
 	sharedCommandPackages = "cmd/seatkeeper/internal/cli cmd/seatkeeper/internal/config cmd/seatkeeper/internal/certs " +
 		"cmd/seatkeeper/internal/files cmd/seatkeeper/internal/child"
@@ -67,7 +67,7 @@ var importRules = []importRule{
 		why: "test support must not be linked into the product"},
 
 	// Clients.
-	{from: clientPackages, only: clientPackages + " lease/... rpc/proto/... rpc/mirrors internal/...", transitive: true,
+	{from: clientPackages, only: clientPackages + " lease/... rpc/proto/... internal/...", transitive: true,
 		why: "a client must not depend on the server's code"},
 	{from: "rpc/client/...", only: "rpc/client/... rpc/proto/... lease/... internal/...", deny: "lease/strictyaml lease/plan", transitive: true,
 		why: "the Go SDK is linked into other vendors' programs"},
@@ -185,7 +185,7 @@ func TestImportRulesRejectForbiddenImports(t *testing.T) {
 		{"rpc/console", "cluster/storage"},
 		{"lease/usage", "fsm"},
 		{"rpc/agent", "rpc/apierror"},
-		{"rpc/mirrors", "fsm"}, // forbidden only because the client rpc/mirror imports rpc/mirrors
+		{"rpc/proto/wire", "fsm"}, // forbidden only because the client rpc/client imports rpc/proto/wire
 		{"jepsen/model", "lease"},
 		{"rpc", "github.com/hashicorp/raft"},
 	} {

@@ -36,7 +36,7 @@ func (f lmstatFile) list(holders ...string) {
 
 func (f lmstatFile) startMirror(ready dev.Ready) *process {
 	return start(f.t, nil, "mirror", "--addr", strings.Join(ready.Addresses, ","), "--config",
-		write(f.t, "mirror.yaml", fmt.Sprintf("mirror: {name: old, command: [cat, %q], key: %q, every: 1s}", f.name, ready.SignerFile)))
+		write(f.t, "mirror.yaml", fmt.Sprintf("mirror: {name: old, command: [cat, %q], every: 1s}", f.name)))
 }
 
 func (f lmstatFile) awaitInUse(ready dev.Ready, want int32) {

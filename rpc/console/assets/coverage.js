@@ -24,6 +24,27 @@ export function incomplete(coverage) {
   return gaps.length ? `Incomplete: ${gaps.slice(0, LISTED).map(describe).join('; ')}${more}.` : '';
 }
 
+/** lowerBound reports whether a mirrored server may have denied requests that a report lacks. @param {Api.Coverage | null} [coverage] */
+export const lowerBound = (coverage) => Boolean(coverage?.external_gaps?.length);
+
+/** @param {Api.ExternalGap[]} gaps */
+function describeExternal(gaps) {
+  const names = [...new Set(gaps.map((g) => `${g.feature && `${g.feature} of `}${g.vendor} on ${g.server || `the server of mirror ${g.mirror}`}`))];
+  const [from, to] = [gaps[0].from, gaps.reduce((last, g) => (g.to > last ? g.to : last), '')];
+  const period = gaps.every((g) => g.from === from && g.to === to) ? `from ${stamp(from)} to ${stamp(to)}` : `at times between ${stamp(from)} and ${stamp(to)}`;
+  return `${names.slice(0, LISTED).join(', ')}${names.length > LISTED ? ` and ${names.length - LISTED} more` : ''} ${period}`;
+}
+
+/** external says what is unknown about mirrored servers. @param {Api.Coverage | null} [coverage] */
+function external(coverage) {
+  const gaps = coverage?.external_gaps ?? [];
+  const stale = gaps.filter((g) => g.stale);
+  return [
+    stale.length && `Gap: the mirror had no current report of ${describeExternal(stale)}, so that use is unknown.`,
+    gaps.length && `Denials are a lower bound: no debug log covers ${describeExternal(gaps)}.`,
+  ].filter(Boolean).join(' ');
+}
+
 /**
  * blanks returns the periods that a chart leaves blank, as pairs of times.
  * @param {Api.Coverage | null} [coverage] @returns {[number, number][]}
@@ -43,15 +64,18 @@ export function coverageNotice() {
   const sampled = h('span', null, h('strong', { class: 'sample', text: 'Sample data' }), sample);
   const gaps = h('span', { class: 'incomplete' });
   const rounded = h('span', { text: 'Only daily totals remain of the oldest days, so the period is rounded to whole days in UTC.' });
-  const el = h('p', { class: 'coverage', hidden: true }, sampled, gaps, rounded);
+  const mirrored = h('span');
+  const el = h('p', { class: 'coverage', hidden: true }, sampled, gaps, mirrored, rounded);
   /** @param {Api.Coverage | null} [coverage] */
   function set(coverage) {
     setText(sample, coverage?.sample_until && ` Usage before ${stamp(coverage.sample_until)} is generated.`);
     setText(gaps, incomplete(coverage));
+    setText(mirrored, external(coverage));
+    mirrored.hidden = !mirrored.textContent;
     sampled.hidden = !coverage?.sample_until;
     gaps.hidden = !gaps.textContent;
     rounded.hidden = !coverage?.rounded;
-    el.hidden = sampled.hidden && gaps.hidden && rounded.hidden;
+    el.hidden = sampled.hidden && gaps.hidden && mirrored.hidden && rounded.hidden;
   }
   return { el, set };
 }

@@ -8,6 +8,7 @@ import { featureColumn, featurePage, userColumn, userPage } from './pages.js';
 import { Table } from './table.js';
 import { Filters, choice, setOptions, period, searchField } from './filters.js';
 import { reader } from './reader.js';
+import { lowerBound } from './coverage.js';
 import { exportButton } from './export.js';
 import { DENIED, denialAdvice, denialCause } from './reasons.js';
 /** @import { App, View } from './app.js' */
@@ -40,6 +41,9 @@ const columns = (app) => [
   { name: 'Outcome', text: outcome },
 ];
 
+/** @param {Api.Coverage | null} [coverage] */
+const none = (coverage) => (lowerBound(coverage) ? 'No denials were recorded. Those at the mirrored server are unknown.' : 'No denials in this period.');
+
 /** @param {{denials: number, true_denials: number}} c */
 const counts = (c) => `${plural(c.true_denials, 'true denial')}, ${plural(c.denials, 'attempt')}`;
 
@@ -58,10 +62,10 @@ export function recentDenials(app, filter, action) {
     : kept);
   const count = h('span', { class: 'muted' });
   /** @param {Api.DenialsResponse} answer */
-  function draw({ denials: found, totals, next_page_token: more }) {
+  function draw({ denials: found, totals, coverage, next_page_token: more }) {
     table.set(found.toReversed());
     setText(count, totals?.denials ? counts(totals) : '');
-    if (!found.length) return `No denials in this period.${action ? ' If a checkout failed anyway, run seatkeeper doctor on the user’s computer.' : ''}`;
+    if (!found.length) return `${none(coverage)}${action ? ' If a checkout failed anyway, run seatkeeper doctor on the user’s computer.' : ''}`;
     return more && `Showing the newest ${FEW} attempts.`;
   }
   const ask = (/** @type {AbortSignal} */ signal) => get('/v1/denials', { ...filter(), totals: true, page_size: FEW }, signal);
@@ -143,7 +147,7 @@ export function denials(app) {
   }
 
   /** @param {Api.DenialsResponse} answer */
-  function draw({ denials: found, totals, next_page_token: next }) {
+  function draw({ denials: found, totals, coverage, next_page_token: next }) {
     following = next;
     table.set(found.toReversed());
     features.set(totals?.by_feature, totals?.denials);
@@ -155,7 +159,7 @@ export function denials(app) {
     pager.hidden = newer.disabled && older.disabled;
     setText(count, totals?.denials ? `${counts(totals)}, ${plural(totals.users, 'user')}` : '');
     if (found.length) return 'A true denial is a request that did not get its seats within an hour. Its retries count only as attempts.';
-    return [search, feature, reason, only].some((f) => f.value) ? 'No results.' : 'No denials in this period.';
+    return [search, feature, reason, only].some((f) => f.value) ? 'No results.' : none(coverage);
   }
 
   const allowed = app.may('GET /v1/denials');

@@ -26,9 +26,10 @@ function countsOf(text) {
 }
 
 /** @param {Api.PlanResponse} answer */
-function verdict({ recommended, recommended_high: high, target_percent: target }) {
+function verdict({ recommended, recommended_high: high, target_percent: target, lower_bound: lowerBound }) {
   const goal = `denials below ${target} %`;
   if (!recommended) return `no seat count keeps ${goal}`;
+  if (lowerBound) return `keeping ${goal} takes at least ${plural(recommended, 'seat')}`;
   if (high > recommended) return `${number(recommended)} to ${number(high)} seats keep ${goal}`;
   return `${plural(recommended, 'seat keeps', 'seats keep')} ${goal}`;
 }

@@ -16,7 +16,7 @@ import { COST_BY, costs } from './costs.js';
 const SHOWN = 500;
 const RELOADS = 5;
 const FIELDS = /** @type {(keyof Pool)[]} */ (['tenant', 'vendor', 'feature', 'version', 'seats', 'uncounted', 'expiry', 'paid_by', 'peak', 'p95', 'hours_at_capacity',
-  'users', 'denials', 'last_use', 'recommended', 'checkouts', 'seat_hours', 'price', 'annual_cost', 'annual_saving']);
+  'users', 'denials', 'last_use', 'recommended', 'checkouts', 'seat_hours', 'price', 'annual_cost', 'annual_saving', 'lower_bound']);
 
 /** hasData reports whether the period of a report has any data. @param {Api.RenewalResponse} answer */
 export const hasData = ({ pools }) => pools.some((p) => p.recommended !== undefined || p.peak > 0);
@@ -30,6 +30,7 @@ export function figures(known) {
   /** @type {(name: string, by: 'peak' | 'p95' | 'hours_at_capacity' | 'users' | 'denials' | 'checkouts' | 'seat_hours', format?: (n: number) => string) => Column<Pool>} */
   const figure = (name, by, format = number) => ({ name, by, kind: 'num', value: (p) => p[by] ?? -1, text: (p) => (known() && p[by] !== undefined ? format(p[by]) : UNKNOWN) });
   const full = figure('Hours at capacity', 'hours_at_capacity', decimal);
+  const atLeast = (/** @type {Pool} */ p, /** @type {number} */ n) => `${p.lower_bound ? '≥ ' : ''}${number(n)}`;
   return [
     figure('Peak', 'peak'),
     figure('95th percentile', 'p95'),
@@ -37,10 +38,10 @@ export function figures(known) {
     figure('Users', 'users'),
     figure('Checkouts', 'checkouts'),
     figure('Seat hours', 'seat_hours', (n) => number(n < 100 ? n : Math.round(n))),
-    { ...figure('True denials', 'denials'), level: (p) => p.denials > 0 && 'warn' },
+    { ...figure('True denials', 'denials'), text: (p) => (known() ? atLeast(p, p.denials) : UNKNOWN), level: (p) => p.denials > 0 && 'warn' },
     { name: 'Last use', by: 'last_use', value: (p) => p.last_use, text: (p) => (p.last_use ? day(Date.parse(p.last_use)) : (known() && 'not used') || UNKNOWN) },
     { name: 'Recommended', kind: 'num strong', by: 'recommended', value: (p) => p.recommended ?? -1,
-      text: (p) => (p.paid_by ? `see ${p.paid_by}` : (p.recommended !== undefined && number(p.recommended)) || UNKNOWN) },
+      text: (p) => (p.paid_by ? `see ${p.paid_by}` : (p.recommended !== undefined && atLeast(p, p.recommended)) || UNKNOWN) },
   ];
 }
 
@@ -106,11 +107,15 @@ function priceField(app, pools) {
 function columns(app, shown, dates) {
   // A license's last day depends on its time zone, which only the status has.
   const zoneOf = (/** @type {Pool} */ p) => app.status.pools.find((q) => q.feature === p.feature && versionKey(q) === versionKey(p))?.tz;
-  const expires = (/** @type {Pool} */ p) => (p.expiry || p.seats || p.uncounted ? lastDay(p.expiry, zoneOf(p)) : 'no license');
+  const expires = (/** @type {Pool} */ p) => {
+    if (p.expiry_unknown) return UNKNOWN;
+    return p.expiry || p.seats || p.uncounted ? lastDay(p.expiry, zoneOf(p)) : 'no license';
+  };
+  const seats = (/** @type {Pool} */ p) => (p.seats_unknown ? UNKNOWN : number(p.seats));
   return [
     { name: 'Feature', by: 'feature', value: (p) => `${p.feature} ${p.version}`, text: (p) => p.feature, link: (p) => featurePage(app.status, p, dates()),
       detail: (p) => joined(p.version, p.vendor, multiTenant(app.status, [p]) && p.tenant) },
-    { name: 'Seats', kind: 'num strong', by: 'seats', value: (p) => (p.uncounted ? Infinity : p.seats), text: (p) => (p.uncounted ? 'uncounted' : number(p.seats)) },
+    { name: 'Seats', kind: 'num strong', by: 'seats', value: (p) => (p.uncounted ? Infinity : p.seats), text: (p) => (p.uncounted ? 'uncounted' : seats(p)) },
     { name: 'Expires', by: 'expires', value: expires, text: expires },
     ...figures(() => hasData(shown())),
     { name: 'Price per seat', kind: 'num', by: 'price', value: (p) => p.price ?? -1,
@@ -152,7 +157,7 @@ export function renewal(app) {
   const dates = h('span', { class: 'muted' });
   const csv = button('Download CSV', () => {
     const unknown = hasData(shown) ? {} : { peak: undefined, p95: undefined, users: undefined, denials: undefined, checkouts: undefined, seat_hours: undefined };
-    save(`renewal-${daysOf(shown).join('-to-')}`, [FIELDS, ...toLines(table.ordered(shown.pools).map((p) => ({ ...p, ...unknown })), FIELDS)], shown.coverage);
+    save(`renewal-${daysOf(shown).join('-to-')}`, [FIELDS, ...toLines(table.ordered(shown.pools).map((p) => ({ ...p, ...unknown, seats: p.seats_unknown ? undefined : p.seats })), FIELDS)], shown.coverage);
   });
   const tools = h('span', { class: 'tools', hidden: true }, dates, csv, button('Print', () => print()));
   const list = reader(app, { call: 'GET /v1/usage/renewal', what: 'the renewal report', ask, draw }, summary.el, table.el, notes, divided.el);

@@ -163,6 +163,9 @@ func planSummary(r *report, p *pb.PlanResponse) []string {
 	if p.RecommendedHigh > p.Recommended {
 		verdict += fmt.Sprintf(" to %d", p.RecommendedHigh)
 	}
+	if p.LowerBound && p.Recommended > 0 {
+		verdict = fmt.Sprintf("Keeping refusals below %g %% takes at least %s", target, cli.Plural(p.Recommended, "seat"))
+	}
 	return []string{
 		fmt.Sprintf("%s; the licensed count is %d.", verdict, p.Licensed),
 		fmt.Sprintf("Recorded from %s to %s: %s from %s, %d refused, %d gave up.",

@@ -48,12 +48,16 @@ func newBar(a *cli.App, what string, total int64) *Bar {
 }
 
 func (b *Bar) Write(p []byte) (int, error) {
-	b.Done += int64(len(p))
+	b.set(b.Done+int64(len(p)), b.Total)
+	return len(p), nil
+}
+
+func (b *Bar) set(done, total int64) {
+	b.Done, b.Total = done, total
 	if b.W != nil && time.Since(b.drawn) >= TransferRedraw {
 		b.drawn = time.Now()
 		fmt.Fprintf(b.W, "\r\x1b[K%s", b.Text())
 	}
-	return len(p), nil
 }
 
 func (b *Bar) Text() string {

@@ -137,8 +137,13 @@ func (v *renewal) cells(p *pb.RenewalPool) poolCells {
 	switch {
 	case p.Uncounted:
 		c.seats, c.hoursFull = "uncounted", ""
-	case p.Seats == 0 && p.Expiry == "":
+	case p.SeatsUnknown:
+		c.seats = unknown
+	case p.Seats == 0 && p.Expiry == "" && !p.ExpiryUnknown:
 		c.expires = "removed"
+	}
+	if p.ExpiryUnknown {
+		c.expires = unknown
 	}
 	if p.HoursAtCapacity != nil && !p.Uncounted {
 		c.hoursFull = fmt.Sprintf("%.1f", *p.HoursAtCapacity)
@@ -149,6 +154,11 @@ func (v *renewal) cells(p *pb.RenewalPool) poolCells {
 	case p.PaidBy != "":
 		c.recommended, c.saving = "", ""
 		c.cost = amount(p.AnnualCost, "")
+	}
+	if p.LowerBound && v.isTable() {
+		if c.denials = fmt.Sprint(">=", p.Denials); p.Recommended != nil {
+			c.recommended = fmt.Sprint(">=", *p.Recommended)
+		}
 	}
 	if v.noData {
 		c.peak, c.p95, c.users, c.denials, c.lastUse = unknown, unknown, unknown, unknown, unknown
@@ -166,7 +176,7 @@ func amount(value *float64, absent string) any {
 
 func (v *renewal) poolRows() [][]any {
 	rows := [][]any{{"TENANT", "VENDOR", "FEATURE", "VERSION", "SEATS", "EXPIRES", "PEAK", "P95", "HOURS_AT_CAPACITY", "USERS", "DENIALS",
-		"LAST_USE", "RECOMMENDED", "PRICE", "ANNUAL_COST", "ANNUAL_SAVING", "PAID_BY", "CHECKOUTS", "SEAT_HOURS"}}
+		"LAST_USE", "RECOMMENDED", "PRICE", "ANNUAL_COST", "ANNUAL_SAVING", "PAID_BY", "CHECKOUTS", "SEAT_HOURS", "LOWER_BOUND"}}
 	for _, p := range v.Pools {
 		c := v.cells(p)
 		var checkouts, seatHours any = p.Checkouts, fmt.Sprintf("%.2f", p.SeatHours)
@@ -174,7 +184,7 @@ func (v *renewal) poolRows() [][]any {
 			checkouts, seatHours = "", ""
 		}
 		rows = append(rows, []any{p.Tenant, p.Vendor, p.Feature, p.Version, c.seats, c.expires, c.peak, c.p95, c.hoursFull, c.users, c.denials,
-			c.lastUse, c.recommended, amount(p.Price, ""), c.cost, c.saving, p.PaidBy, checkouts, seatHours})
+			c.lastUse, c.recommended, amount(p.Price, ""), c.cost, c.saving, p.PaidBy, checkouts, seatHours, cli.YesNo(p.LowerBound)})
 	}
 	return rows
 }

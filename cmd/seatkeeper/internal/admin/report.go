@@ -22,6 +22,8 @@ type report struct {
 	loc      *time.Location
 	// impliedStart is true if the server chooses a start when the request has none.
 	impliedStart bool
+	// withoutDenials is true if the report shows nothing that depends on denials.
+	withoutDenials bool
 }
 
 // open checks the period and connects to the cluster. The caller must close the report's connection. If zoneByName is

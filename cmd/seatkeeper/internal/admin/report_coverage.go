@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
@@ -34,8 +36,10 @@ func (r *report) describeCoverage(response covered) (notes coverageNotes) {
 			if gap.To == apiTime(r.to) {
 				notes.remarks = append(notes.remarks, "The cluster did not exist yet in this period.")
 			} else if !r.from.IsZero() {
-				notes.remarks = append(notes.remarks, "The history begins at "+r.gapTime(gap.To)+", when the cluster started.")
+				notes.remarks = append(notes.remarks, "The history begins at "+r.gapTime(gap.To)+", with the start of the cluster or of an imported debug log.")
 			}
+		case "not_logged":
+			notes.remarks = append(notes.remarks, "The report has "+lack+", because no imported debug log covers that time.")
 		case "expired":
 			explained = true
 			if hasStart {
@@ -54,6 +58,7 @@ func (r *report) describeCoverage(response covered) (notes coverageNotes) {
 	case unexplained:
 		notes.addGap("the period has too many records for this report, so the oldest were left out.")
 	}
+	notes.warnings = append(notes.warnings, r.externalTexts(coverage.GetExternalGaps())...)
 	if len(outages) > 0 {
 		notes.remarks = append(notes.remarks, r.outageText(outages))
 	}
@@ -78,6 +83,40 @@ func (r *report) gapText(gap *pb.HistoryGap) string {
 		return "before " + to
 	}
 	return "from " + r.gapTime(gap.From) + " to " + to
+}
+
+// externalTexts describes the periods in which a mirrored server's usage or denials are unknown, in one sentence for each.
+func (r *report) externalTexts(gaps []*pb.ExternalGap) (texts []string) {
+	describe := func(gaps []*pb.ExternalGap) (subject, period string) {
+		const listed = 3
+		var names []string
+		last := gaps[0].To
+		for _, g := range gaps {
+			name := g.Vendor + " on " + cmp.Or(g.Server, "the server of mirror "+g.Mirror)
+			if g.Feature != "" {
+				name = g.Feature + " of " + name
+			}
+			if last = max(last, g.To); !slices.Contains(names, name) {
+				names = append(names, name)
+			}
+		}
+		if subject = strings.Join(names[:min(len(names), listed)], ", "); len(names) > listed {
+			subject += fmt.Sprintf(" and %d more", len(names)-listed)
+		}
+		if slices.ContainsFunc(gaps, func(g *pb.ExternalGap) bool { return g.From != gaps[0].From || g.To != last }) {
+			return cli.Printable(subject), "at times between " + r.gapTime(gaps[0].From) + " and " + r.gapTime(last)
+		}
+		return cli.Printable(subject), r.gapText(&pb.HistoryGap{From: gaps[0].From, To: last})
+	}
+	if stale := slices.DeleteFunc(slices.Clone(gaps), func(g *pb.ExternalGap) bool { return !g.Stale }); len(stale) > 0 {
+		subject, period := describe(stale)
+		texts = append(texts, "Gap: the use of "+subject+" is unknown "+period+", because the mirror had no current report.")
+	}
+	if len(gaps) > 0 && !r.withoutDenials {
+		subject, period := describe(gaps)
+		texts = append(texts, "Lower bound: the denials of "+subject+" are unknown "+period+`. Add them with "seatkeeper usage import".`)
+	}
+	return texts
 }
 
 func (r *report) outageText(outages []*pb.HistoryGap) string {

@@ -159,5 +159,8 @@ func mergeCoverage(all, next *pb.Coverage) *pb.Coverage {
 			all.Gaps = append(all.Gaps, g)
 		}
 	}
+	if len(next.GetExternalGaps()) > len(all.ExternalGaps) {
+		all.ExternalGaps = next.ExternalGaps
+	}
 	return all
 }

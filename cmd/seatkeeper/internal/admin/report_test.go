@@ -270,3 +270,36 @@ func TestRenewalTableAddsUpAndInventsNoFigures(t *testing.T) {
 		t.Errorf("a period without data:\n%s", out)
 	}
 }
+
+func (h *historyServer) Denials(context.Context, *pb.DenialsRequest) (*pb.DenialsResponse, error) {
+	return &pb.DenialsResponse{Coverage: h.coverage, OldestFirst: true}, nil
+}
+
+func (h *historyServer) Plan(context.Context, *pb.PlanRequest) (*pb.PlanResponse, error) {
+	return &pb.PlanResponse{Done: true, Requests: 2, Licensed: 2, Recommended: 2, TargetPercent: 1, LowerBound: true, Coverage: h.coverage}, nil
+}
+
+func TestReportsOnMirroredPoolsSayWhatIsUnknown(t *testing.T) {
+	gaps := []*pb.ExternalGap{
+		{From: "2026-02-10T08:00:00Z", To: "2026-02-10T09:00:00Z", Server: "27000@lic1", Vendor: "acme"},
+		{From: "2026-02-10T09:00:00Z", To: "2026-02-10T10:00:00Z", Server: "27000@lic1", Vendor: "acme", Stale: true},
+	}
+	h := &historyServer{coverage: &pb.Coverage{ExternalGaps: gaps}}
+	h.renewal = &pb.RenewalResponse{From: gaps[0].From, To: gaps[1].To, Coverage: h.coverage,
+		Pools: []*pb.RenewalPool{{Vendor: "acme", Feature: "crane", Seats: 2, Peak: 2, Recommended: new(int32(2)), LowerBound: true, ExpiryUnknown: true}}}
+	const lowerBound = "Lower bound: the denials of acme on 27000@lic1 are unknown at times between"
+	for command, want := range map[string][]string{
+		"denials":        {lowerBound},
+		"denials -o csv": {lowerBound},
+		"plan crane":     {lowerBound, "takes at least 2 seats"},
+		"usage renewal":  {lowerBound, "crane 2 unknown 2", ">=0", ">=2"},
+		"usage":          {"Gap: the use of acme on 27000@lic1 is unknown from 2026-02-10 09:00:00 UTC to 2026-02-10 10:00:00 UTC"},
+	} {
+		code, stdout, stderr := h.run(t, command+" --zone UTC")
+		for _, text := range want {
+			if code != cli.ExitOK || !strings.Contains(strings.Join(strings.Fields(stdout+stderr), " "), text) {
+				t.Errorf("%s exits with %d, or lacks %q:\n%s%s", command, code, text, stdout, stderr)
+			}
+		}
+	}
+}

@@ -157,7 +157,7 @@ SEATKEEPER_TENANT and the config file do not scope it.`,
 		},
 	}
 	f := cmd.Flags()
-	f.StringVar(&r.Role, "role", "", "role of the access token: viewer, operator, admin, vendor or client")
+	f.StringVar(&r.Role, "role", "", "role of the access token: viewer, operator, admin, vendor, client or mirror")
 	f.StringVar(&r.Tenant, "only-tenant", "", "scope the access token to this tenant, like --tenant (default: all tenants)")
 	f.StringVar(&r.User, "user", "", "scope the access token to this user (default: all users)")
 	f.StringVar(&r.Description, "description", "", "description of the access token")
@@ -165,7 +165,7 @@ SEATKEEPER_TENANT and the config file do not scope it.`,
 	cli.FreeText.Mark(cmd, "description")
 	_ = cmd.MarkFlagRequired("role")
 	_ = cmd.RegisterFlagCompletionFunc("role", cobra.FixedCompletions(
-		[]string{"viewer", "operator", "admin", "vendor", "client"}, cobra.ShellCompDirectiveNoFileComp))
+		[]string{"viewer", "operator", "admin", "vendor", "client", "mirror"}, cobra.ShellCompDirectiveNoFileComp))
 	return cmd
 }
 

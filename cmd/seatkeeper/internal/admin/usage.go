@@ -76,7 +76,7 @@ JSON or YAML export exits with 1, unless you add --allow-gaps.`,
 	for _, other := range []string{"by", "peaks", "concurrency"} {
 		cmd.MarkFlagsMutuallyExclusive("heatmap", other)
 	}
-	cmd.AddCommand(renewalCommand(a), usageDatabaseCommand(a))
+	cmd.AddCommand(renewalCommand(a), usageImportCommand(a), usageDatabaseCommand(a))
 	return cmd
 }
 
@@ -86,6 +86,7 @@ func latestRecord(ctx context.Context, r *report) (*pb.UsageResponse, error) {
 }
 
 func usageRecords(ctx context.Context, r *report) error {
+	r.withoutDenials = true
 	latest, err := latestRecord(ctx, r)
 	if err != nil {
 		return err
@@ -104,7 +105,7 @@ func usageRecords(ctx context.Context, r *report) error {
 		},
 		row: func(x *pb.UsageRecord) []any {
 			row := []any{x.Feature, x.Version, x.Count, x.User, x.Host, x.Project, r.formatTime(x.Start), r.formatTime(x.End),
-				seconds(float64(x.DurationMs) / 1000), x.Reason, x.LeaseId}
+				seconds(float64(x.DurationMs) / 1000), x.Reason, blankIfZero(x.LeaseId)}
 			if r.isTable() {
 				return row
 			}
@@ -122,7 +123,7 @@ func usageRecords(ctx context.Context, r *report) error {
 	return l.run(ctx)
 }
 
-func blankIfZero[T int32 | uint32](n T) any {
+func blankIfZero[T int32 | uint32 | uint64](n T) any {
 	if n == 0 {
 		return ""
 	}

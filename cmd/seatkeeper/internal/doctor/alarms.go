@@ -8,7 +8,6 @@ import (
 
 	"github.com/seatkeeper/seatkeeper/cluster"
 	"github.com/seatkeeper/seatkeeper/lease"
-	"github.com/seatkeeper/seatkeeper/rpc/mirrors"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
@@ -38,7 +37,7 @@ var alarmFindings = map[string]Finding{
 	lease.AlarmFenceLifted: {Do: "make sure that the programs which got seats before the restore or recovery have stopped; the alarm clears when the fence would have expired"},
 	lease.AlarmReclaimed:   {Do: "stop the programs whose leases were revoked; the alarm clears at their next heartbeat, or when their leases would have expired"},
 	lease.AlarmSoftLimit:   {Do: "run seatkeeper leases to see who holds the seats (see docs/troubleshooting.md)"},
-	mirrors.AlarmKind:      {Do: "read the mirror's log, and run seatkeeper mirror check with the mirror's config file"},
+	lease.AlarmMirror:      {Do: "read the mirror's log, and run seatkeeper mirror check with the mirror's config file"},
 	lease.AlarmOverUse:     {Do: "wait until the excess seats are released, or revoke their leases (see docs/troubleshooting.md)"},
 	lease.AlarmGrace:       {Do: renewAdvice},
 	lease.AlarmRevoked:     {Do: "wait for the borrow period to expire, or confirm that the borrower has stopped using the seat"},

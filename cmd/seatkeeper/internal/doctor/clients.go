@@ -9,7 +9,6 @@ import (
 
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
 	"github.com/seatkeeper/seatkeeper/lease"
-	"github.com/seatkeeper/seatkeeper/rpc/mirrors"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
@@ -27,7 +26,7 @@ const (
 // clientOf identifies the client that sends a lease's heartbeats. For a checkout on a third-party license server,
 // the client is the mirror process that reports the checkout.
 func clientOf(r *pb.UsageRecord) string {
-	if strings.HasPrefix(r.Project, mirrors.Project("")) {
+	if strings.HasPrefix(r.Project, lease.MirrorProjectPrefix) {
 		return r.Project
 	}
 	return r.User + "@" + r.Host

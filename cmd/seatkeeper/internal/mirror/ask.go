@@ -13,7 +13,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/child"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
-	"github.com/seatkeeper/seatkeeper/rpc/mirror/report"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/mirror/report"
 )
 
 // runReportCommand runs mirror.command, which lists the checkouts on the third-party license server, and returns its

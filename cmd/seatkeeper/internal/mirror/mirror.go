@@ -1,7 +1,6 @@
 package mirror
 
 import (
-	"cmp"
 	"context"
 	"os/exec"
 	"os/signal"
@@ -9,12 +8,10 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
-	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/files"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/mirror/report"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/seats"
-	"github.com/seatkeeper/seatkeeper/lease/license"
-	"github.com/seatkeeper/seatkeeper/rpc/mirror"
-	"github.com/seatkeeper/seatkeeper/rpc/mirror/report"
-	"github.com/seatkeeper/seatkeeper/rpc/mirrors"
+	"github.com/seatkeeper/seatkeeper/lease"
+	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
 // Command returns the "seatkeeper mirror" command.
@@ -22,19 +19,19 @@ func Command(a *cli.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "mirror",
 		Short: "Mirror the seats of a FlexNet, RLM or other license server into the cluster",
-		Long: `Polls a third-party license server and keeps a lease in this cluster for each
-checkout that was made directly on that server. The wait queue, bookings, usage
-reports and dashboard then also work for that server's licenses.
+		Long: `Polls a third-party license server and keeps its pools, checkouts, reservations
+and queue in this cluster. The wait queue, bookings, usage reports and dashboard
+then also work for that server's licenses.
 
 Pass a config file like this one with --config:
 
     mirror:
       name: old
-      command: [/opt/flexnet/lmutil, lmstat, -a, -c, 27000@old.example.com]
-      key: /etc/seatkeeper/site.signer.key
+      command: [/opt/flexnet/lmutil, lmstat, -a, -i, -c, 27000@old.example.com]
 
-A second process with the same config file runs as a standby. The mirror's
-leases and reservations remain when it stops. See docs/mirror.md.`,
+A second process with the same config file runs as a standby. If no process
+delivers a report for the time set in mirror.stale, the cluster stops granting
+the mirrored seats. See docs/mirror.md.`,
 		Example:     `  seatkeeper mirror --config mirror.yaml`,
 		Annotations: cli.Traits(cli.PerTenant, cli.Service),
 		Args:        cobra.NoArgs,
@@ -42,7 +39,7 @@ leases and reservations remain when it stops. See docs/mirror.md.`,
 	}
 	cmd.AddCommand(checkCommand(a), &cobra.Command{
 		Use:         "remove NAME",
-		Short:       "Remove the license, leases, reservations and alarms of a stopped mirror",
+		Short:       "Remove the pools, checkouts and alarms of a stopped mirror",
 		Example:     `  seatkeeper mirror remove old`,
 		Aliases:     []string{"rm", "delete"},
 		Annotations: cli.Traits(cli.PerTenant),
@@ -60,37 +57,27 @@ func run(ctx context.Context, a *cli.App) error {
 	if _, err := exec.LookPath(c.Command[0]); err != nil {
 		return cli.Exitf(cli.ExitConfig, "mirror.command: %w: use the form [PROGRAM, ARGUMENT, …]", err)
 	}
-	cfg := mirror.Config{Logger: seats.Logger(a).With("mirror", c.Name), Name: c.Name, Format: report.Format(c.Format),
-		Features: c.Features, Prefix: c.Prefix, AnyHost: c.AnyHost, Headroom: c.Headroom,
-		Read: func(ctx context.Context) ([]byte, error) { return runReportCommand(ctx, c) }}
-	cfg.Every, cfg.Stale = c.Times()
-	if c.Key != "" {
-		key, err := files.ReadLimited(c.Key, files.MaxStateBytes)
-		if err != nil {
-			return cli.Exitf(cli.ExitConfig, "mirror.key %s: %s", c.Key, files.Message(err))
-		}
-		if cfg.SignerKey, err = license.ParseSignerKey(key); err != nil {
-			return cli.Exitf(cli.ExitConfig, "mirror.key %s: %w", c.Key, err)
-		}
-	}
 	conn, err := a.Dial(0)
 	if err != nil {
 		return err
 	}
 	defer conn.Close()
-	cfg.Client, cfg.Secret = conn.Client, cmp.Or(cfg.SignerKey, a.Cfg.Client.Token)
-	m, err := mirror.New(cfg)
-	if err != nil {
-		return cli.Exitf(cli.ExitConfig, "mirror.key %s: %w", c.Key, err)
+	s := settings{client: conn.Client, logger: seats.Logger(a).With("mirror", c.Name), name: c.Name, format: report.Format(c.Format), anyHost: c.AnyHost,
+		read:      func(ctx context.Context) ([]byte, error) { return runReportCommand(ctx, c) },
+		selection: selection{features: map[string]bool{}, prefix: c.Prefix, headroomSeats: c.HeadroomSeats, headroomPercent: c.Headroom}}
+	s.every, s.stale = c.Times()
+	for _, name := range c.Features {
+		s.features[name], s.useLicense = true, c.Key == ""
 	}
+	s.whileActive = func(ctx context.Context, alarm func(key, text string)) { followLogs(ctx, &s, c.DebugLogs, alarm) }
 	ctx, stop := signal.NotifyContext(ctx, cli.StopSignals...)
 	defer stop()
-	cfg.Logger.Info("started; on standby until no other process is active for this mirror", "cluster", a.Cfg.Client.Addr)
-	return cli.APIError(m.Run(ctx))
+	s.logger.Info("started; on standby until no other process is active for this mirror", "cluster", a.Cfg.Client.Addr)
+	return cli.APIError(newProcess(s).run(ctx))
 }
 
 func remove(ctx context.Context, a *cli.App, name string) error {
-	if err := mirrors.CheckName(name); err != nil {
+	if err := lease.CheckMirrorName(name); err != nil {
 		return cli.Usagef("%w", err)
 	}
 	conn, err := a.Dial(0)
@@ -98,11 +85,7 @@ func remove(ctx context.Context, a *cli.App, name string) error {
 		return err
 	}
 	defer conn.Close()
-	m, err := mirror.New(mirror.Config{Client: conn.Client, Logger: seats.Logger(a), Name: name})
-	if err != nil {
-		return err
-	}
-	if err := m.Remove(ctx); err != nil {
+	if _, err := pb.NewMirrorsClient(conn.Client).MirrorRemove(ctx, &pb.MirrorRemoveRequest{Tenant: conn.Client.Tenant(), Name: name}); err != nil {
 		return cli.APIError(err)
 	}
 	return a.Print(map[string]string{"removed": name}, func(t *cli.Table) { t.Text("removed mirror %s", name) })

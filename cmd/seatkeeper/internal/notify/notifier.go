@@ -16,7 +16,6 @@ import (
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
 	"github.com/seatkeeper/seatkeeper/fsm"
 	"github.com/seatkeeper/seatkeeper/lease"
-	"github.com/seatkeeper/seatkeeper/rpc/mirrors"
 )
 
 const (
@@ -143,7 +142,7 @@ func (n *Notifier) observe(ctx context.Context) ([]condition, map[string]record,
 	var alarms []lease.Alarm
 	var notes []lease.NoteRecord
 	st, err := n.node.Read(ctx, func(b *lease.Book) {
-		pools, alarms, notes = b.Pools(""), append(b.Raised(""), mirrors.Alarms(b, "")...), b.Notes("")
+		pools, alarms, notes = b.Pools(""), b.Raised(""), b.Notes("")
 	})
 	if err != nil {
 		return nil, nil, st, err

@@ -399,20 +399,22 @@ agent:
 # client section. See docs/mirror.md.
 mirror:
   # name: old
-  # command: [/opt/flexnet/lmutil, lmstat, -a, -c, 27000@old.example.com]
+  # command: [/opt/flexnet/lmutil, lmstat, -a, -i, -c, 27000@old.example.com]
   # The format of the command's output (lmstat, rlmstat or list).
   format: {{.Mirror.Format}}
-  # The private key that signs the license for the mirrored pools. Without a key, features must
-  # list features that are already installed.
-  # key: /etc/seatkeeper/site.signer.key
+  # The features to mirror. The default is all of them.
   # features: [solver]
   # prefix: old.
+  # FlexNet debug logs to follow. They add the server's denials and its past usage.
+  # debug_logs: [/var/log/flexnet/debug.log]
   every: {{.Mirror.Every}}
   # If the last report is older than this, no new seats are granted.
   stale: {{.Mirror.Stale}}
   # Matches a job to its checkout on the third-party server by user only, ignoring the host.
   any_host: {{.Mirror.AnyHost}}
-  # The percentage of seats to leave free for users who go directly to the third-party server.
+  # The seats of each pool to leave free for users who go directly to the third-party server. The
+  # larger of the two settings applies.
+  headroom_seats: {{.Mirror.HeadroomSeats}}
   headroom_percent: {{.Mirror.Headroom}}
 `))
 

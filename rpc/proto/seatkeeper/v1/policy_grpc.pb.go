@@ -36,8 +36,8 @@ type PoliciesClient interface {
 	PolicyGet(ctx context.Context, in *PolicyGetRequest, opts ...grpc.CallOption) (*PolicyGetResponse, error)
 	// PolicyApply replaces the tenant's whole policy atomically.
 	PolicyApply(ctx context.Context, in *PolicyApplyRequest, opts ...grpc.CallOption) (*PolicyApplyResponse, error)
-	// PolicyReserve sets how many seats a mirror reserves for checkouts on a third-party license server. `PolicyGet` does
-	// not show these reservations, and `PolicyApply` does not replace them. gRPC only.
+	// PolicyReserve sets how many seats a mirror of an earlier release withholds for checkouts on a third-party license
+	// server. New clients use the `Mirrors` service. gRPC only.
 	PolicyReserve(ctx context.Context, in *PolicyReserveRequest, opts ...grpc.CallOption) (*PolicyReserveResponse, error)
 	// PolicyCheck validates a policy without applying it. It explains each rule and the effect that it would have now.
 	PolicyCheck(ctx context.Context, in *PolicyCheckRequest, opts ...grpc.CallOption) (*PolicyCheckResponse, error)
@@ -102,8 +102,8 @@ type PoliciesServer interface {
 	PolicyGet(context.Context, *PolicyGetRequest) (*PolicyGetResponse, error)
 	// PolicyApply replaces the tenant's whole policy atomically.
 	PolicyApply(context.Context, *PolicyApplyRequest) (*PolicyApplyResponse, error)
-	// PolicyReserve sets how many seats a mirror reserves for checkouts on a third-party license server. `PolicyGet` does
-	// not show these reservations, and `PolicyApply` does not replace them. gRPC only.
+	// PolicyReserve sets how many seats a mirror of an earlier release withholds for checkouts on a third-party license
+	// server. New clients use the `Mirrors` service. gRPC only.
 	PolicyReserve(context.Context, *PolicyReserveRequest) (*PolicyReserveResponse, error)
 	// PolicyCheck validates a policy without applying it. It explains each rule and the effect that it would have now.
 	PolicyCheck(context.Context, *PolicyCheckRequest) (*PolicyCheckResponse, error)

@@ -114,6 +114,8 @@ type QueueListResponse struct {
 	Term uint64 `protobuf:"varint,3,opt,name=term,proto3" json:"term,omitempty"`
 	// The `page_token` for the next page. Empty on the last page.
 	NextPageToken string `protobuf:"bytes,4,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
+	// The queues of mirrored third-party license servers. Set only on the first page.
+	External      []*ExternalQueue `protobuf:"bytes,5,rep,name=external,proto3" json:"external,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -174,6 +176,13 @@ func (x *QueueListResponse) GetNextPageToken() string {
 		return x.NextPageToken
 	}
 	return ""
+}
+
+func (x *QueueListResponse) GetExternal() []*ExternalQueue {
+	if x != nil {
+		return x.External
+	}
+	return nil
 }
 
 // QueuePlace is one entry in the wait queue.
@@ -1467,20 +1476,21 @@ var File_seatkeeper_v1_queue_proto protoreflect.FileDescriptor
 
 const file_seatkeeper_v1_queue_proto_rawDesc = "" +
 	"\n" +
-	"\x19seatkeeper/v1/queue.proto\x12\rseatkeeper.v1\x1a\x19seatkeeper/v1/seats.proto\"\x8f\x01\n" +
+	"\x19seatkeeper/v1/queue.proto\x12\rseatkeeper.v1\x1a\x1bseatkeeper/v1/mirrors.proto\x1a\x19seatkeeper/v1/seats.proto\"\x8f\x01\n" +
 	"\x10QueueListRequest\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x18\n" +
 	"\afeature\x18\x02 \x01(\tR\afeature\x12\x14\n" +
 	"\x05stale\x18\x03 \x01(\bR\x05stale\x12\x14\n" +
 	"\x05limit\x18\x04 \x01(\rR\x05limit\x12\x1d\n" +
 	"\n" +
-	"page_token\x18\x05 \x01(\tR\tpageToken\"\xa1\x01\n" +
+	"page_token\x18\x05 \x01(\tR\tpageToken\"\xdb\x01\n" +
 	"\x11QueueListResponse\x121\n" +
 	"\x06places\x18\x01 \x03(\v2\x19.seatkeeper.v1.QueuePlaceR\x06places\x12\x1d\n" +
 	"\n" +
 	"raft_index\x18\x02 \x01(\x04R\traftIndex\x12\x12\n" +
 	"\x04term\x18\x03 \x01(\x04R\x04term\x12&\n" +
-	"\x0fnext_page_token\x18\x04 \x01(\tR\rnextPageToken\"\x98\x03\n" +
+	"\x0fnext_page_token\x18\x04 \x01(\tR\rnextPageToken\x128\n" +
+	"\bexternal\x18\x05 \x03(\v2\x1c.seatkeeper.v1.ExternalQueueR\bexternal\"\x98\x03\n" +
 	"\n" +
 	"QueuePlace\x12\x1a\n" +
 	"\bposition\x18\x01 \x01(\rR\bposition\x12\x16\n" +
@@ -1632,40 +1642,42 @@ var file_seatkeeper_v1_queue_proto_goTypes = []any{
 	(*BookingListResponse)(nil),   // 14: seatkeeper.v1.BookingListResponse
 	(*BookingCancelRequest)(nil),  // 15: seatkeeper.v1.BookingCancelRequest
 	(*BookingCancelResponse)(nil), // 16: seatkeeper.v1.BookingCancelResponse
-	(*Item)(nil),                  // 17: seatkeeper.v1.Item
-	(*ReleasedLease)(nil),         // 18: seatkeeper.v1.ReleasedLease
+	(*ExternalQueue)(nil),         // 17: seatkeeper.v1.ExternalQueue
+	(*Item)(nil),                  // 18: seatkeeper.v1.Item
+	(*ReleasedLease)(nil),         // 19: seatkeeper.v1.ReleasedLease
 }
 var file_seatkeeper_v1_queue_proto_depIdxs = []int32{
 	2,  // 0: seatkeeper.v1.QueueListResponse.places:type_name -> seatkeeper.v1.QueuePlace
-	17, // 1: seatkeeper.v1.QueuePlace.items:type_name -> seatkeeper.v1.Item
-	18, // 2: seatkeeper.v1.QueueLeaveResponse.released:type_name -> seatkeeper.v1.ReleasedLease
-	2,  // 3: seatkeeper.v1.QueueCancelResponse.place:type_name -> seatkeeper.v1.QueuePlace
-	17, // 4: seatkeeper.v1.BookingCreateRequest.items:type_name -> seatkeeper.v1.Item
-	11, // 5: seatkeeper.v1.BookingCreateResponse.booking:type_name -> seatkeeper.v1.Booking
-	17, // 6: seatkeeper.v1.BookingHoldRequest.items:type_name -> seatkeeper.v1.Item
-	11, // 7: seatkeeper.v1.BookingHoldResponse.booking:type_name -> seatkeeper.v1.Booking
-	12, // 8: seatkeeper.v1.Booking.items:type_name -> seatkeeper.v1.BookedItem
-	11, // 9: seatkeeper.v1.BookingListResponse.bookings:type_name -> seatkeeper.v1.Booking
-	11, // 10: seatkeeper.v1.BookingCancelResponse.booking:type_name -> seatkeeper.v1.Booking
-	0,  // 11: seatkeeper.v1.Queue.QueueList:input_type -> seatkeeper.v1.QueueListRequest
-	3,  // 12: seatkeeper.v1.Queue.QueueLeave:input_type -> seatkeeper.v1.QueueLeaveRequest
-	5,  // 13: seatkeeper.v1.Queue.QueueCancel:input_type -> seatkeeper.v1.QueueCancelRequest
-	7,  // 14: seatkeeper.v1.Queue.BookingCreate:input_type -> seatkeeper.v1.BookingCreateRequest
-	9,  // 15: seatkeeper.v1.Queue.BookingHold:input_type -> seatkeeper.v1.BookingHoldRequest
-	13, // 16: seatkeeper.v1.Queue.BookingList:input_type -> seatkeeper.v1.BookingListRequest
-	15, // 17: seatkeeper.v1.Queue.BookingCancel:input_type -> seatkeeper.v1.BookingCancelRequest
-	1,  // 18: seatkeeper.v1.Queue.QueueList:output_type -> seatkeeper.v1.QueueListResponse
-	4,  // 19: seatkeeper.v1.Queue.QueueLeave:output_type -> seatkeeper.v1.QueueLeaveResponse
-	6,  // 20: seatkeeper.v1.Queue.QueueCancel:output_type -> seatkeeper.v1.QueueCancelResponse
-	8,  // 21: seatkeeper.v1.Queue.BookingCreate:output_type -> seatkeeper.v1.BookingCreateResponse
-	10, // 22: seatkeeper.v1.Queue.BookingHold:output_type -> seatkeeper.v1.BookingHoldResponse
-	14, // 23: seatkeeper.v1.Queue.BookingList:output_type -> seatkeeper.v1.BookingListResponse
-	16, // 24: seatkeeper.v1.Queue.BookingCancel:output_type -> seatkeeper.v1.BookingCancelResponse
-	18, // [18:25] is the sub-list for method output_type
-	11, // [11:18] is the sub-list for method input_type
-	11, // [11:11] is the sub-list for extension type_name
-	11, // [11:11] is the sub-list for extension extendee
-	0,  // [0:11] is the sub-list for field type_name
+	17, // 1: seatkeeper.v1.QueueListResponse.external:type_name -> seatkeeper.v1.ExternalQueue
+	18, // 2: seatkeeper.v1.QueuePlace.items:type_name -> seatkeeper.v1.Item
+	19, // 3: seatkeeper.v1.QueueLeaveResponse.released:type_name -> seatkeeper.v1.ReleasedLease
+	2,  // 4: seatkeeper.v1.QueueCancelResponse.place:type_name -> seatkeeper.v1.QueuePlace
+	18, // 5: seatkeeper.v1.BookingCreateRequest.items:type_name -> seatkeeper.v1.Item
+	11, // 6: seatkeeper.v1.BookingCreateResponse.booking:type_name -> seatkeeper.v1.Booking
+	18, // 7: seatkeeper.v1.BookingHoldRequest.items:type_name -> seatkeeper.v1.Item
+	11, // 8: seatkeeper.v1.BookingHoldResponse.booking:type_name -> seatkeeper.v1.Booking
+	12, // 9: seatkeeper.v1.Booking.items:type_name -> seatkeeper.v1.BookedItem
+	11, // 10: seatkeeper.v1.BookingListResponse.bookings:type_name -> seatkeeper.v1.Booking
+	11, // 11: seatkeeper.v1.BookingCancelResponse.booking:type_name -> seatkeeper.v1.Booking
+	0,  // 12: seatkeeper.v1.Queue.QueueList:input_type -> seatkeeper.v1.QueueListRequest
+	3,  // 13: seatkeeper.v1.Queue.QueueLeave:input_type -> seatkeeper.v1.QueueLeaveRequest
+	5,  // 14: seatkeeper.v1.Queue.QueueCancel:input_type -> seatkeeper.v1.QueueCancelRequest
+	7,  // 15: seatkeeper.v1.Queue.BookingCreate:input_type -> seatkeeper.v1.BookingCreateRequest
+	9,  // 16: seatkeeper.v1.Queue.BookingHold:input_type -> seatkeeper.v1.BookingHoldRequest
+	13, // 17: seatkeeper.v1.Queue.BookingList:input_type -> seatkeeper.v1.BookingListRequest
+	15, // 18: seatkeeper.v1.Queue.BookingCancel:input_type -> seatkeeper.v1.BookingCancelRequest
+	1,  // 19: seatkeeper.v1.Queue.QueueList:output_type -> seatkeeper.v1.QueueListResponse
+	4,  // 20: seatkeeper.v1.Queue.QueueLeave:output_type -> seatkeeper.v1.QueueLeaveResponse
+	6,  // 21: seatkeeper.v1.Queue.QueueCancel:output_type -> seatkeeper.v1.QueueCancelResponse
+	8,  // 22: seatkeeper.v1.Queue.BookingCreate:output_type -> seatkeeper.v1.BookingCreateResponse
+	10, // 23: seatkeeper.v1.Queue.BookingHold:output_type -> seatkeeper.v1.BookingHoldResponse
+	14, // 24: seatkeeper.v1.Queue.BookingList:output_type -> seatkeeper.v1.BookingListResponse
+	16, // 25: seatkeeper.v1.Queue.BookingCancel:output_type -> seatkeeper.v1.BookingCancelResponse
+	19, // [19:26] is the sub-list for method output_type
+	12, // [12:19] is the sub-list for method input_type
+	12, // [12:12] is the sub-list for extension type_name
+	12, // [12:12] is the sub-list for extension extendee
+	0,  // [0:12] is the sub-list for field type_name
 }
 
 func init() { file_seatkeeper_v1_queue_proto_init() }
@@ -1673,6 +1685,7 @@ func file_seatkeeper_v1_queue_proto_init() {
 	if File_seatkeeper_v1_queue_proto != nil {
 		return
 	}
+	file_seatkeeper_v1_mirrors_proto_init()
 	file_seatkeeper_v1_seats_proto_init()
 	file_seatkeeper_v1_queue_proto_msgTypes[7].OneofWrappers = []any{}
 	type x struct{}

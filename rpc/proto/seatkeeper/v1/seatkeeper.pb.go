@@ -892,7 +892,10 @@ type PoolStatus struct {
 	Tz string `protobuf:"bytes,182,opt,name=tz,proto3" json:"tz,omitempty"`
 	// Up to 8 dates on which seats expire without being renewed by another license entry, earliest first. A date in the
 	// past refers to seats in their grace days, or to the last seats that covered this version.
-	Ends          []*PoolEnd `protobuf:"bytes,190,rep,name=ends,proto3" json:"ends,omitempty"`
+	Ends []*PoolEnd `protobuf:"bytes,190,rep,name=ends,proto3" json:"ends,omitempty"`
+	// Set if the seats belong to a third-party license server. `reserved` then includes the seats that the mirror keeps
+	// free, `queued` includes that server's own queue, and an empty `version` means that the report does not give one.
+	External      *ExternalPool `protobuf:"bytes,200,opt,name=external,proto3,oneof" json:"external,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1105,6 +1108,13 @@ func (x *PoolStatus) GetTz() string {
 func (x *PoolStatus) GetEnds() []*PoolEnd {
 	if x != nil {
 		return x.Ends
+	}
+	return nil
+}
+
+func (x *PoolStatus) GetExternal() *ExternalPool {
+	if x != nil {
+		return x.External
 	}
 	return nil
 }
@@ -1687,7 +1697,10 @@ type LeaseEntry struct {
 	// responses to `Kill` and `RevokeBorrow`, and only if such a term applies.
 	LingerMs *uint32 `protobuf:"varint,84,opt,name=linger_ms,json=lingerMs,proto3,oneof" json:"linger_ms,omitempty"`
 	// The project that the usage is attributed to.
-	Project       string `protobuf:"bytes,85,opt,name=project,proto3" json:"project,omitempty"`
+	Project string `protobuf:"bytes,85,opt,name=project,proto3" json:"project,omitempty"`
+	// Set if the lease stands for a checkout on a third-party license server. `remaining_ms` is then the time until that
+	// server's report is stale.
+	External      *ExternalLease `protobuf:"bytes,200,opt,name=external,proto3,oneof" json:"external,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1930,6 +1943,13 @@ func (x *LeaseEntry) GetProject() string {
 		return x.Project
 	}
 	return ""
+}
+
+func (x *LeaseEntry) GetExternal() *ExternalLease {
+	if x != nil {
+		return x.External
+	}
+	return nil
 }
 
 // LeasesResponse is the response from `Cluster.Leases`.
@@ -3881,7 +3901,7 @@ var File_seatkeeper_v1_seatkeeper_proto protoreflect.FileDescriptor
 
 const file_seatkeeper_v1_seatkeeper_proto_rawDesc = "" +
 	"\n" +
-	"\x1eseatkeeper/v1/seatkeeper.proto\x12\rseatkeeper.v1\x1a\x1dseatkeeper/v1/diagnosis.proto\x1a\x1aseatkeeper/v1/policy.proto\x1a seatkeeper/v1/entitlements.proto\x1a\x19seatkeeper/v1/seats.proto\x1a\x19seatkeeper/v1/usage.proto\"\xe8\x02\n" +
+	"\x1eseatkeeper/v1/seatkeeper.proto\x12\rseatkeeper.v1\x1a\x1dseatkeeper/v1/diagnosis.proto\x1a\x1bseatkeeper/v1/mirrors.proto\x1a\x1aseatkeeper/v1/policy.proto\x1a seatkeeper/v1/entitlements.proto\x1a\x19seatkeeper/v1/seats.proto\x1a\x19seatkeeper/v1/usage.proto\"\xe8\x02\n" +
 	"\x0ePreviewRequest\x12\x18\n" +
 	"\afeature\x18\x01 \x01(\tR\afeature\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\tR\aversion\x12\x19\n" +
@@ -3960,7 +3980,7 @@ const file_seatkeeper_v1_seatkeeper_proto_rawDesc = "" +
 	"state_hash\x18\x05 \x01(\tR\tstateHash\x12\x18\n" +
 	"\aversion\x18\x06 \x01(\tR\aversion\x12 \n" +
 	"\vlog_version\x18\x82\x01 \x01(\rR\n" +
-	"logVersion\"\xc5\x06\n" +
+	"logVersion\"\x91\a\n" +
 	"\n" +
 	"PoolStatus\x12\x18\n" +
 	"\afeature\x18\x01 \x01(\tR\afeature\x12\x18\n" +
@@ -3989,8 +4009,10 @@ const file_seatkeeper_v1_seatkeeper_proto_rawDesc = "" +
 	"\x05terms\x181 \x01(\v2\x18.seatkeeper.v1.PoolTermsR\x05terms\x12\x1c\n" +
 	"\theld_back\x18\xb4\x01 \x01(\x05R\bheldBack\x12\x0f\n" +
 	"\x02tz\x18\xb6\x01 \x01(\tR\x02tz\x12+\n" +
-	"\x04ends\x18\xbe\x01 \x03(\v2\x16.seatkeeper.v1.PoolEndR\x04endsB\a\n" +
-	"\x05_free\"\x15\n" +
+	"\x04ends\x18\xbe\x01 \x03(\v2\x16.seatkeeper.v1.PoolEndR\x04ends\x12=\n" +
+	"\bexternal\x18\xc8\x01 \x01(\v2\x1b.seatkeeper.v1.ExternalPoolH\x01R\bexternal\x88\x01\x01B\a\n" +
+	"\x05_freeB\v\n" +
+	"\t_external\"\x15\n" +
 	"\x13StatusLeaderRequest\"j\n" +
 	"\x14StatusLeaderResponse\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
@@ -4033,7 +4055,7 @@ const file_seatkeeper_v1_seatkeeper_proto_rawDesc = "" +
 	"\x06offset\x18p \x01(\rR\x06offset\x12\x16\n" +
 	"\x06totals\x18q \x01(\bR\x06totals\x12#\n" +
 	"\rinclude_drawn\x18r \x01(\bR\fincludeDrawn\x12\x16\n" +
-	"\x06vendor\x18s \x01(\tR\x06vendor\"\x87\a\n" +
+	"\x06vendor\x18s \x01(\tR\x06vendor\"\xd4\a\n" +
 	"\n" +
 	"LeaseEntry\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x16\n" +
@@ -4070,13 +4092,15 @@ const file_seatkeeper_v1_seatkeeper_proto_rawDesc = "" +
 	"licenseEnd\x121\n" +
 	"\x04draw\x18S \x01(\v2\x18.seatkeeper.v1.LeaseDrawH\x02R\x04draw\x88\x01\x01\x12 \n" +
 	"\tlinger_ms\x18T \x01(\rH\x03R\blingerMs\x88\x01\x01\x12\x18\n" +
-	"\aproject\x18U \x01(\tR\aprojectB\b\n" +
+	"\aproject\x18U \x01(\tR\aproject\x12>\n" +
+	"\bexternal\x18\xc8\x01 \x01(\v2\x1c.seatkeeper.v1.ExternalLeaseH\x04R\bexternal\x88\x01\x01B\b\n" +
 	"\x06_untilB\f\n" +
 	"\n" +
 	"_overdraftB\a\n" +
 	"\x05_drawB\f\n" +
 	"\n" +
-	"_linger_ms\"\xe2\x01\n" +
+	"_linger_msB\v\n" +
+	"\t_external\"\xe2\x01\n" +
 	"\x0eLeasesResponse\x121\n" +
 	"\x06leases\x18\x01 \x03(\v2\x19.seatkeeper.v1.LeaseEntryR\x06leases\x12&\n" +
 	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\x12\x1d\n" +
@@ -4324,21 +4348,23 @@ var file_seatkeeper_v1_seatkeeper_proto_goTypes = []any{
 	(*PoolDraw)(nil),                   // 43: seatkeeper.v1.PoolDraw
 	(*PoolTerms)(nil),                  // 44: seatkeeper.v1.PoolTerms
 	(*PoolEnd)(nil),                    // 45: seatkeeper.v1.PoolEnd
-	(*LeaseDraw)(nil),                  // 46: seatkeeper.v1.LeaseDraw
-	(*Coverage)(nil),                   // 47: seatkeeper.v1.Coverage
-	(*LicenseTokens)(nil),              // 48: seatkeeper.v1.LicenseTokens
-	(*LicensePackage)(nil),             // 49: seatkeeper.v1.LicensePackage
-	(*LicenseLineage)(nil),             // 50: seatkeeper.v1.LicenseLineage
-	(*CheckoutRequest)(nil),            // 51: seatkeeper.v1.CheckoutRequest
-	(*RenewRequest)(nil),               // 52: seatkeeper.v1.RenewRequest
-	(*RenewBatchRequest)(nil),          // 53: seatkeeper.v1.RenewBatchRequest
-	(*PipelineRequest)(nil),            // 54: seatkeeper.v1.PipelineRequest
-	(*CheckinRequest)(nil),             // 55: seatkeeper.v1.CheckinRequest
-	(*CheckoutResponse)(nil),           // 56: seatkeeper.v1.CheckoutResponse
-	(*RenewResponse)(nil),              // 57: seatkeeper.v1.RenewResponse
-	(*RenewBatchResponse)(nil),         // 58: seatkeeper.v1.RenewBatchResponse
-	(*PipelineResponse)(nil),           // 59: seatkeeper.v1.PipelineResponse
-	(*CheckinResponse)(nil),            // 60: seatkeeper.v1.CheckinResponse
+	(*ExternalPool)(nil),               // 46: seatkeeper.v1.ExternalPool
+	(*LeaseDraw)(nil),                  // 47: seatkeeper.v1.LeaseDraw
+	(*ExternalLease)(nil),              // 48: seatkeeper.v1.ExternalLease
+	(*Coverage)(nil),                   // 49: seatkeeper.v1.Coverage
+	(*LicenseTokens)(nil),              // 50: seatkeeper.v1.LicenseTokens
+	(*LicensePackage)(nil),             // 51: seatkeeper.v1.LicensePackage
+	(*LicenseLineage)(nil),             // 52: seatkeeper.v1.LicenseLineage
+	(*CheckoutRequest)(nil),            // 53: seatkeeper.v1.CheckoutRequest
+	(*RenewRequest)(nil),               // 54: seatkeeper.v1.RenewRequest
+	(*RenewBatchRequest)(nil),          // 55: seatkeeper.v1.RenewBatchRequest
+	(*PipelineRequest)(nil),            // 56: seatkeeper.v1.PipelineRequest
+	(*CheckinRequest)(nil),             // 57: seatkeeper.v1.CheckinRequest
+	(*CheckoutResponse)(nil),           // 58: seatkeeper.v1.CheckoutResponse
+	(*RenewResponse)(nil),              // 59: seatkeeper.v1.RenewResponse
+	(*RenewBatchResponse)(nil),         // 60: seatkeeper.v1.RenewBatchResponse
+	(*PipelineResponse)(nil),           // 61: seatkeeper.v1.PipelineResponse
+	(*CheckinResponse)(nil),            // 62: seatkeeper.v1.CheckinResponse
 }
 var file_seatkeeper_v1_seatkeeper_proto_depIdxs = []int32{
 	39, // 0: seatkeeper.v1.PreviewRequest.items:type_name -> seatkeeper.v1.Item
@@ -4351,68 +4377,70 @@ var file_seatkeeper_v1_seatkeeper_proto_depIdxs = []int32{
 	43, // 7: seatkeeper.v1.PoolStatus.draw:type_name -> seatkeeper.v1.PoolDraw
 	44, // 8: seatkeeper.v1.PoolStatus.terms:type_name -> seatkeeper.v1.PoolTerms
 	45, // 9: seatkeeper.v1.PoolStatus.ends:type_name -> seatkeeper.v1.PoolEnd
-	13, // 10: seatkeeper.v1.StatusPeersResponse.peers:type_name -> seatkeeper.v1.Peer
-	46, // 11: seatkeeper.v1.LeaseEntry.draw:type_name -> seatkeeper.v1.LeaseDraw
-	15, // 12: seatkeeper.v1.LeasesResponse.leases:type_name -> seatkeeper.v1.LeaseEntry
-	17, // 13: seatkeeper.v1.LeasesResponse.totals:type_name -> seatkeeper.v1.LeaseTotals
-	19, // 14: seatkeeper.v1.UsageResponse.records:type_name -> seatkeeper.v1.UsageRecord
-	47, // 15: seatkeeper.v1.UsageResponse.coverage:type_name -> seatkeeper.v1.Coverage
-	15, // 16: seatkeeper.v1.KillResponse.killed:type_name -> seatkeeper.v1.LeaseEntry
-	29, // 17: seatkeeper.v1.LicenseApplyResponse.license:type_name -> seatkeeper.v1.License
-	29, // 18: seatkeeper.v1.LicenseCheckResponse.license:type_name -> seatkeeper.v1.License
-	29, // 19: seatkeeper.v1.LicenseCheckResponse.replaces:type_name -> seatkeeper.v1.License
-	8,  // 20: seatkeeper.v1.LicenseCheckResponse.before:type_name -> seatkeeper.v1.PoolStatus
-	8,  // 21: seatkeeper.v1.LicenseCheckResponse.after:type_name -> seatkeeper.v1.PoolStatus
-	30, // 22: seatkeeper.v1.License.features:type_name -> seatkeeper.v1.LicenseFeature
-	48, // 23: seatkeeper.v1.LicenseFeature.tokens:type_name -> seatkeeper.v1.LicenseTokens
-	49, // 24: seatkeeper.v1.LicenseFeature.package:type_name -> seatkeeper.v1.LicensePackage
-	50, // 25: seatkeeper.v1.LicenseFeature.lineage:type_name -> seatkeeper.v1.LicenseLineage
-	29, // 26: seatkeeper.v1.LicenseListResponse.licenses:type_name -> seatkeeper.v1.License
-	51, // 27: seatkeeper.v1.Seats.Checkout:input_type -> seatkeeper.v1.CheckoutRequest
-	52, // 28: seatkeeper.v1.Seats.Renew:input_type -> seatkeeper.v1.RenewRequest
-	53, // 29: seatkeeper.v1.Seats.RenewBatch:input_type -> seatkeeper.v1.RenewBatchRequest
-	54, // 30: seatkeeper.v1.Seats.Pipeline:input_type -> seatkeeper.v1.PipelineRequest
-	55, // 31: seatkeeper.v1.Seats.Checkin:input_type -> seatkeeper.v1.CheckinRequest
-	0,  // 32: seatkeeper.v1.Seats.Preview:input_type -> seatkeeper.v1.PreviewRequest
-	3,  // 33: seatkeeper.v1.Seats.Verify:input_type -> seatkeeper.v1.VerifyRequest
-	5,  // 34: seatkeeper.v1.Cluster.Status:input_type -> seatkeeper.v1.StatusRequest
-	9,  // 35: seatkeeper.v1.Cluster.StatusLeader:input_type -> seatkeeper.v1.StatusLeaderRequest
-	11, // 36: seatkeeper.v1.Cluster.StatusPeers:input_type -> seatkeeper.v1.StatusPeersRequest
-	14, // 37: seatkeeper.v1.Cluster.Leases:input_type -> seatkeeper.v1.LeasesRequest
-	18, // 38: seatkeeper.v1.Cluster.Usage:input_type -> seatkeeper.v1.UsageRequest
-	21, // 39: seatkeeper.v1.Cluster.Kill:input_type -> seatkeeper.v1.KillRequest
-	23, // 40: seatkeeper.v1.Cluster.LiftFence:input_type -> seatkeeper.v1.LiftFenceRequest
-	25, // 41: seatkeeper.v1.Cluster.LicenseApply:input_type -> seatkeeper.v1.LicenseApplyRequest
-	27, // 42: seatkeeper.v1.Cluster.LicenseCheck:input_type -> seatkeeper.v1.LicenseCheckRequest
-	31, // 43: seatkeeper.v1.Cluster.LicenseList:input_type -> seatkeeper.v1.LicenseListRequest
-	33, // 44: seatkeeper.v1.Cluster.LicenseRemove:input_type -> seatkeeper.v1.LicenseRemoveRequest
-	35, // 45: seatkeeper.v1.Cluster.TransferLeadership:input_type -> seatkeeper.v1.TransferLeadershipRequest
-	37, // 46: seatkeeper.v1.Cluster.RemovePeer:input_type -> seatkeeper.v1.RemovePeerRequest
-	56, // 47: seatkeeper.v1.Seats.Checkout:output_type -> seatkeeper.v1.CheckoutResponse
-	57, // 48: seatkeeper.v1.Seats.Renew:output_type -> seatkeeper.v1.RenewResponse
-	58, // 49: seatkeeper.v1.Seats.RenewBatch:output_type -> seatkeeper.v1.RenewBatchResponse
-	59, // 50: seatkeeper.v1.Seats.Pipeline:output_type -> seatkeeper.v1.PipelineResponse
-	60, // 51: seatkeeper.v1.Seats.Checkin:output_type -> seatkeeper.v1.CheckinResponse
-	1,  // 52: seatkeeper.v1.Seats.Preview:output_type -> seatkeeper.v1.PreviewResponse
-	4,  // 53: seatkeeper.v1.Seats.Verify:output_type -> seatkeeper.v1.VerifyResponse
-	6,  // 54: seatkeeper.v1.Cluster.Status:output_type -> seatkeeper.v1.StatusResponse
-	10, // 55: seatkeeper.v1.Cluster.StatusLeader:output_type -> seatkeeper.v1.StatusLeaderResponse
-	12, // 56: seatkeeper.v1.Cluster.StatusPeers:output_type -> seatkeeper.v1.StatusPeersResponse
-	16, // 57: seatkeeper.v1.Cluster.Leases:output_type -> seatkeeper.v1.LeasesResponse
-	20, // 58: seatkeeper.v1.Cluster.Usage:output_type -> seatkeeper.v1.UsageResponse
-	22, // 59: seatkeeper.v1.Cluster.Kill:output_type -> seatkeeper.v1.KillResponse
-	24, // 60: seatkeeper.v1.Cluster.LiftFence:output_type -> seatkeeper.v1.LiftFenceResponse
-	26, // 61: seatkeeper.v1.Cluster.LicenseApply:output_type -> seatkeeper.v1.LicenseApplyResponse
-	28, // 62: seatkeeper.v1.Cluster.LicenseCheck:output_type -> seatkeeper.v1.LicenseCheckResponse
-	32, // 63: seatkeeper.v1.Cluster.LicenseList:output_type -> seatkeeper.v1.LicenseListResponse
-	34, // 64: seatkeeper.v1.Cluster.LicenseRemove:output_type -> seatkeeper.v1.LicenseRemoveResponse
-	36, // 65: seatkeeper.v1.Cluster.TransferLeadership:output_type -> seatkeeper.v1.TransferLeadershipResponse
-	38, // 66: seatkeeper.v1.Cluster.RemovePeer:output_type -> seatkeeper.v1.RemovePeerResponse
-	47, // [47:67] is the sub-list for method output_type
-	27, // [27:47] is the sub-list for method input_type
-	27, // [27:27] is the sub-list for extension type_name
-	27, // [27:27] is the sub-list for extension extendee
-	0,  // [0:27] is the sub-list for field type_name
+	46, // 10: seatkeeper.v1.PoolStatus.external:type_name -> seatkeeper.v1.ExternalPool
+	13, // 11: seatkeeper.v1.StatusPeersResponse.peers:type_name -> seatkeeper.v1.Peer
+	47, // 12: seatkeeper.v1.LeaseEntry.draw:type_name -> seatkeeper.v1.LeaseDraw
+	48, // 13: seatkeeper.v1.LeaseEntry.external:type_name -> seatkeeper.v1.ExternalLease
+	15, // 14: seatkeeper.v1.LeasesResponse.leases:type_name -> seatkeeper.v1.LeaseEntry
+	17, // 15: seatkeeper.v1.LeasesResponse.totals:type_name -> seatkeeper.v1.LeaseTotals
+	19, // 16: seatkeeper.v1.UsageResponse.records:type_name -> seatkeeper.v1.UsageRecord
+	49, // 17: seatkeeper.v1.UsageResponse.coverage:type_name -> seatkeeper.v1.Coverage
+	15, // 18: seatkeeper.v1.KillResponse.killed:type_name -> seatkeeper.v1.LeaseEntry
+	29, // 19: seatkeeper.v1.LicenseApplyResponse.license:type_name -> seatkeeper.v1.License
+	29, // 20: seatkeeper.v1.LicenseCheckResponse.license:type_name -> seatkeeper.v1.License
+	29, // 21: seatkeeper.v1.LicenseCheckResponse.replaces:type_name -> seatkeeper.v1.License
+	8,  // 22: seatkeeper.v1.LicenseCheckResponse.before:type_name -> seatkeeper.v1.PoolStatus
+	8,  // 23: seatkeeper.v1.LicenseCheckResponse.after:type_name -> seatkeeper.v1.PoolStatus
+	30, // 24: seatkeeper.v1.License.features:type_name -> seatkeeper.v1.LicenseFeature
+	50, // 25: seatkeeper.v1.LicenseFeature.tokens:type_name -> seatkeeper.v1.LicenseTokens
+	51, // 26: seatkeeper.v1.LicenseFeature.package:type_name -> seatkeeper.v1.LicensePackage
+	52, // 27: seatkeeper.v1.LicenseFeature.lineage:type_name -> seatkeeper.v1.LicenseLineage
+	29, // 28: seatkeeper.v1.LicenseListResponse.licenses:type_name -> seatkeeper.v1.License
+	53, // 29: seatkeeper.v1.Seats.Checkout:input_type -> seatkeeper.v1.CheckoutRequest
+	54, // 30: seatkeeper.v1.Seats.Renew:input_type -> seatkeeper.v1.RenewRequest
+	55, // 31: seatkeeper.v1.Seats.RenewBatch:input_type -> seatkeeper.v1.RenewBatchRequest
+	56, // 32: seatkeeper.v1.Seats.Pipeline:input_type -> seatkeeper.v1.PipelineRequest
+	57, // 33: seatkeeper.v1.Seats.Checkin:input_type -> seatkeeper.v1.CheckinRequest
+	0,  // 34: seatkeeper.v1.Seats.Preview:input_type -> seatkeeper.v1.PreviewRequest
+	3,  // 35: seatkeeper.v1.Seats.Verify:input_type -> seatkeeper.v1.VerifyRequest
+	5,  // 36: seatkeeper.v1.Cluster.Status:input_type -> seatkeeper.v1.StatusRequest
+	9,  // 37: seatkeeper.v1.Cluster.StatusLeader:input_type -> seatkeeper.v1.StatusLeaderRequest
+	11, // 38: seatkeeper.v1.Cluster.StatusPeers:input_type -> seatkeeper.v1.StatusPeersRequest
+	14, // 39: seatkeeper.v1.Cluster.Leases:input_type -> seatkeeper.v1.LeasesRequest
+	18, // 40: seatkeeper.v1.Cluster.Usage:input_type -> seatkeeper.v1.UsageRequest
+	21, // 41: seatkeeper.v1.Cluster.Kill:input_type -> seatkeeper.v1.KillRequest
+	23, // 42: seatkeeper.v1.Cluster.LiftFence:input_type -> seatkeeper.v1.LiftFenceRequest
+	25, // 43: seatkeeper.v1.Cluster.LicenseApply:input_type -> seatkeeper.v1.LicenseApplyRequest
+	27, // 44: seatkeeper.v1.Cluster.LicenseCheck:input_type -> seatkeeper.v1.LicenseCheckRequest
+	31, // 45: seatkeeper.v1.Cluster.LicenseList:input_type -> seatkeeper.v1.LicenseListRequest
+	33, // 46: seatkeeper.v1.Cluster.LicenseRemove:input_type -> seatkeeper.v1.LicenseRemoveRequest
+	35, // 47: seatkeeper.v1.Cluster.TransferLeadership:input_type -> seatkeeper.v1.TransferLeadershipRequest
+	37, // 48: seatkeeper.v1.Cluster.RemovePeer:input_type -> seatkeeper.v1.RemovePeerRequest
+	58, // 49: seatkeeper.v1.Seats.Checkout:output_type -> seatkeeper.v1.CheckoutResponse
+	59, // 50: seatkeeper.v1.Seats.Renew:output_type -> seatkeeper.v1.RenewResponse
+	60, // 51: seatkeeper.v1.Seats.RenewBatch:output_type -> seatkeeper.v1.RenewBatchResponse
+	61, // 52: seatkeeper.v1.Seats.Pipeline:output_type -> seatkeeper.v1.PipelineResponse
+	62, // 53: seatkeeper.v1.Seats.Checkin:output_type -> seatkeeper.v1.CheckinResponse
+	1,  // 54: seatkeeper.v1.Seats.Preview:output_type -> seatkeeper.v1.PreviewResponse
+	4,  // 55: seatkeeper.v1.Seats.Verify:output_type -> seatkeeper.v1.VerifyResponse
+	6,  // 56: seatkeeper.v1.Cluster.Status:output_type -> seatkeeper.v1.StatusResponse
+	10, // 57: seatkeeper.v1.Cluster.StatusLeader:output_type -> seatkeeper.v1.StatusLeaderResponse
+	12, // 58: seatkeeper.v1.Cluster.StatusPeers:output_type -> seatkeeper.v1.StatusPeersResponse
+	16, // 59: seatkeeper.v1.Cluster.Leases:output_type -> seatkeeper.v1.LeasesResponse
+	20, // 60: seatkeeper.v1.Cluster.Usage:output_type -> seatkeeper.v1.UsageResponse
+	22, // 61: seatkeeper.v1.Cluster.Kill:output_type -> seatkeeper.v1.KillResponse
+	24, // 62: seatkeeper.v1.Cluster.LiftFence:output_type -> seatkeeper.v1.LiftFenceResponse
+	26, // 63: seatkeeper.v1.Cluster.LicenseApply:output_type -> seatkeeper.v1.LicenseApplyResponse
+	28, // 64: seatkeeper.v1.Cluster.LicenseCheck:output_type -> seatkeeper.v1.LicenseCheckResponse
+	32, // 65: seatkeeper.v1.Cluster.LicenseList:output_type -> seatkeeper.v1.LicenseListResponse
+	34, // 66: seatkeeper.v1.Cluster.LicenseRemove:output_type -> seatkeeper.v1.LicenseRemoveResponse
+	36, // 67: seatkeeper.v1.Cluster.TransferLeadership:output_type -> seatkeeper.v1.TransferLeadershipResponse
+	38, // 68: seatkeeper.v1.Cluster.RemovePeer:output_type -> seatkeeper.v1.RemovePeerResponse
+	49, // [49:69] is the sub-list for method output_type
+	29, // [29:49] is the sub-list for method input_type
+	29, // [29:29] is the sub-list for extension type_name
+	29, // [29:29] is the sub-list for extension extendee
+	0,  // [0:29] is the sub-list for field type_name
 }
 
 func init() { file_seatkeeper_v1_seatkeeper_proto_init() }
@@ -4421,6 +4449,7 @@ func file_seatkeeper_v1_seatkeeper_proto_init() {
 		return
 	}
 	file_seatkeeper_v1_diagnosis_proto_init()
+	file_seatkeeper_v1_mirrors_proto_init()
 	file_seatkeeper_v1_policy_proto_init()
 	file_seatkeeper_v1_entitlements_proto_init()
 	file_seatkeeper_v1_seats_proto_init()

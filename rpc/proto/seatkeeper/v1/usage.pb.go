@@ -31,7 +31,10 @@ type Coverage struct {
 	// whole UTC day then counts toward the period that contains its noon.
 	Rounded bool `protobuf:"varint,2,opt,name=rounded,proto3" json:"rounded,omitempty"`
 	// Set if the time range includes generated sample data, and then says when that data ends (RFC 3339).
-	SampleUntil   string `protobuf:"bytes,3,opt,name=sample_until,json=sampleUntil,proto3" json:"sample_until,omitempty"`
+	SampleUntil string `protobuf:"bytes,3,opt,name=sample_until,json=sampleUntil,proto3" json:"sample_until,omitempty"`
+	// The periods in which a mirrored server's denials or usage are unknown, because no debug log covers them. Denials and
+	// recommended seats are then lower bounds. These periods do not set `truncated`. The list has the oldest 1,000.
+	ExternalGaps  []*ExternalGap `protobuf:"bytes,4,rep,name=external_gaps,json=externalGaps,proto3" json:"external_gaps,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -87,6 +90,122 @@ func (x *Coverage) GetSampleUntil() string {
 	return ""
 }
 
+func (x *Coverage) GetExternalGaps() []*ExternalGap {
+	if x != nil {
+		return x.ExternalGaps
+	}
+	return nil
+}
+
+// ExternalGap is a period in which a mirror polled a third-party license server, and no debug log covers that server.
+type ExternalGap struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The start of the period (RFC 3339).
+	From string `protobuf:"bytes,1,opt,name=from,proto3" json:"from,omitempty"`
+	// The end of the period (RFC 3339).
+	To string `protobuf:"bytes,2,opt,name=to,proto3" json:"to,omitempty"`
+	// The tenant of the mirror.
+	Tenant string `protobuf:"bytes,3,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	// The name of the mirror.
+	Mirror string `protobuf:"bytes,4,opt,name=mirror,proto3" json:"mirror,omitempty"`
+	// The name of the server. Empty if its reports have no name.
+	Server string `protobuf:"bytes,5,opt,name=server,proto3" json:"server,omitempty"`
+	// The vendor of the affected features.
+	Vendor string `protobuf:"bytes,6,opt,name=vendor,proto3" json:"vendor,omitempty"`
+	// True if the mirror had no current report, so that the usage is unknown too. Otherwise only the denials are unknown.
+	Stale bool `protobuf:"varint,7,opt,name=stale,proto3" json:"stale,omitempty"`
+	// Set if the gap concerns only this feature, because the server's reports had stopped listing it.
+	Feature       string `protobuf:"bytes,8,opt,name=feature,proto3" json:"feature,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ExternalGap) Reset() {
+	*x = ExternalGap{}
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ExternalGap) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ExternalGap) ProtoMessage() {}
+
+func (x *ExternalGap) ProtoReflect() protoreflect.Message {
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ExternalGap.ProtoReflect.Descriptor instead.
+func (*ExternalGap) Descriptor() ([]byte, []int) {
+	return file_seatkeeper_v1_usage_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *ExternalGap) GetFrom() string {
+	if x != nil {
+		return x.From
+	}
+	return ""
+}
+
+func (x *ExternalGap) GetTo() string {
+	if x != nil {
+		return x.To
+	}
+	return ""
+}
+
+func (x *ExternalGap) GetTenant() string {
+	if x != nil {
+		return x.Tenant
+	}
+	return ""
+}
+
+func (x *ExternalGap) GetMirror() string {
+	if x != nil {
+		return x.Mirror
+	}
+	return ""
+}
+
+func (x *ExternalGap) GetServer() string {
+	if x != nil {
+		return x.Server
+	}
+	return ""
+}
+
+func (x *ExternalGap) GetVendor() string {
+	if x != nil {
+		return x.Vendor
+	}
+	return ""
+}
+
+func (x *ExternalGap) GetStale() bool {
+	if x != nil {
+		return x.Stale
+	}
+	return false
+}
+
+func (x *ExternalGap) GetFeature() string {
+	if x != nil {
+		return x.Feature
+	}
+	return ""
+}
+
 // HistoryGap is a period for which a report has no data.
 type HistoryGap struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -95,8 +214,9 @@ type HistoryGap struct {
 	// The end of the period (RFC 3339). Empty if the period lasts until now.
 	To string `protobuf:"bytes,2,opt,name=to,proto3" json:"to,omitempty"`
 	// Why there is no data: "missing" (this node does not have the records), "expired" (the retention settings deleted
-	// the records), "outage" (the cluster was not serving) or "not_started" (the cluster did not exist yet). Only the
-	// first two make a report incomplete.
+	// the records), "outage" (the cluster was not serving), "not_started" (the cluster did not exist yet) or "not_logged"
+	// (the cluster did not exist yet, and an imported debug log ends before this period). Only the first two make a report
+	// incomplete.
 	Reason string `protobuf:"bytes,3,opt,name=reason,proto3" json:"reason,omitempty"`
 	// True if only the denials of this period are lacking, and its usage is complete.
 	DenialsOnly   bool `protobuf:"varint,4,opt,name=denials_only,json=denialsOnly,proto3" json:"denials_only,omitempty"`
@@ -106,7 +226,7 @@ type HistoryGap struct {
 
 func (x *HistoryGap) Reset() {
 	*x = HistoryGap{}
-	mi := &file_seatkeeper_v1_usage_proto_msgTypes[1]
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -118,7 +238,7 @@ func (x *HistoryGap) String() string {
 func (*HistoryGap) ProtoMessage() {}
 
 func (x *HistoryGap) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_usage_proto_msgTypes[1]
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -131,7 +251,7 @@ func (x *HistoryGap) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryGap.ProtoReflect.Descriptor instead.
 func (*HistoryGap) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_usage_proto_rawDescGZIP(), []int{1}
+	return file_seatkeeper_v1_usage_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *HistoryGap) GetFrom() string {
@@ -203,7 +323,7 @@ type DenialsRequest struct {
 
 func (x *DenialsRequest) Reset() {
 	*x = DenialsRequest{}
-	mi := &file_seatkeeper_v1_usage_proto_msgTypes[2]
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -215,7 +335,7 @@ func (x *DenialsRequest) String() string {
 func (*DenialsRequest) ProtoMessage() {}
 
 func (x *DenialsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_usage_proto_msgTypes[2]
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -228,7 +348,7 @@ func (x *DenialsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DenialsRequest.ProtoReflect.Descriptor instead.
 func (*DenialsRequest) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_usage_proto_rawDescGZIP(), []int{2}
+	return file_seatkeeper_v1_usage_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *DenialsRequest) GetTenant() string {
@@ -386,7 +506,7 @@ type Denial struct {
 
 func (x *Denial) Reset() {
 	*x = Denial{}
-	mi := &file_seatkeeper_v1_usage_proto_msgTypes[3]
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -398,7 +518,7 @@ func (x *Denial) String() string {
 func (*Denial) ProtoMessage() {}
 
 func (x *Denial) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_usage_proto_msgTypes[3]
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -411,7 +531,7 @@ func (x *Denial) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Denial.ProtoReflect.Descriptor instead.
 func (*Denial) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_usage_proto_rawDescGZIP(), []int{3}
+	return file_seatkeeper_v1_usage_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *Denial) GetTime() string {
@@ -576,7 +696,7 @@ type DenialsResponse struct {
 
 func (x *DenialsResponse) Reset() {
 	*x = DenialsResponse{}
-	mi := &file_seatkeeper_v1_usage_proto_msgTypes[4]
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -588,7 +708,7 @@ func (x *DenialsResponse) String() string {
 func (*DenialsResponse) ProtoMessage() {}
 
 func (x *DenialsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_usage_proto_msgTypes[4]
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -601,7 +721,7 @@ func (x *DenialsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DenialsResponse.ProtoReflect.Descriptor instead.
 func (*DenialsResponse) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_usage_proto_rawDescGZIP(), []int{4}
+	return file_seatkeeper_v1_usage_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *DenialsResponse) GetDenials() []*Denial {
@@ -671,7 +791,7 @@ type DenialTotals struct {
 
 func (x *DenialTotals) Reset() {
 	*x = DenialTotals{}
-	mi := &file_seatkeeper_v1_usage_proto_msgTypes[5]
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -683,7 +803,7 @@ func (x *DenialTotals) String() string {
 func (*DenialTotals) ProtoMessage() {}
 
 func (x *DenialTotals) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_usage_proto_msgTypes[5]
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -696,7 +816,7 @@ func (x *DenialTotals) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DenialTotals.ProtoReflect.Descriptor instead.
 func (*DenialTotals) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_usage_proto_rawDescGZIP(), []int{5}
+	return file_seatkeeper_v1_usage_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *DenialTotals) GetDenials() uint32 {
@@ -776,7 +896,7 @@ type DenialCount struct {
 
 func (x *DenialCount) Reset() {
 	*x = DenialCount{}
-	mi := &file_seatkeeper_v1_usage_proto_msgTypes[6]
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -788,7 +908,7 @@ func (x *DenialCount) String() string {
 func (*DenialCount) ProtoMessage() {}
 
 func (x *DenialCount) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_usage_proto_msgTypes[6]
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -801,7 +921,7 @@ func (x *DenialCount) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DenialCount.ProtoReflect.Descriptor instead.
 func (*DenialCount) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_usage_proto_rawDescGZIP(), []int{6}
+	return file_seatkeeper_v1_usage_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *DenialCount) GetKey() string {
@@ -876,7 +996,7 @@ type UsageSumsRequest struct {
 
 func (x *UsageSumsRequest) Reset() {
 	*x = UsageSumsRequest{}
-	mi := &file_seatkeeper_v1_usage_proto_msgTypes[7]
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -888,7 +1008,7 @@ func (x *UsageSumsRequest) String() string {
 func (*UsageSumsRequest) ProtoMessage() {}
 
 func (x *UsageSumsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_usage_proto_msgTypes[7]
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -901,7 +1021,7 @@ func (x *UsageSumsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UsageSumsRequest.ProtoReflect.Descriptor instead.
 func (*UsageSumsRequest) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_usage_proto_rawDescGZIP(), []int{7}
+	return file_seatkeeper_v1_usage_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *UsageSumsRequest) GetTenant() string {
@@ -1008,7 +1128,7 @@ type UsageSum struct {
 
 func (x *UsageSum) Reset() {
 	*x = UsageSum{}
-	mi := &file_seatkeeper_v1_usage_proto_msgTypes[8]
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1020,7 +1140,7 @@ func (x *UsageSum) String() string {
 func (*UsageSum) ProtoMessage() {}
 
 func (x *UsageSum) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_usage_proto_msgTypes[8]
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1033,7 +1153,7 @@ func (x *UsageSum) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UsageSum.ProtoReflect.Descriptor instead.
 func (*UsageSum) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_usage_proto_rawDescGZIP(), []int{8}
+	return file_seatkeeper_v1_usage_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *UsageSum) GetFeature() string {
@@ -1128,7 +1248,7 @@ type UsageSumsResponse struct {
 
 func (x *UsageSumsResponse) Reset() {
 	*x = UsageSumsResponse{}
-	mi := &file_seatkeeper_v1_usage_proto_msgTypes[9]
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1140,7 +1260,7 @@ func (x *UsageSumsResponse) String() string {
 func (*UsageSumsResponse) ProtoMessage() {}
 
 func (x *UsageSumsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_usage_proto_msgTypes[9]
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1153,7 +1273,7 @@ func (x *UsageSumsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UsageSumsResponse.ProtoReflect.Descriptor instead.
 func (*UsageSumsResponse) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_usage_proto_rawDescGZIP(), []int{9}
+	return file_seatkeeper_v1_usage_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *UsageSumsResponse) GetSums() []*UsageSum {
@@ -1212,7 +1332,7 @@ type ConcurrencyRequest struct {
 
 func (x *ConcurrencyRequest) Reset() {
 	*x = ConcurrencyRequest{}
-	mi := &file_seatkeeper_v1_usage_proto_msgTypes[10]
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1224,7 +1344,7 @@ func (x *ConcurrencyRequest) String() string {
 func (*ConcurrencyRequest) ProtoMessage() {}
 
 func (x *ConcurrencyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_usage_proto_msgTypes[10]
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1237,7 +1357,7 @@ func (x *ConcurrencyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConcurrencyRequest.ProtoReflect.Descriptor instead.
 func (*ConcurrencyRequest) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_usage_proto_rawDescGZIP(), []int{10}
+	return file_seatkeeper_v1_usage_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *ConcurrencyRequest) GetTenant() string {
@@ -1353,7 +1473,7 @@ type ConcurrencyPoint struct {
 
 func (x *ConcurrencyPoint) Reset() {
 	*x = ConcurrencyPoint{}
-	mi := &file_seatkeeper_v1_usage_proto_msgTypes[11]
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1365,7 +1485,7 @@ func (x *ConcurrencyPoint) String() string {
 func (*ConcurrencyPoint) ProtoMessage() {}
 
 func (x *ConcurrencyPoint) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_usage_proto_msgTypes[11]
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1378,7 +1498,7 @@ func (x *ConcurrencyPoint) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConcurrencyPoint.ProtoReflect.Descriptor instead.
 func (*ConcurrencyPoint) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_usage_proto_rawDescGZIP(), []int{11}
+	return file_seatkeeper_v1_usage_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *ConcurrencyPoint) GetFeature() string {
@@ -1466,7 +1586,7 @@ type ConcurrencyResponse struct {
 
 func (x *ConcurrencyResponse) Reset() {
 	*x = ConcurrencyResponse{}
-	mi := &file_seatkeeper_v1_usage_proto_msgTypes[12]
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1478,7 +1598,7 @@ func (x *ConcurrencyResponse) String() string {
 func (*ConcurrencyResponse) ProtoMessage() {}
 
 func (x *ConcurrencyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_usage_proto_msgTypes[12]
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1491,7 +1611,7 @@ func (x *ConcurrencyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConcurrencyResponse.ProtoReflect.Descriptor instead.
 func (*ConcurrencyResponse) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_usage_proto_rawDescGZIP(), []int{12}
+	return file_seatkeeper_v1_usage_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *ConcurrencyResponse) GetPoints() []*ConcurrencyPoint {
@@ -1542,7 +1662,7 @@ type HeatmapRequest struct {
 
 func (x *HeatmapRequest) Reset() {
 	*x = HeatmapRequest{}
-	mi := &file_seatkeeper_v1_usage_proto_msgTypes[13]
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1554,7 +1674,7 @@ func (x *HeatmapRequest) String() string {
 func (*HeatmapRequest) ProtoMessage() {}
 
 func (x *HeatmapRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_usage_proto_msgTypes[13]
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1567,7 +1687,7 @@ func (x *HeatmapRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeatmapRequest.ProtoReflect.Descriptor instead.
 func (*HeatmapRequest) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_usage_proto_rawDescGZIP(), []int{13}
+	return file_seatkeeper_v1_usage_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *HeatmapRequest) GetTenant() string {
@@ -1652,7 +1772,7 @@ type HeatmapCell struct {
 
 func (x *HeatmapCell) Reset() {
 	*x = HeatmapCell{}
-	mi := &file_seatkeeper_v1_usage_proto_msgTypes[14]
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1664,7 +1784,7 @@ func (x *HeatmapCell) String() string {
 func (*HeatmapCell) ProtoMessage() {}
 
 func (x *HeatmapCell) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_usage_proto_msgTypes[14]
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1677,7 +1797,7 @@ func (x *HeatmapCell) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeatmapCell.ProtoReflect.Descriptor instead.
 func (*HeatmapCell) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_usage_proto_rawDescGZIP(), []int{14}
+	return file_seatkeeper_v1_usage_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *HeatmapCell) GetWeekday() uint32 {
@@ -1730,7 +1850,7 @@ type HeatmapResponse struct {
 
 func (x *HeatmapResponse) Reset() {
 	*x = HeatmapResponse{}
-	mi := &file_seatkeeper_v1_usage_proto_msgTypes[15]
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1742,7 +1862,7 @@ func (x *HeatmapResponse) String() string {
 func (*HeatmapResponse) ProtoMessage() {}
 
 func (x *HeatmapResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_usage_proto_msgTypes[15]
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1755,7 +1875,7 @@ func (x *HeatmapResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeatmapResponse.ProtoReflect.Descriptor instead.
 func (*HeatmapResponse) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_usage_proto_rawDescGZIP(), []int{15}
+	return file_seatkeeper_v1_usage_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *HeatmapResponse) GetCells() []*HeatmapCell {
@@ -1804,7 +1924,7 @@ type PlanRequest struct {
 
 func (x *PlanRequest) Reset() {
 	*x = PlanRequest{}
-	mi := &file_seatkeeper_v1_usage_proto_msgTypes[16]
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1816,7 +1936,7 @@ func (x *PlanRequest) String() string {
 func (*PlanRequest) ProtoMessage() {}
 
 func (x *PlanRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_usage_proto_msgTypes[16]
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1829,7 +1949,7 @@ func (x *PlanRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlanRequest.ProtoReflect.Descriptor instead.
 func (*PlanRequest) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_usage_proto_rawDescGZIP(), []int{16}
+	return file_seatkeeper_v1_usage_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *PlanRequest) GetTenant() string {
@@ -1925,7 +2045,7 @@ type PlanOutcome struct {
 
 func (x *PlanOutcome) Reset() {
 	*x = PlanOutcome{}
-	mi := &file_seatkeeper_v1_usage_proto_msgTypes[17]
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1937,7 +2057,7 @@ func (x *PlanOutcome) String() string {
 func (*PlanOutcome) ProtoMessage() {}
 
 func (x *PlanOutcome) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_usage_proto_msgTypes[17]
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1950,7 +2070,7 @@ func (x *PlanOutcome) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlanOutcome.ProtoReflect.Descriptor instead.
 func (*PlanOutcome) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_usage_proto_rawDescGZIP(), []int{17}
+	return file_seatkeeper_v1_usage_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *PlanOutcome) GetSeats() int32 {
@@ -2087,14 +2207,17 @@ type PlanResponse struct {
 	// The number of `retries` that have only the user and host in common with the earlier attempt.
 	AmbiguousRetries uint32 `protobuf:"varint,18,opt,name=ambiguous_retries,json=ambiguousRetries,proto3" json:"ambiguous_retries,omitempty"`
 	// The number of recorded true denials that more seats would have prevented.
-	TrueDenials   uint32 `protobuf:"varint,19,opt,name=true_denials,json=trueDenials,proto3" json:"true_denials,omitempty"`
+	TrueDenials uint32 `protobuf:"varint,19,opt,name=true_denials,json=trueDenials,proto3" json:"true_denials,omitempty"`
+	// True if the refusals and the recommended counts are lower bounds, because the denials at a third-party license server
+	// are unknown for a part of the time range.
+	LowerBound    bool `protobuf:"varint,20,opt,name=lower_bound,json=lowerBound,proto3" json:"lower_bound,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *PlanResponse) Reset() {
 	*x = PlanResponse{}
-	mi := &file_seatkeeper_v1_usage_proto_msgTypes[18]
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2106,7 +2229,7 @@ func (x *PlanResponse) String() string {
 func (*PlanResponse) ProtoMessage() {}
 
 func (x *PlanResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_usage_proto_msgTypes[18]
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2119,7 +2242,7 @@ func (x *PlanResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlanResponse.ProtoReflect.Descriptor instead.
 func (*PlanResponse) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_usage_proto_rawDescGZIP(), []int{18}
+	return file_seatkeeper_v1_usage_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *PlanResponse) GetDone() bool {
@@ -2255,6 +2378,13 @@ func (x *PlanResponse) GetTrueDenials() uint32 {
 	return 0
 }
 
+func (x *PlanResponse) GetLowerBound() bool {
+	if x != nil {
+		return x.LowerBound
+	}
+	return false
+}
+
 // RenewalRequest is the request for `History.Renewal`.
 type RenewalRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -2279,7 +2409,7 @@ type RenewalRequest struct {
 
 func (x *RenewalRequest) Reset() {
 	*x = RenewalRequest{}
-	mi := &file_seatkeeper_v1_usage_proto_msgTypes[19]
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2291,7 +2421,7 @@ func (x *RenewalRequest) String() string {
 func (*RenewalRequest) ProtoMessage() {}
 
 func (x *RenewalRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_usage_proto_msgTypes[19]
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2304,7 +2434,7 @@ func (x *RenewalRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewalRequest.ProtoReflect.Descriptor instead.
 func (*RenewalRequest) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_usage_proto_rawDescGZIP(), []int{19}
+	return file_seatkeeper_v1_usage_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *RenewalRequest) GetTenant() string {
@@ -2401,14 +2531,21 @@ type RenewalPool struct {
 	// `seats` multiplied by `price`.
 	AnnualCost *float64 `protobuf:"fixed64,19,opt,name=annual_cost,json=annualCost,proto3,oneof" json:"annual_cost,omitempty"`
 	// How much less the recommended seats would cost each year. Negative if more seats are recommended.
-	AnnualSaving  *float64 `protobuf:"fixed64,20,opt,name=annual_saving,json=annualSaving,proto3,oneof" json:"annual_saving,omitempty"`
+	AnnualSaving *float64 `protobuf:"fixed64,20,opt,name=annual_saving,json=annualSaving,proto3,oneof" json:"annual_saving,omitempty"`
+	// True if the feature appears only in an imported debug log, which does not state the number of seats.
+	SeatsUnknown bool `protobuf:"varint,21,opt,name=seats_unknown,json=seatsUnknown,proto3" json:"seats_unknown,omitempty"`
+	// True if `expiry` is empty because a third-party license server does not state it.
+	ExpiryUnknown bool `protobuf:"varint,22,opt,name=expiry_unknown,json=expiryUnknown,proto3" json:"expiry_unknown,omitempty"`
+	// True if `denials` and `recommended` are lower bounds, because the denials at a third-party license server are unknown
+	// for a part of the time range.
+	LowerBound    bool `protobuf:"varint,23,opt,name=lower_bound,json=lowerBound,proto3" json:"lower_bound,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *RenewalPool) Reset() {
 	*x = RenewalPool{}
-	mi := &file_seatkeeper_v1_usage_proto_msgTypes[20]
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2420,7 +2557,7 @@ func (x *RenewalPool) String() string {
 func (*RenewalPool) ProtoMessage() {}
 
 func (x *RenewalPool) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_usage_proto_msgTypes[20]
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2433,7 +2570,7 @@ func (x *RenewalPool) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewalPool.ProtoReflect.Descriptor instead.
 func (*RenewalPool) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_usage_proto_rawDescGZIP(), []int{20}
+	return file_seatkeeper_v1_usage_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *RenewalPool) GetTenant() string {
@@ -2576,6 +2713,27 @@ func (x *RenewalPool) GetAnnualSaving() float64 {
 	return 0
 }
 
+func (x *RenewalPool) GetSeatsUnknown() bool {
+	if x != nil {
+		return x.SeatsUnknown
+	}
+	return false
+}
+
+func (x *RenewalPool) GetExpiryUnknown() bool {
+	if x != nil {
+		return x.ExpiryUnknown
+	}
+	return false
+}
+
+func (x *RenewalPool) GetLowerBound() bool {
+	if x != nil {
+		return x.LowerBound
+	}
+	return false
+}
+
 // RenewalCost is the part of one month's license cost that falls to one group, project or user. Each feature's cost is
 // divided in proportion to the seat time that was used, so the parts add up to the cost of the month.
 type RenewalCost struct {
@@ -2596,7 +2754,7 @@ type RenewalCost struct {
 
 func (x *RenewalCost) Reset() {
 	*x = RenewalCost{}
-	mi := &file_seatkeeper_v1_usage_proto_msgTypes[21]
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2608,7 +2766,7 @@ func (x *RenewalCost) String() string {
 func (*RenewalCost) ProtoMessage() {}
 
 func (x *RenewalCost) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_usage_proto_msgTypes[21]
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2621,7 +2779,7 @@ func (x *RenewalCost) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewalCost.ProtoReflect.Descriptor instead.
 func (*RenewalCost) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_usage_proto_rawDescGZIP(), []int{21}
+	return file_seatkeeper_v1_usage_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *RenewalCost) GetMonth() string {
@@ -2662,7 +2820,7 @@ func (x *RenewalCost) GetCost() float64 {
 // RenewalResponse is the response from `History.Renewal`.
 type RenewalResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The start of the time range (RFC 3339), or the time when the cluster started if that is later.
+	// The start of the time range (RFC 3339), or the start of the history if that is later.
 	From string `protobuf:"bytes,1,opt,name=from,proto3" json:"from,omitempty"`
 	// The end of the time range (RFC 3339).
 	To string `protobuf:"bytes,2,opt,name=to,proto3" json:"to,omitempty"`
@@ -2683,7 +2841,7 @@ type RenewalResponse struct {
 
 func (x *RenewalResponse) Reset() {
 	*x = RenewalResponse{}
-	mi := &file_seatkeeper_v1_usage_proto_msgTypes[22]
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2695,7 +2853,7 @@ func (x *RenewalResponse) String() string {
 func (*RenewalResponse) ProtoMessage() {}
 
 func (x *RenewalResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_usage_proto_msgTypes[22]
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2708,7 +2866,7 @@ func (x *RenewalResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewalResponse.ProtoReflect.Descriptor instead.
 func (*RenewalResponse) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_usage_proto_rawDescGZIP(), []int{22}
+	return file_seatkeeper_v1_usage_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *RenewalResponse) GetFrom() string {
@@ -2764,11 +2922,21 @@ var File_seatkeeper_v1_usage_proto protoreflect.FileDescriptor
 
 const file_seatkeeper_v1_usage_proto_rawDesc = "" +
 	"\n" +
-	"\x19seatkeeper/v1/usage.proto\x12\rseatkeeper.v1\x1a\x1aseatkeeper/v1/policy.proto\"v\n" +
+	"\x19seatkeeper/v1/usage.proto\x12\rseatkeeper.v1\x1a\x1aseatkeeper/v1/policy.proto\"\xb7\x01\n" +
 	"\bCoverage\x12-\n" +
 	"\x04gaps\x18\x01 \x03(\v2\x19.seatkeeper.v1.HistoryGapR\x04gaps\x12\x18\n" +
 	"\arounded\x18\x02 \x01(\bR\arounded\x12!\n" +
-	"\fsample_until\x18\x03 \x01(\tR\vsampleUntil\"k\n" +
+	"\fsample_until\x18\x03 \x01(\tR\vsampleUntil\x12?\n" +
+	"\rexternal_gaps\x18\x04 \x03(\v2\x1a.seatkeeper.v1.ExternalGapR\fexternalGaps\"\xc1\x01\n" +
+	"\vExternalGap\x12\x12\n" +
+	"\x04from\x18\x01 \x01(\tR\x04from\x12\x0e\n" +
+	"\x02to\x18\x02 \x01(\tR\x02to\x12\x16\n" +
+	"\x06tenant\x18\x03 \x01(\tR\x06tenant\x12\x16\n" +
+	"\x06mirror\x18\x04 \x01(\tR\x06mirror\x12\x16\n" +
+	"\x06server\x18\x05 \x01(\tR\x06server\x12\x16\n" +
+	"\x06vendor\x18\x06 \x01(\tR\x06vendor\x12\x14\n" +
+	"\x05stale\x18\a \x01(\bR\x05stale\x12\x18\n" +
+	"\afeature\x18\b \x01(\tR\afeature\"k\n" +
 	"\n" +
 	"HistoryGap\x12\x12\n" +
 	"\x04from\x18\x01 \x01(\tR\x04from\x12\x0e\n" +
@@ -2947,7 +3115,7 @@ const file_seatkeeper_v1_usage_proto_rawDesc = "" +
 	"\vcost_change\x18\v \x01(\x01R\n" +
 	"costChange\x129\n" +
 	"\x19user_days_refused_percent\x18\f \x01(\x01R\x16userDaysRefusedPercent\x12>\n" +
-	"\x1binteractive_refused_percent\x18\r \x01(\x01R\x19interactiveRefusedPercent\"\xa2\x05\n" +
+	"\x1binteractive_refused_percent\x18\r \x01(\x01R\x19interactiveRefusedPercent\"\xc3\x05\n" +
 	"\fPlanResponse\x12\x12\n" +
 	"\x04done\x18\x01 \x01(\bR\x04done\x12\x1a\n" +
 	"\breplayed\x18\x02 \x01(\rR\breplayed\x12\x12\n" +
@@ -2968,7 +3136,9 @@ const file_seatkeeper_v1_usage_proto_rawDesc = "" +
 	"\x17recommended_interactive\x18\x10 \x01(\x05R\x16recommendedInteractive\x12\x18\n" +
 	"\aretries\x18\x11 \x01(\rR\aretries\x12+\n" +
 	"\x11ambiguous_retries\x18\x12 \x01(\rR\x10ambiguousRetries\x12!\n" +
-	"\ftrue_denials\x18\x13 \x01(\rR\vtrueDenials\"\xab\x01\n" +
+	"\ftrue_denials\x18\x13 \x01(\rR\vtrueDenials\x12\x1f\n" +
+	"\vlower_bound\x18\x14 \x01(\bR\n" +
+	"lowerBound\"\xab\x01\n" +
 	"\x0eRenewalRequest\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x16\n" +
 	"\x06vendor\x18\x02 \x01(\tR\x06vendor\x12\x18\n" +
@@ -2976,7 +3146,7 @@ const file_seatkeeper_v1_usage_proto_rawDesc = "" +
 	"\x04from\x18\x04 \x01(\tR\x04from\x12\x0e\n" +
 	"\x02to\x18\x05 \x01(\tR\x02to\x12\x17\n" +
 	"\acost_by\x18\x06 \x01(\tR\x06costBy\x12\x12\n" +
-	"\x04zone\x18\a \x01(\tR\x04zone\"\x99\x05\n" +
+	"\x04zone\x18\a \x01(\tR\x04zone\"\x86\x06\n" +
 	"\vRenewalPool\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x16\n" +
 	"\x06vendor\x18\x02 \x01(\tR\x06vendor\x12\x18\n" +
@@ -3000,7 +3170,11 @@ const file_seatkeeper_v1_usage_proto_rawDesc = "" +
 	"\x05price\x18\x12 \x01(\x01H\x02R\x05price\x88\x01\x01\x12$\n" +
 	"\vannual_cost\x18\x13 \x01(\x01H\x03R\n" +
 	"annualCost\x88\x01\x01\x12(\n" +
-	"\rannual_saving\x18\x14 \x01(\x01H\x04R\fannualSaving\x88\x01\x01B\x14\n" +
+	"\rannual_saving\x18\x14 \x01(\x01H\x04R\fannualSaving\x88\x01\x01\x12#\n" +
+	"\rseats_unknown\x18\x15 \x01(\bR\fseatsUnknown\x12%\n" +
+	"\x0eexpiry_unknown\x18\x16 \x01(\bR\rexpiryUnknown\x12\x1f\n" +
+	"\vlower_bound\x18\x17 \x01(\bR\n" +
+	"lowerBoundB\x14\n" +
 	"\x12_hours_at_capacityB\x0e\n" +
 	"\f_recommendedB\b\n" +
 	"\x06_priceB\x0e\n" +
@@ -3040,71 +3214,73 @@ func file_seatkeeper_v1_usage_proto_rawDescGZIP() []byte {
 	return file_seatkeeper_v1_usage_proto_rawDescData
 }
 
-var file_seatkeeper_v1_usage_proto_msgTypes = make([]protoimpl.MessageInfo, 23)
+var file_seatkeeper_v1_usage_proto_msgTypes = make([]protoimpl.MessageInfo, 24)
 var file_seatkeeper_v1_usage_proto_goTypes = []any{
 	(*Coverage)(nil),            // 0: seatkeeper.v1.Coverage
-	(*HistoryGap)(nil),          // 1: seatkeeper.v1.HistoryGap
-	(*DenialsRequest)(nil),      // 2: seatkeeper.v1.DenialsRequest
-	(*Denial)(nil),              // 3: seatkeeper.v1.Denial
-	(*DenialsResponse)(nil),     // 4: seatkeeper.v1.DenialsResponse
-	(*DenialTotals)(nil),        // 5: seatkeeper.v1.DenialTotals
-	(*DenialCount)(nil),         // 6: seatkeeper.v1.DenialCount
-	(*UsageSumsRequest)(nil),    // 7: seatkeeper.v1.UsageSumsRequest
-	(*UsageSum)(nil),            // 8: seatkeeper.v1.UsageSum
-	(*UsageSumsResponse)(nil),   // 9: seatkeeper.v1.UsageSumsResponse
-	(*ConcurrencyRequest)(nil),  // 10: seatkeeper.v1.ConcurrencyRequest
-	(*ConcurrencyPoint)(nil),    // 11: seatkeeper.v1.ConcurrencyPoint
-	(*ConcurrencyResponse)(nil), // 12: seatkeeper.v1.ConcurrencyResponse
-	(*HeatmapRequest)(nil),      // 13: seatkeeper.v1.HeatmapRequest
-	(*HeatmapCell)(nil),         // 14: seatkeeper.v1.HeatmapCell
-	(*HeatmapResponse)(nil),     // 15: seatkeeper.v1.HeatmapResponse
-	(*PlanRequest)(nil),         // 16: seatkeeper.v1.PlanRequest
-	(*PlanOutcome)(nil),         // 17: seatkeeper.v1.PlanOutcome
-	(*PlanResponse)(nil),        // 18: seatkeeper.v1.PlanResponse
-	(*RenewalRequest)(nil),      // 19: seatkeeper.v1.RenewalRequest
-	(*RenewalPool)(nil),         // 20: seatkeeper.v1.RenewalPool
-	(*RenewalCost)(nil),         // 21: seatkeeper.v1.RenewalCost
-	(*RenewalResponse)(nil),     // 22: seatkeeper.v1.RenewalResponse
-	(*Policy)(nil),              // 23: seatkeeper.v1.Policy
+	(*ExternalGap)(nil),         // 1: seatkeeper.v1.ExternalGap
+	(*HistoryGap)(nil),          // 2: seatkeeper.v1.HistoryGap
+	(*DenialsRequest)(nil),      // 3: seatkeeper.v1.DenialsRequest
+	(*Denial)(nil),              // 4: seatkeeper.v1.Denial
+	(*DenialsResponse)(nil),     // 5: seatkeeper.v1.DenialsResponse
+	(*DenialTotals)(nil),        // 6: seatkeeper.v1.DenialTotals
+	(*DenialCount)(nil),         // 7: seatkeeper.v1.DenialCount
+	(*UsageSumsRequest)(nil),    // 8: seatkeeper.v1.UsageSumsRequest
+	(*UsageSum)(nil),            // 9: seatkeeper.v1.UsageSum
+	(*UsageSumsResponse)(nil),   // 10: seatkeeper.v1.UsageSumsResponse
+	(*ConcurrencyRequest)(nil),  // 11: seatkeeper.v1.ConcurrencyRequest
+	(*ConcurrencyPoint)(nil),    // 12: seatkeeper.v1.ConcurrencyPoint
+	(*ConcurrencyResponse)(nil), // 13: seatkeeper.v1.ConcurrencyResponse
+	(*HeatmapRequest)(nil),      // 14: seatkeeper.v1.HeatmapRequest
+	(*HeatmapCell)(nil),         // 15: seatkeeper.v1.HeatmapCell
+	(*HeatmapResponse)(nil),     // 16: seatkeeper.v1.HeatmapResponse
+	(*PlanRequest)(nil),         // 17: seatkeeper.v1.PlanRequest
+	(*PlanOutcome)(nil),         // 18: seatkeeper.v1.PlanOutcome
+	(*PlanResponse)(nil),        // 19: seatkeeper.v1.PlanResponse
+	(*RenewalRequest)(nil),      // 20: seatkeeper.v1.RenewalRequest
+	(*RenewalPool)(nil),         // 21: seatkeeper.v1.RenewalPool
+	(*RenewalCost)(nil),         // 22: seatkeeper.v1.RenewalCost
+	(*RenewalResponse)(nil),     // 23: seatkeeper.v1.RenewalResponse
+	(*Policy)(nil),              // 24: seatkeeper.v1.Policy
 }
 var file_seatkeeper_v1_usage_proto_depIdxs = []int32{
-	1,  // 0: seatkeeper.v1.Coverage.gaps:type_name -> seatkeeper.v1.HistoryGap
-	3,  // 1: seatkeeper.v1.DenialsResponse.denials:type_name -> seatkeeper.v1.Denial
-	5,  // 2: seatkeeper.v1.DenialsResponse.totals:type_name -> seatkeeper.v1.DenialTotals
-	0,  // 3: seatkeeper.v1.DenialsResponse.coverage:type_name -> seatkeeper.v1.Coverage
-	6,  // 4: seatkeeper.v1.DenialTotals.by_feature:type_name -> seatkeeper.v1.DenialCount
-	6,  // 5: seatkeeper.v1.DenialTotals.by_reason:type_name -> seatkeeper.v1.DenialCount
-	6,  // 6: seatkeeper.v1.DenialTotals.by_user:type_name -> seatkeeper.v1.DenialCount
-	8,  // 7: seatkeeper.v1.UsageSumsResponse.sums:type_name -> seatkeeper.v1.UsageSum
-	0,  // 8: seatkeeper.v1.UsageSumsResponse.coverage:type_name -> seatkeeper.v1.Coverage
-	11, // 9: seatkeeper.v1.ConcurrencyResponse.points:type_name -> seatkeeper.v1.ConcurrencyPoint
-	0,  // 10: seatkeeper.v1.ConcurrencyResponse.coverage:type_name -> seatkeeper.v1.Coverage
-	14, // 11: seatkeeper.v1.HeatmapResponse.cells:type_name -> seatkeeper.v1.HeatmapCell
-	0,  // 12: seatkeeper.v1.HeatmapResponse.coverage:type_name -> seatkeeper.v1.Coverage
-	23, // 13: seatkeeper.v1.PlanRequest.policy:type_name -> seatkeeper.v1.Policy
-	17, // 14: seatkeeper.v1.PlanResponse.recorded:type_name -> seatkeeper.v1.PlanOutcome
-	17, // 15: seatkeeper.v1.PlanResponse.outcomes:type_name -> seatkeeper.v1.PlanOutcome
-	0,  // 16: seatkeeper.v1.PlanResponse.coverage:type_name -> seatkeeper.v1.Coverage
-	20, // 17: seatkeeper.v1.RenewalResponse.pools:type_name -> seatkeeper.v1.RenewalPool
-	21, // 18: seatkeeper.v1.RenewalResponse.costs:type_name -> seatkeeper.v1.RenewalCost
-	0,  // 19: seatkeeper.v1.RenewalResponse.coverage:type_name -> seatkeeper.v1.Coverage
-	2,  // 20: seatkeeper.v1.History.Denials:input_type -> seatkeeper.v1.DenialsRequest
-	7,  // 21: seatkeeper.v1.History.UsageSums:input_type -> seatkeeper.v1.UsageSumsRequest
-	10, // 22: seatkeeper.v1.History.Concurrency:input_type -> seatkeeper.v1.ConcurrencyRequest
-	13, // 23: seatkeeper.v1.History.Heatmap:input_type -> seatkeeper.v1.HeatmapRequest
-	16, // 24: seatkeeper.v1.History.Plan:input_type -> seatkeeper.v1.PlanRequest
-	19, // 25: seatkeeper.v1.History.Renewal:input_type -> seatkeeper.v1.RenewalRequest
-	4,  // 26: seatkeeper.v1.History.Denials:output_type -> seatkeeper.v1.DenialsResponse
-	9,  // 27: seatkeeper.v1.History.UsageSums:output_type -> seatkeeper.v1.UsageSumsResponse
-	12, // 28: seatkeeper.v1.History.Concurrency:output_type -> seatkeeper.v1.ConcurrencyResponse
-	15, // 29: seatkeeper.v1.History.Heatmap:output_type -> seatkeeper.v1.HeatmapResponse
-	18, // 30: seatkeeper.v1.History.Plan:output_type -> seatkeeper.v1.PlanResponse
-	22, // 31: seatkeeper.v1.History.Renewal:output_type -> seatkeeper.v1.RenewalResponse
-	26, // [26:32] is the sub-list for method output_type
-	20, // [20:26] is the sub-list for method input_type
-	20, // [20:20] is the sub-list for extension type_name
-	20, // [20:20] is the sub-list for extension extendee
-	0,  // [0:20] is the sub-list for field type_name
+	2,  // 0: seatkeeper.v1.Coverage.gaps:type_name -> seatkeeper.v1.HistoryGap
+	1,  // 1: seatkeeper.v1.Coverage.external_gaps:type_name -> seatkeeper.v1.ExternalGap
+	4,  // 2: seatkeeper.v1.DenialsResponse.denials:type_name -> seatkeeper.v1.Denial
+	6,  // 3: seatkeeper.v1.DenialsResponse.totals:type_name -> seatkeeper.v1.DenialTotals
+	0,  // 4: seatkeeper.v1.DenialsResponse.coverage:type_name -> seatkeeper.v1.Coverage
+	7,  // 5: seatkeeper.v1.DenialTotals.by_feature:type_name -> seatkeeper.v1.DenialCount
+	7,  // 6: seatkeeper.v1.DenialTotals.by_reason:type_name -> seatkeeper.v1.DenialCount
+	7,  // 7: seatkeeper.v1.DenialTotals.by_user:type_name -> seatkeeper.v1.DenialCount
+	9,  // 8: seatkeeper.v1.UsageSumsResponse.sums:type_name -> seatkeeper.v1.UsageSum
+	0,  // 9: seatkeeper.v1.UsageSumsResponse.coverage:type_name -> seatkeeper.v1.Coverage
+	12, // 10: seatkeeper.v1.ConcurrencyResponse.points:type_name -> seatkeeper.v1.ConcurrencyPoint
+	0,  // 11: seatkeeper.v1.ConcurrencyResponse.coverage:type_name -> seatkeeper.v1.Coverage
+	15, // 12: seatkeeper.v1.HeatmapResponse.cells:type_name -> seatkeeper.v1.HeatmapCell
+	0,  // 13: seatkeeper.v1.HeatmapResponse.coverage:type_name -> seatkeeper.v1.Coverage
+	24, // 14: seatkeeper.v1.PlanRequest.policy:type_name -> seatkeeper.v1.Policy
+	18, // 15: seatkeeper.v1.PlanResponse.recorded:type_name -> seatkeeper.v1.PlanOutcome
+	18, // 16: seatkeeper.v1.PlanResponse.outcomes:type_name -> seatkeeper.v1.PlanOutcome
+	0,  // 17: seatkeeper.v1.PlanResponse.coverage:type_name -> seatkeeper.v1.Coverage
+	21, // 18: seatkeeper.v1.RenewalResponse.pools:type_name -> seatkeeper.v1.RenewalPool
+	22, // 19: seatkeeper.v1.RenewalResponse.costs:type_name -> seatkeeper.v1.RenewalCost
+	0,  // 20: seatkeeper.v1.RenewalResponse.coverage:type_name -> seatkeeper.v1.Coverage
+	3,  // 21: seatkeeper.v1.History.Denials:input_type -> seatkeeper.v1.DenialsRequest
+	8,  // 22: seatkeeper.v1.History.UsageSums:input_type -> seatkeeper.v1.UsageSumsRequest
+	11, // 23: seatkeeper.v1.History.Concurrency:input_type -> seatkeeper.v1.ConcurrencyRequest
+	14, // 24: seatkeeper.v1.History.Heatmap:input_type -> seatkeeper.v1.HeatmapRequest
+	17, // 25: seatkeeper.v1.History.Plan:input_type -> seatkeeper.v1.PlanRequest
+	20, // 26: seatkeeper.v1.History.Renewal:input_type -> seatkeeper.v1.RenewalRequest
+	5,  // 27: seatkeeper.v1.History.Denials:output_type -> seatkeeper.v1.DenialsResponse
+	10, // 28: seatkeeper.v1.History.UsageSums:output_type -> seatkeeper.v1.UsageSumsResponse
+	13, // 29: seatkeeper.v1.History.Concurrency:output_type -> seatkeeper.v1.ConcurrencyResponse
+	16, // 30: seatkeeper.v1.History.Heatmap:output_type -> seatkeeper.v1.HeatmapResponse
+	19, // 31: seatkeeper.v1.History.Plan:output_type -> seatkeeper.v1.PlanResponse
+	23, // 32: seatkeeper.v1.History.Renewal:output_type -> seatkeeper.v1.RenewalResponse
+	27, // [27:33] is the sub-list for method output_type
+	21, // [21:27] is the sub-list for method input_type
+	21, // [21:21] is the sub-list for extension type_name
+	21, // [21:21] is the sub-list for extension extendee
+	0,  // [0:21] is the sub-list for field type_name
 }
 
 func init() { file_seatkeeper_v1_usage_proto_init() }
@@ -3113,16 +3289,16 @@ func file_seatkeeper_v1_usage_proto_init() {
 		return
 	}
 	file_seatkeeper_v1_policy_proto_init()
-	file_seatkeeper_v1_usage_proto_msgTypes[4].OneofWrappers = []any{}
-	file_seatkeeper_v1_usage_proto_msgTypes[11].OneofWrappers = []any{}
-	file_seatkeeper_v1_usage_proto_msgTypes[20].OneofWrappers = []any{}
+	file_seatkeeper_v1_usage_proto_msgTypes[5].OneofWrappers = []any{}
+	file_seatkeeper_v1_usage_proto_msgTypes[12].OneofWrappers = []any{}
+	file_seatkeeper_v1_usage_proto_msgTypes[21].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_seatkeeper_v1_usage_proto_rawDesc), len(file_seatkeeper_v1_usage_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   23,
+			NumMessages:   24,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

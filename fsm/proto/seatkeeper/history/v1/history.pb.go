@@ -29,7 +29,7 @@ type Stream int32
 
 const (
 	Stream_STREAM_UNSPECIFIED Stream = 0
-	// Leases, capacities and outages.
+	// Leases, capacities, polling states and outages.
 	Stream_STREAM_USAGE Stream = 1
 	// Denials and waits in the queue.
 	Stream_STREAM_DENIALS Stream = 2
@@ -129,11 +129,61 @@ func (Ending) EnumDescriptor() ([]byte, []int) {
 	return file_seatkeeper_history_v1_history_proto_rawDescGZIP(), []int{1}
 }
 
+type PollingState int32
+
+const (
+	// The daemon is no longer mirrored.
+	PollingState_POLLING_STATE_UNSPECIFIED PollingState = 0
+	PollingState_POLLING_STATE_CURRENT     PollingState = 1
+	PollingState_POLLING_STATE_STALE       PollingState = 2
+)
+
+// Enum value maps for PollingState.
+var (
+	PollingState_name = map[int32]string{
+		0: "POLLING_STATE_UNSPECIFIED",
+		1: "POLLING_STATE_CURRENT",
+		2: "POLLING_STATE_STALE",
+	}
+	PollingState_value = map[string]int32{
+		"POLLING_STATE_UNSPECIFIED": 0,
+		"POLLING_STATE_CURRENT":     1,
+		"POLLING_STATE_STALE":       2,
+	}
+)
+
+func (x PollingState) Enum() *PollingState {
+	p := new(PollingState)
+	*p = x
+	return p
+}
+
+func (x PollingState) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (PollingState) Descriptor() protoreflect.EnumDescriptor {
+	return file_seatkeeper_history_v1_history_proto_enumTypes[2].Descriptor()
+}
+
+func (PollingState) Type() protoreflect.EnumType {
+	return &file_seatkeeper_history_v1_history_proto_enumTypes[2]
+}
+
+func (x PollingState) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use PollingState.Descriptor instead.
+func (PollingState) EnumDescriptor() ([]byte, []int) {
+	return file_seatkeeper_history_v1_history_proto_rawDescGZIP(), []int{2}
+}
+
 // Part is one of the ways in which a day is summarized.
 type Part int32
 
 const (
-	// Only the gaps.
+	// Only the gaps and the polling states.
 	Part_PART_UNSPECIFIED Part = 0
 	Part_PART_TIMELINE    Part = 1
 	Part_PART_FEATURE     Part = 2
@@ -182,11 +232,11 @@ func (x Part) String() string {
 }
 
 func (Part) Descriptor() protoreflect.EnumDescriptor {
-	return file_seatkeeper_history_v1_history_proto_enumTypes[2].Descriptor()
+	return file_seatkeeper_history_v1_history_proto_enumTypes[3].Descriptor()
 }
 
 func (Part) Type() protoreflect.EnumType {
-	return &file_seatkeeper_history_v1_history_proto_enumTypes[2]
+	return &file_seatkeeper_history_v1_history_proto_enumTypes[3]
 }
 
 func (x Part) Number() protoreflect.EnumNumber {
@@ -195,7 +245,7 @@ func (x Part) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Part.Descriptor instead.
 func (Part) EnumDescriptor() ([]byte, []int) {
-	return file_seatkeeper_history_v1_history_proto_rawDescGZIP(), []int{2}
+	return file_seatkeeper_history_v1_history_proto_rawDescGZIP(), []int{3}
 }
 
 // Chunk is a part of one cluster's history.
@@ -217,11 +267,14 @@ type Chunk struct {
 	Summaries []*Summary `protobuf:"bytes,10,rep,name=summaries,proto3" json:"summaries,omitempty"`
 	// When the history of an earlier release was migrated, and the dates before which retention has deleted the records of
 	// each stream. 0 if that has not happened.
-	Migrated       int64 `protobuf:"varint,11,opt,name=migrated,proto3" json:"migrated,omitempty"`
-	UsageDeleted   int64 `protobuf:"varint,12,opt,name=usage_deleted,json=usageDeleted,proto3" json:"usage_deleted,omitempty"`
-	DenialsDeleted int64 `protobuf:"varint,13,opt,name=denials_deleted,json=denialsDeleted,proto3" json:"denials_deleted,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	Migrated       int64      `protobuf:"varint,11,opt,name=migrated,proto3" json:"migrated,omitempty"`
+	UsageDeleted   int64      `protobuf:"varint,12,opt,name=usage_deleted,json=usageDeleted,proto3" json:"usage_deleted,omitempty"`
+	DenialsDeleted int64      `protobuf:"varint,13,opt,name=denials_deleted,json=denialsDeleted,proto3" json:"denials_deleted,omitempty"`
+	Pollings       []*Polling `protobuf:"bytes,14,rep,name=pollings,proto3" json:"pollings,omitempty"`
+	// If set, the records come from an imported debug log, and the range is one of that log's.
+	Log           *Log `protobuf:"bytes,15,opt,name=log,proto3" json:"log,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Chunk) Reset() {
@@ -345,6 +398,99 @@ func (x *Chunk) GetDenialsDeleted() int64 {
 	return 0
 }
 
+func (x *Chunk) GetPollings() []*Polling {
+	if x != nil {
+		return x.Pollings
+	}
+	return nil
+}
+
+func (x *Chunk) GetLog() *Log {
+	if x != nil {
+		return x.Log
+	}
+	return nil
+}
+
+// Log is one import of a vendor daemon's debug log. The index of its records is the negated ID.
+type Log struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Id    int64                  `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
+	// The tenant, vendor, mirror and server.
+	Source *Pool  `protobuf:"bytes,2,opt,name=source,proto3" json:"source,omitempty"`
+	Host   string `protobuf:"bytes,3,opt,name=host,proto3" json:"host,omitempty"`
+	// The period that the import is known to cover.
+	From          int64 `protobuf:"varint,4,opt,name=from,proto3" json:"from,omitempty"`
+	To            int64 `protobuf:"varint,5,opt,name=to,proto3" json:"to,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Log) Reset() {
+	*x = Log{}
+	mi := &file_seatkeeper_history_v1_history_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Log) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Log) ProtoMessage() {}
+
+func (x *Log) ProtoReflect() protoreflect.Message {
+	mi := &file_seatkeeper_history_v1_history_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Log.ProtoReflect.Descriptor instead.
+func (*Log) Descriptor() ([]byte, []int) {
+	return file_seatkeeper_history_v1_history_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *Log) GetId() int64 {
+	if x != nil {
+		return x.Id
+	}
+	return 0
+}
+
+func (x *Log) GetSource() *Pool {
+	if x != nil {
+		return x.Source
+	}
+	return nil
+}
+
+func (x *Log) GetHost() string {
+	if x != nil {
+		return x.Host
+	}
+	return ""
+}
+
+func (x *Log) GetFrom() int64 {
+	if x != nil {
+		return x.From
+	}
+	return 0
+}
+
+func (x *Log) GetTo() int64 {
+	if x != nil {
+		return x.To
+	}
+	return 0
+}
+
 // Range is the positions after the first one, up to and including the second. A position is the date and the index of a
 // log entry.
 type Range struct {
@@ -359,7 +505,7 @@ type Range struct {
 
 func (x *Range) Reset() {
 	*x = Range{}
-	mi := &file_seatkeeper_history_v1_history_proto_msgTypes[1]
+	mi := &file_seatkeeper_history_v1_history_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -371,7 +517,7 @@ func (x *Range) String() string {
 func (*Range) ProtoMessage() {}
 
 func (x *Range) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_history_v1_history_proto_msgTypes[1]
+	mi := &file_seatkeeper_history_v1_history_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -384,7 +530,7 @@ func (x *Range) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Range.ProtoReflect.Descriptor instead.
 func (*Range) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_history_v1_history_proto_rawDescGZIP(), []int{1}
+	return file_seatkeeper_history_v1_history_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *Range) GetAfterDate() int64 {
@@ -426,13 +572,18 @@ type Pool struct {
 	// The feature and version of the license tokens or suite seats that pay for the seats, if any.
 	PaidBy        string `protobuf:"bytes,6,opt,name=paid_by,json=paidBy,proto3" json:"paid_by,omitempty"`
 	PaidByVersion string `protobuf:"bytes,7,opt,name=paid_by_version,json=paidByVersion,proto3" json:"paid_by_version,omitempty"`
+	// The mirror and the third-party license server that the seats belong to, if any.
+	Mirror string `protobuf:"bytes,8,opt,name=mirror,proto3" json:"mirror,omitempty"`
+	Server string `protobuf:"bytes,9,opt,name=server,proto3" json:"server,omitempty"`
+	// True if a lease stands for a checkout in the mirror's report, and false if Seatkeeper granted it.
+	Polled        bool `protobuf:"varint,10,opt,name=polled,proto3" json:"polled,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Pool) Reset() {
 	*x = Pool{}
-	mi := &file_seatkeeper_history_v1_history_proto_msgTypes[2]
+	mi := &file_seatkeeper_history_v1_history_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -444,7 +595,7 @@ func (x *Pool) String() string {
 func (*Pool) ProtoMessage() {}
 
 func (x *Pool) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_history_v1_history_proto_msgTypes[2]
+	mi := &file_seatkeeper_history_v1_history_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -457,7 +608,7 @@ func (x *Pool) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Pool.ProtoReflect.Descriptor instead.
 func (*Pool) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_history_v1_history_proto_rawDescGZIP(), []int{2}
+	return file_seatkeeper_history_v1_history_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *Pool) GetTenant() string {
@@ -509,6 +660,27 @@ func (x *Pool) GetPaidByVersion() string {
 	return ""
 }
 
+func (x *Pool) GetMirror() string {
+	if x != nil {
+		return x.Mirror
+	}
+	return ""
+}
+
+func (x *Pool) GetServer() string {
+	if x != nil {
+		return x.Server
+	}
+	return ""
+}
+
+func (x *Pool) GetPolled() bool {
+	if x != nil {
+		return x.Polled
+	}
+	return false
+}
+
 // Holder is a client, with what the policy said about it at the time.
 type Holder struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -527,7 +699,7 @@ type Holder struct {
 
 func (x *Holder) Reset() {
 	*x = Holder{}
-	mi := &file_seatkeeper_history_v1_history_proto_msgTypes[3]
+	mi := &file_seatkeeper_history_v1_history_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -539,7 +711,7 @@ func (x *Holder) String() string {
 func (*Holder) ProtoMessage() {}
 
 func (x *Holder) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_history_v1_history_proto_msgTypes[3]
+	mi := &file_seatkeeper_history_v1_history_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -552,7 +724,7 @@ func (x *Holder) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Holder.ProtoReflect.Descriptor instead.
 func (*Holder) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_history_v1_history_proto_rawDescGZIP(), []int{3}
+	return file_seatkeeper_history_v1_history_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *Holder) GetUser() string {
@@ -649,7 +821,7 @@ type Lease struct {
 
 func (x *Lease) Reset() {
 	*x = Lease{}
-	mi := &file_seatkeeper_history_v1_history_proto_msgTypes[4]
+	mi := &file_seatkeeper_history_v1_history_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -661,7 +833,7 @@ func (x *Lease) String() string {
 func (*Lease) ProtoMessage() {}
 
 func (x *Lease) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_history_v1_history_proto_msgTypes[4]
+	mi := &file_seatkeeper_history_v1_history_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -674,7 +846,7 @@ func (x *Lease) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Lease.ProtoReflect.Descriptor instead.
 func (*Lease) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_history_v1_history_proto_rawDescGZIP(), []int{4}
+	return file_seatkeeper_history_v1_history_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *Lease) GetDate() int64 {
@@ -828,7 +1000,7 @@ type Denial struct {
 
 func (x *Denial) Reset() {
 	*x = Denial{}
-	mi := &file_seatkeeper_history_v1_history_proto_msgTypes[5]
+	mi := &file_seatkeeper_history_v1_history_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -840,7 +1012,7 @@ func (x *Denial) String() string {
 func (*Denial) ProtoMessage() {}
 
 func (x *Denial) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_history_v1_history_proto_msgTypes[5]
+	mi := &file_seatkeeper_history_v1_history_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -853,7 +1025,7 @@ func (x *Denial) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Denial.ProtoReflect.Descriptor instead.
 func (*Denial) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_history_v1_history_proto_rawDescGZIP(), []int{5}
+	return file_seatkeeper_history_v1_history_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *Denial) GetDate() int64 {
@@ -989,7 +1161,7 @@ type Capacity struct {
 
 func (x *Capacity) Reset() {
 	*x = Capacity{}
-	mi := &file_seatkeeper_history_v1_history_proto_msgTypes[6]
+	mi := &file_seatkeeper_history_v1_history_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1001,7 +1173,7 @@ func (x *Capacity) String() string {
 func (*Capacity) ProtoMessage() {}
 
 func (x *Capacity) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_history_v1_history_proto_msgTypes[6]
+	mi := &file_seatkeeper_history_v1_history_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1014,7 +1186,7 @@ func (x *Capacity) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Capacity.ProtoReflect.Descriptor instead.
 func (*Capacity) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_history_v1_history_proto_rawDescGZIP(), []int{6}
+	return file_seatkeeper_history_v1_history_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *Capacity) GetDate() int64 {
@@ -1045,6 +1217,76 @@ func (x *Capacity) GetSeats() int64 {
 	return 0
 }
 
+// Polling is the state of a mirrored vendor daemon from this date on. Every day begins with a record for each of them.
+type Polling struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Date  int64                  `protobuf:"varint,1,opt,name=date,proto3" json:"date,omitempty"`
+	Index int64                  `protobuf:"varint,2,opt,name=index,proto3" json:"index,omitempty"`
+	// The tenant, vendor, mirror and server. The feature is set if only that feature is stale.
+	Source        *Pool        `protobuf:"bytes,3,opt,name=source,proto3" json:"source,omitempty"`
+	State         PollingState `protobuf:"varint,4,opt,name=state,proto3,enum=seatkeeper.history.v1.PollingState" json:"state,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Polling) Reset() {
+	*x = Polling{}
+	mi := &file_seatkeeper_history_v1_history_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Polling) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Polling) ProtoMessage() {}
+
+func (x *Polling) ProtoReflect() protoreflect.Message {
+	mi := &file_seatkeeper_history_v1_history_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Polling.ProtoReflect.Descriptor instead.
+func (*Polling) Descriptor() ([]byte, []int) {
+	return file_seatkeeper_history_v1_history_proto_rawDescGZIP(), []int{8}
+}
+
+func (x *Polling) GetDate() int64 {
+	if x != nil {
+		return x.Date
+	}
+	return 0
+}
+
+func (x *Polling) GetIndex() int64 {
+	if x != nil {
+		return x.Index
+	}
+	return 0
+}
+
+func (x *Polling) GetSource() *Pool {
+	if x != nil {
+		return x.Source
+	}
+	return nil
+}
+
+func (x *Polling) GetState() PollingState {
+	if x != nil {
+		return x.State
+	}
+	return PollingState_POLLING_STATE_UNSPECIFIED
+}
+
 // Outage is a period within one UTC day in which the cluster did not serve. An empty period marks the end of a backup,
 // at which all live leases have a record.
 type Outage struct {
@@ -1058,7 +1300,7 @@ type Outage struct {
 
 func (x *Outage) Reset() {
 	*x = Outage{}
-	mi := &file_seatkeeper_history_v1_history_proto_msgTypes[7]
+	mi := &file_seatkeeper_history_v1_history_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1070,7 +1312,7 @@ func (x *Outage) String() string {
 func (*Outage) ProtoMessage() {}
 
 func (x *Outage) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_history_v1_history_proto_msgTypes[7]
+	mi := &file_seatkeeper_history_v1_history_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1083,7 +1325,7 @@ func (x *Outage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Outage.ProtoReflect.Descriptor instead.
 func (*Outage) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_history_v1_history_proto_rawDescGZIP(), []int{7}
+	return file_seatkeeper_history_v1_history_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Outage) GetDate() int64 {
@@ -1113,16 +1355,17 @@ type Summary struct {
 	Day   int64                  `protobuf:"varint,1,opt,name=day,proto3" json:"day,omitempty"`
 	Part  Part                   `protobuf:"varint,2,opt,name=part,proto3,enum=seatkeeper.history.v1.Part" json:"part,omitempty"`
 	// A measure of how many records were lacking. A summary replaces another if its value is lower.
-	Lacking       int64     `protobuf:"varint,3,opt,name=lacking,proto3" json:"lacking,omitempty"`
-	Gaps          []*Gap    `protobuf:"bytes,4,rep,name=gaps,proto3" json:"gaps,omitempty"`
-	Series        []*Series `protobuf:"bytes,5,rep,name=series,proto3" json:"series,omitempty"`
+	Lacking       int64      `protobuf:"varint,3,opt,name=lacking,proto3" json:"lacking,omitempty"`
+	Gaps          []*Gap     `protobuf:"bytes,4,rep,name=gaps,proto3" json:"gaps,omitempty"`
+	Series        []*Series  `protobuf:"bytes,5,rep,name=series,proto3" json:"series,omitempty"`
+	Pollings      []*Polling `protobuf:"bytes,6,rep,name=pollings,proto3" json:"pollings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Summary) Reset() {
 	*x = Summary{}
-	mi := &file_seatkeeper_history_v1_history_proto_msgTypes[8]
+	mi := &file_seatkeeper_history_v1_history_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1134,7 +1377,7 @@ func (x *Summary) String() string {
 func (*Summary) ProtoMessage() {}
 
 func (x *Summary) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_history_v1_history_proto_msgTypes[8]
+	mi := &file_seatkeeper_history_v1_history_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1147,7 +1390,7 @@ func (x *Summary) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Summary.ProtoReflect.Descriptor instead.
 func (*Summary) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_history_v1_history_proto_rawDescGZIP(), []int{8}
+	return file_seatkeeper_history_v1_history_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *Summary) GetDay() int64 {
@@ -1185,6 +1428,13 @@ func (x *Summary) GetSeries() []*Series {
 	return nil
 }
 
+func (x *Summary) GetPollings() []*Polling {
+	if x != nil {
+		return x.Pollings
+	}
+	return nil
+}
+
 // Gap is a period without records.
 type Gap struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1198,7 +1448,7 @@ type Gap struct {
 
 func (x *Gap) Reset() {
 	*x = Gap{}
-	mi := &file_seatkeeper_history_v1_history_proto_msgTypes[9]
+	mi := &file_seatkeeper_history_v1_history_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1210,7 +1460,7 @@ func (x *Gap) String() string {
 func (*Gap) ProtoMessage() {}
 
 func (x *Gap) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_history_v1_history_proto_msgTypes[9]
+	mi := &file_seatkeeper_history_v1_history_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1223,7 +1473,7 @@ func (x *Gap) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Gap.ProtoReflect.Descriptor instead.
 func (*Gap) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_history_v1_history_proto_rawDescGZIP(), []int{9}
+	return file_seatkeeper_history_v1_history_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Gap) GetFrom() int64 {
@@ -1263,7 +1513,7 @@ type Series struct {
 
 func (x *Series) Reset() {
 	*x = Series{}
-	mi := &file_seatkeeper_history_v1_history_proto_msgTypes[10]
+	mi := &file_seatkeeper_history_v1_history_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1275,7 +1525,7 @@ func (x *Series) String() string {
 func (*Series) ProtoMessage() {}
 
 func (x *Series) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_history_v1_history_proto_msgTypes[10]
+	mi := &file_seatkeeper_history_v1_history_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1288,7 +1538,7 @@ func (x *Series) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Series.ProtoReflect.Descriptor instead.
 func (*Series) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_history_v1_history_proto_rawDescGZIP(), []int{10}
+	return file_seatkeeper_history_v1_history_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *Series) GetTenant() string {
@@ -1355,7 +1605,7 @@ type Total struct {
 
 func (x *Total) Reset() {
 	*x = Total{}
-	mi := &file_seatkeeper_history_v1_history_proto_msgTypes[11]
+	mi := &file_seatkeeper_history_v1_history_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1367,7 +1617,7 @@ func (x *Total) String() string {
 func (*Total) ProtoMessage() {}
 
 func (x *Total) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_history_v1_history_proto_msgTypes[11]
+	mi := &file_seatkeeper_history_v1_history_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1380,7 +1630,7 @@ func (x *Total) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Total.ProtoReflect.Descriptor instead.
 func (*Total) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_history_v1_history_proto_rawDescGZIP(), []int{11}
+	return file_seatkeeper_history_v1_history_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *Total) GetKey() string {
@@ -1479,7 +1729,7 @@ type Timeline struct {
 
 func (x *Timeline) Reset() {
 	*x = Timeline{}
-	mi := &file_seatkeeper_history_v1_history_proto_msgTypes[12]
+	mi := &file_seatkeeper_history_v1_history_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1491,7 +1741,7 @@ func (x *Timeline) String() string {
 func (*Timeline) ProtoMessage() {}
 
 func (x *Timeline) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_history_v1_history_proto_msgTypes[12]
+	mi := &file_seatkeeper_history_v1_history_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1504,7 +1754,7 @@ func (x *Timeline) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Timeline.ProtoReflect.Descriptor instead.
 func (*Timeline) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_history_v1_history_proto_rawDescGZIP(), []int{12}
+	return file_seatkeeper_history_v1_history_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *Timeline) GetPeaks() []int64 {
@@ -1616,7 +1866,7 @@ type Step struct {
 
 func (x *Step) Reset() {
 	*x = Step{}
-	mi := &file_seatkeeper_history_v1_history_proto_msgTypes[13]
+	mi := &file_seatkeeper_history_v1_history_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1628,7 +1878,7 @@ func (x *Step) String() string {
 func (*Step) ProtoMessage() {}
 
 func (x *Step) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_history_v1_history_proto_msgTypes[13]
+	mi := &file_seatkeeper_history_v1_history_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1641,7 +1891,7 @@ func (x *Step) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Step.ProtoReflect.Descriptor instead.
 func (*Step) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_history_v1_history_proto_rawDescGZIP(), []int{13}
+	return file_seatkeeper_history_v1_history_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Step) GetDate() int64 {
@@ -1662,7 +1912,7 @@ var File_seatkeeper_history_v1_history_proto protoreflect.FileDescriptor
 
 const file_seatkeeper_history_v1_history_proto_rawDesc = "" +
 	"\n" +
-	"#seatkeeper/history/v1/history.proto\x12\x15seatkeeper.history.v1\"\xe7\x04\n" +
+	"#seatkeeper/history/v1/history.proto\x12\x15seatkeeper.history.v1\"\xd1\x05\n" +
 	"\x05Chunk\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x18\n" +
@@ -1680,14 +1930,22 @@ const file_seatkeeper_history_v1_history_proto_rawDesc = "" +
 	" \x03(\v2\x1e.seatkeeper.history.v1.SummaryR\tsummaries\x12\x1a\n" +
 	"\bmigrated\x18\v \x01(\x03R\bmigrated\x12#\n" +
 	"\rusage_deleted\x18\f \x01(\x03R\fusageDeleted\x12'\n" +
-	"\x0fdenials_deleted\x18\r \x01(\x03R\x0edenialsDeleted\"\x8f\x01\n" +
+	"\x0fdenials_deleted\x18\r \x01(\x03R\x0edenialsDeleted\x12:\n" +
+	"\bpollings\x18\x0e \x03(\v2\x1e.seatkeeper.history.v1.PollingR\bpollings\x12,\n" +
+	"\x03log\x18\x0f \x01(\v2\x1a.seatkeeper.history.v1.LogR\x03log\"\x82\x01\n" +
+	"\x03Log\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\x03R\x02id\x123\n" +
+	"\x06source\x18\x02 \x01(\v2\x1b.seatkeeper.history.v1.PoolR\x06source\x12\x12\n" +
+	"\x04host\x18\x03 \x01(\tR\x04host\x12\x12\n" +
+	"\x04from\x18\x04 \x01(\x03R\x04from\x12\x0e\n" +
+	"\x02to\x18\x05 \x01(\x03R\x02to\"\x8f\x01\n" +
 	"\x05Range\x12\x1d\n" +
 	"\n" +
 	"after_date\x18\x01 \x01(\x03R\tafterDate\x12\x1f\n" +
 	"\vafter_index\x18\x02 \x01(\x03R\n" +
 	"afterIndex\x12!\n" +
 	"\fthrough_date\x18\x03 \x01(\x03R\vthroughDate\x12#\n" +
-	"\rthrough_index\x18\x04 \x01(\x03R\fthroughIndex\"\xc5\x01\n" +
+	"\rthrough_index\x18\x04 \x01(\x03R\fthroughIndex\"\x8d\x02\n" +
 	"\x04Pool\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x16\n" +
 	"\x06vendor\x18\x02 \x01(\tR\x06vendor\x12\x18\n" +
@@ -1695,7 +1953,11 @@ const file_seatkeeper_history_v1_history_proto_rawDesc = "" +
 	"\aversion\x18\x04 \x01(\tR\aversion\x12\x18\n" +
 	"\alicense\x18\x05 \x01(\tR\alicense\x12\x17\n" +
 	"\apaid_by\x18\x06 \x01(\tR\x06paidBy\x12&\n" +
-	"\x0fpaid_by_version\x18\a \x01(\tR\rpaidByVersion\"\xf5\x01\n" +
+	"\x0fpaid_by_version\x18\a \x01(\tR\rpaidByVersion\x12\x16\n" +
+	"\x06mirror\x18\b \x01(\tR\x06mirror\x12\x16\n" +
+	"\x06server\x18\t \x01(\tR\x06server\x12\x16\n" +
+	"\x06polled\x18\n" +
+	" \x01(\bR\x06polled\"\xf5\x01\n" +
 	"\x06Holder\x12\x12\n" +
 	"\x04user\x18\x01 \x01(\tR\x04user\x12\x12\n" +
 	"\x04host\x18\x02 \x01(\tR\x04host\x12\x18\n" +
@@ -1753,17 +2015,23 @@ const file_seatkeeper_history_v1_history_proto_rawDesc = "" +
 	"\x04date\x18\x01 \x01(\x03R\x04date\x12\x14\n" +
 	"\x05index\x18\x02 \x01(\x03R\x05index\x12/\n" +
 	"\x04pool\x18\x03 \x01(\v2\x1b.seatkeeper.history.v1.PoolR\x04pool\x12\x14\n" +
-	"\x05seats\x18\x04 \x01(\x03R\x05seats\"D\n" +
+	"\x05seats\x18\x04 \x01(\x03R\x05seats\"\xa3\x01\n" +
+	"\aPolling\x12\x12\n" +
+	"\x04date\x18\x01 \x01(\x03R\x04date\x12\x14\n" +
+	"\x05index\x18\x02 \x01(\x03R\x05index\x123\n" +
+	"\x06source\x18\x03 \x01(\v2\x1b.seatkeeper.history.v1.PoolR\x06source\x129\n" +
+	"\x05state\x18\x04 \x01(\x0e2#.seatkeeper.history.v1.PollingStateR\x05state\"D\n" +
 	"\x06Outage\x12\x12\n" +
 	"\x04date\x18\x01 \x01(\x03R\x04date\x12\x14\n" +
 	"\x05index\x18\x02 \x01(\x03R\x05index\x12\x10\n" +
-	"\x03end\x18\x03 \x01(\x03R\x03end\"\xcd\x01\n" +
+	"\x03end\x18\x03 \x01(\x03R\x03end\"\x89\x02\n" +
 	"\aSummary\x12\x10\n" +
 	"\x03day\x18\x01 \x01(\x03R\x03day\x12/\n" +
 	"\x04part\x18\x02 \x01(\x0e2\x1b.seatkeeper.history.v1.PartR\x04part\x12\x18\n" +
 	"\alacking\x18\x03 \x01(\x03R\alacking\x12.\n" +
 	"\x04gaps\x18\x04 \x03(\v2\x1a.seatkeeper.history.v1.GapR\x04gaps\x125\n" +
-	"\x06series\x18\x05 \x03(\v2\x1d.seatkeeper.history.v1.SeriesR\x06series\"`\n" +
+	"\x06series\x18\x05 \x03(\v2\x1d.seatkeeper.history.v1.SeriesR\x06series\x12:\n" +
+	"\bpollings\x18\x06 \x03(\v2\x1e.seatkeeper.history.v1.PollingR\bpollings\"`\n" +
 	"\x03Gap\x12\x12\n" +
 	"\x04from\x18\x01 \x01(\x03R\x04from\x12\x0e\n" +
 	"\x02to\x18\x02 \x01(\x03R\x02to\x125\n" +
@@ -1813,7 +2081,11 @@ const file_seatkeeper_history_v1_history_proto_rawDesc = "" +
 	"\x12ENDING_UNSPECIFIED\x10\x00\x12\x13\n" +
 	"\x0fENDING_MIDNIGHT\x10\x01\x12\x0e\n" +
 	"\n" +
-	"ENDING_CUT\x10\x02*\xa8\x01\n" +
+	"ENDING_CUT\x10\x02*a\n" +
+	"\fPollingState\x12\x1d\n" +
+	"\x19POLLING_STATE_UNSPECIFIED\x10\x00\x12\x19\n" +
+	"\x15POLLING_STATE_CURRENT\x10\x01\x12\x17\n" +
+	"\x13POLLING_STATE_STALE\x10\x02*\xa8\x01\n" +
 	"\x04Part\x12\x14\n" +
 	"\x10PART_UNSPECIFIED\x10\x00\x12\x11\n" +
 	"\rPART_TIMELINE\x10\x01\x12\x10\n" +
@@ -1838,53 +2110,62 @@ func file_seatkeeper_history_v1_history_proto_rawDescGZIP() []byte {
 	return file_seatkeeper_history_v1_history_proto_rawDescData
 }
 
-var file_seatkeeper_history_v1_history_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_seatkeeper_history_v1_history_proto_msgTypes = make([]protoimpl.MessageInfo, 14)
+var file_seatkeeper_history_v1_history_proto_enumTypes = make([]protoimpl.EnumInfo, 4)
+var file_seatkeeper_history_v1_history_proto_msgTypes = make([]protoimpl.MessageInfo, 16)
 var file_seatkeeper_history_v1_history_proto_goTypes = []any{
-	(Stream)(0),      // 0: seatkeeper.history.v1.Stream
-	(Ending)(0),      // 1: seatkeeper.history.v1.Ending
-	(Part)(0),        // 2: seatkeeper.history.v1.Part
-	(*Chunk)(nil),    // 3: seatkeeper.history.v1.Chunk
-	(*Range)(nil),    // 4: seatkeeper.history.v1.Range
-	(*Pool)(nil),     // 5: seatkeeper.history.v1.Pool
-	(*Holder)(nil),   // 6: seatkeeper.history.v1.Holder
-	(*Lease)(nil),    // 7: seatkeeper.history.v1.Lease
-	(*Denial)(nil),   // 8: seatkeeper.history.v1.Denial
-	(*Capacity)(nil), // 9: seatkeeper.history.v1.Capacity
-	(*Outage)(nil),   // 10: seatkeeper.history.v1.Outage
-	(*Summary)(nil),  // 11: seatkeeper.history.v1.Summary
-	(*Gap)(nil),      // 12: seatkeeper.history.v1.Gap
-	(*Series)(nil),   // 13: seatkeeper.history.v1.Series
-	(*Total)(nil),    // 14: seatkeeper.history.v1.Total
-	(*Timeline)(nil), // 15: seatkeeper.history.v1.Timeline
-	(*Step)(nil),     // 16: seatkeeper.history.v1.Step
+	(Stream)(0),       // 0: seatkeeper.history.v1.Stream
+	(Ending)(0),       // 1: seatkeeper.history.v1.Ending
+	(PollingState)(0), // 2: seatkeeper.history.v1.PollingState
+	(Part)(0),         // 3: seatkeeper.history.v1.Part
+	(*Chunk)(nil),     // 4: seatkeeper.history.v1.Chunk
+	(*Log)(nil),       // 5: seatkeeper.history.v1.Log
+	(*Range)(nil),     // 6: seatkeeper.history.v1.Range
+	(*Pool)(nil),      // 7: seatkeeper.history.v1.Pool
+	(*Holder)(nil),    // 8: seatkeeper.history.v1.Holder
+	(*Lease)(nil),     // 9: seatkeeper.history.v1.Lease
+	(*Denial)(nil),    // 10: seatkeeper.history.v1.Denial
+	(*Capacity)(nil),  // 11: seatkeeper.history.v1.Capacity
+	(*Polling)(nil),   // 12: seatkeeper.history.v1.Polling
+	(*Outage)(nil),    // 13: seatkeeper.history.v1.Outage
+	(*Summary)(nil),   // 14: seatkeeper.history.v1.Summary
+	(*Gap)(nil),       // 15: seatkeeper.history.v1.Gap
+	(*Series)(nil),    // 16: seatkeeper.history.v1.Series
+	(*Total)(nil),     // 17: seatkeeper.history.v1.Total
+	(*Timeline)(nil),  // 18: seatkeeper.history.v1.Timeline
+	(*Step)(nil),      // 19: seatkeeper.history.v1.Step
 }
 var file_seatkeeper_history_v1_history_proto_depIdxs = []int32{
 	0,  // 0: seatkeeper.history.v1.Chunk.stream:type_name -> seatkeeper.history.v1.Stream
-	4,  // 1: seatkeeper.history.v1.Chunk.completes:type_name -> seatkeeper.history.v1.Range
-	7,  // 2: seatkeeper.history.v1.Chunk.leases:type_name -> seatkeeper.history.v1.Lease
-	9,  // 3: seatkeeper.history.v1.Chunk.capacities:type_name -> seatkeeper.history.v1.Capacity
-	10, // 4: seatkeeper.history.v1.Chunk.outages:type_name -> seatkeeper.history.v1.Outage
-	8,  // 5: seatkeeper.history.v1.Chunk.denials:type_name -> seatkeeper.history.v1.Denial
-	11, // 6: seatkeeper.history.v1.Chunk.summaries:type_name -> seatkeeper.history.v1.Summary
-	1,  // 7: seatkeeper.history.v1.Lease.ending:type_name -> seatkeeper.history.v1.Ending
-	5,  // 8: seatkeeper.history.v1.Lease.pool:type_name -> seatkeeper.history.v1.Pool
-	6,  // 9: seatkeeper.history.v1.Lease.holder:type_name -> seatkeeper.history.v1.Holder
-	5,  // 10: seatkeeper.history.v1.Denial.pool:type_name -> seatkeeper.history.v1.Pool
-	6,  // 11: seatkeeper.history.v1.Denial.holder:type_name -> seatkeeper.history.v1.Holder
-	5,  // 12: seatkeeper.history.v1.Capacity.pool:type_name -> seatkeeper.history.v1.Pool
-	2,  // 13: seatkeeper.history.v1.Summary.part:type_name -> seatkeeper.history.v1.Part
-	12, // 14: seatkeeper.history.v1.Summary.gaps:type_name -> seatkeeper.history.v1.Gap
-	13, // 15: seatkeeper.history.v1.Summary.series:type_name -> seatkeeper.history.v1.Series
-	0,  // 16: seatkeeper.history.v1.Gap.stream:type_name -> seatkeeper.history.v1.Stream
-	14, // 17: seatkeeper.history.v1.Series.totals:type_name -> seatkeeper.history.v1.Total
-	15, // 18: seatkeeper.history.v1.Series.timeline:type_name -> seatkeeper.history.v1.Timeline
-	16, // 19: seatkeeper.history.v1.Timeline.capacity:type_name -> seatkeeper.history.v1.Step
-	20, // [20:20] is the sub-list for method output_type
-	20, // [20:20] is the sub-list for method input_type
-	20, // [20:20] is the sub-list for extension type_name
-	20, // [20:20] is the sub-list for extension extendee
-	0,  // [0:20] is the sub-list for field type_name
+	6,  // 1: seatkeeper.history.v1.Chunk.completes:type_name -> seatkeeper.history.v1.Range
+	9,  // 2: seatkeeper.history.v1.Chunk.leases:type_name -> seatkeeper.history.v1.Lease
+	11, // 3: seatkeeper.history.v1.Chunk.capacities:type_name -> seatkeeper.history.v1.Capacity
+	13, // 4: seatkeeper.history.v1.Chunk.outages:type_name -> seatkeeper.history.v1.Outage
+	10, // 5: seatkeeper.history.v1.Chunk.denials:type_name -> seatkeeper.history.v1.Denial
+	14, // 6: seatkeeper.history.v1.Chunk.summaries:type_name -> seatkeeper.history.v1.Summary
+	12, // 7: seatkeeper.history.v1.Chunk.pollings:type_name -> seatkeeper.history.v1.Polling
+	5,  // 8: seatkeeper.history.v1.Chunk.log:type_name -> seatkeeper.history.v1.Log
+	7,  // 9: seatkeeper.history.v1.Log.source:type_name -> seatkeeper.history.v1.Pool
+	1,  // 10: seatkeeper.history.v1.Lease.ending:type_name -> seatkeeper.history.v1.Ending
+	7,  // 11: seatkeeper.history.v1.Lease.pool:type_name -> seatkeeper.history.v1.Pool
+	8,  // 12: seatkeeper.history.v1.Lease.holder:type_name -> seatkeeper.history.v1.Holder
+	7,  // 13: seatkeeper.history.v1.Denial.pool:type_name -> seatkeeper.history.v1.Pool
+	8,  // 14: seatkeeper.history.v1.Denial.holder:type_name -> seatkeeper.history.v1.Holder
+	7,  // 15: seatkeeper.history.v1.Capacity.pool:type_name -> seatkeeper.history.v1.Pool
+	7,  // 16: seatkeeper.history.v1.Polling.source:type_name -> seatkeeper.history.v1.Pool
+	2,  // 17: seatkeeper.history.v1.Polling.state:type_name -> seatkeeper.history.v1.PollingState
+	3,  // 18: seatkeeper.history.v1.Summary.part:type_name -> seatkeeper.history.v1.Part
+	15, // 19: seatkeeper.history.v1.Summary.gaps:type_name -> seatkeeper.history.v1.Gap
+	16, // 20: seatkeeper.history.v1.Summary.series:type_name -> seatkeeper.history.v1.Series
+	12, // 21: seatkeeper.history.v1.Summary.pollings:type_name -> seatkeeper.history.v1.Polling
+	0,  // 22: seatkeeper.history.v1.Gap.stream:type_name -> seatkeeper.history.v1.Stream
+	17, // 23: seatkeeper.history.v1.Series.totals:type_name -> seatkeeper.history.v1.Total
+	18, // 24: seatkeeper.history.v1.Series.timeline:type_name -> seatkeeper.history.v1.Timeline
+	19, // 25: seatkeeper.history.v1.Timeline.capacity:type_name -> seatkeeper.history.v1.Step
+	26, // [26:26] is the sub-list for method output_type
+	26, // [26:26] is the sub-list for method input_type
+	26, // [26:26] is the sub-list for extension type_name
+	26, // [26:26] is the sub-list for extension extendee
+	0,  // [0:26] is the sub-list for field type_name
 }
 
 func init() { file_seatkeeper_history_v1_history_proto_init() }
@@ -1897,8 +2178,8 @@ func file_seatkeeper_history_v1_history_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_seatkeeper_history_v1_history_proto_rawDesc), len(file_seatkeeper_history_v1_history_proto_rawDesc)),
-			NumEnums:      3,
-			NumMessages:   14,
+			NumEnums:      4,
+			NumMessages:   16,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

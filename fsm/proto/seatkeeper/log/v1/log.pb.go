@@ -219,6 +219,11 @@ type Command struct {
 	//	*Command_CancelWaiter
 	//	*Command_LiftFence
 	//	*Command_SetPrices
+	//	*Command_ClaimMirror
+	//	*Command_UpdateMirror
+	//	*Command_RemoveMirror
+	//	*Command_ReserveForMirror
+	//	*Command_CreateTokenV5
 	Kind          isCommand_Kind `protobuf_oneof:"kind"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -621,6 +626,51 @@ func (x *Command) GetSetPrices() *SetPrices {
 	return nil
 }
 
+func (x *Command) GetClaimMirror() *ClaimMirror {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_ClaimMirror); ok {
+			return x.ClaimMirror
+		}
+	}
+	return nil
+}
+
+func (x *Command) GetUpdateMirror() *UpdateMirror {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_UpdateMirror); ok {
+			return x.UpdateMirror
+		}
+	}
+	return nil
+}
+
+func (x *Command) GetRemoveMirror() *RemoveMirror {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_RemoveMirror); ok {
+			return x.RemoveMirror
+		}
+	}
+	return nil
+}
+
+func (x *Command) GetReserveForMirror() *ReserveForMirror {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_ReserveForMirror); ok {
+			return x.ReserveForMirror
+		}
+	}
+	return nil
+}
+
+func (x *Command) GetCreateTokenV5() *CreateToken {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_CreateTokenV5); ok {
+			return x.CreateTokenV5
+		}
+	}
+	return nil
+}
+
 type isCommand_Kind interface {
 	isCommand_Kind()
 }
@@ -790,6 +840,27 @@ type Command_SetPrices struct {
 	SetPrices *SetPrices `protobuf:"bytes,153,opt,name=set_prices,json=setPrices,proto3,oneof"`
 }
 
+type Command_ClaimMirror struct {
+	ClaimMirror *ClaimMirror `protobuf:"bytes,154,opt,name=claim_mirror,json=claimMirror,proto3,oneof"`
+}
+
+type Command_UpdateMirror struct {
+	UpdateMirror *UpdateMirror `protobuf:"bytes,155,opt,name=update_mirror,json=updateMirror,proto3,oneof"`
+}
+
+type Command_RemoveMirror struct {
+	RemoveMirror *RemoveMirror `protobuf:"bytes,156,opt,name=remove_mirror,json=removeMirror,proto3,oneof"`
+}
+
+type Command_ReserveForMirror struct {
+	ReserveForMirror *ReserveForMirror `protobuf:"bytes,157,opt,name=reserve_for_mirror,json=reserveForMirror,proto3,oneof"`
+}
+
+type Command_CreateTokenV5 struct {
+	// An access token with a role that log version 5 added.
+	CreateTokenV5 *CreateToken `protobuf:"bytes,158,opt,name=create_token_v5,json=createTokenV5,proto3,oneof"`
+}
+
 func (*Command_Checkout) isCommand_Kind() {}
 
 func (*Command_Renew) isCommand_Kind() {}
@@ -869,6 +940,16 @@ func (*Command_CancelWaiter) isCommand_Kind() {}
 func (*Command_LiftFence) isCommand_Kind() {}
 
 func (*Command_SetPrices) isCommand_Kind() {}
+
+func (*Command_ClaimMirror) isCommand_Kind() {}
+
+func (*Command_UpdateMirror) isCommand_Kind() {}
+
+func (*Command_RemoveMirror) isCommand_Kind() {}
+
+func (*Command_ReserveForMirror) isCommand_Kind() {}
+
+func (*Command_CreateTokenV5) isCommand_Kind() {}
 
 type SessionRef struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -4286,7 +4367,7 @@ var File_seatkeeper_log_v1_log_proto protoreflect.FileDescriptor
 
 const file_seatkeeper_log_v1_log_proto_rawDesc = "" +
 	"\n" +
-	"\x1bseatkeeper/log/v1/log.proto\x12\x11seatkeeper.log.v1\"\xb4\x01\n" +
+	"\x1bseatkeeper/log/v1/log.proto\x12\x11seatkeeper.log.v1\x1a\x1eseatkeeper/log/v1/mirror.proto\"\xb4\x01\n" +
 	"\x05Entry\x12\x14\n" +
 	"\x05epoch\x18\x01 \x01(\x04R\x05epoch\x12\x14\n" +
 	"\x05stamp\x18\x02 \x01(\x03R\x05stamp\x12\x1a\n" +
@@ -4299,7 +4380,7 @@ const file_seatkeeper_log_v1_log_proto_rawDesc = "" +
 	"apiAddress\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x03 \x01(\tR\tclusterId\x12\x18\n" +
-	"\aversion\x18\x04 \x01(\tR\aversion\"\x88\x15\n" +
+	"\aversion\x18\x04 \x01(\tR\aversion\"\x81\x18\n" +
 	"\aCommand\x129\n" +
 	"\bcheckout\x18\x01 \x01(\v2\x1b.seatkeeper.log.v1.CheckoutH\x00R\bcheckout\x120\n" +
 	"\x05renew\x18\x02 \x01(\v2\x18.seatkeeper.log.v1.RenewH\x00R\x05renew\x127\n" +
@@ -4344,7 +4425,12 @@ const file_seatkeeper_log_v1_log_proto_rawDesc = "" +
 	"\n" +
 	"lift_fence\x18\x98\x01 \x01(\v2\x1c.seatkeeper.log.v1.LiftFenceH\x00R\tliftFence\x12>\n" +
 	"\n" +
-	"set_prices\x18\x99\x01 \x01(\v2\x1c.seatkeeper.log.v1.SetPricesH\x00R\tsetPricesB\x06\n" +
+	"set_prices\x18\x99\x01 \x01(\v2\x1c.seatkeeper.log.v1.SetPricesH\x00R\tsetPrices\x12D\n" +
+	"\fclaim_mirror\x18\x9a\x01 \x01(\v2\x1e.seatkeeper.log.v1.ClaimMirrorH\x00R\vclaimMirror\x12G\n" +
+	"\rupdate_mirror\x18\x9b\x01 \x01(\v2\x1f.seatkeeper.log.v1.UpdateMirrorH\x00R\fupdateMirror\x12G\n" +
+	"\rremove_mirror\x18\x9c\x01 \x01(\v2\x1f.seatkeeper.log.v1.RemoveMirrorH\x00R\fremoveMirror\x12T\n" +
+	"\x12reserve_for_mirror\x18\x9d\x01 \x01(\v2#.seatkeeper.log.v1.ReserveForMirrorH\x00R\x10reserveForMirror\x12I\n" +
+	"\x0fcreate_token_v5\x18\x9e\x01 \x01(\v2\x1e.seatkeeper.log.v1.CreateTokenH\x00R\rcreateTokenV5B\x06\n" +
 	"\x04kindJ\x06\b\x8b\x01\x10\x8c\x01\"h\n" +
 	"\n" +
 	"SessionRef\x12\x0e\n" +
@@ -4632,58 +4718,62 @@ func file_seatkeeper_log_v1_log_proto_rawDescGZIP() []byte {
 
 var file_seatkeeper_log_v1_log_proto_msgTypes = make([]protoimpl.MessageInfo, 52)
 var file_seatkeeper_log_v1_log_proto_goTypes = []any{
-	(*Entry)(nil),           // 0: seatkeeper.log.v1.Entry
-	(*Lead)(nil),            // 1: seatkeeper.log.v1.Lead
-	(*Command)(nil),         // 2: seatkeeper.log.v1.Command
-	(*SessionRef)(nil),      // 3: seatkeeper.log.v1.SessionRef
-	(*Principal)(nil),       // 4: seatkeeper.log.v1.Principal
-	(*Item)(nil),            // 5: seatkeeper.log.v1.Item
-	(*Ref)(nil),             // 6: seatkeeper.log.v1.Ref
-	(*Checkout)(nil),        // 7: seatkeeper.log.v1.Checkout
-	(*Renew)(nil),           // 8: seatkeeper.log.v1.Renew
-	(*RenewMany)(nil),       // 9: seatkeeper.log.v1.RenewMany
-	(*RenewAt)(nil),         // 10: seatkeeper.log.v1.RenewAt
-	(*CheckIn)(nil),         // 11: seatkeeper.log.v1.CheckIn
-	(*Expire)(nil),          // 12: seatkeeper.log.v1.Expire
-	(*ExpireSession)(nil),   // 13: seatkeeper.log.v1.ExpireSession
-	(*Kill)(nil),            // 14: seatkeeper.log.v1.Kill
-	(*InstallLicence)(nil),  // 15: seatkeeper.log.v1.InstallLicence
-	(*RemoveLicence)(nil),   // 16: seatkeeper.log.v1.RemoveLicence
-	(*Borrow)(nil),          // 17: seatkeeper.log.v1.Borrow
-	(*RenewBorrow)(nil),     // 18: seatkeeper.log.v1.RenewBorrow
-	(*ReturnEarly)(nil),     // 19: seatkeeper.log.v1.ReturnEarly
-	(*RevokeBorrow)(nil),    // 20: seatkeeper.log.v1.RevokeBorrow
-	(*RotateBorrowKey)(nil), // 21: seatkeeper.log.v1.RotateBorrowKey
-	(*Note)(nil),            // 22: seatkeeper.log.v1.Note
-	(*ClusterKey)(nil),      // 23: seatkeeper.log.v1.ClusterKey
-	(*Fence)(nil),           // 24: seatkeeper.log.v1.Fence
-	(*Tick)(nil),            // 25: seatkeeper.log.v1.Tick
-	(*RestorePart)(nil),     // 26: seatkeeper.log.v1.RestorePart
-	(*Restore)(nil),         // 27: seatkeeper.log.v1.Restore
-	(*Licence)(nil),         // 28: seatkeeper.log.v1.Licence
-	(*Entitlement)(nil),     // 29: seatkeeper.log.v1.Entitlement
-	(*Terms)(nil),           // 30: seatkeeper.log.v1.Terms
-	(*Draw)(nil),            // 31: seatkeeper.log.v1.Draw
-	(*Component)(nil),       // 32: seatkeeper.log.v1.Component
-	(*ApplyPolicy)(nil),     // 33: seatkeeper.log.v1.ApplyPolicy
-	(*Policy)(nil),          // 34: seatkeeper.log.v1.Policy
-	(*PolicyGroup)(nil),     // 35: seatkeeper.log.v1.PolicyGroup
-	(*PolicyRule)(nil),      // 36: seatkeeper.log.v1.PolicyRule
-	(*Leave)(nil),           // 37: seatkeeper.log.v1.Leave
-	(*Dequeue)(nil),         // 38: seatkeeper.log.v1.Dequeue
-	(*MakeBooking)(nil),     // 39: seatkeeper.log.v1.MakeBooking
-	(*HoldBooking)(nil),     // 40: seatkeeper.log.v1.HoldBooking
-	(*CancelBooking)(nil),   // 41: seatkeeper.log.v1.CancelBooking
-	(*ExpireBooking)(nil),   // 42: seatkeeper.log.v1.ExpireBooking
-	(*CreateToken)(nil),     // 43: seatkeeper.log.v1.CreateToken
-	(*RevokeToken)(nil),     // 44: seatkeeper.log.v1.RevokeToken
-	(*Token)(nil),           // 45: seatkeeper.log.v1.Token
-	(*RaiseVersion)(nil),    // 46: seatkeeper.log.v1.RaiseVersion
-	(*ToldVersion)(nil),     // 47: seatkeeper.log.v1.ToldVersion
-	(*CancelWaiter)(nil),    // 48: seatkeeper.log.v1.CancelWaiter
-	(*LiftFence)(nil),       // 49: seatkeeper.log.v1.LiftFence
-	(*SetPrices)(nil),       // 50: seatkeeper.log.v1.SetPrices
-	(*PriceChange)(nil),     // 51: seatkeeper.log.v1.PriceChange
+	(*Entry)(nil),            // 0: seatkeeper.log.v1.Entry
+	(*Lead)(nil),             // 1: seatkeeper.log.v1.Lead
+	(*Command)(nil),          // 2: seatkeeper.log.v1.Command
+	(*SessionRef)(nil),       // 3: seatkeeper.log.v1.SessionRef
+	(*Principal)(nil),        // 4: seatkeeper.log.v1.Principal
+	(*Item)(nil),             // 5: seatkeeper.log.v1.Item
+	(*Ref)(nil),              // 6: seatkeeper.log.v1.Ref
+	(*Checkout)(nil),         // 7: seatkeeper.log.v1.Checkout
+	(*Renew)(nil),            // 8: seatkeeper.log.v1.Renew
+	(*RenewMany)(nil),        // 9: seatkeeper.log.v1.RenewMany
+	(*RenewAt)(nil),          // 10: seatkeeper.log.v1.RenewAt
+	(*CheckIn)(nil),          // 11: seatkeeper.log.v1.CheckIn
+	(*Expire)(nil),           // 12: seatkeeper.log.v1.Expire
+	(*ExpireSession)(nil),    // 13: seatkeeper.log.v1.ExpireSession
+	(*Kill)(nil),             // 14: seatkeeper.log.v1.Kill
+	(*InstallLicence)(nil),   // 15: seatkeeper.log.v1.InstallLicence
+	(*RemoveLicence)(nil),    // 16: seatkeeper.log.v1.RemoveLicence
+	(*Borrow)(nil),           // 17: seatkeeper.log.v1.Borrow
+	(*RenewBorrow)(nil),      // 18: seatkeeper.log.v1.RenewBorrow
+	(*ReturnEarly)(nil),      // 19: seatkeeper.log.v1.ReturnEarly
+	(*RevokeBorrow)(nil),     // 20: seatkeeper.log.v1.RevokeBorrow
+	(*RotateBorrowKey)(nil),  // 21: seatkeeper.log.v1.RotateBorrowKey
+	(*Note)(nil),             // 22: seatkeeper.log.v1.Note
+	(*ClusterKey)(nil),       // 23: seatkeeper.log.v1.ClusterKey
+	(*Fence)(nil),            // 24: seatkeeper.log.v1.Fence
+	(*Tick)(nil),             // 25: seatkeeper.log.v1.Tick
+	(*RestorePart)(nil),      // 26: seatkeeper.log.v1.RestorePart
+	(*Restore)(nil),          // 27: seatkeeper.log.v1.Restore
+	(*Licence)(nil),          // 28: seatkeeper.log.v1.Licence
+	(*Entitlement)(nil),      // 29: seatkeeper.log.v1.Entitlement
+	(*Terms)(nil),            // 30: seatkeeper.log.v1.Terms
+	(*Draw)(nil),             // 31: seatkeeper.log.v1.Draw
+	(*Component)(nil),        // 32: seatkeeper.log.v1.Component
+	(*ApplyPolicy)(nil),      // 33: seatkeeper.log.v1.ApplyPolicy
+	(*Policy)(nil),           // 34: seatkeeper.log.v1.Policy
+	(*PolicyGroup)(nil),      // 35: seatkeeper.log.v1.PolicyGroup
+	(*PolicyRule)(nil),       // 36: seatkeeper.log.v1.PolicyRule
+	(*Leave)(nil),            // 37: seatkeeper.log.v1.Leave
+	(*Dequeue)(nil),          // 38: seatkeeper.log.v1.Dequeue
+	(*MakeBooking)(nil),      // 39: seatkeeper.log.v1.MakeBooking
+	(*HoldBooking)(nil),      // 40: seatkeeper.log.v1.HoldBooking
+	(*CancelBooking)(nil),    // 41: seatkeeper.log.v1.CancelBooking
+	(*ExpireBooking)(nil),    // 42: seatkeeper.log.v1.ExpireBooking
+	(*CreateToken)(nil),      // 43: seatkeeper.log.v1.CreateToken
+	(*RevokeToken)(nil),      // 44: seatkeeper.log.v1.RevokeToken
+	(*Token)(nil),            // 45: seatkeeper.log.v1.Token
+	(*RaiseVersion)(nil),     // 46: seatkeeper.log.v1.RaiseVersion
+	(*ToldVersion)(nil),      // 47: seatkeeper.log.v1.ToldVersion
+	(*CancelWaiter)(nil),     // 48: seatkeeper.log.v1.CancelWaiter
+	(*LiftFence)(nil),        // 49: seatkeeper.log.v1.LiftFence
+	(*SetPrices)(nil),        // 50: seatkeeper.log.v1.SetPrices
+	(*PriceChange)(nil),      // 51: seatkeeper.log.v1.PriceChange
+	(*ClaimMirror)(nil),      // 52: seatkeeper.log.v1.ClaimMirror
+	(*UpdateMirror)(nil),     // 53: seatkeeper.log.v1.UpdateMirror
+	(*RemoveMirror)(nil),     // 54: seatkeeper.log.v1.RemoveMirror
+	(*ReserveForMirror)(nil), // 55: seatkeeper.log.v1.ReserveForMirror
 }
 var file_seatkeeper_log_v1_log_proto_depIdxs = []int32{
 	1,  // 0: seatkeeper.log.v1.Entry.lead:type_name -> seatkeeper.log.v1.Lead
@@ -4728,40 +4818,45 @@ var file_seatkeeper_log_v1_log_proto_depIdxs = []int32{
 	48, // 39: seatkeeper.log.v1.Command.cancel_waiter:type_name -> seatkeeper.log.v1.CancelWaiter
 	49, // 40: seatkeeper.log.v1.Command.lift_fence:type_name -> seatkeeper.log.v1.LiftFence
 	50, // 41: seatkeeper.log.v1.Command.set_prices:type_name -> seatkeeper.log.v1.SetPrices
-	3,  // 42: seatkeeper.log.v1.Checkout.session:type_name -> seatkeeper.log.v1.SessionRef
-	4,  // 43: seatkeeper.log.v1.Checkout.principal:type_name -> seatkeeper.log.v1.Principal
-	5,  // 44: seatkeeper.log.v1.Checkout.items:type_name -> seatkeeper.log.v1.Item
-	3,  // 45: seatkeeper.log.v1.Renew.session:type_name -> seatkeeper.log.v1.SessionRef
-	6,  // 46: seatkeeper.log.v1.Renew.held:type_name -> seatkeeper.log.v1.Ref
-	3,  // 47: seatkeeper.log.v1.CheckIn.session:type_name -> seatkeeper.log.v1.SessionRef
-	6,  // 48: seatkeeper.log.v1.CheckIn.refs:type_name -> seatkeeper.log.v1.Ref
-	6,  // 49: seatkeeper.log.v1.Expire.ref:type_name -> seatkeeper.log.v1.Ref
-	6,  // 50: seatkeeper.log.v1.Kill.refs:type_name -> seatkeeper.log.v1.Ref
-	28, // 51: seatkeeper.log.v1.InstallLicence.licence:type_name -> seatkeeper.log.v1.Licence
-	3,  // 52: seatkeeper.log.v1.Borrow.session:type_name -> seatkeeper.log.v1.SessionRef
-	4,  // 53: seatkeeper.log.v1.Borrow.principal:type_name -> seatkeeper.log.v1.Principal
-	5,  // 54: seatkeeper.log.v1.Borrow.item:type_name -> seatkeeper.log.v1.Item
-	6,  // 55: seatkeeper.log.v1.RenewBorrow.ref:type_name -> seatkeeper.log.v1.Ref
-	6,  // 56: seatkeeper.log.v1.ReturnEarly.ref:type_name -> seatkeeper.log.v1.Ref
-	29, // 57: seatkeeper.log.v1.Licence.entitlements:type_name -> seatkeeper.log.v1.Entitlement
-	30, // 58: seatkeeper.log.v1.Entitlement.terms:type_name -> seatkeeper.log.v1.Terms
-	32, // 59: seatkeeper.log.v1.Entitlement.components:type_name -> seatkeeper.log.v1.Component
-	31, // 60: seatkeeper.log.v1.Terms.draw:type_name -> seatkeeper.log.v1.Draw
-	34, // 61: seatkeeper.log.v1.ApplyPolicy.policy:type_name -> seatkeeper.log.v1.Policy
-	35, // 62: seatkeeper.log.v1.Policy.groups:type_name -> seatkeeper.log.v1.PolicyGroup
-	36, // 63: seatkeeper.log.v1.Policy.rules:type_name -> seatkeeper.log.v1.PolicyRule
-	3,  // 64: seatkeeper.log.v1.Leave.session:type_name -> seatkeeper.log.v1.SessionRef
-	5,  // 65: seatkeeper.log.v1.MakeBooking.items:type_name -> seatkeeper.log.v1.Item
-	4,  // 66: seatkeeper.log.v1.MakeBooking.only:type_name -> seatkeeper.log.v1.Principal
-	39, // 67: seatkeeper.log.v1.HoldBooking.booking:type_name -> seatkeeper.log.v1.MakeBooking
-	45, // 68: seatkeeper.log.v1.CreateToken.token:type_name -> seatkeeper.log.v1.Token
-	47, // 69: seatkeeper.log.v1.RaiseVersion.told:type_name -> seatkeeper.log.v1.ToldVersion
-	51, // 70: seatkeeper.log.v1.SetPrices.changes:type_name -> seatkeeper.log.v1.PriceChange
-	71, // [71:71] is the sub-list for method output_type
-	71, // [71:71] is the sub-list for method input_type
-	71, // [71:71] is the sub-list for extension type_name
-	71, // [71:71] is the sub-list for extension extendee
-	0,  // [0:71] is the sub-list for field type_name
+	52, // 42: seatkeeper.log.v1.Command.claim_mirror:type_name -> seatkeeper.log.v1.ClaimMirror
+	53, // 43: seatkeeper.log.v1.Command.update_mirror:type_name -> seatkeeper.log.v1.UpdateMirror
+	54, // 44: seatkeeper.log.v1.Command.remove_mirror:type_name -> seatkeeper.log.v1.RemoveMirror
+	55, // 45: seatkeeper.log.v1.Command.reserve_for_mirror:type_name -> seatkeeper.log.v1.ReserveForMirror
+	43, // 46: seatkeeper.log.v1.Command.create_token_v5:type_name -> seatkeeper.log.v1.CreateToken
+	3,  // 47: seatkeeper.log.v1.Checkout.session:type_name -> seatkeeper.log.v1.SessionRef
+	4,  // 48: seatkeeper.log.v1.Checkout.principal:type_name -> seatkeeper.log.v1.Principal
+	5,  // 49: seatkeeper.log.v1.Checkout.items:type_name -> seatkeeper.log.v1.Item
+	3,  // 50: seatkeeper.log.v1.Renew.session:type_name -> seatkeeper.log.v1.SessionRef
+	6,  // 51: seatkeeper.log.v1.Renew.held:type_name -> seatkeeper.log.v1.Ref
+	3,  // 52: seatkeeper.log.v1.CheckIn.session:type_name -> seatkeeper.log.v1.SessionRef
+	6,  // 53: seatkeeper.log.v1.CheckIn.refs:type_name -> seatkeeper.log.v1.Ref
+	6,  // 54: seatkeeper.log.v1.Expire.ref:type_name -> seatkeeper.log.v1.Ref
+	6,  // 55: seatkeeper.log.v1.Kill.refs:type_name -> seatkeeper.log.v1.Ref
+	28, // 56: seatkeeper.log.v1.InstallLicence.licence:type_name -> seatkeeper.log.v1.Licence
+	3,  // 57: seatkeeper.log.v1.Borrow.session:type_name -> seatkeeper.log.v1.SessionRef
+	4,  // 58: seatkeeper.log.v1.Borrow.principal:type_name -> seatkeeper.log.v1.Principal
+	5,  // 59: seatkeeper.log.v1.Borrow.item:type_name -> seatkeeper.log.v1.Item
+	6,  // 60: seatkeeper.log.v1.RenewBorrow.ref:type_name -> seatkeeper.log.v1.Ref
+	6,  // 61: seatkeeper.log.v1.ReturnEarly.ref:type_name -> seatkeeper.log.v1.Ref
+	29, // 62: seatkeeper.log.v1.Licence.entitlements:type_name -> seatkeeper.log.v1.Entitlement
+	30, // 63: seatkeeper.log.v1.Entitlement.terms:type_name -> seatkeeper.log.v1.Terms
+	32, // 64: seatkeeper.log.v1.Entitlement.components:type_name -> seatkeeper.log.v1.Component
+	31, // 65: seatkeeper.log.v1.Terms.draw:type_name -> seatkeeper.log.v1.Draw
+	34, // 66: seatkeeper.log.v1.ApplyPolicy.policy:type_name -> seatkeeper.log.v1.Policy
+	35, // 67: seatkeeper.log.v1.Policy.groups:type_name -> seatkeeper.log.v1.PolicyGroup
+	36, // 68: seatkeeper.log.v1.Policy.rules:type_name -> seatkeeper.log.v1.PolicyRule
+	3,  // 69: seatkeeper.log.v1.Leave.session:type_name -> seatkeeper.log.v1.SessionRef
+	5,  // 70: seatkeeper.log.v1.MakeBooking.items:type_name -> seatkeeper.log.v1.Item
+	4,  // 71: seatkeeper.log.v1.MakeBooking.only:type_name -> seatkeeper.log.v1.Principal
+	39, // 72: seatkeeper.log.v1.HoldBooking.booking:type_name -> seatkeeper.log.v1.MakeBooking
+	45, // 73: seatkeeper.log.v1.CreateToken.token:type_name -> seatkeeper.log.v1.Token
+	47, // 74: seatkeeper.log.v1.RaiseVersion.told:type_name -> seatkeeper.log.v1.ToldVersion
+	51, // 75: seatkeeper.log.v1.SetPrices.changes:type_name -> seatkeeper.log.v1.PriceChange
+	76, // [76:76] is the sub-list for method output_type
+	76, // [76:76] is the sub-list for method input_type
+	76, // [76:76] is the sub-list for extension type_name
+	76, // [76:76] is the sub-list for extension extendee
+	0,  // [0:76] is the sub-list for field type_name
 }
 
 func init() { file_seatkeeper_log_v1_log_proto_init() }
@@ -4769,6 +4864,7 @@ func file_seatkeeper_log_v1_log_proto_init() {
 	if File_seatkeeper_log_v1_log_proto != nil {
 		return
 	}
+	file_seatkeeper_log_v1_mirror_proto_init()
 	file_seatkeeper_log_v1_log_proto_msgTypes[2].OneofWrappers = []any{
 		(*Command_Checkout)(nil),
 		(*Command_Renew)(nil),
@@ -4810,6 +4906,11 @@ func file_seatkeeper_log_v1_log_proto_init() {
 		(*Command_CancelWaiter)(nil),
 		(*Command_LiftFence)(nil),
 		(*Command_SetPrices)(nil),
+		(*Command_ClaimMirror)(nil),
+		(*Command_UpdateMirror)(nil),
+		(*Command_RemoveMirror)(nil),
+		(*Command_ReserveForMirror)(nil),
+		(*Command_CreateTokenV5)(nil),
 	}
 	type x struct{}
 	out := protoimpl.TypeBuilder{

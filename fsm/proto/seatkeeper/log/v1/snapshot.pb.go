@@ -24,9 +24,10 @@ const (
 // SnapshotRecord is one record of a snapshot. A snapshot consists of an eight-byte magic string, a sequence of
 // records that are each preceded by their length (a varint), and a checksum.
 //
-// The records appear in this order: header, cluster key, licenses, policies, notes, prices, pools (each followed by
-// its seats), sessions, share groups, leases, pins, borrow keys (the current signing key last), overdrawn seats, draws,
-// queue entries, bookings, fences, access tokens, staged chunks of a backup being restored, and the end record.
+// The records appear in this order: header, cluster key, licenses, policies, notes, prices, mirrors, external pools,
+// external checkouts, pools (each followed by its seats), sessions, share groups, leases, pins, borrow keys (the current
+// signing key last), overdrawn seats, draws, queue entries, bookings, fences, access tokens, staged chunks of a backup
+// being restored, and the end record.
 type SnapshotRecord struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Types that are valid to be assigned to Kind:
@@ -54,6 +55,9 @@ type SnapshotRecord struct {
 	//	*SnapshotRecord_Note
 	//	*SnapshotRecord_Fence
 	//	*SnapshotRecord_Price
+	//	*SnapshotRecord_Mirror
+	//	*SnapshotRecord_ExternalPool
+	//	*SnapshotRecord_ExternalHolder
 	Kind          isSnapshotRecord_Kind `protobuf_oneof:"kind"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -303,6 +307,33 @@ func (x *SnapshotRecord) GetPrice() *PriceRecord {
 	return nil
 }
 
+func (x *SnapshotRecord) GetMirror() *MirrorRecord {
+	if x != nil {
+		if x, ok := x.Kind.(*SnapshotRecord_Mirror); ok {
+			return x.Mirror
+		}
+	}
+	return nil
+}
+
+func (x *SnapshotRecord) GetExternalPool() *ExternalPoolRecord {
+	if x != nil {
+		if x, ok := x.Kind.(*SnapshotRecord_ExternalPool); ok {
+			return x.ExternalPool
+		}
+	}
+	return nil
+}
+
+func (x *SnapshotRecord) GetExternalHolder() *ExternalHolderRecord {
+	if x != nil {
+		if x, ok := x.Kind.(*SnapshotRecord_ExternalHolder); ok {
+			return x.ExternalHolder
+		}
+	}
+	return nil
+}
+
 type isSnapshotRecord_Kind interface {
 	isSnapshotRecord_Kind()
 }
@@ -399,6 +430,18 @@ type SnapshotRecord_Price struct {
 	Price *PriceRecord `protobuf:"bytes,153,opt,name=price,proto3,oneof"`
 }
 
+type SnapshotRecord_Mirror struct {
+	Mirror *MirrorRecord `protobuf:"bytes,154,opt,name=mirror,proto3,oneof"`
+}
+
+type SnapshotRecord_ExternalPool struct {
+	ExternalPool *ExternalPoolRecord `protobuf:"bytes,155,opt,name=external_pool,json=externalPool,proto3,oneof"`
+}
+
+type SnapshotRecord_ExternalHolder struct {
+	ExternalHolder *ExternalHolderRecord `protobuf:"bytes,156,opt,name=external_holder,json=externalHolder,proto3,oneof"`
+}
+
 func (*SnapshotRecord_Header) isSnapshotRecord_Kind() {}
 
 func (*SnapshotRecord_Licence) isSnapshotRecord_Kind() {}
@@ -444,6 +487,12 @@ func (*SnapshotRecord_Note) isSnapshotRecord_Kind() {}
 func (*SnapshotRecord_Fence) isSnapshotRecord_Kind() {}
 
 func (*SnapshotRecord_Price) isSnapshotRecord_Kind() {}
+
+func (*SnapshotRecord_Mirror) isSnapshotRecord_Kind() {}
+
+func (*SnapshotRecord_ExternalPool) isSnapshotRecord_Kind() {}
+
+func (*SnapshotRecord_ExternalHolder) isSnapshotRecord_Kind() {}
 
 type SnapshotHeader struct {
 	state           protoimpl.MessageState `protogen:"open.v1"`
@@ -709,8 +758,11 @@ type PoolRecord struct {
 	SeatMillis       uint64                 `protobuf:"varint,13,opt,name=seat_millis,json=seatMillis,proto3" json:"seat_millis,omitempty"`
 	ShareTotal       int64                  `protobuf:"varint,14,opt,name=share_total,json=shareTotal,proto3" json:"share_total,omitempty"`
 	Terms            *Terms                 `protobuf:"bytes,40,opt,name=terms,proto3" json:"terms,omitempty"`
-	unknownFields    protoimpl.UnknownFields
-	sizeCache        protoimpl.SizeCache
+	// Set if the pool was created for an external pool.
+	Mirror        string `protobuf:"bytes,154,opt,name=mirror,proto3" json:"mirror,omitempty"`
+	Server        string `protobuf:"bytes,155,opt,name=server,proto3" json:"server,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *PoolRecord) Reset() {
@@ -846,6 +898,20 @@ func (x *PoolRecord) GetTerms() *Terms {
 		return x.Terms
 	}
 	return nil
+}
+
+func (x *PoolRecord) GetMirror() string {
+	if x != nil {
+		return x.Mirror
+	}
+	return ""
+}
+
+func (x *PoolRecord) GetServer() string {
+	if x != nil {
+		return x.Server
+	}
+	return ""
 }
 
 // SeatRecords holds a range of a pool's seats as three lists of equal length.
@@ -2721,8 +2787,7 @@ var File_seatkeeper_log_v1_snapshot_proto protoreflect.FileDescriptor
 
 const file_seatkeeper_log_v1_snapshot_proto_rawDesc = "" +
 	"\n" +
-	" seatkeeper/log/v1/snapshot.proto\x12\x11seatkeeper.log.v1\x1a\x1bseatkeeper/log/v1/log.proto\"\xd0\n" +
-	"\n" +
+	" seatkeeper/log/v1/snapshot.proto\x12\x11seatkeeper.log.v1\x1a\x1bseatkeeper/log/v1/log.proto\x1a\x1eseatkeeper/log/v1/mirror.proto\"\xb0\f\n" +
 	"\x0eSnapshotRecord\x12;\n" +
 	"\x06header\x18\x01 \x01(\v2!.seatkeeper.log.v1.SnapshotHeaderH\x00R\x06header\x126\n" +
 	"\alicence\x18\x02 \x01(\v2\x1a.seatkeeper.log.v1.LicenceH\x00R\alicence\x123\n" +
@@ -2749,7 +2814,10 @@ const file_seatkeeper_log_v1_snapshot_proto_rawDesc = "" +
 	"\x05token\x18d \x01(\v2\x18.seatkeeper.log.v1.TokenH\x00R\x05token\x12.\n" +
 	"\x04note\x18\x8c\x01 \x01(\v2\x17.seatkeeper.log.v1.NoteH\x00R\x04note\x127\n" +
 	"\x05fence\x18\x96\x01 \x01(\v2\x1e.seatkeeper.log.v1.FenceRecordH\x00R\x05fence\x127\n" +
-	"\x05price\x18\x99\x01 \x01(\v2\x1e.seatkeeper.log.v1.PriceRecordH\x00R\x05priceB\x06\n" +
+	"\x05price\x18\x99\x01 \x01(\v2\x1e.seatkeeper.log.v1.PriceRecordH\x00R\x05price\x12:\n" +
+	"\x06mirror\x18\x9a\x01 \x01(\v2\x1f.seatkeeper.log.v1.MirrorRecordH\x00R\x06mirror\x12M\n" +
+	"\rexternal_pool\x18\x9b\x01 \x01(\v2%.seatkeeper.log.v1.ExternalPoolRecordH\x00R\fexternalPool\x12S\n" +
+	"\x0fexternal_holder\x18\x9c\x01 \x01(\v2'.seatkeeper.log.v1.ExternalHolderRecordH\x00R\x0eexternalHolderB\x06\n" +
 	"\x04kind\"\xa2\x06\n" +
 	"\x0eSnapshotHeader\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\rR\aversion\x12\x1d\n" +
@@ -2788,7 +2856,7 @@ const file_seatkeeper_log_v1_snapshot_proto_rawDesc = "" +
 	"\alineage\x18y \x01(\tR\alineage\x12$\n" +
 	"\runknown_since\x18\x96\x01 \x01(\x03R\funknownSince\x12(\n" +
 	"\x0fserved_priority\x18\x97\x01 \x01(\x12R\x0eservedPriority\x12$\n" +
-	"\rserved_ticket\x18\x98\x01 \x01(\x04R\fservedTicket\"\xbf\x03\n" +
+	"\rserved_ticket\x18\x98\x01 \x01(\x04R\fservedTicket\"\xf1\x03\n" +
 	"\n" +
 	"PoolRecord\x12\x12\n" +
 	"\x04slot\x18\x01 \x01(\rR\x04slot\x12\x16\n" +
@@ -2808,7 +2876,9 @@ const file_seatkeeper_log_v1_snapshot_proto_rawDesc = "" +
 	"seatMillis\x12\x1f\n" +
 	"\vshare_total\x18\x0e \x01(\x03R\n" +
 	"shareTotal\x12.\n" +
-	"\x05terms\x18( \x01(\v2\x18.seatkeeper.log.v1.TermsR\x05terms\"c\n" +
+	"\x05terms\x18( \x01(\v2\x18.seatkeeper.log.v1.TermsR\x05terms\x12\x17\n" +
+	"\x06mirror\x18\x9a\x01 \x01(\tR\x06mirror\x12\x17\n" +
+	"\x06server\x18\x9b\x01 \x01(\tR\x06server\"c\n" +
 	"\vSeatRecords\x12\x12\n" +
 	"\x04pool\x18\x01 \x01(\rR\x04pool\x12\x16\n" +
 	"\x06number\x18\x02 \x03(\rR\x06number\x12\x14\n" +
@@ -2992,40 +3062,43 @@ func file_seatkeeper_log_v1_snapshot_proto_rawDescGZIP() []byte {
 
 var file_seatkeeper_log_v1_snapshot_proto_msgTypes = make([]protoimpl.MessageInfo, 24)
 var file_seatkeeper_log_v1_snapshot_proto_goTypes = []any{
-	(*SnapshotRecord)(nil),    // 0: seatkeeper.log.v1.SnapshotRecord
-	(*SnapshotHeader)(nil),    // 1: seatkeeper.log.v1.SnapshotHeader
-	(*PoolRecord)(nil),        // 2: seatkeeper.log.v1.PoolRecord
-	(*SeatRecords)(nil),       // 3: seatkeeper.log.v1.SeatRecords
-	(*Refusal)(nil),           // 4: seatkeeper.log.v1.Refusal
-	(*LostRecord)(nil),        // 5: seatkeeper.log.v1.LostRecord
-	(*ReleasedRecord)(nil),    // 6: seatkeeper.log.v1.ReleasedRecord
-	(*DoneRecord)(nil),        // 7: seatkeeper.log.v1.DoneRecord
-	(*SessionRecord)(nil),     // 8: seatkeeper.log.v1.SessionRecord
-	(*GroupRecord)(nil),       // 9: seatkeeper.log.v1.GroupRecord
-	(*LeaseRecord)(nil),       // 10: seatkeeper.log.v1.LeaseRecord
-	(*PinRecord)(nil),         // 11: seatkeeper.log.v1.PinRecord
-	(*BorrowKeyRecord)(nil),   // 12: seatkeeper.log.v1.BorrowKeyRecord
-	(*OverdrawnRecord)(nil),   // 13: seatkeeper.log.v1.OverdrawnRecord
-	(*DrawRecord)(nil),        // 14: seatkeeper.log.v1.DrawRecord
-	(*RefusedRecord)(nil),     // 15: seatkeeper.log.v1.RefusedRecord
-	(*PlaceRecord)(nil),       // 16: seatkeeper.log.v1.PlaceRecord
-	(*StirredRecord)(nil),     // 17: seatkeeper.log.v1.StirredRecord
-	(*BookingRecord)(nil),     // 18: seatkeeper.log.v1.BookingRecord
-	(*BookedLineRecord)(nil),  // 19: seatkeeper.log.v1.BookedLineRecord
-	(*BookedLeaseRecord)(nil), // 20: seatkeeper.log.v1.BookedLeaseRecord
-	(*FenceRecord)(nil),       // 21: seatkeeper.log.v1.FenceRecord
-	(*SnapshotEnd)(nil),       // 22: seatkeeper.log.v1.SnapshotEnd
-	(*PriceRecord)(nil),       // 23: seatkeeper.log.v1.PriceRecord
-	(*Licence)(nil),           // 24: seatkeeper.log.v1.Licence
-	(*RestorePart)(nil),       // 25: seatkeeper.log.v1.RestorePart
-	(*ClusterKey)(nil),        // 26: seatkeeper.log.v1.ClusterKey
-	(*Policy)(nil),            // 27: seatkeeper.log.v1.Policy
-	(*Token)(nil),             // 28: seatkeeper.log.v1.Token
-	(*Note)(nil),              // 29: seatkeeper.log.v1.Note
-	(*Terms)(nil),             // 30: seatkeeper.log.v1.Terms
-	(*Ref)(nil),               // 31: seatkeeper.log.v1.Ref
-	(*Principal)(nil),         // 32: seatkeeper.log.v1.Principal
-	(*Item)(nil),              // 33: seatkeeper.log.v1.Item
+	(*SnapshotRecord)(nil),       // 0: seatkeeper.log.v1.SnapshotRecord
+	(*SnapshotHeader)(nil),       // 1: seatkeeper.log.v1.SnapshotHeader
+	(*PoolRecord)(nil),           // 2: seatkeeper.log.v1.PoolRecord
+	(*SeatRecords)(nil),          // 3: seatkeeper.log.v1.SeatRecords
+	(*Refusal)(nil),              // 4: seatkeeper.log.v1.Refusal
+	(*LostRecord)(nil),           // 5: seatkeeper.log.v1.LostRecord
+	(*ReleasedRecord)(nil),       // 6: seatkeeper.log.v1.ReleasedRecord
+	(*DoneRecord)(nil),           // 7: seatkeeper.log.v1.DoneRecord
+	(*SessionRecord)(nil),        // 8: seatkeeper.log.v1.SessionRecord
+	(*GroupRecord)(nil),          // 9: seatkeeper.log.v1.GroupRecord
+	(*LeaseRecord)(nil),          // 10: seatkeeper.log.v1.LeaseRecord
+	(*PinRecord)(nil),            // 11: seatkeeper.log.v1.PinRecord
+	(*BorrowKeyRecord)(nil),      // 12: seatkeeper.log.v1.BorrowKeyRecord
+	(*OverdrawnRecord)(nil),      // 13: seatkeeper.log.v1.OverdrawnRecord
+	(*DrawRecord)(nil),           // 14: seatkeeper.log.v1.DrawRecord
+	(*RefusedRecord)(nil),        // 15: seatkeeper.log.v1.RefusedRecord
+	(*PlaceRecord)(nil),          // 16: seatkeeper.log.v1.PlaceRecord
+	(*StirredRecord)(nil),        // 17: seatkeeper.log.v1.StirredRecord
+	(*BookingRecord)(nil),        // 18: seatkeeper.log.v1.BookingRecord
+	(*BookedLineRecord)(nil),     // 19: seatkeeper.log.v1.BookedLineRecord
+	(*BookedLeaseRecord)(nil),    // 20: seatkeeper.log.v1.BookedLeaseRecord
+	(*FenceRecord)(nil),          // 21: seatkeeper.log.v1.FenceRecord
+	(*SnapshotEnd)(nil),          // 22: seatkeeper.log.v1.SnapshotEnd
+	(*PriceRecord)(nil),          // 23: seatkeeper.log.v1.PriceRecord
+	(*Licence)(nil),              // 24: seatkeeper.log.v1.Licence
+	(*RestorePart)(nil),          // 25: seatkeeper.log.v1.RestorePart
+	(*ClusterKey)(nil),           // 26: seatkeeper.log.v1.ClusterKey
+	(*Policy)(nil),               // 27: seatkeeper.log.v1.Policy
+	(*Token)(nil),                // 28: seatkeeper.log.v1.Token
+	(*Note)(nil),                 // 29: seatkeeper.log.v1.Note
+	(*MirrorRecord)(nil),         // 30: seatkeeper.log.v1.MirrorRecord
+	(*ExternalPoolRecord)(nil),   // 31: seatkeeper.log.v1.ExternalPoolRecord
+	(*ExternalHolderRecord)(nil), // 32: seatkeeper.log.v1.ExternalHolderRecord
+	(*Terms)(nil),                // 33: seatkeeper.log.v1.Terms
+	(*Ref)(nil),                  // 34: seatkeeper.log.v1.Ref
+	(*Principal)(nil),            // 35: seatkeeper.log.v1.Principal
+	(*Item)(nil),                 // 36: seatkeeper.log.v1.Item
 }
 var file_seatkeeper_log_v1_snapshot_proto_depIdxs = []int32{
 	1,  // 0: seatkeeper.log.v1.SnapshotRecord.header:type_name -> seatkeeper.log.v1.SnapshotHeader
@@ -3051,30 +3124,33 @@ var file_seatkeeper_log_v1_snapshot_proto_depIdxs = []int32{
 	29, // 20: seatkeeper.log.v1.SnapshotRecord.note:type_name -> seatkeeper.log.v1.Note
 	21, // 21: seatkeeper.log.v1.SnapshotRecord.fence:type_name -> seatkeeper.log.v1.FenceRecord
 	23, // 22: seatkeeper.log.v1.SnapshotRecord.price:type_name -> seatkeeper.log.v1.PriceRecord
-	30, // 23: seatkeeper.log.v1.PoolRecord.terms:type_name -> seatkeeper.log.v1.Terms
-	31, // 24: seatkeeper.log.v1.LostRecord.ref:type_name -> seatkeeper.log.v1.Ref
-	31, // 25: seatkeeper.log.v1.ReleasedRecord.ref:type_name -> seatkeeper.log.v1.Ref
-	4,  // 26: seatkeeper.log.v1.DoneRecord.refusal:type_name -> seatkeeper.log.v1.Refusal
-	31, // 27: seatkeeper.log.v1.DoneRecord.granted:type_name -> seatkeeper.log.v1.Ref
-	6,  // 28: seatkeeper.log.v1.DoneRecord.released:type_name -> seatkeeper.log.v1.ReleasedRecord
-	5,  // 29: seatkeeper.log.v1.DoneRecord.lost:type_name -> seatkeeper.log.v1.LostRecord
-	15, // 30: seatkeeper.log.v1.DoneRecord.refused:type_name -> seatkeeper.log.v1.RefusedRecord
-	32, // 31: seatkeeper.log.v1.SessionRecord.principal:type_name -> seatkeeper.log.v1.Principal
-	7,  // 32: seatkeeper.log.v1.SessionRecord.last:type_name -> seatkeeper.log.v1.DoneRecord
-	5,  // 33: seatkeeper.log.v1.SessionRecord.lost:type_name -> seatkeeper.log.v1.LostRecord
-	31, // 34: seatkeeper.log.v1.OverdrawnRecord.ref:type_name -> seatkeeper.log.v1.Ref
-	32, // 35: seatkeeper.log.v1.OverdrawnRecord.principal:type_name -> seatkeeper.log.v1.Principal
-	33, // 36: seatkeeper.log.v1.RefusedRecord.item:type_name -> seatkeeper.log.v1.Item
-	4,  // 37: seatkeeper.log.v1.RefusedRecord.refusal:type_name -> seatkeeper.log.v1.Refusal
-	33, // 38: seatkeeper.log.v1.PlaceRecord.items:type_name -> seatkeeper.log.v1.Item
-	32, // 39: seatkeeper.log.v1.BookingRecord.only:type_name -> seatkeeper.log.v1.Principal
-	19, // 40: seatkeeper.log.v1.BookingRecord.lines:type_name -> seatkeeper.log.v1.BookedLineRecord
-	33, // 41: seatkeeper.log.v1.BookedLineRecord.item:type_name -> seatkeeper.log.v1.Item
-	42, // [42:42] is the sub-list for method output_type
-	42, // [42:42] is the sub-list for method input_type
-	42, // [42:42] is the sub-list for extension type_name
-	42, // [42:42] is the sub-list for extension extendee
-	0,  // [0:42] is the sub-list for field type_name
+	30, // 23: seatkeeper.log.v1.SnapshotRecord.mirror:type_name -> seatkeeper.log.v1.MirrorRecord
+	31, // 24: seatkeeper.log.v1.SnapshotRecord.external_pool:type_name -> seatkeeper.log.v1.ExternalPoolRecord
+	32, // 25: seatkeeper.log.v1.SnapshotRecord.external_holder:type_name -> seatkeeper.log.v1.ExternalHolderRecord
+	33, // 26: seatkeeper.log.v1.PoolRecord.terms:type_name -> seatkeeper.log.v1.Terms
+	34, // 27: seatkeeper.log.v1.LostRecord.ref:type_name -> seatkeeper.log.v1.Ref
+	34, // 28: seatkeeper.log.v1.ReleasedRecord.ref:type_name -> seatkeeper.log.v1.Ref
+	4,  // 29: seatkeeper.log.v1.DoneRecord.refusal:type_name -> seatkeeper.log.v1.Refusal
+	34, // 30: seatkeeper.log.v1.DoneRecord.granted:type_name -> seatkeeper.log.v1.Ref
+	6,  // 31: seatkeeper.log.v1.DoneRecord.released:type_name -> seatkeeper.log.v1.ReleasedRecord
+	5,  // 32: seatkeeper.log.v1.DoneRecord.lost:type_name -> seatkeeper.log.v1.LostRecord
+	15, // 33: seatkeeper.log.v1.DoneRecord.refused:type_name -> seatkeeper.log.v1.RefusedRecord
+	35, // 34: seatkeeper.log.v1.SessionRecord.principal:type_name -> seatkeeper.log.v1.Principal
+	7,  // 35: seatkeeper.log.v1.SessionRecord.last:type_name -> seatkeeper.log.v1.DoneRecord
+	5,  // 36: seatkeeper.log.v1.SessionRecord.lost:type_name -> seatkeeper.log.v1.LostRecord
+	34, // 37: seatkeeper.log.v1.OverdrawnRecord.ref:type_name -> seatkeeper.log.v1.Ref
+	35, // 38: seatkeeper.log.v1.OverdrawnRecord.principal:type_name -> seatkeeper.log.v1.Principal
+	36, // 39: seatkeeper.log.v1.RefusedRecord.item:type_name -> seatkeeper.log.v1.Item
+	4,  // 40: seatkeeper.log.v1.RefusedRecord.refusal:type_name -> seatkeeper.log.v1.Refusal
+	36, // 41: seatkeeper.log.v1.PlaceRecord.items:type_name -> seatkeeper.log.v1.Item
+	35, // 42: seatkeeper.log.v1.BookingRecord.only:type_name -> seatkeeper.log.v1.Principal
+	19, // 43: seatkeeper.log.v1.BookingRecord.lines:type_name -> seatkeeper.log.v1.BookedLineRecord
+	36, // 44: seatkeeper.log.v1.BookedLineRecord.item:type_name -> seatkeeper.log.v1.Item
+	45, // [45:45] is the sub-list for method output_type
+	45, // [45:45] is the sub-list for method input_type
+	45, // [45:45] is the sub-list for extension type_name
+	45, // [45:45] is the sub-list for extension extendee
+	0,  // [0:45] is the sub-list for field type_name
 }
 
 func init() { file_seatkeeper_log_v1_snapshot_proto_init() }
@@ -3083,6 +3159,7 @@ func file_seatkeeper_log_v1_snapshot_proto_init() {
 		return
 	}
 	file_seatkeeper_log_v1_log_proto_init()
+	file_seatkeeper_log_v1_mirror_proto_init()
 	file_seatkeeper_log_v1_snapshot_proto_msgTypes[0].OneofWrappers = []any{
 		(*SnapshotRecord_Header)(nil),
 		(*SnapshotRecord_Licence)(nil),
@@ -3107,6 +3184,9 @@ func file_seatkeeper_log_v1_snapshot_proto_init() {
 		(*SnapshotRecord_Note)(nil),
 		(*SnapshotRecord_Fence)(nil),
 		(*SnapshotRecord_Price)(nil),
+		(*SnapshotRecord_Mirror)(nil),
+		(*SnapshotRecord_ExternalPool)(nil),
+		(*SnapshotRecord_ExternalHolder)(nil),
 	}
 	type x struct{}
 	out := protoimpl.TypeBuilder{

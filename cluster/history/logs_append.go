@@ -1,0 +1,150 @@
+package history
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"time"
+
+	hv1 "github.com/seatkeeper/seatkeeper/fsm/proto/seatkeeper/history/v1"
+	"github.com/seatkeeper/seatkeeper/lease"
+)
+
+// Limits of imported debug logs.
+const (
+	// MaxLogBatch limits the records of one LogBatch.
+	MaxLogBatch = 1000
+	// MaxLogLead is how far a log's clock may be ahead of the cluster's.
+	MaxLogLead = 5 * time.Minute
+	// MaxLogs limits a tenant's imports that still have records. An import that continues another is not a new one, unless
+	// the leader has changed.
+	MaxLogs = 5000
+)
+
+var (
+	// ErrCannotContinue is returned for a batch that does not continue an import of this node.
+	ErrCannotContinue = errors.New("the import cannot be continued, because the leader has changed or another program has continued it")
+	// ErrTooManyLogs is returned if a tenant has MaxLogs imports.
+	ErrTooManyLogs = fmt.Errorf("the tenant already has %d separate imports of debug logs; try again when the oldest ones have expired", MaxLogs)
+)
+
+// LogBatch is the records of a debug log for a period within one UTC day.
+type LogBatch struct {
+	// ID is the import to continue, or 0.
+	ID int64
+	Source
+	From, To lease.Calendar
+	// Events has Ended events for checkouts, and Denied and Dequeued events. A checkout that is still open has no Date.
+	Events []lease.Event
+}
+
+// AppendLog stores a batch and returns the ID of its import. Only the process that started an import can continue it, so
+// all nodes that hold a part of an import hold the same records.
+func (s *Store) AppendLog(ctx context.Context, b LogBatch) (id int64, err error) {
+	view := s.cfg.View()
+	err = s.use(func(d *database) error {
+		if d.cluster != view.Cluster {
+			return ErrUnavailable
+		}
+		if err := errors.Join(ctx.Err(), s.checkSpace(d)); err != nil {
+			return err
+		}
+		return d.update(func(u *update) error {
+			l := u.logs.find(b.ID)
+			if b.ID == 0 {
+				if len(u.logs.where(func(l *Log) bool { return l.Tenant == b.Tenant && (len(l.Held[Usage]) > 0 || l.From == l.To) })) >= MaxLogs {
+					return ErrTooManyLogs
+				}
+				l = Log{ID: u.logs.nextID(view.Position().Date), Source: b.Source, From: b.From, To: b.From}
+				d.ownLogs.Store(l.ID, true)
+			}
+			floors, _ := s.floors(&u.state)
+			if _, own := d.ownLogs.Load(l.ID); !own || l.Source != b.Source || l.To != b.From || b.From < floors[Usage] {
+				return ErrCannotContinue
+			}
+			id, l.To = l.ID, b.To
+			return u.addLogBatch(l, b, view.Ledger.AllPolicies())
+		})
+	})
+	if err == nil {
+		s.revision.Add(1)
+	}
+	return id, err
+}
+
+// nextID returns an ID that is higher than all known ones. Its random part keeps two leaders from choosing the same ID.
+func (list logs) nextID(now lease.Calendar) int64 {
+	const randomBits = 16
+	date := int64(now)
+	if len(list) > 0 {
+		date = max(date, list[len(list)-1].ID>>randomBits+1)
+	}
+	return date<<randomBits | rand.Int64N(1<<randomBits)
+}
+
+func (u *update) addLogBatch(l Log, b LogBatch, policies lease.Policies) error {
+	var convert converter
+	var record hv1.Lease
+	for _, e := range b.Events {
+		e.Tenant, e.Vendor = l.Tenant, l.Vendor
+		var err error
+		if e.Kind != lease.Ended {
+			if e.Reason == lease.NoFeature {
+				e.Vendor = "" // as in Seatkeeper's own denials
+			}
+			err = u.addDenial(convert.denial(&e, Position{e.Date, -l.ID}, 0, policies))
+		} else {
+			at, ending := Position{e.Date, -l.ID}, ended
+			if e.Date == 0 {
+				at.Date, ending = DayOf(b.From)+Day-1, midnight
+			}
+			convert.lease(&record, &e, at, ending, policies)
+			if record.Id, record.Session = uint64(e.StartDate), nil; ending == ended {
+				record.Duration = int64(e.Date - e.StartDate)
+			}
+			err = u.addLoggedLease(&record)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	if b.From == b.To {
+		return u.putLog(l)
+	}
+	l.Held[Denials] = l.Held[Denials].With(Dates(b.From, b.To))
+	return u.holdLog(l, Usage, Dates(b.From, b.To))
+}
+
+// LogState describes the imported parts of a vendor daemon's log.
+type LogState struct {
+	Imported Ranges
+	// Earliest is the earliest date that can be imported. Started is when the cluster started, or 0 if that is unknown.
+	Earliest, Started lease.Calendar
+	// Open lists the checkouts that were open at the requested date. ID is the import that can be continued from there, or 0.
+	Open []*hv1.Lease
+	ID   int64
+}
+
+// LogState returns the state of a daemon's log. The date "resume" is the end of an imported period, or 0.
+func (s *Store) LogState(ctx context.Context, source Source, resume lease.Calendar) (st LogState, err error) {
+	err = s.read(ctx, func(d *database, r *Reader) error {
+		// The summary of a day cannot be computed again once some of its records have been deleted.
+		floors, _ := s.floors(&r.state)
+		deleted := max(floors[Usage], floors[Denials], r.Deleted[Usage], r.Deleted[Denials])
+		list := r.logs.of(source)
+		st = LogState{Imported: list.periods(), Earliest: max(min(DayOf(deleted+Day-1), DayOf(r.at.Date)), floors[Usage]), Started: r.Started}
+		before := list.overlapping(resume-1, resume)
+		if len(before) == 0 {
+			return nil
+		}
+		l := before[len(before)-1]
+		if _, own := d.ownLogs.Load(l.ID); own && l.To == resume && l.Source == source {
+			st.ID = l.ID
+		}
+		day := DayOf(resume - 1)
+		w := inRange(Dates(resume-1, day+Day)).and("log_index = ? AND start < ? AND (ending != 0 OR date >= ?)", -l.ID, resume, resume)
+		return r.leases(usageColumns, w, false, func(x *hv1.Lease) error { st.Open = append(st.Open, x); return nil })
+	})
+	return st, err
+}

@@ -1,0 +1,105 @@
+package history
+
+import (
+	"cmp"
+	"errors"
+	"slices"
+
+	hv1 "github.com/seatkeeper/seatkeeper/fsm/proto/seatkeeper/history/v1"
+	"github.com/seatkeeper/seatkeeper/lease"
+)
+
+// beyond returns the parts of these logs that another list lacks and that are not before its floors. A part without a stream
+// has no records. It only says that the log covers a period of which the summaries remain.
+func (list logs) beyond(other logs, floors byStream[lease.Calendar], summaryFloor lease.Calendar) (parts []Selection) {
+	for _, l := range slices.Backward(list) {
+		own, recordsFrom := other.find(l.ID), l.To
+		for _, stream := range streams {
+			for _, have := range l.Held[stream].Within(Range{Before(max(floors[stream], 1)), Before(l.To)}) {
+				recordsFrom = min(recordsFrom, have.After.edge())
+				for _, lacking := range own.Held[stream].Lacking(have) {
+					for _, r := range lacking.byDay() {
+						parts = append(parts, Selection{Stream: stream, Range: r, Log: l.ID, Continues: own.Held[stream].contains(r.After)})
+					}
+				}
+			}
+		}
+		if old := Dates(l.From, recordsFrom); !old.empty() && recordsFrom > summaryFloor && (own.ID == 0 || own.To < recordsFrom) {
+			parts = append(parts, Selection{Range: old, Log: l.ID})
+		}
+	}
+	return parts
+}
+
+func (s *scanner) exportLog(c *chunker, sel Selection) error {
+	l := s.logs.find(sel.Log)
+	if l.ID == 0 {
+		return nil
+	}
+	ranges := l.Held[sel.Stream].Within(sel.Range)
+	if sel.Stream == hv1.Stream_STREAM_UNSPECIFIED {
+		ranges = Ranges{l.period()}.Within(sel.Range)
+	}
+	for _, r := range ranges {
+		from, to := r.Span()
+		c.Log = l.message(to)
+		var err error
+		switch day := DayOf(from); sel.Stream {
+		case Denials:
+			err = s.denials(inRange(r).and("log_index = ?", -l.ID), false, func(d *hv1.Denial) error {
+				d.Decided, d.Retry, d.Served = false, false, 0 // the receiver may have other records around it
+				c.Denials = append(c.Denials, d)
+				return c.added()
+			})
+		case Usage:
+			// The records of checkouts that outlast the range are dated after it.
+			w := inRange(Dates(from, day+Day)).and("log_index = ? AND start < ?", -l.ID, to)
+			if sel.Continues && from != day && r.After == sel.Range.After {
+				w = w.and("(start >= ? OR ending = 0)", from)
+			}
+			err = s.leases(leaseColumns, w, false, func(x *hv1.Lease) error { c.Leases = append(c.Leases, x); return c.added() })
+		}
+		if err != nil {
+			return err
+		}
+		c.Completes = r.message()
+		if err := c.flush(); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func validLog(c *Chunk) bool {
+	l := c.Log
+	foreign := func(index int64) bool { return l == nil && index < 0 || l != nil && index != -l.Id }
+	return !slices.ContainsFunc(c.Leases, func(x *hv1.Lease) bool { return foreign(x.Index) }) &&
+		!slices.ContainsFunc(c.Denials, func(x *hv1.Denial) bool { return foreign(x.Index) }) &&
+		(l == nil || l.Id > 0 && 0 < l.From && l.From <= l.To && l.To <= latestDate && len(c.Capacities)+len(c.Outages)+len(c.Pollings) == 0)
+}
+
+// addLogChunk stores the records of a log that the database lacks, except for those before the floor.
+func (u *update) addLogChunk(c *Chunk, floor lease.Calendar) error {
+	l := u.logs.find(c.Log.Id)
+	if l.ID == 0 {
+		l = Log{ID: c.Log.Id, Source: sourceOf(c.Log.Source), From: lease.Calendar(c.Log.From)}
+		l.Host = c.Log.Host
+	}
+	have, to := l.Held[c.Stream].With(Dates(0, floor)), lease.Calendar(c.Log.To)
+	// If the database has the end of the range or a later part of the day, it knows better which checkouts are open.
+	knowsLater := len(have.Within(Range{Before(to - 1), Before(DayOf(to-1) + Day)})) > 0
+	var err error
+	for _, x := range c.Leases {
+		if x.Ending != ended && !knowsLater || x.Ending == ended && !have.contains(LeaseKey(x).Position) {
+			err = cmp.Or(err, u.addLoggedLease(x))
+		}
+	}
+	if err = errors.Join(err, addLacking(have, c.Denials, u.addDenial)); err != nil || c.Completes == nil {
+		return err
+	}
+	l.To = max(l.To, to)
+	if r := rangeOf(c.Completes).within(Dates(max(floor, l.From), to)); c.Stream != hv1.Stream_STREAM_UNSPECIFIED && len(have.Lacking(r)) > 0 {
+		return u.holdLog(l, c.Stream, r)
+	}
+	return u.putLog(l)
+}

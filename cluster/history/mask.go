@@ -1,0 +1,101 @@
+package history
+
+import (
+	hv1 "github.com/seatkeeper/seatkeeper/fsm/proto/seatkeeper/history/v1"
+	"github.com/seatkeeper/seatkeeper/lease"
+)
+
+// mask decides which records of one day count, so that a checkout at a third-party server counts once. A debug log replaces
+// earlier imports of the same period, and the leases of the server's mirrored pools.
+type mask struct {
+	logs    logs // those that overlap the day
+	day     Range
+	polling pollingPeriods
+	winning map[int64]Ranges
+	hidden  map[*hv1.Pool]Ranges
+}
+
+// maskOf returns the mask of the day that contains a date.
+func (r *Reader) maskOf(date lease.Calendar) (*mask, error) {
+	day := DayOf(date)
+	if r.mask != nil && r.mask.day.After == Before(day) {
+		return r.mask, nil
+	}
+	m := &mask{logs: r.logs.overlapping(day, day+Day), day: Dates(day, min(day+Day, r.Now())), polling: pollingPeriods{},
+		winning: map[int64]Ranges{}, hidden: map[*hv1.Pool]Ranges{}}
+	records, err := r.pollingsOf(day)
+	if err != nil {
+		return nil, err
+	}
+	m.polling.add(records, day, day+Day)
+	r.mask = m
+	return m, nil
+}
+
+// logged returns the periods in which a log's records count.
+func (m *mask) logged(index int64) Ranges {
+	list, known := m.winning[index]
+	if !known {
+		list = m.logs.winning(-index).Within(m.day)
+		m.winning[index] = list
+	}
+	return list
+}
+
+// replaced returns the periods in which a log replaces the leases of a pool.
+func (m *mask) replaced(p *hv1.Pool) Ranges {
+	if p.Mirror == "" {
+		return nil
+	}
+	list, known := m.hidden[p]
+	if !known {
+		list = m.logs.of(sourceOf(p)).periods()
+		m.hidden[p] = list
+	}
+	return list
+}
+
+// unknown returns the periods in which a lease's use is unknown, because only an outdated report lists it.
+func (m *mask) unknown(p *hv1.Pool) Ranges {
+	if !p.Polled {
+		return nil
+	}
+	return m.polling.stale(p)
+}
+
+// countsLease reports whether a listing includes a lease that has ended.
+func (r *Reader) countsLease(l *hv1.Lease) (bool, error) {
+	if l.Index >= 0 && l.Pool.Mirror == "" {
+		return true, nil
+	}
+	at := LeaseKey(l).Position
+	m, err := r.maskOf(at.Date)
+	if err != nil {
+		return false, err
+	}
+	if l.Index < 0 {
+		return m.logged(l.Index).contains(at), nil
+	}
+	return !m.replaced(l.Pool).contains(at), nil
+}
+
+// countedDenials is like scanner.denials, but leaves out the records that a later import has replaced. The denials of a
+// mirrored pool always count, because those requests never reached its server.
+func (r *Reader) countedDenials(w where, newestFirst bool, visit func(*hv1.Denial) error) error {
+	var day lease.Calendar
+	var m *mask
+	return r.denials(w, newestFirst, func(d *hv1.Denial) (err error) {
+		if at := DenialKey(d).Position; d.Index < 0 {
+			if day != DayOf(at.Date) {
+				if m, err = r.maskOf(at.Date); err != nil {
+					return err
+				}
+				day = DayOf(at.Date)
+			}
+			if !m.logged(d.Index).contains(at) {
+				return nil
+			}
+		}
+		return visit(d)
+	})
+}

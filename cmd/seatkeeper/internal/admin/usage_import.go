@@ -1,0 +1,154 @@
+package admin
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/debuglog"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/files"
+	"github.com/seatkeeper/seatkeeper/rpc/client"
+	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
+)
+
+// copyTimeout limits the wait until the other nodes have fetched an import.
+const copyTimeout = 10 * time.Minute
+
+func usageImportCommand(a *cli.App) *cobra.Command {
+	var o debuglog.Options
+	var zone historyFlags
+	cmd := &cobra.Command{
+		Use:   "import FILE...",
+		Short: "Add the checkouts and denials in FlexNet debug logs to the usage history",
+		Long: `Imports the debug log of one FlexNet server. Give the log and its rotated files
+in any order. They may overlap, and may be compressed with gzip.
+
+Periods that were imported before are skipped, so you can repeat the command
+when the log has grown. Where a log covers a mirrored server, reports use the
+log instead of the mirror's polls, so no checkout counts twice.
+
+A debug log has local times and does not state its time zone. If the server is
+in another zone than this host, set --zone.`,
+		Example: `  seatkeeper usage import /var/log/flexlm/lmgrd.log*
+  seatkeeper usage import lmgrd.log --zone America/Chicago --server 27000@lic2`,
+		Annotations: cli.Traits(cli.PerTenant),
+		Args:        cobra.MinimumNArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) (err error) {
+			if o.Zone, err = zone.location(a, false); err != nil {
+				return err
+			}
+			c, err := a.Dial(0)
+			if err != nil {
+				return err
+			}
+			defer c.Close()
+			o.Client, o.Tenant = c.Client, a.Cfg.Client.Tenant
+			return importLogs(cmd.Context(), a, o, args)
+		},
+	}
+	f := cmd.Flags()
+	f.StringVar(&zone.zone, "zone", "", "time zone of the log, such as Europe/Berlin; default: this host's")
+	f.StringVar(&o.Server, "server", "", "server that wrote the log, such as 27000@lic1; needed only if several servers have the same vendor daemon")
+	f.StringVar(&o.Prefix, "prefix", "", "text to put before each feature's name, as mirror.prefix does")
+	f.BoolVar(&o.Replace, "replace", false, "replace the periods that were imported before, instead of skipping them")
+	return cmd
+}
+
+func importLogs(ctx context.Context, a *cli.App, o debuglog.Options, paths []string) error {
+	bar := newBar(a, "importing", 0)
+	o.Progress = bar.set
+	summary, err := debuglog.Import(ctx, o, paths)
+	if bar.End(); err != nil {
+		return importError(err)
+	}
+	if len(summary.Vendors) > 0 {
+		if err := awaitCopies(ctx, a, o); err != nil {
+			return err
+		}
+	}
+	if err := a.Print(summary, func(t *cli.Table) { drawImport(t, summary, o.Zone) }); err != nil {
+		return err
+	}
+	for _, x := range summary.Examples {
+		a.Warnf("%s", cli.Printable(fmt.Sprintf("%s:%d: not understood: %s", x.File, x.Line, x.Text)))
+	}
+	if len(summary.Vendors) == 0 {
+		return cli.Exitf(cli.ExitError1, "nothing was imported, because the files have no OUT, IN, DENIED or QUEUED line: if the options file has a DEBUGLOG line, import the file that it names")
+	}
+	return nil
+}
+
+func importError(err error) error {
+	if refusal, ok := errors.AsType[*client.Error](err); ok {
+		return cli.APIError(refusal)
+	}
+	if e, ok := errors.AsType[*fs.PathError](err); ok {
+		return cli.Exitf(cli.ExitError1, "%s: %s", e.Path, files.Message(e))
+	}
+	if errors.Is(err, debuglog.ErrOwnLog) {
+		return cli.Exitf(cli.ExitError1, "%v; if another server wrote it, name that server with --server", err)
+	}
+	return err
+}
+
+// awaitCopies waits until every node that is up has the imported records, so that the next report includes them.
+func awaitCopies(ctx context.Context, a *cli.App, o debuglog.Options) error {
+	const pause = 200 * time.Millisecond
+	bar := newBar(a, "", 0)
+	for deadline := time.Now().Add(copyTimeout); ; time.Sleep(pause) {
+		r, err := pb.NewDebugLogsClient(o.Client).DebugLogSync(ctx, &pb.DebugLogSyncRequest{Tenant: o.Tenant})
+		if bar.End(); err != nil {
+			return cli.APIError(err)
+		}
+		if len(r.Fetching) == 0 || time.Now().After(deadline) {
+			if behind := append(r.Fetching, r.Unreachable...); len(behind) > 0 {
+				a.Warnf("these nodes do not have the imported records yet, and will fetch them when they can: %s", cli.Printable(strings.Join(behind, ", ")))
+			}
+			return nil
+		}
+		if bar.W != nil {
+			fmt.Fprint(bar.W, "copying to the other nodes")
+		}
+	}
+}
+
+func drawImport(t *cli.Table, s *debuglog.Summary, zone *time.Location) {
+	var all debuglog.VendorSummary
+	if len(s.Vendors) > 0 {
+		t.Row("VENDOR", "SERVER", "FROM", "TO", "CHECKOUTS", "DENIALS", "WAITS")
+	}
+	for _, v := range s.Vendors {
+		t.Row(v.Vendor, cmp.Or(v.Server, "unknown"), v.From.In(zone).Format(time.DateTime), v.To.In(zone).Format(time.DateTime), v.Checkouts, v.Denials, v.Waits)
+		all.Skipped, all.TooOld, all.UnmatchedIn = all.Skipped+v.Skipped, all.TooOld+v.TooOld, all.UnmatchedIn+v.UnmatchedIn
+		all.Earlier, all.Open, all.Interrupted = all.Earlier+v.Earlier, all.Open+v.Open, all.Interrupted+v.Interrupted
+	}
+	name := zone.String()
+	if zone == time.Local {
+		name = "of this host"
+	}
+	t.Text("Read %s in the time zone %s.", cli.Plural(s.Lines, "line"), name)
+	for _, note := range []struct {
+		n    int
+		text string
+	}{
+		{all.Skipped, "Lines that were skipped because their period had been imported before"},
+		{all.TooOld, "Lines that were skipped because they are older than the history keeps records (history.record_days)"},
+		{all.Earlier, "Checkouts without an OUT line, which count from the start of the log"},
+		{all.Open, "Checkouts without an IN line, which count until the end of the log"},
+		{all.Interrupted, "Checkouts that ended because their vendor daemon stopped"},
+		{all.UnmatchedIn, "IN lines that were ignored because they match no checkout"},
+		{s.Moved, "Lines that were moved forward because the log's clock went backward (check --zone)"},
+		{s.NotUnderstood, "Lines that were not understood"},
+	} {
+		if note.n > 0 {
+			t.Text("%s: %d", note.text, note.n)
+		}
+	}
+}

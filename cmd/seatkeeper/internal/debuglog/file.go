@@ -1,0 +1,152 @@
+package debuglog
+
+import (
+	"bufio"
+	"bytes"
+	"compress/gzip"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"strings"
+	"time"
+
+	"golang.org/x/text/encoding/unicode"
+
+	"github.com/seatkeeper/seatkeeper/internal/plaintext"
+)
+
+// maxLine limits the length of a line. A longer line is not understood.
+const maxLine = 16 << 10
+
+// file is an open log file.
+type file struct {
+	*os.File
+	info os.FileInfo
+	// first is the time of the first line.
+	first time.Time
+}
+
+func openFile(path string) (*file, error) {
+	// Opening a named pipe would block, and a log is read more than once.
+	if info, err := os.Stat(path); err == nil && !info.Mode().IsRegular() {
+		return nil, fmt.Errorf("%s is not a regular file", path)
+	}
+	f, err := openShared(path)
+	if err != nil {
+		return nil, err
+	}
+	info, err := f.Stat()
+	if err != nil {
+		f.Close()
+		return nil, err
+	}
+	return &file{File: f, info: info}, nil
+}
+
+// contents returns what the file held when it was opened.
+func (f *file) contents() io.Reader { return io.NewSectionReader(f.File, 0, f.info.Size()) }
+
+var (
+	errNoLines = errors.New("it has no line of the form \"TIME (DAEMON) MESSAGE\", so it is not a FlexNet debug log")
+	errNoDate  = errors.New("it has no TIMESTAMP line or other date; append it to the file that precedes it, and import that file")
+	errFound   = errors.New("found")
+)
+
+// findStart sets the time of the first line by counting back from the first date. A file without a date is dated by its
+// modification time, if that agrees with the time of its last line.
+func (f *file) findStart(zone *time.Location) error {
+	// The lines before the first date get dates from an arbitrary day on.
+	epoch := time.Unix(0, 0).UTC()
+	relative := clock{zone: time.UTC}
+	var first, date time.Time
+	err := eachLine(f.contents(), func(text string) error {
+		l, ok := parseDated(text)
+		if !ok {
+			return nil
+		}
+		if date, l.date = l.date, (time.Time{}); first.IsZero() {
+			first, l.date = epoch.Add(l.clock), epoch
+		}
+		if relative.advance(&l); !date.IsZero() {
+			return errFound
+		}
+		return nil
+	})
+	switch {
+	case err == errFound:
+	case err != nil:
+		return err
+	case first.IsZero():
+		return errNoLines
+	default:
+		modified := f.info.ModTime()
+		_, offset := modified.In(zone).Zone()
+		local := modified.UTC().Add(time.Duration(offset) * time.Second)
+		midnight := local.Add(-relative.now.Sub(relative.now.Truncate(day)))
+		if date = midnight.Round(day); midnight.Sub(date).Abs() > jitter {
+			return errNoDate
+		}
+	}
+	f.first = (&clock{zone: zone}).resolve(date.Add(first.Sub(relative.now.Truncate(day))))
+	return nil
+}
+
+// parseDated is like parseLine, but rejects a date in the future, which would hide all lines after it.
+func parseDated(text string) (line, bool) {
+	l, ok := parseLine(text)
+	return l, ok && (l.date.IsZero() || time.Until(l.date) < 2*day)
+}
+
+// eachLine visits the lines of a log, which may be compressed with gzip. It converts them to UTF-8, and cuts off lines that
+// are too long so that they do not parse.
+func eachLine(r io.Reader, visit func(text string) error) error {
+	lines := bufio.NewReaderSize(r, maxLine)
+	if magic, _ := lines.Peek(2); string(magic) == "\x1f\x8b" {
+		unzipped, err := gzip.NewReader(lines)
+		if err != nil {
+			return err
+		}
+		lines = bufio.NewReaderSize(unzipped, maxLine)
+	}
+	start, err := lines.Peek(4)
+	if err != nil && err != io.EOF {
+		return err
+	}
+	if order, ok := plaintext.UTF16Order(start); ok {
+		lines = bufio.NewReaderSize(unicode.UTF16(order, unicode.UseBOM).NewDecoder().Reader(lines), maxLine)
+	}
+	for {
+		// A file that was truncated under a writer begins with zeros, up to the writer's position.
+		for next, _ := lines.Peek(1); string(next) == "\x00"; next, _ = lines.Peek(1) {
+			_, _ = lines.Discard(1)
+		}
+		data, err := lines.ReadSlice('\n')
+		text := decodeLine(data)
+		if err == bufio.ErrBufferFull {
+			text = "(too long) " + text
+		}
+		for err == bufio.ErrBufferFull {
+			_, err = lines.ReadSlice('\n')
+		}
+		if err != nil && err != io.EOF {
+			return err
+		}
+		if len(data) > 0 {
+			if err := visit(text); err != nil {
+				return err
+			}
+		}
+		if err != nil {
+			return nil
+		}
+	}
+}
+
+func decodeLine(data []byte) string {
+	data = bytes.TrimRight(data, "\r\n")
+	if !bytes.ContainsFunc(data, func(r rune) bool { return r < ' ' || r > '~' }) {
+		return string(data)
+	}
+	return strings.ReplaceAll(plaintext.Spaces(strings.ToValidUTF8(plaintext.Decode(data), "?")), "\t", " ")
+}

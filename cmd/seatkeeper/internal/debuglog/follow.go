@@ -1,0 +1,275 @@
+package debuglog
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"time"
+
+	"google.golang.org/grpc"
+)
+
+const (
+	// pollInterval is how often a followed file is checked for new lines.
+	pollInterval = time.Second
+	// sendInterval limits how often new records are sent, and idleInterval is how often a period without any is sent.
+	sendInterval = 15 * time.Second
+	idleInterval = time.Minute
+	// writeDelay is how long after its time a line is assumed to be in the file.
+	writeDelay = 30 * time.Second
+	// maxDelay is the age of a new line from which the time zone must be wrong.
+	maxDelay = 20 * time.Minute
+	// The pause after a failure doubles from minRetry to maxRetry, because each attempt reads the whole log.
+	minRetry, maxRetry = 2 * time.Second, time.Minute
+)
+
+// FollowConfig configures Follow. Options describes the fields that the two have in common.
+type FollowConfig struct {
+	Client         grpc.ClientConnInterface
+	Tenant         string
+	Mirror, Server string
+	Prefix         string
+	Path           string
+	Zone           *time.Location
+	Logger         *slog.Logger
+	// Problem, if set, is called with a message when the log cannot be followed, and with "" when it can be again.
+	Problem func(string)
+}
+
+// Follow imports a log file and its rotated predecessors, and then imports new lines as they are written. It retries after
+// any failure, and returns only when ctx is done. It keeps no state, because the cluster knows which periods it has.
+func Follow(ctx context.Context, cfg FollowConfig) error {
+	cfg.Logger = cmp.Or(cfg.Logger, slog.New(slog.DiscardHandler))
+	f := &follower{FollowConfig: cfg, ctx: ctx, pause: minRetry}
+	for {
+		err := f.follow()
+		if ctx.Err() != nil {
+			return ctx.Err()
+		}
+		if f.pause > minRetry { // one failure is usual when the leader changes or the mirror starts
+			f.setProblem(fmt.Sprintf("cannot follow the debug log %s: %v", cfg.Path, err))
+		}
+		if err := sleep(ctx, f.pause); err != nil {
+			return err
+		}
+		f.pause = min(2*f.pause, maxRetry)
+	}
+}
+
+func sleep(ctx context.Context, d time.Duration) error {
+	select {
+	case <-time.After(d):
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+type follower struct {
+	FollowConfig
+	ctx     context.Context
+	pause   time.Duration
+	problem string
+	// The remaining fields belong to the current attempt.
+	r        *reader
+	caughtUp bool
+	late     bool // the newest line was old when it appeared
+	// These are the reader's figures at the previous poll.
+	lines, examples int
+}
+
+func (f *follower) setProblem(text string) {
+	if text == f.problem {
+		return
+	}
+	if f.problem = text; text != "" {
+		f.Logger.Warn(text)
+	}
+	if f.Problem != nil {
+		f.Problem(text)
+	}
+}
+
+// follow follows the log until something fails.
+func (f *follower) follow() error {
+	o := &Options{Client: f.Client, Tenant: f.Tenant, Mirror: f.Mirror, Server: f.Server, Prefix: f.Prefix, Zone: cmp.Or(f.Zone, time.Local)}
+	current, err := openFile(f.Path)
+	if err != nil {
+		return err
+	}
+	defer func() { current.Close() }()
+	older := f.openRotated(o.Zone)
+	defer func() { closeAll(older) }()
+	// A file that was rotated recently may have no date yet. It then continues its predecessor.
+	if err := current.findStart(o.Zone); err != nil && (len(older) == 0 || !errors.Is(err, errNoDate) && current.info.Size() > 0) {
+		if current.info.Size() > 0 {
+			return err
+		}
+		current.first = time.Now().Add(-writeDelay).Truncate(time.Second)
+	}
+	survey := newReader(f.ctx, o, nil)
+	if err := cmp.Or(survey.readAll(older, &progress{}), survey.read(f.Path, current.contents(), current.first), survey.checkPairs()); err != nil {
+		return err
+	}
+	survey.foreign = survey.foreign || survey.summary.Lines == 0
+	f.r, f.caughtUp, f.late, f.lines, f.examples = newReader(f.ctx, o, survey), false, false, 0, 0
+	if err := f.r.readAll(older, &progress{}); err != nil {
+		return err
+	}
+	closeAll(older)
+	for {
+		if err := f.r.read(f.Path, &tail{file: current, follower: f}, current.first); err != nil {
+			return err
+		}
+		f.Logger.Info("the debug log was rotated", "file", f.Path)
+		next, err := openFile(f.Path)
+		if err != nil {
+			return err
+		}
+		current.Close()
+		current = next
+		// A file that was replaced by a copy of itself has lines that were read before.
+		if err := current.findStart(o.Zone); err != nil || !current.first.Before(f.r.clock.now) {
+			current.first = time.Time{}
+		}
+	}
+}
+
+// rotatedSuffix matches what log rotation appends to the name of a file.
+var rotatedSuffix = regexp.MustCompile(`^[._-](old|\d[\d._-]*)(\.gz)?$`)
+
+// openRotated opens the predecessors of the log. They have the lines that were written while no follower was running, and the
+// OUT lines of old checkouts.
+func (f *follower) openRotated(zone *time.Location) (files []*file) {
+	entries, _ := os.ReadDir(filepath.Dir(f.Path)) // the log itself may still be readable
+	for _, e := range entries {
+		if suffix, found := strings.CutPrefix(e.Name(), filepath.Base(f.Path)); !found || !rotatedSuffix.MatchString(suffix) {
+			continue
+		}
+		old, err := openFile(filepath.Join(filepath.Dir(f.Path), e.Name()))
+		if err == nil {
+			if err = old.findStart(zone); err == nil {
+				files = append(files, old)
+				continue
+			}
+			old.Close()
+		}
+		if !errors.Is(err, errNoLines) {
+			f.Logger.Warn("skipped a rotated debug log", "file", e.Name(), "error", err)
+		}
+	}
+	return files
+}
+
+// idle sends what is due, after all lines of the file have been read.
+func (f *follower) idle() error {
+	r, now := f.r, time.Now()
+	if r.summary.Lines > f.lines {
+		f.late = f.caughtUp && now.Sub(r.clock.now) > maxDelay
+	}
+	for _, x := range r.summary.Examples[f.examples:] {
+		f.Logger.Warn("a line of the debug log was not understood", "file", x.File, "line", x.Line, "text", x.Text)
+	}
+	f.lines, f.examples = r.summary.Lines, len(r.summary.Examples)
+	// A log that has fallen silent may no longer be the server's, so it must not hide the polled usage.
+	silentFrom := max(r.last, r.file.first) + maxSilence.Milliseconds()
+	until := min(now.Add(-writeDelay).UnixMilli(), silentFrom)
+	for _, d := range r.daemons {
+		if !d.begun {
+			continue
+		}
+		u := d.upload
+		if since := now.Sub(u.sent); since < sendInterval || since < idleInterval && len(u.checkouts)+len(u.denials) == 0 {
+			continue
+		}
+		if err := d.abandonWaits(now.UnixMilli() - grantDelay); err != nil {
+			return err
+		}
+		// A daemon that has not written to this file may have a file of its own now.
+		to := d.read()
+		if _, appears := r.file.next[d]; appears {
+			to = max(to, until)
+		} else {
+			to = max(to, min(until, d.end+maxSilence.Milliseconds()))
+		}
+		if err := u.reach(to, false); err != nil {
+			return err
+		}
+		if err := u.flush(); err != nil {
+			return err
+		}
+	}
+	switch f.caughtUp, f.pause = true, minRetry; {
+	case f.late:
+		f.setProblem(fmt.Sprintf("new lines in the debug log %s are more than %.0f minutes old: check that the server's time zone is %s", f.Path, maxDelay.Minutes(), r.Zone))
+	case until == silentFrom:
+		f.setProblem(fmt.Sprintf("the debug log %s has had no new line for more than six hours: check that the server still writes to it", f.Path))
+	default:
+		f.setProblem("")
+	}
+	return nil
+}
+
+// tail reads a file and waits for it to grow. It ends when the file has been replaced or truncated.
+type tail struct {
+	*file
+	follower *follower
+	offset   int64
+	last     []byte // the bytes before the offset
+	// replaced is true once the path names another file. This file is then read to its end once more.
+	replaced bool
+	err      error // ends all further reads
+}
+
+// lastBytes is how many bytes are compared to notice a file that was truncated and has grown again.
+const lastBytes = 128
+
+func (t *tail) Read(p []byte) (n int, err error) {
+	if t.err == nil {
+		n, t.err = t.await(p)
+	}
+	return n, t.err
+}
+
+func (t *tail) await(p []byte) (int, error) {
+	for f := t.follower; ; {
+		n, err := t.ReadAt(p, t.offset)
+		if err != nil && err != io.EOF {
+			return 0, err
+		}
+		if t.truncated() {
+			break
+		}
+		if n > 0 {
+			t.offset, t.last = t.offset+int64(n), bytes.Clone(p[max(n-lastBytes, 0):n])
+			return n, nil
+		}
+		if t.replaced {
+			break
+		}
+		if err := f.idle(); err != nil {
+			return 0, err
+		}
+		if err := sleep(f.ctx, pollInterval); err != nil {
+			return 0, err
+		}
+		// The server writes to a renamed file until it opens the new one.
+		info, err := os.Stat(f.Path)
+		t.replaced = err == nil && !os.SameFile(info, t.info) && info.Size() > 0
+	}
+	return 0, io.EOF
+}
+
+func (t *tail) truncated() bool {
+	now := make([]byte, len(t.last))
+	n, err := t.ReadAt(now, t.offset-int64(len(now)))
+	return (err == nil || err == io.EOF) && !bytes.Equal(now[:n], t.last)
+}

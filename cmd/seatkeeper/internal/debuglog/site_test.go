@@ -1,0 +1,215 @@
+package debuglog
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"fmt"
+	"net"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/test/bufconn"
+
+	"github.com/seatkeeper/seatkeeper/cluster"
+	"github.com/seatkeeper/seatkeeper/cluster/backupfile"
+	"github.com/seatkeeper/seatkeeper/cluster/history"
+	"github.com/seatkeeper/seatkeeper/cluster/history/simulated"
+	"github.com/seatkeeper/seatkeeper/fsm"
+	"github.com/seatkeeper/seatkeeper/lease"
+	"github.com/seatkeeper/seatkeeper/lease/access"
+	"github.com/seatkeeper/seatkeeper/rpc"
+	"github.com/seatkeeper/seatkeeper/rpc/client"
+	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
+)
+
+// site is a node with the real API, ledger and history, and a clock that the test moves.
+type site struct {
+	*simulated.Site
+	t       *testing.T
+	store   atomic.Pointer[history.Store]
+	dir     string
+	conn    grpc.ClientConnInterface
+	reports pb.HistoryClient
+	// records counts the checkouts and denials that have been sent.
+	records atomic.Int64
+}
+
+// node has the methods that the API needs for these tests.
+type node struct {
+	rpc.Node
+	s *site
+}
+
+func (n node) ReadStale(fn func(*lease.Book)) fsm.Status {
+	status := n.s.ReadStale(fn)
+	status.LogVersion = lease.LatestLogVersion
+	return status
+}
+
+func (n node) Read(_ context.Context, fn func(*lease.Book)) (fsm.Status, error) {
+	return n.ReadStale(fn), nil
+}
+func (node) Access() (*access.Table, lease.Calendar) { return nil, 0 }
+func (node) Leader() (fsm.Epoch, bool)               { return fsm.Epoch{Node: "n"}, true }
+func (node) Leading() bool                           { return true }
+func (node) EntryTime() time.Duration                { return 0 }
+func (node) Peers() []cluster.Peer                   { return []cluster.Peer{{ID: "n"}} }
+func (node) ID() string                              { return "n" }
+func (node) Name() string                            { return "n" }
+func (node) Mark() fsm.Mark                          { return fsm.Mark{} }
+func (n node) History() *history.Store               { return n.s.store.Load() }
+func (node) DequeuedSince(m fsm.Mark) ([]lease.Event, fsm.Mark, bool, <-chan struct{}) {
+	return nil, m, true, nil
+}
+
+type listener struct{ *bufconn.Listener }
+
+func (l listener) Accept() (net.Conn, error) {
+	conn, err := l.Listener.Accept()
+	if err != nil {
+		return nil, net.ErrClosed
+	}
+	return conn, nil
+}
+
+func must[T any](v T, err error) T {
+	if err != nil {
+		panic(err)
+	}
+	return v
+}
+
+func utc(text string) time.Time { return must(time.Parse(time.DateTime, text)) }
+
+// newSite starts a cluster at the given time.
+func newSite(t *testing.T, start time.Time, retention ...history.Retention) *site {
+	s := &site{Site: simulated.NewSite("c1", start), t: t, dir: t.TempDir()}
+	s.store.Store(s.newStore(cmp.Or(retention...)))
+	s.Apply(lease.Tick{})
+	metrics, port := prometheus.NewRegistry(), listener{bufconn.Listen(1 << 16)}
+	server := must(rpc.New(rpc.Config{Node: node{s: s}, Registerer: metrics, Gatherer: metrics}))
+	go func() { _ = server.Serve(port) }()
+	sdk := must(client.New(client.Config{Addresses: []string{"site.invalid"}, CallTimeout: time.Minute,
+		Dial:  func(ctx context.Context, _ string) (net.Conn, error) { return port.DialContext(ctx) },
+		Clock: func() client.Instant { return client.Instant(time.Now().UnixNano()) }}))
+	t.Cleanup(func() { _, _ = sdk.Close(t.Context()), server.Shutdown(t.Context()) })
+	s.conn, s.reports = counting{sdk, s}, pb.NewHistoryClient(sdk)
+	return s
+}
+
+type counting struct {
+	grpc.ClientConnInterface
+	s *site
+}
+
+func (c counting) Invoke(ctx context.Context, method string, req, reply any, opts ...grpc.CallOption) error {
+	if r, ok := req.(*pb.DebugLogAppendRequest); ok {
+		c.s.records.Add(int64(len(r.Checkouts) + len(r.Denials)))
+	}
+	return c.ClientConnInterface.Invoke(ctx, method, req, reply, opts...)
+}
+
+// newStore adds a node that has no history yet.
+func (s *site) newStore(retention history.Retention) *history.Store {
+	store := s.Open(history.Config{Dir: s.t.TempDir(), Retention: retention})
+	s.t.Cleanup(store.Close)
+	return store
+}
+
+// fetch copies what a node lacks from the serving one, as nodes do among themselves. It returns the number of records.
+func (s *site) fetch(to *history.Store) (records int) {
+	ctx, from := s.t.Context(), s.store.Load()
+	s.maintain() // so that no summary appears during the copy
+	for _, part := range must(to.Wanted(ctx, must(from.Inventory(ctx)))) {
+		in := to.NewImport()
+		s.check(from.Export(ctx, part, func(c *history.Chunk) error { records += len(c.Leases) + len(c.Denials); return in.Add(ctx, c) }))
+	}
+	if left := must(to.Wanted(ctx, must(from.Inventory(ctx)))); len(left) > 0 {
+		s.t.Errorf("the node still wants %v", left)
+	}
+	return records
+}
+
+// backUp passes the chunks of a backup of the history to add.
+func (s *site) backUp(add func(*history.Chunk) error) {
+	source, file := must(backupfile.OfHistory(s.t.Context(), s.store.Load(), 0)), &bytes.Buffer{}
+	s.check(cmp.Or(source.Write(s.t.Context(), file), source.HistoryError()))
+	s.check(must(backupfile.Open(file)).Finish(add))
+}
+
+func (s *site) maintain() { s.check(s.store.Load().Maintain(s.t.Context())) }
+
+func (s *site) check(err error) {
+	s.t.Helper()
+	if err != nil {
+		s.t.Fatal(err)
+	}
+}
+
+func (s *site) write(name, text string) string {
+	path := filepath.Join(s.dir, name)
+	s.check(os.WriteFile(path, []byte(text), 0o600))
+	return path
+}
+
+func (s *site) try(o Options, paths ...string) (*Summary, error) {
+	o.Client, o.Zone = s.conn, cmp.Or(o.Zone, time.UTC)
+	return Import(s.t.Context(), o, paths)
+}
+
+// load imports files that have the given contents.
+func (s *site) load(o Options, logs ...string) *Summary {
+	s.t.Helper()
+	var paths []string
+	for i, text := range logs {
+		paths = append(paths, s.write(fmt.Sprint("log", i), text))
+	}
+	summary, err := s.try(o, paths...)
+	s.check(err)
+	return summary
+}
+
+// sums returns the totals as "KEY checkouts seat-minutes peak true-denials/attempts".
+func (s *site) sums(req *pb.UsageSumsRequest) string {
+	var rows []string
+	for _, x := range must(s.reports.UsageSums(s.t.Context(), req)).Sums {
+		rows = append(rows, fmt.Sprintf("%s %d %.0fm %d %d/%d", cmp.Or(x.Key, x.Feature), x.Checkouts, x.ChargedSeconds/60, x.Peak, x.Denials, x.DeniedAttempts))
+	}
+	return strings.Join(rows, ", ")
+}
+
+// wantSums checks the totals both before and after the past days have been summarized.
+func (s *site) wantSums(by, want string) {
+	s.t.Helper()
+	s.want(want, s.sums(&pb.UsageSumsRequest{By: by}))
+	s.maintain()
+	s.want(want, s.sums(&pb.UsageSumsRequest{By: by}))
+}
+
+// leases lists the ended leases as "USER START-END REASON", one per page.
+func (s *site) leases() string {
+	var rows []string
+	for req := (&pb.UsageRequest{OldestFirst: true, PageSize: 1}); ; {
+		page := must(pb.NewClusterClient(s.conn).Usage(s.t.Context(), req))
+		for _, x := range page.Records {
+			rows = append(rows, fmt.Sprintf("%s %s-%s %s", x.User, x.Start[8:16], x.End[8:16], x.Reason))
+		}
+		if req.PageToken = page.NextPageToken; req.PageToken == "" {
+			return strings.Join(rows, ", ")
+		}
+	}
+}
+
+func (s *site) want(want string, got ...any) {
+	s.t.Helper()
+	if text := strings.TrimSpace(fmt.Sprintln(got...)); text != want {
+		s.t.Errorf("\n got %s\nwant %s", text, want)
+	}
+}

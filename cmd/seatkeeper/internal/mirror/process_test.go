@@ -1,0 +1,340 @@
+package mirror
+
+import (
+	"context"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/seatkeeper/seatkeeper/lease"
+	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
+)
+
+func TestSeatsOfJobsAreNotCountedTwice(t *testing.T) {
+	bubble(t, 10, func(t *testing.T, s *site) {
+		s.take("eve ws9")
+		s.start()
+		s.Apply(lease.Checkout{Session: lease.SessionRef{ID: lease.SessionID{1}}, Items: oneSeat, Principal: lease.Principal{User: `CORP\ann`, Host: "ws1.example.com"}})
+		s.book("job", "bob")
+		s.book("pod", "")
+		pass(every)
+		s.want(`CORP\ann eve`, 6) // the pod, which has yet to fetch its seat, does not hide eve
+		s.take("Ann WS1")
+		s.take("root pod-7")
+		s.take("bob cn01")
+		pass(every)
+		s.want(`CORP\ann bob eve root`, 6)
+		s.cancel("job") // its program keeps running
+		s.leave("eve")
+		pass(every)
+		s.want(`CORP\ann bob root`, 7)
+	})
+}
+
+func TestAJobOnAnotherHostIsRecognisedOnRequest(t *testing.T) {
+	for anyHost, users := range map[bool]string{false: "ann ann", true: "ann"} {
+		bubble(t, 2, func(t *testing.T, s *site) {
+			s.start(func(c *settings) { c.anyHost = anyHost })
+			s.Apply(lease.Checkout{Session: lease.SessionRef{ID: lease.SessionID{1}}, Items: oneSeat, Principal: lease.Principal{User: "ann", Host: "login"}})
+			s.take("ann cn01")
+			pass(every)
+			s.want(users, 2-len(s.leases()))
+		})
+	}
+}
+
+func TestASeatIsFreeWhenItsJobEndsEvenIfAnOlderReportStillListsIt(t *testing.T) {
+	bubble(t, 1, func(t *testing.T, s *site) {
+		var endsDuringPoll atomic.Bool
+		s.start(func(c *settings) {
+			c.read = func(ctx context.Context) ([]byte, error) {
+				text, err := s.lmstat(ctx)
+				if time.Sleep(100 * time.Millisecond); endsDuringPoll.Load() {
+					s.leave("ann")
+					s.cancel("job")
+				}
+				return text, err
+			}
+		})
+		s.book("job", "ann")
+		s.take("ann cn01")
+		pass(every)
+		s.want("ann", 0)
+		endsDuringPoll.Store(true)
+		pass(every)
+		s.want("", 1)
+	})
+}
+
+func TestABookedJobIsInUseUnderItsUserAndProject(t *testing.T) {
+	bubble(t, 4, func(t *testing.T, s *site) {
+		s.take("desk ws1")
+		s.start()
+		s.Apply(lease.MakeBooking{ID: "job", For: time.Hour, Items: []lease.Item{{Feature: "flow", Count: 3}}, Only: lease.Principal{User: "ann", Project: "wing"}})
+		for range 3 {
+			s.take("ann cn01")
+		}
+		pass(every)
+		s.want("ann ann ann desk", 0)
+		if p, l := s.pools()[0], s.leases()[1]; p.InUse != 4 || p.Reserved != 0 || l.Principal.Project != "wing" || l.Principal.Host != "cn01" {
+			t.Errorf("%d in use, %d reserved, the job's lease is for %+v", p.InUse, p.Reserved, l.Principal)
+		}
+		pass(time.Hour) // the booking expires, but the job keeps running
+		s.want("ann ann ann desk", 0)
+	})
+}
+
+func TestADirectUserWhoTakesAJobsSeatIsNamed(t *testing.T) {
+	bubble(t, 2, func(t *testing.T, s *site) {
+		s.start()
+		s.book("a", "ann")
+		s.book("b", "ann")
+		s.book("waits", "ann")
+		s.take("eve ws9")
+		pass(every)
+		s.want("eve", 0, "eve@ws9")
+		if s.cancel("a"); s.book("waits", "ann") {
+			t.Fatal("a job got the outsider's seat")
+		}
+		pass(every)
+		s.want("eve", 0)
+		s.leave("eve")
+		s.take("dan ws8")
+		pass(every)
+		s.want("dan", 0)
+		s.leave("dan")
+		if pass(every); !s.book("waits", "ann") {
+			t.Fatal("the job still waits")
+		}
+	})
+}
+
+func TestThePoolFollowsTheServersTotal(t *testing.T) {
+	for _, licensed := range []bool{true, false} {
+		bubble(t, 5, func(t *testing.T, s *site) {
+			s.take("eve ws9")
+			s.start(func(c *settings) {
+				if licensed {
+					s.License("flow", 8)
+					describedByLicense("flow")(c)
+				}
+			})
+			for _, total := range []int{8, 2, 5} {
+				s.setTotal(total)
+				pass(every)
+				s.want("eve", total-1)
+			}
+		})
+	}
+}
+
+func TestASilentServerClosesThePoolAndJobsStay(t *testing.T) {
+	bubble(t, 5, func(t *testing.T, s *site) {
+		s.take("eve ws9")
+		s.start()
+		s.book("runs", "ann")
+		s.setTotal(0)
+		pass(stale - every)
+		s.want("eve", 3)
+		pass(every)
+		s.want("eve", 0, "no new seats are granted, because the mirror has no current report: connection refused")
+		pass(10 * time.Minute)
+		if !s.book("runs", "ann") || s.book("new", "ann") {
+			t.Error("want the running job booked, and the new one waiting")
+		}
+		if age := s.gauge("seatkeeper_mirror_report_age_seconds"); age != 781 || s.gauge("seatkeeper_alarms") != 1 {
+			t.Errorf("age %v, want 781 s and an alarm", age)
+		}
+		s.setTotal(5)
+		pass(every)
+		s.want("eve", 2)
+	})
+}
+
+func TestAFeatureThatIsNoLongerListedIsClosed(t *testing.T) {
+	bubble(t, 5, func(t *testing.T, s *site) {
+		s.take("eve ws9")
+		s.start()()
+		s.start(reading("total other 1"))
+		pass(stale + every)
+		s.want("eve", 1, "does not list: flow")
+		pass(forgetAfter)
+		s.want("", 1)
+	})
+}
+
+func TestAStandbyContinuesWithTheSameLeases(t *testing.T) {
+	bubble(t, 5, func(t *testing.T, s *site) {
+		s.take("eve ws9")
+		s.take("dan ws8")
+		kill := s.start()
+		s.start()
+		eve := s.leases()[0].Ref
+		pass(5 * time.Minute)
+		kill()
+		s.leave("dan")
+		s.take("bob ws7")
+		pass(20 * time.Second)
+		s.want("dan eve", 3) // it has stood by
+		pass(20 * time.Second)
+		s.want("bob eve", 3)
+		if pass(5 * time.Minute); s.leases()[0].Ref != eve {
+			t.Error("eve has another lease")
+		}
+	})
+}
+
+func TestAMirrorThatGetsReportsTakesOverFromOneThatDoesNot(t *testing.T) {
+	bubble(t, 5, func(t *testing.T, s *site) {
+		s.take("eve ws9")
+		s.start(func(c *settings) {
+			c.read = func(ctx context.Context) ([]byte, error) { <-ctx.Done(); return nil, ctx.Err() }
+		})
+		s.start()
+		pass(stale)
+		s.want("eve", 4)
+	})
+}
+
+func TestADeadMirrorClosesThePoolAndKeepsTheLastReport(t *testing.T) {
+	bubble(t, 5, func(t *testing.T, s *site) {
+		s.take("eve ws9")
+		s.start()()
+		pass(time.Hour)
+		s.want("eve", 0, "mirror old: has not run for 1h0m0s, so no new seats are granted")
+		s.expect(lease.NoSeats, "ann", "flow", 1)
+		if p := s.pools()[0]; p.InUse != 1 || !p.External.Stale {
+			t.Errorf("%d in use, %+v", p.InUse, p.External)
+		}
+		s.start()
+		s.want("eve", 4)
+	})
+}
+
+func TestRemoveLeavesNothing(t *testing.T) {
+	bubble(t, 5, func(t *testing.T, s *site) {
+		s.take("eve ws9")
+		kill := s.start()
+		remove := func() error {
+			_, err := pb.NewMirrorsClient(s.admin).MirrorRemove(t.Context(), &pb.MirrorRemoveRequest{Name: "old"})
+			return err
+		}
+		if err := remove(); err == nil || !strings.Contains(err.Error(), "stop all its processes") {
+			t.Fatal(err)
+		}
+		kill()
+		pass(2 * time.Minute)
+		if err := remove(); err != nil {
+			t.Fatal(err)
+		}
+		s.License("flow", 3)
+		s.want("", 3)
+	})
+}
+
+func TestAFeatureThatIsLicensedHereNeedsAPrefix(t *testing.T) {
+	bubble(t, 5, func(t *testing.T, s *site) {
+		s.take("eve ws9")
+		kill := s.start()
+		s.License("flow", 10)
+		pass(every)
+		s.want("eve", 10, "set mirror.prefix")
+		kill()
+		s.start(func(c *settings) { c.prefix = "old." })
+		pass(time.Minute)
+		s.want("eve", 14)
+	})
+}
+
+func TestAListWithoutATotalRaisesAnAlarm(t *testing.T) {
+	bubble(t, 5, func(t *testing.T, s *site) {
+		s.start(reading("ann ws1 flow 1"))
+		s.want("", 0, "the report has no total for them: flow")
+	})
+}
+
+func TestAListTakesItsTotalFromAnInstalledLicense(t *testing.T) {
+	bubble(t, 5, func(t *testing.T, s *site) {
+		s.License("flow", 10)
+		list := "# nothing is in use"
+		s.start(readingFrom(&list), describedByLicense("flow"), func(c *settings) { c.headroomPercent = 20 })
+		s.want("", 8)
+		list = "ann ws1 flow 3"
+		pass(every)
+		s.want("ann", 5)
+	})
+}
+
+func TestAnInstalledLicenseGrantsNothingBeforeTheFirstReport(t *testing.T) {
+	bubble(t, 0, func(t *testing.T, s *site) {
+		s.License("flow", 10)
+		s.start(describedByLicense("flow"))
+		s.want("", 0, "connection refused")
+		s.setTotal(4)
+		pass(every)
+		s.want("", 4)
+	})
+}
+
+func TestAMirrorLeavesThePolicyAlone(t *testing.T) {
+	bubble(t, 5, func(t *testing.T, s *site) {
+		s.start(func(c *settings) { c.headroomPercent = 20 })
+		s.policy(lease.Policy{Rules: []lease.Rule{{Kind: lease.RuleExclude, Feature: "flow", Who: lease.Subject{Type: lease.SubjectUser, Name: "eve"}}}})
+		s.take("eve ws9")
+		pass(every)
+		s.want("eve", 3)
+		s.Read(func(b *lease.Book) {
+			if p := b.Policy(""); p.Version != 1 || len(p.Rules) != 1 || len(p.Groups) != 0 {
+				t.Errorf("policy %+v", p)
+			}
+		})
+	})
+}
+
+func TestTheMirrorsProjectIsNoPrivilege(t *testing.T) {
+	bubble(t, 5, func(t *testing.T, s *site) {
+		s.start(func(c *settings) { c.headroomSeats = 2 })
+		who := lease.Principal{User: "u9", Project: "mirror:old"}
+		for name, refusal := range map[string]*lease.Refusal{
+			"checkout":                 s.checkout(who, "flow", "", 1),
+			"as the mirror's instance": s.Apply(lease.Checkout{Session: lease.SessionRef{ID: lease.SessionID{2}}, Principal: who, InstanceID: who.Project, Items: oneSeat}).Refusal,
+			"booking":                  s.Apply(lease.MakeBooking{ID: "job", For: time.Hour, Items: oneSeat, Only: who}).Refusal,
+			"waiting booking":          s.Apply(lease.HoldBooking{Wait: time.Minute, MakeBooking: lease.MakeBooking{ID: "next", For: time.Hour, Items: oneSeat, Only: who}}).Refusal,
+		} {
+			if refusal == nil || refusal.Reason != lease.Forbidden {
+				t.Errorf("%s: %v", name, refusal)
+			}
+		}
+		s.want("", 3)
+	})
+}
+
+func TestHeadroomProtectsSmallPoolsAndLeavesJobsASeat(t *testing.T) {
+	for total, free := range map[int]int{1: 1, 2: 1, 5: 4, 24: 23, 50: 48} {
+		bubble(t, total, func(t *testing.T, s *site) {
+			s.start(func(c *settings) { c.headroomPercent = 4 })
+			s.want("", free)
+		})
+	}
+}
+
+func TestAJobThatDirectUsersKeepOutDoesNotBlockTheQueue(t *testing.T) {
+	bubble(t, 4, func(t *testing.T, s *site) {
+		s.take("eve ws9")
+		s.start()
+		large := lease.HoldBooking{Wait: lease.MaxBookingWait, MakeBooking: lease.MakeBooking{ID: "large", For: time.Hour, Items: []lease.Item{{Feature: "flow", Count: 4}}}}
+		if s.Apply(large).Refusal == nil || !s.book("small", "ann") {
+			t.Fatal("want the large job waiting and the small one booked")
+		}
+		s.take("ann cn01")
+		s.leave("eve")
+		pass(every)
+		if s.book("later", "bob") {
+			t.Error("a later job overtook the large one, which only waits for another job")
+		}
+		if s.cancel("small"); s.Apply(large).Refusal != nil {
+			t.Error("the large job still waits")
+		}
+	})
+}

@@ -1,0 +1,328 @@
+package lease
+
+import (
+	"cmp"
+	"crypto/sha256"
+	"fmt"
+	"maps"
+	"net/netip"
+	"slices"
+	"strings"
+)
+
+// Every seat of a listed checkout is counted by one lease. If the checkout belongs to a job that has a lease here, that
+// lease counts it. Otherwise the ledger creates a lease, which uses the job's booking if there is one.
+
+// The leases that the ledger creates for listed checkouts. They last until a report no longer lists the checkout.
+const (
+	// PinExternal marks the lease of a checkout that was made directly on the third-party server. Nobody knows when it
+	// will end, so waiting requests do not keep other seats idle for it.
+	PinExternal PinKind = 70
+	// PinExternalJob marks the lease of a booked job. It also ends when the booking is cancelled.
+	PinExternalJob PinKind = 71
+)
+
+func (p *Pin) external() bool { return p != nil && (p.Kind == PinExternal || p.Kind == PinExternalJob) }
+
+func (t *tables) isExternal(lease uint32) bool { return t.pinAt(lease).external() }
+
+// addCheckouts stores the new checkouts of an update and returns their slots.
+func (b *Book) addCheckouts(k mirrorKey, changes []ExternalChange) (slots []uint32) {
+	for i := range changes {
+		pool := b.external.pools[k][changes[i].ExternalKey]
+		for _, c := range changes[i].Begun {
+			if b.external.holders[pool][c.ID] == 0 {
+				slots = append(slots, b.external.holderSlots.Take())
+				b.setHolder(slots[len(slots)-1], &ExternalHolderRecord{Pool: pool, ExternalCheckout: c})
+			}
+		}
+	}
+	return slots
+}
+
+func (b *Book) holdersIn(pool uint32) []uint32 {
+	return slices.Sorted(maps.Values(b.external.holders[pool]))
+}
+
+// endCheckouts removes the checkouts that a change ends.
+func (b *Book) endCheckouts(pool uint32, c *ExternalChange) {
+	end := func(slot uint32) {
+		b.endLeasesOf(slot)
+		b.setHolder(slot, nil)
+	}
+	for _, id := range c.Ended {
+		if slot := b.external.holders[pool][id]; slot != 0 {
+			end(slot)
+		}
+	}
+	if c.Presence == PoolRemoved {
+		for _, slot := range b.holdersIn(pool) {
+			end(slot)
+		}
+	}
+}
+
+// loosenCheckouts detaches the checkouts of an external pool from their leases, so that the next report counts them again.
+func (b *Book) loosenCheckouts(pool uint32) {
+	for _, slot := range b.holdersIn(pool) {
+		b.endLeasesOf(slot)
+		b.setHolder(slot, &ExternalHolderRecord{Pool: pool, ExternalCheckout: b.holderAt(slot).ExternalCheckout})
+	}
+}
+
+// endLeasesOf ends the leases that were created for a checkout.
+func (b *Book) endLeasesOf(holder uint32) {
+	for _, part := range b.holderAt(holder).Parts {
+		if b.isExternal(part.Lease) {
+			b.endExternalLease(part.Lease)
+		}
+	}
+}
+
+func (b *Book) endExternalLease(slot uint32) {
+	session := b.leases.At(slot).Session
+	b.release(slot, ReleasedNormal)
+	b.forgetSession(session)
+}
+
+// endJobLeases ends the leases that were created for a booked job, so that the next job need not wait for a report.
+func (b *Book) endJobLeases(booking uint64) {
+	for _, slot := range slices.Sorted(maps.Keys(b.external.jobLeases[booking])) {
+		b.endExternalLease(slot)
+	}
+}
+
+// detachHolders runs before a lease ends. The job has most likely released its seats on the third-party server too, so
+// they count as free until a later report says otherwise.
+func (b *Book) detachHolders(lease uint32) {
+	for _, slot := range slices.Clone(b.external.holdersOf[lease]) {
+		h := *b.holderAt(slot)
+		h.Parts = slices.DeleteFunc(slices.Clone(h.Parts), func(part HolderPart) bool { return part.Lease == lease })
+		h.Loosened = b.Now()
+		b.setHolder(slot, &h)
+	}
+}
+
+// countCheckouts finds or creates the leases for new checkouts. After a complete report, it does the same for checkouts
+// that have outlived their job's lease. New checkouts come first, because they are more likely to belong to a new job.
+func (b *Book) countCheckouts(index uint64, m *MirrorRecord, holders []uint32, complete bool) {
+	if complete {
+		isNew := map[uint32]bool{}
+		for _, slot := range holders {
+			isNew[slot] = true
+		}
+		for _, slot := range slices.Sorted(maps.Keys(b.external.loose[m.key()])) {
+			if h := b.holderAt(slot); !isNew[slot] && h.Loosened <= max(0, m.Reported.At) && b.externalPoolAt(h.Pool).Listed {
+				holders = append(holders, slot)
+			}
+		}
+	}
+	holders = slices.DeleteFunc(holders, func(slot uint32) bool { return b.groupOfRecord(b.holderAt(slot).Pool) == nil })
+	jobs := b.findJobs(m, holders)
+	// A job that names its user and host is matched before one that leaves them open.
+	for _, form := range [...]struct{ user, host bool }{{true, true}, {true, false}, {false, true}, {false, false}} {
+		for _, slot := range holders {
+			if h := b.holderAt(slot); len(jobs.open) > 0 && h.Host != "" && h.loose() > 0 {
+				for _, who := range h.readings() {
+					name := jobNameOf(who, m.AnyHost)
+					if !form.user {
+						name.user = ""
+					}
+					if !form.host {
+						name.host = ""
+					}
+					b.matchJobs(index, m, slot, who, name, jobs)
+				}
+			}
+		}
+	}
+	for _, slot := range holders {
+		if h := b.holderAt(slot); h.loose() > 0 {
+			who := h.readings()[0]
+			who.Project = MirrorProjectPrefix + m.Name
+			b.addExternalLease(index, m, slot, who, plan{pool: b.poolForCheckout(h), item: Item{Count: h.loose()}})
+		}
+	}
+}
+
+// maxNameWords limits how many words of a report's line are tried as the user's name.
+const maxNameWords = 6
+
+// readings returns the ways to read a checkout's user, host and display, most likely first. A report separates them
+// with spaces, but the user and the display can contain spaces too.
+func (c *ExternalCheckout) readings() []Principal {
+	list := []Principal{{User: c.User, Host: c.Host, Display: c.Display}}
+	words := strings.Fields(c.User + " " + c.Host + " " + c.Display)
+	for n := 1; len(words) > 3 && n < min(len(words), maxNameWords+1); n++ {
+		who := Principal{User: strings.Join(words[:n], " "), Host: words[n], Display: strings.Join(words[n+1:], " ")}
+		if who != list[0] && max(len(who.User), len(who.Display)) <= MaxNameLen {
+			list = append(list, who)
+		}
+	}
+	return list
+}
+
+// jobName is a user and a host without their case and domain, so that the names of both servers can be compared.
+type jobName struct{ user, host string }
+
+func jobNameOf(who Principal, anyHost bool) jobName {
+	host := who.Host
+	if anyHost {
+		host = ""
+	} else if _, err := netip.ParseAddr(host); err != nil {
+		host, _, _ = strings.Cut(host, ".")
+	}
+	return jobName{strings.ToLower(who.User[strings.LastIndex(who.User, `\`)+1:]), strings.ToLower(host)}
+}
+
+// job is a lease or a line of a booking whose seats no report has listed yet.
+type job struct {
+	lease  uint32
+	booked BookedLease
+	pool   uint32
+	left   int
+}
+
+type jobKey struct {
+	jobName
+	group *mirrorGroup
+}
+
+// jobIndex holds the jobs that new checkouts may belong to, oldest booking first.
+type jobIndex struct {
+	open   map[jobKey][]*job
+	groups map[string][]*mirrorGroup // by feature
+}
+
+// findJobs collects the jobs of the features that the given checkouts are for.
+func (b *Book) findJobs(m *MirrorRecord, holders []uint32) jobIndex {
+	jobs := jobIndex{map[jobKey][]*job{}, map[string][]*mirrorGroup{}}
+	add := func(who Principal, x *job) {
+		k := jobKey{jobNameOf(who, m.AnyHost), b.state[x.pool].mirrored}
+		jobs.open[k] = append(jobs.open[k], x)
+	}
+	booked := map[uint32]bool{}
+	for _, slot := range holders {
+		k := b.externalPoolAt(b.holderAt(slot).Pool).feature()
+		if jobs.groups[k.feature] != nil {
+			continue
+		}
+		for _, pool := range b.poolsByFeature[k] {
+			g := b.state[pool].mirrored
+			if g == nil {
+				continue
+			}
+			if g.pools[0] == pool {
+				jobs.groups[k.feature] = append(jobs.groups[k.feature], g)
+			}
+			if b.booked(pool) > 0 {
+				booked[pool] = true
+			}
+			for _, lease := range slices.Sorted(b.dueLeases.SlotsOf(pool)) {
+				if l := b.leases.At(lease); int(l.Count) > b.external.confirmed[lease] {
+					add(b.principalOf(l.Session), &job{lease: lease, pool: pool, left: int(l.Count) - b.external.confirmed[lease]})
+				}
+			}
+		}
+	}
+	if len(booked) == 0 {
+		return jobs
+	}
+	for _, slot := range b.bookingsOf(m.Tenant) {
+		r := b.bookingAt(slot)
+		for n, line := range r.Lines {
+			if booked[line.Pool] && line.Used < line.Item.Count {
+				add(r.Only, &job{booked: BookedLease{Booking: slot, Number: r.Number, Line: uint32(n)}, pool: line.Pool, left: line.Item.Count - line.Used})
+			}
+		}
+	}
+	return jobs
+}
+
+// matchJobs attributes a checkout to the jobs with a given name. It prefers jobs that got their seats from the same
+// pool, but a job can end up on any server or version of its feature.
+func (b *Book) matchJobs(index uint64, m *MirrorRecord, holder uint32, who Principal, name jobName, jobs jobIndex) {
+	pool := b.holderAt(holder).Pool
+	for _, g := range slices.Concat([]*mirrorGroup{b.groupOfRecord(pool)}, jobs.groups[b.externalPoolAt(pool).Feature]) {
+		for k := (jobKey{name, g}); len(jobs.open[k]) > 0 && b.holderAt(holder).loose() > 0; {
+			x := jobs.open[k][0]
+			seats := min(x.left, b.holderAt(holder).loose())
+			if x.left -= seats; x.left == 0 {
+				if jobs.open[k] = jobs.open[k][1:]; len(jobs.open[k]) == 0 {
+					delete(jobs.open, k)
+				}
+			}
+			if x.lease != 0 {
+				b.attachHolder(holder, x.lease, seats)
+				continue
+			}
+			only, booked := b.bookingAt(x.booked.Booking).Only, x.booked
+			booked.Seats = uint32(seats)
+			user := Principal{User: cmp.Or(only.User, who.User), Host: who.Host, Display: who.Display, Project: only.Project}
+			b.addExternalLease(index, m, holder, user, plan{pool: x.pool, item: Item{Count: seats}, booked: booked})
+		}
+	}
+}
+
+func (b *Book) attachHolder(holder, lease uint32, seats int) {
+	h := *b.holderAt(holder)
+	if at := slices.IndexFunc(h.Parts, func(part HolderPart) bool { return part.Lease == lease }); at >= 0 {
+		h.Parts = slices.Clone(h.Parts)
+		h.Parts[at].Seats += seats
+	} else {
+		h.Parts = append(slices.Clip(h.Parts), HolderPart{lease, seats})
+	}
+	b.setHolder(holder, &h)
+}
+
+// addExternalLease creates a lease for seats of a listed checkout. The third-party server has already granted them, so
+// they are not subject to admit, but they count toward the pool, its caps and its reservations like any other lease.
+func (b *Book) addExternalLease(index uint64, m *MirrorRecord, holder uint32, who Principal, p plan) {
+	var id SessionID
+	for n := 0; id.IsZero() || b.findSession(id) != 0; n++ {
+		sum := sha256.Sum256(fmt.Appendf(nil, "external checkout %d %d", b.Grants, n))
+		copy(id[:], sum[:])
+	}
+	session := b.addSession(SessionRecord{ID: id, Tenant: m.Tenant, Principal: who, InstanceID: MirrorProjectPrefix + m.Name, Incarnation: 1, Ephemeral: true, Closed: true})
+	p.item.Feature, p.item.Version, p.alone = b.pools.At(p.pool).Feature, b.holderAt(holder).Version, true
+	lease, pin := b.grant(index, session, b.match(m.Tenant, who), &p, 0), Pin{Kind: PinExternal, End: Never}
+	if p.booked.Seats > 0 {
+		pin.Kind = PinExternalJob
+	}
+	b.pin(lease, pin)
+	b.attachHolder(holder, lease, p.item.Count)
+}
+
+// poolForCheckout chooses the pool that counts a checkout. Among the pools of an installed license, it prefers the
+// version that the report names, and then the lowest one that covers the requested version and has room.
+func (b *Book) poolForCheckout(h *ExternalHolderRecord) uint32 {
+	version := cmp.Or(h.PoolVersion, b.externalPoolAt(h.Pool).Version)
+	rank := func(i uint32) int {
+		switch p := b.pools.At(i); {
+		case !b.state[i].valid:
+			return 4
+		case version != "" && CompareVersions(p.Version, version) == 0:
+			return 0
+		case !p.covers(h.Version):
+			return 3
+		case b.freeSeats(i) < h.loose():
+			return 2
+		}
+		return 1
+	}
+	return slices.MinFunc(b.groupOfRecord(h.Pool).pools, func(x, y uint32) int { return cmp.Compare(rank(x), rank(y)) })
+}
+
+// refuseExternalKill explains that only the third-party server can take back the seats of a listed checkout.
+func (b *Book) refuseExternalKill(lease uint32) *Refusal {
+	p := b.externalPoolAt(b.holderAt(b.external.holdersOf[lease][0]).Pool)
+	return refuse(Invalid, "no lease was killed, because lease %d is a checkout on %s; remove it there with that server's own lmremove or rlmremove",
+		b.leases.At(lease).id(lease), serverText(p.source()))
+}
+
+func serverText(s ExternalSource) string {
+	if s.Server == "" {
+		return "the third-party server of mirror " + s.Mirror
+	}
+	return "the third-party server " + s.Server
+}

@@ -1,0 +1,204 @@
+package lease
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"reflect"
+	"slices"
+
+	"github.com/seatkeeper/seatkeeper/lease/internal/table"
+)
+
+// externalIndex holds the data that is derived from the records of mirrors.
+type externalIndex struct {
+	poolSlots, holderSlots table.Numbers
+	pools                  map[mirrorKey]map[ExternalKey]uint32
+	ofFeature              map[featureKey][]uint32      // the external pools of each feature, in slot order
+	holders                map[uint32]map[uint64]uint32 // the checkouts of each external pool, by ID
+	use                    map[string]externalUse       // by tenant
+	// holdersOf lists the checkouts that each lease counts, and confirmed is the sum of their seats.
+	holdersOf map[uint32][]uint32
+	confirmed map[uint32]int
+	loose     map[mirrorKey]map[uint32]bool // the checkouts with seats that no lease counts
+	jobLeases map[uint64]map[uint32]bool    // by booking number: the leases that were created for the job's checkouts
+	// nextStale is the earliest moment at which a report can become stale.
+	nextStale Moment
+}
+
+// externalUse is what counts toward the limits of a tenant.
+type externalUse struct{ pools, checkouts, seats int }
+
+func (x *externalIndex) count(tenant string, more externalUse) {
+	u := x.use[tenant]
+	if x.use[tenant] = (externalUse{u.pools + more.pools, u.checkouts + more.checkouts, u.seats + more.seats}); x.use[tenant] == (externalUse{}) {
+		delete(x.use, tenant)
+	}
+}
+
+// putIn and dropFrom edit a map of maps, which never contains an empty map.
+func putIn[K, L comparable, V any](m map[K]map[L]V, k K, l L, v V) {
+	if m[k] == nil {
+		m[k] = map[L]V{}
+	}
+	m[k][l] = v
+}
+
+func dropFrom[K, L comparable, V any](m map[K]map[L]V, k K, l L) {
+	if delete(m[k], l); len(m[k]) == 0 {
+		delete(m, k)
+	}
+}
+
+// setMember adds a slot to a sorted list in a map, or removes it.
+func setMember[K comparable](m map[K][]uint32, k K, slot uint32, member bool) {
+	at, _ := slices.BinarySearch(m[k], slot)
+	if member {
+		m[k] = slices.Insert(m[k], at, slot)
+	} else if m[k] = slices.Delete(m[k], at, at+1); len(m[k]) == 0 {
+		delete(m, k)
+	}
+}
+
+func (b *Book) reindexExternal() {
+	b.indexExternalPools()
+	for slot, h := range (&Frozen{b.tables}).ExternalHolders {
+		b.external.holderSlots.MarkTaken(slot)
+		b.indexHolder(slot, h, 1)
+	}
+}
+
+// indexExternalPools starts a new index that has the external pools, but not their checkouts.
+func (b *Book) indexExternalPools() {
+	b.external = externalIndex{
+		pools: map[mirrorKey]map[ExternalKey]uint32{}, ofFeature: map[featureKey][]uint32{}, holders: map[uint32]map[uint64]uint32{},
+		use: map[string]externalUse{}, holdersOf: map[uint32][]uint32{}, confirmed: map[uint32]int{},
+		loose: map[mirrorKey]map[uint32]bool{}, jobLeases: map[uint64]map[uint32]bool{},
+	}
+	for slot, p := range (&Frozen{b.tables}).ExternalPools {
+		b.external.poolSlots.MarkTaken(slot)
+		b.indexExternalPool(slot, p, 1)
+	}
+}
+
+// indexExternalPool adds a pool to the index (sign 1), or removes it (sign -1).
+func (b *Book) indexExternalPool(slot uint32, p *ExternalPoolRecord, sign int) {
+	x := &b.external
+	x.count(p.Tenant, externalUse{pools: sign})
+	if setMember(x.ofFeature, p.feature(), slot, sign > 0); sign > 0 {
+		putIn(x.pools, p.mirror(), p.ExternalKey, slot)
+	} else {
+		dropFrom(x.pools, p.mirror(), p.ExternalKey)
+	}
+}
+
+// indexHolder adds a checkout to the index (sign 1), or removes it (sign -1).
+func (b *Book) indexHolder(slot uint32, h *ExternalHolderRecord, sign int) {
+	x, p := &b.external, b.externalPoolAt(h.Pool)
+	x.count(p.Tenant, externalUse{checkouts: sign, seats: sign * h.Count})
+	if sign < 0 {
+		dropFrom(x.holders, h.Pool, h.ID)
+		dropFrom(x.loose, p.mirror(), slot)
+	} else if putIn(x.holders, h.Pool, h.ID, slot); h.loose() > 0 {
+		putIn(x.loose, p.mirror(), slot, true)
+	}
+	for _, part := range h.Parts {
+		setMember(x.holdersOf, part.Lease, slot, sign > 0)
+		if x.confirmed[part.Lease] += sign * part.Seats; x.confirmed[part.Lease] == 0 {
+			delete(x.confirmed, part.Lease)
+		}
+		switch pin, job := b.pinAt(part.Lease), b.bookedLease(part.Lease).Number; {
+		case pin == nil || pin.Kind != PinExternalJob:
+		case sign > 0:
+			putIn(x.jobLeases, job, part.Lease, true)
+		default:
+			dropFrom(x.jobLeases, job, part.Lease)
+		}
+	}
+}
+
+// setHolder replaces a listed checkout, or removes it if the record is nil.
+func (b *Book) setHolder(slot uint32, h *ExternalHolderRecord) {
+	if old := b.holderAt(slot); old != nil {
+		b.postHolder(old, -1)
+		b.indexHolder(slot, old, -1)
+	}
+	if *b.externalHolders.Edit(b.gen, slot) = h; h == nil {
+		b.external.holderSlots.Put(slot)
+		return
+	}
+	b.indexHolder(slot, h, 1)
+	b.postHolder(h, 1)
+}
+
+// poolsOfMirror returns the slots of a mirror's external pools in ascending order.
+func (b *Book) poolsOfMirror(k mirrorKey) []uint32 {
+	return slices.Sorted(maps.Values(b.external.pools[k]))
+}
+
+// Mirror adds a mirror. Mirrors must be added in sorted order.
+func (l *Loader) Mirror(m MirrorRecord) {
+	if last := len(l.b.mirrors) - 1; last >= 0 && compareMirrors(l.b.mirrors[last], m.key()) >= 0 {
+		l.fail("mirror %q is out of order", m.Name)
+	}
+	l.b.mirrors = append(l.b.mirrors, &m)
+}
+
+// ExternalPool adds an external pool at the given slot.
+func (l *Loader) ExternalPool(slot uint32, r ExternalPoolRecord) {
+	l.fresh("external pool", slot, r.Feature != "", l.b.externalPoolAt(slot) == nil)
+	*l.b.externalPools.Edit(l.b.gen, slot) = &r
+}
+
+// ExternalHolder adds a listed checkout at the given slot.
+func (l *Loader) ExternalHolder(slot uint32, r ExternalHolderRecord) {
+	l.fresh("external checkout", slot, r.Count > 0, l.b.holderAt(slot) == nil)
+	*l.b.externalHolders.Edit(l.b.gen, slot) = &r
+}
+
+func (l *Loader) checkExternal() {
+	b := l.b
+	for slot, p := range (&Frozen{b.tables}).ExternalPools {
+		if b.findMirror(p.mirror()) == nil || p.ExternalKey.check() != nil || p.ExternalFacts.check() != nil {
+			l.fail("external pool %d is not valid", slot)
+		}
+	}
+	for slot, h := range (&Frozen{b.tables}).ExternalHolders {
+		broken := func(part HolderPart) bool {
+			x := b.leases.At(part.Lease)
+			return x == nil || x.free() || part.Seats < 1
+		}
+		if b.externalPoolAt(h.Pool) == nil || h.check() != nil || h.loose() < 0 || slices.ContainsFunc(h.Parts, broken) {
+			l.fail("external checkout %d is not valid", slot)
+		}
+	}
+}
+
+// checkExternal rebuilds the index and the counters of mirrored seats, and compares them with the maintained ones.
+func (b *Book) checkExternal() (err error) {
+	b.eachLease(func(slot uint32, l *leaseRow) bool {
+		if n := b.external.confirmed[slot]; n > int(l.Count) || b.isExternal(slot) && n != int(l.Count) {
+			err = fmt.Errorf("lease %d has %d seats, but counts %d seats of external checkouts", l.id(slot), l.Count, n)
+		}
+		return err == nil
+	})
+	if err != nil || len(b.mirrors) == 0 && len(b.external.use) == 0 {
+		return err
+	}
+	fresh := *b
+	fresh.state = slices.Clone(b.state)
+	fresh.reindexExternal()
+	fresh.external.poolSlots, fresh.external.holderSlots, fresh.external.nextStale = b.external.poolSlots, b.external.holderSlots, b.external.nextStale
+	if !reflect.DeepEqual(fresh.external, b.external) {
+		return errors.New("the index of external pools and checkouts does not match their records")
+	}
+	for tenant := range b.catalogs {
+		fresh.groupMirrored(tenant)
+	}
+	for i := range b.state {
+		if have, want := b.state[i].mirrored, fresh.state[i].mirrored; !reflect.DeepEqual(have, want) {
+			return fmt.Errorf("pool %d: the counters of mirrored seats are %+v, expected %+v", i, have, want)
+		}
+	}
+	return nil
+}

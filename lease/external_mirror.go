@@ -1,0 +1,341 @@
+package lease
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+)
+
+// MirrorTakeover is how long the active process of a mirror may be silent before another process can take over.
+const MirrorTakeover = 30 * time.Second
+
+// ClaimMirror makes a process the active one of a mirror, and creates the mirror if necessary. The claim is refused
+// while another process is active, unless that process gets no reports and this one does.
+type ClaimMirror struct {
+	Tenant, Name, Process string
+	StaleAfter            time.Duration
+	AnyHost               bool
+	// HasReport is true if the process has just received a report.
+	HasReport bool
+	By        string
+}
+
+// UpdateMirror applies differences between a mirror's reports. A large report takes several commands. Either the whole
+// command is applied or nothing is.
+type UpdateMirror struct {
+	Tenant, Name string
+	// Claim and Revision must be the mirror's current ones, so that a former process or a late duplicate changes nothing.
+	Claim, Revision uint64
+	Pools           []ExternalChange
+	// Complete is true if the ledger now has all of a report. ReportAge is the time since the mirror began to fetch it.
+	Complete  bool
+	ReportAge time.Duration
+	// Problems replaces the problems that the process reported earlier.
+	Problems []MirrorProblem
+	// Resign lets another process take over immediately.
+	Resign bool
+}
+
+// Presence says whether a report lists a pool.
+type Presence uint8
+
+const (
+	// PoolListed means that the ledger now has everything that the report says about the pool.
+	PoolListed Presence = iota
+	// PoolLoading means that more checkouts follow in later commands. Until then, the pool grants no seats.
+	PoolLoading
+	// PoolMissing means that the report does not list the pool. The pool keeps its facts and checkouts.
+	PoolMissing
+	// PoolRemoved deletes the pool and ends its checkouts. Jobs keep their leases.
+	PoolRemoved
+)
+
+// ExternalChange creates, changes or removes one external pool.
+type ExternalChange struct {
+	ExternalKey
+	// Was is the pool's previous key, if the report now names its server, vendor or version differently. The pool keeps
+	// its leases and bookings.
+	Was      ExternalKey
+	Presence Presence
+	ExternalFacts
+	// Begun lists new checkouts, and Ended the IDs of checkouts that are no longer listed.
+	Begun []ExternalCheckout
+	Ended []uint64
+}
+
+// RemoveMirror deletes a stopped mirror with its pools and checkouts. Jobs keep their leases.
+type RemoveMirror struct{ Tenant, Name, By string }
+
+func (ClaimMirror) isCommand()  {}
+func (UpdateMirror) isCommand() {}
+func (RemoveMirror) isCommand() {}
+
+// CheckMirrorName checks that a mirror's name can be used in a project name and a metric label.
+func CheckMirrorName(name string) error {
+	if name == "" || len(name) > 40 || name[0] == '_' || name[0] == '-' || strings.Trim(name, "abcdefghijklmnopqrstuvwxyz0123456789_-") != "" {
+		return fmt.Errorf("%.60q: use 1 to 40 lowercase letters, digits, _ and -", name)
+	}
+	return nil
+}
+
+func (k mirrorKey) check() *Refusal {
+	if err := CheckMirrorName(k.name); err != nil {
+		return refuse(Invalid, "mirror: %v", err)
+	}
+	return checkName("tenant", k.tenant, false)
+}
+
+// Check refuses a command that is malformed.
+func (c ClaimMirror) Check() *Refusal {
+	if c.StaleAfter < time.Second || c.StaleAfter > MaxStaleAfter {
+		return refuse(Invalid, "the time after which a report is stale must be between 1s and %v", MaxStaleAfter)
+	}
+	return cmp.Or(mirrorKey{c.Tenant, c.Name}.check(), checkName("process", c.Process, false))
+}
+
+// Check refuses a command that is malformed or too large.
+func (c UpdateMirror) Check() *Refusal {
+	changes, seats, keys := len(c.Pools), 0, map[ExternalKey]bool{}
+	for i := range c.Pools {
+		x := &c.Pools[i]
+		if r := cmp.Or(x.ExternalKey.check(), x.ExternalFacts.check()); r != nil {
+			return r
+		}
+		renamed := x.Was != ExternalKey{}
+		if keys[x.ExternalKey] || keys[x.Was] || renamed && (x.Was.Feature != x.Feature || x.Was == x.ExternalKey) {
+			return refuse(Invalid, "feature %s: a pool is listed twice, or renamed to another feature", x.Feature)
+		}
+		if x.Presence > PoolRemoved || x.Presence >= PoolMissing && (renamed || len(x.Begun) > 0) {
+			return refuse(Invalid, "feature %s: a pool that is not listed cannot be renamed or have new checkouts", x.Feature)
+		}
+		keys[x.ExternalKey], keys[x.Was] = true, renamed
+		for k := range x.Begun {
+			if r := x.Begun[k].check(); r != nil {
+				return r
+			}
+			seats += x.Begun[k].Count
+		}
+		changes += len(x.Begun) + len(x.Ended)
+	}
+	if changes > MaxMirrorChanges || seats > MaxCount {
+		return refuse(Invalid, "an update can change at most %d pools and checkouts, and add at most %d seats", MaxMirrorChanges, MaxCount)
+	}
+	malformed := func(p MirrorProblem) bool {
+		return checkName("key", p.Key, false) != nil || len(p.Text) > MaxProblemText || !printable(p.Text)
+	}
+	if len(c.Problems) > MaxMirrorProblems || slices.ContainsFunc(c.Problems, malformed) {
+		return refuse(Invalid, "a mirror can report at most %d problems, each with a key and at most %d bytes of printable text", MaxMirrorProblems, MaxProblemText)
+	}
+	if c.ReportAge < 0 || c.ReportAge > MaxStaleAfter {
+		return refuse(Invalid, "the age of a report must be between 0 and %v", MaxStaleAfter)
+	}
+	return mirrorKey{c.Tenant, c.Name}.check()
+}
+
+func checkVersions(versions ...string) *Refusal {
+	for _, v := range versions {
+		if CheckVersion(v) != nil {
+			return refuse(Invalid, "version %.40q is not a decimal number such as 2026.0", v)
+		}
+	}
+	return nil
+}
+
+func checkSeats(least int, counts ...int) *Refusal {
+	if slices.Min(counts) < least || slices.Max(counts) > MaxCount {
+		return refuse(Invalid, "a number of seats is not between %d and %d", least, MaxCount)
+	}
+	return nil
+}
+
+func (k ExternalKey) check() *Refusal {
+	return cmp.Or(checkName("feature name", k.Feature, false), checkName("vendor", k.Vendor, false), checkName("server", k.Server, true), checkVersions(k.Version))
+}
+
+func (f *ExternalFacts) check() *Refusal {
+	if len(f.Ends) > MaxExternalEnds || len(f.Reservations) > MaxReservations || len(f.Queue) > MaxExternalWaiters {
+		return refuse(Invalid, "an external pool can have at most %d expiry dates, %d reservations and %d queued requests", MaxExternalEnds, MaxReservations, MaxExternalWaiters)
+	}
+	r := cmp.Or(checkSeats(UnknownTotal, f.Total), checkSeats(0, f.Headroom), checkVersions(f.Highest))
+	for _, x := range f.Ends {
+		if r = cmp.Or(r, checkSeats(0, x.Seats)); x.At < 0 || x.Zone < -MaxZone || x.Zone > MaxZone {
+			return refuse(Invalid, "an expiry date is not valid")
+		}
+	}
+	for _, x := range f.Reservations {
+		if r = cmp.Or(r, checkSeats(0, x.Seats), checkName("the owner of a reservation", x.For.Name, x.For.Type == Everybody)); x.For.Type > lastSubject {
+			return refuse(Invalid, "a reservation has an unknown type of owner")
+		}
+	}
+	for _, x := range f.Queue {
+		r = cmp.Or(r, checkSeats(1, x.Count), checkName("user", x.User, true), checkName("host", x.Host, true), checkVersions(x.Version))
+	}
+	return r
+}
+
+func (c *ExternalCheckout) check() *Refusal {
+	if c.Start < 0 {
+		return refuse(Invalid, "the start of a checkout is not valid")
+	}
+	return cmp.Or(checkSeats(1, c.Count), checkName("user", c.User, false), checkName("host", c.Host, true), checkName("display", c.Display, true), checkVersions(c.Version, c.PoolVersion))
+}
+
+// running reports whether a mirror has an active process.
+func (b *Book) running(m *MirrorRecord) bool {
+	return m.Process != "" && b.Now().Sub(m.Seen) < MirrorTakeover
+}
+
+// reportOverdue reports whether the active process has had time to get a report, but has used up half of the time for
+// which the last one is trusted.
+func (b *Book) reportOverdue(m *MirrorRecord) bool {
+	return !m.Legacy && b.Now().Sub(m.Reported.At) > m.StaleAfter/2 && b.Now().Sub(m.Claimed) >= min(MirrorTakeover, m.StaleAfter/2)
+}
+
+func (b *Book) claimMirror(index uint64, c ClaimMirror) Reply {
+	if r := c.Check(); r != nil {
+		return Reply{Refusal: r}
+	}
+	m, refusal := b.mirrorToEdit(mirrorKey{c.Tenant, c.Name})
+	if refusal != nil {
+		return Reply{Refusal: refusal}
+	}
+	if m.Process != c.Process && b.running(&m) && !(c.HasReport && b.reportOverdue(&m)) {
+		return Reply{Refusal: refuse(Fenced, "another process is active for mirror %s", m.Name)}
+	}
+	legacy := m.Legacy
+	if m.Process != c.Process {
+		m.Claimed = b.Now()
+	}
+	if legacy {
+		m.Legacy, m.Reported.Date = false, 0
+	}
+	m.Claim, m.Revision = max(index, m.Claim+1, uint64(b.Floor)+1), 0
+	m.Process, m.Seen, m.StaleAfter, m.AnyHost = c.Process, b.Now(), c.StaleAfter, c.AnyHost
+	b.setMirror(&m)
+	if legacy {
+		b.adoptLegacyMirror(m.key())
+	}
+	return Reply{Claim: m.Claim}
+}
+
+// mirrorToEdit returns a copy of a mirror's record, or a new record.
+func (b *Book) mirrorToEdit(k mirrorKey) (MirrorRecord, *Refusal) {
+	if m := b.findMirror(k); m != nil {
+		return *m, nil
+	}
+	if len(b.mirrors) >= MaxMirrors {
+		return MirrorRecord{}, refuse(Invalid, "the cluster has reached its limit of %d mirrors; remove one first", MaxMirrors)
+	}
+	return MirrorRecord{Tenant: k.tenant, Name: k.name, Reported: Moment{At: b.Now()}}, nil
+}
+
+// setMirror stores a mirror's record. If that makes its report current again, the waiting requests are retried.
+func (b *Book) setMirror(m *MirrorRecord) {
+	at, found := slices.BinarySearchFunc(b.mirrors, m.key(), compareMirrors)
+	changed := !found || b.outdated(b.mirrors[at], b.mirrors[at].Reported) != b.outdated(m, m.Reported) || b.mirrors[at].StaleAfter != m.StaleAfter
+	if b.mirrors = slices.Clone(b.mirrors); found {
+		b.mirrors[at] = m
+	} else {
+		b.mirrors = slices.Insert(b.mirrors, at, m)
+	}
+	b.watchAge(m, m.Reported)
+	if changed {
+		b.external.nextStale = Moment{}
+		b.noteRecounted(m.Tenant)
+		b.rebuildWaitlistsOf(m.Tenant)
+	}
+}
+
+func (b *Book) updateMirror(index uint64, c UpdateMirror) Reply {
+	k := mirrorKey{c.Tenant, c.Name}
+	old := b.findMirror(k)
+	switch r := c.Check(); {
+	case r != nil:
+		return Reply{Refusal: r}
+	case old == nil || old.Legacy || old.Process == "" || old.Claim != c.Claim:
+		return Reply{Refusal: refuse(Fenced, "this process is not the active one of mirror %s", c.Name)}
+	case old.Revision != c.Revision:
+		return Reply{Refusal: refuse(StaleRequest, "mirror %s has revision %d, not %d", c.Name, old.Revision, c.Revision)}
+	}
+	if r := b.checkExternalSize(k, c.Pools); r != nil {
+		return Reply{Refusal: r}
+	}
+	b.changePools(k, c.Pools, c.Complete)
+	m := *old
+	m.Revision, m.Seen, m.Problems = m.Revision+1, b.Now(), c.Problems
+	if c.Resign {
+		m.Process = ""
+	}
+	if c.Complete {
+		m.Reported = b.moment().add(-c.ReportAge)
+	}
+	b.setMirror(&m)
+	b.countCheckouts(index, &m, b.addCheckouts(k, c.Pools), c.Complete)
+	return Reply{}
+}
+
+// checkExternalSize refuses changes that would exceed a tenant's limits. The mirror then cannot complete its report, so
+// its pools become stale.
+func (b *Book) checkExternalSize(k mirrorKey, changes []ExternalChange) *Refusal {
+	before := b.external.use[k.tenant]
+	u := before
+	for i := range changes {
+		c := &changes[i]
+		slot := b.slotOfChange(k, c)
+		if slot == 0 && c.Presence < PoolMissing {
+			u.pools++
+		}
+		for _, x := range c.Begun {
+			u.checkouts, u.seats = u.checkouts+1, u.seats+x.Count
+		}
+		for _, id := range slices.Compact(slices.Sorted(slices.Values(c.Ended))) {
+			if h := b.holderAt(b.external.holders[slot][id]); h != nil {
+				u.checkouts, u.seats = u.checkouts-1, u.seats-h.Count
+			}
+		}
+	}
+	if u.pools > MaxExternalPools || u.checkouts > MaxExternalCheckouts || u.seats > MaxExternalSeats {
+		return refuse(Invalid, "the mirrors of a tenant can have at most %d pools and %d checkouts with %d seats in use; list fewer features in mirror.features",
+			MaxExternalPools, MaxExternalCheckouts, MaxExternalSeats)
+	}
+	if u.checkouts > before.checkouts && b.liveLeases+u.checkouts-before.checkouts > MaxLeases {
+		return refuse(Overloaded, "the cluster has reached its limit of %d leases", MaxLeases)
+	}
+	return nil
+}
+
+func (b *Book) removeMirror(c RemoveMirror) Reply {
+	k := mirrorKey{c.Tenant, c.Name}
+	switch m := b.findMirror(k); {
+	case m == nil:
+		return Reply{}
+	case b.running(m):
+		return Reply{Refusal: refuse(Invalid, "the mirror is running: stop all its processes first, and wait %v if one was killed", MirrorTakeover)}
+	case m.Legacy:
+		b.adoptLegacyMirror(k)
+	}
+	b.setNote(SetNote{Note: Note{Tenant: k.tenant, Key: mirrorNotePrefix + k.name}})
+	b.dropMirror(k)
+	return Reply{}
+}
+
+func (b *Book) dropMirror(k mirrorKey) {
+	var changes []ExternalChange
+	for _, slot := range b.poolsOfMirror(k) {
+		changes = append(changes, ExternalChange{ExternalKey: b.externalPoolAt(slot).ExternalKey, Presence: PoolRemoved})
+	}
+	b.changePools(k, changes, false)
+	b.mirrors = slices.DeleteFunc(slices.Clone(b.mirrors), func(m *MirrorRecord) bool { return m.key() == k })
+}
+
+// suspendMirrors runs after a restore. Nothing that the backup says about a third-party server can be trusted, so each
+// mirror must claim its role again and send a new report.
+func (b *Book) suspendMirrors() {
+	for _, old := range b.mirrors {
+		m := *old
+		m.Process, m.Seen, m.Reported = "", b.Now(), Moment{At: b.Now()}
+		b.setMirror(&m)
+	}
+}

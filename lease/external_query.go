@@ -1,0 +1,287 @@
+package lease
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+)
+
+// AlarmMirror is the kind of every alarm about a mirror.
+const AlarmMirror = "mirror"
+
+// mirrorAbandoned is how long a mirror must have been silent for an alarm. A standby takes over well before that.
+const mirrorAbandoned = 2 * MirrorTakeover
+
+// ReportProblem is the key under which a mirror process says why it gets no report.
+const ReportProblem = "report"
+
+// MirrorStatus describes a mirror in responses and listings.
+type MirrorStatus struct {
+	Tenant, Name string
+	// Running is true if a process is active. Overdue is true if a process that has a report may take over from it.
+	Running, Overdue bool
+	// Silent is the time since the active process last sent a command.
+	Silent time.Duration
+	// ReportAge is the time since the last report, or since the mirror was created if it has never had one.
+	ReportAge time.Duration
+	Stale     bool
+	Problems  []MirrorProblem
+}
+
+// Mirrors returns the mirrors of a tenant, sorted by tenant and name. An empty tenant means all tenants.
+func (b *Book) Mirrors(tenant string) (list []MirrorStatus) {
+	for _, m := range b.mirrors {
+		if tenant == "" || tenant == m.Tenant {
+			list = append(list, MirrorStatus{Tenant: m.Tenant, Name: m.Name, Running: b.running(m), Overdue: b.reportOverdue(m),
+				Silent: b.Now().Sub(m.Seen), ReportAge: b.Now().Sub(m.Reported.At), Stale: b.outdated(m, m.Reported), Problems: m.Problems})
+		}
+	}
+	return b.withLegacyMirrors(list, tenant)
+}
+
+// ExternalPoolState is what a mirror process must know about a pool to send only differences.
+type ExternalPoolState struct {
+	ExternalKey
+	ExternalFacts
+	Listed bool
+	// Missing is how long the pool has not been listed.
+	Missing   time.Duration
+	Checkouts []uint64
+}
+
+// ExternalPools returns one page of a mirror's pools, with about limit pools, checkouts, reservations and queued requests
+// in total. Pass 0 as the cursor for the first page. The second result is the cursor for the next page, or 0.
+func (b *Book) ExternalPools(tenant, mirror string, cursor uint32, limit int) (page []ExternalPoolState, next uint32) {
+	b.externalPools.From(cursor, func(slot uint32, record **ExternalPoolRecord) bool {
+		p := *record
+		if p == nil || p.mirror() != (mirrorKey{tenant, mirror}) {
+			return true
+		}
+		if limit <= 0 {
+			next = slot
+			return false
+		}
+		x := ExternalPoolState{ExternalKey: p.ExternalKey, ExternalFacts: p.ExternalFacts, Listed: p.Listed, Checkouts: slices.Sorted(maps.Keys(b.external.holders[slot]))}
+		if !p.Listed {
+			x.Missing = b.Now().Sub(p.LastListed.At)
+		}
+		page, limit = append(page, x), limit-1-len(x.Checkouts)-len(x.Reservations)-len(x.Queue)
+		return true
+	})
+	return page, next
+}
+
+// ExternalQueues returns the external pools that have queued requests in a current report, with about limit requests in
+// total. An empty tenant or feature means all of them.
+func (b *Book) ExternalQueues(tenant, feature string, limit int) (pools []ExternalPoolRecord) {
+	for _, p := range (&Frozen{b.tables}).ExternalPools {
+		if len(p.Queue) > 0 && limit > 0 && (tenant == "" || tenant == p.Tenant) && (feature == "" || feature == p.Feature) && !b.stale(p) {
+			pools, limit = append(pools, *p), limit-len(p.Queue)
+		}
+	}
+	return pools
+}
+
+// ExternalStatus describes the third-party side of a mirrored pool.
+type ExternalStatus struct {
+	ExternalSource
+	// ReportAge is the time since the last report that listed the pool. If Stale is true, the pool grants no seats and
+	// its numbers are those of that report.
+	ReportAge time.Duration
+	Stale     bool
+	// Highest is the highest version that the report shows for a pool without a version.
+	Highest       string
+	ExpiryUnknown bool
+	Headroom      int
+	// Reservations and Queue are as the report shows them.
+	Reservations []ExternalReservation
+	Queue        []ExternalWaiter
+}
+
+// showExternal returns nil if a pool is not mirrored. The headroom, reservations and queue of a feature with an
+// installed license are shown with its first pool.
+func (b *Book) showExternal(pool uint32) *ExternalStatus {
+	g, k := b.mirroredIn(pool), &b.pools.At(pool).PoolKey
+	if g == nil && k.mirrored() { // the mirror no longer has the pool, but jobs still hold its seats
+		return &ExternalStatus{ExternalSource: k.Source, Stale: true, ExpiryUnknown: true}
+	}
+	if g == nil {
+		return nil
+	}
+	first := b.externalPoolAt(g.records[0])
+	x := &ExternalStatus{ExternalSource: first.source(), Stale: b.staleRecord(g) != nil}
+	if k.mirrored() {
+		x.Highest, x.ExpiryUnknown = first.Highest, len(first.Ends) == 0
+	}
+	for _, slot := range g.records {
+		p := b.externalPoolAt(slot)
+		_, reported := b.reportOf(p)
+		if x.ReportAge = max(x.ReportAge, b.Now().Sub(reported.At)); pool == g.pools[0] {
+			x.Headroom, x.Queue = x.Headroom+p.Headroom, append(x.Queue, p.Queue...)
+			x.Reservations = append(x.Reservations, slices.DeleteFunc(slices.Clone(p.Reservations), func(r ExternalReservation) bool { return r.Seats == 0 })...)
+		}
+	}
+	return x
+}
+
+// reservedExternally lists the reservations of the third-party server that hold free seats of a pool for a known owner.
+func (b *Book) reservedExternally(pool uint32) (list []Reservation) {
+	g := b.mirroredIn(pool)
+	if g == nil || g.pending == nil {
+		return nil
+	}
+	left := b.keptByMirror(pool)
+	for _, r := range b.externalReservations(g) {
+		if seats := min(left, r.Seats); seats > 0 && r.For.Type != Everybody {
+			list, left = append(list, Reservation{r.For, seats, r.Seats}), left-seats
+		}
+	}
+	return list
+}
+
+// ExternalLease describes the listed checkout that a lease was created for.
+type ExternalLease struct {
+	ExternalSource
+	// StartUnknown is true if the report has no start time. Lease.Since is then when the mirror first saw the checkout.
+	StartUnknown, Linger, Stale bool
+}
+
+func (b *Book) showExternalLease(slot uint32, x *Lease) {
+	h := b.holderAt(b.external.holdersOf[slot][0])
+	p := b.externalPoolAt(h.Pool)
+	m, reported := b.reportOf(p)
+	x.External = &ExternalLease{ExternalSource: p.source(), StartUnknown: h.Start == 0, Linger: h.Linger, Stale: b.stale(p)}
+	x.Since, x.Version = cmp.Or(h.Start, x.Since), cmp.Or(x.Version, h.PoolVersion)
+	x.Deadline = reported.add(m.StaleAfter).At
+	x.Remaining = max(0, x.Deadline.Sub(b.Now()))
+}
+
+// sourceOf returns the third-party server that a pool's seats belong to, if any.
+func (b *Book) sourceOf(pool uint32) ExternalSource {
+	if g := b.mirroredIn(pool); g != nil {
+		return b.externalPoolAt(g.records[0]).source()
+	}
+	return b.pools.At(pool).Source
+}
+
+// sourceOfFeature returns the third-party server of the feature's first pool that can grant seats.
+func (b *Book) sourceOfFeature(tenant, feature string) ExternalSource {
+	for _, i := range b.poolsByFeature[featureKey{tenant, feature}] {
+		if g := b.mirroredIn(i); g != nil && !g.conflict {
+			return b.sourceOf(i)
+		}
+	}
+	return ExternalSource{}
+}
+
+func (b *Book) mirrorAlarms(tenant string) (list []Alarm) {
+	for _, m := range b.Mirrors(tenant) {
+		problems, record := map[string]string{}, b.findMirror(mirrorKey{m.Tenant, m.Name})
+		for _, p := range m.Problems {
+			problems[p.Key] = p.Text
+		}
+		cause := problems[ReportProblem]
+		delete(problems, ReportProblem)
+		switch {
+		case record != nil && record.StaleAfter == 0:
+		case m.Silent > mirrorAbandoned:
+			effect := "its free seats are based on its last report"
+			if m.Stale {
+				effect = "no new seats are granted"
+			}
+			problems = map[string]string{"abandoned": fmt.Sprintf("has not run for %v, so %s; start the mirror, or remove it with `seatkeeper mirror remove`", m.Silent.Round(time.Minute), effect)}
+		case record == nil || record.Legacy:
+		case m.Stale && (record.Reported.Date != 0 || m.ReportAge >= record.StaleAfter || cause != ""): // a new mirror gets time for its first report
+			problems["closed"] = strings.TrimSuffix("no new seats are granted, because the mirror has no current report: "+cause, ": ")
+		case !m.Stale:
+			b.findPoolProblems(record, problems)
+		}
+		for _, key := range slices.Sorted(maps.Keys(problems)) {
+			list = append(list, Alarm{AlarmMirror, m.Tenant + "/" + m.Name + "/" + key, "mirror " + m.Name + ": " + problems[key]})
+		}
+	}
+	return list
+}
+
+// findPoolProblems adds the problems of a mirror's pools. Problems that many pools can have share one alarm.
+func (b *Book) findPoolProblems(m *MirrorRecord, problems map[string]string) {
+	var conflicts, uncounted []string
+	missing, listed := map[string][]string{}, map[string]bool{}
+	for _, slot := range b.external.pools[m.key()] { // the lists are sorted later
+		p, g := b.externalPoolAt(slot), b.groupOfRecord(slot)
+		switch listed[p.Server] = listed[p.Server] || p.Listed; {
+		case !p.Listed && b.stale(p) && (p.LastListed.Date != 0 || b.Now().Sub(p.LastListed.At) >= m.StaleAfter):
+			missing[p.Server] = append(missing[p.Server], p.Feature)
+		case g == nil && p.Listed:
+			uncounted = append(uncounted, p.Feature)
+		case g == nil:
+		case g.conflict:
+			conflicts = append(conflicts, p.Feature)
+		default:
+			if users := b.displacers(g); len(users) > 0 {
+				key := "outsider/" + p.Feature
+				problems[key] = max(problems[key], fmt.Sprintf("feature %s: no more seats are granted until some are released, because seats granted to jobs were checked out on the third-party server by %s",
+					p.Feature, nameList(users)))
+			}
+		}
+	}
+	for server, features := range missing {
+		if name := serverText(ExternalSource{m.Name, server}); listed[server] || server == "" {
+			problems["missing/"+server] = "no new seats are granted for features that " + name + " does not list: " + nameList(features)
+		} else {
+			problems["missing/"+server] = name + " is missing from the report, so no new seats of its features are granted: " + nameList(features)
+		}
+	}
+	if len(conflicts) > 0 {
+		problems["conflict"] = "no mirrored seats are granted for features that an installed license also provides: " + nameList(conflicts) + "; set mirror.prefix, or leave them out of mirror.features"
+	}
+	if len(uncounted) > 0 {
+		problems["total"] = "some features are not mirrored, because the report has no total for them: " + nameList(uncounted) + "; add a line `total FEATURE COUNT` for each"
+	}
+}
+
+// displacers returns the newest direct users of a server, if they have taken seats that were granted to jobs.
+func (b *Book) displacers(g *mirrorGroup) (users []string) {
+	excess, promised := 0, 0
+	for _, i := range g.pools {
+		excess += int(b.pools.At(i).Charged) + b.booked(i) - b.seatsOf(i)
+	}
+	if excess <= 0 {
+		return nil
+	}
+	var direct []*leaseRow
+	for _, i := range g.pools {
+		promised += b.booked(i)
+		for slot := range b.dueLeases.SlotsOf(i) {
+			l := b.leases.At(slot)
+			if promised += int(l.Count) - b.external.confirmed[slot]; b.isExternal(slot) && b.pinAt(slot).Kind == PinExternal {
+				direct = append(direct, l)
+			}
+		}
+	}
+	slices.SortFunc(direct, func(x, y *leaseRow) int { return cmp.Compare(y.grantAndNext, x.grantAndNext) })
+	for excess = min(excess, promised); excess > 0 && len(direct) > 0; direct = direct[1:] {
+		users, excess = append(users, nameOf(b.principalOf(direct[0].Session))), excess-int(direct[0].Count)
+	}
+	return users
+}
+
+// listedSeats returns how many seats of a mirrored pool the report shows in use.
+func (b *Book) listedSeats(pool uint32) (n int) {
+	for slot := range b.dueLeases.SlotsOf(pool) {
+		n += b.external.confirmed[slot]
+	}
+	return n
+}
+
+// nameList sorts names, and lists the first few for a message.
+func nameList(names []string) string {
+	const shown = 5
+	if names = slices.Compact(slices.Sorted(slices.Values(names))); len(names) > shown {
+		return fmt.Sprintf("%s and %d more", strings.Join(names[:shown], ", "), len(names)-shown)
+	}
+	return strings.Join(names, ", ")
+}

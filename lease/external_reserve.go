@@ -1,0 +1,359 @@
+package lease
+
+import (
+	"maps"
+	"slices"
+	"strings"
+)
+
+// This file decides which free seats of a mirrored pool jobs may not take: all of them while the report is stale, and
+// otherwise the headroom and the seats that the third-party server has reserved or owes to its own queue.
+
+// mirrorGroup links external pools to the pools that count their seats. Usually it has one of each. If an installed
+// license describes a feature's seats, the group has all of the license's pools and all external pools of the feature.
+type mirrorGroup struct {
+	pools, records []uint32
+	// conflict is true if an installed license also provides the feature, but does not describe these seats. A program
+	// can use only one of the two servers, so the mirrored seats are not granted.
+	conflict bool
+	// withheld is how many free seats no job may take.
+	withheld     int
+	reservations []ExternalReservation
+	// A report shows only the unused part of a reservation, so jobs that it does not reflect must be allowed for. pending
+	// counts the seats of jobs that it does not list yet, by the reservations that they can fill. returned counts, for
+	// each reservation, the seats of jobs that it still lists although they have ended.
+	pending  map[class]int
+	returned []int
+}
+
+// groupOfRecord returns the group of an external pool, or nil if no pool counts its seats.
+func (b *Book) groupOfRecord(slot uint32) *mirrorGroup {
+	p := b.externalPoolAt(slot)
+	if !p.Licensed {
+		return b.mirroredIn(b.findPool(p.ownKey()))
+	}
+	for _, i := range b.installedPools(p.feature()) {
+		return b.state[i].mirrored
+	}
+	return nil
+}
+
+// mirroredIn returns the group of a pool, or nil if the pool is not mirrored or is 0.
+func (b *Book) mirroredIn(pool uint32) *mirrorGroup {
+	if int(pool) >= len(b.state) {
+		return nil
+	}
+	return b.state[pool].mirrored
+}
+
+func (b *Book) groupMirrored(tenant string) {
+	for _, i := range b.poolsOf(tenant) {
+		b.state[i].mirrored = nil
+	}
+	if b.external.use[tenant].pools > 0 {
+		b.groupMirroredPools(tenant, b.poolsOf(tenant))
+	}
+}
+
+// groupMirroredPools rebuilds the groups and counters of some features. The list must have all of their pools.
+func (b *Book) groupMirroredPools(tenant string, pools []uint32) {
+	booked := map[uint32]bool{}
+	for _, i := range pools {
+		b.state[i].mirrored = nil
+	}
+	for _, i := range pools {
+		if k := b.pools.At(i).feature(); b.poolsByFeature[k][0] == i {
+			for _, g := range b.newGroups(k) {
+				b.countGroup(g, booked)
+			}
+		}
+	}
+	if len(booked) == 0 {
+		return
+	}
+	for slot := range b.booking.ofTenant[tenant] { // the order does not affect the sums
+		r := b.bookingAt(slot)
+		for _, l := range r.Lines {
+			if booked[l.Pool] {
+				b.countPending(l.Pool, r.Only, l.Item.Count-l.Used)
+			}
+		}
+	}
+}
+
+func (b *Book) newGroups(k featureKey) (groups []*mirrorGroup) {
+	licensed := &mirrorGroup{}
+	native := func(i uint32) bool { return !b.pools.At(i).mirrored() && !b.pools.At(i).Suite && b.state[i].valid }
+	for _, slot := range b.external.ofFeature[k] {
+		if p := b.externalPoolAt(slot); p.Licensed {
+			licensed.records = append(licensed.records, slot)
+		} else if pool := b.findPool(p.ownKey()); pool != 0 && p.hasOwnPool() {
+			groups = append(groups, &mirrorGroup{pools: []uint32{pool}, records: []uint32{slot}, conflict: slices.ContainsFunc(b.poolsByFeature[k], native)})
+		}
+	}
+	if len(licensed.records) > 0 {
+		if licensed.pools = b.installedPools(k); len(licensed.pools) > 0 {
+			groups = append(groups, licensed)
+		}
+	}
+	return groups
+}
+
+// countGroup fills in a new group, except for its bookings. It notes the pools whose bookings must be counted.
+func (b *Book) countGroup(g *mirrorGroup, booked map[uint32]bool) {
+	surplus, known := 0, true // the seats that an installed license has beyond those of the server
+	for _, i := range g.pools {
+		b.state[i].mirrored, surplus = g, surplus+b.seatsOf(i)
+	}
+	for _, slot := range g.records {
+		p := b.externalPoolAt(slot)
+		surplus, known, g.withheld = surplus-p.Total, known && p.Total != UnknownTotal, g.withheld+p.Headroom
+		for _, w := range p.Queue {
+			g.withheld += w.Count
+		}
+		for _, r := range p.Reservations {
+			if len(g.reservations) < MaxReservations {
+				g.reservations = append(g.reservations, r)
+			} else {
+				g.withheld += r.Seats
+			}
+		}
+	}
+	if known {
+		g.withheld += max(0, surplus)
+	}
+	if len(g.reservations) == 0 {
+		return
+	}
+	g.pending, g.returned = map[class]int{}, make([]int, len(g.reservations))
+	for _, i := range g.pools {
+		for slot := range b.dueLeases.SlotsOf(i) {
+			l := b.leases.At(slot)
+			b.countPending(i, b.principalOf(l.Session), int(l.Count)-b.external.confirmed[slot])
+		}
+		if b.booked(i) > 0 {
+			booked[i] = true
+		}
+	}
+	for _, slot := range g.records {
+		for _, holder := range b.external.holders[slot] {
+			b.countReturned(g, b.holderAt(holder), 1)
+		}
+	}
+}
+
+// ownerOf returns the reservations of a group that a client owns. The tenant's policy defines the groups.
+func (b *Book) ownerOf(g *mirrorGroup, who Principal) (c class) {
+	t := b.compiled.tenants[b.pools.At(g.pools[0]).Tenant]
+	var is *subjects
+	for n, r := range g.reservations {
+		var owns bool
+		switch r.For.Type {
+		case SubjectUser:
+			owns = glob(jobNameOf(Principal{User: r.For.Name}, true).user, jobNameOf(who, true).user)
+		case SubjectHost:
+			owns = who.Host != "" && glob(jobNameOf(Principal{Host: r.For.Name}, false).host, jobNameOf(who, false).host) || who.IP != "" && glob(r.For.Name, who.IP)
+		case SubjectDisplay:
+			owns = who.Display == r.For.Name
+		case SubjectInternet:
+			owns = who.IP != "" && glob(r.For.Name, who.IP)
+		case SubjectProject:
+			owns = who.Project == r.For.Name
+		case SubjectGroup, SubjectHostGroup:
+			if t == nil {
+				break
+			}
+			if is == nil {
+				is = t.match.of(who)
+			}
+			number, defined := t.match.number[t.policy.keyOf(r.For, "")]
+			owns = defined && is.has(number)
+		}
+		if owns {
+			c.add(n)
+		}
+	}
+	return c
+}
+
+func (b *Book) countPending(pool uint32, who Principal, seats int) {
+	g := b.mirroredIn(pool)
+	if g == nil || g.pending == nil || seats == 0 {
+		return
+	}
+	if c := b.ownerOf(g, who); !c.empty() {
+		if g.pending[c] += seats; g.pending[c] == 0 {
+			delete(g.pending, c)
+		}
+	}
+}
+
+func (b *Book) countReturned(g *mirrorGroup, h *ExternalHolderRecord, sign int) {
+	if g == nil || g.returned == nil || h.loose() == 0 {
+		return
+	}
+	c := b.ownerOf(g, Principal{User: h.User, Host: h.Host, Display: h.Display})
+	for n := range c.each {
+		g.returned[n] += sign * h.loose()
+		return
+	}
+}
+
+// postMirrored counts seats that a job has gained (positive) or given up (negative) toward the reservations of the
+// third-party server.
+func (b *Book) postMirrored(pool uint32, who Principal, seats int) {
+	g := b.mirroredIn(pool)
+	if g == nil {
+		return
+	}
+	if b.countPending(pool, who, seats); g.pending != nil || len(g.pools) > 1 {
+		for _, i := range g.pools {
+			b.markForService(i)
+		}
+	}
+}
+
+// postHolder adds a listed checkout to the counters (sign 1), or subtracts it (sign -1).
+func (b *Book) postHolder(h *ExternalHolderRecord, sign int) {
+	for _, part := range h.Parts {
+		b.postMirrored(b.poolAt(part.Lease), b.principalOf(b.leases.At(part.Lease).Session), -sign*part.Seats)
+	}
+	if g := b.groupOfRecord(h.Pool); g != nil && g.returned != nil {
+		b.countReturned(g, h, sign)
+		for _, i := range g.pools {
+			b.markForService(i)
+		}
+	}
+}
+
+// unusedExternal returns the unused seats of each external reservation, given the seats that the report does not list
+// yet. If the policy has the same reservation, the seats that it keeps are not kept a second time. A reservation with
+// an unknown owner is assumed to be one of the policy's.
+func (b *Book) unusedExternal(g *mirrorGroup, pending map[class]int) []int {
+	want := slices.Clone(g.returned)
+	for n, r := range g.reservations {
+		want[n] += r.Seats
+	}
+	unused, x := fill(want, pending), b.rulesOf(g.pools[0])
+	if x == nil || x.shortfall() == 0 {
+		return unused
+	}
+	kept := slices.Clone(x.unfilled)
+	for _, unknown := range [...]bool{false, true} {
+		for n, r := range g.reservations {
+			for own := range x.keeps.each {
+				who := x.tenant.policy.Rules[x.reserve[own]].Who
+				if unknown && r.For.Type == Everybody || !unknown && who.Type == r.For.Type && strings.EqualFold(who.Name, r.For.Name) {
+					both := min(unused[n], kept[own])
+					unused[n], kept[own] = unused[n]-both, kept[own]-both
+				}
+			}
+		}
+	}
+	return unused
+}
+
+func sum(list []int) (n int) {
+	for _, x := range list {
+		n += x
+	}
+	return n
+}
+
+// closed reports whether a group grants no seats at all.
+func (b *Book) closed(g *mirrorGroup) bool { return g.conflict || b.staleRecord(g) != nil }
+
+func (b *Book) staleRecord(g *mirrorGroup) *ExternalPoolRecord {
+	for _, slot := range g.records {
+		if p := b.externalPoolAt(slot); b.stale(p) {
+			return p
+		}
+	}
+	return nil
+}
+
+// keptByMirror returns how many free, unbooked seats of a pool are kept from jobs in general. If an installed license
+// has several pools, the seats are kept in the lowest version.
+func (b *Book) keptByMirror(pool uint32) int {
+	g := b.mirroredIn(pool)
+	if g == nil {
+		return 0
+	}
+	if b.closed(g) {
+		return b.unbooked(pool)
+	}
+	kept := g.withheld
+	if g.pending != nil {
+		kept += sum(b.unusedExternal(g, g.pending))
+	}
+	for _, i := range g.pools[:slices.Index(g.pools, pool)] {
+		kept -= b.unbooked(i)
+	}
+	return min(max(0, kept), b.unbooked(pool))
+}
+
+// ownExternal returns how many of n kept seats of a pool the third-party server has reserved for a client.
+func (b *Book) ownExternal(pool uint32, who Principal, n int) int {
+	g := b.mirroredIn(pool)
+	if n == 0 || g.pending == nil || b.closed(g) {
+		return 0
+	}
+	c := b.ownerOf(g, who)
+	if c.empty() {
+		return 0
+	}
+	more := maps.Clone(g.pending)
+	more[c] += n
+	return sum(b.unusedExternal(g, g.pending)) - sum(b.unusedExternal(g, more))
+}
+
+// mostMirrored returns the most seats that a client could get from a pool's group by a deadline.
+func (b *Book) mostMirrored(g *mirrorGroup, who Principal, by deadline) int {
+	most, own := -g.withheld, b.ownerOf(g, who)
+	for _, i := range g.pools {
+		most += b.seatsBy(i, by)
+	}
+	reserved := 0
+	for n, r := range g.reservations {
+		if own.has(n) {
+			reserved += r.Seats
+		} else if r.For.Type != Everybody {
+			most -= r.Seats
+		}
+	}
+	return max(most, reserved)
+}
+
+// refuseMirrored explains why a request cannot have the seats that a mirror keeps free.
+func (b *Book) refuseMirrored(pool uint32) *Refusal {
+	g, feature := b.mirroredIn(pool), b.pools.At(pool).Feature
+	if p := b.staleRecord(g); p != nil {
+		return refuse(NoSeats, "feature %s: no seats are granted, because mirror %s has no current report from %s; try again later",
+			feature, p.Mirror, serverText(ExternalSource{p.Mirror, p.Server}))
+	}
+	if g.conflict {
+		return nil
+	}
+	server := serverText(b.externalPoolAt(g.records[0]).source())
+	if list := b.externalReservations(g); len(list) > 0 {
+		owner := "others"
+		if list[0].For.Type != Everybody {
+			owner = list[0].For.String()
+		}
+		if len(list) > 1 {
+			owner += " and more"
+		}
+		return refuse(ReservedForOthers, "feature %s: %s has reserved free seats for %s; try again later", feature, server, owner)
+	}
+	return refuse(ReservedForOthers, "feature %s: too few seats are available, because %d must stay free for direct users of %s; try again later", feature, g.withheld, server)
+}
+
+// externalReservations lists the reservations of the third-party server that keep seats beyond those of the policy.
+func (b *Book) externalReservations(g *mirrorGroup) (list []ExternalReservation) {
+	for n, seats := range b.unusedExternal(g, g.pending) {
+		if seats > 0 {
+			list = append(list, ExternalReservation{g.reservations[n].For, seats})
+		}
+	}
+	return list
+}

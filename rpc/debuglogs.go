@@ -1,0 +1,245 @@
+package rpc
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/seatkeeper/seatkeeper/cluster"
+	"github.com/seatkeeper/seatkeeper/cluster/backupfile"
+	"github.com/seatkeeper/seatkeeper/cluster/history"
+	"github.com/seatkeeper/seatkeeper/fsm"
+	"github.com/seatkeeper/seatkeeper/lease"
+	"github.com/seatkeeper/seatkeeper/rpc/apierror"
+	"github.com/seatkeeper/seatkeeper/rpc/decode"
+	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
+)
+
+// debugLogsService implements the DebugLogs service. The leader stores the records, and the other nodes fetch them.
+type debugLogsService struct {
+	pb.UnimplementedDebugLogsServer
+	s *Server
+}
+
+// store reads the ledger and returns this node's history, if this node is the leader.
+func (h *debugLogsService) store(ctx context.Context, read func(*lease.Book)) (*history.Store, fsm.Status, error) {
+	status, err := h.s.cfg.Node.Read(ctx, read)
+	if err != nil {
+		return nil, status, err
+	}
+	if status.LogVersion < backupfile.HistoryVersion {
+		return nil, status, &cluster.VersionError{What: "importing a debug log", Needs: backupfile.HistoryVersion, Cluster: status.LogVersion, Behind: []string{"all nodes"}}
+	}
+	if store := h.s.cfg.Node.History(); store != nil {
+		return store, status, nil
+	}
+	return nil, status, importError(history.ErrUnavailable)
+}
+
+func importError(err error) error {
+	switch {
+	case errors.Is(err, history.ErrCannotContinue):
+		return &lease.Refusal{Reason: lease.StaleRequest, Message: err.Error(), Final: true}
+	case errors.Is(err, history.ErrTooManyLogs):
+		return apierror.Invalid(err.Error())
+	}
+	return apierror.Overloaded(fmt.Sprintf("the leader cannot use its usage history (%v); try again, or run seatkeeper doctor", err))
+}
+
+func logSource(r interface{ GetSource() *pb.DebugLogSource }) (history.Source, error) {
+	tenant, err := decode.Tenant(r)
+	x := r.GetSource()
+	if x.GetVendor() == "" {
+		return history.Source{}, apierror.Invalid("source.vendor is missing; specify the name of the vendor daemon")
+	}
+	return history.Source{Tenant: tenant, Vendor: x.Vendor, Mirror: x.Mirror, Server: x.Server, Host: x.Host},
+		cmp.Or(err, decode.CheckNames("source.vendor", x.Vendor, "source.mirror", x.Mirror, "source.server", x.Server, "source.host", x.Host))
+}
+
+func (h *debugLogsService) DebugLogState(ctx context.Context, r *pb.DebugLogStateRequest) (*pb.DebugLogStateResponse, error) {
+	source, err := logSource(r)
+	if err != nil {
+		return nil, err
+	}
+	if r.GetResumeMs() < 0 || r.GetResumeMs() > time.Now().AddDate(1, 0, 0).UnixMilli() {
+		return nil, apierror.Invalid("resume_ms is out of range; give the end of an imported period")
+	}
+	response := &pb.DebugLogStateResponse{}
+	var pools []lease.PolledPool
+	store, status, err := h.store(ctx, func(b *lease.Book) {
+		pools = b.PolledPools(source.Tenant)
+		response.Licensed = slices.ContainsFunc(b.Capacities(source.Tenant), func(c lease.Capacity) bool { return c.Vendor == source.Vendor && !c.Mirrored })
+	})
+	if err != nil {
+		return nil, err
+	}
+	if r.GetResumeMs() == 0 { // an import keeps the name under which it began
+		if source, err = findServer(source, pools); err != nil {
+			return nil, err
+		}
+	}
+	state, err := store.LogState(ctx, source, lease.Calendar(r.GetResumeMs()))
+	if err != nil {
+		return nil, importError(err)
+	}
+	response.Source = &pb.DebugLogSource{Vendor: source.Vendor, Mirror: source.Mirror, Server: source.Server, Host: source.Host}
+	response.EarliestMs, response.NowMs, response.StartedMs, response.ImportId = int64(state.Earliest), int64(status.Calendar), int64(state.Started), state.ID
+	for _, x := range state.Imported {
+		from, to := x.Span()
+		response.Imported = append(response.Imported, &pb.DebugLogPeriod{FromMs: int64(from), ToMs: int64(to)})
+	}
+	for _, l := range state.Open {
+		response.Open = append(response.Open, &pb.DebugLogCheckout{Feature: l.Pool.Feature, User: l.Holder.User, Host: l.Holder.Host, Count: l.Count, StartMs: l.Start})
+	}
+	return response, nil
+}
+
+// findServer completes a source with the mirrored server that it refers to. A server without a name has its mirror's.
+func findServer(s history.Source, pools []lease.PolledPool) (history.Source, error) {
+	if s.Mirror != "" && s.Server == "" && !slices.ContainsFunc(pools, func(p lease.PolledPool) bool { return p.Mirror == s.Mirror }) {
+		return s, apierror.Invalid(fmt.Sprintf("the mirror %s has not reported any pool yet, so the log's server is unknown", s.Mirror))
+	}
+	var named, unnamed []lease.ExternalSource // the servers that have the vendor, and those that may have it
+	for _, p := range pools {
+		list := &named
+		if p.Vendor == lease.UnknownVendor {
+			list = &unnamed
+		}
+		if (p.Vendor == s.Vendor || list == &unnamed) && (s.Mirror == "" || s.Mirror == p.Mirror) && !slices.Contains(*list, p.ExternalSource) {
+			*list = append(*list, p.ExternalSource)
+		}
+	}
+	where := func(list []lease.ExternalSource, name string) []lease.ExternalSource {
+		return slices.DeleteFunc(slices.Clone(list), func(x lease.ExternalSource) bool { return !history.SameServer(name, cmp.Or(x.Server, x.Mirror)) })
+	}
+	found := named
+	if len(found) == 0 || s.Server != "" && len(where(named, s.Server)) == 0 {
+		found = unnamed
+	}
+	if s.Server != "" {
+		found = where(found, s.Server)
+	} else if byHost := where(found, s.Host); len(byHost) > 0 {
+		found = byHost
+	}
+	switch len(found) {
+	case 0:
+		return s, nil
+	case 1:
+		s.Mirror, s.Server = found[0].Mirror, found[0].Server
+		return s, nil
+	}
+	var names []string
+	for _, x := range found[:min(len(found), 10)] {
+		names = append(names, cmp.Or(x.Server, x.Mirror))
+	}
+	slices.Sort(names)
+	return s, apierror.Invalid(fmt.Sprintf("several mirrored servers may have the vendor daemon %s (%s); name the server that wrote this log", s.Vendor, strings.Join(names, ", ")))
+}
+
+func (h *debugLogsService) DebugLogAppend(ctx context.Context, r *pb.DebugLogAppendRequest) (*pb.DebugLogAppendResponse, error) {
+	batch, err := logBatch(r)
+	if err != nil {
+		return nil, err
+	}
+	store, status, err := h.store(ctx, func(*lease.Book) {})
+	if err != nil {
+		return nil, err
+	}
+	if batch.To > status.Calendar+lease.Calendar(history.MaxLogLead.Milliseconds()) {
+		return nil, apierror.Invalid(fmt.Sprintf("the log reaches %s, which is in the future; check the log's time zone and the server's clock", decode.FormatDate(batch.To)))
+	}
+	id, err := store.AppendLog(ctx, batch)
+	if err != nil {
+		return nil, importError(err)
+	}
+	return &pb.DebugLogAppendResponse{ImportId: id}, nil
+}
+
+var endReasons = func() map[string]lease.Release {
+	reasons := map[string]lease.Release{"": lease.ReleasedNormal}
+	for _, r := range []lease.Release{lease.ReleasedNormal, lease.ReleasedByAdmin, lease.ReleasedTimeout, lease.ReleasedMissedHeartbeat} {
+		reasons[r.String()] = r
+	}
+	return reasons
+}()
+
+func logBatch(r *pb.DebugLogAppendRequest) (b history.LogBatch, err error) {
+	b = history.LogBatch{ID: r.GetImportId(), From: lease.Calendar(r.GetFromMs()), To: lease.Calendar(r.GetToMs())}
+	if b.Source, err = logSource(r); err != nil {
+		return b, err
+	}
+	if b.From < history.Day || b.To < b.From || b.To > history.DayOf(b.From)+history.Day {
+		return b, apierror.Invalid("from_ms and to_ms must be a period within one UTC day")
+	}
+	if n := len(r.GetCheckouts()) + len(r.GetDenials()); n > history.MaxLogBatch {
+		return b, apierror.Invalid(fmt.Sprintf("the request has %d checkouts and denials; send at most %d at once", n, history.MaxLogBatch))
+	}
+	// A request without a period has records for the period of a later one.
+	end := b.To
+	if b.To == b.From {
+		end = history.DayOf(b.From) + history.Day
+	}
+	add := func(e lease.Event, x interface {
+		GetFeature() string
+		GetUser() string
+		GetHost() string
+		GetCount() int32
+	}, valid bool) {
+		e.Feature, e.Count, e.Principal = x.GetFeature(), int(x.GetCount()), lease.Principal{User: x.GetUser(), Host: x.GetHost()}
+		if err = cmp.Or(err, decode.CheckNames("feature", e.Feature, "user", x.GetUser(), "host", x.GetHost(), "reason", string(e.Reason))); err != nil {
+			return
+		}
+		if !valid || e.Feature == "" || e.Count < 1 || e.Count > lease.MaxCount || e.Date != 0 && (e.Date < max(b.From, e.StartDate) || e.Date >= end) {
+			err = apierror.Invalid(fmt.Sprintf("record %d is invalid; it needs a feature, from 1 to %d seats, a known reason, and times within the period", len(b.Events)+1, lease.MaxCount))
+		}
+		b.Events = append(b.Events, e)
+	}
+	for _, c := range r.GetCheckouts() {
+		e := lease.Event{Kind: lease.Ended, StartDate: lease.Calendar(c.GetStartMs()), Date: lease.Calendar(c.GetEndMs()), Release: endReasons[c.GetReason()]}
+		add(e, c, e.StartDate > 0 && e.StartDate < end && e.Release != 0)
+	}
+	for _, d := range r.GetDenials() {
+		e := lease.Event{Kind: lease.Dequeued, StartDate: lease.Calendar(d.GetQueuedMs()), Date: lease.Calendar(d.GetTimeMs()), Reason: lease.Reason(d.GetReason())}
+		valid := e.StartDate > 0 && (e.Reason == "" || e.Reason == lease.Left)
+		if e.StartDate == 0 {
+			e.Kind, valid = lease.Denied, e.Reason != ""
+			e.Final = !slices.Contains([]lease.Reason{lease.NoSeats, lease.ReservedForOthers, lease.MaxReached, lease.BorrowNoneLeft, decode.OtherReason}, e.Reason)
+		}
+		add(e, d, valid && e.Date != 0)
+	}
+	return b, err
+}
+
+// peerPatience limits the wait for another node's response, so that a dead node does not fail the call.
+const peerPatience = 2 * time.Second
+
+func (h *debugLogsService) DebugLogSync(ctx context.Context, _ *pb.DebugLogSyncRequest) (*pb.DebugLogSyncResponse, error) {
+	store, _, err := h.store(ctx, func(*lease.Book) {})
+	if err != nil {
+		return nil, err
+	}
+	store.Persist() // Raft cannot replay these records after a crash
+	ctx, cancel := context.WithTimeout(ctx, peerPatience)
+	defer cancel()
+	peers := h.s.cfg.Node.Peers()
+	parts, errs := make([]int, len(peers)), make([]error, len(peers))
+	var asking sync.WaitGroup
+	for i, p := range peers {
+		asking.Go(func() { parts[i], errs[i] = h.s.cfg.Node.HistoryPending(ctx, p.ID) })
+	}
+	asking.Wait()
+	response := &pb.DebugLogSyncResponse{}
+	for i, p := range peers {
+		if errs[i] != nil {
+			response.Unreachable = append(response.Unreachable, p.Name)
+		} else if parts[i] > 0 {
+			response.Fetching = append(response.Fetching, p.Name)
+		}
+	}
+	return response, nil
+}
