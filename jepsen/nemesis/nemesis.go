@@ -272,13 +272,16 @@ func (n *Nemesis) one(ctx context.Context, f Family) (bit bool, err error) {
 	return bit, n.waitServed(ctx)
 }
 
-// waitServed waits until a client gets a new response, so that an outage caused by the next fault is not
-// attributed to the previous one.
+// waitServed waits until a client gets a new response and every steady holder has renewed its lease, so that the
+// effects of two faults do not add up.
 func (n *Nemesis) waitServed(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, recoverWait)
 	defer cancel()
-	before := n.w.Rec.Answered()
-	for before > 0 && n.w.Rec.Answered() == before { // the response count stays 0 if the run has no clients
+	before, renewed := n.w.Rec.Answered(), func() bool { return true }
+	if n.w.Workers != nil {
+		renewed = n.w.Workers.WatchRenewals()
+	}
+	for before > 0 && n.w.Rec.Answered() == before || !renewed() { // the response count stays 0 if the run has no clients
 		select {
 		case <-ctx.Done():
 			return fmt.Errorf("no client got a response for %v, although all nodes are healthy", recoverWait)

@@ -148,17 +148,16 @@ type Workers struct {
 
 	wg     sync.WaitGroup
 	failed chan error
-	// connections counts the connections of each steady holder.
-	connections map[string]*atomic.Int64
+	steady map[string]*steadyHolder
 }
 
 // Start starts the workers. The workers stop when ctx is done, or after they have closed their sessions in Closing
 // mode.
 func Start(ctx context.Context, cfg Config, rec *Recorder) (*Workers, error) {
 	w := &Workers{Control: &Control{}, Resource: &Resource{Name: cfg.Guarded}, Places: map[string][]string{}, failed: make(chan error, cfg.Workers())}
-	w.connections = map[string]*atomic.Int64{}
+	w.steady = map[string]*steadyHolder{}
 	for i := range cfg.Steady {
-		w.connections[workerName(steady, i)] = new(atomic.Int64)
+		w.steady[workerName(steady, i)] = &steadyHolder{}
 	}
 	n := 0
 	agent := sync.OnceValues(func() (*client.Client, error) {
@@ -193,7 +192,7 @@ func Start(ctx context.Context, cfg Config, rec *Recorder) (*Workers, error) {
 			}
 			return newApplicationOf(x, c).run(ctx)
 		}},
-		{steady, "sdk", cfg.Steady, func(ctx context.Context, x *worker) error { return runSteady(ctx, x, w.connections[x.name]) }},
+		{steady, "sdk", cfg.Steady, func(ctx context.Context, x *worker) error { return runSteady(ctx, x, w.steady[x.name]) }},
 	}
 	for _, k := range kinds {
 		for i := range k.count {

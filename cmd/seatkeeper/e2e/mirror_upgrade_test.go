@@ -1,0 +1,61 @@
+//go:build linux
+
+package e2e
+
+import (
+	"fmt"
+	"os/exec"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
+)
+
+// A released mirror process keeps working while its cluster is upgraded. A new process then takes over with the same
+// config file, and a job keeps its seat throughout.
+func TestAReleasedMirrorSurvivesTheUpgradeAndIsTakenOver(t *testing.T) {
+	inFull(t)
+	t.Parallel()
+	s := startRelease(t, latestRelease)
+	server := lmstatFile{t, write(t, "lmstat.txt", ""), 10}
+	server.list("eve ws9")
+	args := []string{"mirror", "--addr", s.Address(), "--config", write(t, "mirror.yaml",
+		fmt.Sprintf("mirror: {name: old, command: [cat, %q], key: %q, every: 1s, headroom_percent: 20}", server.name, s.Vendor.SignerFile))}
+	released := startProcess(t, nil, exec.Command(s.Nodes[0].Binary, args...))
+	await := func(what string, inUse, free int32, version string) {
+		t.Helper()
+		eventually(t, what, func() error {
+			st, err := s.StatusNow(t.Context(), s.conn)
+			if err != nil || len(st.Pools) != 1 || st.Pools[0].InUse != inUse || st.Pools[0].GetFree() != free || st.Pools[0].Version != version || len(st.Alarms) > 0 {
+				return fmt.Errorf("pools %v, alarms %q, error %v", st.GetPools(), st.GetAlarms(), err)
+			}
+			return nil
+		})
+	}
+	await("the released mirror", 1, 7, "9999.0")
+	s.says(t, "book flow --id job --for 1h --user ann", cli.ExitOK)
+
+	_, version, _ := run(t, nil, "version")
+	for _, n := range s.Nodes {
+		s.upgrade(t, n, programUnderTest(t), strings.Fields(version)[1], thisVersion)
+	}
+	eventually(t, "the log version to rise", func() error {
+		if st, err := s.StatusNow(t.Context(), s.conn); err != nil || st.LogVersion != thisVersion {
+			return fmt.Errorf("%d, %v", st.GetLogVersion(), err)
+		}
+		return nil
+	})
+	server.list("eve ws9", "dan ws8")
+	await("the released mirror on the upgraded cluster", 2, 5, "9999.0")
+
+	start(t, nil, args...)
+	released.signal(syscall.SIGTERM)
+	await("the new process", 2, 5, "")
+	server.list("eve ws9", "ann cn01")
+	await("the booked job", 2, 6, "")
+	if code, out, _ := s.cli(t, "license", "list"); code != cli.ExitOK || strings.Contains(out, "mirror-old") {
+		t.Errorf("the mirror's license remains: %s", out)
+	}
+	s.allAgree(t)
+}
