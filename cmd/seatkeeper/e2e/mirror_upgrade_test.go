@@ -34,7 +34,7 @@ func TestAReleasedMirrorSurvivesTheUpgradeAndIsTakenOver(t *testing.T) {
 		})
 	}
 	await("the released mirror", 1, 7, "9999.0")
-	s.says(t, "book flow --id job --for 1h --user ann", cli.ExitOK)
+	s.says(t, "booking create job flow --for 1h --user ann", cli.ExitOK)
 
 	_, version, _ := run(t, nil, "version")
 	for _, n := range s.Nodes {
