@@ -155,18 +155,22 @@ func TestDashboardOfSparesMirrorsAndOlderLeaders(t *testing.T) {
 	})
 
 	outsider := clitest.LeaseEntry(1, "mesh", "ann", "ws1", 1)
-	outsider.InstanceId = "mirror:old"
+	outsider.External = &pb.ExternalLease{Mirror: "old", Server: "27000@lic1", StartUnknown: true}
 	with("a mirror, and a booking that waits", map[string]proto.Message{
 		"/v1/status": &pb.StatusResponse{Leader: "n1", Pools: []*pb.PoolStatus{
-			{Feature: "cad", Total: 2, Reserved: 2, ReservedFor: []*pb.PoolReservation{{WhoType: "project", Who: "mirror:old", Seats: 2}}}}},
+			{Feature: "cad", Total: 2, Reserved: 2, Queued: 1, External: &pb.ExternalPool{Mirror: "old", Server: "27000@lic1", ExpiryUnknown: true, Headroom: 2}}}},
 		"/v1/leases": &pb.LeasesResponse{Leases: []*pb.LeaseEntry{outsider}},
-		"/v1/queue":  &pb.QueueListResponse{Places: []*pb.QueuePlace{{Books: "job-1", RemainingMs: 29_000}}},
+		"/v1/queue": &pb.QueueListResponse{Places: []*pb.QueuePlace{{Books: "job-1", RemainingMs: 29_000}}, External: []*pb.ExternalQueue{
+			{Mirror: "old", Key: &pb.ExternalKey{Server: "27000@lic1", Feature: "cad"}, Waiters: []*pb.ExternalWaiter{{User: "eve", Count: 1}}}}},
 	}, func() {
-		p.see(".findings [data-level=note]", "cad: mirror old has reserved the seats")
+		p.see(".findings", "cad: all seats are reserved on 27000@lic1 or kept as headroom")
+		p.see(`td[data-label="Expires"]`, "unknown")
 		p.open("waiting")
+		p.see("tbody tr:nth-child(2)", "27000@lic1")
 		p.see(`td[data-label="Times out in"]`, "–")
 		p.open("allocations")
+		p.see(`td[data-label="Since"]`, "unknown")
 		p.press("Revoke mesh")
-		p.see("#kill", "The seat stays in use on the third-party license server")
+		p.see("#kill", "ann checked out mesh on 27000@lic1. Remove it there")
 	})
 }

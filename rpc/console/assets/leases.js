@@ -1,9 +1,9 @@
 // The Leases section shows who holds seats. The server does the searching, sorting, totals and paging.
 import { h, setText, button, card } from './dom.js';
-import { NO_LICENCE, joined, number, plural, seats, span, when } from './format.js';
+import { NO_LICENCE, UNKNOWN, joined, number, plural, seats, span, when } from './format.js';
 import { get } from './api.js';
 import { now } from './clock.js';
-import { multiTenant, tenantColumn } from './pools.js';
+import { leaseVersion, multiTenant, serverName, tenantColumn } from './pools.js';
 import { featureColumn, urlOf, userColumn } from './pages.js';
 import { Table, actionColumn } from './table.js';
 import { Filters, choice, setOptions, searchField, showField } from './filters.js';
@@ -19,8 +19,12 @@ const FEW = 10; // the number of leases on the page of a feature or user
 /** @type {Record<string, string>} maps sort keys in the URL to the API's names, where they differ */
 const ORDERS = { seats: 'count' };
 
-/** due says when a lease ends. It returns '' for a lease that its heartbeats keep active. @param {Api.LeaseEntry} l */
+/**
+ * due says when a lease ends, or how a third-party server lists it. It returns '' for a lease that its heartbeats keep active.
+ * @param {Api.LeaseEntry} l
+ */
 function due(l) {
+  if (l.external) return joined(l.external.linger && 'borrowed or lingering', l.external.stale && 'stale report');
   if (l.until) return `until ${when(l.until)}`;
   if (l.state === 'expiring') return `in ${span(l.grace_ms)}`;
   return l.state === 'lingering' ? `for ${span(l.remaining_ms)}` : '';
@@ -28,16 +32,17 @@ function due(l) {
 
 /** @param {App} app @returns {Column<Api.LeaseEntry>[]} */
 const columns = (app) => [
-  { ...featureColumn(app), by: 'feature' },
+  { ...featureColumn(app), by: 'feature', detail: (l) => featureColumn(app).detail({ ...l, version: leaseVersion(l) }) },
   { ...userColumn, by: 'user' },
   { name: 'Host', kind: 'name', by: 'host', text: (l) => l.host },
   { name: 'Project', kind: 'name', optional: true, text: (l) => l.project },
+  { name: 'Server', kind: 'name', optional: true, text: (l) => serverName(l.external) },
   { ...tenantColumn(app), by: 'tenant' },
   { name: 'Seats', by: 'seats', text: (l) => number(l.count), hint: (l) => `seats ${seats(l.seats)}`,
     detail: (l) => joined(l.draw && `(${number(l.draw.seats)} of ${l.draw.feature})`, l.sharers && `shared by ${number(l.sharers + 1)}`, l.overdraft && 'overdraft') },
   { name: 'State', by: 'state', text: (l) => l.state, detail: due, level: (l) => (l.state === 'quarantined' ? 'bad' : l.state === 'expiring' && 'warn') },
-  { name: 'Since', kind: 'num', by: 'since', text: (l) => when(l.since) },
-  { name: 'Duration', kind: 'num', text: (l) => span(now() - Date.parse(l.since)) },
+  { name: 'Since', kind: 'num', by: 'since', text: (l) => (l.external?.start_unknown ? UNKNOWN : when(l.since)) },
+  { name: 'Duration', kind: 'num', text: (l) => (l.external?.start_unknown ? 'at least ' : '') + span(now() - Date.parse(l.since)) },
   actionColumn('Revoke…', {
     shown: () => app.may('POST /v1/kill'),
     label: (l) => `Revoke ${l.feature} from ${l.user || 'its holder'} on ${l.host || 'an unknown host'}, handle ${l.handle}`,

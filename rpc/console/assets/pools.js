@@ -32,10 +32,16 @@ export function endsOf(p) {
 }
 
 /**
- * mirrorOf returns the name of the mirror that owns a project or instance ID, or undefined if no mirror does.
- * @param {string} name
+ * serverName names a third-party license server. It returns '' for seats that are not mirrored.
+ * @param {{mirror: string, server: string} | null} [external]
  */
-export const mirrorOf = (name) => /^mirror:(.+)/.exec(name)?.[1];
+export const serverName = (external) => (external ? external.server || `the server of mirror ${external.mirror}` : '');
+
+/** poolVersion returns the highest version for which a pool grants seats, or '' if that is unknown. @param {Api.PoolStatus} p */
+export const poolVersion = (p) => p.version || p.external?.highest_version || '';
+
+/** leaseVersion prefers the requested version for a checkout on a third-party server. @param {Api.LeaseEntry} l */
+export const leaseVersion = (l) => (l.external && l.requested_version) || l.version;
 
 /** @template T @param {T[]} list @param {(item: T) => number} value */
 export const sum = (list, value) => list.reduce((n, item) => n + value(item), 0);

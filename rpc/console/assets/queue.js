@@ -1,8 +1,8 @@
 // The Queue section shows the wait queue and the seats booked for jobs.
 import { h, card, facts } from './dom.js';
-import { number, span, unlessZero, when } from './format.js';
+import { UNKNOWN, number, span, unlessZero, when } from './format.js';
 import { call, get } from './api.js';
-import { multiTenant, tenantColumn } from './pools.js';
+import { multiTenant, serverName, tenantColumn } from './pools.js';
 import { featurePage, userColumn } from './pages.js';
 import { Table, actionColumn } from './table.js';
 import { reader } from './reader.js';
@@ -32,29 +32,42 @@ const itemsColumn = (app) => ({
 /** @param {Api.Booking} b */
 const taken = (b) => b.items.map((x) => `${x.used} of ${x.count}`).join(', ');
 
+/** @typedef {Api.QueuePlace & {server?: string}} Waiter */
+
+/** externalWaiters converts the queue of a third-party server to rows of the queue table. @param {Api.ExternalQueue} queued */
+function externalWaiters({ tenant, mirror, key, waiters: list }) {
+  const server = serverName({ mirror, server: key?.server ?? '' });
+  return list.map(({ user, host, version, count }, i) => /** @type {Waiter} */ ({
+    ticket: JSON.stringify([tenant, mirror, key, i]), tenant, server, user, host, position: i + 1, priority: 0, books: '', booking: '',
+    items: [{ feature: key?.feature ?? '', version, count }],
+  }));
+}
+
 /**
  * waiters lists the requests in the queue.
  * @param {App} app @param {string} tenant
  * @param {(place: Api.QueuePlace) => boolean} [wanted] selects among the requests on the API's largest page
  */
 export function waiters(app, tenant, wanted) {
-  /** @type {Table<Api.QueuePlace>} */
+  /** @type {Table<Waiter>} */
   const table = new Table('Queue', [
-    /** @type {Column<Api.QueuePlace>} */ (itemsColumn(app)),
+    /** @type {Column<Waiter>} */ (itemsColumn(app)),
     tenantColumn(app),
     { name: 'Position', text: (p) => number(p.position) },
     userColumn,
     { name: 'Host', kind: 'name', text: (p) => p.host },
+    { name: 'Server', kind: 'name', optional: true, text: (p) => p.server ?? '' },
     { name: 'Job', kind: 'name', optional: true, text: (p) => p.books || p.booking },
     { name: 'Priority', optional: true, text: (p) => unlessZero(p.priority) },
-    { name: 'Since', text: (p) => when(p.since) },
-    { name: 'Times out in', text: (p) => (p.books ? '' : span(p.remaining_ms)) }, // only the scheduler knows a booking's timeout
+    { name: 'Since', text: (p) => (p.server ? UNKNOWN : when(p.since)) },
+    { name: 'Times out in', text: (p) => (p.books || p.server ? '' : span(p.remaining_ms)) }, // only the scheduler knows a booking's timeout
     actionColumn('Cancel…', { shown: () => app.may('DELETE /v1/bookings'), offered: (p) => Boolean(p.books),
       label: (p) => `Cancel booking ${p.books}`, run: (p) => cancelWaiting(app, p) }),
   ], { key: (p) => p.ticket });
   /** @param {Api.QueueListResponse} answer */
   function draw(answer) {
-    const places = wanted ? answer.places.filter(wanted) : answer.places;
+    const all = [...answer.places, ...(answer.external ?? []).flatMap(externalWaiters)];
+    const places = wanted ? all.filter(wanted) : all;
     table.set(places, MAX_ROWS);
     if (answer.next_page_token || places.length > MAX_ROWS) return 'More requests are queued. To see all, run: seatkeeper queue';
     if (places.length) return '';

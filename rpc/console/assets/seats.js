@@ -1,7 +1,7 @@
 // The table of pools and their current use, for the overview and for the page of a feature.
 import { h, setAttr, legend } from './dom.js';
-import { joined, lastDay, number, unlessZero } from './format.js';
-import { counted, ending, endsOf, free, multiTenant, unpaid, versionKey } from './pools.js';
+import { UNKNOWN, joined, lastDay, number, span, unlessZero } from './format.js';
+import { counted, ending, endsOf, free, multiTenant, poolVersion, serverName, unpaid, versionKey } from './pools.js';
 import { featurePage } from './pages.js';
 import { Table } from './table.js';
 import { spark } from './chart.js';
@@ -31,18 +31,41 @@ function payment({ draw }) {
   return draw.suite ? `suite ${draw.feature}` : `${number(draw.cost)} ${draw.feature} per ${draw.per > 1 ? `${number(draw.per)} seats` : 'seat'}`;
 }
 
+/** lastValidDay describes the expiry of a pool that has no seats about to expire. @param {Api.PoolStatus} p */
+function lastValidDay(p) {
+  if (p.external?.expiry_unknown) return UNKNOWN;
+  return p.total || p.expiry ? lastDay(p.expiry, p.tz) : 'no valid license';
+}
+
+/** staleness marks a pool whose numbers come from an outdated report. @param {Api.PoolStatus} p */
+function staleness({ external }) {
+  if (!external?.stale) return '';
+  return Number(external.report_age_ms) ? `stale, last report ${span(Number(external.report_age_ms))} ago` : 'stale';
+}
+
+/** reservedFor says why the reserved seats of a pool are withheld. @param {Api.PoolStatus} p */
+function reservedFor({ reserved_for: owned, external }) {
+  return [
+    ...owned.map((r) => `${r.seats} for ${r.who_type} ${r.who}`),
+    ...(external?.reservations ?? []).filter((r) => !r.who).map((r) => `${r.seats} for unknown owners`),
+    external?.headroom && `headroom of ${external.headroom}`,
+    external?.stale && 'all unused seats until the next report',
+  ].filter(Boolean).join(', ');
+}
+
 /** @param {App} app @param {boolean} charted @returns {Column<Api.PoolStatus>[]} */
 function columns(app, charted) {
   /** @param {Api.PoolStatus} p */
   const end = (p) => (endsOf(p).length ? ending(app.status, p, endsOf(p)[0])
-    : { level: '', date: p.total || p.expiry ? lastDay(p.expiry, p.tz) : 'no valid license', text: p.expiry && 'renewed' });
+    : { level: '', date: lastValidDay(p), text: p.expiry && 'renewed' });
   const today = () => {
     const line = spark();
     return { el: line.el, update: (/** @type {Api.PoolStatus} */ p) => line.update(app.past.day(p)) };
   };
   return [
     { name: 'Feature', by: 'feature', value: (p) => `${p.feature} ${p.version}`, text: (p) => p.feature, link: (p) => featurePage(app.status, p),
-      detail: (p) => joined(p.version, multiTenant(app.status) && p.tenant, p.vendor) },
+      detail: (p) => joined(poolVersion(p), multiTenant(app.status) && p.tenant, p.vendor) },
+    { name: 'Server', kind: 'name', optional: true, text: (p) => serverName(p.external), detail: staleness, level: (p) => (p.external?.stale ? 'warn' : '') },
     { name: 'Paid with', optional: true, text: payment, link: (p) => (p.draw ? featurePage(app.status, { ...p, feature: p.draw.feature }) : '') },
     { name: 'Utilization', kind: 'wide', by: 'use', value: fullness, make: bar },
     { name: 'In use', kind: 'num', by: 'seats', value: (p) => p.in_use, text: (p) => number(p.in_use) + (p.uncounted ? ', uncounted' : ` of ${number(p.total)}`) },
@@ -51,7 +74,7 @@ function columns(app, charted) {
     { name: 'Overdue', kind: 'num', by: 'late', value: (p) => p.expiring, text: (p) => unlessZero(p.expiring) },
     { name: 'Queued', kind: 'num', by: 'queued', value: (p) => p.queued, text: (p) => unlessZero(p.queued) },
     { name: 'Reserved', kind: 'num', by: 'kept', value: (p) => p.reserved, text: (p) => unlessZero(p.reserved),
-      hint: (p) => p.reserved_for.map((r) => `${r.seats} for ${r.who_type} ${r.who}`).join(', ') },
+      hint: reservedFor },
     { name: 'Today', kind: 'day', make: today, shown: () => charted },
     { name: 'Expires', kind: 'ends', by: 'ends', value: (p) => end(p).date, text: (p) => end(p).date, level: (p) => end(p).level,
       detail: (p) => end(p).text.replace(/^license /, '') },

@@ -2,9 +2,9 @@
 import { h, button, facts, report } from './dom.js';
 import { number, plural, seats, span, when } from './format.js';
 import { post } from './api.js';
-import { grouped, mirrorOf, multiTenant, sum } from './pools.js';
+import { grouped, multiTenant, serverName, sum } from './pools.js';
 import { Table } from './table.js';
-import { confirm } from './dialog.js';
+import { confirm, modal } from './dialog.js';
 /** @import { App } from './app.js' */
 
 const BATCH = 1000; // lease IDs per request
@@ -18,8 +18,6 @@ const isBorrowed = (l) => ['borrowed', 'quarantined'].includes(l.state);
 
 /** @param {Api.LeaseEntry} l */
 const staysInUse = (l) => `stays in use until ${when(l.until)}, because its borrower may be offline`;
-
-const FOREIGN = 'in use on the third-party license server';
 
 /** lingers describes a revoked lease whose seats stay in use for another linger_ms. @param {Api.LeaseEntry} l */
 const lingers = (l) => `in use for another ${span(l.linger_ms ?? 0)}, as its license requires`;
@@ -38,7 +36,6 @@ const mayLinger = (app, l) => app.status.pools.some((p) => p.tenant === l.tenant
  */
 function outcome(app, l) {
   if (isBorrowed(l)) return `The seat ${staysInUse(l)}.`;
-  if (mirrorOf(l.instance_id)) return `The seat stays ${FOREIGN}, and mirror ${mirrorOf(l.instance_id)} will list it again. Revoke it on that server instead.`;
   const soon = mayLinger(app, l) ? 'when the linger and minimum checkout times of the license have passed' : 'immediately';
   const free = `${l.count === 1 ? 'The seat is' : 'The seats are'} freed ${soon}.`;
   if (!l.sharers) return `${free} The application keeps running until its next heartbeat, when it is notified.`;
@@ -46,13 +43,23 @@ function outcome(app, l) {
   return `${number(l.sharers + 1)} sessions share ${shared}. ${free} Each application keeps running until its next heartbeat, when it is notified.`;
 }
 
+/** explainExternal says where to remove a checkout that only a third-party server can end. @param {Api.LeaseEntry} l */
+function explainExternal(l) {
+  const dialog = modal('kill', 'This lease cannot be revoked here',
+    h('p', { text: `${l.user} checked out ${l.feature} on ${serverName(l.external)}. Remove it there with that server's own lmremove or rlmremove.` }),
+    h('div', { class: 'buttons' }, button('Close', () => dialog.close())));
+}
+
 /** @param {App} app @param {Api.LeaseEntry} l */
 export function revokeLease(app, l) {
+  if (l.external) {
+    explainExternal(l);
+    return;
+  }
   const who = l.user || 'the holder';
   async function run() {
     const { killed: [killed] } = await post('/v1/kill', { lease_ids: [l.id], handles: [l.handle], tenant: l.tenant });
     if (!killed) return 'The lease had already expired or been released';
-    if (mirrorOf(killed.instance_id)) return `${l.feature} held by ${who} stays ${FOREIGN}`;
     if (killed.linger_ms) return `Revoked ${l.feature} from ${who}. The seat stays ${lingers(killed)}`;
     return isBorrowed(killed) ? `Revoked ${l.feature} from ${who}. The seat ${staysInUse(killed)}` : `Revoked ${l.feature} from ${who}`;
   }
@@ -75,7 +82,7 @@ export function revokeLease(app, l) {
 function whyInUse(l, taken) {
   if (isBorrowed(l)) return `in use until ${when(l.until)} (borrowed)`;
   if (l.linger_ms) return lingers(l);
-  return mirrorOf(l.instance_id) ? FOREIGN : taken <= l.sharers && 'in use by other sessions';
+  return taken <= l.sharers && 'in use by other sessions';
 }
 
 /** charges groups the leases that share the same seats. @param {Api.LeaseEntry[]} leases */
@@ -98,9 +105,11 @@ function summary(leases) {
  * @param {App} app @param {Api.LeaseEntry} lease
  */
 async function revokeAll(app, { user, tenant }) {
-  const { killed: listed } = await post('/v1/kill', { user, tenant, dry_run: true });
+  const { killed: held } = await post('/v1/kill', { user, tenant, dry_run: true });
+  const listed = held.filter((l) => !l.external);
+  const external = held.length - listed.length;
   if (!listed.length) {
-    report(`${user} no longer holds any leases`);
+    report(`${user} no longer holds any leases${external ? ' that can be revoked here' : ''}`);
     return;
   }
   const rows = charges(listed);
@@ -122,5 +131,6 @@ async function revokeAll(app, { user, tenant }) {
   }
   const title = `Revoke all leases of ${user}${multiTenant(app.status, listed) ? ` in tenant ${tenant}` : ''}?`;
   confirm(app, { id: 'kill-all', title, yes: 'Revoke all', no: 'Cancel', danger: true, run },
-    table.el, h('p', { text: `${summary(listed)}.${rows.length > LISTED ? ` The first ${LISTED} are listed.` : ''}` }));
+    table.el, h('p', { text: `${summary(listed)}.${rows.length > LISTED ? ` The first ${LISTED} are listed.` : ''}` }),
+    external > 0 && h('p', { class: 'muted', text: `This leaves ${plural(external, 'checkout')} that only a third-party license server can remove.` }));
 }

@@ -1,7 +1,7 @@
 // Derives the dashboard's alerts (called findings in the code) from a frame. Each problem produces one finding, and
 // cluster problems are listed first.
 import { nodeName, number, plural } from './format.js';
-import { counted, ending, endsOf, featureKey, free, grouped, mirrorOf, multiTenant, sum } from './pools.js';
+import { counted, ending, endsOf, featureKey, free, grouped, multiTenant, poolVersion, serverName, sum } from './pools.js';
 import { featurePage } from './pages.js';
 /** @import { Frame } from './stream.js' */
 
@@ -97,7 +97,7 @@ function* checkAlarms(status, seats) {
 }
 
 /** @param {Api.StatusResponse} status @param {Api.PoolStatus} p */
-const nameOf = (status, p, version = p.version) => `${p.feature} ${version}`.trim() + (multiTenant(status) ? ` of tenant ${p.tenant}` : '');
+const nameOf = (status, p, version = poolVersion(p)) => `${p.feature} ${version}`.trim() + (multiTenant(status) ? ` of tenant ${p.tenant}` : '');
 
 /** @param {Api.StatusResponse} status @returns {Generator<Finding>} */
 function* checkLicenses(status) {
@@ -105,9 +105,13 @@ function* checkLicenses(status) {
   if (!status.pools.length) yield { ...common, level: 'warn', key: 'unlicensed', text: 'No license is installed, so all checkouts are denied' };
   for (const p of status.pools) {
     if (p.draw?.suite) continue; // the suite's own pool has the same dates
+    const server = serverName(p.external);
+    const where = server && ` on ${server}`;
+    const advice = server ? { to: featurePage(status, p), remedy: `Ask the vendor for a new license, and install it on ${server}.` } : {};
     for (const end of endsOf(p)) {
       const { level, text, date } = ending(status, p, end);
-      if (level) yield { ...common, level, tenant: p.tenant, key: `ends/${p.feature}/${p.version}/${date}`, text: `${nameOf(status, p)}: ${text} (valid through ${date})` };
+      if (!level) continue;
+      yield { ...common, ...advice, level, tenant: p.tenant, key: `ends/${p.feature}/${p.version}/${date}${where}`, text: `${nameOf(status, p)}${where}: ${text} (valid through ${date})` };
     }
   }
 }
@@ -150,12 +154,12 @@ function checkSeats(status, pools, blocked, denied) {
   if (!full.length) return queued ? finding('note', 'queued', `${nameOf(status, first, '')}: ${plural(queued, 'request')} in the queue`, '', '#waiting') : undefined;
   const name = nameOf(status, first, open < 0 ? '' : full[0].version);
   const lack = starved.length ? ` (needed for ${starved.slice(0, 3).join(', ')}${starved.length > 3 ? ' and others' : ''})` : '';
+  if (full.every((p) => p.external?.stale)) return undefined; // the mirror has one alarm for all its pools
   if (full.some((p) => p.in_use > 0 || !p.reserved)) return wait ? finding('warn', 'full', `${name}: no seats available${lack}${wait}`, overdraft || REMEDY.full) : undefined;
-  // A mirror's reservations do not appear in the policy, so link to the Cluster section. A mirror that blocks all its
-  // pools raises a single alarm there.
-  const [mirror] = full.flatMap((p) => p.reserved_for).flatMap((r) => (r.who_type === 'project' && mirrorOf(r.who)) || []);
-  if (mirror) return finding('note', 'mirrored', `${name}: mirror ${mirror} has reserved the seats for its third-party license server${wait}`, '', '#cluster');
   if (!wait) return undefined;
+  // A mirror's headroom and the reservations of its server do not appear in the policy.
+  const mirrored = full.find(({ external }) => external?.headroom || external?.reservations.length);
+  if (mirrored) return finding('warn', 'reserved', `${name}: all seats are reserved on ${serverName(mirrored.external)} or kept as headroom${wait}`, REMEDY.reserved);
   const booked = full.some((p) => p.reserved > sum(p.reserved_for, (r) => r.seats));
   return finding('warn', 'reserved', `${name}: all seats are reserved${wait}`, REMEDY.reserved, booked ? '#waiting' : '#policy');
 }
