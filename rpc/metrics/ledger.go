@@ -16,6 +16,9 @@ import (
 // out.
 const maxPoolSeries = 1000
 
+// maxMirroredSeries is a separate limit for mirrored pools, because one third-party server can have thousands of features.
+const maxMirroredSeries = 10_000
+
 // poolMetrics exports metrics from this node's copy of the replicated state. All nodes export the same values, although
 // followers can lag. A graph should therefore take the maximum over the nodes, not the sum.
 type poolMetrics struct {
@@ -93,12 +96,14 @@ func (m *poolMetrics) Collect(to chan<- prometheus.Metric) {
 	if status.ClusterID != "" {
 		gauge(m.info, 1, status.ClusterID)
 	}
-	gauge(m.unlisted, float64(max(0, len(pools)-maxPoolSeries)))
+	all := len(pools)
+	pools = withinLimits(pools)
+	gauge(m.unlisted, float64(all-len(pools)))
 	// Pools that have the same labels are summed, because Prometheus rejects duplicate series.
 	type key struct{ tenant, vendor, feature, version string }
 	sums := map[key]*lease.PoolStatus{}
 	var order []key
-	for i := range pools[:min(len(pools), maxPoolSeries)] {
+	for i := range pools {
 		p := &pools[i]
 		k := key{p.Tenant, p.Vendor, p.Feature, p.Version}
 		s := sums[k]
@@ -123,6 +128,19 @@ func (m *poolMetrics) Collect(to chan<- prometheus.Metric) {
 			gauge(m.expiry, float64(at)/float64(time.Second/time.Millisecond), labels...)
 		}
 	}
+}
+
+// withinLimits removes the pools that get no series.
+func withinLimits(pools []lease.PoolStatus) []lease.PoolStatus {
+	installed, mirrored := 0, 0
+	return slices.DeleteFunc(pools, func(p lease.PoolStatus) bool {
+		if p.External != nil {
+			mirrored++
+			return mirrored > maxMirroredSeries
+		}
+		installed++
+		return installed > maxPoolSeries
+	})
 }
 
 func firstEnd(ends []lease.End) (at lease.Calendar, seats int) {

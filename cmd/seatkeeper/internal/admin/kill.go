@@ -77,6 +77,9 @@ func kill(ctx context.Context, a *cli.App, c *cli.Conn, req *pb.KillRequest, yes
 		return cli.APIError(err)
 	}
 	found := answer.Killed
+	if i := slices.IndexFunc(found, isExternal); i >= 0 { // the cluster would refuse, so a dry run must fail too
+		return cli.Refusal(lease.Invalid, "nothing was revoked: "+RemoveItThere(found[i]), true)
+	}
 	if len(found) == 0 {
 		if err := a.UnknownName(ctx, c, req.Feature); err != nil {
 			return err
@@ -98,6 +101,11 @@ func kill(ctx context.Context, a *cli.App, c *cli.Conn, req *pb.KillRequest, yes
 		return cli.APIError(err)
 	}
 	return errors.Join(a.Print(answer, func(t *cli.Table) { drawKilled(t, answer.Killed, req.DryRun) }), missing)
+}
+
+// RemoveItThere tells the user how to end a checkout on a third-party server.
+func RemoveItThere(l *pb.LeaseEntry) string {
+	return fmt.Sprintf("handle %d is a checkout on %s; remove it there with that server's own lmremove or rlmremove", l.Handle, cli.LeaseServer(l))
 }
 
 // killExactly revokes the given leases, and none that were granted while the user was answering the question.

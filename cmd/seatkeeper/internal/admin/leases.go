@@ -2,6 +2,8 @@ package admin
 
 import (
 	"context"
+	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -78,17 +80,47 @@ func AllLeases(ctx context.Context, c *cli.Conn, req *pb.LeasesRequest) (*pb.Lea
 	}
 }
 
+// drawEntries prints a table of leases. It adds a SERVER column only if some lease is an external checkout.
 func drawEntries(t *cli.Table, leases []*pb.LeaseEntry) {
+	external := slices.ContainsFunc(leases, isExternal)
+	row := func(server string, cells ...any) {
+		if external {
+			cells = append(cells, server)
+		}
+		t.Row(cells...)
+	}
 	t.Secondary("CUSTOMER", "VARIANT", "ENDS", "LICENCE", "VENDOR", "TOKEN", "LEASE", "DISPLAY", "SEATS", "SINCE", "VERSION")
-	t.Row("HANDLE", "FEATURE", "VERSION", "COUNT", "SEATS", "USER", "HOST", "DISPLAY", "STATE", "REMAINING", "SINCE", "LEASE", "TOKEN",
+	row("SERVER", "HANDLE", "FEATURE", "VERSION", "COUNT", "SEATS", "USER", "HOST", "DISPLAY", "STATE", "REMAINING", "SINCE", "LEASE", "TOKEN",
 		"VENDOR", "LICENCE", "ENDS", "VARIANT", "CUSTOMER")
 	for _, l := range leases {
-		state := l.State
-		if l.GetOverdraft() {
-			state += " (overdraft)"
+		remaining, since := cli.Millis(l.RemainingMs).String(), cli.LocalTime(l.Since)
+		if isExternal(l) {
+			remaining = "" // the checkout lasts for as long as its server lists it
 		}
-		t.Row(l.Handle, l.Feature, l.Version, l.Count, cli.Ranges(l.Seats), l.User, l.Host, l.Display, state,
-			cli.Millis(l.RemainingMs), cli.LocalTime(l.Since), l.Id, l.FencingToken,
+		if l.External.GetStartUnknown() {
+			since = cli.Unknown
+		}
+		row(cli.LeaseServer(l), l.Handle, l.Feature, cli.LeaseVersion(l), l.Count, cli.Ranges(l.Seats), l.User, l.Host, l.Display, stateText(l),
+			remaining, since, l.Id, l.FencingToken,
 			l.Vendor, l.LicenseId, cli.LocalTime(l.LicenseEnd), l.Variant, l.Customer)
 	}
+}
+
+func isExternal(l *pb.LeaseEntry) bool { return l.External != nil }
+
+func stateText(l *pb.LeaseEntry) string {
+	var marks []string
+	if l.GetOverdraft() {
+		marks = append(marks, "overdraft")
+	}
+	if l.External.GetLinger() {
+		marks = append(marks, "linger")
+	}
+	if l.External.GetStale() {
+		marks = append(marks, "stale")
+	}
+	if len(marks) == 0 {
+		return l.State
+	}
+	return l.State + " (" + strings.Join(marks, ", ") + ")"
 }

@@ -121,13 +121,13 @@ func drawPoolChanges(t *cli.Table, before, after []*pb.PoolStatus) {
 	sums := map[key]*[2]sum{}
 	for side, pools := range [][]*pb.PoolStatus{before, after} {
 		for _, p := range pools {
-			k := key{p.Feature, p.Version, p.Vendor}
+			k := key{p.Feature, poolVersion(p), p.Vendor}
 			if sums[k] == nil {
 				keys, sums[k] = append(keys, k), new([2]sum)
 			}
 			s := &sums[k][side]
 			s.seats, s.inUse, s.uncounted = s.seats+p.Total, s.inUse+p.InUse, s.uncounted || p.Uncounted
-			s.expiry = max(s.expiry, ExpiryOf(p.Expiry, p.Tz)) // "never" sorts after all dates
+			s.expiry = max(s.expiry, poolExpiry(p)) // "never" and "unknown" sort after all dates
 		}
 	}
 	t.Secondary("VENDOR")

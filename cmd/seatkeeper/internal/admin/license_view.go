@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -82,6 +83,12 @@ func poolNotes(p *pb.PoolStatus) string {
 			notes = append(notes, fmt.Sprintf(format, args...))
 		}
 	}
+	if x := p.External; x != nil {
+		addIf(x.Stale && x.ReportAgeMs == 0, "stale")
+		addIf(x.Stale && x.ReportAgeMs > 0, "stale (last report %s ago)", cli.Millis(x.ReportAgeMs))
+		addIf(x.Headroom > 0, "headroom %d", x.Headroom)
+		addIf(cli.ReservedForUnknown(x) > 0, "%d reserved for unknown owners", cli.ReservedForUnknown(x))
+	}
 	addIf(p.OverUse > 0, "%d over", p.OverUse)
 	addIf(p.HeldBack > 0, "%d held back", p.HeldBack)
 	addIf(p.InUse > p.Total+p.OverUse && !p.Uncounted, "%d overdraft", p.InUse-p.Total-p.OverUse)
@@ -139,17 +146,36 @@ func ExpiryOf(instant, tz string) string {
 	return t.Format(time.DateOnly)
 }
 
-// DrawPools prints a table with one row per pool. DrawPools adds a NOTES column only if some pool has notes.
+func poolExpiry(p *pb.PoolStatus) string {
+	if p.External.GetExpiryUnknown() {
+		return cli.Unknown
+	}
+	return ExpiryOf(p.Expiry, p.Tz)
+}
+
+func poolVersion(p *pb.PoolStatus) string {
+	if p.External == nil {
+		return p.Version
+	}
+	return cmp.Or(cli.PoolVersion(p), cli.Unknown)
+}
+
+// DrawPools prints a table with one row per pool. DrawPools adds a NOTES column only if some pool has notes, and a
+// SERVER column only if some pool is mirrored.
 func DrawPools(t *cli.Table, pools []*pb.PoolStatus) {
 	noted := slices.ContainsFunc(pools, func(p *pb.PoolStatus) bool { return poolNotes(p) != "" })
-	row := func(notes string, cells ...any) {
+	mirrored := slices.ContainsFunc(pools, func(p *pb.PoolStatus) bool { return p.External != nil })
+	row := func(notes, server string, cells ...any) {
 		if noted {
 			cells = append(cells, notes)
+		}
+		if mirrored {
+			cells = append(cells, server)
 		}
 		t.Row(cells...)
 	}
 	t.Secondary("EXPIRING")
-	row("NOTES", "FEATURE", "VERSION", "VENDOR", "TOTAL", "IN USE", "FREE", "EXPIRING", "EXPIRY")
+	row("NOTES", "SERVER", "FEATURE", "VERSION", "VENDOR", "TOTAL", "IN USE", "FREE", "EXPIRING", "EXPIRY")
 	for _, p := range pools {
 		total, free := fmt.Sprint(p.Total), fmt.Sprint(max(0, p.Total-p.InUse-p.Reserved-p.HeldBack))
 		if p.Free != nil { // older nodes do not send this field
@@ -158,6 +184,6 @@ func DrawPools(t *cli.Table, pools []*pb.PoolStatus) {
 		if p.Uncounted {
 			total, free = "uncounted", ""
 		}
-		row(poolNotes(p), p.Feature, p.Version, p.Vendor, total, p.InUse, free, p.Expiring, ExpiryOf(p.Expiry, p.Tz))
+		row(poolNotes(p), cli.PoolServer(p), p.Feature, poolVersion(p), p.Vendor, total, p.InUse, free, p.Expiring, poolExpiry(p))
 	}
 }

@@ -484,7 +484,7 @@ func policyOfMessage(x *pb.Policy) (lease.Policy, error) {
 func drawReserved(t *cli.Table, pools []*pb.PoolStatus) {
 	for _, p := range pools {
 		for _, r := range p.ReservedFor {
-			t.Text("reserved: %d of %d seats of %s %s for %s %s", r.Seats, r.Of, p.Feature, p.Version, strings.ReplaceAll(r.WhoType, "_", " "), r.Who)
+			t.Text("reserved: %d of %d seats of %s for %s %s", r.Seats, r.Of, cli.PoolName(p), strings.ReplaceAll(r.WhoType, "_", " "), r.Who)
 		}
 	}
 }

@@ -28,7 +28,7 @@ var (
 	reFeature  = regexp.MustCompile(`^Users of (\S+):  \(Total of (\d+) (licenses?) issued;  Total of (\d+) (licenses?) in use\)$`)
 	reFree     = regexp.MustCompile(`^Users of (\S+):  \(Uncounted, node-locked\)$`)
 	reUnserved = regexp.MustCompile(`^Users of (\S+):  \(Error: \d+ licenses?, unsupported by licensed server\)$`)
-	reBlock    = regexp.MustCompile(`^  "(\S+)" v([\w.]+), vendor: (\w+), expiry: (\d{1,2}-[a-z]{3}-\d{1,4})$`)
+	reBlock    = regexp.MustCompile(`^  "(\S+)" v([\w.]+), vendor: (\w+)(?:, expiry: (\d{1,2}-[a-z]{3}-\d{1,4}))?$`)
 	reReserved = regexp.MustCompile(`^\t(?:1 RESERVATION|(\d+) RESERVATIONs) for (USER|HOST|DISPLAY|GROUP|HOST_GROUP|INTERNET|PROJECT) (\S+) \([A-Za-z0-9.-]+/\d+\)$`)
 	reUser     = regexp.MustCompile(`^    ([!-~]+) ([A-Za-z0-9.-]+) ([!-~]*)(?: \S+:\S+)? \(v([\w.]+)\) \(([A-Za-z0-9.-]+)/(\d+) (\d+)\), start (Mon|Tue|Wed|Thu|Fri|Sat|Sun) (\d{1,2})/(\d{1,2}) (\d{1,2}):(\d\d)(?:, (\d+) licenses)?(?:  \(linger: \d+ / \d+\))?$`)
 	reQueued   = regexp.MustCompile(`^    (\S+) ([A-Za-z0-9.-]+) (\S*) ([\w.]+) \(v([\w.]+)\) \(([A-Za-z0-9.-]+)/(\d+) (\d+)\) queued for (\d+) licenses?$`)

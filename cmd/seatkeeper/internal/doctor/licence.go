@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/admin"
@@ -19,10 +20,10 @@ func (d *Doctor) checkLicenses(ctx context.Context, api pb.ClusterClient) {
 		d.warn("licence", "", "cannot read the licenses: "+cli.APIError(err).Error(), "make sure that the cluster has a leader first")
 		return
 	}
-	if len(list.Licenses) == 0 {
+	st, err := api.Status(ctx, &pb.StatusRequest{Tenant: d.client.Tenant})
+	if len(list.Licenses) == 0 && !slices.ContainsFunc(st.GetPools(), func(p *pb.PoolStatus) bool { return p.External != nil }) {
 		d.warn("licence", "", fmt.Sprintf("tenant %s has no license", d.client.Tenant), "run seatkeeper license apply FILE, or select another tenant with --tenant")
 	}
-	st, err := api.Status(ctx, &pb.StatusRequest{Tenant: d.client.Tenant})
 	if err != nil {
 		d.warn("licence", "", "cannot read the pools: "+cli.APIError(err).Error(), "make sure that the cluster has a leader first")
 		return
@@ -82,7 +83,10 @@ func (d *Doctor) checkLicense(ctx context.Context, l *pb.License, served map[str
 
 // checkExpiry reports seats that have expired, or that expire soon and have not been renewed.
 func (d *Doctor) checkExpiry(p *pb.PoolStatus) {
-	ends, pool := p.Ends, p.Feature+" "+p.Version
+	ends, pool, advice := p.Ends, cli.PoolName(p), renewAdvice
+	if p.External != nil {
+		advice = "ask the vendor for a new license, and install it on " + cli.PoolServer(p)
+	}
 	if len(ends) == 0 && p.Free == nil { // a leader on an older release sets neither Ends nor Free
 		ends = []*pb.PoolEnd{{Seats: p.Total, At: p.Expiry, Tz: p.Tz, GraceEnd: p.GraceEnd}}
 	}
@@ -96,20 +100,21 @@ func (d *Doctor) checkExpiry(p *pb.PoolStatus) {
 		switch left, last := at.Sub(d.Now()), admin.ExpiryOf(e.At, e.Tz); {
 		case err != nil || left >= expirySoon:
 		case left > 0:
-			d.warn("licence", pool, fmt.Sprintf("the license for %s expires in %s (valid through %s)", seats, days(left), last), renewAdvice)
+			d.warn("licence", pool, fmt.Sprintf("the license for %s expires in %s (valid through %s)", seats, days(left), last), advice)
 		case graceEnd.After(d.Now()):
-			d.warn("licence", pool, fmt.Sprintf("the license for %s has expired and is in its grace period until %s", seats, admin.ExpiryOf(e.GraceEnd, e.Tz)), renewAdvice)
+			d.warn("licence", pool, fmt.Sprintf("the license for %s has expired and is in its grace period until %s", seats, admin.ExpiryOf(e.GraceEnd, e.Tz)), advice)
 		default:
-			d.Fail("licence", pool, fmt.Sprintf("the license for %s has expired (%s)", pool, last), renewAdvice)
+			d.Fail("licence", pool, fmt.Sprintf("the license for %s has expired (%s)", pool, last), advice)
 		}
 	}
 }
 
 func (d *Doctor) checkPool(p *pb.PoolStatus) {
-	what := fmt.Sprintf("%s %s", p.Feature, p.Version)
+	what := cli.PoolName(p)
 	const who = "run seatkeeper leases --feature %s to see who holds the seats, and seatkeeper denials to see who was denied"
 	switch {
 	case p.Uncounted:
+	case p.External.GetStale(): // the numbers are out of date, and the mirror has one alarm for all its pools
 	case p.OverUse > 0:
 		d.warn("pool", what, fmt.Sprintf("%s: usage exceeds the license by %s", what, cli.Plural(int(p.OverUse), "seat")), fmt.Sprintf(who, p.Feature)+"; the excess leases remain valid until they are released")
 	case p.Total > 0 && p.InUse+p.Reserved+p.HeldBack >= p.Total:

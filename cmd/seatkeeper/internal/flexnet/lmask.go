@@ -117,6 +117,18 @@ func (u *lmutil) licences(ctx context.Context) ([]lmLicence, error) {
 	return list, nil
 }
 
+// allLicences lists the installed licenses and the mirrored pools. It fetches the status if the caller has none.
+func (u *lmutil) allLicences(ctx context.Context, status *pb.StatusResponse) ([]lmLicence, error) {
+	list, err := u.licences(ctx)
+	if err == nil && status == nil {
+		status, err = u.status(ctx, leaderWait)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return append(list, mirroredLicences(status.Pools, list)...), nil
+}
+
 // The gather method fetches the data that lmstat needs for the given flags.
 func (u *lmutil) gather(ctx context.Context, f *lmstatFlags, r *lmReport) (err error) {
 	s := &lmState{}
@@ -131,7 +143,7 @@ func (u *lmutil) gather(ctx context.Context, f *lmstatFlags, r *lmReport) (err e
 	}
 	usage := s.status.GetLeader() != "" && !f.View().NoFeatures
 	if f.licences || usage && slices.ContainsFunc(s.status.Pools, func(p *pb.PoolStatus) bool { return p.Total == 0 }) {
-		if r.licences, err = u.licences(ctx); err != nil && f.licences {
+		if r.licences, err = u.allLicences(ctx, s.status); err != nil && f.licences {
 			return err
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
 	"github.com/seatkeeper/seatkeeper/lease"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
@@ -110,14 +111,23 @@ func systemOf(s *lmState) *lmSystem {
 	namesDraws := s.status.LogVersion >= drawsVersion || slices.ContainsFunc(s.leases, func(l *pb.LeaseEntry) bool { return l.Draw != nil })
 	drawn := map[uint32]bool{}
 	pools := map[poolID]*lmPool{}
+	queueHandle := uint64(externalQueueHandles)
 	for _, p := range s.status.Pools {
 		f := out.vendor(p.Vendor, down).feature(p.Feature)
 		id := poolID{p.Vendor, p.Feature, p.Version}
 		q := pools[id]
 		if q == nil {
-			q = &lmPool{Version: lmVersionOf(p.Version), Expiry: lmExpiry(p.Expiry, p.Tz)}
+			q = &lmPool{Version: lmPoolVersion(p), Expiry: lmPoolExpiry(p)}
 			pools[id] = q
 			f.Pools = append(f.Pools, q)
+		} else if p.External != nil {
+			q.addServer(p)
+		}
+		if !p.External.GetStale() {
+			for _, w := range p.External.GetQueue() {
+				queueHandle++
+				q.Waiting = append(q.Waiting, externalWaiter(w, queueHandle))
+			}
 		}
 		if p.Uncounted {
 			f.Uncounted = f.Uncounted || p.Total > 0
@@ -130,7 +140,8 @@ func systemOf(s *lmState) *lmSystem {
 		}
 	}
 	for _, l := range chargesOf(s.leases) {
-		if q := pools[poolID{l.Vendor, l.Feature, l.Version}]; q != nil {
+		// An external checkout can have a version although its pool has none.
+		if q := cmp.Or(pools[poolID{l.Vendor, l.Feature, l.Version}], pools[poolID{l.Vendor, l.Feature, ""}]); q != nil {
 			q.Users = append(q.Users, userOf(l, s.now))
 		}
 		if q := pools[poolID{l.Vendor, l.Draw.GetFeature(), l.Draw.GetVersion()}]; q != nil && !drawn[l.Draw.Id] {
@@ -183,6 +194,9 @@ func reservationsOf(p *pb.PoolStatus) (list []lmReservation) {
 			list = append(list, lmReservation{int(r.Seats), lmReservedType(r.WhoType), lmReservedName(r.WhoType, r.Who)})
 		}
 	}
+	for _, r := range withheldByMirror(p.External, booked) {
+		list, booked = append(list, r), booked-r.Count
+	}
 	if booked > 0 {
 		list = append(list, lmReservation{booked, "GROUP", "bookings"})
 	}
@@ -234,7 +248,7 @@ func chargesOf(leases []*pb.LeaseEntry) []*pb.LeaseEntry {
 		}
 		one := &pb.LeaseEntry{User: l.User, Host: l.Host, Display: l.Display, Handle: l.Handle, Since: l.Since, Count: l.Count,
 			Vendor: l.Vendor, Feature: l.Feature, Version: l.Version, Until: l.Until, RemainingMs: l.RemainingMs, State: l.State,
-			RequestedVersion: l.RequestedVersion, Draw: l.Draw}
+			RequestedVersion: l.RequestedVersion, Draw: l.Draw, External: l.External}
 		first[k] = one
 		out = append(out, one)
 	}
@@ -249,6 +263,10 @@ func userOf(l *pb.LeaseEntry, now time.Time) lmUser {
 	}
 	u := lmUser{User: lmUserName(l.User), Host: lmHost(l.Host), Display: lmDisplay(l.Display), Handle: uint64(l.Handle),
 		Since: since.In(now.Location()), Count: int(l.Count), Version: l.RequestedVersion}
+	if l.External != nil {
+		u.Version, u.Lingers = lmVersionOf(cli.LeaseVersion(l)), l.External.Linger
+		return u
+	}
 	switch l.State {
 	case "borrowed", "quarantined", "lingering":
 		u.Linger = time.Duration(l.RemainingMs) * time.Millisecond

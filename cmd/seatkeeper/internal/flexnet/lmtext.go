@@ -61,7 +61,7 @@ type lmFeature struct {
 // lmPool holds the seats and users of one version of a feature.
 type lmPool struct {
 	Version      string
-	Expiry       string // d-mmm-yyyy
+	Expiry       string // d-mmm-yyyy, or empty if it is unknown
 	Issued       int
 	Reservations []lmReservation
 	Users        []lmUser
@@ -86,6 +86,8 @@ type lmUser struct {
 	// Linger is the time left until a borrowed or lingering lease ends. Heartbeats do not extend that time. LingerOf is
 	// the total time from the checkout to the end of the lease. Linger and LingerOf are 0 for an ordinary lease.
 	Linger, LingerOf time.Duration
+	// Lingers is true if a third-party server marks the checkout as lingering. Both times are then unknown, and 0.
+	Lingers bool
 }
 
 // lmWaiting is one request in the queue.
@@ -251,9 +253,18 @@ func (p *lmPrinter) feature(d *lmVendor, f *lmFeature, at lmNode) {
 	}
 }
 
+// lmTerms describes a license. If the expiry is unknown, the line is that of older versions of FlexNet, which have none.
+func lmTerms(feature, version, vendor, expiry string) string {
+	terms := fmt.Sprintf(`"%s" v%s, vendor: %s`, feature, version, vendor)
+	if expiry != "" {
+		terms += ", expiry: " + expiry
+	}
+	return terms
+}
+
 func (p *lmPrinter) pool(d *lmVendor, f *lmFeature, q *lmPool, at lmNode) {
 	p.line("")
-	p.line(`  "%s" v%s, vendor: %s, expiry: %s`, f.Name, q.Version, d.Name, q.Expiry)
+	p.line("  %s", lmTerms(f.Name, q.Version, d.Name, q.Expiry))
 	if f.Uncounted {
 		p.line("  uncounted nodelocked license")
 	} else {
@@ -285,7 +296,7 @@ func (p *lmPrinter) user(q *lmPool, u *lmUser, at lmNode) {
 	if u.Count != 1 {
 		more = ", " + licences(u.Count)
 	}
-	if u.LingerOf > 0 {
+	if u.LingerOf > 0 || u.Lingers {
 		more += fmt.Sprintf("  (linger: %d / %d)", int64(u.Linger/time.Second), int64(u.LingerOf/time.Second))
 	}
 	p.line("    %s %s %s (v%s) (%s/%d %d), start %s%s", u.User, u.Host, strings.TrimSpace(u.Display+" "+u.PaysFor), cmp.Or(u.Version, q.Version),
@@ -295,8 +306,8 @@ func (p *lmPrinter) user(q *lmPool, u *lmUser, at lmNode) {
 // lmLicence is one entry of an installed license.
 type lmLicence struct {
 	Feature, Version, Vendor string
-	Count                    int // 0 means uncounted
-	Expiry                   string
+	Count                    int    // 0 means uncounted
+	Expiry                   string // empty if it is unknown
 }
 
 // writeLicences prints the output of lmstat -i, which lists the licensed seats without their usage. Newer
@@ -319,6 +330,9 @@ NOTE: lmstat -i does not give information from the server,
 	row("Feature", "Version", "#licenses", "Expires", "Vendor")
 	row("_______", "_________", "_________", "__________", "______")
 	for _, l := range list {
+		if l.Expiry == "" {
+			continue
+		}
 		if vendorFirst && l.Expiry == lmNever {
 			l.Expiry = "permanent(no expiration date)"
 		}

@@ -128,7 +128,7 @@ func (u *lmutil) lmcksum(ctx context.Context, args []string) error {
 		return u.lmcksumFile(ctx, list)
 	}
 	return u.onPath(list, allSystems, func(u *lmutil) error {
-		lines, err := u.licences(ctx)
+		lines, err := u.allLicences(ctx, nil)
 		if err != nil {
 			return u.fail(ctx, "lmcksum", err)
 		}
@@ -140,6 +140,9 @@ func (u *lmutil) lmcksum(ctx context.Context, args []string) error {
 func writeCksums(w io.Writer, lines []lmLicence) {
 	seen := map[string]bool{}
 	for _, l := range lines {
+		if l.Expiry == "" {
+			continue
+		}
 		word := "FEATURE"
 		if seen[l.Feature] {
 			word = "INCREMENT"
@@ -212,7 +215,7 @@ func (u *lmutil) lmdiag(ctx context.Context, args []string) error {
 func (u *lmutil) diagnose(ctx context.Context, only string) error {
 	const rule = "-----------------------------------------------------"
 	fmt.Fprintf(u.stdout, "lmdiag - Seatkeeper lmstat-format view\n%s\nLicense file: %s\n%s\n", rule, u.settings.Addr, rule)
-	lines, err := u.licences(ctx)
+	lines, err := u.allLicences(ctx, nil)
 	if err != nil {
 		return u.fail(ctx, "lmdiag", err)
 	}
@@ -223,7 +226,10 @@ func (u *lmutil) diagnose(ctx context.Context, only string) error {
 			continue
 		}
 		shown[key] = true
-		fmt.Fprintf(u.stdout, "\"%s\" v%s, vendor: %s, expiry: %s\n", l.Feature, l.Version, l.Vendor, l.Expiry)
+		fmt.Fprintln(u.stdout, lmTerms(l.Feature, l.Version, l.Vendor, l.Expiry))
+		if l.Version == cli.Unknown {
+			l.Version = ""
+		}
 		answer, err := u.conn.Seats.Preview(ctx, &pb.PreviewRequest{Tenant: u.tenant(), Feature: l.Feature, Version: l.Version, User: config.OSUser(), Host: config.OSHost()})
 		if err != nil {
 			return u.fail(ctx, "lmdiag", cli.APIError(err))

@@ -1,6 +1,7 @@
 package notify
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -8,6 +9,7 @@ import (
 	"time"
 
 	"github.com/seatkeeper/seatkeeper/cluster"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
@@ -74,16 +76,20 @@ func expiringSeats(pools []lease.PoolStatus, today lease.Calendar) (list []condi
 			}
 			last := e.At.Time().Add(-time.Second).In(time.FixedZone("", e.Zone*60)).Format(time.DateOnly)
 			subject := fmt.Sprintf("%s/%s/%s/%dd", p.Tenant, p.Vendor, last, warningDays[stage])
+			where := ""
+			if server := serverOf(&p); server != "" {
+				subject, where = subject+"/"+server, " on "+server
+			}
 			within := "a day"
 			if left > day {
 				within = fmt.Sprintf("%d days", (left+day-1)/day)
 			}
-			heads[subject] = fmt.Sprintf("a license from vendor %s for tenant %s expires within %s (last valid day %s): ", p.Vendor, p.Tenant, within, last)
+			heads[subject] = fmt.Sprintf("a license from vendor %s for tenant %s%s expires within %s (last valid day %s): ", p.Vendor, p.Tenant, where, within, last)
 			seats := fmt.Sprintf("%d of %d", e.Seats, max(p.Total, e.Seats))
 			if p.Uncounted {
 				seats = "all"
 			}
-			features[subject] = append(features[subject], fmt.Sprintf("%s seats of %s %s", seats, p.Feature, p.Version))
+			features[subject] = append(features[subject], seats+" seats of "+nameOf(&p))
 		}
 	}
 	for _, subject := range slices.Sorted(maps.Keys(heads)) {
@@ -92,24 +98,47 @@ func expiringSeats(pools []lease.PoolStatus, today lease.Calendar) (list []condi
 	return list
 }
 
+// serverOf returns the third-party server of a pool, or "" if the pool is not mirrored.
+func serverOf(p *lease.PoolStatus) string {
+	if p.External == nil {
+		return ""
+	}
+	return cli.ServerName(p.External.Mirror, p.External.Server)
+}
+
+// versionOf returns the highest version for which a pool grants seats, or "" if that is unknown.
+func versionOf(p *lease.PoolStatus) string {
+	if p.External == nil {
+		return p.Version
+	}
+	return cmp.Or(p.Version, p.External.Highest)
+}
+
+func nameOf(p *lease.PoolStatus) string { return strings.TrimSpace(p.Feature + " " + versionOf(p)) }
+
 // fullPools reports each feature version that has no free seat. A version is not full if a higher version has a free
-// seat, because higher versions can serve requests for lower ones.
+// seat, because higher versions can serve requests for lower ones. A pool with a stale report is left out, because its
+// mirror has an alarm.
 func fullPools(pools []lease.PoolStatus) (list []condition) {
 	type feature struct{ tenant, name string }
 	highestFree := map[feature]string{}
-	for _, p := range pools { // the pools are sorted by version, so the last assignment stores the highest version
-		if p.Free > 0 {
-			highestFree[feature{p.Tenant, p.Feature}] = p.Version
+	for _, p := range pools {
+		if k := (feature{p.Tenant, p.Feature}); p.Free > 0 && lease.CompareVersions(versionOf(&p), highestFree[k]) >= 0 {
+			highestFree[k] = versionOf(&p)
 		}
 	}
 	for _, p := range pools {
 		version, free := highestFree[feature{p.Tenant, p.Feature}]
-		if p.Total == 0 || p.InUse+p.Queued == 0 || free && lease.CompareVersions(version, p.Version) >= 0 {
+		if p.Total == 0 || p.InUse+p.Queued == 0 || free && lease.CompareVersions(version, versionOf(&p)) >= 0 || p.External != nil && p.External.Stale {
 			continue
 		}
-		list = append(list, newCondition(kindPoolFull, p.Tenant+"/"+p.Feature+"/"+p.Version,
-			fmt.Sprintf("%s %s of tenant %s has had no free seat for %.0f minutes: %d of %d in use, %d reserved, %d waiting",
-				p.Feature, p.Version, p.Tenant, poolFullDelay.Minutes(), p.InUse, p.Total, p.Reserved, p.Queued), poolFullDelay))
+		subject, name := p.Tenant+"/"+p.Feature+"/"+p.Version, nameOf(&p)
+		if server := serverOf(&p); server != "" {
+			subject, name = subject+"/"+server, name+" on "+server
+		}
+		list = append(list, newCondition(kindPoolFull, subject,
+			fmt.Sprintf("%s of tenant %s has had no free seat for %.0f minutes: %d of %d in use, %d reserved, %d waiting",
+				name, p.Tenant, poolFullDelay.Minutes(), p.InUse, p.Total, p.Reserved, p.Queued), poolFullDelay))
 	}
 	return list
 }

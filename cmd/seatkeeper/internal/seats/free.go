@@ -69,7 +69,11 @@ preview".`,
 func freeSeats(pools []*pb.PoolStatus, it *pb.Item) (free int64, err error) {
 	err = cli.Refusal(lease.NoFeature, "no license includes the feature "+itemsText([]*pb.Item{it}), true)
 	for _, p := range pools {
-		if p.Feature != it.Feature || p.GetTerms().GetSuite() || lease.CompareVersions(p.Version, it.Version) < 0 {
+		if p.Feature != it.Feature || p.GetTerms().GetSuite() {
+			continue
+		}
+		version := cli.PoolVersion(p)
+		if known := p.External == nil || version != ""; known && lease.CompareVersions(version, it.Version) < 0 {
 			continue
 		}
 		if p.Free == nil {

@@ -139,7 +139,7 @@ func listQueue(ctx context.Context, a *cli.App, feature string) error {
 	if err != nil {
 		return err
 	}
-	if len(answer.Places) == 0 {
+	if len(answer.Places)+len(answer.External) == 0 {
 		unknown := a.UnknownName(ctx, c, feature)
 		if unknown != nil && (feature == "list" || feature == "ls") {
 			return listQueue(ctx, a, "")
@@ -161,7 +161,19 @@ func listQueue(ctx context.Context, a *cli.App, feature string) error {
 			}
 			t.Row(p.Position, itemsText(p.Items), p.User, p.Host, p.Priority, p.Since, givesUp, strings.Join(notes, ", "), p.Handle)
 		}
+		drawExternalQueues(t, answer.External)
 	})
+}
+
+// drawExternalQueues adds a row for each request that waits on a third-party server. The position is that in the
+// server's own queue.
+func drawExternalQueues(t *cli.Table, queues []*pb.ExternalQueue) {
+	for _, q := range queues {
+		for i, w := range q.Waiters {
+			wants := itemsText([]*pb.Item{{Feature: q.Key.GetFeature(), Version: w.Version, Count: w.Count}})
+			t.Row(i+1, wants, cmp.Or(w.User, cli.Unknown), cmp.Or(w.Host, cli.Unknown), "", cli.Unknown, "", "queued on "+cli.ServerName(q.Mirror, q.Key.GetServer()), "")
+		}
+	}
 }
 
 func queueCancelCommand(a *cli.App) *cobra.Command {
@@ -211,7 +223,7 @@ func AllPlaces(ctx context.Context, c *cli.Conn, req *pb.QueueListRequest) (*pb.
 		if err != nil {
 			return nil, cli.APIError(err)
 		}
-		all.Places = append(all.Places, page.Places...)
+		all.Places, all.External = append(all.Places, page.Places...), append(all.External, page.External...)
 		all.RaftIndex, all.Term = page.RaftIndex, page.Term
 		if req.PageToken = page.NextPageToken; req.PageToken == "" {
 			return all, nil

@@ -183,8 +183,13 @@ func (m *Model) key(key tea.KeyPressMsg) (tea.Model, tea.Cmd) {
 		m.search.SetValue("")
 		return m, m.refresh()
 	case "K":
-		if m.cursor < len(m.frame.Leases) {
-			m.confirming = m.frame.Leases[m.cursor]
+		if m.cursor >= len(m.frame.Leases) {
+			break
+		}
+		if l := m.frame.Leases[m.cursor]; l.External != nil {
+			m.note = cli.Printable(admin.RemoveItThere(l))
+		} else {
+			m.confirming = l
 		}
 	}
 	return m, nil

@@ -55,20 +55,46 @@ func numberColumn(title string, width int, text func(*pb.LeaseEntry) string, val
 	return topColumn{title, width, true, text, func(x, y *pb.LeaseEntry) int { return cmp.Compare(value(x), value(y)) }}
 }
 
+func stateOf(l *pb.LeaseEntry) string {
+	switch {
+	case l.External == nil:
+		return l.State
+	case l.External.Stale:
+		return "stale"
+	case l.External.Linger:
+		return "linger"
+	}
+	return "external"
+}
+
+func dueOf(l *pb.LeaseEntry) string {
+	if l.External != nil {
+		return "-"
+	}
+	return cli.Millis(l.RemainingMs).String()
+}
+
+func sinceOf(l *pb.LeaseEntry) string {
+	if l.External.GetStartUnknown() {
+		return cli.Unknown
+	}
+	return formatSince(l.Since, time.Now())
+}
+
 // topDropped lists the columns to hide on a narrow terminal, least important first.
 var topDropped = []string{"HANDLE", "SINCE", "DUE", "HOST", "STATE"}
 
 var topColumns = []topColumn{
-	{"FEATURE", 0, false, func(l *pb.LeaseEntry) string { return l.Feature + " " + l.Version },
+	{"FEATURE", 0, false, func(l *pb.LeaseEntry) string { return l.Feature + " " + cli.LeaseVersion(l) },
 		func(x, y *pb.LeaseEntry) int {
-			return cmp.Or(strings.Compare(x.Feature, y.Feature), strings.Compare(x.Version, y.Version))
+			return cmp.Or(strings.Compare(x.Feature, y.Feature), strings.Compare(cli.LeaseVersion(x), cli.LeaseVersion(y)))
 		}},
 	textColumn("USER", 0, func(l *pb.LeaseEntry) string { return l.User }),
 	textColumn("HOST", 0, func(l *pb.LeaseEntry) string { return l.Host }),
 	numberColumn("SEATS", 6, func(l *pb.LeaseEntry) string { return fmt.Sprint(l.Count) }, func(l *pb.LeaseEntry) int64 { return int64(l.Count) }),
-	textColumn("STATE", 11, func(l *pb.LeaseEntry) string { return l.State }),
-	numberColumn("DUE", 8, func(l *pb.LeaseEntry) string { return cli.Millis(l.RemainingMs).String() }, func(l *pb.LeaseEntry) int64 { return int64(l.RemainingMs) }),
-	{"SINCE", 10, false, func(l *pb.LeaseEntry) string { return formatSince(l.Since, time.Now()) },
+	textColumn("STATE", 11, stateOf),
+	numberColumn("DUE", 8, dueOf, func(l *pb.LeaseEntry) int64 { return int64(l.RemainingMs) }),
+	{"SINCE", 10, false, sinceOf,
 		func(x, y *pb.LeaseEntry) int { return strings.Compare(x.Since, y.Since) }},
 	numberColumn("HANDLE", 7, func(l *pb.LeaseEntry) string { return fmt.Sprint(l.Handle) }, func(l *pb.LeaseEntry) int64 { return int64(l.Handle) }),
 }
@@ -237,12 +263,14 @@ func fullness(p *pb.PoolStatus) float64 {
 func (m *Model) pool(p *pb.PoolStatus) string {
 	free := max(0, p.Total-p.InUse-p.Reserved-p.HeldBack)
 	name := max(10, min(28, m.width/4))
-	line := cell(p.Feature+" "+p.Version, name, false)
+	line := cell(cli.PoolName(p), name, false)
 	if bar := min(40, m.width-name-topPoolTextWidth); bar >= topShortestBar {
 		line += " " + topBar(p, bar)
 	}
 	line += fmt.Sprintf(" %5d of %-5d", p.InUse, p.Total)
 	switch {
+	case p.External.GetStale():
+		return line + topWarn.Render(" stale report")
 	case p.OverUse > 0:
 		return line + topWarn.Render(fmt.Sprintf(" %5d over", p.OverUse))
 	case p.Uncounted:

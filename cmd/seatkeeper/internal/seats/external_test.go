@@ -1,0 +1,33 @@
+package seats
+
+import (
+	"bytes"
+	"strings"
+	"testing"
+
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
+	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
+)
+
+func TestFreeSeatsOfAMirroredPoolWithoutAVersion(t *testing.T) {
+	for _, c := range []struct {
+		highest, asked string
+		want           int64
+	}{{"", "2026.0", 3}, {"8.0", "8.0", 3}, {"8.0", "9.0", 0}} {
+		pools := []*pb.PoolStatus{{Feature: "cad", Free: new(int32(3)), External: &pb.ExternalPool{HighestVersion: c.highest}}}
+		if got, err := freeSeats(pools, &pb.Item{Feature: "cad", Version: c.asked}); got != c.want || (err == nil) != (c.want > 0) {
+			t.Errorf("%+v: %d, %v", c, got, err)
+		}
+	}
+}
+
+func TestQueueListsTheUsersOfAThirdPartyServer(t *testing.T) {
+	var out bytes.Buffer
+	table := cli.NewTable(&out)
+	drawExternalQueues(table, []*pb.ExternalQueue{{Mirror: "old", Key: &pb.ExternalKey{Server: "27000@lic1", Feature: "cad"},
+		Waiters: []*pb.ExternalWaiter{{User: "eve", Host: "ws5", Version: "8.0", Count: 1}, {Count: 3}}}})
+	const want = "1 cad:8.0 eve ws5 - unknown - queued on 27000@lic1 - 2 cad x3 unknown unknown - unknown - queued on 27000@lic1 -"
+	if err := table.Flush(); err != nil || strings.Join(strings.Fields(out.String()), " ") != want {
+		t.Errorf("%v\n%s", err, &out)
+	}
+}
