@@ -142,7 +142,7 @@ func entryPB(l lease.Lease) *pb.LeaseEntry {
 		Customer:         l.Origin.Customer,
 		Variant:          l.Origin.Variant,
 		LicenseEnd:       date(l.Origin.End),
-		External: externalLeasePB(l.External),
+		External:         externalLeasePB(l.External),
 	}
 }
 
