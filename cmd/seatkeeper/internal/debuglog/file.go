@@ -47,6 +47,28 @@ func openFile(path string) (*file, error) {
 // contents returns what the file held when it was opened.
 func (f *file) contents() io.Reader { return io.NewSectionReader(f.File, 0, f.info.Size()) }
 
+// contentsFrom is like contents, but decompresses the file and skips its first bytes.
+func (f *file) contentsFrom(offset int64) (io.Reader, error) {
+	r, err := decompress(f.contents())
+	if err == nil {
+		_, err = io.CopyN(io.Discard, r, offset)
+	}
+	return r, err
+}
+
+// decompress decompresses its input if that is compressed with gzip.
+func decompress(r io.Reader) (*bufio.Reader, error) {
+	buffered := bufio.NewReaderSize(r, maxLine)
+	if magic, _ := buffered.Peek(2); string(magic) != "\x1f\x8b" {
+		return buffered, nil
+	}
+	unzipped, err := gzip.NewReader(buffered)
+	if err != nil {
+		return nil, err
+	}
+	return bufio.NewReaderSize(unzipped, maxLine), nil
+}
+
 var (
 	errNoLines = errors.New("it has no line of the form \"TIME (DAEMON) MESSAGE\", so it is not a FlexNet debug log")
 	errNoDate  = errors.New("it has no TIMESTAMP line or other date; append it to the file that precedes it, and import that file")
@@ -101,13 +123,9 @@ func parseDated(text string) (line, bool) {
 // eachLine visits the lines of a log, which may be compressed with gzip. It converts them to UTF-8, and cuts off lines that
 // are too long so that they do not parse.
 func eachLine(r io.Reader, visit func(text string) error) error {
-	lines := bufio.NewReaderSize(r, maxLine)
-	if magic, _ := lines.Peek(2); string(magic) == "\x1f\x8b" {
-		unzipped, err := gzip.NewReader(lines)
-		if err != nil {
-			return err
-		}
-		lines = bufio.NewReaderSize(unzipped, maxLine)
+	lines, err := decompress(r)
+	if err != nil {
+		return err
 	}
 	start, err := lines.Peek(4)
 	if err != nil && err != io.EOF {

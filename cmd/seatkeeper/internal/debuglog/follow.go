@@ -1,12 +1,10 @@
 package debuglog
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"log/slog"
 	"os"
 	"path/filepath"
@@ -101,7 +99,7 @@ func (f *follower) setProblem(text string) {
 // follow follows the log until something fails.
 func (f *follower) follow() error {
 	o := &Options{Client: f.Client, Tenant: f.Tenant, Mirror: f.Mirror, Server: f.Server, Prefix: f.Prefix, Zone: cmp.Or(f.Zone, time.Local)}
-	current, err := openFile(f.Path)
+	current, err := f.openTail()
 	if err != nil {
 		return err
 	}
@@ -126,11 +124,11 @@ func (f *follower) follow() error {
 	}
 	closeAll(older)
 	for {
-		if err := f.r.read(f.Path, &tail{file: current, follower: f}, current.first); err != nil {
+		if err := f.r.read(f.Path, current, current.first); err != nil {
 			return err
 		}
 		f.Logger.Info("the debug log was rotated", "file", f.Path)
-		next, err := openFile(f.Path)
+		next, err := f.openTail()
 		if err != nil {
 			return err
 		}
@@ -146,15 +144,22 @@ func (f *follower) follow() error {
 // rotatedSuffix matches what log rotation appends to the name of a file.
 var rotatedSuffix = regexp.MustCompile(`^[._-](old|\d[\d._-]*)(\.gz)?$`)
 
+// rotatedPaths returns the paths of a log's rotated files, sorted by name.
+func rotatedPaths(log string) (paths []string) {
+	entries, _ := os.ReadDir(filepath.Dir(log)) // the log itself may still be readable
+	for _, e := range entries {
+		if suffix, found := strings.CutPrefix(e.Name(), filepath.Base(log)); found && rotatedSuffix.MatchString(suffix) {
+			paths = append(paths, filepath.Join(filepath.Dir(log), e.Name()))
+		}
+	}
+	return paths
+}
+
 // openRotated opens the predecessors of the log. They have the lines that were written while no follower was running, and the
 // OUT lines of old checkouts.
 func (f *follower) openRotated(zone *time.Location) (files []*file) {
-	entries, _ := os.ReadDir(filepath.Dir(f.Path)) // the log itself may still be readable
-	for _, e := range entries {
-		if suffix, found := strings.CutPrefix(e.Name(), filepath.Base(f.Path)); !found || !rotatedSuffix.MatchString(suffix) {
-			continue
-		}
-		old, err := openFile(filepath.Join(filepath.Dir(f.Path), e.Name()))
+	for _, path := range rotatedPaths(f.Path) {
+		old, err := openFile(path)
 		if err == nil {
 			if err = old.findStart(zone); err == nil {
 				files = append(files, old)
@@ -163,13 +168,13 @@ func (f *follower) openRotated(zone *time.Location) (files []*file) {
 			old.Close()
 		}
 		if !errors.Is(err, errNoLines) {
-			f.Logger.Warn("skipped a rotated debug log", "file", e.Name(), "error", err)
+			f.Logger.Warn("skipped a rotated debug log", "file", path, "error", err)
 		}
 	}
 	return files
 }
 
-// idle sends what is due, after all lines of the file have been read.
+// idle sends what is due, after all lines of the file have been read. The first time, everything is due.
 func (f *follower) idle() error {
 	r, now := f.r, time.Now()
 	if r.summary.Lines > f.lines {
@@ -187,7 +192,7 @@ func (f *follower) idle() error {
 			continue
 		}
 		u := d.upload
-		if since := now.Sub(u.sent); since < sendInterval || since < idleInterval && len(u.checkouts)+len(u.denials) == 0 {
+		if since := now.Sub(u.sent); f.caughtUp && (since < sendInterval || since < idleInterval && len(u.checkouts)+len(u.denials) == 0) {
 			continue
 		}
 		if err := d.abandonWaits(now.UnixMilli() - grantDelay); err != nil {
@@ -216,60 +221,4 @@ func (f *follower) idle() error {
 		f.setProblem("")
 	}
 	return nil
-}
-
-// tail reads a file and waits for it to grow. It ends when the file has been replaced or truncated.
-type tail struct {
-	*file
-	follower *follower
-	offset   int64
-	last     []byte // the bytes before the offset
-	// replaced is true once the path names another file. This file is then read to its end once more.
-	replaced bool
-	err      error // ends all further reads
-}
-
-// lastBytes is how many bytes are compared to notice a file that was truncated and has grown again.
-const lastBytes = 128
-
-func (t *tail) Read(p []byte) (n int, err error) {
-	if t.err == nil {
-		n, t.err = t.await(p)
-	}
-	return n, t.err
-}
-
-func (t *tail) await(p []byte) (int, error) {
-	for f := t.follower; ; {
-		n, err := t.ReadAt(p, t.offset)
-		if err != nil && err != io.EOF {
-			return 0, err
-		}
-		if t.truncated() {
-			break
-		}
-		if n > 0 {
-			t.offset, t.last = t.offset+int64(n), bytes.Clone(p[max(n-lastBytes, 0):n])
-			return n, nil
-		}
-		if t.replaced {
-			break
-		}
-		if err := f.idle(); err != nil {
-			return 0, err
-		}
-		if err := sleep(f.ctx, pollInterval); err != nil {
-			return 0, err
-		}
-		// The server writes to a renamed file until it opens the new one.
-		info, err := os.Stat(f.Path)
-		t.replaced = err == nil && !os.SameFile(info, t.info) && info.Size() > 0
-	}
-	return 0, io.EOF
-}
-
-func (t *tail) truncated() bool {
-	now := make([]byte, len(t.last))
-	n, err := t.ReadAt(now, t.offset-int64(len(now)))
-	return (err == nil || err == io.EOF) && !bytes.Equal(now[:n], t.last)
 }

@@ -3,10 +3,12 @@ package debuglog
 import (
 	"context"
 	"fmt"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -16,35 +18,76 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
+// followed is a site with a log that a follower can read. It must be used in a synctest bubble.
+type followed struct {
+	*site
+	path    string
+	zone    *time.Location
+	problem atomic.Value
+	mu      sync.Mutex
+	output  strings.Builder // of the follower's logger
+}
+
+func newFollowed(t *testing.T) *followed {
+	s := newSite(t, time.Now())
+	return &followed{site: s, path: filepath.Join(s.dir, "lmgrd.log"), zone: time.UTC}
+}
+
+// pass lets time pass for the cluster too.
+func (s *followed) pass(d time.Duration) {
+	for ; d > 0; d -= 10 * time.Second {
+		time.Sleep(10 * time.Second)
+		s.Pass(10 * time.Second)
+	}
+	synctest.Wait()
+}
+
+// log appends lines with the current time.
+func (s *followed) log(lines ...string) {
+	f := must(os.OpenFile(s.path, os.O_APPEND|os.O_CREATE|os.O_WRONLY, 0o600))
+	defer f.Close()
+	for _, text := range lines {
+		fmt.Fprintf(f, "%s (acme) %s  \n", time.Now().UTC().Format(time.TimeOnly), text)
+	}
+}
+
+func (s *followed) start() (stop func()) {
+	ctx, cancel := context.WithCancel(s.t.Context())
+	done := make(chan error)
+	go func() {
+		done <- Follow(ctx, FollowConfig{Client: s.conn, Path: s.path, Zone: s.zone, Logger: slog.New(slog.NewTextHandler(s, nil)),
+			Problem: func(text string) { s.problem.Store(text) }})
+	}()
+	return func() { cancel(); <-done }
+}
+
+func (s *followed) Write(p []byte) (int, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.output.WriteString(strings.ReplaceAll(string(p), s.dir+string(filepath.Separator), ""))
+}
+
+// wantLogged checks how often the follower has logged a text.
+func (s *followed) wantLogged(times int, text string) {
+	s.t.Helper()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if got := strings.Count(s.output.String(), text); got != times {
+		s.t.Errorf("%q was logged %d times, want %d:\n%s", text, got, times, &s.output)
+	}
+}
+
+// uncovered returns how long ago the imported period ends.
+func (s *followed) uncovered() time.Duration {
+	state := must(pb.NewDebugLogsClient(s.conn).DebugLogState(s.t.Context(), &pb.DebugLogStateRequest{Source: &pb.DebugLogSource{Vendor: "acme"}}))
+	return time.Since(time.UnixMilli(state.Imported[len(state.Imported)-1].ToMs))
+}
+
 func TestFollow(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		time.Sleep(23*time.Hour + 50*time.Minute)
-		s := newSite(t, time.Now())
-		path := filepath.Join(s.dir, "lmgrd.log")
-		// pass lets time pass for the cluster too.
-		pass := func(d time.Duration) {
-			for ; d > 0; d -= 10 * time.Second {
-				time.Sleep(10 * time.Second)
-				s.Pass(10 * time.Second)
-			}
-			synctest.Wait()
-		}
-		log := func(lines ...string) {
-			f := must(os.OpenFile(path, os.O_APPEND|os.O_CREATE|os.O_WRONLY, 0o600))
-			defer f.Close()
-			for _, text := range lines {
-				fmt.Fprintf(f, "%s (acme) %s  \n", time.Now().UTC().Format(time.TimeOnly), text)
-			}
-		}
-		var problem atomic.Value
-		start := func() (stop func()) {
-			ctx, cancel := context.WithCancel(t.Context())
-			done := make(chan error)
-			go func() {
-				done <- Follow(ctx, FollowConfig{Client: s.conn, Path: path, Zone: time.UTC, Problem: func(text string) { problem.Store(text) }})
-			}()
-			return func() { cancel(); <-done }
-		}
+		s := newFollowed(t)
+		path, pass, log, start, problem := s.path, s.pass, s.log, s.start, &s.problem
 		stop := start()
 		pass(10 * time.Second)
 		s.want("true", strings.Contains(fmt.Sprint(problem.Load()), "cannot follow the debug log"))
@@ -91,5 +134,30 @@ func TestFollow(t *testing.T) {
 		s.want("ann 1 12m 1 0/0, bob 1 1m 1 0/0, eve 0 0m 0 1/1, kim 1 1m 1 0/0, lee 1 1m 1 0/0", s.sums(&pb.UsageSumsRequest{By: "user", Feature: "cad"}))
 		s.want("200", must(s.reports.UsageSums(t.Context(), &pb.UsageSumsRequest{Feature: "sim", From: "2000-01-02T00:01:00Z"})).Sums[0].Peak)
 		s.want("", problem.Load())
+	})
+}
+
+// quietLog ends at 12:30 on the second day of a synctest bubble.
+const quietLog = `18:00:00 (lmgrd) TIMESTAMP 1/1/2000
+19:00:00 (acme) DENIED: "cad" eve@ws  (No seats. (-4,342))
+ 0:00:00 (lmgrd) TIMESTAMP 1/2/2000
+ 6:00:00 (lmgrd) TIMESTAMP 1/2/2000
+12:00:00 (lmgrd) TIMESTAMP 1/2/2000
+12:30:00 (acme) OUT: "cad" ann@ws
+`
+
+func TestAQuietLogIsCoveredUpToThePresent(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		time.Sleep(day + 15*time.Hour)
+		s := newFollowed(t)
+		s.write("lmgrd.log", quietLog)
+		defer s.start()()
+		synctest.Wait()
+		s.want("30s", s.uncovered())
+		for range 5 {
+			if s.pass(70 * time.Second); s.uncovered() > writeDelay+idleInterval {
+				t.Errorf("the last %v are not covered", s.uncovered())
+			}
+		}
 	})
 }
