@@ -71,9 +71,12 @@ func decompress(r io.Reader) (*bufio.Reader, error) {
 
 var (
 	errNoLines = errors.New("it has no line of the form \"TIME (DAEMON) MESSAGE\", so it is not a FlexNet debug log")
-	errNoDate  = errors.New("it has no TIMESTAMP line or other date; append it to the file that precedes it, and import that file")
+	errNoDate  = errors.New("it has no TIMESTAMP line or other date, and its modification time does not match its last line")
 	errFound   = errors.New("found")
 )
+
+// dateRemedy says how to resolve errNoDate for a file that is no longer written to.
+const dateRemedy = "set its modification time to the date and time of its last line"
 
 // findStart sets the time of the first line by counting back from the first date. A file without a date is dated by its
 // modification time, if that agrees with the time of its last line.

@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"google.golang.org/grpc"
+
+	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
 const (
@@ -25,6 +27,8 @@ const (
 	writeDelay = 30 * time.Second
 	// maxDelay is the age of a new line from which the time zone must be wrong.
 	maxDelay = 20 * time.Minute
+	// copyTimeout limits how long the end of an import waits for the other nodes to fetch its records.
+	copyTimeout = 10 * time.Minute
 	// The pause after a failure doubles from minRetry to maxRetry, because each attempt reads the whole log.
 	minRetry, maxRetry = 2 * time.Second, time.Minute
 )
@@ -76,10 +80,13 @@ type follower struct {
 	ctx     context.Context
 	pause   time.Duration
 	problem string
+	// importing is true from the log message about the start of an import until the one about its end.
+	importing bool
 	// The remaining fields belong to the current attempt.
 	r        *reader
-	caughtUp bool
-	late     bool // the newest line was old when it appeared
+	skipped  int       // rotated files that could not be used
+	caughtUp time.Time // when the end of the log was first reached, or zero
+	late     bool      // the newest line was old when it appeared
 	// These are the reader's figures at the previous poll.
 	lines, examples int
 }
@@ -98,13 +105,13 @@ func (f *follower) setProblem(text string) {
 
 // follow follows the log until something fails.
 func (f *follower) follow() error {
-	o := &Options{Client: f.Client, Tenant: f.Tenant, Mirror: f.Mirror, Server: f.Server, Prefix: f.Prefix, Zone: cmp.Or(f.Zone, time.Local)}
+	o := &Options{Client: f.Client, Tenant: f.Tenant, Mirror: f.Mirror, Server: f.Server, Prefix: f.Prefix, Zone: cmp.Or(f.Zone, time.Local), following: true}
 	current, err := f.openTail()
 	if err != nil {
 		return err
 	}
 	defer func() { current.Close() }()
-	older := f.openRotated(o.Zone)
+	older, skipped := f.openRotated(o.Zone)
 	defer func() { closeAll(older) }()
 	// A file that was rotated recently may have no date yet. It then continues its predecessor.
 	if err := current.findStart(o.Zone); err != nil && (len(older) == 0 || !errors.Is(err, errNoDate) && current.info.Size() > 0) {
@@ -113,12 +120,14 @@ func (f *follower) follow() error {
 		}
 		current.first = time.Now().Add(-writeDelay).Truncate(time.Second)
 	}
+	f.skipped = skipped
+	f.logStart(append(older, current.file))
 	survey := newReader(f.ctx, o, nil)
 	if err := cmp.Or(survey.readAll(older, &progress{}), survey.read(f.Path, current.contents(), current.first), survey.checkPairs()); err != nil {
 		return err
 	}
 	survey.foreign = survey.foreign || survey.summary.Lines == 0
-	f.r, f.caughtUp, f.late, f.lines, f.examples = newReader(f.ctx, o, survey), false, false, 0, 0
+	f.r, f.caughtUp, f.late, f.lines, f.examples = newReader(f.ctx, o, survey), time.Time{}, false, 0, 0
 	if err := f.r.readAll(older, &progress{}); err != nil {
 		return err
 	}
@@ -157,7 +166,7 @@ func rotatedPaths(log string) (paths []string) {
 
 // openRotated opens the predecessors of the log. They have the lines that were written while no follower was running, and the
 // OUT lines of old checkouts.
-func (f *follower) openRotated(zone *time.Location) (files []*file) {
+func (f *follower) openRotated(zone *time.Location) (files []*file, skipped int) {
 	for _, path := range rotatedPaths(f.Path) {
 		old, err := openFile(path)
 		if err == nil {
@@ -167,18 +176,23 @@ func (f *follower) openRotated(zone *time.Location) (files []*file) {
 			}
 			old.Close()
 		}
+		if errors.Is(err, errNoDate) {
+			err = fmt.Errorf("%w: if reports lack its lines, %s, and import the log with `seatkeeper usage import --replace`", err, dateRemedy)
+		}
+		// This raises no alarm, because the file's lines have usually been imported before it was rotated.
 		if !errors.Is(err, errNoLines) {
+			skipped++
 			f.Logger.Warn("skipped a rotated debug log", "file", path, "error", err)
 		}
 	}
-	return files
+	return files, skipped
 }
 
 // idle sends what is due, after all lines of the file have been read. The first time, everything is due.
 func (f *follower) idle() error {
-	r, now := f.r, time.Now()
+	r, now, first := f.r, time.Now(), f.caughtUp.IsZero()
 	if r.summary.Lines > f.lines {
-		f.late = f.caughtUp && now.Sub(r.clock.now) > maxDelay
+		f.late = !first && now.Sub(r.clock.now) > maxDelay
 	}
 	for _, x := range r.summary.Examples[f.examples:] {
 		f.Logger.Warn("a line of the debug log was not understood", "file", x.File, "line", x.Line, "text", x.Text)
@@ -192,7 +206,7 @@ func (f *follower) idle() error {
 			continue
 		}
 		u := d.upload
-		if since := now.Sub(u.sent); f.caughtUp && (since < sendInterval || since < idleInterval && len(u.checkouts)+len(u.denials) == 0) {
+		if since := now.Sub(u.sent); !first && (since < sendInterval || since < idleInterval && len(u.checkouts)+len(u.denials) == 0) {
 			continue
 		}
 		if err := d.abandonWaits(now.UnixMilli() - grantDelay); err != nil {
@@ -212,13 +226,50 @@ func (f *follower) idle() error {
 			return err
 		}
 	}
-	switch f.caughtUp, f.pause = true, minRetry; {
+	if first {
+		f.caughtUp = now
+	}
+	if f.importing && f.stored() {
+		f.logEnd()
+	}
+	switch f.pause = minRetry; {
 	case f.late:
-		f.setProblem(fmt.Sprintf("new lines in the debug log %s are more than %.0f minutes old: check that the server's time zone is %s", f.Path, maxDelay.Minutes(), r.Zone))
+		f.setProblem(fmt.Sprintf("new lines in the debug log %s are more than %.0f minutes old %s", f.Path, maxDelay.Minutes(), r.zoneAdvice()))
 	case until == silentFrom:
 		f.setProblem(fmt.Sprintf("the debug log %s has had no new line for more than six hours: check that the server still writes to it", f.Path))
 	default:
 		f.setProblem("")
 	}
 	return nil
+}
+
+// logStart logs the start of an import, unless this attempt repeats one that failed.
+func (f *follower) logStart(files []*file) {
+	if f.importing {
+		return
+	}
+	var size int64
+	for _, x := range files {
+		size += x.info.Size()
+	}
+	f.importing = true
+	f.Logger.Info("importing the debug log", "file", f.Path, "files", len(files), "bytes", size)
+}
+
+// stored reports whether all running nodes have the records that were sent, or have had enough time to fetch them.
+func (f *follower) stored() bool {
+	nodes, err := pb.NewDebugLogsClient(f.Client).DebugLogSync(f.ctx, &pb.DebugLogSyncRequest{Tenant: f.Tenant})
+	return err == nil && len(nodes.Fetching) == 0 || time.Since(f.caughtUp) > copyTimeout
+}
+
+// logEnd logs that reports now include the log.
+func (f *follower) logEnd() {
+	to, checkouts, denials := max(f.r.first, f.r.last), 0, 0
+	for _, d := range f.r.daemons {
+		to, checkouts, denials = max(to, d.upload.reached()), checkouts+d.Checkouts, denials+d.Denials
+	}
+	format := func(at millis) string { return time.UnixMilli(at).In(f.r.Zone).Format(time.DateTime) }
+	f.importing = false
+	f.Logger.Info("imported the debug log; following new lines", "file", f.Path, "from", format(f.r.first), "to", format(to),
+		"new_checkouts", checkouts, "new_denials", denials, "skipped_files", f.skipped)
 }

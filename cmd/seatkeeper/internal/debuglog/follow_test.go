@@ -161,3 +161,48 @@ func TestAQuietLogIsCoveredUpToThePresent(t *testing.T) {
 		}
 	})
 }
+
+func TestTheFollowerLogsTheStartAndTheEndOfAnImport(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		time.Sleep(day + 15*time.Hour)
+		s := newFollowed(t)
+		s.write("lmgrd.log", quietLog)
+		undated := s.write("lmgrd.log.1", "17:00:00 (acme) IN: \"cad\" bob@ws\n")
+		s.check(os.Chtimes(undated, time.Now(), time.Now()))
+		s.pending.Store(1)
+		defer s.start()()
+		s.pass(time.Minute)
+		s.wantLogged(1, fmt.Sprintf(`msg="importing the debug log" file=lmgrd.log files=1 bytes=%d`, len(quietLog)))
+		s.wantLogged(1, "set its modification time")
+		s.wantLogged(0, "imported the debug log")
+		s.pending.Store(0)
+		s.pass(time.Minute)
+		s.wantLogged(1, `msg="imported the debug log; following new lines" file=lmgrd.log from="2000-01-01 18:00:00" to="2000-01-02 15:00:30" new_checkouts=1 new_denials=1 skipped_files=1`)
+		s.want("<nil>", s.problem.Load())
+	})
+}
+
+func TestTimeZoneProblemsNameTheZoneAndTheRemedy(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		time.Sleep(day + 12*time.Hour + 31*time.Minute)
+		s := newFollowed(t)
+		s.write("lmgrd.log", quietLog)
+		const mirror = ": if the server is in another time zone, set TZ to that zone for the mirror"
+
+		s.zone = time.FixedZone("America/Chicago", -6*3600)
+		_, err := s.try(Options{Zone: s.zone}, s.path)
+		s.want("cannot import "+s.path+": the log ends in the future, at 2000-01-02 12:30:00 in the time zone America/Chicago: if the server is in another time zone, name that zone with --zone", err)
+		stop := s.start()
+		s.pass(time.Minute)
+		stop()
+		s.wantLogged(1, "in the time zone America/Chicago"+mirror)
+
+		// The abbreviation of a fixed zone is its name.
+		s.zone = time.FixedZone("Local", 3600)
+		defer s.start()()
+		s.pass(time.Minute)
+		s.log(`IN: "cad" ann@ws`)
+		s.pass(time.Minute)
+		s.wantLogged(1, "are more than 20 minutes old in the time zone Local (UTC+01:00)"+mirror)
+	})
+}

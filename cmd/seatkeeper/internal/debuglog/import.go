@@ -31,6 +31,20 @@ type Options struct {
 	Replace bool
 	// Progress, if set, is called with the work that is done and the total work, both in bytes.
 	Progress func(done, total int64)
+	// following is true if the mirror follows the log.
+	following bool
+}
+
+// zoneAdvice completes a message about a time that suggests the wrong time zone.
+func (o *Options) zoneAdvice() string {
+	name, remedy := o.Zone.String(), "name that zone with --zone"
+	if name == "Local" {
+		name = time.Now().In(o.Zone).Format("MST (UTC-07:00)")
+	}
+	if o.following {
+		remedy = "set TZ to that zone for the mirror"
+	}
+	return fmt.Sprintf("in the time zone %s: if the server is in another time zone, %s", name, remedy)
 }
 
 // Summary describes an import.
@@ -91,7 +105,9 @@ func Import(ctx context.Context, o Options, paths []string) (*Summary, error) {
 			continue
 		}
 		files = append(files, f)
-		if err := f.findStart(o.Zone); err != nil {
+		if err := f.findStart(o.Zone); errors.Is(err, errNoDate) {
+			return nil, fmt.Errorf("cannot import %s: %w: leave the file out, or %s", path, err, dateRemedy)
+		} else if err != nil {
 			return nil, fmt.Errorf("cannot import %s: %w", path, err)
 		}
 	}

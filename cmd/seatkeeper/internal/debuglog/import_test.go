@@ -163,6 +163,8 @@ func TestAFileWithoutADateIsDatedByItsModificationTime(t *testing.T) {
 		s.check(os.Chtimes(path, utc(modified), utc(modified)))
 		if _, err := s.try(Options{}, path); errors.Is(err, errNoDate) != strings.Contains(modified, "09:") {
 			t.Errorf("%s: %v", modified, err)
+		} else if err != nil && !strings.HasSuffix(err.Error(), "leave the file out, or set its modification time to the date and time of its last line") {
+			t.Errorf("the error does not say what to do: %v", err)
 		}
 	}
 	s.want("ann 10T23:00-11T01:00 normal", s.leases())

@@ -39,6 +39,8 @@ type site struct {
 	reports pb.HistoryClient
 	// records counts the checkouts and denials that have been sent.
 	records atomic.Int64
+	// pending is how many parts of the history the node says that it has yet to fetch.
+	pending atomic.Int64
 }
 
 // node has the methods that the API needs for these tests.
@@ -65,6 +67,9 @@ func (node) ID() string                              { return "n" }
 func (node) Name() string                            { return "n" }
 func (node) Mark() fsm.Mark                          { return fsm.Mark{} }
 func (n node) History() *history.Store               { return n.s.store.Load() }
+func (n node) HistoryPending(context.Context, string) (int, error) {
+	return int(n.s.pending.Load()), nil
+}
 func (node) DequeuedSince(m fsm.Mark) ([]lease.Event, fsm.Mark, bool, <-chan struct{}) {
 	return nil, m, true, nil
 }

@@ -43,7 +43,7 @@ func newUpload(d *daemon) (*upload, error) {
 		return nil, ErrOwnLog
 	}
 	if survey.last > state.NowMs+history.MaxLogLead.Milliseconds() {
-		return nil, fmt.Errorf("the log ends in the future, at %s: check that the server's time zone is %s", time.UnixMilli(survey.last).In(r.Zone).Format(time.DateTime), r.Zone)
+		return nil, fmt.Errorf("the log ends in the future, at %s %s", time.UnixMilli(survey.last).In(r.Zone).Format(time.DateTime), r.zoneAdvice())
 	}
 	u.source, u.earliest, d.Server = state.Source, state.EarliestMs, state.Source.GetServer()
 	if !r.Replace {
