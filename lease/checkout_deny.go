@@ -51,10 +51,16 @@ func (b *Book) recordDenial(req *request, item Item, refusal *Refusal) {
 	if refusal.Reason == BookingUnknown && b.corrects(unknownBookingNotRecorded) {
 		return
 	}
+	reason := refusal.Reason
+	if reason == NoSeats && len(b.mirrors) > 0 {
+		if pools, _ := b.fittingPools(req.Tenant, item); b.refuseStale(pools) != nil {
+			reason = StaleReport
+		}
+	}
 	b.events = append(b.events, Event{
 		Kind: Denied, At: b.Now(), Date: b.Calendar(), Tenant: req.Tenant, Session: req.Session.ID, Principal: req.who.Principal,
 		Feature: item.Feature, Version: item.Version, Count: item.Count, Vendor: b.vendorOf(req.Tenant, item.Feature),
-		Reason: refusal.Reason, Final: refusal.Final, InstanceID: req.InstanceID, Wait: min(req.Wait, MaxWait), Payment: b.lackingPayment(req.Tenant, item),
+		Reason: reason, Final: refusal.Final, InstanceID: req.InstanceID, Wait: min(req.Wait, MaxWait), Payment: b.lackingPayment(req.Tenant, item),
 		External: b.sourceOfFeature(req.Tenant, item.Feature),
 	})
 }

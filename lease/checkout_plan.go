@@ -232,13 +232,15 @@ func (met *obstacles) add(d denial) {
 
 // refuseItem chooses the refusal for an item that none of its pools can serve.
 func (b *Book) refuseItem(req *request, it Item, pools []uint32, met *obstacles) *Refusal {
-	switch {
+	switch stale := b.refuseStale(pools); {
 	case met.policy != nil && !met.full && met.sharing == nil:
 		return met.policy
 	case met.sharing != nil && b.corrects(nextSeat):
 		return met.sharing
 	case met.sharing != nil:
 		return refuse(SessionsExceeded, "feature %s: %s already has the maximum number of sessions that can share a seat; close one of them", it.Feature, req.who.User+"@"+req.who.Host)
+	case stale != nil:
+		return stale
 	case req.books != nil:
 		return refuse(NoSeats, "feature %s: not enough free seats to book %d (%s); try again later", it.Feature, it.Count, b.usageText(req, pools))
 	case met.most > 0:
@@ -285,6 +287,8 @@ func (b *Book) fittingPools(tenant string, it Item) ([]uint32, *Refusal) {
 		}
 	}
 	switch {
+	case len(fit) > 0 && it.Count > largest && b.headroomOf(fit[0]) > 0:
+		return nil, refuse(TooManyRequested, "feature %s: requested %s, but jobs can get at most %d, because the mirror leaves the rest as headroom", it.Feature, seatsText(it.Count), largest)
 	case len(fit) > 0 && it.Count > largest:
 		return nil, refuse(TooManyRequested, "feature %s: requested %s, but the license allows at most %d", it.Feature, seatsText(it.Count), largest)
 	case len(fit) > 0:
@@ -332,7 +336,7 @@ func (b *Book) largestCheckout(i uint32) int {
 	case b.pools.At(i).Uncounted:
 		return MaxUncounted
 	}
-	return b.seatsOf(i)
+	return b.seatsOf(i) - b.headroomOf(i)
 }
 
 // MaxUncounted bounds the seats in one checkout of an uncounted feature. The ledger tracks each uncounted seat in order

@@ -324,14 +324,37 @@ func (b *Book) mostMirrored(g *mirrorGroup, who Principal, by deadline) int {
 	return max(most, reserved)
 }
 
+// refuseStale returns a refusal if all of the pools are closed because their reports are stale.
+func (b *Book) refuseStale(pools []uint32) *Refusal {
+	var p *ExternalPoolRecord
+	for _, i := range pools {
+		g := b.mirroredIn(i)
+		if g == nil || b.staleRecord(g) == nil {
+			return nil
+		}
+		p = b.staleRecord(g)
+	}
+	if p == nil {
+		return nil
+	}
+	return refuse(NoSeats, "feature %s: no seats are granted, because mirror %s has no current report from %s; try again later", p.Feature, p.Mirror, serverText(p.source()))
+}
+
+// headroomOf returns how many of a pool's seats no job can ever get. It is 0 if the pool has a reservation, whose owner
+// is exempt from the headroom, or if the headroom can be kept in another pool.
+func (b *Book) headroomOf(pool uint32) (seats int) {
+	if g := b.mirroredIn(pool); g != nil && len(g.pools) == 1 && len(g.reservations) == 0 {
+		for _, slot := range g.records {
+			seats += b.externalPoolAt(slot).Headroom
+		}
+	}
+	return min(seats, max(0, b.seatsOf(pool)-1))
+}
+
 // refuseMirrored explains why a request cannot have the seats that a mirror keeps free.
 func (b *Book) refuseMirrored(pool uint32) *Refusal {
 	g, feature := b.mirroredIn(pool), b.pools.At(pool).Feature
-	if p := b.staleRecord(g); p != nil {
-		return refuse(NoSeats, "feature %s: no seats are granted, because mirror %s has no current report from %s; try again later",
-			feature, p.Mirror, serverText(ExternalSource{p.Mirror, p.Server}))
-	}
-	if g.conflict {
+	if b.closed(g) {
 		return nil
 	}
 	server := serverText(b.externalPoolAt(g.records[0]).source())

@@ -1,6 +1,7 @@
 package lease_test
 
 import (
+	"strings"
 	"testing"
 	"time"
 
@@ -127,4 +128,39 @@ func TestANewProcessTakesOverFromOneOfAnEarlierRelease(t *testing.T) {
 	p := w.pool("cad")
 	w.equal("vendor", p.Vendor, "acme")
 	w.equal("in use, booked and free", [3]int{p.InUse, p.Reserved, p.Free}, [3]int{3, 1, 6})
+}
+
+func TestADenialFromAStalePoolIsNotALackOfSeats(t *testing.T) {
+	w := newWorld(t, feature("other", 1))
+	w.must(reportOf(w.must(claimBy("a")).Claim, 0, cadPool(2)))
+	w.must(request("default", 1, "ann", seatOf("cad")))
+	w.wait(3 * time.Minute)
+	for count := 1; count <= 2; count++ {
+		r := w.do(request("default", 1+count, "bob", lease.Item{Feature: "cad", Count: count}))
+		w.equal("reason", r.Refusal.Reason, lease.NoSeats)
+		w.equal("the message names the cause", strings.Contains(r.Refusal.Message, "mirror old has no current report"), true)
+		events := w.TakeEvents()
+		w.equal("recorded reason", events[len(events)-1].Reason, lease.StaleReport)
+	}
+}
+
+func TestARequestThatTheHeadroomRulesOutIsRefusedPermanently(t *testing.T) {
+	w := newWorld(t, feature("other", 1))
+	cad := cadPool(4)
+	cad.Headroom = 1
+	w.must(reportOf(w.must(claimBy("a")).Claim, 0, cad))
+	all := request("default", 1, "ann", lease.Item{Feature: "cad", Count: 4})
+	all.Wait = time.Hour
+	w.refused(lease.TooManyRequested, all)
+	w.refused(lease.TooManyRequested, lease.MakeBooking{ID: "job", For: time.Hour, Items: all.Items})
+	w.must(request("default", 2, "ann", lease.Item{Feature: "cad", Count: 3}))
+}
+
+func TestAGroupThatOwnsAnExternalReservationIsInUse(t *testing.T) {
+	w := newWorld(t, feature("other", 1))
+	cad := cadPool(4)
+	cad.Reservations = []lease.ExternalReservation{{For: lease.Subject{Type: lease.SubjectGroup, Name: "cfd"}, Seats: 1}}
+	w.must(reportOf(w.must(claimBy("a")).Claim, 0, cad))
+	found := w.ExplainPolicy(lease.Policy{Groups: []lease.PolicyGroup{{Name: "cfd", Members: []string{"ann"}}, {Name: "idle", Members: []string{"bob"}}}})
+	w.equal("severities", [2]lease.Severity{found[0].Severity, found[1].Severity}, [2]lease.Severity{lease.FindingOK, lease.FindingWarning})
 }

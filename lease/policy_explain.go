@@ -133,6 +133,13 @@ func (b *Book) ExplainPolicy(p Policy) []Finding {
 			e.used[w.Type.String()+p.fold(w.Name)] = true
 		}
 	}
+	for _, m := range b.Mirrors(p.Tenant) {
+		for _, slot := range b.external.pools[mirrorKey{p.Tenant, m.Name}] { // the order does not affect the result
+			for _, r := range b.externalPoolAt(slot).Reservations {
+				e.used[r.For.Type.String()+p.fold(r.For.Name)] = true
+			}
+		}
+	}
 	for i := range list {
 		switch f := &list[i]; {
 		case f.Severity == FindingError:
@@ -150,7 +157,7 @@ type explainer struct {
 	b       *Book
 	p       *Policy
 	t       *tenantRules
-	used    map[string]bool   // groups that a rule names
+	used    map[string]bool   // groups that a rule or a mirrored reservation names
 	wanted  map[[3]string]int // seats reserved by earlier rules, keyed by feature, selector and vendor
 	above   map[string]int    // number of earlier reservations, by feature
 	reached map[reachKey]reachList

@@ -36,6 +36,10 @@ const (
 	BorrowTooLong     Reason = "borrow_too_long"     // the borrow period is longer than the license or the policy allows
 )
 
+// StaleReport is the reason in the record of a denial by a mirrored pool that has no current report, because more seats
+// would not have prevented that denial. The client gets NoSeats.
+const StaleReport Reason = "stale_report"
+
 // A client reports these reasons when a license proof fails verification. The cluster never returns them.
 const (
 	NotGenuine Reason = "not_genuine" // the vendor did not license this seat for this cluster

@@ -112,6 +112,11 @@ func (h *clusterService) Kill(ctx context.Context, r *pb.KillRequest) (*pb.KillR
 	if !whole {
 		return nil, apierror.Invalid(fmt.Sprintf("more than %d leases match; narrow the selection", MaxKill))
 	}
+	// The ledger would refuse only the chunk with this lease, after it has applied the earlier chunks.
+	if i := slices.IndexFunc(found, func(l lease.Lease) bool { return l.External != nil }); i >= 0 {
+		return nil, apierror.Invalid(fmt.Sprintf("nothing was revoked: handle %d is a checkout on the third-party server %s; remove it there with that server's own lmremove or rlmremove",
+			found[i].Handle, cmp.Or(found[i].External.Server, "of mirror "+found[i].External.Mirror)))
+	}
 	answer := &pb.KillResponse{RaftIndex: st.AppliedIndex, Term: st.AppliedTerm}
 	if r.GetDryRun() {
 		answer.Killed = entriesPB(found)

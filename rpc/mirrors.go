@@ -126,10 +126,18 @@ func (h *mirrorService) MirrorRemove(ctx context.Context, r *pb.MirrorRemoveRequ
 	if err != nil {
 		return nil, err
 	}
+	var before []lease.MirrorStatus
+	if _, err := h.s.cfg.Node.Read(ctx, func(b *lease.Book) { before = b.Mirrors(tenant) }); err != nil {
+		return nil, err
+	}
 	if _, err := h.s.replicate(ctx, lease.RemoveMirror{Tenant: tenant, Name: r.GetName(), By: callerOf(ctx).Name}); err != nil {
 		return nil, err
 	}
-	return &pb.MirrorRemoveResponse{}, nil
+	response := &pb.MirrorRemoveResponse{}
+	for _, m := range before {
+		response.Mirrors = append(response.Mirrors, m.Name)
+	}
+	return response, nil
 }
 
 func ageMillis(d time.Duration) uint64 { return uint64(max(0, d.Milliseconds())) }

@@ -76,6 +76,10 @@ func TestAJobWaitsForAForeignSeatWhileItsMirrorIsKilled(t *testing.T) {
 	if code := second.exitCode(); code != 0 {
 		t.Errorf("exit code %d: %s", code, second.stderr.String())
 	}
+	code, out, warning := run(t, map[string]string{"SEATKEEPER_ADDR": ready.Addresses[0]}, "mirror", "remove", "odl")
+	if code != 0 || out != "" || !strings.Contains(warning, "existing mirrors: old") {
+		t.Errorf("removing a misspelled mirror: exit code %d: %s%s", code, out, warning)
+	}
 	runAt(ready, t, 0, "mirror", "remove", "old")
 	foreign.awaitInUse(ready, -1)
 }

@@ -77,9 +77,6 @@ func kill(ctx context.Context, a *cli.App, c *cli.Conn, req *pb.KillRequest, yes
 		return cli.APIError(err)
 	}
 	found := answer.Killed
-	if i := slices.IndexFunc(found, isExternal); i >= 0 { // the cluster would refuse, so a dry run must fail too
-		return cli.Refusal(lease.Invalid, "nothing was revoked: "+RemoveItThere(found[i]), true)
-	}
 	if len(found) == 0 {
 		if err := a.UnknownName(ctx, c, req.Feature); err != nil {
 			return err

@@ -139,6 +139,9 @@ func remedy(reason lease.Reason, message string) string {
 	if reason == client.Unreachable && strings.HasPrefix(message, "no leader") {
 		return "; run `seatkeeper status` to see which nodes are down"
 	}
+	if reason == lease.NoSeats && strings.Contains(message, "has no current report") {
+		return "; run `seatkeeper status` to see the mirror's alarm"
+	}
 	if reason == lease.Forbidden && strings.Contains(message, "scoped to user") {
 		return "; add --user with that name"
 	}

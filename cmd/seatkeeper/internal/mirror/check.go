@@ -32,6 +32,9 @@ func checkCommand(a *cli.App) *cobra.Command {
 of "lmstat -a". Without FILE, it runs mirror.command from the config file once
 and checks the output. It does not need a cluster.
 
+A line is "counted" if it adds seats, and "skipped" if it does not. A skipped
+line can still name the server or the date, as the text after it explains.
+
 After the lines, it lists each pool with its holders, server, vendor, version,
 expiry, reserved seats and queued requests.
 

@@ -1,9 +1,12 @@
 package mirror
 
 import (
+	"cmp"
 	"context"
 	"os/exec"
 	"os/signal"
+	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -85,8 +88,14 @@ func remove(ctx context.Context, a *cli.App, name string) error {
 		return err
 	}
 	defer conn.Close()
-	if _, err := pb.NewMirrorsClient(conn.Client).MirrorRemove(ctx, &pb.MirrorRemoveRequest{Tenant: conn.Client.Tenant(), Name: name}); err != nil {
+	response, err := pb.NewMirrorsClient(conn.Client).MirrorRemove(ctx, &pb.MirrorRemoveRequest{Tenant: conn.Client.Tenant(), Name: name})
+	if err != nil {
 		return cli.APIError(err)
+	}
+	// This is not an error, so that a script can repeat the command.
+	if !slices.Contains(response.Mirrors, name) {
+		a.Warnf("nothing was removed, because there is no mirror named %s; existing mirrors: %s", name, cmp.Or(strings.Join(response.Mirrors, ", "), "none"))
+		return a.PrintIfStructured(map[string]string{"removed": ""})
 	}
 	return a.Print(map[string]string{"removed": name}, func(t *cli.Table) { t.Text("removed mirror %s", name) })
 }

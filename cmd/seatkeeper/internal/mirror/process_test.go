@@ -95,7 +95,7 @@ func TestADirectUserWhoTakesAJobsSeatIsNamed(t *testing.T) {
 		pass(every)
 		s.want("eve", 0, "eve@ws9")
 		if s.cancel("a"); s.book("waits", "ann") {
-			t.Fatal("a job got the outsider's seat")
+			t.Fatal("a job got the external checkout's seat")
 		}
 		pass(every)
 		s.want("eve", 0)

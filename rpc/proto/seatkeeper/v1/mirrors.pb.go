@@ -1274,7 +1274,9 @@ func (x *MirrorRemoveRequest) GetName() string {
 
 // MirrorRemoveResponse is the response of `Mirrors.MirrorRemove`.
 type MirrorRemoveResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The names of the tenant's mirrors before the request. If the requested name is not among them, nothing was removed.
+	Mirrors       []string `protobuf:"bytes,1,rep,name=mirrors,proto3" json:"mirrors,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1307,6 +1309,13 @@ func (x *MirrorRemoveResponse) ProtoReflect() protoreflect.Message {
 // Deprecated: Use MirrorRemoveResponse.ProtoReflect.Descriptor instead.
 func (*MirrorRemoveResponse) Descriptor() ([]byte, []int) {
 	return file_seatkeeper_v1_mirrors_proto_rawDescGZIP(), []int{17}
+}
+
+func (x *MirrorRemoveResponse) GetMirrors() []string {
+	if x != nil {
+		return x.Mirrors
+	}
+	return nil
 }
 
 // ExternalPool describes the third-party side of a mirrored pool.
@@ -1681,8 +1690,9 @@ const file_seatkeeper_v1_mirrors_proto_rawDesc = "" +
 	"\x06linger\x18\t \x01(\bR\x06linger\"A\n" +
 	"\x13MirrorRemoveRequest\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x12\n" +
-	"\x04name\x18\x02 \x01(\tR\x04name\"\x16\n" +
-	"\x14MirrorRemoveResponse\"\xe1\x02\n" +
+	"\x04name\x18\x02 \x01(\tR\x04name\"0\n" +
+	"\x14MirrorRemoveResponse\x12\x18\n" +
+	"\amirrors\x18\x01 \x03(\tR\amirrors\"\xe1\x02\n" +
 	"\fExternalPool\x12\x16\n" +
 	"\x06mirror\x18\x01 \x01(\tR\x06mirror\x12\x16\n" +
 	"\x06server\x18\x02 \x01(\tR\x06server\x12\"\n" +
