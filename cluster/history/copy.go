@@ -48,7 +48,7 @@ func (c *Copy) Finish(ctx context.Context, from lease.Calendar) (coverage Covera
 	d := c.db
 	read := func(fn func(*Reader) error) error {
 		return d.scan(ctx, func(sc *scanner) error {
-			return fn(&Reader{scanner: sc, view: View{Ledger: lease.NewBook().Freeze()}, at: lastCovered(&sc.state)})
+			return fn(&Reader{scanner: sc, view: View{Ledger: lease.NewBook().Freeze()}, at: lastCovered(&sc.state), handoverOf: map[int64]*handover{}})
 		})
 	}
 	if err := read(func(r *Reader) error {
@@ -70,7 +70,11 @@ func (c *Copy) Finish(ctx context.Context, from lease.Calendar) (coverage Covera
 	if err := d.update(createViews); err != nil {
 		return coverage, err
 	}
+	var handovers []*handover
 	if err := read(func(r *Reader) (err error) {
+		if handovers, err = r.handovers(0, r.Now()); err != nil {
+			return err
+		}
 		coverage, err = r.Summarize(Query{From: from, Parts: allParts, Stored: true}, func(p *Piece) error {
 			return d.update(func(u *update) error { return u.expand(p) })
 		})
@@ -85,7 +89,7 @@ func (c *Copy) Finish(ctx context.Context, from lease.Calendar) (coverage Covera
 		for _, g := range coverage.External {
 			err = errors.Join(err, u.run("INSERT INTO external_gaps VALUES (?,?,?,?,?,?,?)", timeText(g.From), timeText(g.To), g.Tenant, g.Vendor, orNull(g.Feature), g.Server, g.Stale))
 		}
-		return errors.Join(err, u.deleteReplaced(), u.run("DROP TABLE summaries"))
+		return errors.Join(err, u.deleteReplaced(handovers), u.run("DROP TABLE summaries"))
 	}); err != nil {
 		return coverage, err
 	}
@@ -94,7 +98,7 @@ func (c *Copy) Finish(ctx context.Context, from lease.Calendar) (coverage Covera
 }
 
 // deleteReplaced deletes the records that reports leave out, because a debug log has replaced them.
-func (u *update) deleteReplaced() (err error) {
+func (u *update) deleteReplaced(handovers []*handover) (err error) {
 	remove := func(table string, w where) {
 		err = errors.Join(err, u.run("DELETE FROM "+table+" WHERE "+w.text, w.args...))
 	}
@@ -111,6 +115,11 @@ func (u *update) deleteReplaced() (err error) {
 		}
 		ids, _ := json.Marshal(slices.DeleteFunc(slices.Clone(mirrored), func(id int64) bool { return !l.mayBe(pools[id]) })) // cannot fail for numbers
 		remove("leases", inRange(l.period()).and("pool IN (SELECT value FROM json_each(?))", string(ids)))
+	}
+	for _, h := range handovers {
+		for id := range h.ended {
+			remove("leases", inRange(Dates(h.at, h.at+logLag)).and("log_index >= 0 AND id = ?", int64(id)))
+		}
 	}
 	return err
 }

@@ -73,17 +73,26 @@ func (r *Reader) Leases(l Listing, visit func(*hv1.Lease) bool) error {
 	return nil
 }
 
-// LiveLeases visits the live leases that match a filter, as records that end now.
-func (r *Reader) LiveLeases(f Filter, visit func(*hv1.Lease) bool) {
+// LiveLeases visits the live leases that match a filter, as records that end now. It leaves out those whose checkouts have
+// already ended according to a debug log.
+func (r *Reader) LiveLeases(f Filter, visit func(*hv1.Lease) bool) error {
+	m, err := r.maskOf(r.at.Date)
+	if err != nil {
+		return err
+	}
 	for e := range r.view.Ledger.LiveLeases {
 		if !f.matchesFeature(e.Tenant, e.Vendor, e.Feature) {
 			continue
 		}
+		if slices.ContainsFunc(m.handovers, func(h *handover) bool { return h.ended[uint64(e.Lease.ID)] }) {
+			continue
+		}
 		event := *e
 		if l := r.convert.lease(&hv1.Lease{}, &event, r.at, cut, r.view.Ledger.AllPolicies()); f.matchesHolder(l.Holder) && !visit(l) {
-			return
+			break
 		}
 	}
+	return nil
 }
 
 // Attempts visits the denied attempts and the waits in the queue of a period, until visit returns false. The attempts

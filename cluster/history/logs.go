@@ -42,10 +42,7 @@ func SameServer(a, b string) bool {
 		if i := strings.IndexByte(address, '@'); i >= 0 {
 			port, address = address[:i], address[i+1:]
 		}
-		if strings.Trim(address, "0123456789.") != "" { // not an IP address
-			address, _, _ = strings.Cut(address, ".")
-		}
-		return port, address
+		return port, shortHost(address)
 	}
 	for x := range strings.SplitSeq(a, ",") {
 		port, host := split(x)
@@ -56,6 +53,14 @@ func SameServer(a, b string) bool {
 		}
 	}
 	return false
+}
+
+// shortHost returns a host name without its domain.
+func shortHost(name string) string {
+	if strings.Trim(name, "0123456789.") != "" { // not an IP address
+		name, _, _ = strings.Cut(name, ".")
+	}
+	return name
 }
 
 // Log is one import of a vendor daemon's debug log. Its records are stored with the others, and their index is the negated

@@ -1,6 +1,8 @@
 package history
 
 import (
+	"slices"
+
 	hv1 "github.com/seatkeeper/seatkeeper/fsm/proto/seatkeeper/history/v1"
 	"github.com/seatkeeper/seatkeeper/lease"
 )
@@ -13,6 +15,8 @@ type mask struct {
 	polling pollingPeriods
 	winning map[int64]Ranges
 	hidden  map[*hv1.Pool]Ranges
+	// handovers has the ends of logs in the day or just before it.
+	handovers []*handover
 }
 
 // maskOf returns the mask of the day that contains a date.
@@ -28,6 +32,9 @@ func (r *Reader) maskOf(date lease.Calendar) (*mask, error) {
 		return nil, err
 	}
 	m.polling.add(records, day, day+Day)
+	if m.handovers, err = r.handovers(day, day+Day); err != nil {
+		return nil, err
+	}
 	r.mask = m
 	return m, nil
 }
@@ -55,6 +62,22 @@ func (m *mask) replaced(p *hv1.Pool) Ranges {
 	return list
 }
 
+// replacedLease is like replaced, but adds the time after the end of a log in which the lease's checkout has already ended.
+func (m *mask) replacedLease(l *hv1.Lease) Ranges {
+	list := m.replaced(l.Pool)
+	for _, h := range m.handovers {
+		if h.ended[l.Id] {
+			list = list.With(Range{Before(h.at), everything.Through})
+		}
+	}
+	return list
+}
+
+// continues reports whether a lease began after the end of a log, and only continues a checkout that is open in the log.
+func (m *mask) continues(l *hv1.Lease) bool {
+	return l.Index >= 0 && slices.ContainsFunc(m.handovers, func(h *handover) bool { return h.open[l.Id] && lease.Calendar(l.Start) >= h.at })
+}
+
 // unknown returns the periods in which a lease's use is unknown, because only an outdated report lists it.
 func (m *mask) unknown(p *hv1.Pool) Ranges {
 	if !p.Polled {
@@ -76,7 +99,7 @@ func (r *Reader) countsLease(l *hv1.Lease) (bool, error) {
 	if l.Index < 0 {
 		return m.logged(l.Index).contains(at), nil
 	}
-	return !m.replaced(l.Pool).contains(at), nil
+	return !m.replacedLease(l).contains(at), nil
 }
 
 // countedDenials is like scanner.denials, but leaves out the records that a later import has replaced. The denials of a

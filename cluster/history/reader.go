@@ -20,6 +20,8 @@ type Reader struct {
 	expired  lease.Calendar  // the records before this date are past their retention
 	mask     *mask           // of the day that was read last
 	mirrored map[polled]bool // the features that are or were mirrored; nil until needed
+	// handoverOf caches the handovers by the ID of their log.
+	handoverOf map[int64]*handover
 }
 
 // Read runs a function on the history as of now. The Reader is valid until the function returns, and stops with an error
@@ -40,7 +42,7 @@ func (s *Store) read(ctx context.Context, fn func(*database, *Reader) error) err
 		return d.scan(ctx, func(sc *scanner) error {
 			at := view.Position()
 			return fn(d, &Reader{scanner: sc, view: view, at: at, wall: lease.CalendarOf(s.cfg.Wall()),
-				expired: s.ageFloor(&sc.state, at.Date, s.cfg.RecordDays)})
+				expired: s.ageFloor(&sc.state, at.Date, s.cfg.RecordDays), handoverOf: map[int64]*handover{}})
 		})
 	})
 	if isDamage(err) {

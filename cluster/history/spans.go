@@ -11,10 +11,11 @@ import (
 type span struct {
 	*hv1.Lease
 	from, until lease.Calendar
+	continued   bool // a debug log has the grant
 }
 
 // granted reports whether the span begins with the grant of its lease.
-func (s span) granted() bool { return s.from == lease.Calendar(s.Start) }
+func (s span) granted() bool { return s.from == lease.Calendar(s.Start) && !s.continued }
 
 // spanQuery selects the spans of one day that overlap a period.
 type spanQuery struct {
@@ -57,7 +58,7 @@ func (r *Reader) spans(q spanQuery, visit func(span) error) error {
 	}
 	visitRecord := func(l *hv1.Lease) error {
 		at := Position{lease.Calendar(l.Date), l.Index}
-		s := span{l, max(q.day, lease.Calendar(l.Start)), at.edge()}
+		s := span{l, max(q.day, lease.Calendar(l.Start)), at.edge(), m.continues(l)}
 		if l.Ending == midnight {
 			s.until = q.day + Day
 		}
@@ -121,7 +122,7 @@ func (m *mask) partsOf(s span, q *spanQuery) (parts []span, whole bool) {
 	} else {
 		hidden := m.unknown(s.Pool)
 		if s.Pool.Polled || !q.jobs {
-			hidden = hidden.union(m.replaced(s.Pool))
+			hidden = hidden.union(m.replacedLease(s.Lease))
 		}
 		if unserved = q.unserved; len(hidden)+len(unserved) == 0 {
 			return nil, true
@@ -129,14 +130,14 @@ func (m *mask) partsOf(s span, q *spanQuery) (parts []span, whole bool) {
 		counted = hidden.Lacking(all)
 	}
 	if len(counted) > 0 && counted[0].After == all.After && s.granted() && unserved.contains(Position{s.from, 0}) {
-		parts = append(parts, span{s.Lease, s.from, s.from}) // the checkout still counts
+		parts = append(parts, span{s.Lease, s.from, s.from, false}) // the checkout still counts
 	}
 	if counted = counted.without(unserved); len(counted) == 1 && counted[0] == all {
 		return nil, true
 	}
 	for _, x := range counted {
 		from, until := x.Span()
-		parts = append(parts, span{s.Lease, from, min(until, s.until)})
+		parts = append(parts, span{s.Lease, from, min(until, s.until), s.continued})
 	}
 	return parts, false
 }

@@ -89,7 +89,9 @@ func (s *Service) planInput(ctx context.Context, r *pb.PlanRequest) (in plan.Inp
 				StartDate: lease.Calendar(l.Start), EndDate: lease.Calendar(l.Date), Reason: lease.Release(l.Reason),
 				InstanceID: l.InstanceId, Wait: time.Duration(l.Wait) * time.Millisecond})
 		}
-		r.LiveLeases(q.Filter, add)
+		if err := r.LiveLeases(q.Filter, add); err != nil {
+			return err
+		}
 		if err := r.Leases(history.Listing{Filter: q.Filter, From: q.From}, add); err != nil {
 			return err
 		}
