@@ -124,6 +124,14 @@ type ExternalGap struct {
 // logLag is how far the import of a log that is being followed can be behind.
 const logLag = 5 * 60 * 1000
 
+// withLag extends the periods of a log to the present if the log is being followed.
+func (r *Reader) withLag(logged Ranges) Ranges {
+	if n := len(logged); n > 0 && logged[n-1].Through.edge() >= r.Now()-logLag {
+		return logged.With(Range{logged[n-1].Through, everything.Through})
+	}
+	return logged
+}
+
 // externalGaps returns the external gaps of a period that concern a filter, oldest first.
 func (r *Reader) externalGaps(f *Filter, from, to lease.Calendar) (gaps []ExternalGap, err error) {
 	first, err := r.number("SELECT min(day) FROM summaries")
@@ -147,16 +155,32 @@ func (r *Reader) externalGaps(f *Filter, from, to lease.Calendar) (gaps []Extern
 		}
 		logged := r.logs.of(p.Source).periods()
 		for _, state := range []hv1.PollingState{current, stale} {
-			for _, x := range periods[p][state].without(logged) {
+			covered := logged
+			if gap.Stale = state == stale; !gap.Stale {
+				covered = r.withLag(logged)
+			}
+			for _, x := range periods[p][state].without(covered) {
 				gap.From, gap.To = x.Span()
-				if gap.Stale = state == stale; gap.Stale || gap.From < r.Now()-logLag || !logged.contains(x.After) {
-					gaps = append(gaps, gap)
-				}
+				gaps = append(gaps, gap)
 			}
 		}
 	}
 	slices.SortStableFunc(gaps, func(a, b ExternalGap) int { return cmp.Compare(a.From, b.From) })
 	return gaps, nil
+}
+
+// Observed returns for how long within a period a mirrored feature was polled or logged, given its external gaps.
+func (r *Reader) Observed(f Filter, gaps []ExternalGap, from, to lease.Calendar) lease.Calendar {
+	if f.Vendor == lease.UnknownVendor {
+		f.Vendor = ""
+	}
+	observed := r.withLag(r.logs.matching(&f).periods()).Within(Dates(from, to))
+	for _, g := range gaps {
+		if !g.Stale {
+			observed = observed.With(Dates(g.From, g.To))
+		}
+	}
+	return observed.length()
 }
 
 // Concerns reports whether an external gap affects a feature that matches a filter.

@@ -78,6 +78,7 @@ func (s *Service) Renewal(ctx context.Context, req *pb.RenewalRequest) (*pb.Rene
 			}
 			gaps, gapsErr := r.externalGapsOf(c, k)
 			f.lowerBound, err = len(gaps) > 0, cmp.Or(err, gapsErr)
+			f.barelyObserved = f.mirroredSeats() != 0 && r.Observed(history.Filter{Tenant: k.tenant, Vendor: k.vendor}, gaps, q.From, to) < history.Day
 		}
 		answer.From, answer.To, answer.Pools = decode.FormatDate(q.From), decode.FormatDate(to), report.pools()
 		answer.Coverage, answer.Truncated = r.coverage(c, q.To)
@@ -110,6 +111,8 @@ type featureUse struct {
 	users    big.Int               // a bit for each user's number
 	// lowerBound is true if a third-party license server may have denied requests that have no record.
 	lowerBound bool
+	// barelyObserved is true for a mirrored feature with less than a day of data. It may well be busy at other times.
+	barelyObserved bool
 }
 
 func (r *renewal) feature(k featureKey) *featureUse {
@@ -252,7 +255,10 @@ func (r *renewal) rowsOf(k featureKey, f *featureUse) (rows []*pb.RenewalPool) {
 		if use.describe(row); use.peak > 0 {
 			row.Users = uint32(users)
 		}
-		if c.PaidBy == "" && r.canRecommend() {
+		if row.SeatsUnknown {
+			row.HoursAtCapacity = nil
+		}
+		if c.PaidBy == "" && r.canRecommend() && !f.barelyObserved {
 			row.Recommended = new(int32(use.recommended()))
 			shortfall -= int64(*row.Recommended)
 		}
@@ -319,6 +325,9 @@ func (r *renewal) notes(answer *pb.RenewalResponse) (notes []string) {
 		notes = append(notes, "Most of the period has no usage data, so no seats are recommended. Choose a period that has data.")
 	} else if days < fewDays {
 		notes = append(notes, "The period has less than four weeks of usage data, which is too little to base a renewal on.")
+	}
+	if r.canRecommend() && slices.ContainsFunc(slices.Collect(maps.Values(r.features)), func(f *featureUse) bool { return f.barelyObserved }) {
+		notes = append(notes, "No seats are recommended for mirrored pools that have less than a day of usage data in the period.")
 	}
 	if slices.ContainsFunc(answer.Pools, func(p *pb.RenewalPool) bool { return !p.Uncounted && p.Seats > 0 && p.GetRecommended() > p.Seats }) {
 		notes = append(notes, "Where more seats are recommended than are licensed, the number is an estimate from the refused requests. Check it with a capacity plan.")
