@@ -21,14 +21,18 @@ const FIELDS = /** @type {(keyof Pool)[]} */ (['tenant', 'vendor', 'feature', 'v
 /** hasData reports whether the period of a report has any data. @param {Api.RenewalResponse} answer */
 export const hasData = ({ pools }) => pools.some((p) => p.recommended !== undefined || p.peak > 0);
 
+/** lacksData reports whether the history has too little about a pool for a zero to mean that it was not used. @param {Pool} p */
+const lacksData = (p) => p.recommended === undefined && !p.paid_by && !p.peak && !p.denials;
+
 /**
  * figures returns the columns that describe the use of a pool.
- * @param {() => boolean} known reports whether the period has any data
+ * @param {() => boolean} anyData reports whether the period has any data
  * @returns {Column<Pool>[]}
  */
-export function figures(known) {
+export function figures(anyData) {
+  const known = (/** @type {Pool} */ p) => anyData() && !lacksData(p);
   /** @type {(name: string, by: 'peak' | 'p95' | 'hours_at_capacity' | 'users' | 'denials' | 'checkouts' | 'seat_hours', format?: (n: number) => string) => Column<Pool>} */
-  const figure = (name, by, format = number) => ({ name, by, kind: 'num', value: (p) => p[by] ?? -1, text: (p) => (known() && p[by] !== undefined ? format(p[by]) : UNKNOWN) });
+  const figure = (name, by, format = number) => ({ name, by, kind: 'num', value: (p) => p[by] ?? -1, text: (p) => (known(p) && p[by] !== undefined ? format(p[by]) : UNKNOWN) });
   const full = figure('Hours at capacity', 'hours_at_capacity', decimal);
   const atLeast = (/** @type {Pool} */ p, /** @type {number} */ n) => `${p.lower_bound ? '≥ ' : ''}${number(n)}`;
   return [
@@ -38,8 +42,8 @@ export function figures(known) {
     figure('Users', 'users'),
     figure('Checkouts', 'checkouts'),
     figure('Seat hours', 'seat_hours', (n) => number(n < 100 ? n : Math.round(n))),
-    { ...figure('True denials', 'denials'), text: (p) => (known() ? atLeast(p, p.denials) : UNKNOWN), level: (p) => p.denials > 0 && 'warn' },
-    { name: 'Last use', by: 'last_use', value: (p) => p.last_use, text: (p) => (p.last_use ? day(Date.parse(p.last_use)) : (known() && 'not used') || UNKNOWN) },
+    { ...figure('True denials', 'denials'), text: (p) => (known(p) ? atLeast(p, p.denials) : UNKNOWN), level: (p) => p.denials > 0 && 'warn' },
+    { name: 'Last use', by: 'last_use', value: (p) => p.last_use, text: (p) => (p.last_use ? day(Date.parse(p.last_use)) : (known(p) && 'not used') || UNKNOWN) },
     { name: 'Recommended', kind: 'num strong', by: 'recommended', value: (p) => p.recommended ?? -1,
       text: (p) => (p.paid_by ? `see ${p.paid_by}` : (p.recommended !== undefined && atLeast(p, p.recommended)) || UNKNOWN) },
   ];
@@ -137,8 +141,9 @@ function totals() {
     else cost.set('Unknown', false, 'No pool has a price.');
     if (savings.length) saving.set(signedMoney(less - more), less > more && 'ok', `With the recommended seats${more ? `, after ${money(more)} for additional seats` : ''}.`);
     else saving.set('Unknown', false, priced.length ? 'The period has too little data.' : 'No pool has a price.');
-    if (hasData(answer)) unused.set(`${number(licensed.filter((p) => !p.last_use).length)} of ${number(licensed.length)}`, false, 'Nobody used these pools in the period.');
-    else unused.set('Unknown', false, 'The period has no data.');
+    const observed = licensed.filter((p) => !lacksData(p));
+    if (hasData(answer)) unused.set(`${number(observed.filter((p) => !p.last_use).length)} of ${number(observed.length)}`, false, 'Nobody used these pools in the period.');
+    else unused.set('Unknown', false, 'The period has too little data.');
   }
   return { el: h('div', { class: 'tiles' }, cost.el, saving.el, unused.el), set };
 }
@@ -156,8 +161,9 @@ export function renewal(app) {
   const [summary, divided, notes] = [totals(), costs(app), h('ul', { class: 'notes' })];
   const dates = h('span', { class: 'muted' });
   const csv = button('Download CSV', () => {
-    const unknown = hasData(shown) ? {} : { peak: undefined, p95: undefined, users: undefined, denials: undefined, checkouts: undefined, seat_hours: undefined };
-    save(`renewal-${daysOf(shown).join('-to-')}`, [FIELDS, ...toLines(table.ordered(shown.pools).map((p) => ({ ...p, ...unknown, seats: p.seats_unknown ? undefined : p.seats })), FIELDS)], shown.coverage);
+    const blank = { peak: undefined, p95: undefined, hours_at_capacity: undefined, users: undefined, denials: undefined, checkouts: undefined, seat_hours: undefined };
+    const unknown = (/** @type {Pool} */ p) => (hasData(shown) && !lacksData(p) ? {} : blank);
+    save(`renewal-${daysOf(shown).join('-to-')}`, [FIELDS, ...toLines(table.ordered(shown.pools).map((p) => ({ ...p, ...unknown(p), seats: p.seats_unknown ? undefined : p.seats })), FIELDS)], shown.coverage);
   });
   const tools = h('span', { class: 'tools', hidden: true }, dates, csv, button('Print', () => print()));
   const list = reader(app, { call: 'GET /v1/usage/renewal', what: 'the renewal report', ask, draw }, summary.el, table.el, notes, divided.el);

@@ -126,6 +126,11 @@ type poolCells struct {
 	seats, expires, peak, p95, hoursFull, users, denials, lastUse, recommended, cost, saving any
 }
 
+// lacksData reports whether the history has too little about a pool for a zero to mean "unused".
+func (v *renewal) lacksData(p *pb.RenewalPool) bool {
+	return v.noData || p.Recommended == nil && p.PaidBy == "" && p.Peak == 0 && p.Denials == 0
+}
+
 func (v *renewal) cells(p *pb.RenewalPool) poolCells {
 	unknown := v.unknown()
 	c := poolCells{seats: p.Seats, expires: ExpiryOf(p.Expiry, v.licenseZones[[4]string{p.Tenant, p.Vendor, p.Feature, p.Version}]),
@@ -145,7 +150,7 @@ func (v *renewal) cells(p *pb.RenewalPool) poolCells {
 	if p.ExpiryUnknown {
 		c.expires = unknown
 	}
-	if p.HoursAtCapacity != nil && !p.Uncounted {
+	if p.HoursAtCapacity != nil && !p.Uncounted && !v.lacksData(p) {
 		c.hoursFull = fmt.Sprintf("%.1f", *p.HoursAtCapacity)
 	}
 	switch {
@@ -160,7 +165,7 @@ func (v *renewal) cells(p *pb.RenewalPool) poolCells {
 			c.recommended = fmt.Sprint(">=", *p.Recommended)
 		}
 	}
-	if v.noData {
+	if v.lacksData(p) {
 		c.peak, c.p95, c.users, c.denials, c.lastUse = unknown, unknown, unknown, unknown, unknown
 	}
 	return c
@@ -180,7 +185,7 @@ func (v *renewal) poolRows() [][]any {
 	for _, p := range v.Pools {
 		c := v.cells(p)
 		var checkouts, seatHours any = p.Checkouts, fmt.Sprintf("%.2f", p.SeatHours)
-		if v.noData {
+		if v.lacksData(p) {
 			checkouts, seatHours = "", ""
 		}
 		rows = append(rows, []any{p.Tenant, p.Vendor, p.Feature, p.Version, c.seats, c.expires, c.peak, c.p95, c.hoursFull, c.users, c.denials,

@@ -114,7 +114,8 @@ func (r *report) externalTexts(gaps []*pb.ExternalGap) (texts []string) {
 	}
 	if len(gaps) > 0 && !r.withoutDenials {
 		subject, period := describe(gaps)
-		texts = append(texts, "Lower bound: the denials of "+subject+" are unknown "+period+`. Add them with "seatkeeper usage import".`)
+		texts = append(texts, "Lower bound: the denials of "+subject+" are unknown "+period+
+			`. For a FlexNet server, add them with "seatkeeper usage import". A mirror with mirror.debug_logs may still be importing them.`)
 	}
 	return texts
 }

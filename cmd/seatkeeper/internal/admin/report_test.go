@@ -247,12 +247,12 @@ func TestRenewalTableAddsUpAndInventsNoFigures(t *testing.T) {
 		Notes: []string{strings.Repeat("A long note. ", 20)},
 		Pools: []*pb.RenewalPool{cad, short,
 			{Tenant: "default", Vendor: "other", Feature: "cfd", Uncounted: true, PaidBy: "units", Peak: 4},
-			{Tenant: "default", Vendor: "other", Feature: "idle", Seats: 50}}}}
+			{Tenant: "default", Vendor: "other", Feature: "idle", Seats: 50, Recommended: new(int32(0))}}}}
 	code, out, stderr := h.run(t, "usage renewal")
 	for _, want := range []string{
 		`\ncad +400 +2027-03-31 +310 +280 +1234.5 +1200 +0 +2026-12-25 +300 +16000040.00 +4000010.00\n`,
 		`\nTotal +16000040.10 +3999999.80\n`,
-		`\nidle +50 +never +0 +0 +unknown +0 +0 +unused +unknown +unknown +unknown\n`,
+		`\nidle +50 +never +0 +0 +unknown +0 +0 +unused +0 +unknown +unknown\n`,
 		`\ncfd +uncounted +never +4 `, `leave out 1 pool whose`, `cfd by units`,
 	} {
 		if code != 0 || !regexp.MustCompile(want).MatchString(out) {
@@ -262,9 +262,10 @@ func TestRenewalTableAddsUpAndInventsNoFigures(t *testing.T) {
 	if wide := regexp.MustCompile(`.{121,}`).FindString(out); wide != "" {
 		t.Errorf("wider than 120 columns: %s", wide)
 	}
-	if _, out, _ := h.run(t, "usage renewal -o csv"); !strings.Contains(out, ",410,40000.10,0.10,-10.20,") || !strings.Contains(out, "idle,,50,never,0,0,,0,0,,,,,,") {
+	if _, out, _ := h.run(t, "usage renewal -o csv"); !strings.Contains(out, ",410,40000.10,0.10,-10.20,") || !strings.Contains(out, "idle,,50,never,0,0,,0,0,,0,,,,") {
 		t.Errorf("CSV:\n%s", out)
 	}
+	h.renewal.Pools[3].Recommended = nil
 	h.renewal.Coverage.Gaps = []*pb.HistoryGap{{To: "2026-06-01T00:00:00Z", Reason: "expired"}, {From: "2026-06-01T00:00:00Z", Reason: "missing"}}
 	if _, out, _ := h.run(t, "usage renewal"); !regexp.MustCompile(`\nidle +50 +never( +unknown){9}\n(?s:.*)Incomplete`).MatchString(out) {
 		t.Errorf("a period without data:\n%s", out)
@@ -286,13 +287,14 @@ func TestReportsOnMirroredPoolsSayWhatIsUnknown(t *testing.T) {
 	}
 	h := &historyServer{coverage: &pb.Coverage{ExternalGaps: gaps}}
 	h.renewal = &pb.RenewalResponse{From: gaps[0].From, To: gaps[1].To, Coverage: h.coverage,
-		Pools: []*pb.RenewalPool{{Vendor: "acme", Feature: "crane", Seats: 2, Peak: 2, Recommended: new(int32(2)), LowerBound: true, ExpiryUnknown: true}}}
+		Pools: []*pb.RenewalPool{{Vendor: "acme", Feature: "crane", Seats: 2, Peak: 2, Recommended: new(int32(2)), LowerBound: true, ExpiryUnknown: true},
+			{Vendor: "acme", Feature: "hoist", Seats: 3, ExpiryUnknown: true}}}
 	const lowerBound = "Lower bound: the denials of acme on 27000@lic1 are unknown at times between"
 	for command, want := range map[string][]string{
-		"denials":        {lowerBound},
+		"denials":        {lowerBound, `For a FlexNet server, add them with "seatkeeper usage import"`, "mirror.debug_logs"},
 		"denials -o csv": {lowerBound},
 		"plan crane":     {lowerBound, "takes at least 2 seats"},
-		"usage renewal":  {lowerBound, "crane 2 unknown 2", ">=0", ">=2"},
+		"usage renewal":  {lowerBound, "crane 2 unknown 2", ">=0", ">=2", "hoist 3 unknown unknown unknown unknown unknown unknown unknown unknown"},
 		"usage":          {"Gap: the use of acme on 27000@lic1 is unknown from 2026-02-10 09:00:00 UTC to 2026-02-10 10:00:00 UTC"},
 	} {
 		code, stdout, stderr := h.run(t, command+" --zone UTC")
