@@ -6,43 +6,19 @@ STAGE := bin/clients-build
 NOTICES := $(STAGE)/THIRD-PARTY.txt
 NATIVE := $(shell go env GOHOSTOS)-$(shell go env GOHOSTARCH)
 
-# For each platform, cross.* is the prefix of its cross compiler, and names.* lists the platform's names in Python,
-# Node, JNA and .NET.
-cross.linux-amd64 := x86_64-linux-gnu-
-cross.linux-arm64 := aarch64-linux-gnu-
-cross.windows-amd64 := x86_64-w64-mingw32-
-cross.$(NATIVE) :=
+# names.* lists each platform's names in Python, Node, JNA and .NET.
 names.linux-amd64 := manylinux_GLIBC_x86_64 linux-x64 linux-x86-64 linux-x64
 names.linux-arm64 := manylinux_GLIBC_aarch64 linux-arm64 linux-aarch64 linux-arm64
 names.windows-amd64 := win_amd64 win32-x64 win32-x86-64 win-x64
 names.darwin-amd64 := macosx_12_0_x86_64 darwin-x64 darwin-x86-64 osx-x64
 names.darwin-arm64 := macosx_12_0_arm64 darwin-arm64 darwin-aarch64 osx-arm64
 
-# By default, build for this machine and for every platform whose cross compiler is installed.
-CLIENT_PLATFORMS ?= $(sort $(NATIVE) $(foreach p,linux-amd64 linux-arm64 windows-amd64,$(if $(shell command -v $(cross.$p)gcc),$p)))
-
-suffix.linux := so
-suffix.darwin := dylib
-suffix.windows := dll
-libs.linux := -lpthread -lresolv
-libs.darwin := -lresolv -framework CoreFoundation -framework Security
-libs.windows := -lpthread
-# Go's threads cannot be stopped, so the library is never unloaded. Go's symbols are hidden, so that
-# the same process can load another library that is written in Go.
-shared.linux := -s -Wl,-soname,libseatkeeper.so,-z,nodelete,-z,defs,-z,now,--exclude-libs,ALL
-shared.darwin := -Wl,-install_name,@rpath/libseatkeeper.dylib '-Wl,-exported_symbol,_seatkeeper_*'
-shared.windows := -s -static -DSEATKEEPER_DLL -Wl,--out-implib,libseatkeeper.dll.a
-
-os = $(firstword $(subst -, ,$1))
-arch = $(lastword $(subst -, ,$1))
-compiler = $(if $(cross.$1),$(cross.$1)gcc,$(CC))
-library = $(CLIENTS)/$1/lib/libseatkeeper.$(suffix.$(call os,$1))
-c_sources = $(addprefix $(CURDIR)/sdk/c/src/,seatkeeper.c $(if $(filter windows-%,$1),windows.c,posix.c))
-C_FLAGS = -std=gnu11 -O2 -fPIC -Wall -Wextra -DSEATKEEPER_VERSION='"$(VERSION)"'
 # Prefix the commit hash with "g", because an all-digit hash with a leading 0 is not valid in a semantic version.
 # Python writes the version 1.2.3-x as 1.2.3+x.
 CLIENT_VERSION = $(subst -git.,-g,$(PACKAGE_VERSION))
 PYTHON_VERSION = $(shell echo $(CLIENT_VERSION) | sed 's/-/+/; s/-/./g')
+
+include sdk/c/library.mk
 
 PYTHON_TOOLS := $(CURDIR)/$(TOOLS)/python/bin
 NODE_TOOLS := sdk/node/node_modules/.package-lock.json
@@ -57,32 +33,11 @@ stage = rm -rf $(STAGE)/$1 && mkdir -p $(STAGE)/$1 && cp -R $(addprefix sdk/$1/,
 # from that column of names.*.
 bundle = $(foreach p,$(CLIENT_PLATFORMS),to=$(subst %,$(word $1,$(names.$p)),$2); mkdir -p $$to; cp $(call library,$p) $$to;)
 
-.PHONY: sdk sdk-c sdk-python sdk-node sdk-java sdk-dotnet sdk-lint sdk-test always
+.PHONY: sdk sdk-python sdk-node sdk-java sdk-dotnet sdk-lint sdk-test always
 sdk: sdk-c sdk-python sdk-node sdk-java sdk-dotnet ## build the C/C++, Python, Node, Java and .NET packages into bin/clients (to build only one, use sdk-c, sdk-python, ...)
-
-sdk-c: $(CLIENT_PLATFORMS:%=library-%)
-
-# On Linux, remove the Go runtime's constructor, because the library starts the runtime itself. See c/src/posix.c.
-core-%: always
-	@cd sdk/c && CGO_ENABLED=1 GOOS=$(call os,$*) GOARCH=$(call arch,$*) $(if $(cross.$*),CC=$(call compiler,$*)) \
-	  go build -buildmode=c-archive -buildvcs=false -ldflags=-w -o $(CURDIR)/$(STAGE)/$*/go.a ./core
-	@cd $(STAGE)/$* && $(if $(filter linux-%,$*),$(cross.$*)objcopy --remove-section .init_array \
-	  --redefine-sym _rt0_$(call arch,$*)_linux_lib=seatkeeper_core_start --globalize-symbol seatkeeper_core_start,cp) go.a core.a
 
 $(NOTICES): go.mod
 	@mkdir -p $(@D) && deploy/third-party.sh ./rpc/client > $@.new && mv $@.new $@
-
-library-%: core-% $(NOTICES)
-	@rm -rf $(CLIENTS)/$* && mkdir -p $(CLIENTS)/$*/{include,lib/pkgconfig,lib/cmake/Seatkeeper}
-	@cp sdk/{c,cpp}/include/* $(CLIENTS)/$*/include
-	@cp sdk/c/{README.md,example.c} sdk/cpp/example.cpp $(NOTICES) $(CLIENTS)/$*
-	@cp sdk/c/SeatkeeperConfig.cmake $(CLIENTS)/$*/lib/cmake/Seatkeeper
-	@sed 's/@VERSION@/$(CLIENT_VERSION)/; s/@LIBS@/$(libs.$(call os,$*))/' sdk/c/seatkeeper.pc.in > $(CLIENTS)/$*/lib/pkgconfig/seatkeeper.pc
-	@cp $(STAGE)/$*/core.a $(CLIENTS)/$*/lib/libseatkeeper.a
-	@cd $(CLIENTS)/$*/lib && \
-	  $(call compiler,$*) $(C_FLAGS) -shared $(shared.$(call os,$*)) -o $(notdir $(call library,$*)) $(call c_sources,$*) libseatkeeper.a $(libs.$(call os,$*)) && \
-	  $(call compiler,$*) $(C_FLAGS) -c $(call c_sources,$*) && $(cross.$*)ar rs libseatkeeper.a *.o && rm *.o
-	@echo $(CLIENTS)/$*
 
 sdk-python: sdk-c $(PYTHON_TOOLS)/wheel
 	@rm -f $(CLIENTS)/*.whl
@@ -118,10 +73,7 @@ sdk-dotnet: sdk-c $(DOTNET)
 	@$(DOTNET_ENV) $(DOTNET) pack $(STAGE)/dotnet/src --disable-build-servers -v quiet -p:Version=$(CLIENT_VERSION) -o $(CLIENTS) && ls $(CLIENTS)/*.nupkg
 
 # TypeScript, Java and C# are type-checked and analyzed by their compilers, as part of "make sdk".
-sdk-lint: $(PYTHON_TOOLS)/wheel $(NODE_TOOLS) $(DOTNET) $(TOOLS)/staticcheck ## check the formatting, lint rules and types of the non-Go SDKs
-	@clang-format --dry-run --Werror $$(git ls-files -co --exclude-standard 'sdk/*.[ch]' 'sdk/*.[ch]pp')
-	@cppcheck --quiet --error-exitcode=1 --enable=warning,performance,portability -D__linux__ -Isdk/{c,cpp}/include sdk/{c,cpp}
-	@$(foreach p,$(CLIENT_PLATFORMS),$(call compiler,$p) $(C_FLAGS) -Werror -fsyntax-only $(call c_sources,$p);)
+sdk-lint: sdk-c-lint $(PYTHON_TOOLS)/wheel $(NODE_TOOLS) $(DOTNET) $(TOOLS)/staticcheck ## check the formatting, lint rules and types of the non-Go SDKs
 	@for module in c conformance; do (cd sdk/$$module; go vet ./...; $(CURDIR)/$(TOOLS)/staticcheck ./...); done
 	@shellcheck sdk/conformance/install.sh
 	@cd sdk/python && $(PYTHON_TOOLS)/ruff format --no-cache --check && $(PYTHON_TOOLS)/ruff check --no-cache && \

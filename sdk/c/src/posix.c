@@ -25,7 +25,7 @@ const seatkeeper_error *seatkeeper_platform_gone(void) {
 extern char **environ;
 
 /*
- * The initializer of the Go runtime. sdk.mk removes it from the library's constructors, so that the
+ * The initializer of the Go runtime. library.mk removes it from the constructors, so that the
  * loader does not run it. Starting the runtime later lets a program fork first, and lets the
  * library choose the signal mask that Go's threads inherit.
  */
