@@ -6,11 +6,10 @@ import com.sun.jna.Platform;
 import java.nio.charset.StandardCharsets;
 import java.time.Duration;
 import java.util.Arrays;
-import java.util.Map;
 import java.util.concurrent.TimeUnit;
 import java.util.function.ToLongFunction;
 
-/** Bindings to libseatkeeper. JNA loads the native library from the jar. */
+/** Bindings to libseatkeeper. */
 final class Core {
   /** The C functions. A C bool is mapped to byte, because JNA's boolean has 32 bits. */
   interface Functions extends Library {
@@ -41,11 +40,10 @@ final class Core {
     byte seatkeeper_detail(long seat, String name, byte[] buffer, long size, byte[] error);
   }
 
-  static final Functions C =
-      Native.load(
-          Platform.isWindows() ? "libseatkeeper" : "seatkeeper",
-          Functions.class,
-          Map.of(Library.OPTION_STRING_ENCODING, "UTF-8"));
+  /** The library, or null if it could not be loaded. Call {@link #requireLibrary} first. */
+  static final Functions C;
+
+  private static final SeatkeeperException LOAD_FAILURE;
 
   static final int PENDING = 3;
   static final int DETAIL_SIZE = 1024;
@@ -58,14 +56,31 @@ final class Core {
   private static final long SLICE_MS = 100;
 
   static {
+    // An exception in this block would reach later callers as an unexplained NoClassDefFoundError.
+    Functions loaded = null;
+    SeatkeeperException failure = null;
+    try {
+      loaded = NativeLibraryLoader.load(Functions.class);
+    } catch (SeatkeeperException e) {
+      failure = e;
+    }
+    C = loaded;
+    LOAD_FAILURE = failure;
+
     // Only Windows needs this hook. On other systems, the library's own exit handler runs after
     // the JVM's shutdown hooks, so those hooks can still use their seats.
-    if (Platform.isWindows()) {
+    if (C != null && Platform.isWindows()) {
       Runtime.getRuntime().addShutdownHook(new Thread(C::seatkeeper_close_all, "seatkeeper"));
     }
   }
 
   private Core() {}
+
+  static void requireLibrary() throws SeatkeeperException {
+    if (LOAD_FAILURE != null) {
+      throw new SeatkeeperException("system", LOAD_FAILURE.getMessage(), LOAD_FAILURE.getCause());
+    }
+  }
 
   /** Calls a C function, and throws its error if it returns zero. */
   static long call(ToLongFunction<byte[]> function) throws SeatkeeperException {

@@ -51,8 +51,17 @@ public final class Seatkeeper {
     }
   }
 
-  /** Returns the library's version, which matches the server release that it was built with. */
+  /**
+   * Returns the library's version, which matches the server release that it was built with.
+   *
+   * @throws UnsatisfiedLinkError if the native library cannot be loaded
+   */
   public static String version() {
+    try {
+      Core.requireLibrary();
+    } catch (SeatkeeperException e) {
+      throw new UnsatisfiedLinkError(e.getMessage());
+    }
     return Core.C.seatkeeper_version();
   }
 }

@@ -14,6 +14,11 @@ public final class SeatkeeperException extends Exception {
     this.reason = reason;
   }
 
+  SeatkeeperException(String reason, String message, Throwable cause) {
+    super(message, cause);
+    this.reason = reason;
+  }
+
   /** Returns a stable error code, such as {@code no_seats} or {@code unreachable}. */
   public String reason() {
     return reason;

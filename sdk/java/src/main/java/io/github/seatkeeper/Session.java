@@ -15,9 +15,10 @@ public final class Session implements AutoCloseable {
    * Opens a session. It does not use the network until the first checkout.
    *
    * @param options the options for the session
-   * @throws SeatkeeperException if an option is invalid
+   * @throws SeatkeeperException if an option is invalid, or if the native library cannot be loaded
    */
   public Session(Options options) throws SeatkeeperException {
+    Core.requireLibrary();
     String[] texts = options.spell();
     for (String text : texts) {
       Core.refuseNul(text);
