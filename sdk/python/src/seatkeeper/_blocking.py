@@ -21,7 +21,8 @@ class Seat(SeatHandle):
     """A checked-out seat, which is renewed in the background until it is closed.
 
     Use it in a `with` statement to release it automatically. A seat is true in a boolean context
-    while it is valid. Seats are thread-safe, but cannot be pickled or used in another process.
+    while it is valid. Seats are thread-safe, but cannot be pickled. A forked child can check an
+    inherited seat, but only the parent can renew or release it.
     """
 
     def wait_for_change(self, known: State, timeout: float | timedelta = math.inf) -> State:

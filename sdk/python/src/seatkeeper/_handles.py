@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import ctypes
 import enum
+import time
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 from typing import TYPE_CHECKING
@@ -11,6 +12,7 @@ from typing import TYPE_CHECKING
 from ._errors import SeatkeeperError
 from ._native import DETAIL_SIZE, PENDING, call, encode, library, milliseconds
 from ._options import Options, spell
+from ._workers import release_at_worker_exit
 
 if TYPE_CHECKING:
     from typing_extensions import Unpack
@@ -71,6 +73,7 @@ class SessionHandle(Handle):
     def __init__(self, **options: Unpack[Options]) -> None:
         texts = [*map(encode, spell(options)), None]
         self._number = call("open", (ctypes.c_char_p * len(texts))(*texts))
+        release_at_worker_exit()
 
     def _request(self, feature: str, count: int, wait: float | timedelta) -> int:
         if ctypes.c_int32(count).value != count:
@@ -90,7 +93,8 @@ class SeatHandle(Handle):
     def valid(self) -> bool:
         """Whether the program may use the seat now.
 
-        The check reads the local clock and does not use the network.
+        The check reads the local clock and does not use the network. In a forked child, an
+        inherited seat is valid for as long as the parent holds it.
         """
         return bool(library().seatkeeper_valid(self._number))
 
@@ -99,12 +103,13 @@ class SeatHandle(Handle):
 
     def ensure_valid(self) -> None:
         """Raise a `SeatkeeperError` that explains why the seat is not valid, unless it is valid."""
-        call("wait", self._number, 0, 0)
+        if not self.valid:
+            raise library().seatkeeper_last_error().contents.exception()
 
     @property
     def state(self) -> State:
         """The current state of the seat."""
-        return State(library().seatkeeper_wait(self._number, 0, 0, None))
+        return self._change(State.LOST, 0) or State.LOST
 
     @property
     def remaining(self) -> timedelta:
@@ -146,7 +151,11 @@ class SeatHandle(Handle):
             state = State(call("wait", self._number, known.value, within_ms))
         except SeatkeeperError as error:
             state = State.LOST
-            if error.reason in ("closed", "after_fork"):
+            if error.reason == "after_fork" and self.valid:
+                # A forked child can neither wait in the library nor see a late heartbeat.
+                state = State.ACTIVE
+                time.sleep(within_ms / 1000 if state is known else 0)
+            elif error.reason in ("closed", "after_fork"):
                 return state
         return None if state is known else state
 

@@ -13,6 +13,11 @@ from ._errors import BY_REASON, SeatkeeperError
 
 PENDING = 3
 DETAIL_SIZE = 1024
+_AFTER_FORK = (
+    "this call does not work in a process that was forked after its parent opened a session: start"
+    ' the process with multiprocessing.get_context("spawn") or get_context("forkserver"), fork'
+    " before the first checkout, or check `valid` on a seat that the parent holds"
+)
 
 
 class Error(ctypes.Structure):
@@ -20,12 +25,14 @@ class Error(ctypes.Structure):
 
     def exception(self) -> SeatkeeperError:
         reason = self.reason.decode()
-        return BY_REASON.get(reason, SeatkeeperError)(reason, self.message.decode())
+        message = _AFTER_FORK if reason == "after_fork" else self.message.decode()
+        return BY_REASON.get(reason, SeatkeeperError)(reason, message)
 
 
 _ERROR = POINTER(Error)
 _SIGNATURES: dict[str, tuple[type | None, list[type]]] = {
     "version": (c_char_p, []),
+    "last_error": (_ERROR, []),
     "open": (c_uint64, [POINTER(c_char_p), _ERROR]),
     "close": (c_bool, [c_uint64, _ERROR]),
     "close_all": (None, []),
