@@ -33,13 +33,18 @@ stage = rm -rf $(STAGE)/$1 && mkdir -p $(STAGE)/$1 && cp -R $(addprefix sdk/$1/,
 # from that column of names.*.
 bundle = $(foreach p,$(CLIENT_PLATFORMS),to=$(subst %,$(word $1,$(names.$p)),$2); mkdir -p $$to; cp $(call library,$p) $$to;)
 
-.PHONY: sdk sdk-python sdk-node sdk-java sdk-dotnet sdk-lint sdk-test always
+.PHONY: sdk sdk-python sdk-node sdk-java sdk-dotnet sdk-lint sdk-test sdk-test-installs wheels always
 sdk: sdk-c sdk-python sdk-node sdk-java sdk-dotnet ## build the C/C++, Python, Node, Java and .NET packages into bin/clients (to build only one, use sdk-c, sdk-python, ...)
 
 $(NOTICES): go.mod
 	@mkdir -p $(@D) && deploy/third-party.sh ./rpc/client > $@.new && mv $@.new $@
 
 sdk-python: sdk-c $(PYTHON_TOOLS)/wheel
+	@$(MAKE) --no-print-directory --assume-old=sdk-c wheels
+
+# This target needs only a Python with flit_core and wheel. When pip installs from git, it passes its own.
+WHEEL_PYTHON := $(PYTHON_TOOLS)/python
+wheels: sdk-c
 	@rm -f $(CLIENTS)/*.whl
 	@$(MAKE) --no-print-directory -j1 $(CLIENT_PLATFORMS:%=wheel-%)
 
@@ -50,12 +55,24 @@ wheel-%: always
 	@cp $(call library,$*) $(NOTICES) $(STAGE)/python/src/seatkeeper
 	@tag=$(firstword $(names.$*)); \
 	  $(if $(filter linux-%,$*),minor=$$($(cross.$*)objdump -p $(call library,$*) | grep -o 'GLIBC_2\.[0-9]*' | cut -d. -f2 | sort -n | tail -1); tag=$${tag/GLIBC/2_$$minor};) \
-	  cd $(STAGE)/python && $(PYTHON_TOOLS)/python -m flit_core.wheel >/dev/null && \
-	  $(PYTHON_TOOLS)/wheel tags --remove --platform-tag $$tag dist/*.whl && mv dist/*.whl $(CURDIR)/$(CLIENTS)
+	  cd $(STAGE)/python && '$(WHEEL_PYTHON)' -m flit_core.wheel >/dev/null && \
+	  '$(WHEEL_PYTHON)' -m wheel tags --remove --platform-tag $$tag dist/*.whl && mv dist/*.whl $(CURDIR)/$(CLIENTS)
 
-sdk-node: sdk-c $(NODE_TOOLS)
+# The addon links the static library, so no other copy of libseatkeeper in the process can replace it. Node unloads a
+# worker's addons when the worker exits, which must not unload the Go runtime.
+addon.linux := -s -Wl,-z,nodelete,--exclude-libs,ALL
+addon.darwin := -undefined dynamic_lookup '-Wl,-exported_symbol,_napi_*' '-Wl,-exported_symbol,_node_api_*'
+addon.windows := -s -static
+addon_sources = $(addprefix sdk/node/addon/,bindings.c environment.c $(if $(filter windows-%,$1),windows.c))
+ADDON_FLAGS := -std=gnu11 -O2 -fPIC -fvisibility=hidden -Wall -Wextra -Isdk/c/include -isystem sdk/node/node_modules/node-api-headers/include
+
+addon-%: library-% $(NODE_TOOLS)
+	@$(call compiler,$*) $(ADDON_FLAGS) -shared $(addon.$(call os,$*)) -o $(STAGE)/$*/seatkeeper.node \
+	  $(call addon_sources,$*) $(CLIENTS)/$*/lib/libseatkeeper.a $(libs.$(call os,$*))
+
+sdk-node: $(CLIENT_PLATFORMS:%=addon-%)
 	@$(call stage,node,example.mjs) && rm -f $(CLIENTS)/*.tgz
-	@$(call bundle,2,$(STAGE)/node/native/%)
+	@$(foreach p,$(CLIENT_PLATFORMS),to=$(STAGE)/node/native/$(word 2,$(names.$p)); mkdir -p $$to; cp $(STAGE)/$p/seatkeeper.node $$to;)
 	@sed 's/"0.0.0"/"$(CLIENT_VERSION)"/' sdk/node/package.json > $(STAGE)/node/package.json
 	@cd sdk/node && node_modules/.bin/tsc --outDir $(CURDIR)/$(STAGE)/node/dist
 	@cd $(STAGE)/node && npm pack --loglevel error --pack-destination $(CURDIR)/$(CLIENTS)
@@ -75,15 +92,19 @@ sdk-dotnet: sdk-c $(DOTNET)
 # TypeScript, Java and C# are type-checked and analyzed by their compilers, as part of "make sdk".
 sdk-lint: sdk-c-lint $(PYTHON_TOOLS)/wheel $(NODE_TOOLS) $(DOTNET) $(TOOLS)/staticcheck ## check the formatting, lint rules and types of the non-Go SDKs
 	@for module in c conformance; do (cd sdk/$$module; go vet ./...; $(CURDIR)/$(TOOLS)/staticcheck ./...); done
-	@shellcheck sdk/conformance/install.sh
+	@shellcheck sdk/build-from-source.sh sdk/conformance/*.sh
 	@cd sdk/python && $(PYTHON_TOOLS)/ruff format --no-cache --check && $(PYTHON_TOOLS)/ruff check --no-cache && \
 	  $(PYTHON_TOOLS)/mypy --cache-dir $(CURDIR)/$(STAGE)/mypy
+	@$(foreach p,$(CLIENT_PLATFORMS),$(call compiler,$p) $(ADDON_FLAGS) -Werror -fsyntax-only $(call addon_sources,$p);)
 	@cd sdk/node && npm run --silent lint
 	@cd sdk/java && $(MAVEN) fmt:check
 	@$(DOTNET_ENV) $(DOTNET) format whitespace sdk/dotnet --folder --verify-no-changes
 
 sdk-test: build sdk ## install each SDK package and run the conformance suite against a three-node cluster (Linux)
 	@cd sdk/conformance && $(DOTNET_ENV) PATH="$$PATH:$(dir $(DOTNET))" go test -count=1 -timeout 20m -parallel 4 -v . -platforms '$(CLIENT_PLATFORMS)'
+
+sdk-test-installs: build sdk-python ## install the Python and Node SDKs from the last git commit, and build a program with PyInstaller (Linux)
+	@cd sdk/conformance && go test -count=1 -timeout 30m -run TestInstalls -v . -repository 'file://$(CURDIR)'
 
 # Aliases for the former target names.
 .PHONY: clients clients-c clients-python clients-node clients-java clients-dotnet clients-lint clients-test
@@ -94,7 +115,7 @@ $(PYTHON_TOOLS)/wheel: sdk/python/requirements-dev.txt
 	@python3 -m venv $(TOOLS)/python && $(PYTHON_TOOLS)/pip install --quiet --disable-pip-version-check -r $< && touch $@
 
 $(NODE_TOOLS): sdk/node/package-lock.json
-	@cd sdk/node && npm ci --ignore-scripts --no-audit --no-fund --loglevel error
+	@cd sdk/node && npm ci --global=false --include=dev --ignore-scripts --no-audit --no-fund --loglevel error
 
 # Debian does not package the .NET SDK, so install it from conda-forge.
 $(CURDIR)/$(TOOLS)/dotnet/lib/dotnet/dotnet:

@@ -1,89 +1,78 @@
-// Bindings to libseatkeeper, using the Koffi FFI library.
+// Loads the Node-API addon, which contains libseatkeeper. Its source is in ../addon.
 import { existsSync } from "node:fs";
 import { join } from "node:path";
-import { promisify } from "node:util";
-import { type KoffiFunction, load } from "koffi";
 import { SeatkeeperError } from "./error.js";
 
 export const PENDING = 3;
-export const DETAIL_SIZE = 1024;
-// These constants match the layout of the C struct seatkeeper_error.
-const ERROR_SIZE = 1024;
-const MESSAGE_OFFSET = 64;
+
+type Failure = [reason: string, message: string];
+/** The result of a call that runs on its own thread. It is `undefined` if the call succeeded. */
+type Outcome = Promise<Failure | undefined>;
+
+/** The functions of seatkeeper.h. A synchronous function that fails sets `lastError`. */
+interface Addon {
+  version(): string;
+  lastError(): Failure;
+  /** The session is closed automatically when the calling thread exits or is terminated. */
+  open(options: string[]): bigint;
+  close(session: bigint): Outcome;
+  closeSync(session: bigint): void;
+  closeAll(): void;
+  closeOnSignal(signal: number): void;
+  request(session: bigint, feature: string, count: number, waitMs: number): bigint;
+  checkin(seat: bigint): Outcome;
+  checkinSync(seat: bigint): void;
+  valid(seat: bigint): boolean;
+  remainingMs(seat: bigint): number;
+  state(seat: bigint): number;
+  detail(seat: bigint, name: string): string | undefined;
+  renew(seat: bigint): Outcome;
+  borrow(seat: bigint, termMs: number): Outcome;
+  return(seat: bigint): Outcome;
+}
 
 const platform = `${process.platform}-${process.arch}`;
-const suffixes: Record<string, string> = { win32: "dll", darwin: "dylib" };
-const file = join(
-  __dirname,
-  "../native",
-  platform,
-  `libseatkeeper.${suffixes[process.platform] ?? "so"}`,
-);
+const file = join(__dirname, "../native", platform, "seatkeeper.node");
 if (!existsSync(file)) {
   throw new SeatkeeperError(
     "system",
     `this package has no native library for ${platform}: build it with "make sdk" on that platform`,
   );
 }
-const library = load(file);
 
-export const native = {
-  version: library.func("const char *seatkeeper_version()"),
-  open: library.func("uint64_t seatkeeper_open(const char **, void *)"),
-  close: library.func("bool seatkeeper_close(uint64_t, void *)"),
-  closeAll: library.func("void seatkeeper_close_all()"),
-  closeOnSignal: library.func("void seatkeeper_close_on_signal(int)"),
-  request: library.func("uint64_t seatkeeper_request(uint64_t, str, int32_t, int64_t, void *)"),
-  checkin: library.func("bool seatkeeper_checkin(uint64_t, void *)"),
-  valid: library.func("bool seatkeeper_valid(uint64_t)"),
-  remainingMs: library.func("int64_t seatkeeper_remaining_ms(uint64_t)"),
-  wait: library.func("int seatkeeper_wait(uint64_t, int, int64_t, void *)"),
-  renew: library.func("bool seatkeeper_renew(uint64_t, void *)"),
-  borrow: library.func("bool seatkeeper_borrow(uint64_t, int64_t, void *)"),
-  return: library.func("bool seatkeeper_return(uint64_t, void *)"),
-  detail: library.func("bool seatkeeper_detail(uint64_t, str, void *, size_t, void *)"),
-};
+export const native: Addon = require(file);
 
-export function readString(buffer: Buffer, start = 0): string {
-  return buffer.toString("utf8", start, buffer.indexOf(0, start));
-}
-
-function readError(error: Buffer): SeatkeeperError {
-  return new SeatkeeperError(readString(error), readString(error, MESSAGE_OFFSET));
-}
-
-/** Calls a non-blocking C function, and throws its error if it returns zero. */
-export function call(fn: KoffiFunction, ...args: unknown[]): number {
-  const error = Buffer.alloc(ERROR_SIZE);
-  const result: number = fn(...args, error);
-  if (!result) throw readError(error);
+/** Returns the result of a synchronous call, or throws its error if the call failed. */
+export function checked<T extends bigint | number | string>(result: T | undefined): T {
+  if (result === undefined || result === 0 || result === 0n) {
+    throw new SeatkeeperError(...native.lastError());
+  }
   return result;
 }
 
-// Koffi throws if too many asynchronous calls are in flight, so excess calls wait in a queue.
-const MAX_IN_POOL = 32;
-let inPool = 0;
+// Each blocking call needs a thread, so excess calls wait in a queue.
+const MAX_THREADS = 32;
+let calls = 0;
 const waiting: (() => void)[] = [];
 
-/** Runs a blocking C function on the thread pool. Resolves to its error, if it fails. */
-export async function attempt(
-  fn: KoffiFunction,
-  ...args: unknown[]
-): Promise<SeatkeeperError | undefined> {
-  if (++inPool > MAX_IN_POOL) await new Promise<void>((resolve) => waiting.push(resolve));
+/** Runs a blocking call, and rejects with its error if it fails. */
+export async function callAsync(start: () => Outcome): Promise<void> {
+  if (++calls > MAX_THREADS) await new Promise<void>((resolve) => waiting.push(resolve));
   try {
-    const error = Buffer.alloc(ERROR_SIZE);
-    return (await promisify(fn.async)(...args, error)) ? undefined : readError(error);
+    const failure = await start();
+    if (failure) throw new SeatkeeperError(...failure);
   } finally {
-    inPool--;
+    calls--;
     waiting.shift()?.();
   }
 }
 
-/** Like attempt, but rejects with the error. */
-export async function callAsync(fn: KoffiFunction, ...args: unknown[]): Promise<void> {
-  const error = await attempt(fn, ...args);
-  if (error) throw error;
+/**
+ * Runs a call that releases seats. Errors are ignored, because seats on an unreachable cluster
+ * become free when their leases expire. If no thread can be started, `fallback` blocks instead.
+ */
+export async function release(start: () => Outcome, fallback: () => void): Promise<void> {
+  await callAsync(start).catch(fallback);
 }
 
 export function cString(text: string): string {

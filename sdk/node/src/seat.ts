@@ -1,6 +1,6 @@
 import { setTimeout } from "node:timers/promises";
 import { SeatkeeperError } from "./error.js";
-import { call, callAsync, DETAIL_SIZE, milliseconds, native, readString } from "./native.js";
+import { callAsync, checked, milliseconds, native } from "./native.js";
 
 const STATES = ["lost", "active", "expiring"] as const;
 
@@ -13,7 +13,7 @@ const STATES = ["lost", "active", "expiring"] as const;
  */
 export type State = (typeof STATES)[number];
 
-/** The polling interval of long waits. A blocking call would tie up a thread of the pool. */
+/** The polling interval of long waits. A blocking call would tie up a thread. */
 export const LONGEST_PAUSE_MS = 100;
 
 /** The properties of a seat and its license. */
@@ -47,14 +47,15 @@ export interface Details {
 
 /**
  * A checked-out seat. It is renewed on a background thread, even while the event loop is busy,
- * until you close it or the process exits. An open seat does not keep the process alive.
+ * until you close it or the thread that checked it out exits. An open seat does not keep the
+ * process alive.
  */
 export class Seat implements Disposable, AsyncDisposable {
-  readonly #handle: number;
+  readonly #handle: bigint;
   readonly #owned: Disposable & AsyncDisposable;
 
   /** @internal */
-  constructor(handle: number, owned: Disposable & AsyncDisposable) {
+  constructor(handle: bigint, owned: Disposable & AsyncDisposable) {
     this.#handle = handle;
     this.#owned = owned;
   }
@@ -73,12 +74,12 @@ export class Seat implements Disposable, AsyncDisposable {
    * @throws {@link SeatkeeperError} if it is not. The error explains why.
    */
   ensureValid(): void {
-    call(native.wait, this.#handle, 0, 0);
+    checked(native.state(this.#handle));
   }
 
   /** The current state of the seat. */
   get state(): State {
-    return STATES[native.wait(this.#handle, 0, 0, null)];
+    return STATES[native.state(this.#handle)];
   }
 
   /** How many milliseconds the seat stays valid without further contact with the cluster. */
@@ -93,7 +94,7 @@ export class Seat implements Disposable, AsyncDisposable {
   async waitForChange(known: State, { signal }: { signal?: AbortSignal } = {}): Promise<State> {
     for (;;) {
       try {
-        const state = STATES[call(native.wait, this.#handle, 0, 0)];
+        const state = STATES[checked(native.state(this.#handle))];
         if (state !== known) return state;
       } catch (error) {
         if (!(error instanceof SeatkeeperError)) throw error;
@@ -109,11 +110,7 @@ export class Seat implements Disposable, AsyncDisposable {
    * @throws {@link SeatkeeperError} if the seat is closed.
    */
   details(): Details {
-    const buffer = Buffer.alloc(DETAIL_SIZE);
-    const text = (name: string) => {
-      call(native.detail, this.#handle, name, buffer, buffer.length);
-      return readString(buffer);
-    };
+    const text = (name: string) => checked(native.detail(this.#handle, name));
     const expires = text("expires");
     return {
       feature: text("feature"),
@@ -137,7 +134,7 @@ export class Seat implements Disposable, AsyncDisposable {
    * @throws {@link SeatkeeperError} if the renewal fails, or if an operator revoked the seat.
    */
   async renew(): Promise<void> {
-    await callAsync(native.renew, this.#handle);
+    await callAsync(() => native.renew(this.#handle));
   }
 
   /**
@@ -147,7 +144,8 @@ export class Seat implements Disposable, AsyncDisposable {
    * @throws {@link SeatkeeperError} if borrowing is denied or the cluster is unreachable.
    */
   async borrow(termMs: number): Promise<void> {
-    await callAsync(native.borrow, this.#handle, milliseconds(termMs));
+    const term = milliseconds(termMs);
+    await callAsync(() => native.borrow(this.#handle, term));
   }
 
   /**
@@ -156,7 +154,7 @@ export class Seat implements Disposable, AsyncDisposable {
    * @throws {@link SeatkeeperError} if the seat is not borrowed or the cluster is unreachable.
    */
   async returnBorrowed(): Promise<void> {
-    await callAsync(native.return, this.#handle);
+    await callAsync(() => native.return(this.#handle));
     await this.close();
   }
 

@@ -2,16 +2,20 @@ import { constants } from "node:os";
 import { setTimeout } from "node:timers/promises";
 import { isMainThread } from "node:worker_threads";
 import { SeatkeeperError } from "./error.js";
-import { attempt, call, cString, milliseconds, native, PENDING } from "./native.js";
+import { checked, cString, milliseconds, native, PENDING, release } from "./native.js";
 import { type CheckoutOptions, type SessionOptions, spell } from "./options.js";
 import { LONGEST_PAUSE_MS, Seat } from "./seat.js";
 
-const openSessions = new Set<Session>();
+// The addon closes a worker's sessions in a cleanup hook. Node skips the main thread's hooks after
+// process.exit() and after an uncaught exception.
+if (isMainThread) process.on("exit", () => native.closeAll());
 
-process.on("exit", () => {
-  if (isMainThread) native.closeAll();
-  else for (const session of openSessions) session[Symbol.dispose]();
-});
+function checkIn(seat: bigint): Promise<void> {
+  return release(
+    () => native.checkin(seat),
+    () => native.checkinSync(seat),
+  );
+}
 
 // If a signal has no listener, Node's default handler terminates the process. Adding a JavaScript
 // listener would stop Ctrl-C from working while the event loop is busy, so the native library
@@ -29,7 +33,7 @@ function closeOnSignals(): void {
  * {@link checkout} function is simpler.
  */
 export class Session implements Disposable, AsyncDisposable {
-  readonly #handle: number;
+  readonly #handle: bigint;
 
   /**
    * Opens a session. It does not use the network until the first checkout.
@@ -37,8 +41,7 @@ export class Session implements Disposable, AsyncDisposable {
    * @throws {@link SeatkeeperError} if an option is invalid.
    */
   constructor(options: SessionOptions = {}) {
-    this.#handle = call(native.open, [...spell(options).map(cString), null]);
-    openSessions.add(this);
+    this.#handle = checked(native.open(spell(options).map(cString)));
     if (!options.keepSignals) closeOnSignals();
   }
 
@@ -53,10 +56,8 @@ export class Session implements Disposable, AsyncDisposable {
   async checkout(feature: string, options: CheckoutOptions = {}): Promise<Seat> {
     const seat = await this.grant(feature, options);
     return new Seat(seat, {
-      [Symbol.dispose]: () => native.checkin(seat, null),
-      [Symbol.asyncDispose]: async () => {
-        await attempt(native.checkin, seat);
-      },
+      [Symbol.dispose]: () => native.checkinSync(seat),
+      [Symbol.asyncDispose]: () => checkIn(seat),
     });
   }
 
@@ -64,7 +65,7 @@ export class Session implements Disposable, AsyncDisposable {
   async grant(
     feature: string,
     { count = 1, waitMs = 0, signal, ...rest }: CheckoutOptions,
-  ): Promise<number> {
+  ): Promise<bigint> {
     const [unknown] = Object.keys(rest);
     if (unknown)
       throw new SeatkeeperError(
@@ -74,22 +75,26 @@ export class Session implements Disposable, AsyncDisposable {
     if ((count | 0) !== count)
       throw new SeatkeeperError("invalid", `count ${count} is invalid: it must be an integer`);
     signal?.throwIfAborted();
-    const seat = call(native.request, this.#handle, cString(feature), count, milliseconds(waitMs));
+    const seat = checked(
+      native.request(this.#handle, cString(feature), count, milliseconds(waitMs)),
+    );
     try {
-      for (let pause = 1; call(native.wait, seat, PENDING, 0) === PENDING; pause *= 2) {
+      for (let pause = 1; checked(native.state(seat)) === PENDING; pause *= 2) {
         await setTimeout(Math.min(pause, LONGEST_PAUSE_MS), undefined, { signal });
       }
       return seat;
     } catch (error) {
-      await attempt(native.checkin, seat);
+      await checkIn(seat);
       throw error;
     }
   }
 
   /** Releases all seats of the session, and cancels its pending checkouts. */
   async close(): Promise<void> {
-    await attempt(native.close, this.#handle);
-    openSessions.delete(this);
+    await release(
+      () => native.close(this.#handle),
+      () => native.closeSync(this.#handle),
+    );
   }
 
   /** Calls {@link close} at the end of an `await using` block. */
@@ -99,8 +104,7 @@ export class Session implements Disposable, AsyncDisposable {
 
   /** Closes the session synchronously. This can block for two seconds, so prefer `await using`. */
   [Symbol.dispose](): void {
-    native.close(this.#handle, null);
-    openSessions.delete(this);
+    native.closeSync(this.#handle);
   }
 }
 

@@ -35,7 +35,7 @@ const commands: Record<string, (feature: string) => unknown> = {
     controller.abort();
     await rejects(waiting, { name: "AbortError" });
   },
-  // Makes more concurrent calls than the thread pool or Koffi can handle.
+  // Makes more concurrent calls than the package has threads for.
   async strain(feature) {
     await Promise.all(Array.from({ length: 300 }, () => seats[feature].renew()));
   },
