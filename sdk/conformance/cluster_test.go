@@ -19,6 +19,7 @@ import (
 
 const (
 	binary   = "../../bin/seatkeeper"
+	packages = "../../bin/clients"
 	customer = "Janée & Söhne 李"
 	// patience only ends a hang. It is far below the grace of a seat, so one that comes back
 	// within it was given back.

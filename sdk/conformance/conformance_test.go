@@ -25,18 +25,25 @@ type language struct {
 	emulator       string   // runs the C driver of another platform
 	holdsNUL       bool     // in its strings
 	strained       bool     // its driver knows "strain"
+	bundlesLibrary bool     // its package contains and loads libseatkeeper
 	ownTests       []string // programs that install.sh makes
 }
 
 var languages = []language{
 	{name: "wine", platform: "windows-amd64", emulator: "wine"},
-	{name: "dotnet", platform: native, holdsNUL: true, strained: true},
-	{name: "java", platform: native, holdsNUL: true, strained: true},
-	{name: "node", platform: native, holdsNUL: true, strained: true},
-	{name: "python", platform: native, holdsNUL: true, ownTests: []string{"test_package"}},
+	{name: "dotnet", platform: native, holdsNUL: true, strained: true, bundlesLibrary: true},
+	{name: "java", platform: native, holdsNUL: true, strained: true, bundlesLibrary: true},
+	{name: "node", platform: native, holdsNUL: true, strained: true, bundlesLibrary: true},
+	{name: "python", platform: native, holdsNUL: true, bundlesLibrary: true, ownTests: []string{"test_package"}},
 	{name: "c", platform: native, ownTests: []string{"library_test", "footprint"}},
 	{name: "cpp", platform: native, holdsNUL: true},
 	{name: "qemu", platform: "linux-arm64", emulator: "qemu-aarch64"},
+}
+
+func exampleWorks(m *machine) {
+	if out := m.run("example"); strings.Count(out, "working") != 3 {
+		m.t.Fatalf("the example prints %q", out)
+	}
 }
 
 // scenarios run in order for each language. Each one must release all of its seats.
@@ -44,11 +51,10 @@ var scenarios = []struct {
 	name string
 	run  func(m *machine)
 }{
-	{"the example works", func(m *machine) {
-		if out := m.run("example"); strings.Count(out, "working") != 3 {
-			m.t.Fatalf("it prints %q", out)
-		}
-	}},
+	{"the example works", exampleWorks},
+	{"the bundled library wins over one on the search path", bundledLibraryWins},
+	{"a noexec cache directory is explained", noexecIsExplained},
+	{"workers release their seats", workersReleaseSeats},
 	{"a killed process gets the same seat and token", func(m *machine) {
 		d := m.start()
 		d.do("take draw")
@@ -101,11 +107,7 @@ var scenarios = []struct {
 		d.exit()
 	}},
 	{"a server with a forged licence is refused", func(m *machine) {
-		vendor := filepath.Join(m.t.TempDir(), "acme") // the same name as the key that the server trusts
-		m.command("license", "keygen", "acme", "--out", vendor)
-		key, err := os.ReadFile(vendor + ".verifier.key")
-		must(m.t, err)
-		d := m.startWith([]string{strings.TrimSpace(string(key))})
+		d := m.startWith([]string{m.newVendor("acme").key}) // the same name as the key that the server trusts
 		d.expect("take draw", "not_genuine")
 		d.exit()
 	}},
@@ -209,7 +211,7 @@ func TestConformance(t *testing.T) {
 			t.Parallel()
 			m := &machine{language: l, folder: install(t, l), cluster: startCluster(t)}
 			for _, step := range scenarios {
-				if !t.Run(step.name, func(t *testing.T) { m.t = t; step.run(m); m.awaitLeases(0) }) {
+				if !m.subtest(step.name, func(m *machine) { step.run(m); m.awaitLeases(0) }) {
 					return
 				}
 			}

@@ -35,14 +35,16 @@ python)
   launcher example "$PWD/venv/bin/python" "$sdk/python/example.py"
   launcher driver "$PWD/venv/bin/python" -X utf8 "$sdk/python/tests/driver.py"
   launcher test_package "$PWD/venv/bin/python" "$sdk/python/tests/test_package.py"
+  launcher workers "$PWD/venv/bin/python" "$sdk/python/tests/workers.py"
   ;;
 node)
   npm install --prefix . --prefer-offline --ignore-scripts --no-audit --no-fund "$packages"/seatkeeper-*.tgz
-  cp "$sdk/node/example.mjs" "$sdk/node/test/driver.mts" .
+  cp "$sdk/node/example.mjs" "$sdk"/node/test/*.mts .
   "$sdk/node/node_modules/.bin/tsc" --strict --skipLibCheck --target es2022 --lib es2022 --module node16 \
-    --typeRoots "$sdk/node/node_modules/@types" driver.mts
+    --typeRoots "$sdk/node/node_modules/@types" ./*.mts
   launcher example node "$PWD/example.mjs"
   launcher driver node "$PWD/driver.mjs"
+  launcher workers node "$PWD/workers.mjs"
   ;;
 java)
   javac -encoding UTF-8 -Xlint:all -Werror -cp "$packages/*" -d . "$sdk/java/Example.java" "$sdk/java/test/Driver.java"

@@ -47,10 +47,19 @@ func (m *machine) program(name string, settings ...string) *exec.Cmd {
 	return cmd
 }
 
+// subtest runs a subtest on the same machine and cluster, and reports whether it passed.
+func (m *machine) subtest(name string, run func(m *machine)) bool {
+	parent := m.t
+	defer func() { m.t = parent }()
+	return parent.Run(name, func(t *testing.T) { m.t = t; run(m) })
+}
+
 // run runs a program that must succeed, and returns its output.
-func (m *machine) run(name string) string {
+func (m *machine) run(name string, args ...string) string {
 	m.t.Helper()
-	out, err := m.program(name).CombinedOutput()
+	cmd := m.program(name)
+	cmd.Args = append(cmd.Args, args...)
+	out, err := cmd.CombinedOutput()
 	if err != nil {
 		m.t.Fatalf("%s: %v\n%s", name, err, out)
 	}
