@@ -125,7 +125,7 @@ func (n *Node) checkLeaderUnderstands(cmd lease.Command) error {
 	if reports == nil {
 		return nil // no upgrade is in progress
 	}
-	e, err := fsm.EncodeCommand(cmd)
+	e, err := fsm.EncodeCommand(fsm.WithoutVerifiedAccept(cmd))
 	if err != nil || e.Needs() <= n.fsm.LogVersion() {
 		return nil
 	}

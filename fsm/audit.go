@@ -128,6 +128,14 @@ type AuditItem struct {
 	Feature string `json:"feature"`
 	Version string `json:"version"`
 	Count   int64  `json:"count"`
+	// Keys, Bound and Variant say which pools the item accepts.
+	Keys    string `json:"keys,omitempty"`
+	Bound   bool   `json:"bound,omitempty"`
+	Variant string `json:"variant,omitempty"`
+}
+
+func auditItem(it lease.Item) AuditItem {
+	return AuditItem{it.Feature, it.Version, int64(it.Count), it.Accept.Keys, it.Accept.Bound, it.Accept.Variant}
 }
 
 // AuditRef names a lease.
@@ -142,6 +150,8 @@ type AuditLicence struct {
 	Vendor       string             `json:"vendor,omitempty"`
 	Tenant       string             `json:"tenant"`
 	Entitlements []AuditEntitlement `json:"entitlements,omitempty"`
+	Final        bool               `json:"final,omitempty"`
+	Revoked      bool               `json:"revoked,omitempty"`
 }
 
 // AuditEntitlement is one entitlement of a license.
@@ -297,7 +307,7 @@ func auditCommand(cmd lease.Command) AuditCommand {
 		a := AuditCommand{Kind: "checkout", Tenant: c.Tenant, Principal: auditPrincipal(c.Principal), InstanceID: c.InstanceID,
 			Ephemeral: c.Ephemeral, Tentative: c.Tentative, WaitNS: int64(c.Wait), Booking: c.Booking, Partial: c.Partial}
 		for _, it := range c.Items {
-			a.Items = append(a.Items, AuditItem{it.Feature, it.Version, int64(it.Count)})
+			a.Items = append(a.Items, auditItem(it))
 		}
 		return a.of(c.Session)
 	case lease.Renew:
@@ -414,7 +424,7 @@ func auditPrincipal(p lease.Principal) *AuditPrincipal {
 }
 
 func auditLicence(x *lease.Licence) *AuditLicence {
-	a := &AuditLicence{ID: x.ID, Vendor: x.Vendor, Tenant: x.Tenant}
+	a := &AuditLicence{ID: x.ID, Vendor: x.Vendor, Tenant: x.Tenant, Final: x.Final, Revoked: x.Revoked}
 	for _, e := range x.Entitlements {
 		a.Entitlements = append(a.Entitlements, AuditEntitlement{
 			Feature: e.Feature, Version: e.Version, Count: int64(e.Count), StartMS: int64(e.Start), ExpiryMS: int64(e.Expiry), Serial: e.Serial,
@@ -428,7 +438,7 @@ func auditLicence(x *lease.Licence) *AuditLicence {
 func auditBooking(kind string, c lease.HoldBooking) AuditCommand {
 	a := AuditCommand{Kind: kind, Tenant: c.Tenant, Booking: c.ID, ForNS: int64(c.For), WaitNS: int64(c.Wait), By: c.By, Principal: auditPrincipal(c.Only)}
 	for _, it := range c.Items {
-		a.Items = append(a.Items, AuditItem{it.Feature, it.Version, int64(it.Count)})
+		a.Items = append(a.Items, auditItem(it))
 	}
 	return a
 }

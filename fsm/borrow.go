@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"cmp"
 	"encoding/binary"
 	"time"
 
@@ -14,11 +15,14 @@ import (
 func toBorrowCommand(cmd lease.Command) *logv1.Command {
 	switch c := cmd.(type) {
 	case lease.Borrow:
-		return &logv1.Command{Kind: &logv1.Command_Borrow{Borrow: &logv1.Borrow{
+		x := &logv1.Borrow{
 			Tenant: c.Tenant, Session: toSession(c.Session), Principal: toPrincipal(c.Principal), InstanceId: c.InstanceID,
-			Item: &logv1.Item{Feature: c.Item.Feature, Version: c.Item.Version, Count: int64(c.Item.Count)},
-			Term: int64(c.For), Ephemeral: c.Ephemeral,
-		}}}
+			Item: toItem(c.Item), Term: int64(c.For), Ephemeral: c.Ephemeral,
+		}
+		if restricted(c.Item) {
+			return &logv1.Command{Kind: &logv1.Command_BorrowV5{BorrowV5: x}}
+		}
+		return &logv1.Command{Kind: &logv1.Command_Borrow{Borrow: x}}
 	case lease.RenewBorrow:
 		return &logv1.Command{Kind: &logv1.Command_RenewBorrow{RenewBorrow: &logv1.RenewBorrow{Ref: toRef(c.Ref), Term: int64(c.For)}}}
 	case lease.ReturnEarly:
@@ -36,12 +40,11 @@ func toBorrowCommand(cmd lease.Command) *logv1.Command {
 // fromBorrowCommand decodes a borrow command. It returns nil for other commands.
 func fromBorrowCommand(pb *logv1.Command) lease.Command {
 	switch k := pb.GetKind().(type) {
-	case *logv1.Command_Borrow:
-		c := k.Borrow
+	case *logv1.Command_Borrow, *logv1.Command_BorrowV5:
+		c := cmp.Or(pb.GetBorrow(), pb.GetBorrowV5())
 		return lease.Borrow{
 			Tenant: c.Tenant, Session: fromSession(c.Session), Principal: FromPrincipal(c.Principal), InstanceID: c.InstanceId,
-			Item: lease.Item{Feature: c.GetItem().GetFeature(), Version: c.GetItem().GetVersion(), Count: int(c.GetItem().GetCount())},
-			For:  time.Duration(c.Term), Ephemeral: c.Ephemeral,
+			Item: fromItem(c.GetItem()), For: time.Duration(c.Term), Ephemeral: c.Ephemeral,
 		}
 	case *logv1.Command_RenewBorrow:
 		return lease.RenewBorrow{Ref: fromRef(k.RenewBorrow.Ref), For: time.Duration(k.RenewBorrow.Term)}
@@ -66,7 +69,7 @@ func auditBorrow(cmd lease.Command) (AuditCommand, bool) {
 	switch c := cmd.(type) {
 	case lease.Borrow:
 		return AuditCommand{Kind: "borrow", Tenant: c.Tenant, Principal: auditPrincipal(c.Principal), InstanceID: c.InstanceID, Ephemeral: c.Ephemeral,
-			Items:  []AuditItem{{c.Item.Feature, c.Item.Version, int64(c.Item.Count)}},
+			Items:  []AuditItem{auditItem(c.Item)},
 			Borrow: &AuditBorrow{TermNS: int64(c.For)}}.of(c.Session), true
 	case lease.RenewBorrow:
 		return AuditCommand{Kind: "renew_borrow", Refs: auditRefs([]lease.Ref{c.Ref}), Borrow: &AuditBorrow{TermNS: int64(c.For)}}, true

@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -166,9 +167,13 @@ func toCommand(cmd lease.Command) (*logv1.Command, error) {
 		x.InstanceId, x.Ephemeral, x.Tentative = c.InstanceID, c.Ephemeral, c.Tentative
 		x.Wait, x.Booking, x.Partial = int64(c.Wait), c.Booking, c.Partial
 		for _, it := range c.Items {
-			x.Items = append(x.Items, &logv1.Item{Feature: it.Feature, Version: it.Version, Count: int64(it.Count)})
+			x.Items = append(x.Items, toItem(it))
 		}
-		pb.Kind = &logv1.Command_Checkout{Checkout: x}
+		if restricted(c.Items...) {
+			pb.Kind = &logv1.Command_CheckoutV5{CheckoutV5: x}
+		} else {
+			pb.Kind = &logv1.Command_Checkout{Checkout: x}
+		}
 	case lease.Renew:
 		x := logv1.RenewFromVTPool()
 		x.Session, x.Held, x.Idle = toSession(c.Session), toRefs(x.Held, c.Held), int64(c.Idle)
@@ -258,15 +263,15 @@ type renewBuffers struct {
 // result is valid only until the next call with the same buffers.
 func commandIn(buffers *renewBuffers, pb *logv1.Command) lease.Command {
 	switch k := pb.GetKind().(type) {
-	case *logv1.Command_Checkout:
-		c := k.Checkout
+	case *logv1.Command_Checkout, *logv1.Command_CheckoutV5:
+		c := cmp.Or(pb.GetCheckout(), pb.GetCheckoutV5())
 		x := lease.Checkout{
 			Tenant: c.Tenant, Session: fromSession(c.Session), Principal: FromPrincipal(c.Principal),
 			InstanceID: c.InstanceId, Ephemeral: c.Ephemeral, Tentative: c.Tentative,
 			Wait: time.Duration(c.Wait), Booking: c.Booking, Partial: c.Partial,
 		}
 		for _, it := range c.Items {
-			x.Items = append(x.Items, lease.Item{Feature: it.Feature, Version: it.Version, Count: int(it.Count)})
+			x.Items = append(x.Items, fromItem(it))
 		}
 		return x
 	case *logv1.Command_Renew:
@@ -350,7 +355,8 @@ func commandIn(buffers *renewBuffers, pb *logv1.Command) lease.Command {
 }
 
 func toLicence(l *lease.Licence) *logv1.Licence {
-	x := &logv1.Licence{Id: l.ID, Vendor: l.Vendor, Tenant: l.Tenant, Customer: l.Customer, Cluster: l.Cluster, Issued: int64(l.Issued), Text: l.Text}
+	x := &logv1.Licence{Id: l.ID, Vendor: l.Vendor, Tenant: l.Tenant, Customer: l.Customer, Cluster: l.Cluster, Issued: int64(l.Issued), Text: l.Text,
+		Final: l.Final, Revoked: l.Revoked, Partition: l.Partition}
 	for i := range l.Entitlements {
 		x.Entitlements = append(x.Entitlements, toEntitlement(&l.Entitlements[i]))
 	}
@@ -358,7 +364,8 @@ func toLicence(l *lease.Licence) *logv1.Licence {
 }
 
 func fromLicence(x *logv1.Licence) lease.Licence {
-	l := lease.Licence{ID: x.GetId(), Vendor: x.GetVendor(), Tenant: x.GetTenant(), Customer: x.GetCustomer(), Cluster: x.GetCluster(), Issued: lease.Calendar(x.GetIssued()), Text: x.GetText()}
+	l := lease.Licence{ID: x.GetId(), Vendor: x.GetVendor(), Tenant: x.GetTenant(), Customer: x.GetCustomer(), Cluster: x.GetCluster(), Issued: lease.Calendar(x.GetIssued()), Text: x.GetText(),
+		Final: x.GetFinal(), Revoked: x.GetRevoked(), Partition: x.GetPartition()}
 	for _, e := range x.GetEntitlements() {
 		l.Entitlements = append(l.Entitlements, fromEntitlement(e))
 	}

@@ -17,7 +17,7 @@ import (
 func toInstall(c lease.InstallLicence) *logv1.Command {
 	x := &logv1.InstallLicence{Licence: toLicence(&c.Licence), Replace: c.Replace, By: c.By}
 	switch {
-	case slices.ContainsFunc(c.Licence.Entitlements, lineNeedsVersion5):
+	case c.Licence.Final, c.Licence.Revoked, c.Licence.Partition != 0, len(c.Licence.Files()) > 1, slices.ContainsFunc(c.Licence.Entitlements, lineNeedsVersion5):
 		return &logv1.Command{Kind: &logv1.Command_InstallLicenceV5{InstallLicenceV5: x}}
 	case c.By != "", slices.ContainsFunc(c.Licence.Entitlements, lineNeedsVersion4):
 		return &logv1.Command{Kind: &logv1.Command_InstallLicenceBy{InstallLicenceBy: x}}
@@ -33,7 +33,7 @@ func toInstall(c lease.InstallLicence) *logv1.Command {
 // parse a feature name in the license's text.
 func lineNeedsVersion5(e lease.Entitlement) bool {
 	hasPlus := func(name string) bool { return strings.Contains(name, "+") }
-	return e.MaxLeaseTime != 0 || e.NoBorrowReclaim || hasPlus(e.Feature) || hasPlus(e.Draw.Of) || slices.ContainsFunc(e.Supersedes, hasPlus) ||
+	return e.MaxLeaseTime != 0 || e.NoBorrowReclaim || e.EndAtExpiry || hasPlus(e.Feature) || hasPlus(e.Draw.Of) || slices.ContainsFunc(e.Supersedes, hasPlus) ||
 		slices.ContainsFunc(e.Package.Components, func(c lease.Component) bool { return hasPlus(c.Feature) })
 }
 
@@ -81,7 +81,7 @@ func toTerms(t *lease.Terms) *logv1.Terms {
 	x := &logv1.Terms{
 		Uncounted: t.Uncounted, BorrowHours: int64(t.BorrowHours), LingerMin: int64(t.LingerMin),
 		IdleFloor: int64(t.IdleFloor), MinCheckout: int64(t.MinCheckout), Variant: t.Variant, Suite: t.Suite,
-		MaxLeaseTime: int64(t.MaxLeaseTime), NoBorrowReclaim: t.NoBorrowReclaim,
+		MaxLeaseTime: int64(t.MaxLeaseTime), NoBorrowReclaim: t.NoBorrowReclaim, EndAtExpiry: t.EndAtExpiry,
 	}
 	if d := t.Draw; d != (lease.Draw{}) {
 		x.Draw = &logv1.Draw{Of: d.Of, Cost: int64(d.Cost), Per: int64(d.Per), Suite: d.Suite, Version: d.Version}
@@ -93,7 +93,7 @@ func fromTerms(x *logv1.Terms) lease.Terms {
 	t := lease.Terms{
 		Uncounted: x.GetUncounted(), BorrowHours: int(x.GetBorrowHours()), LingerMin: time.Duration(x.GetLingerMin()),
 		IdleFloor: time.Duration(x.GetIdleFloor()), MinCheckout: time.Duration(x.GetMinCheckout()), Variant: x.GetVariant(), Suite: x.GetSuite(),
-		MaxLeaseTime: time.Duration(x.GetMaxLeaseTime()), NoBorrowReclaim: x.GetNoBorrowReclaim(),
+		MaxLeaseTime: time.Duration(x.GetMaxLeaseTime()), NoBorrowReclaim: x.GetNoBorrowReclaim(), EndAtExpiry: x.GetEndAtExpiry(),
 	}
 	if d := x.GetDraw(); d != nil {
 		t.Draw = lease.Draw{Of: d.Of, Cost: int(d.Cost), Per: int(d.Per), Suite: d.Suite, Version: d.Version}
@@ -113,4 +113,17 @@ func fromDraw(x *logv1.DrawRecord) lease.DrawRecord {
 
 func fromInstall(x *logv1.InstallLicence) lease.InstallLicence {
 	return lease.InstallLicence{Licence: fromLicence(x.Licence), Replace: x.Replace, By: x.By}
+}
+
+func cutoffRecord(c *lease.Cutoff) *logv1.SnapshotRecord {
+	return &logv1.SnapshotRecord{Kind: &logv1.SnapshotRecord_Cutoff{Cutoff: &logv1.CutoffRecord{
+		Tenant: c.Tenant, Vendor: c.Vendor, Kind: uint32(c.Kind), Name: c.Name, Start: int64(c.Start), Issued: int64(c.Issued), Digest: c.Digest[:],
+	}}}
+}
+
+func fromCutoff(x *logv1.CutoffRecord) lease.Cutoff {
+	c := lease.Cutoff{Tenant: x.GetTenant(), Vendor: x.GetVendor(), Kind: lease.CutoffKind(x.GetKind()), Name: x.GetName(),
+		Start: lease.Calendar(x.GetStart()), Issued: lease.Calendar(x.GetIssued())}
+	copy(c.Digest[:], x.GetDigest())
+	return c
 }

@@ -69,9 +69,22 @@ func EveryCommand() []lease.Command {
 			install.Licence.Entitlements = slices.Clone(install.Licence.Entitlements)
 			for i := range install.Licence.Entitlements {
 				e := &install.Licence.Entitlements[i]
-				e.MaxLeaseTime, e.NoBorrowReclaim = 0, false
+				e.MaxLeaseTime, e.NoBorrowReclaim, e.EndAtExpiry = 0, false, false
 			}
+			install.Licence.Final, install.Licence.Revoked, install.Licence.Partition = false, false, 0
 			out = append(out, *install)
+		}
+		switch c.(type) {
+		case *lease.Checkout, *lease.MakeBooking, *lease.HoldBooking: // and as before AcceptVersion
+			items := slices.Clone(v.FieldByName("Items").Interface().([]lease.Item))
+			for i := range items {
+				items[i].Accept = lease.Accept{}
+			}
+			v.FieldByName("Items").Set(reflect.ValueOf(items))
+			out = append(out, v.Interface().(lease.Command))
+		case *lease.Borrow:
+			v.FieldByName("Item").FieldByName("Accept").SetZero()
+			out = append(out, v.Interface().(lease.Command))
 		}
 		if create, ok := c.(*CreateToken); ok { // once with a role of log version 5, and once with an older one
 			create.Token.Role = access.Mirror

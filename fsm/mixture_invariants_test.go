@@ -38,6 +38,14 @@ type view struct {
 	sessions map[lease.SessionID]bool
 	features map[feature]load
 	bookings []lease.Booking
+	pools    []lease.PoolStatus
+}
+
+// exceeds reports whether a pool of one of the features has more seats in use than it is licensed for.
+func (v view) exceeds(tenant, vendor string, features ...string) bool {
+	return slices.ContainsFunc(v.pools, func(p lease.PoolStatus) bool {
+		return p.Tenant == tenant && p.Vendor == vendor && slices.Contains(features, p.Feature) && p.InUse > p.Total
+	})
 }
 
 // feature is what seats are counted for, whichever pools they fall into.
@@ -62,7 +70,8 @@ func newJudge() judge {
 
 func viewOf(b *lease.Book) view {
 	v := view{now: b.Now(), leases: map[lease.ID]held{}, sessions: map[lease.SessionID]bool{}, features: map[feature]load{}, bookings: b.ListBookings("", 10)}
-	for _, p := range b.Pools("") {
+	v.pools = b.Pools("")
+	for _, p := range v.pools {
 		k := feature{p.Tenant, p.Vendor, p.Feature, p.Suite}
 		v.features[k] = load{v.features[k].used + p.InUse, v.features[k].most + p.Total + p.OverdraftAllowed}
 	}
@@ -215,6 +224,9 @@ func (j *judge) ends(cmd lease.Command, was view, events []lease.Event) {
 	for _, e := range events {
 		l, known := was.leases[e.Lease.ID]
 		if e.Kind != lease.Ended || !known || l.end <= j.is.now {
+			continue
+		}
+		if _, renews := cmd.(lease.Renew); renews && e.Release == lease.ReleasedLicenseExpired && was.exceeds(e.Tenant, e.Vendor, e.Feature, e.Payment.Feature) {
 			continue
 		}
 		again := slices.ContainsFunc(events, func(g lease.Event) bool {

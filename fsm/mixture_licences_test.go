@@ -6,6 +6,7 @@ import (
 	"io"
 	"time"
 
+	"github.com/seatkeeper/seatkeeper/fsm"
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
@@ -39,7 +40,12 @@ func (m *mixture) item() lease.Item {
 	if m.features != nil {
 		return lease.Item{Feature: among(m, m.features...), Count: among(m, 1, 1, 1, 2)}
 	}
+	var accept lease.Accept
+	if m.version >= fsm.AcceptVersion && m.chance(4) {
+		accept = among(m, lease.Accept{Keys: "acme"}, lease.Accept{Keys: "acme"}, lease.Accept{Keys: "beta"}, lease.Accept{Variant: "HOSTID=any"})
+	}
 	return lease.Item{
+		Accept:  accept,
 		Feature: among(m, "cad", "cad", "cad", "cad", "mesh", "mesh", "mesh", "units", "draft", "draft", "draft", "solver", "paint", "post", "viewer"),
 		Version: among(m, "", "", "", "", "", "", "1", "1", "2"), Count: among(m, 1, 1, 1, 1, 2, 3),
 	}
@@ -59,6 +65,7 @@ func (m *mixture) licence(id string) lease.Command {
 		if m.chance(10) {
 			e.Variant = among(m, "HOSTID=any", "VENDOR_STRING=site A")
 		}
+		e.EndAtExpiry = m.version >= fsm.AcceptVersion && m.chance(6)
 		switch m.rnd.IntN(18) {
 		case 15:
 			e.MinCheckout = m.upTo(30)

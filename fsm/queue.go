@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"cmp"
 	"time"
 
 	logv1 "github.com/seatkeeper/seatkeeper/fsm/proto/seatkeeper/log/v1"
@@ -11,13 +12,9 @@ import (
 
 func toItems(list []lease.Item) (out []*logv1.Item) {
 	for _, it := range list {
-		out = append(out, &logv1.Item{Feature: it.Feature, Version: it.Version, Count: int64(it.Count)})
+		out = append(out, toItem(it))
 	}
 	return out
-}
-
-func fromItem(x *logv1.Item) lease.Item {
-	return lease.Item{Feature: x.GetFeature(), Version: x.GetVersion(), Count: int(x.GetCount())}
 }
 
 func fromItems(list []*logv1.Item) (out []lease.Item) {
@@ -47,9 +44,16 @@ func toQueueCommand(cmd lease.Command) *logv1.Command {
 	case lease.CancelWaiter:
 		return &logv1.Command{Kind: &logv1.Command_CancelWaiter{CancelWaiter: &logv1.CancelWaiter{Tenant: c.Tenant, Handle: uint32(c.Handle), By: c.By}}}
 	case lease.MakeBooking:
+		if restricted(c.Items...) {
+			return &logv1.Command{Kind: &logv1.Command_MakeBookingV5{MakeBookingV5: toMakeBooking(c)}}
+		}
 		return &logv1.Command{Kind: &logv1.Command_MakeBooking{MakeBooking: toMakeBooking(c)}}
 	case lease.HoldBooking:
-		return &logv1.Command{Kind: &logv1.Command_HoldBooking{HoldBooking: &logv1.HoldBooking{Booking: toMakeBooking(c.MakeBooking), Wait: int64(c.Wait)}}}
+		x := &logv1.HoldBooking{Booking: toMakeBooking(c.MakeBooking), Wait: int64(c.Wait)}
+		if restricted(c.Items...) {
+			return &logv1.Command{Kind: &logv1.Command_HoldBookingV5{HoldBookingV5: x}}
+		}
+		return &logv1.Command{Kind: &logv1.Command_HoldBooking{HoldBooking: x}}
 	case lease.CancelBooking:
 		return &logv1.Command{Kind: &logv1.Command_CancelBooking{CancelBooking: &logv1.CancelBooking{Tenant: c.Tenant, Id: c.ID, By: c.By}}}
 	case lease.ExpireBooking:
@@ -66,10 +70,11 @@ func fromQueueCommand(pb *logv1.Command) lease.Command {
 		return lease.Dequeue{Slot: k.Dequeue.Slot, Ticket: k.Dequeue.Ticket}
 	case *logv1.Command_CancelWaiter:
 		return lease.CancelWaiter{Tenant: k.CancelWaiter.Tenant, Handle: lease.Handle(k.CancelWaiter.Handle), By: k.CancelWaiter.By}
-	case *logv1.Command_MakeBooking:
-		return fromMakeBooking(k.MakeBooking)
-	case *logv1.Command_HoldBooking:
-		return lease.HoldBooking{MakeBooking: fromMakeBooking(k.HoldBooking.Booking), Wait: time.Duration(k.HoldBooking.Wait)}
+	case *logv1.Command_MakeBooking, *logv1.Command_MakeBookingV5:
+		return fromMakeBooking(cmp.Or(pb.GetMakeBooking(), pb.GetMakeBookingV5()))
+	case *logv1.Command_HoldBooking, *logv1.Command_HoldBookingV5:
+		x := cmp.Or(pb.GetHoldBooking(), pb.GetHoldBookingV5())
+		return lease.HoldBooking{MakeBooking: fromMakeBooking(x.Booking), Wait: time.Duration(x.Wait)}
 	case *logv1.Command_CancelBooking:
 		return lease.CancelBooking{Tenant: k.CancelBooking.Tenant, ID: k.CancelBooking.Id, By: k.CancelBooking.By}
 	case *logv1.Command_ExpireBooking:
@@ -140,7 +145,7 @@ func bookingRecord(slot uint32, r *lease.BookingRecord) *logv1.SnapshotRecord {
 		Made: int64(r.Made), MadeDate: int64(r.MadeDate), Until: int64(r.Until),
 	}
 	for _, l := range r.Lines {
-		x.Lines = append(x.Lines, &logv1.BookedLineRecord{Item: toItems([]lease.Item{l.Item})[0], Pool: l.Pool, Used: int64(l.Used), Payer: l.Payer})
+		x.Lines = append(x.Lines, &logv1.BookedLineRecord{Item: toItem(l.Item), Pool: l.Pool, Used: int64(l.Used), Payer: l.Payer})
 	}
 	return &logv1.SnapshotRecord{Kind: &logv1.SnapshotRecord_Booking{Booking: x}}
 }
@@ -168,7 +173,7 @@ func fromBookedLease(x *logv1.BookedLeaseRecord) lease.BookedLease {
 
 func toRefusedItems(list []lease.Refused) (out []*logv1.RefusedRecord) {
 	for _, x := range list {
-		out = append(out, &logv1.RefusedRecord{Item: toItems([]lease.Item{x.Item})[0], Refusal: toRefusal(x.Refusal)})
+		out = append(out, &logv1.RefusedRecord{Item: toItem(x.Item), Refusal: toRefusal(x.Refusal)})
 	}
 	return out
 }

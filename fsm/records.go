@@ -46,7 +46,7 @@ func poolRecord(slot uint32, p *lease.PoolRecord) *logv1.SnapshotRecord {
 		Lifespan: int64(p.Profile.Lifespan), Grace: int64(p.Profile.Grace),
 		ShareBy: uint32(p.Share.By), ShareMaxSessions: int64(p.Share.MaxSessions), ShareTotal: int64(p.Share.Total),
 		Charged: p.Charged, Grants: p.Grants, Releases: p.Releases, SeatMillis: p.SeatMillis,
-		Terms: toTerms(&p.Terms), Mirror: p.Source.Mirror, Server: p.Source.Server,
+		Terms: toTerms(&p.Terms), Mirror: p.Source.Mirror, Server: p.Source.Server, Partition: p.Partition,
 	}}}
 }
 
@@ -56,7 +56,7 @@ func fromPool(x *logv1.PoolRecord) lease.PoolRecord {
 			Tenant: x.Tenant, Vendor: x.Vendor, Feature: x.Feature, Version: x.Version,
 			Profile: lease.Profile{Lifespan: time.Duration(x.Lifespan), Grace: time.Duration(x.Grace)},
 			Share:   lease.ShareRule{By: lease.Mask(x.ShareBy), MaxSessions: int(x.ShareMaxSessions), Total: int(x.ShareTotal)},
-			Terms:   fromTerms(x.Terms), Source: lease.ExternalSource{Mirror: x.Mirror, Server: x.Server},
+			Terms:   fromTerms(x.Terms), Source: lease.ExternalSource{Mirror: x.Mirror, Server: x.Server}, Partition: x.Partition,
 		},
 		Charged: x.Charged, Grants: x.Grants, Releases: x.Releases, SeatMillis: x.SeatMillis,
 	}
@@ -256,6 +256,8 @@ func loadRecord(load *lease.Loader, rec *logv1.SnapshotRecord) error {
 	case *logv1.SnapshotRecord_ExternalHolder:
 		load.ExternalHolder(k.ExternalHolder.GetSlot(), fromExternalHolderRecord(k.ExternalHolder))
 		return nil
+	case *logv1.SnapshotRecord_Cutoff:
+		load.Cutoff(fromCutoff(k.Cutoff))
 	case *logv1.SnapshotRecord_Price:
 		load.Price(fromPriceRecord(k.Price))
 		return nil

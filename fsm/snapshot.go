@@ -132,6 +132,9 @@ func writeSnapshot(out io.Writer, st Status, f *lease.Frozen, staged stage, toke
 	for _, l := range f.Licences() {
 		w.put(&logv1.SnapshotRecord{Kind: &logv1.SnapshotRecord_Licence{Licence: toLicence(l)}})
 	}
+	for _, c := range f.Cutoffs("") {
+		w.put(cutoffRecord(c))
+	}
 	for _, p := range f.Policies() {
 		w.put(&logv1.SnapshotRecord{Kind: &logv1.SnapshotRecord_Policy{Policy: toPolicy(p)}})
 	}

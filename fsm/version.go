@@ -66,6 +66,10 @@ var since = map[protowire.Number]uint32{
 	156: 5, // remove_mirror
 	157: 5, // reserve_for_mirror
 	158: 5, // create_token_v5
+	159: 5, // checkout_v5
+	160: 5, // borrow_v5
+	161: 5, // make_booking_v5
+	162: 5, // hold_booking_v5
 }
 
 // Needs returns the log version that a cluster must have before the command may be proposed. If the command is missing

@@ -3,6 +3,7 @@ package fsm_test
 import (
 	"bytes"
 	"errors"
+	"fmt"
 	"io"
 	"reflect"
 	"strings"
@@ -69,6 +70,9 @@ func TestEveryKindOfCommandSaysWhatItNeeds(t *testing.T) {
 			if c.Licence.Entitlements[0].MaxLeaseTime != 0 {
 				want = 5
 			}
+		}
+		if strings.Contains(fmt.Sprintf("%+v", cmd), "Bound:true") {
+			want = fsm.AcceptVersion
 		}
 		if got := e.Needs(); got != want {
 			t.Errorf("%T needs %d, want %d: %+v", cmd, got, want, cmd)
@@ -180,6 +184,22 @@ func TestAPlusSignInAFeatureNameNeedsVersion5(t *testing.T) {
 		encoded, err := fsm.EncodeCommand(lease.InstallLicence{Licence: lease.Licence{Entitlements: []lease.Entitlement{e}}})
 		if err != nil || encoded.Needs() != 5 {
 			t.Errorf("%+v needs version %d (%v)", e, encoded.Needs(), err)
+		}
+	}
+}
+
+func TestAnUpgradingClusterIgnoresOnlyWhatTheProgramVerifies(t *testing.T) {
+	for accept, want := range map[lease.Accept]uint32{
+		{Keys: "acme+01020304", Bound: true}:    fsm.FirstVersion,
+		{Keys: "acme+01020304", Variant: "pro"}: fsm.AcceptVersion,
+		{Keys: "acme"}:                          fsm.AcceptVersion,
+		{Bound: true}:                           fsm.AcceptVersion,
+	} {
+		item := lease.Item{Feature: "cad", Count: 1, Accept: accept}
+		for _, cmd := range []lease.Command{lease.Checkout{Items: []lease.Item{item}}, lease.Borrow{Item: item}} {
+			if e, err := fsm.EncodeCommand(fsm.WithoutVerifiedAccept(cmd)); err != nil || e.Needs() != want {
+				t.Errorf("%+v needs %d, want %d (%v)", cmd, e.Needs(), want, err)
+			}
 		}
 	}
 }

@@ -16,7 +16,8 @@ import (
 //	4  notes; bookings that wait; the author of license and policy changes; the requested version of a lease;
 //	   rules for vendors, packages, attributes and each user; feature names with "/", ":" and "#"
 //	5  a single admission path; per-feature fences; vendor limits on lease time and reclaiming;
-//	   canceling a waiter; the requested wait of a lease; prices; external pools; the mirror role
+//	   canceling a waiter; the requested wait of a lease; prices; external pools; the mirror role;
+//	   the pools that an item accepts; final files, revocations, several signatures and leases that end at expiry
 const LatestVersion = lease.LatestLogVersion
 
 func toNext(lease.Command) *logv1.Command   { return nil }

@@ -92,6 +92,8 @@ type poolState struct {
 	// the old values.
 	origin  *Origin
 	sources []Source
+	// provenances has one element, unless licenses that were installed before log version 5 share the pool.
+	provenances []Provenance
 	// siblings lists all pools of the same feature and vendor. If the feature has only one pool, siblings is nil and
 	// the next two fields are 0. See holdBack.
 	siblings       *siblings

@@ -170,6 +170,8 @@ type tables struct {
 	bookedLeases table.Rows[BookedLease] // by lease slot
 	// licences is sorted by tenant and ID. Every change replaces the slice.
 	licences []*Licence
+	// cutoffs is sorted by compareCutoffs. Every change replaces the slice.
+	cutoffs  []*Cutoff
 	profiles table.Rows[Profile] // by lease slot, for leases whose profile comes from the policy
 	// policies is sorted by tenant. Every change replaces the slice.
 	policies []*Policy

@@ -79,7 +79,7 @@ func (b *Book) poolForLine(r *BookingRecord, line BookedLine) (pool, payer uint3
 		return line.Pool, line.Payer
 	}
 	if p := b.pools.At(pools[0]); p.Draw.Of != "" {
-		payer = b.payers(p)[0]
+		payer = b.acceptedPayers(p, line.Item.Accept)[0]
 	}
 	return pools[0], payer
 }

@@ -61,13 +61,13 @@ func (b *Book) bookedIn(pool uint32, req *request, earlier []plan) BookedLease {
 
 // bookedFor finds unused seats of a pool in the request's booking. If there are none, bookedFor looks for booked
 // license tokens that can pay for seats of the pool.
-func (b *Book) bookedFor(pool uint32, req *request, earlier []plan) BookedLease {
+func (b *Book) bookedFor(pool uint32, a Accept, req *request, earlier []plan) BookedLease {
 	if req.Booking == "" {
 		return BookedLease{}
 	}
 	line := b.bookedIn(pool, req, earlier)
 	if p := b.pools.At(pool); line.Seats == 0 && p.Draw.Of != "" && !p.Draw.Suite && !b.legacy() {
-		for _, payer := range b.payers(p) {
+		for _, payer := range b.acceptedPayers(p, a) {
 			if line = b.bookedIn(payer, req, earlier); line.Seats > 0 {
 				break
 			}
@@ -77,9 +77,9 @@ func (b *Book) bookedFor(pool uint32, req *request, earlier []plan) BookedLease 
 }
 
 // bookedFirst sorts the pools so that those with seats booked for the request come first.
-func (b *Book) bookedFirst(pools []uint32, req *request) []uint32 {
+func (b *Book) bookedFirst(pools []uint32, a Accept, req *request) []uint32 {
 	slices.SortStableFunc(pools, func(x, y uint32) int {
-		return int(min(1, b.bookedFor(y, req, nil).Seats)) - int(min(1, b.bookedFor(x, req, nil).Seats))
+		return int(min(1, b.bookedFor(y, a, req, nil).Seats)) - int(min(1, b.bookedFor(x, a, req, nil).Seats))
 	})
 	return pools
 }

@@ -158,7 +158,7 @@ func checkItem(it Item) *Refusal {
 	case it.Count > MaxCount:
 		return refuse(TooManyRequested, "feature %s: requested %d seats, which is more than any license can provide", it.Feature, it.Count)
 	}
-	return nil
+	return it.Accept.Check()
 }
 
 // sessionOfCheckout finds and authenticates the session of a checkout. The returned slot is 0 if the checkout may open
@@ -199,7 +199,7 @@ func (b *Book) sameItems(session uint32, items []Item) bool {
 		if slot := b.findLease(ref.ID); slot != 0 {
 			p := b.pools.At(b.poolAt(slot))
 			matches = func(it Item) bool {
-				return it.Feature == p.Feature && it.Count == int(b.leases.At(slot).Count) && p.covers(it.Version)
+				return it.Count == int(b.leases.At(slot).Count) && p.reusable(it)
 			}
 		} else if at := slices.IndexFunc(lost, func(x Lost) bool { return x.ID == ref.ID }); at >= 0 {
 			matches = func(it Item) bool { return it.Feature == lost[at].Feature }

@@ -59,18 +59,10 @@ func (b *Book) recordDenial(req *request, item Item, refusal *Refusal) {
 	}
 	b.events = append(b.events, Event{
 		Kind: Denied, At: b.Now(), Date: b.Calendar(), Tenant: req.Tenant, Session: req.Session.ID, Principal: req.who.Principal,
-		Feature: item.Feature, Version: item.Version, Count: item.Count, Vendor: b.vendorOf(req.Tenant, item.Feature),
+		Feature: item.Feature, Version: item.Version, Count: item.Count, Vendor: b.deniedVendor(req.Tenant, item),
 		Reason: reason, Final: refusal.Final, InstanceID: req.InstanceID, Wait: min(req.Wait, MaxWait), Payment: b.lackingPayment(req.Tenant, item),
 		External: b.sourceOfFeature(req.Tenant, item.Feature),
 	})
-}
-
-// vendorOf returns the vendor of the feature's first pool, or "" if the tenant does not have the feature.
-func (b *Book) vendorOf(tenant, feature string) string {
-	if pools := b.poolsByFeature[featureKey{tenant, feature}]; len(pools) > 0 {
-		return b.pools.At(pools[0]).Vendor
-	}
-	return ""
 }
 
 // refusalIfAllRefused returns a refusal if a partial checkout gets none of its items. The result is the first temporary

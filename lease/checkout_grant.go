@@ -168,7 +168,7 @@ func (b *Book) showLease(slot uint32) Lease {
 		Remaining: max(0, end.Sub(b.Now())), Grace: grace,
 		Since: l.Since, Session: s.ID, Principal: b.principalOf(l.Session), InstanceID: b.owner(l.Session).instance(),
 		Rev: s.Rev, Deadline: end, Vendor: p.Vendor, Charge: l.Group, Sharers: len(b.members(l.Group)) - 1,
-		Origin: st.origin, RequestedVersion: b.requestedVersion(slot),
+		Origin: b.originOf(b.poolAt(slot)), RequestedVersion: b.requestedVersion(slot),
 	}
 	for i, n := range b.seats(l.Group)[:l.Count] {
 		x.Seats[i] = int(n)

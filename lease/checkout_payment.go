@@ -42,7 +42,7 @@ func (b *Book) planPayment(p *plan, req *request, left int, earlier []plan) deni
 	if payer := b.bookedPayerOf(p); payer != 0 {
 		return pay(payer, 0, 0)
 	}
-	payers := b.payers(x)
+	payers := b.acceptedPayers(x, p.item.Accept)
 	for i := 0; x.Draw.Suite && i < len(payers); i++ {
 		found, refusal := b.findDrawFor(payers[i], req.slot, req.who.Principal, earlier)
 		if refusal != nil {

@@ -104,6 +104,8 @@ func (b *Book) planHeld(req *request, it Item, held uint32) plan {
 	switch {
 	case int(l.Count) != it.Count:
 		p.refusal = refuse(Invalid, "the session already holds %s of %s (lease %d); check that lease in before requesting %d", seatsText(int(l.Count)), it.Feature, l.id(held), it.Count)
+	case b.mustEnd(held):
+		p.refusal = refuse(LicenseExpired, "feature %s: the license of the session's lease has expired or was withdrawn; install a new one", it.Feature)
 	case req.borrow > 0:
 		p.refusal = b.admitHeld(req, held)
 	}
@@ -135,7 +137,7 @@ func (b *Book) choosePool(req *request, it Item, earlier []plan) plan {
 		pools = b.coveredFirst(pools, it, req, earlier)
 	}
 	if req.Booking != "" {
-		pools = b.bookedFirst(pools, req)
+		pools = b.bookedFirst(pools, it.Accept, req)
 	}
 	var met obstacles
 	for _, pool := range pools {
@@ -163,7 +165,7 @@ func (b *Book) choosePool(req *request, it Item, earlier []plan) plan {
 // planInPool chooses seats for an item from one pool, along with any license tokens or suite seats that they cost. The
 // function then checks that the request may take them.
 func (b *Book) planInPool(p *plan, req *request, earlier []plan) denial {
-	line := b.bookedFor(p.pool, req, earlier)
+	line := b.bookedFor(p.pool, p.item.Accept, req, earlier)
 	if req.books == nil {
 		if r := b.planReuse(p, req, line.Seats > 0, earlier); r != nil {
 			return denial{Refusal: r}
@@ -257,24 +259,28 @@ func (b *Book) heldBy(s *sessionRow, it Item) (held uint32) {
 	}
 	b.eachLeaseOf(s, func(slot uint32, l *leaseRow) {
 		p := b.pools.At(b.groups.At(l.Group).Pool)
-		if held == 0 && b.stillHeld(slot) && p.Feature == it.Feature && p.covers(it.Version) {
+		if held == 0 && b.stillHeld(slot) && p.reusable(it) {
 			held = slot
 		}
 	})
 	return held
 }
 
-// fittingPools returns the pools that are licensed for the item's feature and version, lowest version first. The result
-// is a refusal if no pool could grant the item even with all of its seats free.
+// fittingPools returns the pools that the item accepts and that are licensed for its version, lowest version first. The
+// result is a refusal if no pool could grant the item even with all of its seats free.
 func (b *Book) fittingPools(tenant string, it Item) ([]uint32, *Refusal) {
 	all := b.poolsByFeature[featureKey{tenant, it.Feature}]
-	var fit []uint32
+	var fit, unaccepted []uint32
 	var expired, early bool
 	highest, largest := "", 0
 	for _, i := range all {
 		st := &b.state[i]
 		if !st.licensed() || b.pools.At(i).Suite {
 			continue // suite seats cannot be checked out directly, and an unlicensed pool only tracks old leases
+		}
+		if !b.accepts(it.Accept, i) {
+			unaccepted = append(unaccepted, i)
+			continue
 		}
 		if v, known := b.versionLimit(i); known && CompareVersions(v, it.Version) < 0 {
 			highest = v
@@ -292,6 +298,9 @@ func (b *Book) fittingPools(tenant string, it Item) ([]uint32, *Refusal) {
 	case len(fit) > 0 && it.Count > largest:
 		return nil, refuse(TooManyRequested, "feature %s: requested %s, but the license allows at most %d", it.Feature, seatsText(it.Count), largest)
 	case len(fit) > 0:
+		if len(fit) > 1 && !b.legacy() {
+			b.preferPools(fit, it.Accept)
+		}
 		return fit, nil
 	case early:
 		return nil, refuse(NotStarted, "feature %s: its license is not valid yet", it.Feature)
@@ -300,8 +309,11 @@ func (b *Book) fittingPools(tenant string, it Item) ([]uint32, *Refusal) {
 	case highest != "":
 		return nil, refuse(BadVersion, "feature %s: requested version %s, but it is licensed only up to version %s", it.Feature, it.Version, highest)
 	}
-	if r := b.refuseKnownName(tenant, it.Feature, all); r != nil {
+	if r := b.refuseKnownName(tenant, it, all); r != nil {
 		return nil, r
+	}
+	if len(unaccepted) > 0 {
+		return nil, b.refuseUnaccepted(it, unaccepted)
 	}
 	return nil, refuse(NoFeature, "no license of tenant %s has the feature %s", tenant, it.Feature)
 }
@@ -309,7 +321,8 @@ func (b *Book) fittingPools(tenant string, it Item) ([]uint32, *Refusal) {
 // refuseKnownName explains why a name that appears in a license cannot be checked out. The name may be that of a
 // package or suite, or the feature may cost license tokens that have no valid license. refuseKnownName returns nil in
 // all other cases.
-func (b *Book) refuseKnownName(tenant, feature string, pools []uint32) *Refusal {
+func (b *Book) refuseKnownName(tenant string, it Item, pools []uint32) *Refusal {
+	feature := it.Feature
 	if parts := b.componentsOf(tenant, feature); parts != "" {
 		kind := "package"
 		if b.catalogs[tenant].packages[feature].Package.Suite {
@@ -318,7 +331,7 @@ func (b *Book) refuseKnownName(tenant, feature string, pools []uint32) *Refusal 
 		return refuse(NoFeature, "%s is a %s and cannot be checked out directly; check out its components: %s", feature, kind, parts)
 	}
 	for _, i := range pools {
-		if p := b.pools.At(i); b.state[i].valid && p.Draw.Of != "" {
+		if p := b.pools.At(i); b.state[i].valid && p.Draw.Of != "" && b.accepts(it.Accept, i) {
 			return refuse(NoFeature, "feature %s: %s, which has no valid license; install a license for %s", feature, p.Draw.costText(), p.Draw.Of)
 		}
 	}

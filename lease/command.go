@@ -25,6 +25,7 @@ type SessionRef struct {
 type Item struct {
 	Feature, Version string
 	Count            int
+	Accept           Accept
 }
 
 // Checkout requests seats for all of its items, and gets either all or none. If the session does not exist and Seq is

@@ -17,6 +17,7 @@ const (
 	idled                  // the policy's idle timeout passed
 	killed                 // an operator killed it
 	reclaimedOffline       // an operator reclaimed a borrowed lease before its borrow period ended
+	licenseEnded           // its license has the term EndAtExpiry, and no longer covers it
 )
 
 // The end method ends a lease before it expires. Every command that ends a lease early calls this method, so that the
@@ -50,6 +51,8 @@ func (b *Book) pinAfter(slot uint32, c cause, who matched) Pin {
 	switch pin := b.pinAt(slot); {
 	case pin != nil && pin.Kind == PinOffered: // the client never used the seats
 		kept.End = 0
+	case c == licenseEnded: // nobody can get these seats, and counting them would end further leases
+		kept.End = 0
 	case pin != nil && pin.Kind != PinBorrowed: // the lease ended earlier, and its seats are still being kept in use
 		kept = Pin{Kind: pin.Kind, End: min(kept.End, pin.End)}
 	case c == killed, c == reclaimedOffline:
@@ -66,7 +69,7 @@ func (b *Book) termsOf(slot uint32) Terms {
 		p := b.pools.At(payer)
 		t.LingerMin, t.MinCheckout = max(t.LingerMin, p.LingerMin), max(t.MinCheckout, p.MinCheckout)
 		t.MaxLeaseTime = StricterBound(t.MaxLeaseTime, p.MaxLeaseTime)
-		t.NoBorrowReclaim = t.NoBorrowReclaim || p.NoBorrowReclaim
+		t.NoBorrowReclaim, t.EndAtExpiry = t.NoBorrowReclaim || p.NoBorrowReclaim, t.EndAtExpiry || p.EndAtExpiry
 	}
 	return t
 }

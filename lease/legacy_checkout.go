@@ -78,7 +78,7 @@ func (b *Book) planItemV4(req *request, it Item, earlier []plan) plan {
 		pools = b.coveredFirst(pools, it, req, earlier)
 	}
 	if req.Booking != "" {
-		pools = b.bookedFirst(pools, req)
+		pools = b.bookedFirst(pools, Accept{}, req)
 	}
 	last := plan{item: it}
 	var met obstacles

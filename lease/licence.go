@@ -46,9 +46,30 @@ func (b *Book) installLicence(c InstallLicence) Reply {
 	if r := b.checkLicence(&x); r != nil {
 		return Reply{Refusal: r}
 	}
+	if r := b.refuseWithdrawn(&x); r != nil {
+		return Reply{Refusal: r}
+	}
+	cutoffs, refusal := b.cutoffsAfter(&x)
+	if refusal != nil {
+		return Reply{Refusal: refusal}
+	}
 	at, found := b.findLicence(&x)
-	if found && !c.Replace {
+	if found && !b.legacy() && x.SameDocument(b.licences[at]) {
+		if r := x.keepSignaturesOf(b.licences[at]); r != nil {
+			return Reply{Refusal: r}
+		}
+		c.Replace = c.Replace || x.Provenance() != b.licences[at].Provenance() // another signature replaces nothing
+	}
+	switch {
+	case found && !c.Replace && x.Revoked:
+		return Reply{Refusal: refuse(Invalid, "this file revokes the installed license %s; nothing changed (to apply it, use --replace, or replace in the API)", x.ID)}
+	case found && !c.Replace:
 		return Reply{Refusal: refuse(Invalid, "license %s is already installed; nothing changed (to update it, use --replace, or replace in the API)", x.ID)}
+	case x.Revoked:
+		if b.cutoffs = cutoffs; found {
+			b.uninstall(at)
+		}
+		return Reply{}
 	}
 	if !found && len(b.licences) >= MaxLicences {
 		return Reply{Refusal: refuse(Overloaded, "the cluster has reached its limit of %d licenses; remove licenses that are no longer needed", MaxLicences)}
@@ -57,6 +78,7 @@ func (b *Book) installLicence(c InstallLicence) Reply {
 		return Reply{Refusal: r}
 	}
 	if !b.legacy() {
+		x.Partition = b.partitionFor(&x)
 		if r := b.checkLicenceSize(&x); r != nil {
 			return Reply{Refusal: r}
 		}
@@ -68,7 +90,7 @@ func (b *Book) installLicence(c InstallLicence) Reply {
 	} else {
 		list = slices.Insert(list, at, &x)
 	}
-	b.licences = list
+	b.licences, b.cutoffs = list, cutoffs
 	b.addSerials(&x)
 	var added []uint32
 	x.eachLine(func(e *Entitlement, _ string) {
@@ -87,7 +109,10 @@ func (b *Book) checkLicence(x *Licence) *Refusal {
 			return r
 		}
 	}
-	if len(x.Entitlements) == 0 || len(x.Entitlements) > MaxEntitlements {
+	if x.Revoked && len(x.Entitlements) > 0 {
+		return refuse(Invalid, "license %s is a revocation, so it cannot have features", x.ID)
+	}
+	if len(x.Entitlements) == 0 && !x.Revoked || len(x.Entitlements) > MaxEntitlements {
 		return refuse(Invalid, "license %s has %d features, but must have between 1 and %d", x.ID, len(x.Entitlements), MaxEntitlements)
 	}
 	for _, e := range x.Entitlements {
@@ -157,10 +182,15 @@ func (b *Book) removeLicence(c RemoveLicence) Reply {
 		return Reply{Refusal: refuse(Invalid, "%d vendors have a license with the ID %s, so nothing was removed; specify the vendor (--vendor, or vendor in the API)", n, c.ID)}
 	}
 	at, _ := b.findLicence(match)
-	b.removeSerials(match)
-	b.licences = slices.Delete(slices.Clone(b.licences), at, at+1)
-	b.licencesChanged(c.Tenant)
+	b.uninstall(at)
 	return Reply{}
+}
+
+func (b *Book) uninstall(at int) {
+	x := b.licences[at]
+	b.removeSerials(x)
+	b.licences = slices.Delete(slices.Clone(b.licences), at, at+1)
+	b.licencesChanged(x.Tenant)
 }
 
 // findLicence finds the installed license that has the same tenant, vendor and ID as the given one.

@@ -103,9 +103,14 @@ type vendorFeature struct{ tenant, vendor, feature string }
 
 // superseded returns a cutoff date for each superseded feature. License lines that were issued before the cutoff
 // provide no seats. A superseding line takes effect on its start date and stays in effect until its license is removed,
-// even after the line has expired.
-func superseded(licences []*Licence, now Calendar) map[vendorFeature]Calendar {
-	before := map[vendorFeature]Calendar{}
+// even after the line has expired. If the license is final, the line stays in effect permanently.
+func (t *tables) superseded(tenant string, licences []*Licence) map[vendorFeature]Calendar {
+	before, now := map[vendorFeature]Calendar{}, t.Calendar
+	for _, c := range t.cutoffsOf(tenant) {
+		if k := (vendorFeature{c.Tenant, c.Vendor, c.Name}); c.Kind == FinalSupersession && c.Start <= now {
+			before[k] = max(before[k], c.Issued)
+		}
+	}
 	for _, x := range licences {
 		for i := range x.Entitlements {
 			e := &x.Entitlements[i]

@@ -14,13 +14,15 @@ type PoolKey struct {
 	Profile                          Profile
 	Share                            ShareRule
 	Terms
+	// Partition is that of the pool's licenses.
+	Partition uint32
 	// Source is set if the pool was created for an external pool.
 	Source ExternalSource
 }
 
 // poolKey returns the key of the pool that an entitlement's seats belong to.
 func (x *Licence) poolKey(e *Entitlement) PoolKey {
-	return PoolKey{Tenant: x.Tenant, Vendor: x.Vendor, Feature: e.Feature, Version: e.Version, Profile: e.Profile, Share: e.Share, Terms: e.Terms}
+	return PoolKey{Tenant: x.Tenant, Vendor: x.Vendor, Feature: e.Feature, Version: e.Version, Profile: e.Profile, Share: e.Share, Terms: e.Terms, Partition: x.Partition}
 }
 
 func (k *PoolKey) feature() featureKey { return featureKey{k.Tenant, k.Feature} }
@@ -29,7 +31,7 @@ func (k *PoolKey) feature() featureKey { return featureKey{k.Tenant, k.Feature} 
 // leaves newer seats for requests that need them. Within a version, seats that cost nothing come first, which saves
 // license tokens and suite seats for other features. Different pools never compare as equal.
 func (k *PoolKey) compare(o *PoolKey) int {
-	return cmp.Or(k.compareWithoutSuite(o), compareBool(k.Suite, o.Suite), cmp.Compare(k.Source.Mirror, o.Source.Mirror), cmp.Compare(k.Source.Server, o.Source.Server))
+	return cmp.Or(k.compareWithoutSuite(o), compareBool(k.Suite, o.Suite), cmp.Compare(k.Partition, o.Partition), cmp.Compare(k.Source.Mirror, o.Source.Mirror), cmp.Compare(k.Source.Server, o.Source.Server))
 }
 
 func (k *PoolKey) compareWithoutSuite(o *PoolKey) int {

@@ -30,7 +30,7 @@ func TestPoolsThatDifferHaveAnOrder(t *testing.T) {
 			differ(name, func(v reflect.Value) { v.SetString("1") }, path...)
 		case reflect.Bool:
 			differ(name, func(v reflect.Value) { v.SetBool(true) }, path...)
-		case reflect.Uint8:
+		case reflect.Uint8, reflect.Uint32:
 			differ(name, func(v reflect.Value) { v.SetUint(1) }, path...)
 		default:
 			differ(name, func(v reflect.Value) { v.SetInt(1) }, path...)

@@ -3,6 +3,7 @@ package lease
 import (
 	"cmp"
 	"slices"
+	"strings"
 )
 
 // Origin describes the license that provides a pool's seats. The seats of a pool are interchangeable, so if
@@ -14,14 +15,45 @@ type Origin struct {
 	Customer string
 	Variant  string
 	// End is when the license line expires, not counting grace days. 0 means never.
-	End Calendar
+	End        Calendar
+	Attributes Attributes
+}
+
+// Attributes holds the attributes that a vendor signed for a license entry, as lines of the form KEY=value. It is a
+// string so that the structs that contain it remain comparable.
+type Attributes string
+
+// AttributesOf converts a list in the form of Entitlement.Attributes.
+func AttributesOf(list []string) Attributes { return Attributes(strings.Join(list, "\n")) }
+
+// List returns the attributes in the form KEY=value, in the order of the license file.
+func (a Attributes) List() []string {
+	if a == "" {
+		return nil
+	}
+	return strings.Split(string(a), "\n")
+}
+
+// Get returns the value of the first attribute with a key, ignoring case. The result is "" if there is none.
+func (a Attributes) Get(key string) string {
+	for line := range strings.SplitSeq(string(a), "\n") {
+		if name, value, _ := strings.Cut(line, "="); strings.EqualFold(name, key) {
+			return value
+		}
+	}
+	return ""
+}
+
+// EndsBefore reports whether the Origin is empty or expires before a date, where 0 means never.
+func (o *Origin) EndsBefore(date Calendar) bool {
+	return o.Licence == "" || o.End != 0 && (date == 0 || date > o.End)
 }
 
 // Include updates the Origin to the given license line if that line expires later than the current one. An empty Origin
 // is always updated.
 func (o *Origin) Include(x *Licence, line *Entitlement) {
-	if o.Licence == "" || o.End != 0 && (line.Expiry == 0 || line.Expiry > o.End) {
-		*o = Origin{Licence: x.ID, Customer: cmp.Or(x.Customer, x.Tenant), Variant: line.Variant, End: line.Expiry}
+	if o.EndsBefore(line.Expiry) {
+		*o = Origin{Licence: x.ID, Customer: cmp.Or(x.Customer, x.Tenant), Variant: line.Variant, End: line.Expiry, Attributes: AttributesOf(line.Attributes)}
 	}
 }
 
@@ -57,6 +89,9 @@ type Backing struct {
 	// Borrowed is set only for a borrowed lease. The first entry is the number of seats of the pool that are borrowed
 	// now. Each further entry is for a date in the borrow period when a license line expires.
 	Borrowed []BorrowedSeats
+	// Renewals lists the pools that continue this one, if its own licenses have expired or been removed. Only their
+	// Feature, Version and Sources are set.
+	Renewals []Backing
 }
 
 // BorrowedSeats is the number of seats of a pool that are still borrowed on a date.
@@ -83,8 +118,14 @@ func (b *Book) Backings(ref Ref) []Backing {
 
 func (b *Book) backing(pool uint32, seats []uint32, pin *Pin) Backing {
 	p, st, highest := b.pools.At(pool), &b.state[pool], int(slices.Max(seats))
-	return Backing{Feature: p.Feature, Version: p.Version, Sources: st.sources, Borrowed: b.borrowedDuring(pool, pin),
+	x := Backing{Feature: p.Feature, Version: p.Version, Sources: st.sources, Borrowed: b.borrowedDuring(pool, pin),
 		Highest: highest, LeftOver: highest > st.total+max(st.overdraft, st.paidOverdraft), InUse: int(p.Charged)}
+	if b.lapsed(pool) {
+		for _, i := range b.renewalsOf(pool) {
+			x.Renewals = append(x.Renewals, Backing{Feature: p.Feature, Version: b.pools.At(i).Version, Sources: b.state[i].sources})
+		}
+	}
+	return x
 }
 
 func (b *Book) borrowedDuring(pool uint32, pin *Pin) []BorrowedSeats {

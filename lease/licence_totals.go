@@ -103,10 +103,16 @@ func (b *Book) countTotals(tenant string) {
 		origins[n].Variant = b.pools.At(i).Variant
 		b.state[i] = poolState{seats: b.state[i].seats, origin: &origins[n]}
 	}
-	c.nextDate, c.packages, c.superseded = 0, map[string]*Entitlement{}, superseded(licences, now)
+	c.nextDate, c.packages, c.superseded = 0, map[string]*Entitlement{}, b.superseded(tenant, licences)
+	for _, x := range b.cutoffsOf(tenant) {
+		if x.Start > now {
+			c.nextDate = earlierDate(c.nextDate, x.Start)
+		}
+	}
 	superseding := supersedingTerms(licences)
 	terms := make([]termSeats, 0, countLines(licences...))
 	for _, x := range licences {
+		provenance := x.Provenance()
 		for i := range x.Entitlements {
 			e := &x.Entitlements[i]
 			for _, date := range [...]Calendar{e.Start, e.Expiry, e.GraceEnd()} {
@@ -128,6 +134,9 @@ func (b *Book) countTotals(tenant string) {
 				terms = append(terms, termSeats{t, &b.pools.At(t.pool).PoolKey, seats, seats})
 				st := &b.state[t.pool]
 				st.licence, st.allLines = cmp.Or(st.licence, x.ID), st.allLines+1
+				if !slices.Contains(st.provenances, provenance) {
+					st.provenances = append(st.provenances, provenance)
+				}
 				st.add(line, pkg, stands)
 				st.addSource(x, line, stands)
 				if stands == Valid || stands == InGrace {

@@ -9,7 +9,7 @@ func (b *Book) TryLicence(x Licence) ([]PoolStatus, []Standing, *Refusal) {
 		return nil, nil, r
 	}
 	trial := NewBook()
-	trial.Header, trial.licences = b.Header, b.licences
+	trial.Header, trial.licences, trial.cutoffs = b.Header, b.licences, b.cutoffs
 	trial.indexSerials()
 	for _, l := range b.licencesOf(x.Tenant) {
 		l.eachLine(func(e *Entitlement, _ string) { trial.ensurePool(l.poolKey(e)) })

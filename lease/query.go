@@ -17,6 +17,8 @@ type PoolStatus struct {
 	// reserved, booked or held for waiting requests. If a seat costs license tokens or suite seats, Free is also
 	// limited by how many of those are available.
 	Free int
+	// Provenances says who signed the pool's licenses, and whether they are bound. Callers must not change it.
+	Provenances []Provenance
 	// Expiring counts the pool's leases that are in their grace period.
 	Expiring int
 	// OverdraftAllowed is how many seats beyond Total the policy allows.
@@ -98,7 +100,7 @@ func (b *Book) Pools(tenant string) []PoolStatus {
 			p, st := b.pools.At(i), &b.state[i]
 			out = append(out, PoolStatus{
 				Terms: p.Terms, Share: p.Share, Uncounted: b.uncounted(p), OverUse: b.overUse(i), HeldBack: st.heldBack, Drawn: drawn[i],
-				InGrace: st.inGrace, GraceEnd: st.graceEnd, LicensedOverdraft: st.overdraft, Packages: st.packages, Ends: st.ends,
+				InGrace: st.inGrace, GraceEnd: st.graceEnd, LicensedOverdraft: st.overdraft, Packages: st.packages, Ends: st.ends, Provenances: st.provenances,
 				Tenant: p.Tenant, Vendor: p.Vendor, Feature: p.Feature, Version: p.Version,
 				Total: st.total, Free: b.freeForAnybody(i), InUse: int(p.Charged), Reserved: b.keptByReservations(i) + b.booked(i), Queued: b.waiting(i),
 				ReservedFor: append(b.reserved(i), b.reservedExternally(i)...), OverdraftAllowed: b.overdraft(i), Expiring: b.expiringIn(i), Expiry: st.expiry, Zone: st.zone,

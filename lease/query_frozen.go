@@ -43,7 +43,7 @@ func (f *Frozen) LicencesOf(tenant string) (list []Licence, standings [][]Standi
 	if tenant != "" {
 		licences = f.t.licencesOf(tenant)
 	}
-	before := superseded(licences, now)
+	before := f.t.superseded(tenant, licences)
 	for _, x := range licences {
 		list, standings = append(list, *x), append(standings, x.standings(before, now))
 	}

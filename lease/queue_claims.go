@@ -91,7 +91,7 @@ func (b *Book) everServable(req *request, by deadline) bool {
 		pools, _ := b.poolsThatServe(req.Tenant, it, req.books != nil)
 		of, tokens, ways := "", 0, 0
 		for _, i := range pools {
-			cost, ok := b.price(i, req.who, it.Count, by)
+			cost, ok := b.price(i, req.who, it, by)
 			if !ok {
 				continue
 			}
@@ -116,10 +116,10 @@ func (b *Book) everServable(req *request, by deadline) bool {
 	return true
 }
 
-// price returns how many license tokens n seats of a pool cost. The cost of a suite component is 0, because one suite
-// seat pays for all components. The second result is false if the client cannot possibly get n seats by the deadline.
-func (b *Book) price(pool uint32, who matched, n int, by deadline) (tokens int, ok bool) {
-	p := b.pools.At(pool)
+// price returns how many license tokens an item costs in a pool. The cost of a suite component is 0, because one suite
+// seat pays for all components. The second result is false if the client cannot possibly get the item by the deadline.
+func (b *Book) price(pool uint32, who matched, it Item, by deadline) (tokens int, ok bool) {
+	p, n := b.pools.At(pool), it.Count
 	if n > min(b.largestCheckout(pool), b.mostFor(who, by, pool)) {
 		return 0, false
 	}
@@ -127,7 +127,7 @@ func (b *Book) price(pool uint32, who matched, n int, by deadline) (tokens int, 
 		return 0, true
 	}
 	cost := p.Draw.cost(n)
-	ok = slices.ContainsFunc(b.payers(p), func(i uint32) bool { return cost <= b.mostFor(who, by, i) })
+	ok = slices.ContainsFunc(b.acceptedPayers(p, it.Accept), func(i uint32) bool { return cost <= b.mostFor(who, by, i) })
 	if p.Draw.Suite {
 		cost = 0
 	}

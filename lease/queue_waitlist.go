@@ -98,7 +98,7 @@ func (b *Book) claimsOf(tenant string, it Item, books bool) iter.Seq2[uint32, in
 			if p.Draw.Of == "" {
 				continue
 			}
-			for _, payer := range b.payers(p) {
+			for _, payer := range b.acceptedPayers(p, it.Accept) {
 				if cost := p.Draw.cost(it.Count); cost <= b.largestCheckout(payer) && !yield(payer, cost) {
 					return
 				}

@@ -40,7 +40,8 @@ const (
 // would not have prevented that denial. The client gets NoSeats.
 const StaleReport Reason = "stale_report"
 
-// A client reports these reasons when a license proof fails verification. The cluster never returns them.
+// A client reports these reasons when a license proof fails verification. The cluster returns NotGenuine if it can tell
+// from the request that the client would.
 const (
 	NotGenuine Reason = "not_genuine" // the vendor did not license this seat for this cluster
 	Forked     Reason = "forked"      // the cluster's state was rolled back, or a copy of the cluster is running

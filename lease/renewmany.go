@@ -93,7 +93,7 @@ type Renewed struct {
 	// Reason is why the renewal was refused, or empty if it succeeded.
 	Reason Reason
 	// News is true if the client should send a Renew to get the details of a change. News is set if the session has
-	// lost leases, was granted leases from the queue, or may have lost leases in a restore.
+	// lost leases or their licenses, was granted leases from the queue, or may have lost leases in a restore.
 	News   bool
 	Leases int // the number of leases that the session holds
 	// Remaining and Grace are the shortest TTL and the shortest grace period among the session's leases. The two
@@ -181,6 +181,7 @@ func (b *Book) renewed(slot uint32, s *sessionRow) Renewed {
 		if b.stillHeld(slot) {
 			r.HeldSum += Ref{ID: l.id(slot), Token: l.Token}.mix()
 		}
+		r.News = r.News || b.mustEnd(slot)
 		p := b.profileOf(slot)
 		r.Remaining, r.Grace = min(r.Remaining, p.Lifespan), min(r.Grace, p.Grace)
 	})
@@ -188,6 +189,6 @@ func (b *Book) renewed(slot uint32, s *sessionRow) Renewed {
 	extra := b.extra(slot)
 	// A restored ledger does not know about leases that were granted after the backup. While checkouts are blocked
 	// after a restore, every client must therefore send a Renew that lists its leases.
-	r.News = len(extra.lost) > extra.told || len(b.offersOf(s)) > 0 || b.mayHaveLostLeases(slot)
+	r.News = r.News || len(extra.lost) > extra.told || len(b.offersOf(s)) > 0 || b.mayHaveLostLeases(slot)
 	return r
 }

@@ -173,6 +173,7 @@ func (b *Book) renew(c Renew) Reply {
 	b.heartbeat(s)
 	b.acceptOffersOf(s)
 	b.reclaimIdle(slot, c.Idle)
+	b.endUnlicensed(slot)
 	r := Reply{Session: b.sessionInfo(s)}
 	b.eachLeaseOf(s, func(slot uint32, _ *leaseRow) {
 		if b.stillHeld(slot) {

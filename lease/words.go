@@ -178,6 +178,12 @@ type Licence struct {
 	Cluster      string
 	Issued       Calendar
 	Entitlements []Entitlement
+	// Final makes the cluster refuse the files that this one replaces or supersedes, even after this one is removed.
+	Final bool
+	// Revoked marks a revocation, which has no entitlements. Installing it removes the license with the same ID.
+	Revoked bool
+	// Partition keeps the seats of licenses apart that differ in their Provenance. The ledger assigns it.
+	Partition uint32
 	// Text is the signed license file, which is kept for display and backups.
 	Text []byte
 }
@@ -261,6 +267,7 @@ const (
 	ReleasedLingerOver      Release = 5
 	ReleasedDequeued        Release = 6
 	ReleasedMissedHeartbeat Release = 11
+	ReleasedLicenseExpired  Release = 12
 )
 
 func (r Release) String() string {
@@ -279,6 +286,8 @@ func (r Release) String() string {
 		return "dequeued"
 	case ReleasedMissedHeartbeat:
 		return "missed_heartbeat"
+	case ReleasedLicenseExpired:
+		return string(LicenseExpired)
 	}
 	return "release_" + strconv.Itoa(int(r))
 }

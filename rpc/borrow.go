@@ -65,7 +65,7 @@ func borrowOf(ctx context.Context, r *pb.BorrowRequest) (cmd lease.Borrow, err e
 	if count == 0 {
 		count = 1 // proto3 cannot distinguish 0 from an unset field
 	}
-	if cmd.Item, err = decode.ItemOf(r.GetFeature(), r.GetVersion(), count); err != nil {
+	if cmd.Item, err = decode.ItemOf(r.GetFeature(), r.GetVersion(), count, r.GetAccept()); err != nil {
 		return cmd, err
 	}
 	if err = decode.CheckNames("user", r.GetUser(), "host", r.GetHost(), "display", r.GetDisplay(), "vendor_defined", r.GetVendorDefined(),

@@ -71,6 +71,7 @@ func leasesPB(out []*pb.Lease, ls []lease.Lease) []*pb.Lease {
 		x.Until, x.Overdraft = until(*l), overdraftPB(l)
 		x.Vendor, x.Variant = l.Vendor, l.Origin.Variant
 		x.LicenseId, x.Customer, x.LicenseEnd = l.Origin.Licence, l.Origin.Customer, date(l.Origin.End)
+		x.Attributes = l.Origin.Attributes.List()
 	}
 	return out
 }

@@ -3,6 +3,8 @@ package rpc
 import (
 	"context"
 	"fmt"
+	"slices"
+	"strings"
 
 	"github.com/seatkeeper/seatkeeper/fsm"
 	"github.com/seatkeeper/seatkeeper/lease"
@@ -13,51 +15,51 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// installable verifies a license file and checks that the caller may install it on this cluster now.
-func (h *clusterService) installable(ctx context.Context, file []byte) (l lease.Licence, now lease.Calendar, err error) {
+// installable verifies a license file and checks that the caller may install it on this cluster now. It also
+// returns the state that it checked the file against.
+func (h *clusterService) installable(ctx context.Context, file []byte) (l lease.Licence, view *lease.Frozen, err error) {
 	if len(file) == 0 {
-		return l, 0, apierror.Invalid("file is missing; send the signed license file")
+		return l, nil, apierror.Invalid("file is missing; send the signed license file")
 	}
 	l, err = license.Verify(file, *h.s.trusted.Load())
 	if license.CodeOf(err) == license.UntrustedKey {
 		err = fmt.Errorf("%w (in the configuration of %s and of every other node)", err, h.s.cfg.Node.ID())
 	}
 	if err != nil {
-		return l, 0, licenceRefusal(err)
+		return l, nil, licenceRefusal(err)
 	}
 	if mine := callerOf(ctx).Tenant(); mine != "" && l.Tenant != mine {
-		return l, 0, apierror.Forbidden(fmt.Sprintf("your access token is scoped to tenant %.80q, but this license is for tenant %.80q", mine, l.Tenant))
+		return l, nil, apierror.Forbidden(fmt.Sprintf("your access token is scoped to tenant %.80q, but this license is for tenant %.80q", mine, l.Tenant))
 	}
 	var current []lease.Standing
 	var key string
-	var view *lease.Frozen
 	st, err := h.s.cfg.Node.Read(ctx, func(b *lease.Book) { current, key, view = b.Standings(&l), proof.KeyOf(b), fsm.Freeze(b) })
 	if err != nil {
-		return l, 0, err
+		return l, nil, err
 	}
 	if err := license.CheckInstall(l, license.ClusterName(l.Cluster, st.ClusterID, key), st.Calendar, current); err != nil {
-		return l, 0, licenceRefusal(err)
+		return l, nil, licenceRefusal(err)
 	}
 	if refusal := view.CheckLicenceSize(&l); refusal != nil {
-		return l, 0, refusal
+		return l, nil, refusal
 	}
-	return l, st.Calendar, nil
+	return l, view, nil
 }
 
 func (h *clusterService) LicenseCheck(ctx context.Context, r *pb.LicenseCheckRequest) (*pb.LicenseCheckResponse, error) {
-	l, now, err := h.installable(ctx, r.GetFile())
+	l, view, err := h.installable(ctx, r.GetFile())
 	if err != nil {
 		return nil, err
 	}
 	var before []lease.PoolStatus
-	var view *lease.Frozen
+	now := view.Header().Calendar
 	// A local read is up to date here, because the license check above has just done a linearizable read.
 	h.s.cfg.Node.ReadStale(func(b *lease.Book) { before, view = b.Pools(l.Tenant), fsm.Freeze(b) })
 	after, standings, refusal := view.TryLicence(l)
 	if refusal != nil {
 		return nil, refusal
 	}
-	answer := &pb.LicenseCheckResponse{License: LicenseMessage(l, standings, now), Before: poolsPB(before), After: poolsPB(after)}
+	answer := &pb.LicenseCheckResponse{License: LicenseMessage(l, standings, now), Before: poolsPB(before), After: poolsPB(after), Warnings: view.InstallWarnings(&l)}
 	installed, current := view.LicencesOf(l.Tenant)
 	for i, old := range installed {
 		if old.Vendor == l.Vendor && old.ID == l.ID {
@@ -68,7 +70,7 @@ func (h *clusterService) LicenseCheck(ctx context.Context, r *pb.LicenseCheckReq
 }
 
 func (h *clusterService) LicenseApply(ctx context.Context, r *pb.LicenseApplyRequest) (*pb.LicenseApplyResponse, error) {
-	l, now, err := h.installable(ctx, r.GetFile())
+	l, view, err := h.installable(ctx, r.GetFile())
 	if err != nil {
 		return nil, err
 	}
@@ -76,7 +78,7 @@ func (h *clusterService) LicenseApply(ctx context.Context, r *pb.LicenseApplyReq
 	if err != nil {
 		return nil, err
 	}
-	return &pb.LicenseApplyResponse{License: LicenseMessage(l, nil, now), RaftIndex: applied.Index, Term: applied.Term}, nil
+	return &pb.LicenseApplyResponse{License: LicenseMessage(l, nil, view.Header().Calendar), RaftIndex: applied.Index, Term: applied.Term, Warnings: view.InstallWarnings(&l)}, nil
 }
 
 // licenceRefusal converts an error in a license file to a refusal with the matching reason.
@@ -102,8 +104,11 @@ func (h *clusterService) LicenseList(ctx context.Context, r *pb.LicenseListReque
 	}
 	found, standings := view.LicencesOf(r.GetTenant())
 	answer := &pb.LicenseListResponse{}
+	selected := func(l lease.Licence) bool {
+		return (r.GetId() == "" || r.GetId() == l.ID) && (r.GetVendor() == "" || r.GetVendor() == l.Vendor)
+	}
 	for i, l := range found {
-		if r.GetId() != "" && r.GetId() != l.ID || r.GetVendor() != "" && r.GetVendor() != l.Vendor {
+		if !selected(l) {
 			continue
 		}
 		shown := LicenseMessage(l, standings[i], st.Calendar)
@@ -111,6 +116,11 @@ func (h *clusterService) LicenseList(ctx context.Context, r *pb.LicenseListReque
 			shown.File = l.Text
 		}
 		answer.Licenses = append(answer.Licenses, shown)
+	}
+	for _, l := range view.Revocations(r.GetTenant()) {
+		if selected(l) {
+			answer.Revocations = append(answer.Revocations, LicenseMessage(l, nil, st.Calendar))
+		}
 	}
 	return answer, nil
 }
@@ -126,17 +136,23 @@ func (h *clusterService) LicenseRemove(ctx context.Context, r *pb.LicenseRemoveR
 	if err != nil {
 		return nil, err
 	}
-	applied, err := h.s.replicate(ctx, lease.RemoveLicence{Tenant: tenant, ID: r.GetId(), Vendor: r.GetVendor(), By: h.s.author(ctx)})
+	var view *lease.Frozen
+	if _, err := h.s.cfg.Node.Read(ctx, func(b *lease.Book) { view = fsm.Freeze(b) }); err != nil {
+		return nil, err
+	}
+	cmd := lease.RemoveLicence{Tenant: tenant, ID: r.GetId(), Vendor: r.GetVendor(), By: h.s.author(ctx)}
+	applied, err := h.s.replicate(ctx, cmd)
 	if err != nil {
 		return nil, err
 	}
-	return &pb.LicenseRemoveResponse{RaftIndex: applied.Index, Term: applied.Term}, nil
+	return &pb.LicenseRemoveResponse{RaftIndex: applied.Index, Term: applied.Term, Warnings: view.RemovalWarnings(cmd)}, nil
 }
 
 // LicenseMessage converts a license to its API message. The standings argument gives the state of each feature, such as
 // valid or expired. If no states are given, they are derived from each feature's start and expiry dates.
 func LicenseMessage(l lease.Licence, standings []lease.Standing, now lease.Calendar) *pb.License {
-	out := &pb.License{Id: l.ID, Vendor: l.Vendor, Tenant: l.Tenant, Customer: l.Customer, Cluster: l.Cluster, Issued: date(l.Issued)}
+	out := &pb.License{Id: l.ID, Vendor: l.Vendor, Tenant: l.Tenant, Customer: l.Customer, Cluster: l.Cluster, Issued: date(l.Issued),
+		Final: l.Final, Revoked: l.Revoked, SignedBy: strings.Fields(l.Provenance().Keys)}
 	for i := range l.Entitlements {
 		e := &l.Entitlements[i]
 		state := e.StandingAt(now)
@@ -149,7 +165,7 @@ func LicenseMessage(l lease.Licence, standings []lease.Standing, now lease.Calen
 			GraceMs: millis(e.Profile.Grace), Share: license.FormatShare(e.Share), State: state.String(),
 			Uncounted: e.Uncounted, GraceDays: uint32(e.GraceDays), Overdraft: int32(e.Overdraft), BorrowHours: uint32(e.BorrowHours),
 			LingerMs: millis(e.LingerMin), IdleFloorMs: millis(e.IdleFloor), MinCheckoutMs: millis(e.MinCheckout),
-			MaxLeaseTimeMs: millis(e.MaxLeaseTime), NoBorrowReclaim: e.NoBorrowReclaim,
+			MaxLeaseTimeMs: millis(e.MaxLeaseTime), NoBorrowReclaim: e.NoBorrowReclaim, EndAtExpiry: e.EndAtExpiry,
 			Lineage: &pb.LicenseLineage{Issued: date(e.Issued), Supersedes: e.Supersedes, Tz: license.FormatZone(e.Zone), Variant: e.Variant, Attributes: e.Attributes},
 		}
 		if e.GraceDays > 0 {
@@ -180,7 +196,11 @@ func addLicenseTerms(out *pb.PoolStatus, p *lease.PoolStatus) *pb.PoolStatus {
 	}
 	out.Terms = &pb.PoolTerms{
 		Variant: p.Variant, LingerMs: millis(p.LingerMin), IdleFloorMs: millis(p.IdleFloor), MinCheckoutMs: millis(p.MinCheckout), Suite: p.Suite,
-		MaxLeaseTimeMs: millis(p.MaxLeaseTime), NoBorrowReclaim: p.NoBorrowReclaim,
+		MaxLeaseTimeMs: millis(p.MaxLeaseTime), NoBorrowReclaim: p.NoBorrowReclaim, EndAtExpiry: p.EndAtExpiry,
 	}
+	for _, x := range p.Provenances {
+		out.Terms.SignedBy, out.Terms.Bound = append(out.Terms.SignedBy, strings.Fields(x.Keys)...), out.Terms.Bound || x.Bound
+	}
+	out.Terms.SignedBy = slices.Compact(slices.Sorted(slices.Values(out.Terms.SignedBy)))
 	return out
 }

@@ -85,7 +85,7 @@ func (h *queueService) QueueCancel(ctx context.Context, r *pb.QueueCancelRequest
 
 func queueItemsPB(items []lease.Item) (out []*pb.Item) {
 	for _, it := range items {
-		out = append(out, &pb.Item{Feature: it.Feature, Version: it.Version, Count: int32(it.Count)})
+		out = append(out, &pb.Item{Feature: it.Feature, Version: it.Version, Count: int32(it.Count), Accept: decode.FormatAccept(it.Accept)})
 	}
 	return out
 }

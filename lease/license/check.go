@@ -6,8 +6,8 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// Check reports whether the cluster can use a license at calendar time now. It returns nil if at least one
-// feature is valid or in its grace days. Otherwise it returns an *Error with one of these codes:
+// Check reports whether the cluster can use a license at calendar time now. It returns nil for a revocation, or if
+// at least one feature is valid or in its grace days. Otherwise it returns an *Error with one of these codes:
 //
 //	WrongCluster  the license is bound to another cluster (even if clusterID is empty)
 //	NotStarted    no feature is valid now, but at least one will be
@@ -17,6 +17,9 @@ import (
 func Check(l lease.Licence, clusterID string, now lease.Calendar) error {
 	if l.Cluster != "" && l.Cluster != clusterID {
 		return failf(WrongCluster, "license %s is bound to cluster %q, but this cluster is %q: send %s the output of seatkeeper license request to get a license for this cluster", l.ID, l.Cluster, clusterID, l.Vendor)
+	}
+	if l.Revoked {
+		return nil
 	}
 	var first, last lease.Calendar
 	for _, e := range l.Entitlements {

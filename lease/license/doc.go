@@ -94,8 +94,8 @@
 //
 // # Signature
 //
-// A signed file is a signed note (golang.org/x/mod/sumdb/note) with one Ed25519 signature. Each key is named
-// after a vendor and is valid only for that vendor's licenses. The signature covers the normalized text, which
+// A signed file is a signed note (golang.org/x/mod/sumdb/note) with one to four Ed25519 signatures. Each key is
+// named after a vendor and is valid only for that vendor's licenses. The signature covers the normalized text, which
 // is UTF-8 with no byte order mark, LF line endings, no spaces around its lines and one final newline. A file therefore
 // still verifies after an editor or a mail program has changed its encoding, its line endings or the spaces around its
 // lines. Any change to the text itself invalidates the signature.

@@ -4,6 +4,7 @@ import (
 	"encoding/base64"
 	"encoding/binary"
 	"fmt"
+	"slices"
 	"strings"
 	"unicode/utf8"
 
@@ -24,7 +25,7 @@ const (
 
 	utf8BOM = "\xef\xbb\xbf"
 	// signatureMark is the em dash and space that start the signature line.
-	signatureMark = "\u2014 "
+	signatureMark = lease.SignatureMark
 	// signatureBytes is the length of a key hash plus an Ed25519 signature.
 	signatureBytes = 4 + 64
 )
@@ -71,14 +72,15 @@ func lineAndColumn(text string, offset int) (line, column int) {
 type signature struct {
 	vendor string
 	hash   uint32
+	line   string
 }
 
 // key returns "vendor+hash", the prefix of the signer's public key.
 func (s *signature) key() string { return fmt.Sprintf("%s+%08x", s.vendor, s.hash) }
 
-// split separates normalized text into the document and its signature. The signature is nil if the text is unsigned.
-// Only the syntax of the signature line is checked.
-func split(text string) (document string, sig *signature, err error) {
+// split separates normalized text into the document and its signatures, of which there are none if the text is
+// unsigned. Only the syntax of the signature lines is checked.
+func split(text string) (document string, sigs []*signature, err error) {
 	at := 0
 	if !strings.HasPrefix(text, signatureMark) {
 		at = strings.Index(text, "\n"+signatureMark) + 1
@@ -91,18 +93,22 @@ func split(text string) (document string, sig *signature, err error) {
 	if !ok || !strings.HasSuffix(document, "\n") {
 		return "", nil, failAt(BadSyntax, line, 1, "the signature must follow the document after one empty line: get the file again")
 	}
-	signed, rest, _ := strings.Cut(text[at:], "\n")
-	switch {
-	case strings.HasPrefix(rest, signatureMark):
-		return "", nil, failAt(BadSignature, line+1, 1, "the file has a second signature, but a license must have exactly one: get the file again from its vendor")
-	case rest != "":
-		return "", nil, failAt(BadSyntax, line+1, 1, "text after the signature: remove everything below line %d", line)
+	for signed := range strings.Lines(text[at:]) {
+		rest, ok := strings.CutPrefix(signed, signatureMark)
+		if !ok {
+			return "", nil, failAt(BadSyntax, line, 1, "text after the signature: remove everything below line %d", line-1)
+		}
+		sig, err := parseSignature(strings.TrimSuffix(rest, "\n"))
+		if err != nil {
+			return "", nil, failAt(BadSignature, line, 1, "%v: get the file again from its vendor", err)
+		}
+		if len(sigs) == lease.MaxSignatures || slices.ContainsFunc(sigs, func(s *signature) bool { return s.vendor != sig.vendor || s.hash == sig.hash }) {
+			return "", nil, failAt(BadSignature, line, 1, "a license can have up to %d signatures, by different keys of one vendor: get the file again from its vendor", lease.MaxSignatures)
+		}
+		sig.line = signed
+		sigs, line = append(sigs, sig), line+1
 	}
-	sig, err = parseSignature(strings.TrimPrefix(signed, signatureMark))
-	if err != nil {
-		return "", nil, failAt(BadSignature, line, 1, "%v: get the file again from its vendor", err)
-	}
-	return document, sig, nil
+	return document, sigs, nil
 }
 
 // parseSignature parses "vendor base64". It uses strict Base64, so that each signature has only one encoding.

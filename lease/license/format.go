@@ -34,6 +34,12 @@ func formatHeader(b *bytes.Buffer, l *lease.Licence) {
 	}
 	line("cluster", cmp.Or(l.Cluster, anyCluster))
 	line("issued", formatDay(l.Issued))
+	if l.Final {
+		line(termPrefix+finalKey, yesWord)
+	}
+	if l.Revoked {
+		line(revokedKey, yesWord)
+	}
 }
 
 func formatBlock(b *bytes.Buffer, e *lease.Entitlement) {
@@ -85,6 +91,7 @@ func formatTerms(e *lease.Entitlement, line func(key, value string)) {
 	some(e.MinCheckout != 0, "min-checkout", formatSpan(e.MinCheckout))
 	some(e.MaxLeaseTime != 0, termPrefix+maxLeaseTimeKey, formatSpan(e.MaxLeaseTime))
 	some(e.NoBorrowReclaim, termPrefix+borrowReclaimKey, offWord)
+	some(e.EndAtExpiry, termPrefix+endAtExpiryKey, yesWord)
 	some(e.Issued != 0, "issued", formatDay(e.Issued))
 	some(len(e.Supersedes) > 0, "supersedes", strings.Join(e.Supersedes, " "))
 	some(e.Variant != "", "variant", e.Variant)

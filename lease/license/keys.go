@@ -2,11 +2,14 @@ package license
 
 import (
 	"crypto/rand"
+	"slices"
 	"strings"
+	"unicode"
 
 	"golang.org/x/mod/sumdb/note"
 
 	"github.com/seatkeeper/seatkeeper/internal/plaintext"
+	"github.com/seatkeeper/seatkeeper/lease"
 )
 
 const (
@@ -34,6 +37,38 @@ func VendorOf(verifierKey string) (string, error) {
 		return "", err
 	}
 	return v.Name(), nil
+}
+
+// KeyID returns the ID of a public key, such as "acme+1a2b3c4d". The key and its signatures begin with the same ID.
+func KeyID(verifierKey string) (string, error) {
+	v, err := verifier(verifierKey)
+	if err != nil {
+		return "", err
+	}
+	return (&signature{vendor: v.Name(), hash: v.KeyHash()}).key(), nil
+}
+
+// ParseAccept validates the restriction of a request. Each vendor is a name, a key ID or a public key, which is shortened
+// to its ID. An error never quotes a key, which might be a private one.
+func ParseAccept(vendors []string, bound bool, variant string) (a lease.Accept, err error) {
+	if len(vendors) > lease.MaxAcceptedKeys {
+		return a, failf(TooLarge, "%d vendors are listed, but the limit is %d", len(vendors), lease.MaxAcceptedKeys)
+	}
+	ids := slices.Clone(vendors)
+	for i, name := range vendors {
+		if strings.Count(name, "+") > 1 {
+			if ids[i], err = KeyID(name); err != nil {
+				return a, err
+			}
+		} else if vendor, _, _ := strings.Cut(name, "+"); vendor == "" || strings.ContainsFunc(name, unicode.IsSpace) {
+			return a, failf(BadKey, "%.60q is not a vendor's name, a key ID or a public key", name)
+		}
+	}
+	a = lease.Accept{Keys: strings.Join(ids, " "), Bound: bound, Variant: variant}
+	if refusal := a.Check(); refusal != nil {
+		return lease.Accept{}, failf(BadSyntax, "%s", refusal.Message)
+	}
+	return a, nil
 }
 
 // ParseSignerKey returns the private signing key in the contents of a key file, which may be saved as UTF-16. A BadKey

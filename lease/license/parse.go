@@ -22,9 +22,14 @@ const (
 	termPrefix       = "#@"
 	maxLeaseTimeKey  = "max-lease-time"
 	borrowReclaimKey = "borrow-reclaim"
+	endAtExpiryKey   = "end-at-expiry"
+	finalKey         = "final"
+
+	// revokedKey has no prefix, because a revocation never reaches an SDK, and an earlier server must refuse it.
+	revokedKey = "revoked"
 )
 
-var prefixedTerms = []string{maxLeaseTimeKey, borrowReclaimKey}
+var prefixedTerms = []string{maxLeaseTimeKey, borrowReclaimKey, endAtExpiryKey, finalKey}
 
 // termOf returns the key of a line that starts with one of prefixedTerms. It returns "" for any other line, including
 // a line that already has the "#@" prefix.
@@ -79,6 +84,8 @@ var headerKeys = []key[lease.Licence]{
 	{name: "customer", optional: true, set: func(l *lease.Licence, v string) error { l.Customer = v; return checkCustomer(v) }},
 	{name: "cluster", set: func(l *lease.Licence, v string) (err error) { l.Cluster, err = parseCluster(v); return err }},
 	{name: "issued", set: func(l *lease.Licence, v string) (err error) { l.Issued, err = ParseDay(v); return err }},
+	{name: finalKey, optional: true, set: func(l *lease.Licence, v string) (err error) { l.Final, err = parseYes(v); return err }},
+	{name: revokedKey, optional: true, set: func(l *lease.Licence, v string) (err error) { l.Revoked, err = parseYes(v); return err }},
 }
 
 var featureKeys = []key[lease.Entitlement]{
@@ -112,6 +119,7 @@ var featureKeys = []key[lease.Entitlement]{
 		return err
 	}},
 	{name: borrowReclaimKey, optional: true, set: func(e *lease.Entitlement, v string) (err error) { e.NoBorrowReclaim, err = parseIsOff(v); return err }},
+	{name: endAtExpiryKey, optional: true, set: func(e *lease.Entitlement, v string) (err error) { e.EndAtExpiry, err = parseYes(v); return err }},
 	{name: "issued", optional: true, set: func(e *lease.Entitlement, v string) (err error) { e.Issued, err = ParseDay(v); return err }},
 	{name: "supersedes", optional: true, set: func(e *lease.Entitlement, v string) (err error) { e.Supersedes, err = parseNames(v); return err }},
 	{name: attributeKey, optional: true, repeated: true, set: addAttribute},
@@ -178,8 +186,8 @@ type parser struct {
 	serials map[string]int // serial → line
 }
 
-// parse parses normalized text in the syntax of a signed file. Released SDKs and servers have the same parser, so this
-// syntax must not be extended.
+// parse parses normalized text in the syntax of a signed file. Released SDKs and servers have the same parser, so a
+// new key must begin with termPrefix.
 func parse(text string) (lease.Licence, error) {
 	p := &parser{
 		header:  section[lease.Licence]{name: "header", keys: headerKeys, line: 1, seen: map[string]bool{}},
@@ -195,6 +203,9 @@ func parse(text string) (lease.Licence, error) {
 	if p.block == nil {
 		if err := p.header.complete(); err != nil {
 			return lease.Licence{}, err
+		}
+		if p.licence.Revoked {
+			return p.licence, nil
 		}
 		return lease.Licence{}, failAt(BadSyntax, number, 1, "the license has no features: add a block that begins with \"feature: NAME\"")
 	}
@@ -252,6 +263,9 @@ func (p *parser) beginBlock(number int, kind string) error {
 		}
 	} else if err := p.endBlock(); err != nil {
 		return err
+	}
+	if p.licence.Revoked {
+		return failAt(BadSyntax, number, 1, "a revocation cannot have features: remove them, or remove the %q line", revokedKey)
 	}
 	if len(p.licence.Entitlements) == lease.MaxEntitlements {
 		return tooMany(number)

@@ -16,8 +16,7 @@ import (
 const (
 	// MaxRequestBytes limits the size of a license request, including any email text around it.
 	MaxRequestBytes = 1 << 20
-	// keyPrefix distinguishes a cluster's key from its ID, which is hexadecimal.
-	keyPrefix = "key-"
+	keyPrefix       = lease.ClusterKeyPrefix
 )
 
 // KeyName formats a cluster's public key for the "cluster" line of a license. The result ends with a checksum, so that

@@ -1,6 +1,7 @@
 package license
 
 import (
+	"slices"
 	"strings"
 	"unicode/utf8"
 
@@ -42,6 +43,32 @@ func Sign(document []byte, signerKey string) ([]byte, error) {
 	return file, nil
 }
 
+// AddSignature signs a signed file with another key of its vendor, for programs that know only that key. Errors are like
+// those of Sign.
+func AddSignature(file []byte, signerKey string) ([]byte, error) {
+	l, _, err := Inspect(file)
+	if err != nil {
+		return nil, err
+	}
+	document, sigs, _ := split(string(l.Text))
+	if len(sigs) == 0 {
+		return nil, failf(NotSigned, "the file has no signature yet: sign it first")
+	}
+	again, err := Sign([]byte(document), signerKey)
+	if err != nil {
+		return nil, err
+	}
+	line, same := strings.CutPrefix(string(again), document+"\n")
+	if !same {
+		return nil, failf(BadSyntax, "the file is not in the form that this release signs: sign its document again with all keys")
+	}
+	text := append(l.Text, line...)
+	if _, _, err := Inspect(text); err != nil {
+		return nil, failf(BadKey, "the key cannot be added: a license can have up to %d bytes and %d signatures, each by a different key", MaxFileBytes, lease.MaxSignatures)
+	}
+	return text, nil
+}
+
 // Verify checks that a file is signed by one of the trusted keys, and parses it. The license's Text field holds
 // the normalized file. Verify does not check the dates or the cluster binding; use Check for that. Errors are
 // of type *Error. The code is NotSigned, BadSignature, UntrustedKey, WrongVendor, BadKey (for an invalid
@@ -55,21 +82,21 @@ func Verify(file []byte, trustedKeys []string) (lease.Licence, error) {
 	if err != nil {
 		return lease.Licence{}, err
 	}
-	_, sig, err := split(text)
+	document, sigs, err := split(text)
 	if err != nil {
 		return lease.Licence{}, err
 	}
 	if text == "\n" {
 		return lease.Licence{}, failf(NotSigned, "the file is empty: get it again from its vendor")
 	}
-	if sig == nil && !utf8.ValidString(text) && strings.HasPrefix(text, formatName) {
+	if sigs == nil && !utf8.ValidString(text) && strings.HasPrefix(text, formatName) {
 		return lease.Licence{}, failf(NotSigned, "the file has no readable signature and is not UTF-8 text: get an unmodified copy from its vendor, and do not save it in another encoding")
 	}
-	if sig == nil {
+	if sigs == nil {
 		return lease.Licence{}, failf(NotSigned, "the file has no signature or is truncated: get it again from its vendor, or sign the document first")
 	}
-	text = strings.TrimLeft(text, "\n")
-	document, err := open(text, sig, trusted)
+	text, document = strings.TrimLeft(text, "\n"), strings.TrimLeft(document, "\n")
+	sig, err := open(document, sigs, trusted)
 	if CodeOf(err) == BadSignature && recoded {
 		return lease.Licence{}, failf(BadSignature, "the file was saved in an encoding other than UTF-8 after %s signed it, and its text has changed: get an unmodified copy from its vendor", sig.key())
 	}
@@ -90,30 +117,36 @@ func Verify(file []byte, trustedKeys []string) (lease.Licence, error) {
 	return l, nil
 }
 
-// open verifies the signature and returns the signed text. It tries every matching key, because two trusted
-// keys may have the same 32-bit hash, or a key may be listed twice.
-func open(text string, sig *signature, trusted []note.Verifier) (string, error) {
-	known := false
-	for _, v := range trusted {
-		if v.Name() != sig.vendor || v.KeyHash() != sig.hash {
+// open verifies all signatures by trusted keys, of which there must be at least one. The others are for programs, which
+// verify them themselves. If the result is an error, open also returns the signature that caused it.
+func open(document string, sigs []*signature, trusted []note.Verifier) (last *signature, err error) {
+	var names []string
+	for _, sig := range sigs {
+		// Two trusted keys may have the same 32-bit hash, so every matching key is tried.
+		matches := func(v note.Verifier) bool { return v.Name() == sig.vendor && v.KeyHash() == sig.hash }
+		verifies := func(v note.Verifier) bool {
+			_, err := note.Open([]byte(document+"\n"+sig.line), note.VerifierList(v))
+			return err == nil
+		}
+		if names = append(names, sig.key()); !slices.ContainsFunc(trusted, matches) {
 			continue
 		}
-		known = true
-		if n, err := note.Open([]byte(text), note.VerifierList(v)); err == nil {
-			return n.Text, nil
+		if last = sig; !slices.ContainsFunc(trusted, func(v note.Verifier) bool { return matches(v) && verifies(v) }) {
+			return sig, failf(BadSignature, "the file was changed after %s signed it: get an unmodified copy from its vendor", sig.key())
 		}
 	}
-	if known {
-		return "", failf(BadSignature, "the file was changed after %s signed it: get an unmodified copy from its vendor", sig.key())
+	switch signers := strings.Join(names, " and "); {
+	case last != nil:
+		return last, nil
+	case len(trusted) == 0:
+		return sigs[0], failf(UntrustedKey, "the file is signed by %s, but trusted_keys is empty: add the vendor's public key", signers)
+	default:
+		return sigs[0], failf(UntrustedKey, "the file is signed by %s, which is not in trusted_keys: add that public key if you trust it, or ask the vendor for another file", signers)
 	}
-	if len(trusted) == 0 {
-		return "", failf(UntrustedKey, "the file is signed by %s, but trusted_keys is empty: add the vendor's public key", sig.key())
-	}
-	return "", failf(UntrustedKey, "the file is signed by %s, which is not in trusted_keys: add that public key if you trust it, or ask the vendor for another file", sig.key())
 }
 
 // Inspect parses a signed file or an unsigned document without verifying the signature, so the result must not be
-// trusted. The second result is the "vendor+hash" from the signature line, or empty if the file is unsigned. The
+// trusted. The second result is the "vendor+hash" from each signature line, or empty if the file is unsigned. The
 // license's Text field holds the normalized input. Errors are of type *Error, and their code is BadSignature or one of
 // the codes that Parse returns.
 func Inspect(file []byte) (l lease.Licence, signedBy string, err error) {
@@ -121,14 +154,17 @@ func Inspect(file []byte) (l lease.Licence, signedBy string, err error) {
 	if err != nil {
 		return lease.Licence{}, "", err
 	}
-	document, sig, err := split(text)
+	document, sigs, err := split(text)
 	if err != nil {
 		return lease.Licence{}, "", err
 	}
-	if sig == nil {
+	if sigs == nil {
 		text, l, err = parseDocument(text)
 	} else {
-		text, signedBy = strings.TrimLeft(text, "\n"), sig.key()
+		text, signedBy = strings.TrimLeft(text, "\n"), sigs[0].key()
+		for _, sig := range sigs[1:] {
+			signedBy += " and " + sig.key()
+		}
 		l, err = parse(strings.TrimLeft(document, "\n"))
 	}
 	if err != nil {

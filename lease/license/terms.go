@@ -16,6 +16,8 @@ const (
 	uncountedWord = "uncounted"
 	onWord        = "on"
 	offWord       = "off"
+	yesWord       = "yes"
+	noWord        = "no"
 	ofWord        = "of"
 	daysWord      = "days"
 )
@@ -99,6 +101,16 @@ func parseIsOff(s string) (bool, error) {
 		return false, fmt.Errorf("%.40q is not a valid value: use %q or %q", s, onWord, offWord)
 	}
 	return s == offWord, nil
+}
+
+func parseYes(s string) (bool, error) {
+	switch strings.ToLower(s) {
+	case yesWord, onWord, "true":
+		return true, nil
+	case noWord, offWord, "false":
+		return false, nil
+	}
+	return false, fmt.Errorf("%.40q is not a valid value: use %q or %q", s, yesWord, noWord)
 }
 
 // parseVariant accepts any short text as a variant name. The name has a meaning only to the vendor.

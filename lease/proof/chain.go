@@ -34,6 +34,11 @@ type Seat struct {
 	// time runs from when the program sent its last successful heartbeat. A value of 0 means no limit, and the limit
 	// does not apply to borrowed seats.
 	MaxLeaseTime time.Duration
+	// EndAtExpiry is true if the program may use the seat only until EndsAt.
+	EndAtExpiry bool
+	// payer is the feature that pays for the seat. The two dates are when the licenses of the seat and of that feature end.
+	payer           string
+	ownEnd, paidEnd lease.Calendar
 }
 
 // Check verifies that the vendor licensed the seats of one lease. The statement must come from the Open method.
@@ -58,12 +63,16 @@ func (v *Verifier) check(s *Statement, w Want, past, until lease.Calendar) (Seat
 	if err != nil {
 		return Seat{}, lease.Terms{}, err
 	}
+	if a := w.Item.Accept; !a.NamesVendor(l.Vendor) || a.Variant != "" && a.Variant != own.terms.Variant {
+		return Seat{}, lease.Terms{}, notGenuine("the seat of %s belongs to another vendor or variant than the requested one", w.Item.Feature)
+	}
 	paid, err := c.payment(l, own.terms.Draw)
 	if err != nil {
 		return Seat{}, lease.Terms{}, err
 	}
 	return Seat{Ref: w.Ref, Origin: own.origin, Vendor: l.Vendor, Feature: pool.Feature, Version: pool.Version,
-		Seats: l.Seats, BoundTo: cmp.Or(own.boundTo, paid.boundTo), MaxLeaseTime: lease.StricterBound(own.maxLeaseTime, paid.maxLeaseTime)}, own.terms, nil
+		Seats: l.Seats, BoundTo: cmp.Or(own.boundTo, paid.boundTo), MaxLeaseTime: lease.StricterBound(own.maxLeaseTime, paid.maxLeaseTime),
+		EndAtExpiry: own.endAtExpiry || paid.endAtExpiry, payer: own.terms.Draw.Of, ownEnd: own.end(), paidEnd: paid.end()}, own.terms, nil
 }
 
 func (w *Want) metBy(s *Statement, l *Lease) error {
@@ -96,13 +105,15 @@ type licensed struct {
 	boundTo string
 	// maxLeaseTime is the shortest maximum lease time among the entitlements.
 	maxLeaseTime time.Duration
-	lines        []*lease.Entitlement
+	// endAtExpiry is true if any entitlement has that term.
+	endAtExpiry bool
+	lines       []*lease.Entitlement
 }
 
 // pooledTerms clears the license terms that older servers ignore. An older server puts entitlements into one pool even
 // if these terms differ.
 func pooledTerms(t lease.Terms) lease.Terms {
-	t.MaxLeaseTime, t.NoBorrowReclaim = 0, false
+	t.MaxLeaseTime, t.NoBorrowReclaim, t.EndAtExpiry = 0, false, false
 	return t
 }
 
@@ -173,9 +184,15 @@ func (c *chain) coverTerm(p *Pool, lines []*lease.Entitlement, n, need int) erro
 // add totals the pool's entitlements that are valid and signed by the vendor. If any entitlement is rejected, the
 // error gives the reason for the first one.
 func (c *chain) add(p *Pool) (sum licensed, rejection error) {
-	counted := map[string]bool{}
+	counted, known := map[string]bool{}, map[string]bool{}
+	for _, named := range p.Lines {
+		known[named.Serial] = known[named.Serial] || c.verifier.licence(named.Licence) != nil
+	}
 	for _, named := range p.Lines {
 		x := c.verifier.licence(named.Licence)
+		if x == nil && known[named.Serial] {
+			continue // a copy of the license for another key of the vendor
+		}
 		if err := c.checkLicense(x, p); err != nil {
 			rejection = cmp.Or(rejection, err)
 			continue
@@ -204,6 +221,7 @@ func (c *chain) add(p *Pool) (sum licensed, rejection error) {
 func (sum *licensed) include(x *signedLicence, line *lease.Entitlement, key string) {
 	sum.seats, sum.terms = min(sum.seats+seatsOf(line), lease.MaxSeatNumber), pooledTerms(line.Terms)
 	sum.maxLeaseTime, sum.lines = lease.StricterBound(sum.maxLeaseTime, line.MaxLeaseTime), append(sum.lines, line)
+	sum.endAtExpiry = sum.endAtExpiry || line.EndAtExpiry
 	if x.Cluster == key {
 		sum.boundTo = key
 	}

@@ -44,7 +44,7 @@ func TestExactlyTheBoughtSeatsAreGenuine(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			for _, forged := range []bool{false, true} {
-				s := newSite(t)
+				s := newPoolingSite(t)
 				for i, block := range c.bought {
 					s.install(vendor, fmt.Sprint("bought", i), block)
 				}
@@ -70,7 +70,7 @@ func TestExactlyTheBoughtSeatsAreGenuine(t *testing.T) {
 }
 
 func TestOverdraftIsGenuineAsFarAsItIsLicensed(t *testing.T) {
-	s := newSite(t)
+	s := newPoolingSite(t)
 	s.install(vendor, "a", "feature: cad; count: 1; overdraft: 1")
 	s.install(customer, "b", "feature: cad; count: 9")
 	s.take("ann")

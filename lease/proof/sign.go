@@ -106,7 +106,7 @@ func (s *Signer) Sign(r Request, e Evidence, clusterID string, at Position) Proo
 	}
 	k := s.key(e.seed)
 	st := Statement{Nonce: r.Nonce, Borrowed: r.borrowed, Key: k.name, Cluster: clusterID, Position: at, Date: e.date, Leases: make([]Lease, len(e.leases))}
-	named := namedLicences{known: r.Known, hashes: map[*lease.Licence]string{}}
+	named := namedLicences{known: r.Known, hashes: map[*lease.Licence][]string{}}
 	for i := range e.leases {
 		l := &e.leases[i]
 		if i == 0 {
@@ -123,30 +123,41 @@ func (s *Signer) Sign(r Request, e Evidence, clusterID string, at Position) Proo
 // namedLicences collects the licenses that one proof refers to, so that each license is hashed and sent only once.
 type namedLicences struct {
 	known  []string
-	hashes map[*lease.Licence]string
+	hashes map[*lease.Licence][]string
 	toSend []string
 }
 
 // pool describes a pool for a proof. All of the pool's entitlements are listed, because only the client knows which
 // vendor keys it trusts.
 func (n *namedLicences) pool(b lease.Backing) Pool {
-	p := Pool{Feature: b.Feature, Version: b.Version, Highest: b.Highest, Lines: make([]Line, len(b.Sources))}
+	p := Pool{Feature: b.Feature, Version: b.Version, Highest: b.Highest, Lines: make([]Line, 0, len(b.Sources))}
 	if b.LeftOver {
 		p.InUse = b.InUse
 	}
 	for _, x := range b.Borrowed {
 		p.Borrowed = append(p.Borrowed, BorrowedSeats(x))
 	}
-	for i, source := range b.Sources {
-		hash, ok := n.hashes[source.Licence]
-		if !ok {
-			hash = Hash(source.Licence.Text)
-			n.hashes[source.Licence] = hash
-			if !slices.Contains(n.known, hash) {
-				n.toSend = append(n.toSend, string(source.Licence.Text))
-			}
+	for _, source := range b.Sources {
+		for _, hash := range n.hashesOf(source.Licence) {
+			p.Lines = append(p.Lines, Line{hash, source.Serial})
 		}
-		p.Lines[i] = Line{hash, source.Serial}
+	}
+	for _, renewal := range b.Renewals {
+		p.Renewals = append(p.Renewals, n.pool(renewal))
 	}
 	return p
+}
+
+// hashesOf returns a hash for each signature of a license. A program counts a serial once, even if it knows several of the
+// keys.
+func (n *namedLicences) hashesOf(x *lease.Licence) []string {
+	if n.hashes[x] == nil {
+		for _, file := range x.Files() {
+			hash := Hash(file)
+			if n.hashes[x] = append(n.hashes[x], hash); !slices.Contains(n.known, hash) {
+				n.toSend = append(n.toSend, string(file))
+			}
+		}
+	}
+	return n.hashes[x]
 }

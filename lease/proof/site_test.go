@@ -47,6 +47,13 @@ func newSite(t *testing.T) *site {
 	return s
 }
 
+// newPoolingSite returns a site that adds forged seats to a genuine pool, as servers before log version 5 do.
+func newPoolingSite(t *testing.T) *site {
+	s := newSite(t)
+	s.must(s.book.SetLogVersion(4))
+	return s
+}
+
 func (s *site) must(err error) {
 	s.Helper()
 	if err != nil {

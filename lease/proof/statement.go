@@ -76,6 +76,9 @@ type Pool struct {
 	// Borrowed counts the pool's borrowed seats over time; see
 	// lease.Backing.Borrowed. Servers of earlier releases omit it.
 	Borrowed []BorrowedSeats `json:"borrowed,omitempty"`
+	// Renewals lists the pools that continue this one after its licenses have expired or been removed. They have only a
+	// feature, a version and lines. Servers of earlier releases omit them.
+	Renewals []Pool `json:"renewals,omitempty"`
 }
 
 // BorrowedSeats says that at most this many seats of a pool are borrowed from the given date onward.

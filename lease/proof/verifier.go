@@ -67,7 +67,7 @@ func (v *Verifier) learn(file string) {
 		return
 	}
 	l, err := license.Verify([]byte(file), v.vendorKeys)
-	if err != nil || string(l.Text) != file { // different line endings would give one license many hashes
+	if err != nil || string(l.Text) != file || len(l.Files()) > 1 { // other line endings or signatures would give one license many hashes
 		return
 	}
 	signed := &signedLicence{l, map[string][]lease.Entitlement{}}

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -34,7 +35,7 @@ type held struct {
 func heldOf(l *client.Lease) held {
 	h := held{Lease: l, view: lostView{ID: uint64(l.ID()), FencingToken: uint64(l.Token()), Feature: l.Feature(), Count: l.Count()}}
 	if l.Borrowed() != nil {
-		h.borrowed = &item{l.Feature(), l.Version(), l.Count()}
+		h.borrowed = &item{l.Feature(), l.Version(), l.Count(), accept{Vendors: strings.Fields(l.Licence().Vendor), Variant: l.Licence().Variant}}
 	}
 	return h
 }
@@ -132,9 +133,10 @@ func (h *holder) reopen(ctx context.Context) (*client.Session, error) {
 func (h *holder) resumedLeases(ctx context.Context, session *client.Session) (leases []held) {
 	all := session.Leases()
 	who := offline.Holder{User: h.rec.Principal.User, Host: h.rec.Principal.Host, InstanceID: h.rec.Instance}
-	for _, it := range h.rec.Borrowed {
-		if _, err := client.LookForBorrowed(h.a.cfg.BorrowFolder, client.Item(it), who); err == nil {
-			again, _ := session.Checkout(ctx, client.Item(it)) // if this fails, the lease is reported as lost
+	for _, saved := range h.rec.Borrowed {
+		it, _ := saved.sdk() // an invalid item matches no seat
+		if _, err := client.LookForBorrowed(h.a.cfg.BorrowFolder, it, who); err == nil {
+			again, _ := session.Checkout(ctx, it) // if this fails, the lease is reported as lost
 			all = append(all, again...)
 		}
 	}

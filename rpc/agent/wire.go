@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/seatkeeper/seatkeeper/lease"
+	"github.com/seatkeeper/seatkeeper/lease/license"
 	"github.com/seatkeeper/seatkeeper/lease/proof"
 	"github.com/seatkeeper/seatkeeper/rpc/client"
 )
@@ -24,6 +25,7 @@ type checkoutRequest struct {
 	Version       string `json:"version"`
 	Count         int    `json:"count"`
 	Items         []item `json:"items"`
+	Accept        accept `json:"accept"`
 	User          string `json:"user"`
 	Host          string `json:"host"`
 	Display       string `json:"display"`
@@ -50,6 +52,21 @@ type item struct {
 	Feature string `json:"feature"`
 	Version string `json:"version"`
 	Count   int    `json:"count"`
+	Accept  accept `json:"accept,omitzero"`
+}
+
+type accept struct {
+	Vendors []string `json:"vendors"`
+	Bound   bool     `json:"bound"`
+	Variant string   `json:"variant"`
+}
+
+func (it item) sdk() (client.Item, error) {
+	accept, err := license.ParseAccept(it.Accept.Vendors, it.Accept.Bound, it.Accept.Variant)
+	if err != nil {
+		return client.Item{}, refuse(lease.Invalid, "accept: %v", err)
+	}
+	return client.Item{Feature: it.Feature, Version: it.Version, Count: max(it.Count, 1), Accept: accept}, nil
 }
 
 // sessionRequest is the body of POST /v1/renew and /v1/checkin. It identifies the session by its ID or by the
@@ -108,12 +125,13 @@ type leaseView struct {
 	Valid        bool   `json:"valid"`
 	// RemainingMS is how long the lease stays valid if no further heartbeat succeeds.
 	RemainingMS int64 `json:"remaining_ms"`
-	// The next five fields describe the license. LicenseEnd is empty if the license never expires.
-	LicenseID  string `json:"license_id"`
-	Customer   string `json:"customer"`
-	Vendor     string `json:"vendor"`
-	Variant    string `json:"variant"`
-	LicenseEnd string `json:"license_end"`
+	// The next six fields describe the license. LicenseEnd is empty if the license never expires.
+	LicenseID  string   `json:"license_id"`
+	Customer   string   `json:"customer"`
+	Vendor     string   `json:"vendor"`
+	Variant    string   `json:"variant"`
+	LicenseEnd string   `json:"license_end"`
+	Attributes []string `json:"attributes,omitempty"`
 	// The remaining fields are set only for a borrowed seat. Token and Proof are set only if the request had a nonce.
 	Until    string      `json:"until,omitempty"`
 	Token    string      `json:"token,omitempty"`
@@ -126,7 +144,7 @@ func leaseViewOf(l *client.Lease, state client.State) leaseView {
 	v := leaseView{ID: uint64(l.ID()), Handle: uint32(l.Handle()), Feature: l.Feature(), Version: l.Version(),
 		Count: l.Count(), Seats: l.Seats(), FencingToken: uint64(l.Token()), State: state.String(), Valid: true,
 		RemainingMS: l.Remaining().Milliseconds(),
-		LicenseID:   of.ID, Customer: of.Customer, Vendor: of.Vendor, Variant: of.Variant, borrowed: l.Borrowed()}
+		LicenseID:   of.ID, Customer: of.Customer, Vendor: of.Vendor, Variant: of.Variant, Attributes: of.Attributes.List(), borrowed: l.Borrowed()}
 	if !of.Expires.IsZero() {
 		v.LicenseEnd = of.Expires.Format(time.RFC3339)
 	}
@@ -229,7 +247,7 @@ func (r *checkoutRequest) items() ([]client.Item, error) {
 		if len(list) > 0 {
 			return nil, refuse(lease.Invalid, "set either feature or items, not both")
 		}
-		list = []item{{r.Feature, r.Version, r.Count}}
+		list = []item{{Feature: r.Feature, Version: r.Version, Count: r.Count}}
 	}
 	if len(list) == 0 || len(list) > lease.MaxItems {
 		return nil, refuse(lease.Invalid, "a checkout must request 1 to %d features", lease.MaxItems)
@@ -239,7 +257,14 @@ func (r *checkoutRequest) items() ([]client.Item, error) {
 		if it.Feature == "" || it.Count < 0 {
 			return nil, refuse(lease.Invalid, "each item needs a feature and a count of at least 1")
 		}
-		items = append(items, client.Item{Feature: it.Feature, Version: it.Version, Count: max(it.Count, 1)})
+		if a := it.Accept; len(a.Vendors) == 0 && !a.Bound && a.Variant == "" {
+			it.Accept = r.Accept
+		}
+		x, err := it.sdk()
+		if err != nil {
+			return nil, err
+		}
+		items = append(items, x)
 	}
 	return items, nil
 }

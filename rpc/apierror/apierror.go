@@ -42,6 +42,7 @@ type Form struct {
 // lease.Reason.FlexNetNumber.
 var Forms = map[lease.Reason]Form{
 	lease.NoSeats:           {409, codes.ResourceExhausted, "no seat is free"},
+	lease.NotGenuine:        {403, codes.PermissionDenied, "no license of this feature has an accepted signature and binding"},
 	lease.NoFeature:         {404, codes.NotFound, "no license includes this feature"},
 	lease.BadVersion:        {409, codes.FailedPrecondition, "no license covers this version"},
 	lease.LicenseExpired:    {403, codes.PermissionDenied, "the license has expired"},

@@ -62,7 +62,7 @@ func (l *Lease) Borrow(ctx context.Context, term time.Duration, folder string) (
 		return s.borrowLonger(ctx, h, term)
 	}
 	cfg := BorrowConfig{For: term, Folder: folder, Principal: s.cfg.Principal, InstanceID: s.cfg.InstanceID,
-		Item: Item{Feature: l.h.feature, Version: l.h.version, Count: l.h.count},
+		Item: Item{Feature: l.h.feature, Version: l.h.version, Count: l.h.count, Accept: l.h.accept},
 		Held: &HeldSession{ID: s.id.String(), Secret: s.secret, Incarnation: s.incarnation}}
 	s.mu.Unlock()
 	ref := l.Ref()
@@ -137,7 +137,7 @@ func (c *Client) Borrow(ctx context.Context, cfg BorrowConfig) (*BorrowedSeat, e
 func (cfg *BorrowConfig) recordRequest(ctx context.Context, c *Client) (*BorrowedSeat, error) {
 	p := cfg.Principal
 	want := asked{Feature: cfg.Item.Feature, Version: cfg.Item.Version, Count: cfg.Item.Count, Term: cfg.For, Instance: cfg.InstanceID,
-		Holder: offline.Holder{User: p.User, Host: p.Host}, Tenant: c.cfg.Tenant, Display: p.Display, VendorDefined: p.VendorDefined, Project: p.Project}
+		Holder: offline.Holder{User: p.User, Host: p.Host}, Tenant: c.cfg.Tenant, Display: p.Display, VendorDefined: p.VendorDefined, Project: p.Project, Accept: cfg.Item.Accept}
 	open, err := UnansweredBorrows(cfg.Folder)
 	if err != nil {
 		return nil, err
@@ -231,7 +231,7 @@ func (c *Client) sendBorrow(ctx context.Context, s *BorrowedSeat) (denied bool, 
 	r, err := c.Borrowing().Borrow(ctx, &pb.BorrowRequest{
 		Feature: q.Feature, Version: q.Version, Count: int32(min(q.Count, math.MaxInt32)), TermMs: millisOf(q.Term),
 		User: q.Holder.User, Host: q.Holder.Host, Display: q.Display, VendorDefined: q.VendorDefined, Project: q.Project, InstanceId: q.Instance,
-		SessionId: saved.SessionID, SessionSecret: saved.Secret, Seq: seq, Incarnation: saved.Incarnation, Tenant: q.Tenant, Prove: true,
+		SessionId: saved.SessionID, SessionSecret: saved.Secret, Seq: seq, Incarnation: saved.Incarnation, Tenant: q.Tenant, Prove: true, Accept: c.wireAccept(q.Accept),
 	})
 	if err != nil {
 		if reason := ReasonOf(err); !resolvesDoubt(reason) || reason == UnknownOutcome || reason == Closed {
@@ -240,7 +240,7 @@ func (c *Client) sendBorrow(ctx context.Context, s *BorrowedSeat) (denied bool, 
 		_ = s.forget()
 		return true, err
 	}
-	if err := c.verifyBorrowResponse(challenge, r, Item{Feature: q.Feature, Version: q.Version, Count: q.Count}); err != nil {
+	if err := c.verifyBorrowResponse(challenge, r, Item{Feature: q.Feature, Version: q.Version, Count: q.Count, Accept: q.Accept}); err != nil {
 		if _, e := c.Borrowing().ReturnBorrow(ctx, &pb.ReturnBorrowRequest{Token: r.GetToken()}); e != nil {
 			return false, err // keep the request as unanswered, so that the seat can be returned later
 		}

@@ -91,6 +91,7 @@ type asked struct {
 	Display       string `json:"display,omitempty"`
 	VendorDefined string `json:"vendor_defined,omitempty"`
 	Project       string `json:"project,omitempty"`
+	Accept        Accept `json:"accept,omitzero"`
 }
 
 // BorrowedSeat is a seat that can be used offline until its borrow period expires. It is safe for concurrent
@@ -219,8 +220,10 @@ func (s *BorrowedSeat) Valid() bool {
 }
 
 // Covers reports whether the borrowed seat satisfies a checkout item. The borrow token must have the same feature, the
-// same or a later version, and at least as many seats as the item.
-func (s *BorrowedSeat) Covers(it Item) bool { return covers(s.claims(), it) }
+// same or a later version, and at least as many seats as the item. The item must also accept its vendor and variant.
+func (s *BorrowedSeat) Covers(it Item) bool {
+	return covers(s.claims(), it) && s.Licence().acceptedBy(it)
+}
 
 func covers(c offline.Claims, it Item) bool {
 	return c.Feature == it.Feature && lease.CompareVersions(c.Version, it.Version) >= 0 && c.Count >= max(1, it.Count)

@@ -28,6 +28,7 @@ func (s *Session) checkout(ctx context.Context, wait time.Duration, partial bool
 	if len(items) == 0 || len(items) > lease.MaxItems {
 		return nil, nil, &Error{Reason: lease.Invalid, Message: "a checkout must request 1 to 64 features", Final: true}
 	}
+	items = s.withVariant(items)
 	if s.cfg.BorrowFolder == "" || !s.cfg.BookingOptional {
 		return s.fromCluster(ctx, wait, partial, items)
 	}
@@ -109,6 +110,10 @@ func (s *Session) fromBorrowed(ctx context.Context, it Item) (*Lease, error) {
 		if err := seat.verifyAndUse(s.holder(), it.Count); err != nil {
 			return err
 		}
+		if !seat.Licence().acceptedBy(it) { // now according to the signed license
+			seat.Release()
+			return fs.ErrNotExist
+		}
 		return s.c.checkIfDue(ctx, seat)
 	})
 	if errors.Is(err, fs.ErrNotExist) {
@@ -123,7 +128,7 @@ func (s *Session) fromBorrowed(ctx context.Context, it Item) (*Lease, error) {
 		return nil, seat.Close()
 	}
 	keeping, stop := context.WithCancel(s.ctx)
-	h := &leaseRecord{ref: seat.ref(), feature: it.Feature, version: seat.Version(), asked: it.Version, count: max(1, it.Count),
+	h := &leaseRecord{ref: seat.ref(), feature: it.Feature, version: seat.Version(), asked: it.Version, accept: it.Accept, count: max(1, it.Count),
 		licence: seat.Licence(), published: Active, lost: make(chan struct{}), claims: 1, borrowed: seat, stopKeeping: stop}
 	s.borrowed = append(s.borrowed, h)
 	go s.keepBorrowed(keeping, h)
@@ -136,13 +141,13 @@ func (s *Session) heldAlready(it Item) (l *Lease, held bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, h := range s.borrowed {
-		if h.borrowed.Valid() && h.feature == it.Feature && h.count == max(1, it.Count) && lease.CompareVersions(h.version, it.Version) >= 0 {
+		if h.borrowed.Valid() && h.feature == it.Feature && h.count == max(1, it.Count) && lease.CompareVersions(h.version, it.Version) >= 0 && h.licence.acceptedBy(it) {
 			h.claims++
 			return &Lease{s: s, h: h, claimed: true}, true
 		}
 	}
 	for _, h := range s.held {
-		held = held || h.feature == it.Feature && h.state(s.c.now()) != Lost
+		held = held || h.feature == it.Feature && h.licence.acceptedBy(it) && h.state(s.c.now()) != Lost
 	}
 	return nil, held
 }

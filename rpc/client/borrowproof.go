@@ -84,9 +84,12 @@ type borrowResponse interface {
 	GetProof() *pb.Proof
 }
 
-// verifyBorrowResponse checks that a newly received borrow token is genuine and matches the requested item. It does
-// nothing unless Config.VendorKeys is set.
+// verifyBorrowResponse checks that a newly received borrow token is genuine and matches the requested item. Without
+// Config.VendorKeys, it compares only the vendor and the variant.
 func (c *Client) verifyBorrowResponse(challenge proofcheck.Challenge, r borrowResponse, want Item) error {
+	if err := checkAccepted([]Item{want}, r.GetLease()); err != nil {
+		return proofError(err)
+	}
 	if c.examiner == nil {
 		return nil
 	}

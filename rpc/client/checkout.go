@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"time"
@@ -260,7 +261,7 @@ func (s *Session) request(n numbering, w *pendingCheckout, left time.Duration) *
 		left = min(left+QueueMargin, lease.MaxWait)
 	}
 	p := s.cfg.Principal
-	return &pb.CheckoutRequest{Items: wireItems(w.items), User: p.User, Host: p.Host, Display: p.Display,
+	return &pb.CheckoutRequest{Items: s.c.wireItems(w.items), User: p.User, Host: p.Host, Display: p.Display,
 		VendorDefined: p.VendorDefined, Project: p.Project, InstanceId: s.cfg.InstanceID, Tenant: s.c.cfg.Tenant,
 		SessionId: n.id, SessionSecret: n.secret, Incarnation: n.incarnation, Seq: n.seq,
 		QueueMs: uint32(left.Milliseconds()), Booking: w.booking, Partial: w.partial}
@@ -293,6 +294,7 @@ func (s *Session) checkoutOnce(ctx context.Context, left time.Duration, w *pendi
 		if ev = s.c.examine(challenge, resp.Proof); ev.statement != nil {
 			ev.seats, ev.err = s.c.examiner.Granted(ev.statement, n.id, w.items, resp.Leases)
 		}
+		ev.err = cmp.Or(checkAccepted(w.items, resp.Leases...), ev.err)
 	}
 	s.mu.Lock()
 	if err = s.exit(n, a, err); err != nil {
@@ -339,8 +341,8 @@ func (s *Session) grant(sent Instant, items []Item, resp *pb.CheckoutResponse, e
 		}
 		h.confirm(sent, l)
 		for _, it := range items {
-			if it.Feature == h.feature && it.Version != "" {
-				h.asked = it.Version
+			if it.Feature == h.feature && h.licence.acceptedBy(it) {
+				h.asked, h.accept = cmp.Or(it.Version, h.asked), it.Accept
 			}
 		}
 		h.claims++

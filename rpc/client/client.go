@@ -3,7 +3,6 @@ package client
 import (
 	"context"
 	"errors"
-	"math"
 	"math/rand/v2"
 	"sync"
 	"sync/atomic"
@@ -33,6 +32,7 @@ type Client struct {
 	batcher *batcher
 	// examiner verifies proofs. It is nil unless Config.VendorKeys is set.
 	examiner *proofcheck.Examiner
+	accept   Accept
 
 	// established is true once the client has received a response or has made an urgent request. From then on, the
 	// client asks servers to handle its TLS handshakes before those of programs that are just starting.
@@ -69,6 +69,7 @@ func New(cfg Config) (*Client, error) {
 	}
 	c := &Client{cfg: cfg, now: cfg.Clock, jitter: cfg.Jitter, links: newLinks(creds, cfg.Dialer()),
 		established: established, membersNext: map[string]Instant{}, sessions: map[*Session]bool{}}
+	c.accept = cfg.accept()
 	if c.examiner, err = cfg.examiner(); err != nil {
 		return nil, badConfig(err)
 	}
@@ -147,7 +148,7 @@ func (c *Client) Tenant() string { return c.cfg.Tenant }
 // Preview reports whether the given user would be granted the items, and if not, why. Preview takes no seats.
 func (c *Client) Preview(ctx context.Context, p lease.Principal, items ...Item) (*pb.PreviewResponse, error) {
 	p = fillPrincipal(p)
-	return c.Seats().Preview(ctx, &pb.PreviewRequest{Items: wireItems(items), User: p.User, Host: p.Host,
+	return c.Seats().Preview(ctx, &pb.PreviewRequest{Items: c.wireItems(items), User: p.User, Host: p.Host,
 		Display: p.Display, VendorDefined: p.VendorDefined, Project: p.Project, Tenant: c.cfg.Tenant})
 }
 
@@ -160,14 +161,4 @@ func (c *Client) Verify(ctx context.Context, ref lease.Ref) (*pb.VerifyResponse,
 // view without consulting the leader.
 func (c *Client) Status(ctx context.Context, stale bool) (*pb.StatusResponse, error) {
 	return c.Cluster().Status(ctx, &pb.StatusRequest{Tenant: c.cfg.Tenant, Stale: stale})
-}
-
-func wireItems(items []Item) []*pb.Item {
-	wire := make([]*pb.Item, len(items))
-	for i, it := range items {
-		// Clamp the count, so that a value outside the int32 range cannot wrap around to a valid one.
-		count := int32(min(max(it.Count, -1), math.MaxInt32))
-		wire[i] = &pb.Item{Feature: it.Feature, Version: it.Version, Count: count}
-	}
-	return wire
 }

@@ -42,7 +42,7 @@ func isSeatMethod(method string) bool {
 
 // tryElsewhereReasons lists the denial reasons that make the client try another cluster. The most informative reason
 // comes first.
-var tryElsewhereReasons = []lease.Reason{lease.BookingUnknown, lease.LicenseExpired, lease.NotStarted, lease.BadVersion, lease.Forbidden,
+var tryElsewhereReasons = []lease.Reason{lease.BookingUnknown, lease.LicenseExpired, lease.NotStarted, lease.BadVersion, NotGenuine, lease.Forbidden,
 	lease.NoFeature, lease.SessionUnknown, Unauthenticated}
 
 // passOver reports whether a call should give up on the cluster that just responded and try the other clusters.

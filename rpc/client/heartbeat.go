@@ -343,7 +343,7 @@ func (s *Session) setHeartbeat(info *pb.Session, leases []*pb.Lease, sent Instan
 	if s.c.cfg.CheckInterval > 0 {
 		every = min(every, s.c.cfg.CheckInterval)
 	}
-	s.heartbeat = max(every, minHeartbeat)
+	s.heartbeat, s.listed = max(every, minHeartbeat), sent
 	early := time.Duration(s.c.jitter() * jitterShare * float64(s.heartbeat))
 	if next := sent.Add(s.heartbeat - early); renewed || s.nextBeat == 0 || next < s.nextBeat {
 		s.nextBeat = next

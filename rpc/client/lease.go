@@ -20,6 +20,7 @@ type leaseRecord struct {
 	belief           Belief
 	// asked is the minimum version that the checkout requested.
 	asked      string
+	accept     Accept
 	licence    Licence
 	licenceEnd string // unparsed, because few programs read it
 	// proven holds the result of verifying the lease's signed proof, and is nil unless Config.VendorKeys is set. For a
@@ -66,6 +67,8 @@ func (h *leaseRecord) confirm(sent Instant, l *pb.Lease) {
 		for _, n := range l.Seats {
 			h.seats = append(h.seats, int(n))
 		}
+	} else {
+		h.proven.noteLicence(sent, l)
 	}
 	if l.State == lease.Active.String() || l.State == lease.Borrowed.String() || l.State == "" {
 		h.extend(sent, time.Duration(l.RemainingMs)*time.Millisecond, time.Duration(l.GraceMs)*time.Millisecond)
@@ -347,7 +350,7 @@ func (l *Lease) Retake(ctx context.Context) error {
 	s := l.s
 	s.mu.Lock()
 	old, state, closed := l.h, l.state(s.c.now()), l.closed
-	item, reason := Item{Feature: old.feature, Version: old.asked, Count: old.count}, old.reason
+	item, reason := Item{Feature: old.feature, Version: old.asked, Count: old.count, Accept: old.accept}, old.reason
 	s.mu.Unlock()
 	switch {
 	case closed:

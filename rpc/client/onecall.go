@@ -32,6 +32,10 @@ func WithVendorKeys(key string, more ...string) Option {
 	return WithConfig(Config{VendorKeys: append([]string{key}, more...)})
 }
 
+// WithVariant accepts only a seat from a license entry with this variant, such as an edition. It sets
+// SessionConfig.Variant.
+func WithVariant(variant string) Option { return WithSession(SessionConfig{Variant: variant}) }
+
 // WithWait makes the checkout wait in the queue for up to d if no seat is free.
 func WithWait(d time.Duration) Option { return func(o *checkoutOptions) { o.wait = d } }
 

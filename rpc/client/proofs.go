@@ -67,11 +67,44 @@ type proven struct {
 	due, until Instant
 	// missing is true if a proof was requested but the response had none.
 	missing bool
+	// reported is the license that the cluster named in the response with the proof, or nil until that response is applied.
+	reported *reportedLicence
+	changed  bool
+}
+
+type reportedLicence struct {
+	Licence
+	end string
+}
+
+// noteLicence requests a new proof if the cluster names another license than it did with the last one. The details that a
+// verified lease shows are only ever taken from a proof.
+func (p *proven) noteLicence(sent Instant, l *pb.Lease) {
+	if now := (reportedLicence{licenceOfLease(l), l.LicenseEnd}); p.reported == nil {
+		p.reported = new(now)
+	} else if *p.reported != now {
+		p.due, p.changed = min(p.due, sent), true
+	}
+}
+
+// licenceChanged reports whether the last response named a license that has not been verified yet.
+func (s *Session) licenceChanged() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, h := range s.held {
+		if h.proven != nil && h.proven.changed {
+			return true
+		}
+	}
+	return false
 }
 
 // prove records that a signed statement has confirmed the lease's seat. sent is when its request was sent.
 func (h *leaseRecord) prove(sent Instant, st *proof.Statement, seat proof.Seat) {
 	due := sent.Add(proveEvery)
+	if end := seat.EndsAt(); end != 0 {
+		due = sent.Add(min(proveEvery, max(end.Time().Sub(st.Date.Time()), time.Second)))
+	}
 	h.proven = &proven{seat: seat, due: due, until: due.Add(proveSlack + proofcheck.Life(st, seat.ID))}
 	h.feature, h.version, h.licence = seat.Feature, seat.Version, licenceOfSeat(seat)
 	h.count, h.seats = len(seat.Seats), seat.Seats
@@ -144,7 +177,7 @@ func (s *Session) passesProof(h *leaseRecord, l *pb.Lease, sent Instant, ev evid
 	case !ev.asked:
 		err = ErrNotGenuine
 	case h.proven != nil:
-		seat, err = h.proven.seat, ev.statement.Holds(h.proven.seat)
+		seat, err = s.c.examiner.Recheck(ev.statement, h.proven.seat, time.Now())
 	default: // a lease taken over from the previous run
 		seat, err = s.c.examiner.Check(ev.statement, proof.Want{Ref: h.ref, Item: Item{Feature: l.Feature, Count: int(l.Count)}, Session: s.id.String()}, time.Now())
 	}

@@ -158,7 +158,9 @@ func TestASeatFromTheQueueIsProved(t *testing.T) {
 		}
 		c.Forge("cad", 1)
 		holdBriefly()
-		refused(t, client.ErrNotGenuine, c.Option(), wait)
+		r, relayed := startRelay(t, c)
+		r.request = func(req *pb.CheckoutRequest) { req.Items[0].Accept = nil } // otherwise the request would not be queued
+		refused(t, client.ErrNotGenuine, c.Option(), relayed, wait)
 		c.License("cad", 1)
 		holdBriefly()
 		granted(t, c.Option(), wait)

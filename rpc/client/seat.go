@@ -40,11 +40,13 @@ type Licence struct {
 	// Expires is when the feature's license expires, at the end of its last valid day. Expires is zero if the license
 	// never expires. During the license's grace days, Expires is in the past although the seat is still valid.
 	Expires time.Time
+	// Attributes holds the values that the vendor signed for the feature, such as a limit on cores.
+	Attributes lease.Attributes `json:",omitempty"`
 }
 
 // licenceOfLease returns the license details of a lease, without the expiry date. endingAt adds that date.
 func licenceOfLease(l *pb.Lease) Licence {
-	return Licence{ID: l.GetLicenseId(), Customer: l.GetCustomer(), Vendor: l.GetVendor(), Variant: l.GetVariant()}
+	return Licence{ID: l.GetLicenseId(), Customer: l.GetCustomer(), Vendor: l.GetVendor(), Variant: l.GetVariant(), Attributes: lease.AttributesOf(l.GetAttributes())}
 }
 
 func (l Licence) endingAt(date string) Licence {
@@ -55,7 +57,7 @@ func (l Licence) endingAt(date string) Licence {
 }
 
 func licenceOfSeat(s proof.Seat) Licence {
-	l := Licence{ID: s.Licence, Customer: s.Customer, Vendor: s.Vendor, Variant: s.Variant}
+	l := Licence{ID: s.Licence, Customer: s.Customer, Vendor: s.Vendor, Variant: s.Variant, Attributes: s.Attributes}
 	if s.End != 0 {
 		l.Expires = s.End.Time().UTC()
 	}

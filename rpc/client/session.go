@@ -25,6 +25,9 @@ type SessionConfig struct {
 	// InstanceID optionally identifies the workload, such as a pod or a virtual machine. The ID should stay the same
 	// across restarts.
 	InstanceID string
+	// Variant, if set, makes the session's checkouts use only license entries with this variant, such as an edition. An
+	// Item can name another variant in its Accept field.
+	Variant string
 
 	// StateFile is the file in which the session's credentials are saved, so that the next run can take over the leases
 	// after a crash. The restarted program must check out each of those leases again within the lease's TTL and grace
@@ -113,18 +116,20 @@ type Session struct {
 	fullBeat         bool    // the next heartbeat must not be batched (see needsFullBeat)
 	heartbeat        time.Duration
 	nextBeat         Instant
-	wakesAt          Instant // when the heartbeat goroutine's timer fires next
-	failures         int     // number of consecutive failed heartbeats
-	held             map[lease.ID]*leaseRecord
-	borrowed         []*leaseRecord         // leases for borrowed seats, which heartbeats omit
-	returning        map[lease.ID]lease.Ref // leases that the application no longer uses and that await check-in
-	needsCleanup     bool                   // returning was not empty after the last heartbeat
-	changes          []Change
-	delivering       bool
-	numbered         uint64 // incremented when a numbered request starts and when it finishes
-	waiting          int    // number of checkouts in progress
-	over             *Error // the error for all further calls, once the session is closed or fenced
-	fenced           bool   // the session was fenced before Close, so Close skips the cluster
+	// listed is when the last request was sent whose response listed leases.
+	listed       Instant
+	wakesAt      Instant // when the heartbeat goroutine's timer fires next
+	failures     int     // number of consecutive failed heartbeats
+	held         map[lease.ID]*leaseRecord
+	borrowed     []*leaseRecord         // leases for borrowed seats, which heartbeats omit
+	returning    map[lease.ID]lease.Ref // leases that the application no longer uses and that await check-in
+	needsCleanup bool                   // returning was not empty after the last heartbeat
+	changes      []Change
+	delivering   bool
+	numbered     uint64 // incremented when a numbered request starts and when it finishes
+	waiting      int    // number of checkouts in progress
+	over         *Error // the error for all further calls, once the session is closed or fenced
+	fenced       bool   // the session was fenced before Close, so Close skips the cluster
 }
 
 // OpenSession opens a session. A new session does not contact the cluster until its first checkout. If the
@@ -217,7 +222,10 @@ func (s *Session) Renew(ctx context.Context) error {
 	}
 	ctx, cancel := s.within(ctx, 0)
 	defer cancel()
-	return s.beat(ctx)
+	if err := s.beat(ctx); err != nil || !s.licenceChanged() {
+		return err
+	}
+	return s.beat(ctx) // this one fetches the proof of the new license
 }
 
 // Suspend stops the session without notifying the cluster, so that a later process can resume it from its saved state.

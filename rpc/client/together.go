@@ -20,6 +20,8 @@ const (
 	// unbatchedFor is how long the client sends heartbeats individually after a node has rejected a batch or sent an
 	// incomplete response.
 	unbatchedFor = 5 * time.Minute
+	// listEvery is the longest time between two individual heartbeats of a session. Only they show a renewed license.
+	listEvery = time.Hour
 )
 
 // batcher coordinates the batched heartbeats of a client's sessions.
@@ -133,7 +135,7 @@ func (c *Client) collectBatch(first *Session, cluster string) ([]member, *pb.Ren
 // needsFullBeat reports whether the session's next heartbeat must be sent individually. A batch cannot carry
 // lease lists, proofs or idle times. The caller must hold mu.
 func (s *Session) needsFullBeat() bool {
-	return s.fullBeat || s.resuming || s.proofDue() || s.cfg.Idle != nil || s.heartbeat == 0 || len(s.returning) > 0 || len(s.secret) != hex.EncodedLen(statefile.SecretLen)
+	return s.fullBeat || s.c.now().Sub(s.listed) >= listEvery || s.resuming || s.proofDue() || s.cfg.Idle != nil || s.heartbeat == 0 || len(s.returning) > 0 || len(s.secret) != hex.EncodedLen(statefile.SecretLen)
 }
 
 // applyBatchResult applies the session's entry in the response to a heartbeat batch. The entry has a checksum of the

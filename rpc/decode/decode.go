@@ -4,6 +4,7 @@
 package decode
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"fmt"
 	"strings"
@@ -11,6 +12,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/seatkeeper/seatkeeper/lease"
+	"github.com/seatkeeper/seatkeeper/lease/license"
 	"github.com/seatkeeper/seatkeeper/rpc/apierror"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 	"github.com/seatkeeper/seatkeeper/rpc/proto/wire"
@@ -62,6 +64,7 @@ type seatRequest interface {
 	GetVersion() string
 	GetCount() int32
 	GetItems() []*pb.Item
+	GetAccept() *pb.Accept
 	GetUser() string
 	GetHost() string
 	GetDisplay() string
@@ -85,7 +88,7 @@ func Items(r seatRequest, counted bool) ([]lease.Item, error) {
 		if r.GetFeature() == "" {
 			return nil, apierror.Invalid("feature is missing")
 		}
-		item, err := ItemOf(r.GetFeature(), r.GetVersion(), count)
+		item, err := ItemOf(r.GetFeature(), r.GetVersion(), count, r.GetAccept())
 		return []lease.Item{item}, err
 	}
 	items := make([]lease.Item, 0, len(r.GetItems()))
@@ -97,7 +100,7 @@ func Items(r seatRequest, counted bool) ([]lease.Item, error) {
 		if it.GetFeature() == "" {
 			return nil, apierror.Invalid(fmt.Sprintf("items[%d]: feature is missing", i))
 		}
-		item, err := ItemOf(it.GetFeature(), it.GetVersion(), count)
+		item, err := ItemOf(it.GetFeature(), it.GetVersion(), count, cmp.Or(it.GetAccept(), r.GetAccept()))
 		if err != nil {
 			return nil, err
 		}
@@ -107,14 +110,34 @@ func Items(r seatRequest, counted bool) ([]lease.Item, error) {
 }
 
 // ItemOf validates one requested feature, version and seat count.
-func ItemOf(feature, version string, count int32) (lease.Item, error) {
+func ItemOf(feature, version string, count int32, accept *pb.Accept) (lease.Item, error) {
 	if err := CheckNames("feature", feature, "version", version); err != nil {
 		return lease.Item{}, err
 	}
 	if count < 1 {
 		return lease.Item{}, apierror.Invalid(fmt.Sprintf("count is %d; it must be 1 or more", count))
 	}
-	return lease.Item{Feature: feature, Version: version, Count: int(count)}, nil
+	a, err := Accept(accept)
+	return lease.Item{Feature: feature, Version: version, Count: int(count), Accept: a}, err
+}
+
+// Accept validates the restriction of a request.
+func Accept(x *pb.Accept) (a lease.Accept, err error) {
+	if x == nil {
+		return a, nil
+	}
+	if a, err = license.ParseAccept(x.Vendors, x.Bound, x.Variant); err != nil {
+		return a, apierror.Invalid("accept: " + err.Error())
+	}
+	return a, nil
+}
+
+// FormatAccept is the inverse of Accept.
+func FormatAccept(a lease.Accept) *pb.Accept {
+	if a == (lease.Accept{}) {
+		return nil
+	}
+	return &pb.Accept{Vendors: strings.Fields(a.Keys), Bound: a.Bound, Variant: a.Variant}
 }
 
 // Principal decodes the user, the host and the other fields that say who a request is for.

@@ -42,19 +42,12 @@ func wantWords(t *testing.T, what, text string, words ...string) {
 	}
 }
 
-const newTerms = "borrow: 24h\nmax-lease-time: 10m\nborrow-reclaim: off"
+const newTerms = "borrow: 24h\nmax-lease-time: 10m\nborrow-reclaim: off\nend-at-expiry: yes"
 
 func TestAReleasedProgramAcceptsTheNewVendorTerms(t *testing.T) {
 	inFull(t)
 	t.Parallel()
-	source := releasedSource(t, latestRelease)
-	if err := os.CopyFS(filepath.Join(source, "vendorprogram"), os.DirFS("testdata/vendorprogram")); err != nil {
-		t.Fatal(err)
-	}
-	program := filepath.Join(t.TempDir(), "program")
-	if out, err := exec.CommandContext(t.Context(), "go", "build", "-C", source, "-o", program, "./vendorprogram").CombinedOutput(); err != nil {
-		t.Fatalf("go build: %v\n%s", err, out)
-	}
+	program := buildAgainstRelease(t, "vendorprogram")
 	s := startSite(t, t.TempDir(), "other")
 	s.applyLicence(t, "terms", block("cad", 1, newTerms))
 	s.expect(t, 0, "license list", "maximum lease time 10m", "no reclaim of borrowed seats")

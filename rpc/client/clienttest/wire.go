@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"encoding/json"
 	"math"
+	"strings"
 	"time"
 
 	"google.golang.org/grpc/codes"
@@ -40,8 +41,11 @@ func itemOf(r interface {
 	GetFeature() string
 	GetVersion() string
 	GetCount() int32
+	GetAccept() *pb.Accept
 }) lease.Item {
-	return lease.Item{Feature: r.GetFeature(), Version: r.GetVersion(), Count: int(cmp.Or(r.GetCount(), 1))}
+	a := r.GetAccept()
+	return lease.Item{Feature: r.GetFeature(), Version: r.GetVersion(), Count: int(cmp.Or(r.GetCount(), 1)),
+		Accept: lease.Accept{Keys: strings.Join(a.GetVendors(), " "), Bound: a.GetBound(), Variant: a.GetVariant()}}
 }
 
 func refsOf(list []*pb.LeaseRef) (refs []lease.Ref) {
@@ -59,7 +63,7 @@ func leasesPB(leases []lease.Lease) (list []*pb.Lease) {
 	for _, l := range leases {
 		x := &pb.Lease{Id: uint64(l.ID), FencingToken: uint64(l.Token), Handle: uint32(l.Handle), Feature: l.Feature, Version: l.Version,
 			Count: int32(l.Count), State: l.State.String(), RemainingMs: millis(l.Remaining), GraceMs: millis(l.Grace),
-			LicenseId: l.Origin.Licence, Customer: l.Origin.Customer, Vendor: l.Vendor, Variant: l.Origin.Variant}
+			LicenseId: l.Origin.Licence, Customer: l.Origin.Customer, Vendor: l.Vendor, Variant: l.Origin.Variant, Attributes: l.Origin.Attributes.List()}
 		if l.Origin.End != 0 {
 			x.LicenseEnd = l.Origin.End.Time().Format(time.RFC3339)
 		}

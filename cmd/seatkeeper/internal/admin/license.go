@@ -75,21 +75,29 @@ func licenseKeygenCommand(a *cli.App) *cobra.Command {
 const MaxLicenceInput = 64 * license.MaxFileBytes
 
 func licenseSignCommand(a *cli.App) *cobra.Command {
-	var keyFile, requestFile, out string
+	var keyFiles []string
+	var requestFile, out string
 	cmd := &cobra.Command{
 		Use:   "sign DOCUMENT --key FILE",
 		Short: "Sign a license document (- for stdin)",
+		Long: `Validates a license document and signs it. While you rotate your key, repeat
+--key to sign with both the old and the new one. Programs then accept the
+license whichever of the keys they have.`,
 		Example: `  seatkeeper license sign acme.txt --key acme.signer.key --out acme.lic
   seatkeeper license sign acme.txt --key acme.signer.key --for request.txt --out acme.lic`,
 		Annotations: cli.Traits(cli.Offline),
 		Args:        cobra.ExactArgs(1),
 		RunE: func(_ *cobra.Command, args []string) error {
-			if keyFile == "" {
+			if len(keyFiles) == 0 {
 				return cli.Usagef("no signing key: add --key FILE with the private signing key from `seatkeeper license keygen`")
 			}
-			key, err := readSignerKey(a, keyFile)
-			if err != nil {
-				return err
+			var keys []string
+			for _, name := range keyFiles {
+				key, err := readSignerKey(a, name)
+				if err != nil {
+					return err
+				}
+				keys = append(keys, key)
 			}
 			document, err := a.ReadFile(args[0], MaxLicenceInput)
 			if err != nil {
@@ -103,12 +111,16 @@ func licenseSignCommand(a *cli.App) *cobra.Command {
 				}
 				sign = func(document []byte, key string) ([]byte, error) { return license.SignFor(document, request, key) }
 			}
-			signed, err := sign(document, key)
-			if license.CodeOf(err) == license.WrongVendor {
-				return cli.Exitf(cli.ExitError1, "%s and --key %s: %w", args[0], keyFile, err)
-			}
-			if err != nil {
-				return cli.Exitf(cli.ExitError1, "%s: %w", args[0], err)
+			signed := document
+			for i, key := range keys {
+				signed, err = sign(signed, key)
+				if license.CodeOf(err) == license.WrongVendor || err != nil && i > 0 {
+					return cli.Exitf(cli.ExitError1, "%s and --key %s: %w", args[0], keyFiles[i], err)
+				}
+				if err != nil {
+					return cli.Exitf(cli.ExitError1, "%s: %w", args[0], err)
+				}
+				sign = license.AddSignature
 			}
 			for _, warning := range license.Warnings(document) {
 				fmt.Fprintf(a.Stderr, "seatkeeper: warning: %s: %s\n", args[0], warning)
@@ -122,7 +134,7 @@ func licenseSignCommand(a *cli.App) *cobra.Command {
 			return a.PrintIfStructured(map[string]string{"file": out})
 		},
 	}
-	cmd.Flags().StringVar(&keyFile, "key", "", "file with the vendor's private signing key")
+	cmd.Flags().StringArrayVar(&keyFiles, "key", nil, "file with the vendor's private signing key (repeatable)")
 	cmd.Flags().StringVar(&requestFile, "for", "", "bind the license to one cluster, using this file with the output of \"seatkeeper license request\"")
 	cmd.Flags().StringVar(&out, "out", "", "write the signed file here (default stdout)")
 	cli.Stdio.Mark(cmd, "key", "for", "out")
@@ -160,7 +172,11 @@ license dates against this host's clock.`,
 				return cli.Exitf(cli.ExitError1, "%s: %w", args[0], err)
 			}
 			return a.Print(rpc.LicenseMessage(l, nil, now), func(t *cli.Table) {
-				t.Text("%s is valid: license %s from vendor %s for tenant %s, %s", args[0], l.ID, l.Vendor, l.Tenant, cli.Plural(len(l.Entitlements), "feature"))
+				contents := cli.Plural(len(l.Entitlements), "feature")
+				if l.Revoked {
+					contents = "a revocation"
+				}
+				t.Text("%s is valid: license %s from vendor %s for tenant %s, %s", args[0], l.ID, l.Vendor, l.Tenant, contents)
 			})
 		},
 	}
@@ -240,6 +256,9 @@ func licenseListCommand(a *cli.App) *cobra.Command {
 			if err != nil {
 				return cli.APIError(err)
 			}
+			if req.Id != "" && len(answer.Licenses) == 0 && len(answer.Revocations) > 0 {
+				return cli.Exitf(cli.ExitError1, "%s", revocationText(answer.Revocations[0]))
+			}
 			if req.Id != "" && len(answer.Licenses) == 0 {
 				return cli.Exitf(cli.ExitError1, "no license %q in tenant %s: run `seatkeeper license list` to see the installed licenses", req.Id, req.Tenant)
 			}
@@ -251,6 +270,9 @@ func licenseListCommand(a *cli.App) *cobra.Command {
 			}
 			if len(answer.Licenses) == 0 {
 				a.WarnOfUnknownName(cmd.Context(), c, "")
+			}
+			for _, l := range answer.Revocations { // on standard error, so that the table keeps its form
+				fmt.Fprintln(a.Stderr, revocationText(l))
 			}
 			return a.Print(answer, func(t *cli.Table) { drawFeatures(t, answer.Licenses) })
 		},

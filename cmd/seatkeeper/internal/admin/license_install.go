@@ -1,10 +1,10 @@
 package admin
 
 import (
-	"bytes"
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -22,7 +22,10 @@ func licenseApplyCommand(a *cli.App) *cobra.Command {
 		Short: "Install a signed license file on the cluster (- for stdin)",
 		Long: `Installs a signed license file for the tenant that it names. Applying a file that
 is already installed changes nothing and succeeds. To install a changed license
-with the same ID, add --replace.`,
+with the same ID, or to apply a revocation, add --replace.
+
+If the file is an installed license with a signature by another key, the cluster
+keeps both signatures.`,
 		Example: `  seatkeeper license apply acme.lic
   seatkeeper license apply renewed.lic --replace --dry-run`,
 		Aliases:     []string{"install", "add"},
@@ -67,22 +70,48 @@ func applyLicence(ctx context.Context, a *cli.App, name string, file []byte, rep
 	if err != nil {
 		return cli.APIError(err)
 	}
+	warnAll(a, answer.Warnings)
 	return a.Print(answer, func(t *cli.Table) { drawFeatures(t, []*pb.License{answer.License}) })
 }
 
-// installedCopy returns the installed license that has the same text as l, or nil if there is none.
+func warnAll(a *cli.App, warnings []string) {
+	for _, text := range warnings {
+		a.Warnf("%s", text)
+	}
+}
+
+// addsSignature reports whether a file only adds a signature to the installed license.
+func addsSignature(ctx context.Context, c *cli.Conn, l lease.Licence) bool {
+	installed, other := installedDocument(ctx, c, l)
+	return installed != nil && !hasSignaturesOf(other, l)
+}
+
+func hasSignaturesOf(installed, l lease.Licence) bool {
+	keys := strings.Fields(installed.Provenance().Keys)
+	return !slices.ContainsFunc(strings.Fields(l.Provenance().Keys), func(key string) bool { return !slices.Contains(keys, key) })
+}
+
+// installedCopy returns the installed license that has the text and the signatures of l, or nil if there is none.
 func installedCopy(ctx context.Context, c *cli.Conn, l lease.Licence) *pb.License {
+	if installed, other := installedDocument(ctx, c, l); hasSignaturesOf(other, l) {
+		return installed
+	}
+	return nil
+}
+
+// installedDocument is like installedCopy, but ignores the signatures. It also returns the parsed file.
+func installedDocument(ctx context.Context, c *cli.Conn, l lease.Licence) (*pb.License, lease.Licence) {
 	if l.ID == "" {
-		return nil
+		return nil, lease.Licence{}
 	}
 	list, _ := c.Cluster.LicenseList(ctx, &pb.LicenseListRequest{Tenant: l.Tenant, Vendor: l.Vendor, Id: l.ID})
 	for _, installed := range list.GetLicenses() {
-		if other, _, err := license.Inspect(installed.File); err == nil && bytes.Equal(other.Text, l.Text) {
+		if other, _, err := license.Inspect(installed.File); err == nil && other.SameDocument(&l) {
 			installed.File = nil
-			return installed
+			return installed, other
 		}
 	}
-	return nil
+	return nil, lease.Licence{}
 }
 
 // previewLicence shows the tenant's pools with and without a license. It fails if installing the license would fail.
@@ -94,11 +123,16 @@ func previewLicence(ctx context.Context, a *cli.App, c *cli.Conn, l lease.Licenc
 	if err := a.Print(answer, func(t *cli.Table) { drawPoolChanges(t, answer.Before, answer.After) }); err != nil {
 		return err
 	}
+	warnAll(a, answer.Warnings)
 	outcome := "would be installed"
 	switch {
+	case l.Revoked && (replace || answer.Replaces == nil):
+		outcome = "would be revoked"
 	case answer.Replaces == nil:
 	case installedCopy(ctx, c, l) != nil:
 		outcome = "is already installed"
+	case addsSignature(ctx, c, l):
+		outcome = "would get another signature"
 	case replace:
 		outcome = "would replace the installed one"
 	default:
@@ -163,6 +197,7 @@ func licenseRemoveCommand(a *cli.App) *cobra.Command {
 			if err != nil {
 				return cli.APIError(err)
 			}
+			warnAll(a, answer.Warnings)
 			return a.Print(answer, func(t *cli.Table) { t.Text("license %s removed", args[0]) })
 		},
 	}

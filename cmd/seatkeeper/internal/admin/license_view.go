@@ -12,14 +12,26 @@ import (
 )
 
 func drawFeatures(t *cli.Table, licences []*pb.License) {
+	if len(licences) == 1 && licences[0].Revoked {
+		t.Text("%s", revocationText(licences[0]))
+		return
+	}
 	t.Secondary("SERIAL", "SHARE", "GRACE", "LIFESPAN", "START", "VENDOR")
 	t.Row("LICENCE", "VENDOR", "FEATURE", "VERSION", "COUNT", "START", "EXPIRY", "STATE", "SERIAL", "LIFESPAN", "GRACE", "SHARE", "TERMS")
 	for _, l := range licences {
 		for _, f := range l.Features {
 			t.Row(l.Id, l.Vendor, f.Feature, f.Version, seatsOf(f.Uncounted, f.Count), DayIn(f.Start, f.Lineage.GetTz()), ExpiryOf(f.Expiry, f.Lineage.GetTz()), f.State, f.Serial,
-				cli.Millis(f.LifespanMs), cli.Millis(f.GraceMs), f.Share, featureTerms(f))
+				cli.Millis(f.LifespanMs), cli.Millis(f.GraceMs), f.Share, featureTerms(l, f))
 		}
 	}
+}
+
+func revocationText(l *pb.License) string {
+	text := fmt.Sprintf("license %s was revoked by %s on %s", l.Id, l.Vendor, day(l.Issued))
+	if l.Final {
+		text += " (final)"
+	}
+	return text
 }
 
 func seatsOf(uncounted bool, count int32) string {
@@ -30,7 +42,7 @@ func seatsOf(uncounted bool, count int32) string {
 }
 
 // featureTerms summarizes a feature's license terms other than its seat count and dates.
-func featureTerms(f *pb.LicenseFeature) string {
+func featureTerms(l *pb.License, f *pb.LicenseFeature) string {
 	var terms []string
 	addIf := func(is bool, format string, args ...any) {
 		if is {
@@ -67,6 +79,9 @@ func featureTerms(f *pb.LicenseFeature) string {
 	addIf(f.MinCheckoutMs > 0, "minimum checkout %s", cli.Millis(f.MinCheckoutMs))
 	addIf(f.MaxLeaseTimeMs > 0, "maximum lease time %s", cli.Millis(f.MaxLeaseTimeMs))
 	addIf(f.NoBorrowReclaim, "no reclaim of borrowed seats")
+	addIf(f.EndAtExpiry, "leases end at expiry")
+	addIf(l.Final, "final")
+	addIf(len(l.SignedBy) > 1, "signed by %s", strings.Join(l.SignedBy, " and "))
 	addIf(line.GetTz() != "", "days of UTC%s", line.GetTz())
 	addIf(line.GetIssued() != "", "issued %s", day(line.GetIssued()))
 	addIf(len(line.GetSupersedes()) > 0, "supersedes %s", strings.Join(line.GetSupersedes(), " "))
@@ -75,8 +90,9 @@ func featureTerms(f *pb.LicenseFeature) string {
 	return strings.Join(terms, ", ")
 }
 
-// poolNotes returns the text of a pool's NOTES column, which lists unusual properties such as an overdraft.
-func poolNotes(p *pb.PoolStatus) string {
+// poolNotes returns the text of a pool's NOTES column, which lists unusual properties such as an overdraft. The
+// second argument has all pools of the feature.
+func poolNotes(p *pb.PoolStatus, all []*pb.PoolStatus) string {
 	var notes []string
 	addIf := func(is bool, format string, args ...any) {
 		if is {
@@ -106,6 +122,14 @@ func poolNotes(p *pb.PoolStatus) string {
 	addIf(p.Drawn > 0, "%d pay for others", p.Drawn)
 	addIf(len(p.Packages) > 0 && p.Draw == nil, "from %s", strings.Join(p.Packages, " "))
 	addIf(p.GetTerms().GetVariant() != "", "variant %s", p.GetTerms().GetVariant())
+	// The binding and the keys are shown only if they are why a feature has several pools.
+	differs := func(by func(*pb.PoolTerms) bool) bool {
+		return len(p.GetTerms().GetSignedBy()) > 0 && slices.ContainsFunc(all, func(q *pb.PoolStatus) bool {
+			return q.Vendor == p.Vendor && q.Version == p.Version && len(q.GetTerms().GetSignedBy()) > 0 && by(q.Terms)
+		})
+	}
+	addIf(p.GetTerms().GetBound() && differs(func(t *pb.PoolTerms) bool { return !t.Bound }), "bound")
+	addIf(differs(func(t *pb.PoolTerms) bool { return !slices.Equal(t.SignedBy, p.Terms.SignedBy) }), "key %s", strings.Join(p.GetTerms().GetSignedBy(), " "))
 	return strings.Join(notes, ", ")
 }
 
@@ -163,7 +187,11 @@ func poolVersion(p *pb.PoolStatus) string {
 // DrawPools prints a table with one row per pool. DrawPools adds a NOTES column only if some pool has notes, and a
 // SERVER column only if some pool is mirrored.
 func DrawPools(t *cli.Table, pools []*pb.PoolStatus) {
-	noted := slices.ContainsFunc(pools, func(p *pb.PoolStatus) bool { return poolNotes(p) != "" })
+	byFeature := map[string][]*pb.PoolStatus{}
+	for _, p := range pools {
+		byFeature[p.Feature] = append(byFeature[p.Feature], p)
+	}
+	noted := slices.ContainsFunc(pools, func(p *pb.PoolStatus) bool { return poolNotes(p, byFeature[p.Feature]) != "" })
 	mirrored := slices.ContainsFunc(pools, func(p *pb.PoolStatus) bool { return p.External != nil })
 	row := func(notes, server string, cells ...any) {
 		if noted {
@@ -184,6 +212,6 @@ func DrawPools(t *cli.Table, pools []*pb.PoolStatus) {
 		if p.Uncounted {
 			total, free = "uncounted", ""
 		}
-		row(poolNotes(p), cli.PoolServer(p), p.Feature, poolVersion(p), p.Vendor, total, p.InUse, free, p.Expiring, poolExpiry(p))
+		row(poolNotes(p, byFeature[p.Feature]), cli.PoolServer(p), p.Feature, poolVersion(p), p.Vendor, total, p.InUse, free, p.Expiring, poolExpiry(p))
 	}
 }

@@ -38,6 +38,7 @@ func bookingCreateCommand(a *cli.App) *cobra.Command {
 	var count int
 	var span, wait time.Duration
 	var user, host, project string
+	var accept acceptFlags
 	cmd := &cobra.Command{
 		Use:   "create JOB FEATURE[:VERSION][=N]… --for 10m [--wait 2h]",
 		Short: "Book seats for a job, for all listed features or none",
@@ -59,7 +60,7 @@ succeeds, even if the booking already existed.`,
 			return nil
 		},
 		RunE: func(cmd *cobra.Command, args []string) error {
-			items, err := ParseItems(args[1:], count)
+			items, err := accept.items(args[1:], count)
 			if err != nil {
 				return err
 			}
@@ -92,6 +93,7 @@ succeeds, even if the booking already existed.`,
 	cmd.Flags().StringVar(&user, "user", "", "restrict the booking to this user")
 	cmd.Flags().StringVar(&host, "host", "", "restrict the booking to this host")
 	cmd.Flags().StringVar(&project, "project", "", "restrict the booking to this project")
+	accept.add(cmd)
 	return cmd
 }
 

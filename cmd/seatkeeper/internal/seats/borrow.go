@@ -23,6 +23,7 @@ import (
 
 // borrowFlags identify the holder of borrowed seats and the directory that stores their borrow tokens.
 type borrowFlags struct {
+	accept     acceptFlags
 	folder     string
 	user, host string
 	instanceID string
@@ -125,6 +126,7 @@ in between.`,
 		},
 	}
 	f.add(cmd)
+	f.accept.add(cmd)
 	id.add(cmd)
 	cmd.Flags().DurationVar(&term, "for", 0, "how long to borrow the seat; the license and the policy set the maximum")
 	cmd.Flags().IntVarP(&count, "count", "n", 1, "number of seats")
@@ -133,7 +135,7 @@ in between.`,
 }
 
 func borrow(ctx context.Context, a *cli.App, f borrowFlags, feature string, count int, term time.Duration, held *client.HeldSession) error {
-	items, err := runItems([]string{feature}, count)
+	items, err := f.accept.sdkItems([]string{feature}, count)
 	if err != nil {
 		return err
 	}
@@ -279,7 +281,7 @@ func borrowVerifyCommand(a *cli.App) *cobra.Command {
 // findBorrowed returns a valid seat of the feature that was borrowed on this machine. If a seat exists but is not
 // valid, the error has exit code 77.
 func findBorrowed(a *cli.App, f borrowFlags, feature string) (*client.BorrowedSeat, error) {
-	items, err := runItems([]string{feature}, 1)
+	items, err := acceptFlags{}.sdkItems([]string{feature}, 1)
 	if err != nil {
 		return nil, err
 	}

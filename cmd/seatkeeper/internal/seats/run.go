@@ -170,7 +170,7 @@ while CMD is running and the cluster is reachable.`,
 // spec validates the command line. It also looks up the command, so that no seat is checked out for a command that
 // cannot be run.
 func (o runOptions) spec(a *cli.App, features, command []string) (*runSpec, error) {
-	items, err := runItems(features, o.seats.count)
+	items, err := o.seats.accept.sdkItems(features, o.seats.count)
 	if err != nil {
 		return nil, err
 	}
@@ -215,17 +215,4 @@ func refuseOtherFile(state string) error {
 		return nil
 	}
 	return cli.Exitf(cli.ExitError1, notAStateFile, state)
-}
-
-// runItems is like ParseItems, but returns the SDK's item type.
-func runItems(features []string, count int) ([]client.Item, error) {
-	wire, err := ParseItems(features, count)
-	if err != nil {
-		return nil, err
-	}
-	items := make([]client.Item, len(wire))
-	for i, w := range wire {
-		items[i] = client.Item{Feature: w.Feature, Version: w.Version, Count: int(w.Count)}
-	}
-	return items, nil
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/lease/offline"
 	"github.com/seatkeeper/seatkeeper/rpc/client"
+	"github.com/seatkeeper/seatkeeper/rpc/decode"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
@@ -163,7 +164,7 @@ func (h *heldSeats) waitInsideBooking(ctx context.Context, refusal error) ([]*cl
 	req := &pb.PreviewRequest{User: who.User, Host: who.Host, Display: who.Display, VendorDefined: who.VendorDefined, Project: who.Project,
 		Booking: booking, Tenant: a.Cfg.Client.Tenant}
 	for _, it := range items {
-		req.Items = append(req.Items, &pb.Item{Feature: it.Feature, Version: it.Version, Count: int32(it.Count)})
+		req.Items = append(req.Items, &pb.Item{Feature: it.Feature, Version: it.Version, Count: int32(it.Count), Accept: decode.FormatAccept(it.Accept)})
 	}
 	preview, _ := h.client.Seats().Preview(ctx, req) // if this fails, the original denial is returned
 	switch {

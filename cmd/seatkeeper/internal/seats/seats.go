@@ -27,6 +27,7 @@ type seatFlags struct {
 	booking                                     string
 	bookingOptional                             bool // the booking ID came from the environment, so an unknown booking is ignored
 	partial                                     bool
+	accept                                      acceptFlags
 }
 
 const countHelp = "number of seats for each feature that has no =N suffix"
@@ -39,6 +40,7 @@ func (f *seatFlags) add(cmd *cobra.Command) {
 	cmd.Flags().StringVar(&f.vendorDefined, "vendor-defined", "", "application-defined key for sharing a seat between checkouts")
 	cmd.Flags().StringVar(&f.project, "project", "", "project to report with the checkout (default $LM_PROJECT)")
 	cmd.Flags().StringVar(&f.booking, "booking", "", "use the seats of this booking (default $SEATKEEPER_BOOKING, if that booking exists)")
+	f.accept.add(cmd)
 	cli.FreeText.Mark(cmd, "user", "host", "display", "vendor-defined", "project", "booking")
 }
 
@@ -148,7 +150,7 @@ SEATKEEPER_SESSION_SECRET.`,
 }
 
 func checkout(ctx context.Context, a *cli.App, args []string, seats seatFlags, id SessionFlags, wait time.Duration) error {
-	items, err := ParseItems(args, seats.count)
+	items, err := seats.accept.items(args, seats.count)
 	if err != nil {
 		return err
 	}
@@ -391,7 +393,7 @@ func PreviewCommand(a *cli.App) *cobra.Command {
 		ValidArgsFunction: a.CompleteFeatures,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			seats.fill(a)
-			items, err := ParseItems(args, seats.count)
+			items, err := seats.accept.items(args, seats.count)
 			if err != nil {
 				return err
 			}

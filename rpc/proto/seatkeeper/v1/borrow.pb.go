@@ -57,7 +57,9 @@ type BorrowRequest struct {
 	// The tenant. Empty means the tenant that the access token is scoped to, or else "default".
 	Tenant string `protobuf:"bytes,15,opt,name=tenant,proto3" json:"tenant,omitempty"`
 	// If true, the response includes a license proof for the borrow token.
-	Prove         bool `protobuf:"varint,16,opt,name=prove,proto3" json:"prove,omitempty"`
+	Prove bool `protobuf:"varint,16,opt,name=prove,proto3" json:"prove,omitempty"`
+	// Limits the licenses that may provide the seats.
+	Accept        *Accept `protobuf:"bytes,17,opt,name=accept,proto3,oneof" json:"accept,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -202,6 +204,13 @@ func (x *BorrowRequest) GetProve() bool {
 		return x.Prove
 	}
 	return false
+}
+
+func (x *BorrowRequest) GetAccept() *Accept {
+	if x != nil {
+		return x.Accept
+	}
+	return nil
 }
 
 // BorrowResponse is the response from `Borrowing.Borrow`.
@@ -1032,7 +1041,7 @@ var File_seatkeeper_v1_borrow_proto protoreflect.FileDescriptor
 
 const file_seatkeeper_v1_borrow_proto_rawDesc = "" +
 	"\n" +
-	"\x1aseatkeeper/v1/borrow.proto\x12\rseatkeeper.v1\x1a\x19seatkeeper/v1/seats.proto\x1a\x1eseatkeeper/v1/seatkeeper.proto\"\xbe\x03\n" +
+	"\x1aseatkeeper/v1/borrow.proto\x12\rseatkeeper.v1\x1a\x19seatkeeper/v1/seats.proto\x1a\x1eseatkeeper/v1/seatkeeper.proto\"\xfd\x03\n" +
 	"\rBorrowRequest\x12\x18\n" +
 	"\afeature\x18\x01 \x01(\tR\afeature\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\tR\aversion\x12\x14\n" +
@@ -1052,7 +1061,9 @@ const file_seatkeeper_v1_borrow_proto_rawDesc = "" +
 	"\vincarnation\x18\r \x01(\x04R\vincarnation\x12\x10\n" +
 	"\x03seq\x18\x0e \x01(\x04R\x03seq\x12\x16\n" +
 	"\x06tenant\x18\x0f \x01(\tR\x06tenant\x12\x14\n" +
-	"\x05prove\x18\x10 \x01(\bR\x05prove\"\xac\x02\n" +
+	"\x05prove\x18\x10 \x01(\bR\x05prove\x122\n" +
+	"\x06accept\x18\x11 \x01(\v2\x15.seatkeeper.v1.AcceptH\x00R\x06accept\x88\x01\x01B\t\n" +
+	"\a_accept\"\xac\x02\n" +
 	"\x0eBorrowResponse\x12*\n" +
 	"\x05lease\x18\x01 \x01(\v2\x14.seatkeeper.v1.LeaseR\x05lease\x12\x14\n" +
 	"\x05token\x18\x02 \x01(\tR\x05token\x12\x14\n" +
@@ -1155,38 +1166,40 @@ var file_seatkeeper_v1_borrow_proto_goTypes = []any{
 	(*BorrowKeysResponse)(nil),      // 10: seatkeeper.v1.BorrowKeysResponse
 	(*RotateBorrowKeyRequest)(nil),  // 11: seatkeeper.v1.RotateBorrowKeyRequest
 	(*RotateBorrowKeyResponse)(nil), // 12: seatkeeper.v1.RotateBorrowKeyResponse
-	(*Lease)(nil),                   // 13: seatkeeper.v1.Lease
-	(*Proof)(nil),                   // 14: seatkeeper.v1.Proof
-	(*ReleasedLease)(nil),           // 15: seatkeeper.v1.ReleasedLease
-	(*LeaseEntry)(nil),              // 16: seatkeeper.v1.LeaseEntry
+	(*Accept)(nil),                  // 13: seatkeeper.v1.Accept
+	(*Lease)(nil),                   // 14: seatkeeper.v1.Lease
+	(*Proof)(nil),                   // 15: seatkeeper.v1.Proof
+	(*ReleasedLease)(nil),           // 16: seatkeeper.v1.ReleasedLease
+	(*LeaseEntry)(nil),              // 17: seatkeeper.v1.LeaseEntry
 }
 var file_seatkeeper_v1_borrow_proto_depIdxs = []int32{
-	13, // 0: seatkeeper.v1.BorrowResponse.lease:type_name -> seatkeeper.v1.Lease
-	14, // 1: seatkeeper.v1.BorrowResponse.proof:type_name -> seatkeeper.v1.Proof
-	13, // 2: seatkeeper.v1.RenewBorrowResponse.lease:type_name -> seatkeeper.v1.Lease
-	14, // 3: seatkeeper.v1.RenewBorrowResponse.proof:type_name -> seatkeeper.v1.Proof
-	15, // 4: seatkeeper.v1.ReturnBorrowResponse.released:type_name -> seatkeeper.v1.ReleasedLease
-	16, // 5: seatkeeper.v1.RevokeBorrowResponse.quarantined:type_name -> seatkeeper.v1.LeaseEntry
-	15, // 6: seatkeeper.v1.RevokeBorrowResponse.released:type_name -> seatkeeper.v1.ReleasedLease
-	16, // 7: seatkeeper.v1.RevokeBorrowResponse.lingering:type_name -> seatkeeper.v1.LeaseEntry
-	9,  // 8: seatkeeper.v1.BorrowKeysResponse.keys:type_name -> seatkeeper.v1.BorrowKey
-	0,  // 9: seatkeeper.v1.Borrowing.Borrow:input_type -> seatkeeper.v1.BorrowRequest
-	2,  // 10: seatkeeper.v1.Borrowing.RenewBorrow:input_type -> seatkeeper.v1.RenewBorrowRequest
-	4,  // 11: seatkeeper.v1.Borrowing.ReturnBorrow:input_type -> seatkeeper.v1.ReturnBorrowRequest
-	6,  // 12: seatkeeper.v1.Borrowing.RevokeBorrow:input_type -> seatkeeper.v1.RevokeBorrowRequest
-	8,  // 13: seatkeeper.v1.Borrowing.BorrowKeys:input_type -> seatkeeper.v1.BorrowKeysRequest
-	11, // 14: seatkeeper.v1.Borrowing.RotateBorrowKey:input_type -> seatkeeper.v1.RotateBorrowKeyRequest
-	1,  // 15: seatkeeper.v1.Borrowing.Borrow:output_type -> seatkeeper.v1.BorrowResponse
-	3,  // 16: seatkeeper.v1.Borrowing.RenewBorrow:output_type -> seatkeeper.v1.RenewBorrowResponse
-	5,  // 17: seatkeeper.v1.Borrowing.ReturnBorrow:output_type -> seatkeeper.v1.ReturnBorrowResponse
-	7,  // 18: seatkeeper.v1.Borrowing.RevokeBorrow:output_type -> seatkeeper.v1.RevokeBorrowResponse
-	10, // 19: seatkeeper.v1.Borrowing.BorrowKeys:output_type -> seatkeeper.v1.BorrowKeysResponse
-	12, // 20: seatkeeper.v1.Borrowing.RotateBorrowKey:output_type -> seatkeeper.v1.RotateBorrowKeyResponse
-	15, // [15:21] is the sub-list for method output_type
-	9,  // [9:15] is the sub-list for method input_type
-	9,  // [9:9] is the sub-list for extension type_name
-	9,  // [9:9] is the sub-list for extension extendee
-	0,  // [0:9] is the sub-list for field type_name
+	13, // 0: seatkeeper.v1.BorrowRequest.accept:type_name -> seatkeeper.v1.Accept
+	14, // 1: seatkeeper.v1.BorrowResponse.lease:type_name -> seatkeeper.v1.Lease
+	15, // 2: seatkeeper.v1.BorrowResponse.proof:type_name -> seatkeeper.v1.Proof
+	14, // 3: seatkeeper.v1.RenewBorrowResponse.lease:type_name -> seatkeeper.v1.Lease
+	15, // 4: seatkeeper.v1.RenewBorrowResponse.proof:type_name -> seatkeeper.v1.Proof
+	16, // 5: seatkeeper.v1.ReturnBorrowResponse.released:type_name -> seatkeeper.v1.ReleasedLease
+	17, // 6: seatkeeper.v1.RevokeBorrowResponse.quarantined:type_name -> seatkeeper.v1.LeaseEntry
+	16, // 7: seatkeeper.v1.RevokeBorrowResponse.released:type_name -> seatkeeper.v1.ReleasedLease
+	17, // 8: seatkeeper.v1.RevokeBorrowResponse.lingering:type_name -> seatkeeper.v1.LeaseEntry
+	9,  // 9: seatkeeper.v1.BorrowKeysResponse.keys:type_name -> seatkeeper.v1.BorrowKey
+	0,  // 10: seatkeeper.v1.Borrowing.Borrow:input_type -> seatkeeper.v1.BorrowRequest
+	2,  // 11: seatkeeper.v1.Borrowing.RenewBorrow:input_type -> seatkeeper.v1.RenewBorrowRequest
+	4,  // 12: seatkeeper.v1.Borrowing.ReturnBorrow:input_type -> seatkeeper.v1.ReturnBorrowRequest
+	6,  // 13: seatkeeper.v1.Borrowing.RevokeBorrow:input_type -> seatkeeper.v1.RevokeBorrowRequest
+	8,  // 14: seatkeeper.v1.Borrowing.BorrowKeys:input_type -> seatkeeper.v1.BorrowKeysRequest
+	11, // 15: seatkeeper.v1.Borrowing.RotateBorrowKey:input_type -> seatkeeper.v1.RotateBorrowKeyRequest
+	1,  // 16: seatkeeper.v1.Borrowing.Borrow:output_type -> seatkeeper.v1.BorrowResponse
+	3,  // 17: seatkeeper.v1.Borrowing.RenewBorrow:output_type -> seatkeeper.v1.RenewBorrowResponse
+	5,  // 18: seatkeeper.v1.Borrowing.ReturnBorrow:output_type -> seatkeeper.v1.ReturnBorrowResponse
+	7,  // 19: seatkeeper.v1.Borrowing.RevokeBorrow:output_type -> seatkeeper.v1.RevokeBorrowResponse
+	10, // 20: seatkeeper.v1.Borrowing.BorrowKeys:output_type -> seatkeeper.v1.BorrowKeysResponse
+	12, // 21: seatkeeper.v1.Borrowing.RotateBorrowKey:output_type -> seatkeeper.v1.RotateBorrowKeyResponse
+	16, // [16:22] is the sub-list for method output_type
+	10, // [10:16] is the sub-list for method input_type
+	10, // [10:10] is the sub-list for extension type_name
+	10, // [10:10] is the sub-list for extension extendee
+	0,  // [0:10] is the sub-list for field type_name
 }
 
 func init() { file_seatkeeper_v1_borrow_proto_init() }
@@ -1196,6 +1209,7 @@ func file_seatkeeper_v1_borrow_proto_init() {
 	}
 	file_seatkeeper_v1_seats_proto_init()
 	file_seatkeeper_v1_seatkeeper_proto_init()
+	file_seatkeeper_v1_borrow_proto_msgTypes[0].OneofWrappers = []any{}
 	file_seatkeeper_v1_borrow_proto_msgTypes[1].OneofWrappers = []any{}
 	file_seatkeeper_v1_borrow_proto_msgTypes[3].OneofWrappers = []any{}
 	file_seatkeeper_v1_borrow_proto_msgTypes[7].OneofWrappers = []any{}

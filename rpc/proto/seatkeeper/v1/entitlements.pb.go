@@ -379,8 +379,14 @@ type PoolTerms struct {
 	MaxLeaseTimeMs uint32 `protobuf:"varint,6,opt,name=max_lease_time_ms,json=maxLeaseTimeMs,proto3" json:"max_lease_time_ms,omitempty"`
 	// True if operators may not free a borrowed seat before its borrow period expires.
 	NoBorrowReclaim bool `protobuf:"varint,7,opt,name=no_borrow_reclaim,json=noBorrowReclaim,proto3" json:"no_borrow_reclaim,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// True if running leases end when their license expires, or is revoked, removed or reduced.
+	EndAtExpiry bool `protobuf:"varint,8,opt,name=end_at_expiry,json=endAtExpiry,proto3" json:"end_at_expiry,omitempty"`
+	// The IDs of the keys that signed the pool's licenses.
+	SignedBy []string `protobuf:"bytes,9,rep,name=signed_by,json=signedBy,proto3" json:"signed_by,omitempty"`
+	// True if the pool has a license that is bound to the cluster's key.
+	Bound         bool `protobuf:"varint,10,opt,name=bound,proto3" json:"bound,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *PoolTerms) Reset() {
@@ -458,6 +464,27 @@ func (x *PoolTerms) GetMaxLeaseTimeMs() uint32 {
 func (x *PoolTerms) GetNoBorrowReclaim() bool {
 	if x != nil {
 		return x.NoBorrowReclaim
+	}
+	return false
+}
+
+func (x *PoolTerms) GetEndAtExpiry() bool {
+	if x != nil {
+		return x.EndAtExpiry
+	}
+	return false
+}
+
+func (x *PoolTerms) GetSignedBy() []string {
+	if x != nil {
+		return x.SignedBy
+	}
+	return nil
+}
+
+func (x *PoolTerms) GetBound() bool {
+	if x != nil {
+		return x.Bound
 	}
 	return false
 }
@@ -640,7 +667,7 @@ const file_seatkeeper_v1_entitlements_proto_rawDesc = "" +
 	"\afeature\x18\x01 \x01(\tR\afeature\x12\x12\n" +
 	"\x04cost\x18\x02 \x01(\x05R\x04cost\x12\x10\n" +
 	"\x03per\x18\x03 \x01(\x05R\x03per\x12\x14\n" +
-	"\x05suite\x18\x04 \x01(\bR\x05suite\"\xfb\x01\n" +
+	"\x05suite\x18\x04 \x01(\bR\x05suite\"\xd2\x02\n" +
 	"\tPoolTerms\x12\x18\n" +
 	"\avariant\x18\x01 \x01(\tR\avariant\x12\x1b\n" +
 	"\tlinger_ms\x18\x02 \x01(\rR\blingerMs\x12\"\n" +
@@ -648,7 +675,11 @@ const file_seatkeeper_v1_entitlements_proto_rawDesc = "" +
 	"\x0fmin_checkout_ms\x18\x04 \x01(\rR\rminCheckoutMs\x12\x14\n" +
 	"\x05suite\x18\x05 \x01(\bR\x05suite\x12)\n" +
 	"\x11max_lease_time_ms\x18\x06 \x01(\rR\x0emaxLeaseTimeMs\x12*\n" +
-	"\x11no_borrow_reclaim\x18\a \x01(\bR\x0fnoBorrowReclaim\"\\\n" +
+	"\x11no_borrow_reclaim\x18\a \x01(\bR\x0fnoBorrowReclaim\x12\"\n" +
+	"\rend_at_expiry\x18\b \x01(\bR\vendAtExpiry\x12\x1b\n" +
+	"\tsigned_by\x18\t \x03(\tR\bsignedBy\x12\x14\n" +
+	"\x05bound\x18\n" +
+	" \x01(\bR\x05bound\"\\\n" +
 	"\aPoolEnd\x12\x14\n" +
 	"\x05seats\x18\x01 \x01(\x05R\x05seats\x12\x0e\n" +
 	"\x02at\x18\x02 \x01(\tR\x02at\x12\x0e\n" +

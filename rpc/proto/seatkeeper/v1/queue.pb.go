@@ -646,7 +646,9 @@ type BookingCreateRequest struct {
 	// If set, only this project may use the booking.
 	Project string `protobuf:"bytes,9,opt,name=project,proto3" json:"project,omitempty"`
 	// The tenant. Empty means the tenant that the access token is scoped to, or else "default".
-	Tenant        string `protobuf:"bytes,10,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	Tenant string `protobuf:"bytes,10,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	// Limits the licenses that may provide the seats.
+	Accept        *Accept `protobuf:"bytes,11,opt,name=accept,proto3,oneof" json:"accept,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -749,6 +751,13 @@ func (x *BookingCreateRequest) GetTenant() string {
 		return x.Tenant
 	}
 	return ""
+}
+
+func (x *BookingCreateRequest) GetAccept() *Accept {
+	if x != nil {
+		return x.Accept
+	}
+	return nil
 }
 
 // BookingCreateResponse is the response from `Queue.BookingCreate`.
@@ -1529,7 +1538,7 @@ const file_seatkeeper_v1_queue_proto_rawDesc = "" +
 	"\x05place\x18\x01 \x01(\v2\x19.seatkeeper.v1.QueuePlaceR\x05place\x12\x1d\n" +
 	"\n" +
 	"raft_index\x18\x02 \x01(\x04R\traftIndex\x12\x12\n" +
-	"\x04term\x18\x03 \x01(\x04R\x04term\"\x9b\x02\n" +
+	"\x04term\x18\x03 \x01(\x04R\x04term\"\xda\x02\n" +
 	"\x14BookingCreateRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\afeature\x18\x02 \x01(\tR\afeature\x12\x18\n" +
@@ -1541,8 +1550,10 @@ const file_seatkeeper_v1_queue_proto_rawDesc = "" +
 	"\x04host\x18\b \x01(\tR\x04host\x12\x18\n" +
 	"\aproject\x18\t \x01(\tR\aproject\x12\x16\n" +
 	"\x06tenant\x18\n" +
-	" \x01(\tR\x06tenantB\b\n" +
-	"\x06_count\"\x98\x01\n" +
+	" \x01(\tR\x06tenant\x122\n" +
+	"\x06accept\x18\v \x01(\v2\x15.seatkeeper.v1.AcceptH\x01R\x06accept\x88\x01\x01B\b\n" +
+	"\x06_countB\t\n" +
+	"\a_accept\"\x98\x01\n" +
 	"\x15BookingCreateResponse\x120\n" +
 	"\abooking\x18\x01 \x01(\v2\x16.seatkeeper.v1.BookingR\abooking\x12\x1d\n" +
 	"\n" +
@@ -1645,6 +1656,7 @@ var file_seatkeeper_v1_queue_proto_goTypes = []any{
 	(*ExternalQueue)(nil),         // 17: seatkeeper.v1.ExternalQueue
 	(*Item)(nil),                  // 18: seatkeeper.v1.Item
 	(*ReleasedLease)(nil),         // 19: seatkeeper.v1.ReleasedLease
+	(*Accept)(nil),                // 20: seatkeeper.v1.Accept
 }
 var file_seatkeeper_v1_queue_proto_depIdxs = []int32{
 	2,  // 0: seatkeeper.v1.QueueListResponse.places:type_name -> seatkeeper.v1.QueuePlace
@@ -1653,31 +1665,32 @@ var file_seatkeeper_v1_queue_proto_depIdxs = []int32{
 	19, // 3: seatkeeper.v1.QueueLeaveResponse.released:type_name -> seatkeeper.v1.ReleasedLease
 	2,  // 4: seatkeeper.v1.QueueCancelResponse.place:type_name -> seatkeeper.v1.QueuePlace
 	18, // 5: seatkeeper.v1.BookingCreateRequest.items:type_name -> seatkeeper.v1.Item
-	11, // 6: seatkeeper.v1.BookingCreateResponse.booking:type_name -> seatkeeper.v1.Booking
-	18, // 7: seatkeeper.v1.BookingHoldRequest.items:type_name -> seatkeeper.v1.Item
-	11, // 8: seatkeeper.v1.BookingHoldResponse.booking:type_name -> seatkeeper.v1.Booking
-	12, // 9: seatkeeper.v1.Booking.items:type_name -> seatkeeper.v1.BookedItem
-	11, // 10: seatkeeper.v1.BookingListResponse.bookings:type_name -> seatkeeper.v1.Booking
-	11, // 11: seatkeeper.v1.BookingCancelResponse.booking:type_name -> seatkeeper.v1.Booking
-	0,  // 12: seatkeeper.v1.Queue.QueueList:input_type -> seatkeeper.v1.QueueListRequest
-	3,  // 13: seatkeeper.v1.Queue.QueueLeave:input_type -> seatkeeper.v1.QueueLeaveRequest
-	5,  // 14: seatkeeper.v1.Queue.QueueCancel:input_type -> seatkeeper.v1.QueueCancelRequest
-	7,  // 15: seatkeeper.v1.Queue.BookingCreate:input_type -> seatkeeper.v1.BookingCreateRequest
-	9,  // 16: seatkeeper.v1.Queue.BookingHold:input_type -> seatkeeper.v1.BookingHoldRequest
-	13, // 17: seatkeeper.v1.Queue.BookingList:input_type -> seatkeeper.v1.BookingListRequest
-	15, // 18: seatkeeper.v1.Queue.BookingCancel:input_type -> seatkeeper.v1.BookingCancelRequest
-	1,  // 19: seatkeeper.v1.Queue.QueueList:output_type -> seatkeeper.v1.QueueListResponse
-	4,  // 20: seatkeeper.v1.Queue.QueueLeave:output_type -> seatkeeper.v1.QueueLeaveResponse
-	6,  // 21: seatkeeper.v1.Queue.QueueCancel:output_type -> seatkeeper.v1.QueueCancelResponse
-	8,  // 22: seatkeeper.v1.Queue.BookingCreate:output_type -> seatkeeper.v1.BookingCreateResponse
-	10, // 23: seatkeeper.v1.Queue.BookingHold:output_type -> seatkeeper.v1.BookingHoldResponse
-	14, // 24: seatkeeper.v1.Queue.BookingList:output_type -> seatkeeper.v1.BookingListResponse
-	16, // 25: seatkeeper.v1.Queue.BookingCancel:output_type -> seatkeeper.v1.BookingCancelResponse
-	19, // [19:26] is the sub-list for method output_type
-	12, // [12:19] is the sub-list for method input_type
-	12, // [12:12] is the sub-list for extension type_name
-	12, // [12:12] is the sub-list for extension extendee
-	0,  // [0:12] is the sub-list for field type_name
+	20, // 6: seatkeeper.v1.BookingCreateRequest.accept:type_name -> seatkeeper.v1.Accept
+	11, // 7: seatkeeper.v1.BookingCreateResponse.booking:type_name -> seatkeeper.v1.Booking
+	18, // 8: seatkeeper.v1.BookingHoldRequest.items:type_name -> seatkeeper.v1.Item
+	11, // 9: seatkeeper.v1.BookingHoldResponse.booking:type_name -> seatkeeper.v1.Booking
+	12, // 10: seatkeeper.v1.Booking.items:type_name -> seatkeeper.v1.BookedItem
+	11, // 11: seatkeeper.v1.BookingListResponse.bookings:type_name -> seatkeeper.v1.Booking
+	11, // 12: seatkeeper.v1.BookingCancelResponse.booking:type_name -> seatkeeper.v1.Booking
+	0,  // 13: seatkeeper.v1.Queue.QueueList:input_type -> seatkeeper.v1.QueueListRequest
+	3,  // 14: seatkeeper.v1.Queue.QueueLeave:input_type -> seatkeeper.v1.QueueLeaveRequest
+	5,  // 15: seatkeeper.v1.Queue.QueueCancel:input_type -> seatkeeper.v1.QueueCancelRequest
+	7,  // 16: seatkeeper.v1.Queue.BookingCreate:input_type -> seatkeeper.v1.BookingCreateRequest
+	9,  // 17: seatkeeper.v1.Queue.BookingHold:input_type -> seatkeeper.v1.BookingHoldRequest
+	13, // 18: seatkeeper.v1.Queue.BookingList:input_type -> seatkeeper.v1.BookingListRequest
+	15, // 19: seatkeeper.v1.Queue.BookingCancel:input_type -> seatkeeper.v1.BookingCancelRequest
+	1,  // 20: seatkeeper.v1.Queue.QueueList:output_type -> seatkeeper.v1.QueueListResponse
+	4,  // 21: seatkeeper.v1.Queue.QueueLeave:output_type -> seatkeeper.v1.QueueLeaveResponse
+	6,  // 22: seatkeeper.v1.Queue.QueueCancel:output_type -> seatkeeper.v1.QueueCancelResponse
+	8,  // 23: seatkeeper.v1.Queue.BookingCreate:output_type -> seatkeeper.v1.BookingCreateResponse
+	10, // 24: seatkeeper.v1.Queue.BookingHold:output_type -> seatkeeper.v1.BookingHoldResponse
+	14, // 25: seatkeeper.v1.Queue.BookingList:output_type -> seatkeeper.v1.BookingListResponse
+	16, // 26: seatkeeper.v1.Queue.BookingCancel:output_type -> seatkeeper.v1.BookingCancelResponse
+	20, // [20:27] is the sub-list for method output_type
+	13, // [13:20] is the sub-list for method input_type
+	13, // [13:13] is the sub-list for extension type_name
+	13, // [13:13] is the sub-list for extension extendee
+	0,  // [0:13] is the sub-list for field type_name
 }
 
 func init() { file_seatkeeper_v1_queue_proto_init() }

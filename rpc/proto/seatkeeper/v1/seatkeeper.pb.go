@@ -50,7 +50,9 @@ type PreviewRequest struct {
 	// The tenant. Empty means the tenant that the access token is scoped to, or else "default".
 	Tenant string `protobuf:"bytes,11,opt,name=tenant,proto3" json:"tenant,omitempty"`
 	// The ID of the booking whose seats the checkout would use.
-	Booking       string `protobuf:"bytes,60,opt,name=booking,proto3" json:"booking,omitempty"`
+	Booking string `protobuf:"bytes,60,opt,name=booking,proto3" json:"booking,omitempty"`
+	// Limits the licenses that may provide the seats.
+	Accept        *Accept `protobuf:"bytes,12,opt,name=accept,proto3,oneof" json:"accept,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -167,6 +169,13 @@ func (x *PreviewRequest) GetBooking() string {
 		return x.Booking
 	}
 	return ""
+}
+
+func (x *PreviewRequest) GetAccept() *Accept {
+	if x != nil {
+		return x.Accept
+	}
+	return nil
 }
 
 // PreviewResponse is the response from `Seats.Preview`.
@@ -2947,7 +2956,9 @@ type LicenseApplyResponse struct {
 	// The index of the Raft log entry that this response reflects.
 	RaftIndex uint64 `protobuf:"varint,2,opt,name=raft_index,json=raftIndex,proto3" json:"raft_index,omitempty"`
 	// The Raft term of that log entry.
-	Term          uint64 `protobuf:"varint,3,opt,name=term,proto3" json:"term,omitempty"`
+	Term uint64 `protobuf:"varint,3,opt,name=term,proto3" json:"term,omitempty"`
+	// Messages about later changes by the vendor that this file undoes.
+	Warnings      []string `protobuf:"bytes,4,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3001,6 +3012,13 @@ func (x *LicenseApplyResponse) GetTerm() uint64 {
 		return x.Term
 	}
 	return 0
+}
+
+func (x *LicenseApplyResponse) GetWarnings() []string {
+	if x != nil {
+		return x.Warnings
+	}
+	return nil
 }
 
 // LicenseCheckRequest is the request for `Cluster.LicenseCheck`.
@@ -3059,7 +3077,9 @@ type LicenseCheckResponse struct {
 	// The tenant's pools as they are now.
 	Before []*PoolStatus `protobuf:"bytes,3,rep,name=before,proto3" json:"before,omitempty"`
 	// The tenant's pools as they would be with the file installed. They show no usage.
-	After         []*PoolStatus `protobuf:"bytes,4,rep,name=after,proto3" json:"after,omitempty"`
+	After []*PoolStatus `protobuf:"bytes,4,rep,name=after,proto3" json:"after,omitempty"`
+	// Messages about later changes by the vendor that this file would undo.
+	Warnings      []string `protobuf:"bytes,5,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3122,6 +3142,13 @@ func (x *LicenseCheckResponse) GetAfter() []*PoolStatus {
 	return nil
 }
 
+func (x *LicenseCheckResponse) GetWarnings() []string {
+	if x != nil {
+		return x.Warnings
+	}
+	return nil
+}
+
 // License describes a signed license file.
 type License struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -3140,7 +3167,13 @@ type License struct {
 	// The signed file. Set only if `LicenseList` was called with an `id`.
 	File []byte `protobuf:"bytes,7,opt,name=file,proto3" json:"file,omitempty"`
 	// The customer named in the license, if any.
-	Customer      string `protobuf:"bytes,8,opt,name=customer,proto3" json:"customer,omitempty"`
+	Customer string `protobuf:"bytes,8,opt,name=customer,proto3" json:"customer,omitempty"`
+	// True if the cluster permanently refuses the files that this one replaces or supersedes.
+	Final bool `protobuf:"varint,9,opt,name=final,proto3" json:"final,omitempty"`
+	// True if the file revokes the license. It then has no features.
+	Revoked bool `protobuf:"varint,10,opt,name=revoked,proto3" json:"revoked,omitempty"`
+	// The IDs of the keys that signed the file.
+	SignedBy      []string `protobuf:"bytes,11,rep,name=signed_by,json=signedBy,proto3" json:"signed_by,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3231,6 +3264,27 @@ func (x *License) GetCustomer() string {
 	return ""
 }
 
+func (x *License) GetFinal() bool {
+	if x != nil {
+		return x.Final
+	}
+	return false
+}
+
+func (x *License) GetRevoked() bool {
+	if x != nil {
+		return x.Revoked
+	}
+	return false
+}
+
+func (x *License) GetSignedBy() []string {
+	if x != nil {
+		return x.SignedBy
+	}
+	return nil
+}
+
 // LicenseFeature is one entry of a license. It grants seats of a feature, package or suite.
 type LicenseFeature struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -3278,8 +3332,10 @@ type LicenseFeature struct {
 	MaxLeaseTimeMs uint32 `protobuf:"varint,50,opt,name=max_lease_time_ms,json=maxLeaseTimeMs,proto3" json:"max_lease_time_ms,omitempty"`
 	// True if operators may not free a borrowed seat before its borrow period expires.
 	NoBorrowReclaim bool `protobuf:"varint,51,opt,name=no_borrow_reclaim,json=noBorrowReclaim,proto3" json:"no_borrow_reclaim,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// True if running leases end when the entry expires, or is revoked, removed or reduced.
+	EndAtExpiry   bool `protobuf:"varint,52,opt,name=end_at_expiry,json=endAtExpiry,proto3" json:"end_at_expiry,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *LicenseFeature) Reset() {
@@ -3466,6 +3522,13 @@ func (x *LicenseFeature) GetNoBorrowReclaim() bool {
 	return false
 }
 
+func (x *LicenseFeature) GetEndAtExpiry() bool {
+	if x != nil {
+		return x.EndAtExpiry
+	}
+	return false
+}
+
 // LicenseListRequest is the request for `Cluster.LicenseList`.
 type LicenseListRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -3543,7 +3606,9 @@ func (x *LicenseListRequest) GetStale() bool {
 type LicenseListResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The matching licenses.
-	Licenses      []*License `protobuf:"bytes,1,rep,name=licenses,proto3" json:"licenses,omitempty"`
+	Licenses []*License `protobuf:"bytes,1,rep,name=licenses,proto3" json:"licenses,omitempty"`
+	// The revocations that were applied, unless a later file has replaced them.
+	Revocations   []*License `protobuf:"bytes,2,rep,name=revocations,proto3" json:"revocations,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3581,6 +3646,13 @@ func (*LicenseListResponse) Descriptor() ([]byte, []int) {
 func (x *LicenseListResponse) GetLicenses() []*License {
 	if x != nil {
 		return x.Licenses
+	}
+	return nil
+}
+
+func (x *LicenseListResponse) GetRevocations() []*License {
+	if x != nil {
+		return x.Revocations
 	}
 	return nil
 }
@@ -3655,7 +3727,9 @@ type LicenseRemoveResponse struct {
 	// The index of the Raft log entry that this response reflects.
 	RaftIndex uint64 `protobuf:"varint,1,opt,name=raft_index,json=raftIndex,proto3" json:"raft_index,omitempty"`
 	// The Raft term of that log entry.
-	Term          uint64 `protobuf:"varint,2,opt,name=term,proto3" json:"term,omitempty"`
+	Term uint64 `protobuf:"varint,2,opt,name=term,proto3" json:"term,omitempty"`
+	// Messages about superseded licenses that provide seats again.
+	Warnings      []string `protobuf:"bytes,3,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3702,6 +3776,13 @@ func (x *LicenseRemoveResponse) GetTerm() uint64 {
 		return x.Term
 	}
 	return 0
+}
+
+func (x *LicenseRemoveResponse) GetWarnings() []string {
+	if x != nil {
+		return x.Warnings
+	}
+	return nil
 }
 
 // TransferLeadershipRequest is the request for `Cluster.TransferLeadership`.
@@ -3901,7 +3982,7 @@ var File_seatkeeper_v1_seatkeeper_proto protoreflect.FileDescriptor
 
 const file_seatkeeper_v1_seatkeeper_proto_rawDesc = "" +
 	"\n" +
-	"\x1eseatkeeper/v1/seatkeeper.proto\x12\rseatkeeper.v1\x1a\x1dseatkeeper/v1/diagnosis.proto\x1a\x1bseatkeeper/v1/mirrors.proto\x1a\x1aseatkeeper/v1/policy.proto\x1a seatkeeper/v1/entitlements.proto\x1a\x19seatkeeper/v1/seats.proto\x1a\x19seatkeeper/v1/usage.proto\"\xe8\x02\n" +
+	"\x1eseatkeeper/v1/seatkeeper.proto\x12\rseatkeeper.v1\x1a\x1dseatkeeper/v1/diagnosis.proto\x1a\x1bseatkeeper/v1/mirrors.proto\x1a\x1aseatkeeper/v1/policy.proto\x1a seatkeeper/v1/entitlements.proto\x1a\x19seatkeeper/v1/seats.proto\x1a\x19seatkeeper/v1/usage.proto\"\xa7\x03\n" +
 	"\x0ePreviewRequest\x12\x18\n" +
 	"\afeature\x18\x01 \x01(\tR\afeature\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\tR\aversion\x12\x19\n" +
@@ -3916,8 +3997,10 @@ const file_seatkeeper_v1_seatkeeper_proto_rawDesc = "" +
 	"session_id\x18\n" +
 	" \x01(\tR\tsessionId\x12\x16\n" +
 	"\x06tenant\x18\v \x01(\tR\x06tenant\x12\x18\n" +
-	"\abooking\x18< \x01(\tR\abookingB\b\n" +
-	"\x06_count\"\xd1\x01\n" +
+	"\abooking\x18< \x01(\tR\abooking\x122\n" +
+	"\x06accept\x18\f \x01(\v2\x15.seatkeeper.v1.AcceptH\x01R\x06accept\x88\x01\x01B\b\n" +
+	"\x06_countB\t\n" +
+	"\a_accept\"\xd1\x01\n" +
 	"\x0fPreviewResponse\x12\x18\n" +
 	"\agranted\x18\x01 \x01(\bR\agranted\x120\n" +
 	"\x05items\x18\x02 \x03(\v2\x1a.seatkeeper.v1.PreviewItemR\x05items\x12\x1d\n" +
@@ -4190,20 +4273,22 @@ const file_seatkeeper_v1_seatkeeper_proto_rawDesc = "" +
 	"\x06tenant\x18\x03 \x01(\tR\x06tenant\"C\n" +
 	"\x13LicenseApplyRequest\x12\x12\n" +
 	"\x04file\x18\x01 \x01(\fR\x04file\x12\x18\n" +
-	"\areplace\x18\x02 \x01(\bR\areplace\"{\n" +
+	"\areplace\x18\x02 \x01(\bR\areplace\"\x97\x01\n" +
 	"\x14LicenseApplyResponse\x120\n" +
 	"\alicense\x18\x01 \x01(\v2\x16.seatkeeper.v1.LicenseR\alicense\x12\x1d\n" +
 	"\n" +
 	"raft_index\x18\x02 \x01(\x04R\traftIndex\x12\x12\n" +
-	"\x04term\x18\x03 \x01(\x04R\x04term\")\n" +
+	"\x04term\x18\x03 \x01(\x04R\x04term\x12\x1a\n" +
+	"\bwarnings\x18\x04 \x03(\tR\bwarnings\")\n" +
 	"\x13LicenseCheckRequest\x12\x12\n" +
-	"\x04file\x18\x01 \x01(\fR\x04file\"\xf2\x01\n" +
+	"\x04file\x18\x01 \x01(\fR\x04file\"\x8e\x02\n" +
 	"\x14LicenseCheckResponse\x120\n" +
 	"\alicense\x18\x01 \x01(\v2\x16.seatkeeper.v1.LicenseR\alicense\x127\n" +
 	"\breplaces\x18\x02 \x01(\v2\x16.seatkeeper.v1.LicenseH\x00R\breplaces\x88\x01\x01\x121\n" +
 	"\x06before\x18\x03 \x03(\v2\x19.seatkeeper.v1.PoolStatusR\x06before\x12/\n" +
-	"\x05after\x18\x04 \x03(\v2\x19.seatkeeper.v1.PoolStatusR\x05afterB\v\n" +
-	"\t_replaces\"\xe6\x01\n" +
+	"\x05after\x18\x04 \x03(\v2\x19.seatkeeper.v1.PoolStatusR\x05after\x12\x1a\n" +
+	"\bwarnings\x18\x05 \x03(\tR\bwarningsB\v\n" +
+	"\t_replaces\"\xb3\x02\n" +
 	"\aLicense\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x16\n" +
 	"\x06vendor\x18\x02 \x01(\tR\x06vendor\x12\x16\n" +
@@ -4212,7 +4297,11 @@ const file_seatkeeper_v1_seatkeeper_proto_rawDesc = "" +
 	"\bfeatures\x18\x05 \x03(\v2\x1d.seatkeeper.v1.LicenseFeatureR\bfeatures\x12\x16\n" +
 	"\x06issued\x18\x06 \x01(\tR\x06issued\x12\x12\n" +
 	"\x04file\x18\a \x01(\fR\x04file\x12\x1a\n" +
-	"\bcustomer\x18\b \x01(\tR\bcustomer\"\xee\x05\n" +
+	"\bcustomer\x18\b \x01(\tR\bcustomer\x12\x14\n" +
+	"\x05final\x18\t \x01(\bR\x05final\x12\x18\n" +
+	"\arevoked\x18\n" +
+	" \x01(\bR\arevoked\x12\x1b\n" +
+	"\tsigned_by\x18\v \x03(\tR\bsignedBy\"\x92\x06\n" +
 	"\x0eLicenseFeature\x12\x18\n" +
 	"\afeature\x18\x01 \x01(\tR\afeature\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\tR\aversion\x12\x14\n" +
@@ -4238,22 +4327,25 @@ const file_seatkeeper_v1_seatkeeper_proto_rawDesc = "" +
 	"\apackage\x180 \x01(\v2\x1d.seatkeeper.v1.LicensePackageR\apackage\x127\n" +
 	"\alineage\x181 \x01(\v2\x1d.seatkeeper.v1.LicenseLineageR\alineage\x12)\n" +
 	"\x11max_lease_time_ms\x182 \x01(\rR\x0emaxLeaseTimeMs\x12*\n" +
-	"\x11no_borrow_reclaim\x183 \x01(\bR\x0fnoBorrowReclaim\"j\n" +
+	"\x11no_borrow_reclaim\x183 \x01(\bR\x0fnoBorrowReclaim\x12\"\n" +
+	"\rend_at_expiry\x184 \x01(\bR\vendAtExpiry\"j\n" +
 	"\x12LicenseListRequest\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\tR\x02id\x12\x16\n" +
 	"\x06vendor\x18\x03 \x01(\tR\x06vendor\x12\x14\n" +
-	"\x05stale\x18\x04 \x01(\bR\x05stale\"I\n" +
+	"\x05stale\x18\x04 \x01(\bR\x05stale\"\x83\x01\n" +
 	"\x13LicenseListResponse\x122\n" +
-	"\blicenses\x18\x01 \x03(\v2\x16.seatkeeper.v1.LicenseR\blicenses\"V\n" +
+	"\blicenses\x18\x01 \x03(\v2\x16.seatkeeper.v1.LicenseR\blicenses\x128\n" +
+	"\vrevocations\x18\x02 \x03(\v2\x16.seatkeeper.v1.LicenseR\vrevocations\"V\n" +
 	"\x14LicenseRemoveRequest\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\tR\x02id\x12\x16\n" +
-	"\x06vendor\x18\x03 \x01(\tR\x06vendor\"J\n" +
+	"\x06vendor\x18\x03 \x01(\tR\x06vendor\"f\n" +
 	"\x15LicenseRemoveResponse\x12\x1d\n" +
 	"\n" +
 	"raft_index\x18\x01 \x01(\x04R\traftIndex\x12\x12\n" +
-	"\x04term\x18\x02 \x01(\x04R\x04term\"+\n" +
+	"\x04term\x18\x02 \x01(\x04R\x04term\x12\x1a\n" +
+	"\bwarnings\x18\x03 \x03(\tR\bwarnings\"+\n" +
 	"\x19TransferLeadershipRequest\x12\x0e\n" +
 	"\x02to\x18\x01 \x01(\tR\x02to\"4\n" +
 	"\x1aTransferLeadershipResponse\x12\x16\n" +
@@ -4342,105 +4434,108 @@ var file_seatkeeper_v1_seatkeeper_proto_goTypes = []any{
 	(*RemovePeerRequest)(nil),          // 37: seatkeeper.v1.RemovePeerRequest
 	(*RemovePeerResponse)(nil),         // 38: seatkeeper.v1.RemovePeerResponse
 	(*Item)(nil),                       // 39: seatkeeper.v1.Item
-	(*Lease)(nil),                      // 40: seatkeeper.v1.Lease
-	(*Alarm)(nil),                      // 41: seatkeeper.v1.Alarm
-	(*PoolReservation)(nil),            // 42: seatkeeper.v1.PoolReservation
-	(*PoolDraw)(nil),                   // 43: seatkeeper.v1.PoolDraw
-	(*PoolTerms)(nil),                  // 44: seatkeeper.v1.PoolTerms
-	(*PoolEnd)(nil),                    // 45: seatkeeper.v1.PoolEnd
-	(*ExternalPool)(nil),               // 46: seatkeeper.v1.ExternalPool
-	(*LeaseDraw)(nil),                  // 47: seatkeeper.v1.LeaseDraw
-	(*ExternalLease)(nil),              // 48: seatkeeper.v1.ExternalLease
-	(*Coverage)(nil),                   // 49: seatkeeper.v1.Coverage
-	(*LicenseTokens)(nil),              // 50: seatkeeper.v1.LicenseTokens
-	(*LicensePackage)(nil),             // 51: seatkeeper.v1.LicensePackage
-	(*LicenseLineage)(nil),             // 52: seatkeeper.v1.LicenseLineage
-	(*CheckoutRequest)(nil),            // 53: seatkeeper.v1.CheckoutRequest
-	(*RenewRequest)(nil),               // 54: seatkeeper.v1.RenewRequest
-	(*RenewBatchRequest)(nil),          // 55: seatkeeper.v1.RenewBatchRequest
-	(*PipelineRequest)(nil),            // 56: seatkeeper.v1.PipelineRequest
-	(*CheckinRequest)(nil),             // 57: seatkeeper.v1.CheckinRequest
-	(*CheckoutResponse)(nil),           // 58: seatkeeper.v1.CheckoutResponse
-	(*RenewResponse)(nil),              // 59: seatkeeper.v1.RenewResponse
-	(*RenewBatchResponse)(nil),         // 60: seatkeeper.v1.RenewBatchResponse
-	(*PipelineResponse)(nil),           // 61: seatkeeper.v1.PipelineResponse
-	(*CheckinResponse)(nil),            // 62: seatkeeper.v1.CheckinResponse
+	(*Accept)(nil),                     // 40: seatkeeper.v1.Accept
+	(*Lease)(nil),                      // 41: seatkeeper.v1.Lease
+	(*Alarm)(nil),                      // 42: seatkeeper.v1.Alarm
+	(*PoolReservation)(nil),            // 43: seatkeeper.v1.PoolReservation
+	(*PoolDraw)(nil),                   // 44: seatkeeper.v1.PoolDraw
+	(*PoolTerms)(nil),                  // 45: seatkeeper.v1.PoolTerms
+	(*PoolEnd)(nil),                    // 46: seatkeeper.v1.PoolEnd
+	(*ExternalPool)(nil),               // 47: seatkeeper.v1.ExternalPool
+	(*LeaseDraw)(nil),                  // 48: seatkeeper.v1.LeaseDraw
+	(*ExternalLease)(nil),              // 49: seatkeeper.v1.ExternalLease
+	(*Coverage)(nil),                   // 50: seatkeeper.v1.Coverage
+	(*LicenseTokens)(nil),              // 51: seatkeeper.v1.LicenseTokens
+	(*LicensePackage)(nil),             // 52: seatkeeper.v1.LicensePackage
+	(*LicenseLineage)(nil),             // 53: seatkeeper.v1.LicenseLineage
+	(*CheckoutRequest)(nil),            // 54: seatkeeper.v1.CheckoutRequest
+	(*RenewRequest)(nil),               // 55: seatkeeper.v1.RenewRequest
+	(*RenewBatchRequest)(nil),          // 56: seatkeeper.v1.RenewBatchRequest
+	(*PipelineRequest)(nil),            // 57: seatkeeper.v1.PipelineRequest
+	(*CheckinRequest)(nil),             // 58: seatkeeper.v1.CheckinRequest
+	(*CheckoutResponse)(nil),           // 59: seatkeeper.v1.CheckoutResponse
+	(*RenewResponse)(nil),              // 60: seatkeeper.v1.RenewResponse
+	(*RenewBatchResponse)(nil),         // 61: seatkeeper.v1.RenewBatchResponse
+	(*PipelineResponse)(nil),           // 62: seatkeeper.v1.PipelineResponse
+	(*CheckinResponse)(nil),            // 63: seatkeeper.v1.CheckinResponse
 }
 var file_seatkeeper_v1_seatkeeper_proto_depIdxs = []int32{
 	39, // 0: seatkeeper.v1.PreviewRequest.items:type_name -> seatkeeper.v1.Item
-	2,  // 1: seatkeeper.v1.PreviewResponse.items:type_name -> seatkeeper.v1.PreviewItem
-	40, // 2: seatkeeper.v1.VerifyResponse.lease:type_name -> seatkeeper.v1.Lease
-	7,  // 3: seatkeeper.v1.StatusResponse.nodes:type_name -> seatkeeper.v1.NodeStatus
-	8,  // 4: seatkeeper.v1.StatusResponse.pools:type_name -> seatkeeper.v1.PoolStatus
-	41, // 5: seatkeeper.v1.StatusResponse.raised:type_name -> seatkeeper.v1.Alarm
-	42, // 6: seatkeeper.v1.PoolStatus.reserved_for:type_name -> seatkeeper.v1.PoolReservation
-	43, // 7: seatkeeper.v1.PoolStatus.draw:type_name -> seatkeeper.v1.PoolDraw
-	44, // 8: seatkeeper.v1.PoolStatus.terms:type_name -> seatkeeper.v1.PoolTerms
-	45, // 9: seatkeeper.v1.PoolStatus.ends:type_name -> seatkeeper.v1.PoolEnd
-	46, // 10: seatkeeper.v1.PoolStatus.external:type_name -> seatkeeper.v1.ExternalPool
-	13, // 11: seatkeeper.v1.StatusPeersResponse.peers:type_name -> seatkeeper.v1.Peer
-	47, // 12: seatkeeper.v1.LeaseEntry.draw:type_name -> seatkeeper.v1.LeaseDraw
-	48, // 13: seatkeeper.v1.LeaseEntry.external:type_name -> seatkeeper.v1.ExternalLease
-	15, // 14: seatkeeper.v1.LeasesResponse.leases:type_name -> seatkeeper.v1.LeaseEntry
-	17, // 15: seatkeeper.v1.LeasesResponse.totals:type_name -> seatkeeper.v1.LeaseTotals
-	19, // 16: seatkeeper.v1.UsageResponse.records:type_name -> seatkeeper.v1.UsageRecord
-	49, // 17: seatkeeper.v1.UsageResponse.coverage:type_name -> seatkeeper.v1.Coverage
-	15, // 18: seatkeeper.v1.KillResponse.killed:type_name -> seatkeeper.v1.LeaseEntry
-	29, // 19: seatkeeper.v1.LicenseApplyResponse.license:type_name -> seatkeeper.v1.License
-	29, // 20: seatkeeper.v1.LicenseCheckResponse.license:type_name -> seatkeeper.v1.License
-	29, // 21: seatkeeper.v1.LicenseCheckResponse.replaces:type_name -> seatkeeper.v1.License
-	8,  // 22: seatkeeper.v1.LicenseCheckResponse.before:type_name -> seatkeeper.v1.PoolStatus
-	8,  // 23: seatkeeper.v1.LicenseCheckResponse.after:type_name -> seatkeeper.v1.PoolStatus
-	30, // 24: seatkeeper.v1.License.features:type_name -> seatkeeper.v1.LicenseFeature
-	50, // 25: seatkeeper.v1.LicenseFeature.tokens:type_name -> seatkeeper.v1.LicenseTokens
-	51, // 26: seatkeeper.v1.LicenseFeature.package:type_name -> seatkeeper.v1.LicensePackage
-	52, // 27: seatkeeper.v1.LicenseFeature.lineage:type_name -> seatkeeper.v1.LicenseLineage
-	29, // 28: seatkeeper.v1.LicenseListResponse.licenses:type_name -> seatkeeper.v1.License
-	53, // 29: seatkeeper.v1.Seats.Checkout:input_type -> seatkeeper.v1.CheckoutRequest
-	54, // 30: seatkeeper.v1.Seats.Renew:input_type -> seatkeeper.v1.RenewRequest
-	55, // 31: seatkeeper.v1.Seats.RenewBatch:input_type -> seatkeeper.v1.RenewBatchRequest
-	56, // 32: seatkeeper.v1.Seats.Pipeline:input_type -> seatkeeper.v1.PipelineRequest
-	57, // 33: seatkeeper.v1.Seats.Checkin:input_type -> seatkeeper.v1.CheckinRequest
-	0,  // 34: seatkeeper.v1.Seats.Preview:input_type -> seatkeeper.v1.PreviewRequest
-	3,  // 35: seatkeeper.v1.Seats.Verify:input_type -> seatkeeper.v1.VerifyRequest
-	5,  // 36: seatkeeper.v1.Cluster.Status:input_type -> seatkeeper.v1.StatusRequest
-	9,  // 37: seatkeeper.v1.Cluster.StatusLeader:input_type -> seatkeeper.v1.StatusLeaderRequest
-	11, // 38: seatkeeper.v1.Cluster.StatusPeers:input_type -> seatkeeper.v1.StatusPeersRequest
-	14, // 39: seatkeeper.v1.Cluster.Leases:input_type -> seatkeeper.v1.LeasesRequest
-	18, // 40: seatkeeper.v1.Cluster.Usage:input_type -> seatkeeper.v1.UsageRequest
-	21, // 41: seatkeeper.v1.Cluster.Kill:input_type -> seatkeeper.v1.KillRequest
-	23, // 42: seatkeeper.v1.Cluster.LiftFence:input_type -> seatkeeper.v1.LiftFenceRequest
-	25, // 43: seatkeeper.v1.Cluster.LicenseApply:input_type -> seatkeeper.v1.LicenseApplyRequest
-	27, // 44: seatkeeper.v1.Cluster.LicenseCheck:input_type -> seatkeeper.v1.LicenseCheckRequest
-	31, // 45: seatkeeper.v1.Cluster.LicenseList:input_type -> seatkeeper.v1.LicenseListRequest
-	33, // 46: seatkeeper.v1.Cluster.LicenseRemove:input_type -> seatkeeper.v1.LicenseRemoveRequest
-	35, // 47: seatkeeper.v1.Cluster.TransferLeadership:input_type -> seatkeeper.v1.TransferLeadershipRequest
-	37, // 48: seatkeeper.v1.Cluster.RemovePeer:input_type -> seatkeeper.v1.RemovePeerRequest
-	58, // 49: seatkeeper.v1.Seats.Checkout:output_type -> seatkeeper.v1.CheckoutResponse
-	59, // 50: seatkeeper.v1.Seats.Renew:output_type -> seatkeeper.v1.RenewResponse
-	60, // 51: seatkeeper.v1.Seats.RenewBatch:output_type -> seatkeeper.v1.RenewBatchResponse
-	61, // 52: seatkeeper.v1.Seats.Pipeline:output_type -> seatkeeper.v1.PipelineResponse
-	62, // 53: seatkeeper.v1.Seats.Checkin:output_type -> seatkeeper.v1.CheckinResponse
-	1,  // 54: seatkeeper.v1.Seats.Preview:output_type -> seatkeeper.v1.PreviewResponse
-	4,  // 55: seatkeeper.v1.Seats.Verify:output_type -> seatkeeper.v1.VerifyResponse
-	6,  // 56: seatkeeper.v1.Cluster.Status:output_type -> seatkeeper.v1.StatusResponse
-	10, // 57: seatkeeper.v1.Cluster.StatusLeader:output_type -> seatkeeper.v1.StatusLeaderResponse
-	12, // 58: seatkeeper.v1.Cluster.StatusPeers:output_type -> seatkeeper.v1.StatusPeersResponse
-	16, // 59: seatkeeper.v1.Cluster.Leases:output_type -> seatkeeper.v1.LeasesResponse
-	20, // 60: seatkeeper.v1.Cluster.Usage:output_type -> seatkeeper.v1.UsageResponse
-	22, // 61: seatkeeper.v1.Cluster.Kill:output_type -> seatkeeper.v1.KillResponse
-	24, // 62: seatkeeper.v1.Cluster.LiftFence:output_type -> seatkeeper.v1.LiftFenceResponse
-	26, // 63: seatkeeper.v1.Cluster.LicenseApply:output_type -> seatkeeper.v1.LicenseApplyResponse
-	28, // 64: seatkeeper.v1.Cluster.LicenseCheck:output_type -> seatkeeper.v1.LicenseCheckResponse
-	32, // 65: seatkeeper.v1.Cluster.LicenseList:output_type -> seatkeeper.v1.LicenseListResponse
-	34, // 66: seatkeeper.v1.Cluster.LicenseRemove:output_type -> seatkeeper.v1.LicenseRemoveResponse
-	36, // 67: seatkeeper.v1.Cluster.TransferLeadership:output_type -> seatkeeper.v1.TransferLeadershipResponse
-	38, // 68: seatkeeper.v1.Cluster.RemovePeer:output_type -> seatkeeper.v1.RemovePeerResponse
-	49, // [49:69] is the sub-list for method output_type
-	29, // [29:49] is the sub-list for method input_type
-	29, // [29:29] is the sub-list for extension type_name
-	29, // [29:29] is the sub-list for extension extendee
-	0,  // [0:29] is the sub-list for field type_name
+	40, // 1: seatkeeper.v1.PreviewRequest.accept:type_name -> seatkeeper.v1.Accept
+	2,  // 2: seatkeeper.v1.PreviewResponse.items:type_name -> seatkeeper.v1.PreviewItem
+	41, // 3: seatkeeper.v1.VerifyResponse.lease:type_name -> seatkeeper.v1.Lease
+	7,  // 4: seatkeeper.v1.StatusResponse.nodes:type_name -> seatkeeper.v1.NodeStatus
+	8,  // 5: seatkeeper.v1.StatusResponse.pools:type_name -> seatkeeper.v1.PoolStatus
+	42, // 6: seatkeeper.v1.StatusResponse.raised:type_name -> seatkeeper.v1.Alarm
+	43, // 7: seatkeeper.v1.PoolStatus.reserved_for:type_name -> seatkeeper.v1.PoolReservation
+	44, // 8: seatkeeper.v1.PoolStatus.draw:type_name -> seatkeeper.v1.PoolDraw
+	45, // 9: seatkeeper.v1.PoolStatus.terms:type_name -> seatkeeper.v1.PoolTerms
+	46, // 10: seatkeeper.v1.PoolStatus.ends:type_name -> seatkeeper.v1.PoolEnd
+	47, // 11: seatkeeper.v1.PoolStatus.external:type_name -> seatkeeper.v1.ExternalPool
+	13, // 12: seatkeeper.v1.StatusPeersResponse.peers:type_name -> seatkeeper.v1.Peer
+	48, // 13: seatkeeper.v1.LeaseEntry.draw:type_name -> seatkeeper.v1.LeaseDraw
+	49, // 14: seatkeeper.v1.LeaseEntry.external:type_name -> seatkeeper.v1.ExternalLease
+	15, // 15: seatkeeper.v1.LeasesResponse.leases:type_name -> seatkeeper.v1.LeaseEntry
+	17, // 16: seatkeeper.v1.LeasesResponse.totals:type_name -> seatkeeper.v1.LeaseTotals
+	19, // 17: seatkeeper.v1.UsageResponse.records:type_name -> seatkeeper.v1.UsageRecord
+	50, // 18: seatkeeper.v1.UsageResponse.coverage:type_name -> seatkeeper.v1.Coverage
+	15, // 19: seatkeeper.v1.KillResponse.killed:type_name -> seatkeeper.v1.LeaseEntry
+	29, // 20: seatkeeper.v1.LicenseApplyResponse.license:type_name -> seatkeeper.v1.License
+	29, // 21: seatkeeper.v1.LicenseCheckResponse.license:type_name -> seatkeeper.v1.License
+	29, // 22: seatkeeper.v1.LicenseCheckResponse.replaces:type_name -> seatkeeper.v1.License
+	8,  // 23: seatkeeper.v1.LicenseCheckResponse.before:type_name -> seatkeeper.v1.PoolStatus
+	8,  // 24: seatkeeper.v1.LicenseCheckResponse.after:type_name -> seatkeeper.v1.PoolStatus
+	30, // 25: seatkeeper.v1.License.features:type_name -> seatkeeper.v1.LicenseFeature
+	51, // 26: seatkeeper.v1.LicenseFeature.tokens:type_name -> seatkeeper.v1.LicenseTokens
+	52, // 27: seatkeeper.v1.LicenseFeature.package:type_name -> seatkeeper.v1.LicensePackage
+	53, // 28: seatkeeper.v1.LicenseFeature.lineage:type_name -> seatkeeper.v1.LicenseLineage
+	29, // 29: seatkeeper.v1.LicenseListResponse.licenses:type_name -> seatkeeper.v1.License
+	29, // 30: seatkeeper.v1.LicenseListResponse.revocations:type_name -> seatkeeper.v1.License
+	54, // 31: seatkeeper.v1.Seats.Checkout:input_type -> seatkeeper.v1.CheckoutRequest
+	55, // 32: seatkeeper.v1.Seats.Renew:input_type -> seatkeeper.v1.RenewRequest
+	56, // 33: seatkeeper.v1.Seats.RenewBatch:input_type -> seatkeeper.v1.RenewBatchRequest
+	57, // 34: seatkeeper.v1.Seats.Pipeline:input_type -> seatkeeper.v1.PipelineRequest
+	58, // 35: seatkeeper.v1.Seats.Checkin:input_type -> seatkeeper.v1.CheckinRequest
+	0,  // 36: seatkeeper.v1.Seats.Preview:input_type -> seatkeeper.v1.PreviewRequest
+	3,  // 37: seatkeeper.v1.Seats.Verify:input_type -> seatkeeper.v1.VerifyRequest
+	5,  // 38: seatkeeper.v1.Cluster.Status:input_type -> seatkeeper.v1.StatusRequest
+	9,  // 39: seatkeeper.v1.Cluster.StatusLeader:input_type -> seatkeeper.v1.StatusLeaderRequest
+	11, // 40: seatkeeper.v1.Cluster.StatusPeers:input_type -> seatkeeper.v1.StatusPeersRequest
+	14, // 41: seatkeeper.v1.Cluster.Leases:input_type -> seatkeeper.v1.LeasesRequest
+	18, // 42: seatkeeper.v1.Cluster.Usage:input_type -> seatkeeper.v1.UsageRequest
+	21, // 43: seatkeeper.v1.Cluster.Kill:input_type -> seatkeeper.v1.KillRequest
+	23, // 44: seatkeeper.v1.Cluster.LiftFence:input_type -> seatkeeper.v1.LiftFenceRequest
+	25, // 45: seatkeeper.v1.Cluster.LicenseApply:input_type -> seatkeeper.v1.LicenseApplyRequest
+	27, // 46: seatkeeper.v1.Cluster.LicenseCheck:input_type -> seatkeeper.v1.LicenseCheckRequest
+	31, // 47: seatkeeper.v1.Cluster.LicenseList:input_type -> seatkeeper.v1.LicenseListRequest
+	33, // 48: seatkeeper.v1.Cluster.LicenseRemove:input_type -> seatkeeper.v1.LicenseRemoveRequest
+	35, // 49: seatkeeper.v1.Cluster.TransferLeadership:input_type -> seatkeeper.v1.TransferLeadershipRequest
+	37, // 50: seatkeeper.v1.Cluster.RemovePeer:input_type -> seatkeeper.v1.RemovePeerRequest
+	59, // 51: seatkeeper.v1.Seats.Checkout:output_type -> seatkeeper.v1.CheckoutResponse
+	60, // 52: seatkeeper.v1.Seats.Renew:output_type -> seatkeeper.v1.RenewResponse
+	61, // 53: seatkeeper.v1.Seats.RenewBatch:output_type -> seatkeeper.v1.RenewBatchResponse
+	62, // 54: seatkeeper.v1.Seats.Pipeline:output_type -> seatkeeper.v1.PipelineResponse
+	63, // 55: seatkeeper.v1.Seats.Checkin:output_type -> seatkeeper.v1.CheckinResponse
+	1,  // 56: seatkeeper.v1.Seats.Preview:output_type -> seatkeeper.v1.PreviewResponse
+	4,  // 57: seatkeeper.v1.Seats.Verify:output_type -> seatkeeper.v1.VerifyResponse
+	6,  // 58: seatkeeper.v1.Cluster.Status:output_type -> seatkeeper.v1.StatusResponse
+	10, // 59: seatkeeper.v1.Cluster.StatusLeader:output_type -> seatkeeper.v1.StatusLeaderResponse
+	12, // 60: seatkeeper.v1.Cluster.StatusPeers:output_type -> seatkeeper.v1.StatusPeersResponse
+	16, // 61: seatkeeper.v1.Cluster.Leases:output_type -> seatkeeper.v1.LeasesResponse
+	20, // 62: seatkeeper.v1.Cluster.Usage:output_type -> seatkeeper.v1.UsageResponse
+	22, // 63: seatkeeper.v1.Cluster.Kill:output_type -> seatkeeper.v1.KillResponse
+	24, // 64: seatkeeper.v1.Cluster.LiftFence:output_type -> seatkeeper.v1.LiftFenceResponse
+	26, // 65: seatkeeper.v1.Cluster.LicenseApply:output_type -> seatkeeper.v1.LicenseApplyResponse
+	28, // 66: seatkeeper.v1.Cluster.LicenseCheck:output_type -> seatkeeper.v1.LicenseCheckResponse
+	32, // 67: seatkeeper.v1.Cluster.LicenseList:output_type -> seatkeeper.v1.LicenseListResponse
+	34, // 68: seatkeeper.v1.Cluster.LicenseRemove:output_type -> seatkeeper.v1.LicenseRemoveResponse
+	36, // 69: seatkeeper.v1.Cluster.TransferLeadership:output_type -> seatkeeper.v1.TransferLeadershipResponse
+	38, // 70: seatkeeper.v1.Cluster.RemovePeer:output_type -> seatkeeper.v1.RemovePeerResponse
+	51, // [51:71] is the sub-list for method output_type
+	31, // [31:51] is the sub-list for method input_type
+	31, // [31:31] is the sub-list for extension type_name
+	31, // [31:31] is the sub-list for extension extendee
+	0,  // [0:31] is the sub-list for field type_name
 }
 
 func init() { file_seatkeeper_v1_seatkeeper_proto_init() }

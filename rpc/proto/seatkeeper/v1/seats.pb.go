@@ -98,7 +98,9 @@ type Item struct {
 	// The lowest license version that is acceptable. Versions are compared as decimal numbers. Empty means any version.
 	Version string `protobuf:"bytes,2,opt,name=version,proto3" json:"version,omitempty"`
 	// The number of seats. 0 means 1.
-	Count         int32 `protobuf:"varint,3,opt,name=count,proto3" json:"count,omitempty"`
+	Count int32 `protobuf:"varint,3,opt,name=count,proto3" json:"count,omitempty"`
+	// Limits the licenses that may provide the seats. If it is not set, the request's `accept` applies.
+	Accept        *Accept `protobuf:"bytes,4,opt,name=accept,proto3,oneof" json:"accept,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -154,6 +156,79 @@ func (x *Item) GetCount() int32 {
 	return 0
 }
 
+func (x *Item) GetAccept() *Accept {
+	if x != nil {
+		return x.Accept
+	}
+	return nil
+}
+
+// Accept limits a request to the pools whose seats the program would use. Other pools are not considered for the grant,
+// the wait queue or the reason of a denial.
+type Accept struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Up to 8 vendors. Each is a vendor's name, a key ID such as "acme+1a2b3c4d", or a whole public key. A license must be
+	// signed by one of them. Empty means any vendor.
+	Vendors []string `protobuf:"bytes,1,rep,name=vendors,proto3" json:"vendors,omitempty"`
+	// If true, only licenses that are bound to the cluster's key are accepted.
+	Bound bool `protobuf:"varint,2,opt,name=bound,proto3" json:"bound,omitempty"`
+	// If set, only license entries with this variant are accepted.
+	Variant       string `protobuf:"bytes,3,opt,name=variant,proto3" json:"variant,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Accept) Reset() {
+	*x = Accept{}
+	mi := &file_seatkeeper_v1_seats_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Accept) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Accept) ProtoMessage() {}
+
+func (x *Accept) ProtoReflect() protoreflect.Message {
+	mi := &file_seatkeeper_v1_seats_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Accept.ProtoReflect.Descriptor instead.
+func (*Accept) Descriptor() ([]byte, []int) {
+	return file_seatkeeper_v1_seats_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *Accept) GetVendors() []string {
+	if x != nil {
+		return x.Vendors
+	}
+	return nil
+}
+
+func (x *Accept) GetBound() bool {
+	if x != nil {
+		return x.Bound
+	}
+	return false
+}
+
+func (x *Accept) GetVariant() string {
+	if x != nil {
+		return x.Variant
+	}
+	return ""
+}
+
 // CheckoutRequest requests seats. Names such as `user` and `host` can be up to 128 bytes long. A session keeps the
 // names from the checkout that opened it.
 type CheckoutRequest struct {
@@ -207,13 +282,15 @@ type CheckoutRequest struct {
 	Nonce string `protobuf:"bytes,17,opt,name=nonce,proto3" json:"nonce,omitempty"`
 	// The hashes of up to 256 license files that the client already has. The proof omits those files.
 	KnownLicenses []string `protobuf:"bytes,18,rep,name=known_licenses,json=knownLicenses,proto3" json:"known_licenses,omitempty"`
+	// Limits the licenses that may provide the seats.
+	Accept        *Accept `protobuf:"bytes,19,opt,name=accept,proto3,oneof" json:"accept,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *CheckoutRequest) Reset() {
 	*x = CheckoutRequest{}
-	mi := &file_seatkeeper_v1_seats_proto_msgTypes[1]
+	mi := &file_seatkeeper_v1_seats_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -225,7 +302,7 @@ func (x *CheckoutRequest) String() string {
 func (*CheckoutRequest) ProtoMessage() {}
 
 func (x *CheckoutRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_seats_proto_msgTypes[1]
+	mi := &file_seatkeeper_v1_seats_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -238,7 +315,7 @@ func (x *CheckoutRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckoutRequest.ProtoReflect.Descriptor instead.
 func (*CheckoutRequest) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_seats_proto_rawDescGZIP(), []int{1}
+	return file_seatkeeper_v1_seats_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *CheckoutRequest) GetFeature() string {
@@ -388,6 +465,13 @@ func (x *CheckoutRequest) GetKnownLicenses() []string {
 	return nil
 }
 
+func (x *CheckoutRequest) GetAccept() *Accept {
+	if x != nil {
+		return x.Accept
+	}
+	return nil
+}
+
 // Session groups the leases of one client process. One heartbeat renews all of them.
 type Session struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -406,7 +490,7 @@ type Session struct {
 
 func (x *Session) Reset() {
 	*x = Session{}
-	mi := &file_seatkeeper_v1_seats_proto_msgTypes[2]
+	mi := &file_seatkeeper_v1_seats_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -418,7 +502,7 @@ func (x *Session) String() string {
 func (*Session) ProtoMessage() {}
 
 func (x *Session) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_seats_proto_msgTypes[2]
+	mi := &file_seatkeeper_v1_seats_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -431,7 +515,7 @@ func (x *Session) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Session.ProtoReflect.Descriptor instead.
 func (*Session) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_seats_proto_rawDescGZIP(), []int{2}
+	return file_seatkeeper_v1_seats_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *Session) GetId() string {
@@ -502,14 +586,16 @@ type Lease struct {
 	// The variant of the license entry, if it has one.
 	Variant string `protobuf:"bytes,14,opt,name=variant,proto3" json:"variant,omitempty"`
 	// The first instant after the license's last valid day (RFC 3339). Empty if it never expires.
-	LicenseEnd    string `protobuf:"bytes,15,opt,name=license_end,json=licenseEnd,proto3" json:"license_end,omitempty"`
+	LicenseEnd string `protobuf:"bytes,15,opt,name=license_end,json=licenseEnd,proto3" json:"license_end,omitempty"`
+	// The attributes of the license entry, each in the form KEY=value.
+	Attributes    []string `protobuf:"bytes,16,rep,name=attributes,proto3" json:"attributes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Lease) Reset() {
 	*x = Lease{}
-	mi := &file_seatkeeper_v1_seats_proto_msgTypes[3]
+	mi := &file_seatkeeper_v1_seats_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -521,7 +607,7 @@ func (x *Lease) String() string {
 func (*Lease) ProtoMessage() {}
 
 func (x *Lease) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_seats_proto_msgTypes[3]
+	mi := &file_seatkeeper_v1_seats_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -534,7 +620,7 @@ func (x *Lease) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Lease.ProtoReflect.Descriptor instead.
 func (*Lease) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_seats_proto_rawDescGZIP(), []int{3}
+	return file_seatkeeper_v1_seats_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *Lease) GetId() uint64 {
@@ -656,6 +742,13 @@ func (x *Lease) GetLicenseEnd() string {
 	return ""
 }
 
+func (x *Lease) GetAttributes() []string {
+	if x != nil {
+		return x.Attributes
+	}
+	return nil
+}
+
 // Proof lets a client verify that the leases in a response come from licenses that the vendor signed. The Go package
 // lease/proof performs the verification.
 type Proof struct {
@@ -670,7 +763,7 @@ type Proof struct {
 
 func (x *Proof) Reset() {
 	*x = Proof{}
-	mi := &file_seatkeeper_v1_seats_proto_msgTypes[4]
+	mi := &file_seatkeeper_v1_seats_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -682,7 +775,7 @@ func (x *Proof) String() string {
 func (*Proof) ProtoMessage() {}
 
 func (x *Proof) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_seats_proto_msgTypes[4]
+	mi := &file_seatkeeper_v1_seats_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -695,7 +788,7 @@ func (x *Proof) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Proof.ProtoReflect.Descriptor instead.
 func (*Proof) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_seats_proto_rawDescGZIP(), []int{4}
+	return file_seatkeeper_v1_seats_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *Proof) GetStatement() string {
@@ -730,7 +823,7 @@ type LostLease struct {
 
 func (x *LostLease) Reset() {
 	*x = LostLease{}
-	mi := &file_seatkeeper_v1_seats_proto_msgTypes[5]
+	mi := &file_seatkeeper_v1_seats_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -742,7 +835,7 @@ func (x *LostLease) String() string {
 func (*LostLease) ProtoMessage() {}
 
 func (x *LostLease) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_seats_proto_msgTypes[5]
+	mi := &file_seatkeeper_v1_seats_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -755,7 +848,7 @@ func (x *LostLease) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LostLease.ProtoReflect.Descriptor instead.
 func (*LostLease) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_seats_proto_rawDescGZIP(), []int{5}
+	return file_seatkeeper_v1_seats_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *LostLease) GetId() uint64 {
@@ -812,7 +905,7 @@ type CheckoutResponse struct {
 
 func (x *CheckoutResponse) Reset() {
 	*x = CheckoutResponse{}
-	mi := &file_seatkeeper_v1_seats_proto_msgTypes[6]
+	mi := &file_seatkeeper_v1_seats_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -824,7 +917,7 @@ func (x *CheckoutResponse) String() string {
 func (*CheckoutResponse) ProtoMessage() {}
 
 func (x *CheckoutResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_seats_proto_msgTypes[6]
+	mi := &file_seatkeeper_v1_seats_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -837,7 +930,7 @@ func (x *CheckoutResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckoutResponse.ProtoReflect.Descriptor instead.
 func (*CheckoutResponse) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_seats_proto_rawDescGZIP(), []int{6}
+	return file_seatkeeper_v1_seats_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *CheckoutResponse) GetSession() *Session {
@@ -917,7 +1010,7 @@ type RefusedItem struct {
 
 func (x *RefusedItem) Reset() {
 	*x = RefusedItem{}
-	mi := &file_seatkeeper_v1_seats_proto_msgTypes[7]
+	mi := &file_seatkeeper_v1_seats_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -929,7 +1022,7 @@ func (x *RefusedItem) String() string {
 func (*RefusedItem) ProtoMessage() {}
 
 func (x *RefusedItem) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_seats_proto_msgTypes[7]
+	mi := &file_seatkeeper_v1_seats_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -942,7 +1035,7 @@ func (x *RefusedItem) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RefusedItem.ProtoReflect.Descriptor instead.
 func (*RefusedItem) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_seats_proto_rawDescGZIP(), []int{7}
+	return file_seatkeeper_v1_seats_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *RefusedItem) GetFeature() string {
@@ -1000,7 +1093,7 @@ type LeaseRef struct {
 
 func (x *LeaseRef) Reset() {
 	*x = LeaseRef{}
-	mi := &file_seatkeeper_v1_seats_proto_msgTypes[8]
+	mi := &file_seatkeeper_v1_seats_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1012,7 +1105,7 @@ func (x *LeaseRef) String() string {
 func (*LeaseRef) ProtoMessage() {}
 
 func (x *LeaseRef) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_seats_proto_msgTypes[8]
+	mi := &file_seatkeeper_v1_seats_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1025,7 +1118,7 @@ func (x *LeaseRef) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaseRef.ProtoReflect.Descriptor instead.
 func (*LeaseRef) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_seats_proto_rawDescGZIP(), []int{8}
+	return file_seatkeeper_v1_seats_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *LeaseRef) GetId() uint64 {
@@ -1069,7 +1162,7 @@ type RenewRequest struct {
 
 func (x *RenewRequest) Reset() {
 	*x = RenewRequest{}
-	mi := &file_seatkeeper_v1_seats_proto_msgTypes[9]
+	mi := &file_seatkeeper_v1_seats_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1081,7 +1174,7 @@ func (x *RenewRequest) String() string {
 func (*RenewRequest) ProtoMessage() {}
 
 func (x *RenewRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_seats_proto_msgTypes[9]
+	mi := &file_seatkeeper_v1_seats_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1094,7 +1187,7 @@ func (x *RenewRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewRequest.ProtoReflect.Descriptor instead.
 func (*RenewRequest) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_seats_proto_rawDescGZIP(), []int{9}
+	return file_seatkeeper_v1_seats_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *RenewRequest) GetSessionId() string {
@@ -1174,7 +1267,7 @@ type RenewResponse struct {
 
 func (x *RenewResponse) Reset() {
 	*x = RenewResponse{}
-	mi := &file_seatkeeper_v1_seats_proto_msgTypes[10]
+	mi := &file_seatkeeper_v1_seats_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1186,7 +1279,7 @@ func (x *RenewResponse) String() string {
 func (*RenewResponse) ProtoMessage() {}
 
 func (x *RenewResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_seats_proto_msgTypes[10]
+	mi := &file_seatkeeper_v1_seats_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1199,7 +1292,7 @@ func (x *RenewResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewResponse.ProtoReflect.Descriptor instead.
 func (*RenewResponse) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_seats_proto_rawDescGZIP(), []int{10}
+	return file_seatkeeper_v1_seats_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *RenewResponse) GetSession() *Session {
@@ -1263,7 +1356,7 @@ type RenewBatchRequest struct {
 
 func (x *RenewBatchRequest) Reset() {
 	*x = RenewBatchRequest{}
-	mi := &file_seatkeeper_v1_seats_proto_msgTypes[11]
+	mi := &file_seatkeeper_v1_seats_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1275,7 +1368,7 @@ func (x *RenewBatchRequest) String() string {
 func (*RenewBatchRequest) ProtoMessage() {}
 
 func (x *RenewBatchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_seats_proto_msgTypes[11]
+	mi := &file_seatkeeper_v1_seats_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1288,7 +1381,7 @@ func (x *RenewBatchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewBatchRequest.ProtoReflect.Descriptor instead.
 func (*RenewBatchRequest) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_seats_proto_rawDescGZIP(), []int{11}
+	return file_seatkeeper_v1_seats_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *RenewBatchRequest) GetSessionIds() []byte {
@@ -1342,7 +1435,7 @@ type RenewBatchResponse struct {
 
 func (x *RenewBatchResponse) Reset() {
 	*x = RenewBatchResponse{}
-	mi := &file_seatkeeper_v1_seats_proto_msgTypes[12]
+	mi := &file_seatkeeper_v1_seats_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1354,7 +1447,7 @@ func (x *RenewBatchResponse) String() string {
 func (*RenewBatchResponse) ProtoMessage() {}
 
 func (x *RenewBatchResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_seats_proto_msgTypes[12]
+	mi := &file_seatkeeper_v1_seats_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1367,7 +1460,7 @@ func (x *RenewBatchResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewBatchResponse.ProtoReflect.Descriptor instead.
 func (*RenewBatchResponse) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_seats_proto_rawDescGZIP(), []int{12}
+	return file_seatkeeper_v1_seats_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *RenewBatchResponse) GetResults() []RenewResult {
@@ -1423,7 +1516,7 @@ type PipelineRequest struct {
 
 func (x *PipelineRequest) Reset() {
 	*x = PipelineRequest{}
-	mi := &file_seatkeeper_v1_seats_proto_msgTypes[13]
+	mi := &file_seatkeeper_v1_seats_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1435,7 +1528,7 @@ func (x *PipelineRequest) String() string {
 func (*PipelineRequest) ProtoMessage() {}
 
 func (x *PipelineRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_seats_proto_msgTypes[13]
+	mi := &file_seatkeeper_v1_seats_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1448,7 +1541,7 @@ func (x *PipelineRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PipelineRequest.ProtoReflect.Descriptor instead.
 func (*PipelineRequest) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_seats_proto_rawDescGZIP(), []int{13}
+	return file_seatkeeper_v1_seats_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *PipelineRequest) GetCalls() []*PipelineCall {
@@ -1476,7 +1569,7 @@ type PipelineCall struct {
 
 func (x *PipelineCall) Reset() {
 	*x = PipelineCall{}
-	mi := &file_seatkeeper_v1_seats_proto_msgTypes[14]
+	mi := &file_seatkeeper_v1_seats_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1488,7 +1581,7 @@ func (x *PipelineCall) String() string {
 func (*PipelineCall) ProtoMessage() {}
 
 func (x *PipelineCall) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_seats_proto_msgTypes[14]
+	mi := &file_seatkeeper_v1_seats_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1501,7 +1594,7 @@ func (x *PipelineCall) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PipelineCall.ProtoReflect.Descriptor instead.
 func (*PipelineCall) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_seats_proto_rawDescGZIP(), []int{14}
+	return file_seatkeeper_v1_seats_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *PipelineCall) GetNumber() uint64 {
@@ -1597,7 +1690,7 @@ type PipelineResponse struct {
 
 func (x *PipelineResponse) Reset() {
 	*x = PipelineResponse{}
-	mi := &file_seatkeeper_v1_seats_proto_msgTypes[15]
+	mi := &file_seatkeeper_v1_seats_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1609,7 +1702,7 @@ func (x *PipelineResponse) String() string {
 func (*PipelineResponse) ProtoMessage() {}
 
 func (x *PipelineResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_seats_proto_msgTypes[15]
+	mi := &file_seatkeeper_v1_seats_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1622,7 +1715,7 @@ func (x *PipelineResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PipelineResponse.ProtoReflect.Descriptor instead.
 func (*PipelineResponse) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_seats_proto_rawDescGZIP(), []int{15}
+	return file_seatkeeper_v1_seats_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *PipelineResponse) GetAnswers() []*PipelineAnswer {
@@ -1653,7 +1746,7 @@ type PipelineAnswer struct {
 
 func (x *PipelineAnswer) Reset() {
 	*x = PipelineAnswer{}
-	mi := &file_seatkeeper_v1_seats_proto_msgTypes[16]
+	mi := &file_seatkeeper_v1_seats_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1665,7 +1758,7 @@ func (x *PipelineAnswer) String() string {
 func (*PipelineAnswer) ProtoMessage() {}
 
 func (x *PipelineAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_seats_proto_msgTypes[16]
+	mi := &file_seatkeeper_v1_seats_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1678,7 +1771,7 @@ func (x *PipelineAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PipelineAnswer.ProtoReflect.Descriptor instead.
 func (*PipelineAnswer) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_seats_proto_rawDescGZIP(), []int{16}
+	return file_seatkeeper_v1_seats_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *PipelineAnswer) GetNumber() uint64 {
@@ -1813,7 +1906,7 @@ type CheckinRequest struct {
 
 func (x *CheckinRequest) Reset() {
 	*x = CheckinRequest{}
-	mi := &file_seatkeeper_v1_seats_proto_msgTypes[17]
+	mi := &file_seatkeeper_v1_seats_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1825,7 +1918,7 @@ func (x *CheckinRequest) String() string {
 func (*CheckinRequest) ProtoMessage() {}
 
 func (x *CheckinRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_seats_proto_msgTypes[17]
+	mi := &file_seatkeeper_v1_seats_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1838,7 +1931,7 @@ func (x *CheckinRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckinRequest.ProtoReflect.Descriptor instead.
 func (*CheckinRequest) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_seats_proto_rawDescGZIP(), []int{17}
+	return file_seatkeeper_v1_seats_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *CheckinRequest) GetSessionId() string {
@@ -1914,7 +2007,7 @@ type CheckinResponse struct {
 
 func (x *CheckinResponse) Reset() {
 	*x = CheckinResponse{}
-	mi := &file_seatkeeper_v1_seats_proto_msgTypes[18]
+	mi := &file_seatkeeper_v1_seats_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1926,7 +2019,7 @@ func (x *CheckinResponse) String() string {
 func (*CheckinResponse) ProtoMessage() {}
 
 func (x *CheckinResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_seats_proto_msgTypes[18]
+	mi := &file_seatkeeper_v1_seats_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1939,7 +2032,7 @@ func (x *CheckinResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckinResponse.ProtoReflect.Descriptor instead.
 func (*CheckinResponse) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_seats_proto_rawDescGZIP(), []int{18}
+	return file_seatkeeper_v1_seats_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *CheckinResponse) GetReleased() []*ReleasedLease {
@@ -1989,7 +2082,7 @@ type ReleasedLease struct {
 
 func (x *ReleasedLease) Reset() {
 	*x = ReleasedLease{}
-	mi := &file_seatkeeper_v1_seats_proto_msgTypes[19]
+	mi := &file_seatkeeper_v1_seats_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2001,7 +2094,7 @@ func (x *ReleasedLease) String() string {
 func (*ReleasedLease) ProtoMessage() {}
 
 func (x *ReleasedLease) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_seats_proto_msgTypes[19]
+	mi := &file_seatkeeper_v1_seats_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2014,7 +2107,7 @@ func (x *ReleasedLease) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleasedLease.ProtoReflect.Descriptor instead.
 func (*ReleasedLease) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_seats_proto_rawDescGZIP(), []int{19}
+	return file_seatkeeper_v1_seats_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *ReleasedLease) GetId() uint64 {
@@ -2067,7 +2160,7 @@ type NotLeader struct {
 
 func (x *NotLeader) Reset() {
 	*x = NotLeader{}
-	mi := &file_seatkeeper_v1_seats_proto_msgTypes[20]
+	mi := &file_seatkeeper_v1_seats_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2079,7 +2172,7 @@ func (x *NotLeader) String() string {
 func (*NotLeader) ProtoMessage() {}
 
 func (x *NotLeader) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_seats_proto_msgTypes[20]
+	mi := &file_seatkeeper_v1_seats_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2092,7 +2185,7 @@ func (x *NotLeader) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NotLeader.ProtoReflect.Descriptor instead.
 func (*NotLeader) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_seats_proto_rawDescGZIP(), []int{20}
+	return file_seatkeeper_v1_seats_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *NotLeader) GetLeaderAddress() string {
@@ -2139,7 +2232,7 @@ type Problem struct {
 
 func (x *Problem) Reset() {
 	*x = Problem{}
-	mi := &file_seatkeeper_v1_seats_proto_msgTypes[21]
+	mi := &file_seatkeeper_v1_seats_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2151,7 +2244,7 @@ func (x *Problem) String() string {
 func (*Problem) ProtoMessage() {}
 
 func (x *Problem) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_seats_proto_msgTypes[21]
+	mi := &file_seatkeeper_v1_seats_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2164,7 +2257,7 @@ func (x *Problem) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Problem.ProtoReflect.Descriptor instead.
 func (*Problem) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_seats_proto_rawDescGZIP(), []int{21}
+	return file_seatkeeper_v1_seats_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *Problem) GetReason() string {
@@ -2220,11 +2313,17 @@ var File_seatkeeper_v1_seats_proto protoreflect.FileDescriptor
 
 const file_seatkeeper_v1_seats_proto_rawDesc = "" +
 	"\n" +
-	"\x19seatkeeper/v1/seats.proto\x12\rseatkeeper.v1\"P\n" +
+	"\x19seatkeeper/v1/seats.proto\x12\rseatkeeper.v1\"\x8f\x01\n" +
 	"\x04Item\x12\x18\n" +
 	"\afeature\x18\x01 \x01(\tR\afeature\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\tR\aversion\x12\x14\n" +
-	"\x05count\x18\x03 \x01(\x05R\x05count\"\xf0\x04\n" +
+	"\x05count\x18\x03 \x01(\x05R\x05count\x122\n" +
+	"\x06accept\x18\x04 \x01(\v2\x15.seatkeeper.v1.AcceptH\x00R\x06accept\x88\x01\x01B\t\n" +
+	"\a_accept\"R\n" +
+	"\x06Accept\x12\x18\n" +
+	"\avendors\x18\x01 \x03(\tR\avendors\x12\x14\n" +
+	"\x05bound\x18\x02 \x01(\bR\x05bound\x12\x18\n" +
+	"\avariant\x18\x03 \x01(\tR\avariant\"\xaf\x05\n" +
 	"\x0fCheckoutRequest\x12\x18\n" +
 	"\afeature\x18\x01 \x01(\tR\afeature\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\tR\aversion\x12\x19\n" +
@@ -2249,13 +2348,15 @@ const file_seatkeeper_v1_seats_proto_rawDesc = "" +
 	"\abooking\x18= \x01(\tR\abooking\x12\x18\n" +
 	"\apartial\x18> \x01(\bR\apartial\x12\x14\n" +
 	"\x05nonce\x18\x11 \x01(\tR\x05nonce\x12%\n" +
-	"\x0eknown_licenses\x18\x12 \x03(\tR\rknownLicensesB\b\n" +
-	"\x06_count\"v\n" +
+	"\x0eknown_licenses\x18\x12 \x03(\tR\rknownLicenses\x122\n" +
+	"\x06accept\x18\x13 \x01(\v2\x15.seatkeeper.v1.AcceptH\x01R\x06accept\x88\x01\x01B\b\n" +
+	"\x06_countB\t\n" +
+	"\a_accept\"v\n" +
 	"\aSession\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x16\n" +
 	"\x06secret\x18\x02 \x01(\tR\x06secret\x12 \n" +
 	"\vincarnation\x18\x03 \x01(\x04R\vincarnation\x12!\n" +
-	"\fheartbeat_ms\x18\x04 \x01(\rR\vheartbeatMs\"\xec\x03\n" +
+	"\fheartbeat_ms\x18\x04 \x01(\rR\vheartbeatMs\"\x8c\x04\n" +
 	"\x05Lease\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x16\n" +
 	"\x06handle\x18\x02 \x01(\rR\x06handle\x12\x18\n" +
@@ -2276,7 +2377,10 @@ const file_seatkeeper_v1_seats_proto_rawDesc = "" +
 	"\x06vendor\x18\r \x01(\tR\x06vendor\x12\x18\n" +
 	"\avariant\x18\x0e \x01(\tR\avariant\x12\x1f\n" +
 	"\vlicense_end\x18\x0f \x01(\tR\n" +
-	"licenseEndB\b\n" +
+	"licenseEnd\x12\x1e\n" +
+	"\n" +
+	"attributes\x18\x10 \x03(\tR\n" +
+	"attributesB\b\n" +
 	"\x06_untilB\f\n" +
 	"\n" +
 	"_overdraft\"A\n" +
@@ -2420,65 +2524,68 @@ func file_seatkeeper_v1_seats_proto_rawDescGZIP() []byte {
 }
 
 var file_seatkeeper_v1_seats_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_seatkeeper_v1_seats_proto_msgTypes = make([]protoimpl.MessageInfo, 22)
+var file_seatkeeper_v1_seats_proto_msgTypes = make([]protoimpl.MessageInfo, 23)
 var file_seatkeeper_v1_seats_proto_goTypes = []any{
 	(RenewResult)(0),           // 0: seatkeeper.v1.RenewResult
 	(*Item)(nil),               // 1: seatkeeper.v1.Item
-	(*CheckoutRequest)(nil),    // 2: seatkeeper.v1.CheckoutRequest
-	(*Session)(nil),            // 3: seatkeeper.v1.Session
-	(*Lease)(nil),              // 4: seatkeeper.v1.Lease
-	(*Proof)(nil),              // 5: seatkeeper.v1.Proof
-	(*LostLease)(nil),          // 6: seatkeeper.v1.LostLease
-	(*CheckoutResponse)(nil),   // 7: seatkeeper.v1.CheckoutResponse
-	(*RefusedItem)(nil),        // 8: seatkeeper.v1.RefusedItem
-	(*LeaseRef)(nil),           // 9: seatkeeper.v1.LeaseRef
-	(*RenewRequest)(nil),       // 10: seatkeeper.v1.RenewRequest
-	(*RenewResponse)(nil),      // 11: seatkeeper.v1.RenewResponse
-	(*RenewBatchRequest)(nil),  // 12: seatkeeper.v1.RenewBatchRequest
-	(*RenewBatchResponse)(nil), // 13: seatkeeper.v1.RenewBatchResponse
-	(*PipelineRequest)(nil),    // 14: seatkeeper.v1.PipelineRequest
-	(*PipelineCall)(nil),       // 15: seatkeeper.v1.PipelineCall
-	(*PipelineResponse)(nil),   // 16: seatkeeper.v1.PipelineResponse
-	(*PipelineAnswer)(nil),     // 17: seatkeeper.v1.PipelineAnswer
-	(*CheckinRequest)(nil),     // 18: seatkeeper.v1.CheckinRequest
-	(*CheckinResponse)(nil),    // 19: seatkeeper.v1.CheckinResponse
-	(*ReleasedLease)(nil),      // 20: seatkeeper.v1.ReleasedLease
-	(*NotLeader)(nil),          // 21: seatkeeper.v1.NotLeader
-	(*Problem)(nil),            // 22: seatkeeper.v1.Problem
+	(*Accept)(nil),             // 2: seatkeeper.v1.Accept
+	(*CheckoutRequest)(nil),    // 3: seatkeeper.v1.CheckoutRequest
+	(*Session)(nil),            // 4: seatkeeper.v1.Session
+	(*Lease)(nil),              // 5: seatkeeper.v1.Lease
+	(*Proof)(nil),              // 6: seatkeeper.v1.Proof
+	(*LostLease)(nil),          // 7: seatkeeper.v1.LostLease
+	(*CheckoutResponse)(nil),   // 8: seatkeeper.v1.CheckoutResponse
+	(*RefusedItem)(nil),        // 9: seatkeeper.v1.RefusedItem
+	(*LeaseRef)(nil),           // 10: seatkeeper.v1.LeaseRef
+	(*RenewRequest)(nil),       // 11: seatkeeper.v1.RenewRequest
+	(*RenewResponse)(nil),      // 12: seatkeeper.v1.RenewResponse
+	(*RenewBatchRequest)(nil),  // 13: seatkeeper.v1.RenewBatchRequest
+	(*RenewBatchResponse)(nil), // 14: seatkeeper.v1.RenewBatchResponse
+	(*PipelineRequest)(nil),    // 15: seatkeeper.v1.PipelineRequest
+	(*PipelineCall)(nil),       // 16: seatkeeper.v1.PipelineCall
+	(*PipelineResponse)(nil),   // 17: seatkeeper.v1.PipelineResponse
+	(*PipelineAnswer)(nil),     // 18: seatkeeper.v1.PipelineAnswer
+	(*CheckinRequest)(nil),     // 19: seatkeeper.v1.CheckinRequest
+	(*CheckinResponse)(nil),    // 20: seatkeeper.v1.CheckinResponse
+	(*ReleasedLease)(nil),      // 21: seatkeeper.v1.ReleasedLease
+	(*NotLeader)(nil),          // 22: seatkeeper.v1.NotLeader
+	(*Problem)(nil),            // 23: seatkeeper.v1.Problem
 }
 var file_seatkeeper_v1_seats_proto_depIdxs = []int32{
-	1,  // 0: seatkeeper.v1.CheckoutRequest.items:type_name -> seatkeeper.v1.Item
-	3,  // 1: seatkeeper.v1.CheckoutResponse.session:type_name -> seatkeeper.v1.Session
-	4,  // 2: seatkeeper.v1.CheckoutResponse.leases:type_name -> seatkeeper.v1.Lease
-	8,  // 3: seatkeeper.v1.CheckoutResponse.refused:type_name -> seatkeeper.v1.RefusedItem
-	5,  // 4: seatkeeper.v1.CheckoutResponse.proof:type_name -> seatkeeper.v1.Proof
-	6,  // 5: seatkeeper.v1.CheckoutResponse.lost:type_name -> seatkeeper.v1.LostLease
-	9,  // 6: seatkeeper.v1.RenewRequest.held:type_name -> seatkeeper.v1.LeaseRef
-	3,  // 7: seatkeeper.v1.RenewResponse.session:type_name -> seatkeeper.v1.Session
-	4,  // 8: seatkeeper.v1.RenewResponse.leases:type_name -> seatkeeper.v1.Lease
-	6,  // 9: seatkeeper.v1.RenewResponse.lost:type_name -> seatkeeper.v1.LostLease
-	5,  // 10: seatkeeper.v1.RenewResponse.proof:type_name -> seatkeeper.v1.Proof
-	0,  // 11: seatkeeper.v1.RenewBatchResponse.results:type_name -> seatkeeper.v1.RenewResult
-	15, // 12: seatkeeper.v1.PipelineRequest.calls:type_name -> seatkeeper.v1.PipelineCall
-	10, // 13: seatkeeper.v1.PipelineCall.renew:type_name -> seatkeeper.v1.RenewRequest
-	12, // 14: seatkeeper.v1.PipelineCall.batch:type_name -> seatkeeper.v1.RenewBatchRequest
-	2,  // 15: seatkeeper.v1.PipelineCall.checkout:type_name -> seatkeeper.v1.CheckoutRequest
-	18, // 16: seatkeeper.v1.PipelineCall.checkin:type_name -> seatkeeper.v1.CheckinRequest
-	17, // 17: seatkeeper.v1.PipelineResponse.answers:type_name -> seatkeeper.v1.PipelineAnswer
-	11, // 18: seatkeeper.v1.PipelineAnswer.renewed:type_name -> seatkeeper.v1.RenewResponse
-	13, // 19: seatkeeper.v1.PipelineAnswer.batch:type_name -> seatkeeper.v1.RenewBatchResponse
-	7,  // 20: seatkeeper.v1.PipelineAnswer.checkout:type_name -> seatkeeper.v1.CheckoutResponse
-	19, // 21: seatkeeper.v1.PipelineAnswer.checkin:type_name -> seatkeeper.v1.CheckinResponse
-	22, // 22: seatkeeper.v1.PipelineAnswer.problem:type_name -> seatkeeper.v1.Problem
-	21, // 23: seatkeeper.v1.PipelineAnswer.not_leader:type_name -> seatkeeper.v1.NotLeader
-	9,  // 24: seatkeeper.v1.CheckinRequest.refs:type_name -> seatkeeper.v1.LeaseRef
-	20, // 25: seatkeeper.v1.CheckinResponse.released:type_name -> seatkeeper.v1.ReleasedLease
-	3,  // 26: seatkeeper.v1.Problem.session:type_name -> seatkeeper.v1.Session
-	27, // [27:27] is the sub-list for method output_type
-	27, // [27:27] is the sub-list for method input_type
-	27, // [27:27] is the sub-list for extension type_name
-	27, // [27:27] is the sub-list for extension extendee
-	0,  // [0:27] is the sub-list for field type_name
+	2,  // 0: seatkeeper.v1.Item.accept:type_name -> seatkeeper.v1.Accept
+	1,  // 1: seatkeeper.v1.CheckoutRequest.items:type_name -> seatkeeper.v1.Item
+	2,  // 2: seatkeeper.v1.CheckoutRequest.accept:type_name -> seatkeeper.v1.Accept
+	4,  // 3: seatkeeper.v1.CheckoutResponse.session:type_name -> seatkeeper.v1.Session
+	5,  // 4: seatkeeper.v1.CheckoutResponse.leases:type_name -> seatkeeper.v1.Lease
+	9,  // 5: seatkeeper.v1.CheckoutResponse.refused:type_name -> seatkeeper.v1.RefusedItem
+	6,  // 6: seatkeeper.v1.CheckoutResponse.proof:type_name -> seatkeeper.v1.Proof
+	7,  // 7: seatkeeper.v1.CheckoutResponse.lost:type_name -> seatkeeper.v1.LostLease
+	10, // 8: seatkeeper.v1.RenewRequest.held:type_name -> seatkeeper.v1.LeaseRef
+	4,  // 9: seatkeeper.v1.RenewResponse.session:type_name -> seatkeeper.v1.Session
+	5,  // 10: seatkeeper.v1.RenewResponse.leases:type_name -> seatkeeper.v1.Lease
+	7,  // 11: seatkeeper.v1.RenewResponse.lost:type_name -> seatkeeper.v1.LostLease
+	6,  // 12: seatkeeper.v1.RenewResponse.proof:type_name -> seatkeeper.v1.Proof
+	0,  // 13: seatkeeper.v1.RenewBatchResponse.results:type_name -> seatkeeper.v1.RenewResult
+	16, // 14: seatkeeper.v1.PipelineRequest.calls:type_name -> seatkeeper.v1.PipelineCall
+	11, // 15: seatkeeper.v1.PipelineCall.renew:type_name -> seatkeeper.v1.RenewRequest
+	13, // 16: seatkeeper.v1.PipelineCall.batch:type_name -> seatkeeper.v1.RenewBatchRequest
+	3,  // 17: seatkeeper.v1.PipelineCall.checkout:type_name -> seatkeeper.v1.CheckoutRequest
+	19, // 18: seatkeeper.v1.PipelineCall.checkin:type_name -> seatkeeper.v1.CheckinRequest
+	18, // 19: seatkeeper.v1.PipelineResponse.answers:type_name -> seatkeeper.v1.PipelineAnswer
+	12, // 20: seatkeeper.v1.PipelineAnswer.renewed:type_name -> seatkeeper.v1.RenewResponse
+	14, // 21: seatkeeper.v1.PipelineAnswer.batch:type_name -> seatkeeper.v1.RenewBatchResponse
+	8,  // 22: seatkeeper.v1.PipelineAnswer.checkout:type_name -> seatkeeper.v1.CheckoutResponse
+	20, // 23: seatkeeper.v1.PipelineAnswer.checkin:type_name -> seatkeeper.v1.CheckinResponse
+	23, // 24: seatkeeper.v1.PipelineAnswer.problem:type_name -> seatkeeper.v1.Problem
+	22, // 25: seatkeeper.v1.PipelineAnswer.not_leader:type_name -> seatkeeper.v1.NotLeader
+	10, // 26: seatkeeper.v1.CheckinRequest.refs:type_name -> seatkeeper.v1.LeaseRef
+	21, // 27: seatkeeper.v1.CheckinResponse.released:type_name -> seatkeeper.v1.ReleasedLease
+	4,  // 28: seatkeeper.v1.Problem.session:type_name -> seatkeeper.v1.Session
+	29, // [29:29] is the sub-list for method output_type
+	29, // [29:29] is the sub-list for method input_type
+	29, // [29:29] is the sub-list for extension type_name
+	29, // [29:29] is the sub-list for extension extendee
+	0,  // [0:29] is the sub-list for field type_name
 }
 
 func init() { file_seatkeeper_v1_seats_proto_init() }
@@ -2486,18 +2593,19 @@ func file_seatkeeper_v1_seats_proto_init() {
 	if File_seatkeeper_v1_seats_proto != nil {
 		return
 	}
-	file_seatkeeper_v1_seats_proto_msgTypes[1].OneofWrappers = []any{}
-	file_seatkeeper_v1_seats_proto_msgTypes[3].OneofWrappers = []any{}
-	file_seatkeeper_v1_seats_proto_msgTypes[6].OneofWrappers = []any{}
-	file_seatkeeper_v1_seats_proto_msgTypes[9].OneofWrappers = []any{}
+	file_seatkeeper_v1_seats_proto_msgTypes[0].OneofWrappers = []any{}
+	file_seatkeeper_v1_seats_proto_msgTypes[2].OneofWrappers = []any{}
+	file_seatkeeper_v1_seats_proto_msgTypes[4].OneofWrappers = []any{}
+	file_seatkeeper_v1_seats_proto_msgTypes[7].OneofWrappers = []any{}
 	file_seatkeeper_v1_seats_proto_msgTypes[10].OneofWrappers = []any{}
-	file_seatkeeper_v1_seats_proto_msgTypes[14].OneofWrappers = []any{
+	file_seatkeeper_v1_seats_proto_msgTypes[11].OneofWrappers = []any{}
+	file_seatkeeper_v1_seats_proto_msgTypes[15].OneofWrappers = []any{
 		(*PipelineCall_Renew)(nil),
 		(*PipelineCall_Batch)(nil),
 		(*PipelineCall_Checkout)(nil),
 		(*PipelineCall_Checkin)(nil),
 	}
-	file_seatkeeper_v1_seats_proto_msgTypes[16].OneofWrappers = []any{
+	file_seatkeeper_v1_seats_proto_msgTypes[17].OneofWrappers = []any{
 		(*PipelineAnswer_Renewed)(nil),
 		(*PipelineAnswer_Batch)(nil),
 		(*PipelineAnswer_Checkout)(nil),
@@ -2510,7 +2618,7 @@ func file_seatkeeper_v1_seats_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_seatkeeper_v1_seats_proto_rawDesc), len(file_seatkeeper_v1_seats_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   22,
+			NumMessages:   23,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

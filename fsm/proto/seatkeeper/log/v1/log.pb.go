@@ -224,6 +224,10 @@ type Command struct {
 	//	*Command_RemoveMirror
 	//	*Command_ReserveForMirror
 	//	*Command_CreateTokenV5
+	//	*Command_CheckoutV5
+	//	*Command_BorrowV5
+	//	*Command_MakeBookingV5
+	//	*Command_HoldBookingV5
 	Kind          isCommand_Kind `protobuf_oneof:"kind"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -671,6 +675,42 @@ func (x *Command) GetCreateTokenV5() *CreateToken {
 	return nil
 }
 
+func (x *Command) GetCheckoutV5() *Checkout {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_CheckoutV5); ok {
+			return x.CheckoutV5
+		}
+	}
+	return nil
+}
+
+func (x *Command) GetBorrowV5() *Borrow {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_BorrowV5); ok {
+			return x.BorrowV5
+		}
+	}
+	return nil
+}
+
+func (x *Command) GetMakeBookingV5() *MakeBooking {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_MakeBookingV5); ok {
+			return x.MakeBookingV5
+		}
+	}
+	return nil
+}
+
+func (x *Command) GetHoldBookingV5() *HoldBooking {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_HoldBookingV5); ok {
+			return x.HoldBookingV5
+		}
+	}
+	return nil
+}
+
 type isCommand_Kind interface {
 	isCommand_Kind()
 }
@@ -861,6 +901,23 @@ type Command_CreateTokenV5 struct {
 	CreateTokenV5 *CreateToken `protobuf:"bytes,158,opt,name=create_token_v5,json=createTokenV5,proto3,oneof"`
 }
 
+type Command_CheckoutV5 struct {
+	// These four kinds have an item that limits the pools that it accepts.
+	CheckoutV5 *Checkout `protobuf:"bytes,159,opt,name=checkout_v5,json=checkoutV5,proto3,oneof"`
+}
+
+type Command_BorrowV5 struct {
+	BorrowV5 *Borrow `protobuf:"bytes,160,opt,name=borrow_v5,json=borrowV5,proto3,oneof"`
+}
+
+type Command_MakeBookingV5 struct {
+	MakeBookingV5 *MakeBooking `protobuf:"bytes,161,opt,name=make_booking_v5,json=makeBookingV5,proto3,oneof"`
+}
+
+type Command_HoldBookingV5 struct {
+	HoldBookingV5 *HoldBooking `protobuf:"bytes,162,opt,name=hold_booking_v5,json=holdBookingV5,proto3,oneof"`
+}
+
 func (*Command_Checkout) isCommand_Kind() {}
 
 func (*Command_Renew) isCommand_Kind() {}
@@ -950,6 +1007,14 @@ func (*Command_RemoveMirror) isCommand_Kind() {}
 func (*Command_ReserveForMirror) isCommand_Kind() {}
 
 func (*Command_CreateTokenV5) isCommand_Kind() {}
+
+func (*Command_CheckoutV5) isCommand_Kind() {}
+
+func (*Command_BorrowV5) isCommand_Kind() {}
+
+func (*Command_MakeBookingV5) isCommand_Kind() {}
+
+func (*Command_HoldBookingV5) isCommand_Kind() {}
 
 type SessionRef struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1104,10 +1169,14 @@ func (x *Principal) GetProject() string {
 }
 
 type Item struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Feature       string                 `protobuf:"bytes,1,opt,name=feature,proto3" json:"feature,omitempty"`
-	Version       string                 `protobuf:"bytes,2,opt,name=version,proto3" json:"version,omitempty"`
-	Count         int64                  `protobuf:"varint,3,opt,name=count,proto3" json:"count,omitempty"`
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Feature string                 `protobuf:"bytes,1,opt,name=feature,proto3" json:"feature,omitempty"`
+	Version string                 `protobuf:"bytes,2,opt,name=version,proto3" json:"version,omitempty"`
+	Count   int64                  `protobuf:"varint,3,opt,name=count,proto3" json:"count,omitempty"`
+	// This field and the following ones were added in log version 5. Only the kinds that end in _v5 carry them.
+	Keys          string `protobuf:"bytes,4,opt,name=keys,proto3" json:"keys,omitempty"`
+	Bound         bool   `protobuf:"varint,5,opt,name=bound,proto3" json:"bound,omitempty"`
+	Variant       string `protobuf:"bytes,6,opt,name=variant,proto3" json:"variant,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1161,6 +1230,27 @@ func (x *Item) GetCount() int64 {
 		return x.Count
 	}
 	return 0
+}
+
+func (x *Item) GetKeys() string {
+	if x != nil {
+		return x.Keys
+	}
+	return ""
+}
+
+func (x *Item) GetBound() bool {
+	if x != nil {
+		return x.Bound
+	}
+	return false
+}
+
+func (x *Item) GetVariant() string {
+	if x != nil {
+		return x.Variant
+	}
+	return ""
 }
 
 type Ref struct {
@@ -2531,7 +2621,11 @@ type Licence struct {
 	Entitlements []*Entitlement         `protobuf:"bytes,6,rep,name=entitlements,proto3" json:"entitlements,omitempty"`
 	Text         []byte                 `protobuf:"bytes,7,opt,name=text,proto3" json:"text,omitempty"`
 	// Added in log version 3. The older kinds install_licence and install_licence_v2 never carry it.
-	Customer      string `protobuf:"bytes,8,opt,name=customer,proto3" json:"customer,omitempty"`
+	Customer string `protobuf:"bytes,8,opt,name=customer,proto3" json:"customer,omitempty"`
+	// This field and the following ones were added in log version 5.
+	Final         bool   `protobuf:"varint,9,opt,name=final,proto3" json:"final,omitempty"`
+	Revoked       bool   `protobuf:"varint,10,opt,name=revoked,proto3" json:"revoked,omitempty"`
+	Partition     uint32 `protobuf:"varint,11,opt,name=partition,proto3" json:"partition,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2620,6 +2714,27 @@ func (x *Licence) GetCustomer() string {
 		return x.Customer
 	}
 	return ""
+}
+
+func (x *Licence) GetFinal() bool {
+	if x != nil {
+		return x.Final
+	}
+	return false
+}
+
+func (x *Licence) GetRevoked() bool {
+	if x != nil {
+		return x.Revoked
+	}
+	return false
+}
+
+func (x *Licence) GetPartition() uint32 {
+	if x != nil {
+		return x.Partition
+	}
+	return 0
 }
 
 type Entitlement struct {
@@ -2832,9 +2947,10 @@ type Terms struct {
 	Draw        *Draw                  `protobuf:"bytes,7,opt,name=draw,proto3" json:"draw,omitempty"`
 	// Set if the seats belong to a suite.
 	Suite bool `protobuf:"varint,8,opt,name=suite,proto3" json:"suite,omitempty"`
-	// This field and the next were added in log version 5.
+	// This field and the following ones were added in log version 5.
 	MaxLeaseTime    int64 `protobuf:"varint,9,opt,name=max_lease_time,json=maxLeaseTime,proto3" json:"max_lease_time,omitempty"`
 	NoBorrowReclaim bool  `protobuf:"varint,10,opt,name=no_borrow_reclaim,json=noBorrowReclaim,proto3" json:"no_borrow_reclaim,omitempty"`
+	EndAtExpiry     bool  `protobuf:"varint,11,opt,name=end_at_expiry,json=endAtExpiry,proto3" json:"end_at_expiry,omitempty"`
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
 }
@@ -2935,6 +3051,13 @@ func (x *Terms) GetMaxLeaseTime() int64 {
 func (x *Terms) GetNoBorrowReclaim() bool {
 	if x != nil {
 		return x.NoBorrowReclaim
+	}
+	return false
+}
+
+func (x *Terms) GetEndAtExpiry() bool {
+	if x != nil {
+		return x.EndAtExpiry
 	}
 	return false
 }
@@ -4380,7 +4503,7 @@ const file_seatkeeper_log_v1_log_proto_rawDesc = "" +
 	"apiAddress\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x03 \x01(\tR\tclusterId\x12\x18\n" +
-	"\aversion\x18\x04 \x01(\tR\aversion\"\x81\x18\n" +
+	"\aversion\x18\x04 \x01(\tR\aversion\"\x93\x1a\n" +
 	"\aCommand\x129\n" +
 	"\bcheckout\x18\x01 \x01(\v2\x1b.seatkeeper.log.v1.CheckoutH\x00R\bcheckout\x120\n" +
 	"\x05renew\x18\x02 \x01(\v2\x18.seatkeeper.log.v1.RenewH\x00R\x05renew\x127\n" +
@@ -4430,7 +4553,12 @@ const file_seatkeeper_log_v1_log_proto_rawDesc = "" +
 	"\rupdate_mirror\x18\x9b\x01 \x01(\v2\x1f.seatkeeper.log.v1.UpdateMirrorH\x00R\fupdateMirror\x12G\n" +
 	"\rremove_mirror\x18\x9c\x01 \x01(\v2\x1f.seatkeeper.log.v1.RemoveMirrorH\x00R\fremoveMirror\x12T\n" +
 	"\x12reserve_for_mirror\x18\x9d\x01 \x01(\v2#.seatkeeper.log.v1.ReserveForMirrorH\x00R\x10reserveForMirror\x12I\n" +
-	"\x0fcreate_token_v5\x18\x9e\x01 \x01(\v2\x1e.seatkeeper.log.v1.CreateTokenH\x00R\rcreateTokenV5B\x06\n" +
+	"\x0fcreate_token_v5\x18\x9e\x01 \x01(\v2\x1e.seatkeeper.log.v1.CreateTokenH\x00R\rcreateTokenV5\x12?\n" +
+	"\vcheckout_v5\x18\x9f\x01 \x01(\v2\x1b.seatkeeper.log.v1.CheckoutH\x00R\n" +
+	"checkoutV5\x129\n" +
+	"\tborrow_v5\x18\xa0\x01 \x01(\v2\x19.seatkeeper.log.v1.BorrowH\x00R\bborrowV5\x12I\n" +
+	"\x0fmake_booking_v5\x18\xa1\x01 \x01(\v2\x1e.seatkeeper.log.v1.MakeBookingH\x00R\rmakeBookingV5\x12I\n" +
+	"\x0fhold_booking_v5\x18\xa2\x01 \x01(\v2\x1e.seatkeeper.log.v1.HoldBookingH\x00R\rholdBookingV5B\x06\n" +
 	"\x04kindJ\x06\b\x8b\x01\x10\x8c\x01\"h\n" +
 	"\n" +
 	"SessionRef\x12\x0e\n" +
@@ -4444,11 +4572,14 @@ const file_seatkeeper_log_v1_log_proto_rawDesc = "" +
 	"\x02ip\x18\x03 \x01(\tR\x02ip\x12\x18\n" +
 	"\adisplay\x18\x04 \x01(\tR\adisplay\x12%\n" +
 	"\x0evendor_defined\x18\x05 \x01(\tR\rvendorDefined\x12\x18\n" +
-	"\aproject\x18\x06 \x01(\tR\aproject\"P\n" +
+	"\aproject\x18\x06 \x01(\tR\aproject\"\x94\x01\n" +
 	"\x04Item\x12\x18\n" +
 	"\afeature\x18\x01 \x01(\tR\afeature\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\tR\aversion\x12\x14\n" +
-	"\x05count\x18\x03 \x01(\x03R\x05count\"+\n" +
+	"\x05count\x18\x03 \x01(\x03R\x05count\x12\x12\n" +
+	"\x04keys\x18\x04 \x01(\tR\x04keys\x12\x14\n" +
+	"\x05bound\x18\x05 \x01(\bR\x05bound\x12\x18\n" +
+	"\avariant\x18\x06 \x01(\tR\avariant\"+\n" +
 	"\x03Ref\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x14\n" +
 	"\x05token\x18\x02 \x01(\x04R\x05token\"\xeb\x02\n" +
@@ -4544,7 +4675,7 @@ const file_seatkeeper_log_v1_log_proto_rawDesc = "" +
 	"\fbackup_index\x18\x04 \x01(\x04R\vbackupIndex\x12\x1f\n" +
 	"\vbackup_hash\x18\x05 \x01(\fR\n" +
 	"backupHash\x12\x0e\n" +
-	"\x02by\x18\x06 \x01(\tR\x02by\"\xef\x01\n" +
+	"\x02by\x18\x06 \x01(\tR\x02by\"\xbd\x02\n" +
 	"\aLicence\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x16\n" +
 	"\x06vendor\x18\x02 \x01(\tR\x06vendor\x12\x16\n" +
@@ -4553,7 +4684,11 @@ const file_seatkeeper_log_v1_log_proto_rawDesc = "" +
 	"\x06issued\x18\x05 \x01(\x03R\x06issued\x12B\n" +
 	"\fentitlements\x18\x06 \x03(\v2\x1e.seatkeeper.log.v1.EntitlementR\fentitlements\x12\x12\n" +
 	"\x04text\x18\a \x01(\fR\x04text\x12\x1a\n" +
-	"\bcustomer\x18\b \x01(\tR\bcustomer\"\xe6\x04\n" +
+	"\bcustomer\x18\b \x01(\tR\bcustomer\x12\x14\n" +
+	"\x05final\x18\t \x01(\bR\x05final\x12\x18\n" +
+	"\arevoked\x18\n" +
+	" \x01(\bR\arevoked\x12\x1c\n" +
+	"\tpartition\x18\v \x01(\rR\tpartition\"\xe6\x04\n" +
 	"\vEntitlement\x12\x18\n" +
 	"\afeature\x18\x01 \x01(\tR\afeature\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\tR\aversion\x12\x14\n" +
@@ -4583,7 +4718,7 @@ const file_seatkeeper_log_v1_log_proto_rawDesc = "" +
 	"components\x12\x1e\n" +
 	"\n" +
 	"attributes\x180 \x03(\tR\n" +
-	"attributes\"\xd8\x02\n" +
+	"attributes\"\xfc\x02\n" +
 	"\x05Terms\x12\x1c\n" +
 	"\tuncounted\x18\x01 \x01(\bR\tuncounted\x12!\n" +
 	"\fborrow_hours\x18\x02 \x01(\x03R\vborrowHours\x12\x1d\n" +
@@ -4597,7 +4732,8 @@ const file_seatkeeper_log_v1_log_proto_rawDesc = "" +
 	"\x05suite\x18\b \x01(\bR\x05suite\x12$\n" +
 	"\x0emax_lease_time\x18\t \x01(\x03R\fmaxLeaseTime\x12*\n" +
 	"\x11no_borrow_reclaim\x18\n" +
-	" \x01(\bR\x0fnoBorrowReclaim\"l\n" +
+	" \x01(\bR\x0fnoBorrowReclaim\x12\"\n" +
+	"\rend_at_expiry\x18\v \x01(\bR\vendAtExpiry\"l\n" +
 	"\x04Draw\x12\x0e\n" +
 	"\x02of\x18\x01 \x01(\tR\x02of\x12\x12\n" +
 	"\x04cost\x18\x02 \x01(\x03R\x04cost\x12\x10\n" +
@@ -4823,40 +4959,44 @@ var file_seatkeeper_log_v1_log_proto_depIdxs = []int32{
 	54, // 44: seatkeeper.log.v1.Command.remove_mirror:type_name -> seatkeeper.log.v1.RemoveMirror
 	55, // 45: seatkeeper.log.v1.Command.reserve_for_mirror:type_name -> seatkeeper.log.v1.ReserveForMirror
 	43, // 46: seatkeeper.log.v1.Command.create_token_v5:type_name -> seatkeeper.log.v1.CreateToken
-	3,  // 47: seatkeeper.log.v1.Checkout.session:type_name -> seatkeeper.log.v1.SessionRef
-	4,  // 48: seatkeeper.log.v1.Checkout.principal:type_name -> seatkeeper.log.v1.Principal
-	5,  // 49: seatkeeper.log.v1.Checkout.items:type_name -> seatkeeper.log.v1.Item
-	3,  // 50: seatkeeper.log.v1.Renew.session:type_name -> seatkeeper.log.v1.SessionRef
-	6,  // 51: seatkeeper.log.v1.Renew.held:type_name -> seatkeeper.log.v1.Ref
-	3,  // 52: seatkeeper.log.v1.CheckIn.session:type_name -> seatkeeper.log.v1.SessionRef
-	6,  // 53: seatkeeper.log.v1.CheckIn.refs:type_name -> seatkeeper.log.v1.Ref
-	6,  // 54: seatkeeper.log.v1.Expire.ref:type_name -> seatkeeper.log.v1.Ref
-	6,  // 55: seatkeeper.log.v1.Kill.refs:type_name -> seatkeeper.log.v1.Ref
-	28, // 56: seatkeeper.log.v1.InstallLicence.licence:type_name -> seatkeeper.log.v1.Licence
-	3,  // 57: seatkeeper.log.v1.Borrow.session:type_name -> seatkeeper.log.v1.SessionRef
-	4,  // 58: seatkeeper.log.v1.Borrow.principal:type_name -> seatkeeper.log.v1.Principal
-	5,  // 59: seatkeeper.log.v1.Borrow.item:type_name -> seatkeeper.log.v1.Item
-	6,  // 60: seatkeeper.log.v1.RenewBorrow.ref:type_name -> seatkeeper.log.v1.Ref
-	6,  // 61: seatkeeper.log.v1.ReturnEarly.ref:type_name -> seatkeeper.log.v1.Ref
-	29, // 62: seatkeeper.log.v1.Licence.entitlements:type_name -> seatkeeper.log.v1.Entitlement
-	30, // 63: seatkeeper.log.v1.Entitlement.terms:type_name -> seatkeeper.log.v1.Terms
-	32, // 64: seatkeeper.log.v1.Entitlement.components:type_name -> seatkeeper.log.v1.Component
-	31, // 65: seatkeeper.log.v1.Terms.draw:type_name -> seatkeeper.log.v1.Draw
-	34, // 66: seatkeeper.log.v1.ApplyPolicy.policy:type_name -> seatkeeper.log.v1.Policy
-	35, // 67: seatkeeper.log.v1.Policy.groups:type_name -> seatkeeper.log.v1.PolicyGroup
-	36, // 68: seatkeeper.log.v1.Policy.rules:type_name -> seatkeeper.log.v1.PolicyRule
-	3,  // 69: seatkeeper.log.v1.Leave.session:type_name -> seatkeeper.log.v1.SessionRef
-	5,  // 70: seatkeeper.log.v1.MakeBooking.items:type_name -> seatkeeper.log.v1.Item
-	4,  // 71: seatkeeper.log.v1.MakeBooking.only:type_name -> seatkeeper.log.v1.Principal
-	39, // 72: seatkeeper.log.v1.HoldBooking.booking:type_name -> seatkeeper.log.v1.MakeBooking
-	45, // 73: seatkeeper.log.v1.CreateToken.token:type_name -> seatkeeper.log.v1.Token
-	47, // 74: seatkeeper.log.v1.RaiseVersion.told:type_name -> seatkeeper.log.v1.ToldVersion
-	51, // 75: seatkeeper.log.v1.SetPrices.changes:type_name -> seatkeeper.log.v1.PriceChange
-	76, // [76:76] is the sub-list for method output_type
-	76, // [76:76] is the sub-list for method input_type
-	76, // [76:76] is the sub-list for extension type_name
-	76, // [76:76] is the sub-list for extension extendee
-	0,  // [0:76] is the sub-list for field type_name
+	7,  // 47: seatkeeper.log.v1.Command.checkout_v5:type_name -> seatkeeper.log.v1.Checkout
+	17, // 48: seatkeeper.log.v1.Command.borrow_v5:type_name -> seatkeeper.log.v1.Borrow
+	39, // 49: seatkeeper.log.v1.Command.make_booking_v5:type_name -> seatkeeper.log.v1.MakeBooking
+	40, // 50: seatkeeper.log.v1.Command.hold_booking_v5:type_name -> seatkeeper.log.v1.HoldBooking
+	3,  // 51: seatkeeper.log.v1.Checkout.session:type_name -> seatkeeper.log.v1.SessionRef
+	4,  // 52: seatkeeper.log.v1.Checkout.principal:type_name -> seatkeeper.log.v1.Principal
+	5,  // 53: seatkeeper.log.v1.Checkout.items:type_name -> seatkeeper.log.v1.Item
+	3,  // 54: seatkeeper.log.v1.Renew.session:type_name -> seatkeeper.log.v1.SessionRef
+	6,  // 55: seatkeeper.log.v1.Renew.held:type_name -> seatkeeper.log.v1.Ref
+	3,  // 56: seatkeeper.log.v1.CheckIn.session:type_name -> seatkeeper.log.v1.SessionRef
+	6,  // 57: seatkeeper.log.v1.CheckIn.refs:type_name -> seatkeeper.log.v1.Ref
+	6,  // 58: seatkeeper.log.v1.Expire.ref:type_name -> seatkeeper.log.v1.Ref
+	6,  // 59: seatkeeper.log.v1.Kill.refs:type_name -> seatkeeper.log.v1.Ref
+	28, // 60: seatkeeper.log.v1.InstallLicence.licence:type_name -> seatkeeper.log.v1.Licence
+	3,  // 61: seatkeeper.log.v1.Borrow.session:type_name -> seatkeeper.log.v1.SessionRef
+	4,  // 62: seatkeeper.log.v1.Borrow.principal:type_name -> seatkeeper.log.v1.Principal
+	5,  // 63: seatkeeper.log.v1.Borrow.item:type_name -> seatkeeper.log.v1.Item
+	6,  // 64: seatkeeper.log.v1.RenewBorrow.ref:type_name -> seatkeeper.log.v1.Ref
+	6,  // 65: seatkeeper.log.v1.ReturnEarly.ref:type_name -> seatkeeper.log.v1.Ref
+	29, // 66: seatkeeper.log.v1.Licence.entitlements:type_name -> seatkeeper.log.v1.Entitlement
+	30, // 67: seatkeeper.log.v1.Entitlement.terms:type_name -> seatkeeper.log.v1.Terms
+	32, // 68: seatkeeper.log.v1.Entitlement.components:type_name -> seatkeeper.log.v1.Component
+	31, // 69: seatkeeper.log.v1.Terms.draw:type_name -> seatkeeper.log.v1.Draw
+	34, // 70: seatkeeper.log.v1.ApplyPolicy.policy:type_name -> seatkeeper.log.v1.Policy
+	35, // 71: seatkeeper.log.v1.Policy.groups:type_name -> seatkeeper.log.v1.PolicyGroup
+	36, // 72: seatkeeper.log.v1.Policy.rules:type_name -> seatkeeper.log.v1.PolicyRule
+	3,  // 73: seatkeeper.log.v1.Leave.session:type_name -> seatkeeper.log.v1.SessionRef
+	5,  // 74: seatkeeper.log.v1.MakeBooking.items:type_name -> seatkeeper.log.v1.Item
+	4,  // 75: seatkeeper.log.v1.MakeBooking.only:type_name -> seatkeeper.log.v1.Principal
+	39, // 76: seatkeeper.log.v1.HoldBooking.booking:type_name -> seatkeeper.log.v1.MakeBooking
+	45, // 77: seatkeeper.log.v1.CreateToken.token:type_name -> seatkeeper.log.v1.Token
+	47, // 78: seatkeeper.log.v1.RaiseVersion.told:type_name -> seatkeeper.log.v1.ToldVersion
+	51, // 79: seatkeeper.log.v1.SetPrices.changes:type_name -> seatkeeper.log.v1.PriceChange
+	80, // [80:80] is the sub-list for method output_type
+	80, // [80:80] is the sub-list for method input_type
+	80, // [80:80] is the sub-list for extension type_name
+	80, // [80:80] is the sub-list for extension extendee
+	0,  // [0:80] is the sub-list for field type_name
 }
 
 func init() { file_seatkeeper_log_v1_log_proto_init() }
@@ -4911,6 +5051,10 @@ func file_seatkeeper_log_v1_log_proto_init() {
 		(*Command_RemoveMirror)(nil),
 		(*Command_ReserveForMirror)(nil),
 		(*Command_CreateTokenV5)(nil),
+		(*Command_CheckoutV5)(nil),
+		(*Command_BorrowV5)(nil),
+		(*Command_MakeBookingV5)(nil),
+		(*Command_HoldBookingV5)(nil),
 	}
 	type x struct{}
 	out := protoimpl.TypeBuilder{

@@ -24,8 +24,8 @@ const (
 // SnapshotRecord is one record of a snapshot. A snapshot consists of an eight-byte magic string, a sequence of
 // records that are each preceded by their length (a varint), and a checksum.
 //
-// The records appear in this order: header, cluster key, licenses, policies, notes, prices, mirrors, external pools,
-// external checkouts, pools (each followed by its seats), sessions, share groups, leases, pins, borrow keys (the current
+// The records appear in this order: header, cluster key, licenses, cutoffs, policies, notes, prices, mirrors, external
+// pools, external checkouts, pools (each followed by its seats), sessions, share groups, leases, pins, borrow keys (the current
 // signing key last), overdrawn seats, draws, queue entries, bookings, fences, access tokens, staged chunks of a backup
 // being restored, and the end record.
 type SnapshotRecord struct {
@@ -58,6 +58,7 @@ type SnapshotRecord struct {
 	//	*SnapshotRecord_Mirror
 	//	*SnapshotRecord_ExternalPool
 	//	*SnapshotRecord_ExternalHolder
+	//	*SnapshotRecord_Cutoff
 	Kind          isSnapshotRecord_Kind `protobuf_oneof:"kind"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -334,6 +335,15 @@ func (x *SnapshotRecord) GetExternalHolder() *ExternalHolderRecord {
 	return nil
 }
 
+func (x *SnapshotRecord) GetCutoff() *CutoffRecord {
+	if x != nil {
+		if x, ok := x.Kind.(*SnapshotRecord_Cutoff); ok {
+			return x.Cutoff
+		}
+	}
+	return nil
+}
+
 type isSnapshotRecord_Kind interface {
 	isSnapshotRecord_Kind()
 }
@@ -442,6 +452,10 @@ type SnapshotRecord_ExternalHolder struct {
 	ExternalHolder *ExternalHolderRecord `protobuf:"bytes,156,opt,name=external_holder,json=externalHolder,proto3,oneof"`
 }
 
+type SnapshotRecord_Cutoff struct {
+	Cutoff *CutoffRecord `protobuf:"bytes,157,opt,name=cutoff,proto3,oneof"`
+}
+
 func (*SnapshotRecord_Header) isSnapshotRecord_Kind() {}
 
 func (*SnapshotRecord_Licence) isSnapshotRecord_Kind() {}
@@ -493,6 +507,8 @@ func (*SnapshotRecord_Mirror) isSnapshotRecord_Kind() {}
 func (*SnapshotRecord_ExternalPool) isSnapshotRecord_Kind() {}
 
 func (*SnapshotRecord_ExternalHolder) isSnapshotRecord_Kind() {}
+
+func (*SnapshotRecord_Cutoff) isSnapshotRecord_Kind() {}
 
 type SnapshotHeader struct {
 	state           protoimpl.MessageState `protogen:"open.v1"`
@@ -761,6 +777,7 @@ type PoolRecord struct {
 	// Set if the pool was created for an external pool.
 	Mirror        string `protobuf:"bytes,154,opt,name=mirror,proto3" json:"mirror,omitempty"`
 	Server        string `protobuf:"bytes,155,opt,name=server,proto3" json:"server,omitempty"`
+	Partition     uint32 `protobuf:"varint,156,opt,name=partition,proto3" json:"partition,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -912,6 +929,13 @@ func (x *PoolRecord) GetServer() string {
 		return x.Server
 	}
 	return ""
+}
+
+func (x *PoolRecord) GetPartition() uint32 {
+	if x != nil {
+		return x.Partition
+	}
+	return 0
 }
 
 // SeatRecords holds a range of a pool's seats as three lists of equal length.
@@ -2783,11 +2807,104 @@ func (x *PriceRecord) GetCents() int64 {
 	return 0
 }
 
+// CutoffRecord says that a vendor has withdrawn what it issued before a date.
+type CutoffRecord struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Tenant        string                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	Vendor        string                 `protobuf:"bytes,2,opt,name=vendor,proto3" json:"vendor,omitempty"`
+	Kind          uint32                 `protobuf:"varint,3,opt,name=kind,proto3" json:"kind,omitempty"`
+	Name          string                 `protobuf:"bytes,4,opt,name=name,proto3" json:"name,omitempty"`
+	Start         int64                  `protobuf:"varint,5,opt,name=start,proto3" json:"start,omitempty"`
+	Issued        int64                  `protobuf:"varint,6,opt,name=issued,proto3" json:"issued,omitempty"`
+	Digest        []byte                 `protobuf:"bytes,7,opt,name=digest,proto3" json:"digest,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CutoffRecord) Reset() {
+	*x = CutoffRecord{}
+	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[24]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CutoffRecord) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CutoffRecord) ProtoMessage() {}
+
+func (x *CutoffRecord) ProtoReflect() protoreflect.Message {
+	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[24]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CutoffRecord.ProtoReflect.Descriptor instead.
+func (*CutoffRecord) Descriptor() ([]byte, []int) {
+	return file_seatkeeper_log_v1_snapshot_proto_rawDescGZIP(), []int{24}
+}
+
+func (x *CutoffRecord) GetTenant() string {
+	if x != nil {
+		return x.Tenant
+	}
+	return ""
+}
+
+func (x *CutoffRecord) GetVendor() string {
+	if x != nil {
+		return x.Vendor
+	}
+	return ""
+}
+
+func (x *CutoffRecord) GetKind() uint32 {
+	if x != nil {
+		return x.Kind
+	}
+	return 0
+}
+
+func (x *CutoffRecord) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *CutoffRecord) GetStart() int64 {
+	if x != nil {
+		return x.Start
+	}
+	return 0
+}
+
+func (x *CutoffRecord) GetIssued() int64 {
+	if x != nil {
+		return x.Issued
+	}
+	return 0
+}
+
+func (x *CutoffRecord) GetDigest() []byte {
+	if x != nil {
+		return x.Digest
+	}
+	return nil
+}
+
 var File_seatkeeper_log_v1_snapshot_proto protoreflect.FileDescriptor
 
 const file_seatkeeper_log_v1_snapshot_proto_rawDesc = "" +
 	"\n" +
-	" seatkeeper/log/v1/snapshot.proto\x12\x11seatkeeper.log.v1\x1a\x1bseatkeeper/log/v1/log.proto\x1a\x1eseatkeeper/log/v1/mirror.proto\"\xb0\f\n" +
+	" seatkeeper/log/v1/snapshot.proto\x12\x11seatkeeper.log.v1\x1a\x1bseatkeeper/log/v1/log.proto\x1a\x1eseatkeeper/log/v1/mirror.proto\"\xec\f\n" +
 	"\x0eSnapshotRecord\x12;\n" +
 	"\x06header\x18\x01 \x01(\v2!.seatkeeper.log.v1.SnapshotHeaderH\x00R\x06header\x126\n" +
 	"\alicence\x18\x02 \x01(\v2\x1a.seatkeeper.log.v1.LicenceH\x00R\alicence\x123\n" +
@@ -2817,7 +2934,8 @@ const file_seatkeeper_log_v1_snapshot_proto_rawDesc = "" +
 	"\x05price\x18\x99\x01 \x01(\v2\x1e.seatkeeper.log.v1.PriceRecordH\x00R\x05price\x12:\n" +
 	"\x06mirror\x18\x9a\x01 \x01(\v2\x1f.seatkeeper.log.v1.MirrorRecordH\x00R\x06mirror\x12M\n" +
 	"\rexternal_pool\x18\x9b\x01 \x01(\v2%.seatkeeper.log.v1.ExternalPoolRecordH\x00R\fexternalPool\x12S\n" +
-	"\x0fexternal_holder\x18\x9c\x01 \x01(\v2'.seatkeeper.log.v1.ExternalHolderRecordH\x00R\x0eexternalHolderB\x06\n" +
+	"\x0fexternal_holder\x18\x9c\x01 \x01(\v2'.seatkeeper.log.v1.ExternalHolderRecordH\x00R\x0eexternalHolder\x12:\n" +
+	"\x06cutoff\x18\x9d\x01 \x01(\v2\x1f.seatkeeper.log.v1.CutoffRecordH\x00R\x06cutoffB\x06\n" +
 	"\x04kind\"\xa2\x06\n" +
 	"\x0eSnapshotHeader\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\rR\aversion\x12\x1d\n" +
@@ -2856,7 +2974,7 @@ const file_seatkeeper_log_v1_snapshot_proto_rawDesc = "" +
 	"\alineage\x18y \x01(\tR\alineage\x12$\n" +
 	"\runknown_since\x18\x96\x01 \x01(\x03R\funknownSince\x12(\n" +
 	"\x0fserved_priority\x18\x97\x01 \x01(\x12R\x0eservedPriority\x12$\n" +
-	"\rserved_ticket\x18\x98\x01 \x01(\x04R\fservedTicket\"\xf1\x03\n" +
+	"\rserved_ticket\x18\x98\x01 \x01(\x04R\fservedTicket\"\x90\x04\n" +
 	"\n" +
 	"PoolRecord\x12\x12\n" +
 	"\x04slot\x18\x01 \x01(\rR\x04slot\x12\x16\n" +
@@ -2878,7 +2996,8 @@ const file_seatkeeper_log_v1_snapshot_proto_rawDesc = "" +
 	"shareTotal\x12.\n" +
 	"\x05terms\x18( \x01(\v2\x18.seatkeeper.log.v1.TermsR\x05terms\x12\x17\n" +
 	"\x06mirror\x18\x9a\x01 \x01(\tR\x06mirror\x12\x17\n" +
-	"\x06server\x18\x9b\x01 \x01(\tR\x06server\"c\n" +
+	"\x06server\x18\x9b\x01 \x01(\tR\x06server\x12\x1d\n" +
+	"\tpartition\x18\x9c\x01 \x01(\rR\tpartition\"c\n" +
 	"\vSeatRecords\x12\x12\n" +
 	"\x04pool\x18\x01 \x01(\rR\x04pool\x12\x16\n" +
 	"\x06number\x18\x02 \x03(\rR\x06number\x12\x14\n" +
@@ -3046,7 +3165,15 @@ const file_seatkeeper_log_v1_snapshot_proto_rawDesc = "" +
 	"\x06vendor\x18\x02 \x01(\tR\x06vendor\x12\x18\n" +
 	"\afeature\x18\x03 \x01(\tR\afeature\x12\x18\n" +
 	"\aversion\x18\x04 \x01(\tR\aversion\x12\x14\n" +
-	"\x05cents\x18\x05 \x01(\x03R\x05centsBDZBgithub.com/seatkeeper/seatkeeper/fsm/proto/seatkeeper/log/v1;logv1b\x06proto3"
+	"\x05cents\x18\x05 \x01(\x03R\x05cents\"\xac\x01\n" +
+	"\fCutoffRecord\x12\x16\n" +
+	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x16\n" +
+	"\x06vendor\x18\x02 \x01(\tR\x06vendor\x12\x12\n" +
+	"\x04kind\x18\x03 \x01(\rR\x04kind\x12\x12\n" +
+	"\x04name\x18\x04 \x01(\tR\x04name\x12\x14\n" +
+	"\x05start\x18\x05 \x01(\x03R\x05start\x12\x16\n" +
+	"\x06issued\x18\x06 \x01(\x03R\x06issued\x12\x16\n" +
+	"\x06digest\x18\a \x01(\fR\x06digestBDZBgithub.com/seatkeeper/seatkeeper/fsm/proto/seatkeeper/log/v1;logv1b\x06proto3"
 
 var (
 	file_seatkeeper_log_v1_snapshot_proto_rawDescOnce sync.Once
@@ -3060,7 +3187,7 @@ func file_seatkeeper_log_v1_snapshot_proto_rawDescGZIP() []byte {
 	return file_seatkeeper_log_v1_snapshot_proto_rawDescData
 }
 
-var file_seatkeeper_log_v1_snapshot_proto_msgTypes = make([]protoimpl.MessageInfo, 24)
+var file_seatkeeper_log_v1_snapshot_proto_msgTypes = make([]protoimpl.MessageInfo, 25)
 var file_seatkeeper_log_v1_snapshot_proto_goTypes = []any{
 	(*SnapshotRecord)(nil),       // 0: seatkeeper.log.v1.SnapshotRecord
 	(*SnapshotHeader)(nil),       // 1: seatkeeper.log.v1.SnapshotHeader
@@ -3086,71 +3213,73 @@ var file_seatkeeper_log_v1_snapshot_proto_goTypes = []any{
 	(*FenceRecord)(nil),          // 21: seatkeeper.log.v1.FenceRecord
 	(*SnapshotEnd)(nil),          // 22: seatkeeper.log.v1.SnapshotEnd
 	(*PriceRecord)(nil),          // 23: seatkeeper.log.v1.PriceRecord
-	(*Licence)(nil),              // 24: seatkeeper.log.v1.Licence
-	(*RestorePart)(nil),          // 25: seatkeeper.log.v1.RestorePart
-	(*ClusterKey)(nil),           // 26: seatkeeper.log.v1.ClusterKey
-	(*Policy)(nil),               // 27: seatkeeper.log.v1.Policy
-	(*Token)(nil),                // 28: seatkeeper.log.v1.Token
-	(*Note)(nil),                 // 29: seatkeeper.log.v1.Note
-	(*MirrorRecord)(nil),         // 30: seatkeeper.log.v1.MirrorRecord
-	(*ExternalPoolRecord)(nil),   // 31: seatkeeper.log.v1.ExternalPoolRecord
-	(*ExternalHolderRecord)(nil), // 32: seatkeeper.log.v1.ExternalHolderRecord
-	(*Terms)(nil),                // 33: seatkeeper.log.v1.Terms
-	(*Ref)(nil),                  // 34: seatkeeper.log.v1.Ref
-	(*Principal)(nil),            // 35: seatkeeper.log.v1.Principal
-	(*Item)(nil),                 // 36: seatkeeper.log.v1.Item
+	(*CutoffRecord)(nil),         // 24: seatkeeper.log.v1.CutoffRecord
+	(*Licence)(nil),              // 25: seatkeeper.log.v1.Licence
+	(*RestorePart)(nil),          // 26: seatkeeper.log.v1.RestorePart
+	(*ClusterKey)(nil),           // 27: seatkeeper.log.v1.ClusterKey
+	(*Policy)(nil),               // 28: seatkeeper.log.v1.Policy
+	(*Token)(nil),                // 29: seatkeeper.log.v1.Token
+	(*Note)(nil),                 // 30: seatkeeper.log.v1.Note
+	(*MirrorRecord)(nil),         // 31: seatkeeper.log.v1.MirrorRecord
+	(*ExternalPoolRecord)(nil),   // 32: seatkeeper.log.v1.ExternalPoolRecord
+	(*ExternalHolderRecord)(nil), // 33: seatkeeper.log.v1.ExternalHolderRecord
+	(*Terms)(nil),                // 34: seatkeeper.log.v1.Terms
+	(*Ref)(nil),                  // 35: seatkeeper.log.v1.Ref
+	(*Principal)(nil),            // 36: seatkeeper.log.v1.Principal
+	(*Item)(nil),                 // 37: seatkeeper.log.v1.Item
 }
 var file_seatkeeper_log_v1_snapshot_proto_depIdxs = []int32{
 	1,  // 0: seatkeeper.log.v1.SnapshotRecord.header:type_name -> seatkeeper.log.v1.SnapshotHeader
-	24, // 1: seatkeeper.log.v1.SnapshotRecord.licence:type_name -> seatkeeper.log.v1.Licence
+	25, // 1: seatkeeper.log.v1.SnapshotRecord.licence:type_name -> seatkeeper.log.v1.Licence
 	2,  // 2: seatkeeper.log.v1.SnapshotRecord.pool:type_name -> seatkeeper.log.v1.PoolRecord
 	3,  // 3: seatkeeper.log.v1.SnapshotRecord.seats:type_name -> seatkeeper.log.v1.SeatRecords
 	8,  // 4: seatkeeper.log.v1.SnapshotRecord.session:type_name -> seatkeeper.log.v1.SessionRecord
 	9,  // 5: seatkeeper.log.v1.SnapshotRecord.group:type_name -> seatkeeper.log.v1.GroupRecord
 	10, // 6: seatkeeper.log.v1.SnapshotRecord.lease:type_name -> seatkeeper.log.v1.LeaseRecord
 	22, // 7: seatkeeper.log.v1.SnapshotRecord.end:type_name -> seatkeeper.log.v1.SnapshotEnd
-	25, // 8: seatkeeper.log.v1.SnapshotRecord.staged:type_name -> seatkeeper.log.v1.RestorePart
-	26, // 9: seatkeeper.log.v1.SnapshotRecord.cluster_key:type_name -> seatkeeper.log.v1.ClusterKey
+	26, // 8: seatkeeper.log.v1.SnapshotRecord.staged:type_name -> seatkeeper.log.v1.RestorePart
+	27, // 9: seatkeeper.log.v1.SnapshotRecord.cluster_key:type_name -> seatkeeper.log.v1.ClusterKey
 	14, // 10: seatkeeper.log.v1.SnapshotRecord.draw:type_name -> seatkeeper.log.v1.DrawRecord
 	11, // 11: seatkeeper.log.v1.SnapshotRecord.pin:type_name -> seatkeeper.log.v1.PinRecord
-	27, // 12: seatkeeper.log.v1.SnapshotRecord.policy:type_name -> seatkeeper.log.v1.Policy
+	28, // 12: seatkeeper.log.v1.SnapshotRecord.policy:type_name -> seatkeeper.log.v1.Policy
 	16, // 13: seatkeeper.log.v1.SnapshotRecord.place:type_name -> seatkeeper.log.v1.PlaceRecord
 	17, // 14: seatkeeper.log.v1.SnapshotRecord.stirred:type_name -> seatkeeper.log.v1.StirredRecord
 	18, // 15: seatkeeper.log.v1.SnapshotRecord.booking:type_name -> seatkeeper.log.v1.BookingRecord
 	20, // 16: seatkeeper.log.v1.SnapshotRecord.booked_lease:type_name -> seatkeeper.log.v1.BookedLeaseRecord
 	12, // 17: seatkeeper.log.v1.SnapshotRecord.borrow_key:type_name -> seatkeeper.log.v1.BorrowKeyRecord
 	13, // 18: seatkeeper.log.v1.SnapshotRecord.overdrawn:type_name -> seatkeeper.log.v1.OverdrawnRecord
-	28, // 19: seatkeeper.log.v1.SnapshotRecord.token:type_name -> seatkeeper.log.v1.Token
-	29, // 20: seatkeeper.log.v1.SnapshotRecord.note:type_name -> seatkeeper.log.v1.Note
+	29, // 19: seatkeeper.log.v1.SnapshotRecord.token:type_name -> seatkeeper.log.v1.Token
+	30, // 20: seatkeeper.log.v1.SnapshotRecord.note:type_name -> seatkeeper.log.v1.Note
 	21, // 21: seatkeeper.log.v1.SnapshotRecord.fence:type_name -> seatkeeper.log.v1.FenceRecord
 	23, // 22: seatkeeper.log.v1.SnapshotRecord.price:type_name -> seatkeeper.log.v1.PriceRecord
-	30, // 23: seatkeeper.log.v1.SnapshotRecord.mirror:type_name -> seatkeeper.log.v1.MirrorRecord
-	31, // 24: seatkeeper.log.v1.SnapshotRecord.external_pool:type_name -> seatkeeper.log.v1.ExternalPoolRecord
-	32, // 25: seatkeeper.log.v1.SnapshotRecord.external_holder:type_name -> seatkeeper.log.v1.ExternalHolderRecord
-	33, // 26: seatkeeper.log.v1.PoolRecord.terms:type_name -> seatkeeper.log.v1.Terms
-	34, // 27: seatkeeper.log.v1.LostRecord.ref:type_name -> seatkeeper.log.v1.Ref
-	34, // 28: seatkeeper.log.v1.ReleasedRecord.ref:type_name -> seatkeeper.log.v1.Ref
-	4,  // 29: seatkeeper.log.v1.DoneRecord.refusal:type_name -> seatkeeper.log.v1.Refusal
-	34, // 30: seatkeeper.log.v1.DoneRecord.granted:type_name -> seatkeeper.log.v1.Ref
-	6,  // 31: seatkeeper.log.v1.DoneRecord.released:type_name -> seatkeeper.log.v1.ReleasedRecord
-	5,  // 32: seatkeeper.log.v1.DoneRecord.lost:type_name -> seatkeeper.log.v1.LostRecord
-	15, // 33: seatkeeper.log.v1.DoneRecord.refused:type_name -> seatkeeper.log.v1.RefusedRecord
-	35, // 34: seatkeeper.log.v1.SessionRecord.principal:type_name -> seatkeeper.log.v1.Principal
-	7,  // 35: seatkeeper.log.v1.SessionRecord.last:type_name -> seatkeeper.log.v1.DoneRecord
-	5,  // 36: seatkeeper.log.v1.SessionRecord.lost:type_name -> seatkeeper.log.v1.LostRecord
-	34, // 37: seatkeeper.log.v1.OverdrawnRecord.ref:type_name -> seatkeeper.log.v1.Ref
-	35, // 38: seatkeeper.log.v1.OverdrawnRecord.principal:type_name -> seatkeeper.log.v1.Principal
-	36, // 39: seatkeeper.log.v1.RefusedRecord.item:type_name -> seatkeeper.log.v1.Item
-	4,  // 40: seatkeeper.log.v1.RefusedRecord.refusal:type_name -> seatkeeper.log.v1.Refusal
-	36, // 41: seatkeeper.log.v1.PlaceRecord.items:type_name -> seatkeeper.log.v1.Item
-	35, // 42: seatkeeper.log.v1.BookingRecord.only:type_name -> seatkeeper.log.v1.Principal
-	19, // 43: seatkeeper.log.v1.BookingRecord.lines:type_name -> seatkeeper.log.v1.BookedLineRecord
-	36, // 44: seatkeeper.log.v1.BookedLineRecord.item:type_name -> seatkeeper.log.v1.Item
-	45, // [45:45] is the sub-list for method output_type
-	45, // [45:45] is the sub-list for method input_type
-	45, // [45:45] is the sub-list for extension type_name
-	45, // [45:45] is the sub-list for extension extendee
-	0,  // [0:45] is the sub-list for field type_name
+	31, // 23: seatkeeper.log.v1.SnapshotRecord.mirror:type_name -> seatkeeper.log.v1.MirrorRecord
+	32, // 24: seatkeeper.log.v1.SnapshotRecord.external_pool:type_name -> seatkeeper.log.v1.ExternalPoolRecord
+	33, // 25: seatkeeper.log.v1.SnapshotRecord.external_holder:type_name -> seatkeeper.log.v1.ExternalHolderRecord
+	24, // 26: seatkeeper.log.v1.SnapshotRecord.cutoff:type_name -> seatkeeper.log.v1.CutoffRecord
+	34, // 27: seatkeeper.log.v1.PoolRecord.terms:type_name -> seatkeeper.log.v1.Terms
+	35, // 28: seatkeeper.log.v1.LostRecord.ref:type_name -> seatkeeper.log.v1.Ref
+	35, // 29: seatkeeper.log.v1.ReleasedRecord.ref:type_name -> seatkeeper.log.v1.Ref
+	4,  // 30: seatkeeper.log.v1.DoneRecord.refusal:type_name -> seatkeeper.log.v1.Refusal
+	35, // 31: seatkeeper.log.v1.DoneRecord.granted:type_name -> seatkeeper.log.v1.Ref
+	6,  // 32: seatkeeper.log.v1.DoneRecord.released:type_name -> seatkeeper.log.v1.ReleasedRecord
+	5,  // 33: seatkeeper.log.v1.DoneRecord.lost:type_name -> seatkeeper.log.v1.LostRecord
+	15, // 34: seatkeeper.log.v1.DoneRecord.refused:type_name -> seatkeeper.log.v1.RefusedRecord
+	36, // 35: seatkeeper.log.v1.SessionRecord.principal:type_name -> seatkeeper.log.v1.Principal
+	7,  // 36: seatkeeper.log.v1.SessionRecord.last:type_name -> seatkeeper.log.v1.DoneRecord
+	5,  // 37: seatkeeper.log.v1.SessionRecord.lost:type_name -> seatkeeper.log.v1.LostRecord
+	35, // 38: seatkeeper.log.v1.OverdrawnRecord.ref:type_name -> seatkeeper.log.v1.Ref
+	36, // 39: seatkeeper.log.v1.OverdrawnRecord.principal:type_name -> seatkeeper.log.v1.Principal
+	37, // 40: seatkeeper.log.v1.RefusedRecord.item:type_name -> seatkeeper.log.v1.Item
+	4,  // 41: seatkeeper.log.v1.RefusedRecord.refusal:type_name -> seatkeeper.log.v1.Refusal
+	37, // 42: seatkeeper.log.v1.PlaceRecord.items:type_name -> seatkeeper.log.v1.Item
+	36, // 43: seatkeeper.log.v1.BookingRecord.only:type_name -> seatkeeper.log.v1.Principal
+	19, // 44: seatkeeper.log.v1.BookingRecord.lines:type_name -> seatkeeper.log.v1.BookedLineRecord
+	37, // 45: seatkeeper.log.v1.BookedLineRecord.item:type_name -> seatkeeper.log.v1.Item
+	46, // [46:46] is the sub-list for method output_type
+	46, // [46:46] is the sub-list for method input_type
+	46, // [46:46] is the sub-list for extension type_name
+	46, // [46:46] is the sub-list for extension extendee
+	0,  // [0:46] is the sub-list for field type_name
 }
 
 func init() { file_seatkeeper_log_v1_snapshot_proto_init() }
@@ -3187,6 +3316,7 @@ func file_seatkeeper_log_v1_snapshot_proto_init() {
 		(*SnapshotRecord_Mirror)(nil),
 		(*SnapshotRecord_ExternalPool)(nil),
 		(*SnapshotRecord_ExternalHolder)(nil),
+		(*SnapshotRecord_Cutoff)(nil),
 	}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
@@ -3194,7 +3324,7 @@ func file_seatkeeper_log_v1_snapshot_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_seatkeeper_log_v1_snapshot_proto_rawDesc), len(file_seatkeeper_log_v1_snapshot_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   24,
+			NumMessages:   25,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

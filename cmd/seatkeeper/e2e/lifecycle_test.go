@@ -1,0 +1,232 @@
+//go:build linux
+
+package e2e
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/dev"
+	"github.com/seatkeeper/seatkeeper/lease"
+	"github.com/seatkeeper/seatkeeper/lease/license"
+	"github.com/seatkeeper/seatkeeper/rpc/client"
+)
+
+// buildAgainstRelease builds a program from testdata with the SDK of the latest release.
+func buildAgainstRelease(t *testing.T, name string) string {
+	t.Helper()
+	source, program := releasedSource(t, latestRelease), filepath.Join(t.TempDir(), name)
+	if err := os.CopyFS(filepath.Join(source, name), os.DirFS("testdata/"+name)); err != nil {
+		t.Fatal(err)
+	}
+	if out, err := exec.CommandContext(t.Context(), "go", "build", "-C", source, "-o", program, "./"+name).CombinedOutput(); err != nil {
+		t.Fatalf("go build: %v\n%s", err, out)
+	}
+	return program
+}
+
+type keyPair struct{ signerFile, public string }
+
+func newKeyPair(t *testing.T, vendor string) keyPair {
+	signer, public, err := license.GenerateKey(vendor)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return keyPair{write(t, "signer.key", signer), public}
+}
+
+// customer is a cluster with TLS and authentication, of which programs can reach only one follower.
+type customer struct {
+	*secureStory
+	admin, program map[string]string
+	request        string
+	released       string
+}
+
+func startCustomer(t *testing.T, trusted ...string) *customer {
+	c := &customer{released: buildAgainstRelease(t, "shippedprogram")}
+	c.secureStory = startSecure(t, func(cfg *config.Config) { cfg.TrustedKeys = trusted })
+	leader := c.ready(c.settings("ann", ""))
+	token, _ := c.cli(0, c.settings("ann", ""), "acl", "bootstrap")
+	c.admin = c.settings("ann", strings.TrimSpace(token))
+	token, _ = c.cli(0, c.admin, "token", "create", "--role", "client")
+	c.program = c.settings("ann", strings.TrimSpace(token))
+	c.program["SEATKEEPER_ADDR"] = "https://" + c.Nodes[slices.IndexFunc(c.Nodes, func(n *dev.Node) bool { return n != leader })].API
+	c.program["SEATKEEPER_FORWARD"], c.program["XDG_CONFIG_HOME"] = "true", t.TempDir()
+	eventually(t, "the cluster's key", func() error {
+		code, out, stderr := run(t, c.admin, "license", "request")
+		if c.request = write(t, "request.txt", out); code != 0 {
+			return errors.New(stderr)
+		}
+		return nil
+	})
+	return c
+}
+
+// sign returns a file that is bound to the cluster, unless it is the trial. The text follows the header's required lines.
+func (c *customer) sign(id string, day int, text string, keys ...keyPair) string {
+	c.t.Helper()
+	vendor, _ := license.VendorOf(keys[0].public)
+	document := write(c.t, id+".txt", fmt.Sprintf("seatkeeper-license/1\nlicense: %s\nvendor: %s\ntenant: default\ncluster: any\nissued: 2026-01-%02d\n%s\n", id, vendor, day, text))
+	args := []string{"license", "sign", document, "--out", document + ".lic"}
+	if id != "trial" {
+		args = append(args, "--for", c.request)
+	}
+	for _, k := range keys {
+		args = append(args, "--key", k.signerFile)
+	}
+	c.cli(0, nil, args...)
+	return document + ".lic"
+}
+
+func (c *customer) apply(want int, file string, words ...string) {
+	c.t.Helper()
+	out, stderr := c.cli(want, c.admin, "license", "apply", "--replace", file)
+	wantWords(c.t, "license apply", out+stderr, words...)
+}
+
+// checkout starts a program that is built with this SDK, and that holds its seat until the test ends.
+func (c *customer) checkout(key keyPair, more ...client.Option) (*client.Lease, error) {
+	cfg := client.Config{Addresses: []string{c.program["SEATKEEPER_ADDR"]}, Forward: true, Token: c.program["SEATKEEPER_TOKEN"], CACert: c.program["SEATKEEPER_CACERT"],
+		ClientCert: c.program["SEATKEEPER_CLIENT_CERT"], ClientKey: c.program["SEATKEEPER_CLIENT_KEY"],
+		VendorKeys: []string{key.public}, MarkFile: filepath.Join(c.t.TempDir(), "marks"), CheckInterval: time.Second}
+	l, err := client.Checkout(c.t.Context(), "draw", client.WithConfig(cfg), client.WithSession(client.SessionConfig{BorrowFolder: c.t.TempDir()}), client.Options(more...))
+	if err == nil {
+		c.t.Cleanup(func() { _ = l.Close() })
+	}
+	return l, err
+}
+
+// starts checks the license ID or the error reason that a program gets.
+func (c *customer) starts(want string, key keyPair, more ...client.Option) *client.Lease {
+	c.t.Helper()
+	l, err := c.checkout(key, more...)
+	got := string(client.ReasonOf(err))
+	if err == nil {
+		got = l.Licence().ID
+	}
+	if got != want {
+		c.t.Fatalf("a program got %s, want %s (%v)", got, want, err)
+	}
+	return l
+}
+
+// releasedStarts is like starts, for a program that was built with the released SDK and exits immediately.
+func (c *customer) releasedStarts(want string, key keyPair) {
+	c.t.Helper()
+	cmd := exec.CommandContext(c.t.Context(), c.released, "draw", key.public)
+	cmd.Env = dev.WithoutSettings(os.Environ())
+	for name, value := range c.program {
+		cmd.Env = append(cmd.Env, name+"="+value)
+	}
+	if out, err := cmd.CombinedOutput(); err != nil || string(out) != want {
+		c.t.Fatalf("a released program got %s, want %s (%v)", out, want, err)
+	}
+}
+
+func TestACustomerFromTrialToRevocation(t *testing.T) {
+	inFull(t)
+	t.Parallel()
+	acme, rotated, zeta := newKeyPair(t, "acme"), newKeyPair(t, "acme"), newKeyPair(t, "zeta")
+	c := startCustomer(t, acme.public, zeta.public)
+	entry := func(serial, variant string, count int, expiry, more string) string {
+		return fmt.Sprintf("\nfeature: draw\nversion: 1.0\ncount: %d\nexpiry: %s\nserial: %s\nshare: none\nvariant: %s\nend-at-expiry: yes\n%s", count, expiry, serial, variant, more)
+	}
+	pro, bound := client.WithVariant("pro"), client.WithConfig(client.Config{RequireBound: true})
+
+	// A second vendor sells a feature of the same name.
+	c.apply(0, c.sign("zeta-1", 1, entry("z", "pro", 1, "never", "linger: 30m"), zeta))
+	c.starts("not_genuine", acme)
+	c.apply(0, c.sign("trial", 1, entry("t", "trial", 5, "2099-01-31", ""), acme))
+	trial := c.starts("trial", acme)
+	c.releasedStarts("trial", acme)
+	c.starts("not_genuine", acme, bound)
+	c.starts("no_feature", acme, pro)
+	other := c.starts("zeta-1", zeta)
+	c.starts("no_seats", zeta)
+
+	// The customer buys two seats, and leaves the trial installed.
+	purchase := c.sign("order", 2, entry("o", "pro", 2, "2099-06-30", "#@attribute: CORES=8"), acme)
+	c.apply(0, purchase)
+	c.releasedStarts("order", acme)
+	running := c.starts("order", acme)
+	if cores := running.Licence().Attributes.Get("cores"); cores != "8" {
+		t.Errorf("the signed limit on cores is %q", cores)
+	}
+	second := c.starts("order", acme, bound)
+	c.starts("no_seats", acme, pro)
+	c.cli(0, c.admin, "license", "remove", "trial")
+	wantEnded(t, trial)
+
+	// They add a seat, and later renew all seats in one file.
+	addition := c.sign("addition", 3, entry("a", "pro", 1, "2099-06-30", ""), acme)
+	c.apply(0, addition)
+	third, err := c.checkout(acme, pro)
+	if err != nil {
+		t.Fatal(err)
+	}
+	renewal := c.sign("order", 4, entry("o", "pro", 3, "2100-06-30", "supersedes: draw\n#@attribute: CORES=16"), acme)
+	c.apply(0, renewal)
+	eventually(t, "the running program sees the renewal", func() error {
+		if l := running.Licence(); l.Expires.Year() != 2100 || l.Attributes.Get("CORES") != "16" {
+			return fmt.Errorf("%+v", l)
+		}
+		return nil
+	})
+	c.apply(0, purchase, "replaces a newer one", "superseded entries of addition")
+	c.apply(0, renewal)
+
+	// A final downgrade ends the lease that it no longer covers, and cannot be undone.
+	downgrade := "final: yes\n" + entry("o", "pro", 2, "2100-06-30", "supersedes: draw")
+	c.apply(0, c.sign("order", 5, downgrade, acme))
+	wantEnded(t, third)
+	if err := cmp.Or(second.Close(), running.Session().Renew(t.Context())); err != nil || !running.Valid() {
+		t.Fatalf("a licensed program lost its seat: %v", err)
+	}
+	c.releasedStarts("order", acme)
+	c.apply(cli.ExitNotAllowed, renewal, "final")
+	c.apply(cli.ExitNotAllowed, addition, "final")
+
+	// The vendor rotates its key. The customer's configuration stays the same, and the seats count once.
+	c.starts("not_genuine", rotated)
+	c.cli(0, c.admin, "license", "apply", c.sign("order", 5, downgrade, acme, rotated))
+	c.releasedStarts("order", acme)
+	c.releasedStarts("order", rotated)
+	c.starts("order", rotated)
+	c.starts("no_seats", acme)
+
+	// The vendor revokes the license. A restart of all nodes does not make the cluster forget that.
+	c.apply(0, c.sign("order", 6, "final: yes\nrevoked: yes", acme, rotated), "revoked by acme on 2026-01-06")
+	wantEnded(t, running)
+	if err := other.Session().Renew(t.Context()); err != nil || !other.Valid() {
+		t.Errorf("the other vendor's program lost its seat: %v", err)
+	}
+	if err := cmp.Or(c.Stop(), c.Start()); err != nil {
+		t.Fatal(err)
+	}
+	c.ready(c.admin)
+	c.apply(cli.ExitNotAllowed, c.sign("order", 5, downgrade, acme), "revoked")
+	c.starts("not_genuine", acme)
+	_, note := c.cli(0, c.admin, "license", "list")
+	wantWords(t, "license list", note, "license order was revoked", "final")
+}
+
+func wantEnded(t *testing.T, l *client.Lease) {
+	t.Helper()
+	eventually(t, "the lease ends", func() error {
+		if l.Valid() || l.Reason() != lease.LicenseExpired {
+			return fmt.Errorf("valid: %t, reason: %q", l.Valid(), l.Reason())
+		}
+		return nil
+	})
+}

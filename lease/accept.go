@@ -1,0 +1,158 @@
+package lease
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+)
+
+// MaxAcceptedKeys limits the keys that one item can list, because queue entries and bookings store them.
+const MaxAcceptedKeys = 8
+
+// Accept limits the pools that may serve an item to those whose seats the program would use. The zero value accepts all
+// pools.
+type Accept struct {
+	// Keys lists vendors or their key IDs, separated by spaces, as in "acme+1a2b3c4d zeta". A license must be signed by
+	// one of them.
+	Keys string
+	// Bound accepts only licenses that are bound to the cluster's key.
+	Bound bool
+	// Variant, if set, must equal the variant of the license entry.
+	Variant string
+}
+
+// Check refuses a list of keys that is malformed or too long.
+func (a Accept) Check() *Refusal {
+	n := 0
+	for key := range strings.FieldsSeq(a.Keys) {
+		vendor, hash, hasHash := strings.Cut(key, "+")
+		if checkName("vendor", vendor, false) != nil || hasHash && (len(hash) != 8 || strings.Trim(hash, "0123456789abcdef") != "") {
+			return refuse(Invalid, "%.60q is not a vendor or a key ID such as acme+1a2b3c4d", key)
+		}
+		n++
+	}
+	if n > MaxAcceptedKeys || len(a.Keys) > MaxAcceptedKeys*(MaxNameLen+10) {
+		return refuse(Invalid, "a request can accept at most %d vendors or keys", MaxAcceptedKeys)
+	}
+	return checkName("variant", a.Variant, true)
+}
+
+// NamesVendor reports whether a vendor, or one of its keys, is accepted.
+func (a Accept) NamesVendor(vendor string) bool {
+	for key := range strings.FieldsSeq(a.Keys) {
+		if name, _, _ := strings.Cut(key, "+"); name == vendor {
+			return true
+		}
+	}
+	return a.Keys == ""
+}
+
+// Verified returns the part that a program also checks in the license proof. A cluster that does not support Accept yet
+// can ignore that part.
+func (a Accept) Verified() Accept {
+	for key := range strings.FieldsSeq(a.Keys) {
+		if !strings.Contains(key, "+") {
+			return Accept{}
+		}
+	}
+	return Accept{Keys: a.Keys, Bound: a.Bound && a.Keys != ""}
+}
+
+func (a Accept) allows(vendor string, p Provenance) bool {
+	if a.Bound && !p.Bound {
+		return false
+	}
+	for key := range strings.FieldsSeq(a.Keys) {
+		if key == vendor {
+			return true
+		}
+		for signer := range strings.FieldsSeq(p.Keys) {
+			if signer == key {
+				return true
+			}
+		}
+	}
+	return a.Keys == ""
+}
+
+// trusts reports whether a pool has a license with an accepted signature and binding. A mirrored pool has no license, so
+// only its vendor's name can match.
+func (b *Book) trusts(a Accept, pool uint32) bool {
+	if a.Keys == "" && !a.Bound {
+		return true
+	}
+	vendor, list := b.pools.At(pool).Vendor, b.state[pool].provenances
+	if len(list) == 0 {
+		return a.allows(vendor, Provenance{})
+	}
+	return slices.ContainsFunc(list, func(p Provenance) bool { return a.allows(vendor, p) })
+}
+
+// acceptedPayers returns the pools that can pay for a pool's seats, and that a request accepts.
+func (b *Book) acceptedPayers(p *PoolRecord, a Accept) []uint32 {
+	return slices.DeleteFunc(b.payers(p), func(i uint32) bool { return !b.trusts(a, i) })
+}
+
+// accepts reports whether a request accepts the seats of a pool, and the license tokens that they cost.
+func (b *Book) accepts(a Accept, pool uint32) bool {
+	if a == (Accept{}) {
+		return true
+	}
+	p := b.pools.At(pool)
+	if a.Variant != "" && a.Variant != p.Variant || !b.trusts(a, pool) {
+		return false
+	}
+	return p.Draw.Of == "" || len(b.payers(p)) == 0 || len(b.acceptedPayers(p, a)) > 0
+}
+
+// reusable reports whether a session's lease in a pool satisfies a repeated request. The lease remains valid even if its
+// license has been removed, so the signatures are not compared.
+func (k *PoolKey) reusable(it Item) bool {
+	return k.Feature == it.Feature && k.covers(it.Version) && it.Accept.NamesVendor(k.Vendor) && (it.Accept.Variant == "" || it.Accept.Variant == k.Variant)
+}
+
+// refuseUnaccepted explains why a request accepts none of the licensed pools of a feature.
+func (b *Book) refuseUnaccepted(it Item, pools []uint32) *Refusal {
+	a := it.Accept
+	none := func(a Accept) bool {
+		return !slices.ContainsFunc(pools, func(i uint32) bool { return b.accepts(a, i) })
+	}
+	switch {
+	case none(Accept{Keys: a.Keys}) && a.Verified().Keys == "":
+		return refuse(NoFeature, "feature %s has no license from the vendor %s", it.Feature, strings.ReplaceAll(a.Keys, " ", " or "))
+	case none(Accept{Keys: a.Keys}):
+		return refuse(NotGenuine, "feature %s has no license that is signed with this program's vendor key (%s); install a license from that vendor", it.Feature, strings.ReplaceAll(a.Keys, " ", " or "))
+	case none(Accept{Keys: a.Keys, Bound: a.Bound}):
+		return refuse(NotGenuine, "feature %s: this program requires a license that is bound to the cluster's key (see seatkeeper license request), but none is installed", it.Feature)
+	}
+	return refuse(NoFeature, "feature %s has no license for the variant %q", it.Feature, a.Variant)
+}
+
+// preferPools reorders pools of the same version and cost. Bound licenses come first, so that a customer who has paid
+// does not get a seat of a leftover trial. A program that names its keys then takes the newest partition, which leaves
+// the seats under an old key to the programs that know only that key.
+func (b *Book) preferPools(pools []uint32, a Accept) {
+	bound := func(i uint32) bool {
+		return slices.ContainsFunc(b.state[i].provenances, func(p Provenance) bool { return p.Bound })
+	}
+	slices.SortStableFunc(pools, func(i, j uint32) int {
+		p, q := b.pools.At(i), b.pools.At(j)
+		order := cmp.Or(CompareVersions(p.Version, q.Version), compareBool(p.Draw.Of != "", q.Draw.Of != ""), cmp.Compare(p.Vendor, q.Vendor), compareBool(bound(j), bound(i)))
+		if order == 0 && a.Keys != "" {
+			return cmp.Compare(q.Partition, p.Partition)
+		}
+		return order
+	})
+}
+
+// deniedVendor returns the vendor whose seats a denied item asked for, or "" if that is unknown.
+func (b *Book) deniedVendor(tenant string, it Item) string {
+	for _, i := range b.poolsByFeature[featureKey{tenant, it.Feature}] {
+		if vendor := b.pools.At(i).Vendor; it.Accept.NamesVendor(vendor) {
+			return vendor
+		}
+	}
+	first, _, _ := strings.Cut(it.Accept.Keys, " ")
+	vendor, _, _ := strings.Cut(first, "+")
+	return vendor
+}

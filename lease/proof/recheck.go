@@ -1,0 +1,69 @@
+package proof
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/seatkeeper/seatkeeper/lease"
+)
+
+// Recheck verifies a later statement about a seat that a program already holds. It returns the seat with the details of
+// its current license, so that a running program sees a renewal.
+//
+// A program keeps its seat if the license has expired or been removed, unless the seat has the term EndAtExpiry. In that
+// case, the reason of the error is LicenseExpired once the date from Seat.EndsAt has passed.
+func (v *Verifier) Recheck(s *Statement, seat Seat, now time.Time) (Seat, error) {
+	if err := s.Holds(seat); err != nil {
+		return Seat{}, err
+	}
+	l, _ := s.find(seat.Ref)
+	c := chain{v, s, seat.Vendor, lease.CalendarOf(now.Add(-ClockLeeway)), 0}
+	own := c.latest(&l.Pools[0], func(p *Pool, sum *licensed) bool {
+		return p.Feature == seat.Feature && lease.CompareVersions(p.Version, seat.Version) >= 0 && sum.terms.Variant == seat.Variant
+	})
+	if own.seats > 0 {
+		seat.Origin, seat.ownEnd = own.origin, own.end()
+	}
+	if len(l.Pools) > 1 {
+		if paid := c.latest(&l.Pools[1], func(p *Pool, _ *licensed) bool { return p.Feature == seat.payer }); paid.seats > 0 {
+			seat.paidEnd = paid.end()
+		}
+	}
+	if end := seat.EndsAt(); end != 0 && end <= max(s.Date, c.past) {
+		return Seat{}, &lease.Refusal{Reason: lease.LicenseExpired, Final: true, Message: fmt.Sprintf("feature %s: its license has expired; install a new one", seat.Feature)}
+	}
+	return seat, nil
+}
+
+// latest returns the valid, signed entitlements of a pool or of one of its renewals, whichever expire last.
+func (c *chain) latest(own *Pool, fits func(*Pool, *licensed) bool) (best licensed) {
+	for _, p := range append([]Pool{*own}, own.Renewals...) {
+		if sum, _ := c.add(&p); sum.seats > 0 && fits(&p, &sum) && best.origin.EndsBefore(sum.origin.End) {
+			best = sum
+		}
+	}
+	return best
+}
+
+// end returns when the grace days of the last entitlement end, or 0 if they never do.
+func (sum *licensed) end() (last lease.Calendar) {
+	for _, line := range sum.lines {
+		if line.Expiry == 0 {
+			return 0
+		}
+		last = max(last, line.GraceEnd())
+	}
+	return last
+}
+
+// EndsAt returns when the program must stop using the seat unless its license is renewed. The result is 0 if the seat
+// does not have the term EndAtExpiry, or if its license never expires.
+func (s Seat) EndsAt() lease.Calendar {
+	switch {
+	case !s.EndAtExpiry:
+		return 0
+	case s.ownEnd == 0 || s.paidEnd != 0 && s.paidEnd < s.ownEnd:
+		return s.paidEnd
+	}
+	return s.ownEnd
+}

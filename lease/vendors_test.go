@@ -1,0 +1,306 @@
+package lease_test
+
+import (
+	"encoding/base64"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/seatkeeper/seatkeeper/lease"
+)
+
+// signedBy gives a license a text with one signature line for each key. A key is a byte, which is repeated to form its ID.
+func signedBy(x lease.Licence, keys ...byte) lease.Licence {
+	x.Text = fmt.Appendf(nil, "%s %s %d %v %v\n\n", x.ID, x.Cluster, x.Issued, x.Revoked, x.Entitlements)
+	for _, k := range keys {
+		x.Text = fmt.Appendf(x.Text, "%s%s %s\n", lease.SignatureMark, x.Vendor, base64.StdEncoding.EncodeToString([]byte{k, k, k, k, 0, 0}))
+	}
+	return x
+}
+
+const oldKey, newKey, zetaKey = "acme+01010101", "acme+02020202", "zeta+03030303"
+
+func (w *world) replace(x lease.Licence) {
+	w.t.Helper()
+	w.must(lease.InstallLicence{Licence: x, Replace: true})
+}
+
+func ofZeta(x lease.Licence) lease.Licence {
+	x.Vendor = "zeta"
+	return signedBy(x, 3)
+}
+
+func boundAndSigned(x lease.Licence) lease.Licence {
+	x.Cluster = lease.ClusterKeyPrefix + "site"
+	return signedBy(x, 1)
+}
+
+func variant(name string, e lease.Entitlement) lease.Entitlement {
+	e.Variant = name
+	return e
+}
+
+func accepting(c lease.Checkout, a lease.Accept) lease.Checkout {
+	c.Items = []lease.Item{{Feature: c.Items[0].Feature, Count: c.Items[0].Count, Accept: a}}
+	return c
+}
+
+func issuedOn(day int, x lease.Licence) lease.Licence {
+	x.Issued = launch - lease.Calendar(100-day)*24*3600*1000
+	return x
+}
+
+func TestEveryCommandUsesOnlyTheAcceptedVendorsPools(t *testing.T) {
+	w := newWorld(t)
+	render := feature("render", 2)
+	render.BorrowHours = 24
+	w.replace(signedBy(licence("a", render), 1))
+	w.replace(ofZeta(licence("z", render)))
+	zeta := lease.Accept{Keys: zetaKey}
+	item := lease.Item{Feature: "render", Count: 1, Accept: zeta}
+	w.must(lease.RotateBorrowKey{Kid: "k", Public: [32]byte{1}, Seed: [32]byte{2}})
+
+	w.equal("vendor of a borrowed seat", w.must(lease.Borrow{Session: session(1), Principal: lease.Principal{User: "ann", Host: "ws"}, Item: item, For: time.Hour}).Leases[0].Vendor, "zeta")
+	w.must(lease.MakeBooking{ID: "job", For: time.Hour, Items: []lease.Item{item}})
+	w.TakeEvents()
+	w.refused(lease.NoSeats, accepting(checkout(2, "render", 1), zeta))
+	w.equal("vendor of the denial", w.TakeEvents()[0].Vendor, "zeta")
+	preview, granted := w.Preview(accepting(checkout(2, "render", 1), zeta))
+	w.equal("preview", fmt.Sprint(granted, preview[0].Free), "false 0")
+
+	w.queued(1, waiting(accepting(checkout(2, "render", 1), zeta)))
+	w.equal("a waiter does not block the other vendor's seats", w.must(checkout(3, "render", 2)).Leases[0].Vendor, "acme")
+	w.must(lease.CheckIn{Session: session(3), Close: true})
+	w.waits(2)
+	w.must(lease.CancelBooking{ID: "job"})
+	w.equal("vendor of the seat from the queue", w.must(lease.Renew{Session: session(2)}).Leases[0].Vendor, "zeta")
+}
+
+func TestARefusalSaysWhatWasNotAccepted(t *testing.T) {
+	w := newWorld(t)
+	w.replace(signedBy(licence("a", variant("basic", feature("cad", 2))), 1))
+	ended := feature("cad", 2)
+	ended.Expiry = launch - 1
+	w.replace(ofZeta(licence("z", ended)))
+	for accept, want := range map[lease.Accept]lease.Reason{
+		{Keys: newKey}:                  lease.NotGenuine,
+		{Keys: oldKey, Bound: true}:     lease.NotGenuine,
+		{Keys: "other"}:                 lease.NoFeature,
+		{Keys: oldKey, Variant: "pro"}:  lease.NoFeature,
+		{Keys: zetaKey}:                 lease.LicenseExpired,
+		{Keys: "acme+1"}:                lease.Invalid,
+		{Keys: strings.Repeat("v ", 9)}: lease.Invalid,
+	} {
+		w.refused(want, waiting(accepting(checkout(1, "cad", 1), accept)))
+	}
+	w.must(accepting(checkout(1, "cad", 1), lease.Accept{Keys: "other acme", Variant: "basic"}))
+}
+
+func TestASessionCanHoldTwoEditionsOfAFeature(t *testing.T) {
+	w := newWorld(t)
+	w.replace(licence("basic", variant("basic", feature("cad", 1))))
+	w.replace(licence("pro", variant("pro", feature("cad", 1))))
+	for _, edition := range []string{"pro", "basic", "pro"} {
+		w.equal("edition", w.must(accepting(checkout(1, "cad", 1), lease.Accept{Variant: edition})).Leases[0].Origin.Variant, edition)
+	}
+	w.equal("seats in use", w.used("cad"), 2)
+}
+
+func TestPaidSeatsAreUsedBeforeALeftoverTrial(t *testing.T) {
+	w := newWorld(t)
+	w.replace(signedBy(licence("trial", feature("draw", 2)), 1))
+	w.replace(boundAndSigned(licence("paid", feature("draw", 2))))
+	strict := lease.Accept{Keys: oldKey, Bound: true}
+	w.equal("a released program's license", w.must(checkout(1, "draw", 1)).Leases[0].Origin.Licence, "paid")
+	w.equal("seat", w.must(accepting(checkout(2, "draw", 1), strict)).Leases[0].Seats[0], 2)
+	w.refused(lease.NoSeats, accepting(checkout(3, "draw", 1), strict))
+	w.equal("the remaining license", w.must(checkout(3, "draw", 1)).Leases[0].Origin.Licence, "trial")
+}
+
+func TestLicenseTokensMustBeAcceptedToo(t *testing.T) {
+	w := newWorld(t)
+	solve := feature("solve", 9)
+	solve.Draw = lease.Draw{Of: "units", Cost: 2, Per: 1}
+	w.replace(signedBy(licence("trial", feature("units", 10)), 1))
+	w.replace(boundAndSigned(licence("solver", solve)))
+	strict := lease.Accept{Keys: oldKey, Bound: true}
+	w.refused(lease.NotGenuine, accepting(checkout(1, "solve", 1), strict))
+	w.replace(boundAndSigned(licence("paid", feature("units", 2))))
+	w.must(accepting(checkout(1, "solve", 1), strict))
+	w.queued(1, waiting(accepting(checkout(2, "solve", 1), strict)))
+	w.must(checkout(3, "units", 10))
+}
+
+func TestSeatsUnderTheOldKeyAreLeftToProgramsThatNeedThem(t *testing.T) {
+	w := newWorld(t)
+	w.replace(signedBy(licence("first", feature("cad", 1)), 1))
+	w.replace(signedBy(licence("second", feature("cad", 1)), 2))
+	w.equal("a new program's license", w.must(accepting(checkout(1, "cad", 1), lease.Accept{Keys: oldKey + " " + newKey})).Leases[0].Origin.Licence, "second")
+	w.equal("a released program's license", w.must(checkout(2, "cad", 1)).Leases[0].Origin.Licence, "first")
+}
+
+func TestALicenseWithTwoSignaturesCountsOnce(t *testing.T) {
+	w := newWorld(t)
+	order := licence("order", feature("cad", 2))
+	w.replace(signedBy(order, 1))
+	w.must(accepting(checkout(1, "cad", 1), lease.Accept{Keys: oldKey}))
+	w.must(lease.InstallLicence{Licence: signedBy(order, 2)})
+	w.refused(lease.Invalid, lease.InstallLicence{Licence: signedBy(order, 1)})
+	w.replace(signedBy(order, 2))
+	w.equal("keys", w.Licences("")[0].Provenance().Keys, oldKey+" "+newKey)
+	w.equal("pools", len(w.Pools("")), 1)
+	w.must(accepting(checkout(2, "cad", 1), lease.Accept{Keys: newKey}))
+	w.refused(lease.NoSeats, accepting(checkout(3, "cad", 1), lease.Accept{Keys: oldKey}))
+	w.refused(lease.Invalid, lease.InstallLicence{Licence: signedBy(order, 4, 5, 6), Replace: true})
+}
+
+func TestLicensesOfAnEarlierReleaseKeepTheirPool(t *testing.T) {
+	w := newWorld(t)
+	w.equal("older rules", w.SetLogVersion(4), error(nil))
+	w.replace(signedBy(licence("unbound", feature("cad", 2)), 1))
+	w.replace(boundAndSigned(licence("bound", feature("cad", 2))))
+	w.equal("latest rules", w.SetLogVersion(lease.LatestLogVersion), error(nil))
+	w.replace(boundAndSigned(licence("bound", feature("cad", 3))))
+	w.must(checkout(1, "cad", 5))
+}
+
+func TestAFinalFileCannotBeUndone(t *testing.T) {
+	order := func(day, seats int, final bool) lease.Licence {
+		x := issuedOn(day, licence("order", feature("cad", seats)))
+		x.Final = final
+		return signedBy(x, 1)
+	}
+	w := newWorld(t)
+	w.replace(order(1, 10, false))
+	w.replace(order(2, 5, false))
+	w.equal("warnings about an older file", len(w.Freeze().InstallWarnings(new(order(1, 10, false)))), 1)
+	w.replace(order(1, 10, false))
+
+	w.replace(order(3, 3, true))
+	w.must(lease.RemoveLicence{Tenant: "default", ID: "order"})
+	w.refused(lease.Forbidden, lease.InstallLicence{Licence: order(1, 10, false)})
+	w.refused(lease.Forbidden, lease.InstallLicence{Licence: order(3, 10, false)})
+	w.replace(ofZeta(issuedOn(1, licence("order", feature("mesh", 1)))))
+	w.replace(order(3, 3, true))
+	w.replace(order(4, 20, false))
+	w.refused(lease.Forbidden, lease.InstallLicence{Licence: order(2, 5, false), Replace: true})
+	w.equal("seats", w.pool("cad").Total, 20)
+}
+
+func TestAFinalSupersessionOutlivesItsFile(t *testing.T) {
+	for _, final := range []bool{false, true} {
+		w := newWorld(t)
+		w.replace(issuedOn(1, licence("old", feature("cad", 10), feature("mesh", 1))))
+		less := feature("cad", 3)
+		less.Supersedes, less.Start = []string{"cad"}, launch+1000
+		downgrade := issuedOn(2, licence("new", less))
+		downgrade.Final = final
+		w.replace(downgrade)
+		removal := lease.RemoveLicence{Tenant: "default", ID: "new"}
+		if final {
+			w.must(removal)
+			w.equal("seats before the start", w.pool("cad").Total, 10)
+			w.wait(time.Minute)
+			w.refused(lease.NoFeature, checkout(1, "cad", 1))
+			w.must(checkout(1, "mesh", 1))
+			w.refused(lease.Forbidden, lease.InstallLicence{Licence: issuedOn(1, licence("older", feature("cad", 10)))})
+			continue
+		}
+		w.wait(time.Minute)
+		w.equal("warnings about the removal", len(w.Freeze().RemovalWarnings(removal)), 1)
+		w.must(removal)
+		w.equal("seats", w.pool("cad").Total, 10)
+	}
+}
+
+func TestARevocationRemovesItsLicense(t *testing.T) {
+	for _, final := range []bool{false, true} {
+		w := newWorld(t)
+		order, revocation := signedBy(issuedOn(1, licence("order", feature("cad", 1))), 1), issuedOn(2, licence("order"))
+		revocation.Revoked, revocation.Final = true, final
+		w.replace(order)
+		w.must(checkout(1, "cad", 1))
+		w.refused(lease.Invalid, lease.InstallLicence{Licence: signedBy(revocation, 1)})
+		w.replace(signedBy(revocation, 1))
+		w.must(lease.InstallLicence{Licence: signedBy(revocation, 1)})
+		w.refused(lease.NoFeature, checkout(2, "cad", 1))
+		w.equal("running leases", len(w.must(lease.Renew{Session: session(1)}).Leases), 1)
+		w.equal("the revocation is final", w.Freeze().Revocations("")[0].Final, final)
+		if final {
+			w.refused(lease.Forbidden, lease.InstallLicence{Licence: order})
+			order = signedBy(issuedOn(3, order), 1)
+		}
+		w.equal("warnings", len(w.Freeze().InstallWarnings(&order)) > 0, !final)
+		w.replace(order)
+		w.equal("revocations", len(w.Freeze().Revocations("")), 0)
+	}
+}
+
+// endingSoon is a line whose leases end when it expires, ten seconds after the launch.
+func endingSoon(name string, count int) lease.Entitlement {
+	e := feature(name, count)
+	e.EndAtExpiry, e.Expiry, e.LingerMin = true, launch+10_000, time.Hour
+	return e
+}
+
+// survivors renews the sessions, and returns how many still have a lease.
+func (w *world) survivors(sessions ...byte) (n int) {
+	for _, s := range sessions {
+		r := w.must(lease.Renew{Session: session(s)})
+		if n += len(r.Leases); len(r.Leases) == 0 {
+			w.equal("reason", r.Lost[0].Reason.String(), "license_expired")
+		}
+	}
+	return n
+}
+
+func TestLeasesEndAtExpiryUnlessARenewalCoversThem(t *testing.T) {
+	renewal := func(count int, version, edition string) lease.Entitlement {
+		e := variant(edition, endingSoon("cad", count))
+		e.Version, e.Expiry = version, launch+1000_000
+		return e
+	}
+	for name, c := range map[string]struct {
+		renewals []lease.Entitlement
+		want     int
+	}{
+		"no renewal":      {nil, 0},
+		"same pool":       {[]lease.Entitlement{renewal(3, "2026.0", "")}, 3},
+		"fewer seats":     {[]lease.Entitlement{renewal(2, "2026.0", "")}, 2},
+		"higher version":  {[]lease.Entitlement{renewal(2, "2027.0", "")}, 2},
+		"lower version":   {[]lease.Entitlement{renewal(3, "2025.0", "")}, 0},
+		"another edition": {[]lease.Entitlement{renewal(3, "2026.0", "basic")}, 0},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newWorld(t, endingSoon("cad", 3))
+			for s := range byte(3) {
+				w.must(checkout(s+1, "cad", 1))
+			}
+			if c.renewals != nil {
+				w.replace(licence("renewal", c.renewals...))
+			}
+			w.equal("leases before the expiry", w.survivors(1, 2, 3), 3)
+			w.wait(time.Minute)
+			w.equal("leases", w.survivors(3, 2, 1), c.want)
+			if leases, _ := w.Leases(lease.Filter{}, 0, 9); c.want > 0 {
+				w.equal("the license that a lease shows", leases[0].Origin.Licence, "renewal")
+			}
+		})
+	}
+}
+
+func TestEveryKindOfHeartbeatNoticesAnUnlicensedLease(t *testing.T) {
+	solve := feature("solve", 9)
+	solve.Draw = lease.Draw{Of: "units", Cost: 1, Per: 1}
+	w := newWorld(t, endingSoon("units", 9), solve, feature("plain", 1))
+	w.must(checkout(1, "solve", 1))
+	w.must(checkout(2, "units", 1))
+	w.must(checkout(3, "plain", 1))
+	w.must(lease.RemoveLicence{Tenant: "default", ID: "L-1"})
+	s := session(1)
+	batch := w.must(lease.RenewMany{Sessions: []lease.Heartbeat{{ID: s.ID, Digest: s.Digest, Incarnation: 1}}}).Renewed[0]
+	w.equal("a batch asks for a full heartbeat", batch.News, true)
+	w.refused(lease.LicenseExpired, checkout(2, "units", 1))
+	w.equal("leases without the term", w.survivors(1, 2, 3), 1)
+}

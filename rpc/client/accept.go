@@ -1,0 +1,80 @@
+package client
+
+import (
+	"cmp"
+	"fmt"
+	"math"
+	"slices"
+	"strings"
+
+	"github.com/seatkeeper/seatkeeper/lease"
+	"github.com/seatkeeper/seatkeeper/lease/license"
+	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
+)
+
+// Accept limits an Item to the licenses of some vendors, to bound licenses or to one variant. The SDK fills in Keys and
+// Bound from Config.VendorKeys and Config.RequireBound, so most programs set only Variant.
+type Accept = lease.Accept
+
+// accept returns what the client's verifier accepts. With more keys than a request can list, the cluster chooses the pool
+// without them.
+func (c Config) accept() Accept {
+	var ids []string
+	for _, key := range c.VendorKeys {
+		if id, err := license.KeyID(key); err == nil && !slices.Contains(ids, id) {
+			ids = append(ids, id)
+		}
+	}
+	if len(ids) == 0 || len(ids) > lease.MaxAcceptedKeys {
+		return Accept{}
+	}
+	return Accept{Keys: strings.Join(ids, " "), Bound: c.RequireBound}
+}
+
+func (c *Client) wireAccept(a Accept) *pb.Accept {
+	a.Keys, a.Bound = cmp.Or(a.Keys, c.accept.Keys), a.Bound || c.accept.Bound
+	if a == (Accept{}) {
+		return nil
+	}
+	return &pb.Accept{Vendors: strings.Fields(a.Keys), Bound: a.Bound, Variant: a.Variant}
+}
+
+func (c *Client) wireItems(items []Item) []*pb.Item {
+	wire := make([]*pb.Item, len(items))
+	for i, it := range items {
+		// Clamp the count, so that a value outside the int32 range cannot wrap around to a valid one.
+		count := int32(min(max(it.Count, -1), math.MaxInt32))
+		wire[i] = &pb.Item{Feature: it.Feature, Version: it.Version, Count: count, Accept: c.wireAccept(it.Accept)}
+	}
+	return wire
+}
+
+// withVariant gives the session's variant to the items that name none.
+func (s *Session) withVariant(items []Item) []Item {
+	if s.cfg.Variant == "" {
+		return items
+	}
+	items = slices.Clone(items)
+	for i := range items {
+		items[i].Accept.Variant = cmp.Or(items[i].Accept.Variant, s.cfg.Variant)
+	}
+	return items
+}
+
+// acceptedBy reports whether the license has a vendor and a variant that an item accepts.
+func (l Licence) acceptedBy(it Item) bool {
+	return it.Accept.NamesVendor(l.Vendor) && (it.Accept.Variant == "" || it.Accept.Variant == l.Variant)
+}
+
+// checkAccepted detects that a server of an earlier release has ignored the vendor or variant of a request.
+func checkAccepted(items []Item, leases ...*pb.Lease) error {
+	for _, l := range leases {
+		requested := func(it Item) bool { return it.Feature == l.GetFeature() }
+		accepted := func(it Item) bool { return requested(it) && licenceOfLease(l).acceptedBy(it) }
+		if slices.ContainsFunc(items, requested) && !slices.ContainsFunc(items, accepted) {
+			return &lease.Refusal{Reason: NotUpgraded, Final: true, Message: fmt.Sprintf(
+				"the license server granted %s from another vendor or variant than the requested one; upgrade the license server", l.GetFeature())}
+		}
+	}
+	return nil
+}

@@ -1,0 +1,73 @@
+package client_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/seatkeeper/seatkeeper/rpc/client"
+	"github.com/seatkeeper/seatkeeper/rpc/client/clienttest"
+	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
+)
+
+func licenseEdition(c *clienttest.Cluster, variant string) {
+	c.License("cad", 1, "license: "+variant, "serial: "+variant, "variant: "+variant)
+}
+
+func TestAProgramKeepsItsEditionWhenItRetakesOrBorrows(t *testing.T) {
+	clienttest.Run(t, func(t *testing.T, c *clienttest.Cluster) {
+		licenseEdition(c, "basic")
+		licenseEdition(c, "pro")
+		c.Borrow("cad", time.Hour) // a basic seat, which the program must not use
+		lic := granted(t, c.Option(), client.WithVariant("pro"))
+		c.License("cad", 5, "license: basic", "serial: basic", "variant: basic")
+		c.Disconnect()
+		c.Advance(10 * time.Minute)
+		c.Reconnect()
+		if err := lic.Retake(t.Context()); err != nil || lic.Licence().Variant != "pro" || lic.Borrowed() != nil {
+			t.Errorf("%v: %+v", err, lic.Licence())
+		}
+	})
+}
+
+func TestAServerThatIgnoresTheVariantIsNoticed(t *testing.T) {
+	clienttest.Run(t, func(t *testing.T, c *clienttest.Cluster) {
+		licenseEdition(c, "basic")
+		r, relayed := startRelay(t, c)
+		r.request = func(req *pb.CheckoutRequest) { req.Items[0].Accept = nil }
+		if _, err := client.Checkout(t.Context(), "cad", withoutKeys(c), relayed, client.WithVariant("pro")); client.ReasonOf(err) != client.NotUpgraded {
+			t.Error(err)
+		}
+		r.change(func(leases []*pb.Lease, p *pb.Proof) *pb.Proof {
+			leases[0].Variant = "pro"
+			return p
+		})
+		refused(t, client.ErrNotGenuine, c.Option(), relayed, client.WithVariant("pro"))
+		wantInUse(t, c, 0)
+	})
+}
+
+func TestRenewShowsARenewedLicenseImmediately(t *testing.T) {
+	clienttest.Run(t, func(t *testing.T, c *clienttest.Cluster) {
+		c.License("cad", 1, "expiry: 2101-06-30", "#@attribute: CORES=8")
+		lic := granted(t, c.Option())
+		c.License("cad", 1, "expiry: 2102-06-30", "version: 9999.5", "#@attribute: CORES=16")
+		if err := lic.Session().Renew(t.Context()); err != nil || lic.Licence().Expires.Year() != 2102 || lic.Licence().Attributes.Get("cores") != "16" {
+			t.Errorf("%v: %+v", err, lic.Licence())
+		}
+	})
+}
+
+func TestATrialEndsWhileItsProgramRuns(t *testing.T) {
+	clienttest.Run(t, func(t *testing.T, c *clienttest.Cluster) {
+		c.License("cad", 1, "expiry: "+time.Now().UTC().Format(time.DateOnly), "end-at-expiry: yes")
+		lic := granted(t, c.Option())
+		if c.Advance(time.Until(lic.Licence().Expires) - time.Minute); !lic.Valid() {
+			t.Fatal("lost before the expiry:", lic.Reason())
+		}
+		c.Advance(2 * time.Minute)
+		wantLost(t, lic, "license_expired")
+		if err := lic.Retake(t.Context()); client.ReasonOf(err) != "license_expired" {
+			t.Error(err)
+		}
+	})
+}
