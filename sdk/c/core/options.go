@@ -31,6 +31,10 @@ func parseOptions(options []string) (set settings, err error) {
 		"application": &s.Application, "state_file": &s.StateFile, "borrow_folder": &s.BorrowFolder,
 		"user": &s.Principal.User, "host": &s.Principal.Host, "project": &s.Principal.Project,
 		"instance_id": &s.InstanceID, "booking": &s.Booking, "keep_signals": &set.keepSignals,
+		"display": &s.Principal.Display, "vendor_defined": &s.Principal.VendorDefined, "variant": &s.Variant,
+		"booking_optional": &s.BookingOptional, "mark_file": &c.MarkFile,
+		"check_interval_ms": &c.CheckInterval, "attempt_timeout_ms": &c.AttemptTimeout,
+		"retry_count": &c.RetryCount, "retry_interval_ms": &c.RetryInterval,
 	}
 	for i, option := range options {
 		name, value, ok := strings.Cut(option, "=")
@@ -45,6 +49,10 @@ func parseOptions(options []string) (set settings, err error) {
 		case *bool:
 			if *field, err = strconv.ParseBool(value); err != nil {
 				return set, invalid("option %s=%.40q is invalid: use true or false", name, value)
+			}
+		case *int:
+			if *field, err = strconv.Atoi(value); err != nil || *field <= 0 {
+				return set, invalid("option %s=%.40q is invalid: use a positive integer", name, value)
 			}
 		case *time.Duration:
 			millis, err := strconv.ParseInt(value, 10, 64)

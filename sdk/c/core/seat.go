@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"fmt"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -153,6 +154,9 @@ func (s *seat) detail(name string) (string, error) {
 		return "", err
 	}
 	licence, expires := l.Licence(), ""
+	if key, ok := strings.CutPrefix(name, "attribute."); ok {
+		return licence.Attributes.Get(key), nil
+	}
 	if !licence.Expires.IsZero() {
 		// A license that is valid through 9999-12-31 expires in the year 10000, which few languages can
 		// parse.
@@ -163,7 +167,7 @@ func (s *seat) detail(name string) (string, error) {
 		"feature": l.Feature(), "version": l.Version(), "count": l.Count(),
 		"lease_id": uint64(l.ID()), "fencing_token": uint64(l.Token()), "borrowed": l.Borrowed() != nil,
 		"license_id": licence.ID, "customer": licence.Customer, "vendor": licence.Vendor,
-		"variant": licence.Variant, "expires": expires,
+		"variant": licence.Variant, "expires": expires, "attributes": string(licence.Attributes),
 	}[name]
 	if !known {
 		return "", invalid("unknown detail %.40q: check its spelling", name)

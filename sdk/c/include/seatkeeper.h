@@ -134,13 +134,25 @@ SEATKEEPER_API const seatkeeper_error *seatkeeper_last_error(void);
  *     env_prefix     Prefix of your own environment variables. With "ACME", the library reads
  *                    ACME_LICENSE_SERVERS, ACME_LICENSE_TOKEN and so on first.
  *
- * License verification:
+ * Heartbeats and retries:
+ *     check_interval_ms   The longest time between two heartbeats, if it is shorter than the
+ *                         server's interval. The minimum is 10000.
+ *     attempt_timeout_ms  How long a call waits for one node. The default is 2000.
+ *     retry_count         How many times a call tries all nodes. The minimum is 3. By default, a
+ *                         call retries until timeout_ms has passed.
+ *     retry_interval_ms   The longest delay between two rounds of retries. The default is 5000,
+ *                         and the minimum is 1000.
+ *
+ * License selection and verification:
+ *     variant        Use only license entries with this variant, such as an edition.
  *     vendor_key     Your public key. Seats are accepted only if their license was signed
  *                    with it. Repeat the option to accept several keys.
  *     require_bound  Boolean. Reject licenses that are not bound to their cluster. Requires
  *                    vendor_key.
  *     refuse_forked  Boolean. Reject a cluster that was copied or rolled back to an earlier
  *                    state. Requires vendor_key.
+ *     mark_file      The file in which each cluster's log position is recorded, in order to
+ *                    detect a copied or rolled-back cluster.
  *
  * Crash recovery:
  *     application    A name under which the session is saved, so that the program gets the
@@ -149,11 +161,15 @@ SEATKEEPER_API const seatkeeper_error *seatkeeper_last_error(void);
  *
  * Identity:
  *     user, host     The user and host names. They default to those of this process.
+ *     display        The display name, for licenses that share seats by display.
+ *     vendor_defined Any text, such as a job ID, for licenses that share seats by "vendor".
  *     project        The project that usage is attributed to.
  *     instance_id    A stable identifier of the workload, such as a pod or virtual machine.
  *
  * Other:
  *     booking        The name of the booking whose seats are used.
+ *     booking_optional
+ *                    Boolean. Use unbooked seats if the booking does not exist.
  *     borrow_folder  The directory in which borrowed seats are stored.
  *     keep_signals   Boolean. Do not install signal handlers. See EXIT AND SIGNALS.
  */
@@ -266,8 +282,10 @@ SEATKEEPER_API bool seatkeeper_borrow(seatkeeper_seat seat, int64_t term_ms,
 /* Returns a borrowed seat to the cluster early. On success, the handle is closed. */
 SEATKEEPER_API bool seatkeeper_return(seatkeeper_seat seat, seatkeeper_error *error);
 
-/* A buffer of this size is large enough for any result of seatkeeper_detail. */
+/* A buffer of this size is large enough for any result of seatkeeper_detail but "attributes". */
 #define SEATKEEPER_DETAIL_SIZE 1024
+/* A buffer of this size is large enough for the detail "attributes". */
+#define SEATKEEPER_ATTRIBUTES_SIZE 16384
 
 /*
  * Copies one property of a granted seat into buffer as a NUL-terminated string. It fails if size is
@@ -287,6 +305,10 @@ SEATKEEPER_API bool seatkeeper_return(seatkeeper_seat seat, seatkeeper_error *er
  *     variant        Free text from the vendor, such as an edition.
  *     expires        When the license expires, such as "2031-01-01T00:00:00Z". It is empty
  *                    if the license never expires.
+ *     attribute.KEY  The value of the license's attribute KEY, such as "attribute.cores". The case
+ *                    of KEY is ignored. The result is empty if there is no such attribute.
+ *     attributes     All attributes in the form KEY=value, separated by line feeds. Use a buffer
+ *                    of SEATKEEPER_ATTRIBUTES_SIZE bytes.
  */
 SEATKEEPER_API bool seatkeeper_detail(seatkeeper_seat seat, const char *name, char *buffer,
                                       size_t size, seatkeeper_error *error);

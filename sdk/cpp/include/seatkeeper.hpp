@@ -16,6 +16,7 @@
 #include <functional>
 #include <list>
 #include <memory>
+#include <sstream>
 #include <stdexcept>
 #include <string>
 #include <utility>
@@ -157,6 +158,25 @@ public:
                 text("expires")};
     }
 
+    /// Returns the value of one of the license's attributes, such as a core limit, or "" if there
+    /// is no such attribute. The case of key is ignored. Throws error if the seat is closed.
+    std::string attribute(const std::string &key) const {
+        return text(detail::c_string("attribute." + key));
+    }
+
+    /// Returns all attributes of the license as key-value pairs, in the order of the license file.
+    /// Throws error if the seat is closed.
+    std::vector<std::pair<std::string, std::string>> attributes() const {
+        std::vector<std::pair<std::string, std::string>> all;
+        std::istringstream lines(text("attributes", SEATKEEPER_ATTRIBUTES_SIZE));
+        for (std::string line; std::getline(lines, line);) {
+            const auto equals = line.find('=');
+            all.emplace_back(line.substr(0, equals),
+                             equals == std::string::npos ? "" : line.substr(equals + 1));
+        }
+        return all;
+    }
+
     /// Renews the seat immediately, or checks it out again if it was lost. Throws error on failure,
     /// for example if an operator revoked the seat.
     void renew() { detail::checked(seatkeeper_renew(handle_.get(), nullptr)); }
@@ -187,10 +207,10 @@ private:
         (*kept)(static_cast<seat_state>(now));
     }
 
-    std::string text(const char *name) const {
-        char buffer[SEATKEEPER_DETAIL_SIZE];
-        detail::checked(seatkeeper_detail(handle_.get(), name, buffer, sizeof buffer, nullptr));
-        return buffer;
+    std::string text(const char *name, std::size_t size = SEATKEEPER_DETAIL_SIZE) const {
+        std::vector<char> buffer(size);
+        detail::checked(seatkeeper_detail(handle_.get(), name, buffer.data(), size, nullptr));
+        return buffer.data();
     }
 
     detail::shared_session session_;
