@@ -338,6 +338,7 @@ func (c *Client) CheckBorrowed(ctx context.Context, s *BorrowedSeat) error {
 		return err
 	}
 	if _, gone := os.Stat(s.path); gone != nil { // another program has returned the seat
+		defer s.deadlineChanged()
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		s.until = 0

@@ -106,6 +106,8 @@ type BorrowedSeat struct {
 	// examiner verifies the seat's signed proof, and is shared with the client that borrowed or found the seat. The
 	// field is nil unless Config.VendorKeys is set.
 	examiner *proofcheck.Examiner
+	// onDeadline is set before a session shares the seat with other goroutines. See deadlineChanged.
+	onDeadline func()
 
 	mu     sync.Mutex // not held during file writes, so that Valid never blocks on the disk
 	using  []*os.File // file locks that give this program exclusive use of the seats
@@ -159,6 +161,7 @@ func (s *BorrowedSeat) renewed(c offline.Claims) {
 // Verify records the latest time that it has seen. If the clock is set back, Verify fails until the clock is
 // corrected.
 func (s *BorrowedSeat) Verify(h offline.Holder) error {
+	defer s.deadlineChanged()
 	now := s.wall()
 	err := s.verify(h, now)
 	s.mu.Lock()
@@ -424,6 +427,7 @@ func (s *BorrowedSeat) amend(note func(*savedSeat)) error {
 
 // save runs the callback with mu held, and then writes the seat to its file.
 func (s *BorrowedSeat) save(change func()) error {
+	defer s.deadlineChanged()
 	seatFiles.Lock()
 	defer seatFiles.Unlock()
 	s.mu.Lock()

@@ -130,6 +130,11 @@ func (s *Session) fromBorrowed(ctx context.Context, it Item) (*Lease, error) {
 	keeping, stop := context.WithCancel(s.ctx)
 	h := &leaseRecord{ref: seat.ref(), feature: it.Feature, version: seat.Version(), asked: it.Version, accept: it.Accept, count: max(1, it.Count),
 		licence: seat.Licence(), published: Active, lost: make(chan struct{}), claims: 1, borrowed: seat, stopKeeping: stop}
+	seat.onDeadline = func() {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		h.reportDeadline(s.c.now())
+	}
 	s.borrowed = append(s.borrowed, h)
 	go s.keepBorrowed(keeping, h)
 	return &Lease{s: s, h: h, claimed: true}, nil

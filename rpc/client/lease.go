@@ -43,15 +43,20 @@ type leaseRecord struct {
 	// unclaimedUntil is the deadline for the application to check out a lease again after the session took it over from
 	// a crashed run. If the deadline passes, the session releases the lease. For all other leases, unclaimedUntil is 0.
 	unclaimedUntil Instant
+	// watchers lists the open Lease objects that have a WatchDeadline callback.
+	watchers []*Lease
+	// reportedUntil is the deadline that the watchers were last given, at the time reportedAt.
+	reportedUntil, reportedAt Instant
 }
 
 // Lease represents one or more seats of a feature that the cluster has granted. The session renews the lease in the
 // background until the lease is closed. A Lease is safe for concurrent use.
 type Lease struct {
 	s *Session
-	// h, claimed and closed are guarded by s.mu.
+	// h, claimed, closed and onDeadline are guarded by s.mu.
 	h               *leaseRecord
 	claimed, closed bool
+	onDeadline      func(Instant, lease.Reason)
 	// owned is true if the package-level Checkout function created a client just for this lease. Closing the lease then
 	// also closes that client.
 	owned bool
@@ -104,6 +109,7 @@ func (h *leaseRecord) state(now Instant) State {
 func (h *leaseRecord) end(reason string) {
 	h.belief.End()
 	h.reason = lease.Reason(reason)
+	h.reportDeadline(0) // the time does not matter once the lease has ended
 	if h.published != Lost {
 		close(h.lost)
 	}
@@ -113,6 +119,7 @@ func (h *leaseRecord) end(reason string) {
 // publishState brings the lease's reported state up to date. If the state has changed, it updates the Lost channel and
 // queues a call to OnStateChange. The caller must hold mu.
 func (s *Session) publishState(h *leaseRecord, now Instant) {
+	h.reportDeadline(now)
 	from, to := h.published, h.state(now)
 	if from == to {
 		return
@@ -323,7 +330,9 @@ func (l *Lease) CheckIn(ctx context.Context) error {
 		}
 		return nil
 	}
+	l.stopWatching()
 	l.closed = true
+	l.startWatching() // reports that the lease has ended
 	if l.claimed {
 		l.h.claims--
 	}
@@ -367,7 +376,9 @@ func (l *Lease) Retake(ctx context.Context) error {
 	spare := leases[0]
 	s.mu.Lock()
 	if !l.closed && l.h == old {
+		l.stopWatching()
 		l.h, spare.h = spare.h, l.h
+		l.startWatching()
 		l.claimed, spare.claimed = true, l.claimed
 	}
 	s.mu.Unlock()
