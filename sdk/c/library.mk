@@ -9,48 +9,84 @@ cross.$(NATIVE) :=
 # By default, build for this machine and for every platform whose cross compiler is installed.
 CLIENT_PLATFORMS ?= $(sort $(NATIVE) $(foreach p,linux-amd64 linux-arm64 windows-amd64,$(if $(shell command -v $(cross.$p)gcc),$p)))
 
+# The Linux libraries are built against the headers and libraries of this glibc, so that they load on RHEL 8. They are
+# installed from conda-forge into SYSROOT. Run "make SYSROOT=" to use the build machine's glibc instead.
+GLIBC_VERSION := 2.28
+SYSROOT := $(CURDIR)/$(TOOLS)/sysroot
+conda.linux-amd64 := sysroot_linux-64 x86_64
+conda.linux-arm64 := sysroot_linux-aarch64 aarch64
+sysroot = $(and $(SYSROOT),$(conda.$1),$(SYSROOT)/$1/$(lastword $(conda.$1))-conda-linux-gnu/sysroot)
+sysroot_flags = $(if $1,--sysroot=$1 -B$1/usr/lib64 -L$1/usr/lib64 -L$1/lib64)
+
+# Change the number if a program that was built against an earlier release would no longer work.
+SONAME := libseatkeeper.so.1
 suffix.linux := so
 suffix.darwin := dylib
 suffix.windows := dll
-libs.linux := -lpthread -lresolv
+libs.linux := -lpthread -ldl
 libs.darwin := -lresolv -framework CoreFoundation -framework Security
 libs.windows := -lpthread
-# Go's threads cannot be stopped, so the library is never unloaded. Go's symbols are hidden, so that
-# the same process can load another library that is written in Go.
-shared.linux := -s -Wl,-soname,libseatkeeper.so,-z,nodelete,-z,defs,-z,now,--exclude-libs,ALL
+# With -Bsymbolic, the library's functions call each other even if another copy was loaded first.
+shared.linux := -s -Wl,-soname,$(SONAME),-z,nodelete,-z,defs,-z,now,-Bsymbolic
 shared.darwin := -Wl,-install_name,@rpath/libseatkeeper.dylib '-Wl,-exported_symbol,_seatkeeper_*'
-shared.windows := -s -static -DSEATKEEPER_DLL -Wl,--out-implib,libseatkeeper.dll.a
+shared.windows := -s -static -Wl,--out-implib,libseatkeeper.dll.a
+sources.linux := posix.c signals.c threads.c linux_memory.c linux_runtime.c
+sources.darwin := posix.c signals.c threads.c
+sources.windows := windows.c
+# The Go runtime's calls to these functions go to seatkeeper_go_NAME in sdk/c/src instead.
+REDIRECTED := mmap pthread_create pthread_attr_getstacksize sigaction setenv unsetenv res_search
 
 os = $(firstword $(subst -, ,$1))
 arch = $(lastword $(subst -, ,$1))
-compiler = $(if $(cross.$1),$(cross.$1)gcc,$(CC))
+# $(call compiler,PLATFORM) is the command that compiles and links for a platform. It works once library-PLATFORM or
+# sysroot-PLATFORM has been made.
+compiler = $(strip $(if $(cross.$1),$(cross.$1)gcc,$(CC)) $(call sysroot_flags,$(call sysroot,$1)))
 library = $(CLIENTS)/$1/lib/libseatkeeper.$(suffix.$(call os,$1))
-c_sources = $(addprefix $(CURDIR)/sdk/c/src/,seatkeeper.c $(if $(filter windows-%,$1),windows.c,posix.c))
-C_FLAGS = -std=gnu11 -O2 -fPIC -Wall -Wextra -DSEATKEEPER_VERSION='"$(VERSION)"'
+c_sources = $(addprefix $(CURDIR)/sdk/c/src/,seatkeeper.c $(sources.$(call os,$1)))
+C_FLAGS = -std=gnu11 -D_GNU_SOURCE -O2 -fPIC -Wall -Wextra -DSEATKEEPER_VERSION='"$(VERSION)"'
+API_FUNCTIONS = $(shell grep ^SEATKEEPER_API sdk/c/include/seatkeeper.h | grep -o 'seatkeeper_[a-z_]*[^a-z_ ]' | tr -cd 'a-z_\n')
+
+# $(call objects,PLATFORM,FLAGS) compiles the C part in the current directory. On Linux, it combines the result and the Go
+# part into one object in which only the API is global. A plug-in therefore neither exports the Go runtime nor calls the
+# runtime of another library, whatever flags it is linked with.
+objects = rm -f *.o && $(call compiler,$1) $(C_FLAGS) $2 -c $(call c_sources,$1) $(if $(filter linux-%,$1), \
+  && $(cross.$1)ld -r -d -o combined *.o --whole-archive core.a && rm *.o \
+  && $(cross.$1)objcopy $(API_FUNCTIONS:%=--keep-global-symbol %) combined libseatkeeper.o)
 
 .PHONY: sdk-c sdk-c-lint
 sdk-c: $(CLIENT_PLATFORMS:%=library-%)
 
-# On Linux, remove the Go runtime's constructor, because the library starts the runtime itself. See c/src/posix.c.
-core-%: always
-	@cd sdk/c && CGO_ENABLED=1 GOOS=$(call os,$*) GOARCH=$(call arch,$*) $(if $(cross.$*),CC=$(call compiler,$*)) \
+sysroot-%: always
+	@[ -z '$(call sysroot,$*)' ] || [ -e $(SYSROOT)/$*/glibc-$(GLIBC_VERSION) ] || { \
+	  command -v micromamba >/dev/null || { echo 'micromamba is missing: install it to build for glibc $(GLIBC_VERSION), or run make with SYSROOT= to build for the glibc of this machine' >&2; exit 1; }; \
+	  micromamba create --quiet --yes --prefix $(SYSROOT)/$* --channel conda-forge $(firstword $(conda.$*))=$(GLIBC_VERSION) && \
+	  touch $(SYSROOT)/$*/glibc-$(GLIBC_VERSION); }
+
+# On Linux, remove the Go runtime's constructor, because the library starts the runtime itself. See src/linux_runtime.c.
+# Older versions of glibc name res_search with two underscores.
+core-%: sysroot-% always
+	@cd sdk/c && CGO_ENABLED=1 GOOS=$(call os,$*) GOARCH=$(call arch,$*) $(if $(cross.$*)$(call sysroot,$*),CC='$(call compiler,$*)') \
 	  go build -buildmode=c-archive -buildvcs=false -ldflags=-w -o $(CURDIR)/$(STAGE)/$*/go.a ./core
-	@cd $(STAGE)/$* && $(if $(filter linux-%,$*),$(cross.$*)objcopy --remove-section .init_array \
+	@cd $(STAGE)/$* && $(if $(filter linux-%,$*),$(cross.$*)objcopy --redefine-sym __res_search=res_search go.a && \
+	  $(cross.$*)objcopy --remove-section .init_array $(foreach f,$(REDIRECTED),--redefine-sym $f=seatkeeper_go_$f) \
 	  --redefine-sym _rt0_$(call arch,$*)_linux_lib=seatkeeper_core_start --globalize-symbol seatkeeper_core_start,cp) go.a core.a
 
+# On Linux, libseatkeeper.so is a link to the versioned file. Linkers use it, and so do programs from earlier releases.
 library-%: core-% $(NOTICES)
 	@rm -rf $(CLIENTS)/$* && mkdir -p $(CLIENTS)/$*/{include,lib/pkgconfig,lib/cmake/Seatkeeper}
 	@cp sdk/{c,cpp}/include/* $(CLIENTS)/$*/include
 	@cp sdk/c/{README.md,example.c} sdk/cpp/example.cpp $(NOTICES) $(CLIENTS)/$*
-	@cp sdk/c/SeatkeeperConfig.cmake $(CLIENTS)/$*/lib/cmake/Seatkeeper
-	@sed 's/@VERSION@/$(CLIENT_VERSION)/; s/@LIBS@/$(libs.$(call os,$*))/' sdk/c/seatkeeper.pc.in > $(CLIENTS)/$*/lib/pkgconfig/seatkeeper.pc
-	@cp $(STAGE)/$*/core.a $(CLIENTS)/$*/lib/libseatkeeper.a
-	@cd $(CLIENTS)/$*/lib && \
-	  $(call compiler,$*) $(C_FLAGS) -shared $(shared.$(call os,$*)) -o $(notdir $(call library,$*)) $(call c_sources,$*) libseatkeeper.a $(libs.$(call os,$*)) && \
-	  $(call compiler,$*) $(C_FLAGS) -c $(call c_sources,$*) && $(cross.$*)ar rs libseatkeeper.a *.o && rm *.o
+	@for file in pkgconfig/seatkeeper.pc cmake/Seatkeeper/SeatkeeperConfig{,Version}.cmake; do \
+	  sed 's/@VERSION@/$(CLIENT_VERSION)/; s/@LIBS@/$(libs.$(call os,$*))/' sdk/c/$${file##*/}.in > $(CLIENTS)/$*/lib/$$file; done
+	@$(if $(filter linux-%,$*),,cp $(STAGE)/$*/core.a $(CLIENTS)/$*/lib/libseatkeeper.a)
+	@cd $(STAGE)/$* && $(call objects,$*) && $(cross.$*)ar rcs $(CURDIR)/$(CLIENTS)/$*/lib/libseatkeeper.a *.o
+	@cd $(STAGE)/$* && $(call objects,$*,-DSEATKEEPER_SHARED)
+	@cd $(CLIENTS)/$*/lib && $(call compiler,$*) -shared $(shared.$(call os,$*)) -o $(notdir $(call library,$*)) \
+	  $(CURDIR)/$(STAGE)/$*/*.o $(if $(filter linux-%,$*),,$(CURDIR)/$(STAGE)/$*/core.a) $(libs.$(call os,$*))
+	@$(if $(filter linux-%,$*),cd $(CLIENTS)/$*/lib && mv libseatkeeper.so $(SONAME) && ln -s $(SONAME) libseatkeeper.so)
 	@echo $(CLIENTS)/$*
 
-sdk-c-lint:
+sdk-c-lint: $(CLIENT_PLATFORMS:%=sysroot-%)
 	@clang-format --dry-run --Werror $$(git ls-files -co --exclude-standard 'sdk/*.[ch]' 'sdk/*.[ch]pp')
 	@cppcheck --quiet --error-exitcode=1 --enable=warning,performance,portability -D__linux__ -Isdk/{c,cpp}/include sdk/{c,cpp}
 	@$(foreach p,$(CLIENT_PLATFORMS),$(call compiler,$p) $(C_FLAGS) -Werror -fsyntax-only $(call c_sources,$p);)

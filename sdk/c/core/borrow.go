@@ -51,6 +51,7 @@ func (s *seat) bridge(until client.Instant) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.bridgedUntil = until
+	s.slot.bridge(until)
 }
 
 // The bridged method returns how much longer the seat counts as valid while its lease is being converted to a borrowed

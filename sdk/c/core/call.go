@@ -21,7 +21,9 @@ import "C"
 
 import (
 	"errors"
+	"math"
 	"strings"
+	"sync"
 	"time"
 	"unsafe"
 )
@@ -48,6 +50,10 @@ func duration(millis int64) time.Duration {
 	return time.Duration(max(-1, min(millis, maxMillis))) * time.Millisecond
 }
 
+// The first timer makes the runtime open the descriptors of its network poller. It must do so now, right after the C
+// part has checked that descriptors are free, because a failure would abort the process.
+func init() { time.Sleep(time.Nanosecond) }
+
 //export seatkeeper_core_begin
 func seatkeeper_core_begin(c *C.call) {
 	if c.op == C.OP_REMAINING || c.op == C.OP_WAIT && c.millis == 0 {
@@ -69,13 +75,7 @@ func answer(c *C.call) {
 func execute(c *C.call) error {
 	switch c.op {
 	case C.OP_OPEN:
-		set, err := parseOptions(readStrings(c.options))
-		if err != nil {
-			return err
-		}
-		id, err := openSession(set)
-		c.result, c.keep_signals = C.uint64_t(id), C.bool(set.keepSignals)
-		return err
+		return open(c)
 	case C.OP_CLOSE:
 		if s := sessions.find(handle(c.handle)); s != nil {
 			return s.close(!bool(c.from_callback))
@@ -100,6 +100,25 @@ func execute(c *C.call) error {
 		return nil
 	}
 	return errSeatClosed
+}
+
+// opening allows only one session to be opened at a time, so that each reads its own caller's environment.
+var opening sync.Mutex
+
+func open(c *C.call) error {
+	opening.Lock()
+	defer opening.Unlock()
+	deadlines.attach(c.deadlines)
+	if c.environment != nil {
+		adoptEnvironment(readStrings(c.environment, math.MaxInt))
+	}
+	set, err := parseOptions(readStrings(c.options, maxOptions))
+	if err != nil {
+		return err
+	}
+	id, err := openSession(set)
+	c.result, c.keep_signals = C.uint64_t(id), C.bool(set.keepSignals)
+	return err
 }
 
 func executeForSeat(c *C.call, s *seat) error {
@@ -143,10 +162,10 @@ func executeForSeat(c *C.call, s *seat) error {
 	return nil
 }
 
-// readStrings reads a NULL-terminated array of strings. readStrings reads at most maxOptions+1 strings, so that the
+// readStrings reads a NULL-terminated array of strings. readStrings reads at most limit+1 strings, so that the
 // caller can reject an array that is too long or not terminated.
-func readStrings(next **C.char) (list []string) {
-	for next != nil && *next != nil && len(list) <= maxOptions {
+func readStrings(next **C.char, limit int) (list []string) {
+	for next != nil && *next != nil && len(list) <= limit {
 		list = append(list, C.GoString(*next))
 		next = (**C.char)(unsafe.Add(unsafe.Pointer(next), unsafe.Sizeof(*next)))
 	}

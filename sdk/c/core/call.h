@@ -3,6 +3,7 @@
 #define SEATKEEPER_CALL_H
 
 #include "../include/seatkeeper.h"
+#include "deadline.h"
 
 typedef enum {
     OP_OPEN,
@@ -31,6 +32,8 @@ typedef struct call {
     operation op;
     uint64_t handle;
     const char *const *options;
+    char **environment; /* NULL if Go reads the current environment by itself */
+    deadline *deadlines;
     const char *text;
     int32_t number;
     int64_t millis;

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"os"
 	"strconv"
 	"strings"
 	"time"
@@ -68,6 +69,13 @@ func parseOptions(options []string) (set settings, err error) {
 	s.FreshIfInUse = true // if another process is using the state file, open a separate session
 	if s.BorrowFolder == "" {
 		s.BorrowFolder, _ = client.BorrowFolder() // without a directory, there are no borrowed seats
+	}
+	// The SDK would read these from the environment at the first checkout, which may have changed by then.
+	if s.Booking == "" {
+		s.Booking, s.BookingOptional = os.Getenv(client.EnvBooking), true
+	}
+	if s.StateFile == "" && s.Application != "" {
+		s.StateFile, _ = client.StatePath(s.Application) // the checkout reports an invalid name
 	}
 	set.client, err = c.WithEnv()
 	return set, err

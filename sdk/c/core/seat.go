@@ -15,6 +15,7 @@ import (
 type seat struct {
 	id      handle
 	session *session
+	slot    *slot
 	ctx     context.Context // canceled when the seat starts closing
 	cancel  context.CancelFunc
 
@@ -27,6 +28,18 @@ type seat struct {
 	bridgedUntil client.Instant
 
 	watched atomic.Bool
+}
+
+// The answer method records the result of the checkout. It holds mu, so that the state method reports the seat as valid
+// only after the deadline is in shared memory.
+func (s *seat) answer(l *client.Lease, refusal error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.lease, s.refusal = l, refusal
+	close(s.answered)
+	if l != nil && s.slot != nil {
+		l.WatchDeadline(s.slot.follow)
+	}
 }
 
 // The granted method returns the seat's lease. The method returns an error if the checkout is pending or was denied, or
@@ -122,6 +135,7 @@ func (s *seat) awaitCallback() {
 }
 
 func (s *seat) checkIn(awaitCallback bool) error {
+	s.slot.release()
 	s.cancel()
 	defer s.session.forget(s, awaitCallback)
 	<-s.answered

@@ -86,13 +86,13 @@ func (s *session) request(feature string, count int, wait time.Duration) (handle
 	if s.ctx.Err() != nil {
 		return 0, errSessionClosed
 	}
-	asked := &seat{id: newHandle(), session: s, answered: make(chan struct{})}
+	asked := &seat{session: s, answered: make(chan struct{})}
+	asked.id, asked.slot = deadlines.allocate()
 	asked.ctx, asked.cancel = context.WithCancel(s.ctx)
 	s.seats[asked] = true
 	seats.add(asked.id, asked)
 	go func() {
-		asked.lease, asked.refusal = s.checkout(asked.ctx, item, wait)
-		close(asked.answered)
+		asked.answer(s.checkout(asked.ctx, item, wait))
 		s.announce()
 	}()
 	return asked.id, nil
@@ -138,7 +138,12 @@ func (s *session) forget(closed *seat, awaitCallback bool) {
 }
 
 func (s *session) close(awaitCallback bool) error {
+	s.mu.Lock()
+	for closing := range s.seats {
+		closing.slot.release()
+	}
 	s.cancel()
+	s.mu.Unlock()
 	ctx, cancel := context.WithTimeout(context.Background(), closeTimeout)
 	defer cancel()
 	err := s.client.Close(ctx)

@@ -42,31 +42,40 @@
  *     invalid          An argument or option is invalid.
  *     closed           The session or seat has been closed.
  *     after_fork       The call was made in a forked child process. See FORK.
- *     system           An operating system call failed, such as creating a file or a thread.
+ *     system           An operating system call failed, or a resource limit is too low.
+ *
+ * RESOURCES
+ *     On Linux, the library needs 1.5 GB of virtual memory (ulimit -v), 170 MB of data (ulimit -d),
+ *     12 threads (ulimit -u) and 10 free file descriptors (ulimit -n). About 20 MB are resident.
+ *     If a limit is too low, seatkeeper_open fails with the reason "system". You can raise the
+ *     limit and call it again. Never close file descriptors that the library has opened.
+ *
+ *     After the first seatkeeper_open, the module that contains the library stays loaded even if
+ *     the program calls dlclose.
  *
  * EXIT AND SIGNALS
  *     The library releases all seats when the program calls exit(), and before SIGINT, SIGTERM
  *     or SIGHUP terminates the process. It does not interfere with signals that the program
  *     handles, ignores or blocks. Install handlers for SIGCHLD and SIGPROF (on macOS, for all
- *     signals) with SA_ONSTACK, because they can run on the library's threads.
+ *     signals) with SA_ONSTACK, because they can run on the library's threads. If several
+ *     plug-ins each contain a copy of the library, all copies release their seats.
  *
  *     On Windows, the library releases all seats when the console window is closed. A DLL is
  *     notified of exit() too late to do so, so call atexit(seatkeeper_close_all) in your
  *     program. To release seats on Ctrl-C, also call seatkeeper_close_on_signal(SIGINT).
  *
  * FORK
- *     The library does not work in a child process that was forked after the first call to
- *     seatkeeper_open (on macOS, after the library was loaded). In such a child, no seat is
- *     valid and every call fails with the reason "after_fork". The parent keeps its seats. To
- *     use the library in a child, either call exec or fork before opening the first session.
+ *     In a child process that was forked after the first call to seatkeeper_open (on macOS, after
+ *     the library was loaded), seatkeeper_valid tells you whether the parent's seat is still
+ *     valid. All other calls that use a session or a seat fail with the reason "after_fork". To
+ *     check out seats in a child, either call exec or fork before opening the first session.
  *     Until the child calls exec or exits, it shares the parent's locks on the state file and
  *     on borrowed seats.
  *
  * ENVIRONMENT
  *     SEATKEEPER_ADDR, SEATKEEPER_TOKEN and the other SEATKEEPER_ variables provide defaults
- *     for options that you do not pass to seatkeeper_open. The environment is read only once,
- *     so set them before the first call to seatkeeper_open (on macOS, before the library is
- *     loaded).
+ *     for options that you do not pass to seatkeeper_open. Each call to seatkeeper_open reads the
+ *     environment again.
  */
 #ifndef SEATKEEPER_H
 #define SEATKEEPER_H
@@ -230,6 +239,13 @@ SEATKEEPER_API bool seatkeeper_checkin(seatkeeper_seat seat, seatkeeper_error *e
  * SEATKEEPER_ACTIVE and SEATKEEPER_EXPIRING. It reads the local clock and does not use the network,
  * so it is correct immediately after the machine wakes from sleep. If it returns false,
  * seatkeeper_last_error tells you why.
+ *
+ * For a valid seat, the call only compares a deadline in shared memory with the clock. It takes no
+ * lock and allocates no memory. For any other seat, it waits for one of the library's threads to
+ * supply the reason. It also does so for handles beyond the first 16384 that are open at once.
+ *
+ * In a forked child, it returns whether the parent's seat is valid, and the reason is always
+ * "after_fork". If the parent is killed, the seat stays valid until its lease would expire.
  */
 SEATKEEPER_API bool seatkeeper_valid(seatkeeper_seat seat);
 
@@ -255,7 +271,8 @@ typedef void (*seatkeeper_callback)(seatkeeper_seat seat, seatkeeper_state state
 
 /*
  * Registers a callback that is called with the seat's current state, and then after each change of
- * state. Callbacks run one at a time on the library's threads, and do not delay heartbeats.
+ * state. Callbacks run one at a time on the library's threads, and do not delay heartbeats. On
+ * Linux, those threads have 2 MiB of stack.
  *
  * seatkeeper_checkin and seatkeeper_close wait for a running callback to finish, so you can free
  * context after they return.
@@ -307,8 +324,8 @@ SEATKEEPER_API bool seatkeeper_return(seatkeeper_seat seat, seatkeeper_error *er
  *                    if the license never expires.
  *     attribute.KEY  The value of the license's attribute KEY, such as "attribute.cores". The case
  *                    of KEY is ignored. The result is empty if there is no such attribute.
- *     attributes     All attributes in the form KEY=value, separated by line feeds. Use a buffer
- *                    of SEATKEEPER_ATTRIBUTES_SIZE bytes.
+ *     attributes     All attributes in the form KEY=value, separated by line feeds. The keys are in
+ *                    uppercase. Use a buffer of SEATKEEPER_ATTRIBUTES_SIZE bytes.
  */
 SEATKEEPER_API bool seatkeeper_detail(seatkeeper_seat seat, const char *name, char *buffer,
                                       size_t size, seatkeeper_error *error);

@@ -1,16 +1,40 @@
-/* Platform-specific functions, which posix.c and windows.c implement. */
+/* Platform-specific functions, which posix.c, signals.c and windows.c implement. */
 #ifndef SEATKEEPER_PLATFORM_H
 #define SEATKEEPER_PLATFORM_H
 
-#ifdef SEATKEEPER_DLL
+/* The static library hides its functions, so that a plug-in neither exports nor replaces them. */
+#if defined(_WIN32) && defined(SEATKEEPER_SHARED)
 #define SEATKEEPER_API __declspec(dllexport)
+#elif !defined(_WIN32) && !defined(SEATKEEPER_SHARED)
+#define SEATKEEPER_API __attribute__((visibility("hidden")))
 #endif
-#include "../include/seatkeeper.h"
+#include "../core/call.h"
 
 #pragma GCC visibility push(hidden)
 
-/* Starts the Go runtime and a thread that runs serve. It is called once. */
-bool seatkeeper_platform_start(void *(*serve)(void *));
+/* The reasons why the library may be unable to start. */
+extern const seatkeeper_error seatkeeper_no_memory, seatkeeper_no_threads, seatkeeper_no_files;
+
+/* Prevents the module that contains the library from being unloaded. */
+void seatkeeper_platform_pin(void);
+
+/* Allocates zeroed memory that is shared with forked children. Returns NULL on failure. */
+void *seatkeeper_platform_share(size_t size);
+
+/*
+ * Starts the Go runtime and a thread that runs serve, and returns NULL. If it returns an error,
+ * nothing was started and it can be called again.
+ */
+const seatkeeper_error *seatkeeper_platform_start(void *(*serve)(void *));
+
+/*
+ * Stores a NULL-terminated list of the environment variables in *copy, which the caller must free.
+ * It stores NULL on a platform where Go sees changes by itself. Returns false if memory runs out.
+ */
+bool seatkeeper_platform_environment(char ***copy);
+
+/* Returns whether this process was forked from one in which the library had started. */
+bool seatkeeper_platform_forked(void);
 
 /*
  * Returns an error if the library's threads no longer exist in this process, as after a fork.

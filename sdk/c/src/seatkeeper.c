@@ -2,11 +2,9 @@
  * Implements seatkeeper.h. Each function passes a call to the library's own thread and sleeps until
  * the call has finished, so Go code never runs on one of the program's threads. On such a thread,
  * Go would change the signal stack and mask, and the program's signal handlers could run on a
- * goroutine's small stack.
+ * goroutine's small stack. Only seatkeeper_valid takes a shortcut, which deadline.h describes.
  */
 #include "platform.h"
-
-#include "../core/call.h"
 
 #include <pthread.h>
 #include <stdatomic.h>
@@ -27,13 +25,27 @@ static queued_call *first, *last;
 static bool ending;
 
 static atomic_bool running;
+static _Atomic(deadline *) deadlines;
 static _Thread_local bool in_callback, is_ending_thread;
 
+const seatkeeper_error seatkeeper_no_memory = {
+    "system", "the license library cannot start, because it needs 1.5 GB of virtual memory and "
+              "170 MB of data: raise the limits on memory (ulimit -v and -d)"};
+const seatkeeper_error seatkeeper_no_threads = {
+    "system", "the license library cannot start its threads: raise the limits on processes "
+              "(ulimit -u) and memory (ulimit -v and -d)"};
+const seatkeeper_error seatkeeper_no_files = {
+    "system", "the license library cannot open files: raise the limit on open files (ulimit -n)"};
+
 static const seatkeeper_error no_error = {"", ""};
+static const seatkeeper_error no_error_storage = {
+    "system",
+    "the license library is out of memory: raise the limits on memory (ulimit -v and -d)"};
 static const seatkeeper_error not_open = {"closed",
                                           "no session is open: call seatkeeper_open first"};
-static const seatkeeper_error not_started = {
-    "system", "the library cannot start: raise the limits on threads, files or memory"};
+static const seatkeeper_error ended_in_parent = {
+    "after_fork",
+    "the parent process does not hold this seat, and a forked child cannot check out"};
 
 /*
  * The last error is not a _Thread_local variable, because a library that contains Go and is loaded
@@ -114,8 +126,7 @@ static bool perform(call *c, seatkeeper_error *error) {
     if (gone)
         return fail(gone, error);
     if (!running)
-        return c->op == OP_CLOSE || c->op == OP_CHECKIN ||
-               fail(c->op == OP_OPEN ? &not_started : &not_open, error);
+        return c->op == OP_CLOSE || c->op == OP_CHECKIN || fail(&not_open, error);
     c->finish = finish;
     c->from_callback = in_callback;
     queued_call queued = {.call = *c};
@@ -143,25 +154,46 @@ void seatkeeper_begin_ending(void) {
 
 void seatkeeper_cancel_ending(void) { set_ending(false); }
 
-static void start(void) {
-    running = seatkeeper_platform_start(serve);
-    atexit(seatkeeper_close_all);
+/* Starts the library's threads unless they are running. After a failure, it can be called again. */
+static const seatkeeper_error *start(void) {
+    static pthread_mutex_t starting = PTHREAD_MUTEX_INITIALIZER;
+    const seatkeeper_error *failure = seatkeeper_platform_gone();
+    if (failure || running)
+        return failure;
+    int cancel_state;
+    pthread_setcancelstate(PTHREAD_CANCEL_DISABLE, &cancel_state);
+    seatkeeper_platform_pin(); /* before the lock, because a constructor may hold the loader's */
+    pthread_mutex_lock(&starting);
+    if (!deadlines)
+        deadlines = seatkeeper_platform_share(DEADLINES * sizeof(deadline));
+    if (!running)
+        failure = deadlines ? seatkeeper_platform_start(serve) : &seatkeeper_no_memory;
+    if (!running && !failure) {
+        running = true;
+        atexit(seatkeeper_close_all);
+    }
+    pthread_mutex_unlock(&starting);
+    pthread_setcancelstate(cancel_state, &cancel_state);
+    return failure;
 }
 
 const char *seatkeeper_version(void) { return SEATKEEPER_VERSION; }
 
 const seatkeeper_error *seatkeeper_last_error(void) {
     const seatkeeper_error *error = thread_error();
-    return error ? error : &no_error;
+    return error ? error : &no_error_storage;
 }
 
 seatkeeper_session seatkeeper_open(const char *const *options, seatkeeper_error *error) {
-    static pthread_once_t once = PTHREAD_ONCE_INIT;
-    if (!seatkeeper_platform_gone())
-        pthread_once(&once, start);
-    call c = {.op = OP_OPEN, .options = options};
-    if (perform(&c, error) && !c.keep_signals)
+    const seatkeeper_error *failure = start();
+    call c = {.op = OP_OPEN, .options = options, .deadlines = deadlines};
+    if (!failure && !seatkeeper_platform_environment(&c.environment))
+        failure = &seatkeeper_no_memory;
+    if (failure)
+        fail(failure, error);
+    else if (perform(&c, error) && !c.keep_signals)
         seatkeeper_platform_hook_signals();
+    free(c.environment);
     return c.result;
 }
 
@@ -197,6 +229,12 @@ bool seatkeeper_checkin(seatkeeper_seat seat, seatkeeper_error *error) {
 }
 
 bool seatkeeper_valid(seatkeeper_seat seat) {
+    const deadline *table = deadlines;
+    if (table && before_deadline(table, seat))
+        return true;
+    if (seatkeeper_platform_forked())
+        return fail(&ended_in_parent, NULL);
+    /* Go knows why the seat is not valid, and also knows the seats that did not fit the table. */
     seatkeeper_state state = seatkeeper_wait(seat, SEATKEEPER_LOST, 0, NULL);
     return state == SEATKEEPER_ACTIVE || state == SEATKEEPER_EXPIRING;
 }

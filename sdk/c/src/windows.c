@@ -3,6 +3,7 @@
 
 #include <signal.h>
 #include <stdatomic.h>
+#include <stdlib.h>
 #include <windows.h>
 
 static void *(*serve_calls)(void *);
@@ -16,15 +17,26 @@ __attribute__((constructor)) static void pin_module(void) {
                        (LPCWSTR)&serve_calls, &module);
 }
 
+void seatkeeper_platform_pin(void) {} /* pin_module has done it, because Go starts at load time */
+
+void *seatkeeper_platform_share(size_t size) { return calloc(1, size); }
+
+bool seatkeeper_platform_forked(void) { return false; }
+
+bool seatkeeper_platform_environment(char ***copy) {
+    *copy = NULL;
+    return true;
+}
+
 static DWORD WINAPI run(void *unused) {
     serve_calls(unused);
     return 0;
 }
 
-bool seatkeeper_platform_start(void *(*serve)(void *)) {
+const seatkeeper_error *seatkeeper_platform_start(void *(*serve)(void *)) {
     serve_calls = serve;
     serving_thread = CreateThread(NULL, 0, run, NULL, 0, NULL);
-    return serving_thread != NULL;
+    return serving_thread ? NULL : &seatkeeper_no_threads;
 }
 
 /* Windows terminates all other threads before it runs a DLL's exit handlers and destructors. */

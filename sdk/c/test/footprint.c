@@ -54,9 +54,10 @@ int main(int argc, char **argv) {
     report("first session");
     seatkeeper_seat seat = take(session);
     report("first seat");
-    for (int i = 0; i < 1000; i++)
-        FUNCTION(seatkeeper_valid)(seat);
-    report("1000 times valid");
+    __typeof__(seatkeeper_valid) *valid = FUNCTION(seatkeeper_valid);
+    for (int i = 0; i < 100000; i++)
+        valid(seat);
+    report("100000 times valid");
     double warm = after_sessions();
     return after_sessions() > 1.25 * warm; /* sanitizers cannot see leaks in Go's heap */
 }

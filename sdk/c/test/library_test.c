@@ -89,7 +89,8 @@ static void signals_stay_the_programs(void) {
 }
 
 static void child_is_refused(void) {
-    REFUSED(seatkeeper_valid(held), "after_fork");
+    CHECK(seatkeeper_valid(held));
+    REFUSED(seatkeeper_valid(session), "after_fork");
     REFUSED(seatkeeper_open(NULL, NULL), "after_fork");
     REFUSED(seatkeeper_close(session, NULL), "after_fork");
     raise(SIGTERM);

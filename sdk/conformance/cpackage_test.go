@@ -1,0 +1,88 @@
+package conformance_test
+
+import (
+	"debug/elf"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+)
+
+func TestLinuxLibrariesNeedOnlyGlibc228(t *testing.T) {
+	if sysroot, set := os.LookupEnv("SYSROOT"); set && sysroot == "" {
+		t.Skip("the libraries were built for this machine's glibc")
+	}
+	for platform := range strings.FieldsSeq(*platforms) {
+		if !strings.HasPrefix(platform, "linux-") {
+			continue
+		}
+		library, err := elf.Open(filepath.Join(cPrefix, "..", platform, "lib/libseatkeeper.so"))
+		must(t, err)
+		defer library.Close()
+		symbols, err := library.ImportedSymbols()
+		must(t, err)
+		if len(symbols) == 0 {
+			t.Errorf("%s imports no symbols", platform)
+		}
+		for _, s := range symbols {
+			minor, _, _ := strings.Cut(strings.TrimPrefix(s.Version, "GLIBC_2."), ".")
+			if n, err := strconv.Atoi(minor); s.Version != "" && (err != nil || n > 28) {
+				t.Errorf("%s needs %s@%s", platform, s.Name, s.Version)
+			}
+		}
+	}
+}
+
+func TestSharedLibraryHasAVersionedName(t *testing.T) {
+	for _, name := range []string{"libseatkeeper.so", "libseatkeeper.so.1"} {
+		library, err := elf.Open(filepath.Join(cPrefix, "lib", name))
+		must(t, err)
+		defer library.Close()
+		if soname, _ := library.DynString(elf.DT_SONAME); !slices.Equal(soname, []string{"libseatkeeper.so.1"}) {
+			t.Errorf("%s has the SONAME %v", name, soname)
+		}
+	}
+}
+
+// releasedFile returns a file of the C library from the last release.
+func releasedFile(t *testing.T, path string) []byte {
+	const commit = "0cf3ca9d417dd584b947f5d3483467eed705d94d"
+	content, err := exec.Command("git", "show", commit+":rpc/client/c/"+path).Output()
+	if err != nil && os.Getenv("REQUIRE_RELEASED_COMMITS") == "" {
+		t.Skipf("cannot read the released commit; fetch the full history (git fetch --unshallow): %v", err)
+	}
+	must(t, err)
+	return content
+}
+
+// The released driver is linked against an import library that has the released name and functions but no code. The
+// result is the same program as with the released library, which would take minutes to build.
+func releasedProgramRuns(m *machine) {
+	t, dir := m.t, m.t.TempDir()
+	header := releasedFile(t, "include/seatkeeper.h")
+	var functions string
+	for _, match := range regexp.MustCompile(`(?m)^SEATKEEPER_API .*?(seatkeeper_\w+)\(`).FindAllSubmatch(header, -1) {
+		functions += "void " + string(match[1]) + "(void) {}\n"
+	}
+	must(t, os.WriteFile(dir+"/seatkeeper.h", header, 0o600))
+	must(t, os.WriteFile(dir+"/driver.c", releasedFile(t, "test/driver.c"), 0o600))
+	must(t, os.WriteFile(dir+"/imports.c", []byte(functions), 0o600))
+	tool(t, "cc", "-shared", "-fPIC", "-Wl,-soname,libseatkeeper.so", "-o", dir+"/libseatkeeper.so", dir+"/imports.c")
+	tool(t, "cc", "-I"+dir, "-o", filepath.Join(m.folder, "driver"), dir+"/driver.c", "-L"+dir, "-lseatkeeper", "-Wl,-z,now")
+
+	libraries, err := filepath.Abs(cPrefix + "/lib")
+	must(t, err)
+	d := m.start("LD_LIBRARY_PATH=" + libraries)
+	d.do("take steady", "renew steady")
+	held := m.get("/v1/leases").Leases[0]
+	d.expect("show steady", held.ID+" "+held.Token+" false default 2099")
+	d.expect("take nothing", "no_feature")
+	d.do("borrow steady", "return steady", "take many", "checkin many")
+	d.expect("show many", "closed")
+	d.do("take many")
+	d.exit()
+}

@@ -1,0 +1,93 @@
+package conformance_test
+
+import (
+	"debug/elf"
+	"path/filepath"
+	"strings"
+	"syscall"
+)
+
+func pluginExportsOnlyItsOwn(m *machine) {
+	file, err := elf.Open(filepath.Join(m.folder, "a.so"))
+	must(m.t, err)
+	defer file.Close()
+	symbols, err := file.DynamicSymbols()
+	must(m.t, err)
+	var foreign []string
+	for _, s := range symbols {
+		if s.Section != elf.SHN_UNDEF && s.Name != "" && !strings.HasPrefix(s.Name, "plugin_") {
+			foreign = append(foreign, s.Name)
+		}
+	}
+	if len(foreign) > 0 {
+		m.t.Errorf("the plug-in exports %d other symbols: %v", len(foreign), foreign)
+	}
+}
+
+func pluginIsUnloaded(m *machine) {
+	host := m.startHost(m.program("loader"))
+	host.do("local ./a.so")
+	host.expect("unload ./a.so", "unloaded") // it has started no threads yet
+	for range 2 {
+		host.do("local ./a.so", "start ./a.so", "stop ./a.so")
+		host.expect("unload ./a.so", "pinned")
+	}
+	host.do("local ./b.so", "start ./b.so")
+	host.expect("unload ./b.so", "pinned")
+	host.exit() // releases the seat that b.so still holds
+}
+
+func pluginRunsNextToGo(m *machine) {
+	for _, order := range [][]string{{"./go.so", "./a.so"}, {"./a.so", "./go.so"}} {
+		host := m.startHost(m.program("loader"))
+		for _, plugin := range order {
+			host.do("global "+plugin, "start "+plugin)
+		}
+		host.do("start ./go.so")
+		host.expect("valid ./a.so", "true")
+		host.exit()
+	}
+}
+
+// If b.so called the copy in a.so, it could be unloaded, because it would have started no threads.
+func pluginCallsItsOwnCopy(m *machine) {
+	host := m.startHost(m.program("loader"))
+	host.do("global ./a.so", "start ./a.so", "local ./b.so", "start ./b.so", "stop ./b.so")
+	host.expect("unload ./b.so", "pinned")
+	host.expect("valid ./a.so", "true")
+	host.exit()
+}
+
+func signalReachesAllCopies(m *machine) {
+	for _, ending := range []syscall.Signal{syscall.SIGTERM, syscall.SIGINT, syscall.SIGHUP} {
+		host := m.startHost(m.program("loader"))
+		host.do("local ./a.so", "local ./b.so", "local ./c.so", "start ./a.so", "start ./b.so", "start ./c.so")
+		host.do("start ./a.so") // a second session must not link the copy into the chain again
+		m.awaitLeases(4)
+		host.do("watch ./c.so") // the host must not see a lost seat and exit with its own status
+		host.endBy(ending)
+		m.awaitLeases(0)
+	}
+}
+
+func hostHandlerIsKept(m *machine) {
+	host := m.startHost(m.program("loader"))
+	host.do("local ./a.so", "start ./a.so", "handle SIGTERM", "local ./b.so", "start ./b.so")
+	host.expect("handled SIGTERM", "0")
+	must(m.t, host.cmd.Process.Signal(syscall.SIGTERM))
+	eventually(m.t, "the host's handler has run", func() bool {
+		host.send("handled SIGTERM")
+		return host.read() == "1"
+	})
+	host.expect("valid ./a.so", "true")
+	host.expect("valid ./b.so", "true")
+	host.exit()
+}
+
+func environmentIsReadAgain(m *machine) {
+	host := m.startHost(m.program("loader"))
+	host.do("local ./a.so", "start ./a.so", "putenv ZETA_LICENSE_SERVERS=ftp://127.0.0.1")
+	host.expect("start ./a.so", "invalid")
+	host.do("unsetenv ZETA_LICENSE_SERVERS", "start ./a.so")
+	host.exit()
+}
