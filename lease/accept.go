@@ -37,8 +37,13 @@ func (a Accept) Check() *Refusal {
 	return checkName("variant", a.Variant, true)
 }
 
-// NamesVendor reports whether a vendor, or one of its keys, is accepted.
-func (a Accept) NamesVendor(vendor string) bool {
+// Matches reports whether a vendor and a variant are accepted. It does not compare keys or the binding.
+func (a Accept) Matches(vendor, variant string) bool {
+	return a.namesVendor(vendor) && (a.Variant == "" || a.Variant == variant)
+}
+
+// namesVendor reports whether a vendor, or one of its keys, is accepted.
+func (a Accept) namesVendor(vendor string) bool {
 	for key := range strings.FieldsSeq(a.Keys) {
 		if name, _, _ := strings.Cut(key, "+"); name == vendor {
 			return true
@@ -108,7 +113,7 @@ func (b *Book) accepts(a Accept, pool uint32) bool {
 // reusable reports whether a session's lease in a pool satisfies a repeated request. The lease remains valid even if its
 // license has been removed, so the signatures are not compared.
 func (k *PoolKey) reusable(it Item) bool {
-	return k.Feature == it.Feature && k.covers(it.Version) && it.Accept.NamesVendor(k.Vendor) && (it.Accept.Variant == "" || it.Accept.Variant == k.Variant)
+	return k.Feature == it.Feature && k.covers(it.Version) && it.Accept.Matches(k.Vendor, k.Variant)
 }
 
 // refuseUnaccepted explains why a request accepts none of the licensed pools of a feature.
@@ -148,7 +153,7 @@ func (b *Book) preferPools(pools []uint32, a Accept) {
 // deniedVendor returns the vendor whose seats a denied item asked for, or "" if that is unknown.
 func (b *Book) deniedVendor(tenant string, it Item) string {
 	for _, i := range b.poolsByFeature[featureKey{tenant, it.Feature}] {
-		if vendor := b.pools.At(i).Vendor; it.Accept.NamesVendor(vendor) {
+		if vendor := b.pools.At(i).Vendor; it.Accept.namesVendor(vendor) {
 			return vendor
 		}
 	}

@@ -39,7 +39,7 @@ func TestMinimalCurlCheckoutHasTheListedNames(t *testing.T) {
 	}{
 		{nil, []string{"leases", "lost", "raft_index", "refused", "replayed", "session", "term"}},
 		{[]any{"session"}, []string{"heartbeat_ms", "id", "incarnation", "secret"}},
-		{[]any{"leases", 0}, []string{"count", "customer", "feature", "fencing_token", "grace_ms", "handle", "id", "license_end",
+		{[]any{"leases", 0}, []string{"attributes", "count", "customer", "feature", "fencing_token", "grace_ms", "handle", "id", "license_end",
 			"license_id", "remaining_ms", "seats", "state", "variant", "vendor", "version"}},
 	} {
 		if names := keys(dig(got.body, c.path...)); !slices.Equal(names, c.want) {

@@ -63,7 +63,7 @@ func (v *Verifier) check(s *Statement, w Want, past, until lease.Calendar) (Seat
 	if err != nil {
 		return Seat{}, lease.Terms{}, err
 	}
-	if a := w.Item.Accept; !a.NamesVendor(l.Vendor) || a.Variant != "" && a.Variant != own.terms.Variant {
+	if !w.Item.Accept.Matches(l.Vendor, own.terms.Variant) {
 		return Seat{}, lease.Terms{}, notGenuine("the seat of %s belongs to another vendor or variant than the requested one", w.Item.Feature)
 	}
 	paid, err := c.payment(l, own.terms.Draw)

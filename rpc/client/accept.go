@@ -63,7 +63,7 @@ func (s *Session) withVariant(items []Item) []Item {
 
 // acceptedBy reports whether the license has a vendor and a variant that an item accepts.
 func (l Licence) acceptedBy(it Item) bool {
-	return it.Accept.NamesVendor(l.Vendor) && (it.Accept.Variant == "" || it.Accept.Variant == l.Variant)
+	return it.Accept.Matches(l.Vendor, l.Variant)
 }
 
 // checkAccepted detects that a server of an earlier release has ignored the vendor or variant of a request.

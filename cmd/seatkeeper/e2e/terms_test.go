@@ -76,6 +76,8 @@ func TestALeaderOfThisBuildAtLogVersion4(t *testing.T) {
 		_, _, stderr := s.cli(t, "operator", "raft", "transfer-leader", upgraded.Name)
 		return fmt.Errorf("not yet: %s", stderr)
 	})
+	s.expect(t, cli.ExitError1, "run cad --variant pro -- true", string(client.NotUpgraded))
+	s.expect(t, 0, "run cad --vendor "+s.Vendor.VerifierKey+" -- true") // as every program with vendor keys does
 	s.checkInKeepsABorrowedSeat(t)
 
 	document := "seatkeeper-license/1\nlicense: terms\nvendor: " + s.Vendor.Name + "\ntenant: default\ncluster: any\nissued: 2026-01-01\n" + block("mesh", 1, newTerms)
@@ -185,4 +187,24 @@ func TestCommandsSayWhatHappensToASeat(t *testing.T) {
 		}
 		s.expect(t, 0, step+"-- true", "booking job", "waiting")
 	})
+}
+
+func TestCommandsAskForAVariant(t *testing.T) {
+	t.Parallel()
+	s := startSite(t, t.TempDir(), "other")
+	edition := func(name string) string {
+		return strings.Replace(block("cad", 3, "borrow: 24h", "variant: "+name), "serial: ", "serial: "+name, 1)
+	}
+	s.applyLicence(t, "editions", edition("basic")+edition("pro"))
+	pro, folder := " --variant pro --vendor "+s.Vendor.VerifierKey, " --folder "+t.TempDir()
+	s.expect(t, 0, "checkout cad -o json"+pro, `"pro"`)
+	s.expect(t, 0, "borrow cad --for 1h"+pro+folder)
+	s.expect(t, 0, "booking create job cad --for 1h"+pro)
+	s.expect(t, cli.ExitNoSeat, "preview cad"+pro)
+	s.expect(t, cli.ExitNoSeat, "run cad"+pro+" -- true", "2 of 3 in use", "1 booked")
+	s.expect(t, 0, "run cad"+pro+strings.Replace(folder, "--", "--borrow-", 1)+" -- true")
+	s.expect(t, 0, "run cad --booking job"+pro+" -- true")
+	s.expect(t, 0, "run cad=3 --variant basic -- true")
+	s.expect(t, cli.ExitError1, "run cad --vendor zeta -- true", "no license from the vendor zeta")
+	s.expect(t, cli.ExitUsage, "run cad --vendor a+b+c -- true", "--vendor")
 }

@@ -209,6 +209,9 @@ func checkout(ctx context.Context, a *cli.App, args []string, seats seatFlags, i
 	if r := apierror.LostSince(answer); r != nil {
 		return cli.Refusal(r.Reason, r.Message, r.Final)
 	}
+	if err := seats.accept.checkGranted(answer.Leases); err != nil {
+		return err
+	}
 	if s.file == "" && answer.Session != nil && answer.Session.Secret == "" {
 		answer.Session.Secret = s.Secret // a script may keep only the latest response, so include the secret
 	}
