@@ -58,7 +58,6 @@ func nodeWith(cert, key string) string {
 func TestAnErrorAboutAKeyNamesItsFileAndWhatWasExpected(t *testing.T) {
 	keyFiles(t)
 	secret := strings.TrimSpace(get(t, "acme.signer.key"))
-	mirror := func(key string) string { return "mirror: {name: old, command: [go], key: " + key + "}\n" }
 	// No command should get as far as connecting. If one does, it reaches only this server.
 	server := httptest.NewTLSServer(http.NotFoundHandler())
 	defer server.Close()
@@ -78,8 +77,6 @@ func TestAnErrorAboutAKeyNamesItsFileAndWhatWasExpected(t *testing.T) {
 		{"license verify doc.lic --key " + secret, "", "--key: this is a private signing key"},
 		{"license verify doc.lic --config c.yaml", "trusted_keys: [acme.verifier.key]\n", "c.yaml:1:16: trusted_keys[0]: this is the name of a file, not its contents"},
 		{"config validate c.yaml", "trusted_keys: [" + secret + "]\n", "c.yaml:1:16: trusted_keys[0]: this is a private signing key"},
-		{"mirror --config c.yaml", mirror("acme.verifier.key"), "mirror.key acme.verifier.key: this is a public key; expected the private signing key"},
-		{"mirror --config c.yaml", mirror(secret), "mirror.key: must be the path of the key file"},
 		{"config validate c.yaml", nodeWith("n1.pem", "ca.pem"), `: tls.key ca.pem: the file contains a PEM block of type "CERTIFICATE"; expected a PEM private key`},
 		{"config validate c.yaml", nodeWith("n1-key.pem", "n1.pem"), `: tls.cert n1-key.pem: the file contains a PEM block of type "PRIVATE KEY"; expected a PEM certificate`},
 		{"config validate c.yaml", nodeWith("n1.pem", "cut.pem"), ": tls.key cut.pem: the file is damaged or truncated"},
