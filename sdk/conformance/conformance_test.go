@@ -85,7 +85,7 @@ var scenarios = []struct {
 		for _, address := range m.Addresses {
 			routes[address] = address
 		}
-		d := m.startWith([]string{m.VerifierKey, proxytest.Start(m.t, routes).Authorized()}, away, "SEATKEEPER_PROXY=none")
+		d := m.startWith(sessionOptions{key: m.VerifierKey, proxy: proxytest.Start(m.t, routes).Authorized()}, away, "SEATKEEPER_PROXY=none")
 		d.do("take draw")
 		d.expect("show draw", m.shown("draw", false))
 		d.exit()
@@ -107,10 +107,11 @@ var scenarios = []struct {
 		d.exit()
 	}},
 	{"a server with a forged licence is refused", func(m *machine) {
-		d := m.startWith([]string{m.newVendor("acme").key}) // the same name as the key that the server trusts
+		d := m.startWith(sessionOptions{key: m.newVendor("acme").key}) // the same name as the key that the server trusts
 		d.expect("take draw", "not_genuine")
 		d.exit()
 	}},
+	{"two vendors share a cluster", twoVendors},
 	{"refusals have reasons, and waiting can be cancelled", func(m *machine) {
 		other := filepath.Join(m.t.TempDir(), "other")
 		m.command("checkout", "single", "--state", other)

@@ -1,14 +1,17 @@
 // Package conformance_test installs the packages that "make sdk" builds and runs the same
 // scenarios with each of them against real servers. Run it with "make sdk-test".
 //
-// Each language has a driver. Its arguments are a vendor key and, optionally, a proxy URL. It opens
-// a session, reads lines "COMMAND FEATURE" and answers each with a line: "ok", a value, or
-// "REASON: message".
+// Each language has a driver. Its arguments are the options vendor_key, proxy, variant,
+// vendor_defined and display, of which the last four may be empty. It opens a session, reads lines
+// "COMMAND FEATURE" and answers each with a line: "ok", a value, or "REASON: message".
 //
 //	take, queue        check out, without and with waiting
 //	cancel             queue, read one more line, then cancel as the language does
 //	renew, borrow, return, checkin, valid, remaining
 //	show               lease id, fencing token, borrowed, customer and last year of a valid seat
+//	terms              vendor/variant/last year/attribute "Cores", or "none" in place of the attribute
+//	tuned              check out in a second session, which sets booking_optional, the mark file "marks"
+//	                   and the options for heartbeats and retries
 //	lose               wait until the seat is lost
 //	strain             do what may trouble the language's runtime with the library in it
 //

@@ -73,14 +73,17 @@ type driver struct {
 	out *bufio.Scanner
 }
 
+// sessionOptions are the arguments of a driver.
+type sessionOptions struct{ key, proxy, variant, vendorDefined, display string }
+
 func (m *machine) start(settings ...string) *driver {
-	return m.startWith([]string{m.VerifierKey}, settings...)
+	return m.startWith(sessionOptions{key: m.VerifierKey}, settings...)
 }
 
-func (m *machine) startWith(args []string, settings ...string) *driver {
+func (m *machine) startWith(o sessionOptions, settings ...string) *driver {
 	var complaints strings.Builder
 	t, cmd := m.t, m.program("driver", settings...)
-	cmd.Args, cmd.Stderr = append(cmd.Args, args...), &complaints
+	cmd.Args, cmd.Stderr = append(cmd.Args, o.key, o.proxy, o.variant, o.vendorDefined, o.display), &complaints
 	in, err := cmd.StdinPipe()
 	must(t, err)
 	out, err := cmd.StdoutPipe()

@@ -5,8 +5,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-enum { HOUR = 3600000 };
+enum { HOUR = 3600000, ARGUMENTS = 5 };
 
+static char settings[ARGUMENTS][256]; /* the arguments as options; the first is vendor_key */
 static seatkeeper_session session;
 static seatkeeper_seat seats[256]; /* by the first letter of the feature */
 
@@ -19,7 +20,31 @@ static bool show(seatkeeper_seat seat) {
     return printf("%s %s %s %s %.4s\n", d[0], d[1], d[2], d[3], d[4]) > 0;
 }
 
+static bool terms(seatkeeper_seat seat) {
+    const char *names[] = {"vendor", "variant", "expires", "attribute.Cores"};
+    char d[4][SEATKEEPER_DETAIL_SIZE];
+    for (int i = 0; i < 4; i++)
+        if (!seatkeeper_detail(seat, names[i], d[i], sizeof d[i], NULL))
+            return false;
+    return printf("%s/%s/%.4s/%s\n", d[0], d[1], d[2], d[3][0] ? d[3] : "none") > 0;
+}
+
+static bool tuned(const char *feature) {
+    const char *options[] = {settings[0],
+                             "booking_optional=true",
+                             "mark_file=marks",
+                             "check_interval_ms=3600000",
+                             "attempt_timeout_ms=1500",
+                             "retry_count=5",
+                             "retry_interval_ms=2000",
+                             NULL};
+    seatkeeper_session other = seatkeeper_open(options, NULL);
+    return other && seatkeeper_checkout(other, feature, 1, 0, NULL);
+}
+
 static bool act(const char *command, const char *feature, seatkeeper_seat *seat) {
+    if (!strcmp(command, "tuned"))
+        return tuned(feature);
     if (!strcmp(command, "take"))
         return (*seat = seatkeeper_checkout(session, feature, 1, 0, NULL)) != 0;
     if (!strcmp(command, "queue"))
@@ -47,6 +72,8 @@ static bool run(const char *command, const char *feature) {
     seatkeeper_seat *seat = &seats[(unsigned char)feature[0]];
     if (!strcmp(command, "show"))
         return seatkeeper_valid(*seat) && show(*seat);
+    if (!strcmp(command, "terms"))
+        return terms(*seat);
     if (!strcmp(command, "valid"))
         return puts(seatkeeper_valid(*seat) ? "true" : "false") >= 0;
     if (!strcmp(command, "remaining"))
@@ -55,10 +82,13 @@ static bool run(const char *command, const char *feature) {
 }
 
 int main(int argc, char **argv) {
-    char key[256], proxy[256], command[64], feature[64];
-    snprintf(key, sizeof key, "vendor_key=%s", argv[1]);
-    snprintf(proxy, sizeof proxy, "proxy=%s", argc > 2 ? argv[2] : "");
-    const char *options[] = {"application=sdktest", "user=Zoë 李", key, proxy, NULL};
+    const char *names[ARGUMENTS] = {"vendor_key", "proxy", "variant", "vendor_defined", "display"};
+    const char *options[ARGUMENTS + 3] = {"application=sdktest", "user=Zoë 李"};
+    char command[64], feature[64];
+    for (int i = 0; i < ARGUMENTS && i + 1 < argc; i++) {
+        snprintf(settings[i], sizeof settings[i], "%s=%s", names[i], argv[i + 1]);
+        options[i + 2] = settings[i];
+    }
     session = seatkeeper_open(options, NULL);
 #ifdef _WIN32
     atexit(seatkeeper_close_all);

@@ -7,6 +7,7 @@
 using namespace std::chrono_literals;
 
 static std::map<std::string, seatkeeper::seat> seats;
+static std::string key;
 
 static void await_loss(seatkeeper::seat &seat) {
     auto lost = std::make_shared<std::promise<void>>();
@@ -37,10 +38,31 @@ static std::string show(const seatkeeper::seat &seat) {
            (d.borrowed ? " true " : " false ") + d.customer + " " + d.expires.substr(0, 4);
 }
 
+static std::string terms(const seatkeeper::seat &seat) {
+    auto d = seat.details();
+    auto cores = seat.attribute("Cores");
+    return d.vendor + "/" + d.variant + "/" + d.expires.substr(0, 4) + "/" +
+           (cores.empty() ? "none" : cores);
+}
+
+static seatkeeper::session tuned() {
+    return seatkeeper::session({{"vendor_key", key},
+                                {"booking_optional", "true"},
+                                {"mark_file", "marks"},
+                                {"check_interval_ms", "3600000"},
+                                {"attempt_timeout_ms", "1500"},
+                                {"retry_count", "5"},
+                                {"retry_interval_ms", "2000"}});
+}
+
 static std::string run(const seatkeeper::session &session, const std::string &command,
                        const std::string &feature) {
     if (command == "take" || command == "queue")
         seats.insert_or_assign(feature, session.checkout(feature, 1, command == "take" ? 0h : 1h));
+    else if (command == "tuned")
+        seats.insert_or_assign(feature, tuned().checkout(feature));
+    else if (command == "terms")
+        return terms(seats.at(feature));
     else if (command == "renew")
         seats.at(feature).renew();
     else if (command == "borrow")
@@ -62,11 +84,15 @@ static std::string run(const seatkeeper::session &session, const std::string &co
     return "ok";
 }
 
-int main(int argc, char **argv) {
+int main(int, char **argv) {
+    key = argv[1];
     seatkeeper::session session({{"application", "sdktest"},
                                  {"user", "Zoë 李"},
                                  {"vendor_key", argv[1]},
-                                 {"proxy", argc > 2 ? argv[2] : ""}});
+                                 {"proxy", argv[2]},
+                                 {"variant", argv[3]},
+                                 {"vendor_defined", argv[4]},
+                                 {"display", argv[5]}});
     for (std::string command, feature; std::cin >> command >> feature;) {
         try {
             std::cout << run(session, command, feature) << std::endl;

@@ -74,7 +74,7 @@ public sealed class Seat : IDisposable, IAsyncDisposable
         }
     }
 
-    /// <summary>Returns the properties of the seat and its license.</summary>
+    /// <summary>Returns the current properties of the seat and its license.</summary>
     /// <exception cref="SeatkeeperException">The seat has been disposed.</exception>
     public SeatDetails GetDetails() => new(
         Detail("feature"),
@@ -88,6 +88,12 @@ public sealed class Seat : IDisposable, IAsyncDisposable
         Detail("vendor"),
         Detail("variant"),
         Detail("expires") is { Length: > 0 } end ? DateTimeOffset.Parse(end, InvariantCulture) : null);
+
+    /// <summary>Returns a value that the vendor signed into the license, such as a limit on cores.</summary>
+    /// <param name="key">The name of the attribute. Its case is ignored.</param>
+    /// <returns>The value, or null if the attribute is missing or empty.</returns>
+    /// <exception cref="SeatkeeperException">The seat has been disposed.</exception>
+    public string? GetAttribute(string key) => Detail($"attribute.{CString(key)}") is { Length: > 0 } value ? value : null;
 
     /// <summary>
     /// Renews the seat immediately, or checks it out again if it was lost. Valid seats are renewed automatically, so

@@ -94,10 +94,48 @@ public sealed class SessionOptions
     /// </summary>
     public bool KeepSignals { get; init; }
 
+    /// <summary>
+    /// The variant that the license must have, such as an edition. By default, any variant is accepted.
+    /// </summary>
+    public string? Variant { get; init; }
+
+    /// <summary>The display name, for licenses that share seats by display.</summary>
+    public string? Display { get; init; }
+
+    /// <summary>Any text, such as a job ID, for licenses that share seats by "vendor".</summary>
+    public string? VendorDefined { get; init; }
+
+    /// <summary>Whether to use unbooked seats if the booking does not exist.</summary>
+    public bool BookingOptional { get; init; }
+
+    /// <summary>
+    /// The file in which each cluster's log position is recorded, in order to detect a copied or rolled-back cluster.
+    /// Requires vendor keys.
+    /// </summary>
+    public string? MarkFile { get; init; }
+
+    /// <summary>
+    /// The longest time between two heartbeats, if it is shorter than the server's interval. The minimum is 10 seconds.
+    /// </summary>
+    public TimeSpan? CheckInterval { get; init; }
+
+    /// <summary>How long a call waits for one node. Defaults to 2 seconds.</summary>
+    public TimeSpan? AttemptTimeout { get; init; }
+
+    /// <summary>
+    /// How many times a call tries all nodes. The minimum is 3. By default, a call retries until its timeout.
+    /// </summary>
+    public int? RetryCount { get; init; }
+
+    /// <summary>
+    /// The longest delay between two rounds of retries. Defaults to 5 seconds, and the minimum is 1 second.
+    /// </summary>
+    public TimeSpan? RetryInterval { get; init; }
+
     internal string[] Spell() =>
     [
         .. VendorKeys.Select(key => $"vendor_key={key}"),
-        .. Timeout is { } time ? [$"timeout_ms={Native.Milliseconds(time)}"] : Array.Empty<string>(),
+        .. Optional("timeout_ms", Timeout),
         $"servers={Servers}",
         $"require_bound={RequireBound}",
         $"refuse_forked={RefuseForked}",
@@ -118,5 +156,20 @@ public sealed class SessionOptions
         $"booking={Booking}",
         $"borrow_folder={BorrowFolder}",
         $"keep_signals={KeepSignals}",
+        $"variant={Variant}",
+        $"display={Display}",
+        $"vendor_defined={VendorDefined}",
+        $"booking_optional={BookingOptional}",
+        $"mark_file={MarkFile}",
+        .. Optional("check_interval_ms", CheckInterval),
+        .. Optional("attempt_timeout_ms", AttemptTimeout),
+        .. Optional("retry_count", RetryCount),
+        .. Optional("retry_interval_ms", RetryInterval),
     ];
+
+    private static string[] Optional(string name, long? value) =>
+        value is { } number ? [FormattableString.Invariant($"{name}={number}")] : [];
+
+    private static string[] Optional(string name, TimeSpan? value) =>
+        value is { } time ? Optional(name, Native.Milliseconds(time)) : [];
 }

@@ -2,8 +2,16 @@
 using Seatkeeper;
 
 Console.OutputEncoding = new System.Text.UTF8Encoding(false);
-var proxy = args.Length > 1 ? args[1] : null;
-var session = new Session(new() { Application = "sdktest", User = "Zoë 李", VendorKeys = [args[0]], Proxy = proxy });
+var session = new Session(new()
+{
+    Application = "sdktest",
+    User = "Zoë 李",
+    VendorKeys = [args[0]],
+    Proxy = args[1],
+    Variant = args[2],
+    VendorDefined = args[3],
+    Display = args[4],
+});
 var seats = new Dictionary<string, Seat>();
 var hour = TimeSpan.FromHours(1);
 
@@ -40,10 +48,25 @@ async Task<string> Run(string command, string feature)
             seats[feature].EnsureValid();
             var d = seats[feature].GetDetails();
             return $"{d.LeaseId} {d.FencingToken} {(d.Borrowed ? "true" : "false")} {d.Customer} {d.Expires?.Year}";
+        case "terms":
+            var t = seats[feature].GetDetails();
+            return $"{t.Vendor}/{t.Variant}/{t.Expires?.Year}/{seats[feature].GetAttribute("Cores") ?? "none"}";
+        case "tuned": new Session(Tuned()).Checkout(feature); break;
         default: return "unknown command";
     }
     return "ok";
 }
+
+SessionOptions Tuned() => new()
+{
+    VendorKeys = [args[0]],
+    BookingOptional = true,
+    MarkFile = "marks",
+    CheckInterval = hour,
+    AttemptTimeout = TimeSpan.FromSeconds(1.5),
+    RetryCount = 5,
+    RetryInterval = TimeSpan.FromSeconds(2),
+};
 
 async Task<string> Cancel(string feature)
 {

@@ -5,6 +5,7 @@ import io.github.seatkeeper.Seat;
 import io.github.seatkeeper.SeatkeeperException;
 import io.github.seatkeeper.Session;
 import java.io.PrintStream;
+import java.nio.file.Path;
 import java.time.Duration;
 import java.time.ZoneOffset;
 import java.util.HashMap;
@@ -17,11 +18,14 @@ class Driver {
   static final Duration HOUR = Duration.ofHours(1);
   static final Scanner input = new Scanner(System.in, UTF_8);
   static final Map<String, Seat> seats = new HashMap<>();
+  static String key;
 
   public static void main(String[] args) throws Exception {
     var output = new PrintStream(System.out, true, UTF_8);
     var options = new Options().application("sdktest").user("Zoë 李").vendorKey(args[0]);
-    var session = new Session(args.length > 1 ? options.proxy(args[1]) : options);
+    options.proxy(args[1]).variant(args[2]).vendorDefined(args[3]).display(args[4]);
+    var session = new Session(options);
+    key = args[0];
     while (input.hasNext()) {
       try {
         output.println(run(session, input.next(), input.next()));
@@ -41,6 +45,7 @@ class Driver {
       case "return" -> seat.returnBorrowed();
       case "checkin" -> seat.close();
       case "cancel" -> cancel(session, feature);
+      case "tuned" -> new Session(tuned()).checkout(feature);
       case "strain" -> strain();
       case "lose" -> {
         for (var state = seat.state(); state != Seat.State.LOST; ) {
@@ -65,8 +70,25 @@ class Driver {
         yield "%s %s %s %s %s"
             .formatted(d.leaseId(), d.fencingToken(), d.borrowed(), d.customer(), year);
       }
+      case "terms" -> {
+        var d = seat.details();
+        int year = d.expires().orElseThrow().atOffset(ZoneOffset.UTC).getYear();
+        yield "%s/%s/%s/%s"
+            .formatted(d.vendor(), d.variant(), year, seat.attribute("Cores").orElse("none"));
+      }
       default -> "unknown command";
     };
+  }
+
+  static Options tuned() {
+    return new Options()
+        .vendorKey(key)
+        .bookingOptional(true)
+        .markFile(Path.of("marks"))
+        .checkInterval(HOUR)
+        .attemptTimeout(Duration.ofMillis(1500))
+        .retryCount(5)
+        .retryInterval(Duration.ofSeconds(2));
   }
 
   static void cancel(Session session, String feature) throws InterruptedException {

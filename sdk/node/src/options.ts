@@ -78,6 +78,39 @@ export interface SessionOptions {
    * signal terminates the process.
    */
   keepSignals?: boolean;
+  /**
+   * The variant that the license must have, such as an edition. By default, any variant is
+   * accepted.
+   */
+  variant?: string;
+  /** The display name, for licenses that share seats by display. */
+  display?: string;
+  /** Any text, such as a job ID, for licenses that share seats by "vendor". */
+  vendorDefined?: string;
+  /** Whether to use unbooked seats if the booking does not exist. */
+  bookingOptional?: boolean;
+  /**
+   * The file in which each cluster's log position is recorded, in order to detect a copied or
+   * rolled-back cluster. Requires vendor keys.
+   */
+  markFile?: string;
+  /**
+   * The longest time in milliseconds between two heartbeats, if it is shorter than the server's
+   * interval. The minimum is 10000.
+   */
+  checkIntervalMs?: number;
+  /** How many milliseconds a call waits for one node. Defaults to 2000. */
+  attemptTimeoutMs?: number;
+  /**
+   * How many times a call tries all nodes. The minimum is 3. By default, a call retries until its
+   * timeout.
+   */
+  retryCount?: number;
+  /**
+   * The longest delay in milliseconds between two rounds of retries. Defaults to 5000, and the
+   * minimum is 1000.
+   */
+  retryIntervalMs?: number;
 }
 
 /** Options for one checkout. */

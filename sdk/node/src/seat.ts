@@ -1,6 +1,6 @@
 import { setTimeout } from "node:timers/promises";
 import { SeatkeeperError } from "./error.js";
-import { callAsync, checked, milliseconds, native } from "./native.js";
+import { callAsync, checked, cString, milliseconds, native } from "./native.js";
 
 const STATES = ["lost", "active", "expiring"] as const;
 
@@ -105,7 +105,7 @@ export class Seat implements Disposable, AsyncDisposable {
   }
 
   /**
-   * Returns the properties of the seat and its license.
+   * Returns the current properties of the seat and its license.
    *
    * @throws {@link SeatkeeperError} if the seat is closed.
    */
@@ -125,6 +125,16 @@ export class Seat implements Disposable, AsyncDisposable {
       variant: text("variant"),
       expires: expires ? new Date(expires) : undefined,
     };
+  }
+
+  /**
+   * Returns a value that the vendor signed into the license, such as a limit on cores. The case of
+   * `key` is ignored. The result is `undefined` if the attribute is missing or empty.
+   *
+   * @throws {@link SeatkeeperError} if the seat is closed.
+   */
+  attribute(key: string): string | undefined {
+    return checked(native.detail(this.#handle, `attribute.${cString(key)}`)) || undefined;
   }
 
   /**

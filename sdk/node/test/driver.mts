@@ -4,11 +4,15 @@ import { createInterface } from "node:readline";
 import { type Seat, SeatkeeperError, Session } from "seatkeeper";
 
 const HOUR = 3_600_000;
+const [key, proxy, variant, vendorDefined, display] = process.argv.slice(2);
 const session = new Session({
   application: "sdktest",
   user: "Zoë 李",
-  vendorKeys: [process.argv[2]],
-  proxy: process.argv[3],
+  vendorKeys: [key],
+  proxy,
+  variant,
+  vendorDefined,
+  display,
 });
 const seats: Record<string, Seat> = {};
 const lines = createInterface(process.stdin)[Symbol.asyncIterator]();
@@ -42,6 +46,22 @@ const commands: Record<string, (feature: string) => unknown> = {
   async lose(feature) {
     for (let state = seats[feature].state; state !== "lost"; )
       state = await seats[feature].waitForChange(state);
+  },
+  async tuned(feature) {
+    await new Session({
+      vendorKeys: [key],
+      bookingOptional: true,
+      markFile: "marks",
+      checkIntervalMs: HOUR,
+      attemptTimeoutMs: 1500,
+      retryCount: 5,
+      retryIntervalMs: 2000,
+    }).checkout(feature);
+  },
+  terms(feature) {
+    const d = seats[feature].details();
+    const cores = seats[feature].attribute("Cores") ?? "none";
+    return [d.vendor, d.variant, d.expires?.getUTCFullYear(), cores].join("/");
   },
   show(feature) {
     seats[feature].ensureValid();

@@ -6,12 +6,21 @@ import sys
 import threading
 from contextlib import suppress
 from datetime import timedelta
+from pathlib import Path
 
 from seatkeeper import Seat, SeatkeeperError, Session, State
 
 HOUR = timedelta(hours=1)
-proxy = sys.argv[2] if len(sys.argv) > 2 else ""
-session = Session(application="sdktest", user="Zoë 李", vendor_keys=[sys.argv[1]], proxy=proxy)
+key, proxy, variant, job, display = sys.argv[1:]
+session = Session(
+    application="sdktest",
+    user="Zoë 李",
+    vendor_keys=[key],
+    proxy=proxy,
+    variant=variant,
+    vendor_defined=job,
+    display=display,
+)
 seats: dict[str, Seat] = {}
 
 
@@ -51,6 +60,20 @@ def run(command: str, feature: str) -> object:
             d = seats[feature].details()
             borrowed = str(d.borrowed).lower()
             return f"{d.lease_id} {d.fencing_token} {borrowed} {d.customer} {d.expires:%Y}"
+        case "terms":
+            d = seats[feature].details()
+            cores = seats[feature].attribute("Cores") or "none"
+            return f"{d.vendor}/{d.variant}/{d.expires:%Y}/{cores}"
+        case "tuned":
+            Session(
+                vendor_keys=[key],
+                booking_optional=True,
+                mark_file=Path("marks"),
+                check_interval=HOUR,
+                attempt_timeout=1.5,
+                retry_count=5,
+                retry_interval=2,
+            ).checkout(feature)
         case _:
             return "unknown command"
     return "ok"

@@ -117,7 +117,7 @@ class SeatHandle(Handle):
         return timedelta(milliseconds=library().seatkeeper_remaining_ms(self._number))
 
     def details(self) -> Details:
-        """Return the properties of the seat and its license.
+        """Return the current properties of the seat and its license.
 
         Raises:
             SeatkeeperError: The seat is closed.
@@ -136,6 +136,16 @@ class SeatHandle(Handle):
             variant=self._detail("variant"),
             expires=datetime.fromisoformat(expires) if expires else None,
         )
+
+    def attribute(self, key: str) -> str | None:
+        """Return a value that the vendor signed into the license, such as a limit on cores.
+
+        The case of `key` is ignored. The result is None if the attribute is missing or empty.
+
+        Raises:
+            SeatkeeperError: The seat is closed.
+        """
+        return self._detail(f"attribute.{key}") or None
 
     def _detail(self, name: str) -> str:
         buffer = ctypes.create_string_buffer(DETAIL_SIZE)

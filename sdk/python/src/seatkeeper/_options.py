@@ -6,11 +6,14 @@ from typing import TypedDict
 from ._errors import SeatkeeperError
 from ._native import milliseconds
 
+_DURATIONS = ("timeout", "check_interval", "attempt_timeout", "retry_interval")
+
 
 class Options(TypedDict, total=False):
     """The keyword arguments of `checkout` and `Session`.
 
     All of them are optional. Connection settings that you omit are read from the environment.
+    Durations are numbers of seconds or timedelta values.
 
     Attributes:
         servers: The addresses of the nodes, separated by commas, such as
@@ -50,6 +53,20 @@ class Options(TypedDict, total=False):
             to 30 seconds.
         keep_signals: Whether to leave signal handling unchanged. By default, the library releases
             all seats before SIGTERM or SIGHUP terminates the process.
+        variant: The variant that the license must have, such as an edition. By default, any variant
+            is accepted.
+        display: The display name, for licenses that share seats by display.
+        vendor_defined: Any text, such as a job ID, for licenses that share seats by "vendor".
+        booking_optional: Whether to use unbooked seats if the booking does not exist.
+        mark_file: The file in which each cluster's log position is recorded, in order to detect a
+            copied or rolled-back cluster. Requires vendor keys.
+        check_interval: The longest time between two heartbeats, if it is shorter than the server's
+            interval. The minimum is 10 seconds.
+        attempt_timeout: How long a call waits for one node. Defaults to 2 seconds.
+        retry_count: How many times a call tries all nodes. The minimum is 3. By default, a call
+            retries until its timeout.
+        retry_interval: The longest delay between two rounds of retries. Defaults to 5 seconds, and
+            the minimum is 1 second.
     """
 
     servers: str
@@ -74,6 +91,15 @@ class Options(TypedDict, total=False):
     borrow_folder: str | PathLike[str]
     timeout: float | timedelta
     keep_signals: bool
+    variant: str
+    display: str
+    vendor_defined: str
+    booking_optional: bool
+    mark_file: str | PathLike[str]
+    check_interval: float | timedelta
+    attempt_timeout: float | timedelta
+    retry_count: int
+    retry_interval: float | timedelta
 
 
 def spell(options: Options) -> Iterator[str]:
@@ -87,8 +113,8 @@ def spell(options: Options) -> Iterator[str]:
             yield from (f"vendor_key={key}" for key in keys)
         elif value is None:
             continue
-        elif name == "timeout":
-            yield f"timeout_ms={milliseconds(options['timeout'])}"
+        elif name in _DURATIONS and isinstance(value, int | float | timedelta):
+            yield f"{name}_ms={milliseconds(value)}"
         elif isinstance(value, PathLike):
             yield f"{name}={value.__fspath__()}"
         elif isinstance(value, str | int):

@@ -168,6 +168,66 @@ public final class Options {
     return set("keep_signals", on);
   }
 
+  /**
+   * Sets the variant that the license must have, such as an edition. By default, any variant is
+   * accepted.
+   */
+  public Options variant(String value) {
+    return set("variant", value);
+  }
+
+  /** Sets the display name, for licenses that share seats by display. */
+  public Options display(String value) {
+    return set("display", value);
+  }
+
+  /** Sets any text, such as a job ID, for licenses that share seats by "vendor". */
+  public Options vendorDefined(String value) {
+    return set("vendor_defined", value);
+  }
+
+  /** Sets whether to use unbooked seats if the booking does not exist. */
+  public Options bookingOptional(boolean on) {
+    return set("booking_optional", on);
+  }
+
+  /**
+   * Sets the file in which each cluster's log position is recorded, in order to detect a copied or
+   * rolled-back cluster. Requires vendor keys.
+   */
+  public Options markFile(Path path) {
+    return set("mark_file", path);
+  }
+
+  /**
+   * Sets the longest time between two heartbeats, if it is shorter than the server's interval. The
+   * minimum is 10 seconds.
+   */
+  public Options checkInterval(Duration time) {
+    return set("check_interval_ms", Core.millis(time));
+  }
+
+  /** Sets how long a call waits for one node. Defaults to 2 seconds. */
+  public Options attemptTimeout(Duration time) {
+    return set("attempt_timeout_ms", Core.millis(time));
+  }
+
+  /**
+   * Sets how many times a call tries all nodes. The minimum is 3. By default, a call retries until
+   * its timeout.
+   */
+  public Options retryCount(int count) {
+    return set("retry_count", count);
+  }
+
+  /**
+   * Sets the longest delay between two rounds of retries. Defaults to 5 seconds, and the minimum is
+   * 1 second.
+   */
+  public Options retryInterval(Duration time) {
+    return set("retry_interval_ms", Core.millis(time));
+  }
+
   private Options set(String name, Object value) {
     texts.add(name + "=" + Objects.requireNonNull(value, name));
     return this;

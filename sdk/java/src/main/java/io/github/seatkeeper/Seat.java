@@ -113,7 +113,7 @@ public final class Seat implements AutoCloseable {
   }
 
   /**
-   * Returns the properties of the seat and its license.
+   * Returns the current properties of the seat and its license.
    *
    * @throws SeatkeeperException if the seat is closed
    */
@@ -130,6 +130,18 @@ public final class Seat implements AutoCloseable {
         detail("vendor"),
         detail("variant"),
         Optional.of(detail("expires")).filter(text -> !text.isEmpty()).map(Instant::parse));
+  }
+
+  /**
+   * Returns a value that the vendor signed into the license, such as a limit on cores.
+   *
+   * @param key the name of the attribute, whose case is ignored
+   * @return the value, or empty if the attribute is missing or empty
+   * @throws SeatkeeperException if the seat is closed
+   */
+  public Optional<String> attribute(String key) throws SeatkeeperException {
+    Core.refuseNul(key);
+    return Optional.of(detail("attribute." + key)).filter(value -> !value.isEmpty());
   }
 
   private String detail(String name) throws SeatkeeperException {
