@@ -48,13 +48,14 @@ wheels: sdk-c
 	@rm -f $(CLIENTS)/*.whl
 	@$(MAKE) --no-print-directory -j1 $(CLIENT_PLATFORMS:%=wheel-%)
 
-# The tag of a Linux wheel names the newest version of glibc that the library uses.
+# The tag of a Linux wheel names the glibc of the sysroot. Without a sysroot, it names the newest version of glibc that the
+# library uses.
 wheel-%: always
 	@$(call stage,python,src)
 	@sed 's/"0.0.0"/"$(PYTHON_VERSION)"/' sdk/python/pyproject.toml > $(STAGE)/python/pyproject.toml
 	@cp $(call library,$*) $(NOTICES) $(STAGE)/python/src/seatkeeper
 	@tag=$(firstword $(names.$*)); \
-	  $(if $(filter linux-%,$*),minor=$$($(cross.$*)objdump -p $(call library,$*) | grep -o 'GLIBC_2\.[0-9]*' | cut -d. -f2 | sort -n | tail -1); tag=$${tag/GLIBC/2_$$minor};) \
+	  $(if $(filter linux-%,$*),minor=$$({ $(cross.$*)objdump -p $(call library,$*); echo $(if $(SYSROOT),GLIBC_$(GLIBC_VERSION)); } | grep -o 'GLIBC_2\.[0-9]*' | cut -d. -f2 | sort -n | tail -1); tag=$${tag/GLIBC/2_$$minor};) \
 	  cd $(STAGE)/python && '$(WHEEL_PYTHON)' -m flit_core.wheel >/dev/null && \
 	  '$(WHEEL_PYTHON)' -m wheel tags --remove --platform-tag $$tag dist/*.whl && mv dist/*.whl $(CURDIR)/$(CLIENTS)
 
