@@ -15,7 +15,7 @@ var repeat = flag.Int("repeat", 2, "how many times to run each host scenario")
 var hostScenarios = map[string][]string{
 	"node": {"churn", "holders", "queued", "stalled"},
 	"python": {
-		"fork pool_join", "fork pool_terminate", "fork executor", "fork process",
+		"fork pool_join", "fork pool_terminate", "fork executor", "fork process", "fork inherited",
 		"forkserver pool_join", "forkserver pool_terminate", "forkserver executor", "forkserver process",
 		"spawn pool_join", "spawn pool_terminate", "spawn executor", "spawn process",
 	},
