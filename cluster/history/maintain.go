@@ -86,6 +86,14 @@ func (s *Store) applied() Position {
 // or as soon as it is over if it begins before the date "early".
 func (s *Store) summarize(ctx context.Context, early lease.Calendar) error {
 	m, st, now := &s.maintainer, s.maintainer.db.state.Load(), s.applied().Date
+	if lastCovered(st).Date < DayOf(now) {
+		// Records of past days are still queued, as after a replay of the log. Without them, those days would be skipped
+		// here, and the caller could then delete their records without a summary.
+		if err := s.flush(ctx, false); err != nil {
+			return err
+		}
+		st = m.db.state.Load()
+	}
 	held := st.held(Usage)
 	if len(held) == 0 {
 		return nil

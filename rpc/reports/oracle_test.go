@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"math"
 	"math/rand/v2"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -336,6 +338,38 @@ func TestSummariesOutliveTheRecords(t *testing.T) {
 		if list := must(s.api.Usage(ctx, &pb.UsageRequest{})); !list.Truncated || list.Coverage.Gaps[0].Reason != "expired" {
 			t.Errorf("the list of leases does not say that old records have expired: %v", list.Coverage)
 		}
+	}
+}
+
+// A node that replays its log applies many days before it has written them. If those days are already too old to keep,
+// they must still be summarized before they are deleted.
+func TestRetentionSummarizesTheDaysThatAreStillQueued(t *testing.T) {
+	full := newMixedSite(t)
+	replay := sync.OnceFunc(func() {
+		for range 6 {
+			release := full.hold("cad", "ann", "")
+			full.Pass(time.Hour)
+			release()
+			full.Pass(23 * time.Hour)
+		}
+	})
+	// Maintenance calls Headroom after it has summarized the past days, and before it deletes records.
+	var armed atomic.Bool
+	short := &site{Site: full.Site, t: t, store: full.Open(history.Config{Dir: t.TempDir(), Retention: history.Retention{RecordDays: 2},
+		Headroom: func() int64 {
+			if armed.Load() {
+				replay()
+			}
+			return 1 << 40
+		}})}
+	t.Cleanup(short.store.Close)
+	short.api = New(short, nil)
+	short.fetch(full)
+	armed.Store(true)
+	short.maintain()
+	end := sunday.Add(4 * 24 * time.Hour)
+	if got := short.sums("user", sunday, end); got.Truncated || len(got.Sums) != 1 || got.Sums[0].ChargedSeconds != 4*3600 {
+		t.Errorf("want one hour on each of four days, got %v", got)
 	}
 }
 
