@@ -150,12 +150,29 @@ func (b *Book) preferPools(pools []uint32, a Accept) {
 	})
 }
 
-// deniedVendor returns the vendor whose seats a denied item asked for, or "" if that is unknown.
+// deniedVendor returns the vendor whose seats a denied item asked for, or "" if that is unknown. If several vendors sell
+// the feature, it prefers one whose license covers the item, because a vendor can read the denials that name it.
 func (b *Book) deniedVendor(tenant string, it Item) string {
+	var named, covering string
 	for _, i := range b.poolsByFeature[featureKey{tenant, it.Feature}] {
-		if vendor := b.pools.At(i).Vendor; it.Accept.namesVendor(vendor) {
+		vendor, st := b.pools.At(i).Vendor, &b.state[i]
+		if !it.Accept.namesVendor(vendor) {
+			continue
+		}
+		if b.legacy() {
 			return vendor
 		}
+		named = cmp.Or(named, vendor)
+		if v, known := b.versionLimit(i); known && CompareVersions(v, it.Version) < 0 || !st.licensed() || !b.accepts(it.Accept, i) {
+			continue
+		}
+		if st.total > 0 {
+			return vendor
+		}
+		covering = cmp.Or(covering, vendor)
+	}
+	if named != "" {
+		return cmp.Or(covering, named)
 	}
 	first, _, _ := strings.Cut(it.Accept.Keys, " ")
 	vendor, _, _ := strings.Cut(first, "+")

@@ -36,7 +36,7 @@ func (st *poolState) licenceID() string {
 func (b *Book) lackingPayment(tenant string, it Item) Payment {
 	for _, i := range b.poolsByFeature[featureKey{tenant, it.Feature}] {
 		p := b.pools.At(i)
-		if p.Draw.Of == "" {
+		if p.Draw.Of == "" || !b.legacy() && p.Vendor != b.deniedVendor(tenant, it) {
 			continue
 		}
 		cost := min(p.Draw.cost(it.Count), MaxSeats)

@@ -304,3 +304,19 @@ func TestEveryKindOfHeartbeatNoticesAnUnlicensedLease(t *testing.T) {
 	w.refused(lease.LicenseExpired, checkout(2, "units", 1))
 	w.equal("leases without the term", w.survivors(1, 2, 3), 1)
 }
+
+// A vendor can read the denials that name it, so a denial must not carry another vendor's user or token pool.
+func TestADenialNamesTheVendorWhoseLicenseCoversIt(t *testing.T) {
+	w := newWorld(t)
+	old, current := feature("cad", 1), feature("cad", 1)
+	old.Version, current.Version, old.Draw = "1.0", "2.0", lease.Draw{Of: "units", Cost: 5, Per: 1}
+	w.replace(licence("a", old, feature("units", 1)))
+	w.replace(ofZeta(licence("z", current)))
+	request := checkout(1, "cad", 2)
+	request.Items[0].Version = "2.0"
+	w.TakeEvents()
+	w.refused(lease.TooManyRequested, request)
+	denial := w.TakeEvents()[0]
+	w.equal("vendor", denial.Vendor, "zeta")
+	w.equal("token pool", denial.Payment.Feature, "")
+}
