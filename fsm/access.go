@@ -11,6 +11,9 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease/access"
 )
 
+// VendorTokensVersion is the first log version in which an access token can be bound to a vendor.
+const VendorTokensVersion = 5
+
 // CreateToken adds an access token. The First field marks the initial admin token, which enables authentication. The
 // Reset field marks an admin token that replaces lost admin tokens. The command contains a hash of the token, never
 // the token itself. The FSM handles this command without passing it to the ledger.
@@ -53,7 +56,7 @@ func toAccess(cmd lease.Command) *logv1.Command {
 	switch c := cmd.(type) {
 	case CreateToken:
 		x := &logv1.CreateToken{Token: toToken(&c.Token), First: c.First, ResetAdmin: c.Reset, By: c.By}
-		if c.Token.Role == access.Mirror { // earlier builds would refuse the role
+		if c.Token.Role == access.Mirror || c.Token.Vendor != "" { // earlier builds would refuse the role, or ignore the vendor
 			return &logv1.Command{Kind: &logv1.Command_CreateTokenV5{CreateTokenV5: x}}
 		}
 		return &logv1.Command{Kind: &logv1.Command_CreateToken{CreateToken: x}}
@@ -76,20 +79,20 @@ func fromAccess(pb *logv1.Command) lease.Command {
 }
 
 func toToken(t *access.Token) *logv1.Token {
-	return &logv1.Token{Id: t.ID, Digest: t.Digest[:], Role: uint32(t.Role), Tenant: t.Tenant, User: t.User,
+	return &logv1.Token{Id: t.ID, Digest: t.Digest[:], Role: uint32(t.Role), Tenant: t.Tenant, User: t.User, Vendor: t.Vendor,
 		Description: t.Description, Created: int64(t.Created), Expires: int64(t.Expires)}
 }
 
 func fromToken(x *logv1.Token) access.Token {
-	t := access.Token{ID: x.GetId(), Role: access.Role(min(x.GetRole(), 255)), Tenant: x.GetTenant(), User: x.GetUser(),
+	t := access.Token{ID: x.GetId(), Role: access.Role(min(x.GetRole(), 255)), Tenant: x.GetTenant(), User: x.GetUser(), Vendor: x.GetVendor(),
 		Description: x.GetDescription(), Created: lease.Calendar(x.GetCreated()), Expires: lease.Calendar(x.GetExpires())}
 	copy(t.Digest[:], x.GetDigest())
 	return t
 }
 
 // putTokens writes one snapshot record for each access token.
-func putTokens(w *recordWriter, t *access.Table) {
-	for _, x := range t.List() {
+func putTokens(w *recordWriter, list []access.Token) {
+	for _, x := range list {
 		w.put(&logv1.SnapshotRecord{Kind: &logv1.SnapshotRecord_Token{Token: toToken(&x)}})
 	}
 }
@@ -119,7 +122,11 @@ func auditAccess(cmd lease.Command) (AuditCommand, bool) {
 		if c.Reset {
 			kind = "reset_admin_token"
 		}
-		return AuditCommand{Kind: kind, Tenant: c.Token.Tenant, By: c.By, Access: fmt.Sprintf("%s %s", c.Token.ID, c.Token.Role)}, true
+		text := fmt.Sprintf("%s %s", c.Token.ID, c.Token.Role)
+		if c.Token.Vendor != "" {
+			text += " " + c.Token.Vendor
+		}
+		return AuditCommand{Kind: kind, Tenant: c.Token.Tenant, By: c.By, Access: text}, true
 	case RevokeToken:
 		return AuditCommand{Kind: "revoke_token", By: c.By, Access: c.ID}, true
 	}
@@ -147,7 +154,7 @@ func (k KnownTokens) Write(out io.Writer) error {
 	w.put(&logv1.SnapshotRecord{Kind: &logv1.SnapshotRecord_Header{Header: &logv1.SnapshotHeader{
 		Version: FirstVersion, AppliedIndex: k.Index, Calendar: int64(k.Today),
 	}}})
-	putTokens(w, k.Tokens)
+	putTokens(w, invertBound(k.Tokens.List()))
 	return w.end()
 }
 
@@ -157,5 +164,22 @@ func ReadKnownTokens(in io.Reader) (KnownTokens, error) {
 	if err != nil {
 		return KnownTokens{}, err
 	}
+	if tokens, err = loadTokens(invertBound(tokens.List())); err != nil {
+		return KnownTokens{}, err
+	}
 	return KnownTokens{st.AppliedIndex, tokens, book.Calendar()}, nil
+}
+
+// invertBound inverts the digests of the tokens that are bound to a vendor, or restores them. Unlike a snapshot, the file
+// of known tokens must stay readable by earlier builds, which would otherwise start without authentication. Those builds
+// skip the vendor field, and the inverted digest keeps them from accepting the token as an unbound one.
+func invertBound(list []access.Token) []access.Token {
+	for i := range list {
+		if x := &list[i]; x.Vendor != "" {
+			for k := range x.Digest {
+				x.Digest[k] = ^x.Digest[k]
+			}
+		}
+	}
+	return list
 }

@@ -127,3 +127,86 @@ func TestRestoreOfABackupBringsNoRevokedTokenBack(t *testing.T) {
 		t.Error("the tokens of the lost cluster are lost too")
 	}
 }
+
+func TestOnlyAVendorTokenCanBeBoundToAVendor(t *testing.T) {
+	_, admin := newToken(1, access.Admin)
+	table, _ := (*access.Table)(nil).Create(admin, true, 0)
+	for _, c := range []struct {
+		role   access.Role
+		vendor string
+		valid  bool
+	}{
+		{access.Vendor, "acme", true}, {access.Vendor, "", true}, {access.Vendor, "a\nb", false}, {access.Vendor, lease.UnknownVendor, false},
+		{access.Admin, "acme", false}, {access.Operator, "acme", false}, {access.Viewer, "acme", false}, {access.Client, "acme", false}, {access.Mirror, "acme", false},
+	} {
+		_, x := newToken(2, c.role)
+		x.Vendor = c.vendor
+		if _, refusal := table.Create(x, false, 0); (refusal == nil) != c.valid {
+			t.Errorf("role %s with vendor %q: %v, want it valid: %v", c.role, c.vendor, refusal, c.valid)
+		}
+	}
+}
+
+// An earlier build skips the vendor field, so it must never get as far as accepting a bound token.
+func TestAnEarlierBuildCannotAcceptABoundToken(t *testing.T) {
+	const earlier = 4
+	l := newTokenLog(t, "c1")
+	adminText, admin := newToken(1, access.Admin)
+	text, bound := newToken(2, access.Vendor)
+	for vendor, want := range map[string]uint32{"": fsm.FirstVersion, "acme": earlier + 1} {
+		bound.Vendor = vendor
+		if encoded, err := fsm.EncodeCommand(fsm.CreateToken{Token: bound}); err != nil || encoded.Needs() != want {
+			t.Errorf("a token with the vendor %q needs log version %d, want %d: %v", vendor, encoded.Needs(), want, err)
+		}
+	}
+	bound.Vendor = "acme"
+	l.add(fsm.RaiseVersion{Version: earlier + 1}, fsm.CreateToken{Token: admin, First: true}, fsm.CreateToken{Token: bound})
+	wantBound := func(where string, table *access.Table) {
+		t.Helper()
+		if x, problem := table.Judge(text, 0); x == nil || x.Vendor != "acme" {
+			t.Errorf("the token from %s is %+v: %s", where, x, problem)
+		}
+	}
+	restore := func(understands uint32, data []byte) (*access.Table, error) {
+		f := fsm.New(fsm.Options{Understands: understands, Fatal: func(error) {}})
+		err := f.Restore(io.NopCloser(bytes.NewReader(data)))
+		table, _ := f.Access()
+		return table, err
+	}
+
+	var snapshot, saved bytes.Buffer
+	if _, err := l.WriteTo(&snapshot); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := restore(earlier, snapshot.Bytes()); err == nil {
+		t.Error("an earlier build reads the snapshot")
+	}
+	table, _ := restore(fsm.LatestVersion, snapshot.Bytes())
+	wantBound("a snapshot", table)
+
+	file, backup := backupOf(t, l.FSM)
+	if backup.Header.LogVersion <= earlier {
+		t.Errorf("the backup has log version %d", backup.Header.LogVersion)
+	}
+	fresh := newTokenLog(t, "c2")
+	fresh.goBackTo(file, backup)
+	table, _ = fresh.Access()
+	wantBound("a backup", table)
+
+	// An earlier build must still read the saved tokens, because it would otherwise start without authentication.
+	if err := l.KnownTokens().Write(&saved); err != nil {
+		t.Fatal(err)
+	}
+	table, err := restore(earlier, saved.Bytes())
+	if x, _ := table.Judge(adminText, 0); x == nil {
+		t.Errorf("an earlier build does not accept the saved admin token: %v", err)
+	}
+	if x, _ := table.Judge(text, 0); x != nil {
+		t.Error("an earlier build accepts the saved bound token")
+	}
+	known, err := fsm.ReadKnownTokens(&saved)
+	if err != nil {
+		t.Fatal(err)
+	}
+	wantBound("the saved tokens", known.Tokens)
+}

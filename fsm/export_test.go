@@ -89,7 +89,7 @@ func EveryCommand() []lease.Command {
 		if create, ok := c.(*CreateToken); ok { // once with a role of log version 5, and once with an older one
 			create.Token.Role = access.Mirror
 			out[len(out)-1] = *create
-			create.Token.Role = access.Client
+			create.Token.Role, create.Token.Vendor = access.Client, ""
 			out = append(out, *create)
 		}
 		switch c.(type) {

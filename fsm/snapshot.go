@@ -158,7 +158,7 @@ func writeSnapshot(out io.Writer, st Status, f *lease.Frozen, staged stage, toke
 	for _, fence := range f.Fences() {
 		w.put(fenceRecord(fence))
 	}
-	putTokens(w, tokens)
+	putTokens(w, tokens.List())
 	staged.each(func(p RestorePart) bool {
 		return w.put(&logv1.SnapshotRecord{Kind: &logv1.SnapshotRecord_Staged{Staged: toPart(p)}})
 	})

@@ -40,15 +40,39 @@ func (b *Book) Alarms(tenant string) []string { return AlarmTexts(b.Raised(tenan
 // Raised returns the alarms about the cluster and about the features of a tenant. An empty tenant means all
 // tenants.
 func (b *Book) Raised(tenant string) (out []Alarm) {
-	if b.HeldSince != 0 {
-		out = append(out, Alarm{AlarmCalendar, "", "the leader's wall clock has jumped ahead, so license dates follow cluster time for now; check the clock"})
-	}
+	out = b.calendarAlarms()
 	out = append(out, b.fenceAlarms(tenant)...)
 	out = append(out, b.reclaimAlarms(tenant)...)
 	out = append(out, b.softAlarms(tenant)...)
+	out = append(out, b.poolAlarms(tenant, "")...)
+	for _, o := range b.Overdrawn(tenant) {
+		out = append(out, Alarm{AlarmRevoked, fmt.Sprintf("%s/%s/%d", o.Tenant, o.Feature, o.ID),
+			fmt.Sprintf("feature %s: borrowed lease %d was reclaimed early, so %s may be in use twice until %s", o.Feature, o.ID, seatsText(o.Count), o.Until.Time().Format(time.DateTime))})
+	}
+	return append(out, b.mirrorAlarms(tenant)...)
+}
+
+// RaisedFor returns the alarms that one vendor may see. It leaves out the alarms that are kept by feature name, such as
+// soft limits and fences, because several vendors can use the same name.
+func (b *Book) RaisedFor(tenant, vendor string) []Alarm {
+	return append(b.calendarAlarms(), b.poolAlarms(tenant, vendor)...)
+}
+
+func (b *Book) calendarAlarms() (out []Alarm) {
+	if b.HeldSince != 0 {
+		out = append(out, Alarm{AlarmCalendar, "", "the leader's wall clock has jumped ahead, so license dates follow cluster time for now; check the clock"})
+	}
+	return out
+}
+
+// poolAlarms returns the alarms about a vendor's pools. An empty vendor means all vendors.
+func (b *Book) poolAlarms(tenant, vendor string) (out []Alarm) {
 	reported := map[*siblings]int{}
 	for _, i := range b.slotsOfPools(tenant) {
 		p := b.pools.At(i)
+		if vendor != "" && p.Vendor != vendor {
+			continue
+		}
 		for _, text := range b.oversoldAlarms(i, p, reported) {
 			out = append(out, Alarm{AlarmOverUse, p.Tenant + "/" + p.Feature, text})
 		}
@@ -56,9 +80,5 @@ func (b *Book) Raised(tenant string) (out []Alarm) {
 			out = append(out, Alarm{AlarmGrace, p.Tenant + "/" + p.Feature, st.graceAlarm(p)})
 		}
 	}
-	for _, o := range b.Overdrawn(tenant) {
-		out = append(out, Alarm{AlarmRevoked, fmt.Sprintf("%s/%s/%d", o.Tenant, o.Feature, o.ID),
-			fmt.Sprintf("feature %s: borrowed lease %d was reclaimed early, so %s may be in use twice until %s", o.Feature, o.ID, seatsText(o.Count), o.Until.Time().Format(time.DateTime))})
-	}
-	return append(out, b.mirrorAlarms(tenant)...)
+	return out
 }

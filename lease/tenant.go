@@ -92,6 +92,16 @@ func (b *Book) CountsOf(tenant string) (sessions, leases int) {
 	return sessions, leases
 }
 
+// LeasesOfVendor returns the number of a vendor's current leases in a tenant. An empty tenant means all tenants.
+func (b *Book) LeasesOfVendor(tenant, vendor string) (leases int) {
+	for _, i := range b.slotsOfPools(tenant) {
+		if p := b.pools.At(i); p.Vendor == vendor {
+			leases += int(p.Grants - p.Releases)
+		}
+	}
+	return leases
+}
+
 // Tenants returns the tenants that have a license, seats in use or a policy, sorted by name. Tenants named in the
 // argument are always included. The second result holds the totals for all tenants that are not listed. The call costs
 // about as much as listing the pools.

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/seatkeeper/seatkeeper/cluster"
 	"github.com/seatkeeper/seatkeeper/fsm"
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/lease/access"
@@ -71,7 +72,7 @@ func (h *accessService) TokenCreate(ctx context.Context, r *pb.TokenCreateReques
 	if err != nil {
 		return nil, apierror.Invalid(err.Error())
 	}
-	x := access.Token{Role: role, Tenant: r.GetTenant(), User: r.GetUser(), Description: r.GetDescription()}
+	x := access.Token{Role: role, Tenant: r.GetTenant(), User: r.GetUser(), Vendor: r.GetVendor(), Description: r.GetDescription()}
 	if r.GetExpiresInS() > 0 {
 		_, today := h.s.cfg.Node.Access()
 		x.Expires = today + lease.Calendar(time.Duration(r.GetExpiresInS())*time.Second/time.Millisecond)
@@ -81,6 +82,18 @@ func (h *accessService) TokenCreate(ctx context.Context, r *pb.TokenCreateReques
 		return nil, err
 	}
 	return &pb.TokenCreateResponse{Token: token, Secret: secret}, nil
+}
+
+// checkLeaderBindsVendor refuses to pass a request for a bound token to the leader while that may run an earlier release,
+// which would ignore the vendor and create an unbound token.
+func (s *Server) checkLeaderBindsVendor(req any) error {
+	if r, ok := req.(*pb.TokenCreateRequest); !ok || r.GetVendor() == "" {
+		return nil
+	}
+	if version := s.cfg.Node.ReadStale(func(*lease.Book) {}).LogVersion; version < fsm.VendorTokensVersion {
+		return &cluster.VersionError{What: "binding an access token to a vendor", Needs: fsm.VendorTokensVersion, Cluster: version, Behind: []string{"all nodes"}}
+	}
+	return nil
 }
 
 // minted is a request that may carry the ID and digest of an access token that the caller generated.
@@ -96,7 +109,7 @@ func (h *accessService) create(ctx context.Context, by minted, ask fsm.CreateTok
 	if !h.s.cfg.Node.Leading() {
 		return nil, "", h.redirectToLeader(ctx)
 	}
-	if err := decode.CheckNames("tenant", x.Tenant, "user", x.User, "description", x.Description); err != nil {
+	if err := decode.CheckNames("tenant", x.Tenant, "user", x.User, "vendor", x.Vendor, "description", x.Description); err != nil {
 		return nil, "", err
 	}
 	text := ""
@@ -169,13 +182,13 @@ func (h *accessService) WhoAmI(ctx context.Context, _ *pb.WhoAmIRequest) (*pb.Wh
 	answer := &pb.WhoAmIResponse{Name: who.Name, User: who.User, Enforced: table.Enforced() || h.s.cfg.TokensRequired}
 	if who.Token != nil {
 		x := tokenPB(*who.Token, today)
-		answer.Role, answer.Tenant, answer.Expires = x.Role, x.Tenant, x.Expires
+		answer.Role, answer.Tenant, answer.Vendor, answer.Expires = x.Role, x.Tenant, x.Vendor, x.Expires
 	}
 	return answer, nil
 }
 
 func tokenPB(x access.Token, today lease.Calendar) *pb.AccessToken {
-	return &pb.AccessToken{Id: x.ID, Role: x.Role.String(), Tenant: x.Tenant, User: x.User, Description: x.Description,
+	return &pb.AccessToken{Id: x.ID, Role: x.Role.String(), Tenant: x.Tenant, User: x.User, Vendor: x.Vendor, Description: x.Description,
 		Created: date(x.Created), Expires: date(x.Expires), Expired: x.Expired(today)}
 }
 

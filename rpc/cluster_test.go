@@ -17,7 +17,7 @@ import (
 var _ Node = (*cluster.Node)(nil)
 
 // startCluster starts three real nodes on loopback with their APIs.
-func startCluster(t *testing.T, trusted string) (addresses []string) {
+func startCluster(t *testing.T, trusted ...string) (addresses []string) {
 	t.Helper()
 	var join []string
 	for i := range 3 {
@@ -38,7 +38,7 @@ func startCluster(t *testing.T, trusted string) (addresses []string) {
 			t.Fatal(err)
 		}
 		join = append(join, address)
-		s, err := New(Config{Node: n, Version: "test", TrustedKeys: []string{trusted}})
+		s, err := New(Config{Node: n, Version: "test", TrustedKeys: trusted})
 		if err != nil {
 			t.Fatal(err)
 		}

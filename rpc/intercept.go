@@ -167,8 +167,14 @@ func (s *Server) serve(ctx context.Context, req any, method string, next grpc.Un
 			return nil, err
 		}
 	}
-	if !isNotLeader(err) || !auth.AsksForward(ctx) {
+	if !isNotLeader(err) {
 		return resp, err
+	}
+	if err := s.checkLeaderBindsVendor(req); err != nil {
+		return nil, err
+	}
+	if !auth.AsksForward(ctx) {
+		return nil, err
 	}
 	return s.forward(ctx, method, req, func() (any, error) {
 		who, err := s.auth.Authenticate(ctx, method, req)
@@ -203,10 +209,19 @@ func (s *Server) serveLocally(ctx context.Context, req any, method string, who a
 	if err := s.auth.CheckSessions(who, req); err != nil {
 		return nil, err
 	}
+	var resp any
 	if wire.IsReport(method) {
-		return s.serveReport(a, req, next)
+		resp, err = s.serveReport(a, req, next)
+	} else {
+		resp, err = next(a, req)
 	}
-	return next(a, req)
+	if err == nil {
+		err = who.Redact(resp)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return resp, nil
 }
 
 // admittedCall is the context of an admitted call. It carries the caller and the admission ticket.

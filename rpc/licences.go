@@ -31,6 +31,9 @@ func (h *clusterService) installable(ctx context.Context, file []byte) (l lease.
 	if mine := callerOf(ctx).Tenant(); mine != "" && l.Tenant != mine {
 		return l, nil, apierror.Forbidden(fmt.Sprintf("your access token is scoped to tenant %.80q, but this license is for tenant %.80q", mine, l.Tenant))
 	}
+	if who := callerOf(ctx); !who.MaySee(l.Vendor) {
+		return l, nil, apierror.Forbidden(fmt.Sprintf("your access token is bound to vendor %.80q, but this license is from vendor %.80q", who.Vendor(), l.Vendor))
+	}
 	var current []lease.Standing
 	var key string
 	st, err := h.s.cfg.Node.Read(ctx, func(b *lease.Book) { current, key, view = b.Standings(&l), proof.KeyOf(b), fsm.Freeze(b) })

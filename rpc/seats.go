@@ -253,7 +253,7 @@ func (h *seats) Verify(ctx context.Context, r *pb.VerifyRequest) (*pb.VerifyResp
 		return nil, err
 	}
 	answer := &pb.VerifyResponse{RaftIndex: st.AppliedIndex, Term: st.AppliedTerm}
-	if valid && (r.GetTenant() == "" || r.GetTenant() == found.Tenant) {
+	if valid && (r.GetTenant() == "" || r.GetTenant() == found.Tenant) && callerOf(ctx).MaySee(found.Vendor) {
 		answer.Valid, answer.Lease = true, leasePB(found)
 	}
 	return answer, nil

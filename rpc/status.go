@@ -40,10 +40,15 @@ func (h *clusterService) Status(ctx context.Context, r *pb.StatusRequest) (*pb.S
 	var alarms []lease.Alarm
 	var sessions, leases int
 	var key string
+	vendor := callerOf(ctx).Vendor()
 	st, err := h.s.read(ctx, r.GetStale(), func(b *lease.Book) {
-		pools, alarms = b.Pools(r.GetTenant()), b.Raised(r.GetTenant())
+		pools, key = b.Pools(r.GetTenant()), proof.KeyOf(b) // auth.Caller.Redact removes the pools of other vendors
+		if vendor != "" {
+			alarms, leases = b.RaisedFor(r.GetTenant(), vendor), b.LeasesOfVendor(r.GetTenant(), vendor)
+			return
+		}
+		alarms = b.Raised(r.GetTenant())
 		sessions, leases = b.CountsOf(r.GetTenant())
-		key = proof.KeyOf(b)
 	})
 	if err != nil {
 		return nil, err
@@ -64,6 +69,7 @@ func (h *clusterService) Status(ctx context.Context, r *pb.StatusRequest) (*pb.S
 		Sessions:      uint32(sessions),
 		Leases:        uint32(leases),
 		LogVersion:    st.LogVersion,
+		Vendor:        vendor,
 	}
 	if epoch, ok := h.s.cfg.Node.Leader(); ok {
 		answer.Leader = epoch.Node

@@ -116,10 +116,16 @@ func (x *Token) check(now lease.Calendar) string {
 	if _, ok := roleNames[x.Role]; !ok {
 		return "an access token needs a role: viewer, operator, admin, vendor, client or mirror"
 	}
-	for _, field := range [...]struct{ name, text string }{{"tenant", x.Tenant}, {"user", x.User}, {"description", x.Description}} {
+	for _, field := range [...]struct{ name, text string }{{"tenant", x.Tenant}, {"user", x.User}, {"vendor", x.Vendor}, {"description", x.Description}} {
 		if len(field.text) > lease.MaxNameLen || strings.ContainsFunc(field.text, unicode.IsControl) {
 			return fmt.Sprintf("the %s must have at most %d bytes and no control characters", field.name, lease.MaxNameLen)
 		}
+	}
+	if x.Vendor != "" && x.Role != Vendor {
+		return fmt.Sprintf("an access token with the role %s cannot be bound to a vendor: use the role vendor, or omit the vendor", x.Role)
+	}
+	if x.Vendor == lease.UnknownVendor {
+		return fmt.Sprintf("an access token cannot be bound to the vendor %q, because that name stands for the mirrored pools of all unidentified vendors", x.Vendor)
 	}
 	if x.Expired(now) {
 		return "the access token's expiry is in the past"

@@ -57,8 +57,10 @@ type Token struct {
 	Role   Role
 	// Tenant and User restrict the token to one tenant or user. An empty value means no restriction.
 	Tenant, User string
-	Description  string
-	Created      lease.Calendar
+	// Vendor binds a token with the Vendor role to one vendor's licenses and usage. An empty value means all vendors.
+	Vendor      string
+	Description string
+	Created     lease.Calendar
 	// Expires is when the token expires, or 0 if it never does.
 	Expires lease.Calendar
 }

@@ -68,8 +68,8 @@ func (c Caller) Tenant() string {
 }
 
 // Authenticate identifies the caller and checks that it may call method. Every gRPC and JSON call passes through it
-// first. If the caller is scoped to a tenant or user that the request does not name, Authenticate adds the name to the
-// request.
+// first. If the caller is scoped to a tenant, vendor or user that the request does not name, Authenticate adds the name
+// to the request.
 func (a *Authenticator) Authenticate(ctx context.Context, method string, req any) (Caller, error) {
 	who := a.CallerAt(ctx)
 	table, today := a.Node.Access()
@@ -95,7 +95,7 @@ func (a *Authenticator) Authenticate(ctx context.Context, method string, req any
 			return who, err
 		}
 		who.Token, who.Name = token, "token:"+token.ID
-		if err := r.authorize(token); err != nil {
+		if err := r.Authorize(token); err != nil {
 			return who, err
 		}
 		if who.User = token.User; who.User != "" {
@@ -205,13 +205,15 @@ func (a *Authenticator) IsMember(conn *listener.Peer) bool {
 	return slices.ContainsFunc(a.Node.Peers(), func(p cluster.Peer) bool { return p.IP != "" && p.IP == conn.IP })
 }
 
-// authorize returns an error unless the access token's role and scope permit the call.
-func (r Rule) authorize(t *access.Token) error {
+// Authorize returns an error unless the access token's role and scope permit the call.
+func (r Rule) Authorize(t *access.Token) error {
 	switch {
 	case !r.Allows(t.Role):
 		return apierror.Forbidden(fmt.Sprintf("an access token with the role %s may not make this call", t.Role))
 	case r.Wide && t.Tenant != "":
 		return apierror.Forbidden("this call affects the whole cluster, so an access token that is scoped to a tenant may not make it")
+	case t.Vendor != "" && r.Vendor == AllVendors:
+		return apierror.Forbidden("this call concerns all vendors, so an access token that is bound to a vendor may not make it")
 	}
 	return nil
 }
@@ -236,9 +238,14 @@ func (a *Authenticator) isNode(c *x509.Certificate) bool {
 	return a.PeerName != "" && c.VerifyHostname(a.PeerName) == nil
 }
 
-// Bind restricts a request to the tenant and user that the caller is scoped to.
+// Bind restricts a request to the tenant, vendor and user that the caller is scoped to.
 func (c Caller) Bind(r Rule, req any) error {
 	tenant, user := c.Tenant(), c.User
+	if c.Vendor() != "" && r.Vendor == VendorInRequest {
+		if err := c.bindVendor(req); err != nil {
+			return err
+		}
+	}
 	if tenant == "" && (user == "" || !r.Acts) {
 		return nil
 	}

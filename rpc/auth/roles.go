@@ -18,6 +18,9 @@ type Rule struct {
 	Acts bool
 	// Open marks a call that needs no access token.
 	Open bool
+	// Vendor says how the call is limited to one vendor. By default, an access token that is bound to a vendor may not
+	// make the call.
+	Vendor VendorScope
 }
 
 // These are the sets of roles that Rules uses. Admins may call every method, so they are not listed.
@@ -44,19 +47,19 @@ var Rules = map[string]Rule{
 	pb.Seats_RenewBatch_FullMethodName: {Roles: seatUsers},
 	pb.Seats_Pipeline_FullMethodName:   {Roles: seatUsers}, // each call on the stream is authorized separately
 	pb.Seats_Checkin_FullMethodName:    {Roles: seatUsers},
-	pb.Seats_Verify_FullMethodName:     {Roles: allRoles},
+	pb.Seats_Verify_FullMethodName:     {Roles: allRoles, Vendor: VendorInHandler},
 
-	pb.Cluster_Status_FullMethodName:             {Roles: allRoles},
-	pb.Cluster_StatusLeader_FullMethodName:       {Roles: allRoles},
-	pb.Cluster_StatusPeers_FullMethodName:        {Roles: allRoles},
+	pb.Cluster_Status_FullMethodName:             {Roles: allRoles, Vendor: VendorInHandler},
+	pb.Cluster_StatusLeader_FullMethodName:       {Roles: allRoles, Vendor: NoVendorData},
+	pb.Cluster_StatusPeers_FullMethodName:        {Roles: allRoles, Vendor: NoVendorData},
 	pb.Cluster_Leases_FullMethodName:             {Roles: stateReaders},
-	pb.Cluster_Usage_FullMethodName:              {Roles: reportReaders},
+	pb.Cluster_Usage_FullMethodName:              {Roles: reportReaders, Vendor: VendorInRequest},
 	pb.Cluster_Kill_FullMethodName:               {Roles: operators},
 	pb.Cluster_LiftFence_FullMethodName:          {Roles: adminsOnly},
-	pb.Cluster_LicenseApply_FullMethodName:       {Roles: vendors},
-	pb.Cluster_LicenseCheck_FullMethodName:       {Roles: vendors},
-	pb.Cluster_LicenseList_FullMethodName:        {Roles: reportReaders},
-	pb.Cluster_LicenseRemove_FullMethodName:      {Roles: vendors},
+	pb.Cluster_LicenseApply_FullMethodName:       {Roles: vendors, Vendor: VendorInHandler},
+	pb.Cluster_LicenseCheck_FullMethodName:       {Roles: vendors, Vendor: VendorInHandler},
+	pb.Cluster_LicenseList_FullMethodName:        {Roles: reportReaders, Vendor: VendorInRequest},
+	pb.Cluster_LicenseRemove_FullMethodName:      {Roles: vendors, Vendor: VendorInRequest},
 	pb.Cluster_TransferLeadership_FullMethodName: {Roles: operators, Wide: true},
 	pb.Cluster_RemovePeer_FullMethodName:         {Roles: adminsOnly, Wide: true},
 
@@ -68,7 +71,7 @@ var Rules = map[string]Rule{
 	pb.Borrowing_RenewBorrow_FullMethodName:     {Roles: seatUsers},
 	pb.Borrowing_ReturnBorrow_FullMethodName:    {Roles: seatUsers},
 	pb.Borrowing_RevokeBorrow_FullMethodName:    {Roles: operators},
-	pb.Borrowing_BorrowKeys_FullMethodName:      {Roles: allRoles}, // returns only public keys
+	pb.Borrowing_BorrowKeys_FullMethodName:      {Roles: allRoles, Vendor: NoVendorData}, // returns only public keys
 	pb.Borrowing_RotateBorrowKey_FullMethodName: {Roles: adminsOnly, Wide: true},
 
 	pb.Policies_PolicyGet_FullMethodName:   {Roles: stateReaders},
@@ -83,10 +86,10 @@ var Rules = map[string]Rule{
 	pb.Mirrors_MirrorUpdate_FullMethodName: {Roles: mirrors},
 	pb.Mirrors_MirrorRemove_FullMethodName: {Roles: mirrors},
 
-	pb.History_Denials_FullMethodName:     {Roles: reportReaders},
-	pb.History_UsageSums_FullMethodName:   {Roles: reportReaders},
-	pb.History_Concurrency_FullMethodName: {Roles: reportReaders},
-	pb.History_Heatmap_FullMethodName:     {Roles: reportReaders},
+	pb.History_Denials_FullMethodName:     {Roles: reportReaders, Vendor: VendorInRequest},
+	pb.History_UsageSums_FullMethodName:   {Roles: reportReaders, Vendor: VendorInRequest},
+	pb.History_Concurrency_FullMethodName: {Roles: reportReaders, Vendor: VendorInRequest},
+	pb.History_Heatmap_FullMethodName:     {Roles: reportReaders, Vendor: VendorInRequest},
 	pb.History_Plan_FullMethodName:        {Roles: stateReaders},
 	pb.History_Renewal_FullMethodName:     {Roles: stateReaders}, // a vendor must not see prices or recommendations
 
@@ -100,7 +103,7 @@ var Rules = map[string]Rule{
 	pb.SignIn_SignInOptions_FullMethodName: {Open: true},
 	pb.SignIn_SignInStart_FullMethodName:   {Open: true},
 	pb.SignIn_SignInFinish_FullMethodName:  {Open: true},
-	pb.SignIn_SignOut_FullMethodName:       {Roles: allRoles},
+	pb.SignIn_SignOut_FullMethodName:       {Roles: allRoles, Vendor: NoVendorData},
 
 	pb.Queue_QueueList_FullMethodName:     {Roles: stateReaders},
 	pb.Queue_QueueLeave_FullMethodName:    {Roles: seatUsers},
@@ -114,7 +117,7 @@ var Rules = map[string]Rule{
 	pb.Access_TokenCreate_FullMethodName:  {Roles: adminsOnly, Wide: true},
 	pb.Access_TokenList_FullMethodName:    {Roles: adminsOnly, Wide: true},
 	pb.Access_TokenRevoke_FullMethodName:  {Roles: adminsOnly, Wide: true},
-	pb.Access_WhoAmI_FullMethodName:       {Roles: allRoles},
+	pb.Access_WhoAmI_FullMethodName:       {Roles: allRoles, Vendor: NoVendorData},
 
 	pb.Diagnosis_Examine_FullMethodName:         {Roles: operators, Wide: true},
 	pb.Diagnosis_Clock_FullMethodName:           {Roles: stateReaders, Wide: true},

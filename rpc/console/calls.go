@@ -36,17 +36,18 @@ var pageCalls = map[string]string{
 
 // identity holds the fields of the /v1/whoami response that determine a viewer's permissions.
 type identity struct {
-	Role, Tenant string
-	Enforced     bool
+	Role, Tenant, Vendor string
+	Enforced             bool
 }
 
 // calls returns the API routes that the dashboard user is allowed to call. The list only controls which features the
 // page shows. The API still authorizes every call.
 func (who identity) calls() []string {
 	role, _ := access.ParseRole(who.Role)
+	token := &access.Token{Role: role, Tenant: who.Tenant, Vendor: who.Vendor}
 	allowed := []string{}
 	for call, method := range pageCalls {
-		if rule := auth.Rules[method]; !who.Enforced || rule.Allows(role) && (!rule.Wide || who.Tenant == "") {
+		if !who.Enforced || auth.Rules[method].Authorize(token) == nil {
 			allowed = append(allowed, call)
 		}
 	}

@@ -14,6 +14,8 @@ var threatTests = []struct{ test, threat string }{
 	{"TestBorrowedSeatHasTheSameChain", "A borrowed seat is forged"},
 	{"TestABorrowedSeatMustNotOutlastTheLinesThatBackIt", "A borrowed seat outlasts its license"},
 	{"TestTheSignedLeaseTimeBindsWhateverTheServerSays", "A policy or server lengthens leases, so that programs keep running after their leases are revoked"},
+	{"TestAFinalFileCannotBeUndone", "A customer applies an old file to undo a downgrade or revocation, or keeps a program running after its license has expired"},
+	{"TestLeasesEndAtExpiryUnlessARenewalCoversThem", "A customer applies an old file to undo a downgrade or revocation, or keeps a program running after its license has expired"},
 	{"TestCopiesOfOneDataDirectoryAreNoticed", "A data directory is copied or rolled back"},
 
 	{"TestOnePortServesGRPCAndJSONOverTLS", "An attacker reads or modifies network traffic"},
@@ -30,6 +32,7 @@ var threatTests = []struct{ test, threat string }{
 	{"TestRolesMayDoWhatTheTableSays", "A caller exceeds the permissions of its role"},
 	{"TestWhatTheProviderDoesNotVouchForGetsNoToken", "An SSO sign-in is forged, or injected into another person's browser"},
 	{"TestNoRouteLeadsToAnotherTenant", "A caller accesses another tenant"},
+	{"TestABoundTokenSeesAndChangesOnlyItsVendor", "A vendor reads another vendor's usage, or removes its licenses"},
 	{"TestCertificateHoldsAClientToItsUser", "A caller checks out seats under another user's name"},
 	{"TestWrongSecretIsForbidden", "A session id or lease id is stolen"},
 	{"TestWhatIsStolenForgedOrReplayedChangesNothing", "A request is replayed, or a license is modified"},

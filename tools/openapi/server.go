@@ -52,6 +52,9 @@ func (op *operation) describeAccess() error {
 		if op.ClusterWide = rule.Wide; rule.Wide {
 			text += " The access token must not be scoped to a tenant."
 		}
+		if rule.Allows(access.Vendor) && rule.Vendor == auth.AllVendors {
+			text += " The access token must not be bound to a vendor."
+		}
 		op.Description = paragraphs(op.Description, text)
 	}
 	op.AuthRule = ""

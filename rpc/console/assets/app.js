@@ -196,7 +196,7 @@ export class App {
     const tenant = this.tenant || who.tenant;
     const whose = joined(`cluster ${status.cluster_id || '–'}`, tenant && `tenant ${tenant}`);
     setText(byId('source'), joined(whose, `served by ${nodeName(self?.node)} ${self?.version ?? ''}`,
-      who.enforced && `signed in as ${[who.role, who.user].filter(Boolean).join(', ')}`, `times in ${zone()}`));
+      who.enforced && `signed in as ${[who.role, who.vendor, who.user].filter(Boolean).join(', ')}`, `times in ${zone()}`));
     setText(byId('printed'), joined(`${day(this.link.heard)} ${minute(this.link.heard)} ${zone()}`, whose));
   }
 

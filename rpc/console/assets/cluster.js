@@ -49,7 +49,7 @@ export function cluster(app) {
         Epoch: number(st.epoch),
         Term: number(st.term),
         'Raft index': number(st.raft_index),
-        Sessions: number(st.sessions),
+        Sessions: st.vendor ? '–' : number(st.sessions),
         Leases: number(st.leases),
         'License clock': st.calendar.replace(/T(\d\d:\d\d).*Z$/, ' $1 UTC') || '–',
       }));

@@ -46,12 +46,16 @@ async function mint() {
 function create(app) {
   const description = h('input', { id: 'description', required: true, maxlength: 120, autocomplete: 'off' });
   const role = choice('role', ROLES);
-  const [tenant, user] = [app.tenant, ''].map((value) => h('input', { value, placeholder: 'any', maxlength: 120, autocomplete: 'off' }));
+  const [tenant, user, vendor] = [app.tenant, '', ''].map((value) => h('input', { value, placeholder: 'any', maxlength: 120, autocomplete: 'off' }));
+  vendor.id = 'token-vendor';
+  vendor.disabled = true;
+  role.addEventListener('change', () => { vendor.disabled = role.value !== 'vendor'; });
   const days = choice('expires', { 1: 'After 1 day', 30: 'After 30 days', 90: 'After 90 days', 365: 'After 1 year', never: 'Never' }, '90');
   /** @type {Map<string, Awaited<ReturnType<typeof mint>>>} one token for each distinct request, because a retry keeps the first request's role */
   const minted = new Map();
   async function run() {
     const asked = { description: description.value, role: role.value, tenant: tenant.value.trim(), user: user.value.trim(),
+      ...(!vendor.disabled && vendor.value.trim() && { vendor: vendor.value.trim() }),
       expires_in_s: days.value === 'never' ? 0 : (Number(days.value) * DAY) / 1000 };
     const own = minted.get(JSON.stringify(asked)) ?? await mint();
     minted.set(JSON.stringify(asked), own);
@@ -61,7 +65,8 @@ function create(app) {
     return `Created access token ${made.token?.id}`;
   }
   const dialog = confirm(app, { id: 'create', title: 'New access token', yes: 'Create', run }, labelled('Description', description), labelled('Role', role),
-    labelled('Restrict to tenant', tenant), labelled('Restrict to user', user), labelled('Expires', days));
+    labelled('Restrict to tenant', tenant), labelled('Restrict to user', user), labelled('Restrict to vendor (vendor role only)', vendor),
+    labelled('Expires', days));
 }
 
 /** @param {App} app @param {Api.AccessToken} t */
@@ -71,7 +76,7 @@ function revoke(app, t) {
     return `Revoked access token ${t.id}`;
   }
   confirm(app, { id: 'revoke', title: 'Revoke this access token?', yes: 'Revoke', no: 'Cancel', danger: true, run },
-    facts({ Description: t.description, ID: t.id, Role: t.role, Tenant: t.tenant, User: t.user }),
+    facts({ Description: t.description, ID: t.id, Role: t.role, Tenant: t.tenant, User: t.user, Vendor: t.vendor }),
     h('p', { text: `${isOwn(t) ? 'You are signed in with this token. ' : ''}All requests that use it will be rejected, including heartbeats. This cannot be undone.` }));
 }
 
@@ -84,7 +89,7 @@ export function tokens(app) {
   const table = new Table('Access tokens', [
     { name: 'Description', text: (t) => t.description || 'no description', detail: (t) => (isOwn(t) ? '(current)' : '') },
     { name: 'ID', kind: 'mono', text: (t) => t.id },
-    { name: 'Role', text: (t) => t.role },
+    { name: 'Role', text: (t) => t.role, detail: (t) => (t.role === 'vendor' ? t.vendor || 'all vendors' : '') },
     { name: 'Tenant', text: (t) => t.tenant || 'any' },
     { name: 'User', kind: 'name', text: (t) => t.user || 'any', link: (t) => userPage(t) },
     { name: 'Created', text: (t) => when(t.created) },
@@ -97,7 +102,7 @@ export function tokens(app) {
 
   /** @param {Api.TokenListResponse} answer */
   function draw(answer) {
-    const matching = answer.tokens.filter((t) => (!app.tenant || !t.tenant || t.tenant === app.tenant) && matches(search.value, t.description, t.id, t.role, t.tenant, t.user));
+    const matching = answer.tokens.filter((t) => (!app.tenant || !t.tenant || t.tenant === app.tenant) && matches(search.value, t.description, t.id, t.role, t.tenant, t.user, t.vendor));
     table.set(matching.toReversed(), SHOWN);
     if (!matching.length) return 'No results.';
     return matching.length > SHOWN ? `Showing the newest ${SHOWN}. Use the filter to find others.` : '';

@@ -179,7 +179,11 @@ func drawStatus(t *cli.Table, s *pb.StatusResponse) {
 	if leader == "" {
 		leader = "none"
 	}
-	t.Text("cluster %s  leader %s  epoch %d  term %d  log version %d  sessions %d  leases %d", s.ClusterId, leader, s.Epoch, s.Term, s.LogVersion, s.Sessions, s.Leases)
+	counts := fmt.Sprintf("sessions %d  leases %d", s.Sessions, s.Leases)
+	if s.Vendor != "" { // sessions are not counted by vendor
+		counts = fmt.Sprintf("vendor %s  leases %d", s.Vendor, s.Leases)
+	}
+	t.Text("cluster %s  leader %s  epoch %d  term %d  log version %d  %s", s.ClusterId, leader, s.Epoch, s.Term, s.LogVersion, counts)
 	t.Text("")
 	t.Secondary("STATE", "LOG")
 	t.Row("NODE", "ADDRESS", "ROLE", "APPLIED", "STATE", "VERSION", "LOG")

@@ -2,7 +2,9 @@ package admin
 
 import (
 	"cmp"
+	"context"
 	"crypto/rand"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -28,6 +30,7 @@ type NewToken struct {
 	Description string `json:"description"`
 	Created     string `json:"created"`
 	Expires     string `json:"expires"`
+	Vendor      string `json:"vendor"`
 }
 
 // MintToken generates an access token locally. Only a digest of the token's secret is sent to the cluster. The request
@@ -124,14 +127,22 @@ determines what it can do:
     admin     do everything
 
 Use --tenant or --user to scope the token to one tenant or one user. The variable
-SEATKEEPER_TENANT and the config file do not scope it.`,
+SEATKEEPER_TENANT and the config file do not scope it.
+
+Use --vendor with the role vendor to bind the token to one vendor. Without it,
+the token can see the usage of all vendors and remove their licenses.`,
 		Example: `  seatkeeper token create --role client --tenant lab --expires-in 90d
-  seatkeeper token create --role viewer --description monitoring`,
+  seatkeeper token create --role viewer --description monitoring
+  seatkeeper token create --role vendor --vendor acme`,
 		Annotations: cli.Traits(cli.PerTenant),
 		Args:        cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if _, err := access.ParseRole(r.Role); err != nil {
+			role, err := access.ParseRole(r.Role)
+			if err != nil {
 				return cli.Usagef("--role: %w", err)
+			}
+			if r.Vendor != "" && role != access.Vendor {
+				return cli.Usagef("an access token with the role %s cannot be bound to a vendor: use --role vendor, or omit --vendor", role)
 			}
 			if flag := a.TenantFlag(); flag != "" && r.Tenant != "" && flag != r.Tenant {
 				return cli.Usagef("--tenant %s conflicts with --only-tenant %s: give only one of them", flag, r.Tenant)
@@ -153,6 +164,12 @@ SEATKEEPER_TENANT and the config file do not scope it.`,
 			if err != nil {
 				return cli.APIError(err)
 			}
+			if made.GetToken().GetVendor() != r.Vendor {
+				return discardUnbound(cmd.Context(), c, r.TokenId)
+			}
+			if role == access.Vendor && r.Vendor == "" {
+				a.Warnf("this access token can see the licenses and usage of all vendors, and can remove their licenses; to limit it to one vendor, use --vendor")
+			}
 			return printToken(a, made.GetToken(), text)
 		},
 	}
@@ -160,6 +177,7 @@ SEATKEEPER_TENANT and the config file do not scope it.`,
 	f.StringVar(&r.Role, "role", "", "role of the access token: viewer, operator, admin, vendor, client or mirror")
 	f.StringVar(&r.Tenant, "only-tenant", "", "scope the access token to this tenant, like --tenant (default: all tenants)")
 	f.StringVar(&r.User, "user", "", "scope the access token to this user (default: all users)")
+	f.StringVar(&r.Vendor, "vendor", "", "bind an access token with the role vendor to this vendor (default: all vendors)")
 	f.StringVar(&r.Description, "description", "", "description of the access token")
 	f.DurationVar(&life, "expires-in", 0, "how long the access token is valid, such as 90d (default: it never expires)")
 	cli.FreeText.Mark(cmd, "description")
@@ -169,13 +187,26 @@ SEATKEEPER_TENANT and the config file do not scope it.`,
 	return cmd
 }
 
+// discardUnbound revokes an access token that a server of an earlier release created without its vendor, and returns the
+// error to report. The token is harmless even if it cannot be revoked, because its secret is never shown.
+func discardUnbound(ctx context.Context, c *cli.Conn, id string) error {
+	const problem = "this cluster is too old to bind an access token to a vendor: upgrade all nodes"
+	if _, err := c.Client.Access().TokenRevoke(ctx, &pb.TokenRevokeRequest{Id: id}); err != nil {
+		return fmt.Errorf("%s, and remove the unused access token with `seatkeeper token revoke %s`", problem, id)
+	}
+	return errors.New(problem)
+}
+
 // printToken prints a new access token. An access token's secret is shown only this once.
 func printToken(a *cli.App, x *pb.AccessToken, text string) error {
-	n := NewToken{ID: x.GetId(), Token: text, Role: x.GetRole(), Tenant: x.GetTenant(), User: x.GetUser(),
+	n := NewToken{ID: x.GetId(), Token: text, Role: x.GetRole(), Tenant: x.GetTenant(), User: x.GetUser(), Vendor: x.GetVendor(),
 		Description: x.GetDescription(), Created: x.GetCreated(), Expires: x.GetExpires()}
 	scope := "all tenants"
 	if n.Tenant != "" {
 		scope = "tenant " + n.Tenant
+	}
+	if n.Vendor != "" {
+		scope += " and vendor " + n.Vendor
 	}
 	if n.User != "" {
 		scope += " and user " + n.User
@@ -212,13 +243,13 @@ func tokenListCommand(a *cli.App) *cobra.Command {
 			}
 			return a.Print(r, func(t *cli.Table) {
 				t.Secondary("CREATED")
-				t.Row("ID", "ROLE", "TENANT", "USER", "CREATED", "EXPIRES", "DESCRIPTION")
+				t.Row("ID", "ROLE", "TENANT", "USER", "CREATED", "EXPIRES", "DESCRIPTION", "VENDOR")
 				for _, x := range r.GetTokens() {
 					expires := orDash(x.GetExpires())
 					if x.GetExpired() {
 						expires += " (expired)"
 					}
-					t.Row(x.GetId(), x.GetRole(), orDash(x.GetTenant()), orDash(x.GetUser()), x.GetCreated(), expires, x.GetDescription())
+					t.Row(x.GetId(), x.GetRole(), orDash(x.GetTenant()), orDash(x.GetUser()), x.GetCreated(), expires, x.GetDescription(), orDash(x.GetVendor()))
 				}
 			})
 		},
@@ -268,12 +299,12 @@ func whoAmICommand(a *cli.App) *cobra.Command {
 				return cli.APIError(err)
 			}
 			return a.Print(r, func(t *cli.Table) {
-				t.Row("NAME", "ROLE", "TENANT", "USER", "EXPIRES")
+				t.Row("NAME", "ROLE", "TENANT", "USER", "EXPIRES", "VENDOR")
 				role := r.GetRole()
 				if !r.GetEnforced() {
 					role = "(authentication is disabled: no access token exists yet)"
 				}
-				t.Row(r.GetName(), role, orDash(r.GetTenant()), orDash(r.GetUser()), orDash(r.GetExpires()))
+				t.Row(r.GetName(), role, orDash(r.GetTenant()), orDash(r.GetUser()), orDash(r.GetExpires()), orDash(r.GetVendor()))
 			})
 		},
 	}

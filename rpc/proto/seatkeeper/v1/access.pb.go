@@ -39,7 +39,9 @@ type AccessToken struct {
 	// When the token expires (RFC 3339). Empty if it never expires.
 	Expires string `protobuf:"bytes,7,opt,name=expires,proto3" json:"expires,omitempty"`
 	// True if the token has expired.
-	Expired       bool `protobuf:"varint,8,opt,name=expired,proto3" json:"expired,omitempty"`
+	Expired bool `protobuf:"varint,8,opt,name=expired,proto3" json:"expired,omitempty"`
+	// The vendor that the token is bound to. Empty means all vendors.
+	Vendor        string `protobuf:"bytes,9,opt,name=vendor,proto3" json:"vendor,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -128,6 +130,13 @@ func (x *AccessToken) GetExpired() bool {
 		return x.Expired
 	}
 	return false
+}
+
+func (x *AccessToken) GetVendor() string {
+	if x != nil {
+		return x.Vendor
+	}
+	return ""
 }
 
 // AclBootstrapRequest is the request for `Access.AclBootstrap`.
@@ -279,7 +288,10 @@ type TokenCreateRequest struct {
 	// The ID of an access token that the caller has generated, as in `AclBootstrapRequest`. Optional.
 	TokenId string `protobuf:"bytes,6,opt,name=token_id,json=tokenId,proto3" json:"token_id,omitempty"`
 	// The SHA-256 digest of the generated token, as in `AclBootstrapRequest`. Optional.
-	TokenDigest   []byte `protobuf:"bytes,7,opt,name=token_digest,json=tokenDigest,proto3" json:"token_digest,omitempty"`
+	TokenDigest []byte `protobuf:"bytes,7,opt,name=token_digest,json=tokenDigest,proto3" json:"token_digest,omitempty"`
+	// If set, the token may see and change only this vendor's licenses and usage. It needs the role "vendor" and log
+	// version 5. A node of an earlier release may ignore this field, so check `vendor` in the response.
+	Vendor        string `protobuf:"bytes,8,opt,name=vendor,proto3" json:"vendor,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -361,6 +373,13 @@ func (x *TokenCreateRequest) GetTokenDigest() []byte {
 		return x.TokenDigest
 	}
 	return nil
+}
+
+func (x *TokenCreateRequest) GetVendor() string {
+	if x != nil {
+		return x.Vendor
+	}
+	return ""
 }
 
 // TokenCreateResponse is the response from `Access.TokenCreate`.
@@ -636,7 +655,9 @@ type WhoAmIResponse struct {
 	// True if calls require an access token.
 	Enforced bool `protobuf:"varint,5,opt,name=enforced,proto3" json:"enforced,omitempty"`
 	// When the caller's access token expires (RFC 3339). Empty if it never expires.
-	Expires       string `protobuf:"bytes,6,opt,name=expires,proto3" json:"expires,omitempty"`
+	Expires string `protobuf:"bytes,6,opt,name=expires,proto3" json:"expires,omitempty"`
+	// The vendor that the caller's access token is bound to. Empty means all vendors.
+	Vendor        string `protobuf:"bytes,7,opt,name=vendor,proto3" json:"vendor,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -709,6 +730,13 @@ func (x *WhoAmIResponse) GetEnforced() bool {
 func (x *WhoAmIResponse) GetExpires() string {
 	if x != nil {
 		return x.Expires
+	}
+	return ""
+}
+
+func (x *WhoAmIResponse) GetVendor() string {
+	if x != nil {
+		return x.Vendor
 	}
 	return ""
 }
@@ -1094,7 +1122,7 @@ var File_seatkeeper_v1_access_proto protoreflect.FileDescriptor
 
 const file_seatkeeper_v1_access_proto_rawDesc = "" +
 	"\n" +
-	"\x1aseatkeeper/v1/access.proto\x12\rseatkeeper.v1\"\xcd\x01\n" +
+	"\x1aseatkeeper/v1/access.proto\x12\rseatkeeper.v1\"\xe5\x01\n" +
 	"\vAccessToken\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04role\x18\x02 \x01(\tR\x04role\x12\x16\n" +
@@ -1103,7 +1131,8 @@ const file_seatkeeper_v1_access_proto_rawDesc = "" +
 	"\vdescription\x18\x05 \x01(\tR\vdescription\x12\x18\n" +
 	"\acreated\x18\x06 \x01(\tR\acreated\x12\x18\n" +
 	"\aexpires\x18\a \x01(\tR\aexpires\x12\x18\n" +
-	"\aexpired\x18\b \x01(\bR\aexpired\"\x97\x01\n" +
+	"\aexpired\x18\b \x01(\bR\aexpired\x12\x16\n" +
+	"\x06vendor\x18\t \x01(\tR\x06vendor\"\x97\x01\n" +
 	"\x13AclBootstrapRequest\x12 \n" +
 	"\vdescription\x18\x01 \x01(\tR\vdescription\x12\x19\n" +
 	"\btoken_id\x18\x02 \x01(\tR\atokenId\x12!\n" +
@@ -1112,7 +1141,7 @@ const file_seatkeeper_v1_access_proto_rawDesc = "" +
 	"resetAdmin\"`\n" +
 	"\x14AclBootstrapResponse\x120\n" +
 	"\x05token\x18\x01 \x01(\v2\x1a.seatkeeper.v1.AccessTokenR\x05token\x12\x16\n" +
-	"\x06secret\x18\x02 \x01(\tR\x06secret\"\xd6\x01\n" +
+	"\x06secret\x18\x02 \x01(\tR\x06secret\"\xee\x01\n" +
 	"\x12TokenCreateRequest\x12\x12\n" +
 	"\x04role\x18\x01 \x01(\tR\x04role\x12\x16\n" +
 	"\x06tenant\x18\x02 \x01(\tR\x06tenant\x12\x12\n" +
@@ -1121,7 +1150,8 @@ const file_seatkeeper_v1_access_proto_rawDesc = "" +
 	"\fexpires_in_s\x18\x05 \x01(\rR\n" +
 	"expiresInS\x12\x19\n" +
 	"\btoken_id\x18\x06 \x01(\tR\atokenId\x12!\n" +
-	"\ftoken_digest\x18\a \x01(\fR\vtokenDigest\"_\n" +
+	"\ftoken_digest\x18\a \x01(\fR\vtokenDigest\x12\x16\n" +
+	"\x06vendor\x18\b \x01(\tR\x06vendor\"_\n" +
 	"\x13TokenCreateResponse\x120\n" +
 	"\x05token\x18\x01 \x01(\v2\x1a.seatkeeper.v1.AccessTokenR\x05token\x12\x16\n" +
 	"\x06secret\x18\x02 \x01(\tR\x06secret\"\x12\n" +
@@ -1131,14 +1161,15 @@ const file_seatkeeper_v1_access_proto_rawDesc = "" +
 	"\x12TokenRevokeRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\"\x15\n" +
 	"\x13TokenRevokeResponse\"\x0f\n" +
-	"\rWhoAmIRequest\"\x9a\x01\n" +
+	"\rWhoAmIRequest\"\xb2\x01\n" +
 	"\x0eWhoAmIResponse\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04role\x18\x02 \x01(\tR\x04role\x12\x16\n" +
 	"\x06tenant\x18\x03 \x01(\tR\x06tenant\x12\x12\n" +
 	"\x04user\x18\x04 \x01(\tR\x04user\x12\x1a\n" +
 	"\benforced\x18\x05 \x01(\bR\benforced\x12\x18\n" +
-	"\aexpires\x18\x06 \x01(\tR\aexpires\"\x16\n" +
+	"\aexpires\x18\x06 \x01(\tR\aexpires\x12\x16\n" +
+	"\x06vendor\x18\a \x01(\tR\x06vendor\"\x16\n" +
 	"\x14SignInOptionsRequest\"3\n" +
 	"\x15SignInOptionsResponse\x12\x1a\n" +
 	"\bprovider\x18\x01 \x01(\tR\bprovider\"7\n" +

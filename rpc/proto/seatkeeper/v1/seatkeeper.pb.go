@@ -598,6 +598,9 @@ type StatusResponse struct {
 	Sessions uint32 `protobuf:"varint,11,opt,name=sessions,proto3" json:"sessions,omitempty"`
 	// The number of current leases.
 	Leases uint32 `protobuf:"varint,12,opt,name=leases,proto3" json:"leases,omitempty"`
+	// Set if the caller's access token is bound to a vendor. The pools, leases and license alarms are then those of this
+	// vendor, and `sessions` is not reported, because a session can hold the seats of several vendors.
+	Vendor string `protobuf:"bytes,14,opt,name=vendor,proto3" json:"vendor,omitempty"`
 	// The log version that the cluster uses. All members support it.
 	LogVersion uint32 `protobuf:"varint,130,opt,name=log_version,json=logVersion,proto3" json:"log_version,omitempty"`
 	// The cluster's public key, which a license can be bound to. Empty before log version 3.
@@ -720,6 +723,13 @@ func (x *StatusResponse) GetLeases() uint32 {
 		return x.Leases
 	}
 	return 0
+}
+
+func (x *StatusResponse) GetVendor() string {
+	if x != nil {
+		return x.Vendor
+	}
+	return ""
 }
 
 func (x *StatusResponse) GetLogVersion() uint32 {
@@ -4031,7 +4041,7 @@ const file_seatkeeper_v1_seatkeeper_proto_rawDesc = "" +
 	"\x04term\x18\x04 \x01(\x04R\x04term\"=\n" +
 	"\rStatusRequest\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x14\n" +
-	"\x05stale\x18\x02 \x01(\bR\x05stale\"\xf4\x03\n" +
+	"\x05stale\x18\x02 \x01(\bR\x05stale\"\x8c\x04\n" +
 	"\x0eStatusResponse\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x16\n" +
@@ -4047,7 +4057,8 @@ const file_seatkeeper_v1_seatkeeper_proto_rawDesc = "" +
 	"\x04term\x18\n" +
 	" \x01(\x04R\x04term\x12\x1a\n" +
 	"\bsessions\x18\v \x01(\rR\bsessions\x12\x16\n" +
-	"\x06leases\x18\f \x01(\rR\x06leases\x12 \n" +
+	"\x06leases\x18\f \x01(\rR\x06leases\x12\x16\n" +
+	"\x06vendor\x18\x0e \x01(\tR\x06vendor\x12 \n" +
 	"\vlog_version\x18\x82\x01 \x01(\rR\n" +
 	"logVersion\x12\x1f\n" +
 	"\vcluster_key\x18\r \x01(\tR\n" +

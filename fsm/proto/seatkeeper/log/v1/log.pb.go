@@ -4022,6 +4022,7 @@ type Token struct {
 	Description   string                 `protobuf:"bytes,6,opt,name=description,proto3" json:"description,omitempty"`
 	Created       int64                  `protobuf:"varint,7,opt,name=created,proto3" json:"created,omitempty"`
 	Expires       int64                  `protobuf:"varint,8,opt,name=expires,proto3" json:"expires,omitempty"`
+	Vendor        string                 `protobuf:"bytes,9,opt,name=vendor,proto3" json:"vendor,omitempty"` // from log version 5
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4110,6 +4111,13 @@ func (x *Token) GetExpires() int64 {
 		return x.Expires
 	}
 	return 0
+}
+
+func (x *Token) GetVendor() string {
+	if x != nil {
+		return x.Vendor
+	}
+	return ""
 }
 
 // RaiseVersion allows later entries to use the features of a higher log version. The leader proposes it once
@@ -4804,7 +4812,7 @@ const file_seatkeeper_log_v1_log_proto_rawDesc = "" +
 	"resetAdmin\"-\n" +
 	"\vRevokeToken\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x0e\n" +
-	"\x02by\x18\x02 \x01(\tR\x02by\"\xc5\x01\n" +
+	"\x02by\x18\x02 \x01(\tR\x02by\"\xdd\x01\n" +
 	"\x05Token\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x16\n" +
 	"\x06digest\x18\x02 \x01(\fR\x06digest\x12\x12\n" +
@@ -4813,7 +4821,8 @@ const file_seatkeeper_log_v1_log_proto_rawDesc = "" +
 	"\x04user\x18\x05 \x01(\tR\x04user\x12 \n" +
 	"\vdescription\x18\x06 \x01(\tR\vdescription\x12\x18\n" +
 	"\acreated\x18\a \x01(\x03R\acreated\x12\x18\n" +
-	"\aexpires\x18\b \x01(\x03R\aexpires\"\\\n" +
+	"\aexpires\x18\b \x01(\x03R\aexpires\x12\x16\n" +
+	"\x06vendor\x18\t \x01(\tR\x06vendor\"\\\n" +
 	"\fRaiseVersion\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\rR\aversion\x122\n" +
 	"\x04told\x18\x02 \x03(\v2\x1e.seatkeeper.log.v1.ToldVersionR\x04told\"M\n" +
