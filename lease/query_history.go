@@ -34,9 +34,10 @@ func (st *poolState) licenceID() string {
 // lackingPayment returns what an item costs, if license tokens or suite seats limit it: either too few of them are free,
 // or the feature has no limit of its own.
 func (b *Book) lackingPayment(tenant string, it Item) Payment {
+	vendor := b.deniedVendor(tenant, it)
 	for _, i := range b.poolsByFeature[featureKey{tenant, it.Feature}] {
 		p := b.pools.At(i)
-		if p.Draw.Of == "" || !b.legacy() && p.Vendor != b.deniedVendor(tenant, it) {
+		if p.Draw.Of == "" || !b.legacy() && p.Vendor != vendor {
 			continue
 		}
 		cost := min(p.Draw.cost(it.Count), MaxSeats)

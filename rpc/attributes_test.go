@@ -39,6 +39,7 @@ var attributes = map[string]func(e *lease.Entitlement){
 	"Terms.MinCheckout":     func(e *lease.Entitlement) { e.MinCheckout = time.Hour },
 	"Terms.MaxLeaseTime":    func(e *lease.Entitlement) { e.MaxLeaseTime = time.Hour },
 	"Terms.NoBorrowReclaim": func(e *lease.Entitlement) { e.NoBorrowReclaim = true },
+	"Terms.EndAtExpiry":     func(e *lease.Entitlement) { e.EndAtExpiry = true },
 	"Terms.Variant":         func(e *lease.Entitlement) { e.Variant = "site" },
 	"Terms.Draw.Of":         func(e *lease.Entitlement) { e.Draw = lease.Draw{Of: "units", Cost: 1, Per: 1} },
 	"Terms.Draw.Cost":       func(e *lease.Entitlement) { e.Draw = lease.Draw{Of: "units", Cost: 2, Per: 1} },

@@ -29,7 +29,7 @@ func (s *Service) Denials(ctx context.Context, req *pb.DenialsRequest) (*pb.Deni
 	if err != nil {
 		return nil, err
 	}
-	if _, known := apierror.Forms[lease.Reason(req.GetReason())]; !known && req.GetReason() != "" && req.GetReason() != string(decode.OtherReason) {
+	if _, known := apierror.Forms[lease.Reason(req.GetReason())]; !known && !slices.Contains([]lease.Reason{"", decode.OtherReason, lease.StaleReport}, lease.Reason(req.GetReason())) {
 		return nil, apierror.Invalid(fmt.Sprintf("unknown reason %.40q; use a reason code such as no_seats or excluded", req.GetReason()))
 	}
 	matches := func(d *hv1.Denial) bool {

@@ -157,6 +157,9 @@ func TestDenialsAreFilteredAndCountedOverAllPages(t *testing.T) {
 		a := must(s.api.Denials(t.Context(), r))
 		s.want(want, a.Denials[0].User, a.Totals.Denials, a.Totals.TrueDenials, a.Totals.Users, a.Totals.ByUser[0].Key)
 	}
+	if a, err := s.api.Denials(t.Context(), &pb.DenialsRequest{Reason: string(lease.StaleReport)}); err != nil || len(a.Denials) > 0 {
+		t.Errorf("a reason that only records have: %v, %v", a, err)
+	}
 }
 
 func TestHeatmapGoesByTheViewersClock(t *testing.T) {
