@@ -33,7 +33,7 @@ type Program struct {
 	// Holder is the program's user and host, spelled as the agent reports them. Seats that were granted to
 	// anyone else are rejected.
 	Holder offline.Holder
-	// Item is the feature, version and count that the program requested.
+	// Item is the feature, version, count and variant that the program requested.
 	Item lease.Item
 }
 
@@ -56,19 +56,25 @@ func (p Program) Checkout(body []byte, nonce string, now time.Time) (proof.Seat,
 // Renewal verifies the response body of a renewal that was sent with nonce. It returns nil if the program
 // still holds the seat.
 func (p Program) Renewal(seat proof.Seat, body []byte, nonce string, now time.Time) error {
+	_, err := p.Recheck(seat, body, nonce, now)
+	return err
+}
+
+// Recheck is like Renewal, but also returns the seat with the details of its current license, such as a later expiry date.
+// Pass that seat to the next call.
+func (p Program) Recheck(seat proof.Seat, body []byte, nonce string, now time.Time) (proof.Seat, error) {
 	a, l, err := p.find(body)
 	if err != nil {
-		return err
+		return proof.Seat{}, err
 	}
 	if l.Token != "" {
-		_, err := p.borrowed(l, now)
-		return err
+		return p.borrowed(l, now)
 	}
 	s, err := p.Verifier.Open(a.Proof, nonce)
 	if err != nil {
-		return err
+		return proof.Seat{}, err
 	}
-	return s.Holds(seat)
+	return p.Verifier.Recheck(s, seat, now)
 }
 
 func (p Program) find(body []byte) (a answer, l shownLease, err error) {
@@ -87,7 +93,7 @@ func (p Program) borrowed(l shownLease, now time.Time) (proof.Seat, error) {
 	if err != nil {
 		return proof.Seat{}, err
 	}
-	if c.Feature != p.Item.Feature || lease.CompareVersions(c.Version, p.Item.Version) < 0 || c.Count < p.Item.Count {
+	if c.Feature != p.Item.Feature || lease.CompareVersions(c.Version, p.Item.Version) < 0 || c.Count < p.Item.Count || !p.Item.Accept.Matches(seat.Vendor, seat.Variant) {
 		return proof.Seat{}, notGenuine("the borrowed seat does not match the request for " + p.Item.Feature)
 	}
 	if err := cmp.Or(c.At(now), c.For(p.Holder)); err != nil {
