@@ -13,10 +13,8 @@ from ._errors import BY_REASON, SeatkeeperError
 
 PENDING = 3
 DETAIL_SIZE = 1024
-_AFTER_FORK = (
-    "this call does not work in a process that was forked after its parent opened a session: start"
-    ' the process with multiprocessing.get_context("spawn") or get_context("forkserver"), fork'
-    " before the first checkout, or check `valid` on a seat that the parent holds"
+_AFTER_FORK_ADVICE = (
+    '. To check out in workers, start them with multiprocessing.get_context("spawn")'
 )
 
 
@@ -24,8 +22,9 @@ class Error(ctypes.Structure):
     _fields_ = (("reason", c_char * 64), ("message", c_char * 960))
 
     def exception(self) -> SeatkeeperError:
-        reason = self.reason.decode()
-        message = _AFTER_FORK if reason == "after_fork" else self.message.decode()
+        reason, message = self.reason.decode(), self.message.decode()
+        if reason == "after_fork":
+            message += _AFTER_FORK_ADVICE
         return BY_REASON.get(reason, SeatkeeperError)(reason, message)
 
 
