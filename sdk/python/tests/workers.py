@@ -15,7 +15,7 @@ from multiprocessing.connection import Connection
 import seatkeeper
 
 # A worker that is not forked from the main process imports this module before it starts its task.
-early_seat = seatkeeper.checkout("many") if "CHECK_OUT_ON_IMPORT" in os.environ else None
+early_seat = seatkeeper.checkout("many") if "--on-import" in sys.argv else None
 
 
 def hold(_: int = 0) -> bool:
@@ -62,7 +62,7 @@ def process() -> None:
     """One worker exits with an error. In the other, a thread needs the seat after the task ends."""
     failing = multiprocessing.Process(target=hold_and_fail)
     failing.start()
-    os.environ["CHECK_OUT_ON_IMPORT"] = "1"
+    sys.argv.append("--on-import")  # unlike the environment, this reaches a fork server's workers
     results, sender = multiprocessing.Pipe()
     threaded = multiprocessing.Process(target=hold_in_thread, args=(sender,))
     threaded.start()
