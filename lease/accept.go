@@ -63,7 +63,8 @@ func (a Accept) Verified() Accept {
 	return Accept{Keys: a.Keys, Bound: a.Bound && a.Keys != ""}
 }
 
-func (a Accept) allows(vendor string, p Provenance) bool {
+// Allows reports whether a license of a vendor has an accepted signature and binding.
+func (a Accept) Allows(vendor string, p Provenance) bool {
 	if a.Bound && !p.Bound {
 		return false
 	}
@@ -88,9 +89,9 @@ func (b *Book) trusts(a Accept, pool uint32) bool {
 	}
 	vendor, list := b.pools.At(pool).Vendor, b.state[pool].provenances
 	if len(list) == 0 {
-		return a.allows(vendor, Provenance{})
+		return a.Allows(vendor, Provenance{})
 	}
-	return slices.ContainsFunc(list, func(p Provenance) bool { return a.allows(vendor, p) })
+	return slices.ContainsFunc(list, func(p Provenance) bool { return a.Allows(vendor, p) })
 }
 
 // acceptedPayers returns the pools that can pay for a pool's seats, and that a request accepts.
@@ -133,21 +134,37 @@ func (b *Book) refuseUnaccepted(it Item, pools []uint32) *Refusal {
 	return refuse(NoFeature, "feature %s has no license for the variant %q", it.Feature, a.Variant)
 }
 
-// preferPools reorders pools of the same version and cost. Bound licenses come first, so that a customer who has paid
-// does not get a seat of a leftover trial. A program that names its keys then takes the newest partition, which leaves
-// the seats under an old key to the programs that know only that key.
+// preferPools reorders each vendor's pools of the same version. Bound licenses come first, so that a customer who has paid
+// does not get a seat of a leftover trial. A program that names its keys then takes the seats that the fewest other programs
+// can use: those with the fewest signatures, and of these the ones that were installed last.
+//
+// The vendors keep their positions, because a released program works only if its own vendor's pool comes first.
 func (b *Book) preferPools(pools []uint32, a Accept) {
 	bound := func(i uint32) bool {
 		return slices.ContainsFunc(b.state[i].provenances, func(p Provenance) bool { return p.Bound })
 	}
-	slices.SortStableFunc(pools, func(i, j uint32) int {
+	keys := func(i uint32) (n int) {
+		for _, p := range b.state[i].provenances {
+			n = max(n, strings.Count(p.Keys, "+"))
+		}
+		return n
+	}
+	sorted, positions := slices.Clone(pools), make([]int, len(pools))
+	for at := range positions {
+		positions[at] = at
+	}
+	slices.SortStableFunc(positions, func(x, y int) int { return cmp.Compare(b.pools.At(pools[x]).Vendor, b.pools.At(pools[y]).Vendor) })
+	slices.SortStableFunc(sorted, func(i, j uint32) int {
 		p, q := b.pools.At(i), b.pools.At(j)
-		order := cmp.Or(CompareVersions(p.Version, q.Version), compareBool(p.Draw.Of != "", q.Draw.Of != ""), cmp.Compare(p.Vendor, q.Vendor), compareBool(bound(j), bound(i)))
+		order := cmp.Or(cmp.Compare(p.Vendor, q.Vendor), CompareVersions(p.Version, q.Version), compareBool(bound(j), bound(i)), compareBool(p.Draw.Of != "", q.Draw.Of != ""))
 		if order == 0 && a.Keys != "" {
-			return cmp.Compare(q.Partition, p.Partition)
+			return cmp.Or(cmp.Compare(keys(i), keys(j)), cmp.Compare(q.Partition, p.Partition))
 		}
 		return order
 	})
+	for n, at := range positions {
+		pools[at] = sorted[n]
+	}
 }
 
 // deniedVendor returns the vendor whose seats a denied item asked for, or "" if that is unknown. If several vendors sell

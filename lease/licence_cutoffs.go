@@ -68,8 +68,15 @@ func (x *Licence) digest() [sha256.Size]byte {
 
 func dayText(c Calendar) string { return c.Time().UTC().Format(time.DateOnly) }
 
+// finalLead is how far in the future a final file can be dated. A mistyped year would block its license ID for years.
+const finalLead = 31 * msPerDay
+
 // refuseWithdrawn refuses a license that a final file has replaced, revoked or completely superseded.
 func (t *tables) refuseWithdrawn(x *Licence) *Refusal {
+	early := func(date Calendar) bool { return date > t.Calendar+finalLead }
+	if x.Final && (early(x.Issued) || slices.ContainsFunc(x.Entitlements, func(e Entitlement) bool { return early(e.Issued) })) {
+		return refuse(Invalid, "license %s is final, but has an issue date more than a month from now; ask %s to check the date", x.ID, x.Vendor)
+	}
 	if c := t.findCutoff(x, FinalIssue); c != nil && (x.Issued < c.Issued || x.Issued == c.Issued && x.digest() != c.Digest) {
 		verb := "replaced"
 		if r := t.findCutoff(x, Revocation); r != nil && r.Issued == c.Issued {
@@ -145,7 +152,7 @@ func (l *Loader) Cutoff(c Cutoff) {
 	l.b.cutoffs = append(l.b.cutoffs, &c)
 }
 
-// InstallWarnings says which of the vendor's later changes would be undone by installing a license.
+// InstallWarnings lists the effects of installing a license that its vendor probably does not intend.
 func (f *Frozen) InstallWarnings(x *Licence) (list []string) {
 	if at, found := f.t.findLicence(x); found && x.Issued < f.t.licences[at].Issued {
 		list = append(list, fmt.Sprintf("this file was issued on %s, and replaces a newer one from %s; check that your contract with %s still covers it",
@@ -154,7 +161,36 @@ func (f *Frozen) InstallWarnings(x *Licence) (list []string) {
 	if c := f.t.findCutoff(x, Revocation); c != nil && !x.Revoked && x.Issued <= c.Issued {
 		list = append(list, fmt.Sprintf("%s revoked license %s on %s; check that your contract still covers it", x.Vendor, x.ID, dayText(c.Issued)))
 	}
-	return append(list, f.revived(x.Tenant, func(old *Licence) bool { return compareLicences(old, x) == 0 }, x)...)
+	if _, found := f.t.findLicence(x); x.Revoked && !found && f.t.findCutoff(x, Revocation) == nil {
+		list = append(list, fmt.Sprintf("no license %s of %s is installed, so this revocation removes no seats; check the license ID", x.ID, x.Vendor))
+	}
+	return slices.Concat(list, f.notSuperseded(x), f.revived(x.Tenant, func(old *Licence) bool { return compareLicences(old, x) == 0 }, x))
+}
+
+// notSuperseded names the licenses that keep providing a feature although x probably means to supersede them.
+func (f *Frozen) notSuperseded(x *Licence) []string {
+	cutoff := map[string]Calendar{}
+	for i := range x.Entitlements {
+		for _, name := range x.Entitlements[i].Supersedes {
+			cutoff[name] = max(cutoff[name], x.issued(&x.Entitlements[i]))
+		}
+	}
+	var names []string
+	for _, old := range f.t.licencesOf(x.Tenant) {
+		if len(cutoff) == 0 || old.Vendor != x.Vendor || old.ID == x.ID {
+			continue
+		}
+		old.eachLine(func(line *Entitlement, pkg string) {
+			date, named := cutoff[line.Feature]
+			if issued := old.issued(line); named && issued <= date && issued >= cutoff[cmp.Or(pkg, line.Feature)] && line.StandingAt(f.t.Calendar) != Expired {
+				names = append(names, old.ID)
+			}
+		})
+	}
+	if len(names) == 0 {
+		return nil
+	}
+	return []string{"this file does not supersede the entries of " + nameList(names) + ", because they have the same issue date or belong to a package or suite that it does not name"}
 }
 
 // RemovalWarnings says which superseded licenses would provide seats again after a removal.

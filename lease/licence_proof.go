@@ -89,8 +89,8 @@ type Backing struct {
 	// Borrowed is set only for a borrowed lease. The first entry is the number of seats of the pool that are borrowed
 	// now. Each further entry is for a date in the borrow period when a license line expires.
 	Borrowed []BorrowedSeats
-	// Renewals lists the pools that continue this one, if its own licenses have expired or been removed. Only their
-	// Feature, Version and Sources are set.
+	// Renewals lists the pools that continue this one, if its own licenses have expired, or have been removed or
+	// reduced. Only their Feature, Version and Sources are set.
 	Renewals []Backing
 }
 
@@ -120,7 +120,7 @@ func (b *Book) backing(pool uint32, seats []uint32, pin *Pin) Backing {
 	p, st, highest := b.pools.At(pool), &b.state[pool], int(slices.Max(seats))
 	x := Backing{Feature: p.Feature, Version: p.Version, Sources: st.sources, Borrowed: b.borrowedDuring(pool, pin),
 		Highest: highest, LeftOver: highest > st.total+max(st.overdraft, st.paidOverdraft), InUse: int(p.Charged)}
-	if b.lapsed(pool) {
+	if x.LeftOver || b.lapsed(pool) {
 		for _, i := range b.renewalsOf(pool) {
 			x.Renewals = append(x.Renewals, Backing{Feature: p.Feature, Version: b.pools.At(i).Version, Sources: b.state[i].sources})
 		}

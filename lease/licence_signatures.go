@@ -89,30 +89,64 @@ func (x *Licence) keepSignaturesOf(installed *Licence) *Refusal {
 	return nil
 }
 
-// partitionFor returns the partition of a license that is being installed. Licenses share a partition only if they have
-// the same provenance. A license keeps its partition if it can, so that its running leases stay in its pools.
+// extends reports whether the provenance differs from another one at most by additional keys.
+func (p Provenance) extends(other Provenance) bool {
+	keys := strings.Fields(p.Keys)
+	return p.Bound == other.Bound && !slices.ContainsFunc(strings.Fields(other.Keys), func(key string) bool { return !slices.Contains(keys, key) })
+}
+
+// partitionFor returns the partition of a license that is being installed. A license does not join a pool whose licenses
+// all have another provenance. If its provenance stays the same or only gains a key, it never gets a new partition, and it
+// joins an existing one only while none of its seats is in use.
 func (b *Book) partitionFor(x *Licence) uint32 {
-	var own, highest uint32
-	taken, provenance := map[uint32]bool{}, x.Provenance()
-	var alike []uint32
-	for _, other := range b.licencesOf(x.Tenant) {
-		switch {
-		case other.Vendor != x.Vendor:
-		case other.ID == x.ID && other.Provenance() == provenance:
-			return other.Partition
-		case other.ID == x.ID:
-			own = other.Partition
-		case other.Provenance() == provenance:
-			alike = append(alike, other.Partition)
-		default:
-			taken[other.Partition], highest = true, max(highest, other.Partition)
+	own, extended := uint32(0), false
+	if at, found := b.findLicence(x); found {
+		old, inUse := b.licences[at], false
+		old.eachLine(func(e *Entitlement, _ string) { inUse = inUse || b.pools.At(b.findPool(old.poolKey(e))).Charged > 0 })
+		if own, extended = old.Partition, x.Provenance().extends(old.Provenance()); extended && inUse {
+			return own
 		}
 	}
-	if len(alike) > 0 {
-		return slices.Max(alike)
+	joinable, best := b.joinablePartitions(x), -1
+	for partition, ok := range joinable {
+		if ok {
+			best = max(best, int(partition))
+		}
 	}
-	if taken[own] {
-		return highest + 1
+	switch _, used := joinable[own]; {
+	case best >= 0:
+		return uint32(best)
+	case !used, extended:
+		return own
 	}
-	return own
+	return slices.Max(slices.Collect(maps.Keys(joinable))) + 1
+}
+
+// joinablePartitions returns the partitions in which a license would share pools with other licenses. The value is true if
+// each of those pools has a license of the same provenance.
+func (b *Book) joinablePartitions(x *Licence) map[uint32]bool {
+	unpartitioned := func(x *Licence, e *Entitlement) PoolKey {
+		k := x.poolKey(e)
+		k.Partition = 0
+		return k
+	}
+	mine, alike, provenance := map[PoolKey]bool{}, map[PoolKey]bool{}, x.Provenance()
+	x.eachLine(func(e *Entitlement, _ string) { mine[unpartitioned(x, e)] = true })
+	for _, other := range b.licencesOf(x.Tenant) {
+		if other.Vendor != x.Vendor || other.ID == x.ID {
+			continue
+		}
+		same := other.Provenance() == provenance
+		other.eachLine(func(e *Entitlement, _ string) {
+			if k := other.poolKey(e); mine[unpartitioned(other, e)] {
+				alike[k] = alike[k] || same
+			}
+		})
+	}
+	joinable := map[uint32]bool{}
+	for k, same := range alike { // the order does not affect the result
+		ok, seen := joinable[k.Partition]
+		joinable[k.Partition] = same && (ok || !seen)
+	}
+	return joinable
 }

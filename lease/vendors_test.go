@@ -155,6 +155,58 @@ func TestALicenseWithTwoSignaturesCountsOnce(t *testing.T) {
 	w.refused(lease.Invalid, lease.InstallLicence{Licence: signedBy(order, 4, 5, 6), Replace: true})
 }
 
+func TestAnotherSignatureMovesNoSeatsThatAreInUse(t *testing.T) {
+	w := newWorld(t)
+	first, second := licence("first", feature("cad", 1)), licence("second", feature("cad", 1))
+	w.replace(signedBy(first, 1))
+	w.replace(signedBy(second, 1))
+	w.replace(signedBy(licence("other", feature("mesh", 1)), 1))
+	w.must(checkout(1, "cad", 2))
+	w.must(checkout(2, "mesh", 1))
+	for _, x := range []lease.Licence{signedBy(first, 1, 2), signedBy(second, 1, 2), signedBy(licence("other", feature("mesh", 2)), 2)} {
+		w.replace(x)
+		w.equal("pools and alarms", fmt.Sprint(len(w.Pools("")), w.Alarms("")), "2 []")
+	}
+}
+
+func TestPoolsJoinOnceTheirLicensesHaveTheSameKeys(t *testing.T) {
+	w := newWorld(t)
+	first := licence("first", feature("cad", 1))
+	w.replace(signedBy(first, 1))
+	w.replace(signedBy(licence("second", feature("cad", 1)), 1, 2))
+	w.equal("an old program's license", w.must(accepting(checkout(1, "cad", 1), lease.Accept{Keys: oldKey})).Leases[0].Origin.Licence, "first")
+	w.must(lease.CheckIn{Session: session(1), Close: true})
+	w.replace(signedBy(first, 1, 2))
+	w.must(checkout(2, "cad", 2))
+}
+
+func TestPaidLicenseTokensAreUsedBeforeALeftoverTrial(t *testing.T) {
+	w := newWorld(t)
+	paid := feature("draw", 1)
+	paid.Draw = lease.Draw{Of: "units", Cost: 1, Per: 1}
+	w.replace(signedBy(licence("trial", feature("draw", 1)), 1))
+	w.replace(boundAndSigned(licence("paid", paid, feature("units", 1))))
+	w.replace(ofZeta(licence("z", feature("draw", 1))))
+	w.equal("license", w.must(checkout(1, "draw", 1)).Leases[0].Origin.Licence, "paid")
+}
+
+func TestLikelyMistakesInFinalFilesAreReported(t *testing.T) {
+	w := newWorld(t)
+	office := feature("office", 1)
+	office.Package.Components = []lease.Component{{Feature: "write", Count: 1}}
+	w.replace(issuedOn(1, licence("old", feature("cad", 10), office)))
+	warnings := func(day int, supersedes ...string) int {
+		e := feature("cad", 1)
+		e.Supersedes = supersedes
+		return len(w.Freeze().InstallWarnings(new(issuedOn(day, licence("new", e)))))
+	}
+	w.equal("warnings", fmt.Sprint(warnings(2, "cad"), warnings(1, "cad"), warnings(2, "write"), warnings(2, "write", "office")), "0 1 1 0")
+	revocation := issuedOn(2, licence("Old"))
+	revocation.Revoked, revocation.Final = true, true
+	w.equal("warnings about an unknown ID", len(w.Freeze().InstallWarnings(&revocation)), 1)
+	w.refused(lease.Invalid, lease.InstallLicence{Licence: issuedOn(500, revocation)})
+}
+
 func TestLicensesOfAnEarlierReleaseKeepTheirPool(t *testing.T) {
 	w := newWorld(t)
 	w.equal("older rules", w.SetLogVersion(4), error(nil))

@@ -102,3 +102,23 @@ func TestAProgramEnforcesEndAtExpiryItself(t *testing.T) {
 		})
 	}
 }
+
+func TestOnlyTheVendorsLicensesKeepALeaseRunningAfterADowngrade(t *testing.T) {
+	s := newSite(t)
+	s.install(vendor, "order", "feature: cad; count: 2; expiry: never; end-at-expiry: yes")
+	first, second := s.take("ann"), s.take("bob")
+	seats := []Seat{s.want("seat 1", first, genuine), s.want("seat 2", second, genuine)}
+	recheck := func(want ...lease.Reason) {
+		t.Helper()
+		for i, held := range [][]lease.Lease{first, second} {
+			if _, err := s.verifier.Recheck(s.statement(held), seats[i], launch); reasonOf(err) != want[i] {
+				t.Errorf("seat %d: %v, want %q", i+1, err, want[i])
+			}
+		}
+	}
+	s.install(customer, "forged", "feature: cad; count: 99")
+	s.install(vendor, "order", "feature: cad; count: 1; expiry: never; end-at-expiry: yes")
+	recheck(genuine, lease.LicenseExpired)
+	s.install(vendor, "addition", "feature: cad; count: 1; version: 2")
+	recheck(genuine, genuine)
+}

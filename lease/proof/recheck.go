@@ -11,38 +11,45 @@ import (
 // its current license, so that a running program sees a renewal.
 //
 // A program keeps its seat if the license has expired or been removed, unless the seat has the term EndAtExpiry. In that
-// case, the reason of the error is LicenseExpired once the date from Seat.EndsAt has passed.
+// case, the reason of the error is LicenseExpired once the vendor's valid licenses no longer cover the seat.
 func (v *Verifier) Recheck(s *Statement, seat Seat, now time.Time) (Seat, error) {
 	if err := s.Holds(seat); err != nil {
 		return Seat{}, err
 	}
 	l, _ := s.find(seat.Ref)
 	c := chain{v, s, seat.Vendor, lease.CalendarOf(now.Add(-ClockLeeway)), 0}
-	own := c.latest(&l.Pools[0], func(p *Pool, sum *licensed) bool {
+	own, covered := c.current(&l.Pools[0], func(p *Pool, sum *licensed) bool {
 		return p.Feature == seat.Feature && lease.CompareVersions(p.Version, seat.Version) >= 0 && sum.terms.Variant == seat.Variant
 	})
 	if own.seats > 0 {
 		seat.Origin, seat.ownEnd = own.origin, own.end()
 	}
-	if len(l.Pools) > 1 {
-		if paid := c.latest(&l.Pools[1], func(p *Pool, _ *licensed) bool { return p.Feature == seat.payer }); paid.seats > 0 {
-			seat.paidEnd = paid.end()
-		}
+	if seat.payer != "" {
+		paid, paidFor := c.current(&l.Pools[len(l.Pools)-1], func(p *Pool, _ *licensed) bool { return p.Feature == seat.payer })
+		seat.paidEnd, covered = paid.end(), covered && paidFor
 	}
-	if end := seat.EndsAt(); end != 0 && end <= max(s.Date, c.past) {
-		return Seat{}, &lease.Refusal{Reason: lease.LicenseExpired, Final: true, Message: fmt.Sprintf("feature %s: its license has expired; install a new one", seat.Feature)}
+	if seat.EndAtExpiry && !covered {
+		return Seat{}, &lease.Refusal{Reason: lease.LicenseExpired, Final: true, Message: fmt.Sprintf("feature %s: its license has expired or was withdrawn; install a new one", seat.Feature)}
 	}
 	return seat, nil
 }
 
-// latest returns the valid, signed entitlements of a pool or of one of its renewals, whichever expire last.
-func (c *chain) latest(own *Pool, fits func(*Pool, *licensed) bool) (best licensed) {
-	for _, p := range append([]Pool{*own}, own.Renewals...) {
-		if sum, _ := c.add(&p); sum.seats > 0 && fits(&p, &sum) && best.origin.EndsBefore(sum.origin.End) {
-			best = sum
+// current returns the valid, signed entitlements of a pool or of one of its renewals, whichever expire last. It also reports
+// whether they cover the lease: either its seats are among the pool's licensed ones, or the pool and its renewals together
+// have as many seats as are in use.
+func (c *chain) current(own *Pool, fits func(*Pool, *licensed) bool) (latest licensed, covered bool) {
+	seats := 0
+	for i, p := range append([]Pool{*own}, own.Renewals...) {
+		sum, _ := c.add(&p)
+		if sum.seats == 0 || !fits(&p, &sum) {
+			continue
 		}
+		if latest.origin.EndsBefore(sum.origin.End) {
+			latest = sum
+		}
+		seats, covered = seats+sum.seats, covered || i == 0 && own.Highest <= sum.seats
 	}
-	return best
+	return latest, covered || own.InUse > 0 && own.InUse <= seats
 }
 
 // end returns when the grace days of the last entitlement end, or 0 if they never do.

@@ -76,8 +76,8 @@ type Pool struct {
 	// Borrowed counts the pool's borrowed seats over time; see
 	// lease.Backing.Borrowed. Servers of earlier releases omit it.
 	Borrowed []BorrowedSeats `json:"borrowed,omitempty"`
-	// Renewals lists the pools that continue this one after its licenses have expired or been removed. They have only a
-	// feature, a version and lines. Servers of earlier releases omit them.
+	// Renewals lists the pools that continue this one after its licenses have expired, or have been removed or reduced.
+	// They have only a feature, a version and lines. Servers of earlier releases omit them.
 	Renewals []Pool `json:"renewals,omitempty"`
 }
 

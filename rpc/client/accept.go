@@ -78,3 +78,16 @@ func checkAccepted(items []Item, leases ...*pb.Lease) error {
 	}
 	return nil
 }
+
+// hasAcceptedLicence reports whether the seat's proof has a license with an accepted key and binding. It verifies nothing,
+// because it only selects a seat for a program that may verify the proof itself.
+func (s *BorrowedSeat) hasAcceptedLicence(a Accept) bool {
+	if a.Allows(s.claims().Vendor, lease.Provenance{}) {
+		return true
+	}
+	_, p := s.Proof()
+	return slices.ContainsFunc(p.Licences, func(file string) bool {
+		l, _, err := license.Inspect([]byte(file))
+		return err == nil && a.Allows(l.Vendor, l.Provenance())
+	})
+}

@@ -71,3 +71,19 @@ func TestATrialEndsWhileItsProgramRuns(t *testing.T) {
 		}
 	})
 }
+
+func TestABorrowedSeatMustHaveAnAcceptedBinding(t *testing.T) {
+	clienttest.Run(t, func(t *testing.T, c *clienttest.Cluster) {
+		c.License("cad", 1, "license: trial", "serial: trial", "cluster: any")
+		c.Borrow("cad", time.Hour)
+		c.License("cad", 1)
+		session := granted(t, withoutKeys(c)).Session() // like the agent, which verifies nothing
+		if err := session.Leases()[0].Borrowed().Close(); err != nil {
+			t.Fatal(err)
+		}
+		leases, err := session.Checkout(t.Context(), client.Item{Feature: "cad", Accept: client.Accept{Bound: true}})
+		if err != nil || leases[0].Borrowed() != nil {
+			t.Errorf("%v: %v", err, leases)
+		}
+	})
+}

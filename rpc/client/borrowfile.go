@@ -223,9 +223,9 @@ func (s *BorrowedSeat) Valid() bool {
 }
 
 // Covers reports whether the borrowed seat satisfies a checkout item. The borrow token must have the same feature, the
-// same or a later version, and at least as many seats as the item. The item must also accept its vendor and variant.
+// same or a later version, and at least as many seats as the item. The item must also accept its license.
 func (s *BorrowedSeat) Covers(it Item) bool {
-	return covers(s.claims(), it) && s.Licence().acceptedBy(it)
+	return covers(s.claims(), it) && s.Licence().acceptedBy(it) && s.hasAcceptedLicence(it.Accept)
 }
 
 func covers(c offline.Claims, it Item) bool {

@@ -103,7 +103,7 @@ func (s *Session) fromBorrowed(ctx context.Context, it Item) (*Lease, error) {
 		return l, nil
 	}
 	seat, err := findBorrowed(s.cfg.BorrowFolder, s.c.examiner, it, func(seat *BorrowedSeat) error {
-		if tenant := s.c.cfg.Tenant; tenant != "" && seat.Claims.Tenant != tenant || seat.Claims.For(s.holder()) != nil {
+		if tenant := s.c.cfg.Tenant; tenant != "" && seat.Claims.Tenant != tenant || seat.Claims.For(s.holder()) != nil || !s.c.accept.Matches(seat.Claims.Vendor, "") {
 			return fs.ErrNotExist
 		}
 		seat.clock = s.c.now

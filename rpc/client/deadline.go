@@ -18,7 +18,10 @@ func (l *Lease) WatchDeadline(report func(until Instant, ended lease.Reason)) {
 	l.s.mu.Lock()
 	defer l.s.mu.Unlock()
 	l.stopWatching()
-	l.onDeadline = report
+	l.onDeadline = nil
+	if report != nil {
+		l.onDeadline = &report
+	}
 	l.startWatching()
 }
 
@@ -27,12 +30,12 @@ func (l *Lease) startWatching() {
 	switch {
 	case l.onDeadline == nil:
 	case l.closed:
-		l.onDeadline(0, lease.Reason(lease.ReleasedNormal.String()))
+		(*l.onDeadline)(0, lease.Reason(lease.ReleasedNormal.String()))
 	default:
 		now := l.s.c.now()
 		l.h.watchers = append(l.h.watchers, l)
 		l.h.reportDeadline(now)
-		l.onDeadline(l.h.deadline(now)) // in case the report was skipped as a repetition
+		(*l.onDeadline)(l.h.deadline(now)) // in case the report was skipped as a repetition
 	}
 }
 
@@ -55,7 +58,7 @@ func (h *leaseRecord) reportDeadline(now Instant) {
 	}
 	h.reportedUntil, h.reportedAt = until, now
 	for _, l := range h.watchers {
-		l.onDeadline(until, ended)
+		(*l.onDeadline)(until, ended)
 	}
 }
 

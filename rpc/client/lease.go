@@ -56,7 +56,7 @@ type Lease struct {
 	// h, claimed, closed and onDeadline are guarded by s.mu.
 	h               *leaseRecord
 	claimed, closed bool
-	onDeadline      func(Instant, lease.Reason)
+	onDeadline      *func(Instant, lease.Reason) // a pointer, so that Lease remains comparable
 	// owned is true if the package-level Checkout function created a client just for this lease. Closing the lease then
 	// also closes that client.
 	owned bool

@@ -157,7 +157,7 @@ func testRenewalPage(t *testing.T, p *page) {
 	setPrice("1200.50")
 	p.cell("Pools", "Unused/#1", "Annual cost", "60,025")
 	p.see("[aria-label='Annual saving'] .value", "60,025")
-	if csv := p.download(); !strings.Contains(csv, ",1200.5,60025,60025\r\n") {
+	if csv := p.download(); !strings.Contains(csv, ",1200.5,60025,60025,\"false\"\r\n") {
 		t.Errorf("the file lacks the price, cost and saving: %s", csv)
 	}
 	p.everyLook("reports-renewal")

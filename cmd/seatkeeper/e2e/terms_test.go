@@ -201,6 +201,9 @@ func TestCommandsAskForAVariant(t *testing.T) {
 	s.expect(t, 0, "borrow cad --for 1h"+pro+folder)
 	s.expect(t, 0, "booking create job cad --for 1h"+pro)
 	s.expect(t, cli.ExitNoSeat, "preview cad"+pro)
+	if free := s.expect(t, 0, "free cad --variant pro --vendor "+write(t, "vendor.key", s.Vendor.VerifierKey)); free != "0\n" {
+		t.Errorf("free seats of the variant: %q", free)
+	}
 	s.expect(t, cli.ExitNoSeat, "run cad"+pro+" -- true", "2 of 3 in use", "1 booked")
 	s.expect(t, 0, "run cad"+pro+strings.Replace(folder, "--", "--borrow-", 1)+" -- true")
 	s.expect(t, 0, "run cad --booking job"+pro+" -- true")

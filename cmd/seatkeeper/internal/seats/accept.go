@@ -1,9 +1,14 @@
 package seats
 
 import (
+	"slices"
+	"strings"
+
 	"github.com/spf13/cobra"
 
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/files"
+	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/lease/license"
 	"github.com/seatkeeper/seatkeeper/rpc/client"
 	"github.com/seatkeeper/seatkeeper/rpc/decode"
@@ -17,8 +22,29 @@ type acceptFlags struct {
 }
 
 func (f *acceptFlags) add(cmd *cobra.Command) {
-	cmd.Flags().StringArrayVar(&f.vendors, "vendor", nil, "use only licenses of this vendor, given as a name or a public key (repeatable)")
+	cmd.Flags().StringArrayVar(&f.vendors, "vendor", nil, "use only licenses of this vendor, given as a name, a public key or a .key file (repeatable)")
 	cmd.Flags().StringVar(&f.variant, "variant", "", "use only license entries with this variant, such as an edition")
+}
+
+func (f acceptFlags) parse() (lease.Accept, error) {
+	vendors := slices.Clone(f.vendors)
+	for i, name := range vendors {
+		if !strings.HasSuffix(name, ".key") {
+			continue
+		}
+		key, err := files.ReadLimited(name, files.MaxStateBytes)
+		if err != nil {
+			return lease.Accept{}, cli.Usagef("--vendor %s: %s", name, files.Message(err))
+		}
+		if vendors[i], err = license.KeyID(string(key)); err != nil {
+			return lease.Accept{}, cli.Usagef("--vendor %s: %w", name, err)
+		}
+	}
+	accept, err := license.ParseAccept(vendors, false, f.variant)
+	if err != nil {
+		return accept, cli.Usagef("invalid --vendor or --variant: %w", err)
+	}
+	return accept, nil
 }
 
 // items is like ParseItems, but also applies the flags to each item.
@@ -27,9 +53,9 @@ func (f acceptFlags) items(words []string, count int) ([]*pb.Item, error) {
 	if err != nil || len(f.vendors) == 0 && f.variant == "" {
 		return items, err
 	}
-	accept, err := license.ParseAccept(f.vendors, false, f.variant)
+	accept, err := f.parse()
 	if err != nil {
-		return nil, cli.Usagef("invalid --vendor or --variant: %w", err)
+		return nil, err
 	}
 	for _, it := range items {
 		it.Accept = decode.FormatAccept(accept)
@@ -50,7 +76,7 @@ func (f acceptFlags) sdkItems(words []string, count int) ([]client.Item, error) 
 
 // checkGranted detects that a server of an earlier release has ignored the flags.
 func (f acceptFlags) checkGranted(leases []*pb.Lease) error {
-	accept, _ := license.ParseAccept(f.vendors, false, f.variant) // already validated
+	accept, _ := f.parse() // already validated
 	for _, l := range leases {
 		if !accept.Matches(l.Vendor, l.Variant) {
 			return cli.Refusal(client.NotUpgraded, "the server is too old for --vendor and --variant, and granted another seat of "+l.Feature+

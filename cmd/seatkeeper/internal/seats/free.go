@@ -3,17 +3,20 @@ package seats
 import (
 	"cmp"
 	"fmt"
+	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/rpc/client"
+	"github.com/seatkeeper/seatkeeper/rpc/decode"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
 func FreeCommand(a *cli.App) *cobra.Command {
-	return &cobra.Command{
+	var accept acceptFlags
+	cmd := &cobra.Command{
 		Use:   "free FEATURE[:VERSION]",
 		Short: "Print how many seats one request could get now",
 		Long: `Prints the number of seats that are not in use, reserved, booked or claimed by
@@ -29,7 +32,7 @@ preview".`,
 		Args:              featureArgs,
 		ValidArgsFunction: a.CompleteFeatures,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			items, err := ParseItems(args, 1)
+			items, err := accept.items(args, 1)
 			if err != nil {
 				return err
 			}
@@ -61,6 +64,14 @@ preview".`,
 			return err
 		},
 	}
+	accept.add(cmd)
+	return cmd
+}
+
+// accepts reports whether an item accepts the seats of a pool.
+func accepts(it *pb.Item, p *pb.PoolStatus) bool {
+	a, _ := decode.Accept(it.Accept) // already validated
+	return a.Matches(p.Vendor, p.GetTerms().GetVariant()) && a.Allows(p.Vendor, lease.Provenance{Keys: strings.Join(p.GetTerms().GetSignedBy(), " ")})
 }
 
 // freeSeats returns the largest number of seats of a feature that one checkout could get. Pools are not added up,
@@ -69,7 +80,7 @@ preview".`,
 func freeSeats(pools []*pb.PoolStatus, it *pb.Item) (free int64, err error) {
 	err = cli.Refusal(lease.NoFeature, "no license includes the feature "+itemsText([]*pb.Item{it}), true)
 	for _, p := range pools {
-		if p.Feature != it.Feature || p.GetTerms().GetSuite() {
+		if p.Feature != it.Feature || p.GetTerms().GetSuite() || !accepts(it, p) {
 			continue
 		}
 		version := cli.PoolVersion(p)
