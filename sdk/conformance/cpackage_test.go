@@ -76,7 +76,7 @@ func releasedProgramRuns(m *machine) {
 
 	libraries, err := filepath.Abs(cPrefix + "/lib")
 	must(t, err)
-	d := m.start("LD_LIBRARY_PATH=" + libraries)
+	d := m.startDriver([]string{m.VerifierKey}, "LD_LIBRARY_PATH="+libraries)
 	d.do("take steady", "renew steady")
 	held := m.get("/v1/leases").Leases[0]
 	d.expect("show steady", held.ID+" "+held.Token+" false default 2099")

@@ -81,9 +81,13 @@ func (m *machine) start(settings ...string) *driver {
 }
 
 func (m *machine) startWith(o sessionOptions, settings ...string) *driver {
+	return m.startDriver([]string{o.key, o.proxy, o.variant, o.vendorDefined, o.display}, settings...)
+}
+
+func (m *machine) startDriver(args []string, settings ...string) *driver {
 	var complaints strings.Builder
 	t, cmd := m.t, m.program("driver", settings...)
-	cmd.Args, cmd.Stderr = append(cmd.Args, o.key, o.proxy, o.variant, o.vendorDefined, o.display), &complaints
+	cmd.Args, cmd.Stderr = append(cmd.Args, args...), &complaints
 	in, err := cmd.StdinPipe()
 	must(t, err)
 	out, err := cmd.StdoutPipe()
