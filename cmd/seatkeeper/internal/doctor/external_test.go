@@ -15,7 +15,7 @@ func TestAdviceForAMirroredPoolPointsToItsServer(t *testing.T) {
 		External: &pb.ExternalPool{Server: "27000@lic1", HighestVersion: "8.0", Stale: true}}
 	d.checkPool(p)
 	d.checkExpiry(p)
-	got := fmt.Sprint(d.Findings)
+	got := fmt.Sprint(d.Findings.List)
 	if !strings.Contains(got, "2 of 2 seats of cad 8.0 on 27000@lic1 expires") || !strings.Contains(got, "install it on 27000@lic1") || strings.Contains(got, "no seats available") {
 		t.Error(got)
 	}
