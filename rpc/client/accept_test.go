@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/rpc/client"
 	"github.com/seatkeeper/seatkeeper/rpc/client/clienttest"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
@@ -85,5 +86,23 @@ func TestABorrowedSeatMustHaveAnAcceptedBinding(t *testing.T) {
 		if err != nil || leases[0].Borrowed() != nil {
 			t.Errorf("%v: %v", err, leases)
 		}
+	})
+}
+
+func TestARunForAnotherJobDoesNotResumeACrashedOne(t *testing.T) {
+	clienttest.Run(t, func(t *testing.T, c *clienttest.Cluster) {
+		c.License("cad", 1, "share: vendor max 8")
+		job := func(id string) client.Option {
+			return client.WithSession(client.SessionConfig{Principal: lease.Principal{VendorDefined: id}})
+		}
+		crashed := granted(t, c.Option(), job("A"))
+		crashed.Session().Suspend()
+		again := granted(t, c.Option(), job("A"))
+		if again.Ref() != crashed.Ref() {
+			t.Error("the same job did not get its seat back")
+		}
+		again.Session().Suspend()
+		granted(t, c.Option(), job("B"))
+		granted(t, c.Option(), job("B"))
 	})
 }

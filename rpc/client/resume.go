@@ -12,6 +12,7 @@ import (
 
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/rpc/client/internal/statefile"
+	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
 // ErrStateInUse is returned when another process has locked the state file.
@@ -56,9 +57,20 @@ func (s *Session) mintOrResume(ctx context.Context) error {
 	case saved.SessionID == "":
 		s.mint()
 		return nil
+	case saved.VendorDefined != s.cfg.Principal.VendorDefined: // a session keeps its value, so it cannot serve another job
+		s.closeSaved(ctx, saved)
+		s.mint()
+		return nil
 	}
 	id, _ := lease.ParseSessionID(saved.SessionID)
 	return s.resume(ctx, SavedSession{ID: id, Secret: saved.Secret, Incarnation: saved.Incarnation})
+}
+
+// closeSaved releases the seats of an earlier run. If that fails, its leases expire.
+func (s *Session) closeSaved(ctx context.Context, saved statefile.State) {
+	ctx, cancel := context.WithTimeout(ctx, closeTimeout)
+	defer cancel()
+	_, _ = s.c.Seats().Checkin(ctx, &pb.CheckinRequest{SessionId: saved.SessionID, SessionSecret: saved.Secret, Incarnation: nextRun(saved.Incarnation), Close: true, Tenant: s.c.cfg.Tenant})
 }
 
 // openState locks and reads the state file, if the session is configured to have one.
@@ -143,7 +155,9 @@ func (s *Session) store() error {
 	}
 	save := s.cfg.Remember
 	if save == nil {
-		save = func(x SavedSession) error { return s.state.Remember(x.ID, x.Secret, x.Incarnation) }
+		save = func(x SavedSession) error {
+			return s.state.Remember(x.ID, x.Secret, x.Incarnation, s.cfg.Principal.VendorDefined)
+		}
 	}
 	// With FreshIfInUse, ignore a failure to write the state file. A session that cannot be resumed is better
 	// than no seat at all.

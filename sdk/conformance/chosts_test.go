@@ -23,6 +23,8 @@ var cHostScenarios = []struct {
 	{"a plug-in can be unloaded", true, pluginIsUnloaded},
 	{"a plug-in runs next to another Go plug-in", true, pluginRunsNextToGo},
 	{"a plug-in calls its own copy", true, pluginCallsItsOwnCopy},
+	{"a C++ plug-in releases only its own seat", true, cppPluginsStayApart},
+	{"the variables of Go programs are ignored", false, goVariablesAreIgnored},
 	{"a signal releases the seats of all copies", true, signalReachesAllCopies},
 	{"a host's handler is not mistaken for a copy", false, hostHandlerIsKept},
 	{"each session reads the environment", false, environmentIsReadAgain},

@@ -58,6 +58,27 @@ func pluginCallsItsOwnCopy(m *machine) {
 	host.exit()
 }
 
+func cppPluginsStayApart(m *machine) {
+	for _, order := range [][2]string{{"./libcppO0.so", "./libcppO2.so"}, {"./libcppO2.so", "./libcppO0.so"}} {
+		first, second := order[0], order[1]
+		host := m.startHost(m.program("loader"))
+		host.do("global "+first, "start "+first, "local "+second, "start "+second)
+		host.expect("valid "+second, "true")
+		host.do("stop " + second)
+		m.awaitLeases(1)
+		host.expect("valid "+first, "true")
+		host.expect("unload "+second, "pinned")
+		host.exit()
+		m.awaitLeases(0)
+	}
+}
+
+func goVariablesAreIgnored(m *machine) {
+	host := m.startHost(m.program("loader", "GOMEMLIMIT=4G", "GOGC=off"))
+	host.do("local ./a.so", "start ./a.so")
+	host.exit()
+}
+
 func signalReachesAllCopies(m *machine) {
 	for _, ending := range []syscall.Signal{syscall.SIGTERM, syscall.SIGINT, syscall.SIGHUP} {
 		host := m.startHost(m.program("loader"))

@@ -13,7 +13,7 @@ var repeat = flag.Int("repeat", 2, "how many times to run each host scenario")
 // hostScenarios lists the arguments of each language's "workers" program. The program ends threads or processes that
 // use seats. It must exit successfully, and it must leave no lease and no queue entry behind.
 var hostScenarios = map[string][]string{
-	"node": {"churn", "holders", "queued", "stalled"},
+	"node": {"churn", "holders", "queued", "stalled", "signaled"},
 	"python": {
 		"fork pool_join", "fork pool_terminate", "fork executor", "fork process", "fork inherited",
 		"forkserver pool_join", "forkserver pool_terminate", "forkserver executor", "forkserver process",

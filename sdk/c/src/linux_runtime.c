@@ -21,7 +21,7 @@ static atomic_bool starting;
 
 static char **make_start_vector(void) {
     static const unsigned long tags[] = {AT_PAGESZ, AT_HWCAP, AT_SECURE, AT_SYSINFO_EHDR};
-    enum { TAGS = sizeof tags / sizeof *tags, OWN_ENTRIES = 7 };
+    enum { TAGS = sizeof tags / sizeof *tags, OWN_ENTRIES = 9 };
     size_t variables = 0;
     while (environ && environ[variables])
         variables++;
@@ -32,6 +32,9 @@ static char **make_start_vector(void) {
     *next++ = NULL;
     *next++ = "GODEBUG=asyncpreemptoff=1"; /* so that Go needs no preemption signal */
     *next++ = "GOMAXPROCS=2"; /* so that the number of threads does not depend on the machine */
+    /* The first entry wins. Settings for Go programs do not apply, and a bad one would be fatal. */
+    *next++ = "GOMEMLIMIT=off";
+    *next++ = "GOGC=100";
     for (size_t i = 0; i < variables; i++)
         *next++ = environ[i];
     *next++ = NULL;

@@ -22,6 +22,12 @@
 #include <utility>
 #include <vector>
 
+#if defined(__GNUC__) && !defined(_WIN32)
+#define SEATKEEPER_LOCAL __attribute__((visibility("hidden")))
+#else
+#define SEATKEEPER_LOCAL
+#endif
+
 namespace seatkeeper {
 
 /// The exception that a failed call throws. what() returns a description for users.
@@ -61,10 +67,34 @@ struct seat_details {
 
 namespace detail {
 
-template <class T> T checked(T result) {
-    if (!result)
-        throw error(*seatkeeper_last_error());
-    return result;
+// A process can have a copy of the library in each plug-in, and each copy has its own handles. The
+// dynamic linker may replace one plug-in's inline functions and templates with those of another.
+// A session therefore remembers the functions of the copy that opened it.
+struct library {
+    decltype(&seatkeeper_last_error) last_error = seatkeeper_last_error;
+    decltype(&seatkeeper_open) open = seatkeeper_open;
+    decltype(&seatkeeper_close) close = seatkeeper_close;
+    decltype(&seatkeeper_checkout) checkout = seatkeeper_checkout;
+    decltype(&seatkeeper_checkin) checkin = seatkeeper_checkin;
+    decltype(&seatkeeper_valid) valid = seatkeeper_valid;
+    decltype(&seatkeeper_remaining_ms) remaining_ms = seatkeeper_remaining_ms;
+    decltype(&seatkeeper_wait) wait = seatkeeper_wait;
+    decltype(&seatkeeper_on_change) on_change = seatkeeper_on_change;
+    decltype(&seatkeeper_detail) detail = seatkeeper_detail;
+    decltype(&seatkeeper_renew) renew = seatkeeper_renew;
+    decltype(&seatkeeper_borrow) borrow = seatkeeper_borrow;
+    decltype(&seatkeeper_return) return_borrowed = seatkeeper_return;
+
+    template <class T> T checked(T result) const {
+        if (!result)
+            throw error(*last_error());
+        return result;
+    }
+};
+
+SEATKEEPER_LOCAL inline const library &own_library() noexcept {
+    static constexpr library own{};
+    return own;
 }
 
 inline const char *c_string(const std::string &text) {
@@ -73,27 +103,24 @@ inline const char *c_string(const std::string &text) {
     return text.c_str();
 }
 
-template <bool (*Close)(std::uint64_t, seatkeeper_error *)> class handle {
-public:
-    explicit handle(std::uint64_t number = 0) noexcept : number_(number) {}
-    handle(handle &&other) noexcept : number_(std::exchange(other.number_, 0)) {}
-    handle &operator=(handle &&other) noexcept {
-        std::swap(number_, other.number_);
-        return *this;
+struct open_session {
+    open_session(const library &from, const options &settings) : api(from) {
+        std::list<std::string> texts;
+        std::vector<const char *> pointers;
+        for (const auto &[name, value] : settings)
+            pointers.push_back(c_string(texts.emplace_back(name + "=" + value)));
+        pointers.push_back(nullptr);
+        number = api.checked(api.open(pointers.data(), nullptr));
     }
-    ~handle() { close(); }
+    open_session(const open_session &) = delete;
+    open_session &operator=(const open_session &) = delete;
+    ~open_session() { api.close(number, nullptr); }
 
-    void close() const noexcept {
-        if (number_)
-            Close(number_, nullptr);
-    }
-    std::uint64_t get() const noexcept { return number_; }
-
-private:
-    std::uint64_t number_;
+    seatkeeper_session number = 0;
+    const library &api;
 };
 
-using shared_session = std::shared_ptr<handle<seatkeeper_close>>;
+using shared_session = std::shared_ptr<open_session>;
 
 } // namespace detail
 
@@ -101,38 +128,43 @@ using shared_session = std::shared_ptr<handle<seatkeeper_close>>;
 /// seat can be moved but not copied, and keeps its session open.
 class seat {
 public:
-    seat(seat &&) noexcept = default;
+    seat(seat &&other) noexcept
+        : session_(std::move(other.session_)), listeners_(std::move(other.listeners_)),
+          number_(std::exchange(other.number_, 0)) {}
     seat &operator=(seat other) noexcept {
         std::swap(session_, other.session_);
         std::swap(listeners_, other.listeners_);
-        std::swap(handle_, other.handle_);
+        std::swap(number_, other.number_);
         return *this;
     }
     ~seat() {
+        const detail::library &functions = api();
         session_.reset(); // reset first, because closing a session releases all seats at once
+        if (number_)
+            functions.checkin(number_, nullptr);
     }
 
     /// Returns whether the program may use the seat now. It reads the local clock and does not use
     /// the network.
-    [[nodiscard]] bool valid() const noexcept { return seatkeeper_valid(handle_.get()); }
+    [[nodiscard]] bool valid() const noexcept { return api().valid(number_); }
 
     /// Throws an error that explains why the seat is not valid. Does nothing if it is valid.
-    void ensure_valid() const { detail::checked(valid()); }
+    void ensure_valid() const { api().checked(valid()); }
 
     /// Returns the current state of the seat.
     seat_state state() const noexcept { return wait_for_change(seat_state::lost, {}); }
 
     /// Returns how long the seat stays valid without further contact with the cluster.
     std::chrono::milliseconds remaining() const noexcept {
-        return std::chrono::milliseconds(seatkeeper_remaining_ms(handle_.get()));
+        return std::chrono::milliseconds(api().remaining_ms(number_));
     }
 
     /// Waits until the state differs from known, the seat is closed or the timeout has passed, and
     /// returns the current state. A negative timeout waits indefinitely.
     seat_state wait_for_change(seat_state known, std::chrono::milliseconds timeout =
                                                      std::chrono::milliseconds(-1)) const noexcept {
-        return static_cast<seat_state>(seatkeeper_wait(
-            handle_.get(), static_cast<seatkeeper_state>(known), timeout.count(), nullptr));
+        return static_cast<seat_state>(
+            api().wait(number_, static_cast<seatkeeper_state>(known), timeout.count(), nullptr));
     }
 
     /// Registers a callback that is called with the current state, and then after each change. The
@@ -140,7 +172,7 @@ public:
     /// functions, on_change must not be called from several threads at once.
     void on_change(std::function<void(seat_state)> callback) {
         listeners_.push_back(std::make_shared<listener::element_type>(std::move(callback)));
-        detail::checked(seatkeeper_on_change(handle_.get(), notify, &listeners_.back(), nullptr));
+        api().checked(api().on_change(number_, notify, &listeners_.back(), nullptr));
     }
 
     /// Returns the properties of the seat and its license. Throws error if the seat is closed.
@@ -179,27 +211,34 @@ public:
 
     /// Renews the seat immediately, or checks it out again if it was lost. Throws error on failure,
     /// for example if an operator revoked the seat.
-    void renew() { detail::checked(seatkeeper_renew(handle_.get(), nullptr)); }
+    void renew() { api().checked(api().renew(number_, nullptr)); }
 
     /// Borrows the seat, so that this and later runs of the program can use it offline for term.
     /// Throws error on failure, for example if the license does not allow borrowing.
     void borrow(std::chrono::milliseconds term) {
-        detail::checked(seatkeeper_borrow(handle_.get(), term.count(), nullptr));
+        api().checked(api().borrow(number_, term.count(), nullptr));
     }
 
     /// Returns a borrowed seat to the cluster early, and closes it. Throws error on failure.
-    void return_borrowed() { detail::checked(seatkeeper_return(handle_.get(), nullptr)); }
+    void return_borrowed() { api().checked(api().return_borrowed(number_, nullptr)); }
 
     /// Releases the seat now. If the cluster is unreachable, the seat becomes free when its lease
     /// expires. A borrowed seat stays borrowed.
-    void close() noexcept { handle_.close(); }
+    void close() noexcept {
+        if (number_)
+            api().checkin(number_, nullptr);
+    }
 
 private:
     friend class session;
     using listener = std::shared_ptr<std::function<void(seat_state)>>;
 
     seat(detail::shared_session owner, seatkeeper_seat number)
-        : session_(std::move(owner)), handle_(number) {}
+        : session_(std::move(owner)), number_(number) {}
+
+    const detail::library &api() const noexcept {
+        return session_ ? session_->api : detail::own_library(); // a moved-from seat has no session
+    }
 
     static void notify(seatkeeper_seat, seatkeeper_state now, void *context) noexcept {
         const listener kept =
@@ -209,13 +248,13 @@ private:
 
     std::string text(const char *name, std::size_t size = SEATKEEPER_DETAIL_SIZE) const {
         std::vector<char> buffer(size);
-        detail::checked(seatkeeper_detail(handle_.get(), name, buffer.data(), size, nullptr));
+        api().checked(api().detail(number_, name, buffer.data(), size, nullptr));
         return buffer.data();
     }
 
     detail::shared_session session_;
     std::list<listener> listeners_;
-    detail::handle<seatkeeper_checkin> handle_; // declared last, so destroyed before listeners_
+    seatkeeper_seat number_;
 };
 
 /// A session holds any number of seats and renews them with one heartbeat. Copies refer to the same
@@ -223,8 +262,8 @@ private:
 class session {
 public:
     /// Opens a session without using the network. Throws error if an option is invalid.
-    explicit session(const options &settings = {})
-        : handle_(std::make_shared<detail::handle<seatkeeper_close>>(open(settings))) {}
+    SEATKEEPER_LOCAL explicit session(const options &settings = {})
+        : handle_(std::make_shared<detail::open_session>(detail::own_library(), settings)) {}
     session(const session &) = default; // copy only; a move would leave a null handle_
     session &operator=(const session &) = default;
 
@@ -233,36 +272,30 @@ public:
     /// to wait. Throws error if the checkout fails.
     [[nodiscard]] seat checkout(const std::string &feature, int count = 1,
                                 std::chrono::milliseconds wait = {}) const {
-        return seat(handle_,
-                    detail::checked(seatkeeper_checkout(handle_->get(), detail::c_string(feature),
-                                                        count, wait.count(), nullptr)));
+        const detail::library &api = handle_->api;
+        return seat(handle_, api.checked(api.checkout(handle_->number, detail::c_string(feature),
+                                                      count, wait.count(), nullptr)));
     }
 
     /// Releases all seats now, and cancels checkouts that are waiting in other threads.
-    void close() noexcept { handle_->close(); }
+    void close() noexcept { handle_->api.close(handle_->number, nullptr); }
 
 private:
-    static seatkeeper_session open(const options &settings) {
-        std::list<std::string> texts;
-        std::vector<const char *> pointers;
-        for (const auto &[name, value] : settings)
-            pointers.push_back(detail::c_string(texts.emplace_back(name + "=" + value)));
-        pointers.push_back(nullptr);
-        return detail::checked(seatkeeper_open(pointers.data(), nullptr));
-    }
-
     detail::shared_session handle_;
 };
 
 /// Checks out one seat of a feature in a new session, which is closed when the seat is destroyed.
 /// Throws error if the checkout fails. To hold several features or to wait for a seat, use session.
-[[nodiscard]] inline seat checkout(const std::string &feature, const options &settings = {}) {
+[[nodiscard]] SEATKEEPER_LOCAL inline seat checkout(const std::string &feature,
+                                                    const options &settings = {}) {
     return session(settings).checkout(feature);
 }
 
 /// Returns the library's version, which matches the server release that it was built with.
-inline std::string version() { return seatkeeper_version(); }
+SEATKEEPER_LOCAL inline std::string version() { return seatkeeper_version(); }
 
 } // namespace seatkeeper
+
+#undef SEATKEEPER_LOCAL
 
 #endif

@@ -7,6 +7,7 @@
  */
 #include "addon.h"
 
+#include <signal.h>
 #include <stdlib.h>
 
 enum { MAX_ARGUMENTS = 4 };
@@ -130,9 +131,23 @@ static napi_value js_close_all(napi_env env, napi_callback_info info) {
     return NULL;
 }
 
-static napi_value js_close_on_signal(napi_env env, napi_callback_info info) {
-    arguments in = read_arguments(env, info);
-    seatkeeper_close_on_signal((int)integer_at(&in, 0));
+/*
+ * If a signal has no listener, Node's default handler terminates the process. A JavaScript listener
+ * would stop Ctrl-C from working while the event loop is busy, so the library releases the seats
+ * before that handler runs. A worker cannot see the listeners, but only the default handler has
+ * SA_RESETHAND. On Windows, the library cannot detect a listener that the program adds later.
+ */
+static napi_value js_close_on_signals(napi_env env, napi_callback_info info) {
+    (void)env;
+    (void)info;
+#ifndef _WIN32
+    const int signals[] = {SIGINT, SIGTERM};
+    for (size_t i = 0; i < sizeof signals / sizeof *signals; i++) {
+        struct sigaction now;
+        if (sigaction(signals[i], NULL, &now) == 0 && now.sa_flags & SA_RESETHAND)
+            seatkeeper_close_on_signal(signals[i]);
+    }
+#endif
     return NULL;
 }
 
@@ -232,7 +247,7 @@ NAPI_MODULE_INIT() {
         {"close", js_close},
         {"closeSync", js_close_sync},
         {"closeAll", js_close_all},
-        {"closeOnSignal", js_close_on_signal},
+        {"closeOnSignals", js_close_on_signals},
         {"request", js_request},
         {"checkin", js_checkin},
         {"checkinSync", js_checkin_sync},

@@ -18,7 +18,8 @@ interface Addon {
   close(session: bigint): Outcome;
   closeSync(session: bigint): void;
   closeAll(): void;
-  closeOnSignal(signal: number): void;
+  /** Releases all seats on SIGINT and SIGTERM, unless the program listens for that signal. */
+  closeOnSignals(): void;
   request(session: bigint, feature: string, count: number, waitMs: number): bigint;
   checkin(seat: bigint): Outcome;
   checkinSync(seat: bigint): void;

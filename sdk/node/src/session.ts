@@ -1,4 +1,3 @@
-import { constants } from "node:os";
 import { setTimeout } from "node:timers/promises";
 import { isMainThread } from "node:worker_threads";
 import { SeatkeeperError } from "./error.js";
@@ -17,17 +16,6 @@ function checkIn(seat: bigint): Promise<void> {
   );
 }
 
-// If a signal has no listener, Node's default handler terminates the process. Adding a JavaScript
-// listener would stop Ctrl-C from working while the event loop is busy, so the native library
-// releases the seats before the default handler runs. This is skipped on Windows, where the
-// library cannot detect a listener that the program adds later.
-function closeOnSignals(): void {
-  if (!isMainThread || process.platform === "win32") return;
-  for (const signal of ["SIGINT", "SIGTERM"] as const) {
-    if (process.listenerCount(signal) === 0) native.closeOnSignal(constants.signals[signal]);
-  }
-}
-
 /**
  * A session holds any number of seats and renews them with one heartbeat. For a single feature, the
  * {@link checkout} function is simpler.
@@ -42,7 +30,7 @@ export class Session implements Disposable, AsyncDisposable {
    */
   constructor(options: SessionOptions = {}) {
     this.#handle = checked(native.open(spell(options).map(cString)));
-    if (!options.keepSignals) closeOnSignals();
+    if (!options.keepSignals) native.closeOnSignals();
   }
 
   /**

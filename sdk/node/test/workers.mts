@@ -1,6 +1,7 @@
 // Usage: workers.mjs SCENARIO
 // Ends worker threads that use seats. ../../conformance/hosts_test.go describes how it is run.
 import { equal, ok, rejects } from "node:assert/strict";
+import { fork } from "node:child_process";
 import { once } from "node:events";
 import { stat } from "node:fs/promises";
 import { type AddressInfo, connect, createServer } from "node:net";
@@ -117,6 +118,22 @@ const scenarios: Record<string, () => Promise<void>> = {
     await seat.renew();
     ok(seat.valid);
     process.exit(); // while the first worker is still running
+  },
+
+  // Sends signals to processes in which only a worker has seats.
+  async signaled() {
+    for (const signal of ["SIGTERM", "SIGINT"] as const) {
+      const child = fork(process.argv[1], ["idle"]);
+      await once(child, "message");
+      child.kill(signal);
+      equal((await once(child, "exit"))[1], signal);
+      await awaitCount("leases", 0);
+    }
+  },
+
+  async idle() {
+    await once(start("hold"), "message");
+    process.send?.("ready");
   },
 
   // Terminates workers that wait in the queue.

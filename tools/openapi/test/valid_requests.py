@@ -134,15 +134,22 @@ def administer(node: Node, license_file: Path) -> None:
     node.call("POST /v1/tokens/revoke", {"id": token["id"]})
     node.call("POST /v1/signout", {})
     price = {"vendor": "acme", "feature": "cad", "price": 1234.5}
-    claim = node.call("POST /v1/mirrors/claim", {"name": "old", "process": "p", "stale_after_ms": 180000})["claim"]
+    claim = node.call(
+        "POST /v1/mirrors/claim", {"name": "old", "process": "p", "stale_after_ms": 180000}
+    )["claim"]
     pool = {"key": {"vendor": "other", "feature": "mirrored"}, "facts": {"total": 2}}
-    node.call("POST /v1/mirrors/update", {"name": "old", "claim": claim, "pools": [pool], "complete": True, "resign": True})
+    node.call(
+        "POST /v1/mirrors/update",
+        {"name": "old", "claim": claim, "pools": [pool], "complete": True, "resign": True},
+    )
     node.call("GET /v1/mirrors/pools", query={"name": "old"})
     node.call("POST /v1/mirrors/remove", {"name": "old"})
     node.call("POST /v1/prices", {"prices": [price]})
     source = {"vendor": "flex", "server": "27000@lic1"}
     now = node.call("POST /v1/debug-logs/state", {"source": source})["now_ms"]
-    node.call("POST /v1/debug-logs/append", {"source": source, "from_ms": str(int(now) - 1), "to_ms": now})
+    node.call(
+        "POST /v1/debug-logs/append", {"source": source, "from_ms": str(int(now) - 1), "to_ms": now}
+    )
     node.call("POST /v1/debug-logs/sync", {})
     node.call("POST /v1/notes", {"key": "k", "text": "hello", "keep_ms": "3600000"})
     node.call("POST /v1/operator/gossip-keys", {})

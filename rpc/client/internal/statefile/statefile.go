@@ -33,6 +33,8 @@ type State struct {
 	SessionID   string `json:"session_id"`
 	Secret      string `json:"session_secret"`
 	Incarnation uint64 `json:"incarnation"`
+	// VendorDefined is the value that the session shares its seats by, such as a job ID.
+	VendorDefined string `json:"vendor_defined,omitempty"`
 }
 
 // File is the locked state file of one session. The lock is held on a separate file, because each write
@@ -119,7 +121,7 @@ func (f *File) load() (State, error) {
 
 // Remember atomically replaces the state file and syncs it to disk. The sync ensures that the session's restart counter
 // (its incarnation) is never reused, even after a power failure.
-func (f *File) Remember(id lease.SessionID, secret string, incarnation uint64) error {
+func (f *File) Remember(id lease.SessionID, secret string, incarnation uint64, vendorDefined string) error {
 	if f == nil {
 		return nil
 	}
@@ -128,7 +130,7 @@ func (f *File) Remember(id lease.SessionID, secret string, incarnation uint64) e
 	if f.discarded {
 		return nil
 	}
-	data, err := json.Marshal(State{Version: stateVersion, SessionID: id.String(), Secret: secret, Incarnation: incarnation})
+	data, err := json.Marshal(State{Version: stateVersion, SessionID: id.String(), Secret: secret, Incarnation: incarnation, VendorDefined: vendorDefined})
 	if err != nil {
 		return err
 	}

@@ -17,6 +17,13 @@ target_link_libraries(loader ${CMAKE_DL_LIBS})
 add_library(plugin MODULE plugin.c)
 target_link_libraries(plugin Seatkeeper::static)
 
+# The two C++ plug-ins differ in which functions the compiler inlines.
+foreach(level O0 O2)
+  add_library(cpp${level} MODULE plugin.cpp)
+  target_compile_options(cpp${level} PRIVATE -${level})
+  target_link_libraries(cpp${level} Seatkeeper::static)
+endforeach()
+
 foreach(source limited.c forking.c handles.c options.cpp)
   get_filename_component(name ${source} NAME_WE)
   add_executable(${name} ${source})
