@@ -56,7 +56,7 @@ func toAccess(cmd lease.Command) *logv1.Command {
 	switch c := cmd.(type) {
 	case CreateToken:
 		x := &logv1.CreateToken{Token: toToken(&c.Token), First: c.First, ResetAdmin: c.Reset, By: c.By}
-		if c.Token.Role == access.Mirror || c.Token.Vendor != "" { // earlier builds would refuse the role, or ignore the vendor
+		if c.Token.Role == access.Mirror || c.Token.Role == access.Scheduler || c.Token.Vendor != "" { // earlier builds would refuse the role, or ignore the vendor
 			return &logv1.Command{Kind: &logv1.Command_CreateTokenV5{CreateTokenV5: x}}
 		}
 		return &logv1.Command{Kind: &logv1.Command_CreateToken{CreateToken: x}}

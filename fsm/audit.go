@@ -52,6 +52,8 @@ type AuditCommand struct {
 	Incarnation uint64          `json:"incarnation,string,omitempty"`
 	Seq         uint64          `json:"seq,string,omitempty"`
 	Principal   *AuditPrincipal `json:"principal,omitempty"`
+	Job         *AuditPrincipal `json:"job,omitempty"`
+	Label       string          `json:"label,omitempty"`
 	InstanceID  string          `json:"instance_id,omitempty"`
 	Items       []AuditItem     `json:"items,omitempty"`
 	Ephemeral   bool            `json:"ephemeral,omitempty"`
@@ -437,6 +439,9 @@ func auditLicence(x *lease.Licence) *AuditLicence {
 
 func auditBooking(kind string, c lease.HoldBooking) AuditCommand {
 	a := AuditCommand{Kind: kind, Tenant: c.Tenant, Booking: c.ID, ForNS: int64(c.For), WaitNS: int64(c.Wait), By: c.By, Principal: auditPrincipal(c.Only)}
+	if c.Job != (lease.Job{}) {
+		a.Job, a.Label = auditPrincipal(c.Job.Identity), c.Job.Label
+	}
 	for _, it := range c.Items {
 		a.Items = append(a.Items, auditItem(it))
 	}

@@ -81,6 +81,9 @@ func EveryCommand() []lease.Command {
 				items[i].Accept = lease.Accept{}
 			}
 			v.FieldByName("Items").Set(reflect.ValueOf(items))
+			if job := v.FieldByName("Job"); job.IsValid() {
+				job.SetZero()
+			}
 			out = append(out, v.Interface().(lease.Command))
 		case *lease.Borrow:
 			v.FieldByName("Item").FieldByName("Accept").SetZero()

@@ -24,13 +24,24 @@ func fromItems(list []*logv1.Item) (out []lease.Item) {
 	return out
 }
 
+func toJob(j lease.Job) *logv1.Job {
+	if j == (lease.Job{}) {
+		return nil
+	}
+	return &logv1.Job{Identity: toPrincipal(j.Identity), Label: j.Label}
+}
+
+func fromJob(x *logv1.Job) lease.Job {
+	return lease.Job{Identity: FromPrincipal(x.GetIdentity()), Label: x.GetLabel()}
+}
+
 func toMakeBooking(c lease.MakeBooking) *logv1.MakeBooking {
-	return &logv1.MakeBooking{Tenant: c.Tenant, Id: c.ID, Items: toItems(c.Items), For: int64(c.For), Only: toPrincipal(c.Only), By: c.By}
+	return &logv1.MakeBooking{Tenant: c.Tenant, Id: c.ID, Items: toItems(c.Items), For: int64(c.For), Only: toPrincipal(c.Only), Job: toJob(c.Job), By: c.By}
 }
 
 func fromMakeBooking(x *logv1.MakeBooking) lease.MakeBooking {
 	return lease.MakeBooking{
-		Tenant: x.GetTenant(), ID: x.GetId(), Items: fromItems(x.GetItems()), For: time.Duration(x.GetFor()), Only: FromPrincipal(x.GetOnly()), By: x.GetBy(),
+		Tenant: x.GetTenant(), ID: x.GetId(), Items: fromItems(x.GetItems()), For: time.Duration(x.GetFor()), Only: FromPrincipal(x.GetOnly()), Job: fromJob(x.GetJob()), By: x.GetBy(),
 	}
 }
 
@@ -44,13 +55,13 @@ func toQueueCommand(cmd lease.Command) *logv1.Command {
 	case lease.CancelWaiter:
 		return &logv1.Command{Kind: &logv1.Command_CancelWaiter{CancelWaiter: &logv1.CancelWaiter{Tenant: c.Tenant, Handle: uint32(c.Handle), By: c.By}}}
 	case lease.MakeBooking:
-		if restricted(c.Items...) {
+		if restricted(c.Items...) || c.Job != (lease.Job{}) {
 			return &logv1.Command{Kind: &logv1.Command_MakeBookingV5{MakeBookingV5: toMakeBooking(c)}}
 		}
 		return &logv1.Command{Kind: &logv1.Command_MakeBooking{MakeBooking: toMakeBooking(c)}}
 	case lease.HoldBooking:
 		x := &logv1.HoldBooking{Booking: toMakeBooking(c.MakeBooking), Wait: int64(c.Wait)}
-		if restricted(c.Items...) {
+		if restricted(c.Items...) || c.Job != (lease.Job{}) {
 			return &logv1.Command{Kind: &logv1.Command_HoldBookingV5{HoldBookingV5: x}}
 		}
 		return &logv1.Command{Kind: &logv1.Command_HoldBooking{HoldBooking: x}}
@@ -122,12 +133,16 @@ func loadQueue(load *lease.Loader, rec *logv1.SnapshotRecord) (ok bool) {
 }
 
 func placeRecord(slot uint32, p *lease.PlaceRecord) *logv1.SnapshotRecord {
-	return &logv1.SnapshotRecord{Kind: &logv1.SnapshotRecord_Place{Place: &logv1.PlaceRecord{
+	x := &logv1.PlaceRecord{
 		Slot: slot, Ticket: p.Ticket, Handle: uint32(p.Handle), Session: p.Session, Items: toItems(p.Items), Booking: p.Booking, Priority: int64(p.Priority),
 		Joined: int64(p.Joined), JoinedDate: int64(p.JoinedDate), Until: int64(p.Until),
 		Lifespan: int64(p.Profile.Lifespan), Grace: int64(p.Profile.Grace), Short: int64(p.Short), Aside: p.Aside,
-		Books: p.Books, By: p.By, Cap: uint32(p.Cap), Cancelled: p.Cancelled,
-	}}}
+		Books: p.Books, By: p.By, Cap: uint32(p.Cap), Cancelled: p.Cancelled, Job: toJob(p.Job),
+	}
+	if x.Job != nil {
+		x.Only = toPrincipal(p.Only)
+	}
+	return &logv1.SnapshotRecord{Kind: &logv1.SnapshotRecord_Place{Place: x}}
 }
 
 func fromPlace(x *logv1.PlaceRecord) lease.PlaceRecord {
@@ -135,14 +150,14 @@ func fromPlace(x *logv1.PlaceRecord) lease.PlaceRecord {
 		Ticket: x.Ticket, Handle: lease.Handle(x.Handle), Session: x.Session, Items: fromItems(x.Items), Booking: x.Booking, Priority: int(x.Priority),
 		Joined: lease.Time(x.Joined), JoinedDate: lease.Calendar(x.JoinedDate), Until: lease.Time(x.Until),
 		Profile: lease.Profile{Lifespan: time.Duration(x.Lifespan), Grace: time.Duration(x.Grace)}, Short: int(x.Short), Aside: x.Aside,
-		Books: x.Books, By: x.By, Cap: uint16(x.Cap), Cancelled: x.Cancelled,
+		Books: x.Books, By: x.By, Cap: uint16(x.Cap), Cancelled: x.Cancelled, Job: fromJob(x.Job), Only: FromPrincipal(x.Only),
 	}
 }
 
 func bookingRecord(slot uint32, r *lease.BookingRecord) *logv1.SnapshotRecord {
 	x := &logv1.BookingRecord{
 		Slot: slot, Number: r.Number, Tenant: r.Tenant, Id: r.ID, Only: toPrincipal(r.Only), By: r.By,
-		Made: int64(r.Made), MadeDate: int64(r.MadeDate), Until: int64(r.Until),
+		Made: int64(r.Made), MadeDate: int64(r.MadeDate), Until: int64(r.Until), Job: toJob(r.Job), LastUsed: int64(r.LastUsed),
 	}
 	for _, l := range r.Lines {
 		x.Lines = append(x.Lines, &logv1.BookedLineRecord{Item: toItem(l.Item), Pool: l.Pool, Used: int64(l.Used), Payer: l.Payer})
@@ -153,7 +168,7 @@ func bookingRecord(slot uint32, r *lease.BookingRecord) *logv1.SnapshotRecord {
 func fromBooking(x *logv1.BookingRecord) lease.BookingRecord {
 	r := lease.BookingRecord{
 		Number: x.Number, Tenant: x.Tenant, ID: x.Id, Only: FromPrincipal(x.Only), By: x.By,
-		Made: lease.Time(x.Made), MadeDate: lease.Calendar(x.MadeDate), Until: lease.Time(x.Until),
+		Made: lease.Time(x.Made), MadeDate: lease.Calendar(x.MadeDate), Until: lease.Time(x.Until), Job: fromJob(x.Job), LastUsed: lease.Time(x.LastUsed),
 	}
 	for _, l := range x.Lines {
 		r.Lines = append(r.Lines, lease.BookedLine{Item: fromItem(l.Item), Pool: l.Pool, Used: int(l.Used), Payer: l.Payer})

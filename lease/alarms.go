@@ -9,7 +9,7 @@ import (
 // it lasts, while the numbers in Text may change.
 type Alarm struct {
 	Kind string
-	// Subject is a server ID or begins with TENANT/FEATURE. It is empty for an alarm about the whole cluster.
+	// Subject is a server ID, a tenant, or begins with TENANT/FEATURE. It is empty for an alarm about the whole cluster.
 	Subject string
 	Text    string
 }
@@ -49,6 +49,7 @@ func (b *Book) Raised(tenant string) (out []Alarm) {
 		out = append(out, Alarm{AlarmRevoked, fmt.Sprintf("%s/%s/%d", o.Tenant, o.Feature, o.ID),
 			fmt.Sprintf("feature %s: borrowed lease %d was reclaimed early, so %s may be in use twice until %s", o.Feature, o.ID, seatsText(o.Count), o.Until.Time().Format(time.DateTime))})
 	}
+	out = append(out, b.bookingAlarms(tenant)...)
 	return append(out, b.mirrorAlarms(tenant)...)
 }
 

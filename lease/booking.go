@@ -33,8 +33,8 @@ const (
 const BookingUnknown Reason = "booking_unknown"
 
 // MakeBooking books seats for all of its items or for none. Repeating the command returns the existing booking without
-// extending it. The policy is checked for the user, host and project in the Only field, as if they were checking out
-// the seats.
+// extending it. The policy is checked for the identity that the Job and Only fields give, as if that identity were
+// checking out the seats.
 type MakeBooking struct {
 	// ID is the scheduler's name for the booking, and must be unique within the tenant.
 	Tenant, ID string
@@ -43,7 +43,9 @@ type MakeBooking struct {
 	// Only restricts who may use the booking. If Only sets a user, host or project, a checkout must have the same
 	// value.
 	Only Principal
-	By   string // who asked, for the audit trail
+	// Job is recorded by the first request for the booking, and ignored when the request is repeated.
+	Job Job
+	By  string // who asked, for the audit trail
 }
 
 // CancelBooking ends a booking early, or removes a waiting booking from the queue.
@@ -70,11 +72,14 @@ type BookingRecord struct {
 	Number     uint64
 	Tenant, ID string
 	Only       Principal
+	Job        Job
 	By         string
 	Made       Time
-	MadeDate   Calendar
-	Until      Time
-	Lines      []BookedLine
+	// LastUsed is when the job last returned all of its seats to the booking, or 0.
+	LastUsed Time
+	MadeDate Calendar
+	Until    Time
+	Lines    []BookedLine
 }
 
 // BookedLine holds the booked seats of one feature. Item.Count is the number of seats booked in the pool, and Used is
@@ -106,6 +111,7 @@ type Booking struct {
 	Tenant, ID string
 	Lines      []BookedItem
 	Only       Principal
+	Job        Job
 	By         string
 	Since      Calendar
 	// Remaining is the time until the booking expires.
@@ -164,17 +170,22 @@ func (b *Book) makeBooking(c MakeBooking) Reply {
 	if r := b.bookingsFull(c.Tenant); r != nil {
 		return Reply{Refusal: r}
 	}
-	// Choose the seats in the same way as for a checkout from a new session.
-	req := b.newRequest(&Checkout{Tenant: c.Tenant, Session: SessionRef{ID: SessionID{1}}, Principal: c.Only, Items: c.Items}, 0)
-	if !b.legacy() {
-		req.books = &c
-	}
+	req := b.newBookingRequest(&c)
 	lines, refusal := b.planBookingReclaiming(&req)
 	if refusal != nil {
 		return Reply{Refusal: refusal}
 	}
 	x := b.showBooking(b.addBooking(&c, lines))
 	return Reply{Booking: &x}
+}
+
+// newBookingRequest returns a request that chooses the booking's seats as for a checkout from a new session.
+func (b *Book) newBookingRequest(c *MakeBooking) request {
+	req := b.newRequest(&Checkout{Tenant: c.Tenant, Session: SessionRef{ID: SessionID{1}}, Principal: c.booker(), Items: c.Items}, 0)
+	if !b.legacy() {
+		req.books = c
+	}
+	return req
 }
 
 func (c MakeBooking) key() featureKey { return featureKey{c.Tenant, c.ID} }
@@ -218,12 +229,12 @@ func (b *Book) addBooking(c *MakeBooking, lines []BookedLine) (slot uint32) {
 	slot = b.booking.slots.Take()
 	b.Bookings++
 	*b.bookings.Edit(b.gen, slot) = &BookingRecord{
-		Number: b.Bookings, Tenant: c.Tenant, ID: c.ID, Only: c.Only, By: c.By,
+		Number: b.Bookings, Tenant: c.Tenant, ID: c.ID, Only: c.Only, Job: c.Job, By: c.By,
 		Made: b.Now(), MadeDate: b.Calendar(), Until: b.Now().Add(c.For), Lines: lines,
 	}
 	b.indexBooking(slot)
 	if b.queue.n > 0 {
-		who, own := b.match(c.Tenant, c.Only), func(x *PlaceRecord) bool { return x.Books == c.ID }
+		who, own := b.match(c.Tenant, c.booker()), func(x *PlaceRecord) bool { return x.Books == c.ID }
 		for _, l := range lines {
 			b.reviewCaps(l.Pool, who, own)
 			b.reviewCaps(l.Payer, who, own)
@@ -257,7 +268,7 @@ func checkBooking(c *MakeBooking) *Refusal {
 			return r
 		}
 	}
-	return nil
+	return c.Job.check(c.Only)
 }
 
 // seatsKeptBy returns how many seats of a pool are booked by one entry of a booking but not yet checked out.
@@ -372,7 +383,7 @@ func (b *Book) booked(pool uint32) int {
 
 func (b *Book) showBooking(slot uint32) Booking {
 	r := b.bookingAt(slot)
-	x := Booking{Tenant: r.Tenant, ID: r.ID, Only: r.Only, By: r.By, Since: r.MadeDate, Remaining: max(0, r.Until.Sub(b.Now()))}
+	x := Booking{Tenant: r.Tenant, ID: r.ID, Only: r.Only, Job: r.Job, By: r.By, Since: r.MadeDate, Remaining: max(0, r.Until.Sub(b.Now()))}
 	for _, l := range r.Lines {
 		it := l.Item
 		it.Version = b.pools.At(l.Pool).Version

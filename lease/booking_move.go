@@ -66,7 +66,7 @@ func (b *Book) poolForLine(r *BookingRecord, line BookedLine) (pool, payer uint3
 		return 0
 	}
 	slices.SortStableFunc(pools, func(x, y uint32) int { return cmp.Compare(rank(x), rank(y)) })
-	req := b.newRequest(&Checkout{Tenant: r.Tenant, Principal: r.Only}, 0)
+	req := b.newRequest(&Checkout{Tenant: r.Tenant, Principal: r.booker()}, 0)
 	req.books, req.moves = &MakeBooking{}, true
 	unused := line.Item
 	unused.Count -= line.Used

@@ -90,7 +90,11 @@ func (s Subject) mayMatch(known Principal) bool {
 	case SubjectProject:
 		return known.Project == ""
 	case SubjectHost: // matches a host name or an IP address
-		return known.Host == "" || strings.ContainsAny(s.Name, ".:*?/")
+		return known.Host == "" || known.IP == "" && strings.ContainsAny(s.Name, ".:*?/")
+	case SubjectInternet:
+		return known.IP == ""
+	case SubjectHostGroup:
+		return known.Host == "" || known.IP == ""
 	}
 	return true
 }

@@ -34,7 +34,7 @@ func (b *Book) bookerOf(req *request) matched {
 	if slot == 0 {
 		return req.who
 	}
-	return b.match(req.Tenant, b.bookingAt(slot).Only)
+	return b.match(req.Tenant, b.bookingAt(slot).booker())
 }
 
 // bookedIn finds unused seats of a pool in the request's booking. The Seats field of the result is how many booked
@@ -191,6 +191,9 @@ func (b *Book) moveBooked(x BookedLease, n int) {
 	b.postBookedLine(r, l, -1)
 	l.Used += n
 	b.postBookedLine(r, l, 1)
+	if n < 0 && own.unused() && !b.legacy() {
+		own.LastUsed = b.Now()
+	}
 	*b.bookings.Edit(b.gen, x.Booking) = &own
 }
 

@@ -84,9 +84,11 @@ func checkHold(c *HoldBooking) *Refusal {
 // or 0 if the booking is not waiting.
 func (b *Book) bookOrWait(c *HoldBooking, place uint32) Reply {
 	if place != 0 {
-		if asked := b.bookingAskedBy(place, c.For); asked.Only != c.Only || !slices.Equal(asked.Items, c.Items) {
+		asked := b.bookingAskedBy(place, c.For)
+		if asked.Only != c.Only || !slices.Equal(asked.Items, c.Items) {
 			return Reply{Refusal: otherBooking(c.ID)}
 		}
+		c.Job = asked.Job
 	} else if r := b.bookingsFull(c.Tenant); r != nil {
 		return Reply{Refusal: r}
 	}
@@ -115,13 +117,17 @@ func (b *Book) bookOrWait(c *HoldBooking, place uint32) Reply {
 func (b *Book) bookingAskedBy(place uint32, span time.Duration) MakeBooking {
 	p := b.placeAt(place)
 	owner := b.owner(p.Session)
-	return MakeBooking{Tenant: owner.tenant(), ID: p.Books, Items: p.Items, For: span, Only: owner.principal(), By: p.By}
+	c := MakeBooking{Tenant: owner.tenant(), ID: p.Books, Items: p.Items, For: span, Only: owner.principal(), Job: p.Job, By: p.By}
+	if p.Job != (Job{}) {
+		c.Only = p.Only
+	}
+	return c
 }
 
 // bookingRequest converts a booking to a request for seats. If the booking is already waiting, the request keeps the
 // booking's position in the queue.
 func (b *Book) bookingRequest(c *MakeBooking, place uint32) request {
-	checkout, session := Checkout{Tenant: c.Tenant, Principal: c.Only, Items: c.Items, Ephemeral: true}, uint32(0)
+	checkout, session := Checkout{Tenant: c.Tenant, Principal: c.booker(), Items: c.Items, Ephemeral: true}, uint32(0)
 	if place != 0 {
 		session = b.placeAt(place).Session
 		checkout.Session.ID = b.sessions.At(session).ID
@@ -183,7 +189,7 @@ func (b *Book) endBookingPlace(place uint32, reason Reason) {
 // cancelWaitingBooking removes a waiting booking from the queue and returns what it would have booked.
 func (b *Book) cancelWaitingBooking(place uint32) Reply {
 	c := b.bookingAskedBy(place, 0)
-	shown := Booking{Tenant: c.Tenant, ID: c.ID, Only: c.Only, By: c.By, Since: b.placeAt(place).JoinedDate}
+	shown := Booking{Tenant: c.Tenant, ID: c.ID, Only: c.Only, Job: c.Job, By: c.By, Since: b.placeAt(place).JoinedDate}
 	for _, it := range c.Items {
 		shown.Lines = append(shown.Lines, BookedItem{Item: it})
 	}

@@ -256,9 +256,9 @@ func (b *Book) matchJobs(index uint64, m *MirrorRecord, holder uint32, who Princ
 				b.attachHolder(holder, x.lease, seats)
 				continue
 			}
-			only, booked := b.bookingAt(x.booked.Booking).Only, x.booked
+			booker, booked := b.bookingAt(x.booked.Booking).booker(), x.booked
 			booked.Seats = uint32(seats)
-			user := Principal{User: cmp.Or(only.User, who.User), Host: who.Host, Display: who.Display, Project: only.Project}
+			user := Principal{User: cmp.Or(booker.User, who.User), Host: who.Host, Display: who.Display, Project: booker.Project}
 			b.addExternalLease(index, m, holder, user, plan{pool: x.pool, item: Item{Count: seats}, booked: booked})
 		}
 	}

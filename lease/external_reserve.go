@@ -75,7 +75,7 @@ func (b *Book) groupMirroredPools(tenant string, pools []uint32) {
 		r := b.bookingAt(slot)
 		for _, l := range r.Lines {
 			if booked[l.Pool] {
-				b.countPending(l.Pool, r.Only, l.Item.Count-l.Used)
+				b.countPending(l.Pool, r.booker(), l.Item.Count-l.Used)
 			}
 		}
 	}

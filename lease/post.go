@@ -80,7 +80,7 @@ func (b *Book) postBookedLine(r *BookingRecord, l *BookedLine, sign int) {
 	}
 	b.booking.digest += uint64(sign) * l.digest(r.Number)
 	b.postBooker(r, l, sign)
-	b.postMirrored(l.Pool, r.Only, sign*(l.Item.Count-l.Used))
+	b.postMirrored(l.Pool, r.booker(), sign*(l.Item.Count-l.Used))
 }
 
 // postBooker counts the unused seats of a booked item toward the MAX limits and reservations of the booking's user,
@@ -88,7 +88,7 @@ func (b *Book) postBookedLine(r *BookingRecord, l *BookedLine, sign int) {
 func (b *Book) postBooker(r *BookingRecord, l *BookedLine, sign int) {
 	for _, pool := range [...]uint32{l.Pool, l.Payer} {
 		if !b.legacy() && b.rulesOf(pool).countsHolders() && l.Used < l.Item.Count {
-			b.post(pool, sign*b.seatsKeptBy(l, pool), b.match(r.Tenant, r.Only), true)
+			b.post(pool, sign*b.seatsKeptBy(l, pool), b.match(r.Tenant, r.booker()), true)
 		}
 	}
 }

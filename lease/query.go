@@ -13,6 +13,8 @@ import (
 type PoolStatus struct {
 	Tenant, Vendor, Feature, Version string
 	Total, InUse, Reserved, Queued   int
+	// Booked is the part of Reserved that is booked for jobs and not checked out.
+	Booked int
 	// Free is how many of the licensed seats any user could check out now. Free excludes seats that are in use,
 	// reserved, booked or held for waiting requests. If a seat costs license tokens or suite seats, Free is also
 	// limited by how many of those are available.
@@ -102,7 +104,7 @@ func (b *Book) Pools(tenant string) []PoolStatus {
 				Terms: p.Terms, Share: p.Share, Uncounted: b.uncounted(p), OverUse: b.overUse(i), HeldBack: st.heldBack, Drawn: drawn[i],
 				InGrace: st.inGrace, GraceEnd: st.graceEnd, LicensedOverdraft: st.overdraft, Packages: st.packages, Ends: st.ends, Provenances: st.provenances,
 				Tenant: p.Tenant, Vendor: p.Vendor, Feature: p.Feature, Version: p.Version,
-				Total: st.total, Free: b.freeForAnybody(i), InUse: int(p.Charged), Reserved: b.keptByReservations(i) + b.booked(i), Queued: b.waiting(i),
+				Total: st.total, Free: b.freeForAnybody(i), InUse: int(p.Charged), Reserved: b.keptByReservations(i) + b.booked(i), Booked: b.booked(i), Queued: b.waiting(i),
 				ReservedFor: append(b.reserved(i), b.reservedExternally(i)...), OverdraftAllowed: b.overdraft(i), Expiring: b.expiringIn(i), Expiry: st.expiry, Zone: st.zone,
 			})
 			if x := b.showExternal(i); x != nil {

@@ -69,6 +69,10 @@ type PlaceRecord struct {
 	// Books is the ID of the booking to create when the entry is served. By names the caller who requested the
 	// booking. Both fields are empty for a waiting checkout.
 	Books, By string
+	// Job and Only are set if the booking describes its job. Otherwise the session's principal is the booking's
+	// restriction.
+	Job  Job
+	Only Principal
 }
 
 // wait returns how long the request is willing to wait in total.
@@ -92,8 +96,8 @@ type Place struct {
 	// Aside is true if later requests may overtake this one, for example because a MAX rule blocks it.
 	Aside   bool
 	Booking string
-	// Books is the ID of the waiting booking, or empty for a waiting checkout.
-	Books string
+	// Books is the ID of the waiting booking, or empty for a waiting checkout. Label is the name of its job.
+	Books, Label string
 }
 
 // Leave removes one of the session's queue entries. If Ticket is 0, Leave removes all of the session's entries. In
@@ -272,6 +276,9 @@ func (b *Book) takePlace(req *request, why waitReason) Reply {
 		p.Ticket, p.Priority, p.Handle = b.Places, b.priority(req.Tenant, req.who), b.nextHandle()
 		if c := req.books; c != nil {
 			p.Books, p.By = c.ID, c.By
+			if c.Job != (Job{}) {
+				p.Job, p.Only = c.Job, c.Only
+			}
 		}
 		b.indexPlace(place, &p)
 	} else {
@@ -439,7 +446,7 @@ func (b *Book) showPlace(slot uint32) Place {
 	return Place{
 		Ticket: p.Ticket, Handle: p.Handle, Tenant: own.tenant(), Items: p.Items, Session: b.sessions.At(p.Session).ID, Position: b.position(slot),
 		Priority: p.Priority, Principal: own.principal(), Since: p.JoinedDate, Remaining: max(0, p.Until.Sub(b.Now())), Aside: p.Aside,
-		Booking: p.Booking, Books: p.Books,
+		Booking: p.Booking, Books: p.Books, Label: p.Job.Label,
 	}
 }
 

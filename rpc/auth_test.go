@@ -113,7 +113,7 @@ func TestRolesMayDoWhatTheTableSays(t *testing.T) {
 	node := newFakeNode(t)
 	a := startAPI(t, node, nil)
 	tokens := map[access.Role]string{access.Admin: node.give(t, access.Token{Role: access.Admin})}
-	for _, role := range []access.Role{access.Viewer, access.Operator, access.Vendor, access.Client} {
+	for _, role := range []access.Role{access.Viewer, access.Operator, access.Vendor, access.Client, access.Mirror, access.Scheduler} {
 		tokens[role] = node.give(t, access.Token{Role: role})
 	}
 	conn := a.dial(t)

@@ -1,6 +1,7 @@
 package rpc
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -23,7 +24,7 @@ func (h *queueService) BookingCreate(ctx context.Context, r *pb.BookingCreateReq
 	if err != nil {
 		return nil, err
 	}
-	cmd.By = callerOf(ctx).Name
+	h.s.completeBooking(ctx, &cmd)
 	applied, err := h.s.replicate(ctx, cmd)
 	if err != nil {
 		return nil, err
@@ -37,7 +38,7 @@ func (h *queueService) BookingHold(ctx context.Context, r *pb.BookingHoldRequest
 	if err != nil {
 		return nil, err
 	}
-	cmd.By = callerOf(ctx).Name
+	h.s.completeBooking(ctx, &cmd.MakeBooking)
 	first, wait := cmd, waitOf(r)
 	if wait > 0 {
 		first.Wait = wait + max(cmd.Wait, h.s.cfg.RequestTimeout)
@@ -52,6 +53,50 @@ func (h *queueService) BookingHold(ctx context.Context, r *pb.BookingHoldRequest
 		return nil, err
 	}
 	return &pb.BookingHoldResponse{Booking: bookingPB(applied.Reply.Booking), RaftIndex: applied.Index, Term: applied.Term}, nil
+}
+
+// completeBooking records who asks for a booking. Until all nodes are upgraded, the booking is made without its job,
+// so that a scheduler keeps starting jobs during a rolling upgrade.
+func (s *Server) completeBooking(ctx context.Context, cmd *lease.MakeBooking) {
+	cmd.By = callerOf(ctx).Name
+	s.cfg.Node.ReadStale(func(b *lease.Book) {
+		if b.LogVersion < lease.JobsVersion {
+			cmd.Job = lease.Job{}
+		}
+	})
+}
+
+// joinJob gives a checkout the identity of the job whose booking it names, so that the seats count toward the same caps
+// and reservations whether they are booked or checked out. Credentials that are scoped to a user keep that user.
+func (s *Server) joinJob(ctx context.Context, cmd *lease.Checkout) {
+	if cmd.Booking == "" {
+		return
+	}
+	var job lease.Principal
+	s.cfg.Node.ReadStale(func(b *lease.Book) { job = b.JobOf(cmd.Tenant, cmd.Booking) })
+	cmd.Principal.User = cmp.Or(callerOf(ctx).User, job.User, cmd.Principal.User)
+	cmd.Principal.Project = cmp.Or(cmd.Principal.Project, job.Project)
+}
+
+func (h *queueService) BookingFree(ctx context.Context, r *pb.BookingFreeRequest) (*pb.BookingFreeResponse, error) {
+	it, jobs, err := decode.BookingFree(r)
+	if err != nil {
+		return nil, err
+	}
+	tenant, err := decode.Tenant(r)
+	if err != nil {
+		return nil, err
+	}
+	var free int
+	var refusal *lease.Refusal
+	st, err := h.s.read(ctx, false, func(b *lease.Book) { free, refusal = b.FreeFor(tenant, it, jobs) })
+	if err != nil {
+		return nil, err
+	}
+	if refusal != nil {
+		return nil, refusal
+	}
+	return &pb.BookingFreeResponse{Free: int32(free), RaftIndex: st.AppliedIndex, Term: st.AppliedTerm}, nil
 }
 
 // awaitBooking sleeps until the booking leaves the wait queue or the wait times out. It then submits the booking
@@ -108,7 +153,10 @@ func bookingPB(x *lease.Booking) *pb.Booking {
 		return nil
 	}
 	out := &pb.Booking{Id: x.ID, User: x.Only.User, Host: x.Only.Host, Project: x.Only.Project, By: x.By, Since: date(x.Since),
-		RemainingMs: uint64(x.Remaining.Milliseconds()), Tenant: x.Tenant}
+		RemainingMs: uint64(x.Remaining.Milliseconds()), Tenant: x.Tenant, Label: x.Job.Label}
+	if job := x.Job.Identity; job != (lease.Principal{}) {
+		out.Job = &pb.JobIdentity{User: job.User, Host: job.Host, Project: job.Project, Ip: job.IP}
+	}
 	for _, l := range x.Lines {
 		out.Items = append(out.Items, &pb.BookedItem{Feature: l.Feature, Version: l.Version, Count: int32(l.Count), Used: int32(l.Used)})
 	}

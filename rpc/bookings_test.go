@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/seatkeeper/seatkeeper/lease"
+	"github.com/seatkeeper/seatkeeper/lease/access"
 )
 
 func holdMesh(job, more string) string {
@@ -35,4 +36,34 @@ func TestABookingWaitsForTheSeatsOfAKilledJob(t *testing.T) {
 			t.Errorf("%s: status %d, want %d", c.waits, got, c.want)
 		}
 	}
+}
+
+func TestAProgramIsCountedUnderItsJob(t *testing.T) {
+	n := newFakeNode(t)
+	a := startAPI(t, n, nil)
+	n.book.LogVersion = lease.JobsVersion
+	n.give(t, access.Token{Role: access.Admin})
+	call := func(token access.Token, method, path, body string) answer {
+		return a.call(t, method, path, body, "Authorization", "Bearer "+n.give(t, token))
+	}
+	scheduler := access.Token{Role: access.Scheduler}
+	const booking = `{"id":"job","feature":"cad","count":3,"for_ms":"60000","label":"pod cad/a","job":{"user":"ann","host":"node-1","project":"wing"}}`
+	if got := call(scheduler, http.MethodPost, "/v1/bookings", booking); got.str(t, "booking", "label") != "pod cad/a" {
+		t.Fatal(got.text)
+	}
+	for i, c := range []struct{ scope, request, user, project string }{
+		{"", `"user":"root"`, "ann", "wing"},
+		{"", `"user":"root","project":"tail"`, "ann", "tail"},
+		{"bob", `"user":"bob"`, "bob", "wing"},
+	} {
+		host := fmt.Sprint("pod-", i)
+		call(access.Token{Role: access.Client, User: c.scope}, http.MethodPost, "/v1/checkout", fmt.Sprintf(`{"feature":"cad","booking":"job","host":%q,%s}`, host, c.request))
+		got := call(access.Token{Role: access.Viewer}, http.MethodGet, "/v1/leases?host="+host, "")
+		if got.str(t, "leases", 0, "user") != c.user || got.str(t, "leases", 0, "project") != c.project {
+			t.Errorf("%s: want user %s and project %s, got %s", c.request, c.user, c.project, got.text)
+		}
+	}
+	wantRefusal(t, call(scheduler, http.MethodPost, "/v1/checkout", `{"feature":"cad"}`), http.StatusForbidden, lease.Forbidden)
+	wantRefusal(t, call(scheduler, http.MethodGet, "/v1/leases", ""), http.StatusForbidden, lease.Forbidden)
+	wantRefusal(t, call(scheduler, http.MethodPost, "/v1/bookings/free", `{"item":{"feature":"cad"},"jobs":[{"ip":"node-1"}]}`), http.StatusBadRequest, lease.Invalid)
 }

@@ -166,7 +166,7 @@ func poolsPB(pools []lease.PoolStatus) []*pb.PoolStatus {
 	out := make([]*pb.PoolStatus, len(pools))
 	for i, p := range pools {
 		out[i] = addLicenseTerms(&pb.PoolStatus{Feature: p.Feature, Version: p.Version, Total: int32(p.Total), InUse: int32(p.InUse),
-			Reserved: int32(p.Reserved), ReservedFor: reservedPB(p.ReservedFor), OverdraftAllowed: int32(p.OverdraftAllowed), Queued: int32(p.Queued), Vendor: p.Vendor, Expiry: date(p.Expiry), Tz: license.FormatZone(p.Zone),
+			Reserved: int32(p.Reserved), Booked: int32(p.Booked), ReservedFor: reservedPB(p.ReservedFor), OverdraftAllowed: int32(p.OverdraftAllowed), Queued: int32(p.Queued), Vendor: p.Vendor, Expiry: date(p.Expiry), Tz: license.FormatZone(p.Zone),
 			Expiring: int32(p.Expiring), Tenant: p.Tenant, External: externalPoolPB(p.External)}, &pools[i])
 		for _, e := range p.Ends {
 			out[i].Ends = append(out[i].Ends, &pb.PoolEnd{Seats: int32(e.Seats), At: date(e.At), Tz: license.FormatZone(e.Zone), GraceEnd: date(e.GraceEnd)})

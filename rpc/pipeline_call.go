@@ -108,7 +108,7 @@ func (x *piped) readCheckout(p *pipeline, r *pb.CheckoutRequest, who auth.Caller
 		return
 	}
 	var cmd lease.Checkout
-	if cmd, x.minted, x.err = checkoutOf(&admittedCall{Context: p.ctx, caller: who}, r); x.err != nil {
+	if cmd, x.minted, x.err = p.s.checkoutOf(&admittedCall{Context: p.ctx, caller: who}, r); x.err != nil {
 		return
 	}
 	x.cmd = cmd

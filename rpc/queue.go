@@ -64,7 +64,7 @@ func placePB(p lease.Place) *pb.QueuePlace {
 	return &pb.QueuePlace{
 		Position: uint32(p.Position), Ticket: p.Ticket, Handle: uint32(p.Handle), Items: queueItemsPB(p.Items), User: p.Principal.User, Host: p.Principal.Host, Display: p.Principal.Display,
 		SessionId: p.Session.String(), Tenant: p.Tenant, Priority: int32(p.Priority), Since: date(p.Since),
-		RemainingMs: millis(p.Remaining), Booking: p.Booking, Books: p.Books, Aside: p.Aside,
+		RemainingMs: millis(p.Remaining), Booking: p.Booking, Books: p.Books, Label: p.Label, Aside: p.Aside,
 	}
 }
 

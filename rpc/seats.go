@@ -32,7 +32,7 @@ func newSession() (id lease.SessionID, secret string) {
 }
 
 func (h *seats) Checkout(ctx context.Context, r *pb.CheckoutRequest) (*pb.CheckoutResponse, error) {
-	cmd, minted, err := checkoutOf(ctx, r)
+	cmd, minted, err := h.s.checkoutOf(ctx, r)
 	if err != nil {
 		return nil, err
 	}
@@ -60,7 +60,7 @@ func checkoutPB(a cluster.Applied, minted string) *pb.CheckoutResponse {
 
 // checkoutOf converts a request into a Checkout command. If the request named no session, checkoutOf generates one and
 // also returns its secret.
-func checkoutOf(ctx context.Context, r *pb.CheckoutRequest) (cmd lease.Checkout, minted string, err error) {
+func (s *Server) checkoutOf(ctx context.Context, r *pb.CheckoutRequest) (cmd lease.Checkout, minted string, err error) {
 	if cmd.Items, err = decode.Items(r, r.Count != nil); err != nil {
 		return cmd, "", err
 	}
@@ -80,6 +80,7 @@ func checkoutOf(ctx context.Context, r *pb.CheckoutRequest) (cmd lease.Checkout,
 		return cmd, "", apierror.Invalid("a partial checkout cannot wait for seats; omit either partial, or wait_ms and queue_ms")
 	}
 	cmd.InstanceID, cmd.Booking, cmd.Partial = r.GetInstanceId(), r.GetBooking(), r.GetPartial()
+	s.joinJob(ctx, &cmd)
 	if r.GetSessionId() != "" {
 		cmd.Session, err = decode.SessionRef(r.GetSessionId(), r.GetSessionSecret(), r.GetIncarnation(), r.GetSeq())
 		return cmd, "", err
@@ -213,6 +214,7 @@ func (h *seats) Preview(ctx context.Context, r *pb.PreviewRequest) (*pb.PreviewR
 		return nil, err
 	}
 	cmd.Booking = r.GetBooking()
+	h.s.joinJob(ctx, &cmd)
 	if r.GetSessionId() != "" {
 		if cmd.Session.ID, err = decode.SessionID(r.GetSessionId()); err != nil {
 			return nil, err

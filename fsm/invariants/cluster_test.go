@@ -202,7 +202,7 @@ func (c *cluster) restore(b *backup) {
 func (c *cluster) bookings() (list []string) {
 	c.fsm.Read(func(b *lease.Book) {
 		for _, x := range b.ListBookings("", 10_000) {
-			text := fmt.Sprint(x.Tenant, "/", x.ID, x.Only, x.Remaining)
+			text := fmt.Sprint(x.Tenant, "/", x.ID, x.Only, x.Job, x.Remaining)
 			for _, line := range x.Lines {
 				text += fmt.Sprint(" ", line.Feature, "*", line.Count)
 			}

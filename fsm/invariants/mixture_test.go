@@ -218,6 +218,9 @@ func (s *site) command() lease.Command {
 func (s *site) booking(owner client) lease.Command {
 	request := owner.book(s.items()...)
 	request.For, request.Only = s.seconds(20, 300), pick(s, owner.who, lease.Principal{User: owner.who.User}, lease.Principal{}, lease.Principal{})
+	if s.oneIn(3) {
+		request.Job = lease.Job{Identity: owner.who, Label: "job"}
+	}
 	switch s.IntN(6) {
 	case 0:
 		return owner.cancel()

@@ -114,7 +114,7 @@ func (x *Token) check(now lease.Calendar) string {
 		return "an access token needs an ID and a digest"
 	}
 	if _, ok := roleNames[x.Role]; !ok {
-		return "an access token needs a role: viewer, operator, admin, vendor, client or mirror"
+		return "an access token needs a role: viewer, operator, admin, vendor, client, mirror or scheduler"
 	}
 	for _, field := range [...]struct{ name, text string }{{"tenant", x.Tenant}, {"user", x.User}, {"vendor", x.Vendor}, {"description", x.Description}} {
 		if len(field.text) > lease.MaxNameLen || strings.ContainsFunc(field.text, unicode.IsControl) {

@@ -25,9 +25,11 @@ const (
 	Client Role = 5
 	// The Mirror role can report the seats and the usage of third-party license servers.
 	Mirror Role = 6
+	// The Scheduler role can create, extend and cancel bookings.
+	Scheduler Role = 7
 )
 
-var roleNames = map[Role]string{Viewer: "viewer", Operator: "operator", Admin: "admin", Vendor: "vendor", Client: "client", Mirror: "mirror"}
+var roleNames = map[Role]string{Viewer: "viewer", Operator: "operator", Admin: "admin", Vendor: "vendor", Client: "client", Mirror: "mirror", Scheduler: "scheduler"}
 
 func (r Role) String() string {
 	if name, ok := roleNames[r]; ok {
@@ -43,7 +45,7 @@ func ParseRole(name string) (Role, error) {
 			return r, nil
 		}
 	}
-	return 0, fmt.Errorf("unknown role %.40q: use viewer, operator, admin, vendor, client or mirror", name)
+	return 0, fmt.Errorf("unknown role %.40q: use viewer, operator, admin, vendor, client, mirror or scheduler", name)
 }
 
 // Digest is the SHA-256 of a token's text. The text itself is never stored.

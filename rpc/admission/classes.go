@@ -43,6 +43,7 @@ var MethodClasses = map[string]Class{
 	pb.History_Concurrency_FullMethodName: Reading,
 	pb.Queue_QueueList_FullMethodName:     Reading,
 	pb.Queue_BookingList_FullMethodName:   Reading,
+	pb.Queue_BookingFree_FullMethodName:   Reading,
 	pb.Queue_BookingCreate_FullMethodName: Asking,
 	pb.Queue_BookingHold_FullMethodName:   Asking,
 	pb.Tenants_TenantList_FullMethodName:  Reading,

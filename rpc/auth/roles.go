@@ -25,12 +25,14 @@ type Rule struct {
 
 // These are the sets of roles that Rules uses. Admins may call every method, so they are not listed.
 var (
-	allRoles      = []access.Role{access.Client, access.Viewer, access.Operator, access.Vendor, access.Mirror}
+	allRoles      = []access.Role{access.Client, access.Viewer, access.Operator, access.Vendor, access.Mirror, access.Scheduler}
 	reportReaders = []access.Role{access.Viewer, access.Operator, access.Vendor}
 	stateReaders  = []access.Role{access.Viewer, access.Operator}
 	seatUsers     = []access.Role{access.Client, access.Operator}
 	operators     = []access.Role{access.Operator}
 	mirrors       = []access.Role{access.Mirror, access.Operator}
+	schedulers    = []access.Role{access.Scheduler, access.Operator}
+	queueReaders  = []access.Role{access.Scheduler, access.Viewer, access.Operator}
 	vendors       = []access.Role{access.Vendor}
 	adminsOnly    []access.Role
 )
@@ -105,13 +107,14 @@ var Rules = map[string]Rule{
 	pb.SignIn_SignInFinish_FullMethodName:  {Open: true},
 	pb.SignIn_SignOut_FullMethodName:       {Roles: allRoles, Vendor: NoVendorData},
 
-	pb.Queue_QueueList_FullMethodName:     {Roles: stateReaders},
+	pb.Queue_QueueList_FullMethodName:     {Roles: queueReaders},
 	pb.Queue_QueueLeave_FullMethodName:    {Roles: seatUsers},
 	pb.Queue_QueueCancel_FullMethodName:   {Roles: operators},
-	pb.Queue_BookingCreate_FullMethodName: {Roles: operators}, // called by job schedulers
-	pb.Queue_BookingHold_FullMethodName:   {Roles: operators},
-	pb.Queue_BookingList_FullMethodName:   {Roles: stateReaders},
-	pb.Queue_BookingCancel_FullMethodName: {Roles: operators},
+	pb.Queue_BookingCreate_FullMethodName: {Roles: schedulers},
+	pb.Queue_BookingHold_FullMethodName:   {Roles: schedulers},
+	pb.Queue_BookingList_FullMethodName:   {Roles: queueReaders},
+	pb.Queue_BookingFree_FullMethodName:   {Roles: queueReaders},
+	pb.Queue_BookingCancel_FullMethodName: {Roles: schedulers},
 
 	pb.Access_AclBootstrap_FullMethodName: {Open: true}, // refused once an access token exists
 	pb.Access_TokenCreate_FullMethodName:  {Roles: adminsOnly, Wide: true},

@@ -22,12 +22,12 @@ const maxMirroredSeries = 10_000
 // poolMetrics exports metrics from this node's copy of the replicated state. All nodes export the same values, although
 // followers can lag. A graph should therefore take the maximum over the nodes, not the sum.
 type poolMetrics struct {
-	read                               func(func(*lease.Book)) fsm.Status
-	nodeAlarms                         func() []lease.Alarm
-	total, inUse, reserved, queued     *prometheus.Desc
-	expiring, expiry, ending           *prometheus.Desc
-	sessions, leases, alarms, unlisted *prometheus.Desc
-	unleased, applied, raised, info    *prometheus.Desc
+	read                                   func(func(*lease.Book)) fsm.Status
+	nodeAlarms                             func() []lease.Alarm
+	total, inUse, reserved, booked, queued *prometheus.Desc
+	expiring, expiry, ending               *prometheus.Desc
+	sessions, leases, alarms, unlisted     *prometheus.Desc
+	unleased, applied, raised, info        *prometheus.Desc
 }
 
 // NewLedger returns a collector that reads pools, sessions and alarms at each scrape.
@@ -43,6 +43,7 @@ func NewLedger(read func(func(*lease.Book)) fsm.Status, nodeAlarms func() []leas
 		total:    pool("seats", "Seats currently licensed in the pool."),
 		inUse:    pool("seats_in_use", "Seats currently in use in the pool."),
 		reserved: pool("seats_reserved", "Unused seats that are withheld for reservations and bookings."),
+		booked:   pool("seats_booked", "Seats that are booked for jobs and not checked out. They are included in seatkeeper_pool_seats_reserved."),
 		queued:   pool("queued", "Requests in the pool's wait queue."),
 		expiring: pool("leases_expiring", "Leases that have missed their heartbeat and are in their grace period."),
 		expiry:   pool("expiry_timestamp_seconds", "Unix time at which the pool next loses seats to license expiry. Absent if no seats expire."),
@@ -60,7 +61,7 @@ func NewLedger(read func(func(*lease.Book)) fsm.Status, nodeAlarms func() []leas
 
 // Describe implements prometheus.Collector.
 func (m *poolMetrics) Describe(to chan<- *prometheus.Desc) {
-	for _, d := range []*prometheus.Desc{m.total, m.inUse, m.reserved, m.queued, m.expiring, m.expiry, m.ending,
+	for _, d := range []*prometheus.Desc{m.total, m.inUse, m.reserved, m.booked, m.queued, m.expiring, m.expiry, m.ending,
 		m.raised, m.info, m.sessions, m.unleased, m.leases, m.alarms, m.unlisted, m.applied} {
 		to <- d
 	}
@@ -113,7 +114,7 @@ func (m *poolMetrics) Collect(to chan<- prometheus.Metric) {
 			continue
 		}
 		s.Total, s.InUse, s.Reserved = s.Total+p.Total, s.InUse+p.InUse, s.Reserved+p.Reserved
-		s.Queued, s.Expiring = s.Queued+p.Queued, s.Expiring+p.Expiring
+		s.Booked, s.Queued, s.Expiring = s.Booked+p.Booked, s.Queued+p.Queued, s.Expiring+p.Expiring
 		s.Ends = slices.Concat(s.Ends, p.Ends)
 	}
 	for _, k := range order {
@@ -121,6 +122,7 @@ func (m *poolMetrics) Collect(to chan<- prometheus.Metric) {
 		gauge(m.total, float64(p.Total), labels...)
 		gauge(m.inUse, float64(p.InUse), labels...)
 		gauge(m.reserved, float64(p.Reserved), labels...)
+		gauge(m.booked, float64(p.Booked), labels...)
 		gauge(m.queued, float64(p.Queued), labels...)
 		gauge(m.expiring, float64(p.Expiring), labels...)
 		if at, seats := firstEnd(p.Ends); seats > 0 {

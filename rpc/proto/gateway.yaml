@@ -56,6 +56,7 @@ http:
     - {selector: seatkeeper.v1.Queue.QueueCancel, post: /v1/queue/cancel, body: "*"}
     - {selector: seatkeeper.v1.Queue.BookingCreate, post: /v1/bookings, body: "*"}
     - {selector: seatkeeper.v1.Queue.BookingHold, post: /v1/bookings/hold, body: "*"}
+    - {selector: seatkeeper.v1.Queue.BookingFree, post: /v1/bookings/free, body: "*"}
     - {selector: seatkeeper.v1.Queue.BookingList, get: /v1/bookings}
     - {selector: seatkeeper.v1.Queue.BookingCancel, delete: "/v1/bookings/{id=**}"}
     - {selector: seatkeeper.v1.Access.AclBootstrap, post: /v1/acl/bootstrap, body: "*"}

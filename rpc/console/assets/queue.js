@@ -57,7 +57,7 @@ export function waiters(app, tenant, wanted) {
     userColumn,
     { name: 'Host', kind: 'name', text: (p) => p.host },
     { name: 'Server', kind: 'name', optional: true, text: (p) => p.server ?? '' },
-    { name: 'Job', kind: 'name', optional: true, text: (p) => p.books || p.booking },
+    { name: 'Job', kind: 'name', optional: true, text: (p) => p.label || p.books || p.booking },
     { name: 'Priority', optional: true, text: (p) => unlessZero(p.priority) },
     { name: 'Since', text: (p) => (p.server ? UNKNOWN : when(p.since)) },
     { name: 'Times out in', text: (p) => (p.books || p.server ? '' : span(p.remaining_ms)) }, // only the scheduler knows a booking's timeout
@@ -107,11 +107,11 @@ function bookings(app) {
   const table = new Table('Bookings', [
     /** @type {Column<Api.Booking>} */ (itemsColumn(app)),
     tenantColumn(app),
-    { name: 'Job', kind: 'name', text: (b) => b.id },
+    { name: 'Job', kind: 'name', text: (b) => b.label || b.id },
     { name: 'Checked out', text: taken },
     { ...userColumn, optional: true },
-    { name: 'Host', kind: 'name', optional: true, text: (b) => b.host },
-    { name: 'Project', kind: 'name', optional: true, text: (b) => b.project },
+    { name: 'Host', kind: 'name', optional: true, text: (b) => b.host || b.job?.host || '' },
+    { name: 'Project', kind: 'name', optional: true, text: (b) => b.project || b.job?.project || '' },
     { name: 'Booked by', kind: 'name', optional: true, text: (b) => b.by },
     { name: 'Since', text: (b) => when(b.since) },
     { name: 'Expires in', text: (b) => span(Number(b.remaining_ms)) },
@@ -119,7 +119,7 @@ function bookings(app) {
   ], { key: (b) => `${b.tenant}/${b.id}` });
   /** @param {Api.BookingListResponse} answer */
   function draw(answer) {
-    table.set(answer.bookings);
+    table.set(answer.bookings.map((b) => ({ ...b, user: b.user || b.job?.user || '' })));
     return answer.bookings.length ? answer.next_page_token && 'There are more bookings. To see all, run: seatkeeper booking list' : 'No bookings.';
   }
   const ask = (/** @type {AbortSignal} */ signal) => get('/v1/bookings', { tenant: app.tenant, limit: MAX_ROWS, stale: app.frame.stale }, signal);

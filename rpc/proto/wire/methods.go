@@ -28,7 +28,7 @@ func IsRead(method string) bool {
 		pb.DebugLogs_DebugLogState_FullMethodName, pb.DebugLogs_DebugLogSync_FullMethodName,
 		pb.Seats_Preview_FullMethodName, pb.Cluster_Leases_FullMethodName, pb.Cluster_LicenseList_FullMethodName,
 		pb.Cluster_LicenseCheck_FullMethodName, pb.Cluster_Status_FullMethodName, pb.Cluster_StatusLeader_FullMethodName,
-		pb.Cluster_StatusPeers_FullMethodName, pb.Queue_QueueList_FullMethodName, pb.Queue_BookingList_FullMethodName,
+		pb.Cluster_StatusPeers_FullMethodName, pb.Queue_QueueList_FullMethodName, pb.Queue_BookingList_FullMethodName, pb.Queue_BookingFree_FullMethodName,
 		pb.Tenants_TenantList_FullMethodName, pb.Policies_PolicyGet_FullMethodName, pb.Policies_PolicyCheck_FullMethodName,
 		pb.Access_TokenList_FullMethodName, pb.Access_WhoAmI_FullMethodName, pb.Membership_AutopilotState_FullMethodName:
 		return true

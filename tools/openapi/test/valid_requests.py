@@ -92,6 +92,8 @@ def wait_and_book(node: Node) -> None:
     hour = {"for_ms": "3600000"}
     node.call("POST /v1/bookings", {"id": "job-1", "feature": "cad", **hour})
     node.call("POST /v1/bookings/hold", {"id": "job-2", "items": [{"feature": "cad"}], **hour})
+    jobs = [{"user": "ann", "ip": "192.0.2.1"}]
+    node.call("POST /v1/bookings/free", {"item": {"feature": "cad"}, "jobs": jobs})
     waiting = {"id": "job-3", "items": [{"feature": "mesh"}], "queue_ms": 60_000, **hour}
     node.call("POST /v1/bookings/hold", waiting, want=202)
     node.call("DELETE /v1/bookings/{id}", path_parameters={"id": "job-2"})

@@ -193,17 +193,21 @@ func DrawPools(t *cli.Table, pools []*pb.PoolStatus) {
 	}
 	noted := slices.ContainsFunc(pools, func(p *pb.PoolStatus) bool { return poolNotes(p, byFeature[p.Feature]) != "" })
 	mirrored := slices.ContainsFunc(pools, func(p *pb.PoolStatus) bool { return p.External != nil })
-	row := func(notes, server string, cells ...any) {
+	booked := slices.ContainsFunc(pools, func(p *pb.PoolStatus) bool { return p.Booked > 0 })
+	row := func(notes, server string, bookedSeats any, cells ...any) {
 		if noted {
 			cells = append(cells, notes)
 		}
 		if mirrored {
 			cells = append(cells, server)
 		}
+		if booked {
+			cells = append(cells, bookedSeats)
+		}
 		t.Row(cells...)
 	}
 	t.Secondary("EXPIRING")
-	row("NOTES", "SERVER", "FEATURE", "VERSION", "VENDOR", "TOTAL", "IN USE", "FREE", "EXPIRING", "EXPIRY")
+	row("NOTES", "SERVER", "BOOKED", "FEATURE", "VERSION", "VENDOR", "TOTAL", "IN USE", "FREE", "EXPIRING", "EXPIRY")
 	for _, p := range pools {
 		total, free := fmt.Sprint(p.Total), fmt.Sprint(max(0, p.Total-p.InUse-p.Reserved-p.HeldBack))
 		if p.Free != nil { // older nodes do not send this field
@@ -212,6 +216,6 @@ func DrawPools(t *cli.Table, pools []*pb.PoolStatus) {
 		if p.Uncounted {
 			total, free = "uncounted", ""
 		}
-		row(poolNotes(p, byFeature[p.Feature]), cli.PoolServer(p), p.Feature, poolVersion(p), p.Vendor, total, p.InUse, free, p.Expiring, poolExpiry(p))
+		row(poolNotes(p, byFeature[p.Feature]), cli.PoolServer(p), p.Booked, p.Feature, poolVersion(p), p.Vendor, total, p.InUse, free, p.Expiring, poolExpiry(p))
 	}
 }

@@ -174,7 +174,7 @@ the token can see the usage of all vendors and remove their licenses.`,
 		},
 	}
 	f := cmd.Flags()
-	f.StringVar(&r.Role, "role", "", "role of the access token: viewer, operator, admin, vendor, client or mirror")
+	f.StringVar(&r.Role, "role", "", "role of the access token: viewer, operator, admin, vendor, client, mirror or scheduler")
 	f.StringVar(&r.Tenant, "only-tenant", "", "scope the access token to this tenant, like --tenant (default: all tenants)")
 	f.StringVar(&r.User, "user", "", "scope the access token to this user (default: all users)")
 	f.StringVar(&r.Vendor, "vendor", "", "bind an access token with the role vendor to this vendor (default: all vendors)")
@@ -183,7 +183,7 @@ the token can see the usage of all vendors and remove their licenses.`,
 	cli.FreeText.Mark(cmd, "description")
 	_ = cmd.MarkFlagRequired("role")
 	_ = cmd.RegisterFlagCompletionFunc("role", cobra.FixedCompletions(
-		[]string{"viewer", "operator", "admin", "vendor", "client", "mirror"}, cobra.ShellCompDirectiveNoFileComp))
+		[]string{"viewer", "operator", "admin", "vendor", "client", "mirror", "scheduler"}, cobra.ShellCompDirectiveNoFileComp))
 	return cmd
 }
 

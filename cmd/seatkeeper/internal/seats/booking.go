@@ -1,8 +1,10 @@
 package seats
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"slices"
 	"strings"
 	"time"
 
@@ -37,7 +39,8 @@ free again.`,
 func bookingCreateCommand(a *cli.App) *cobra.Command {
 	var count int
 	var span, wait time.Duration
-	var user, host, project string
+	var user, host, project, label string
+	var job jobFlags
 	var accept acceptFlags
 	cmd := &cobra.Command{
 		Use:   "create JOB FEATURE[:VERSION][=N]… --for 10m [--wait 2h]",
@@ -49,7 +52,11 @@ are booked, and with 75 if not enough seats are free.
 A scheduler can safely repeat the command. Without --wait, repeating it returns
 the existing booking and does not extend it. With --wait, the request joins the
 wait queue like a checkout, and --for counts from the moment the command
-succeeds, even if the booking already existed.`,
+succeeds, even if the booking already existed.
+
+The policy is applied to the user, host and project that the flags name. --user,
+--host and --project also restrict who may use the booking. The --job flags do
+not, and the job's programs are counted under --job-user and --job-project.`,
 		Example: `  seatkeeper booking create job-4711 solver=4 mesh --for 15m --wait 2h --user ann
   SEATKEEPER_BOOKING=job-4711 seatkeeper run solver=4 -- solve input.dat`,
 		Annotations: cli.Traits(cli.PerTenant),
@@ -71,7 +78,7 @@ succeeds, even if the booking already existed.`,
 				return err
 			}
 			if wait > 0 {
-				return holdBooking(cmd.Context(), a, &pb.BookingHoldRequest{Id: args[0], Items: items, User: user, Host: host, Project: project}, span, wait)
+				return holdBooking(cmd.Context(), a, &pb.BookingHoldRequest{Id: args[0], Items: items, User: user, Host: host, Project: project, Job: job.identity(), Label: label}, span, wait)
 			}
 			c, err := a.Dial(0)
 			if err != nil {
@@ -80,6 +87,7 @@ succeeds, even if the booking already existed.`,
 			defer c.Close()
 			answer, err := c.Client.Queue().BookingCreate(cmd.Context(), &pb.BookingCreateRequest{
 				Id: args[0], Items: items, ForMs: uint64(span.Milliseconds()), User: user, Host: host, Project: project, Tenant: a.Cfg.Client.Tenant,
+				Job: job.identity(), Label: label,
 			})
 			if err != nil {
 				return cli.APIError(err)
@@ -93,8 +101,28 @@ succeeds, even if the booking already existed.`,
 	cmd.Flags().StringVar(&user, "user", "", "restrict the booking to this user")
 	cmd.Flags().StringVar(&host, "host", "", "restrict the booking to this host")
 	cmd.Flags().StringVar(&project, "project", "", "restrict the booking to this project")
+	cmd.Flags().StringVar(&label, "label", "", "name of the job to show in listings")
+	job.add(cmd, "job-")
 	accept.add(cmd)
 	return cmd
+}
+
+// jobFlags holds the flags that give the identity of a job.
+type jobFlags struct{ user, host, project, ip string }
+
+func (j *jobFlags) add(cmd *cobra.Command, prefix string) {
+	cmd.Flags().StringVar(&j.user, prefix+"user", "", "apply the policy to this user, who owns the job")
+	cmd.Flags().StringVar(&j.host, prefix+"host", "", "apply the policy to this host, which runs the job")
+	cmd.Flags().StringVar(&j.project, prefix+"project", "", "apply the policy to this project, which pays for the job")
+	cmd.Flags().StringVar(&j.ip, prefix+"ip", "", "apply the policy to this IP address of the job's host")
+}
+
+// identity returns nil if no flag is set.
+func (j jobFlags) identity() *pb.JobIdentity {
+	if j == (jobFlags{}) {
+		return nil
+	}
+	return &pb.JobIdentity{User: j.user, Host: j.host, Project: j.project, Ip: j.ip}
 }
 
 func checkBookingSpan(span time.Duration) error {
@@ -176,17 +204,23 @@ func awaitBooking(ctx context.Context, a *cli.App, c *cli.Conn, req *pb.BookingH
 }
 
 func drawBookings(t *cli.Table, list []*pb.Booking) {
-	t.Secondary("SINCE", "VERSION")
-	t.Row("JOB", "FEATURE", "VERSION", "BOOKED", "USED", "FOR", "SINCE", "ENDS IN")
-	for _, b := range list {
-		var who []string
-		for _, s := range []string{b.User, b.Host, b.Project} {
-			if s != "" {
-				who = append(who, s)
-			}
+	labeled := slices.ContainsFunc(list, func(b *pb.Booking) bool { return b.Label != "" })
+	row := func(label string, cells ...any) {
+		if labeled {
+			cells = append(cells, label)
 		}
+		t.Row(cells...)
+	}
+	t.Secondary("SINCE", "VERSION")
+	if !slices.ContainsFunc(list, func(b *pb.Booking) bool { return b.Label == "" }) {
+		t.Secondary("SINCE", "VERSION", "JOB") // a narrow terminal keeps the label instead of a long generated ID
+	}
+	row("LABEL", "JOB", "FEATURE", "VERSION", "BOOKED", "USED", "FOR", "SINCE", "ENDS IN")
+	for _, b := range list {
+		who := []string{cmp.Or(b.User, b.Job.GetUser()), cmp.Or(b.Host, b.Job.GetHost()), cmp.Or(b.Project, b.Job.GetProject())}
+		who = slices.DeleteFunc(who, func(s string) bool { return s == "" })
 		for _, it := range b.Items {
-			t.Row(b.Id, it.Feature, it.Version, it.Count, it.Used, strings.Join(who, " "), b.Since, cli.Millis(b.RemainingMs))
+			row(b.Label, b.Id, it.Feature, it.Version, it.Count, it.Used, strings.Join(who, " "), b.Since, cli.Millis(b.RemainingMs))
 		}
 	}
 }

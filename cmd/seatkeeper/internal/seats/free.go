@@ -16,6 +16,7 @@ import (
 
 func FreeCommand(a *cli.App) *cobra.Command {
 	var accept acceptFlags
+	var job jobFlags
 	cmd := &cobra.Command{
 		Use:   "free FEATURE[:VERSION]",
 		Short: "Print how many seats one request could get now",
@@ -25,8 +26,11 @@ the feature has several pools, such as two versions, it prints the largest
 number, because each request is served from one pool.
 
 The command exits with 0 even if the number is 0. If it fails, it prints nothing
-to stdout. To see what a specific user could check out, use "seatkeeper
-preview".`,
+to stdout.
+
+With --user, --host, --project or --ip, it prints how many seats a job with that
+identity could book. That number includes the seats that are reserved for the
+job, and respects the policy's caps and exclusions.`,
 		Example:           `  [ "$(seatkeeper free solver)" -ge 4 ] && echo enough`,
 		Annotations:       cli.Traits(cli.PerTenant, cli.Query),
 		Args:              featureArgs,
@@ -45,6 +49,14 @@ preview".`,
 			}
 			defer c.Close()
 			tenant := a.Cfg.Client.Tenant
+			if identity := job.identity(); identity != nil {
+				response, err := c.Client.Queue().BookingFree(cmd.Context(), &pb.BookingFreeRequest{Tenant: tenant, Item: items[0], Jobs: []*pb.JobIdentity{identity}})
+				if err != nil {
+					return cli.APIError(err)
+				}
+				_, err = fmt.Fprintln(a.Stdout, response.Free)
+				return err
+			}
 			if tenant == "" { // find the caller's default tenant, because Status would otherwise list the pools of all tenants
 				me, err := pb.NewAccessClient(c.Client).WhoAmI(cmd.Context(), &pb.WhoAmIRequest{})
 				if err != nil {
@@ -64,6 +76,7 @@ preview".`,
 			return err
 		},
 	}
+	job.add(cmd, "")
 	accept.add(cmd)
 	return cmd
 }

@@ -218,7 +218,9 @@ type QueuePlace struct {
 	// supports it.
 	Handle uint32 `protobuf:"varint,13,opt,name=handle,proto3" json:"handle,omitempty"`
 	// The ID of the booking that is waiting. Empty if the entry is a checkout.
-	Books         string `protobuf:"bytes,14,opt,name=books,proto3" json:"books,omitempty"`
+	Books string `protobuf:"bytes,14,opt,name=books,proto3" json:"books,omitempty"`
+	// The `label` of the booking that is waiting.
+	Label         string `protobuf:"bytes,15,opt,name=label,proto3" json:"label,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -354,6 +356,13 @@ func (x *QueuePlace) GetHandle() uint32 {
 func (x *QueuePlace) GetBooks() string {
 	if x != nil {
 		return x.Books
+	}
+	return ""
+}
+
+func (x *QueuePlace) GetLabel() string {
+	if x != nil {
+		return x.Label
 	}
 	return ""
 }
@@ -648,7 +657,12 @@ type BookingCreateRequest struct {
 	// The tenant. Empty means the tenant that the access token is scoped to, or else "default".
 	Tenant string `protobuf:"bytes,10,opt,name=tenant,proto3" json:"tenant,omitempty"`
 	// Limits the licenses that may provide the seats.
-	Accept        *Accept `protobuf:"bytes,11,opt,name=accept,proto3,oneof" json:"accept,omitempty"`
+	Accept *Accept `protobuf:"bytes,11,opt,name=accept,proto3,oneof" json:"accept,omitempty"`
+	// The identity that the policy evaluates. It does not restrict who may use the booking, and it must agree with `user`,
+	// `host` and `project`. A repeated request does not change it.
+	Job *JobIdentity `protobuf:"bytes,12,opt,name=job,proto3" json:"job,omitempty"`
+	// A name for the job that listings show, up to 128 bytes. A repeated request does not change it.
+	Label         string `protobuf:"bytes,13,opt,name=label,proto3" json:"label,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -760,6 +774,20 @@ func (x *BookingCreateRequest) GetAccept() *Accept {
 	return nil
 }
 
+func (x *BookingCreateRequest) GetJob() *JobIdentity {
+	if x != nil {
+		return x.Job
+	}
+	return nil
+}
+
+func (x *BookingCreateRequest) GetLabel() string {
+	if x != nil {
+		return x.Label
+	}
+	return ""
+}
+
 // BookingCreateResponse is the response from `Queue.BookingCreate`.
 type BookingCreateResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -854,7 +882,12 @@ type BookingHoldRequest struct {
 	WaitMs uint32 `protobuf:"varint,8,opt,name=wait_ms,json=waitMs,proto3" json:"wait_ms,omitempty"`
 	// How long the queue entry is kept after a "queued" response, in milliseconds, up to 4 minutes. Seats that become
 	// free meanwhile are booked only until then. Repeat the request to extend the booking to `for_ms`.
-	QueueMs       uint32 `protobuf:"varint,9,opt,name=queue_ms,json=queueMs,proto3" json:"queue_ms,omitempty"`
+	QueueMs uint32 `protobuf:"varint,9,opt,name=queue_ms,json=queueMs,proto3" json:"queue_ms,omitempty"`
+	// The identity that the policy evaluates. It does not restrict who may use the booking, and it must agree with `user`,
+	// `host` and `project`. A repeated request does not change it.
+	Job *JobIdentity `protobuf:"bytes,10,opt,name=job,proto3" json:"job,omitempty"`
+	// A name for the job that listings show, up to 128 bytes. A repeated request does not change it.
+	Label         string `protobuf:"bytes,11,opt,name=label,proto3" json:"label,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -952,6 +985,20 @@ func (x *BookingHoldRequest) GetQueueMs() uint32 {
 	return 0
 }
 
+func (x *BookingHoldRequest) GetJob() *JobIdentity {
+	if x != nil {
+		return x.Job
+	}
+	return nil
+}
+
+func (x *BookingHoldRequest) GetLabel() string {
+	if x != nil {
+		return x.Label
+	}
+	return ""
+}
+
 // BookingHoldResponse is the response from `Queue.BookingHold`.
 type BookingHoldResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1036,7 +1083,11 @@ type Booking struct {
 	// The time until the booking expires, in milliseconds.
 	RemainingMs uint64 `protobuf:"varint,8,opt,name=remaining_ms,json=remainingMs,proto3" json:"remaining_ms,omitempty"`
 	// The booking's tenant.
-	Tenant        string `protobuf:"bytes,9,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	Tenant string `protobuf:"bytes,9,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	// The identity of the job, if the scheduler gave one.
+	Job *JobIdentity `protobuf:"bytes,10,opt,name=job,proto3" json:"job,omitempty"`
+	// The name of the job for people, if the scheduler gave one.
+	Label         string `protobuf:"bytes,11,opt,name=label,proto3" json:"label,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1130,6 +1181,20 @@ func (x *Booking) GetRemainingMs() uint64 {
 func (x *Booking) GetTenant() string {
 	if x != nil {
 		return x.Tenant
+	}
+	return ""
+}
+
+func (x *Booking) GetJob() *JobIdentity {
+	if x != nil {
+		return x.Job
+	}
+	return nil
+}
+
+func (x *Booking) GetLabel() string {
+	if x != nil {
+		return x.Label
 	}
 	return ""
 }
@@ -1353,6 +1418,208 @@ func (x *BookingListResponse) GetNextPageToken() string {
 	return ""
 }
 
+// JobIdentity says whose job a booking is for. An empty field means that the value is unknown. A checkout that names
+// the booking is counted under the job's user, and under the job's project unless it names another one.
+type JobIdentity struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The user who owns the job.
+	User string `protobuf:"bytes,1,opt,name=user,proto3" json:"user,omitempty"`
+	// The host that runs the job, or the first of its hosts.
+	Host string `protobuf:"bytes,2,opt,name=host,proto3" json:"host,omitempty"`
+	// The project or account that the job is charged to.
+	Project string `protobuf:"bytes,3,opt,name=project,proto3" json:"project,omitempty"`
+	// The IP address of the host.
+	Ip            string `protobuf:"bytes,4,opt,name=ip,proto3" json:"ip,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *JobIdentity) Reset() {
+	*x = JobIdentity{}
+	mi := &file_seatkeeper_v1_queue_proto_msgTypes[15]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *JobIdentity) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*JobIdentity) ProtoMessage() {}
+
+func (x *JobIdentity) ProtoReflect() protoreflect.Message {
+	mi := &file_seatkeeper_v1_queue_proto_msgTypes[15]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use JobIdentity.ProtoReflect.Descriptor instead.
+func (*JobIdentity) Descriptor() ([]byte, []int) {
+	return file_seatkeeper_v1_queue_proto_rawDescGZIP(), []int{15}
+}
+
+func (x *JobIdentity) GetUser() string {
+	if x != nil {
+		return x.User
+	}
+	return ""
+}
+
+func (x *JobIdentity) GetHost() string {
+	if x != nil {
+		return x.Host
+	}
+	return ""
+}
+
+func (x *JobIdentity) GetProject() string {
+	if x != nil {
+		return x.Project
+	}
+	return ""
+}
+
+func (x *JobIdentity) GetIp() string {
+	if x != nil {
+		return x.Ip
+	}
+	return ""
+}
+
+// BookingFreeRequest is the request for `Queue.BookingFree`.
+type BookingFreeRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The feature. Its `count` is ignored. Required.
+	Item *Item `protobuf:"bytes,1,opt,name=item,proto3" json:"item,omitempty"`
+	// The jobs that might book the seats, up to 1,000. An empty list means one job whose identity is unknown.
+	Jobs []*JobIdentity `protobuf:"bytes,2,rep,name=jobs,proto3" json:"jobs,omitempty"`
+	// The tenant. Empty means the tenant that the access token is scoped to, or else "default".
+	Tenant        string `protobuf:"bytes,3,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *BookingFreeRequest) Reset() {
+	*x = BookingFreeRequest{}
+	mi := &file_seatkeeper_v1_queue_proto_msgTypes[16]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *BookingFreeRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*BookingFreeRequest) ProtoMessage() {}
+
+func (x *BookingFreeRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_seatkeeper_v1_queue_proto_msgTypes[16]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use BookingFreeRequest.ProtoReflect.Descriptor instead.
+func (*BookingFreeRequest) Descriptor() ([]byte, []int) {
+	return file_seatkeeper_v1_queue_proto_rawDescGZIP(), []int{16}
+}
+
+func (x *BookingFreeRequest) GetItem() *Item {
+	if x != nil {
+		return x.Item
+	}
+	return nil
+}
+
+func (x *BookingFreeRequest) GetJobs() []*JobIdentity {
+	if x != nil {
+		return x.Jobs
+	}
+	return nil
+}
+
+func (x *BookingFreeRequest) GetTenant() string {
+	if x != nil {
+		return x.Tenant
+	}
+	return ""
+}
+
+// BookingFreeResponse is the response from `Queue.BookingFree`.
+type BookingFreeResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The most seats that a booking for one of the jobs would get now, including reserved seats and overdraft.
+	Free int32 `protobuf:"varint,1,opt,name=free,proto3" json:"free,omitempty"`
+	// The index of the Raft log entry that this response reflects.
+	RaftIndex uint64 `protobuf:"varint,2,opt,name=raft_index,json=raftIndex,proto3" json:"raft_index,omitempty"`
+	// The Raft term of that log entry.
+	Term          uint64 `protobuf:"varint,3,opt,name=term,proto3" json:"term,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *BookingFreeResponse) Reset() {
+	*x = BookingFreeResponse{}
+	mi := &file_seatkeeper_v1_queue_proto_msgTypes[17]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *BookingFreeResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*BookingFreeResponse) ProtoMessage() {}
+
+func (x *BookingFreeResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_seatkeeper_v1_queue_proto_msgTypes[17]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use BookingFreeResponse.ProtoReflect.Descriptor instead.
+func (*BookingFreeResponse) Descriptor() ([]byte, []int) {
+	return file_seatkeeper_v1_queue_proto_rawDescGZIP(), []int{17}
+}
+
+func (x *BookingFreeResponse) GetFree() int32 {
+	if x != nil {
+		return x.Free
+	}
+	return 0
+}
+
+func (x *BookingFreeResponse) GetRaftIndex() uint64 {
+	if x != nil {
+		return x.RaftIndex
+	}
+	return 0
+}
+
+func (x *BookingFreeResponse) GetTerm() uint64 {
+	if x != nil {
+		return x.Term
+	}
+	return 0
+}
+
 // BookingCancelRequest is the request for `Queue.BookingCancel`.
 type BookingCancelRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1368,7 +1635,7 @@ type BookingCancelRequest struct {
 
 func (x *BookingCancelRequest) Reset() {
 	*x = BookingCancelRequest{}
-	mi := &file_seatkeeper_v1_queue_proto_msgTypes[15]
+	mi := &file_seatkeeper_v1_queue_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1380,7 +1647,7 @@ func (x *BookingCancelRequest) String() string {
 func (*BookingCancelRequest) ProtoMessage() {}
 
 func (x *BookingCancelRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_queue_proto_msgTypes[15]
+	mi := &file_seatkeeper_v1_queue_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1393,7 +1660,7 @@ func (x *BookingCancelRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BookingCancelRequest.ProtoReflect.Descriptor instead.
 func (*BookingCancelRequest) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_queue_proto_rawDescGZIP(), []int{15}
+	return file_seatkeeper_v1_queue_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *BookingCancelRequest) GetId() string {
@@ -1432,7 +1699,7 @@ type BookingCancelResponse struct {
 
 func (x *BookingCancelResponse) Reset() {
 	*x = BookingCancelResponse{}
-	mi := &file_seatkeeper_v1_queue_proto_msgTypes[16]
+	mi := &file_seatkeeper_v1_queue_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1444,7 +1711,7 @@ func (x *BookingCancelResponse) String() string {
 func (*BookingCancelResponse) ProtoMessage() {}
 
 func (x *BookingCancelResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_queue_proto_msgTypes[16]
+	mi := &file_seatkeeper_v1_queue_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1457,7 +1724,7 @@ func (x *BookingCancelResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BookingCancelResponse.ProtoReflect.Descriptor instead.
 func (*BookingCancelResponse) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_queue_proto_rawDescGZIP(), []int{16}
+	return file_seatkeeper_v1_queue_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *BookingCancelResponse) GetBooking() *Booking {
@@ -1499,7 +1766,7 @@ const file_seatkeeper_v1_queue_proto_rawDesc = "" +
 	"raft_index\x18\x02 \x01(\x04R\traftIndex\x12\x12\n" +
 	"\x04term\x18\x03 \x01(\x04R\x04term\x12&\n" +
 	"\x0fnext_page_token\x18\x04 \x01(\tR\rnextPageToken\x128\n" +
-	"\bexternal\x18\x05 \x03(\v2\x1c.seatkeeper.v1.ExternalQueueR\bexternal\"\x98\x03\n" +
+	"\bexternal\x18\x05 \x03(\v2\x1c.seatkeeper.v1.ExternalQueueR\bexternal\"\xae\x03\n" +
 	"\n" +
 	"QueuePlace\x12\x1a\n" +
 	"\bposition\x18\x01 \x01(\rR\bposition\x12\x16\n" +
@@ -1518,7 +1785,8 @@ const file_seatkeeper_v1_queue_proto_rawDesc = "" +
 	"\x05aside\x18\f \x01(\bR\x05aside\x12\x19\n" +
 	"\adisplay\x18\xb4\x01 \x01(\tR\adisplay\x12\x16\n" +
 	"\x06handle\x18\r \x01(\rR\x06handle\x12\x14\n" +
-	"\x05books\x18\x0e \x01(\tR\x05books\"\xab\x01\n" +
+	"\x05books\x18\x0e \x01(\tR\x05books\x12\x14\n" +
+	"\x05label\x18\x0f \x01(\tR\x05label\"\xab\x01\n" +
 	"\x11QueueLeaveRequest\x12\x1d\n" +
 	"\n" +
 	"session_id\x18\x01 \x01(\tR\tsessionId\x12%\n" +
@@ -1538,7 +1806,7 @@ const file_seatkeeper_v1_queue_proto_rawDesc = "" +
 	"\x05place\x18\x01 \x01(\v2\x19.seatkeeper.v1.QueuePlaceR\x05place\x12\x1d\n" +
 	"\n" +
 	"raft_index\x18\x02 \x01(\x04R\traftIndex\x12\x12\n" +
-	"\x04term\x18\x03 \x01(\x04R\x04term\"\xda\x02\n" +
+	"\x04term\x18\x03 \x01(\x04R\x04term\"\x9e\x03\n" +
 	"\x14BookingCreateRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\afeature\x18\x02 \x01(\tR\afeature\x12\x18\n" +
@@ -1551,7 +1819,9 @@ const file_seatkeeper_v1_queue_proto_rawDesc = "" +
 	"\aproject\x18\t \x01(\tR\aproject\x12\x16\n" +
 	"\x06tenant\x18\n" +
 	" \x01(\tR\x06tenant\x122\n" +
-	"\x06accept\x18\v \x01(\v2\x15.seatkeeper.v1.AcceptH\x01R\x06accept\x88\x01\x01B\b\n" +
+	"\x06accept\x18\v \x01(\v2\x15.seatkeeper.v1.AcceptH\x01R\x06accept\x88\x01\x01\x12,\n" +
+	"\x03job\x18\f \x01(\v2\x1a.seatkeeper.v1.JobIdentityR\x03job\x12\x14\n" +
+	"\x05label\x18\r \x01(\tR\x05labelB\b\n" +
 	"\x06_countB\t\n" +
 	"\a_accept\"\x98\x01\n" +
 	"\x15BookingCreateResponse\x120\n" +
@@ -1559,7 +1829,7 @@ const file_seatkeeper_v1_queue_proto_rawDesc = "" +
 	"\n" +
 	"raft_index\x18\x02 \x01(\x04R\traftIndex\x12\x12\n" +
 	"\x04term\x18\x03 \x01(\x04R\x04term\x12\x1a\n" +
-	"\breplayed\x18\x04 \x01(\bR\breplayed\"\xf4\x01\n" +
+	"\breplayed\x18\x04 \x01(\bR\breplayed\"\xb8\x02\n" +
 	"\x12BookingHoldRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12)\n" +
 	"\x05items\x18\x02 \x03(\v2\x13.seatkeeper.v1.ItemR\x05items\x12\x15\n" +
@@ -1569,12 +1839,15 @@ const file_seatkeeper_v1_queue_proto_rawDesc = "" +
 	"\aproject\x18\x06 \x01(\tR\aproject\x12\x16\n" +
 	"\x06tenant\x18\a \x01(\tR\x06tenant\x12\x17\n" +
 	"\await_ms\x18\b \x01(\rR\x06waitMs\x12\x19\n" +
-	"\bqueue_ms\x18\t \x01(\rR\aqueueMs\"z\n" +
+	"\bqueue_ms\x18\t \x01(\rR\aqueueMs\x12,\n" +
+	"\x03job\x18\n" +
+	" \x01(\v2\x1a.seatkeeper.v1.JobIdentityR\x03job\x12\x14\n" +
+	"\x05label\x18\v \x01(\tR\x05label\"z\n" +
 	"\x13BookingHoldResponse\x120\n" +
 	"\abooking\x18\x01 \x01(\v2\x16.seatkeeper.v1.BookingR\abooking\x12\x1d\n" +
 	"\n" +
 	"raft_index\x18\x02 \x01(\x04R\traftIndex\x12\x12\n" +
-	"\x04term\x18\x03 \x01(\x04R\x04term\"\xed\x01\n" +
+	"\x04term\x18\x03 \x01(\x04R\x04term\"\xb1\x02\n" +
 	"\aBooking\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12/\n" +
 	"\x05items\x18\x02 \x03(\v2\x19.seatkeeper.v1.BookedItemR\x05items\x12\x12\n" +
@@ -1584,7 +1857,10 @@ const file_seatkeeper_v1_queue_proto_rawDesc = "" +
 	"\x02by\x18\x06 \x01(\tR\x02by\x12\x14\n" +
 	"\x05since\x18\a \x01(\tR\x05since\x12!\n" +
 	"\fremaining_ms\x18\b \x01(\x04R\vremainingMs\x12\x16\n" +
-	"\x06tenant\x18\t \x01(\tR\x06tenant\"j\n" +
+	"\x06tenant\x18\t \x01(\tR\x06tenant\x12,\n" +
+	"\x03job\x18\n" +
+	" \x01(\v2\x1a.seatkeeper.v1.JobIdentityR\x03job\x12\x14\n" +
+	"\x05label\x18\v \x01(\tR\x05label\"j\n" +
 	"\n" +
 	"BookedItem\x12\x18\n" +
 	"\afeature\x18\x01 \x01(\tR\afeature\x12\x18\n" +
@@ -1602,7 +1878,21 @@ const file_seatkeeper_v1_queue_proto_rawDesc = "" +
 	"\n" +
 	"raft_index\x18\x02 \x01(\x04R\traftIndex\x12\x12\n" +
 	"\x04term\x18\x03 \x01(\x04R\x04term\x12&\n" +
-	"\x0fnext_page_token\x18\x04 \x01(\tR\rnextPageToken\"[\n" +
+	"\x0fnext_page_token\x18\x04 \x01(\tR\rnextPageToken\"_\n" +
+	"\vJobIdentity\x12\x12\n" +
+	"\x04user\x18\x01 \x01(\tR\x04user\x12\x12\n" +
+	"\x04host\x18\x02 \x01(\tR\x04host\x12\x18\n" +
+	"\aproject\x18\x03 \x01(\tR\aproject\x12\x0e\n" +
+	"\x02ip\x18\x04 \x01(\tR\x02ip\"\x85\x01\n" +
+	"\x12BookingFreeRequest\x12'\n" +
+	"\x04item\x18\x01 \x01(\v2\x13.seatkeeper.v1.ItemR\x04item\x12.\n" +
+	"\x04jobs\x18\x02 \x03(\v2\x1a.seatkeeper.v1.JobIdentityR\x04jobs\x12\x16\n" +
+	"\x06tenant\x18\x03 \x01(\tR\x06tenant\"\\\n" +
+	"\x13BookingFreeResponse\x12\x12\n" +
+	"\x04free\x18\x01 \x01(\x05R\x04free\x12\x1d\n" +
+	"\n" +
+	"raft_index\x18\x02 \x01(\x04R\traftIndex\x12\x12\n" +
+	"\x04term\x18\x03 \x01(\x04R\x04term\"[\n" +
 	"\x14BookingCancelRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x16\n" +
 	"\x06tenant\x18\x02 \x01(\tR\x06tenant\x12\x1b\n" +
@@ -1611,7 +1901,7 @@ const file_seatkeeper_v1_queue_proto_rawDesc = "" +
 	"\abooking\x18\x01 \x01(\v2\x16.seatkeeper.v1.BookingR\abooking\x12\x1d\n" +
 	"\n" +
 	"raft_index\x18\x02 \x01(\x04R\traftIndex\x12\x12\n" +
-	"\x04term\x18\x03 \x01(\x04R\x04term2\xe4\x04\n" +
+	"\x04term\x18\x03 \x01(\x04R\x04term2\xba\x05\n" +
 	"\x05Queue\x12N\n" +
 	"\tQueueList\x12\x1f.seatkeeper.v1.QueueListRequest\x1a .seatkeeper.v1.QueueListResponse\x12Q\n" +
 	"\n" +
@@ -1619,7 +1909,8 @@ const file_seatkeeper_v1_queue_proto_rawDesc = "" +
 	"\vQueueCancel\x12!.seatkeeper.v1.QueueCancelRequest\x1a\".seatkeeper.v1.QueueCancelResponse\x12Z\n" +
 	"\rBookingCreate\x12#.seatkeeper.v1.BookingCreateRequest\x1a$.seatkeeper.v1.BookingCreateResponse\x12T\n" +
 	"\vBookingHold\x12!.seatkeeper.v1.BookingHoldRequest\x1a\".seatkeeper.v1.BookingHoldResponse\x12T\n" +
-	"\vBookingList\x12!.seatkeeper.v1.BookingListRequest\x1a\".seatkeeper.v1.BookingListResponse\x12Z\n" +
+	"\vBookingList\x12!.seatkeeper.v1.BookingListRequest\x1a\".seatkeeper.v1.BookingListResponse\x12T\n" +
+	"\vBookingFree\x12!.seatkeeper.v1.BookingFreeRequest\x1a\".seatkeeper.v1.BookingFreeResponse\x12Z\n" +
 	"\rBookingCancel\x12#.seatkeeper.v1.BookingCancelRequest\x1a$.seatkeeper.v1.BookingCancelResponseBGZEgithub.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1;seatkeeperv1b\x06proto3"
 
 var (
@@ -1634,7 +1925,7 @@ func file_seatkeeper_v1_queue_proto_rawDescGZIP() []byte {
 	return file_seatkeeper_v1_queue_proto_rawDescData
 }
 
-var file_seatkeeper_v1_queue_proto_msgTypes = make([]protoimpl.MessageInfo, 17)
+var file_seatkeeper_v1_queue_proto_msgTypes = make([]protoimpl.MessageInfo, 20)
 var file_seatkeeper_v1_queue_proto_goTypes = []any{
 	(*QueueListRequest)(nil),      // 0: seatkeeper.v1.QueueListRequest
 	(*QueueListResponse)(nil),     // 1: seatkeeper.v1.QueueListResponse
@@ -1651,46 +1942,56 @@ var file_seatkeeper_v1_queue_proto_goTypes = []any{
 	(*BookedItem)(nil),            // 12: seatkeeper.v1.BookedItem
 	(*BookingListRequest)(nil),    // 13: seatkeeper.v1.BookingListRequest
 	(*BookingListResponse)(nil),   // 14: seatkeeper.v1.BookingListResponse
-	(*BookingCancelRequest)(nil),  // 15: seatkeeper.v1.BookingCancelRequest
-	(*BookingCancelResponse)(nil), // 16: seatkeeper.v1.BookingCancelResponse
-	(*ExternalQueue)(nil),         // 17: seatkeeper.v1.ExternalQueue
-	(*Item)(nil),                  // 18: seatkeeper.v1.Item
-	(*ReleasedLease)(nil),         // 19: seatkeeper.v1.ReleasedLease
-	(*Accept)(nil),                // 20: seatkeeper.v1.Accept
+	(*JobIdentity)(nil),           // 15: seatkeeper.v1.JobIdentity
+	(*BookingFreeRequest)(nil),    // 16: seatkeeper.v1.BookingFreeRequest
+	(*BookingFreeResponse)(nil),   // 17: seatkeeper.v1.BookingFreeResponse
+	(*BookingCancelRequest)(nil),  // 18: seatkeeper.v1.BookingCancelRequest
+	(*BookingCancelResponse)(nil), // 19: seatkeeper.v1.BookingCancelResponse
+	(*ExternalQueue)(nil),         // 20: seatkeeper.v1.ExternalQueue
+	(*Item)(nil),                  // 21: seatkeeper.v1.Item
+	(*ReleasedLease)(nil),         // 22: seatkeeper.v1.ReleasedLease
+	(*Accept)(nil),                // 23: seatkeeper.v1.Accept
 }
 var file_seatkeeper_v1_queue_proto_depIdxs = []int32{
 	2,  // 0: seatkeeper.v1.QueueListResponse.places:type_name -> seatkeeper.v1.QueuePlace
-	17, // 1: seatkeeper.v1.QueueListResponse.external:type_name -> seatkeeper.v1.ExternalQueue
-	18, // 2: seatkeeper.v1.QueuePlace.items:type_name -> seatkeeper.v1.Item
-	19, // 3: seatkeeper.v1.QueueLeaveResponse.released:type_name -> seatkeeper.v1.ReleasedLease
+	20, // 1: seatkeeper.v1.QueueListResponse.external:type_name -> seatkeeper.v1.ExternalQueue
+	21, // 2: seatkeeper.v1.QueuePlace.items:type_name -> seatkeeper.v1.Item
+	22, // 3: seatkeeper.v1.QueueLeaveResponse.released:type_name -> seatkeeper.v1.ReleasedLease
 	2,  // 4: seatkeeper.v1.QueueCancelResponse.place:type_name -> seatkeeper.v1.QueuePlace
-	18, // 5: seatkeeper.v1.BookingCreateRequest.items:type_name -> seatkeeper.v1.Item
-	20, // 6: seatkeeper.v1.BookingCreateRequest.accept:type_name -> seatkeeper.v1.Accept
-	11, // 7: seatkeeper.v1.BookingCreateResponse.booking:type_name -> seatkeeper.v1.Booking
-	18, // 8: seatkeeper.v1.BookingHoldRequest.items:type_name -> seatkeeper.v1.Item
-	11, // 9: seatkeeper.v1.BookingHoldResponse.booking:type_name -> seatkeeper.v1.Booking
-	12, // 10: seatkeeper.v1.Booking.items:type_name -> seatkeeper.v1.BookedItem
-	11, // 11: seatkeeper.v1.BookingListResponse.bookings:type_name -> seatkeeper.v1.Booking
-	11, // 12: seatkeeper.v1.BookingCancelResponse.booking:type_name -> seatkeeper.v1.Booking
-	0,  // 13: seatkeeper.v1.Queue.QueueList:input_type -> seatkeeper.v1.QueueListRequest
-	3,  // 14: seatkeeper.v1.Queue.QueueLeave:input_type -> seatkeeper.v1.QueueLeaveRequest
-	5,  // 15: seatkeeper.v1.Queue.QueueCancel:input_type -> seatkeeper.v1.QueueCancelRequest
-	7,  // 16: seatkeeper.v1.Queue.BookingCreate:input_type -> seatkeeper.v1.BookingCreateRequest
-	9,  // 17: seatkeeper.v1.Queue.BookingHold:input_type -> seatkeeper.v1.BookingHoldRequest
-	13, // 18: seatkeeper.v1.Queue.BookingList:input_type -> seatkeeper.v1.BookingListRequest
-	15, // 19: seatkeeper.v1.Queue.BookingCancel:input_type -> seatkeeper.v1.BookingCancelRequest
-	1,  // 20: seatkeeper.v1.Queue.QueueList:output_type -> seatkeeper.v1.QueueListResponse
-	4,  // 21: seatkeeper.v1.Queue.QueueLeave:output_type -> seatkeeper.v1.QueueLeaveResponse
-	6,  // 22: seatkeeper.v1.Queue.QueueCancel:output_type -> seatkeeper.v1.QueueCancelResponse
-	8,  // 23: seatkeeper.v1.Queue.BookingCreate:output_type -> seatkeeper.v1.BookingCreateResponse
-	10, // 24: seatkeeper.v1.Queue.BookingHold:output_type -> seatkeeper.v1.BookingHoldResponse
-	14, // 25: seatkeeper.v1.Queue.BookingList:output_type -> seatkeeper.v1.BookingListResponse
-	16, // 26: seatkeeper.v1.Queue.BookingCancel:output_type -> seatkeeper.v1.BookingCancelResponse
-	20, // [20:27] is the sub-list for method output_type
-	13, // [13:20] is the sub-list for method input_type
-	13, // [13:13] is the sub-list for extension type_name
-	13, // [13:13] is the sub-list for extension extendee
-	0,  // [0:13] is the sub-list for field type_name
+	21, // 5: seatkeeper.v1.BookingCreateRequest.items:type_name -> seatkeeper.v1.Item
+	23, // 6: seatkeeper.v1.BookingCreateRequest.accept:type_name -> seatkeeper.v1.Accept
+	15, // 7: seatkeeper.v1.BookingCreateRequest.job:type_name -> seatkeeper.v1.JobIdentity
+	11, // 8: seatkeeper.v1.BookingCreateResponse.booking:type_name -> seatkeeper.v1.Booking
+	21, // 9: seatkeeper.v1.BookingHoldRequest.items:type_name -> seatkeeper.v1.Item
+	15, // 10: seatkeeper.v1.BookingHoldRequest.job:type_name -> seatkeeper.v1.JobIdentity
+	11, // 11: seatkeeper.v1.BookingHoldResponse.booking:type_name -> seatkeeper.v1.Booking
+	12, // 12: seatkeeper.v1.Booking.items:type_name -> seatkeeper.v1.BookedItem
+	15, // 13: seatkeeper.v1.Booking.job:type_name -> seatkeeper.v1.JobIdentity
+	11, // 14: seatkeeper.v1.BookingListResponse.bookings:type_name -> seatkeeper.v1.Booking
+	21, // 15: seatkeeper.v1.BookingFreeRequest.item:type_name -> seatkeeper.v1.Item
+	15, // 16: seatkeeper.v1.BookingFreeRequest.jobs:type_name -> seatkeeper.v1.JobIdentity
+	11, // 17: seatkeeper.v1.BookingCancelResponse.booking:type_name -> seatkeeper.v1.Booking
+	0,  // 18: seatkeeper.v1.Queue.QueueList:input_type -> seatkeeper.v1.QueueListRequest
+	3,  // 19: seatkeeper.v1.Queue.QueueLeave:input_type -> seatkeeper.v1.QueueLeaveRequest
+	5,  // 20: seatkeeper.v1.Queue.QueueCancel:input_type -> seatkeeper.v1.QueueCancelRequest
+	7,  // 21: seatkeeper.v1.Queue.BookingCreate:input_type -> seatkeeper.v1.BookingCreateRequest
+	9,  // 22: seatkeeper.v1.Queue.BookingHold:input_type -> seatkeeper.v1.BookingHoldRequest
+	13, // 23: seatkeeper.v1.Queue.BookingList:input_type -> seatkeeper.v1.BookingListRequest
+	16, // 24: seatkeeper.v1.Queue.BookingFree:input_type -> seatkeeper.v1.BookingFreeRequest
+	18, // 25: seatkeeper.v1.Queue.BookingCancel:input_type -> seatkeeper.v1.BookingCancelRequest
+	1,  // 26: seatkeeper.v1.Queue.QueueList:output_type -> seatkeeper.v1.QueueListResponse
+	4,  // 27: seatkeeper.v1.Queue.QueueLeave:output_type -> seatkeeper.v1.QueueLeaveResponse
+	6,  // 28: seatkeeper.v1.Queue.QueueCancel:output_type -> seatkeeper.v1.QueueCancelResponse
+	8,  // 29: seatkeeper.v1.Queue.BookingCreate:output_type -> seatkeeper.v1.BookingCreateResponse
+	10, // 30: seatkeeper.v1.Queue.BookingHold:output_type -> seatkeeper.v1.BookingHoldResponse
+	14, // 31: seatkeeper.v1.Queue.BookingList:output_type -> seatkeeper.v1.BookingListResponse
+	17, // 32: seatkeeper.v1.Queue.BookingFree:output_type -> seatkeeper.v1.BookingFreeResponse
+	19, // 33: seatkeeper.v1.Queue.BookingCancel:output_type -> seatkeeper.v1.BookingCancelResponse
+	26, // [26:34] is the sub-list for method output_type
+	18, // [18:26] is the sub-list for method input_type
+	18, // [18:18] is the sub-list for extension type_name
+	18, // [18:18] is the sub-list for extension extendee
+	0,  // [0:18] is the sub-list for field type_name
 }
 
 func init() { file_seatkeeper_v1_queue_proto_init() }
@@ -1707,7 +2008,7 @@ func file_seatkeeper_v1_queue_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_seatkeeper_v1_queue_proto_rawDesc), len(file_seatkeeper_v1_queue_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   17,
+			NumMessages:   20,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -25,6 +25,7 @@ const (
 	Queue_BookingCreate_FullMethodName = "/seatkeeper.v1.Queue/BookingCreate"
 	Queue_BookingHold_FullMethodName   = "/seatkeeper.v1.Queue/BookingHold"
 	Queue_BookingList_FullMethodName   = "/seatkeeper.v1.Queue/BookingList"
+	Queue_BookingFree_FullMethodName   = "/seatkeeper.v1.Queue/BookingFree"
 	Queue_BookingCancel_FullMethodName = "/seatkeeper.v1.Queue/BookingCancel"
 )
 
@@ -49,6 +50,8 @@ type QueueClient interface {
 	BookingHold(ctx context.Context, in *BookingHoldRequest, opts ...grpc.CallOption) (*BookingHoldResponse, error)
 	// BookingList lists the bookings, oldest first.
 	BookingList(ctx context.Context, in *BookingListRequest, opts ...grpc.CallOption) (*BookingListResponse, error)
+	// BookingFree returns how many seats of a feature a job could book now. It takes no seats.
+	BookingFree(ctx context.Context, in *BookingFreeRequest, opts ...grpc.CallOption) (*BookingFreeResponse, error)
 	// BookingCancel cancels a booking. It frees the booked seats that are not checked out, or removes the booking from
 	// the wait queue.
 	BookingCancel(ctx context.Context, in *BookingCancelRequest, opts ...grpc.CallOption) (*BookingCancelResponse, error)
@@ -122,6 +125,16 @@ func (c *queueClient) BookingList(ctx context.Context, in *BookingListRequest, o
 	return out, nil
 }
 
+func (c *queueClient) BookingFree(ctx context.Context, in *BookingFreeRequest, opts ...grpc.CallOption) (*BookingFreeResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(BookingFreeResponse)
+	err := c.cc.Invoke(ctx, Queue_BookingFree_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *queueClient) BookingCancel(ctx context.Context, in *BookingCancelRequest, opts ...grpc.CallOption) (*BookingCancelResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(BookingCancelResponse)
@@ -153,6 +166,8 @@ type QueueServer interface {
 	BookingHold(context.Context, *BookingHoldRequest) (*BookingHoldResponse, error)
 	// BookingList lists the bookings, oldest first.
 	BookingList(context.Context, *BookingListRequest) (*BookingListResponse, error)
+	// BookingFree returns how many seats of a feature a job could book now. It takes no seats.
+	BookingFree(context.Context, *BookingFreeRequest) (*BookingFreeResponse, error)
 	// BookingCancel cancels a booking. It frees the booked seats that are not checked out, or removes the booking from
 	// the wait queue.
 	BookingCancel(context.Context, *BookingCancelRequest) (*BookingCancelResponse, error)
@@ -183,6 +198,9 @@ func (UnimplementedQueueServer) BookingHold(context.Context, *BookingHoldRequest
 }
 func (UnimplementedQueueServer) BookingList(context.Context, *BookingListRequest) (*BookingListResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method BookingList not implemented")
+}
+func (UnimplementedQueueServer) BookingFree(context.Context, *BookingFreeRequest) (*BookingFreeResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method BookingFree not implemented")
 }
 func (UnimplementedQueueServer) BookingCancel(context.Context, *BookingCancelRequest) (*BookingCancelResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method BookingCancel not implemented")
@@ -316,6 +334,24 @@ func _Queue_BookingList_Handler(srv interface{}, ctx context.Context, dec func(i
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Queue_BookingFree_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(BookingFreeRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(QueueServer).BookingFree(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Queue_BookingFree_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(QueueServer).BookingFree(ctx, req.(*BookingFreeRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _Queue_BookingCancel_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(BookingCancelRequest)
 	if err := dec(in); err != nil {
@@ -364,6 +400,10 @@ var Queue_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "BookingList",
 			Handler:    _Queue_BookingList_Handler,
+		},
+		{
+			MethodName: "BookingFree",
+			Handler:    _Queue_BookingFree_Handler,
 		},
 		{
 			MethodName: "BookingCancel",

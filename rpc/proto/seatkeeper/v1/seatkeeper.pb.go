@@ -914,7 +914,9 @@ type PoolStatus struct {
 	Ends []*PoolEnd `protobuf:"bytes,190,rep,name=ends,proto3" json:"ends,omitempty"`
 	// Set if the seats belong to a third-party license server. `reserved` then includes the seats that the mirror keeps
 	// free, `queued` includes that server's own queue, and an empty `version` means that the report does not give one.
-	External      *ExternalPool `protobuf:"bytes,200,opt,name=external,proto3,oneof" json:"external,omitempty"`
+	External *ExternalPool `protobuf:"bytes,200,opt,name=external,proto3,oneof" json:"external,omitempty"`
+	// The number of seats that are booked for jobs and not checked out. They are included in `reserved`.
+	Booked        int32 `protobuf:"varint,11,opt,name=booked,proto3" json:"booked,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1136,6 +1138,13 @@ func (x *PoolStatus) GetExternal() *ExternalPool {
 		return x.External
 	}
 	return nil
+}
+
+func (x *PoolStatus) GetBooked() int32 {
+	if x != nil {
+		return x.Booked
+	}
+	return 0
 }
 
 // StatusLeaderRequest is the request for `Cluster.StatusLeader`.
@@ -4074,7 +4083,7 @@ const file_seatkeeper_v1_seatkeeper_proto_rawDesc = "" +
 	"state_hash\x18\x05 \x01(\tR\tstateHash\x12\x18\n" +
 	"\aversion\x18\x06 \x01(\tR\aversion\x12 \n" +
 	"\vlog_version\x18\x82\x01 \x01(\rR\n" +
-	"logVersion\"\x91\a\n" +
+	"logVersion\"\xa9\a\n" +
 	"\n" +
 	"PoolStatus\x12\x18\n" +
 	"\afeature\x18\x01 \x01(\tR\afeature\x12\x18\n" +
@@ -4104,7 +4113,8 @@ const file_seatkeeper_v1_seatkeeper_proto_rawDesc = "" +
 	"\theld_back\x18\xb4\x01 \x01(\x05R\bheldBack\x12\x0f\n" +
 	"\x02tz\x18\xb6\x01 \x01(\tR\x02tz\x12+\n" +
 	"\x04ends\x18\xbe\x01 \x03(\v2\x16.seatkeeper.v1.PoolEndR\x04ends\x12=\n" +
-	"\bexternal\x18\xc8\x01 \x01(\v2\x1b.seatkeeper.v1.ExternalPoolH\x01R\bexternal\x88\x01\x01B\a\n" +
+	"\bexternal\x18\xc8\x01 \x01(\v2\x1b.seatkeeper.v1.ExternalPoolH\x01R\bexternal\x88\x01\x01\x12\x16\n" +
+	"\x06booked\x18\v \x01(\x05R\x06bookedB\a\n" +
 	"\x05_freeB\v\n" +
 	"\t_external\"\x15\n" +
 	"\x13StatusLeaderRequest\"j\n" +

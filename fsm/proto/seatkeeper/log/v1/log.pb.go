@@ -3642,13 +3642,15 @@ func (x *Dequeue) GetTicket() uint64 {
 }
 
 type MakeBooking struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Tenant        string                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	Id            string                 `protobuf:"bytes,2,opt,name=id,proto3" json:"id,omitempty"`
-	Items         []*Item                `protobuf:"bytes,3,rep,name=items,proto3" json:"items,omitempty"`
-	For           int64                  `protobuf:"varint,4,opt,name=for,proto3" json:"for,omitempty"`
-	Only          *Principal             `protobuf:"bytes,5,opt,name=only,proto3" json:"only,omitempty"`
-	By            string                 `protobuf:"bytes,6,opt,name=by,proto3" json:"by,omitempty"`
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Tenant string                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	Id     string                 `protobuf:"bytes,2,opt,name=id,proto3" json:"id,omitempty"`
+	Items  []*Item                `protobuf:"bytes,3,rep,name=items,proto3" json:"items,omitempty"`
+	For    int64                  `protobuf:"varint,4,opt,name=for,proto3" json:"for,omitempty"`
+	Only   *Principal             `protobuf:"bytes,5,opt,name=only,proto3" json:"only,omitempty"`
+	By     string                 `protobuf:"bytes,6,opt,name=by,proto3" json:"by,omitempty"`
+	// Set only in the commands of log version 5.
+	Job           *Job `protobuf:"bytes,7,opt,name=job,proto3" json:"job,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3725,6 +3727,66 @@ func (x *MakeBooking) GetBy() string {
 	return ""
 }
 
+func (x *MakeBooking) GetJob() *Job {
+	if x != nil {
+		return x.Job
+	}
+	return nil
+}
+
+// Job describes the job that a booking is for.
+type Job struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Identity      *Principal             `protobuf:"bytes,1,opt,name=identity,proto3" json:"identity,omitempty"`
+	Label         string                 `protobuf:"bytes,2,opt,name=label,proto3" json:"label,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Job) Reset() {
+	*x = Job{}
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[40]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Job) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Job) ProtoMessage() {}
+
+func (x *Job) ProtoReflect() protoreflect.Message {
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[40]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Job.ProtoReflect.Descriptor instead.
+func (*Job) Descriptor() ([]byte, []int) {
+	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{40}
+}
+
+func (x *Job) GetIdentity() *Principal {
+	if x != nil {
+		return x.Identity
+	}
+	return nil
+}
+
+func (x *Job) GetLabel() string {
+	if x != nil {
+		return x.Label
+	}
+	return ""
+}
+
 type HoldBooking struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Booking       *MakeBooking           `protobuf:"bytes,1,opt,name=booking,proto3" json:"booking,omitempty"`
@@ -3735,7 +3797,7 @@ type HoldBooking struct {
 
 func (x *HoldBooking) Reset() {
 	*x = HoldBooking{}
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[40]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3747,7 +3809,7 @@ func (x *HoldBooking) String() string {
 func (*HoldBooking) ProtoMessage() {}
 
 func (x *HoldBooking) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[40]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3760,7 +3822,7 @@ func (x *HoldBooking) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HoldBooking.ProtoReflect.Descriptor instead.
 func (*HoldBooking) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{40}
+	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *HoldBooking) GetBooking() *MakeBooking {
@@ -3788,7 +3850,7 @@ type CancelBooking struct {
 
 func (x *CancelBooking) Reset() {
 	*x = CancelBooking{}
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[41]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3800,7 +3862,7 @@ func (x *CancelBooking) String() string {
 func (*CancelBooking) ProtoMessage() {}
 
 func (x *CancelBooking) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[41]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3813,7 +3875,7 @@ func (x *CancelBooking) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelBooking.ProtoReflect.Descriptor instead.
 func (*CancelBooking) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{41}
+	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *CancelBooking) GetTenant() string {
@@ -3847,7 +3909,7 @@ type ExpireBooking struct {
 
 func (x *ExpireBooking) Reset() {
 	*x = ExpireBooking{}
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[42]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3859,7 +3921,7 @@ func (x *ExpireBooking) String() string {
 func (*ExpireBooking) ProtoMessage() {}
 
 func (x *ExpireBooking) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[42]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3872,7 +3934,7 @@ func (x *ExpireBooking) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExpireBooking.ProtoReflect.Descriptor instead.
 func (*ExpireBooking) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{42}
+	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *ExpireBooking) GetSlot() uint32 {
@@ -3903,7 +3965,7 @@ type CreateToken struct {
 
 func (x *CreateToken) Reset() {
 	*x = CreateToken{}
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[43]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3915,7 +3977,7 @@ func (x *CreateToken) String() string {
 func (*CreateToken) ProtoMessage() {}
 
 func (x *CreateToken) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[43]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3928,7 +3990,7 @@ func (x *CreateToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateToken.ProtoReflect.Descriptor instead.
 func (*CreateToken) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{43}
+	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *CreateToken) GetToken() *Token {
@@ -3969,7 +4031,7 @@ type RevokeToken struct {
 
 func (x *RevokeToken) Reset() {
 	*x = RevokeToken{}
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[44]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3981,7 +4043,7 @@ func (x *RevokeToken) String() string {
 func (*RevokeToken) ProtoMessage() {}
 
 func (x *RevokeToken) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[44]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3994,7 +4056,7 @@ func (x *RevokeToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeToken.ProtoReflect.Descriptor instead.
 func (*RevokeToken) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{44}
+	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *RevokeToken) GetId() string {
@@ -4029,7 +4091,7 @@ type Token struct {
 
 func (x *Token) Reset() {
 	*x = Token{}
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[45]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4041,7 +4103,7 @@ func (x *Token) String() string {
 func (*Token) ProtoMessage() {}
 
 func (x *Token) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[45]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4054,7 +4116,7 @@ func (x *Token) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Token.ProtoReflect.Descriptor instead.
 func (*Token) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{45}
+	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *Token) GetId() string {
@@ -4133,7 +4195,7 @@ type RaiseVersion struct {
 
 func (x *RaiseVersion) Reset() {
 	*x = RaiseVersion{}
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[46]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4145,7 +4207,7 @@ func (x *RaiseVersion) String() string {
 func (*RaiseVersion) ProtoMessage() {}
 
 func (x *RaiseVersion) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[46]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4158,7 +4220,7 @@ func (x *RaiseVersion) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaiseVersion.ProtoReflect.Descriptor instead.
 func (*RaiseVersion) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{46}
+	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *RaiseVersion) GetVersion() uint32 {
@@ -4186,7 +4248,7 @@ type ToldVersion struct {
 
 func (x *ToldVersion) Reset() {
 	*x = ToldVersion{}
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[47]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4198,7 +4260,7 @@ func (x *ToldVersion) String() string {
 func (*ToldVersion) ProtoMessage() {}
 
 func (x *ToldVersion) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[47]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4211,7 +4273,7 @@ func (x *ToldVersion) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ToldVersion.ProtoReflect.Descriptor instead.
 func (*ToldVersion) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{47}
+	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *ToldVersion) GetId() string {
@@ -4247,7 +4309,7 @@ type CancelWaiter struct {
 
 func (x *CancelWaiter) Reset() {
 	*x = CancelWaiter{}
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[48]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4259,7 +4321,7 @@ func (x *CancelWaiter) String() string {
 func (*CancelWaiter) ProtoMessage() {}
 
 func (x *CancelWaiter) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[48]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4272,7 +4334,7 @@ func (x *CancelWaiter) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelWaiter.ProtoReflect.Descriptor instead.
 func (*CancelWaiter) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{48}
+	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *CancelWaiter) GetTenant() string {
@@ -4308,7 +4370,7 @@ type LiftFence struct {
 
 func (x *LiftFence) Reset() {
 	*x = LiftFence{}
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[49]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4320,7 +4382,7 @@ func (x *LiftFence) String() string {
 func (*LiftFence) ProtoMessage() {}
 
 func (x *LiftFence) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[49]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4333,7 +4395,7 @@ func (x *LiftFence) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LiftFence.ProtoReflect.Descriptor instead.
 func (*LiftFence) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{49}
+	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *LiftFence) GetTenant() string {
@@ -4369,7 +4431,7 @@ type SetPrices struct {
 
 func (x *SetPrices) Reset() {
 	*x = SetPrices{}
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[50]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4381,7 +4443,7 @@ func (x *SetPrices) String() string {
 func (*SetPrices) ProtoMessage() {}
 
 func (x *SetPrices) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[50]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4394,7 +4456,7 @@ func (x *SetPrices) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetPrices.ProtoReflect.Descriptor instead.
 func (*SetPrices) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{50}
+	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *SetPrices) GetTenant() string {
@@ -4431,7 +4493,7 @@ type PriceChange struct {
 
 func (x *PriceChange) Reset() {
 	*x = PriceChange{}
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[51]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4443,7 +4505,7 @@ func (x *PriceChange) String() string {
 func (*PriceChange) ProtoMessage() {}
 
 func (x *PriceChange) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[51]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4456,7 +4518,7 @@ func (x *PriceChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PriceChange.ProtoReflect.Descriptor instead.
 func (*PriceChange) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{51}
+	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *PriceChange) GetVendor() string {
@@ -4786,14 +4848,18 @@ const file_seatkeeper_log_v1_log_proto_rawDesc = "" +
 	"\x06ticket\x18\x02 \x01(\x04R\x06ticket\"5\n" +
 	"\aDequeue\x12\x12\n" +
 	"\x04slot\x18\x01 \x01(\rR\x04slot\x12\x16\n" +
-	"\x06ticket\x18\x02 \x01(\x04R\x06ticket\"\xb8\x01\n" +
+	"\x06ticket\x18\x02 \x01(\x04R\x06ticket\"\xe2\x01\n" +
 	"\vMakeBooking\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\tR\x02id\x12-\n" +
 	"\x05items\x18\x03 \x03(\v2\x17.seatkeeper.log.v1.ItemR\x05items\x12\x10\n" +
 	"\x03for\x18\x04 \x01(\x03R\x03for\x120\n" +
 	"\x04only\x18\x05 \x01(\v2\x1c.seatkeeper.log.v1.PrincipalR\x04only\x12\x0e\n" +
-	"\x02by\x18\x06 \x01(\tR\x02by\"[\n" +
+	"\x02by\x18\x06 \x01(\tR\x02by\x12(\n" +
+	"\x03job\x18\a \x01(\v2\x16.seatkeeper.log.v1.JobR\x03job\"U\n" +
+	"\x03Job\x128\n" +
+	"\bidentity\x18\x01 \x01(\v2\x1c.seatkeeper.log.v1.PrincipalR\bidentity\x12\x14\n" +
+	"\x05label\x18\x02 \x01(\tR\x05label\"[\n" +
 	"\vHoldBooking\x128\n" +
 	"\abooking\x18\x01 \x01(\v2\x1e.seatkeeper.log.v1.MakeBookingR\abooking\x12\x12\n" +
 	"\x04wait\x18\x02 \x01(\x03R\x04wait\"G\n" +
@@ -4861,7 +4927,7 @@ func file_seatkeeper_log_v1_log_proto_rawDescGZIP() []byte {
 	return file_seatkeeper_log_v1_log_proto_rawDescData
 }
 
-var file_seatkeeper_log_v1_log_proto_msgTypes = make([]protoimpl.MessageInfo, 52)
+var file_seatkeeper_log_v1_log_proto_msgTypes = make([]protoimpl.MessageInfo, 53)
 var file_seatkeeper_log_v1_log_proto_goTypes = []any{
 	(*Entry)(nil),            // 0: seatkeeper.log.v1.Entry
 	(*Lead)(nil),             // 1: seatkeeper.log.v1.Lead
@@ -4903,22 +4969,23 @@ var file_seatkeeper_log_v1_log_proto_goTypes = []any{
 	(*Leave)(nil),            // 37: seatkeeper.log.v1.Leave
 	(*Dequeue)(nil),          // 38: seatkeeper.log.v1.Dequeue
 	(*MakeBooking)(nil),      // 39: seatkeeper.log.v1.MakeBooking
-	(*HoldBooking)(nil),      // 40: seatkeeper.log.v1.HoldBooking
-	(*CancelBooking)(nil),    // 41: seatkeeper.log.v1.CancelBooking
-	(*ExpireBooking)(nil),    // 42: seatkeeper.log.v1.ExpireBooking
-	(*CreateToken)(nil),      // 43: seatkeeper.log.v1.CreateToken
-	(*RevokeToken)(nil),      // 44: seatkeeper.log.v1.RevokeToken
-	(*Token)(nil),            // 45: seatkeeper.log.v1.Token
-	(*RaiseVersion)(nil),     // 46: seatkeeper.log.v1.RaiseVersion
-	(*ToldVersion)(nil),      // 47: seatkeeper.log.v1.ToldVersion
-	(*CancelWaiter)(nil),     // 48: seatkeeper.log.v1.CancelWaiter
-	(*LiftFence)(nil),        // 49: seatkeeper.log.v1.LiftFence
-	(*SetPrices)(nil),        // 50: seatkeeper.log.v1.SetPrices
-	(*PriceChange)(nil),      // 51: seatkeeper.log.v1.PriceChange
-	(*ClaimMirror)(nil),      // 52: seatkeeper.log.v1.ClaimMirror
-	(*UpdateMirror)(nil),     // 53: seatkeeper.log.v1.UpdateMirror
-	(*RemoveMirror)(nil),     // 54: seatkeeper.log.v1.RemoveMirror
-	(*ReserveForMirror)(nil), // 55: seatkeeper.log.v1.ReserveForMirror
+	(*Job)(nil),              // 40: seatkeeper.log.v1.Job
+	(*HoldBooking)(nil),      // 41: seatkeeper.log.v1.HoldBooking
+	(*CancelBooking)(nil),    // 42: seatkeeper.log.v1.CancelBooking
+	(*ExpireBooking)(nil),    // 43: seatkeeper.log.v1.ExpireBooking
+	(*CreateToken)(nil),      // 44: seatkeeper.log.v1.CreateToken
+	(*RevokeToken)(nil),      // 45: seatkeeper.log.v1.RevokeToken
+	(*Token)(nil),            // 46: seatkeeper.log.v1.Token
+	(*RaiseVersion)(nil),     // 47: seatkeeper.log.v1.RaiseVersion
+	(*ToldVersion)(nil),      // 48: seatkeeper.log.v1.ToldVersion
+	(*CancelWaiter)(nil),     // 49: seatkeeper.log.v1.CancelWaiter
+	(*LiftFence)(nil),        // 50: seatkeeper.log.v1.LiftFence
+	(*SetPrices)(nil),        // 51: seatkeeper.log.v1.SetPrices
+	(*PriceChange)(nil),      // 52: seatkeeper.log.v1.PriceChange
+	(*ClaimMirror)(nil),      // 53: seatkeeper.log.v1.ClaimMirror
+	(*UpdateMirror)(nil),     // 54: seatkeeper.log.v1.UpdateMirror
+	(*RemoveMirror)(nil),     // 55: seatkeeper.log.v1.RemoveMirror
+	(*ReserveForMirror)(nil), // 56: seatkeeper.log.v1.ReserveForMirror
 }
 var file_seatkeeper_log_v1_log_proto_depIdxs = []int32{
 	1,  // 0: seatkeeper.log.v1.Entry.lead:type_name -> seatkeeper.log.v1.Lead
@@ -4949,29 +5016,29 @@ var file_seatkeeper_log_v1_log_proto_depIdxs = []int32{
 	37, // 25: seatkeeper.log.v1.Command.leave:type_name -> seatkeeper.log.v1.Leave
 	38, // 26: seatkeeper.log.v1.Command.dequeue:type_name -> seatkeeper.log.v1.Dequeue
 	39, // 27: seatkeeper.log.v1.Command.make_booking:type_name -> seatkeeper.log.v1.MakeBooking
-	41, // 28: seatkeeper.log.v1.Command.cancel_booking:type_name -> seatkeeper.log.v1.CancelBooking
-	42, // 29: seatkeeper.log.v1.Command.expire_booking:type_name -> seatkeeper.log.v1.ExpireBooking
-	40, // 30: seatkeeper.log.v1.Command.hold_booking:type_name -> seatkeeper.log.v1.HoldBooking
-	43, // 31: seatkeeper.log.v1.Command.create_token:type_name -> seatkeeper.log.v1.CreateToken
-	44, // 32: seatkeeper.log.v1.Command.revoke_token:type_name -> seatkeeper.log.v1.RevokeToken
+	42, // 28: seatkeeper.log.v1.Command.cancel_booking:type_name -> seatkeeper.log.v1.CancelBooking
+	43, // 29: seatkeeper.log.v1.Command.expire_booking:type_name -> seatkeeper.log.v1.ExpireBooking
+	41, // 30: seatkeeper.log.v1.Command.hold_booking:type_name -> seatkeeper.log.v1.HoldBooking
+	44, // 31: seatkeeper.log.v1.Command.create_token:type_name -> seatkeeper.log.v1.CreateToken
+	45, // 32: seatkeeper.log.v1.Command.revoke_token:type_name -> seatkeeper.log.v1.RevokeToken
 	15, // 33: seatkeeper.log.v1.Command.install_licence_by:type_name -> seatkeeper.log.v1.InstallLicence
 	16, // 34: seatkeeper.log.v1.Command.remove_licence_by:type_name -> seatkeeper.log.v1.RemoveLicence
 	33, // 35: seatkeeper.log.v1.Command.apply_policy_by:type_name -> seatkeeper.log.v1.ApplyPolicy
-	46, // 36: seatkeeper.log.v1.Command.raise_version:type_name -> seatkeeper.log.v1.RaiseVersion
+	47, // 36: seatkeeper.log.v1.Command.raise_version:type_name -> seatkeeper.log.v1.RaiseVersion
 	22, // 37: seatkeeper.log.v1.Command.set_note:type_name -> seatkeeper.log.v1.Note
 	15, // 38: seatkeeper.log.v1.Command.install_licence_v5:type_name -> seatkeeper.log.v1.InstallLicence
-	48, // 39: seatkeeper.log.v1.Command.cancel_waiter:type_name -> seatkeeper.log.v1.CancelWaiter
-	49, // 40: seatkeeper.log.v1.Command.lift_fence:type_name -> seatkeeper.log.v1.LiftFence
-	50, // 41: seatkeeper.log.v1.Command.set_prices:type_name -> seatkeeper.log.v1.SetPrices
-	52, // 42: seatkeeper.log.v1.Command.claim_mirror:type_name -> seatkeeper.log.v1.ClaimMirror
-	53, // 43: seatkeeper.log.v1.Command.update_mirror:type_name -> seatkeeper.log.v1.UpdateMirror
-	54, // 44: seatkeeper.log.v1.Command.remove_mirror:type_name -> seatkeeper.log.v1.RemoveMirror
-	55, // 45: seatkeeper.log.v1.Command.reserve_for_mirror:type_name -> seatkeeper.log.v1.ReserveForMirror
-	43, // 46: seatkeeper.log.v1.Command.create_token_v5:type_name -> seatkeeper.log.v1.CreateToken
+	49, // 39: seatkeeper.log.v1.Command.cancel_waiter:type_name -> seatkeeper.log.v1.CancelWaiter
+	50, // 40: seatkeeper.log.v1.Command.lift_fence:type_name -> seatkeeper.log.v1.LiftFence
+	51, // 41: seatkeeper.log.v1.Command.set_prices:type_name -> seatkeeper.log.v1.SetPrices
+	53, // 42: seatkeeper.log.v1.Command.claim_mirror:type_name -> seatkeeper.log.v1.ClaimMirror
+	54, // 43: seatkeeper.log.v1.Command.update_mirror:type_name -> seatkeeper.log.v1.UpdateMirror
+	55, // 44: seatkeeper.log.v1.Command.remove_mirror:type_name -> seatkeeper.log.v1.RemoveMirror
+	56, // 45: seatkeeper.log.v1.Command.reserve_for_mirror:type_name -> seatkeeper.log.v1.ReserveForMirror
+	44, // 46: seatkeeper.log.v1.Command.create_token_v5:type_name -> seatkeeper.log.v1.CreateToken
 	7,  // 47: seatkeeper.log.v1.Command.checkout_v5:type_name -> seatkeeper.log.v1.Checkout
 	17, // 48: seatkeeper.log.v1.Command.borrow_v5:type_name -> seatkeeper.log.v1.Borrow
 	39, // 49: seatkeeper.log.v1.Command.make_booking_v5:type_name -> seatkeeper.log.v1.MakeBooking
-	40, // 50: seatkeeper.log.v1.Command.hold_booking_v5:type_name -> seatkeeper.log.v1.HoldBooking
+	41, // 50: seatkeeper.log.v1.Command.hold_booking_v5:type_name -> seatkeeper.log.v1.HoldBooking
 	3,  // 51: seatkeeper.log.v1.Checkout.session:type_name -> seatkeeper.log.v1.SessionRef
 	4,  // 52: seatkeeper.log.v1.Checkout.principal:type_name -> seatkeeper.log.v1.Principal
 	5,  // 53: seatkeeper.log.v1.Checkout.items:type_name -> seatkeeper.log.v1.Item
@@ -4997,15 +5064,17 @@ var file_seatkeeper_log_v1_log_proto_depIdxs = []int32{
 	3,  // 73: seatkeeper.log.v1.Leave.session:type_name -> seatkeeper.log.v1.SessionRef
 	5,  // 74: seatkeeper.log.v1.MakeBooking.items:type_name -> seatkeeper.log.v1.Item
 	4,  // 75: seatkeeper.log.v1.MakeBooking.only:type_name -> seatkeeper.log.v1.Principal
-	39, // 76: seatkeeper.log.v1.HoldBooking.booking:type_name -> seatkeeper.log.v1.MakeBooking
-	45, // 77: seatkeeper.log.v1.CreateToken.token:type_name -> seatkeeper.log.v1.Token
-	47, // 78: seatkeeper.log.v1.RaiseVersion.told:type_name -> seatkeeper.log.v1.ToldVersion
-	51, // 79: seatkeeper.log.v1.SetPrices.changes:type_name -> seatkeeper.log.v1.PriceChange
-	80, // [80:80] is the sub-list for method output_type
-	80, // [80:80] is the sub-list for method input_type
-	80, // [80:80] is the sub-list for extension type_name
-	80, // [80:80] is the sub-list for extension extendee
-	0,  // [0:80] is the sub-list for field type_name
+	40, // 76: seatkeeper.log.v1.MakeBooking.job:type_name -> seatkeeper.log.v1.Job
+	4,  // 77: seatkeeper.log.v1.Job.identity:type_name -> seatkeeper.log.v1.Principal
+	39, // 78: seatkeeper.log.v1.HoldBooking.booking:type_name -> seatkeeper.log.v1.MakeBooking
+	46, // 79: seatkeeper.log.v1.CreateToken.token:type_name -> seatkeeper.log.v1.Token
+	48, // 80: seatkeeper.log.v1.RaiseVersion.told:type_name -> seatkeeper.log.v1.ToldVersion
+	52, // 81: seatkeeper.log.v1.SetPrices.changes:type_name -> seatkeeper.log.v1.PriceChange
+	82, // [82:82] is the sub-list for method output_type
+	82, // [82:82] is the sub-list for method input_type
+	82, // [82:82] is the sub-list for extension type_name
+	82, // [82:82] is the sub-list for extension extendee
+	0,  // [0:82] is the sub-list for field type_name
 }
 
 func init() { file_seatkeeper_log_v1_log_proto_init() }
@@ -5071,7 +5140,7 @@ func file_seatkeeper_log_v1_log_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_seatkeeper_log_v1_log_proto_rawDesc), len(file_seatkeeper_log_v1_log_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   52,
+			NumMessages:   53,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -2140,8 +2140,11 @@ type PlaceRecord struct {
 	Books      string                 `protobuf:"bytes,15,opt,name=books,proto3" json:"books,omitempty"`
 	By         string                 `protobuf:"bytes,16,opt,name=by,proto3" json:"by,omitempty"`
 	// This field and the next were added in log version 5.
-	Cap           uint32 `protobuf:"varint,17,opt,name=cap,proto3" json:"cap,omitempty"`
-	Cancelled     bool   `protobuf:"varint,18,opt,name=cancelled,proto3" json:"cancelled,omitempty"`
+	Cap       uint32 `protobuf:"varint,17,opt,name=cap,proto3" json:"cap,omitempty"`
+	Cancelled bool   `protobuf:"varint,18,opt,name=cancelled,proto3" json:"cancelled,omitempty"`
+	// Set since log version 5, if a waiting booking describes its job.
+	Job           *Job       `protobuf:"bytes,19,opt,name=job,proto3" json:"job,omitempty"`
+	Only          *Principal `protobuf:"bytes,20,opt,name=only,proto3" json:"only,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2302,6 +2305,20 @@ func (x *PlaceRecord) GetCancelled() bool {
 	return false
 }
 
+func (x *PlaceRecord) GetJob() *Job {
+	if x != nil {
+		return x.Job
+	}
+	return nil
+}
+
+func (x *PlaceRecord) GetOnly() *Principal {
+	if x != nil {
+		return x.Only
+	}
+	return nil
+}
+
 // StirredRecord lists the pools whose wait queues the next command must serve.
 type StirredRecord struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -2348,17 +2365,20 @@ func (x *StirredRecord) GetPools() []uint32 {
 }
 
 type BookingRecord struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Slot          uint32                 `protobuf:"varint,1,opt,name=slot,proto3" json:"slot,omitempty"`
-	Number        uint64                 `protobuf:"varint,2,opt,name=number,proto3" json:"number,omitempty"`
-	Tenant        string                 `protobuf:"bytes,3,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	Id            string                 `protobuf:"bytes,4,opt,name=id,proto3" json:"id,omitempty"`
-	Only          *Principal             `protobuf:"bytes,5,opt,name=only,proto3" json:"only,omitempty"`
-	By            string                 `protobuf:"bytes,6,opt,name=by,proto3" json:"by,omitempty"`
-	Made          int64                  `protobuf:"varint,7,opt,name=made,proto3" json:"made,omitempty"`
-	MadeDate      int64                  `protobuf:"varint,8,opt,name=made_date,json=madeDate,proto3" json:"made_date,omitempty"`
-	Until         int64                  `protobuf:"varint,9,opt,name=until,proto3" json:"until,omitempty"`
-	Lines         []*BookedLineRecord    `protobuf:"bytes,10,rep,name=lines,proto3" json:"lines,omitempty"`
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	Slot     uint32                 `protobuf:"varint,1,opt,name=slot,proto3" json:"slot,omitempty"`
+	Number   uint64                 `protobuf:"varint,2,opt,name=number,proto3" json:"number,omitempty"`
+	Tenant   string                 `protobuf:"bytes,3,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	Id       string                 `protobuf:"bytes,4,opt,name=id,proto3" json:"id,omitempty"`
+	Only     *Principal             `protobuf:"bytes,5,opt,name=only,proto3" json:"only,omitempty"`
+	By       string                 `protobuf:"bytes,6,opt,name=by,proto3" json:"by,omitempty"`
+	Made     int64                  `protobuf:"varint,7,opt,name=made,proto3" json:"made,omitempty"`
+	MadeDate int64                  `protobuf:"varint,8,opt,name=made_date,json=madeDate,proto3" json:"made_date,omitempty"`
+	Until    int64                  `protobuf:"varint,9,opt,name=until,proto3" json:"until,omitempty"`
+	Lines    []*BookedLineRecord    `protobuf:"bytes,10,rep,name=lines,proto3" json:"lines,omitempty"`
+	// This field and the next were added in log version 5.
+	Job           *Job  `protobuf:"bytes,11,opt,name=job,proto3" json:"job,omitempty"`
+	LastUsed      int64 `protobuf:"varint,12,opt,name=last_used,json=lastUsed,proto3" json:"last_used,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2461,6 +2481,20 @@ func (x *BookingRecord) GetLines() []*BookedLineRecord {
 		return x.Lines
 	}
 	return nil
+}
+
+func (x *BookingRecord) GetJob() *Job {
+	if x != nil {
+		return x.Job
+	}
+	return nil
+}
+
+func (x *BookingRecord) GetLastUsed() int64 {
+	if x != nil {
+		return x.LastUsed
+	}
+	return 0
 }
 
 type BookedLineRecord struct {
@@ -3105,7 +3139,7 @@ const file_seatkeeper_log_v1_snapshot_proto_rawDesc = "" +
 	"\acharges\x18\x04 \x03(\rR\acharges\"r\n" +
 	"\rRefusedRecord\x12+\n" +
 	"\x04item\x18\x01 \x01(\v2\x17.seatkeeper.log.v1.ItemR\x04item\x124\n" +
-	"\arefusal\x18\x02 \x01(\v2\x1a.seatkeeper.log.v1.RefusalR\arefusal\"\xd3\x03\n" +
+	"\arefusal\x18\x02 \x01(\v2\x1a.seatkeeper.log.v1.RefusalR\arefusal\"\xaf\x04\n" +
 	"\vPlaceRecord\x12\x12\n" +
 	"\x04slot\x18\x01 \x01(\rR\x04slot\x12\x16\n" +
 	"\x06ticket\x18\x02 \x01(\x04R\x06ticket\x12\x18\n" +
@@ -3126,9 +3160,11 @@ const file_seatkeeper_log_v1_snapshot_proto_rawDesc = "" +
 	"\x05books\x18\x0f \x01(\tR\x05books\x12\x0e\n" +
 	"\x02by\x18\x10 \x01(\tR\x02by\x12\x10\n" +
 	"\x03cap\x18\x11 \x01(\rR\x03cap\x12\x1c\n" +
-	"\tcancelled\x18\x12 \x01(\bR\tcancelled\"%\n" +
+	"\tcancelled\x18\x12 \x01(\bR\tcancelled\x12(\n" +
+	"\x03job\x18\x13 \x01(\v2\x16.seatkeeper.log.v1.JobR\x03job\x120\n" +
+	"\x04only\x18\x14 \x01(\v2\x1c.seatkeeper.log.v1.PrincipalR\x04only\"%\n" +
 	"\rStirredRecord\x12\x14\n" +
-	"\x05pools\x18\x01 \x03(\rR\x05pools\"\xa7\x02\n" +
+	"\x05pools\x18\x01 \x03(\rR\x05pools\"\xee\x02\n" +
 	"\rBookingRecord\x12\x12\n" +
 	"\x04slot\x18\x01 \x01(\rR\x04slot\x12\x16\n" +
 	"\x06number\x18\x02 \x01(\x04R\x06number\x12\x16\n" +
@@ -3140,7 +3176,9 @@ const file_seatkeeper_log_v1_snapshot_proto_rawDesc = "" +
 	"\tmade_date\x18\b \x01(\x03R\bmadeDate\x12\x14\n" +
 	"\x05until\x18\t \x01(\x03R\x05until\x129\n" +
 	"\x05lines\x18\n" +
-	" \x03(\v2#.seatkeeper.log.v1.BookedLineRecordR\x05lines\"~\n" +
+	" \x03(\v2#.seatkeeper.log.v1.BookedLineRecordR\x05lines\x12(\n" +
+	"\x03job\x18\v \x01(\v2\x16.seatkeeper.log.v1.JobR\x03job\x12\x1b\n" +
+	"\tlast_used\x18\f \x01(\x03R\blastUsed\"~\n" +
 	"\x10BookedLineRecord\x12+\n" +
 	"\x04item\x18\x01 \x01(\v2\x17.seatkeeper.log.v1.ItemR\x04item\x12\x12\n" +
 	"\x04pool\x18\x02 \x01(\rR\x04pool\x12\x12\n" +
@@ -3227,6 +3265,7 @@ var file_seatkeeper_log_v1_snapshot_proto_goTypes = []any{
 	(*Ref)(nil),                  // 35: seatkeeper.log.v1.Ref
 	(*Principal)(nil),            // 36: seatkeeper.log.v1.Principal
 	(*Item)(nil),                 // 37: seatkeeper.log.v1.Item
+	(*Job)(nil),                  // 38: seatkeeper.log.v1.Job
 }
 var file_seatkeeper_log_v1_snapshot_proto_depIdxs = []int32{
 	1,  // 0: seatkeeper.log.v1.SnapshotRecord.header:type_name -> seatkeeper.log.v1.SnapshotHeader
@@ -3272,14 +3311,17 @@ var file_seatkeeper_log_v1_snapshot_proto_depIdxs = []int32{
 	37, // 40: seatkeeper.log.v1.RefusedRecord.item:type_name -> seatkeeper.log.v1.Item
 	4,  // 41: seatkeeper.log.v1.RefusedRecord.refusal:type_name -> seatkeeper.log.v1.Refusal
 	37, // 42: seatkeeper.log.v1.PlaceRecord.items:type_name -> seatkeeper.log.v1.Item
-	36, // 43: seatkeeper.log.v1.BookingRecord.only:type_name -> seatkeeper.log.v1.Principal
-	19, // 44: seatkeeper.log.v1.BookingRecord.lines:type_name -> seatkeeper.log.v1.BookedLineRecord
-	37, // 45: seatkeeper.log.v1.BookedLineRecord.item:type_name -> seatkeeper.log.v1.Item
-	46, // [46:46] is the sub-list for method output_type
-	46, // [46:46] is the sub-list for method input_type
-	46, // [46:46] is the sub-list for extension type_name
-	46, // [46:46] is the sub-list for extension extendee
-	0,  // [0:46] is the sub-list for field type_name
+	38, // 43: seatkeeper.log.v1.PlaceRecord.job:type_name -> seatkeeper.log.v1.Job
+	36, // 44: seatkeeper.log.v1.PlaceRecord.only:type_name -> seatkeeper.log.v1.Principal
+	36, // 45: seatkeeper.log.v1.BookingRecord.only:type_name -> seatkeeper.log.v1.Principal
+	19, // 46: seatkeeper.log.v1.BookingRecord.lines:type_name -> seatkeeper.log.v1.BookedLineRecord
+	38, // 47: seatkeeper.log.v1.BookingRecord.job:type_name -> seatkeeper.log.v1.Job
+	37, // 48: seatkeeper.log.v1.BookedLineRecord.item:type_name -> seatkeeper.log.v1.Item
+	49, // [49:49] is the sub-list for method output_type
+	49, // [49:49] is the sub-list for method input_type
+	49, // [49:49] is the sub-list for extension type_name
+	49, // [49:49] is the sub-list for extension extendee
+	0,  // [0:49] is the sub-list for field type_name
 }
 
 func init() { file_seatkeeper_log_v1_snapshot_proto_init() }
