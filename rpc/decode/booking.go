@@ -72,13 +72,16 @@ func jobIdentity(x *pb.JobIdentity) (p lease.Principal, err error) {
 	return p, CheckNames("job.user", p.User, "job.host", p.Host, "job.project", p.Project)
 }
 
+// MaxJobs is the maximum number of job identities in one BookingFree request.
+const MaxJobs = 1000
+
 // BookingFree decodes a request for the number of seats that jobs could book.
 func BookingFree(r *pb.BookingFreeRequest) (it lease.Item, jobs []lease.Principal, err error) {
 	if r.Item == nil {
 		return it, nil, apierror.Invalid("item is missing; set it to the feature whose seats you want to count")
 	}
-	if len(r.Jobs) > MaxPage {
-		return it, nil, apierror.Invalid(fmt.Sprintf("the request has %d jobs, but the limit is %d", len(r.Jobs), MaxPage))
+	if len(r.Jobs) > MaxJobs {
+		return it, nil, apierror.Invalid(fmt.Sprintf("the request has %d jobs, but the limit is %d", len(r.Jobs), MaxJobs))
 	}
 	items, err := Items(bookingAsk{&pb.BookingCreateRequest{Items: []*pb.Item{{Feature: r.Item.Feature, Version: r.Item.Version, Accept: r.Item.Accept}}}}, false)
 	if err != nil {
