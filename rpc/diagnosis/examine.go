@@ -86,12 +86,16 @@ func (d *Service) Examine(ctx context.Context, r *pb.ExamineRequest) (*pb.Examin
 	return answer, nil
 }
 
-// probe tests the other members' ports and the local disk concurrently. Each test has a separate timeout.
+// probe tests the other members' ports, the local disk and the identity provider concurrently. Each test has a separate
+// timeout.
 func (d *Service) probe(ctx context.Context, peers []cluster.Peer, answer *pb.ExamineResponse) {
 	var wg sync.WaitGroup
 	var reached []transport.Reached
 	wg.Go(func() { reached = d.node.Reach(ctx) })
 	wg.Go(func() { answer.Disk = diskPB(d.node.TryDisk(ctx)) })
+	if probe := d.process.ProbeProvider; probe != nil {
+		wg.Go(func() { answer.IdentityProvider = probe(ctx) })
+	}
 	apis := make([]*pb.PeerProbe, len(peers))
 	for i, p := range peers {
 		if p.ID != d.node.ID() && p.APIAddress != "" {

@@ -46,6 +46,8 @@ type Process struct {
 	Certificates func() []*x509.Certificate
 	// CheckFiles refreshes the alarms about the node's files. CheckFiles must not block indefinitely.
 	CheckFiles func()
+	// ProbeProvider tests the connection to the SSO identity provider, and returns nil if there is none.
+	ProbeProvider func(context.Context) *pb.ProviderProbe
 	// Log is the buffer that Monitor reads.
 	Log *logbuffer.Buffer
 }

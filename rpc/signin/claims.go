@@ -26,6 +26,12 @@ type Rules struct {
 // of the audit log.
 const maxName = 100
 
+// maxValuesShown limits how many values of a claim an error message lists.
+const maxValuesShown = 5
+
+// droppedEmail is the key under which readClaims notes that it dropped an unverified email address.
+const droppedEmail = "email (unverified)"
+
 // claims are the identity provider's statements about a user.
 type claims map[string]any
 
@@ -33,20 +39,27 @@ type claims map[string]any
 // entered any address.
 func readClaims(source interface{ Claims(any) error }) (c claims, err error) {
 	err = source.Claims(&c)
-	if verified := c["email_verified"]; verified != true && verified != "true" {
+	if verified := c["email_verified"]; c["email"] != nil && verified != true && verified != "true" {
+		c[droppedEmail] = true
 		delete(c, "email")
 	}
 	return c, err
 }
 
-// values returns the string values of a claim. A dot in the claim name selects a field of a nested object, unless a
+// lookup returns the value of a claim, or nil. A dot in the claim name selects a field of a nested object, unless a
 // top-level claim has exactly that name.
-func (c claims) values(name string) (texts []string) {
+func (c claims) lookup(name string) any {
 	value, found := c[name]
 	if outer, inner, nested := strings.Cut(name, "."); !found && nested {
 		object, _ := c[outer].(map[string]any)
-		return claims(object).values(inner)
+		return claims(object).lookup(inner)
 	}
+	return value
+}
+
+// values returns the string values of a claim.
+func (c claims) values(name string) (texts []string) {
+	value := c.lookup(name)
 	list, isList := value.([]any)
 	if !isList {
 		list = []any{value}
@@ -57,6 +70,39 @@ func (c claims) values(name string) (texts []string) {
 		}
 	}
 	return texts
+}
+
+// whyEmpty explains why a claim has no values. The setting is the config key that names the claim.
+func (c claims) whyEmpty(name, setting string) string {
+	// Entra ID replaces the groups of a user who has too many with one of these two markers.
+	elsewhere, _ := c["_claim_names"].(map[string]any)
+	switch {
+	case name == "groups" && (elsewhere[name] != nil || c["hasgroups"] == true):
+		return fmt.Sprintf("the identity provider left out the claim groups because the user is in too many groups (group overage); ask an admin to use app roles and set %s to roles", setting)
+	case name == "email" && c[droppedEmail] == true:
+		return fmt.Sprintf("the identity provider has not verified the email address (email_verified is not true); verify it, or ask an admin to set %s to another claim", setting)
+	case c.lookup(name) == nil:
+		return fmt.Sprintf("the identity provider did not send the claim %s; ask an admin to check your assignments at the provider, %s and oidc.scopes", name, setting)
+	}
+	return fmt.Sprintf("the claim %s is empty or contains no text; ask an admin to check your assignments at the provider and %s", name, setting)
+}
+
+// whyNoRole explains why the claims grant no role. It reveals only the user's own claims, and none of the values that
+// would grant a role.
+func (r *Rules) whyNoRole(c claims) string {
+	values := c.values(r.RolesClaim)
+	if values == nil {
+		return c.whyEmpty(r.RolesClaim, "oidc.roles_claim")
+	}
+	var shown []string
+	for _, v := range values[:min(len(values), maxValuesShown)] {
+		shown = append(shown, fmt.Sprintf("%.*q", maxName, v))
+	}
+	list := strings.Join(shown, ", ")
+	if more := len(values) - len(shown); more > 0 {
+		list += fmt.Sprintf(" and %d more", more)
+	}
+	return fmt.Sprintf("no value of the claim %s (%s) is listed in oidc.admins, oidc.operators, oidc.viewers or oidc.vendors; ask an admin for access", r.RolesClaim, list)
 }
 
 func (r *Rules) lacksAny(c claims) bool {
@@ -85,13 +131,16 @@ func (r *Rules) mapClaims(c claims) (t access.Token, err error) {
 	case isIn(r.Vendors):
 		t.Role = access.Vendor
 	default:
-		return t, fmt.Errorf("%s has no role in this cluster according to the claim %s; ask an admin for access", t.User, r.RolesClaim)
+		return t, fmt.Errorf("%s has no role in this cluster: %s", t.User, r.whyNoRole(c))
 	}
 	if r.TenantClaim == "" || isIn(r.AllTenants) {
 		return t, nil
 	}
 	tenants := c.values(r.TenantClaim)
-	if len(tenants) != 1 {
+	if len(tenants) == 0 {
+		return t, fmt.Errorf("%s has no tenant: %s", t.User, c.whyEmpty(r.TenantClaim, "oidc.tenant_claim"))
+	}
+	if len(tenants) > 1 {
 		return t, fmt.Errorf("the claim %s lists %d tenants for %s, but must list exactly one; ask an admin to correct it", r.TenantClaim, len(tenants), t.User)
 	}
 	t.Tenant = tenants[0]

@@ -22,11 +22,9 @@ import (
 )
 
 const (
-	// providerTimeout limits calls to the identity provider. The timeout is shorter than the request timeout, so that
-	// there is time left to create the access token.
-	providerTimeout = 7 * time.Second
-	// maxAtOnce limits concurrent calls to the identity provider, because anyone can start a sign-in.
-	maxAtOnce = 4
+	// providerTimeout limits the calls to the identity provider for one sign-in, including the wait in the queue. The
+	// timeout is shorter than the request timeout, so that there is time left to create the access token.
+	providerTimeout = 8 * time.Second
 	// maxAnswer limits the size of a response from the provider. The limit is enough for a user who is in thousands of
 	// groups.
 	maxAnswer = 1 << 20
@@ -49,52 +47,65 @@ type Config struct {
 type provider struct {
 	Config
 	client     *http.Client
-	slots      chan struct{}
+	queue      *queue
 	discovered atomic.Pointer[oidc.Provider]
 }
 
 func newProvider(cfg Config) *provider {
 	transport := http.DefaultTransport.(*http.Transport).Clone()
 	transport.TLSClientConfig = &tls.Config{RootCAs: cfg.Roots}
-	return &provider{Config: cfg, slots: make(chan struct{}, maxAtOnce),
+	return &provider{Config: cfg, queue: newQueue(),
 		client: &http.Client{Transport: boundedAnswers{transport}, Timeout: providerTimeout}}
 }
 
-type boundedAnswers struct{ next http.RoundTripper }
+type boundedAnswers struct{ *http.Transport }
 
 func (b boundedAnswers) RoundTrip(r *http.Request) (*http.Response, error) {
-	answer, err := b.next.RoundTrip(r)
+	answer, err := b.Transport.RoundTrip(r)
 	if err == nil {
 		answer.Body = http.MaxBytesReader(nil, answer.Body, maxAnswer)
 	}
 	return answer, err
 }
 
-// use runs the callback with the OAuth 2.0 configuration for a sign-in that has the given redirect URL.
-func (p *provider) use(ctx context.Context, redirect string, fn func(context.Context, *oauth2.Config) error) error {
+// flow returns the OAuth 2.0 configuration for a sign-in that has the given redirect URL. It calls the provider only
+// until discovery has succeeded once.
+func (p *provider) flow(ctx context.Context, redirect string) (*oauth2.Config, error) {
 	if p.Issuer == "" {
-		return apierror.Invalid("single sign-on is not configured; set oidc.issuer on all nodes, or use an access token")
+		return nil, apierror.Invalid("single sign-on is not configured; set oidc.issuer on all nodes, or use an access token")
 	}
 	if u, err := url.Parse(redirect); err != nil || u.Scheme != "https" && u.Scheme != "http" || u.Host == "" {
-		return apierror.Invalid("redirect_uri must be the URL of the dashboard, such as https://node-1:7800/ui/")
+		return nil, apierror.Invalid("redirect_uri must be the URL of the dashboard, such as https://node-1:7800/ui/")
 	}
-	select {
-	case p.slots <- struct{}{}:
-		defer func() { <-p.slots }()
-	default:
-		return apierror.Overloaded("too many sign-ins at once: try again")
-	}
-	ctx, cancel := context.WithTimeout(oidc.ClientContext(ctx, p.client), providerTimeout)
-	defer cancel()
 	if p.discovered.Load() == nil {
-		found, err := oidc.NewProvider(ctx, p.Issuer)
-		if err != nil {
-			return fmt.Errorf("discovery: %w", err)
+		if err := p.discover(ctx); err != nil {
+			return nil, err
 		}
-		p.discovered.Store(found)
 	}
 	scopes := slices.Compact(slices.Sorted(slices.Values(append([]string{oidc.ScopeOpenID}, p.Scopes...))))
-	return fn(ctx, &oauth2.Config{ClientID: p.ClientID, ClientSecret: p.ClientSecret, Endpoint: p.discovered.Load().Endpoint(), RedirectURL: redirect, Scopes: scopes})
+	return &oauth2.Config{ClientID: p.ClientID, ClientSecret: p.ClientSecret, Endpoint: p.discovered.Load().Endpoint(), RedirectURL: redirect, Scopes: scopes}, nil
+}
+
+func (p *provider) discover(ctx context.Context) error {
+	leave, err := p.queue.enter(ctx)
+	if err != nil {
+		return err
+	}
+	defer leave()
+	if p.discovered.Load() != nil { // another sign-in completed discovery while this one waited
+		return nil
+	}
+	found, err := oidc.NewProvider(ctx, p.Issuer)
+	if err != nil {
+		return fmt.Errorf("discovery: %w", err)
+	}
+	p.discovered.Store(found)
+	return nil
+}
+
+// callContext returns the context for the calls to the provider that one request makes.
+func (p *provider) callContext(ctx context.Context) (context.Context, context.CancelFunc) {
+	return context.WithTimeout(oidc.ClientContext(ctx, p.client), providerTimeout)
 }
 
 // nonceOf derives the nonce from the PKCE verifier. The derived nonce binds the ID token to the browser that started
@@ -105,7 +116,18 @@ func nonceOf(verifier string) string {
 }
 
 // redeem exchanges an authorization code for verified claims.
-func (p *provider) redeem(ctx context.Context, flow *oauth2.Config, code, verifier string) (claims, error) {
+func (p *provider) redeem(ctx context.Context, redirect, code, verifier string) (claims, error) {
+	ctx, cancel := p.callContext(ctx)
+	defer cancel()
+	flow, err := p.flow(ctx, redirect)
+	if err != nil {
+		return nil, err
+	}
+	leave, err := p.queue.enter(ctx)
+	if err != nil {
+		return nil, err
+	}
+	defer leave()
 	granted, err := flow.Exchange(ctx, code, oauth2.VerifierOption(verifier))
 	if err != nil {
 		return nil, err

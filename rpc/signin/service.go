@@ -67,14 +67,14 @@ func (s *Service) SignInOptions(context.Context, *pb.SignInOptionsRequest) (*pb.
 }
 
 func (s *Service) SignInStart(ctx context.Context, r *pb.SignInStartRequest) (*pb.SignInStartResponse, error) {
-	answer := &pb.SignInStartResponse{State: rand.Text(), Verifier: oauth2.GenerateVerifier()}
-	err := s.provider.use(ctx, r.GetRedirectUri(), func(_ context.Context, flow *oauth2.Config) error {
-		answer.Url = flow.AuthCodeURL(answer.State, oauth2.S256ChallengeOption(answer.Verifier), oidc.Nonce(nonceOf(answer.Verifier)))
-		return nil
-	})
+	ctx, cancel := s.provider.callContext(ctx)
+	defer cancel()
+	flow, err := s.provider.flow(ctx, r.GetRedirectUri())
 	if err != nil {
 		return nil, s.failure(ctx, err)
 	}
+	answer := &pb.SignInStartResponse{State: rand.Text(), Verifier: oauth2.GenerateVerifier()}
+	answer.Url = flow.AuthCodeURL(answer.State, oauth2.S256ChallengeOption(answer.Verifier), oidc.Nonce(nonceOf(answer.Verifier)))
 	return answer, nil
 }
 
@@ -86,11 +86,7 @@ func (s *Service) SignInFinish(ctx context.Context, r *pb.SignInFinishRequest) (
 	if _, err := s.node.Read(ctx, func(*lease.Book) {}); err != nil {
 		return nil, err
 	}
-	var person claims
-	err := s.provider.use(ctx, r.GetRedirectUri(), func(ctx context.Context, flow *oauth2.Config) (err error) {
-		person, err = s.provider.redeem(ctx, flow, r.GetCode(), r.GetVerifier())
-		return err
-	})
+	person, err := s.provider.redeem(ctx, r.GetRedirectUri(), r.GetCode(), r.GetVerifier())
 	if err != nil {
 		return nil, s.failure(ctx, err)
 	}

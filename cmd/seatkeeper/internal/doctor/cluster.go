@@ -73,6 +73,7 @@ func (d *Doctor) checkCluster() {
 			d.checkDisk(v.Who.Name, v.Who.Disk)
 		}
 		d.checkNode(v.Who)
+		d.checkProvider(v.Who.Name, v.Who.IdentityProvider)
 	}
 }
 

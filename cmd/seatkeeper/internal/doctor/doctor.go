@@ -101,7 +101,7 @@ func (f *Findings) sorted() []Finding {
 // Findings of the same severity are listed in the order of these check names. A failure of an earlier check often
 // explains the failures of later ones.
 var checks = []string{"bind", "config", "address", "name", "api", "tls", "token", "cluster", "quorum", "reach", "gossip", "disk", "clock",
-	"lag", "backup", "notify", "licence", "pool", "clients", "version", "limits", "alarm", "history"}
+	"lag", "backup", "notify", "sso", "licence", "pool", "clients", "version", "limits", "alarm", "history"}
 
 func orderOf(check string) int {
 	first, _, _ := strings.Cut(check, "/")

@@ -122,9 +122,11 @@ type ExamineResponse struct {
 	// The underlying error of each alarm that this node raised about itself, keyed by alarm kind.
 	Faults map[string]string `protobuf:"bytes,22,rep,name=faults,proto3" json:"faults,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	// The vendors' public keys in the node's `trusted_keys` setting.
-	TrustedKeys   []string `protobuf:"bytes,23,rep,name=trusted_keys,json=trustedKeys,proto3" json:"trusted_keys,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	TrustedKeys []string `protobuf:"bytes,23,rep,name=trusted_keys,json=trustedKeys,proto3" json:"trusted_keys,omitempty"`
+	// The result of the identity provider test. Set only if `probe` was set and single sign-on is configured.
+	IdentityProvider *ProviderProbe `protobuf:"bytes,24,opt,name=identity_provider,json=identityProvider,proto3" json:"identity_provider,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *ExamineResponse) Reset() {
@@ -339,6 +341,95 @@ func (x *ExamineResponse) GetTrustedKeys() []string {
 	return nil
 }
 
+func (x *ExamineResponse) GetIdentityProvider() *ProviderProbe {
+	if x != nil {
+		return x.IdentityProvider
+	}
+	return nil
+}
+
+// ProviderProbe is the result of OpenID Connect discovery from one node.
+type ProviderProbe struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The node's `oidc.issuer` setting.
+	Issuer string `protobuf:"bytes,1,opt,name=issuer,proto3" json:"issuer,omitempty"`
+	// Why discovery failed. Empty if it succeeded.
+	Error string `protobuf:"bytes,2,opt,name=error,proto3" json:"error,omitempty"`
+	// The issuer that the provider reports, if it differs from `issuer`.
+	ReportedIssuer string `protobuf:"bytes,3,opt,name=reported_issuer,json=reportedIssuer,proto3" json:"reported_issuer,omitempty"`
+	// True if the node does not trust the provider's TLS certificate.
+	Untrusted bool `protobuf:"varint,4,opt,name=untrusted,proto3" json:"untrusted,omitempty"`
+	// True if the node received no response from the provider.
+	Unreachable   bool `protobuf:"varint,5,opt,name=unreachable,proto3" json:"unreachable,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ProviderProbe) Reset() {
+	*x = ProviderProbe{}
+	mi := &file_seatkeeper_v1_diagnosis_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ProviderProbe) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ProviderProbe) ProtoMessage() {}
+
+func (x *ProviderProbe) ProtoReflect() protoreflect.Message {
+	mi := &file_seatkeeper_v1_diagnosis_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ProviderProbe.ProtoReflect.Descriptor instead.
+func (*ProviderProbe) Descriptor() ([]byte, []int) {
+	return file_seatkeeper_v1_diagnosis_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *ProviderProbe) GetIssuer() string {
+	if x != nil {
+		return x.Issuer
+	}
+	return ""
+}
+
+func (x *ProviderProbe) GetError() string {
+	if x != nil {
+		return x.Error
+	}
+	return ""
+}
+
+func (x *ProviderProbe) GetReportedIssuer() string {
+	if x != nil {
+		return x.ReportedIssuer
+	}
+	return ""
+}
+
+func (x *ProviderProbe) GetUntrusted() bool {
+	if x != nil {
+		return x.Untrusted
+	}
+	return false
+}
+
+func (x *ProviderProbe) GetUnreachable() bool {
+	if x != nil {
+		return x.Unreachable
+	}
+	return false
+}
+
 // Alarm is a condition that needs an operator's attention. Its kind and subject stay the same for as long as it lasts.
 type Alarm struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -355,7 +446,7 @@ type Alarm struct {
 
 func (x *Alarm) Reset() {
 	*x = Alarm{}
-	mi := &file_seatkeeper_v1_diagnosis_proto_msgTypes[2]
+	mi := &file_seatkeeper_v1_diagnosis_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -367,7 +458,7 @@ func (x *Alarm) String() string {
 func (*Alarm) ProtoMessage() {}
 
 func (x *Alarm) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_diagnosis_proto_msgTypes[2]
+	mi := &file_seatkeeper_v1_diagnosis_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -380,7 +471,7 @@ func (x *Alarm) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Alarm.ProtoReflect.Descriptor instead.
 func (*Alarm) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_diagnosis_proto_rawDescGZIP(), []int{2}
+	return file_seatkeeper_v1_diagnosis_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *Alarm) GetKind() string {
@@ -419,7 +510,7 @@ type TokenEnd struct {
 
 func (x *TokenEnd) Reset() {
 	*x = TokenEnd{}
-	mi := &file_seatkeeper_v1_diagnosis_proto_msgTypes[3]
+	mi := &file_seatkeeper_v1_diagnosis_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -431,7 +522,7 @@ func (x *TokenEnd) String() string {
 func (*TokenEnd) ProtoMessage() {}
 
 func (x *TokenEnd) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_diagnosis_proto_msgTypes[3]
+	mi := &file_seatkeeper_v1_diagnosis_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -444,7 +535,7 @@ func (x *TokenEnd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TokenEnd.ProtoReflect.Descriptor instead.
 func (*TokenEnd) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_diagnosis_proto_rawDescGZIP(), []int{3}
+	return file_seatkeeper_v1_diagnosis_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *TokenEnd) GetId() string {
@@ -481,7 +572,7 @@ type NodeEndpoint struct {
 
 func (x *NodeEndpoint) Reset() {
 	*x = NodeEndpoint{}
-	mi := &file_seatkeeper_v1_diagnosis_proto_msgTypes[4]
+	mi := &file_seatkeeper_v1_diagnosis_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -493,7 +584,7 @@ func (x *NodeEndpoint) String() string {
 func (*NodeEndpoint) ProtoMessage() {}
 
 func (x *NodeEndpoint) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_diagnosis_proto_msgTypes[4]
+	mi := &file_seatkeeper_v1_diagnosis_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -506,7 +597,7 @@ func (x *NodeEndpoint) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeEndpoint.ProtoReflect.Descriptor instead.
 func (*NodeEndpoint) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_diagnosis_proto_rawDescGZIP(), []int{4}
+	return file_seatkeeper_v1_diagnosis_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *NodeEndpoint) GetBind() string {
@@ -555,7 +646,7 @@ type RaftState struct {
 
 func (x *RaftState) Reset() {
 	*x = RaftState{}
-	mi := &file_seatkeeper_v1_diagnosis_proto_msgTypes[5]
+	mi := &file_seatkeeper_v1_diagnosis_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -567,7 +658,7 @@ func (x *RaftState) String() string {
 func (*RaftState) ProtoMessage() {}
 
 func (x *RaftState) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_diagnosis_proto_msgTypes[5]
+	mi := &file_seatkeeper_v1_diagnosis_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -580,7 +671,7 @@ func (x *RaftState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaftState.ProtoReflect.Descriptor instead.
 func (*RaftState) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_diagnosis_proto_rawDescGZIP(), []int{5}
+	return file_seatkeeper_v1_diagnosis_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *RaftState) GetState() string {
@@ -681,7 +772,7 @@ type RaftMember struct {
 
 func (x *RaftMember) Reset() {
 	*x = RaftMember{}
-	mi := &file_seatkeeper_v1_diagnosis_proto_msgTypes[6]
+	mi := &file_seatkeeper_v1_diagnosis_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -693,7 +784,7 @@ func (x *RaftMember) String() string {
 func (*RaftMember) ProtoMessage() {}
 
 func (x *RaftMember) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_diagnosis_proto_msgTypes[6]
+	mi := &file_seatkeeper_v1_diagnosis_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -706,7 +797,7 @@ func (x *RaftMember) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaftMember.ProtoReflect.Descriptor instead.
 func (*RaftMember) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_diagnosis_proto_rawDescGZIP(), []int{6}
+	return file_seatkeeper_v1_diagnosis_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *RaftMember) GetId() string {
@@ -778,7 +869,7 @@ type PeerProbe struct {
 
 func (x *PeerProbe) Reset() {
 	*x = PeerProbe{}
-	mi := &file_seatkeeper_v1_diagnosis_proto_msgTypes[7]
+	mi := &file_seatkeeper_v1_diagnosis_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -790,7 +881,7 @@ func (x *PeerProbe) String() string {
 func (*PeerProbe) ProtoMessage() {}
 
 func (x *PeerProbe) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_diagnosis_proto_msgTypes[7]
+	mi := &file_seatkeeper_v1_diagnosis_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -803,7 +894,7 @@ func (x *PeerProbe) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PeerProbe.ProtoReflect.Descriptor instead.
 func (*PeerProbe) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_diagnosis_proto_rawDescGZIP(), []int{7}
+	return file_seatkeeper_v1_diagnosis_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *PeerProbe) GetId() string {
@@ -895,7 +986,7 @@ type DiskProbe struct {
 
 func (x *DiskProbe) Reset() {
 	*x = DiskProbe{}
-	mi := &file_seatkeeper_v1_diagnosis_proto_msgTypes[8]
+	mi := &file_seatkeeper_v1_diagnosis_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -907,7 +998,7 @@ func (x *DiskProbe) String() string {
 func (*DiskProbe) ProtoMessage() {}
 
 func (x *DiskProbe) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_diagnosis_proto_msgTypes[8]
+	mi := &file_seatkeeper_v1_diagnosis_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -920,7 +1011,7 @@ func (x *DiskProbe) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiskProbe.ProtoReflect.Descriptor instead.
 func (*DiskProbe) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_diagnosis_proto_rawDescGZIP(), []int{8}
+	return file_seatkeeper_v1_diagnosis_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *DiskProbe) GetDir() string {
@@ -998,7 +1089,7 @@ type ProcessLimits struct {
 
 func (x *ProcessLimits) Reset() {
 	*x = ProcessLimits{}
-	mi := &file_seatkeeper_v1_diagnosis_proto_msgTypes[9]
+	mi := &file_seatkeeper_v1_diagnosis_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1010,7 +1101,7 @@ func (x *ProcessLimits) String() string {
 func (*ProcessLimits) ProtoMessage() {}
 
 func (x *ProcessLimits) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_diagnosis_proto_msgTypes[9]
+	mi := &file_seatkeeper_v1_diagnosis_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1023,7 +1114,7 @@ func (x *ProcessLimits) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProcessLimits.ProtoReflect.Descriptor instead.
 func (*ProcessLimits) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_diagnosis_proto_rawDescGZIP(), []int{9}
+	return file_seatkeeper_v1_diagnosis_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *ProcessLimits) GetOpenFiles() uint64 {
@@ -1084,7 +1175,7 @@ type Certificate struct {
 
 func (x *Certificate) Reset() {
 	*x = Certificate{}
-	mi := &file_seatkeeper_v1_diagnosis_proto_msgTypes[10]
+	mi := &file_seatkeeper_v1_diagnosis_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1096,7 +1187,7 @@ func (x *Certificate) String() string {
 func (*Certificate) ProtoMessage() {}
 
 func (x *Certificate) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_diagnosis_proto_msgTypes[10]
+	mi := &file_seatkeeper_v1_diagnosis_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1109,7 +1200,7 @@ func (x *Certificate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Certificate.ProtoReflect.Descriptor instead.
 func (*Certificate) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_diagnosis_proto_rawDescGZIP(), []int{10}
+	return file_seatkeeper_v1_diagnosis_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Certificate) GetUse() string {
@@ -1170,7 +1261,7 @@ type ClockRequest struct {
 
 func (x *ClockRequest) Reset() {
 	*x = ClockRequest{}
-	mi := &file_seatkeeper_v1_diagnosis_proto_msgTypes[11]
+	mi := &file_seatkeeper_v1_diagnosis_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1182,7 +1273,7 @@ func (x *ClockRequest) String() string {
 func (*ClockRequest) ProtoMessage() {}
 
 func (x *ClockRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_diagnosis_proto_msgTypes[11]
+	mi := &file_seatkeeper_v1_diagnosis_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1195,7 +1286,7 @@ func (x *ClockRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClockRequest.ProtoReflect.Descriptor instead.
 func (*ClockRequest) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_diagnosis_proto_rawDescGZIP(), []int{11}
+	return file_seatkeeper_v1_diagnosis_proto_rawDescGZIP(), []int{12}
 }
 
 // ClockResponse is the response from `Diagnosis.Clock`.
@@ -1213,7 +1304,7 @@ type ClockResponse struct {
 
 func (x *ClockResponse) Reset() {
 	*x = ClockResponse{}
-	mi := &file_seatkeeper_v1_diagnosis_proto_msgTypes[12]
+	mi := &file_seatkeeper_v1_diagnosis_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1225,7 +1316,7 @@ func (x *ClockResponse) String() string {
 func (*ClockResponse) ProtoMessage() {}
 
 func (x *ClockResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_diagnosis_proto_msgTypes[12]
+	mi := &file_seatkeeper_v1_diagnosis_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1238,7 +1329,7 @@ func (x *ClockResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClockResponse.ProtoReflect.Descriptor instead.
 func (*ClockResponse) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_diagnosis_proto_rawDescGZIP(), []int{12}
+	return file_seatkeeper_v1_diagnosis_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *ClockResponse) GetId() string {
@@ -1277,7 +1368,7 @@ type MonitorRequest struct {
 
 func (x *MonitorRequest) Reset() {
 	*x = MonitorRequest{}
-	mi := &file_seatkeeper_v1_diagnosis_proto_msgTypes[13]
+	mi := &file_seatkeeper_v1_diagnosis_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1289,7 +1380,7 @@ func (x *MonitorRequest) String() string {
 func (*MonitorRequest) ProtoMessage() {}
 
 func (x *MonitorRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_diagnosis_proto_msgTypes[13]
+	mi := &file_seatkeeper_v1_diagnosis_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1302,7 +1393,7 @@ func (x *MonitorRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MonitorRequest.ProtoReflect.Descriptor instead.
 func (*MonitorRequest) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_diagnosis_proto_rawDescGZIP(), []int{13}
+	return file_seatkeeper_v1_diagnosis_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *MonitorRequest) GetLevel() string {
@@ -1339,7 +1430,7 @@ type MonitorResponse struct {
 
 func (x *MonitorResponse) Reset() {
 	*x = MonitorResponse{}
-	mi := &file_seatkeeper_v1_diagnosis_proto_msgTypes[14]
+	mi := &file_seatkeeper_v1_diagnosis_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1351,7 +1442,7 @@ func (x *MonitorResponse) String() string {
 func (*MonitorResponse) ProtoMessage() {}
 
 func (x *MonitorResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_diagnosis_proto_msgTypes[14]
+	mi := &file_seatkeeper_v1_diagnosis_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1364,7 +1455,7 @@ func (x *MonitorResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MonitorResponse.ProtoReflect.Descriptor instead.
 func (*MonitorResponse) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_diagnosis_proto_rawDescGZIP(), []int{14}
+	return file_seatkeeper_v1_diagnosis_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *MonitorResponse) GetLine() string {
@@ -1394,7 +1485,7 @@ type CollectRequest struct {
 
 func (x *CollectRequest) Reset() {
 	*x = CollectRequest{}
-	mi := &file_seatkeeper_v1_diagnosis_proto_msgTypes[15]
+	mi := &file_seatkeeper_v1_diagnosis_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1406,7 +1497,7 @@ func (x *CollectRequest) String() string {
 func (*CollectRequest) ProtoMessage() {}
 
 func (x *CollectRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_diagnosis_proto_msgTypes[15]
+	mi := &file_seatkeeper_v1_diagnosis_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1419,7 +1510,7 @@ func (x *CollectRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CollectRequest.ProtoReflect.Descriptor instead.
 func (*CollectRequest) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_diagnosis_proto_rawDescGZIP(), []int{15}
+	return file_seatkeeper_v1_diagnosis_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *CollectRequest) GetPart() string {
@@ -1447,7 +1538,7 @@ type CollectResponse struct {
 
 func (x *CollectResponse) Reset() {
 	*x = CollectResponse{}
-	mi := &file_seatkeeper_v1_diagnosis_proto_msgTypes[16]
+	mi := &file_seatkeeper_v1_diagnosis_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1459,7 +1550,7 @@ func (x *CollectResponse) String() string {
 func (*CollectResponse) ProtoMessage() {}
 
 func (x *CollectResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_diagnosis_proto_msgTypes[16]
+	mi := &file_seatkeeper_v1_diagnosis_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1472,7 +1563,7 @@ func (x *CollectResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CollectResponse.ProtoReflect.Descriptor instead.
 func (*CollectResponse) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_diagnosis_proto_rawDescGZIP(), []int{16}
+	return file_seatkeeper_v1_diagnosis_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *CollectResponse) GetData() []byte {
@@ -1488,7 +1579,7 @@ const file_seatkeeper_v1_diagnosis_proto_rawDesc = "" +
 	"\n" +
 	"\x1dseatkeeper/v1/diagnosis.proto\x12\rseatkeeper.v1\"&\n" +
 	"\x0eExamineRequest\x12\x14\n" +
-	"\x05probe\x18\x01 \x01(\bR\x05probe\"\x81\t\n" +
+	"\x05probe\x18\x01 \x01(\bR\x05probe\"\xcc\t\n" +
 	"\x0fExamineResponse\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x18\n" +
@@ -1519,10 +1610,17 @@ const file_seatkeeper_v1_diagnosis_proto_rawDesc = "" +
 	"\rtokens_ending\x18\x98\x01 \x03(\v2\x17.seatkeeper.v1.TokenEndR\ftokensEnding\x12,\n" +
 	"\x06raised\x18\x15 \x03(\v2\x14.seatkeeper.v1.AlarmR\x06raised\x12B\n" +
 	"\x06faults\x18\x16 \x03(\v2*.seatkeeper.v1.ExamineResponse.FaultsEntryR\x06faults\x12!\n" +
-	"\ftrusted_keys\x18\x17 \x03(\tR\vtrustedKeys\x1a9\n" +
+	"\ftrusted_keys\x18\x17 \x03(\tR\vtrustedKeys\x12I\n" +
+	"\x11identity_provider\x18\x18 \x01(\v2\x1c.seatkeeper.v1.ProviderProbeR\x10identityProvider\x1a9\n" +
 	"\vFaultsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"I\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xa6\x01\n" +
+	"\rProviderProbe\x12\x16\n" +
+	"\x06issuer\x18\x01 \x01(\tR\x06issuer\x12\x14\n" +
+	"\x05error\x18\x02 \x01(\tR\x05error\x12'\n" +
+	"\x0freported_issuer\x18\x03 \x01(\tR\x0ereportedIssuer\x12\x1c\n" +
+	"\tuntrusted\x18\x04 \x01(\bR\tuntrusted\x12 \n" +
+	"\vunreachable\x18\x05 \x01(\bR\vunreachable\"I\n" +
 	"\x05Alarm\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x18\n" +
 	"\asubject\x18\x02 \x01(\tR\asubject\x12\x12\n" +
@@ -1635,53 +1733,55 @@ func file_seatkeeper_v1_diagnosis_proto_rawDescGZIP() []byte {
 	return file_seatkeeper_v1_diagnosis_proto_rawDescData
 }
 
-var file_seatkeeper_v1_diagnosis_proto_msgTypes = make([]protoimpl.MessageInfo, 18)
+var file_seatkeeper_v1_diagnosis_proto_msgTypes = make([]protoimpl.MessageInfo, 19)
 var file_seatkeeper_v1_diagnosis_proto_goTypes = []any{
 	(*ExamineRequest)(nil),  // 0: seatkeeper.v1.ExamineRequest
 	(*ExamineResponse)(nil), // 1: seatkeeper.v1.ExamineResponse
-	(*Alarm)(nil),           // 2: seatkeeper.v1.Alarm
-	(*TokenEnd)(nil),        // 3: seatkeeper.v1.TokenEnd
-	(*NodeEndpoint)(nil),    // 4: seatkeeper.v1.NodeEndpoint
-	(*RaftState)(nil),       // 5: seatkeeper.v1.RaftState
-	(*RaftMember)(nil),      // 6: seatkeeper.v1.RaftMember
-	(*PeerProbe)(nil),       // 7: seatkeeper.v1.PeerProbe
-	(*DiskProbe)(nil),       // 8: seatkeeper.v1.DiskProbe
-	(*ProcessLimits)(nil),   // 9: seatkeeper.v1.ProcessLimits
-	(*Certificate)(nil),     // 10: seatkeeper.v1.Certificate
-	(*ClockRequest)(nil),    // 11: seatkeeper.v1.ClockRequest
-	(*ClockResponse)(nil),   // 12: seatkeeper.v1.ClockResponse
-	(*MonitorRequest)(nil),  // 13: seatkeeper.v1.MonitorRequest
-	(*MonitorResponse)(nil), // 14: seatkeeper.v1.MonitorResponse
-	(*CollectRequest)(nil),  // 15: seatkeeper.v1.CollectRequest
-	(*CollectResponse)(nil), // 16: seatkeeper.v1.CollectResponse
-	nil,                     // 17: seatkeeper.v1.ExamineResponse.FaultsEntry
+	(*ProviderProbe)(nil),   // 2: seatkeeper.v1.ProviderProbe
+	(*Alarm)(nil),           // 3: seatkeeper.v1.Alarm
+	(*TokenEnd)(nil),        // 4: seatkeeper.v1.TokenEnd
+	(*NodeEndpoint)(nil),    // 5: seatkeeper.v1.NodeEndpoint
+	(*RaftState)(nil),       // 6: seatkeeper.v1.RaftState
+	(*RaftMember)(nil),      // 7: seatkeeper.v1.RaftMember
+	(*PeerProbe)(nil),       // 8: seatkeeper.v1.PeerProbe
+	(*DiskProbe)(nil),       // 9: seatkeeper.v1.DiskProbe
+	(*ProcessLimits)(nil),   // 10: seatkeeper.v1.ProcessLimits
+	(*Certificate)(nil),     // 11: seatkeeper.v1.Certificate
+	(*ClockRequest)(nil),    // 12: seatkeeper.v1.ClockRequest
+	(*ClockResponse)(nil),   // 13: seatkeeper.v1.ClockResponse
+	(*MonitorRequest)(nil),  // 14: seatkeeper.v1.MonitorRequest
+	(*MonitorResponse)(nil), // 15: seatkeeper.v1.MonitorResponse
+	(*CollectRequest)(nil),  // 16: seatkeeper.v1.CollectRequest
+	(*CollectResponse)(nil), // 17: seatkeeper.v1.CollectResponse
+	nil,                     // 18: seatkeeper.v1.ExamineResponse.FaultsEntry
 }
 var file_seatkeeper_v1_diagnosis_proto_depIdxs = []int32{
-	4,  // 0: seatkeeper.v1.ExamineResponse.api:type_name -> seatkeeper.v1.NodeEndpoint
-	4,  // 1: seatkeeper.v1.ExamineResponse.raft:type_name -> seatkeeper.v1.NodeEndpoint
-	4,  // 2: seatkeeper.v1.ExamineResponse.gossip:type_name -> seatkeeper.v1.NodeEndpoint
-	5,  // 3: seatkeeper.v1.ExamineResponse.raft_state:type_name -> seatkeeper.v1.RaftState
-	7,  // 4: seatkeeper.v1.ExamineResponse.probes:type_name -> seatkeeper.v1.PeerProbe
-	8,  // 5: seatkeeper.v1.ExamineResponse.disk:type_name -> seatkeeper.v1.DiskProbe
-	9,  // 6: seatkeeper.v1.ExamineResponse.limits:type_name -> seatkeeper.v1.ProcessLimits
-	10, // 7: seatkeeper.v1.ExamineResponse.certificates:type_name -> seatkeeper.v1.Certificate
-	3,  // 8: seatkeeper.v1.ExamineResponse.tokens_ending:type_name -> seatkeeper.v1.TokenEnd
-	2,  // 9: seatkeeper.v1.ExamineResponse.raised:type_name -> seatkeeper.v1.Alarm
-	17, // 10: seatkeeper.v1.ExamineResponse.faults:type_name -> seatkeeper.v1.ExamineResponse.FaultsEntry
-	6,  // 11: seatkeeper.v1.RaftState.members:type_name -> seatkeeper.v1.RaftMember
-	0,  // 12: seatkeeper.v1.Diagnosis.Examine:input_type -> seatkeeper.v1.ExamineRequest
-	11, // 13: seatkeeper.v1.Diagnosis.Clock:input_type -> seatkeeper.v1.ClockRequest
-	13, // 14: seatkeeper.v1.Diagnosis.Monitor:input_type -> seatkeeper.v1.MonitorRequest
-	15, // 15: seatkeeper.v1.Diagnosis.Collect:input_type -> seatkeeper.v1.CollectRequest
-	1,  // 16: seatkeeper.v1.Diagnosis.Examine:output_type -> seatkeeper.v1.ExamineResponse
-	12, // 17: seatkeeper.v1.Diagnosis.Clock:output_type -> seatkeeper.v1.ClockResponse
-	14, // 18: seatkeeper.v1.Diagnosis.Monitor:output_type -> seatkeeper.v1.MonitorResponse
-	16, // 19: seatkeeper.v1.Diagnosis.Collect:output_type -> seatkeeper.v1.CollectResponse
-	16, // [16:20] is the sub-list for method output_type
-	12, // [12:16] is the sub-list for method input_type
-	12, // [12:12] is the sub-list for extension type_name
-	12, // [12:12] is the sub-list for extension extendee
-	0,  // [0:12] is the sub-list for field type_name
+	5,  // 0: seatkeeper.v1.ExamineResponse.api:type_name -> seatkeeper.v1.NodeEndpoint
+	5,  // 1: seatkeeper.v1.ExamineResponse.raft:type_name -> seatkeeper.v1.NodeEndpoint
+	5,  // 2: seatkeeper.v1.ExamineResponse.gossip:type_name -> seatkeeper.v1.NodeEndpoint
+	6,  // 3: seatkeeper.v1.ExamineResponse.raft_state:type_name -> seatkeeper.v1.RaftState
+	8,  // 4: seatkeeper.v1.ExamineResponse.probes:type_name -> seatkeeper.v1.PeerProbe
+	9,  // 5: seatkeeper.v1.ExamineResponse.disk:type_name -> seatkeeper.v1.DiskProbe
+	10, // 6: seatkeeper.v1.ExamineResponse.limits:type_name -> seatkeeper.v1.ProcessLimits
+	11, // 7: seatkeeper.v1.ExamineResponse.certificates:type_name -> seatkeeper.v1.Certificate
+	4,  // 8: seatkeeper.v1.ExamineResponse.tokens_ending:type_name -> seatkeeper.v1.TokenEnd
+	3,  // 9: seatkeeper.v1.ExamineResponse.raised:type_name -> seatkeeper.v1.Alarm
+	18, // 10: seatkeeper.v1.ExamineResponse.faults:type_name -> seatkeeper.v1.ExamineResponse.FaultsEntry
+	2,  // 11: seatkeeper.v1.ExamineResponse.identity_provider:type_name -> seatkeeper.v1.ProviderProbe
+	7,  // 12: seatkeeper.v1.RaftState.members:type_name -> seatkeeper.v1.RaftMember
+	0,  // 13: seatkeeper.v1.Diagnosis.Examine:input_type -> seatkeeper.v1.ExamineRequest
+	12, // 14: seatkeeper.v1.Diagnosis.Clock:input_type -> seatkeeper.v1.ClockRequest
+	14, // 15: seatkeeper.v1.Diagnosis.Monitor:input_type -> seatkeeper.v1.MonitorRequest
+	16, // 16: seatkeeper.v1.Diagnosis.Collect:input_type -> seatkeeper.v1.CollectRequest
+	1,  // 17: seatkeeper.v1.Diagnosis.Examine:output_type -> seatkeeper.v1.ExamineResponse
+	13, // 18: seatkeeper.v1.Diagnosis.Clock:output_type -> seatkeeper.v1.ClockResponse
+	15, // 19: seatkeeper.v1.Diagnosis.Monitor:output_type -> seatkeeper.v1.MonitorResponse
+	17, // 20: seatkeeper.v1.Diagnosis.Collect:output_type -> seatkeeper.v1.CollectResponse
+	17, // [17:21] is the sub-list for method output_type
+	13, // [13:17] is the sub-list for method input_type
+	13, // [13:13] is the sub-list for extension type_name
+	13, // [13:13] is the sub-list for extension extendee
+	0,  // [0:13] is the sub-list for field type_name
 }
 
 func init() { file_seatkeeper_v1_diagnosis_proto_init() }
@@ -1689,14 +1789,14 @@ func file_seatkeeper_v1_diagnosis_proto_init() {
 	if File_seatkeeper_v1_diagnosis_proto != nil {
 		return
 	}
-	file_seatkeeper_v1_diagnosis_proto_msgTypes[8].OneofWrappers = []any{}
+	file_seatkeeper_v1_diagnosis_proto_msgTypes[9].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_seatkeeper_v1_diagnosis_proto_rawDesc), len(file_seatkeeper_v1_diagnosis_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   18,
+			NumMessages:   19,
 			NumExtensions: 0,
 			NumServices:   1,
 		},
