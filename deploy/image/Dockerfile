@@ -1,7 +1,7 @@
 # Builds the container image with Docker. "make image" builds the same image without Docker.
 #   docker build --pull -f deploy/image/Dockerfile --build-arg VERSION=… -t seatkeeper:… .
 # The image contains no program except the static binary, which embeds the dashboard and uses UTC.
-# It has no CA certificates, because nodes trust only the cluster's own CA (tls.ca).
+# The public CA certificates are for webhooks and SSO. Between nodes, only the cluster's own CA (tls.ca) is trusted.
 # The golang tag omits the patch version, so that each build uses the latest patch release.
 FROM golang:1.26 AS build
 WORKDIR /src
@@ -19,6 +19,7 @@ RUN CGO_ENABLED=0 go build -trimpath -tags hashicorpmetrics -ldflags "-s -w -X m
 
 FROM scratch
 COPY --from=build /out/ /
+COPY --from=build /etc/ssl/certs/ca-certificates.crt /etc/ssl/certs/
 USER 65532:65532
 EXPOSE 7800/tcp 7801/tcp 7802/tcp 7802/udp
 VOLUME /var/lib/seatkeeper

@@ -2,6 +2,8 @@ package main
 
 import (
 	"archive/tar"
+	"crypto/x509"
+	"encoding/pem"
 	"errors"
 	"fmt"
 	"io"
@@ -17,6 +19,7 @@ import (
 // program, nothing that a setuid bit could help.
 var inImage = map[string]string{
 	"etc/": "0755 0:0", "etc/group": "0644 0:0", "etc/passwd": "0644 0:0", "etc/seatkeeper/": "0755 0:0",
+	"etc/ssl/": "0755 0:0", "etc/ssl/certs/": "0755 0:0", "etc/ssl/certs/ca-certificates.crt": "0644 0:0",
 	"tmp/": "1777 0:0", "usr/": "0755 0:0", "usr/bin/": "0755 0:0", "usr/bin/seatkeeper": "0755 0:0",
 	"usr/share/": "0755 0:0", "usr/share/doc/": "0755 0:0", "usr/share/doc/seatkeeper/": "0755 0:0", "usr/share/doc/seatkeeper/copyright": "0644 0:0",
 	"var/": "0755 0:0", "var/lib/": "0755 0:0", "var/lib/seatkeeper/": "0700 65532:65532",
@@ -82,5 +85,21 @@ func TestImageIsRunAsItsDocumentsSay(t *testing.T) {
 	}
 	if !f.Created.Equal(epoch) {
 		t.Errorf("it is of %v: builds differ", f.Created)
+	}
+}
+
+func TestCABundleHasTheRootsOfCommonServices(t *testing.T) {
+	var names []string
+	for block, rest := pem.Decode(caBundle()); block != nil; block, rest = pem.Decode(rest) {
+		cert, err := x509.ParseCertificate(block.Bytes)
+		if err != nil {
+			t.Fatal(err)
+		}
+		names = append(names, cert.Subject.CommonName)
+	}
+	for _, want := range []string{"ISRG Root X1", "DigiCert Global Root G2", "GTS Root R1"} {
+		if !slices.Contains(names, want) {
+			t.Errorf("%s is not among the %d roots", want, len(names))
+		}
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"archive/tar"
 	"bytes"
 	"debug/elf"
+	"encoding/pem"
 	"errors"
 	"flag"
 	"fmt"
@@ -19,6 +20,7 @@ import (
 	"github.com/google/go-containerregistry/pkg/v1/empty"
 	"github.com/google/go-containerregistry/pkg/v1/mutate"
 	"github.com/google/go-containerregistry/pkg/v1/tarball"
+	"golang.org/x/crypto/x509roots/fallback/bundle"
 )
 
 // uid is the user ID that the container runs as. Other images that run without root commonly use the same user ID.
@@ -142,8 +144,21 @@ func config(img v1.Image, arch, version string) *v1.ConfigFile {
 	return c
 }
 
+// caBundle returns Mozilla's root certificates in PEM form. They come from a Go module instead of the build host, so
+// that the image is reproducible. Roots that Mozilla trusts only with constraints are left out, because a PEM file cannot
+// express those constraints.
+func caBundle() []byte {
+	text := []byte("# Root certificates from Mozilla's NSS, under the Mozilla Public License 2.0 (https://mozilla.org/MPL/2.0/).\n")
+	for root := range bundle.Roots() {
+		if root.Constraint == nil {
+			text = append(text, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: root.Certificate})...)
+		}
+	}
+	return text
+}
+
 // The layer function returns the image's file system as a tar archive. The archive contains the binary, the server's
-// user account and the directories that the server may write to.
+// user account, the public CA certificates and the directories that the server may write to.
 func layer(program, licences []byte) ([]byte, error) {
 	var out bytes.Buffer
 	w := tar.NewWriter(&out)
@@ -160,6 +175,9 @@ func layer(program, licences []byte) ([]byte, error) {
 	file("etc/group", 0o644, fmt.Appendf(nil, "seatkeeper:x:%d:\n", uid))
 	file("etc/passwd", 0o644, fmt.Appendf(nil, "seatkeeper:x:%d:%d::/var/lib/seatkeeper:/sbin/nologin\n", uid, uid))
 	dir("etc/seatkeeper", 0o755, 0)
+	dir("etc/ssl", 0o755, 0)
+	dir("etc/ssl/certs", 0o755, 0)
+	file("etc/ssl/certs/ca-certificates.crt", 0o644, caBundle())
 	dir("tmp", 0o1777, 0)
 	dir("usr", 0o755, 0)
 	dir("usr/bin", 0o755, 0)
