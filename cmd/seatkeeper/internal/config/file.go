@@ -208,7 +208,7 @@ func (f field) secretFile(lookupEnv func(string) (string, bool)) (source, value 
 	if value == "" {
 		return "", "", &Error{Problems: []Problem{{Key: f.Key, Message: fmt.Sprintf("%s (%s): %s is empty", f.Key, source, name)}}}
 	}
-	if f.Value.Kind() == reflect.Slice {
+	if _, list := f.Value.Interface().([]string); list {
 		value = strings.Join(strings.Fields(value), ",")
 	}
 	return source, value, nil
@@ -216,8 +216,12 @@ func (f field) secretFile(lookupEnv func(string) (string, bool)) (source, value 
 
 // set parses the text of an environment variable or flag and stores it in the field.
 func (f field) set(s string) error {
-	if line, ok := f.Value.Addr().Interface().(*CommandLine); ok {
-		*line = shellLine(s)
+	switch v := f.Value.Addr().Interface().(type) {
+	case *CommandLine:
+		*v = shellLine(s)
+		return nil
+	case *HeaderLines:
+		*v = headerLines(s)
 		return nil
 	}
 	switch f.Value.Kind() {
@@ -270,6 +274,8 @@ func (f field) Text() string {
 		return strings.Join(v, ",")
 	case CommandLine:
 		return strings.Join(v, " ")
+	case HeaderLines:
+		return strings.Join(v, "\n")
 	case map[string]int:
 		var list []string
 		for _, name := range slices.Sorted(maps.Keys(v)) {

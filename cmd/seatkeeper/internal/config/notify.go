@@ -1,6 +1,22 @@
 package config
 
-import "net/url"
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"net/http"
+	"net/url"
+	"slices"
+	"strings"
+	"time"
+
+	"golang.org/x/net/http/httpguts"
+
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/notify/payload"
+)
+
+// maxHeaderBytes limits the total size of notify.headers. Web servers reject larger headers.
+const maxHeaderBytes = 16 << 10
 
 // Notify sets the destination of notifications, which is either a webhook URL or a command. If neither is set,
 // notifications are disabled.
@@ -10,6 +26,63 @@ type Notify struct {
 	URL string `yaml:"url" secret:"true"`
 	// Command is run for each notification. The setting is secret because its arguments may contain a webhook URL.
 	Command CommandLine `yaml:"command" secret:"true"`
+	// Headers are added to each request to URL. The setting is secret because headers usually carry credentials.
+	Headers HeaderLines `yaml:"headers" secret:"true"`
+	// Template is the path of a template for the body. See package payload.
+	Template string `yaml:"template"`
+	// Resolved enables notifications about resolved problems. They are off by default, because a receiver that does not
+	// read the status would take them for new problems.
+	Resolved bool `yaml:"resolved"`
+	// Repeat is the interval at which the notification about an unresolved problem is sent again.
+	Repeat string `yaml:"repeat"`
+}
+
+// HeaderLines holds HTTP headers in the form "Name: value".
+type HeaderLines []string
+
+// UnmarshalYAML accepts a map from names to values, or a list of lines.
+func (h *HeaderLines) UnmarshalYAML(decode func(any) error) error {
+	if decode((*[]string)(h)) == nil {
+		return nil
+	}
+	var values map[string]string
+	if decode(&values) != nil {
+		return errors.New("notify.headers must be a map from header names to values")
+	}
+	for _, name := range slices.Sorted(maps.Keys(values)) {
+		*h = append(*h, name+": "+values[name])
+	}
+	return nil
+}
+
+// headerLines splits the text of an environment variable or file, which has one header per line.
+func headerLines(text string) (h HeaderLines) {
+	for line := range strings.Lines(text) {
+		if line = strings.TrimSpace(line); line != "" {
+			h = append(h, line)
+		}
+	}
+	return h
+}
+
+// Parse returns the headers. Errors do not quote a line, because any part of a malformed line may be secret.
+func (h HeaderLines) Parse() (http.Header, error) {
+	if len(strings.Join(h, "")) > maxHeaderBytes {
+		return nil, fmt.Errorf("the headers are larger than %d KiB", maxHeaderBytes>>10)
+	}
+	header := http.Header{}
+	for _, line := range h {
+		name, value, _ := strings.Cut(line, ":")
+		name, value = http.CanonicalHeaderKey(name), strings.TrimSpace(value)
+		switch {
+		case !httpguts.ValidHeaderFieldName(name) || !httpguts.ValidHeaderFieldValue(value) || value == "":
+			return nil, errors.New(`a header is not valid: each one needs a name without spaces and a value on one line, as in "Authorization: Bearer TOKEN"`)
+		case name == "Content-Length" || name == "Transfer-Encoding":
+			return nil, fmt.Errorf("%s is set automatically: remove it", name)
+		}
+		header.Add(name, value)
+	}
+	return header, nil
 }
 
 // CommandLine is a program and its arguments. A command that is written as a single string is run by the shell.
@@ -35,7 +108,27 @@ func shellLine(line string) CommandLine {
 // Wanted reports whether a destination for notifications is configured.
 func (n Notify) Wanted() bool { return n.URL != "" || len(n.Command) > 0 }
 
+// RepeatEvery returns the interval in Repeat, or zero if notifications are not repeated.
+func (n Notify) RepeatEvery() (time.Duration, error) {
+	if n.Repeat == "" {
+		return 0, nil
+	}
+	return durationIn(n.Repeat, 30*time.Second, 7*24*time.Hour)
+}
+
 func (n Notify) validate(bad func(key, format string, args ...any)) {
+	if _, err := n.Headers.Parse(); err != nil {
+		bad("notify.headers", "%v", err)
+	} else if len(n.Headers) > 0 && n.URL == "" {
+		bad("notify.headers", "requires notify.url")
+	}
+	if repeat, err := n.RepeatEvery(); err != nil {
+		bad("notify.repeat", "%v", err)
+	} else if n.Template != "" {
+		if err := payload.Check(n.Template, repeat); err != nil {
+			bad("notify.template", "%v", err)
+		}
+	}
 	if u, err := url.Parse(n.URL); n.URL != "" && (err != nil || u.Hostname() == "" || u.Scheme != "http" && u.Scheme != "https") {
 		bad("notify.url", "must be a URL that starts with http:// or https://")
 	}

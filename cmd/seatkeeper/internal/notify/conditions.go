@@ -38,16 +38,18 @@ var warningDays = []int{1, 7, 30}
 type condition struct {
 	lease.Alarm
 	delay time.Duration
+	// A license warning lapses when the next warning is due or the seats expire. That does not resolve the problem.
+	lapses time.Time
 }
 
 func newCondition(kind, subject, text string, delay time.Duration) condition {
-	return condition{lease.Alarm{Kind: kind, Subject: subject, Text: text}, delay}
+	return condition{Alarm: lease.Alarm{Kind: kind, Subject: subject, Text: text}, delay: delay}
 }
 
 func alarmConditions(alarms []lease.Alarm) (list []condition) {
 	for _, a := range alarms {
 		if a.Kind != cluster.FaultNotify { // a notification about failed deliveries could not arrive until deliveries work again
-			list = append(list, condition{a, alarmDelay})
+			list = append(list, condition{Alarm: a, delay: alarmDelay})
 		}
 	}
 	return list
@@ -66,7 +68,7 @@ func lostNodes(health cluster.Autopilot) (list []condition) {
 // expiringSeats reports seats that expire soon. All seats of a vendor that expire on the same day are reported
 // together. The seats are grouped because a license file may have thousands of features.
 func expiringSeats(pools []lease.PoolStatus, today lease.Calendar) (list []condition) {
-	heads, features := map[string]string{}, map[string][]string{}
+	heads, features, lapses := map[string]string{}, map[string][]string{}, map[string]time.Time{}
 	for _, p := range pools {
 		for _, e := range p.Ends {
 			left := e.At.Time().Sub(today.Time())
@@ -85,6 +87,10 @@ func expiringSeats(pools []lease.PoolStatus, today lease.Calendar) (list []condi
 				within = fmt.Sprintf("%d days", (left+day-1)/day)
 			}
 			heads[subject] = fmt.Sprintf("a license from vendor %s for tenant %s%s expires within %s (last valid day %s): ", p.Vendor, p.Tenant, where, within, last)
+			lapses[subject] = e.At.Time()
+			if stage > 0 {
+				lapses[subject] = e.At.Time().Add(-time.Duration(warningDays[stage-1]) * day)
+			}
 			seats := fmt.Sprintf("%d of %d", e.Seats, max(p.Total, e.Seats))
 			if p.Uncounted {
 				seats = "all"
@@ -93,7 +99,9 @@ func expiringSeats(pools []lease.PoolStatus, today lease.Calendar) (list []condi
 		}
 	}
 	for _, subject := range slices.Sorted(maps.Keys(heads)) {
-		list = append(list, newCondition(kindLicenceEnds, subject, heads[subject]+strings.Join(features[subject], ", "), 0))
+		c := newCondition(kindLicenceEnds, subject, heads[subject]+strings.Join(features[subject], ", "), 0)
+		c.lapses = lapses[subject]
+		list = append(list, c)
 	}
 	return list
 }

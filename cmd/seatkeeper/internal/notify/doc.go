@@ -4,5 +4,5 @@
 // enough. Before delivery, the leader stores the notification in the replicated state, so that a new leader can finish
 // the delivery. The stored record is called a note. If the leader fails before recording a successful delivery, the
 // next leader sends the notification again with the same ID. The stored notification is deleted some time after the
-// problem is resolved.
+// problem is resolved, or after the resolution has been delivered if notify.resolved is set.
 package notify

@@ -2,12 +2,11 @@ package notify
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
-	"net/http"
-	"net/url"
 	"os"
 	"os/exec"
 	"slices"
@@ -16,13 +15,14 @@ import (
 
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/child"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/notify/payload"
 )
 
 const (
 	// hookTimeout limits one delivery attempt, because a slow delivery delays all other notifications.
 	hookTimeout = 20 * time.Second
-	// maxStderrBytes is how much of a failed command's stderr is included in the error.
-	maxStderrBytes = 300
+	// maxQuotedBytes is how much of a failed command's stderr, or of a webhook's response, is included in the error.
+	maxQuotedBytes = 300
 )
 
 // Notice is the JSON payload of a notification. Chat services display a field named "text" without further setup.
@@ -33,20 +33,50 @@ type Notice struct {
 	Subject string    `json:"subject"`
 	Text    string    `json:"text"`
 	Time    time.Time `json:"time"`
+	// Status is sent only if notify.resolved is set, because a receiver may reject fields that it does not know.
+	Status string `json:"status,omitempty"`
+	// In a resolution, Resolves and Started are the ID and the time of the notification about the problem.
+	Resolves string    `json:"resolves,omitempty"`
+	Started  time.Time `json:"started,omitzero"`
 }
 
-// Deliver makes one attempt to send a notification to the webhook or command. Error messages omit the URL's path and
-// the command's arguments, because those may be secret.
+// resolution returns the notification that this problem has been resolved. It has its own ID, so that receivers do not
+// discard it as a duplicate.
+func (n Notice) resolution(at time.Time) Notice {
+	return Notice{ID: digest(n.ID, payload.Resolved), Cluster: n.Cluster, Kind: n.Kind, Subject: n.Subject, Text: "resolved: " + n.Text, Time: at,
+		Status: payload.Resolved, Resolves: n.ID, Started: n.Time}
+}
+
+// encode returns the body of a request, or the input of a command.
+func (n Notice) encode(hook config.Notify) ([]byte, error) {
+	if hook.Template == "" {
+		if !hook.Resolved {
+			n.Status = ""
+		}
+		body, err := json.Marshal(n)
+		return append(body, '\n'), err
+	}
+	repeat, _ := hook.RepeatEvery() // the config has been validated
+	body, err := payload.Render(hook.Template, payload.Fields{ID: n.ID, ProblemID: cmp.Or(n.Resolves, n.ID), Cluster: n.Cluster, Kind: n.Kind,
+		Subject: n.Subject, Text: n.Text, Status: n.Status, Time: n.Time, Started: cmp.Or(n.Started, n.Time)}, repeat)
+	if err != nil {
+		return nil, fmt.Errorf("notify.template: %w", err)
+	}
+	return body, nil
+}
+
+// Deliver makes one attempt to send a notification to the webhook or command. Error messages omit the URL's path, the
+// headers and the command's arguments, because those may be secret.
 func Deliver(ctx context.Context, hook config.Notify, n Notice) error {
 	ctx, cancel := context.WithTimeout(ctx, hookTimeout)
 	defer cancel()
-	body, err := json.Marshal(n)
+	n.Text, n.Status = fmt.Sprintf("%s (cluster %s)", n.Text, n.Cluster), cmp.Or(n.Status, payload.Firing)
+	body, err := n.encode(hook)
 	if err != nil {
 		return err
 	}
-	body = append(body, '\n')
 	if hook.URL != "" {
-		err = post(ctx, hook.URL, n, body)
+		err = post(ctx, hook, n.ID, body)
 	} else {
 		err = runCommand(ctx, hook.Command, n, body)
 	}
@@ -56,35 +86,12 @@ func Deliver(ctx context.Context, hook config.Notify, n Notice) error {
 	return err
 }
 
-func post(ctx context.Context, to string, n Notice, body []byte) error {
-	req, err := http.NewRequestWithContext(ctx, http.MethodPost, to, bytes.NewReader(body))
-	if err != nil {
-		return errors.New("notify.url is not a valid URL")
-	}
-	req.Close = true
-	req.Header.Set("Content-Type", "application/json")
-	req.Header.Set("Idempotency-Key", n.ID)
-	// Do not follow redirects. A redirect would turn the POST into a GET, and a login page would look like success.
-	client := http.Client{CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
-	resp, err := client.Do(req)
-	if err != nil {
-		if withURL := (*url.Error)(nil); errors.As(err, &withURL) {
-			err = withURL.Err
-		}
-		return fmt.Errorf("notify.url: %w", err)
-	}
-	defer resp.Body.Close()
-	if resp.StatusCode/100 != 2 {
-		return fmt.Errorf("notify.url returned %d %s", resp.StatusCode, http.StatusText(resp.StatusCode))
-	}
-	return nil
-}
-
 func runCommand(ctx context.Context, line []string, n Notice, body []byte) error {
 	cmd := exec.CommandContext(ctx, line[0], line[1:]...)
 	cmd.Env = slices.DeleteFunc(os.Environ(), func(e string) bool { return strings.HasPrefix(e, "SEATKEEPER_") }) // these variables may hold the node's secrets
-	cmd.Env = append(cmd.Env, "SEATKEEPER_NOTICE_ID="+n.ID, "SEATKEEPER_NOTICE_KIND="+n.Kind, "SEATKEEPER_NOTICE_TEXT="+n.Text)
-	stderr := child.Head{Limit: maxStderrBytes}
+	cmd.Env = append(cmd.Env, "SEATKEEPER_NOTICE_ID="+n.ID, "SEATKEEPER_NOTICE_KIND="+n.Kind, "SEATKEEPER_NOTICE_TEXT="+n.Text,
+		"SEATKEEPER_NOTICE_CLUSTER="+n.Cluster, "SEATKEEPER_NOTICE_STATUS="+n.Status)
+	stderr := child.Head{Limit: maxQuotedBytes}
 	cmd.Stdin, cmd.Stderr = bytes.NewReader(body), &stderr
 	cmd.WaitDelay = time.Second // a subprocess, for example of a mail program, may keep the pipe open
 	child.CancelWithChildren(cmd)

@@ -15,12 +15,15 @@ import (
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
 )
 
-var sample = Notice{ID: "id1", Kind: "backup", Text: `müller's "$(echo cad)"`}
+var (
+	sample   = Notice{ID: "id1", Cluster: "prod", Kind: "backup", Text: `müller's "$(echo cad)"`}
+	received = Notice{ID: "id1", Cluster: "prod", Kind: "backup", Text: `müller's "$(echo cad)" (cluster prod)`}
+)
 
 func TestOnlyASuccessOfThePostCountsAndErrorsHideTheURL(t *testing.T) {
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		var got Notice
-		if err := json.NewDecoder(r.Body).Decode(&got); err != nil || got != sample || r.Header.Get("Idempotency-Key") != sample.ID {
+		if err := json.NewDecoder(r.Body).Decode(&got); err != nil || got != received || r.Header.Get("Idempotency-Key") != sample.ID {
 			t.Errorf("got %+v, %v", got, err)
 		}
 		w.Header().Set("Location", "/secret/good")
@@ -52,12 +55,12 @@ func TestACommandGetsTheNoticeAsDataAndNoSecret(t *testing.T) {
 		}
 		return Deliver(ctx, l.Notify, sample)
 	}
-	err := run(t.Context(), `(cat; echo "$SEATKEEPER_NOTICE_TEXT$SEATKEEPER_GOSSIP_KEY") >out`)
-	body, _ := json.Marshal(sample)
-	if out, _ := os.ReadFile("out"); err != nil || string(out) != string(body)+"\n"+sample.Text+"\n" {
+	err := run(t.Context(), `(cat; echo "$SEATKEEPER_NOTICE_TEXT$SEATKEEPER_GOSSIP_KEY $SEATKEEPER_NOTICE_CLUSTER $SEATKEEPER_NOTICE_STATUS") >out`)
+	body, _ := json.Marshal(received)
+	if out, _ := os.ReadFile("out"); err != nil || string(out) != string(body)+"\n"+received.Text+" prod firing\n" {
 		t.Errorf("%v: %s", err, out)
 	}
-	if err := run(t.Context(), `[sh, -c, "seq 100000 >&2; exit 3"]`); err == nil || !strings.Contains(err.Error(), "status 3 1 2 3") || len(err.Error()) > 2*maxStderrBytes {
+	if err := run(t.Context(), `[sh, -c, "seq 100000 >&2; exit 3"]`); err == nil || !strings.Contains(err.Error(), "status 3 1 2 3") || len(err.Error()) > 2*maxQuotedBytes {
 		t.Errorf("a command that fails: %.1000v", err)
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)

@@ -20,9 +20,6 @@ import (
 
 const (
 	pollInterval = 5 * time.Second
-	// retryPeriod is how long a failed delivery is retried. The delay between attempts doubles up to maxBackoff.
-	retryPeriod = day
-	maxBackoff  = 5 * time.Minute
 	// resolveAfter is how long a problem must be gone before it counts as resolved. A problem that returns sooner does
 	// not trigger a new notification. The delay also gives a new leader time to detect the problems that the old leader
 	// had reported.
@@ -62,14 +59,22 @@ type record struct {
 	Notice
 	// Done is true once the notification has been delivered or abandoned.
 	Done bool `json:"done,omitempty"`
+	// Lapses is set for a license warning. See condition.
+	Lapses time.Time `json:"lapses,omitzero"`
+	// Resolved is set while the notification about the problem's resolution waits for delivery.
+	Resolved time.Time `json:"resolved,omitzero"`
 }
 
-// The attempts type tracks the retries of one notification. The retry state is not replicated.
-type attempts struct {
-	pause time.Duration
-	next  time.Time
-	done  bool
+// outgoing returns the notification that the record currently stands for.
+func (r record) outgoing() Notice {
+	if r.Resolved.IsZero() {
+		return r.Notice
+	}
+	return r.resolution(r.Resolved)
 }
+
+// pending reports whether the outgoing notification has not been delivered or abandoned yet.
+func (r record) pending() bool { return !r.Done || !r.Resolved.IsZero() }
 
 // Notifier creates and delivers notifications while its node is the leader.
 type Notifier struct {
@@ -81,7 +86,8 @@ type Notifier struct {
 
 	since, gone map[string]time.Time // when each problem appeared or disappeared, by its key in the replicated state
 	tried       map[string]attempts  // by notification ID
-	leaderless  time.Time            // when this node lost its leader; zero while it has one
+	pause       receiverPause
+	outage      outage
 }
 
 // New returns a Notifier. The Notifier gets the current settings from the callback on every poll.
@@ -102,20 +108,16 @@ func (n *Notifier) Run(ctx context.Context) {
 }
 
 func (n *Notifier) poll(ctx context.Context, hook config.Notify) {
-	_, led := n.node.Leader()
-	if led {
-		n.leaderless = time.Time{}
-	}
+	outageFailing := n.reportOutage(ctx, hook)
 	if hook.Wanted() && n.node.Leading() {
 		if err := n.lead(ctx, hook); err != nil && ctx.Err() == nil {
 			n.log.Warn("failed to read or store notifications in the replicated state; retrying", "error", err)
 		}
-		return
-	}
-	n.since, n.gone = nil, nil
-	if hook.Wanted() && !led {
-		n.reportNoLeader(ctx, hook)
 	} else {
+		n.since, n.gone = nil, nil
+		clear(n.tried)
+	}
+	if !outageFailing && !slices.ContainsFunc(slices.Collect(maps.Values(n.tried)), attempts.failing) {
 		n.node.SetFault(cluster.FaultNotify, nil)
 	}
 }
@@ -128,10 +130,10 @@ func (n *Notifier) lead(ctx context.Context, hook config.Notify) error {
 	if err := n.raise(ctx, conditions, records, st); err != nil {
 		return err
 	}
-	if err := n.sendPending(ctx, hook, records); err != nil {
+	if err := n.resolve(ctx, hook, records, st); err != nil {
 		return err
 	}
-	return n.forget(ctx, records)
+	return n.sendDue(ctx, hook, records)
 }
 
 // The observe method returns the current problems, and the stored notifications by their keys in the replicated state.
@@ -175,7 +177,7 @@ func (n *Notifier) raise(ctx context.Context, conditions []condition, records ma
 			continue
 		}
 		records[key] = record{Notice: Notice{ID: digest(st.ClusterID, key, time.Now().UnixNano()), Kind: c.Kind,
-			Subject: shorten(c.Subject, maxSubject), Text: shorten(c.Text, maxText), Time: time.Now().UTC().Truncate(time.Second)}}
+			Subject: shorten(c.Subject, maxSubject), Text: shorten(c.Text, maxText), Time: timestamp()}, Lapses: c.lapses}
 		if err := n.store(ctx, key, records[key], lease.MaxNoteTime); err != nil {
 			return err
 		}
@@ -184,87 +186,66 @@ func (n *Notifier) raise(ctx context.Context, conditions []condition, records ma
 	return nil
 }
 
-// sendPending delivers the notifications that are due, starting with those that have waited longest. sendPending stops
-// when the next poll is due, so that an unresponsive webhook cannot delay the detection of new problems.
-func (n *Notifier) sendPending(ctx context.Context, hook config.Notify, records map[string]record) error {
-	pending := slices.DeleteFunc(slices.Sorted(maps.Keys(records)), func(key string) bool { return records[key].Done })
-	slices.SortStableFunc(pending, func(a, b string) int { return records[a].Time.Compare(records[b].Time) })
-	slices.SortStableFunc(pending, func(a, b string) int { return n.tried[records[a].ID].next.Compare(n.tried[records[b].ID].next) })
-	if len(pending) == 0 {
-		clear(n.tried)
-		n.node.SetFault(cluster.FaultNotify, nil)
+// The resolve method handles the problems that have been gone long enough. It marks their stored notifications as
+// resolved if a resolution is to be sent, and deletes them otherwise. If a problem returns while its resolution waits
+// for delivery, the problem is raised again afterwards, so the receiver gets the notifications in order.
+func (n *Notifier) resolve(ctx context.Context, hook config.Notify, records map[string]record, st fsm.Status) error {
+	over := slices.DeleteFunc(slices.Collect(maps.Keys(records)), func(key string) bool { return !n.since[key].IsZero() && records[key].Resolved.IsZero() })
+	n.gone = firstSeen(n.gone, over)
+	for _, key := range over {
+		r := records[key]
+		lapsed := r.Kind == kindLicenceEnds && !st.Calendar.Time().Before(r.Lapses)
+		var err error
+		switch {
+		case !r.Done, r.Resolved.IsZero() && time.Since(n.gone[key]) < resolveAfter:
+		case !hook.Resolved, r.Resolved.IsZero() && lapsed:
+			delete(records, key)
+			err = n.store(ctx, key, record{}, 0)
+		case r.Resolved.IsZero():
+			r.Resolved = timestamp()
+			records[key] = r
+			err = n.store(ctx, key, r, lease.MaxNoteTime)
+		}
+		if err != nil {
+			return err
+		}
 	}
+	return nil
+}
+
+// sendDue delivers the notifications that are due, starting with those that have waited longest. sendDue stops when the
+// next poll is due, so that an unresponsive webhook cannot delay the detection of new problems.
+func (n *Notifier) sendDue(ctx context.Context, hook config.Notify, records map[string]record) error {
+	tried, ids := map[string]attempts{}, map[string]string{}
+	for key, r := range records {
+		ids[key] = r.outgoing().ID
+		a := n.tried[ids[key]]
+		a.done = a.done || !r.pending()
+		tried[ids[key]] = a
+	}
+	n.tried = tried
+	keys := slices.Sorted(maps.Keys(records))
+	slices.SortStableFunc(keys, func(a, b string) int { return records[a].Time.Compare(records[b].Time) })
+	slices.SortStableFunc(keys, func(a, b string) int { return tried[ids[a]].next.Compare(tried[ids[b]].next) })
 	began := time.Now()
-	for _, key := range pending {
+	for _, key := range keys {
 		if time.Since(began) > pollInterval || !n.node.Leading() {
 			break
 		}
-		if r := records[key]; n.tryDeliver(ctx, hook, r.Notice) {
-			if err := n.store(ctx, key, record{r.Notice, true}, lease.MaxNoteTime); err != nil {
-				return err
-			}
-			delete(n.tried, r.ID)
+		r, a := records[key], tried[ids[key]]
+		n.tryDeliver(ctx, hook, r.outgoing(), &a)
+		if tried[ids[key]] = a; !a.done || !r.pending() {
+			continue
+		}
+		keep := lease.MaxNoteTime
+		if r.Done = true; !r.Resolved.IsZero() {
+			r, keep = record{}, 0
+		}
+		if err := n.store(ctx, key, r, keep); err != nil {
+			return err
 		}
 	}
 	return nil
-}
-
-// tryDeliver tries to deliver a notification, unless the delay after the last failed attempt has not passed yet. The
-// result is true if the notification has been delivered or abandoned.
-func (n *Notifier) tryDeliver(ctx context.Context, hook config.Notify, notice Notice) (done bool) {
-	a := n.tried[notice.ID]
-	if a.done || time.Now().Before(a.next) {
-		return a.done
-	}
-	notice.Cluster = n.cluster
-	err := n.deliver(ctx, hook, notice)
-	n.node.SetFault(cluster.FaultNotify, err)
-	switch {
-	case err == nil:
-		a.done = true
-		n.log.Info("notification delivered", "id", notice.ID, "kind", notice.Kind)
-	case time.Since(notice.Time) >= retryPeriod:
-		a.done = true
-		n.log.Error("failed to deliver a notification for a day; giving up", "id", notice.ID, "text", notice.Text, "error", err)
-	default:
-		a.pause = min(max(2*a.pause, pollInterval), maxBackoff)
-		a.next = time.Now().Add(a.pause)
-		n.log.Warn("failed to deliver a notification; retrying", "id", notice.ID, "again_in", a.pause, "error", err)
-	}
-	n.tried[notice.ID] = a
-	return a.done
-}
-
-// The forget method deletes the stored notifications about problems that have been resolved.
-func (n *Notifier) forget(ctx context.Context, records map[string]record) error {
-	over := slices.DeleteFunc(slices.Collect(maps.Keys(records)), func(key string) bool { return !n.since[key].IsZero() })
-	n.gone = firstSeen(n.gone, over)
-	for _, key := range over {
-		if records[key].Done && time.Since(n.gone[key]) >= resolveAfter {
-			if err := n.store(ctx, key, record{}, 0); err != nil {
-				return err
-			}
-		}
-	}
-	return nil
-}
-
-// reportNoLeader sends a notification that the cluster has no leader. Without a leader, the notification cannot be
-// stored in the replicated state. Among the nodes that can reach each other, only the node with the lowest ID sends the
-// notification. The notification's ID depends on when the last leader took over, so both sides of a network partition
-// send the same ID.
-func (n *Notifier) reportNoLeader(ctx context.Context, hook config.Notify) {
-	if n.leaderless.IsZero() {
-		n.leaderless = time.Now()
-	}
-	peers := n.node.Peers()
-	first := !slices.ContainsFunc(peers, func(p cluster.Peer) bool { return p.Health == "alive" && p.ID < n.node.ID() })
-	if len(peers) == 0 || !first || time.Since(n.leaderless) < lossDelay {
-		return
-	}
-	st := n.node.ReadStale(func(*lease.Book) {})
-	n.tryDeliver(ctx, hook, Notice{ID: digest(st.ClusterID, kindNoLeader, st.Epoch.Index), Kind: kindNoLeader, Time: n.leaderless.UTC().Truncate(time.Second),
-		Text: fmt.Sprintf("node %s cannot find a leader; checkouts are failing unless only this node is disconnected; run `seatkeeper doctor`", n.node.ID())})
 }
 
 func (n *Notifier) store(ctx context.Context, key string, r record, keep time.Duration) error {
@@ -291,6 +272,8 @@ func firstSeen(before map[string]time.Time, keys []string) map[string]time.Time 
 	}
 	return seen
 }
+
+func timestamp() time.Time { return time.Now().UTC().Truncate(time.Second) }
 
 func digest(parts ...any) string {
 	sum := sha256.Sum256(fmt.Appendln(nil, parts...))

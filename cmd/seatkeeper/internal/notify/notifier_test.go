@@ -29,6 +29,7 @@ type world struct {
 	health    cluster.Autopilot
 	faults    map[string]error // by node
 
+	hook         config.Notify
 	hookErr      error
 	duringHook   func()
 	offered, got []Notice
@@ -69,21 +70,27 @@ func (n node) Propose(_ context.Context, c lease.Command) (cluster.Applied, erro
 
 func inWorld(t *testing.T, test func(*world)) {
 	synctest.Test(t, func(t *testing.T) {
-		w := &world{t: t, book: lease.NewBook(), leader: "a", faults: map[string]error{}, duringHook: func() {}}
+		w := &world{t: t, book: lease.NewBook(), leader: "a", faults: map[string]error{}, duringHook: func() {}, hook: config.Notify{URL: "set"}}
 		w.book.Advance(0, lease.CalendarOf(time.Now()))
-		for _, id := range []string{"a", "b"} {
-			n := New(node{w, id}, "prod", nil, hclog.NewNullLogger())
-			n.deliver = func(_ context.Context, _ config.Notify, notice Notice) error {
-				if w.offered = append(w.offered, notice); w.hookErr == nil {
-					w.got = append(w.got, notice)
-				}
-				w.duringHook()
-				return w.hookErr
-			}
-			w.notifiers = append(w.notifiers, n)
-		}
+		w.restart()
 		test(w)
 	})
+}
+
+// restart replaces both notifiers, so that only the replicated state remains.
+func (w *world) restart() {
+	w.notifiers = nil
+	for _, id := range []string{"a", "b"} {
+		n := New(node{w, id}, "prod", nil, hclog.NewNullLogger())
+		n.deliver = func(_ context.Context, _ config.Notify, notice Notice) error {
+			if w.offered = append(w.offered, notice); w.hookErr == nil {
+				w.got = append(w.got, notice)
+			}
+			w.duringHook()
+			return w.hookErr
+		}
+		w.notifiers = append(w.notifiers, n)
+	}
 }
 
 func (w *world) apply(c lease.Command) {
@@ -101,7 +108,7 @@ func (w *world) expect(d time.Duration, texts ...string) {
 		time.Sleep(step)
 		w.book.Advance(w.book.Now().Add(step), lease.CalendarOf(time.Now()))
 		for _, n := range w.notifiers {
-			n.poll(w.t.Context(), config.Notify{URL: "set"})
+			n.poll(w.t.Context(), w.hook)
 		}
 	}
 	if !slices.EqualFunc(w.got, texts, func(n Notice, text string) bool { return strings.Contains(n.Text, text) }) {
@@ -217,11 +224,14 @@ func TestLostNodesAndLeadersAreReportedAfterAMinute(t *testing.T) {
 func TestManyLongNoticesOfOneKindLeaveNotesForOthers(t *testing.T) {
 	inWorld(t, func(w *world) {
 		long := strings.Repeat("<ü", 1000)
+		w.hook.Resolved = true
 		for i := range lease.MaxNotes {
 			w.alarms = append(w.alarms, lease.Alarm{Kind: lease.AlarmSoftLimit, Subject: fmt.Sprint(long, i), Text: long})
 		}
 		w.expect(20*time.Second, slices.Repeat([]string{"…"}, maxPerKind)...)
 		w.alarms = append(w.alarms, backupAlarm("fails")...)
 		w.expect(20*time.Second, "fails")
+		w.alarms = nil
+		w.expect(resolveAfter+20*time.Second, slices.Repeat([]string{"resolved: "}, maxPerKind+1)...)
 	})
 }

@@ -345,6 +345,15 @@ backups:
 notify:
   url: ""
   command: []
+  # Additional HTTP headers, such as {Authorization: Bearer TOKEN}.
+  headers: {}
+  # A file with a template for the body. The manual's page webhooks.md has templates for
+  # Alertmanager, Slack, Microsoft Teams and Google Chat.
+  template: ""
+  # Also send a notification when a problem is resolved.
+  resolved: false
+  # Repeat the notification at this interval while the problem lasts. Alertmanager needs 1m.
+  repeat: ""
 
 # OpenTelemetry tracing. Set otlp_endpoint or OTEL_EXPORTER_OTLP_ENDPOINT to the host:port or URL of
 # a collector for OTLP over gRPC. sample_ratio is the fraction of calls for which this node starts

@@ -135,7 +135,7 @@ func serve(ctx context.Context, a *cli.App, l *config.Loaded) error {
 		Limits: inFlight(&l.Limits), Connections: l.Limits.Connections, Waiters: l.Limits.Waiting, Pipelines: l.Limits.Pipelines,
 		StatusWait:     max(rpc.DefaultStatusWait, 5*settings.HeartbeatTimeout/2), // allows four round trips on a new connection
 		TokensRequired: l.ACL.Required, SignIn: signIn, BindUser: l.TLS.BindUser, ConfirmReset: confirmReset(l.DataDir),
-		Diagnosis: diagnosis.Process{APIBind: l.API.Bind, Settings: func() []diagnosis.Setting { return running.Load().Settings() }, Log: logs},
+		Diagnosis: diagnosis.Process{APIBind: l.API.Bind, Settings: func() []diagnosis.Setting { return running.Load().Settings() }, Log: logs, ProbeProvider: signIn.Probe},
 		Tracer:    tracer, Registerer: registry, Gatherer: registry, Logger: log.Named("api"),
 	}
 	served.LeaderlessAfter = rpc.LeaderlessTimeouts * settings.HeartbeatTimeout
@@ -354,14 +354,14 @@ func revertRestartOnly(l *config.Loaded, old *config.Loaded) (waiting []string) 
 	for i, f := range l.Fields() {
 		section, _, _ := strings.Cut(f.Key, ".")
 		switch f.Key {
-		case "log.level", "trusted_keys", "disk.low_percent", "disk.low_mib", "gossip.key", "gossip.keys", "notify.url", "notify.command":
+		case "log.level", "trusted_keys", "disk.low_percent", "disk.low_mib", "gossip.key", "gossip.keys":
 			continue
 		case "tls.cert", "tls.key", "tls.ca":
 			if (l.TLS.CA == "") == (old.TLS.CA == "") { // enabling or disabling TLS on open ports needs a restart
 				continue
 			}
 		}
-		if section == "client" || section == "agent" || strings.HasPrefix(f.Key, "limits.in_flight") || f.Text() == before[i].Text() {
+		if section == "notify" || section == "client" || section == "agent" || strings.HasPrefix(f.Key, "limits.in_flight") || f.Text() == before[i].Text() {
 			continue // a server does not use the client and agent sections
 		}
 		f.Value.Set(before[i].Value)
