@@ -3,6 +3,7 @@ package chart
 import (
 	"crypto/rand"
 	"encoding/base64"
+	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -48,9 +49,14 @@ func TestChartsConfigIsOneThatANodeTakes(t *testing.T) {
 			values = strings.ReplaceAll(values, "acme+1b2c3d4e+AbCd", strings.Fields(string(verifier))[0])
 			r := mustRender(t, values)
 			dir := t.TempDir()
-			mounted := strings.NewReplacer("/etc/seatkeeper/tls", secret, "/var/lib/seatkeeper", dir).Replace(r.config.Data["seatkeeper.yaml"])
-			if err := os.WriteFile(filepath.Join(dir, "seatkeeper.yaml"), []byte(mounted), 0o600); err != nil {
-				t.Fatal(err)
+			paths := strings.NewReplacer("/etc/seatkeeper/tls", secret, "/var/lib/seatkeeper", dir, "/etc/seatkeeper/gossip/gossip.key", gossip,
+				"/etc/seatkeeper/oidc", dir, "/etc/seatkeeper/notify-url", dir, "/etc/seatkeeper/notify-headers", dir, "/etc/seatkeeper", dir)
+			files := map[string]string{"client-secret": "hush", "url": "http://localhost/hook", "headers": "Authorization: Bearer hush\n"}
+			maps.Copy(files, r.config.Data)
+			for name, text := range files {
+				if err := os.WriteFile(filepath.Join(dir, name), []byte(paths.Replace(text)), 0o600); err != nil {
+					t.Fatal(err)
+				}
 			}
 			c := r.set.Spec.Template.Spec.Containers[0]
 			known := map[string]string{"POD_IP": "10.1.2.3", "SEATKEEPER_NAME": "seatkeeper-0"}
@@ -63,7 +69,7 @@ func TestChartsConfigIsOneThatANodeTakes(t *testing.T) {
 				for from, to := range known {
 					value = strings.ReplaceAll(value, "$("+from+")", to)
 				}
-				value = strings.ReplaceAll(value, "/etc/seatkeeper/gossip/gossip.key", gossip)
+				value = paths.Replace(value)
 				if value == "" || strings.Contains(value, "$(") {
 					t.Errorf("%s is %q", e.Name, value)
 				}

@@ -3,6 +3,7 @@ package chart
 import (
 	"errors"
 	"fmt"
+	"maps"
 	"path"
 	"strings"
 	"testing"
@@ -24,6 +25,7 @@ const chartDir = "../../deploy/helm/seatkeeper"
 type rendered struct {
 	set      *appsv1.StatefulSet
 	config   *corev1.ConfigMap
+	secret   *corev1.Secret // replaces config if the configuration has a secret setting
 	services map[string]*corev1.Service
 	budget   *policyv1.PodDisruptionBudget
 	policy   *networkingv1.NetworkPolicy // nil: none
@@ -120,6 +122,9 @@ func (r *rendered) add(doc string) error {
 	case "v1 ConfigMap":
 		r.config = &corev1.ConfigMap{}
 		return decode(r.config)
+	case "v1 Secret":
+		r.secret = &corev1.Secret{}
+		return decode(r.secret)
 	case "v1 Service":
 		s := &corev1.Service{}
 		err := decode(s)
@@ -157,6 +162,8 @@ var valueSets = map[string]string{
 	"for trying": "nodes: 1\ntls: {enabled: false}\nacl: {required: false}\ninsecure: true\nnetworkPolicy: {enabled: false}",
 	"client certificates": "tls: {clientCerts: required, existingSecret: from-cert-manager, peerName: node.example}\nacl: {required: false}\n" +
 		"gossip: {existingSecret: rotated}",
+	"SSO and a webhook": "oidc: {existingSecret: sso}\nnotify: {existingSecret: hook, headersSecret: hook-auth, template: alertmanager}\n" +
+		"config: {oidc: {issuer: 'https://id.example.com', client_id: seats, admins: [it]}}",
 	"all there is": `
 image: {repository: registry.example.com/seatkeeper, tag: v9.9.9, pullPolicy: Always}
 imagePullSecrets: [{name: pull}]
@@ -265,13 +272,14 @@ func mountsWhatItNames(t *testing.T, r *rendered) {
 	for _, c := range r.set.Spec.VolumeClaimTemplates {
 		there[c.Name] = true
 	}
+	unused := maps.Clone(there)
 	for _, m := range r.set.Spec.Template.Spec.Containers[0].VolumeMounts {
 		if !there[m.Name] {
 			t.Errorf("volume %s is mounted and not there", m.Name)
 		}
-		delete(there, m.Name)
+		delete(unused, m.Name)
 	}
-	for name := range there {
+	for name := range unused {
 		t.Errorf("volume %s is there and not mounted", name)
 	}
 }
@@ -313,6 +321,8 @@ func TestChartRefusesValuesThatMakeNoClusterOrNoSafeOne(t *testing.T) {
 		{"terminationGracePeriodSeconds: 5", "terminationGracePeriodSeconds"},
 		{"trustedKeys: [nonsense]", "trustedKeys"},
 		{"storage: {size: 8}", "size"},
+		{"notify: {template: irc}", "template"},
+		{"notify: {headersSecret: a}", "notify.existingSecret"},
 	} {
 		if _, err := render(c.values); err == nil || !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%s: %v, want an error with %q", c.values, err, c.want)

@@ -46,7 +46,34 @@ insecure: false
 
 # Additional settings for the configuration file, such as limits, snapshots, backups and tracing.
 # They override the chart's own settings. "seatkeeper config init -" prints all keys.
+# If you put a secret setting here, the chart stores the file in a Secret instead of a ConfigMap.
 config: {}
+
+# Single sign-on. Put the other settings in config.oidc.
+oidc:
+  # The Secret whose entry "client-secret" holds the client secret from the identity provider.
+  existingSecret: ""
+
+# Webhook notifications. Put the other settings in config.notify.
+notify:
+  # The Secret whose entry "url" holds the webhook's URL.
+  existingSecret: ""
+  # The Secret whose entry "headers" holds additional HTTP headers, one "Name: value" per line.
+  headersSecret: ""
+  # The format of the body: alertmanager, slack, teams or google-chat. If empty, the default body is sent.
+  template: ""
+
+# Additional "env" and "envFrom" entries for the nodes, for example for HTTPS_PROXY.
+extraEnv: []
+envFrom: []
+
+# These values are merged into the nodes' security contexts, which meet the "restricted" Pod Security
+# Standard. If your platform assigns the IDs, as OpenShift does, set all three to null.
+podSecurityContext:
+  runAsUser: 65532
+  runAsGroup: 65532
+  fsGroup: 65532
+securityContext: {}
 
 storage:
   size: 8Gi
@@ -76,7 +103,8 @@ networkPolicy:
   # The clients that may reach the API, as "from" entries of a NetworkPolicy. If empty, all clients may.
   clients: []
   # Additional "egress" rules, for example for a trace collector. By default, nodes can reach only
-  # each other and DNS.
+  # each other and DNS. If this list is empty and SSO or a webhook is configured, they can also reach
+  # TCP port 443, the ports of the URLs in "config", and port 9093 for the alertmanager template.
   extraEgress: []
 
 serviceMonitor:

@@ -68,4 +68,57 @@ acl:
 insecure: {{ .Values.insecure }}
 log:
   format: json
+{{- with dig "notify" "template" "" .Values.AsMap }}
+notify:
+  template: /etc/seatkeeper/notify.tmpl
+  {{- if eq . "alertmanager" }}
+  repeat: 1m
+  resolved: true
+  {{- end }}
+{{- end }}
+{{- end }}
+
+{{/* Prints "true" if the value "config" contains a secret setting. */}}
+{{- define "seatkeeper.configIsSecret" -}}
+{{- $secret := "" }}
+{{- range $section, $keys := dict "oidc" (list "client_secret") "notify" (list "url" "command" "headers") "gossip" (list "key" "keys") "client" (list "token" "proxy") }}
+{{- range $keys }}{{ if get (get $.Values.config $section | default dict) . }}{{ $secret = "true" }}{{ end }}{{ end }}
+{{- end }}
+{{- $secret }}
+{{- end }}
+
+{{/* The optional Secrets that the nodes read as files, by volume name. The templates use dig for values that
+"helm upgrade --reuse-values" leaves unset. */}}
+{{- define "seatkeeper.secretFiles" -}}
+{{- with dig "oidc" "existingSecret" "" .Values.AsMap }}
+oidc: {secret: {{ quote . }}, entry: client-secret, variable: SEATKEEPER_OIDC_CLIENT_SECRET_FILE}
+{{- end }}
+{{- with dig "notify" "existingSecret" "" .Values.AsMap }}
+notify-url: {secret: {{ quote . }}, entry: url, variable: SEATKEEPER_NOTIFY_URL_FILE}
+{{- end }}
+{{- with dig "notify" "headersSecret" "" .Values.AsMap }}
+notify-headers: {secret: {{ quote . }}, entry: headers, variable: SEATKEEPER_NOTIFY_HEADERS_FILE}
+{{- end }}
+{{- end }}
+
+{{/* The TCP ports of the identity provider and the webhook, separated by spaces. Empty if neither is configured. */}}
+{{- define "seatkeeper.outboundPorts" -}}
+{{- $ports := list }}
+{{- range compact (list (get (get .Values.config "oidc" | default dict) "issuer") (get (get .Values.config "notify" | default dict) "url")) }}
+{{- $url := urlParse . }}
+{{- $ports = concat $ports (list "443" (regexFind ":[0-9]+$" $url.host | trimPrefix ":" | default (eq $url.scheme "http" | ternary "80" "443"))) }}
+{{- end }}
+{{- if dig "notify" "existingSecret" "" .Values.AsMap }}{{ $ports = append $ports "443" }}{{ end }}
+{{- if eq (dig "notify" "template" "" .Values.AsMap) "alertmanager" }}{{ $ports = append $ports "9093" }}{{ end }}
+{{- uniq $ports | join " " }}
+{{- end }}
+
+{{- define "seatkeeper.podSecurityContext" -}}
+{{- $context := dict "runAsNonRoot" true "fsGroupChangePolicy" "OnRootMismatch" "seccompProfile" (dict "type" "RuntimeDefault") }}
+{{- mergeOverwrite $context (dig "podSecurityContext" (dict "runAsUser" 65532 "runAsGroup" 65532 "fsGroup" 65532) .Values.AsMap) | toYaml }}
+{{- end }}
+
+{{- define "seatkeeper.securityContext" -}}
+{{- $context := dict "allowPrivilegeEscalation" false "readOnlyRootFilesystem" true "capabilities" (dict "drop" (list "ALL")) }}
+{{- mergeOverwrite $context (dig "securityContext" dict .Values.AsMap) | toYaml }}
 {{- end }}

@@ -4,12 +4,19 @@
 {{- if and (not .Values.acl.required) (ne .Values.tls.clientCerts "required") (not .Values.insecure) }}
 {{- fail "the API would have no authentication. Set acl.required: true or tls.clientCerts: required, or set insecure: true to accept this risk" }}
 {{- end }}
+{{- if and (dig "notify" "headersSecret" "" .Values.AsMap) (not (dig "notify" "existingSecret" "" .Values.AsMap)) (not (get (get .Values.config "notify" | default dict) "url")) }}
+{{- fail "notify.headersSecret is set, but the webhook has no URL. Set notify.existingSecret" }}
+{{- end }}
+{{- $secret := include "seatkeeper.configIsSecret" . }}
 apiVersion: v1
-kind: ConfigMap
+kind: {{ if $secret }}Secret{{ else }}ConfigMap{{ end }}
 metadata:
-  name: {{ include "seatkeeper.name" . }}
+  name: {{ include "seatkeeper.name" . }}{{ if $secret }}-config{{ end }}
   labels:
     {{- include "seatkeeper.labels" . | nindent 4 }}
-data:
+{{ if $secret }}stringData{{ else }}data{{ end }}:
   seatkeeper.yaml: |
     {{- mergeOverwrite (include "seatkeeper.config" . | fromYaml) .Values.config | toYaml | nindent 4 }}
+  {{- with dig "notify" "template" "" .Values.AsMap }}
+  notify.tmpl: {{ $.Files.Get (printf "webhooks/%s.tmpl" .) | quote }}
+  {{- end }}

@@ -45,7 +45,13 @@ spec:
     - ports:
         - {port: 53, protocol: UDP}
         - {port: 53, protocol: TCP}
-    {{- with .Values.networkPolicy.extraEgress }}
-    {{- toYaml . | nindent 4 }}
+    {{- if .Values.networkPolicy.extraEgress }}
+    {{- toYaml .Values.networkPolicy.extraEgress | nindent 4 }}
+    {{- else if include "seatkeeper.outboundPorts" . }}
+    # A NetworkPolicy cannot name a host, so the identity provider and the webhook are allowed by port.
+    - ports:
+        {{- range include "seatkeeper.outboundPorts" . | splitList " " }}
+        - {port: {{ . }}, protocol: TCP}
+        {{- end }}
     {{- end }}
 {{- end }}

@@ -1,3 +1,4 @@
+{{- $secretFiles := include "seatkeeper.secretFiles" . | fromYaml -}}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -70,13 +71,7 @@ spec:
               {{- include "seatkeeper.selector" . | nindent 14 }}
         {{- end }}
       securityContext:
-        runAsNonRoot: true
-        runAsUser: 65532
-        runAsGroup: 65532
-        fsGroup: 65532
-        fsGroupChangePolicy: OnRootMismatch
-        seccompProfile:
-          type: RuntimeDefault
+        {{- include "seatkeeper.podSecurityContext" . | nindent 8 }}
       containers:
         - name: seatkeeper
           image: "{{ .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}"
@@ -101,6 +96,17 @@ spec:
               value: "[$(POD_IP)]:7802"
             - name: SEATKEEPER_GOSSIP_KEYS_FILE
               value: /etc/seatkeeper/gossip/gossip.key
+            {{- range $volume, $file := $secretFiles }}
+            - name: {{ $file.variable }}
+              value: /etc/seatkeeper/{{ $volume }}/{{ $file.entry }}
+            {{- end }}
+            {{- with dig "extraEnv" list .Values.AsMap }}
+            {{- toYaml . | nindent 12 }}
+            {{- end }}
+          {{- with dig "envFrom" list .Values.AsMap }}
+          envFrom:
+            {{- toYaml . | nindent 12 }}
+          {{- end }}
           ports:
             - {name: api, containerPort: 7800, protocol: TCP}
             - {name: raft, containerPort: 7801, protocol: TCP}
@@ -133,10 +139,7 @@ spec:
           resources:
             {{- toYaml .Values.resources | nindent 12 }}
           securityContext:
-            allowPrivilegeEscalation: false
-            readOnlyRootFilesystem: true
-            capabilities:
-              drop: [ALL]
+            {{- include "seatkeeper.securityContext" . | nindent 12 }}
           volumeMounts:
             - {name: data, mountPath: /var/lib/seatkeeper}
             - {name: tmp, mountPath: /tmp}
@@ -145,6 +148,12 @@ spec:
             {{- if .Values.tls.enabled }}
             - {name: tls, mountPath: /etc/seatkeeper/tls, readOnly: true}
             {{- end }}
+            {{- if dig "notify" "template" "" .Values.AsMap }}
+            - {name: config, mountPath: /etc/seatkeeper/notify.tmpl, subPath: notify.tmpl, readOnly: true}
+            {{- end }}
+            {{- range $volume, $file := $secretFiles }}
+            - {name: {{ $volume }}-secret, mountPath: /etc/seatkeeper/{{ $volume }}, readOnly: true}
+            {{- end }}
             {{- with .Values.extraVolumeMounts }}
             {{- toYaml . | nindent 12 }}
             {{- end }}
@@ -152,8 +161,14 @@ spec:
         - name: tmp
           emptyDir: {}
         - name: config
+          {{- if include "seatkeeper.configIsSecret" . }}
+          secret:
+            secretName: {{ include "seatkeeper.name" . }}-config
+            defaultMode: 0440
+          {{- else }}
           configMap:
             name: {{ include "seatkeeper.name" . }}
+          {{- end }}
         - name: gossip
           secret:
             secretName: {{ .Values.gossip.existingSecret | default (printf "%s-gossip" (include "seatkeeper.name" .)) }}
@@ -162,6 +177,13 @@ spec:
         - name: tls
           secret:
             secretName: {{ .Values.tls.existingSecret | default (printf "%s-tls" (include "seatkeeper.name" .)) }}
+            defaultMode: 0440
+        {{- end }}
+        {{- range $volume, $file := $secretFiles }}
+        - name: {{ $volume }}-secret
+          secret:
+            secretName: {{ quote $file.secret }}
+            items: [{key: {{ $file.entry }}, path: {{ $file.entry }}}]
             defaultMode: 0440
         {{- end }}
         {{- with .Values.extraVolumes }}
