@@ -38,7 +38,7 @@ const (
 	clientPackages = "rpc/client/... rpc/agent/... sdk/... bench/... jepsen/..."
 	// sharedCommandPackages are the helpers of the command groups.
 	sharedCommandPackages = "cmd/seatkeeper/internal/cli cmd/seatkeeper/internal/config cmd/seatkeeper/internal/certs " +
-		"cmd/seatkeeper/internal/files cmd/seatkeeper/internal/child"
+		"cmd/seatkeeper/internal/files cmd/seatkeeper/internal/child cmd/seatkeeper/internal/payload"
 )
 
 var importRules = []importRule{

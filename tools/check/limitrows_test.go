@@ -76,6 +76,13 @@ var limitRows = map[string]string{
 	"signin.maxSignedIn":        "Access tokens created by SSO sign-ins",
 	"signin.maxPerPerson":       "SSO sign-ins per person",
 
+	"signin.maxAtOnce":      "Sign-ins per node that call the identity provider at once",
+	"signin.maxQueued":      "Sign-ins per node that wait in the queue",
+	"signin.maxQueueWait":   "Wait in the sign-in queue",
+	"payload.maxTemplate":   "Size of a webhook template, and of its output",
+	"config.maxHeaderBytes": "Size of `notify.headers`",
+	"notify.maxRetryAfter":  "Pause that a webhook can request with `Retry-After`",
+
 	"license.MaxFileBytes":    "Size of a license file",
 	"lease.MaxEntitlements":   "License entries per file",
 	"lease.MaxLicenceLines":   "Expanded license entries per file",

@@ -57,6 +57,7 @@ var threatTests = []struct{ test, threat string }{
 	{"TestNoFileTurnsTextIntoMarkup", "A user or host name injects HTML or a spreadsheet formula"},
 	{"TestNamesStayTextInASpreadsheet", "A user or host name injects HTML or a spreadsheet formula"},
 	{"TestACommandGetsTheNoticeAsDataAndNoSecret", "A user or host name injects shell commands into `notify.command`"},
+	{"TestChatExamplesDisplayTheTextUnchanged", "A user or host name injects JSON or a chat mention into a webhook"},
 }
 
 func TestEveryDocumentedThreatHasATest(t *testing.T) {

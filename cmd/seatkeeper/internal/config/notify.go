@@ -12,7 +12,7 @@ import (
 
 	"golang.org/x/net/http/httpguts"
 
-	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/notify/payload"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/payload"
 )
 
 // maxHeaderBytes limits the total size of notify.headers. Web servers reject larger headers.

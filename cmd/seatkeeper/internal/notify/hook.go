@@ -15,7 +15,7 @@ import (
 
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/child"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
-	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/notify/payload"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/payload"
 )
 
 const (
