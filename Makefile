@@ -46,7 +46,7 @@ HAVE_CC := $(shell command -v gcc >/dev/null 2>&1 || command -v cc >/dev/null 2>
 RACE_TEST := CGO_ENABLED=1 GORACE="atexit_sleep_ms=50 $${GORACE:-}" tools/gotest -race -gcflags=github.com/mattn/go-runewidth=-race=false
 
 # Without cgo, these targets share the build cache of "make build".
-test test-e2e test-next-version test-crash-points test-runbook test-slurm test-kubernetes test-openapi sim sim-long sim-rules \
+test test-e2e test-next-version test-crash-points test-runbook test-slurm test-gridengine test-kubernetes test-openapi sim sim-long sim-rules \
   vet staticcheck check-imports packages-check install-check: export CGO_ENABLED := 0
 
 .PHONY: help
@@ -168,8 +168,17 @@ bin/cleanroot.tar: deploy/cleanroot.sh
 	@deploy/cleanroot.sh make $@
 
 .PHONY: test-slurm
-test-slurm: ## run JOBS=500 Slurm jobs that compete for five seats, native and mirrored (needs root, slurmctld, slurmd and munge)
+test-slurm: ## run JOBS=500 Slurm jobs that compete for five seats, and compare policy rules with "seatkeeper run" (needs root, slurmctld, slurmd and munge)
 	@SEATKEEPER_SLURM_JOBS=$(or $(JOBS),500) go test -vet=off -count=1 -v -timeout 1h -run TestSlurm ./cmd/seatkeeper/e2e
+
+.PHONY: test-gridengine
+test-gridengine: bin/gridengine ## compare policy rules through Grid Engine with "seatkeeper run" (needs root and Debian 12)
+	@SEATKEEPER_GRIDENGINE=$(CURDIR)/bin/gridengine go test -vet=off -count=1 -v -run TestGridEngine ./cmd/seatkeeper/e2e
+
+# The packages are only unpacked, because installing them would set up a cluster on this machine.
+bin/gridengine:
+	@mkdir -p $@.debs && cd $@.debs && apt-get download -qq gridengine-client gridengine-common gridengine-exec gridengine-master libjemalloc2 && \
+	for deb in *.deb; do dpkg -x $$deb root || exit; done && mv root ../gridengine && rm -r ../gridengine.debs
 
 .PHONY: chart-check
 chart-check: image ## validate the Helm chart and the Compose file, and run their documented steps (needs root)

@@ -34,6 +34,18 @@ contents:
   - src: deploy/systemd/seatkeeper-mirror@.service
     dst: /usr/lib/systemd/system/seatkeeper-mirror@.service
     file_info: {mode: 0644}
+  - src: deploy/systemd/seatkeeper-extend@.service
+    dst: /usr/lib/systemd/system/seatkeeper-extend@.service
+    file_info: {mode: 0644}
+  - src: deploy/systemd/seatkeeper-extend@.timer
+    dst: /usr/lib/systemd/system/seatkeeper-extend@.timer
+    file_info: {mode: 0644}
+  - src: deploy/systemd/seatkeeper-slurm-sync.service
+    dst: /usr/lib/systemd/system/seatkeeper-slurm-sync.service
+    file_info: {mode: 0644}
+  - src: deploy/systemd/seatkeeper-slurm-sync.timer
+    dst: /usr/lib/systemd/system/seatkeeper-slurm-sync.timer
+    file_info: {mode: 0644}
   - src: deploy/systemd/seatkeeper.sysusers
     dst: /usr/lib/sysusers.d/seatkeeper.conf
     file_info: {mode: 0644}

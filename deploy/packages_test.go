@@ -160,7 +160,9 @@ var inPackages = map[string]string{
 	"usr/share/doc/seatkeeper/RUNBOOK.md": "", "usr/share/doc/seatkeeper/alarms.md": "", "usr/share/doc/seatkeeper/copyright": "0644",
 	"usr/share/doc/seatkeeper/grafana.json": "0644", "usr/share/doc/seatkeeper/prometheus-rules.yml": "0644",
 	"usr/share/doc/seatkeeper/examples/client.sh": "0755", "usr/share/doc/seatkeeper/examples/sidecar.yaml": "0644",
-	"usr/share/seatkeeper/jobs.sh": "0644",
+	"usr/share/seatkeeper/jobs.sh":                      "0644",
+	"usr/lib/systemd/system/seatkeeper-extend@.service": "0644", "usr/lib/systemd/system/seatkeeper-extend@.timer": "0644",
+	"usr/lib/systemd/system/seatkeeper-slurm-sync.service": "0644", "usr/lib/systemd/system/seatkeeper-slurm-sync.timer": "0644",
 }
 
 // renamedPages are the symbolic links that keep the paths of pages from earlier releases working.

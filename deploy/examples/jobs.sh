@@ -11,17 +11,86 @@ PROGRAM=seatkeeper
 FEATURES=
 WAIT=10s
 BOOK_FOR=15m
+PROJECT_FROM=
+HOST_DOMAIN=
+LICENSE_SERVER=
+JOB_PREFIX=
 # shellcheck source=/dev/null
 . "$SETTINGS"
 
-# Return codes of book. LATER means that the job should be requeued, and NEVER that it cannot get its seats.
+# Return codes of job_prolog and book. LATER means that the job should be requeued, and NEVER that it cannot get its seats.
 LATER=1
 NEVER=2
 
+# with_settings VARIABLES ARGUMENT… runs a Seatkeeper command in an environment that has only the settings
+# and the listed variables.
+with_settings() (
+	names=$1
+	shift
+	# shellcheck disable=SC2016 # the inner shell expands these variables
+	set -- /bin/sh -c 'set -a; . "$0"; exec "$@"' "$SETTINGS" "$PROGRAM" --output table "$@"
+	for name in $names; do
+		if value=$(printenv "$name"); then
+			set -- "$name=$value" "$@"
+		fi
+	done
+	exec env -i PATH="$PATH" "$@"
+)
+
+# scheduler COMMAND SCHEDULER [ARGUMENT…] runs "seatkeeper scheduler" with the settings as flags. The command
+# gets only the variables that describe the job or locate the scheduler.
+scheduler() (
+	command=$1
+	shift
+	case $1/$command in
+	slurm/*) variables='SLURM_CONF SLURM_CONF_SERVER SLURM_CLUSTER_NAME SLURM_JOB_ID SLURM_ARRAY_JOB_ID SLURM_ARRAY_TASK_ID
+		SLURM_JOB_USER SLURM_JOB_NAME SLURM_JOB_COMMENT SLURM_JOB_LICENSES SLURM_JOB_NODELIST
+		SLURM_JOB_ACCOUNT SLURM_JOB_PARTITION SLURM_JOB_QOS SLURM_WCKEY' ;;
+	pbs/*) variables='PBS_CONF_FILE PBS_SERVER PBS_DEFAULT' ;;
+	# A job's owner could use LSF_ENVDIR to make LSF's commands run another program.
+	lsf/prolog | lsf/epilog) variables='LSB_JOBID LSB_JOBINDEX LSB_JOBNAME LSFUSER LSB_PROJECT_NAME LSB_QUEUE
+		LSB_MCPU_HOSTS LSB_EXEC_RUSAGE LSB_EFFECTIVE_RSRCREQ' ;;
+	lsf/*) variables='LSF_ENVDIR LSF_SERVERDIR LSF_LIBDIR LSF_BINDIR' ;;
+	gridengine/*) variables='SGE_ROOT SGE_CELL SGE_QMASTER_PORT NSLOTS NHOSTS' ;;
+	*) variables= ;;
+	esac
+	project_from=$PROJECT_FROM prefix=$JOB_PREFIX
+	[ "$1" != custom ] || project_from='' prefix=''
+	set -- -- "$@"
+	case $command in prolog | sync) for feature in $FEATURES; do set -- --features "$feature" "$@"; done ;; esac
+	case $command in prolog) set -- --wait "$WAIT" "$@" ;; esac
+	case $command in prolog | extend) set -- --for "$BOOK_FOR" "$@" ;; esac
+	case $command in prolog | epilog | extend | sync) set -- ${prefix:+"--prefix=$prefix"} "$@" ;; esac
+	case $command in prolog | free | sync)
+		set -- ${project_from:+"--project-from=$project_from"} ${HOST_DOMAIN:+"--host-domain=$HOST_DOMAIN"} \
+			${LICENSE_SERVER:+"--license-server=$LICENSE_SERVER"} "$@"
+		;;
+	esac
+	with_settings "$variables" scheduler "$command" "$@"
+)
+
+# job_prolog SCHEDULER [ARGUMENT…] books a job's seats, and returns 0, LATER or NEVER.
+job_prolog() {
+	[ -n "$FEATURES" ] || return 0
+	answer=$(scheduler prolog "$@" 2>&1 </dev/null) && return 0
+	set -- $?
+	printf '%s\n' "$answer" >&2
+	logger -t seatkeeper-jobs -- "$answer" 2>/dev/null # most schedulers discard a script's output
+	[ "$1" != 65 ] || return "$NEVER"
+	return "$LATER"
+}
+
+# job_epilog SCHEDULER [ARGUMENT…] releases the seats of a finished job. It always succeeds, because a
+# scheduler would mark the job or the host as failed, and the booking expires anyway.
+job_epilog() {
+	scheduler epilog "$@" </dev/null || true
+}
+
+# The remaining functions are for your own scripts.
+
 # ask ARGUMENT… runs a Seatkeeper command in an environment that has only the settings.
 ask() {
-	# shellcheck disable=SC2016 # the inner shell expands these variables
-	env -i PATH="$PATH" /bin/sh -c 'set -a; . "$0"; exec "$@"' "$SETTINGS" "$PROGRAM" --output table "$@" </dev/null
+	with_settings '' "$@" </dev/null
 }
 
 # is_feature NAME succeeds if NAME is one of FEATURES.
@@ -32,40 +101,21 @@ is_feature() {
 	return 1
 }
 
-# book JOB USER RESOURCES books a job's seats. RESOURCES is a list of NAME or NAME=COUNT.
-# Names that are not in FEATURES are ignored.
+# book JOB USER RESOURCES books a job's seats, and returns 0, LATER or NEVER. RESOURCES is a list of NAME
+# or NAME=COUNT. Names that are not in FEATURES are ignored.
 book() {
-	seats=
-	for resource in $(printf %s "$3" | tr , ' '); do
-		if is_feature "${resource%%=*}" && [ "${resource#*=}" != 0 ]; then
-			seats=$seats,$resource
-		fi
-	done
-	[ -n "$seats" ] || return 0
-	answer=$(ask booking create --user="$2" --for "$BOOK_FOR" --wait "$WAIT" -- "$1" "${seats#,}" 2>&1) && return 0
-	printf '%s\n' "$answer" >&2
-	logger -t seatkeeper-jobs -- "$1: $answer" 2>/dev/null # most schedulers discard a script's output
-	case $answer in
-	*' too_many_requested: '* | *' excluded: '* | *' not_included: '*) return "$NEVER" ;;
-	esac
-	return "$LATER" # an outage or an invalid access token must not terminate the job
+	resources=$(printf %s "$3" | tr , ' ')
+	case $resources in *[![:space:]]*) job_prolog custom "$1" "$2" "$resources" ;; esac
 }
 
-# unbook JOB releases the seats of a finished job. It always succeeds, because a scheduler would
-# mark the job or the host as failed, and the booking expires anyway.
+# unbook JOB releases the seats of a finished job. It always succeeds.
 unbook() {
-	ask booking cancel --if-exists --take-back -- "$1" >/dev/null || true
+	job_epilog custom "$1"
 }
 
 # extend reads the names of active jobs from stdin, one per line, and extends their bookings.
 extend() {
-	bookings=$(ask booking list) || return
-	{
-		sort -u
-		printf '%s\n' "$bookings" | awk 'NR > 1 && !seen[$1]++ { print $1 }'
-	} | sort | uniq -d | while read -r job; do
-		ask booking extend --for "$BOOK_FOR" -- "$job" >/dev/null
-	done
+	scheduler extend custom
 }
 
 # free_seats FEATURE prints the number of free seats, or 0 if the request fails.

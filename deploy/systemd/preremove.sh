@@ -6,6 +6,10 @@ remove | 0)
   if [ -d /run/systemd/system ]; then
     systemctl disable --now seatkeeper || true
     systemctl disable --now seatkeeper-agent || true
+    systemctl disable --now seatkeeper-slurm-sync.timer || true
+    for scheduler in slurm pbs lsf gridengine; do
+      systemctl disable --now "seatkeeper-extend@$scheduler.timer" || true
+    done
   fi
   ;;
 esac

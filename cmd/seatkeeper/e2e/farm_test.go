@@ -26,6 +26,8 @@ type farm struct {
 	*story
 	dir      string
 	mirrored bool
+	// scriptEnv and userEnv hold the variables with which the scripts and the users reach the cluster.
+	scriptEnv, userEnv []string
 }
 
 // foreignSolve takes its seat from a foreign server, whose seats are files, and knows nothing of bookings.
@@ -51,6 +53,23 @@ func startFarm(t *testing.T, mirrored bool) *farm {
 		features = append(features, unshared("solver", farmSeats, lease.DefaultProfile))
 	}
 	f := &farm{dir: t.TempDir(), story: startStory(t, features...), mirrored: mirrored}
+	f.scriptEnv = []string{"SEATKEEPER_ADDR=" + f.Address()}
+	f.userEnv = f.scriptEnv
+	f.install(t)
+	f.standIn("solve", `exec seatkeeper run solver -- "$@"`)
+	if mirrored {
+		f.standIn("solve", foreignSolve)
+		f.put("seats/total", fmt.Sprintln("total solver", farmSeats))
+		f.standIn("report", `cat "$FARM"/seats/* 2>/dev/null; exit 0`)
+		f.put("mirror.yaml", fmt.Sprintf("mirror: {name: old, command: [%s/bin/report], format: list, key: %s, every: 1s}\n", f.dir, f.Vendor.SignerFile))
+		start(t, []string{"SEATKEEPER_ADDR=" + f.Address()}, "mirror", "--config", f.dir+"/mirror.yaml")
+	}
+	f.waitFree(t, farmSeats)
+	return f
+}
+
+// install copies the scripts to the farm's directory and writes their settings.
+func (f *farm) install(t *testing.T) {
 	examples := os.DirFS("../../../deploy/examples")
 	moved := strings.NewReplacer("/usr/share/seatkeeper", f.dir, "/etc/seatkeeper-jobs.env", f.dir+"/settings")
 	if err := fs.WalkDir(examples, ".", func(name string, entry fs.DirEntry, err error) error {
@@ -65,16 +84,6 @@ func startFarm(t *testing.T, mirrored bool) *farm {
 	}
 	f.settings("")
 	f.standIn("logger", `echo "$@" >>"$FARM/syslog"`)
-	f.standIn("solve", `exec seatkeeper run solver -- "$@"`)
-	if mirrored {
-		f.standIn("solve", foreignSolve)
-		f.put("seats/total", fmt.Sprintln("total solver", farmSeats))
-		f.standIn("report", `cat "$FARM"/seats/* 2>/dev/null; exit 0`)
-		f.put("mirror.yaml", fmt.Sprintf("mirror: {name: old, command: [%s/bin/report], format: list, key: %s, every: 1s}\n", f.dir, f.Vendor.SignerFile))
-		start(t, []string{"SEATKEEPER_ADDR=" + f.Address()}, "mirror", "--config", f.dir+"/mirror.yaml")
-	}
-	f.waitFree(t, farmSeats)
-	return f
 }
 
 // put writes a file that can be run.
@@ -95,16 +104,16 @@ func (f *farm) standIn(name, script string) {
 
 // settings writes the settings of the schedulers' files; more overrides them.
 func (f *farm) settings(more string) {
-	f.put("settings", fmt.Sprintf("SEATKEEPER_ADDR=%s\nFEATURES='solver mesh'\nPATH='%s/bin:%s'\nGORACE='%s'\nWAIT=2m\n%s\n",
-		f.Address(), f.dir, os.Getenv("PATH"), os.Getenv("GORACE"), more))
+	f.put("settings", fmt.Sprintf("%s\nFEATURES='solver mesh'\nPATH='%s/bin:%s'\nGORACE='%s'\nWAIT=2m\n%s\n",
+		strings.Join(f.scriptEnv, "\n"), f.dir, os.Getenv("PATH"), os.Getenv("GORACE"), more))
 }
 
 // shell prepares a line for the shell of a user, in the farm's folder.
 func (f *farm) shell(ctx context.Context, line string) *exec.Cmd {
 	cmd := exec.CommandContext(ctx, "sh", "-c", line)
 	cmd.Dir, cmd.WaitDelay = f.dir, patience
-	cmd.Env = append(dev.WithoutSettings(os.Environ()), "SEATKEEPER_ADDR="+f.Address(), "SLURM_CONF="+f.dir+"/slurm.conf",
-		"PATH="+f.dir+"/bin:"+os.Getenv("PATH")+":/usr/sbin")
+	cmd.Env = append(dev.WithoutSettings(os.Environ()), "SLURM_CONF="+f.dir+"/slurm.conf", "PATH="+f.dir+"/bin:"+os.Getenv("PATH")+":/usr/sbin")
+	cmd.Env = append(cmd.Env, f.userEnv...)
 	return cmd
 }
 
@@ -119,6 +128,23 @@ func (f *farm) sh(t *testing.T, want int, line string) string {
 		t.Fatalf("%s: %v, want exit code %d\n%s%s", line, err, want, out, &stderr)
 	}
 	return string(out)
+}
+
+// daemon runs a line until the test is over, and waits until the line ready succeeds.
+func (f *farm) daemon(t *testing.T, line, ready string) {
+	cmd := f.shell(t.Context(), "exec "+line)
+	cmd.Cancel = func() error { return cmd.Process.Signal(os.Interrupt) }
+	cmd.WaitDelay = 5 * time.Second // slurmd waits for the jobs of a test that failed
+	if err := cmd.Start(); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		_ = cmd.Wait()
+		if log, err := os.ReadFile(f.dir + "/" + strings.Fields(line)[0] + ".log"); err == nil && t.Failed() {
+			t.Logf("%s", log[max(0, len(log)-3000):])
+		}
+	})
+	f.until(t, ready)
 }
 
 // until runs a line until it succeeds.

@@ -3,13 +3,17 @@
 package e2e
 
 import (
+	"flag"
+	"fmt"
 	"regexp"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/goccy/go-yaml"
+	"golang.org/x/sync/errgroup"
 
+	"github.com/seatkeeper/seatkeeper/lease"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
@@ -51,8 +55,8 @@ var standInSchedulers = []standInScheduler{{
 	commands: map[string]string{"qstat": `if [ "$*" = "-j 41" ]; then
 			printf '%s\n' "job_number:                 41" "hard resource_list:         h_vmem=4G,solver=$SEATS,mesh=1" "soft resource_list:         solver=9"
 		else
-			printf '%s\n' "job-ID prior name user state submit/start at queue slots ja-task-ID" ------ \
-				"  40 0.55500 tail ann r 03/01/2026 12:00:00 all.q@node 1" "  41 0.55500 wing ann r 03/01/2026 12:00:00 all.q@node 1 3"
+			echo "<job_info><queue_info><job_list><JB_job_number>40</JB_job_number></job_list>"
+			echo "<job_list><JB_job_number>41</JB_job_number><tasks>3</tasks></job_list></queue_info></job_info>"
 		fi`},
 	job:    "SGE_JOB_SPOOL_DIR=$PWD",
 	prolog: "gridengine/prolog 41 3 $(id -un)", starter: "export $(cat environment);", epilog: "gridengine/epilog 41 3",
@@ -71,6 +75,14 @@ func TestSchedulersFilesHoldJobsBackUntilTheirSeatsAreBooked(t *testing.T) {
 			f.sh(t, 0, `export LSB_JOBID=42 LSFUSER=ann LSB_EFFECTIVE_RSRCREQ="rusage[solver=6.00||mesh=1.00]" LSB_EXEC_RUSAGE="mem 9 mesh 1.00"
 				lsf/pre-exec && seatkeeper booking list | grep mesh && lsf/post-exec`)
 		})
+		t.Run("alternatives of Slurm", func(t *testing.T) { bookSlurmAlternatives(t, f) })
+		t.Run("functions for other schedulers", func(t *testing.T) {
+			f.sh(t, 0, `. ./jobs.sh; book j0 ann "" && book j1 ann "mem=4G mesh" && echo j1 | extend && [ "$(free_seats mesh)" = 0 ] &&
+				{ book j2 ann mesh=2; [ $? = "$NEVER" ]; } && unbook j1 && unbook j1 && [ "$(free_seats mesh)" = 1 ]`)
+		})
+		if !f.mirrored {
+			t.Run("reserved seats", func(t *testing.T) { bookReservedSeats(t, f) })
+		}
 		t.Run("remote licences of Slurm", func(t *testing.T) { syncRemoteLicences(t, f) })
 		for _, file := range []string{"github.yml", "gitlab.yml", "Jenkinsfile"} {
 			t.Run(file, func(t *testing.T) { runPipeline(t, f, file) })
@@ -80,10 +92,11 @@ func TestSchedulersFilesHoldJobsBackUntilTheirSeatsAreBooked(t *testing.T) {
 
 func (s standInScheduler) runJob(t *testing.T, f *farm) {
 	for name, script := range s.commands {
-		f.standIn(name, script)
+		f.standIn(name, `SEATS=$(cat "$FARM/requested" 2>/dev/null); `+script) // the scripts clean the environment
 	}
 	step := func(seats string, want int, line string) {
 		t.Helper()
+		f.put("requested", seats)
 		f.sh(t, want, "export SEATS="+seats+"; export "+s.job+"; "+line)
 	}
 	leave := f.occupy(t, farmSeats-1)
@@ -96,7 +109,7 @@ func (s standInScheduler) runJob(t *testing.T, f *farm) {
 	step("5", 0, s.epilog)
 	f.settings("")
 	leave()
-	step("5", 0, "SEATKEEPER_TENANT=of-the-job FEATURES=none "+s.prolog)
+	step("5", 0, "SEATKEEPER_ADDR=127.0.0.1:1 SEATKEEPER_TENANT=of-the-job PROGRAM=false SETTINGS=/dev/null FEATURES=none "+s.prolog)
 	f.waitFree(t, 0)
 	step("5", 0, s.starter+" cd . && solve true && solve true && seatkeeper checkout mesh") // as if that were killed
 	f.wantExtended(t, s.name+"/extend")
@@ -116,9 +129,93 @@ func (f *farm) wantExtended(t *testing.T, script string) {
 	}
 }
 
+// bookSlurmAlternatives uses a mock, because Debian's Slurm does not accept alternatives.
+func bookSlurmAlternatives(t *testing.T, f *farm) {
+	f.standIn("scontrol", `printf 'LicenseName=%s Total=5\n' solver solver@othersite`)
+	for _, c := range []struct{ requested, allocated, want string }{
+		{"solver:2|mesh", "mesh:1", "mesh 1\n"},
+		{"mesh:2|solver:2", "", "solver 2\n"},
+		{"solver,solver", "", "solver 2\n"},
+		{"solver@othersite,mesh", "", "mesh 1\n"},
+	} {
+		f.standIn("squeue", "echo "+c.allocated)
+		got := f.sh(t, 0, "export SLURM_CLUSTER_NAME=lab SLURM_JOB_ID=7 SLURM_JOB_USER=ann SLURM_JOB_LICENSES='"+c.requested+`'
+			slurm/prolog && seatkeeper booking list | awk 'NR > 1 { print $2, $4 }' && slurm/epilog`)
+		if got != c.want {
+			t.Errorf("%s books %q, want %q", c.requested, got, c.want)
+		}
+	}
+}
+
+// bookReservedSeats reserves all seats for the project of a PBS job and an LSF job.
+func bookReservedSeats(t *testing.T, f *farm) {
+	f.settings("WAIT=10ms")
+	defer f.settings("")
+	f.put("policy.yaml", "reserve: [{feature: solver, project: wing, seats: 5}]")
+	f.sh(t, 0, "seatkeeper policy apply policy.yaml")
+	defer f.sh(t, 0, "echo {} >policy.yaml; seatkeeper policy apply policy.yaml")
+	f.standIn("qselect", "echo 43.head")
+	f.standIn("qstat", `printf '%s\n' "Job Id: 43.head" " Job_Owner = ann@login" " project = wing" " Resource_List.select = 2:solver=2"`)
+	f.standIn("bjobs", `echo 'PEND|ann|wing|rusage[solver=4.00]'`)
+	f.standIn("bpost", `echo "$@" >"$FARM/posted"`)
+	f.standIn("sleep", "kill $PPID") // terminates the ELIM after its first report
+	for _, line := range []string{
+		`[ "$(pbs/free solver)" = 5 ]`,
+		`pbs/prologue 43.head ann && seatkeeper booking list | grep 'solver.* 4 .*ann .*wing.*PBS job 43.head' && pbs/epilogue 43.head`,
+		`lsf/elim.seatkeeper | grep 'solver 5'`,
+		`LSB_PROJECT_NAME=tail lsf/pre-exec; [ $? = 1 ] && grep 'reserved_for_others.* 43$' posted`,
+		`LSB_PROJECT_NAME=wing lsf/pre-exec && lsf/post-exec`,
+	} {
+		f.sh(t, 0, "export LSB_JOBID=43 LSFUSER=ann LSB_EFFECTIVE_RSRCREQ='rusage[solver=4.00]'; "+line)
+	}
+}
+
+var extendedBookings = flag.Int("bookings", 20, "how many bookings the test of the scheduler scripts extends")
+
+func TestOneProcessExtendsTheBookingsOfAllActiveJobs(t *testing.T) {
+	inFull(t)
+	t.Parallel()
+	n := *extendedBookings
+	f := &farm{dir: t.TempDir(), story: startStory(t, unshared("solver", n+1, lease.DefaultProfile))}
+	f.scriptEnv = []string{"SEATKEEPER_ADDR=" + f.Address()}
+	f.userEnv = f.scriptEnv
+	f.install(t)
+	var requests errgroup.Group
+	requests.SetLimit(16)
+	for job := range n + 1 {
+		requests.Go(func() error {
+			_, err := f.conn.Client.Queue().BookingCreate(t.Context(), &pb.BookingCreateRequest{
+				Id: fmt.Sprint("pbs-", job), Items: []*pb.Item{{Feature: "solver", Count: 1}}, ForMs: uint64(time.Hour.Milliseconds()),
+			})
+			return err
+		})
+	}
+	if err := requests.Wait(); err != nil {
+		t.Fatal(err)
+	}
+	f.standIn("qselect", fmt.Sprint("seq ", n+1)) // job 0 is not active, and the last job has no booking
+	f.standIn("counted", `echo >>"$FARM/processes"; exec seatkeeper "$@"`)
+	f.settings("BOOK_FOR=3h PROGRAM=counted")
+	began := time.Now()
+	f.sh(t, 0, "pbs/extend && [ $(wc -l <processes) = 1 ]")
+	t.Logf("extended %d bookings in %v", n, time.Since(began))
+	var list pb.BookingListResponse
+	mustJSON(t, f.sh(t, 0, "seatkeeper booking list --json"), &list)
+	for _, b := range list.Bookings {
+		if extended := int64(b.RemainingMs) > time.Hour.Milliseconds(); extended == (b.Id == "pbs-0") {
+			t.Fatalf("%s expires in %d ms", b.Id, b.RemainingMs)
+		}
+	}
+	if len(list.Bookings) != n+1 {
+		t.Errorf("%d bookings, want %d", len(list.Bookings), n+1)
+	}
+}
+
 // syncRemoteLicences has stand-ins for a Slurm with slurmdbd, which counts two seats too few.
 func syncRemoteLicences(t *testing.T, f *farm) {
 	f.standIn("sacctmgr", `echo "$@" >>"$FARM/changes"`)
+	f.standIn("squeue", "")
+	f.standIn("sinfo", "")
 	f.standIn("scontrol", `case $* in
 		"show config") echo "ClusterName             = lab" ;;
 		*"show licenses") printf 'LicenseName=%s Total=3 Used=0 Free=3 Reserved=0 Remote=yes\n' other@db solver@db ;;

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -31,7 +32,7 @@ SelectTypeParameters=CR_CPU
 SlurmdParameters=config_overrides
 SchedulerParameters=batch_sched_delay=0,sched_interval=1
 BatchStartTimeout=120
-MinJobAge=0
+MinJobAge=3600
 MaxArraySize=10000
 NodeName=localhost NodeAddr=127.0.0.1 CPUs=16
 PartitionName=all Nodes=localhost Default=YES
@@ -41,12 +42,14 @@ EpilogSlurmctld=FARM/slurm/epilog
 TaskProlog=FARM/slurm/task-prolog
 `
 
+var slurmPrograms = []string{"slurmctld", "slurmd", "sbatch", "munged"}
+
 // SEATKEEPER_SLURM_JOBS says how many jobs compete; make test-slurm has 500.
 func TestSlurmStartsNoJobBeforeItsSeats(t *testing.T) {
 	inFull(t)
-	if os.Getenv("IN_SLURM_NAMESPACES") == "" {
+	if os.Getenv("IN_FARM_NAMESPACES") == "" {
 		t.Parallel()
-		rerunInNamespaces(t)
+		rerunInNamespaces(t, slurmPrograms...)
 		return
 	}
 	jobs, err := strconv.Atoi(cmp.Or(os.Getenv("SEATKEEPER_SLURM_JOBS"), "10"))
@@ -62,9 +65,9 @@ func TestSlurmStartsNoJobBeforeItsSeats(t *testing.T) {
 	})
 }
 
-// rerunInNamespaces runs the test again where Slurm's ports are its own and no process outlives it.
-func rerunInNamespaces(t *testing.T) {
-	for _, tool := range []string{"slurmctld", "slurmd", "sbatch", "munged", "ip", "unshare"} {
+// rerunInNamespaces runs the test again where the scheduler's ports are its own and no process outlives it.
+func rerunInNamespaces(t *testing.T, programs ...string) {
+	for _, tool := range append(programs, "ip", "unshare") {
 		if _, err := exec.LookPath(tool); err != nil || os.Getuid() != 0 {
 			t.Skipf("it needs root and %s", tool)
 		}
@@ -77,7 +80,7 @@ func rerunInNamespaces(t *testing.T) {
 	const setup = `ip link set lo up && ip address add 127.0.0.2/8 dev lo && hostname localhost && "$@"; exit`
 	cmd := exec.CommandContext(t.Context(), "unshare", "--net", "--uts", "--pid", "--mount-proc", "--fork", "--kill-child",
 		"sh", "-c", setup, "sh", self, "-test.v", "-test.run", "^"+t.Name()+"$")
-	cmd.Env = append(os.Environ(), "IN_SLURM_NAMESPACES=1")
+	cmd.Env = append(os.Environ(), "IN_FARM_NAMESPACES=1")
 	out, err := cmd.CombinedOutput()
 	if t.Logf("%s", out); err != nil {
 		t.Fatal(err)
@@ -87,25 +90,14 @@ func rerunInNamespaces(t *testing.T) {
 func startSlurm(t *testing.T, f *farm) {
 	f.put("slurm.conf", strings.ReplaceAll(slurmConf, "FARM", f.dir))
 	f.sh(t, 0, "umask 077; mkdir state spool; head -c 128 /dev/urandom >munge.key")
-	f.standIn("scancel", `SLURM_CONF=$FARM/slurm.conf exec /usr/bin/scancel "$@"`) // the prolog knows only the usual place
+	f.scriptEnv = append(slices.Clip(f.scriptEnv), "export SLURM_CONF="+f.dir+"/slurm.conf") // Slurm does not pass it to the prolog
+	f.settings("")
 	for _, daemon := range []struct{ line, ready string }{
 		{"munged --foreground --force --key-file=$PWD/munge.key --socket=$PWD/munge --pid-file=$PWD/munge.pid --seed-file=$PWD/munge.seed", "test -S munge"},
 		{"slurmctld -D", "scontrol ping | grep UP"},
 		{"slurmd -D", "sinfo --noheader --format=%t | grep -x idle"},
 	} {
-		cmd := f.shell(t.Context(), "exec "+daemon.line)
-		cmd.Cancel = func() error { return cmd.Process.Signal(os.Interrupt) }
-		cmd.WaitDelay = 5 * time.Second // slurmd waits for the jobs of a test that failed
-		if err := cmd.Start(); err != nil {
-			t.Fatal(err)
-		}
-		t.Cleanup(func() {
-			_ = cmd.Wait()
-			if log, err := os.ReadFile(f.dir + "/" + strings.Fields(daemon.line)[0] + ".log"); err == nil && t.Failed() {
-				t.Logf("%s", log[max(0, len(log)-3000):])
-			}
-		})
-		f.until(t, daemon.ready)
+		f.daemon(t, daemon.line, daemon.ready)
 	}
 }
 
@@ -114,7 +106,7 @@ func slurmRunsMany(t *testing.T, f *farm, jobs int) {
 	leave := f.occupy(t, farmSeats)
 	f.sh(t, 0, fmt.Sprintf(`touch steps; sbatch --array=1-%d --licenses=other:1,solver --output=/dev/null \
 		--wrap='echo begins >>steps; solve sleep 0.3 && solve true; echo ends=$? >>steps'`, jobs))
-	f.until(t, "seatkeeper queue | grep 'booking slurm-lab-'")
+	f.until(t, "seatkeeper queue | grep 'booking Slurm job'")
 	began := time.Now()
 	leave()
 	for n := 1; n <= jobs; n++ {
@@ -141,8 +133,9 @@ func slurmRequeues(t *testing.T, f *farm) {
 	submit := func(licences, script string) string {
 		return strings.TrimSpace(f.sh(t, 0, "sbatch --parsable --output=/dev/null --licenses="+licences+" --wrap='"+script+"'"))
 	}
-	job, tooLarge := submit("solver:2", "solve sleep 600"), submit("solver:6", "true")
+	job, tooLarge := submit("solver,solver", "solve sleep 600"), submit("solver:6", "true")
 	f.until(t, "scontrol show job "+tooLarge+" | grep JobState=CANCELLED")
+	f.sh(t, 0, "scontrol show job "+tooLarge+" | grep 'Comment=.*too_many_requested' && grep too_many_requested syslog")
 	f.until(t, "scontrol show job "+job+" | grep 'Restarts=[1-9]'")
 	leave()
 	f.waitInUse(t, "solver", 1)
@@ -155,4 +148,34 @@ func slurmRequeues(t *testing.T, f *farm) {
 	f.sh(t, 0, "scancel --full --signal=KILL "+job)
 	f.until(t, "scontrol show job "+next+" | grep JobState=COMPLETED")
 	f.waitFree(t, farmSeats-2)
+}
+
+func TestSlurmAppliesThePolicyLikeRun(t *testing.T) {
+	if os.Getenv("SEATKEEPER_SLURM_JOBS") == "" {
+		t.Skip("slow: make test-slurm runs it")
+	}
+	if os.Getenv("IN_FARM_NAMESPACES") == "" {
+		rerunInNamespaces(t, slurmPrograms...)
+		return
+	}
+	f := startSecureFarm(t)
+	startSlurm(t, f.farm)
+	f.settings("WAIT=10ms")
+	f.comparePolicies(t, realScheduler{
+		submit:    `slurm/sync; sbatch --parsable --output=/dev/null --comment=mine --account=wing --licenses=solver:$SEATS job`,
+		cycle:     `slurm/sync`,
+		held:      `slurm/sync && scontrol show reservation | grep solver:15 && scontrol show job $JOB | grep 'PENDING Reason=Licenses'`,
+		postponed: `slurm/sync && [ $(SLURM_TIME_FORMAT=%s squeue --noheader --jobs=$JOB --Format=EligibleTime) -gt $(($(date +%s) + 60)) ]`,
+		hurry:     `scontrol update JobId=$JOB StartTime=now`,
+		ended:     `scontrol show job $JOB | grep JobState=CANCELLED`,
+		reason:    `scontrol show job $JOB | grep 'Comment=mine '`,
+	})
+	t.Run("outage", func(t *testing.T) {
+		f.settings("WAIT=10ms SEATKEEPER_TIMEOUT=1s")
+		for _, n := range f.Nodes {
+			n.Kill()
+		}
+		job := strings.TrimSpace(f.sh(t, 0, "sbatch --parsable --output=/dev/null --licenses=solver --wrap=true"))
+		f.until(t, "scontrol --oneliner show job "+job+" | grep 'JobState=PENDING.*Comment=.*unreachable'")
+	})
 }

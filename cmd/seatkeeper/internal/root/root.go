@@ -16,6 +16,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/flexnet"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/gate"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/mirror"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/scheduler"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/seats"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/server"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/top"
@@ -84,7 +85,7 @@ file. Run "seatkeeper config show" to see where each setting comes from.
 		seats.PreviewCommand(a), seats.FreeCommand(a), seats.VerifyCommand(a), seats.BorrowCommand(a), seats.ReturnCommand(a), seats.QueueCommand(a), seats.BookingCommand(a), seats.AgentCommand(a))
 	grouped("look", admin.StatusCommand(a), top.TopCommand(a), admin.LeasesCommand(a), admin.KillCommand(a), admin.UsageCommand(a), admin.DenialsCommand(a), admin.PlanCommand(a), admin.PriceCommand(a),
 		admin.LicenseCommand(a), admin.MembersCommand(a), admin.OperatorCommand(a), admin.SnapshotCommand(a), dev.BenchCommand(a))
-	grouped("seats", mirror.Command(a), gate.Command(a))
+	grouped("seats", mirror.Command(a), scheduler.Command(a), gate.Command(a))
 	grouped("look", admin.PolicyCommand(a), admin.ACLCommand(a), admin.TokenCommand(a), admin.TenantCommand(a), doctor.DoctorCommand(a), top.MonitorCommand(a))
 	root.AddCommand(admin.AuditCommand(a), flexnet.LmutilCommand(a), a.VersionCommand(), dev.DemoCommand(a), manCommand(a), doctor.DebugCommand(a))
 	root.AddCommand(shortcuts(a)...)

@@ -128,6 +128,7 @@ var tenantArgs = map[string]string{
 	"renew": "--session " + someSession, "run": "cad --borrow-folder DIR -- true", "status": "", "tenant show": "beta",
 	"token create": "--role viewer", "usage": "", "verify": "1 --token 1",
 	"price list": "", "price remove": "cad", "price set": "cad 1", "usage renewal": "",
+	"scheduler prolog": "custom j ann cad --features cad", "scheduler epilog": "custom j", "scheduler extend": "custom", "scheduler free": "custom cad",
 }
 
 const someSession = "00112233445566778899aabbccddeeff"
@@ -137,7 +138,7 @@ const someSession = "00112233445566778899aabbccddeeff"
 var tenantUsedOtherwise = []string{
 	"agent", "bench aggressors", "bench cycle", "bench fleet", "bench heartbeat", "borrow list", "borrow renew", "borrow verify",
 	"config show", "debug bundle", "doctor", "gate kubernetes", "license apply", "license import", "mirror", "return", "token list", "top",
-	"usage import",
+	"usage import", "scheduler sync",
 }
 
 func TestEveryCommandUsesOrRefusesTheTenant(t *testing.T) {

@@ -71,10 +71,7 @@ not, and the job's programs are counted under --job-user and --job-project.`,
 			if err != nil {
 				return err
 			}
-			if err := checkBookingSpan(span); err != nil {
-				return err
-			}
-			if _, err := waitMillis(wait); err != nil {
+			if err := CheckBookingTimes(span, wait); err != nil {
 				return err
 			}
 			if wait > 0 {
@@ -125,11 +122,13 @@ func (j jobFlags) identity() *pb.JobIdentity {
 	return &pb.JobIdentity{User: j.user, Host: j.host, Project: j.project, Ip: j.ip}
 }
 
-func checkBookingSpan(span time.Duration) error {
+// CheckBookingTimes validates the values of --for and --wait.
+func CheckBookingTimes(span, wait time.Duration) error {
 	if span < lease.MinBooking || span > lease.MaxBooking {
 		return cli.Usagef("--for %s is out of range: a booking lasts %s to %s", span, lease.MinBooking, lease.MaxBooking)
 	}
-	return nil
+	_, err := waitMillis(wait)
+	return err
 }
 
 func bookingExtendCommand(a *cli.App) *cobra.Command {
@@ -141,7 +140,7 @@ func bookingExtendCommand(a *cli.App) *cobra.Command {
 		Annotations: cli.Traits(cli.PerTenant),
 		Args:        cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if err := checkBookingSpan(span); err != nil {
+			if err := CheckBookingTimes(span, 0); err != nil {
 				return err
 			}
 			// Set QueueMs so that a booking that is still waiting keeps its queue entry.
@@ -155,13 +154,27 @@ func bookingExtendCommand(a *cli.App) *cobra.Command {
 // holdBooking creates or extends a booking and prints it. If the seats are not free, holdBooking waits up to the given
 // time.
 func holdBooking(ctx context.Context, a *cli.App, req *pb.BookingHoldRequest, span, wait time.Duration) error {
-	c, err := a.Dial(min(wait, waitPoll))
+	c, err := DialForBooking(a, wait)
 	if err != nil {
 		return err
 	}
 	defer c.Close()
 	ctx, signals := cancelOnSignal(reportOutages(ctx, a, wait))
 	defer signals.Stop()
+	answer, err := HoldBooking(ctx, a, c, req, span, wait)
+	if err != nil {
+		return signals.orElse(cli.APIError(err))
+	}
+	return a.Print(answer, func(t *cli.Table) { drawBookings(t, []*pb.Booking{answer.Booking}) })
+}
+
+// DialForBooking returns a connection whose request timeout allows HoldBooking to wait for the given time.
+func DialForBooking(a *cli.App, wait time.Duration) (*cli.Conn, error) {
+	return a.Dial(min(wait, waitPoll))
+}
+
+// HoldBooking creates or extends a booking, and waits up to the given time for its seats. It returns the client's error.
+func HoldBooking(ctx context.Context, a *cli.App, c *cli.Conn, req *pb.BookingHoldRequest, span, wait time.Duration) (*pb.BookingHoldResponse, error) {
 	req.Tenant, req.ForMs = a.Cfg.Client.Tenant, uint64(span.Milliseconds())
 	until := time.Now().Add(wait)
 	if wait > 0 {
@@ -169,12 +182,9 @@ func holdBooking(ctx context.Context, a *cli.App, req *pb.BookingHoldRequest, sp
 	}
 	answer, err := c.Client.Queue().BookingHold(ctx, req)
 	if reason := client.ReasonOf(err); wait > 0 && (reason == lease.InQueue || reason == lease.Overloaded) {
-		answer, err = awaitBooking(ctx, a, c, req, until, err)
+		return awaitBooking(ctx, a, c, req, until, err)
 	}
-	if err != nil {
-		return signals.orElse(cli.APIError(err))
-	}
-	return a.Print(answer, func(t *cli.Table) { drawBookings(t, []*pb.Booking{answer.Booking}) })
+	return answer, err
 }
 
 // awaitBooking retries a denied booking, even during an outage, until the seats are booked or the deadline passes. The

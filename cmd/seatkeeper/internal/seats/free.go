@@ -2,6 +2,7 @@ package seats
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"strings"
 
@@ -48,27 +49,15 @@ job, and respects the policy's caps and exclusions.`,
 				return err
 			}
 			defer c.Close()
-			tenant := a.Cfg.Client.Tenant
 			if identity := job.identity(); identity != nil {
-				response, err := c.Client.Queue().BookingFree(cmd.Context(), &pb.BookingFreeRequest{Tenant: tenant, Item: items[0], Jobs: []*pb.JobIdentity{identity}})
+				response, err := c.Client.Queue().BookingFree(cmd.Context(), &pb.BookingFreeRequest{Tenant: a.Cfg.Client.Tenant, Item: items[0], Jobs: []*pb.JobIdentity{identity}})
 				if err != nil {
 					return cli.APIError(err)
 				}
 				_, err = fmt.Fprintln(a.Stdout, response.Free)
 				return err
 			}
-			if tenant == "" { // find the caller's default tenant, because Status would otherwise list the pools of all tenants
-				me, err := pb.NewAccessClient(c.Client).WhoAmI(cmd.Context(), &pb.WhoAmIRequest{})
-				if err != nil {
-					return cli.APIError(err)
-				}
-				tenant = cmp.Or(me.Tenant, lease.DefaultTenant)
-			}
-			status, err := c.Cluster.Status(cmd.Context(), &pb.StatusRequest{Tenant: tenant})
-			if err != nil {
-				return cli.APIError(err)
-			}
-			free, err := freeSeats(status.Pools, items[0])
+			free, err := FreeSeats(cmd.Context(), a, c, items[0])
 			if err != nil {
 				return err
 			}
@@ -79,6 +68,28 @@ job, and respects the policy's caps and exclusions.`,
 	job.add(cmd, "")
 	accept.add(cmd)
 	return cmd
+}
+
+// OwnTenant returns the tenant that the caller's checkouts use. Without a tenant, a listing would cover all tenants.
+func OwnTenant(ctx context.Context, a *cli.App, c *cli.Conn) (string, error) {
+	if a.Cfg.Client.Tenant != "" {
+		return a.Cfg.Client.Tenant, nil
+	}
+	me, err := pb.NewAccessClient(c.Client).WhoAmI(ctx, &pb.WhoAmIRequest{})
+	return cmp.Or(me.GetTenant(), lease.DefaultTenant), cli.APIError(err)
+}
+
+// FreeSeats returns the most unreserved seats of a feature that one request could get now.
+func FreeSeats(ctx context.Context, a *cli.App, c *cli.Conn, it *pb.Item) (int64, error) {
+	tenant, err := OwnTenant(ctx, a, c)
+	if err != nil {
+		return 0, err
+	}
+	status, err := c.Cluster.Status(ctx, &pb.StatusRequest{Tenant: tenant})
+	if err != nil {
+		return 0, cli.APIError(err)
+	}
+	return freeSeats(status.Pools, it)
 }
 
 // accepts reports whether an item accepts the seats of a pool.
