@@ -184,12 +184,12 @@ bin/gridengine:
 chart-check: image ## validate the Helm chart and the Compose file, and run their documented steps (needs root)
 	@cd tools/chart && go vet . && go test -count=1 .
 
-# The directory that contains the kube-apiserver and etcd binaries.
+# The directory that contains kube-apiserver, kube-scheduler, kube-controller-manager and etcd.
 KUBERNETES ?= bin/kubernetes/bin
 
 .PHONY: test-kubernetes
-test-kubernetes: $(KUBERNETES) ## send 1,000 pods through the scheduling gate on a local API server (needs micromamba, or KUBERNETES=directory)
-	@go test -vet=off -count=1 -v ./cmd/seatkeeper/e2e -run TestPodsTakeTurns -pods 1000 -kubernetes $(abspath $(KUBERNETES))
+test-kubernetes: $(KUBERNETES) ## test the scheduling gate against a local Kubernetes control plane, with PODS=1000 pods (needs micromamba, or KUBERNETES=directory)
+	@go test -vet=off -count=1 -v ./cmd/seatkeeper/e2e -timeout 30m -run 'TestPodsTakeTurns|TestGateWithARealControlPlane' -pods $(or $(PODS),1000) -kubernetes $(abspath $(KUBERNETES))
 
 bin/kubernetes/bin:
 	@micromamba create -y -q -p $(CURDIR)/bin/kubernetes -c conda-forge kubernetes-server=1.34 etcd

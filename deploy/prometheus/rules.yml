@@ -169,3 +169,24 @@ groups:
         annotations:
           summary: "A request triggered a bug in the server on {{ $labels.instance }}"
           action: "Find the panic and its stack trace in the node's log, and report it with the output file of seatkeeper debug bundle. See docs/monitoring.md#alerts"
+      - alert: SeatkeeperGateDown
+        expr: max by (job, namespace, cluster) (last_over_time(seatkeeper_gate_up[1d])) unless max by (job, namespace, cluster) (seatkeeper_gate_up)
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "No Kubernetes gate is running, so pods that need seats cannot start"
+          action: "Check the gate's pods and their log. See docs/kubernetes.md#monitor-the-gate"
+      - alert: SeatkeeperGateFailing
+        expr: max by (job, namespace, cluster, scope) (seatkeeper_gate_up) == 0
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "The Kubernetes gate cannot process the pods of namespace {{ $labels.scope }}"
+          action: "Read the cause in the gate's log or at /readyz. See docs/kubernetes.md#monitor-the-gate"
+      - alert: SeatkeeperGateUpdatesRefused
+        expr: sum by (job, namespace, cluster, scope, operation) (increase(seatkeeper_gate_failures_total{operation=~"patch|evict"}[3m])) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Kubernetes refuses to let the gate {{ $labels.operation }} pods or Jobs in namespace {{ $labels.scope }}"
+          action: "Read the cause in the gate's log, and check its Role and the admission policies. See docs/kubernetes.md#monitor-the-gate"

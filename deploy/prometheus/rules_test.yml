@@ -259,3 +259,29 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, job: seatkeeper, cluster: a}
             exp_annotations: {summary: "Several clusters have the same labels, so they can hide each other's alerts", action: "Give the scrape targets of each cluster their own value of the cluster label. See docs/metrics.md#monitor-several-clusters"}
+  - name: one gate loses a replica, one cannot read a namespace, and one disappears
+    interval: 1m
+    input_series:
+      - {series: 'seatkeeper_gate_up{cluster="a", instance="a1", scope="cad"}', values: '1 0 0 stale'}
+      - {series: 'seatkeeper_gate_up{cluster="a", instance="a2", scope="cad"}', values: '1x20'}
+      - {series: 'seatkeeper_gate_up{cluster="b", instance="b1", scope="cad"}', values: '1x20'}
+      - {series: 'seatkeeper_gate_up{cluster="b", instance="b1", scope="team2"}', values: '0x20'}
+      - {series: 'seatkeeper_gate_up{cluster="c", instance="c1", scope="cad"}', values: '1 1 stale'}
+      - {series: 'seatkeeper_gate_failures_total{cluster="a", scope="cad", operation="event"}', values: '0+1x20'}
+      - {series: 'seatkeeper_gate_failures_total{cluster="b", scope="cad", operation="patch"}', values: '0+2x20'}
+    alert_rule_test:
+      - eval_time: 15m
+        alertname: SeatkeeperGateDown
+        exp_alerts:
+          - exp_labels: {severity: critical, cluster: c}
+            exp_annotations: {summary: "No Kubernetes gate is running, so pods that need seats cannot start", action: "Check the gate's pods and their log. See docs/kubernetes.md#monitor-the-gate"}
+      - eval_time: 15m
+        alertname: SeatkeeperGateFailing
+        exp_alerts:
+          - exp_labels: {severity: critical, cluster: b, scope: team2}
+            exp_annotations: {summary: "The Kubernetes gate cannot process the pods of namespace team2", action: "Read the cause in the gate's log or at /readyz. See docs/kubernetes.md#monitor-the-gate"}
+      - eval_time: 15m
+        alertname: SeatkeeperGateUpdatesRefused
+        exp_alerts:
+          - exp_labels: {severity: warning, cluster: b, scope: cad, operation: patch}
+            exp_annotations: {summary: "Kubernetes refuses to let the gate patch pods or Jobs in namespace cad", action: "Read the cause in the gate's log, and check its Role and the admission policies. See docs/kubernetes.md#monitor-the-gate"}

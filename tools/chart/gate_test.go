@@ -18,9 +18,10 @@ func TestTheGateIsOffAndSaysWhatItNeeds(t *testing.T) {
 		t.Error(text)
 	}
 	for want, values := range map[string]string{
-		"gate.tokenSecret": "gate: {enabled: true, name: prod}",
-		"gate.name":        "gate: {enabled: true, tokenSecret: t}",
-		"gate.certSecret":  "gate: {enabled: true, name: prod, tokenSecret: t}\ntls: {clientCerts: required}",
+		"gate.tokenSecret":  "gate: {enabled: true, name: prod}",
+		"gate.name":         "gate: {enabled: true, tokenSecret: t}",
+		"gate.startTimeout": "gate: {enabled: true, name: prod, tokenSecret: t, beforeGates: [example.com/gpu]}",
+		"gate.certSecret":   "gate: {enabled: true, name: prod, tokenSecret: t}\ntls: {clientCerts: required}",
 	} {
 		if _, err := render(values); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v, want %s", values, err, want)
@@ -31,14 +32,14 @@ func TestTheGateIsOffAndSaysWhatItNeeds(t *testing.T) {
 func TestTheGateMayOnlyFollowAndPatchThePodsOfItsNamespaces(t *testing.T) {
 	for namespaces, want := range map[string]string{"[]": "[ClusterRole/]", "[cad, ci]": "[Role/cad Role/ci]"} {
 		r := mustRender(t, "nodeSelector: {a: b}\nnetworkPolicy: {clients: [{ipBlock: {cidr: 192.0.2.0/24}}]}\n"+
-			"gate: {enabled: true, name: prod, tokenSecret: t, certSecret: c, namespaces: "+namespaces+"}")
+			"gate: {enabled: true, name: prod, tokenSecret: t, certSecret: c, wholeJobs: false, namespaces: "+namespaces+"}")
 		docs := strings.Split(r.gate, "\n---\n")
 		account, gate := objectOf[corev1.ServiceAccount](t, docs[0]), objectOf[appsv1.Deployment](t, docs[len(docs)-1]).Spec.Template
 		var roles []string
 		for pair := range slices.Chunk(docs[1:len(docs)-1], 2) {
 			role, binding := objectOf[rbacv1.Role](t, pair[0]), objectOf[rbacv1.RoleBinding](t, pair[1])
 			roles = append(roles, role.Kind+"/"+role.Namespace)
-			if len(role.Rules) != 1 || fmt.Sprint(role.Rules[0].Resources, role.Rules[0].Verbs) != "[pods] [list watch patch]" {
+			if permissions(role) != "[pods] [list watch patch], [events] [create], " {
 				t.Errorf("rules %v", role.Rules)
 			}
 			if binding.RoleRef.Name != role.Name || binding.Namespace != role.Namespace || binding.Subjects[0].Name != account.Name {
@@ -57,6 +58,36 @@ func TestTheGateMayOnlyFollowAndPatchThePodsOfItsNamespaces(t *testing.T) {
 		if from := r.policy.Spec.Ingress[1].From; len(from) != 2 || !maps.Equal(from[1].PodSelector.MatchLabels, gate.Labels) {
 			t.Errorf("the gate is not among the clients %v", from)
 		}
+	}
+}
+
+func permissions(role rbacv1.Role) (text string) {
+	for _, rule := range role.Rules {
+		text += fmt.Sprint(rule.Resources, rule.Verbs) + ", "
+	}
+	return text
+}
+
+func TestTheGateGetsThePermissionsAndProbesOfItsSettings(t *testing.T) {
+	docs := strings.Split(mustRender(t, `serviceMonitor: {enabled: true}
+gate: {enabled: true, name: prod, tokenSecret: t, namespaces: [cad], replicas: 2, userFrom: namespace, priorityClasses: true,
+  startTimeout: 15m, beforeGates: [example.com/gpu]}`).gate, "\n---\n")
+	got := permissions(objectOf[rbacv1.Role](t, docs[1])) + permissions(objectOf[rbacv1.Role](t, docs[3]))
+	if got != "[pods] [list watch patch], [events] [create], [jobs] [list watch patch], [pods/eviction] [create], [priorityclasses] [list], " {
+		t.Error(got)
+	}
+	if monitor := objectOf[map[string]any](t, docs[5]); monitor["kind"] != "PodMonitor" {
+		t.Error(monitor)
+	}
+	spec := objectOf[appsv1.Deployment](t, docs[6]).Spec
+	gate := spec.Template.Spec.Containers[0]
+	for _, arg := range []string{"--user-from=namespace", "--start-timeout=15m", "--before-gate=example.com/gpu", fmt.Sprint("--listen=:", gate.Ports[0].ContainerPort)} {
+		if !slices.Contains(gate.Args, arg) {
+			t.Errorf("%s is missing from %v", arg, gate.Args)
+		}
+	}
+	if port := gate.Ports[0].Name; *spec.Replicas != 2 || gate.LivenessProbe.HTTPGet.Port.StrVal != port || gate.ReadinessProbe.HTTPGet.Port.StrVal != port {
+		t.Error(spec)
 	}
 }
 

@@ -135,7 +135,7 @@ func only(name, values string) func(string, sample) string {
 
 // unseen are alerts on metrics that show up with their first use, which this cluster has
 // no occasion for: their labels are compared with the documented ones.
-var unseen = []string{"SeatkeeperOverloaded"}
+var unseen = []string{"SeatkeeperOverloaded", "SeatkeeperGateDown", "SeatkeeperGateFailing", "SeatkeeperGateUpdatesRefused"}
 
 // The alerts against what a real cluster tells: none fires while it is well; those that it
 // can be made to raise fire when it is so, and the others fire when the values of series that

@@ -3,12 +3,15 @@
 package e2e
 
 import (
+	"errors"
 	"flag"
 	"fmt"
+	"io"
 	"math/rand/v2"
 	"net/http"
 	"net/http/httptest"
 	"os"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -20,7 +23,7 @@ import (
 
 var (
 	gatePods   = flag.Int("pods", 150, "pods that pass the gate")
-	kubernetes = flag.String("kubernetes", "", "folder with kube-apiserver and etcd, in place of the fake")
+	kubernetes = flag.String("kubernetes", "", "directory with the Kubernetes server programs and etcd, in place of the fake")
 )
 
 // The pool is a mirrored one: of 23 foreign seats, outsiders have three.
@@ -32,9 +35,9 @@ func TestPodsTakeTurnsOnTwentySeats(t *testing.T) {
 	foreign.list(outsiders...)
 	foreign.startMirror(ready)
 	foreign.awaitInUse(ready, 3)
-	kube, flags := kubetest.Start(t, *kubernetes)
+	kube := kubetest.Start(t, *kubernetes)
 	changes := kube.Watch(10 * *gatePods)
-	flags = append([]string{"gate", "kubernetes", "--name", "test", "--addr", strings.Join(ready.Addresses, ",")}, flags...)
+	flags := append([]string{"gate", "kubernetes", "--name", "test", "--namespace", "default", "--addr", strings.Join(ready.Addresses, ",")}, kube.GateFlags...)
 	gate := start(t, nil, flags...)
 	for i := range *gatePods {
 		kube.Create(fmt.Sprintf("job-%04d", i), "flow=1")
@@ -106,5 +109,38 @@ func TestTheGateSaysWhyItDoesNotStart(t *testing.T) {
 	defer refusing.Close()
 	runAt(ready, t, cli.ExitUsage, "gate", "kubernetes", "--server", refusing.URL)
 	runAt(ready, t, cli.ExitConfig, "gate", "kubernetes", "--server", refusing.URL, "--name", "test", "--server-cacert", write(t, "ca", "text"))
-	runAt(ready, t, cli.ExitNotAllowed, "gate", "kubernetes", "--server", refusing.URL, "--name", "test")
+	flags := []string{"gate", "kubernetes", "--server", refusing.URL, "--name", "test"}
+	for _, invalid := range []string{"--user-from=label", "--project-from=label", "--start-timeout=1ms", "--before-gate=example.com/gpu"} {
+		runAt(ready, t, cli.ExitUsage, append(flags, invalid)...)
+	}
+	runAt(ready, t, cli.ExitConfig, append(flags, "--listen", refusing.Listener.Addr().String())...)
+
+	gate := start(t, nil, append(flags, "--addr", ready.Addresses[0], "--listen", "127.0.0.1:0")...)
+	readiness := readinessOf(t, gate)
+	eventually(t, "a second attempt", func() error {
+		if text := readiness(); !strings.Contains(text, "503 *: the Kubernetes API returned 403") || strings.Count(gate.stderr.String(), "retrying") < 2 {
+			return errors.New(text + gate.stderr.String())
+		}
+		return nil
+	})
+}
+
+// readinessOf returns a function that fetches the status code and the text of a gate's /readyz.
+func readinessOf(t *testing.T, gate *process) func() string {
+	var address []string
+	eventually(t, "the gate's listener", func() error {
+		if address = regexp.MustCompile(`health checks.*(127\.0\.0\.1:\d+)`).FindStringSubmatch(gate.stderr.String()); address == nil {
+			return errors.New(gate.stderr.String())
+		}
+		return nil
+	})
+	return func() string {
+		response, err := http.Get("http://" + address[1] + "/readyz")
+		if err != nil {
+			return err.Error()
+		}
+		defer response.Body.Close()
+		text, _ := io.ReadAll(response.Body) // the callers check the text
+		return fmt.Sprintf("%d %s", response.StatusCode, text)
+	}
 }

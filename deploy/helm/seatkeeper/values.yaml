@@ -67,8 +67,8 @@ notify:
 extraEnv: []
 envFrom: []
 
-# These values are merged into the nodes' security contexts, which meet the "restricted" Pod Security
-# Standard. If your platform assigns the IDs, as OpenShift does, set all three to null.
+# These values are merged into the security contexts of the nodes and the gate, which meet the "restricted" Pod
+# Security Standard. If your platform assigns the IDs, as OpenShift does, set all three to null.
 podSecurityContext:
   runAsUser: 65532
   runAsGroup: 65532
@@ -117,15 +117,28 @@ serviceMonitor:
   # Prometheus uses the nodes' certificate, with which it could impersonate a node.
   certSecret: ""
 
-# The gate delays the scheduling of pods until their seats are booked. See "Kubernetes" in docs/schedulers.md.
+# The gate delays the scheduling of pods until their seats are booked. See docs/kubernetes.md.
 gate:
   enabled: false
   # A name for this Kubernetes cluster. It must be unique among the Kubernetes clusters that use the tenant.
   name: ""
-  # The namespaces in which the gate may list, watch and patch pods. If empty, it may do so in all namespaces.
+  # The namespaces in which the gate manages pods and Jobs. If empty, it does so in all namespaces.
   namespaces: []
   tenant: default
-  # The Secret whose entry "token" holds an access token with the operator role.
+  # All replicas are active at the same time. A second one keeps pods starting while the first is down.
+  replicas: 1
+  # Where the user and the project that the policy evaluates come from: pod, namespace or service-account.
+  userFrom: pod
+  projectFrom: pod
+  # Whether the gate may watch and patch Jobs. If false, it books seats pod by pod.
+  wholeJobs: true
+  # Whether to create a ClusterRole for reading the priority of suspended Jobs, even though namespaces is set.
+  priorityClasses: false
+  # If set, such as to 15m, the gate evicts a pod that has not started this long after it got its seats.
+  startTimeout: ""
+  # The scheduling gates of other controllers that the gate does not wait for. Requires startTimeout.
+  beforeGates: []
+  # The Secret whose entry "token" holds an access token with the scheduler role.
   tokenSecret: ""
   # The Secret with tls.crt and tls.key. Set it if clients must present a certificate.
   certSecret: ""

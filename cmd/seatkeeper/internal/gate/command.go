@@ -9,11 +9,11 @@ import (
 	"net/url"
 	"os/signal"
 	"regexp"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
-	"golang.org/x/sync/errgroup"
 
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/seats"
@@ -27,8 +27,8 @@ const serviceAccount = "/var/run/secrets/kubernetes.io/serviceaccount/"
 var nameForm = regexp.MustCompile(`^[a-z0-9-]{1,20}$`)
 
 type options struct {
-	name, server, tokenFile, caFile string
-	namespaces                      []string
+	settings
+	server, tokenFile, caFile, listen string
 }
 
 // Command returns the "seatkeeper gate" command.
@@ -40,11 +40,13 @@ func Command(a *cli.App) *cobra.Command {
 		Long: `Watches for pods that have the scheduling gate seatkeeper.dev/seats and an
 annotation of the same name, such as "cad=2,solver". It puts each pod in the
 wait queue, removes the scheduling gate once the seats are booked, and releases
-the seats when the pod finishes. Bookings remain valid if this command stops.
+the seats when the pod finishes. A parallel Job gets all of its seats or none.
+Bookings remain valid if this command stops.
 
-The command needs a Seatkeeper access token with the operator role, and
-Kubernetes permissions to list, watch and patch pods. Inside a pod, it uses the
-pod's service account. See docs/schedulers.md.`,
+The command needs a Seatkeeper access token with the scheduler role, and
+Kubernetes permissions to list, watch and patch pods. Whole Jobs, Events and
+evictions need further permissions. Inside a pod, the command uses the pod's
+service account. See docs/kubernetes.md.`,
 		Example:     `  seatkeeper gate kubernetes --name farm --namespace cad,solver`,
 		Annotations: cli.Traits(cli.PerTenant, cli.Service),
 		Args:        cobra.NoArgs,
@@ -56,6 +58,11 @@ pod's service account. See docs/schedulers.md.`,
 	f.StringVar(&o.server, "server", "", "URL of the Kubernetes API server (required outside a pod)")
 	f.StringVar(&o.tokenFile, "server-token-file", "", "file with the bearer token for the Kubernetes API server")
 	f.StringVar(&o.caFile, "server-cacert", "", "CA certificate file for verifying the Kubernetes API server")
+	f.StringVar(&o.userFrom, "user-from", fromPod, "source of the user that the policy evaluates: pod, namespace or service-account")
+	f.StringVar(&o.projectFrom, "project-from", fromPod, "source of the project that the policy evaluates: pod, namespace or service-account")
+	f.DurationVar(&o.startTimeout, "start-timeout", 0, "evict a pod that has not started this long after it got its seats (default: never)")
+	f.StringSliceVar(&o.beforeGates, "before-gate", nil, "scheduling gates of other controllers not to wait for, comma separated (needs --start-timeout)")
+	f.StringVar(&o.listen, "listen", "", "address for /healthz, /readyz and /metrics, such as :7810 (default: none)")
 	cli.InputPath.Mark(cmd, "server-token-file", "server-cacert")
 	parent := &cobra.Command{
 		Use:   "gate",
@@ -71,6 +78,17 @@ func (o options) run(ctx context.Context, a *cli.App) error {
 	if !nameForm.MatchString(o.name) { // --name has no default, because two gates with the same name would cancel each other's bookings
 		return cli.Usagef("invalid --name %q: name this Kubernetes cluster with 1 to 20 lowercase letters, digits and dashes", o.name)
 	}
+	for _, source := range [][2]string{{"--user-from", o.userFrom}, {"--project-from", o.projectFrom}} {
+		if !slices.Contains([]string{fromPod, fromNamespace, fromServiceAccount}, source[1]) {
+			return cli.Usagef("invalid %s %q: use pod, namespace or service-account", source[0], source[1])
+		}
+	}
+	if o.startTimeout != 0 && o.startTimeout < time.Second {
+		return cli.Usagef("invalid --start-timeout %v: use at least 1s, or 0 to evict no pods", o.startTimeout)
+	}
+	if len(o.beforeGates) > 0 && o.startTimeout == 0 {
+		return cli.Usagef("--before-gate needs --start-timeout: without it, a pod could hold its seats forever while it waits for the other gate")
+	}
 	kube, err := o.apiServer(a)
 	if err != nil {
 		return err
@@ -83,19 +101,21 @@ func (o options) run(ctx context.Context, a *cli.App) error {
 	ctx, stop := signal.NotifyContext(ctx, cli.StopSignals...)
 	defer stop()
 	log := seats.Logger(a)
+	o.tenant = cmp.Or(conn.Client.Tenant(), lease.DefaultTenant)
+	c := newController(o.settings, kube, conn.Client.Queue(), log)
+	if o.listen != "" {
+		listener, err := net.Listen("tcp", o.listen)
+		if err != nil {
+			return cli.Exitf(cli.ExitConfig, "cannot use --listen %s: %w", o.listen, err)
+		}
+		server := &http.Server{Handler: c.monitor.handler(), ReadTimeout: requestTimeout, WriteTimeout: requestTimeout}
+		defer server.Close()
+		go func() { _ = server.Serve(listener) }() // Serve returns only when the server is closed
+		log.Info("serving health checks and metrics", "address", listener.Addr().String())
+	}
 	log.Info("started", "server", kube.server, "cluster", a.Cfg.Client.Addr)
-	if len(o.namespaces) == 0 {
-		o.namespaces = []string{""}
-	}
-	gates, ctx := errgroup.WithContext(ctx)
-	for _, namespace := range o.namespaces {
-		g := &gate{kube: kube, queue: conn.Client.Queue(), log: log, name: o.name, namespace: namespace, tenant: cmp.Or(conn.Client.Tenant(), lease.DefaultTenant)}
-		gates.Go(func() error { return g.run(ctx) })
-	}
-	if err = gates.Wait(); statusOf(err) != 0 {
-		return cli.Exitf(cli.ExitNotAllowed, "%w; grant the gate permission to list, watch and patch pods", err)
-	}
-	return cli.APIError(err)
+	c.run(ctx)
+	return nil
 }
 
 func (o options) apiServer(a *cli.App) (*kubernetes, error) {

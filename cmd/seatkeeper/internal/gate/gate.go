@@ -6,11 +6,11 @@ import (
 	"log/slog"
 	"maps"
 	"net/http"
+	"slices"
 	"strings"
+	"sync"
 	"time"
 
-	"github.com/seatkeeper/seatkeeper/lease"
-	"github.com/seatkeeper/seatkeeper/rpc/client"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
@@ -20,48 +20,98 @@ const (
 	// maxBackoff limits the delay before the gate retries after a failure. The retry delay starts at pollInterval and
 	// doubles with each failure.
 	maxBackoff = 16 * time.Second
+	// permissionGrace is how long the API server must deny access to Jobs before the gate believes that it has lost the
+	// permission. An API server that has just started denies requests until it has loaded the Roles.
+	permissionGrace = time.Minute
 )
+
+// The prefixes of booking IDs. Jobs have their own, because an earlier release of the gate cancels every booking that
+// has the prefix of pods but no pod.
+const podPrefix, jobPrefix = "k8s:", "k8sjob:"
+
+type settings struct {
+	name, tenant          string
+	namespaces            []string
+	userFrom, projectFrom string
+	startTimeout          time.Duration // 0 means none
+	beforeGates           []string
+}
+
+// A controller runs one gate for each namespace, so that a failure in one namespace does not affect the others.
+type controller struct {
+	settings
+	kube    *kubernetes
+	queue   pb.QueueClient
+	log     *slog.Logger
+	monitor *monitor
+}
+
+func newController(s settings, kube *kubernetes, queue pb.QueueClient, log *slog.Logger) *controller {
+	if s.namespaces = slices.Compact(slices.Sorted(slices.Values(s.namespaces))); len(s.namespaces) == 0 {
+		s.namespaces = []string{""}
+	}
+	return &controller{s, kube, queue, log, newMonitor(s.namespaces)}
+}
+
+// The run method manages pods until ctx is canceled. Bookings remain valid after the controller stops.
+func (c *controller) run(ctx context.Context) {
+	var gates sync.WaitGroup
+	for _, namespace := range c.namespaces {
+		g := &gate{controller: c, namespace: namespace, scope: scopeOf(namespace),
+			tooLarge: map[string]bool{}, progress: map[string]*progress{}, eventsPaused: map[string]time.Time{}}
+		gates.Go(func() { g.run(ctx) })
+	}
+	gates.Wait()
+}
 
 // A gate books seats for the pods of one namespace, or of all namespaces if the namespace field is empty.
 type gate struct {
-	kube                    *kubernetes
-	queue                   pb.QueueClient
-	log                     *slog.Logger
-	name, namespace, tenant string
+	*controller
+	namespace, scope string
 
-	// Both maps are indexed by booking ID.
-	jobs  map[string]*job
-	ended map[string]bool // bookings that still have to be canceled
+	pods map[string]*watchedPod // the unfinished pods that need seats, by UID
+	// jobs holds all Jobs by UID. The value is nil if the Job needs no seats. The map is nil if the gate may not watch Jobs.
+	jobs     map[string]*job
+	tooLarge map[string]bool      // the UIDs of Jobs that can never get all of their seats, so that their pods are booked separately
+	progress map[string]*progress // by booking ID; includes the bookings that still have to be canceled
+
+	hadJobs       bool      // the gate has been allowed to watch Jobs
+	jobsDenied    time.Time // since when it has not been allowed to
+	priorities    map[string]int
+	prioritiesAge time.Time
+	eventsPaused  map[string]time.Time // by namespace: until when no Events are sent
 }
 
-// A job is an unfinished pod that needs seats.
-type job struct {
+// A watchedPod is a pod with the timers that the gate keeps for it. A timer is zero while its condition is false.
+type watchedPod struct {
 	*pod
-	id          string
-	queued      bool      // the job is in the cluster's wait queue
-	nextRequest time.Time // when to repeat the booking request, unless the seats are granted earlier
+	unstarted time.Time // since when the pod has had its seats without starting
+	ownerless time.Time // since when the pod's Job has been unknown
+	nextEvict time.Time // when to repeat an eviction
 }
 
-// The prefix method returns the text that all booking IDs of a namespace start with. An empty namespace means all
+// The prefix method returns the text that the booking IDs of a namespace start with. An empty namespace means all
 // namespaces.
-func (g *gate) prefix(namespace string) string {
-	return strings.TrimSuffix("k8s:"+g.name+":"+namespace, ":") + ":"
+func (g *gate) prefix(kind, namespace string) string {
+	return strings.TrimSuffix(kind+g.name+":"+namespace, ":") + ":"
 }
 
-// The run method manages pods until ctx is canceled, or until Seatkeeper or Kubernetes rejects the gate's credentials.
-// Bookings remain valid after the gate stops.
-func (g *gate) run(ctx context.Context) error {
+func (g *gate) owns(id string) bool {
+	return strings.HasPrefix(id, g.prefix(podPrefix, g.namespace)) || strings.HasPrefix(id, g.prefix(jobPrefix, g.namespace))
+}
+
+// The run method retries every failure, including rejected credentials, because an access token can be replaced and a
+// Role can be restored while the gate runs.
+func (g *gate) run(ctx context.Context) {
 	for pause := pollInterval; ; {
 		begun := time.Now()
 		err := g.round(ctx)
 		if ctx.Err() != nil {
-			return nil
-		}
-		if notAllowed(err) {
-			return err
+			return
 		}
 		if err != nil {
-			g.log.Warn("failed to process pods; retrying", "error", err)
+			g.log.Warn("failed to process pods; retrying", "namespace", g.scope, "error", err)
+			g.monitor.report(g.scope, err)
 		}
 		if time.Since(begun) > maxBackoff {
 			pause = pollInterval
@@ -75,31 +125,44 @@ func (g *gate) run(ctx context.Context) error {
 	}
 }
 
-func notAllowed(err error) bool {
-	reason, code := client.ReasonOf(err), statusOf(err)
-	return reason == client.Unauthenticated || reason == lease.Forbidden || code == http.StatusUnauthorized || code == http.StatusForbidden
-}
-
-// The round method loads all pods and bookings, and then handles pod changes until the Kubernetes watch ends.
+// The round method loads all bookings, pods and Jobs, and then handles changes until a Kubernetes watch ends. Pods and
+// Jobs are listed last, because an older list could lack a new pod, and the gate would cancel that pod's booking.
 func (g *gate) round(ctx context.Context) error {
-	version, err := g.load(ctx)
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	seats, err := g.readSeats(ctx)
 	if err != nil {
 		return err
 	}
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	changes, watchDone := make(chan *change, 1024), make(chan error, 1)
-	go func() { watchDone <- g.kube.watch(ctx, g.namespace, version, changes) }()
+	for id := range seats.bookings {
+		g.progressOf(id)
+	}
+	for id := range seats.entries {
+		g.progressOf(id)
+	}
+	watchDone := make(chan error, 2)
+	pods, err := g.followPods(ctx, watchDone)
+	if err != nil {
+		return err
+	}
+	jobs, err := g.followJobs(ctx, watchDone)
+	if err != nil {
+		return err
+	}
 	ticks := time.NewTicker(pollInterval)
 	defer ticks.Stop()
 	for due := true; ; {
-		for range len(changes) {
-			due = g.applyChange(<-changes) || due
+		for range len(jobs) {
+			due = g.applyJob(<-jobs) || due
+		}
+		for range len(pods) {
+			due = g.applyPod(<-pods) || due
 		}
 		if due && len(watchDone) == 0 {
 			if due, err = g.serve(ctx); err != nil {
 				return err
 			}
+			g.monitor.report(g.scope, nil)
 			continue
 		}
 		select {
@@ -107,58 +170,90 @@ func (g *gate) round(ctx context.Context) error {
 			return err
 		case <-ticks.C:
 			due = true
-		case c := <-changes:
-			due = g.applyChange(c)
+		case c := <-pods:
+			due = g.applyPod(c)
+		case c := <-jobs:
+			due = g.applyJob(c)
 		}
 	}
 }
 
-// The load method lists the queue entries, then the bookings, and then the pods. Queue entries are listed before
-// bookings, so that an entry that becomes a booking meanwhile is not missed. Pods are listed last, because an older pod
-// list could lack a new pod, and the gate would cancel that pod's booking.
-func (g *gate) load(ctx context.Context) (version string, err error) {
-	g.jobs, g.ended = map[string]*job{}, map[string]bool{}
-	for page := (&pb.QueueListRequest{Tenant: g.tenant}); ; {
-		answer, err := g.queue.QueueList(ctx, page)
-		if err != nil {
-			return "", err
+func (g *gate) followPods(ctx context.Context, done chan<- error) (<-chan change[pod], error) {
+	listed := map[string]*watchedPod{}
+	version, err := list(ctx, g.kube, podKind, g.namespace, func(p *pod) {
+		if w := g.updated(p); w != nil {
+			listed[p.Metadata.UID] = w
 		}
-		for _, place := range answer.Places {
-			g.ended[place.Books] = true
-		}
-		if page.PageToken = answer.NextPageToken; page.PageToken == "" {
-			break
-		}
-	}
-	booked, err := g.bookings(ctx)
+	})
 	if err != nil {
-		return "", err
+		return nil, err
 	}
-	for id := range booked {
-		g.ended[id] = true
-	}
-	maps.DeleteFunc(g.ended, func(id string, _ bool) bool { return !strings.HasPrefix(id, g.prefix(g.namespace)) })
-	return g.kube.list(ctx, g.namespace, func(p *pod) { g.applyChange(&change{Object: *p}) })
+	g.pods = listed
+	return watch[pod](ctx, g.kube, podKind, g.namespace, version, done)
 }
 
-// applyChange records a change to a pod, and reports whether the pod's booking may need to be updated.
-func (g *gate) applyChange(c *change) bool {
-	p := &c.Object
-	id := g.prefix(p.Metadata.Namespace) + p.Metadata.UID
-	j := g.jobs[id]
+// The updated method returns the gate's record with the new state of a pod, or nil if the pod needs no seats.
+func (g *gate) updated(p *pod) *watchedPod {
+	w := g.pods[p.Metadata.UID]
+	booked := g.progress[g.podID(p)] != nil || p.Metadata.Annotations[bookingKey] != ""
+	if p.ended() || w == nil && !p.needsSeats() && !booked {
+		return nil
+	}
+	w = cmp.Or(w, &watchedPod{})
+	w.pod = p
+	return w
+}
+
+// applyPod records a change to a pod, and reports whether a booking may need to be updated.
+func (g *gate) applyPod(c change[pod]) bool {
+	uid := c.Object.Metadata.UID
+	if w := g.updated(&c.Object); w != nil && c.Type != "DELETED" {
+		g.pods[uid] = w
+		return w.gated()
+	}
+	known := g.pods[uid] != nil
+	delete(g.pods, uid)
+	return known
+}
+
+// followJobs returns a nil channel if the gate has no permission for Jobs.
+func (g *gate) followJobs(ctx context.Context, done chan<- error) (changes <-chan change[job], err error) {
+	g.jobs = map[string]*job{}
+	version, err := list(ctx, g.kube, jobKind, g.namespace, func(j *job) { g.applyJob(change[job]{Object: *j}) })
+	if err == nil {
+		changes, err = watch[job](ctx, g.kube, jobKind, g.namespace, version, done)
+	}
 	switch {
-	case j == nil && !g.ended[id] && (!p.needsSeats() || p.ended()):
-		return false
-	case c.Type == "DELETED" || p.ended():
-		delete(g.jobs, id)
-		g.ended[id] = true
-		return true
+	case err == nil:
+		g.hadJobs, g.jobsDenied = true, time.Time{}
+		maps.DeleteFunc(g.tooLarge, func(uid string, _ bool) bool { return g.jobs[uid] == nil })
+		g.monitor.wholeJobs.WithLabelValues(g.scope).Set(1)
+		return changes, nil
+	case statusOf(err) != http.StatusForbidden:
+		return nil, err
+	case g.jobsDenied.IsZero():
+		g.jobsDenied = time.Now()
+		g.log.Warn("cannot admit whole Jobs; grant the gate permission to list, watch and patch Jobs", "namespace", g.scope, "error", err)
 	}
-	j = cmp.Or(j, &job{pod: p, id: id})
-	if j.Metadata.Annotations[seatsKey] != p.Metadata.Annotations[seatsKey] {
-		j.nextRequest = time.Time{}
+	if g.hadJobs && time.Since(g.jobsDenied) < permissionGrace {
+		return nil, err
 	}
-	j.pod, g.jobs[id] = p, j
-	delete(g.ended, id)
-	return p.gated()
+	g.jobs = nil
+	g.monitor.wholeJobs.WithLabelValues(g.scope).Set(0)
+	return nil, nil
+}
+
+// applyJob records a change to a Job, and reports whether a booking may need to be updated.
+func (g *gate) applyJob(c change[job]) bool {
+	j, uid := &c.Object, c.Object.Metadata.UID
+	switch {
+	case c.Type == "DELETED":
+		delete(g.jobs, uid)
+		delete(g.tooLarge, uid)
+	case j.needsSeats():
+		g.jobs[uid] = j
+	default:
+		g.jobs[uid] = nil
+	}
+	return j.needsSeats()
 }

@@ -3,9 +3,11 @@ package gate
 import (
 	"context"
 	"fmt"
+	"io"
 	"log/slog"
 	"net"
 	"net/http"
+	"regexp"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -25,16 +27,41 @@ import (
 type world struct {
 	*rpctest.Cluster
 	*kubetest.Client
-	t *testing.T
+	t        *testing.T
+	settings settings // for the gates that start afterwards
+	monitor  *monitor // of the gate that started last
+	// reject holds a function that returns the status with which the API server rejects a request of the gate, or 0.
+	reject atomic.Pointer[func(*http.Request) int]
+}
+
+// rejects makes the API server reject the gate's requests whose method and path match a regular expression.
+func (w *world) rejects(pattern string, status int) {
+	matches := regexp.MustCompile(pattern).MatchString
+	w.reject.Store(new(func(r *http.Request) int {
+		if matches(r.Method + " " + r.URL.Path) {
+			return status
+		}
+		return 0
+	}))
 }
 
 func bubble(t *testing.T, test func(*testing.T, *world)) {
 	synctest.Test(t, func(t *testing.T) {
-		port, server := pipes{make(chan net.Conn), t.Context()}, &http.Server{Handler: kubetest.NewFake()}
+		w, fake := &world{Cluster: rpctest.Start(t), t: t}, kubetest.NewFake()
+		port, server := pipes{make(chan net.Conn), t.Context()}, &http.Server{Handler: http.HandlerFunc(func(rw http.ResponseWriter, r *http.Request) {
+			if reject := w.reject.Load(); reject != nil && r.UserAgent() == "seatkeeper-gate" {
+				if status := (*reject)(r); status != 0 {
+					_, _ = io.Copy(io.Discard, r.Body)
+					rw.WriteHeader(status)
+					return
+				}
+			}
+			fake.ServeHTTP(rw, r)
+		})}
 		go func() { _ = server.Serve(port) }()
 		t.Cleanup(func() { _ = server.Close() })
 		transport := &http.Transport{DialContext: port.dial}
-		w := &world{rpctest.Start(t), &kubetest.Client{T: t, URL: "http://kubernetes.invalid", HTTP: &http.Client{Transport: transport}}, t}
+		w.Client = &kubetest.Client{T: t, URL: "http://kubernetes.invalid", HTTP: &http.Client{Transport: transport}}
 		w.License("cad", 2)
 		test(t, w)
 	})
@@ -99,14 +126,13 @@ func (w *world) start(calls int) (life context.Context, left *atomic.Int64) {
 	life, kill := context.WithCancel(w.t.Context())
 	m := &mortal{ClientConnInterface: w.Cluster.Client(), transport: w.HTTP.Transport, kill: kill}
 	m.calls.Store(int64(calls))
-	g := &gate{kube: &kubernetes{http: &http.Client{Transport: m}, server: w.URL}, queue: pb.NewQueueClient(m),
-		log: slog.New(slog.NewTextHandler(w.t.Output(), &slog.HandlerOptions{Level: slog.LevelWarn})), name: "prod", tenant: lease.DefaultTenant}
+	settings := w.settings
+	settings.name, settings.tenant = "prod", lease.DefaultTenant
+	c := newController(settings, &kubernetes{http: &http.Client{Transport: m}, server: w.URL}, pb.NewQueueClient(m),
+		slog.New(slog.NewTextHandler(w.t.Output(), &slog.HandlerOptions{Level: slog.LevelWarn})))
+	w.monitor = c.monitor
 	var running sync.WaitGroup
-	running.Go(func() {
-		if err := g.run(life); err != nil {
-			w.t.Error(err)
-		}
-	})
+	running.Go(func() { c.run(life) })
 	w.t.Cleanup(running.Wait)
 	return life, &m.calls
 }
@@ -192,14 +218,14 @@ func TestPodsShareTheQueueWithOthers(t *testing.T) {
 		const other = "k8s:prod-2:default:1"
 		w.Apply(lease.MakeBooking{ID: other, Items: []lease.Item{{Feature: "cad", Count: 2}}, For: time.Hour})
 		w.License("mesh", 1)
-		for i := range maxQueueEntries + 5 {
+		for i := range entriesPerKind + 5 {
 			w.Create(fmt.Sprintf("p%03d", i), "cad")
 		}
 		w.Create("z", "mesh")
 		w.start(immortal)
-		w.want("z", 2, maxQueueEntries)
+		w.want("z", 2, entriesPerKind)
 		w.Apply(lease.CancelBooking{ID: other})
-		w.want("p000 p001 z", 3, maxQueueEntries)
+		w.want("p000 p001 z", 3, entriesPerKind)
 	})
 }
 

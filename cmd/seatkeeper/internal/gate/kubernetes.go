@@ -18,14 +18,22 @@ import (
 const (
 	// requestTimeout matches the API server's default timeout for one request.
 	requestTimeout = time.Minute
-	// watchTime is how long the gate watches for pod changes before it lists all pods and bookings again.
+	// watchTime is how long the gate watches for changes before it lists all pods, Jobs and bookings again.
 	watchTime = 10 * time.Minute
-	// The constant unfinished is a Kubernetes field selector that excludes finished pods. A watch that uses the
-	// selector reports a finished pod as deleted.
-	unfinished = "status.phase!=Succeeded,status.phase!=Failed"
 )
 
-// kubernetes is a minimal Kubernetes API client that can list, watch and patch pods.
+// A resource is a kind of Kubernetes object.
+type resource struct{ name, apiVersion, plural, fieldSelector string }
+
+var (
+	// The selector excludes finished pods. A watch that uses it reports a finished pod as deleted.
+	podKind      = &resource{"Pod", "v1", "pods", "status.phase!=Succeeded,status.phase!=Failed"}
+	jobKind      = &resource{"Job", "batch/v1", "jobs", ""}
+	eventKind    = &resource{"Event", "v1", "events", ""}
+	priorityKind = &resource{"PriorityClass", "scheduling.k8s.io/v1", "priorityclasses", ""}
+)
+
+// kubernetes is a minimal Kubernetes API client that can list, watch, patch and create objects.
 type kubernetes struct {
 	http   *http.Client
 	server string
@@ -51,20 +59,34 @@ func statusOf(err error) int {
 	return 0
 }
 
-func podsPath(namespace string) string {
-	if namespace == "" {
-		return "/api/v1/pods"
+// The path method returns the URL path of the objects in a namespace. An empty namespace means all namespaces.
+func (r *resource) path(namespace string) string {
+	path := "/api/" + r.apiVersion
+	if strings.Contains(r.apiVersion, "/") {
+		path = "/apis/" + r.apiVersion
 	}
-	return "/api/v1/namespaces/" + url.PathEscape(namespace) + "/pods"
+	if namespace != "" {
+		path += "/namespaces/" + url.PathEscape(namespace)
+	}
+	return path + "/" + r.plural
 }
 
-func (k *kubernetes) send(ctx context.Context, method, path string, patch []byte) (io.ReadCloser, error) {
-	req, err := http.NewRequestWithContext(ctx, method, k.server+path, bytes.NewReader(patch))
+func (o object) path() string { return o.kind.path(o.Namespace) + "/" + url.PathEscape(o.Name) }
+
+func (k *kubernetes) send(ctx context.Context, method, path string, content fields) (io.ReadCloser, error) {
+	var body []byte
+	if content != nil {
+		body, _ = json.Marshal(content) // the gate's values always marshal
+	}
+	req, err := http.NewRequestWithContext(ctx, method, k.server+path, bytes.NewReader(body))
 	if err != nil {
 		return nil, err
 	}
 	req.Header.Set("User-Agent", "seatkeeper-gate")
-	if patch != nil {
+	switch method {
+	case http.MethodPost:
+		req.Header.Set("Content-Type", "application/json")
+	case http.MethodPatch:
 		req.Header.Set("Content-Type", "application/merge-patch+json")
 	}
 	if k.tokenFile != "" {
@@ -78,7 +100,7 @@ func (k *kubernetes) send(ctx context.Context, method, path string, patch []byte
 	if err != nil {
 		return nil, err
 	}
-	if resp.StatusCode == http.StatusOK {
+	if resp.StatusCode == http.StatusOK || resp.StatusCode == http.StatusCreated {
 		return resp.Body, nil
 	}
 	defer resp.Body.Close()
@@ -87,10 +109,10 @@ func (k *kubernetes) send(ctx context.Context, method, path string, patch []byte
 	return nil, refusal
 }
 
-func (k *kubernetes) call(ctx context.Context, method, path string, patch []byte, answer any) error {
+func (k *kubernetes) call(ctx context.Context, method, path string, content fields, answer any) error {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	body, err := k.send(ctx, method, path, patch)
+	body, err := k.send(ctx, method, path, content)
 	if err != nil {
 		return err
 	}
@@ -100,23 +122,22 @@ func (k *kubernetes) call(ctx context.Context, method, path string, patch []byte
 	return err
 }
 
-// The list method calls the callback for each unfinished pod, and returns the resource version where a watch should
-// start.
-func (k *kubernetes) list(ctx context.Context, namespace string, visit func(*pod)) (version string, err error) {
-	for query := (url.Values{"fieldSelector": {unfinished}, "limit": {"500"}}); ; {
+// The list function calls the callback for each object, and returns the resource version where a watch should start.
+func list[T any](ctx context.Context, k *kubernetes, kind *resource, namespace string, visit func(*T)) (version string, err error) {
+	for query := (url.Values{"fieldSelector": {kind.fieldSelector}, "limit": {"500"}}); ; {
 		var page struct {
 			Kind     string
 			Metadata struct{ ResourceVersion, Continue string }
-			Items    []pod
+			Items    []T
 		}
-		if err := k.call(ctx, http.MethodGet, podsPath(namespace)+"?"+query.Encode(), nil, &page); err != nil {
+		if err := k.call(ctx, http.MethodGet, kind.path(namespace)+"?"+query.Encode(), nil, &page); err != nil {
 			return "", err
 		}
-		if page.Kind != "PodList" { // other JSON would decode as an empty pod list, and the gate would release all seats
-			return "", fmt.Errorf("%s did not return a list of pods: check --server", k.server)
+		if page.Kind != kind.name+"List" { // other JSON would decode as an empty list, and the gate would release all seats
+			return "", fmt.Errorf("%s did not return a list of %s: check --server", k.server, kind.plural)
 		}
-		for _, p := range page.Items {
-			visit(&p)
+		for _, item := range page.Items {
+			visit(&item)
 		}
 		if page.Metadata.Continue == "" {
 			return page.Metadata.ResourceVersion, nil
@@ -126,44 +147,68 @@ func (k *kubernetes) list(ctx context.Context, namespace string, visit func(*pod
 }
 
 // A change is one event from a Kubernetes watch.
-type change struct {
+type change[T any] struct {
 	Type   string
-	Object pod
+	Object T
 }
 
-// The watch method sends pod changes to a channel until the server closes the watch. Only changes after the given
-// resource version are sent.
-func (k *kubernetes) watch(ctx context.Context, namespace, version string, to chan<- *change) error {
+// The watch function starts to watch the changes after the given resource version. The result of the watch is sent to
+// the channel named done when the server closes it or ctx is canceled.
+func watch[T any](ctx context.Context, k *kubernetes, kind *resource, namespace, version string, done chan<- error) (<-chan change[T], error) {
+	query := url.Values{"fieldSelector": {kind.fieldSelector}, "watch": {"true"}, "resourceVersion": {version}, "timeoutSeconds": {fmt.Sprint(watchTime.Seconds())}}
 	ctx, cancel := context.WithTimeout(ctx, watchTime+requestTimeout)
-	defer cancel()
-	query := url.Values{"fieldSelector": {unfinished}, "watch": {"true"}, "resourceVersion": {version}, "timeoutSeconds": {fmt.Sprint(watchTime.Seconds())}}
-	body, err := k.send(ctx, http.MethodGet, podsPath(namespace)+"?"+query.Encode(), nil)
+	body, err := k.send(ctx, http.MethodGet, kind.path(namespace)+"?"+query.Encode(), nil)
 	if err != nil {
-		return err
+		cancel()
+		return nil, err
 	}
-	defer body.Close()
+	changes := make(chan change[T], 1024)
+	go func() {
+		defer cancel()
+		defer body.Close()
+		done <- readChanges(ctx, body, changes)
+	}()
+	return changes, nil
+}
+
+func readChanges[T any](ctx context.Context, body io.Reader, to chan<- change[T]) error {
 	for stream := json.NewDecoder(body); ; {
-		var c change
+		var c change[T]
 		if err := stream.Decode(&c); errors.Is(err, io.EOF) || c.Type == "ERROR" { // an ERROR event means that the resource version is too old to watch
 			return nil
 		} else if err != nil {
 			return err
 		}
 		select {
-		case to <- &c:
+		case to <- c:
 		case <-ctx.Done():
 			return ctx.Err()
 		}
 	}
 }
 
-// The fields type is an object in a JSON merge patch. A nil value removes the field.
+// The fields type is a JSON object. In a merge patch, a nil value removes the field.
 type fields = map[string]any
 
-// The patch method updates a pod. The update fails with a conflict if the pod has changed since it was read, or if a
-// new pod has taken its name.
-func (k *kubernetes) patch(ctx context.Context, p *pod, annotations, spec fields) (patched *pod, err error) {
-	body, _ := json.Marshal(fields{"metadata": fields{"resourceVersion": p.Metadata.ResourceVersion, "annotations": annotations}, "spec": spec}) // strings always marshal
-	patched = &pod{}
-	return patched, k.call(ctx, http.MethodPatch, podsPath(p.Metadata.Namespace)+"/"+url.PathEscape(p.Metadata.Name), body, patched)
+// The patch method updates an object and decodes the result into patched. The update fails with a conflict if the
+// object has changed since it was read, or if a new object has taken its name.
+func (k *kubernetes) patch(ctx context.Context, o object, annotations, spec fields, patched any) error {
+	body := fields{"metadata": fields{"resourceVersion": o.ResourceVersion, "annotations": annotations}, "spec": spec}
+	err := k.call(ctx, http.MethodPatch, o.path(), body, patched)
+	if statusOf(err) >= http.StatusInternalServerError { // the update may have been applied, and then a repetition conflicts
+		err = k.call(ctx, http.MethodPatch, o.path(), body, patched)
+	}
+	return err
+}
+
+// The evict method deletes a pod through the Eviction API, unless the pod has changed since it was read.
+func (k *kubernetes) evict(ctx context.Context, o object) error {
+	return k.call(ctx, http.MethodPost, o.path()+"/eviction", fields{"apiVersion": "policy/v1", "kind": "Eviction",
+		"metadata":      fields{"name": o.Name, "namespace": o.Namespace},
+		"deleteOptions": fields{"preconditions": fields{"uid": o.UID, "resourceVersion": o.ResourceVersion}}}, &struct{}{})
+}
+
+// outdated reports whether a request failed because the object has changed or is gone. The watch will report that.
+func outdated(err error) bool {
+	return statusOf(err) == http.StatusConflict || statusOf(err) == http.StatusNotFound
 }

@@ -1,3 +1,3 @@
 // Package kubetest runs a fake or a real Kubernetes API server for the tests of "seatkeeper gate". The package's client
-// creates pods like a user and updates their status like a kubelet. All pods are in the namespace "default".
+// creates pods like a user and updates their status like a kubelet.
 package kubetest

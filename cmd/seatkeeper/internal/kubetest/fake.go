@@ -1,45 +1,52 @@
 package kubetest
 
 import (
+	"cmp"
 	"crypto/rand"
 	"encoding/json"
 	"maps"
 	"net/http"
 	"slices"
 	"strconv"
+	"strings"
 	"sync"
 	"time"
 )
 
 type object = map[string]any
 
+var kinds = map[string]string{"pods": "Pod", "jobs": "Job", "events": "Event", "priorityclasses": "PriorityClass"}
+
 // The fake type is an in-memory Kubernetes API server. Stored objects are replaced, never modified. The fake server
 // uses the number of events so far as the resource version.
 type fake struct {
 	mu      sync.Mutex
-	pods    map[string]object
+	objects map[string]object // indexed by kind, namespace and name
 	events  []object
 	changed chan struct{} // closed when the next event is stored
 	lists   []object      // the remaining items of paginated lists, indexed by continue token
 }
 
-// NewFake returns an API server for pods that supports resource versions, pagination, watches and merge patches. The
-// fake server ignores selectors. When a watch times out, the fake server sends the error that means that the resource
-// version has expired.
+// NewFake returns an API server for pods, Jobs, Events and priority classes. It supports resource versions, pagination,
+// watches, merge patches and evictions. It ignores selectors and runs no controllers. When a watch times out, the fake
+// server sends the error that means that the resource version has expired.
 func NewFake() http.Handler {
-	f, mux := &fake{pods: map[string]object{}, changed: make(chan struct{})}, http.NewServeMux()
-	for _, path := range []string{"/api/v1/pods", pods, pods + "/{name}", pods + "/{name}/status"} {
-		mux.HandleFunc(path, func(w http.ResponseWriter, r *http.Request) {
-			if r.FormValue("watch") != "" {
-				f.watch(w, r)
-				return
-			}
-			var body object
-			_ = json.NewDecoder(r.Body).Decode(&body) // most requests have no body
-			code, answer := f.answer(r, body)
-			w.WriteHeader(code)
-			_ = json.NewEncoder(w).Encode(answer)
-		})
+	f, mux := &fake{objects: map[string]object{}, changed: make(chan struct{})}, http.NewServeMux()
+	for _, group := range []string{"/api/v1", "/apis/batch/v1", "/apis/scheduling.k8s.io/v1"} {
+		const namespaced = "/namespaces/{namespace}/{resource}"
+		for _, path := range []string{"/{resource}", namespaced, namespaced + "/{name}", namespaced + "/{name}/{subresource}"} {
+			mux.HandleFunc(group+path, func(w http.ResponseWriter, r *http.Request) {
+				if r.FormValue("watch") != "" {
+					f.watch(w, r)
+					return
+				}
+				var body object
+				_ = json.NewDecoder(r.Body).Decode(&body) // most requests have no body
+				code, answer := f.answer(r, body)
+				w.WriteHeader(code)
+				_ = json.NewEncoder(w).Encode(answer)
+			})
+		}
 	}
 	return mux
 }
@@ -50,24 +57,33 @@ func metadata(o object, key string) string {
 	return value
 }
 
+func selects(r *http.Request, o object) bool {
+	namespace := r.PathValue("namespace")
+	return o["kind"] == kinds[r.PathValue("resource")] && (namespace == "" || namespace == metadata(o, "namespace"))
+}
+
 func (f *fake) answer(r *http.Request, body object) (int, object) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	pod, version := f.pods[r.PathValue("name")], metadata(body, "resourceVersion")
+	kind, namespace := kinds[r.PathValue("resource")], r.PathValue("namespace")
+	old, version := f.objects[kind+"/"+namespace+"/"+r.PathValue("name")], metadata(body, "resourceVersion")
 	switch {
 	case r.Method == http.MethodGet:
 		return http.StatusOK, f.list(r)
-	case r.Method == http.MethodPost:
-		return http.StatusCreated, f.store("ADDED", merge(body, object{"status": object{"phase": "Pending"},
-			"metadata": object{"namespace": "default", "uid": rand.Text(), "creationTimestamp": time.Now().UTC().Format(time.RFC3339)}}))
-	case pod == nil:
+	case r.PathValue("name") == "":
+		return http.StatusCreated, f.store("ADDED", merge(body, object{"kind": kind, "status": object{"phase": "Pending"},
+			"metadata": object{"namespace": namespace, "name": cmp.Or(metadata(body, "name"), strconv.Itoa(1e6+len(f.events))),
+				"uid": strings.ToLower(rand.Text()), "creationTimestamp": time.Now().UTC().Format(time.RFC3339)}}))
+	case old == nil:
 		return http.StatusNotFound, nil
 	case r.Method == http.MethodDelete:
-		return http.StatusOK, f.store("DELETED", pod)
-	case version != "" && version != metadata(pod, "resourceVersion"):
+		return http.StatusOK, f.store("DELETED", old)
+	case r.PathValue("subresource") == "eviction":
+		return http.StatusCreated, f.store("DELETED", old)
+	case version != "" && version != metadata(old, "resourceVersion"):
 		return http.StatusConflict, nil
 	}
-	return http.StatusOK, f.store("MODIFIED", merge(pod, body))
+	return http.StatusOK, f.store("MODIFIED", merge(old, body))
 }
 
 func merge(old, patch object) object {
@@ -87,25 +103,28 @@ func merge(old, patch object) object {
 	return merged
 }
 
-func (f *fake) store(kind string, pod object) object {
-	pod = merge(pod, object{"metadata": object{"resourceVersion": strconv.Itoa(len(f.events) + 1)}})
-	if f.pods[metadata(pod, "name")] = pod; kind == "DELETED" {
-		delete(f.pods, metadata(pod, "name"))
+func (f *fake) store(change string, o object) object {
+	o = merge(o, object{"metadata": object{"resourceVersion": strconv.Itoa(len(f.events) + 1)}})
+	key := o["kind"].(string) + "/" + metadata(o, "namespace") + "/" + metadata(o, "name")
+	if f.objects[key] = o; change == "DELETED" {
+		delete(f.objects, key)
 	}
-	f.events = append(f.events, object{"type": kind, "object": pod})
+	f.events = append(f.events, object{"type": change, "object": o})
 	close(f.changed)
 	f.changed = make(chan struct{})
-	return pod
+	return o
 }
 
-// The list method returns pages of 50 pods and ignores the requested page size, as a real server may do.
+// The list method returns pages of 50 objects and ignores the requested page size, as a real server may do.
 func (f *fake) list(r *http.Request) object {
 	const page = 50
 	var items []object
-	for _, name := range slices.Sorted(maps.Keys(f.pods)) {
-		items = append(items, f.pods[name])
+	for _, key := range slices.Sorted(maps.Keys(f.objects)) {
+		if selects(r, f.objects[key]) {
+			items = append(items, f.objects[key])
+		}
 	}
-	list := object{"kind": "PodList", "metadata": object{"resourceVersion": strconv.Itoa(len(f.events))}, "items": items}
+	list := object{"kind": kinds[r.PathValue("resource")] + "List", "metadata": object{"resourceVersion": strconv.Itoa(len(f.events))}, "items": items}
 	if token, err := strconv.Atoi(r.FormValue("continue")); err == nil {
 		list = f.lists[token]
 		items = list["items"].([]object)
@@ -128,7 +147,9 @@ func (f *fake) watch(w http.ResponseWriter, r *http.Request) {
 		events, changed := f.events, f.changed
 		f.mu.Unlock()
 		for ; sent < len(events); sent++ {
-			_ = stream.Encode(events[sent])
+			if selects(r, events[sent]["object"].(object)) {
+				_ = stream.Encode(events[sent])
+			}
 		}
 		_ = http.NewResponseController(w).Flush()
 		select {

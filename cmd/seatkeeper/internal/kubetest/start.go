@@ -6,6 +6,7 @@ import (
 	"crypto/rand"
 	"crypto/x509"
 	"encoding/pem"
+	"fmt"
 	"net"
 	"net/http"
 	"net/http/httptest"
@@ -19,38 +20,87 @@ import (
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
 )
 
-// Start runs an API server on loopback until the test ends. If a directory is given, Start runs the etcd and
-// kube-apiserver binaries from that directory. If no directory is given, Start runs the fake server. The returned flags
-// connect "seatkeeper gate" to the server, with the same permissions that the Helm chart grants.
-func Start(t *testing.T, programs string) (c *Client, gateFlags []string) {
+// A Cluster is a Kubernetes API server on loopback, with a client that has all permissions.
+type Cluster struct {
+	*Client
+	// GateFlags connect "seatkeeper gate" to the API server.
+	GateFlags []string
+
+	programs, cert, gateToken string
+	serverArgs                []string
+	server                    *exec.Cmd
+}
+
+// The permissions of the gate, as rules of a Role.
+const (
+	// PodRules are the rules that the gate cannot work without.
+	PodRules = `{"apiGroups": [""], "resources": ["pods"], "verbs": ["list", "watch", "patch"]}`
+	// AllRules are the rules that the Helm chart grants.
+	AllRules = PodRules + `, {"apiGroups": ["batch"], "resources": ["jobs"], "verbs": ["list", "watch", "patch"]},
+		{"apiGroups": [""], "resources": ["events", "pods/eviction"], "verbs": ["create"]}`
+)
+
+// Start runs an API server until the test ends. If a directory is given, Start runs the etcd and kube-apiserver
+// binaries from that directory, and grants the gate PodRules in the namespace "default". If no directory is given,
+// Start runs the fake server.
+func Start(t *testing.T, programs string) *Cluster {
 	fake := httptest.NewTLSServer(NewFake()) // a real API server also uses the fake server's certificate
 	t.Cleanup(fake.Close)
-	c = &Client{T: t, URL: fake.URL, Token: rand.Text(), HTTP: fake.Client()}
-	gateToken, cert := rand.Text(), c.file(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: fake.Certificate().Raw}))
+	c := &Cluster{Client: &Client{T: t, URL: fake.URL, Token: rand.Text(), HTTP: fake.Client()}, programs: programs, gateToken: rand.Text()}
+	c.cert = c.file(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: fake.Certificate().Raw}))
 	if programs != "" {
 		key, err := x509.MarshalPKCS8PrivateKey(fake.TLS.Certificates[0].PrivateKey)
 		c.must(err)
-		c.startReal(programs, cert, c.file(pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: key})), gateToken)
+		c.startReal(c.file(pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: key})))
 	}
-	return c, []string{"--server", c.URL, "--server-cacert", cert, "--server-token-file", c.file([]byte(gateToken)), "--namespace", "default"}
+	c.GateFlags = []string{"--server", c.URL, "--server-cacert", c.cert, "--server-token-file", c.file([]byte(c.gateToken))}
+	return c
 }
 
-func (c *Client) startReal(programs, cert, key, gateToken string) {
+func (c *Cluster) startReal(key string) {
 	etcd, peers, port := "http://127.0.0.1:"+c.freePort(), "http://127.0.0.1:"+c.freePort(), c.freePort()
 	c.URL = "https://127.0.0.1:" + port
-	c.spawn(filepath.Join(programs, "etcd"), "--data-dir", c.T.TempDir(), "--listen-client-urls", etcd, "--advertise-client-urls", etcd,
+	c.spawn("etcd", "--data-dir", c.T.TempDir(), "--listen-client-urls", etcd, "--advertise-client-urls", etcd,
 		"--listen-peer-urls", peers, "--initial-advertise-peer-urls", peers, "--initial-cluster", "default="+peers)
-	c.spawn(filepath.Join(programs, "kube-apiserver"), "--etcd-servers", etcd, "--bind-address", "127.0.0.1", "--secure-port", port,
+	c.serverArgs = []string{"--etcd-servers", etcd, "--bind-address", "127.0.0.1", "--secure-port", port,
 		"--advertise-address", "127.0.0.1", "--endpoint-reconciler-type", "none", "--service-cluster-ip-range", "192.0.2.0/24",
-		"--tls-cert-file", cert, "--tls-private-key-file", key, "--disable-admission-plugins", "ServiceAccount",
-		"--service-account-issuer", c.URL, "--service-account-key-file", cert, "--service-account-signing-key-file", key,
-		"--authorization-mode", "RBAC", "--token-auth-file", c.file([]byte(c.Token+",admin,1,system:masters\n"+gateToken+",gate,2\n")))
-	c.await("/readyz")
+		"--tls-cert-file", c.cert, "--tls-private-key-file", key, "--disable-admission-plugins", "ServiceAccount,TaintNodesByCondition",
+		"--service-account-issuer", c.URL, "--service-account-key-file", c.cert, "--service-account-signing-key-file", key,
+		"--authorization-mode", "RBAC", "--token-auth-file", c.file([]byte(c.Token + ",admin,1,system:masters\n" + c.gateToken + ",gate,2\n"))}
+	c.StartServer()
 	c.await("/api/v1/namespaces/default")
-	const rbac = "/apis/rbac.authorization.k8s.io/v1/namespaces/default/"
-	c.call(http.MethodPost, rbac+"roles", `{"metadata": {"name": "gate"}, "rules": [{"apiGroups": [""], "resources": ["pods"], "verbs": ["list", "watch", "patch"]}]}`)
-	c.call(http.MethodPost, rbac+"rolebindings", `{"metadata": {"name": "gate"}, "roleRef": {"kind": "Role", "name": "gate"}, "subjects": [{"kind": "User", "name": "gate"}]}`)
-	(&Client{T: c.T, URL: c.URL, Token: gateToken, HTTP: c.HTTP}).await(pods)
+	c.Grant("default", PodRules)
+}
+
+// StartServer starts the real API server and waits until it is ready.
+func (c *Cluster) StartServer() {
+	c.server = c.spawn("kube-apiserver", c.serverArgs...)
+	c.await("/readyz")
+}
+
+// KillServer kills the real API server.
+func (c *Cluster) KillServer() {
+	c.must(c.server.Process.Kill())
+	_ = c.server.Wait() // the error only says that it was killed
+}
+
+// StartControllers starts the real scheduler and controller manager, and registers a node. The node has no kubelet.
+func (c *Cluster) StartControllers() {
+	config := c.file(fmt.Appendf(nil, `{"apiVersion": "v1", "kind": "Config", "current-context": "test",
+		"clusters": [{"name": "test", "cluster": {"server": %q, "certificate-authority": %q}}], "users": [{"name": "test", "user": {"token": %q}}],
+		"contexts": [{"name": "test", "context": {"cluster": "test", "user": "test"}}]}`, c.URL, c.cert, c.Token))
+	common := []string{"--kubeconfig", config, "--secure-port=0", "--leader-elect=false"}
+	c.spawn("kube-scheduler", common...)
+	c.spawn("kube-controller-manager", append(common, "--controllers=job,deployment,replicaset,garbagecollector")...)
+	c.Call(http.MethodPost, "/api/v1/nodes", `{"metadata": {"name": "node"}, "status": {"capacity": {"pods": "1000"}, "allocatable": {"pods": "1000"}}}`)
+}
+
+// Grant gives the gate a Role in a namespace of the real API server, and waits until the Role takes effect.
+func (c *Cluster) Grant(namespace, rules string) {
+	rbac := "/apis/rbac.authorization.k8s.io/v1/namespaces/" + namespace
+	c.Call(http.MethodPost, rbac+"/roles", `{"metadata": {"name": "gate"}, "rules": [`+rules+`]}`)
+	c.Call(http.MethodPost, rbac+"/rolebindings", `{"metadata": {"name": "gate"}, "roleRef": {"kind": "Role", "name": "gate"}, "subjects": [{"kind": "User", "name": "gate"}]}`)
+	(&Client{T: c.T, URL: c.URL, Token: c.gateToken, HTTP: c.HTTP}).await(c.In(namespace).pods())
 }
 
 func (c *Client) await(path string) {
@@ -77,8 +127,8 @@ func (c *Client) freePort() string {
 }
 
 // spawn runs a program with an empty environment, so that it cannot pick up the settings of another cluster.
-func (c *Client) spawn(program string, args ...string) {
-	cmd := exec.CommandContext(c.T.Context(), program, args...)
+func (c *Cluster) spawn(program string, args ...string) *exec.Cmd {
+	cmd := exec.CommandContext(c.T.Context(), filepath.Join(c.programs, program), args...)
 	var log bytes.Buffer
 	cmd.Env, cmd.Stderr = []string{}, &log
 	c.must(cmd.Start())
@@ -87,4 +137,5 @@ func (c *Client) spawn(program string, args ...string) {
 			c.T.Logf("last log output of %s: %s", program, log.Bytes()[max(0, log.Len()-1000):])
 		}
 	})
+	return cmd
 }

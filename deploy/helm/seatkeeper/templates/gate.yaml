@@ -1,8 +1,14 @@
 {{- /* The "gate" key is missing if an older release is upgraded with --reuse-values. */}}
 {{- if dig "gate" "enabled" false .Values.AsMap }}
 {{- $name := printf "%s-gate" (include "seatkeeper.name" .) }}
+{{- $wholeJobs := dig "wholeJobs" true .Values.gate }}
+{{- $startTimeout := dig "startTimeout" "" .Values.gate }}
+{{- $beforeGates := dig "beforeGates" list .Values.gate }}
+{{- if and $beforeGates (not $startTimeout) }}
+{{- fail "gate.beforeGates needs gate.startTimeout. Without it, a pod could hold its seats forever while it waits for the other gate" }}
+{{- end }}
 {{- if and .Values.acl.required (not .Values.gate.tokenSecret) }}
-{{- fail "gate.tokenSecret is required. Set it to a Secret whose entry 'token' holds an access token with the operator role" }}
+{{- fail "gate.tokenSecret is required. Set it to a Secret whose entry 'token' holds an access token with the scheduler role" }}
 {{- end }}
 {{- if and .Values.tls.enabled (eq .Values.tls.clientCerts "required") (not .Values.gate.certSecret) }}
 {{- fail "gate.certSecret is required because clients must present a certificate (tls.clientCerts). Set it to a Secret with tls.crt and tls.key" }}
@@ -25,6 +31,13 @@ metadata:
   {{- end }}
 rules:
   - {apiGroups: [""], resources: [pods], verbs: [list, watch, patch]}
+  - {apiGroups: [""], resources: [events], verbs: [create]}
+  {{- if $wholeJobs }}
+  - {apiGroups: [batch], resources: [jobs], verbs: [list, watch, patch]}
+  {{- end }}
+  {{- if $startTimeout }}
+  - {apiGroups: [""], resources: [pods/eviction], verbs: [create]}
+  {{- end }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: {{ $kind }}Binding
@@ -42,6 +55,51 @@ subjects:
     name: {{ $name }}
     namespace: {{ quote $.Release.Namespace }}
 {{- end }}
+{{- if and $wholeJobs (or (not .Values.gate.namespaces) (dig "priorityClasses" false .Values.gate)) }}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: {{ $name }}-{{ .Release.Namespace }}-priorities
+rules:
+  - {apiGroups: [scheduling.k8s.io], resources: [priorityclasses], verbs: [list]}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRoleBinding
+metadata:
+  name: {{ $name }}-{{ .Release.Namespace }}-priorities
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: ClusterRole
+  name: {{ $name }}-{{ .Release.Namespace }}-priorities
+subjects:
+  - kind: ServiceAccount
+    name: {{ $name }}
+    namespace: {{ quote .Release.Namespace }}
+{{- end }}
+{{- if .Values.serviceMonitor.enabled }}
+---
+apiVersion: monitoring.coreos.com/v1
+kind: PodMonitor
+metadata:
+  name: {{ $name }}
+  labels:
+    {{- include "seatkeeper.gateSelector" . | nindent 4 }}
+    {{- with .Values.serviceMonitor.labels }}
+    {{- toYaml . | nindent 4 }}
+    {{- end }}
+spec:
+  selector:
+    matchLabels:
+      {{- include "seatkeeper.gateSelector" . | nindent 6 }}
+  podMetricsEndpoints:
+    - port: metrics
+      interval: {{ .Values.serviceMonitor.interval }}
+      relabelings:
+        # The alert rules treat every job whose name starts with "seatkeeper" as a node.
+        - {targetLabel: job, replacement: license-gate}
+        - {targetLabel: cluster, replacement: {{ include "seatkeeper.name" . | quote }}}
+{{- end }}
 ---
 apiVersion: apps/v1
 kind: Deployment
@@ -50,7 +108,7 @@ metadata:
   labels:
     {{- include "seatkeeper.gateSelector" . | nindent 4 }}
 spec:
-  replicas: 1
+  replicas: {{ dig "replicas" 1 .Values.gate }}
   selector:
     matchLabels:
       {{- include "seatkeeper.gateSelector" . | nindent 6 }}
@@ -66,13 +124,15 @@ spec:
       {{ $key }}: {{ toJson . }}
       {{- end }}
       {{- end }}
+      topologySpreadConstraints:
+        - maxSkew: 1
+          topologyKey: kubernetes.io/hostname
+          whenUnsatisfiable: ScheduleAnyway
+          labelSelector:
+            matchLabels:
+              {{- include "seatkeeper.gateSelector" . | nindent 14 }}
       securityContext:
-        runAsNonRoot: true
-        runAsUser: 65532
-        runAsGroup: 65532
-        fsGroup: 65532
-        seccompProfile:
-          type: RuntimeDefault
+        {{- include "seatkeeper.podSecurityContext" . | nindent 8 }}
       containers:
         - name: gate
           image: "{{ .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}"
@@ -83,6 +143,15 @@ spec:
             - --name={{ required "gate.name is required. Set it to a unique name for this Kubernetes cluster" .Values.gate.name }}
             - --addr={{ ternary "https" "http" .Values.tls.enabled }}://{{ include "seatkeeper.name" . }}.{{ .Release.Namespace }}.svc:7800
             - {{ printf "--tenant=%s" .Values.gate.tenant | quote }}
+            - --listen=:7810
+            - --user-from={{ dig "userFrom" "pod" .Values.gate }}
+            - --project-from={{ dig "projectFrom" "pod" .Values.gate }}
+            {{- with $startTimeout }}
+            - --start-timeout={{ . }}
+            {{- end }}
+            {{- range $beforeGates }}
+            - --before-gate={{ . }}
+            {{- end }}
             {{- range .Values.gate.namespaces }}
             - --namespace={{ . }}
             {{- end }}
@@ -98,13 +167,19 @@ spec:
             {{- if .Values.gate.tokenSecret }}
             - {name: SEATKEEPER_TOKEN_FILE, value: /etc/seatkeeper/gate/token}
             {{- end }}
+          ports:
+            - {name: metrics, containerPort: 7810}
+          livenessProbe:
+            httpGet: {path: /healthz, port: metrics}
+            timeoutSeconds: 5
+            failureThreshold: 6
+          readinessProbe:
+            httpGet: {path: /readyz, port: metrics}
+            timeoutSeconds: 5
           resources:
             {{- toYaml .Values.gate.resources | nindent 12 }}
           securityContext:
-            allowPrivilegeEscalation: false
-            readOnlyRootFilesystem: true
-            capabilities:
-              drop: [ALL]
+            {{- include "seatkeeper.securityContext" . | nindent 12 }}
           volumeMounts:
             - {name: secrets, mountPath: /etc/seatkeeper/gate, readOnly: true}
       volumes:

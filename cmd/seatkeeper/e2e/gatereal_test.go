@@ -1,0 +1,309 @@
+//go:build linux
+
+package e2e
+
+import (
+	"fmt"
+	"net/http"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/dev"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/kubetest"
+)
+
+// gateRules has one policy rule of each kind that decides who gets seats. The numbers say how many of five seats
+// are available to ann in project wing, and to bob in project tail.
+var gateRules = []struct {
+	section, fields string
+	ann, bob        int
+}{
+	{"reserve", "user: ann, seats: 4", 5, 1}, {"reserve", "project: wing, seats: 3", 5, 2}, {"reserve", "group: designers, seats: 5", 5, 0},
+	{"max", "user: ann, seats: 2", 2, 5}, {"max", "project: tail, seats: 1", 5, 1}, {"max", "per: user, seats: 3", 3, 3},
+	{"include", "group: designers", 5, 0}, {"include", "project: tail", 0, 5},
+	{"exclude", "user: ann", 0, 5}, {"exclude", "project: tail", 5, 0},
+	{"max_overdraft", "seats: 1", 6, 6}, {"soft_limit", "seats: 2", 5, 5},
+}
+
+// A kubeSite is a real Kubernetes control plane and a Seatkeeper cluster with TLS and access tokens. The tests play the
+// part of the kubelet.
+type kubeSite struct {
+	*secureStory
+	kube           *kubetest.Cluster
+	admin, gateEnv map[string]string
+}
+
+func TestGateWithARealControlPlane(t *testing.T) {
+	if *kubernetes == "" {
+		t.Skip("run make test-kubernetes")
+	}
+	s := &kubeSite{secureStory: startSecure(t, func(c *config.Config) { c.ACL.Required = true }), kube: kubetest.Start(t, *kubernetes)}
+	s.kube.StartControllers()
+	eventually(t, "the first access token", func() error {
+		code, out, stderr := run(t, s.settings("ann", ""), "acl", "bootstrap")
+		if s.admin = s.settings("ann", strings.TrimSpace(out)); code != 0 {
+			return fmt.Errorf("%s", stderr)
+		}
+		return nil
+	})
+	leader := s.ready(s.admin)
+	token, _ := s.cli(0, s.admin, "token", "create", "--role", "scheduler")
+	s.gateEnv = s.settings("ann", strings.TrimSpace(token))
+	s.gateEnv["SEATKEEPER_ADDR"] = "https://" + s.Nodes[(slices.Index(s.Nodes, leader)+1)%len(s.Nodes)].API
+	features := []dev.SampleFeature{unshared("cad", 10, patientProfile), unshared("mesh", 2, patientProfile)}
+	for i := range gateRules {
+		for _, user := range []string{"ann", "bob"} {
+			f := unshared(fmt.Sprint(user, i), 5, patientProfile)
+			f.Profile += "\noverdraft: 2"
+			features = append(features, f)
+		}
+	}
+	s.applyLicence(s.admin, features...)
+	for _, step := range []struct {
+		name string
+		test func(*kubeCase)
+	}{
+		{"jobs", testGateWholeJobs}, {"priority", testGatePriority}, {"refused-patch", testGateRefusedPatch}, {"start-timeout", testGateStartTimeout},
+		{"rolling-update", testGateRollingUpdate}, {"restart", testGateAPIServerRestart}, {"policy", testGatePolicy},
+	} {
+		t.Run(step.name, func(t *testing.T) {
+			s.kube.Call(http.MethodPost, "/api/v1/namespaces", fmt.Sprintf(`{"metadata": {"name": %q}}`, step.name))
+			s.kube.Grant(step.name, kubetest.AllRules)
+			c := &kubeCase{s.kube.In(step.name), s}
+			c.T = t
+			step.test(c)
+		})
+	}
+}
+
+// A kubeCase is one test in its own namespace.
+type kubeCase struct {
+	*kubetest.Client
+	site *kubeSite
+}
+
+func (c *kubeCase) startGate(flags ...string) *process {
+	gate := start(c.T, environment(c.site.gateEnv), slices.Concat([]string{"gate", "kubernetes", "--name", "test", "--namespace", c.Namespace}, c.site.kube.GateFlags, flags)...)
+	c.T.Cleanup(func() {
+		if c.T.Failed() {
+			c.T.Log(gate.stderr.String())
+		}
+	})
+	return gate
+}
+
+// scheduled returns the names of the unfinished pods that the scheduler has bound to the node.
+func (c *kubeCase) scheduled() (names []string) {
+	for _, p := range c.List() {
+		if p.Spec.NodeName != "" && p.Metadata.DeletionTimestamp == "" && p.Status.Phase != "Succeeded" {
+			names = append(names, p.Metadata.Name)
+		}
+	}
+	return names
+}
+
+func (c *kubeCase) await(what, pattern string, text func() string) {
+	c.T.Helper()
+	eventually(c.T, what, func() error {
+		if got := text(); !regexp.MustCompile(pattern).MatchString(got) {
+			return fmt.Errorf("%q does not match %s", got, pattern)
+		}
+		return nil
+	})
+}
+
+func (c *kubeCase) awaitScheduled(pattern string) {
+	c.T.Helper()
+	c.await("the scheduled pods", "^"+pattern+"$", func() string { return strings.Join(c.scheduled(), " ") })
+}
+
+func (c *kubeCase) awaitEvent(name, pattern string) {
+	c.T.Helper()
+	c.await("an Event about "+name, pattern, func() string { return c.Events(name) })
+}
+
+func (c *kubeCase) output(args ...string) string {
+	_, out, stderr := run(c.T, c.site.admin, args...)
+	return out + stderr
+}
+
+func (c *kubeCase) finishAll() {
+	for _, name := range c.scheduled() {
+		c.Finish(name, "Succeeded")
+	}
+}
+
+func (c *kubeCase) awaitNoBookings() {
+	c.T.Helper()
+	c.await("the end of all bookings", "^false$", func() string { return fmt.Sprint(strings.Contains(c.output("booking", "list"), "k8s")) })
+}
+
+func testGateWholeJobs(c *kubeCase) {
+	c.CreateJob("a", 8, "cad")
+	c.CreateJob("b", 8, "cad")
+	c.CreateJob("c", 8, "", kubetest.Suspended("cad"))
+	c.await("the pods of both Jobs", "^16$", func() string { return fmt.Sprint(len(c.List())) })
+	c.startGate()
+	c.awaitEvent("c", "WaitingForSeats")
+	c.startGate() // a second replica
+	c.awaitScheduled(`(a-\S+ ?){8}`)
+	c.await("the Job's name", "job jobs/a", func() string { return c.output("booking", "list") })
+	c.await("the Job's name", "job jobs/b", func() string { return c.output("queue") })
+	c.finishAll()
+	c.awaitScheduled(`(b-\S+ ?){8}`)
+	if !c.Job("c").Spec.Suspend {
+		c.T.Error("the Job was resumed without seats")
+	}
+	c.finishAll()
+	c.awaitScheduled(`(c-\S+ ?){8}`)
+	c.finishAll()
+	c.awaitNoBookings()
+
+	c.CreateJob("queue", 3, "mesh", `{"spec": {"completionMode": "NonIndexed", "completions": null}}`)
+	c.awaitEvent("queue", "BookingPodByPod")
+	c.awaitScheduled(`(queue-\S+ ?){2}`)
+	c.finishAll()
+	c.awaitScheduled(`queue-\S+`)
+	c.finishAll()
+	c.awaitNoBookings()
+}
+
+func testGatePriority(c *kubeCase) {
+	c.Call(http.MethodPost, "/apis/scheduling.k8s.io/v1/priorityclasses", `{"metadata": {"name": "urgent"}, "value": 1000}`)
+	c.startGate()
+	c.Create("a", "mesh=2")
+	c.awaitScheduled("a")
+	c.Create("b", "mesh=2")
+	c.awaitEvent("b", "WaitingForSeats")
+	c.Create("c", "mesh=2", `{"spec": {"priorityClassName": "urgent"}}`)
+	c.await("the order of the queue", "(?s)pod priority/c.*pod priority/b", func() string { return c.output("queue") })
+	for _, next := range []string{"c", "b", ""} {
+		c.finishAll()
+		c.awaitScheduled(next)
+	}
+	c.awaitNoBookings()
+}
+
+func testGateRefusedPatch(c *kubeCase) {
+	const admission = "/apis/admissionregistration.k8s.io/v1/"
+	c.Call(http.MethodPost, admission+"validatingadmissionpolicies", `{"metadata": {"name": "frozen"}, "spec": {
+		"matchConstraints": {"resourceRules": [{"apiGroups": [""], "apiVersions": ["v1"], "operations": ["UPDATE"], "resources": ["pods"]}]},
+		"validations": [{"expression": "object.metadata.name != 'frozen'"}]}}`)
+	c.Call(http.MethodPost, admission+"validatingadmissionpolicybindings", `{"metadata": {"name": "frozen"}, "spec": {"policyName": "frozen", "validationActions": ["Deny"]}}`)
+	c.Create("frozen", "mesh=2")
+	c.await("the admission policy", "denied", func() string { return fmt.Sprint(c.TryPatch("frozen", `{"metadata": {"labels": {"a": "b"}}}`)) })
+	c.Create("next", "mesh=2")
+	c.startGate()
+	c.awaitScheduled("next")
+	c.awaitEvent("frozen", "AdmissionFailed.*ValidatingAdmissionPolicy")
+	c.Delete("frozen")
+	c.finishAll()
+	c.awaitNoBookings()
+}
+
+func testGateStartTimeout(c *kubeCase) {
+	c.Create("a", "mesh=2", `{"spec": {"nodeSelector": {"typo": "true"}}}`)
+	c.Create("b", "mesh=2")
+	c.Create("c", "mesh=2")
+	c.startGate("--start-timeout", "3s")
+	c.awaitEvent("a", "StartTimeout")
+	c.awaitEvent("b", "StartTimeout") // b is scheduled but never starts, and stays in Terminating without a kubelet
+	c.awaitScheduled("c")
+	c.finishAll()
+	c.awaitNoBookings()
+}
+
+func testGateRollingUpdate(c *kubeCase) {
+	deployments := "/apis/apps/v1/namespaces/" + c.Namespace + "/deployments"
+	c.startGate()
+	c.Call(http.MethodPost, deployments, fmt.Sprintf(`{"metadata": {"name": "app"}, "spec": {"replicas": 2, "selector": {"matchLabels": {"app": "app"}},
+		"strategy": {"rollingUpdate": {"maxSurge": 0, "maxUnavailable": 1}}, "template": %s}}`,
+		kubetest.Template("mesh", `{"metadata": {"labels": {"app": "app"}}, "spec": {"restartPolicy": "Always"}}`)))
+	for _, version := range []string{"1", "2"} {
+		c.Call(http.MethodPatch, deployments+"/app", fmt.Sprintf(`{"spec": {"template": {"metadata": {"annotations": {"version": %q}}}}}`, version))
+		c.await("the rollout", "^"+version+version+"$", func() (running string) {
+			for _, p := range c.List() {
+				switch name := p.Metadata.Name; {
+				case p.Status.Phase == "Succeeded":
+				case p.Metadata.DeletionTimestamp != "":
+					_ = c.TryPatch(name+"/status", `{"status": {"phase": "Succeeded"}}`) // the pod may be gone already
+				case p.Spec.NodeName != "":
+					_ = c.TryPatch(name+"/status", `{"status": {"phase": "Running", "conditions": [{"type": "Ready", "status": "True"}]}}`)
+					running += p.Metadata.Annotations["version"]
+				}
+			}
+			return running
+		})
+	}
+	c.Call(http.MethodPatch, deployments+"/app", `{"spec": {"replicas": 0}}`)
+	c.awaitScheduled("")
+	for _, p := range c.List() {
+		c.Finish(p.Metadata.Name, "Succeeded")
+	}
+	c.awaitNoBookings()
+}
+
+func testGateAPIServerRestart(c *kubeCase) {
+	gate := c.startGate("--namespace", "deleted", "--listen", "127.0.0.1:0")
+	readiness := readinessOf(c.T, gate)
+	c.Create("a", "mesh=2")
+	c.Create("b", "mesh=2")
+	c.awaitScheduled("a")
+	c.await("the health report", "(?s)^200.*deleted: .* 403.*restart: ok", readiness)
+	c.site.kube.KillServer()
+	c.await("the health report", "^503", readiness)
+	c.site.kube.StartServer()
+	c.await("the health report", "(?s)^200.*restart: ok", readiness)
+	c.await("the first pod's booking", "pod restart/a", func() string { return c.output("booking", "list") })
+	c.finishAll()
+	c.awaitScheduled("b")
+	c.finishAll()
+	c.awaitNoBookings()
+}
+
+func testGatePolicy(c *kubeCase) {
+	const pods = 7
+	projects, sections := map[string]string{"ann": "wing", "bob": "tail"}, map[string]string{}
+	for i, r := range gateRules {
+		for user := range projects {
+			sections[r.section] += fmt.Sprintf("  - {feature: %s%d, %s}\n", user, i, r.fields)
+		}
+	}
+	policy := "groups: [{name: designers, members: [ann]}]\n"
+	for section, rules := range sections {
+		policy += section + ":\n" + rules
+	}
+	c.site.cli(0, c.site.admin, "policy", "apply", write(c.T, "policy.yaml", policy))
+	c.startGate()
+	for i, r := range gateRules {
+		for user, want := range map[string]int{"ann": r.ann, "bob": r.bob} {
+			feature, direct, gated := fmt.Sprint(user, i), 0, 0
+			for n := 1; n <= pods; n++ {
+				if code, _, _ := run(c.T, c.site.admin, "run", feature, "-n", fmt.Sprint(n), "--user", user, "--project", projects[user], "--", "true"); code == 0 {
+					direct = n
+				}
+			}
+			for n := range pods {
+				c.Create(fmt.Sprint(feature, "-", n), feature, fmt.Sprintf(`{"metadata": {"annotations": {"seatkeeper.dev/user": %q, "seatkeeper.dev/project": %q}}}`, user, projects[user]))
+			}
+			c.awaitEvent(fmt.Sprint(feature, "-", pods-1), "WaitingForSeats|SeatsRefused")
+			for _, p := range c.List() {
+				if !strings.HasPrefix(p.Metadata.Name, feature+"-") {
+					continue
+				}
+				if p.MayRun() { // the program in the container has another user name, and keeps its seat
+					gated++
+					if code, _, stderr := run(c.T, c.site.admin, "checkout", feature, "--user", "root", "--booking", p.Metadata.Annotations["seatkeeper.dev/booking"]); code != 0 {
+						c.T.Errorf("the checkout in pod %s failed: %s", p.Metadata.Name, stderr)
+					}
+				}
+			}
+			if direct != want || gated != want {
+				c.T.Errorf("%s {%s}: %s gets %d seats with run and %d through the gate, want %d", r.section, r.fields, user, direct, gated, want)
+			}
+		}
+	}
+}

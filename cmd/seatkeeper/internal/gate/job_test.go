@@ -1,0 +1,201 @@
+package gate
+
+import (
+	"net/http"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/kubetest"
+)
+
+func TestAJobGetsAllOfItsSeatsOrNone(t *testing.T) {
+	for calls, killed := 1, true; killed && !t.Failed(); calls++ {
+		bubble(t, func(t *testing.T, w *world) {
+			w.License("mesh", 3)
+			life, left := w.start(calls)
+			w.CreateJob("a", 2, "mesh")
+			w.CreateJob("b", 2, "mesh")
+			w.CreatePodsOf("a", "0")
+			w.CreatePodsOf("b", "0", "1")
+			w.CreatePodsOf("a", "1")
+			w.ungated()
+			killed = life.Err() != nil
+			left.Store(immortal)
+			w.start(immortal)
+			w.want("a-0 a-1", 1, 1)
+			w.wantText(w.Events("b")+w.bookings()[0].Job.Label, "WaitingForSeats: waiting for mesh for each of 2 pods", "job default/a")
+			w.wantText(w.Events("b-1"), "WaitingForSeats")
+			w.Finish("a-0", "Failed")
+			w.CreatePodsOf("a", "2") // the replacement does not wait behind b
+			w.want("a-1 a-2", 1, 1)
+			w.DeleteJob("a")
+			w.Finish("a-1", "Failed")
+			w.want("a-2", 1, 1)
+			w.Finish("a-2", "Failed")
+			w.want("b-0 b-1", 1, 0)
+			w.Finish("b-0", "Succeeded")
+			w.Finish("b-1", "Succeeded")
+			w.PatchJob("b", `{"status": {"succeeded": 2}}`)
+			if w.want("", 0, 0); t.Failed() {
+				t.Logf("after call %d", calls)
+			}
+		})
+	}
+}
+
+func TestASuspendedJobIsResumedOnce(t *testing.T) {
+	bubble(t, func(t *testing.T, w *world) {
+		w.Create("first", "cad")
+		w.CreateJob("job", 2, "", kubetest.Suspended("cad"), annotated(userKey, "ann"))
+		w.CreateJob("paused", 2, "cad", `{"spec": {"suspend": true}}`, annotated(seatsKey, "cad"))
+		w.start(immortal)
+		if w.want("first", 1, 1); !w.Job("job").Spec.Suspend {
+			t.Fatal("the Job was resumed without seats")
+		}
+		w.Finish("first", "Succeeded")
+		if w.want("", 1, 0); w.Job("job").Spec.Suspend || w.bookings()[0].Job.Identity.User != "ann" {
+			t.Fatal("the Job was not resumed for ann: ", w.bookings())
+		}
+		w.CreatePodsOf("job", "0", "1")
+		w.want("job-0 job-1", 1, 0)
+		w.PatchJob("job", `{"spec": {"suspend": true}}`)
+		w.want("job-0 job-1", 1, 0)
+		w.Delete("job-0")
+		w.Delete("job-1")
+		if w.want("", 0, 0); !w.Job("job").Spec.Suspend || !w.Job("paused").Spec.Suspend {
+			t.Error("the gate resumed a Job that a user had suspended")
+		}
+	})
+}
+
+func TestAJobThatCannotStartReturnsItsSeats(t *testing.T) {
+	for name, create := range map[string]func(*world){
+		"the Job cannot be patched": func(w *world) {
+			w.rejects("PATCH .*/jobs/", http.StatusForbidden)
+			w.CreateJob("a", 2, "", kubetest.Suspended("cad"))
+		},
+		"its pods cannot be patched": func(w *world) {
+			w.rejects("PATCH .*/a-", http.StatusForbidden)
+			w.CreateJob("a", 2, "cad")
+			w.CreatePodsOf("a", "0", "1")
+		},
+		"its pods are never created": func(w *world) { w.CreateJob("a", 2, "", kubetest.Suspended("cad")) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			bubble(t, func(t *testing.T, w *world) {
+				create(w)
+				w.Create("b", "cad")
+				w.start(immortal)
+				time.Sleep(idleLimit + 5*time.Second)
+				if got := strings.Join(w.ungated(), " "); got != "b" || len(w.bookings()) != 1 {
+					t.Errorf("[%s] run with the bookings %v", got, w.bookings())
+				}
+			})
+		})
+	}
+}
+
+func TestAnEvictedJobGoesToTheEndOfTheQueue(t *testing.T) {
+	bubble(t, func(t *testing.T, w *world) {
+		w.settings.startTimeout = 10 * time.Second
+		w.CreateJob("a", 2, "cad")
+		w.CreatePodsOf("a", "0", "1", "2") // the third stands for a replacement that is created immediately
+		w.Create("b", "cad=2")
+		w.start(immortal)
+		w.want("a-0 a-1", 1, 1)
+		time.Sleep(15 * time.Second)
+		w.want("b", 1, 1)
+	})
+}
+
+func TestJobsThatAreBookedPodByPod(t *testing.T) {
+	const workQueue = `{"spec": {"completionMode": null, "completions": null}}`
+	for name, prepare := range map[string]func(*world){
+		"larger than the license": func(w *world) { w.CreateJob("a", 3, "cad", workQueue) },
+		"opted out":               func(w *world) { w.CreateJob("a", 2, "cad", annotated(admitKey, "pods")) },
+		"suspended and opted out": func(w *world) { w.CreateJob("a", 3, "", kubetest.Suspended("cad"), annotated(admitKey, "pods")) },
+		"only permissions for pods": func(w *world) {
+			w.rejects("jobs|events|eviction|priority", http.StatusForbidden)
+			w.CreateJob("a", 2, "cad")
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			bubble(t, func(t *testing.T, w *world) {
+				prepare(w)
+				w.Create("0", "cad")
+				w.start(immortal)
+				w.want("0", 1, 0)
+				w.CreatePodsOf("a", "0", "1")
+				w.ungated()
+				w.want("0 a-0", 2, 1)
+				w.Finish("a-0", "Succeeded")
+				w.want("0 a-1", 2, 0)
+			})
+		})
+	}
+}
+
+func TestAJobThatMustBeWholeIsRefusedIfItIsTooLarge(t *testing.T) {
+	for value, why := range map[string]string{"job": "too_many_requested", "all": "invalid value"} {
+		bubble(t, func(t *testing.T, w *world) {
+			w.CreateJob("a", 3, "cad", annotated(admitKey, value))
+			w.CreatePodsOf("a", "0", "1", "2")
+			w.start(immortal)
+			w.want("", 0, 0)
+			w.wantText(w.List()[2].Metadata.Annotations[refusedKey], why)
+			w.wantText(w.Events("a"), "SeatsRefused", why)
+		})
+	}
+}
+
+func TestAJobThatGrowsBooksItsAdditionalPodsSeparately(t *testing.T) {
+	bubble(t, func(t *testing.T, w *world) {
+		w.License("mesh", 3)
+		w.CreateJob("a", 2, "mesh", `{"spec": {"completions": 9}}`)
+		w.CreatePodsOf("a", "0", "1")
+		w.start(immortal)
+		w.want("a-0 a-1", 1, 0)
+		w.PatchJob("a", `{"spec": {"parallelism": 4}}`)
+		w.CreatePodsOf("a", "2", "3")
+		w.want("a-0 a-1 a-2", 2, 1)
+	})
+}
+
+func TestChangingThePermissionForJobsKeepsTheBookings(t *testing.T) {
+	bubble(t, func(t *testing.T, w *world) {
+		w.License("mesh", 3)
+		w.CreateJob("a", 2, "mesh")
+		w.CreatePodsOf("a", "0", "1")
+		w.start(immortal)
+		w.want("a-0 a-1", 1, 0)
+		w.rejects("jobs", http.StatusForbidden)
+		time.Sleep(watchTime)
+		w.CreateJob("b", 2, "mesh")
+		w.CreatePodsOf("b", "0", "1")
+		time.Sleep(permissionGrace / 2)
+		w.want("a-0 a-1", 1, 0) // a short denial does not split Jobs
+		time.Sleep(permissionGrace)
+		w.want("a-0 a-1 b-0", 2, 1)
+		w.reject.Store(nil)
+		time.Sleep(watchTime)
+		w.want("a-0 a-1 b-0", 2, 1)
+		w.Finish("a-0", "Succeeded")
+		w.Finish("a-1", "Succeeded")
+		w.PatchJob("a", `{"status": {"conditions": [{"type": "Complete", "status": "True"}]}}`)
+		w.want("b-0 b-1", 2, 0)
+	})
+}
+
+func TestAJobIsSplitOnlyIfThatHelps(t *testing.T) {
+	bubble(t, func(t *testing.T, w *world) {
+		w.CreateJob("a", 2, "mesh")
+		w.CreatePodsOf("a", "0", "1")
+		w.start(immortal)
+		w.want("", 0, 0)
+		w.wantText(w.Events("a"), "SeatsRefused", "no_feature")
+		w.License("mesh", 2)
+		time.Sleep(requestInterval)
+		w.want("a-0 a-1", 1, 0)
+	})
+}

@@ -1,0 +1,105 @@
+package gate
+
+import (
+	"fmt"
+	"net/http"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/kubetest"
+	"github.com/seatkeeper/seatkeeper/lease"
+)
+
+func (w *world) bookings() (list []lease.Booking) {
+	w.Read(func(b *lease.Book) { list = b.ListBookings("", 100) })
+	return list
+}
+
+func annotated(key, value string) string {
+	return fmt.Sprintf(`{"metadata": {"annotations": {%q: %q}}}`, key, value)
+}
+
+func TestTheIdentityOfAPod(t *testing.T) {
+	const env = `{"spec": {"serviceAccountName": "robot", "containers": [{"env": [{"name": "USER", "value": "bob"}, {"name": "LM_PROJECT", "value": "wing"}]}]}}`
+	for _, c := range []struct {
+		userFrom, projectFrom string
+		patches               []string
+		want                  lease.Principal
+	}{
+		{},
+		{patches: []string{env}, want: lease.Principal{User: "bob", Project: "wing"}},
+		{patches: []string{strings.Replace(env, "bob", "$(OWNER)", 1)}, want: lease.Principal{Project: "wing"}},
+		{patches: []string{env, annotated(userKey, "ann"), annotated(projectKey, "farm")}, want: lease.Principal{User: "ann", Project: "farm"}},
+		{"service-account", "namespace", []string{env, annotated(userKey, "ann")}, lease.Principal{User: "default/robot", Project: "default"}},
+	} {
+		bubble(t, func(t *testing.T, w *world) {
+			w.settings.userFrom, w.settings.projectFrom = c.userFrom, c.projectFrom
+			w.Create("solver-7", "cad", c.patches...)
+			w.start(immortal)
+			w.want("solver-7", 1, 0)
+			if got, want := w.bookings()[0].Job, (lease.Job{Identity: c.want, Label: "pod default/solver-7"}); got != want {
+				t.Errorf("got %+v, want %+v", got, want)
+			}
+		})
+	}
+}
+
+func TestUnusualNamesHoldNobodyUp(t *testing.T) {
+	bubble(t, func(t *testing.T, w *world) {
+		long := strings.Repeat("x", 253)
+		w.Create("a", "cad", annotated(userKey, "two\nlines"))
+		w.Create(long, "cad")
+		w.start(immortal)
+		w.want(long, 1, 0)
+		w.wantText(w.Events("a"), "SeatsRefused", "user")
+	})
+}
+
+func TestACappedUserDoesNotDelayOthers(t *testing.T) {
+	bubble(t, func(t *testing.T, w *world) {
+		capped := lease.Rule{Kind: lease.RuleMax, Feature: "cad", Who: lease.Subject{Type: lease.SubjectUser, Name: "ann"}, Seats: 1}
+		if r := w.Apply(lease.ApplyPolicy{Policy: lease.Policy{Rules: []lease.Rule{capped}}}); r.Refusal != nil {
+			t.Fatal(r.Refusal)
+		}
+		for i := range 9 {
+			w.Create(fmt.Sprint("a", i), "cad", annotated(userKey, "ann"))
+		}
+		w.Create("b", "cad", annotated(userKey, "bob"))
+		w.start(immortal)
+		w.want("a0 b", 2, 3)
+		w.wantText(w.Events("a1"), "WaitingForSeats", "seat limit")
+		w.wantText(w.Events("a8"), "WaitingForSeats", "behind")
+		time.Sleep(2 * requestInterval)
+		if events := w.Events("a1"); strings.Count(events, "\n") != 1 {
+			t.Errorf("repeated Events:\n%s", events)
+		}
+		w.Finish("b", "Succeeded")
+		w.Patch("a2", annotated(userKey, "eve"))
+		w.want("a0 a2", 2, 3)
+	})
+}
+
+func TestHigherPrioritiesGoFirst(t *testing.T) {
+	bubble(t, func(t *testing.T, w *world) {
+		for i := range 6 {
+			w.Create(fmt.Sprint("low", i), "cad=2")
+		}
+		w.start(immortal)
+		w.start(immortal)
+		w.want("low0", 1, 3)
+		w.Call(http.MethodPost, priorityKind.path(""), `{"metadata": {"name": "medium"}, "value": 5}`)
+		w.CreateJob("medium", 2, "cad", kubetest.Suspended("cad"), `{"spec": {"template": {"spec": {"priorityClassName": "medium"}}}}`)
+		w.Create("urgent", "cad=2", `{"spec": {"priority": 9}}`, annotated(userKey, "ann"))
+		w.ungated()
+		w.want("low0", 1, 4)
+		w.Finish("low0", "Succeeded")
+		w.want("urgent", 1, 3)
+		w.Finish("urgent", "Succeeded")
+		if w.want("", 1, 3); w.Job("medium").Spec.Suspend {
+			t.Error("the Job is still suspended")
+		}
+		w.DeleteJob("medium")
+		w.want("low1", 1, 3)
+	})
+}
