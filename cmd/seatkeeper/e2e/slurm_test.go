@@ -106,7 +106,7 @@ func slurmRunsMany(t *testing.T, f *farm, jobs int) {
 	leave := f.occupy(t, farmSeats)
 	f.sh(t, 0, fmt.Sprintf(`touch steps; sbatch --array=1-%d --licenses=other:1,solver --output=/dev/null \
 		--wrap='echo begins >>steps; solve sleep 0.3 && solve true; echo ends=$? >>steps'`, jobs))
-	f.until(t, "seatkeeper queue | grep 'booking Slurm job'")
+	f.until(t, "seatkeeper queue | grep 'booking slurm-lab-[0-9]*, Slurm job'")
 	began := time.Now()
 	leave()
 	for n := 1; n <= jobs; n++ {

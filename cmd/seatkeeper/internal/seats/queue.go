@@ -154,7 +154,10 @@ func listQueue(ctx context.Context, a *cli.App, feature string) error {
 			var notes []string
 			var givesUp any = cli.Millis(p.RemainingMs)
 			if p.Books != "" {
-				notes, givesUp = append(notes, "booking "+cmp.Or(p.Label, p.Books)), "" // the cluster does not know how long a job scheduler will wait
+				notes, givesUp = append(notes, "booking "+p.Books), "" // the cluster does not know how long a job scheduler will wait
+			}
+			if p.Label != "" {
+				notes = append(notes, p.Label)
 			}
 			if p.Aside {
 				notes = append(notes, "blocked by a cap, or by seats that will not be free in time")
