@@ -353,6 +353,9 @@ func auditCommand(cmd lease.Command) AuditCommand {
 	case lease.MakeBooking:
 		return auditBooking("make_booking", lease.HoldBooking{MakeBooking: c})
 	case lease.HoldBooking:
+		if c.Shrink {
+			return auditBooking("shrink_booking", c)
+		}
 		return auditBooking("hold_booking", c)
 	case lease.CancelBooking:
 		return AuditCommand{Kind: "cancel_booking", Tenant: c.Tenant, Booking: c.ID, By: c.By}

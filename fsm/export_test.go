@@ -84,6 +84,9 @@ func EveryCommand() []lease.Command {
 			if job := v.FieldByName("Job"); job.IsValid() {
 				job.SetZero()
 			}
+			if shrink := v.FieldByName("Shrink"); shrink.IsValid() {
+				shrink.SetZero()
+			}
 			out = append(out, v.Interface().(lease.Command))
 		case *lease.Borrow:
 			v.FieldByName("Item").FieldByName("Accept").SetZero()

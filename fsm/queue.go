@@ -60,8 +60,8 @@ func toQueueCommand(cmd lease.Command) *logv1.Command {
 		}
 		return &logv1.Command{Kind: &logv1.Command_MakeBooking{MakeBooking: toMakeBooking(c)}}
 	case lease.HoldBooking:
-		x := &logv1.HoldBooking{Booking: toMakeBooking(c.MakeBooking), Wait: int64(c.Wait)}
-		if restricted(c.Items...) || c.Job != (lease.Job{}) {
+		x := &logv1.HoldBooking{Booking: toMakeBooking(c.MakeBooking), Wait: int64(c.Wait), Shrink: c.Shrink}
+		if restricted(c.Items...) || c.Job != (lease.Job{}) || c.Shrink {
 			return &logv1.Command{Kind: &logv1.Command_HoldBookingV5{HoldBookingV5: x}}
 		}
 		return &logv1.Command{Kind: &logv1.Command_HoldBooking{HoldBooking: x}}
@@ -85,7 +85,7 @@ func fromQueueCommand(pb *logv1.Command) lease.Command {
 		return fromMakeBooking(cmp.Or(pb.GetMakeBooking(), pb.GetMakeBookingV5()))
 	case *logv1.Command_HoldBooking, *logv1.Command_HoldBookingV5:
 		x := cmp.Or(pb.GetHoldBooking(), pb.GetHoldBookingV5())
-		return lease.HoldBooking{MakeBooking: fromMakeBooking(x.Booking), Wait: time.Duration(x.Wait)}
+		return lease.HoldBooking{MakeBooking: fromMakeBooking(x.Booking), Wait: time.Duration(x.Wait), Shrink: x.Shrink}
 	case *logv1.Command_CancelBooking:
 		return lease.CancelBooking{Tenant: k.CancelBooking.Tenant, ID: k.CancelBooking.Id, By: k.CancelBooking.By}
 	case *logv1.Command_ExpireBooking:

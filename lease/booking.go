@@ -341,6 +341,13 @@ func (b *Book) endBooking(slot uint32) {
 	delete(b.booking.byID, featureKey{x.Tenant, x.ID})
 	b.booking.due.Remove(slot)
 	b.booking.ofTenant.remove(x.Tenant, slot)
+	b.freeBookedSeats(x)
+	*b.bookings.Edit(b.gen, slot) = nil
+	b.booking.slots.Put(slot)
+}
+
+// freeBookedSeats stops counting a booking's unused seats, and marks the queues that they may serve.
+func (b *Book) freeBookedSeats(x *BookingRecord) {
 	for k := range x.Lines {
 		l := &x.Lines[k]
 		b.postBookedLine(x, l, -1)
@@ -356,8 +363,6 @@ func (b *Book) endBooking(slot uint32) {
 			b.markForReviewOf(l.Pool)
 		}
 	}
-	*b.bookings.Edit(b.gen, slot) = nil
-	b.booking.slots.Put(slot)
 }
 
 // endNextBooking ends the booking that expired first, if any has expired, and returns its pools.

@@ -98,3 +98,22 @@ func TestAnAlarmNamesBookingsThatStayUnused(t *testing.T) {
 		}
 	}
 }
+
+func TestAShrunkBookingFreesOnlyItsUnusedSeats(t *testing.T) {
+	w := ruled(t, lease.Policy{Rules: []lease.Rule{rule(lease.RuleMax, "cad", user("ann"), 5)}}, feature("cad", 6))
+	w.must(jobBooking("job", annsJob, 5))
+	use := checkout(1, "cad", 2)
+	use.Principal, use.Booking = annsJob, "job"
+	w.must(use)
+	for _, step := range []struct{ asked, booked int }{{4, 4}, {5, 4}, {1, 2}} {
+		got := w.must(lease.HoldBooking{MakeBooking: jobBooking("job", annsJob, step.asked), Shrink: true}).Booking
+		w.equal("booked", got.Lines[0].Count, step.booked)
+		free, _ := w.FreeFor("", seatOf("cad"), []lease.Principal{{User: "bob"}})
+		w.equal("free for others", free, 6-step.booked)
+		free, _ = w.FreeFor("", seatOf("cad"), []lease.Principal{annsJob})
+		w.equal("free below the cap", free, 5-step.booked)
+	}
+	if r := w.do(lease.HoldBooking{MakeBooking: jobBooking("other", annsJob, 1), Shrink: true}).Refusal; r == nil || r.Reason != lease.BookingUnknown {
+		t.Errorf("shrinking an unknown booking gives %v", r)
+	}
+}

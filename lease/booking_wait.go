@@ -25,6 +25,8 @@ type HoldBooking struct {
 	// Wait is how long the booking waits in the queue if no seats are free, at most MaxBookingWait. A command
 	// that has Items but no Wait removes the booking from the queue.
 	Wait time.Duration
+	// Shrink lowers the counts of an existing booking to those of Items. Such a command never creates a booking.
+	Shrink bool
 }
 
 func (b *Book) holdBooking(c HoldBooking) Reply {
@@ -46,10 +48,16 @@ func (b *Book) holdBooking(c HoldBooking) Reply {
 	if r := checkHold(&c); r != nil {
 		return Reply{Refusal: r}
 	}
-	if slot == 0 {
+	switch {
+	case slot == 0 && c.Shrink:
+		return Reply{Refusal: unknownBooking(c.ID)}
+	case slot == 0:
 		return b.bookOrWait(&c, place)
-	}
-	if !b.sameBooking(slot, &c.MakeBooking) {
+	case c.Shrink:
+		if r := b.shrinkBooking(slot, c.Items); r != nil {
+			return Reply{Refusal: r}
+		}
+	case !b.sameBooking(slot, &c.MakeBooking):
 		return Reply{Refusal: otherBooking(c.ID)}
 	}
 	b.setBookingEnd(slot, b.Now().Add(c.For))

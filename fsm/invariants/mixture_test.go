@@ -228,7 +228,7 @@ func (s *site) booking(owner client) lease.Command {
 		request.Items = nil
 		return lease.HoldBooking{MakeBooking: request, Wait: pick(s, 0, time.Minute)}
 	case 2, 3:
-		return lease.HoldBooking{MakeBooking: request, Wait: pick(s, 0, time.Minute, time.Minute)}
+		return lease.HoldBooking{MakeBooking: request, Wait: pick(s, 0, time.Minute, time.Minute), Shrink: pick(s, false, false, true)}
 	}
 	return request
 }

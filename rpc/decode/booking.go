@@ -35,7 +35,7 @@ func HoldBooking(r *pb.BookingHoldRequest) (cmd lease.HoldBooking, err error) {
 	} else {
 		cmd.MakeBooking, err = bookingOf(create, nil)
 	}
-	cmd.Wait = time.Duration(r.QueueMs) * time.Millisecond
+	cmd.Wait, cmd.Shrink = time.Duration(r.QueueMs)*time.Millisecond, r.Shrink
 	return cmd, err
 }
 

@@ -1,6 +1,7 @@
 package gate
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"time"
@@ -80,6 +81,23 @@ func (g *gate) extend(ctx context.Context, w *workload, b *pb.Booking) (exists b
 		err = g.hold(ctx, w, nil, lease.MaxBookingWait)
 	}
 	return err == nil, ignoreUnknownBooking(err)
+}
+
+// The shrink method returns the seats that the remaining pods of a Job do not need. A cluster that is being upgraded
+// refuses that, so the Job keeps its seats until a later attempt succeeds.
+func (g *gate) shrink(ctx context.Context, w *workload, b *pb.Booking) (*pb.Booking, error) {
+	items, invalid := w.items()
+	if w.job == nil || invalid != nil || w.size >= w.capacity(b) || time.Now().Before(w.nextShrink) {
+		return b, nil
+	}
+	response, err := g.queue.BookingHold(ctx, &pb.BookingHoldRequest{Tenant: g.tenant, Id: w.id, Items: items, Shrink: true, ForMs: uint64(bookingDuration.Milliseconds())})
+	if generalFailure(err) {
+		return b, err
+	}
+	if b = cmp.Or(response.GetBooking(), b); w.size < w.capacity(b) { // it was refused, or a killed pod's lease has not expired
+		w.nextShrink = time.Now().Add(requestInterval)
+	}
+	return b, nil
 }
 
 // The cancel method cancels a booking or queue entry. If revoke is true, it also revokes any leases that killed

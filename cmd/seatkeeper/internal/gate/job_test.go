@@ -199,3 +199,23 @@ func TestAJobIsSplitOnlyIfThatHelps(t *testing.T) {
 		w.want("a-0 a-1", 1, 0)
 	})
 }
+
+func TestAJobReturnsTheSeatsThatItsRemainingPodsDoNotNeed(t *testing.T) {
+	bubble(t, func(t *testing.T, w *world) {
+		w.License("mesh", 3)
+		w.CreateJob("a", 3, "mesh")
+		w.CreatePodsOf("a", "0", "1", "2")
+		w.start(immortal)
+		w.want("a-0 a-1 a-2", 1, 0)
+		w.Create("b", "mesh=2")
+		w.Finish("a-0", "Succeeded")
+		w.PatchJob("a", `{"status": {"succeeded": 1}}`)
+		w.Finish("a-1", "Failed") // its replacement needs the seat
+		w.want("a-2", 1, 1)
+		w.CreatePodsOf("a", "3")
+		w.want("a-2 a-3", 1, 1)
+		w.Finish("a-2", "Succeeded")
+		w.PatchJob("a", `{"status": {"succeeded": 2}}`)
+		w.want("a-3 b", 2, 0)
+	})
+}

@@ -115,6 +115,10 @@ func (p *pass) advance(ctx context.Context, w *workload) error {
 	if exists, err := p.extend(ctx, w, b); !exists {
 		return err
 	}
+	b, err := p.shrink(ctx, w, b)
+	if err != nil {
+		return err
+	}
 	if !w.rejected {
 		w.nextRequest, w.reason = time.Time{}, event{}
 	}

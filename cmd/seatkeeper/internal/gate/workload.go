@@ -40,6 +40,7 @@ type workload struct {
 type progress struct {
 	request     string    // the seats and identity that were last requested
 	nextRequest time.Time // when to repeat the request, unless the seats are granted earlier
+	nextShrink  time.Time // when to try again to return the seats that a Job no longer needs
 	rejected    bool      // the API server refused to admit the workload, so nothing is tried before nextRequest
 	reason      event     // why the workload waits
 	reported    map[string]report

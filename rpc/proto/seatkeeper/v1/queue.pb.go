@@ -887,7 +887,10 @@ type BookingHoldRequest struct {
 	// `host` and `project`. A repeated request does not change it.
 	Job *JobIdentity `protobuf:"bytes,10,opt,name=job,proto3" json:"job,omitempty"`
 	// A name for the job that listings show, up to 128 bytes. A repeated request does not change it.
-	Label         string `protobuf:"bytes,11,opt,name=label,proto3" json:"label,omitempty"`
+	Label string `protobuf:"bytes,11,opt,name=label,proto3" json:"label,omitempty"`
+	// If true, the request lowers the counts of an existing booking to those of `items`, and frees the other seats. A
+	// count never grows, and never drops below the seats that the job has checked out.
+	Shrink        bool `protobuf:"varint,12,opt,name=shrink,proto3" json:"shrink,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -997,6 +1000,13 @@ func (x *BookingHoldRequest) GetLabel() string {
 		return x.Label
 	}
 	return ""
+}
+
+func (x *BookingHoldRequest) GetShrink() bool {
+	if x != nil {
+		return x.Shrink
+	}
+	return false
 }
 
 // BookingHoldResponse is the response from `Queue.BookingHold`.
@@ -1829,7 +1839,7 @@ const file_seatkeeper_v1_queue_proto_rawDesc = "" +
 	"\n" +
 	"raft_index\x18\x02 \x01(\x04R\traftIndex\x12\x12\n" +
 	"\x04term\x18\x03 \x01(\x04R\x04term\x12\x1a\n" +
-	"\breplayed\x18\x04 \x01(\bR\breplayed\"\xb8\x02\n" +
+	"\breplayed\x18\x04 \x01(\bR\breplayed\"\xd0\x02\n" +
 	"\x12BookingHoldRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12)\n" +
 	"\x05items\x18\x02 \x03(\v2\x13.seatkeeper.v1.ItemR\x05items\x12\x15\n" +
@@ -1842,7 +1852,8 @@ const file_seatkeeper_v1_queue_proto_rawDesc = "" +
 	"\bqueue_ms\x18\t \x01(\rR\aqueueMs\x12,\n" +
 	"\x03job\x18\n" +
 	" \x01(\v2\x1a.seatkeeper.v1.JobIdentityR\x03job\x12\x14\n" +
-	"\x05label\x18\v \x01(\tR\x05label\"z\n" +
+	"\x05label\x18\v \x01(\tR\x05label\x12\x16\n" +
+	"\x06shrink\x18\f \x01(\bR\x06shrink\"z\n" +
 	"\x13BookingHoldResponse\x120\n" +
 	"\abooking\x18\x01 \x01(\v2\x16.seatkeeper.v1.BookingR\abooking\x12\x1d\n" +
 	"\n" +

@@ -3791,6 +3791,7 @@ type HoldBooking struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Booking       *MakeBooking           `protobuf:"bytes,1,opt,name=booking,proto3" json:"booking,omitempty"`
 	Wait          int64                  `protobuf:"varint,2,opt,name=wait,proto3" json:"wait,omitempty"`
+	Shrink        bool                   `protobuf:"varint,3,opt,name=shrink,proto3" json:"shrink,omitempty"` // from log version 5
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3837,6 +3838,13 @@ func (x *HoldBooking) GetWait() int64 {
 		return x.Wait
 	}
 	return 0
+}
+
+func (x *HoldBooking) GetShrink() bool {
+	if x != nil {
+		return x.Shrink
+	}
+	return false
 }
 
 type CancelBooking struct {
@@ -4859,10 +4867,11 @@ const file_seatkeeper_log_v1_log_proto_rawDesc = "" +
 	"\x03job\x18\a \x01(\v2\x16.seatkeeper.log.v1.JobR\x03job\"U\n" +
 	"\x03Job\x128\n" +
 	"\bidentity\x18\x01 \x01(\v2\x1c.seatkeeper.log.v1.PrincipalR\bidentity\x12\x14\n" +
-	"\x05label\x18\x02 \x01(\tR\x05label\"[\n" +
+	"\x05label\x18\x02 \x01(\tR\x05label\"s\n" +
 	"\vHoldBooking\x128\n" +
 	"\abooking\x18\x01 \x01(\v2\x1e.seatkeeper.log.v1.MakeBookingR\abooking\x12\x12\n" +
-	"\x04wait\x18\x02 \x01(\x03R\x04wait\"G\n" +
+	"\x04wait\x18\x02 \x01(\x03R\x04wait\x12\x16\n" +
+	"\x06shrink\x18\x03 \x01(\bR\x06shrink\"G\n" +
 	"\rCancelBooking\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\tR\x02id\x12\x0e\n" +
