@@ -302,6 +302,9 @@ func (b *Book) takePlace(req *request, why waitReason) Reply {
 	info.Heartbeat = min(info.Heartbeat, profile.Lifespan/HeartbeatFraction)
 	it := p.Items[p.Short]
 	r := refuse(InQueue, "feature %s: no free seat; waiting at position %d", it.Feature, shown.Position)
+	if why.Reason == ReservedForOthers && !b.legacy() {
+		r = refuse(InQueue, "feature %s: the free seats are reserved for others; waiting at position %d", it.Feature, shown.Position)
+	}
 	if why.cap != 0 {
 		r = refuse(InQueue, "feature %s: a seat limit in the policy has been reached; waiting at position %d", it.Feature, shown.Position)
 	}

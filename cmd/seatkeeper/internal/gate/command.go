@@ -19,6 +19,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/seats"
 	"github.com/seatkeeper/seatkeeper/internal/pemfile"
 	"github.com/seatkeeper/seatkeeper/lease"
+	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
 const serviceAccount = "/var/run/secrets/kubernetes.io/serviceaccount/"
@@ -97,12 +98,13 @@ func (o options) run(ctx context.Context, a *cli.App) error {
 	if err != nil {
 		return err
 	}
-	defer conn.Close()
+	cluster := &clusterConn{app: a, conn: conn, token: a.Cfg.Client.Token}
+	defer func() { cluster.conn.Close() }()
 	ctx, stop := signal.NotifyContext(ctx, cli.StopSignals...)
 	defer stop()
 	log := seats.Logger(a)
 	o.tenant = cmp.Or(conn.Client.Tenant(), lease.DefaultTenant)
-	c := newController(o.settings, kube, conn.Client.Queue(), log)
+	c := newController(o.settings, kube, pb.NewQueueClient(cluster), log)
 	if o.listen != "" {
 		listener, err := net.Listen("tcp", o.listen)
 		if err != nil {

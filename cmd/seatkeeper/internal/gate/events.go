@@ -15,6 +15,7 @@ const (
 	reasonWaiting      = "WaitingForSeats"
 	reasonOtherGates   = "WaitingForOtherGates"
 	reasonPodByPod     = "BookingPodByPod"
+	reasonNotGated     = "NotGated"
 	reasonRefused      = "SeatsRefused"
 	reasonPatchRefused = "AdmissionFailed"
 	reasonStartTimeout = "StartTimeout"

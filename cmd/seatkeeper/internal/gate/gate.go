@@ -75,6 +75,7 @@ type gate struct {
 	tooLarge map[string]bool      // the UIDs of Jobs that can never get all of their seats, so that their pods are booked separately
 	progress map[string]*progress // by booking ID; includes the bookings that still have to be canceled
 
+	seatsRead     time.Time // when a pass last read the bookings
 	hadJobs       bool      // the gate has been allowed to watch Jobs
 	jobsDenied    time.Time // since when it has not been allowed to
 	priorities    map[string]int
@@ -250,10 +251,10 @@ func (g *gate) applyJob(c change[job]) bool {
 	case c.Type == "DELETED":
 		delete(g.jobs, uid)
 		delete(g.tooLarge, uid)
-	case j.needsSeats():
+	case j.needsSeats() || j.bypassesGate():
 		g.jobs[uid] = j
 	default:
 		g.jobs[uid] = nil
 	}
-	return j.needsSeats()
+	return j.needsSeats() || j.bypassesGate()
 }

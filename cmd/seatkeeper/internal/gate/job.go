@@ -42,6 +42,11 @@ func (j *job) awaitsResume() bool {
 
 func (j *job) needsSeats() bool { return j.awaitsResume() || j.Spec.Template.gated() }
 
+// bypassesGate reports whether the Job asks for seats, but runs pods that the gate knows nothing about.
+func (j *job) bypassesGate() bool {
+	return j.Metadata.Annotations[seatsKey] != "" && !j.Spec.Suspend && !j.stopped() && !j.Spec.Template.needsSeats()
+}
+
 // The stopped method reports whether the Job wants no more pods to start.
 func (j *job) stopped() bool {
 	return j.Spec.Suspend && !j.awaitsResume() || !j.Metadata.DeletionTimestamp.IsZero() ||

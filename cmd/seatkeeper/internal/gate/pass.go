@@ -32,6 +32,8 @@ const (
 	// idleLimit is how long a Job keeps its booking while it has no pod that could use it. The limit covers the time
 	// that Kubernetes needs to create or replace pods.
 	idleLimit = time.Minute
+	// idleCheckInterval is how often a gate that has no pods checks that it can still use Seatkeeper.
+	idleCheckInterval = 10 * time.Second
 )
 
 // A pass visits all workloads once, in the order in which they should get seats.
@@ -51,10 +53,12 @@ type queueEntry struct {
 // The serve method makes one pass. The result is true if another pass should follow immediately.
 func (g *gate) serve(ctx context.Context) (more bool, err error) {
 	p := &pass{g, &seatState{}, map[string]int{}, map[string][]queueEntry{}}
-	if len(g.pods) > 0 || len(g.progress) > 0 || slices.ContainsFunc(slices.Collect(maps.Values(g.jobs)), func(j *job) bool { return j != nil && !j.stopped() }) {
+	if len(g.pods) > 0 || len(g.progress) > 0 || time.Since(g.seatsRead) >= idleCheckInterval ||
+		slices.ContainsFunc(slices.Collect(maps.Values(g.jobs)), func(j *job) bool { return j != nil && !j.stopped() }) {
 		if p.seats, err = g.readSeats(ctx); err != nil {
 			return false, err
 		}
+		g.seatsRead = time.Now()
 	}
 	all := g.workloads(ctx, p.seats)
 	for id, state := range g.progress {

@@ -117,9 +117,9 @@ const (
 	fromServiceAccount = "service-account"
 )
 
-// The identity method returns the pod's user or project from the given source. If the source is the pod itself, an
-// annotation takes precedence over an environment variable.
-func (p *pod) identity(source, annotation, variable string) string {
+// The identity method returns the pod's user or project from the given source. If the source is the pod itself, the
+// annotation of its Job comes first, then its own annotation, and then an environment variable.
+func (p *pod) identity(owner *job, source, annotation, variable string) string {
 	switch source {
 	case fromNamespace:
 		return p.Metadata.Namespace
@@ -127,6 +127,9 @@ func (p *pod) identity(source, annotation, variable string) string {
 		return p.Metadata.Namespace + "/" + cmp.Or(p.Spec.ServiceAccountName, "default")
 	}
 	value := p.Metadata.Annotations[annotation]
+	if owner != nil {
+		value = cmp.Or(owner.Metadata.Annotations[annotation], value)
+	}
 	for _, c := range p.Spec.Containers {
 		for _, v := range slices.Backward(c.Env) { // the last definition wins
 			if v.Name == variable {
@@ -142,6 +145,9 @@ func (p *pod) identity(source, annotation, variable string) string {
 
 // parseSeats parses the annotation that lists a pod's seats, such as "cad=2, solver:2026.0".
 func parseSeats(annotation string) (items []*pb.Item, err error) {
+	if strings.TrimSpace(annotation) == "" {
+		return nil, fmt.Errorf("annotation %s is missing or empty: add a list of FEATURE[:VERSION][=COUNT] to the pod, or to the pod template that has the scheduling gate", seatsKey)
+	}
 	for part := range strings.SplitSeq(annotation, ",") {
 		name, count, counted := strings.Cut(part, "=")
 		n := 1

@@ -89,7 +89,8 @@ func (w *workload) capacity(b *pb.Booking) int {
 }
 
 func (g *gate) identity(w *workload) *pb.JobIdentity {
-	return &pb.JobIdentity{User: w.template.identity(g.userFrom, userKey, "USER"), Project: w.template.identity(g.projectFrom, projectKey, "LM_PROJECT")}
+	owner := cmp.Or(w.job, g.jobs[w.template.jobUID()])
+	return &pb.JobIdentity{User: w.template.identity(owner, g.userFrom, userKey, "USER"), Project: w.template.identity(owner, g.projectFrom, projectKey, "LM_PROJECT")}
 }
 
 // blockers returns the names of the scheduling gates that must be removed before a pod gets its seats.
@@ -150,6 +151,13 @@ func (g *gate) workloads(ctx context.Context, seats *seatState) map[string]*work
 	}
 	for uid, j := range g.jobs {
 		if j == nil || j.stopped() {
+			continue
+		}
+		if j.bypassesGate() {
+			g.log.Warn("a Job runs without booked seats, because it is neither suspended nor gated", j.object().logAttr())
+			g.record(ctx, j.object(), event{reasonNotGated, "no seats are booked, because the Job is not suspended and its pod template has no scheduling gate; " +
+				"create the Job with suspend: true, and let the gate resume it"})
+			g.jobs[uid] = nil
 			continue
 		}
 		for _, p := range g.groupJob(ctx, all, j, undecided[uid], separate[uid], seats) {

@@ -1,0 +1,75 @@
+package gate
+
+import (
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/kubetest"
+)
+
+func TestAJobThatBypassesTheGateGetsAWarning(t *testing.T) {
+	bubble(t, func(t *testing.T, w *world) {
+		w.Create("first", "cad=2")
+		w.CreateJob("job", 2, "", kubetest.Suspended("cad"))
+		w.start(immortal)
+		w.want("first", 1, 1)
+		w.PatchJob("job", `{"spec": {"suspend": false}}`)
+		w.want("first", 1, 0)
+		w.wantText(w.Events("job"), "NotGated")
+	})
+}
+
+func TestTheUserOfAJobAppliesToItsPods(t *testing.T) {
+	for _, parallelism := range []int{1, 2} {
+		bubble(t, func(t *testing.T, w *world) {
+			w.CreateJob("job", parallelism, "cad", annotated(userKey, "ann"))
+			w.CreatePodsOf("job", "0")
+			w.start(immortal)
+			if w.want("job-0", 1, 0); w.bookings()[0].Job.Identity.User != "ann" {
+				t.Error("the seats were not booked for ann: ", w.bookings())
+			}
+		})
+	}
+}
+
+func TestAMissingAnnotationIsNamed(t *testing.T) {
+	bubble(t, func(t *testing.T, w *world) {
+		w.Create("pod", " ")
+		w.start(immortal)
+		w.want("", 0, 0)
+		w.wantText(w.Events("pod"), "is missing or empty")
+	})
+}
+
+func TestAnIdleGateKeepsCheckingTheCluster(t *testing.T) {
+	bubble(t, func(t *testing.T, w *world) {
+		_, left := w.start(immortal)
+		time.Sleep(time.Second)
+		before := left.Load()
+		if time.Sleep(2 * idleCheckInterval); left.Load() == before {
+			t.Error("the gate sent no request, so it cannot notice an outage")
+		}
+	})
+}
+
+func TestTheConnectionIsReplacedOnlyIfTheTokenFileHasChanged(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "token")
+	env := map[string]string{"SEATKEEPER_TOKEN_FILE": file}
+	c := &clusterConn{app: &cli.App{LookupEnv: func(name string) (string, bool) { return env[name], env[name] != "" }}}
+	for _, step := range []struct {
+		token    string
+		replaced bool
+	}{{"old", true}, {"old", false}, {"", false}, {"new", true}} {
+		if err := os.WriteFile(file, []byte(step.token), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		before := c.conn
+		if c.reloadToken(); (c.conn != before) != step.replaced {
+			t.Errorf("with the token %q, the connection was replaced: %v", step.token, c.conn != before)
+		}
+	}
+	c.conn.Close()
+}
