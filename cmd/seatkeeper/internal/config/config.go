@@ -77,6 +77,8 @@ type Raft struct {
 	// Timeout is how long a follower waits to hear from the leader, and how long the leader waits to hear from a
 	// quorum.
 	Timeout string `yaml:"timeout"`
+	// TieBreaker marks a voter that transfers leadership to another voter whenever it is elected.
+	TieBreaker bool `yaml:"tie_breaker"`
 }
 
 // With a Raft timeout below MinRaftTimeout, a slow fsync or a busy CPU could trigger an election. MaxRaftTimeout is

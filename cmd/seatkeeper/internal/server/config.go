@@ -203,6 +203,9 @@ raft:
   # same value on all nodes, and at least three times the round-trip time between them. Raise it
   # if nodes pause briefly, as on busy virtual machines. A failover takes two to four timeouts.
   timeout: {{.Raft.Timeout}}
+  # A tie-breaker votes, but transfers leadership to another voter whenever it is elected.
+  # Set this on a node at a small site or behind a slow link.
+  tie_breaker: {{.Raft.TieBreaker}}
 
 # The address for node discovery (TCP and UDP). The encryption key must be the same on all nodes.
 gossip:
