@@ -46,7 +46,7 @@ func (n *Node) Raised() (out []lease.Alarm) {
 	if wrong := n.dates.wrong.Load(); wrong != nil {
 		raise(AlarmClock, *wrong...)
 	}
-	return slices.Concat(out, n.faults.alarms(n.id), nameAlarms(n.gossiped()))
+	return slices.Concat(out, n.faultAlarms(), nameAlarms(n.gossiped()))
 }
 
 // subjectOf returns the server ID from an alarm text that begins with "node ID". The text of every alarm about a single

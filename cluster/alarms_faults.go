@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"fmt"
 	"maps"
@@ -39,10 +40,10 @@ var faultTexts = map[string]string{
 
 // faults holds the faults of this node and the faults that the other members last reported.
 type faults struct {
-	mu     sync.Mutex
-	own    map[string]string // errors by kind
-	keysID string
-	said   map[string]transport.Answer // by server ID
+	mu   sync.Mutex
+	own  map[string]string           // errors by kind
+	keys []string                    // the trusted_keys setting; nil until it is set
+	said map[string]transport.Answer // by server ID
 }
 
 // SetFault raises this node's alarm of the given kind, or clears it if err is nil.
@@ -61,18 +62,37 @@ func (n *Node) SetFault(kind string, err error) {
 	}
 }
 
-// SetTrustedKeys records which vendor keys this node trusts, so that a mismatch with other nodes raises an alarm.
+// SetTrustedKeys records the vendor keys in this node's configuration, so that a mismatch with other nodes raises an alarm.
 func (n *Node) SetTrustedKeys(keys []string) {
-	sum := sha256.Sum256(fmt.Append(nil, slices.Compact(slices.Sorted(slices.Values(keys)))))
 	n.faults.mu.Lock()
 	defer n.faults.mu.Unlock()
-	n.faults.keysID = fmt.Sprintf("%x", sum[:8])
+	n.faults.keys = append([]string{}, keys...)
 }
 
-func (f *faults) ofSelf() (byKind map[string]string, keysID string) {
+// keysIDs returns the fingerprints of this node's configured keys, and of those among them that the cluster does not store.
+func (n *Node) keysIDs() (configured, unstored string) {
+	n.faults.mu.Lock()
+	keys := n.faults.keys
+	n.faults.mu.Unlock()
+	if keys == nil {
+		return "", ""
+	}
+	var stored []string
+	if len(keys) > 0 {
+		n.fsm.Read(func(b *lease.Book) { stored = b.TrustedKeys() })
+	}
+	return keysID(keys), keysID(slices.DeleteFunc(slices.Clone(keys), func(key string) bool { return slices.Contains(stored, strings.TrimSpace(key)) }))
+}
+
+func keysID(keys []string) string {
+	sum := sha256.Sum256(fmt.Append(nil, slices.Compact(slices.Sorted(slices.Values(keys)))))
+	return fmt.Sprintf("%x", sum[:8])
+}
+
+func (f *faults) ofSelf() (byKind map[string]string) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return maps.Clone(f.own), f.keysID
+	return maps.Clone(f.own)
 }
 
 // recordReports stores the latest response of each member. If a member did not respond, its previous response is
@@ -96,12 +116,17 @@ func (f *faults) historyRevision(id string) uint32 {
 	return f.said[id].History
 }
 
-func (f *faults) alarms(self string) (out []lease.Alarm) {
+// faultAlarms returns the faults of all members, and an alarm if they trust different keys. A difference between their
+// configurations is harmless if the cluster stores the keys in question. Equal configurations never raise the alarm, not
+// even if a member lags behind a change of the stored keys.
+func (n *Node) faultAlarms() (out []lease.Alarm) {
+	configured, unstored := n.keysIDs()
+	f := &n.faults
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	said := maps.Clone(f.said)
-	said[self] = transport.Answer{Faults: slices.Sorted(maps.Keys(f.own)), KeysID: f.keysID}
-	byKeys := map[string][]string{}
+	said[n.id] = transport.Answer{Faults: slices.Sorted(maps.Keys(f.own)), KeysID: configured, UnstoredKeysID: unstored}
+	configs, byKeys := map[string]bool{}, map[string][]string{}
 	for _, id := range slices.Sorted(maps.Keys(said)) {
 		for _, kind := range said[id].Faults {
 			if text, known := faultTexts[kind]; known {
@@ -109,10 +134,12 @@ func (f *faults) alarms(self string) (out []lease.Alarm) {
 			}
 		}
 		if keys := said[id].KeysID; keys != "" {
+			configs[keys] = true
+			keys = cmp.Or(said[id].UnstoredKeysID, keys)
 			byKeys[keys] = append(byKeys[keys], id)
 		}
 	}
-	if len(byKeys) > 1 {
+	if len(configs) > 1 && len(byKeys) > 1 {
 		fewest := slices.MinFunc(slices.SortedFunc(maps.Values(byKeys), slices.Compare), func(a, b []string) int { return len(a) - len(b) })
 		out = append(out, lease.Alarm{Kind: AlarmTrustedKeys,
 			Text: fmt.Sprintf("trusted_keys differ on %s, so whether a license is accepted depends on which node is the leader; see seatkeeper doctor", strings.Join(fewest, ", "))})

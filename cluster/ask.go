@@ -97,8 +97,8 @@ func shortAnswer(m Member, knowsAsker bool) transport.Answer {
 func (n *Node) fullAnswer(q transport.Question) transport.Answer {
 	a := shortAnswer(n.self(), n.isMember(q.From))
 	a.LogVersion, a.Build, a.Wall = n.fsm.Understands(), n.cfg.Version, n.clocks.Wall().UnixMilli()
-	own, keysID := n.faults.ofSelf()
-	a.Faults, a.KeysID = slices.Sorted(maps.Keys(own)), keysID
+	a.Faults = slices.Sorted(maps.Keys(n.faults.ofSelf()))
+	a.KeysID, a.UnstoredKeysID = n.keysIDs()
 	if store := n.History(); store != nil {
 		a.History = store.Revision()
 	}

@@ -42,7 +42,7 @@ func (n *Node) Facts() Facts {
 		LastLog: n.raft.LastIndex(), Commit: n.raft.CommitIndex(), Applied: n.raft.AppliedIndex()}
 	_, id := n.raft.LeaderWithID()
 	f.Leader = string(id)
-	f.Faults, _ = n.faults.ofSelf()
+	f.Faults = n.faults.ofSelf()
 	f.Snap, _ = strconv.ParseUint(n.raft.Stats()["last_snapshot_index"], 10, 64)
 	if at := n.raft.LastContact(); !at.IsZero() {
 		f.Heard, f.LastContact = true, time.Since(at)

@@ -15,6 +15,7 @@ import (
 
 	"github.com/seatkeeper/seatkeeper/cluster/storage"
 	"github.com/seatkeeper/seatkeeper/cluster/transport"
+	"github.com/seatkeeper/seatkeeper/lease"
 )
 
 // lockedBuffer keeps what several nodes log.
@@ -150,5 +151,15 @@ func TestEveryNodeShowsTheFaultsOfAll(t *testing.T) {
 	allShow("node "+nodes[1].ID()+": it cannot write backups", "trusted_keys differ on "+nodes[2].ID()+",")
 	nodes[2].SetTrustedKeys([]string{"a", "b"})
 	nodes[1].SetFault(FaultBackup, nil)
+	allShow()
+
+	nodes[2].SetTrustedKeys([]string{"a"})
+	allShow("trusted_keys differ on " + nodes[2].ID() + ",")
+	eventually(t, "the cluster to store the missing key", func() bool {
+		return slices.ContainsFunc(nodes, func(n *Node) bool {
+			_, err := n.Propose(t.Context(), lease.TrustKey{Key: "b"})
+			return err == nil
+		})
+	})
 	allShow()
 }

@@ -115,6 +115,14 @@ func (n *Node) versionError(what string, needs uint32) *VersionError {
 	return &VersionError{What: what, Needs: needs, Cluster: n.fsm.LogVersion(), Behind: n.membersBehind(needs)}
 }
 
+// CheckVersion returns a *VersionError if the cluster has not reached the log version that an operation needs.
+func (n *Node) CheckVersion(what string, needs uint32) error {
+	if e := n.versionError(what, needs); e.Cluster < needs {
+		return e
+	}
+	return nil
+}
+
 // Understands returns the highest log version that this node supports.
 func (n *Node) Understands() uint32 { return n.fsm.Understands() }
 

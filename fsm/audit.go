@@ -78,6 +78,8 @@ type AuditCommand struct {
 	Result      *AuditResult    `json:"result,omitempty"`
 	// Note is the key of a note that was set or removed.
 	Note string `json:"note,omitempty"`
+	// VendorKey is the public key of a trust_key or untrust_key command.
+	VendorKey string `json:"vendor_key,omitempty"`
 	// Prices lists the changes of a set_prices command.
 	Prices []AuditPrice `json:"prices,omitempty"`
 	Mirror *AuditMirror `json:"mirror,omitempty"`
@@ -336,6 +338,8 @@ func auditCommand(cmd lease.Command) AuditCommand {
 		return AuditCommand{Kind: "set_note", Tenant: c.Tenant, Note: c.Key, ForNS: int64(c.Keep), By: c.Author}
 	case lease.ClaimMirror, lease.UpdateMirror, lease.RemoveMirror, lease.ReserveForMirror:
 		return auditMirror(c)
+	case lease.TrustKey:
+		return auditTrust(c)
 	case lease.SetPrices:
 		return auditPrices(c)
 	case lease.SetClusterKey:

@@ -202,6 +202,8 @@ func toCommand(cmd lease.Command) (*logv1.Command, error) {
 		pb.Kind = &logv1.Command_SetNote{SetNote: toNote(c.Note, int64(c.Keep))}
 	case lease.ClaimMirror, lease.UpdateMirror, lease.RemoveMirror, lease.ReserveForMirror:
 		pb.Kind = toMirrorCommand(c).Kind
+	case lease.TrustKey:
+		pb.Kind = &logv1.Command_TrustKey{TrustKey: toTrustKey(c)}
 	case lease.SetPrices:
 		pb.Kind = &logv1.Command_SetPrices{SetPrices: toSetPrices(c)}
 	case lease.SetClusterKey:
@@ -321,6 +323,8 @@ func commandIn(buffers *renewBuffers, pb *logv1.Command) lease.Command {
 		return lease.SetNote{Note: fromNote(k.SetNote), Keep: time.Duration(k.SetNote.GetTime())}
 	case *logv1.Command_ClaimMirror, *logv1.Command_UpdateMirror, *logv1.Command_RemoveMirror, *logv1.Command_ReserveForMirror:
 		return fromMirrorCommand(pb)
+	case *logv1.Command_TrustKey:
+		return fromTrustKey(k.TrustKey)
 	case *logv1.Command_SetPrices:
 		return fromSetPrices(k.SetPrices)
 	case *logv1.Command_SetClusterKey:

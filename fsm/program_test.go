@@ -64,7 +64,7 @@ type kindOfStep struct {
 var operations = []kindOfStep{
 	{"checkout", 20, 16}, {"renew", 5, 4}, {"many", 4, 6}, {"checkin", 14, 6}, {"leave", 3, 3}, {"borrow", 8, 8}, {"reborrow", 2, 2}, {"return", 2, 1}, {"revoke", 2, 2},
 	{"kill", 2, 2}, {"book", 6, 10}, {"cancel", 2, 1}, {"install", 6, 90}, {"remove", 5, 3}, {"policy", 7, 60}, {"fence", 1, 1}, {"tick", 3, 2}, {"due", 8, 2}, {"wait", 10, 1}, {"clock", 3, 1},
-	{"lead", 1, 0}, {"backup", 2, 0}, {"restore", 2, 6}, {"recover", 1, 0}, {"twin", 10, 1}, {"again", 4, 1}, {"rotate", 1, 1}, {"token", 1, 4}, {"expire", 1, 3}, {"newrun", 1, 2}, {"spoiled", 2, 4}, {"queue", 12, 16}, {"partial", 2, 16}, {"tentative", 1, 16}, {"job", 4, 16}, {"flood", 1, 4},
+	{"lead", 1, 0}, {"backup", 2, 0}, {"restore", 2, 6}, {"recover", 1, 0}, {"twin", 10, 1}, {"again", 4, 1}, {"rotate", 1, 1}, {"token", 1, 4}, {"trust", 2, 2}, {"expire", 1, 3}, {"newrun", 1, 2}, {"spoiled", 2, 4}, {"queue", 12, 16}, {"partial", 2, 16}, {"tentative", 1, 16}, {"job", 4, 16}, {"flood", 1, 4},
 }
 
 // newProgram makes a program in which some kinds of operations are missing and others abound (swarm testing).

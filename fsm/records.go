@@ -258,6 +258,9 @@ func loadRecord(load *lease.Loader, rec *logv1.SnapshotRecord) error {
 		return nil
 	case *logv1.SnapshotRecord_Cutoff:
 		load.Cutoff(fromCutoff(k.Cutoff))
+	case *logv1.SnapshotRecord_TrustedKey:
+		load.TrustedKey(k.TrustedKey.GetKey())
+		return nil
 	case *logv1.SnapshotRecord_Price:
 		load.Price(fromPriceRecord(k.Price))
 		return nil

@@ -129,6 +129,9 @@ func writeSnapshot(out io.Writer, st Status, f *lease.Frozen, staged stage, toke
 	if seed, ok := f.ClusterSeed(); ok {
 		w.put(&logv1.SnapshotRecord{Kind: &logv1.SnapshotRecord_ClusterKey{ClusterKey: toClusterKey(seed)}})
 	}
+	for _, key := range f.TrustedKeys() {
+		w.put(trustedKeyRecord(key))
+	}
 	for _, l := range f.Licences() {
 		w.put(&logv1.SnapshotRecord{Kind: &logv1.SnapshotRecord_Licence{Licence: toLicence(l)}})
 	}

@@ -329,6 +329,10 @@ func (r *trial) step(op operation) {
 		} else {
 			r.add(false, fsm.CreateToken{Token: x, First: !table.Enforced()})
 		}
+	case "trust":
+		if r.raised {
+			r.add(false, lease.TrustKey{Key: pick(d, "v+1", "v+2", "w+1"), Remove: d.n(3) == 1, By: "root"})
+		}
 	case "newrun": // a process that takes over, or one that was taken over, or a stranger
 		n := d.n(programSessions)
 		s := session(n, 0)

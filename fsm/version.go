@@ -70,6 +70,7 @@ var since = map[protowire.Number]uint32{
 	160: 5, // borrow_v5
 	161: 5, // make_booking_v5
 	162: 5, // hold_booking_v5
+	170: 5, // trust_key
 }
 
 // Needs returns the log version that a cluster must have before the command may be proposed. If the command is missing

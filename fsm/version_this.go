@@ -18,7 +18,7 @@ import (
 //	5  a single admission path; per-feature fences; vendor limits on lease time and reclaiming;
 //	   canceling a waiter; the requested wait of a lease; prices; external pools; the mirror role;
 //	   the pools that an item accepts; final files, revocations, several signatures and leases that end at expiry;
-//	   access tokens that are bound to a vendor
+//	   access tokens that are bound to a vendor; trusted vendor keys
 const LatestVersion = lease.LatestLogVersion
 
 func toNext(lease.Command) *logv1.Command   { return nil }

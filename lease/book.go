@@ -192,6 +192,8 @@ func (b *Book) dispatch(index uint64, cmd Command) Reply {
 		return b.rotateBorrowKey(c)
 	case SetNote:
 		return b.setNote(c)
+	case TrustKey:
+		return b.trustKey(c)
 	case SetPrices:
 		return b.setPrices(c)
 	case ClaimMirror:

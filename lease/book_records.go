@@ -175,6 +175,8 @@ type tables struct {
 	profiles table.Rows[Profile] // by lease slot, for leases whose profile comes from the policy
 	// policies is sorted by tenant. Every change replaces the slice.
 	policies []*Policy
+	// trustedKeys is sorted. Every change replaces the slice.
+	trustedKeys []string
 	// prices is sorted by tenant, vendor, feature and version. Every change replaces the slice.
 	prices []*Price
 	// mirrors is sorted by tenant and name. Every change replaces the slice.

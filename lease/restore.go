@@ -22,7 +22,10 @@ const restoreGrantsGap = 1 << 28
 // since the backup are not revived, because their seats may have new holders. Bookings, borrowed leases and the stored
 // results of requests are then copied from the current ledger. If "known" is false, checkouts are blocked for at least
 // the default TTL plus grace period, and leases that nobody renews expire as usual.
-func (b *Book) Resume(old *Book, known bool) { b.resume(old, known && old.Now() >= b.Now(), 0) }
+func (b *Book) Resume(old *Book, known bool) {
+	b.resumeTrust(old, known)
+	b.resume(old, known && old.Now() >= b.Now(), 0)
+}
 
 // resume implements Resume and Recover. The last argument is the minimum time to block checkouts, or 0 for the default
 // (unknownFence).

@@ -76,7 +76,7 @@ const (
 type Config struct {
 	Node    Node
 	Version string
-	// TrustedKeys are the vendors' public keys. Licenses signed with any other key are refused.
+	// TrustedKeys are the vendors' public keys. They are trusted in addition to the keys that the cluster stores.
 	TrustedKeys []string
 
 	admission.Limits

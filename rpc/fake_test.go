@@ -286,6 +286,15 @@ func (n *fakeNode) DequeuedSince(m fsm.Mark) ([]lease.Event, fsm.Mark, bool, <-c
 func (n *fakeNode) CheckHistoryKept(context.Context, string) error      { return nil }
 func (n *fakeNode) HistoryPending(context.Context, string) (int, error) { return 0, nil }
 
+func (n *fakeNode) CheckVersion(what string, needs uint32) error {
+	var at uint32
+	n.ReadStale(func(b *lease.Book) { at = b.LogVersion })
+	if at < needs {
+		return &cluster.VersionError{What: what, Needs: needs, Cluster: at, Behind: []string{"node n2"}}
+	}
+	return nil
+}
+
 func (n *fakeNode) History() *history.Store {
 	n.mu.Lock()
 	defer n.mu.Unlock()

@@ -16,17 +16,13 @@ import (
 )
 
 // installable verifies a license file and checks that the caller may install it on this cluster now. It also
-// returns the state that it checked the file against.
-func (h *clusterService) installable(ctx context.Context, file []byte) (l lease.Licence, view *lease.Frozen, err error) {
+// returns the state that it checked the file against. See verifyLicence for the extra key.
+func (h *clusterService) installable(ctx context.Context, file []byte, extraKey string) (l lease.Licence, view *lease.Frozen, err error) {
 	if len(file) == 0 {
 		return l, nil, apierror.Invalid("file is missing; send the signed license file")
 	}
-	l, err = license.Verify(file, *h.s.trusted.Load())
-	if license.CodeOf(err) == license.UntrustedKey {
-		err = fmt.Errorf("%w (in the configuration of %s and of every other node)", err, h.s.cfg.Node.ID())
-	}
-	if err != nil {
-		return l, nil, licenceRefusal(err)
+	if l, err = h.s.verifyLicence(ctx, file, extraKey); err != nil {
+		return l, nil, err
 	}
 	if mine := callerOf(ctx).Tenant(); mine != "" && l.Tenant != mine {
 		return l, nil, apierror.Forbidden(fmt.Sprintf("your access token is scoped to tenant %.80q, but this license is for tenant %.80q", mine, l.Tenant))
@@ -50,7 +46,7 @@ func (h *clusterService) installable(ctx context.Context, file []byte) (l lease.
 }
 
 func (h *clusterService) LicenseCheck(ctx context.Context, r *pb.LicenseCheckRequest) (*pb.LicenseCheckResponse, error) {
-	l, view, err := h.installable(ctx, r.GetFile())
+	l, view, err := h.installable(ctx, r.GetFile(), r.GetTrustKey())
 	if err != nil {
 		return nil, err
 	}
@@ -73,7 +69,7 @@ func (h *clusterService) LicenseCheck(ctx context.Context, r *pb.LicenseCheckReq
 }
 
 func (h *clusterService) LicenseApply(ctx context.Context, r *pb.LicenseApplyRequest) (*pb.LicenseApplyResponse, error) {
-	l, view, err := h.installable(ctx, r.GetFile())
+	l, view, err := h.installable(ctx, r.GetFile(), "")
 	if err != nil {
 		return nil, err
 	}
@@ -88,7 +84,7 @@ func (h *clusterService) LicenseApply(ctx context.Context, r *pb.LicenseApplyReq
 func licenceRefusal(err error) error {
 	r := &lease.Refusal{Reason: lease.Invalid, Message: err.Error(), Final: true}
 	switch license.CodeOf(err) {
-	case license.NotSigned, license.BadSignature, license.UntrustedKey, license.WrongVendor, license.WrongCluster:
+	case license.NotSigned, license.BadSignature, license.WrongVendor, license.WrongCluster:
 		r.Reason = lease.Forbidden
 	case license.Expired:
 		r.Reason = lease.LicenseExpired

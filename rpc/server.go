@@ -139,6 +139,7 @@ func New(cfg Config) (*Server, error) {
 		pb.RegisterNotesServer(r, &notesService{s: s})
 		pb.RegisterMirrorsServer(r, &mirrorService{s: s})
 		pb.RegisterDebugLogsServer(r, &debugLogsService{s: s})
+		pb.RegisterTrustServer(r, &trustService{s: s})
 		pb.RegisterPricesServer(r, &pricesService{s: s})
 	}
 	handler, err := s.newHandler(local)

@@ -14,6 +14,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/cluster/backupfile"
 	"github.com/seatkeeper/seatkeeper/cluster/history"
 	"github.com/seatkeeper/seatkeeper/fsm"
+	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/rpc/apierror"
 	"github.com/seatkeeper/seatkeeper/rpc/gateway"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
@@ -61,12 +62,15 @@ func (o *operatorService) restore(ctx context.Context, upload io.Reader, options
 	case !file.HasState:
 		return nil, fmt.Errorf("%w: it has only usage history", cluster.ErrBadBackup)
 	}
+	var trusted []string
+	o.s.cfg.Node.ReadStale(func(b *lease.Book) { trusted = b.TrustedKeys() })
 	r, err := o.s.cfg.Node.Restore(ctx, file.State(), cluster.RestoreOptions{TakeClusterID: options.GetForceClusterId(), By: callerOf(ctx).Name})
 	if err != nil {
 		return nil, badIfDamaged(err)
 	}
 	response := &pb.SnapshotRestoreResponse{RaftIndex: r.Index, BackupRaftIndex: r.Backup.Index, ClusterId: r.Backup.ClusterID,
-		Sessions: uint32(r.Backup.Sessions), Leases: uint32(r.Backup.Leases), CheckoutsWaitMs: apierror.MillisUp(r.Fence)}
+		Sessions: uint32(r.Backup.Sessions), Leases: uint32(r.Backup.Leases), CheckoutsWaitMs: apierror.MillisUp(r.Fence),
+		TrustedKeysAdded: o.s.keysTrustedSince(trusted)}
 	if err := o.importHistory(ctx, file); err != nil {
 		response.HistoryError = strings.ToValidUTF8(strings.TrimPrefix(err.Error(), cluster.ErrNotApplied.Error()+": "), "?")
 	} else {

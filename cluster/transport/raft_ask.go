@@ -62,6 +62,8 @@ type Answer struct {
 	// setting.
 	Faults []string `json:"faults,omitempty"`
 	KeysID string   `json:"keys,omitempty"`
+	// UnstoredKeysID is like KeysID, but leaves out the keys that the cluster stores. Older builds do not send it.
+	UnstoredKeysID string `json:"unstored_keys,omitempty"`
 	// History is the revision of the responder's usage history. It is 0 if the responder does not share its history.
 	History uint32 `json:"usage,omitempty"`
 }

@@ -20,7 +20,7 @@ const (
 )
 
 // GenerateKey creates a key pair for a vendor. The vendor keeps the private signing key (signerKey)
-// secret. Customers add the public key (verifierKey) to trusted_keys. GenerateKey returns a BadKey
+// secret. Customers make their cluster trust the public key (verifierKey). GenerateKey returns a BadKey
 // error if the vendor name contains anything other than letters, digits and "_".
 func GenerateKey(vendor string) (signerKey, verifierKey string, err error) {
 	if err := checkVendor(vendor); err != nil {
@@ -46,6 +46,23 @@ func KeyID(verifierKey string) (string, error) {
 		return "", err
 	}
 	return (&signature{vendor: v.Name(), hash: v.KeyHash()}).key(), nil
+}
+
+// IsKeyID reports whether text has the form of a result of KeyID.
+func IsKeyID(text string) bool {
+	vendor, hash, _ := strings.Cut(text, "+")
+	return checkVendor(vendor) == nil && len(hash) == 8 && strings.Trim(hash, "0123456789abcdef") == ""
+}
+
+// ParsePublicKey returns the public key in a text or in the contents of a key file, which may be saved as UTF-16. Equal
+// keys give equal results. A BadKey error says what the text contains instead, and never quotes it.
+func ParsePublicKey(text string) (string, error) {
+	id, err := KeyID(text)
+	if err != nil {
+		return "", err
+	}
+	encoded := strings.SplitN(keyText(text), "+", 3)[2] // may be wrapped over several lines
+	return id + "+" + strings.Join(strings.Fields(encoded), ""), nil
 }
 
 // ParseAccept validates the restriction of a request. Each vendor is a name, a key ID or a public key, which is shortened

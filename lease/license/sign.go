@@ -145,6 +145,18 @@ func open(document string, sigs []*signature, trusted []note.Verifier) (last *si
 	}
 }
 
+// Signers returns the vendor that claims to have signed a file, and the IDs of the keys as text for a message. It verifies
+// nothing. Both results are empty if the file has no readable signature.
+func Signers(file []byte) (vendor, ids string) {
+	text, _, _ := normalise(file)
+	_, sigs, _ := split(text)
+	var names []string
+	for _, sig := range sigs {
+		vendor, names = sig.vendor, append(names, sig.key())
+	}
+	return vendor, strings.Join(names, " and ")
+}
+
 // Inspect parses a signed file or an unsigned document without verifying the signature, so the result must not be
 // trusted. The second result is the "vendor+hash" from each signature line, or empty if the file is unsigned. The
 // license's Text field holds the normalized input. Errors are of type *Error, and their code is BadSignature or one of

@@ -63,6 +63,10 @@ var MethodClasses = map[string]Class{
 	pb.Notes_NoteList_FullMethodName:           Reading,
 	pb.Notes_NoteSet_FullMethodName:            Asking,
 
+	pb.Trust_TrustedKeyList_FullMethodName:   Reading,
+	pb.Trust_TrustedKeyAdd_FullMethodName:    Keeping,
+	pb.Trust_TrustedKeyRemove_FullMethodName: Keeping,
+
 	pb.Seats_Renew_FullMethodName:                Keeping,
 	pb.Seats_RenewBatch_FullMethodName:           Keeping,
 	pb.Seats_Pipeline_FullMethodName:             Keeping,

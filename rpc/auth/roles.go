@@ -99,6 +99,10 @@ var Rules = map[string]Rule{
 	pb.DebugLogs_DebugLogAppend_FullMethodName: {Roles: mirrors},
 	pb.DebugLogs_DebugLogSync_FullMethodName:   {Roles: mirrors},
 
+	pb.Trust_TrustedKeyList_FullMethodName:   {Roles: stateReaders, Wide: true}, // the keys name the vendors of all tenants
+	pb.Trust_TrustedKeyAdd_FullMethodName:    {Roles: adminsOnly, Wide: true},
+	pb.Trust_TrustedKeyRemove_FullMethodName: {Roles: adminsOnly, Wide: true},
+
 	pb.Prices_PriceList_FullMethodName: {Roles: stateReaders},
 	pb.Prices_PriceSet_FullMethodName:  {Roles: operators},
 

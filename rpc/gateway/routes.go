@@ -52,6 +52,7 @@ func NewRoutes(conn grpc.ClientConnInterface) (http.Handler, error) {
 		pb.RegisterNotesHandlerClient(ctx, api, pb.NewNotesClient(conn)),
 		pb.RegisterMirrorsHandlerClient(ctx, api, pb.NewMirrorsClient(conn)),
 		pb.RegisterDebugLogsHandlerClient(ctx, api, pb.NewDebugLogsClient(conn)),
+		pb.RegisterTrustHandlerClient(ctx, api, pb.NewTrustClient(conn)),
 		pb.RegisterPricesHandlerClient(ctx, api, pb.NewPricesClient(conn)),
 	)
 }

@@ -39,6 +39,9 @@ http:
     - {selector: seatkeeper.v1.Cluster.LicenseCheck, post: /v1/licenses/check, body: "*"}
     - {selector: seatkeeper.v1.Cluster.LicenseList, get: /v1/licenses}
     - {selector: seatkeeper.v1.Cluster.LicenseRemove, post: /v1/licenses/remove, body: "*"}
+    - {selector: seatkeeper.v1.Trust.TrustedKeyList, get: /v1/trusted-keys}
+    - {selector: seatkeeper.v1.Trust.TrustedKeyAdd, post: /v1/trusted-keys, body: "*"}
+    - {selector: seatkeeper.v1.Trust.TrustedKeyRemove, post: /v1/trusted-keys/remove, body: "*"}
     - {selector: seatkeeper.v1.Cluster.LiftFence, post: /v1/operator/lift-fence, body: "*"}
     - {selector: seatkeeper.v1.Cluster.RemovePeer, post: /v1/operator/remove-peer, body: "*"}
     - {selector: seatkeeper.v1.Cluster.TransferLeadership, post: /v1/operator/transfer-leader, body: "*"}

@@ -30,6 +30,7 @@ tags:
   - name: Policies
   - name: History
   - name: Tenants
+  - name: Trust
   - name: Prices
   - name: DebugLogs
   - name: Mirrors

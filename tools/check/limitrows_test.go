@@ -100,6 +100,7 @@ var limitRows = map[string]string{
 	"lease.MaxComponents":     "Features per package",
 	"lease.MaxAttributes":     "Attributes per license entry",
 	"lease.MaxAcceptedKeys":   "Vendors or keys that a request accepts",
+	"lease.MaxTrustedKeys":    "Trusted vendor keys that the cluster stores",
 	"lease.MaxSignatures":     "Signatures on one license",
 	"lease.MaxCutoffs":        "Final or revoked licenses per tenant",
 	"lease.MaxAllCutoffs":     "Final or revoked licenses of all tenants together",

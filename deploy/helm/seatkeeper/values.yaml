@@ -19,7 +19,8 @@ clusterDomain: cluster.local
 # Use "::" if pods have only IPv6 addresses.
 bindAddress: 0.0.0.0
 
-# The public keys of the vendors whose license files the cluster accepts.
+# The public keys of the vendors whose license files the cluster accepts, in addition to those
+# that "seatkeeper license trust" stores in the cluster.
 trustedKeys: []
 
 gossip:

@@ -25,7 +25,7 @@ func IsReport(method string) bool {
 func IsRead(method string) bool {
 	switch method {
 	case pb.Mirrors_MirrorList_FullMethodName, pb.Mirrors_MirrorPools_FullMethodName, pb.History_Plan_FullMethodName, pb.Prices_PriceList_FullMethodName, pb.Notes_NoteList_FullMethodName,
-		pb.DebugLogs_DebugLogState_FullMethodName, pb.DebugLogs_DebugLogSync_FullMethodName,
+		pb.DebugLogs_DebugLogState_FullMethodName, pb.DebugLogs_DebugLogSync_FullMethodName, pb.Trust_TrustedKeyList_FullMethodName,
 		pb.Seats_Preview_FullMethodName, pb.Cluster_Leases_FullMethodName, pb.Cluster_LicenseList_FullMethodName,
 		pb.Cluster_LicenseCheck_FullMethodName, pb.Cluster_Status_FullMethodName, pb.Cluster_StatusLeader_FullMethodName,
 		pb.Cluster_StatusPeers_FullMethodName, pb.Queue_QueueList_FullMethodName, pb.Queue_BookingList_FullMethodName, pb.Queue_BookingFree_FullMethodName,

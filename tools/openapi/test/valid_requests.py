@@ -126,6 +126,9 @@ def administer(node: Node, license_file: Path) -> None:
     installed = node.call("POST /v1/licenses/check", {"file": file})["license"]
     node.call("POST /v1/licenses/remove", {"id": installed["id"]})
     node.call("POST /v1/licenses", {"file": file})
+    key = node.call("GET /v1/trusted-keys")["keys"][0]
+    node.call("POST /v1/trusted-keys", {"key": key["key"]})
+    node.call("POST /v1/trusted-keys/remove", {"key": key["id"]})
 
     text = "groups: [{name: lab, members: [ann]}]\nreserve: [{feature: cad, group: lab, seats: 2}]"
     policy = node.call("POST /v1/policy/check", {"text": text})["policy"]

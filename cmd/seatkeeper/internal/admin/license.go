@@ -21,8 +21,8 @@ func LicenseCommand(a *cli.App) *cobra.Command {
 		Aliases: []string{"licence"},
 		Short:   "Sign, verify and install license files",
 		Long: `A vendor creates a key pair once ("keygen"), then writes a license document and
-signs it ("sign"). The customer adds the vendor's public key to trusted_keys on
-every node and installs the signed file ("apply").
+signs it ("sign"). The customer makes the cluster trust the vendor's public key
+("trust") and installs the signed file ("apply").
 
 "inspect" shows the contents of a license file, and "verify" checks its
 signature. To get a license that is bound to one cluster, the customer first
@@ -31,7 +31,8 @@ sends the output of "request" to the vendor.`,
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
 	cmd.AddCommand(licenseKeygenCommand(a), licenseRequestCommand(a), licenseSignCommand(a), licenseVerifyCommand(a),
-		licenseInspectCommand(a), licenseApplyCommand(a), licenseListCommand(a), licenseRemoveCommand(a), licenseImportCommand(a))
+		licenseInspectCommand(a), licenseApplyCommand(a), licenseListCommand(a), licenseRemoveCommand(a), licenseImportCommand(a),
+		licenseTrustCommand(a), licenseUntrustCommand(a), licenseKeysCommand(a))
 	return cmd
 }
 
@@ -62,7 +63,7 @@ func licenseKeygenCommand(a *cli.App) *cobra.Command {
 			return a.Print(map[string]string{"vendor": args[0], "verifier_key": verifier, "signer_key_file": secretFile, "verifier_key_file": publicFile},
 				func(t *cli.Table) {
 					t.Text("%s", verifier)
-					t.Text("keep the private signing key %s secret; customers add the public key above to trusted_keys", secretFile)
+					t.Text("keep the private signing key %s secret; customers pass the public key above to `seatkeeper license trust`", secretFile)
 				})
 		},
 	}
@@ -148,7 +149,10 @@ func licenseVerifyCommand(a *cli.App) *cobra.Command {
 		Short: "Check that a license file is signed by a trusted vendor and unmodified",
 		Long: `Verifies the signature of a license file with the public keys given by --key, or
 with trusted_keys from the config file if --key is not set. It also checks the
-license dates against this host's clock.`,
+license dates against this host's clock.
+
+The command works offline. To check a file against the keys that the cluster
+trusts, run "license apply FILE --dry-run".`,
 		Example:     `  seatkeeper license verify acme.lic --key acme.verifier.key`,
 		Annotations: cli.Traits(cli.Offline),
 		Args:        cobra.ExactArgs(1),
@@ -162,6 +166,9 @@ license dates against this host's clock.`,
 				return err
 			}
 			l, err := license.Verify(file, trusted)
+			if license.CodeOf(err) == license.UntrustedKey {
+				err = unknownSigner(file, len(keys) > 0)
+			}
 			if err != nil {
 				return cli.Exitf(cli.ExitError1, "%s: %w", args[0], err)
 			}
@@ -183,6 +190,16 @@ license dates against this host's clock.`,
 	cmd.Flags().StringArrayVar(&keys, "key", nil, "vendor's public key, or a file that contains one (repeatable)")
 	cli.Stdio.Mark(cmd, "key")
 	return cmd
+}
+
+// unknownSigner returns the error of "license verify" for a file that none of its keys has signed.
+func unknownSigner(file []byte, keyGiven bool) error {
+	_, signers := license.Signers(file)
+	if keyGiven {
+		return fmt.Errorf("the file is signed by %s, which is not a key given by --key: ask the vendor for the matching public key", signers)
+	}
+	return fmt.Errorf("the file is signed by %s, which is not in trusted_keys on this host: add --key with the vendor's public key, "+
+		"or run `seatkeeper license apply FILE --dry-run` to check the file against the keys that the cluster trusts", signers)
 }
 
 func licenseInspectCommand(a *cli.App) *cobra.Command {

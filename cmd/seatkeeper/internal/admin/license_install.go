@@ -15,8 +15,14 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
+// applyOptions holds the flags of "license apply".
+type applyOptions struct {
+	replace, dryRun bool
+	trust           string
+}
+
 func licenseApplyCommand(a *cli.App) *cobra.Command {
-	var replace, dryRun bool
+	var o applyOptions
 	cmd := &cobra.Command{
 		Use:   "apply FILE",
 		Short: "Install a signed license file on the cluster (- for stdin)",
@@ -25,8 +31,13 @@ is already installed changes nothing and succeeds. To install a changed license
 with the same ID, or to apply a revocation, add --replace.
 
 If the file is an installed license with a signature by another key, the cluster
-keeps both signatures.`,
+keeps both signatures.
+
+For the first license of a vendor, add --trust with the vendor's public key. The
+command then also runs "license trust", but only if that key has signed the file
+and the license can be installed.`,
 		Example: `  seatkeeper license apply acme.lic
+  seatkeeper license apply acme.lic --trust acme.verifier.key
   seatkeeper license apply renewed.lic --replace --dry-run`,
 		Aliases:     []string{"install", "add"},
 		Annotations: cli.Traits(cli.PerTenant),
@@ -36,15 +47,17 @@ keeps both signatures.`,
 			if err != nil {
 				return err
 			}
-			return applyLicence(cmd.Context(), a, args[0], file, replace, dryRun)
+			return applyLicence(cmd.Context(), a, args[0], file, o)
 		},
 	}
-	cmd.Flags().BoolVar(&replace, "replace", false, "replace the vendor's installed license that has the same ID")
-	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "show how the pools would change, without installing the license")
+	cmd.Flags().BoolVar(&o.replace, "replace", false, "replace the vendor's installed license that has the same ID")
+	cmd.Flags().BoolVar(&o.dryRun, "dry-run", false, "show how the pools would change, without installing the license")
+	cmd.Flags().StringVar(&o.trust, "trust", "", "also trust the vendor's public key: the key, or a file that contains it (admins only)")
+	cli.Stdio.Mark(cmd, "trust")
 	return cmd
 }
 
-func applyLicence(ctx context.Context, a *cli.App, name string, file []byte, replace, dryRun bool) error {
+func applyLicence(ctx context.Context, a *cli.App, name string, file []byte, o applyOptions) error {
 	l, _, err := license.Inspect(file) // the cluster reports every error except for a file that is too large to send
 	if license.CodeOf(err) == license.TooLarge {
 		return cli.Exitf(cli.ExitError1, "%s: %w", name, err)
@@ -52,15 +65,25 @@ func applyLicence(ctx context.Context, a *cli.App, name string, file []byte, rep
 	if err := a.CheckTenantOf(name, l.Tenant); err != nil {
 		return err
 	}
+	if o.trust != "" {
+		if o.trust, err = signingKeyOf(a, o.trust, name, file); err != nil {
+			return err
+		}
+	}
 	c, err := a.Dial(0)
 	if err != nil {
 		return err
 	}
 	defer c.Close()
-	if dryRun {
-		return previewLicence(ctx, a, c, l, file, replace)
+	if o.trust != "" {
+		if err := trustForLicence(ctx, a, c, l, file, o); err != nil {
+			return err
+		}
 	}
-	answer, err := c.Cluster.LicenseApply(ctx, &pb.LicenseApplyRequest{File: file, Replace: replace})
+	if o.dryRun {
+		return previewLicence(ctx, a, c, l, file, o)
+	}
+	answer, err := c.Cluster.LicenseApply(ctx, &pb.LicenseApplyRequest{File: file, Replace: o.replace})
 	if client.ReasonOf(err) == lease.Invalid {
 		if same := installedCopy(ctx, c, l); same != nil {
 			fmt.Fprintf(a.Stderr, "license %s is already installed; nothing changed\n", l.ID)
@@ -115,31 +138,40 @@ func installedDocument(ctx context.Context, c *cli.Conn, l lease.Licence) (*pb.L
 }
 
 // previewLicence shows the tenant's pools with and without a license. It fails if installing the license would fail.
-func previewLicence(ctx context.Context, a *cli.App, c *cli.Conn, l lease.Licence, file []byte, replace bool) error {
-	answer, err := c.Cluster.LicenseCheck(ctx, &pb.LicenseCheckRequest{File: file})
+func previewLicence(ctx context.Context, a *cli.App, c *cli.Conn, l lease.Licence, file []byte, o applyOptions) error {
+	answer, outcome, err := checkLicence(ctx, c, l, file, o)
+	if answer != nil {
+		if err := a.Print(answer, func(t *cli.Table) { drawPoolChanges(t, answer.Before, answer.After) }); err != nil {
+			return err
+		}
+		warnAll(a, answer.Warnings)
+	}
 	if err != nil {
-		return cli.APIError(err)
-	}
-	if err := a.Print(answer, func(t *cli.Table) { drawPoolChanges(t, answer.Before, answer.After) }); err != nil {
 		return err
-	}
-	warnAll(a, answer.Warnings)
-	outcome := "would be installed"
-	switch {
-	case l.Revoked && (replace || answer.Replaces == nil):
-		outcome = "would be revoked"
-	case answer.Replaces == nil:
-	case installedCopy(ctx, c, l) != nil:
-		outcome = "is already installed"
-	case addsSignature(ctx, c, l):
-		outcome = "would get another signature"
-	case replace:
-		outcome = "would replace the installed one"
-	default:
-		return cli.Refusal(lease.Invalid, fmt.Sprintf("a different license with the ID %s is already installed: add --replace to update it", l.ID), true)
 	}
 	fmt.Fprintf(a.Stderr, "license %s %s; nothing changed\n", l.ID, outcome)
 	return nil
+}
+
+// checkLicence asks the cluster what installing a license would change, and describes the outcome. If only --replace is
+// missing, it returns the response together with the error.
+func checkLicence(ctx context.Context, c *cli.Conn, l lease.Licence, file []byte, o applyOptions) (answer *pb.LicenseCheckResponse, outcome string, err error) {
+	answer, err = c.Cluster.LicenseCheck(ctx, &pb.LicenseCheckRequest{File: file, TrustKey: o.trust})
+	switch {
+	case err != nil:
+		return nil, "", cli.APIError(err)
+	case l.Revoked && (o.replace || answer.Replaces == nil):
+		return answer, "would be revoked", nil
+	case answer.Replaces == nil:
+		return answer, "would be installed", nil
+	case installedCopy(ctx, c, l) != nil:
+		return answer, "is already installed", nil
+	case addsSignature(ctx, c, l):
+		return answer, "would get another signature", nil
+	case o.replace:
+		return answer, "would replace the installed one", nil
+	}
+	return answer, "", cli.Refusal(lease.Invalid, fmt.Sprintf("a different license with the ID %s is already installed: add --replace to update it", l.ID), true)
 }
 
 // drawPoolChanges prints one row for each feature, version and vendor, with its seats and expiry before and after a

@@ -35,22 +35,31 @@ func verifierKeys(a *cli.App, given []string) ([]string, error) {
 	}
 	var keys []string
 	for _, k := range given {
-		_, notAKey := license.VendorOf(k)
-		if notAKey == nil {
-			keys = append(keys, k)
-			continue
-		}
-		data, err := a.ReadFile(k, files.MaxStateBytes)
-		if err != nil && strings.Count(k, "+") >= 2 { // the value is meant as a key, and may be a private one
-			return nil, cli.Exitf(cli.ExitError1, "--key: %w", notAKey)
-		}
+		key, err := readPublicKey(a, "--key", k)
 		if err != nil {
-			return nil, cli.Exitf(cli.ExitError1, "--key %v; expected a public key, or a file that contains one", err)
+			return nil, err
 		}
-		if _, err := license.VendorOf(string(data)); err != nil {
-			return nil, cli.Exitf(cli.ExitError1, "--key %s: %w", k, err)
-		}
-		keys = append(keys, string(data))
+		keys = append(keys, key)
 	}
 	return keys, nil
+}
+
+// readPublicKey returns the public key for a value that is either a key or the name of a file that contains one. Errors
+// begin with the given prefix, and never quote a value that may be a private key.
+func readPublicKey(a *cli.App, prefix, value string) (string, error) {
+	key, notAKey := license.ParsePublicKey(value)
+	if notAKey == nil {
+		return key, nil
+	}
+	data, err := a.ReadFile(value, files.MaxStateBytes)
+	if err != nil && strings.Count(value, "+") >= 2 { // the value is meant as a key
+		return "", cli.Exitf(cli.ExitError1, "%s: %w", prefix, notAKey)
+	}
+	if err != nil {
+		return "", cli.Exitf(cli.ExitError1, "%s %v; expected a public key, or a file that contains one", prefix, err)
+	}
+	if key, err = license.ParsePublicKey(string(data)); err != nil {
+		return "", cli.Exitf(cli.ExitError1, "%s %s: %w", prefix, value, err)
+	}
+	return key, nil
 }

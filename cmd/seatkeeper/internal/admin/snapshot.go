@@ -9,6 +9,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -337,6 +338,9 @@ func restoreSnapshot(ctx context.Context, a *cli.App, info SnapshotInfo, days []
 		if err := restoreHistory(ctx, a, c, days); err != nil {
 			r.HistoryError = err.Error()
 		}
+	}
+	if len(r.TrustedKeysAdded) > 0 {
+		a.Warnf("the cluster now also trusts these vendor keys from the backup: %s; remove any that you no longer trust with `seatkeeper license untrust ID`", strings.Join(r.TrustedKeysAdded, ", "))
 	}
 	err = a.Print(r, func(t *cli.Table) {
 		t.Text("restored %s (raft index %d) at raft index %d: %s, %s, sha256 %s", a.Named(info.File), r.BackupRaftIndex, r.RaftIndex, cli.Plural(r.Sessions, "session"), cli.Plural(r.Leases, "lease"), r.Sha256)

@@ -11,6 +11,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/lease/license"
+	"github.com/seatkeeper/seatkeeper/rpc/client"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
@@ -138,11 +139,8 @@ func (d *Doctor) checkFile(ctx context.Context, name string) {
 		d.Fail("licence/file", name, fmt.Sprintf("%s: %v", name, err), "ask the vendor for a new copy of the file, which must not be edited")
 		return
 	}
-	if d.Server != nil {
-		if _, err := license.Verify(data, d.Server.TrustedKeys); err != nil {
-			d.Fail("licence/file", name, fmt.Sprintf("%s, signed by %s: %v", name, by, err), "if you trust the vendor, add its public key to trusted_keys on every node")
-			return
-		}
+	if !d.checkSignature(ctx, name, data, by) {
+		return
 	}
 	var problem *license.Error
 	ours := d.clusterAsNamed(ctx, l.Cluster)
@@ -154,4 +152,47 @@ func (d *Doctor) checkFile(ctx context.Context, name string) {
 	default:
 		d.Fail("licence/file", name, fmt.Sprintf("%s: %v", name, err), renewAdvice)
 	}
+}
+
+// checkSignature verifies a license file with the keys that the cluster trusts, and reports whether it found no fault.
+// If those keys cannot be read, it uses the keys in this host's server config, if there is one.
+func (d *Doctor) checkSignature(ctx context.Context, name string, data []byte, signers string) bool {
+	advice := "if you trust the vendor, run seatkeeper license trust KEY with its public key"
+	keys, unread := d.askTrustedKeys(ctx)
+	if unread != nil {
+		if d.Server == nil {
+			return true
+		}
+		keys, advice = d.Server.TrustedKeys, "if you trust the vendor, add its public key to trusted_keys on every node"
+	}
+	switch _, err := license.Verify(data, keys); {
+	case err == nil:
+		return true
+	case license.CodeOf(err) != license.UntrustedKey:
+		d.Fail("licence/file", name, fmt.Sprintf("%s: %v", name, err), "ask the vendor for a new copy of the file, which must not be edited")
+	case unread != nil && client.ReasonOf(unread) != client.NotUpgraded: // the cluster may store the key
+		d.warn("licence/file", name, fmt.Sprintf("cannot check whether the cluster trusts %s, which signed %s: %v", signers, name, cli.APIError(unread)),
+			"run seatkeeper license apply FILE --dry-run as an admin")
+	default:
+		d.Fail("licence/file", name, fmt.Sprintf("%s is signed by %s, which the cluster does not trust", name, signers), advice)
+	}
+	return false
+}
+
+func (d *Doctor) askTrustedKeys(ctx context.Context) (keys []string, err error) {
+	if !d.anyExamined() {
+		return nil, errors.New("no node could be examined")
+	}
+	c, err := d.dialCluster()
+	if err != nil {
+		return nil, err
+	}
+	defer c.Close()
+	ctx, cancel := context.WithTimeout(ctx, leaderTimeout)
+	defer cancel()
+	list, err := pb.NewTrustClient(c.Client).TrustedKeyList(ctx, &pb.TrustedKeyListRequest{})
+	for _, k := range list.GetKeys() {
+		keys = append(keys, k.Key)
+	}
+	return keys, err
 }

@@ -92,7 +92,7 @@ func writeConfig(a *cli.App, file, text string, force bool) error {
 	if err := f.Close(); err != nil {
 		return err
 	}
-	fmt.Fprintf(a.Stderr, "wrote %s: set name, join and trusted_keys, then run `seatkeeper server --config %s`\n", file, file)
+	fmt.Fprintf(a.Stderr, "wrote %s: set name and join, then run `seatkeeper server --config %s`\n", file, file)
 	return a.PrintIfStructured(map[string]string{"file": file})
 }
 
@@ -224,8 +224,8 @@ bootstrap_expect: {{.BootstrapExpect}}
 # Gossip addresses of other nodes. Only one of them needs to be reachable.
 # join: [node-2.example.com:7802, node-3.example.com:7802]
 
-# Public keys of the vendors whose license files are accepted, as printed by
-# "seatkeeper license keygen". Reloaded on SIGHUP.
+# Public keys of the vendors whose license files are accepted, in addition to those
+# that "seatkeeper license trust" stores in the cluster. Reloaded on SIGHUP.
 # trusted_keys:
 #   - acme+1b2c3d4e+AbCd…
 

@@ -3044,7 +3044,9 @@ func (x *LicenseApplyResponse) GetWarnings() []string {
 type LicenseCheckRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The unmodified signed license file. In JSON, it is base64-encoded. Required.
-	File          []byte `protobuf:"bytes,1,opt,name=file,proto3" json:"file,omitempty"`
+	File []byte `protobuf:"bytes,1,opt,name=file,proto3" json:"file,omitempty"`
+	// A vendor's public key to trust for this check only. It needs the role admin, without a tenant.
+	TrustKey      string `protobuf:"bytes,2,opt,name=trust_key,json=trustKey,proto3" json:"trust_key,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3084,6 +3086,13 @@ func (x *LicenseCheckRequest) GetFile() []byte {
 		return x.File
 	}
 	return nil
+}
+
+func (x *LicenseCheckRequest) GetTrustKey() string {
+	if x != nil {
+		return x.TrustKey
+	}
+	return ""
 }
 
 // LicenseCheckResponse is the response from `Cluster.LicenseCheck`.
@@ -4300,9 +4309,10 @@ const file_seatkeeper_v1_seatkeeper_proto_rawDesc = "" +
 	"\n" +
 	"raft_index\x18\x02 \x01(\x04R\traftIndex\x12\x12\n" +
 	"\x04term\x18\x03 \x01(\x04R\x04term\x12\x1a\n" +
-	"\bwarnings\x18\x04 \x03(\tR\bwarnings\")\n" +
+	"\bwarnings\x18\x04 \x03(\tR\bwarnings\"F\n" +
 	"\x13LicenseCheckRequest\x12\x12\n" +
-	"\x04file\x18\x01 \x01(\fR\x04file\"\x8e\x02\n" +
+	"\x04file\x18\x01 \x01(\fR\x04file\x12\x1b\n" +
+	"\ttrust_key\x18\x02 \x01(\tR\btrustKey\"\x8e\x02\n" +
 	"\x14LicenseCheckResponse\x120\n" +
 	"\alicense\x18\x01 \x01(\v2\x16.seatkeeper.v1.LicenseR\alicense\x127\n" +
 	"\breplaces\x18\x02 \x01(\v2\x16.seatkeeper.v1.LicenseH\x00R\breplaces\x88\x01\x01\x121\n" +

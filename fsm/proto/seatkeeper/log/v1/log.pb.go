@@ -228,6 +228,7 @@ type Command struct {
 	//	*Command_BorrowV5
 	//	*Command_MakeBookingV5
 	//	*Command_HoldBookingV5
+	//	*Command_TrustKey
 	Kind          isCommand_Kind `protobuf_oneof:"kind"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -711,6 +712,15 @@ func (x *Command) GetHoldBookingV5() *HoldBooking {
 	return nil
 }
 
+func (x *Command) GetTrustKey() *TrustKey {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_TrustKey); ok {
+			return x.TrustKey
+		}
+	}
+	return nil
+}
+
 type isCommand_Kind interface {
 	isCommand_Kind()
 }
@@ -918,6 +928,10 @@ type Command_HoldBookingV5 struct {
 	HoldBookingV5 *HoldBooking `protobuf:"bytes,162,opt,name=hold_booking_v5,json=holdBookingV5,proto3,oneof"`
 }
 
+type Command_TrustKey struct {
+	TrustKey *TrustKey `protobuf:"bytes,170,opt,name=trust_key,json=trustKey,proto3,oneof"`
+}
+
 func (*Command_Checkout) isCommand_Kind() {}
 
 func (*Command_Renew) isCommand_Kind() {}
@@ -1015,6 +1029,8 @@ func (*Command_BorrowV5) isCommand_Kind() {}
 func (*Command_MakeBookingV5) isCommand_Kind() {}
 
 func (*Command_HoldBookingV5) isCommand_Kind() {}
+
+func (*Command_TrustKey) isCommand_Kind() {}
 
 type SessionRef struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -4427,6 +4443,67 @@ func (x *LiftFence) GetBy() string {
 	return ""
 }
 
+// TrustKey adds a vendor's public key to the trusted keys, or removes it.
+type TrustKey struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Key           string                 `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"`
+	Remove        bool                   `protobuf:"varint,2,opt,name=remove,proto3" json:"remove,omitempty"`
+	By            string                 `protobuf:"bytes,3,opt,name=by,proto3" json:"by,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TrustKey) Reset() {
+	*x = TrustKey{}
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[51]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TrustKey) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TrustKey) ProtoMessage() {}
+
+func (x *TrustKey) ProtoReflect() protoreflect.Message {
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[51]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TrustKey.ProtoReflect.Descriptor instead.
+func (*TrustKey) Descriptor() ([]byte, []int) {
+	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{51}
+}
+
+func (x *TrustKey) GetKey() string {
+	if x != nil {
+		return x.Key
+	}
+	return ""
+}
+
+func (x *TrustKey) GetRemove() bool {
+	if x != nil {
+		return x.Remove
+	}
+	return false
+}
+
+func (x *TrustKey) GetBy() string {
+	if x != nil {
+		return x.By
+	}
+	return ""
+}
+
 // SetPrices sets or removes prices of one tenant.
 type SetPrices struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -4439,7 +4516,7 @@ type SetPrices struct {
 
 func (x *SetPrices) Reset() {
 	*x = SetPrices{}
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[51]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4451,7 +4528,7 @@ func (x *SetPrices) String() string {
 func (*SetPrices) ProtoMessage() {}
 
 func (x *SetPrices) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[51]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4464,7 +4541,7 @@ func (x *SetPrices) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetPrices.ProtoReflect.Descriptor instead.
 func (*SetPrices) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{51}
+	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *SetPrices) GetTenant() string {
@@ -4501,7 +4578,7 @@ type PriceChange struct {
 
 func (x *PriceChange) Reset() {
 	*x = PriceChange{}
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[52]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4513,7 +4590,7 @@ func (x *PriceChange) String() string {
 func (*PriceChange) ProtoMessage() {}
 
 func (x *PriceChange) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[52]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4526,7 +4603,7 @@ func (x *PriceChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PriceChange.ProtoReflect.Descriptor instead.
 func (*PriceChange) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{52}
+	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *PriceChange) GetVendor() string {
@@ -4581,7 +4658,7 @@ const file_seatkeeper_log_v1_log_proto_rawDesc = "" +
 	"apiAddress\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x03 \x01(\tR\tclusterId\x12\x18\n" +
-	"\aversion\x18\x04 \x01(\tR\aversion\"\x93\x1a\n" +
+	"\aversion\x18\x04 \x01(\tR\aversion\"\xd0\x1a\n" +
 	"\aCommand\x129\n" +
 	"\bcheckout\x18\x01 \x01(\v2\x1b.seatkeeper.log.v1.CheckoutH\x00R\bcheckout\x120\n" +
 	"\x05renew\x18\x02 \x01(\v2\x18.seatkeeper.log.v1.RenewH\x00R\x05renew\x127\n" +
@@ -4636,7 +4713,8 @@ const file_seatkeeper_log_v1_log_proto_rawDesc = "" +
 	"checkoutV5\x129\n" +
 	"\tborrow_v5\x18\xa0\x01 \x01(\v2\x19.seatkeeper.log.v1.BorrowH\x00R\bborrowV5\x12I\n" +
 	"\x0fmake_booking_v5\x18\xa1\x01 \x01(\v2\x1e.seatkeeper.log.v1.MakeBookingH\x00R\rmakeBookingV5\x12I\n" +
-	"\x0fhold_booking_v5\x18\xa2\x01 \x01(\v2\x1e.seatkeeper.log.v1.HoldBookingH\x00R\rholdBookingV5B\x06\n" +
+	"\x0fhold_booking_v5\x18\xa2\x01 \x01(\v2\x1e.seatkeeper.log.v1.HoldBookingH\x00R\rholdBookingV5\x12;\n" +
+	"\ttrust_key\x18\xaa\x01 \x01(\v2\x1b.seatkeeper.log.v1.TrustKeyH\x00R\btrustKeyB\x06\n" +
 	"\x04kindJ\x06\b\x8b\x01\x10\x8c\x01\"h\n" +
 	"\n" +
 	"SessionRef\x12\x0e\n" +
@@ -4912,6 +4990,10 @@ const file_seatkeeper_log_v1_log_proto_rawDesc = "" +
 	"\tLiftFence\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x18\n" +
 	"\afeature\x18\x02 \x01(\tR\afeature\x12\x0e\n" +
+	"\x02by\x18\x03 \x01(\tR\x02by\"D\n" +
+	"\bTrustKey\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x16\n" +
+	"\x06remove\x18\x02 \x01(\bR\x06remove\x12\x0e\n" +
 	"\x02by\x18\x03 \x01(\tR\x02by\"m\n" +
 	"\tSetPrices\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x128\n" +
@@ -4936,7 +5018,7 @@ func file_seatkeeper_log_v1_log_proto_rawDescGZIP() []byte {
 	return file_seatkeeper_log_v1_log_proto_rawDescData
 }
 
-var file_seatkeeper_log_v1_log_proto_msgTypes = make([]protoimpl.MessageInfo, 53)
+var file_seatkeeper_log_v1_log_proto_msgTypes = make([]protoimpl.MessageInfo, 54)
 var file_seatkeeper_log_v1_log_proto_goTypes = []any{
 	(*Entry)(nil),            // 0: seatkeeper.log.v1.Entry
 	(*Lead)(nil),             // 1: seatkeeper.log.v1.Lead
@@ -4989,12 +5071,13 @@ var file_seatkeeper_log_v1_log_proto_goTypes = []any{
 	(*ToldVersion)(nil),      // 48: seatkeeper.log.v1.ToldVersion
 	(*CancelWaiter)(nil),     // 49: seatkeeper.log.v1.CancelWaiter
 	(*LiftFence)(nil),        // 50: seatkeeper.log.v1.LiftFence
-	(*SetPrices)(nil),        // 51: seatkeeper.log.v1.SetPrices
-	(*PriceChange)(nil),      // 52: seatkeeper.log.v1.PriceChange
-	(*ClaimMirror)(nil),      // 53: seatkeeper.log.v1.ClaimMirror
-	(*UpdateMirror)(nil),     // 54: seatkeeper.log.v1.UpdateMirror
-	(*RemoveMirror)(nil),     // 55: seatkeeper.log.v1.RemoveMirror
-	(*ReserveForMirror)(nil), // 56: seatkeeper.log.v1.ReserveForMirror
+	(*TrustKey)(nil),         // 51: seatkeeper.log.v1.TrustKey
+	(*SetPrices)(nil),        // 52: seatkeeper.log.v1.SetPrices
+	(*PriceChange)(nil),      // 53: seatkeeper.log.v1.PriceChange
+	(*ClaimMirror)(nil),      // 54: seatkeeper.log.v1.ClaimMirror
+	(*UpdateMirror)(nil),     // 55: seatkeeper.log.v1.UpdateMirror
+	(*RemoveMirror)(nil),     // 56: seatkeeper.log.v1.RemoveMirror
+	(*ReserveForMirror)(nil), // 57: seatkeeper.log.v1.ReserveForMirror
 }
 var file_seatkeeper_log_v1_log_proto_depIdxs = []int32{
 	1,  // 0: seatkeeper.log.v1.Entry.lead:type_name -> seatkeeper.log.v1.Lead
@@ -5038,52 +5121,53 @@ var file_seatkeeper_log_v1_log_proto_depIdxs = []int32{
 	15, // 38: seatkeeper.log.v1.Command.install_licence_v5:type_name -> seatkeeper.log.v1.InstallLicence
 	49, // 39: seatkeeper.log.v1.Command.cancel_waiter:type_name -> seatkeeper.log.v1.CancelWaiter
 	50, // 40: seatkeeper.log.v1.Command.lift_fence:type_name -> seatkeeper.log.v1.LiftFence
-	51, // 41: seatkeeper.log.v1.Command.set_prices:type_name -> seatkeeper.log.v1.SetPrices
-	53, // 42: seatkeeper.log.v1.Command.claim_mirror:type_name -> seatkeeper.log.v1.ClaimMirror
-	54, // 43: seatkeeper.log.v1.Command.update_mirror:type_name -> seatkeeper.log.v1.UpdateMirror
-	55, // 44: seatkeeper.log.v1.Command.remove_mirror:type_name -> seatkeeper.log.v1.RemoveMirror
-	56, // 45: seatkeeper.log.v1.Command.reserve_for_mirror:type_name -> seatkeeper.log.v1.ReserveForMirror
+	52, // 41: seatkeeper.log.v1.Command.set_prices:type_name -> seatkeeper.log.v1.SetPrices
+	54, // 42: seatkeeper.log.v1.Command.claim_mirror:type_name -> seatkeeper.log.v1.ClaimMirror
+	55, // 43: seatkeeper.log.v1.Command.update_mirror:type_name -> seatkeeper.log.v1.UpdateMirror
+	56, // 44: seatkeeper.log.v1.Command.remove_mirror:type_name -> seatkeeper.log.v1.RemoveMirror
+	57, // 45: seatkeeper.log.v1.Command.reserve_for_mirror:type_name -> seatkeeper.log.v1.ReserveForMirror
 	44, // 46: seatkeeper.log.v1.Command.create_token_v5:type_name -> seatkeeper.log.v1.CreateToken
 	7,  // 47: seatkeeper.log.v1.Command.checkout_v5:type_name -> seatkeeper.log.v1.Checkout
 	17, // 48: seatkeeper.log.v1.Command.borrow_v5:type_name -> seatkeeper.log.v1.Borrow
 	39, // 49: seatkeeper.log.v1.Command.make_booking_v5:type_name -> seatkeeper.log.v1.MakeBooking
 	41, // 50: seatkeeper.log.v1.Command.hold_booking_v5:type_name -> seatkeeper.log.v1.HoldBooking
-	3,  // 51: seatkeeper.log.v1.Checkout.session:type_name -> seatkeeper.log.v1.SessionRef
-	4,  // 52: seatkeeper.log.v1.Checkout.principal:type_name -> seatkeeper.log.v1.Principal
-	5,  // 53: seatkeeper.log.v1.Checkout.items:type_name -> seatkeeper.log.v1.Item
-	3,  // 54: seatkeeper.log.v1.Renew.session:type_name -> seatkeeper.log.v1.SessionRef
-	6,  // 55: seatkeeper.log.v1.Renew.held:type_name -> seatkeeper.log.v1.Ref
-	3,  // 56: seatkeeper.log.v1.CheckIn.session:type_name -> seatkeeper.log.v1.SessionRef
-	6,  // 57: seatkeeper.log.v1.CheckIn.refs:type_name -> seatkeeper.log.v1.Ref
-	6,  // 58: seatkeeper.log.v1.Expire.ref:type_name -> seatkeeper.log.v1.Ref
-	6,  // 59: seatkeeper.log.v1.Kill.refs:type_name -> seatkeeper.log.v1.Ref
-	28, // 60: seatkeeper.log.v1.InstallLicence.licence:type_name -> seatkeeper.log.v1.Licence
-	3,  // 61: seatkeeper.log.v1.Borrow.session:type_name -> seatkeeper.log.v1.SessionRef
-	4,  // 62: seatkeeper.log.v1.Borrow.principal:type_name -> seatkeeper.log.v1.Principal
-	5,  // 63: seatkeeper.log.v1.Borrow.item:type_name -> seatkeeper.log.v1.Item
-	6,  // 64: seatkeeper.log.v1.RenewBorrow.ref:type_name -> seatkeeper.log.v1.Ref
-	6,  // 65: seatkeeper.log.v1.ReturnEarly.ref:type_name -> seatkeeper.log.v1.Ref
-	29, // 66: seatkeeper.log.v1.Licence.entitlements:type_name -> seatkeeper.log.v1.Entitlement
-	30, // 67: seatkeeper.log.v1.Entitlement.terms:type_name -> seatkeeper.log.v1.Terms
-	32, // 68: seatkeeper.log.v1.Entitlement.components:type_name -> seatkeeper.log.v1.Component
-	31, // 69: seatkeeper.log.v1.Terms.draw:type_name -> seatkeeper.log.v1.Draw
-	34, // 70: seatkeeper.log.v1.ApplyPolicy.policy:type_name -> seatkeeper.log.v1.Policy
-	35, // 71: seatkeeper.log.v1.Policy.groups:type_name -> seatkeeper.log.v1.PolicyGroup
-	36, // 72: seatkeeper.log.v1.Policy.rules:type_name -> seatkeeper.log.v1.PolicyRule
-	3,  // 73: seatkeeper.log.v1.Leave.session:type_name -> seatkeeper.log.v1.SessionRef
-	5,  // 74: seatkeeper.log.v1.MakeBooking.items:type_name -> seatkeeper.log.v1.Item
-	4,  // 75: seatkeeper.log.v1.MakeBooking.only:type_name -> seatkeeper.log.v1.Principal
-	40, // 76: seatkeeper.log.v1.MakeBooking.job:type_name -> seatkeeper.log.v1.Job
-	4,  // 77: seatkeeper.log.v1.Job.identity:type_name -> seatkeeper.log.v1.Principal
-	39, // 78: seatkeeper.log.v1.HoldBooking.booking:type_name -> seatkeeper.log.v1.MakeBooking
-	46, // 79: seatkeeper.log.v1.CreateToken.token:type_name -> seatkeeper.log.v1.Token
-	48, // 80: seatkeeper.log.v1.RaiseVersion.told:type_name -> seatkeeper.log.v1.ToldVersion
-	52, // 81: seatkeeper.log.v1.SetPrices.changes:type_name -> seatkeeper.log.v1.PriceChange
-	82, // [82:82] is the sub-list for method output_type
-	82, // [82:82] is the sub-list for method input_type
-	82, // [82:82] is the sub-list for extension type_name
-	82, // [82:82] is the sub-list for extension extendee
-	0,  // [0:82] is the sub-list for field type_name
+	51, // 51: seatkeeper.log.v1.Command.trust_key:type_name -> seatkeeper.log.v1.TrustKey
+	3,  // 52: seatkeeper.log.v1.Checkout.session:type_name -> seatkeeper.log.v1.SessionRef
+	4,  // 53: seatkeeper.log.v1.Checkout.principal:type_name -> seatkeeper.log.v1.Principal
+	5,  // 54: seatkeeper.log.v1.Checkout.items:type_name -> seatkeeper.log.v1.Item
+	3,  // 55: seatkeeper.log.v1.Renew.session:type_name -> seatkeeper.log.v1.SessionRef
+	6,  // 56: seatkeeper.log.v1.Renew.held:type_name -> seatkeeper.log.v1.Ref
+	3,  // 57: seatkeeper.log.v1.CheckIn.session:type_name -> seatkeeper.log.v1.SessionRef
+	6,  // 58: seatkeeper.log.v1.CheckIn.refs:type_name -> seatkeeper.log.v1.Ref
+	6,  // 59: seatkeeper.log.v1.Expire.ref:type_name -> seatkeeper.log.v1.Ref
+	6,  // 60: seatkeeper.log.v1.Kill.refs:type_name -> seatkeeper.log.v1.Ref
+	28, // 61: seatkeeper.log.v1.InstallLicence.licence:type_name -> seatkeeper.log.v1.Licence
+	3,  // 62: seatkeeper.log.v1.Borrow.session:type_name -> seatkeeper.log.v1.SessionRef
+	4,  // 63: seatkeeper.log.v1.Borrow.principal:type_name -> seatkeeper.log.v1.Principal
+	5,  // 64: seatkeeper.log.v1.Borrow.item:type_name -> seatkeeper.log.v1.Item
+	6,  // 65: seatkeeper.log.v1.RenewBorrow.ref:type_name -> seatkeeper.log.v1.Ref
+	6,  // 66: seatkeeper.log.v1.ReturnEarly.ref:type_name -> seatkeeper.log.v1.Ref
+	29, // 67: seatkeeper.log.v1.Licence.entitlements:type_name -> seatkeeper.log.v1.Entitlement
+	30, // 68: seatkeeper.log.v1.Entitlement.terms:type_name -> seatkeeper.log.v1.Terms
+	32, // 69: seatkeeper.log.v1.Entitlement.components:type_name -> seatkeeper.log.v1.Component
+	31, // 70: seatkeeper.log.v1.Terms.draw:type_name -> seatkeeper.log.v1.Draw
+	34, // 71: seatkeeper.log.v1.ApplyPolicy.policy:type_name -> seatkeeper.log.v1.Policy
+	35, // 72: seatkeeper.log.v1.Policy.groups:type_name -> seatkeeper.log.v1.PolicyGroup
+	36, // 73: seatkeeper.log.v1.Policy.rules:type_name -> seatkeeper.log.v1.PolicyRule
+	3,  // 74: seatkeeper.log.v1.Leave.session:type_name -> seatkeeper.log.v1.SessionRef
+	5,  // 75: seatkeeper.log.v1.MakeBooking.items:type_name -> seatkeeper.log.v1.Item
+	4,  // 76: seatkeeper.log.v1.MakeBooking.only:type_name -> seatkeeper.log.v1.Principal
+	40, // 77: seatkeeper.log.v1.MakeBooking.job:type_name -> seatkeeper.log.v1.Job
+	4,  // 78: seatkeeper.log.v1.Job.identity:type_name -> seatkeeper.log.v1.Principal
+	39, // 79: seatkeeper.log.v1.HoldBooking.booking:type_name -> seatkeeper.log.v1.MakeBooking
+	46, // 80: seatkeeper.log.v1.CreateToken.token:type_name -> seatkeeper.log.v1.Token
+	48, // 81: seatkeeper.log.v1.RaiseVersion.told:type_name -> seatkeeper.log.v1.ToldVersion
+	53, // 82: seatkeeper.log.v1.SetPrices.changes:type_name -> seatkeeper.log.v1.PriceChange
+	83, // [83:83] is the sub-list for method output_type
+	83, // [83:83] is the sub-list for method input_type
+	83, // [83:83] is the sub-list for extension type_name
+	83, // [83:83] is the sub-list for extension extendee
+	0,  // [0:83] is the sub-list for field type_name
 }
 
 func init() { file_seatkeeper_log_v1_log_proto_init() }
@@ -5142,6 +5226,7 @@ func file_seatkeeper_log_v1_log_proto_init() {
 		(*Command_BorrowV5)(nil),
 		(*Command_MakeBookingV5)(nil),
 		(*Command_HoldBookingV5)(nil),
+		(*Command_TrustKey)(nil),
 	}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
@@ -5149,7 +5234,7 @@ func file_seatkeeper_log_v1_log_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_seatkeeper_log_v1_log_proto_rawDesc), len(file_seatkeeper_log_v1_log_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   53,
+			NumMessages:   54,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

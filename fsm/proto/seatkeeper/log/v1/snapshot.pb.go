@@ -24,7 +24,7 @@ const (
 // SnapshotRecord is one record of a snapshot. A snapshot consists of an eight-byte magic string, a sequence of
 // records that are each preceded by their length (a varint), and a checksum.
 //
-// The records appear in this order: header, cluster key, licenses, cutoffs, policies, notes, prices, mirrors, external
+// The records appear in this order: header, cluster key, trusted keys, licenses, cutoffs, policies, notes, prices, mirrors, external
 // pools, external checkouts, pools (each followed by its seats), sessions, share groups, leases, pins, borrow keys (the current
 // signing key last), overdrawn seats, draws, queue entries, bookings, fences, access tokens, staged chunks of a backup
 // being restored, and the end record.
@@ -59,6 +59,7 @@ type SnapshotRecord struct {
 	//	*SnapshotRecord_ExternalPool
 	//	*SnapshotRecord_ExternalHolder
 	//	*SnapshotRecord_Cutoff
+	//	*SnapshotRecord_TrustedKey
 	Kind          isSnapshotRecord_Kind `protobuf_oneof:"kind"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -344,6 +345,15 @@ func (x *SnapshotRecord) GetCutoff() *CutoffRecord {
 	return nil
 }
 
+func (x *SnapshotRecord) GetTrustedKey() *TrustedKeyRecord {
+	if x != nil {
+		if x, ok := x.Kind.(*SnapshotRecord_TrustedKey); ok {
+			return x.TrustedKey
+		}
+	}
+	return nil
+}
+
 type isSnapshotRecord_Kind interface {
 	isSnapshotRecord_Kind()
 }
@@ -456,6 +466,10 @@ type SnapshotRecord_Cutoff struct {
 	Cutoff *CutoffRecord `protobuf:"bytes,157,opt,name=cutoff,proto3,oneof"`
 }
 
+type SnapshotRecord_TrustedKey struct {
+	TrustedKey *TrustedKeyRecord `protobuf:"bytes,170,opt,name=trusted_key,json=trustedKey,proto3,oneof"`
+}
+
 func (*SnapshotRecord_Header) isSnapshotRecord_Kind() {}
 
 func (*SnapshotRecord_Licence) isSnapshotRecord_Kind() {}
@@ -509,6 +523,8 @@ func (*SnapshotRecord_ExternalPool) isSnapshotRecord_Kind() {}
 func (*SnapshotRecord_ExternalHolder) isSnapshotRecord_Kind() {}
 
 func (*SnapshotRecord_Cutoff) isSnapshotRecord_Kind() {}
+
+func (*SnapshotRecord_TrustedKey) isSnapshotRecord_Kind() {}
 
 type SnapshotHeader struct {
 	state           protoimpl.MessageState `protogen:"open.v1"`
@@ -2765,6 +2781,50 @@ func (x *SnapshotEnd) GetRecords() uint64 {
 	return 0
 }
 
+type TrustedKeyRecord struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Key           string                 `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TrustedKeyRecord) Reset() {
+	*x = TrustedKeyRecord{}
+	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[23]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TrustedKeyRecord) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TrustedKeyRecord) ProtoMessage() {}
+
+func (x *TrustedKeyRecord) ProtoReflect() protoreflect.Message {
+	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[23]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TrustedKeyRecord.ProtoReflect.Descriptor instead.
+func (*TrustedKeyRecord) Descriptor() ([]byte, []int) {
+	return file_seatkeeper_log_v1_snapshot_proto_rawDescGZIP(), []int{23}
+}
+
+func (x *TrustedKeyRecord) GetKey() string {
+	if x != nil {
+		return x.Key
+	}
+	return ""
+}
+
 type PriceRecord struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Tenant        string                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
@@ -2778,7 +2838,7 @@ type PriceRecord struct {
 
 func (x *PriceRecord) Reset() {
 	*x = PriceRecord{}
-	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[23]
+	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2790,7 +2850,7 @@ func (x *PriceRecord) String() string {
 func (*PriceRecord) ProtoMessage() {}
 
 func (x *PriceRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[23]
+	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2803,7 +2863,7 @@ func (x *PriceRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PriceRecord.ProtoReflect.Descriptor instead.
 func (*PriceRecord) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_snapshot_proto_rawDescGZIP(), []int{23}
+	return file_seatkeeper_log_v1_snapshot_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *PriceRecord) GetTenant() string {
@@ -2857,7 +2917,7 @@ type CutoffRecord struct {
 
 func (x *CutoffRecord) Reset() {
 	*x = CutoffRecord{}
-	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[24]
+	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2869,7 +2929,7 @@ func (x *CutoffRecord) String() string {
 func (*CutoffRecord) ProtoMessage() {}
 
 func (x *CutoffRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[24]
+	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2882,7 +2942,7 @@ func (x *CutoffRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CutoffRecord.ProtoReflect.Descriptor instead.
 func (*CutoffRecord) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_snapshot_proto_rawDescGZIP(), []int{24}
+	return file_seatkeeper_log_v1_snapshot_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *CutoffRecord) GetTenant() string {
@@ -2938,7 +2998,7 @@ var File_seatkeeper_log_v1_snapshot_proto protoreflect.FileDescriptor
 
 const file_seatkeeper_log_v1_snapshot_proto_rawDesc = "" +
 	"\n" +
-	" seatkeeper/log/v1/snapshot.proto\x12\x11seatkeeper.log.v1\x1a\x1bseatkeeper/log/v1/log.proto\x1a\x1eseatkeeper/log/v1/mirror.proto\"\xec\f\n" +
+	" seatkeeper/log/v1/snapshot.proto\x12\x11seatkeeper.log.v1\x1a\x1bseatkeeper/log/v1/log.proto\x1a\x1eseatkeeper/log/v1/mirror.proto\"\xb5\r\n" +
 	"\x0eSnapshotRecord\x12;\n" +
 	"\x06header\x18\x01 \x01(\v2!.seatkeeper.log.v1.SnapshotHeaderH\x00R\x06header\x126\n" +
 	"\alicence\x18\x02 \x01(\v2\x1a.seatkeeper.log.v1.LicenceH\x00R\alicence\x123\n" +
@@ -2969,7 +3029,9 @@ const file_seatkeeper_log_v1_snapshot_proto_rawDesc = "" +
 	"\x06mirror\x18\x9a\x01 \x01(\v2\x1f.seatkeeper.log.v1.MirrorRecordH\x00R\x06mirror\x12M\n" +
 	"\rexternal_pool\x18\x9b\x01 \x01(\v2%.seatkeeper.log.v1.ExternalPoolRecordH\x00R\fexternalPool\x12S\n" +
 	"\x0fexternal_holder\x18\x9c\x01 \x01(\v2'.seatkeeper.log.v1.ExternalHolderRecordH\x00R\x0eexternalHolder\x12:\n" +
-	"\x06cutoff\x18\x9d\x01 \x01(\v2\x1f.seatkeeper.log.v1.CutoffRecordH\x00R\x06cutoffB\x06\n" +
+	"\x06cutoff\x18\x9d\x01 \x01(\v2\x1f.seatkeeper.log.v1.CutoffRecordH\x00R\x06cutoff\x12G\n" +
+	"\vtrusted_key\x18\xaa\x01 \x01(\v2#.seatkeeper.log.v1.TrustedKeyRecordH\x00R\n" +
+	"trustedKeyB\x06\n" +
 	"\x04kind\"\xa2\x06\n" +
 	"\x0eSnapshotHeader\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\rR\aversion\x12\x1d\n" +
@@ -3197,7 +3259,9 @@ const file_seatkeeper_log_v1_snapshot_proto_rawDesc = "" +
 	"\x06lifted\x18\x04 \x01(\bR\x06lifted\x12\x0e\n" +
 	"\x02by\x18\x05 \x01(\tR\x02by\"'\n" +
 	"\vSnapshotEnd\x12\x18\n" +
-	"\arecords\x18\x01 \x01(\x04R\arecords\"\x87\x01\n" +
+	"\arecords\x18\x01 \x01(\x04R\arecords\"$\n" +
+	"\x10TrustedKeyRecord\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\"\x87\x01\n" +
 	"\vPriceRecord\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x16\n" +
 	"\x06vendor\x18\x02 \x01(\tR\x06vendor\x12\x18\n" +
@@ -3225,7 +3289,7 @@ func file_seatkeeper_log_v1_snapshot_proto_rawDescGZIP() []byte {
 	return file_seatkeeper_log_v1_snapshot_proto_rawDescData
 }
 
-var file_seatkeeper_log_v1_snapshot_proto_msgTypes = make([]protoimpl.MessageInfo, 25)
+var file_seatkeeper_log_v1_snapshot_proto_msgTypes = make([]protoimpl.MessageInfo, 26)
 var file_seatkeeper_log_v1_snapshot_proto_goTypes = []any{
 	(*SnapshotRecord)(nil),       // 0: seatkeeper.log.v1.SnapshotRecord
 	(*SnapshotHeader)(nil),       // 1: seatkeeper.log.v1.SnapshotHeader
@@ -3250,78 +3314,80 @@ var file_seatkeeper_log_v1_snapshot_proto_goTypes = []any{
 	(*BookedLeaseRecord)(nil),    // 20: seatkeeper.log.v1.BookedLeaseRecord
 	(*FenceRecord)(nil),          // 21: seatkeeper.log.v1.FenceRecord
 	(*SnapshotEnd)(nil),          // 22: seatkeeper.log.v1.SnapshotEnd
-	(*PriceRecord)(nil),          // 23: seatkeeper.log.v1.PriceRecord
-	(*CutoffRecord)(nil),         // 24: seatkeeper.log.v1.CutoffRecord
-	(*Licence)(nil),              // 25: seatkeeper.log.v1.Licence
-	(*RestorePart)(nil),          // 26: seatkeeper.log.v1.RestorePart
-	(*ClusterKey)(nil),           // 27: seatkeeper.log.v1.ClusterKey
-	(*Policy)(nil),               // 28: seatkeeper.log.v1.Policy
-	(*Token)(nil),                // 29: seatkeeper.log.v1.Token
-	(*Note)(nil),                 // 30: seatkeeper.log.v1.Note
-	(*MirrorRecord)(nil),         // 31: seatkeeper.log.v1.MirrorRecord
-	(*ExternalPoolRecord)(nil),   // 32: seatkeeper.log.v1.ExternalPoolRecord
-	(*ExternalHolderRecord)(nil), // 33: seatkeeper.log.v1.ExternalHolderRecord
-	(*Terms)(nil),                // 34: seatkeeper.log.v1.Terms
-	(*Ref)(nil),                  // 35: seatkeeper.log.v1.Ref
-	(*Principal)(nil),            // 36: seatkeeper.log.v1.Principal
-	(*Item)(nil),                 // 37: seatkeeper.log.v1.Item
-	(*Job)(nil),                  // 38: seatkeeper.log.v1.Job
+	(*TrustedKeyRecord)(nil),     // 23: seatkeeper.log.v1.TrustedKeyRecord
+	(*PriceRecord)(nil),          // 24: seatkeeper.log.v1.PriceRecord
+	(*CutoffRecord)(nil),         // 25: seatkeeper.log.v1.CutoffRecord
+	(*Licence)(nil),              // 26: seatkeeper.log.v1.Licence
+	(*RestorePart)(nil),          // 27: seatkeeper.log.v1.RestorePart
+	(*ClusterKey)(nil),           // 28: seatkeeper.log.v1.ClusterKey
+	(*Policy)(nil),               // 29: seatkeeper.log.v1.Policy
+	(*Token)(nil),                // 30: seatkeeper.log.v1.Token
+	(*Note)(nil),                 // 31: seatkeeper.log.v1.Note
+	(*MirrorRecord)(nil),         // 32: seatkeeper.log.v1.MirrorRecord
+	(*ExternalPoolRecord)(nil),   // 33: seatkeeper.log.v1.ExternalPoolRecord
+	(*ExternalHolderRecord)(nil), // 34: seatkeeper.log.v1.ExternalHolderRecord
+	(*Terms)(nil),                // 35: seatkeeper.log.v1.Terms
+	(*Ref)(nil),                  // 36: seatkeeper.log.v1.Ref
+	(*Principal)(nil),            // 37: seatkeeper.log.v1.Principal
+	(*Item)(nil),                 // 38: seatkeeper.log.v1.Item
+	(*Job)(nil),                  // 39: seatkeeper.log.v1.Job
 }
 var file_seatkeeper_log_v1_snapshot_proto_depIdxs = []int32{
 	1,  // 0: seatkeeper.log.v1.SnapshotRecord.header:type_name -> seatkeeper.log.v1.SnapshotHeader
-	25, // 1: seatkeeper.log.v1.SnapshotRecord.licence:type_name -> seatkeeper.log.v1.Licence
+	26, // 1: seatkeeper.log.v1.SnapshotRecord.licence:type_name -> seatkeeper.log.v1.Licence
 	2,  // 2: seatkeeper.log.v1.SnapshotRecord.pool:type_name -> seatkeeper.log.v1.PoolRecord
 	3,  // 3: seatkeeper.log.v1.SnapshotRecord.seats:type_name -> seatkeeper.log.v1.SeatRecords
 	8,  // 4: seatkeeper.log.v1.SnapshotRecord.session:type_name -> seatkeeper.log.v1.SessionRecord
 	9,  // 5: seatkeeper.log.v1.SnapshotRecord.group:type_name -> seatkeeper.log.v1.GroupRecord
 	10, // 6: seatkeeper.log.v1.SnapshotRecord.lease:type_name -> seatkeeper.log.v1.LeaseRecord
 	22, // 7: seatkeeper.log.v1.SnapshotRecord.end:type_name -> seatkeeper.log.v1.SnapshotEnd
-	26, // 8: seatkeeper.log.v1.SnapshotRecord.staged:type_name -> seatkeeper.log.v1.RestorePart
-	27, // 9: seatkeeper.log.v1.SnapshotRecord.cluster_key:type_name -> seatkeeper.log.v1.ClusterKey
+	27, // 8: seatkeeper.log.v1.SnapshotRecord.staged:type_name -> seatkeeper.log.v1.RestorePart
+	28, // 9: seatkeeper.log.v1.SnapshotRecord.cluster_key:type_name -> seatkeeper.log.v1.ClusterKey
 	14, // 10: seatkeeper.log.v1.SnapshotRecord.draw:type_name -> seatkeeper.log.v1.DrawRecord
 	11, // 11: seatkeeper.log.v1.SnapshotRecord.pin:type_name -> seatkeeper.log.v1.PinRecord
-	28, // 12: seatkeeper.log.v1.SnapshotRecord.policy:type_name -> seatkeeper.log.v1.Policy
+	29, // 12: seatkeeper.log.v1.SnapshotRecord.policy:type_name -> seatkeeper.log.v1.Policy
 	16, // 13: seatkeeper.log.v1.SnapshotRecord.place:type_name -> seatkeeper.log.v1.PlaceRecord
 	17, // 14: seatkeeper.log.v1.SnapshotRecord.stirred:type_name -> seatkeeper.log.v1.StirredRecord
 	18, // 15: seatkeeper.log.v1.SnapshotRecord.booking:type_name -> seatkeeper.log.v1.BookingRecord
 	20, // 16: seatkeeper.log.v1.SnapshotRecord.booked_lease:type_name -> seatkeeper.log.v1.BookedLeaseRecord
 	12, // 17: seatkeeper.log.v1.SnapshotRecord.borrow_key:type_name -> seatkeeper.log.v1.BorrowKeyRecord
 	13, // 18: seatkeeper.log.v1.SnapshotRecord.overdrawn:type_name -> seatkeeper.log.v1.OverdrawnRecord
-	29, // 19: seatkeeper.log.v1.SnapshotRecord.token:type_name -> seatkeeper.log.v1.Token
-	30, // 20: seatkeeper.log.v1.SnapshotRecord.note:type_name -> seatkeeper.log.v1.Note
+	30, // 19: seatkeeper.log.v1.SnapshotRecord.token:type_name -> seatkeeper.log.v1.Token
+	31, // 20: seatkeeper.log.v1.SnapshotRecord.note:type_name -> seatkeeper.log.v1.Note
 	21, // 21: seatkeeper.log.v1.SnapshotRecord.fence:type_name -> seatkeeper.log.v1.FenceRecord
-	23, // 22: seatkeeper.log.v1.SnapshotRecord.price:type_name -> seatkeeper.log.v1.PriceRecord
-	31, // 23: seatkeeper.log.v1.SnapshotRecord.mirror:type_name -> seatkeeper.log.v1.MirrorRecord
-	32, // 24: seatkeeper.log.v1.SnapshotRecord.external_pool:type_name -> seatkeeper.log.v1.ExternalPoolRecord
-	33, // 25: seatkeeper.log.v1.SnapshotRecord.external_holder:type_name -> seatkeeper.log.v1.ExternalHolderRecord
-	24, // 26: seatkeeper.log.v1.SnapshotRecord.cutoff:type_name -> seatkeeper.log.v1.CutoffRecord
-	34, // 27: seatkeeper.log.v1.PoolRecord.terms:type_name -> seatkeeper.log.v1.Terms
-	35, // 28: seatkeeper.log.v1.LostRecord.ref:type_name -> seatkeeper.log.v1.Ref
-	35, // 29: seatkeeper.log.v1.ReleasedRecord.ref:type_name -> seatkeeper.log.v1.Ref
-	4,  // 30: seatkeeper.log.v1.DoneRecord.refusal:type_name -> seatkeeper.log.v1.Refusal
-	35, // 31: seatkeeper.log.v1.DoneRecord.granted:type_name -> seatkeeper.log.v1.Ref
-	6,  // 32: seatkeeper.log.v1.DoneRecord.released:type_name -> seatkeeper.log.v1.ReleasedRecord
-	5,  // 33: seatkeeper.log.v1.DoneRecord.lost:type_name -> seatkeeper.log.v1.LostRecord
-	15, // 34: seatkeeper.log.v1.DoneRecord.refused:type_name -> seatkeeper.log.v1.RefusedRecord
-	36, // 35: seatkeeper.log.v1.SessionRecord.principal:type_name -> seatkeeper.log.v1.Principal
-	7,  // 36: seatkeeper.log.v1.SessionRecord.last:type_name -> seatkeeper.log.v1.DoneRecord
-	5,  // 37: seatkeeper.log.v1.SessionRecord.lost:type_name -> seatkeeper.log.v1.LostRecord
-	35, // 38: seatkeeper.log.v1.OverdrawnRecord.ref:type_name -> seatkeeper.log.v1.Ref
-	36, // 39: seatkeeper.log.v1.OverdrawnRecord.principal:type_name -> seatkeeper.log.v1.Principal
-	37, // 40: seatkeeper.log.v1.RefusedRecord.item:type_name -> seatkeeper.log.v1.Item
-	4,  // 41: seatkeeper.log.v1.RefusedRecord.refusal:type_name -> seatkeeper.log.v1.Refusal
-	37, // 42: seatkeeper.log.v1.PlaceRecord.items:type_name -> seatkeeper.log.v1.Item
-	38, // 43: seatkeeper.log.v1.PlaceRecord.job:type_name -> seatkeeper.log.v1.Job
-	36, // 44: seatkeeper.log.v1.PlaceRecord.only:type_name -> seatkeeper.log.v1.Principal
-	36, // 45: seatkeeper.log.v1.BookingRecord.only:type_name -> seatkeeper.log.v1.Principal
-	19, // 46: seatkeeper.log.v1.BookingRecord.lines:type_name -> seatkeeper.log.v1.BookedLineRecord
-	38, // 47: seatkeeper.log.v1.BookingRecord.job:type_name -> seatkeeper.log.v1.Job
-	37, // 48: seatkeeper.log.v1.BookedLineRecord.item:type_name -> seatkeeper.log.v1.Item
-	49, // [49:49] is the sub-list for method output_type
-	49, // [49:49] is the sub-list for method input_type
-	49, // [49:49] is the sub-list for extension type_name
-	49, // [49:49] is the sub-list for extension extendee
-	0,  // [0:49] is the sub-list for field type_name
+	24, // 22: seatkeeper.log.v1.SnapshotRecord.price:type_name -> seatkeeper.log.v1.PriceRecord
+	32, // 23: seatkeeper.log.v1.SnapshotRecord.mirror:type_name -> seatkeeper.log.v1.MirrorRecord
+	33, // 24: seatkeeper.log.v1.SnapshotRecord.external_pool:type_name -> seatkeeper.log.v1.ExternalPoolRecord
+	34, // 25: seatkeeper.log.v1.SnapshotRecord.external_holder:type_name -> seatkeeper.log.v1.ExternalHolderRecord
+	25, // 26: seatkeeper.log.v1.SnapshotRecord.cutoff:type_name -> seatkeeper.log.v1.CutoffRecord
+	23, // 27: seatkeeper.log.v1.SnapshotRecord.trusted_key:type_name -> seatkeeper.log.v1.TrustedKeyRecord
+	35, // 28: seatkeeper.log.v1.PoolRecord.terms:type_name -> seatkeeper.log.v1.Terms
+	36, // 29: seatkeeper.log.v1.LostRecord.ref:type_name -> seatkeeper.log.v1.Ref
+	36, // 30: seatkeeper.log.v1.ReleasedRecord.ref:type_name -> seatkeeper.log.v1.Ref
+	4,  // 31: seatkeeper.log.v1.DoneRecord.refusal:type_name -> seatkeeper.log.v1.Refusal
+	36, // 32: seatkeeper.log.v1.DoneRecord.granted:type_name -> seatkeeper.log.v1.Ref
+	6,  // 33: seatkeeper.log.v1.DoneRecord.released:type_name -> seatkeeper.log.v1.ReleasedRecord
+	5,  // 34: seatkeeper.log.v1.DoneRecord.lost:type_name -> seatkeeper.log.v1.LostRecord
+	15, // 35: seatkeeper.log.v1.DoneRecord.refused:type_name -> seatkeeper.log.v1.RefusedRecord
+	37, // 36: seatkeeper.log.v1.SessionRecord.principal:type_name -> seatkeeper.log.v1.Principal
+	7,  // 37: seatkeeper.log.v1.SessionRecord.last:type_name -> seatkeeper.log.v1.DoneRecord
+	5,  // 38: seatkeeper.log.v1.SessionRecord.lost:type_name -> seatkeeper.log.v1.LostRecord
+	36, // 39: seatkeeper.log.v1.OverdrawnRecord.ref:type_name -> seatkeeper.log.v1.Ref
+	37, // 40: seatkeeper.log.v1.OverdrawnRecord.principal:type_name -> seatkeeper.log.v1.Principal
+	38, // 41: seatkeeper.log.v1.RefusedRecord.item:type_name -> seatkeeper.log.v1.Item
+	4,  // 42: seatkeeper.log.v1.RefusedRecord.refusal:type_name -> seatkeeper.log.v1.Refusal
+	38, // 43: seatkeeper.log.v1.PlaceRecord.items:type_name -> seatkeeper.log.v1.Item
+	39, // 44: seatkeeper.log.v1.PlaceRecord.job:type_name -> seatkeeper.log.v1.Job
+	37, // 45: seatkeeper.log.v1.PlaceRecord.only:type_name -> seatkeeper.log.v1.Principal
+	37, // 46: seatkeeper.log.v1.BookingRecord.only:type_name -> seatkeeper.log.v1.Principal
+	19, // 47: seatkeeper.log.v1.BookingRecord.lines:type_name -> seatkeeper.log.v1.BookedLineRecord
+	39, // 48: seatkeeper.log.v1.BookingRecord.job:type_name -> seatkeeper.log.v1.Job
+	38, // 49: seatkeeper.log.v1.BookedLineRecord.item:type_name -> seatkeeper.log.v1.Item
+	50, // [50:50] is the sub-list for method output_type
+	50, // [50:50] is the sub-list for method input_type
+	50, // [50:50] is the sub-list for extension type_name
+	50, // [50:50] is the sub-list for extension extendee
+	0,  // [0:50] is the sub-list for field type_name
 }
 
 func init() { file_seatkeeper_log_v1_snapshot_proto_init() }
@@ -3359,6 +3425,7 @@ func file_seatkeeper_log_v1_snapshot_proto_init() {
 		(*SnapshotRecord_ExternalPool)(nil),
 		(*SnapshotRecord_ExternalHolder)(nil),
 		(*SnapshotRecord_Cutoff)(nil),
+		(*SnapshotRecord_TrustedKey)(nil),
 	}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
@@ -3366,7 +3433,7 @@ func file_seatkeeper_log_v1_snapshot_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_seatkeeper_log_v1_snapshot_proto_rawDesc), len(file_seatkeeper_log_v1_snapshot_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   25,
+			NumMessages:   26,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -1,0 +1,118 @@
+//go:build linux
+
+package e2e
+
+import (
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+	"unicode/utf16"
+
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/clitest"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/dev"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/doctor"
+	"github.com/seatkeeper/seatkeeper/lease/license"
+)
+
+// startWithoutKeys starts a cluster with TLS and authentication whose configs have no trusted keys. The returned settings
+// hold an admin token and the address of a follower.
+func startWithoutKeys(t *testing.T) (s *secureStory, admin map[string]string) {
+	s = startSecure(t, func(c *config.Config) { c.TrustedKeys = nil })
+	leader := s.ready(s.settings("ann", ""))
+	token, _ := s.cli(0, s.settings("ann", ""), "acl", "bootstrap")
+	admin = s.settings("ann", strings.TrimSpace(token))
+	for _, n := range s.Nodes {
+		if n != leader {
+			admin["SEATKEEPER_ADDR"] = "https://" + n.API
+		}
+	}
+	return s, admin
+}
+
+func TestOneCommandTrustsAVendorForTheWholeCluster(t *testing.T) {
+	s, admin := startWithoutKeys(t)
+	says := func(code int, env map[string]string, want string, args ...string) string {
+		t.Helper()
+		out, stderr := s.cli(code, env, args...)
+		if !strings.Contains(out+stderr, want) {
+			t.Fatalf("seatkeeper %s does not say %q:\n%s%s", strings.Join(args, " "), want, out, stderr)
+		}
+		return out + stderr
+	}
+	trustsNothing := func() {
+		t.Helper()
+		if out, _ := s.cli(0, admin, "license", "keys"); strings.Contains(out, "+") {
+			t.Fatalf("a key is trusted:\n%s", out)
+		}
+	}
+	signer, key, _ := license.GenerateKey("acme")
+	_, otherKey, _ := license.GenerateKey("acme")
+	id, _ := license.KeyID(key)
+	sign := func(name, from, to string) string {
+		document := dev.SampleLicence(name, "acme", []dev.SampleFeature{licensed("cad", 10, patientProfile)}, time.Now().AddDate(0, 0, -1))
+		file, err := license.Sign([]byte(strings.Replace(string(document), from, to, 1)), signer)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return clitest.WriteFile(t, name+".lic", string(file))
+	}
+	file := sign("L-1", "", "")
+	notepad := []byte{0xff, 0xfe}
+	for _, unit := range utf16.Encode([]rune(key + "\r\n")) {
+		notepad = append(notepad, byte(unit), byte(unit>>8))
+	}
+	keyFile := clitest.WriteFile(t, "acme.verifier.key", string(notepad))
+
+	says(77, admin, "seatkeeper license trust acme.verifier.key", "license", "apply", file)
+	if _, r := clitest.RunDoctor(t, admin, file); !clitest.HasFinding(r, doctor.LevelFail, "licence/file", id, "license trust") {
+		t.Errorf("doctor does not report the untrusted key: %+v", r.Findings)
+	}
+	says(77, admin, "nothing changed", "license", "apply", file, "--trust", otherKey)
+	says(77, admin, "cluster", "license", "apply", sign("L-2", "cluster: any", "cluster: elsewhere"), "--trust", key)
+	says(0, admin, "would be installed", "license", "apply", file, "--trust", key, "--dry-run")
+	for _, private := range []string{signer, clitest.WriteFile(t, "acme.signer.key", signer+"\n")} {
+		for _, args := range [][]string{{"license", "trust"}, {"license", "untrust"}, {"license", "apply", file, "--trust"}} {
+			if text := says(1, admin, "private signing key", append(args, private)...); strings.Contains(text, signer[len(signer)-20:]) {
+				t.Errorf("%v prints the private key", args)
+			}
+		}
+	}
+	for _, scope := range [][]string{{"--role", "operator"}, {"--role", "vendor", "--vendor", "acme"}, {"--role", "admin", "--tenant", "default"}} {
+		token, _ := s.cli(0, admin, append([]string{"token", "create"}, scope...)...)
+		env := s.settings("ann", strings.TrimSpace(token))
+		says(77, env, "may not make", "license", "trust", key)
+		says(77, env, "may not make", "license", "untrust", key)
+		says(77, env, "may not make", "license", "apply", file, "--trust", key)
+	}
+	trustsNothing()
+
+	says(0, admin, "key "+id+" is now trusted", "license", "apply", file, "--trust", keyFile)
+	says(0, admin, "already installed", "license", "apply", file, "--trust", key)
+	says(0, admin, "already trusted", "license", "trust", key)
+	if out, _ := s.cli(0, admin, "license", "keys"); !strings.HasSuffix(strings.Join(strings.Fields(out), " "), "acme "+id+" cluster "+key) {
+		t.Errorf("license keys:\n%s", out)
+	}
+	if _, r := clitest.RunDoctor(t, admin, "--config", s.Nodes[0].Config, file); !clitest.HasFinding(r, doctor.LevelOK, "licence/file", "can be applied", "") {
+		t.Errorf("doctor does not accept the file: %+v", r.Findings)
+	}
+
+	backup := filepath.Join(t.TempDir(), "backup")
+	s.cli(0, admin, "snapshot", "save", backup)
+	says(0, admin, "1 installed license", "license", "untrust", id)
+	says(1, admin, "not trusted", "license", "untrust", keyFile)
+	says(0, admin, "L-1", "license", "list")
+	renewal := sign("L-1", "count: 10", "count: 20")
+	says(77, admin, "does not trust", "license", "apply", renewal, "--replace")
+	says(1, admin, "add --replace", "license", "apply", renewal, "--trust", key)
+	s.cli(0, admin, "snapshot", "restore", backup, "--yes")
+	trustsNothing()
+
+	if err := s.Stop(); err != nil {
+		t.Fatal(err)
+	}
+	s, admin = startWithoutKeys(t)
+	says(0, admin, "also trusts these vendor keys from the backup: "+id, "snapshot", "restore", backup, "--yes", "--force-cluster-id")
+	s.cli(0, admin, "license", "apply", renewal, "--replace")
+}

@@ -1,0 +1,75 @@
+package lease
+
+import "slices"
+
+// TrustVersion is the first log version in which the cluster stores trusted keys.
+const TrustVersion = 5
+
+const (
+	// MaxTrustedKeys limits the keys that TrustKey commands add. Each key is parsed whenever a license is verified.
+	MaxTrustedKeys = 1024
+	// maxKeyLen is the length of a public key with the longest vendor name, which is followed by a hash and the key.
+	maxKeyLen = MaxNameLen + 1 + 8 + 1 + 44
+)
+
+// TrustKey adds a vendor's public key to the trusted keys of all tenants, or removes it. The ledger only stores the keys.
+// The proposer must normalize a key with license.ParsePublicKey, and verifies each license before it proposes it.
+// Adding a stored key or removing an unknown one has no effect.
+type TrustKey struct {
+	Key    string
+	Remove bool
+	By     string
+}
+
+func (TrustKey) isCommand() {}
+
+// TrustedKeys returns the stored public keys in sorted order. The caller must not modify the result.
+func (b *Book) TrustedKeys() []string { return b.trustedKeys }
+
+// TrustedKeys is like Book.TrustedKeys.
+func (f *Frozen) TrustedKeys() []string { return f.t.trustedKeys }
+
+// Check refuses a command that is malformed, or that would exceed the limit, given the keys that are stored.
+func (c TrustKey) Check(stored []string) *Refusal {
+	if c.Key == "" || len(c.Key) > maxKeyLen {
+		return refuse(Invalid, "a public key must have 1 to %d characters", maxKeyLen)
+	}
+	if !c.Remove && len(stored) >= MaxTrustedKeys && !slices.Contains(stored, c.Key) {
+		return refuse(Invalid, "the limit of %d trusted keys has been reached; remove one with `seatkeeper license untrust`", MaxTrustedKeys)
+	}
+	return nil
+}
+
+func (b *Book) trustKey(c TrustKey) Reply {
+	if refusal := c.Check(b.trustedKeys); refusal != nil {
+		return Reply{Refusal: refusal}
+	}
+	switch at, found := slices.BinarySearch(b.trustedKeys, c.Key); {
+	case found && c.Remove:
+		b.trustedKeys = slices.Concat(b.trustedKeys[:at], b.trustedKeys[at+1:])
+	case !found && !c.Remove:
+		b.trustedKeys = slices.Concat(b.trustedKeys[:at], []string{c.Key}, b.trustedKeys[at:])
+	}
+	return Reply{}
+}
+
+// resumeTrust sets the trusted keys after a restore. A cluster that restores its own backup keeps its current keys, so that
+// a removed key stays removed. Any other cluster adds the backup's keys to its own, because it needs them to install
+// renewals of the backup's licenses. The result may then exceed MaxTrustedKeys.
+func (b *Book) resumeTrust(old *Book, sameCluster bool) {
+	if sameCluster {
+		b.trustedKeys = old.trustedKeys
+		return
+	}
+	keys := slices.Concat(b.trustedKeys, old.trustedKeys)
+	slices.Sort(keys)
+	b.trustedKeys = slices.Compact(keys)
+}
+
+// TrustedKey adds a trusted key. Keys must be added in sorted order.
+func (l *Loader) TrustedKey(key string) {
+	if last := len(l.b.trustedKeys) - 1; last >= 0 && l.b.trustedKeys[last] >= key {
+		l.fail("the trusted key %.80q is out of order", key)
+	}
+	l.b.trustedKeys = append(l.b.trustedKeys, key)
+}
