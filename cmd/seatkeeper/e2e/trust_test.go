@@ -101,11 +101,11 @@ func TestOneCommandTrustsAVendorForTheWholeCluster(t *testing.T) {
 	backup := filepath.Join(t.TempDir(), "backup")
 	s.cli(0, admin, "snapshot", "save", backup)
 	says(0, admin, "1 installed license", "license", "untrust", id)
-	says(1, admin, "not trusted", "license", "untrust", keyFile)
+	says(2, admin, "not trusted", "license", "untrust", keyFile)
 	says(0, admin, "L-1", "license", "list")
 	renewal := sign("L-1", "count: 10", "count: 20")
 	says(77, admin, "does not trust", "license", "apply", renewal, "--replace")
-	says(1, admin, "add --replace", "license", "apply", renewal, "--trust", key)
+	says(2, admin, "add --replace", "license", "apply", renewal, "--trust", key)
 	s.cli(0, admin, "snapshot", "restore", backup, "--yes")
 	trustsNothing()
 
