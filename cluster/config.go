@@ -102,6 +102,8 @@ type Config struct {
 	// BootstrapExpect is 0, the node only joins an existing cluster. The cluster's target number of voters is the
 	// highest BootstrapExpect of any member.
 	BootstrapExpect int
+	// TieBreaker makes the node transfer leadership to another voter whenever it is elected.
+	TieBreaker bool
 	// GossipKeys are 32-byte keys shared by all members. The first key encrypts outgoing gossip, and any of the keys
 	// can decrypt incoming gossip. Keys are required unless gossip listens on loopback or Insecure is set.
 	GossipKeys [][]byte
@@ -298,7 +300,7 @@ func (c Config) ValidateStart() error {
 	if host, _, _ := net.SplitHostPort(c.GossipAddr); len(c.GossipKeys) == 0 && !c.Insecure && !transport.IsLoopback(host) {
 		return fmt.Errorf("gossip on %s has no key, so any host could join the cluster: set a gossip key", c.GossipAddr)
 	}
-	return transport.CheckFits(c.Name, cmp.Or(c.RaftAdvertise, c.RaftAddr), c.APIAddress)
+	return transport.CheckFits(c.Name, cmp.Or(c.RaftAdvertise, c.RaftAddr), c.APIAddress, c.TieBreaker)
 }
 
 func checkAddr(what, addr string) (host string, err error) {

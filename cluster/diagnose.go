@@ -30,6 +30,8 @@ type Facts struct {
 	LastContact                    time.Duration // time since the last message from the leader
 	Heard                          bool          // the node has heard from a leader at least once
 	Match                          map[string]uint64
+	Stalled                        map[string]time.Duration // on the leader: how long replication to each member has made no progress
+	Receiving                      map[string]bool          // on the leader: the members that are receiving a large message
 	HistoryTrouble                 string
 	Faults                         map[string]string // errors by kind; see SetFault
 }
@@ -54,9 +56,10 @@ func (n *Node) Facts() Facts {
 		}
 	}
 	if n.raft.State() == raft.Leader {
-		f.Match = map[string]uint64{}
+		f.Match, f.Stalled, f.Receiving = map[string]uint64{}, map[string]time.Duration{}, map[string]bool{}
 		for _, s := range n.configuration().Servers {
 			f.Match[string(s.ID)] = n.acks.Index(s.ID, f.Term)
+			f.Stalled[string(s.ID)], f.Receiving[string(s.ID)] = n.acks.Stalled(s.ID, f.Term, f.LastLog), n.acks.Receiving(s.ID)
 		}
 	}
 	if n.history != nil {

@@ -203,8 +203,9 @@ func (n *Node) stillLeads(ended, e *epoch) bool {
 	return ended == e && e != nil && n.raft.State() == raft.Leader
 }
 
-// TransferLeadership transfers leadership to the voter with the given server ID or name. If no voter is given, Raft
-// chooses one. It returns the same errors as Propose, or an error that explains why the transfer is not possible.
+// TransferLeadership transfers leadership to the voter with the given server ID or name. If no voter is given, the best
+// successor is chosen. It returns the same errors as Propose, or an error that explains why the transfer is not
+// possible.
 func (n *Node) TransferLeadership(ctx context.Context, to string) error {
 	if n.raft.State() != raft.Leader {
 		return n.notLeader()
@@ -226,13 +227,15 @@ func (n *Node) TransferLeadership(ctx context.Context, to string) error {
 		case string(target.ID) == n.id:
 			return fmt.Errorf("%s is already the leader", to)
 		}
+	} else if list := n.successors(); len(list) > 0 {
+		target = &list[0].Server
 	}
 	n.transferring.Add(1)
 	defer n.transferring.Add(-1)
 	ctx, cancel := context.WithTimeout(ctx, transferTimeout)
 	defer cancel()
 	var future raft.Future
-	if target == nil {
+	if target == nil { // no voter has responded recently
 		future = n.raft.LeadershipTransfer()
 	} else {
 		future = n.raft.LeadershipTransferToServer(target.ID, target.Address)

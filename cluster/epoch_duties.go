@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/hashicorp/raft"
+
 	"github.com/seatkeeper/seatkeeper/fsm"
 	"github.com/seatkeeper/seatkeeper/lease"
 )
@@ -62,8 +64,9 @@ const transferStuck = 5 * time.Second
 
 // runWatchdog exits the process if this leader cannot make progress. A leader is stuck if its entries do not commit, or
 // if a leadership transfer never ends. Raft itself does not replace a leader whose disk is hung. A leader that is still
-// applying older entries, for example after a restart, is not considered stuck. The watchdog counts ticks instead of
-// reading the clock, so that a suspended process does not exit when it resumes.
+// applying older entries, for example after a restart, is not considered stuck, and neither is one that waits for a
+// follower to catch up. The watchdog counts ticks instead of reading the clock, so that a suspended process does not
+// exit when it resumes.
 func (n *Node) runWatchdog(ctx context.Context, p *progress) {
 	const every = 500 * time.Millisecond
 	ticker := time.NewTicker(every)
@@ -81,7 +84,7 @@ func (n *Node) runWatchdog(ctx context.Context, p *progress) {
 		committed = now
 		before := applied
 		applied = n.fsm.Status().AppliedIndex
-		if progressed || applied != before || p.inFlight.Load() == 0 {
+		if progressed || applied != before || p.inFlight.Load() == 0 || n.quorumIsCatchingUp() {
 			stalled = 0
 		} else if stalled += every; stalled >= n.cfg.Watchdog {
 			n.fail(fmt.Sprintf("the leader has not committed an entry for %v: check whether its disk is hung", stalled))
@@ -100,4 +103,25 @@ func (n *Node) runWatchdog(ctx context.Context, p *progress) {
 			return
 		}
 	}
+}
+
+// quorumIsCatchingUp reports whether the leader cannot commit only because the voters that it needs for a quorum are
+// still receiving entries or a snapshot. If a quorum already has the whole log, the cause must be on the leader.
+func (n *Node) quorumIsCatchingUp() bool {
+	const recently = 2 * time.Second
+	term, last := n.raft.CurrentTerm(), n.raft.LastIndex()
+	voters, complete, advancing := 0, 0, 0
+	for _, s := range n.configuration().Servers {
+		if s.Suffrage != raft.Voter {
+			continue
+		}
+		voters++
+		switch id := string(s.ID); {
+		case id == n.id || n.acks.Index(s.ID, term) >= last:
+			complete++
+		case n.acks.Receiving(s.ID) || n.inContact(id) && n.acks.Stalled(s.ID, term, last) < recently:
+			advancing++
+		}
+	}
+	return complete < majority(voters) && complete+advancing >= majority(voters)
 }

@@ -28,7 +28,7 @@ const (
 type Member = transport.Member
 
 func memberOf(cfg Config, id string, o storage.Origin) Member {
-	return Member{ID: id, Name: cfg.Name, APIAddress: cfg.APIAddress, Expect: cfg.BootstrapExpect,
+	return Member{ID: id, Name: cfg.Name, APIAddress: cfg.APIAddress, Expect: cfg.BootstrapExpect, TieBreaker: cfg.TieBreaker,
 		Founded: o.Founded, ClusterID: o.ClusterID, Recoveries: o.Recoveries, Lineage: o.Lineage}
 }
 
@@ -257,6 +257,8 @@ type Peer struct {
 	// IP is the member's gossip IP address. IP is empty for this node and for members that gossip cannot see.
 	IP            string
 	Voter, Leader bool
+	// TieBreaker is the member's raft.tie_breaker setting. It is false for members that gossip cannot see.
+	TieBreaker bool
 	// Health is the member's status in gossip: "alive", "left", "failed" or "unknown". Gossip can be wrong, so the
 	// status is only a hint.
 	Health string
@@ -276,9 +278,9 @@ func (n *Node) Peers() []Peer {
 		m, alive := known[p.ID]
 		switch {
 		case p.ID == n.id:
-			p.APIAddress, p.Health = n.cfg.APIAddress, "alive"
+			p.APIAddress, p.Health, p.TieBreaker = n.cfg.APIAddress, "alive", n.cfg.TieBreaker
 		case alive:
-			p.APIAddress, p.IP, p.Health = m.APIAddress, m.IP, "alive"
+			p.APIAddress, p.IP, p.Health, p.TieBreaker = m.APIAddress, m.IP, "alive", m.TieBreaker
 		case n.gossip != nil:
 			p.Health = "failed"
 			if n.gossip.HasLeft(p.ID) {

@@ -18,6 +18,9 @@ const (
 	// maxTrail is how many entries a healthy member may lag behind. Under full load a few hundred entries are in
 	// transit, and a thousand can be replayed within 100 ms.
 	maxTrail = 1024
+	// StallLimit is how long replication to a healthy member may make no progress. When a member comes back, Raft can
+	// wait for ten seconds before it sends entries again.
+	StallLimit = 15 * time.Second
 )
 
 // Autopilot is the leader's view of cluster health. The leader takes no action based on this view, so a dead voter
@@ -159,6 +162,7 @@ func (n *Node) healthOf(p Peer, term uint64, now time.Time) ServerHealth {
 		h.LastTerm, h.LastIndex = ack.Term, ack.Index
 	}
 	h.Healthy = h.Contact && h.LastContact <= contactLimit && h.LastTerm == term && h.LastIndex+maxTrail >= last &&
+		n.acks.Stalled(raft.ServerID(p.ID), term, last) < StallLimit &&
 		(p.Health == "alive" || p.Health == "unknown") && !slices.Contains(n.disputed().members, p.ID)
 	return h
 }

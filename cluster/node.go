@@ -85,6 +85,7 @@ type Node struct {
 	disk           atomic.Int32              // fullness of this node's disk
 	full           atomic.Pointer[fullError] // why new checkouts are refused; nil if they are accepted
 	transferring   atomic.Int32              // number of requested leadership transfers in progress
+	caughtUpIndex  atomic.Uint64             // a voter that has this entry can take over; see watchSuccessors
 	restoring      atomic.Bool               // a restore is in progress
 	tryingDisk     singleflight.Group
 	faults         faults
@@ -138,6 +139,9 @@ func New(cfg Config, parts Parts) (*Node, error) {
 		n.asker = digestAsker(parts.Digest)
 	}
 	n.locator, _ = parts.Transport.(*transport.Raft)
+	if n.locator != nil {
+		n.locator.ReportTransfers(n.acks)
+	}
 	n.configured.keys, n.recorder = cfg.GossipKeys, parts.recorder
 	n.raftPort, _ = parts.Transport.(raft.WithClose)
 	n.storedVersion = max(parts.storedVersion, fsm.FirstVersion)
@@ -160,6 +164,7 @@ func New(cfg Config, parts Parts) (*Node, error) {
 	n.cancel = cancel
 	n.tasks.Go(func() { n.followLeadership(ctx) })
 	n.tasks.Go(func() { n.snapshotBySize(ctx, parts.Snapshots) })
+	n.tasks.Go(func() { n.watchSuccessors(ctx) })
 	if n.asker != nil {
 		n.tasks.Go(func() { n.watchLedgers(ctx) })
 	}

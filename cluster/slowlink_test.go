@@ -7,7 +7,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/seatkeeper/seatkeeper/cluster/transport"
 	"github.com/seatkeeper/seatkeeper/fsm"
 	"github.com/seatkeeper/seatkeeper/lease"
 )
@@ -39,6 +38,9 @@ func fillLog(t *testing.T, n *Node, bytes, size int) {
 
 const mbit = 1_000_000 / 8 // bytes a second
 
+// quorumLink is the documented bandwidth between the nodes that form a quorum.
+const quorumLink = 25 * mbit
+
 // level waits until a node has applied what the leader had when it was called.
 func level(t *testing.T, n, leader *Node) {
 	t.Helper()
@@ -61,9 +63,10 @@ func TestANodeThatWasAwayGetsLevelOverASlowLink(t *testing.T) {
 	}{
 		{"a restore, 50 Mbit", 50 * mbit, fsm.MaxPart},
 		{"large licences, 50 Mbit", 50 * mbit, largeLicence},
-		{"a restore over the slowest link", transport.SlowestLink, fsm.MaxPart},
-		{"large licences over the slowest link", transport.SlowestLink, largeLicence},
+		{"a restore over a link that can carry a quorum", quorumLink, fsm.MaxPart},
+		{"large licences over a link that can carry a quorum", quorumLink, largeLicence},
 		{"large licences, 10 Mbit", 10 * mbit, largeLicence},
+		{"large licenses, 2 Mbit", 2 * mbit, largeLicence},
 	} {
 		t.Run(c.what, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -93,7 +96,7 @@ func TestLargeEntriesOverSlowLinksCostNoLeader(t *testing.T) {
 		began, _ := leader.Leader()
 		time.Sleep(time.Second) // heartbeats have their connections; making one on a full link takes a second turn
 		for _, p := range ports {
-			p.set(transport.SlowestLink, false)
+			p.set(quorumLink, false)
 		}
 		var writers sync.WaitGroup
 		for range 4 {
@@ -196,4 +199,52 @@ func TestANodeStopsWhileAStateIsOnItsWay(t *testing.T) {
 			})
 		})
 	}
+}
+
+// The other follower fails while the slow one is far behind, so nothing can commit until the slow one has caught up.
+func TestALeaderWaitsForASlowFollowerThatItNeedsForAQuorum(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		b, ports := newWiredBench(t, 3, func(c *Config) { c.HeartbeatTimeout = 400 * time.Millisecond })
+		defer b.stop(t)
+		leader := leaderOf(t, b.nodes...)
+		rest := others(b.nodes, leader)
+		ports[b.index(rest[0])].set(0, true)
+		fillLog(t, leader, 6<<20, largeLicence)
+		ports[b.index(rest[0])].set(2*mbit, false)
+		time.Sleep(2 * time.Second)
+		ports[b.index(rest[1])].set(0, true)
+		for range 20 { // the backlog takes 25 s
+			time.Sleep(time.Second)
+			if stalled := leader.Facts().Stalled[rest[0].ID()]; stalled >= StallLimit {
+				t.Fatalf("a follower that is catching up counts as stalled for %v", stalled)
+			}
+		}
+		level(t, rest[0], leader)
+		select {
+		case reason := <-b.fatal:
+			t.Fatalf("the leader exited: %s", reason)
+		default:
+		}
+		propose(t, leaderOf(t, leader, rest[0]))
+	})
+}
+
+func TestAFollowerThatDoesNotAdvanceIsReported(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		b, _ := newWiredBench(t, 3, func(*Config) {})
+		defer b.stop(t)
+		leader := leaderOf(t, b.nodes...)
+		rest := others(b.nodes, leader)
+		time.Sleep(time.Second)
+		free := b.disks[b.index(rest[0])].hang()
+		time.Sleep(StallLimit + 2*time.Second)
+		stalled := leader.Facts().Stalled
+		free()
+		if stalled[rest[0].ID()] < StallLimit || stalled[rest[1].ID()] >= StallLimit {
+			t.Errorf("stalled for %v, want only %s above the limit", stalled, rest[0].ID())
+		}
+		eventually(t, "the follower advances again", func() bool { return leader.Facts().Stalled[rest[0].ID()] == 0 })
+	})
 }

@@ -214,23 +214,18 @@ func (n *Node) disks() map[string]fullness {
 	return disks
 }
 
-// voterWithSpace returns the most up-to-date voter that has free disk space. The result is "" unless this node is the
-// leader and its disk is nearly full.
-func (n *Node) voterWithSpace(disks map[string]fullness) (id string) {
+// voterWithSpace returns the best successor that has free disk space. The result is "" unless this node is the leader
+// and its disk is nearly full.
+func (n *Node) voterWithSpace(disks map[string]fullness) string {
 	if !n.Leading() || disks[n.id] == hasSpace || n.restoring.Load() {
 		return ""
 	}
-	var most uint64
-	for _, s := range n.configuration().Servers {
-		disk, lives := disks[string(s.ID)]
-		if s.Suffrage != raft.Voter || !lives || disk != hasSpace || !n.inContact(string(s.ID)) {
-			continue
-		}
-		if has := n.acks.Index(s.ID, n.raft.CurrentTerm()); id == "" || has > most {
-			id, most = string(s.ID), has
+	for _, s := range n.successors() {
+		if disk, lives := disks[string(s.ID)]; lives && disk == hasSpace {
+			return string(s.ID)
 		}
 	}
-	return id
+	return ""
 }
 
 // transferForSpace transfers leadership to a voter that has free disk space.

@@ -51,7 +51,7 @@ func (h *membershipService) AutopilotState(context.Context, *pb.AutopilotStateRe
 		answer.Servers = append(answer.Servers, &pb.ServerHealth{
 			Id: x.ID, Name: x.Name, Address: x.Address, ApiAddress: x.APIAddress, Status: x.Health, Voter: x.Voter, Leader: x.Leader,
 			LastContactMs: contact, LastTerm: x.LastTerm, LastIndex: x.LastIndex, Healthy: x.Healthy,
-			StableSince: x.StableSince.UTC().Format(time.RFC3339),
+			StableSince: x.StableSince.UTC().Format(time.RFC3339), TieBreaker: x.TieBreaker,
 		})
 	}
 	for _, w := range a.Waiting {

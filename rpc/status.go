@@ -170,7 +170,7 @@ func (h *clusterService) StatusPeers(ctx context.Context, _ *pb.StatusPeersReque
 			state = "leader"
 		}
 		answer.Peers = append(answer.Peers, &pb.Peer{Id: p.ID, Name: p.Name, Address: p.Address, ApiAddress: p.APIAddress,
-			State: state, Voter: p.Voter, AppliedIndex: reported[p.ID].GetAppliedIndex(), Health: p.Health,
+			State: state, Voter: p.Voter, AppliedIndex: reported[p.ID].GetAppliedIndex(), Health: p.Health, TieBreaker: p.TieBreaker,
 			Version: reported[p.ID].GetVersion(), LogVersion: reported[p.ID].GetLogVersion()})
 	}
 	return answer, nil

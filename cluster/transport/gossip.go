@@ -58,6 +58,8 @@ type Member struct {
 	DiskLow bool `json:"d,omitempty"`
 	// DiskFull is set if only the space reserved for heartbeats and check-ins is left.
 	DiskFull bool `json:"k,omitempty"`
+	// TieBreaker is set if the node should not remain the leader.
+	TieBreaker bool `json:"t,omitempty"`
 	// Recoveries and Lineage identify the most recent disaster recovery that the node knows of. Both a recovery from
 	// quorum loss and a restore that replaces a lost cluster count. See fsm.Status.
 	Recoveries uint64 `json:"g,omitempty"`

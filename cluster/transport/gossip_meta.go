@@ -47,9 +47,9 @@ func decodeMeta(meta []byte) (m Member, err error) {
 
 // CheckFits returns an error if the name and addresses would not fit in gossip metadata once all other fields are set.
 // The check uses placeholders that have no repeated characters, so real values will compress at least as well.
-func CheckFits(name, raftAddress, apiAddress string) error {
+func CheckFits(name, raftAddress, apiAddress string, tieBreaker bool) error {
 	_, err := encodeMeta(Member{ID: name + "-ABCDEFGH", Name: name, RaftAddress: raftAddress, APIAddress: apiAddress,
-		Expect: 7, Founded: true, DiskLow: true, DiskFull: true, Recoveries: 98,
+		Expect: 7, Founded: true, DiskLow: true, DiskFull: true, TieBreaker: tieBreaker, Recoveries: 98,
 		ClusterID: "IJKLMNOPQRSTUVWX", Lineage: "YZ!#$%()", Founders: "0123456789abcdef", Run: "*+/;=?@^"})
 	return err
 }

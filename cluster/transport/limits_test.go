@@ -196,7 +196,7 @@ func TestWhoTakesNothingOfAStateIsGivenUpSoon(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		near, far := net.Pipe()
 		defer far.Close()
-		c := &dialed{Conn: near, gone: func() {}}
+		c := watchProgress(near, near, stallTimeout, nil)
 		defer c.Close()
 		must(t, c.SetDeadline(time.Now().Add(time.Hour)))
 		const size = 20 * writeChunk

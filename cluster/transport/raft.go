@@ -19,20 +19,16 @@ import (
 const (
 	// raftPool is how many idle connections are kept to each peer.
 	raftPool = 3
-	// raftIOTimeout limits one Raft message, so that a peer whose host went down is retried soon after it comes
-	// back.
+	// raftIOTimeout limits how long a Raft message may make no progress (see progressConn), so that a peer whose host
+	// went down is retried soon after it comes back.
 	raftIOTimeout = 2 * time.Second
-	// SlowestLink is the minimum bandwidth between nodes, in bytes per second (25 Mbit/s). The timeouts are chosen so
-	// that even the largest message that a user can cause arrives in time at this rate.
-	SlowestLink = 25_000_000 / 8
-	// maxMessage limits the total size of the entries in one Raft message. The limit fits two entries of maximum size,
-	// which is as much as a leader has in flight by default. Even at the SlowestLink rate, two messages of this size
-	// arrive within raftIOTimeout.
+	// maxMessage limits the total size of the entries in one Raft message, so that a follower behind a slow link
+	// advances in small steps and loses little if a connection breaks. The limit fits two entries of maximum size,
+	// which is as much as a leader has in flight by default.
 	maxMessage = 2 * fsm.MaxEntryBytes
-	// stallTimeout is how long a peer may take to accept writeChunk bytes of a snapshot. The timeout is more than a
-	// hundred times as long as the write takes on the slowest supported link.
+	// stallTimeout limits how long a snapshot may make no progress. Raft's own deadline grows with the size of the
+	// snapshot, and is half an hour away for 200 MB.
 	stallTimeout = 5 * time.Second
-	writeChunk   = 64 << 10
 	// greeting starts each Raft connection. The greeting is followed by the target server ID and a newline.
 	greeting = "seatkeeper-raft 1 "
 	// maxGreeting limits the length of a connection's first line. The longest line is a query, which contains two
@@ -129,6 +125,7 @@ type stream struct {
 	Dialer
 	responder     atomic.Pointer[Responder] // nil until the node can respond to queries
 	historyServer atomic.Pointer[func(net.Conn)]
+	acks          atomic.Pointer[Acks] // see ReportTransfers
 	metrics       *Metrics
 	rate          rateLimit
 	queries       queryPool

@@ -62,10 +62,11 @@ func (s *stream) Dial(addr raft.ServerAddress, timeout time.Duration) (net.Conn,
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
-	conn, err := s.connect(ctx, host)
-	if err == nil {
-		conn, err = s.sendGreeting(conn, greeting+id+"\n", time.Now().Add(timeout))
+	raw, err := s.connect(ctx, host)
+	if err != nil {
+		return nil, err
 	}
+	conn, err := s.sendGreeting(raw, greeting+id+"\n", time.Now().Add(timeout))
 	if err != nil {
 		return nil, err
 	}
@@ -76,45 +77,22 @@ func (s *stream) Dial(addr raft.ServerAddress, timeout time.Duration) (net.Conn,
 		return nil, net.ErrClosed
 	}
 	s.dialed[conn] = struct{}{}
-	return &dialed{Conn: conn, gone: func() {
+	watched := watchProgress(conn, raw, stallTimeout, func() {
+		if acks := s.acks.Load(); acks != nil {
+			acks.deliver(raft.ServerID(id))
+		}
+	})
+	return &dialed{Conn: watched, gone: func() {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		delete(s.dialed, conn)
 	}}, nil
 }
 
-// dialed is an outgoing Raft connection. Raft sets one deadline for a whole message. For a 200 MB snapshot, the
-// deadline is half an hour away. To detect a dead peer sooner, Write also limits each chunk of data to stallTimeout.
+// dialed is an outgoing Raft connection.
 type dialed struct {
 	net.Conn
-	until time.Time // the deadline that Raft set; zero if there is none
-	gone  func()
-}
-
-func (c *dialed) SetDeadline(t time.Time) error {
-	c.until = t
-	return c.Conn.SetDeadline(t)
-}
-
-func (c *dialed) SetWriteDeadline(t time.Time) error {
-	c.until = t
-	return c.Conn.SetWriteDeadline(t)
-}
-
-func (c *dialed) Write(p []byte) (n int, err error) {
-	for len(p) > 0 && err == nil {
-		piece := p
-		if time.Until(c.until) > stallTimeout {
-			piece = p[:min(len(p), writeChunk)]
-			if err = c.Conn.SetWriteDeadline(time.Now().Add(stallTimeout)); err != nil {
-				break
-			}
-		}
-		var k int
-		k, err = c.Conn.Write(piece)
-		n, p = n+k, p[k:]
-	}
-	return n, err
+	gone func() // unregisters the connection
 }
 
 func (c *dialed) Close() error {

@@ -12,11 +12,9 @@ const (
 	// historyGreeting begins a connection on which a node fetches usage history. The server ID follows, and package
 	// cluster defines the rest.
 	historyGreeting = "seatkeeper-history 1 "
-	// historyIdleTimeout limits each read and write of such a connection. A transfer may take any time while it makes
-	// progress.
+	// historyIdleTimeout limits how long such a connection may make no progress. The peer may need that time to read
+	// or write its database.
 	historyIdleTimeout = time.Minute
-	// progressBytes is the most data that one write must send within the timeout.
-	progressBytes = 32 << 10
 )
 
 // SetHistoryServer sets the function that serves connections for the usage history. The connection is closed when the
@@ -36,34 +34,36 @@ func (r *Raft) DialHistory(ctx context.Context, to raft.Server) (net.Conn, error
 	if err != nil {
 		return nil, describeNetError(err)
 	}
-	return progressing{conn}, nil
+	return newHistoryConn(conn, raw), nil
 }
 
 // serveHistory serves a connection whose greeting has asked for the usage history of the given server.
 func (s *stream) serveHistory(raw net.Conn, conn *greeted, id string) {
 	if serve := s.historyServer.Load(); serve != nil && id == s.id && s.promote(raw, true) {
-		(*serve)(progressing{conn})
+		watched := newHistoryConn(conn, raw)
+		(*serve)(watched)
+		_ = watched.Close()
 		s.dropGreeted(raw)
 	}
 }
 
-// progressing is a connection that fails if it makes no progress for historyIdleTimeout.
-type progressing struct{ net.Conn }
+// historyConn is a connection that fails if it makes no progress for historyIdleTimeout.
+type historyConn struct{ net.Conn }
 
-func (c progressing) Read(p []byte) (int, error) {
+func newHistoryConn(conn, raw net.Conn) historyConn {
+	return historyConn{watchProgress(conn, raw, historyIdleTimeout, nil)}
+}
+
+func (c historyConn) Read(p []byte) (int, error) {
 	if err := c.SetReadDeadline(time.Now().Add(historyIdleTimeout)); err != nil {
 		return 0, err
 	}
 	return c.Conn.Read(p)
 }
 
-func (c progressing) Write(p []byte) (n int, err error) {
-	for n < len(p) && err == nil {
-		if err = c.SetWriteDeadline(time.Now().Add(historyIdleTimeout)); err == nil {
-			var written int
-			written, err = c.Conn.Write(p[n:min(len(p), n+progressBytes)])
-			n += written
-		}
+func (c historyConn) Write(p []byte) (int, error) {
+	if err := c.SetWriteDeadline(time.Now().Add(historyIdleTimeout)); err != nil {
+		return 0, err
 	}
-	return n, err
+	return c.Conn.Write(p)
 }

@@ -12,10 +12,11 @@ import (
 // can confirm its leadership for reads. A response only proves that this node was the leader when the request was sent.
 // Requests are therefore numbered in the order they are sent.
 type Acks struct {
-	mu     sync.Mutex
-	sent   uint64
-	peers  map[raft.ServerID]Ack
-	failed map[raft.ServerID]uint64 // the value of sent when a request to the server last failed
+	mu        sync.Mutex
+	sent      uint64
+	peers     map[raft.ServerID]Ack
+	failed    map[raft.ServerID]uint64 // the value of sent when a request to the server last failed
+	transfers map[raft.ServerID]transfers
 }
 
 type Ack struct {
@@ -23,6 +24,8 @@ type Ack struct {
 	sent  uint64    // sequence number of that request
 	Index uint64    // highest log index known to match the leader's in that term
 	At    time.Time // when the acknowledgment arrived
+	// advanced is when Index last grew, or when the server began to respond again after an absence.
+	advanced time.Time
 }
 
 // fail records that a request to the given server got no response.
@@ -65,11 +68,19 @@ func (a *Acks) record(id raft.ServerID, sent uint64, req *raft.AppendEntriesRequ
 	p := a.peers[id]
 	if req.Term > p.Term {
 		p = Ack{Term: req.Term}
+		delete(a.transfers, id)
 	}
 	if req.Term == p.Term {
+		now := time.Now()
+		if index > p.Index {
+			delete(a.transfers, id)
+		}
+		if index > p.Index || now.Sub(p.At) > stallTimeout && a.transfers[id].aborted < maxAborted {
+			p.advanced = now
+		}
 		p.sent = max(p.sent, sent)
 		p.Index = max(p.Index, index)
-		p.At = time.Now()
+		p.At = now
 	}
 	a.peers[id] = p
 }
@@ -109,9 +120,9 @@ func (a *Acks) Index(id raft.ServerID, term uint64) uint64 {
 }
 
 // wrapped changes a Raft transport in five ways:
-//   - The wrapper records acknowledgments.
+//   - The wrapper records acknowledgments and aborted transfers.
 //   - The wrapper caps the commit index that is sent to followers.
-//   - The wrapper limits messages to a size that a slow link can deliver in time.
+//   - The wrapper limits the size of messages (see maxMessage).
 //   - The wrapper drops commit index updates that tell a follower nothing new (see pipeline.redundant).
 //   - The wrapper ignores Raft's fast-path heartbeat handler, as the Transport interface allows. The fast-path handler
 //     runs concurrently with Raft's main loop and can make nodes commit different data (hashicorp/raft#695).
@@ -139,8 +150,8 @@ func Wrap(inner raft.Transport, a *Acks, capCommit func(uint64) uint64) raft.Tra
 }
 
 // fitMessage shortens a list of entries so that it fits in maxMessage bytes. The first entry is always kept. Raft sends
-// up to 64 entries of any size, and would retry forever if a follower could not receive them within raftIOTimeout. Raft
-// determines a follower's progress from the shortened request, so it sends the omitted entries in the next request.
+// up to 64 entries of any size. Raft determines a follower's progress from the shortened request, so it sends the
+// omitted entries in the next request.
 func fitMessage(entries []*raft.Log) []*raft.Log {
 	size := 0
 	for i, l := range entries {
@@ -159,8 +170,12 @@ func (t *wrapped) AppendEntries(id raft.ServerID, target raft.ServerAddress, req
 	sent := t.acks.next()
 	req.LeaderCommitIndex = t.capCommit(req.LeaderCommitIndex)
 	req.Entries = fitMessage(req.Entries)
+	began := time.Now()
 	err := t.Transport.AppendEntries(id, target, req, resp)
 	if err != nil {
+		if len(req.Entries) > 0 {
+			t.acks.abort(id, began)
+		}
 		t.acks.fail(id)
 	} else if resp.Success {
 		t.acks.record(id, sent, req)

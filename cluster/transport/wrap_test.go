@@ -111,10 +111,7 @@ func TestTransportNotesAcknowledgements(t *testing.T) {
 	}
 }
 
-func TestAMessageHasNoMoreEntriesThanASlowLinkCarriesInTime(t *testing.T) {
-	if least := 2 * time.Second * maxMessage / SlowestLink; least > raftIOTimeout { // two are on their way
-		t.Errorf("two messages take %v over the slowest link, the time-out is %v", least, raftIOTimeout)
-	}
+func TestTheSizeOfAMessageIsLimited(t *testing.T) {
 	entries := func(sizes ...int) (list []*raft.Log) {
 		for i, size := range sizes {
 			list = append(list, &raft.Log{Index: uint64(i + 1), Data: make([]byte, size/2), Extensions: make([]byte, size-size/2)})

@@ -78,7 +78,8 @@ func (d *Service) Examine(ctx context.Context, r *pb.ExamineRequest) (*pb.Examin
 			answer.Api.Advertise = p.APIAddress
 		}
 		answer.RaftState.Members = append(answer.RaftState.Members, &pb.RaftMember{Id: p.ID, Address: p.Address, Voter: p.Voter,
-			ApiAddress: p.APIAddress, Health: p.Health, MatchIndex: f.Match[p.ID]})
+			ApiAddress: p.APIAddress, Health: p.Health, MatchIndex: f.Match[p.ID], TieBreaker: p.TieBreaker,
+			StalledMs: uint64(f.Stalled[p.ID].Milliseconds()), Receiving: f.Receiving[p.ID]})
 	}
 	if r.GetProbe() {
 		d.probe(ctx, peers, answer)

@@ -237,13 +237,13 @@ func drawAutopilot(t *cli.Table, s *pb.AutopilotStateResponse) {
 	t.Text("Failure Tolerance: %d", s.FailureTolerance)
 	t.Text("Leader: %s", s.Leader)
 	t.Text("")
-	t.Row("ID", "Name", "Address", "Status", "Voter", "Leader", "Last Contact", "Last Term", "Last Index", "Healthy", "Stable Since")
+	t.Row("ID", "Name", "Address", "Status", "Voter", "Leader", "Last Contact", "Last Term", "Last Index", "Healthy", "Stable Since", "Tie-Breaker")
 	for _, x := range s.Servers {
 		contact := "never"
 		if x.LastContactMs >= 0 {
 			contact = (time.Duration(x.LastContactMs) * time.Millisecond).String()
 		}
-		t.Row(x.Id, x.Name, x.Address, x.Status, x.Voter, x.Leader, contact, x.LastTerm, x.LastIndex, x.Healthy, x.StableSince)
+		t.Row(x.Id, x.Name, x.Address, x.Status, x.Voter, x.Leader, contact, x.LastTerm, x.LastIndex, x.Healthy, x.StableSince, x.TieBreaker)
 	}
 	for _, w := range s.Waiting {
 		t.Text("waiting: %s", w.Why)

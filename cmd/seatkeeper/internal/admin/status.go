@@ -216,9 +216,9 @@ func MembersCommand(a *cli.App) *cobra.Command {
 			}
 			return a.Print(answer, func(t *cli.Table) {
 				t.Secondary("LOG", "ID")
-				t.Row("NODE", "ADDRESS", "STATUS", "ROLE", "VOTER", "ID", "VERSION", "LOG")
+				t.Row("NODE", "ADDRESS", "STATUS", "ROLE", "VOTER", "ID", "VERSION", "LOG", "TIE-BREAKER")
 				for _, p := range answer.Peers {
-					t.Row(p.Name, p.ApiAddress, p.Health, p.State, cli.YesNo(p.Voter), p.Id, cmp.Or(p.Version, "-"), logVersion(p.LogVersion))
+					t.Row(p.Name, p.ApiAddress, p.Health, p.State, cli.YesNo(p.Voter), p.Id, cmp.Or(p.Version, "-"), logVersion(p.LogVersion), cli.YesNo(p.TieBreaker))
 				}
 			})
 		},

@@ -65,6 +65,8 @@ func (d *Doctor) checkCluster() {
 	d.checkGossipKeys(nodes)
 	d.checkReach(nodes)
 	d.checkTimeouts(nodes)
+	d.checkReplication()
+	d.checkTieBreakers()
 	d.checkAlarms(nodes)
 	d.checkHistory(nodes)
 	for _, v := range nodes {
@@ -406,11 +408,15 @@ func (d *Doctor) checkLag(w *pb.ExamineResponse) {
 	if behind == 1 {
 		text = w.Name + " is 1 entry behind the leader"
 	}
+	seen := memberOf(leader, w.Id)
 	switch silent := time.Duration(s.LastContactMs) * time.Millisecond; {
 	case behind > LagFail:
 		d.Fail("lag", w.Name, text, do)
 	case behind > LagWarn:
 		d.warn("lag", w.Name, text, do)
+	case isStalled(seen): // checkReplication reports it
+	case silent > silentWarn && seen.GetReceiving():
+		d.warn("lag", w.Name, text+" and is catching up", "wait until the transfer from the leader has finished; a node cannot vote while it receives a snapshot")
 	case silent > silentWarn:
 		d.warn("lag", w.Name, fmt.Sprintf("%s has not heard from the leader for %s", w.Name, silent.Round(time.Millisecond)), "check that the leader can reach the node's Raft port")
 	default:

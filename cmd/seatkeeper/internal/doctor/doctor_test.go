@@ -221,6 +221,18 @@ var plantedFaults = []plantedFault{
 		level: doctor.LevelFail, check: "lag", what: "entries behind", do: "restart", code: 1},
 	{name: "follower that does not hear the leader", plant: func(w *doctorWorld) { w.nodes[2].who.RaftState.LastContactMs = 9000 },
 		level: doctor.LevelWarn, check: "lag", what: "node-3 has not heard from the leader for 9s", do: "Raft port"},
+	{name: "voter that does not advance", plant: func(w *doctorWorld) { w.nodes[0].who.RaftState.Members[2].StalledMs = 80_000 },
+		level: doctor.LevelWarn, check: "lag/stalled", what: "node-3 has not advanced for 1m20s", do: "Raft port"},
+	{name: "follower that is receiving a snapshot", plant: func(w *doctorWorld) {
+		w.nodes[0].who.RaftState.Members[2].Receiving, w.nodes[2].who.RaftState.LastContactMs = true, 60_000
+	}, level: doctor.LevelWarn, check: "lag", what: "is catching up", do: "wait"},
+	{name: "tie-breaker that leads", plant: func(w *doctorWorld) { w.nodes[0].who.RaftState.Members[0].TieBreaker = true },
+		level: doctor.LevelWarn, check: "raft/tie-breaker", what: "node-1 is a tie-breaker, but it is the leader", do: "has caught up"},
+	{name: "only tie-breakers", plant: func(w *doctorWorld) {
+		for _, m := range w.nodes[0].who.RaftState.Members {
+			m.TieBreaker = true
+		}
+	}, level: doctor.LevelWarn, check: "raft/tie-breaker", what: "all voters are tie-breakers", do: "remove raft.tie_breaker"},
 	{name: "wrong cluster at an address", plant: func(w *doctorWorld) { w.nodes[2].who.ClusterId = "c9" },
 		level: doctor.LevelFail, check: "cluster", what: "belongs to cluster c9, but the others belong to c1", do: "--addr", code: 1},
 	{name: "another node at a node's API address", plant: func(w *doctorWorld) { w.probe(0, 1, "api").AnsweredId = "node-7-00000007" },

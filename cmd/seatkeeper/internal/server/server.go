@@ -208,7 +208,7 @@ func ClusterConfig(l *config.Loaded, log hclog.Logger, reg prometheus.Registerer
 	timeout, _ := l.Raft.Patience()
 	return cluster.Config{
 		Name: l.Name, ClusterName: l.ClusterName, DataDir: l.DataDir,
-		RaftAddr: l.Raft.Bind, RaftAdvertise: l.Raft.Advertise, HeartbeatTimeout: timeout,
+		RaftAddr: l.Raft.Bind, RaftAdvertise: l.Raft.Advertise, HeartbeatTimeout: timeout, TieBreaker: l.Raft.TieBreaker,
 		GossipAddr: l.Gossip.Bind, GossipAdvertise: l.Gossip.Advertise, GossipKeys: keys,
 		APIAddress: config.Advertised(l.API.Bind, l.API.Advertise),
 		Join:       l.Join, BootstrapExpect: l.BootstrapExpect, Insecure: l.Insecure,

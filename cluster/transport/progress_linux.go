@@ -1,0 +1,12 @@
+package transport
+
+import "golang.org/x/sys/unix"
+
+// sendQueue returns how many bytes written to a TCP socket the peer has not acknowledged, or 0 if that is unknown.
+func sendQueue(fd uintptr) int {
+	bytes, err := unix.IoctlGetUint32(int(fd), unix.SIOCOUTQ)
+	if err != nil {
+		return 0
+	}
+	return int(bytes)
+}

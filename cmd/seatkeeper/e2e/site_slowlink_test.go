@@ -1,0 +1,64 @@
+//go:build linux
+
+package e2e
+
+import (
+	"fmt"
+	"path/filepath"
+	"regexp"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/dev"
+	"github.com/seatkeeper/seatkeeper/lease"
+)
+
+// signLargeLicense writes large.lic, a license of about 200 KB, and returns its size.
+func (s *site) signLargeLicense(id string) int {
+	s.t.Helper()
+	vendor := &dev.Cluster{Dir: filepath.Join(s.dir, "admin")}
+	if err := vendor.MakeVendor(); err != nil {
+		s.t.Fatal(err)
+	}
+	var features []dev.SampleFeature
+	for i := range 1000 {
+		features = append(features, licensed(fmt.Sprintf("%s-%050d", strings.ToLower(id), i), 5, lease.Profile{Lifespan: time.Minute, Grace: time.Minute}))
+	}
+	text := dev.SampleLicence(id, dev.DevVendorName, features, time.Now().AddDate(0, 0, -1))
+	s.sh("rm -f large.lic; seatkeeper license sign " + write(s.t, "large.txt", string(text)) + " --out large.lic --key " + vendor.Vendor.SignerFile)
+	return len(text)
+}
+
+// limitTrafficTo limits the traffic to a machine to 2 Mbit/s. The result returns the bytes that have passed since.
+func (s *site) limitTrafficTo(machine int) (sent func() int) {
+	s.t.Helper()
+	if _, err := s.try(fmt.Sprintf("tc qdisc add dev node-%d root tbf rate 2mbit burst 32k latency 100ms", machine)); err != nil {
+		s.t.Skip("needs tc with tbf: ", err)
+	}
+	return func() int {
+		bytes, _ := strconv.Atoi(regexp.MustCompile(`Sent (\d+)`).FindStringSubmatch(s.sh(fmt.Sprint("tc -s qdisc show dev node-", machine)))[1])
+		return bytes
+	}
+}
+
+func TestSiteCatchesUpOverASlowLink(t *testing.T) {
+	s := newSite(t)
+	s.install()
+	s.healthy(3)
+	s.lead(1)
+	s.sh(on("systemctl stop seatkeeper; "+editConfig("s/raft: {/raft: {tie_breaker: true, /"), 3))
+	size := s.signLargeLicense("L-2")
+	s.sh("for i in 1 2 3 4 5 6; do seatkeeper license apply large.lic --replace; done; seatkeeper checkout cad --user bob --host ws2")
+	sent := s.limitTrafficTo(3)
+	s.sh(on("systemctl start seatkeeper", 3))
+	s.step("catch up", func() {
+		s.until("seatkeeper operator autopilot state | awk '/^node-3/ { print ($9 > 0 && $9 + 2 >= last) } /^node-1/ { last = $9 }'", "1", 1)
+	})
+	t.Logf("%d bytes sent for six licenses of %d bytes", sent(), size)
+	s.until("seatkeeper members | grep node-3 | grep -c 'yes$'", "1", 1)
+	if out, _ := s.try("seatkeeper doctor"); strings.Contains(out, "lag/stalled") || !strings.Contains(out, "marked as a tie-breaker: node-3") {
+		t.Errorf("doctor:\n%s", out)
+	}
+}
