@@ -765,7 +765,14 @@ type RaftMember struct {
 	// The member's health according to gossip: "alive", "left", "failed" or "unknown".
 	Health string `protobuf:"bytes,5,opt,name=health,proto3" json:"health,omitempty"`
 	// The highest log index that is known to be replicated to the member. Only the leader reports it.
-	MatchIndex    uint64 `protobuf:"varint,6,opt,name=match_index,json=matchIndex,proto3" json:"match_index,omitempty"`
+	MatchIndex uint64 `protobuf:"varint,6,opt,name=match_index,json=matchIndex,proto3" json:"match_index,omitempty"`
+	// How long replication to the member has made no progress although the member lacks entries, in milliseconds. Only
+	// the leader reports it.
+	StalledMs uint64 `protobuf:"varint,7,opt,name=stalled_ms,json=stalledMs,proto3" json:"stalled_ms,omitempty"`
+	// True while the member is receiving a snapshot or a large batch of entries. Only the leader reports it.
+	Receiving bool `protobuf:"varint,8,opt,name=receiving,proto3" json:"receiving,omitempty"`
+	// True if the member is running with `raft.tie_breaker` set.
+	TieBreaker    bool `protobuf:"varint,9,opt,name=tie_breaker,json=tieBreaker,proto3" json:"tie_breaker,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -840,6 +847,27 @@ func (x *RaftMember) GetMatchIndex() uint64 {
 		return x.MatchIndex
 	}
 	return 0
+}
+
+func (x *RaftMember) GetStalledMs() uint64 {
+	if x != nil {
+		return x.StalledMs
+	}
+	return 0
+}
+
+func (x *RaftMember) GetReceiving() bool {
+	if x != nil {
+		return x.Receiving
+	}
+	return false
+}
+
+func (x *RaftMember) GetTieBreaker() bool {
+	if x != nil {
+		return x.TieBreaker
+	}
+	return false
 }
 
 // PeerProbe is the result of testing one port of another node.
@@ -1645,7 +1673,7 @@ const file_seatkeeper_v1_diagnosis_proto_rawDesc = "" +
 	"\amembers\x18\n" +
 	" \x03(\v2\x19.seatkeeper.v1.RaftMemberR\amembers\x12\x1d\n" +
 	"\n" +
-	"timeout_ms\x18\v \x01(\rR\ttimeoutMs\"\xa6\x01\n" +
+	"timeout_ms\x18\v \x01(\rR\ttimeoutMs\"\x84\x02\n" +
 	"\n" +
 	"RaftMember\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
@@ -1655,7 +1683,12 @@ const file_seatkeeper_v1_diagnosis_proto_rawDesc = "" +
 	"apiAddress\x12\x16\n" +
 	"\x06health\x18\x05 \x01(\tR\x06health\x12\x1f\n" +
 	"\vmatch_index\x18\x06 \x01(\x04R\n" +
-	"matchIndex\"\x84\x02\n" +
+	"matchIndex\x12\x1d\n" +
+	"\n" +
+	"stalled_ms\x18\a \x01(\x04R\tstalledMs\x12\x1c\n" +
+	"\treceiving\x18\b \x01(\bR\treceiving\x12\x1f\n" +
+	"\vtie_breaker\x18\t \x01(\bR\n" +
+	"tieBreaker\"\x84\x02\n" +
 	"\tPeerProbe\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\aaddress\x18\x02 \x01(\tR\aaddress\x12\x12\n" +

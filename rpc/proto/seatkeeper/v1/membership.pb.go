@@ -176,7 +176,9 @@ type ServerHealth struct {
 	// True if the member responds to the leader and its log is up to date.
 	Healthy bool `protobuf:"varint,11,opt,name=healthy,proto3" json:"healthy,omitempty"`
 	// When `healthy` last changed (RFC 3339). It is never earlier than the election of the current leader.
-	StableSince   string `protobuf:"bytes,12,opt,name=stable_since,json=stableSince,proto3" json:"stable_since,omitempty"`
+	StableSince string `protobuf:"bytes,12,opt,name=stable_since,json=stableSince,proto3" json:"stable_since,omitempty"`
+	// True if the member is running with `raft.tie_breaker` set.
+	TieBreaker    bool `protobuf:"varint,13,opt,name=tie_breaker,json=tieBreaker,proto3" json:"tie_breaker,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -293,6 +295,13 @@ func (x *ServerHealth) GetStableSince() string {
 		return x.StableSince
 	}
 	return ""
+}
+
+func (x *ServerHealth) GetTieBreaker() bool {
+	if x != nil {
+		return x.TieBreaker
+	}
+	return false
 }
 
 // WaitingServer is a node that is waiting to join the cluster or to become a voter.
@@ -739,7 +748,7 @@ const file_seatkeeper_v1_membership_proto_rawDesc = "" +
 	"\x06leader\x18\x03 \x01(\tR\x06leader\x12\x16\n" +
 	"\x06voters\x18\x04 \x03(\tR\x06voters\x125\n" +
 	"\aservers\x18\x05 \x03(\v2\x1b.seatkeeper.v1.ServerHealthR\aservers\x126\n" +
-	"\awaiting\x18\x06 \x03(\v2\x1c.seatkeeper.v1.WaitingServerR\awaiting\"\xd4\x02\n" +
+	"\awaiting\x18\x06 \x03(\v2\x1c.seatkeeper.v1.WaitingServerR\awaiting\"\xf5\x02\n" +
 	"\fServerHealth\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x18\n" +
@@ -755,7 +764,9 @@ const file_seatkeeper_v1_membership_proto_rawDesc = "" +
 	"last_index\x18\n" +
 	" \x01(\x04R\tlastIndex\x12\x18\n" +
 	"\ahealthy\x18\v \x01(\bR\ahealthy\x12!\n" +
-	"\fstable_since\x18\f \x01(\tR\vstableSince\"_\n" +
+	"\fstable_since\x18\f \x01(\tR\vstableSince\x12\x1f\n" +
+	"\vtie_breaker\x18\r \x01(\bR\n" +
+	"tieBreaker\"_\n" +
 	"\rWaitingServer\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x18\n" +

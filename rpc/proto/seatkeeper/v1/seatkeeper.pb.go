@@ -1362,7 +1362,9 @@ type Peer struct {
 	// The version of Seatkeeper that the member runs. Empty if it is unreachable.
 	Version string `protobuf:"bytes,130,opt,name=version,proto3" json:"version,omitempty"`
 	// The highest log version that the member's build supports. 0 if it is unreachable.
-	LogVersion    uint32 `protobuf:"varint,131,opt,name=log_version,json=logVersion,proto3" json:"log_version,omitempty"`
+	LogVersion uint32 `protobuf:"varint,131,opt,name=log_version,json=logVersion,proto3" json:"log_version,omitempty"`
+	// True if the member is running with `raft.tie_breaker` set.
+	TieBreaker    bool `protobuf:"varint,132,opt,name=tie_breaker,json=tieBreaker,proto3" json:"tie_breaker,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1465,6 +1467,13 @@ func (x *Peer) GetLogVersion() uint32 {
 		return x.LogVersion
 	}
 	return 0
+}
+
+func (x *Peer) GetTieBreaker() bool {
+	if x != nil {
+		return x.TieBreaker
+	}
+	return false
 }
 
 // LeasesRequest selects leases. A lease must match every filter that is set.
@@ -3816,7 +3825,8 @@ func (x *LicenseRemoveResponse) GetWarnings() []string {
 // TransferLeadershipRequest is the request for `Cluster.TransferLeadership`.
 type TransferLeadershipRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The server ID or name of the new leader. Empty selects the most up-to-date follower.
+	// The server ID or name of the new leader. Empty selects a voter that has caught up, preferably one that has free
+	// disk space and is not a tie-breaker.
 	To            string `protobuf:"bytes,1,opt,name=to,proto3" json:"to,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -4134,7 +4144,7 @@ const file_seatkeeper_v1_seatkeeper_proto_rawDesc = "" +
 	"\x04term\x18\x04 \x01(\x04R\x04term\"\x14\n" +
 	"\x12StatusPeersRequest\"@\n" +
 	"\x13StatusPeersResponse\x12)\n" +
-	"\x05peers\x18\x01 \x03(\v2\x13.seatkeeper.v1.PeerR\x05peers\"\x8b\x02\n" +
+	"\x05peers\x18\x01 \x03(\v2\x13.seatkeeper.v1.PeerR\x05peers\"\xad\x02\n" +
 	"\x04Peer\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\aaddress\x18\x02 \x01(\tR\aaddress\x12\x1f\n" +
@@ -4147,7 +4157,9 @@ const file_seatkeeper_v1_seatkeeper_proto_rawDesc = "" +
 	"\x04name\x18\b \x01(\tR\x04name\x12\x19\n" +
 	"\aversion\x18\x82\x01 \x01(\tR\aversion\x12 \n" +
 	"\vlog_version\x18\x83\x01 \x01(\rR\n" +
-	"logVersion\"\xb1\x03\n" +
+	"logVersion\x12 \n" +
+	"\vtie_breaker\x18\x84\x01 \x01(\bR\n" +
+	"tieBreaker\"\xb1\x03\n" +
 	"\rLeasesRequest\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x18\n" +
 	"\afeature\x18\x02 \x01(\tR\afeature\x12\x12\n" +
