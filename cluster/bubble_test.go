@@ -385,7 +385,7 @@ func TestWatchdogStopsALeaderThatTransfersForEver(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
 		var p progress
-		go n.runWatchdog(ctx, &p)
+		go n.runWatchdog(ctx, &p, func() bool { return false })
 		refuse := func(d time.Duration) {
 			for end := time.Now().Add(d); time.Now().Before(end); time.Sleep(DefaultTick) {
 				p.transferring.Add(1)

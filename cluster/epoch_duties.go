@@ -67,7 +67,7 @@ const transferStuck = 5 * time.Second
 // applying older entries, for example after a restart, is not considered stuck, and neither is one that waits for a
 // follower to catch up. The watchdog counts ticks instead of reading the clock, so that a suspended process does not
 // exit when it resumes.
-func (n *Node) runWatchdog(ctx context.Context, p *progress) {
+func (n *Node) runWatchdog(ctx context.Context, p *progress, catchingUp func() bool) {
 	const every = 500 * time.Millisecond
 	ticker := time.NewTicker(every)
 	defer ticker.Stop()
@@ -84,7 +84,7 @@ func (n *Node) runWatchdog(ctx context.Context, p *progress) {
 		committed = now
 		before := applied
 		applied = n.fsm.Status().AppliedIndex
-		if progressed || applied != before || p.inFlight.Load() == 0 || n.quorumIsCatchingUp() {
+		if progressed || applied != before || p.inFlight.Load() == 0 || catchingUp() {
 			stalled = 0
 		} else if stalled += every; stalled >= n.cfg.Watchdog {
 			n.fail(fmt.Sprintf("the leader has not committed an entry for %v: check whether its disk is hung", stalled))

@@ -139,7 +139,7 @@ func TestWatchdogLeavesALeaderAloneThatAppliesWhatOthersWrote(t *testing.T) {
 		n := &Node{fsm: fsm.New(fsm.Options{}), cfg: Config{Fatal: func(reason string) { fatal <- reason }}.withDefaults(), log: testLogger("n")}
 		var p progress
 		p.inFlight.Add(1) // its own, behind all the others
-		go n.runWatchdog(t.Context(), &p)
+		go n.runWatchdog(t.Context(), &p, func() bool { return false })
 		lead, err := fsm.EncodeLead(fsm.Lead{Node: "n2", APIAddress: "n2:7800", ClusterID: "c"}, 0)
 		if err != nil {
 			t.Fatal(err)

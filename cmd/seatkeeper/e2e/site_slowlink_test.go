@@ -15,7 +15,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// signLargeLicense writes large.lic, a license of about 200 KB, and returns its size.
+// signLargeLicense writes large.lic, a license of about 150 KB, and returns its size.
 func (s *site) signLargeLicense(id string) int {
 	s.t.Helper()
 	vendor := &dev.Cluster{Dir: filepath.Join(s.dir, "admin")}
@@ -43,6 +43,17 @@ func (s *site) limitTrafficTo(machine int) (sent func() int) {
 	}
 }
 
+// lastIndex returns how much of the log a machine has according to the leader.
+func (s *site) lastIndex(machine int) (index int) {
+	out, _ := s.try("seatkeeper operator autopilot state")
+	for line := range strings.Lines(out) {
+		if fields := strings.Fields(line); len(fields) > 8 && fields[1] == fmt.Sprint("node-", machine) {
+			index, _ = strconv.Atoi(fields[8])
+		}
+	}
+	return index
+}
+
 func TestSiteCatchesUpOverASlowLink(t *testing.T) {
 	s := newSite(t)
 	s.install()
@@ -50,11 +61,18 @@ func TestSiteCatchesUpOverASlowLink(t *testing.T) {
 	s.lead(1)
 	s.sh(on("systemctl stop seatkeeper; "+editConfig("s/raft: {/raft: {tie_breaker: true, /"), 3))
 	size := s.signLargeLicense("L-2")
-	s.sh("for i in 1 2 3 4 5 6; do seatkeeper license apply large.lic --replace; done; seatkeeper checkout cad --user bob --host ws2")
+	s.sh("for i in 1 2 3 4 5 6; do seatkeeper license apply large.lic --replace; done")
 	sent := s.limitTrafficTo(3)
 	s.sh(on("systemctl start seatkeeper", 3))
 	s.step("catch up", func() {
-		s.until("seatkeeper operator autopilot state | awk '/^node-3/ { print ($9 > 0 && $9 + 2 >= last) } /^node-1/ { last = $9 }'", "1", 1)
+		goal := s.lastIndex(1)
+		eventually(t, "node 3 has the leader's log", func() error {
+			if has := s.lastIndex(3); has == 0 || has < goal {
+				elapse(t, 500*time.Millisecond)
+				return fmt.Errorf("it has entry %d of %d", has, goal)
+			}
+			return nil
+		})
 	})
 	t.Logf("%d bytes sent for six licenses of %d bytes", sent(), size)
 	s.until("seatkeeper members | grep node-3 | grep -c 'yes$'", "1", 1)
