@@ -231,7 +231,7 @@ func TestSiteOnQuietDays(t *testing.T) {
 	})
 	s.step("mistakes", func() {
 		s.sh(on(editConfig("/trusted_keys/d")+"; systemctl reload seatkeeper", 1, 2, 3))
-		s.until("! seatkeeper license apply floating.lic", "in the configuration of node-", 1)
+		s.until("! seatkeeper license apply floating.lic", "seatkeeper license trust", 1)
 		s.until(on("chown root "+nodeConfig+"; ! systemctl restart seatkeeper", 3), "chown seatkeeper: "+nodeConfig, 1)
 	})
 }
