@@ -25,6 +25,8 @@ const (
 	FaultNotify       = "notify"
 	FaultHistory      = "history"
 	FaultHistorySpace = "history_space"
+	FaultHeldBack     = "held_back"
+	FaultOverwritten  = "overwritten"
 )
 
 var faultTexts = map[string]string{
@@ -36,6 +38,8 @@ var faultTexts = map[string]string{
 	FaultNotify:       "it cannot deliver notifications",
 	FaultHistory:      "it cannot write its usage history, or found it damaged",
 	FaultHistorySpace: "it has deleted usage history early for lack of space",
+	FaultHeldBack:     "it lacks committed log entries and is waiting for a node that has them to become the leader",
+	FaultOverwritten:  "the cluster has lost committed log entries, probably because other nodes were reverted to VM snapshots; this node kept a copy in its data directory (overwritten-*.jsonl)",
 }
 
 // faults holds the faults of this node and the faults that the other members last reported.

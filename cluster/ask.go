@@ -115,7 +115,10 @@ func (n *Node) respond(q transport.Question, byID bool, reply func(transport.Ans
 		reply(n.fullAnswer(q))
 		n.failIfTooOld(q)
 	} else {
-		reply(shortAnswer(n.self(), n.isMember(q.From)))
+		a := shortAnswer(n.self(), n.isMember(q.From))
+		position := n.Position()
+		a.Position = &position
+		reply(a)
 	}
 	n.exitIfOutdated(senderOf(q, byID))
 }
@@ -123,10 +126,12 @@ func (n *Node) respond(q transport.Question, byID bool, reply func(transport.Ans
 // startingResponder responds to queries while the node starts, using information from the data directory. The responder
 // ignores queries that are addressed to this node's ID. A starting node has no state hash yet, and the sender would
 // treat a response without a hash as agreement.
-func startingResponder(cfg Config, self Member, members []raft.Server) transport.Responder {
+func startingResponder(cfg Config, self Member, members []raft.Server, position transport.Position) transport.Responder {
 	return func(q transport.Question, byID bool, reply func(transport.Answer)) {
 		if !byID {
-			reply(shortAnswer(self, hasServer(members, q.From)))
+			a := shortAnswer(self, hasServer(members, q.From))
+			a.Position = &position
+			reply(a)
 		}
 		if why := outdated(self, senderOf(q, byID)); why != "" {
 			if err := storage.MarkSpent(cfg.DataDir, why); err != nil {

@@ -31,7 +31,7 @@ func TestTheFirstReleaseAsksAndIsAsked(t *testing.T) {
 		if err := json.NewDecoder(conn).Decode(&got); err != nil {
 			t.Fatal(err)
 		}
-		if got.Wall, got.History = 0, 0; fmt.Sprint(got) != fmt.Sprint(want) {
+		if got.Wall, got.History, got.Position = 0, 0, nil; fmt.Sprint(got) != fmt.Sprint(want) {
 			t.Errorf("%s is asked for: %+v, want %+v", id, got, want)
 		}
 	}

@@ -42,6 +42,12 @@ type Parts struct {
 	storedVersion uint32
 	// storedOrigin identifies the cluster that the data directory belongs to.
 	storedOrigin storage.Origin
+	// storedLog is the log in the data directory, which records how far the log was applied. storedLog may be nil.
+	storedLog *storage.Log
+	// Peers holds the positions that the other members reported just before the start. AskPeers, if not nil, asks them
+	// again.
+	Peers    []PeerPosition
+	AskPeers func(context.Context) []PeerPosition
 	// Digest, if not nil, requests another node's state digest. Digest is needed only if the transport cannot send
 	// queries.
 	Digest func(ctx context.Context, id raft.ServerID, upTo uint64) (fsm.Digest, error)
@@ -105,6 +111,12 @@ type Node struct {
 	newClusterID   string
 	spent          atomic.Pointer[storage.SpentError] // set when the data directory has been invalidated
 
+	snapshots    raft.SnapshotStore
+	storedLog    *storage.Log                 // nil without a data directory
+	storedCommit atomic.Uint64                // last index that was known to be committed before the start
+	required     atomic.Pointer[PeerPosition] // the newest committed entry that a peer reported; see electable
+	abandoned    bool                         // the node accepts no more entries and is about to exit; owned by inspectEntries
+
 	cancel   context.CancelFunc
 	tasks    sync.WaitGroup // goroutines that exit soon after cancel
 	waiters  waiters        // goroutines that wait for Raft futures
@@ -156,6 +168,10 @@ func New(cfg Config, parts Parts) (*Node, error) {
 		apiAddresses = storage.ReadAPIAddresses(n.cfg.DataDir)
 	}
 	n.apiAddresses.Store(&apiAddresses)
+	if n.snapshots, n.storedLog = parts.Snapshots, parts.storedLog; n.storedLog != nil {
+		n.storedCommit.Store(n.storedLog.Applied.Load())
+		n.reportCopies()
+	}
 	if err := n.startRaft(parts); err != nil {
 		m.close()
 		return nil, err
@@ -168,7 +184,11 @@ func New(cfg Config, parts Parts) (*Node, error) {
 	if n.asker != nil {
 		n.tasks.Go(func() { n.watchLedgers(ctx) })
 	}
+	if parts.AskPeers != nil {
+		n.tasks.Go(func() { n.watchCatchUp(ctx, parts.AskPeers) })
+	}
 	if n.cfg.DataDir != "" {
+		n.tasks.Go(func() { n.watchCopies(ctx) })
 		n.tasks.Go(func() { n.informFormerMembers(ctx) })
 		n.tasks.Go(func() { n.watchSpace(ctx) })
 		n.tasks.Go(func() { n.watchVersions(ctx) })
@@ -209,10 +229,15 @@ func (n *Node) startRaft(parts Parts) (err error) {
 			return fmt.Errorf("raft: %w", err)
 		}
 	}
+	if err := n.heedPeers(parts.StableStore, parts.Peers); err != nil {
+		return err
+	}
+	gate, trans := transport.NewGate(trans, n.electable)
 	if n.raft, err = raft.NewRaft(rc, durableFSM{n.fsm, n}, n.raftLog, parts.StableStore, parts.Snapshots, trans); err != nil {
 		return fmt.Errorf("raft: %w", err)
 	}
 	n.raftLog.SetLeading(func() bool { return n.raft.State() == raft.Leader })
+	go gate.Run(func(req *raft.AppendEntriesRequest) error { return n.inspectEntries(gate, req) }) // Raft closes the gate
 	return nil
 }
 

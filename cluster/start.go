@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"slices"
 	"sync"
@@ -65,11 +66,16 @@ func assemble(cfg Config, opened *closers) (*Node, error) {
 	if err := checkFirstStart(cfg, dir.ID, parts.storedOrigin); err != nil {
 		return nil, err
 	}
-	port, g, err := openPorts(cfg, memberOf(cfg, dir.ID, parts.storedOrigin), members, opened)
+	position, err := storedPosition(dir)
 	if err != nil {
 		return nil, err
 	}
-	parts.Transport, parts.gossip = port, g
+	port, g, peers, err := openPorts(cfg, memberOf(cfg, dir.ID, parts.storedOrigin), members, position, opened)
+	if err != nil {
+		return nil, err
+	}
+	parts.Transport, parts.gossip, parts.storedLog, parts.Peers = port, g, dir.Log, peers
+	parts.AskPeers = func(ctx context.Context) []PeerPosition { return askPositions(ctx, port, dir.ID, members) }
 	n, err := New(cfg, parts)
 	if err != nil {
 		return nil, err
@@ -79,34 +85,40 @@ func assemble(cfg Config, opened *closers) (*Node, error) {
 	return n, nil
 }
 
-// openPorts opens the Raft and gossip ports, and checks with the other nodes that this node is not outdated.
-func openPorts(cfg Config, self Member, members []raft.Server, opened *closers) (*transport.Raft, *transport.Gossip, error) {
+// openPorts opens the Raft and gossip ports, and checks with the other nodes that this node is not outdated. It also
+// returns the positions of the members that responded.
+func openPorts(cfg Config, self Member, members []raft.Server, position transport.Position, opened *closers) (*transport.Raft, *transport.Gossip, []PeerPosition, error) {
 	var asking sync.WaitGroup // the queries finish soon after the ports are closed
 	opened.add(func() error { asking.Wait(); return nil })
 	m, unregister, err := transport.NewMetrics(cfg.Metrics)
 	if err != nil {
-		return nil, nil, err
+		return nil, nil, nil, err
 	}
 	opened.add(unregister)
 	port, err := cfg.listenRaft(cfg.RaftAddr, transport.RaftConfig{ID: self.ID, Advertise: cfg.RaftAdvertise,
 		Dialer: transport.Dialer{TLS: cfg.RaftTLS}, Logger: cfg.Logger, Metrics: m})
 	if err != nil {
-		return nil, nil, err
+		return nil, nil, nil, err
 	}
 	opened.add(port.Close)
 	self.RaftAddress = string(port.LocalAddr())
-	port.SetResponder(startingResponder(cfg, self, members))
+	port.SetResponder(startingResponder(cfg, self, members, position))
 	keys, err := gossipKeysAtStart(cfg)
 	if err != nil {
-		return nil, nil, err
+		return nil, nil, nil, err
 	}
 	g, err := cfg.startGossip(transport.GossipConfig{ClusterName: cfg.ClusterName, Address: cfg.GossipAddr, Advertise: cfg.GossipAdvertise,
 		Join: cfg.Join, Keys: keys, Logger: cfg.Logger, Metrics: m}, self)
 	if err != nil {
-		return nil, nil, err
+		return nil, nil, nil, err
 	}
 	opened.add(g.Close)
-	return port, g, checkNotOutdated(cfg, self, port, members, g, &asking)
+	peers := make(chan []PeerPosition, 1) // both checks wait for the same unreachable nodes, so they run concurrently
+	asking.Go(func() { peers <- askPositions(context.Background(), port, self.ID, members) })
+	if err := checkNotOutdated(cfg, self, port, members, g, &asking); err != nil {
+		return nil, nil, nil, err
+	}
+	return port, g, <-peers, nil
 }
 
 // closers is a list of cleanup functions, which Close runs in reverse order.
@@ -142,7 +154,7 @@ func startMachine(cfg Config, dir *storage.Dir, usage history.Config, opened *cl
 			select {} // block until the process exits; applying the next entry would make this replica diverge
 		},
 		Observe: func(l *raft.Log, e *logv1.Entry, o fsm.Outcome, b *lease.Book, events []lease.Event) {
-			dir.Log.Applied.Store(l.Index)
+			dir.Log.MarkApplied(l.Index)
 			recorder.Observe(l, e, o, b, events)
 		},
 		Restored:   recorder.Restored,

@@ -189,6 +189,9 @@ func (w *world) injectFaults(ctx context.Context) {
 			on = append(on, f)
 		}
 	}
+	if slices.Contains(w.cfg.Faults, revertFault.name) {
+		on = append(on, revertFault)
+	}
 	if len(on) == 0 {
 		on = faults[:1]
 	}

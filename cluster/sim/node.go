@@ -104,6 +104,7 @@ func (n *node) start() {
 	c, err := cluster.New(cfg, cluster.Parts{
 		ID: string(n.id()), LogStore: d, StableStore: d, Snapshots: snapshots{d}, Transport: r.end,
 		Clocks: cluster.Clocks{Mono: n.mono, Wall: n.wall}, FSM: r.fsm, HandOver: n.handOver, Digest: n.asking(r.end),
+		Peers: n.askPeers(context.Background()), AskPeers: n.askPeers,
 	})
 	if err != nil {
 		n.w.mu.Lock()

@@ -54,8 +54,9 @@ type Sabotage string
 
 // Kinds of sabotage.
 const (
-	NoSync       Sabotage = "no-sync"       // disks acknowledge writes that a power failure then loses
-	StoppedClock Sabotage = "stopped-clock" // the nodes' monotonic clocks stand still
+	NoSync        Sabotage = "no-sync"         // disks acknowledge writes that a power failure then loses
+	StoppedClock  Sabotage = "stopped-clock"   // the nodes' monotonic clocks stand still
+	NoRevertGuard Sabotage = "no-revert-guard" // starting nodes do not ask their peers what is committed
 )
 
 // Report summarizes a run. The counters let a test confirm that a passing run had enough activity to be meaningful.

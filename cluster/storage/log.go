@@ -280,6 +280,28 @@ func (c *Log) write(do func(*mark) error) error {
 	return nil
 }
 
+// MarkApplied records that the state machine has applied an entry, so that the node still knows after a crash that the
+// entry was committed. It does not wait for a write in progress, because that write saves the high-water mark too.
+func (c *Log) MarkApplied(index uint64) {
+	c.Applied.Store(index)
+	if c.mu.TryLock() {
+		defer c.mu.Unlock()
+		if c.broken == nil && c.marks != nil && index > c.mark.applied {
+			c.saveMark()
+		}
+	}
+}
+
+// ForgetAppliedAfter lowers the applied index, because the entries after the given index are being overwritten.
+func (c *Log) ForgetAppliedAfter(index uint64) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.Applied.Store(min(index, c.Applied.Load()))
+	if c.mark.applied = min(index, c.mark.applied); c.marks != nil {
+		c.saveMark()
+	}
+}
+
 func (c *Log) saveMark() {
 	m := &c.mark
 	m.seq++

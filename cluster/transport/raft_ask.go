@@ -66,6 +66,8 @@ type Answer struct {
 	UnstoredKeysID string `json:"unstored_keys,omitempty"`
 	// History is the revision of the responder's usage history. It is 0 if the responder does not share its history.
 	History uint32 `json:"usage,omitempty"`
+	// Position is sent only in response to a query that is not addressed to the responder's ID. Older builds omit it.
+	Position *Position `json:"position,omitempty"`
 }
 
 // Digest returns the state digest, if the response contains one.

@@ -38,6 +38,7 @@ func processFamilies() []Family {
 		{Name: "power-all", For: 2 * time.Second, Alone: true, begin: power(disk.All, true)},
 		{Name: "power-all-torn", For: 2 * time.Second, Alone: true, begin: power(disk.Torn, true)},
 		{Name: "rolling-restart", For: time.Second, Alone: true, begin: rollingRestart},
+		{Name: "revert", For: time.Second, Alone: true, begin: revert},
 	}
 }
 

@@ -268,6 +268,11 @@ var single = []mutant{
 		tests: []test{simulator("F1", diskFaults)},
 	},
 	{
+		name: "reverted", what: "a reverted node votes for a candidate that lacks committed entries",
+		edits: []edit{{"cluster/revert.go", "return p == nil || !last.Before(p.Committed)", "_ = p\nreturn true"}},
+		tests: []test{simulator("C8 F1", "revert")},
+	},
+	{
 		name: "identity", what: "a node with an empty data directory keeps its old identity",
 		edits: []edit{{"cluster/storage/identity.go", "rand.Read(random[:])", ""}},
 	},

@@ -24,6 +24,8 @@ var alarmFindings = map[string]Finding{
 	cluster.FaultNotify:       {Level: LevelFail, Check: "notify", Do: "fix the webhook or command that receives notifications, or correct notify in the config and reload; test it with seatkeeper config test-notify FILE"},
 	cluster.FaultHistory:      {Level: LevelFail, Check: "history/store", Do: "check the node's disk; leases are not affected, and the node fetches lost records from the other nodes (see docs/history.md)"},
 	cluster.FaultHistorySpace: {Level: LevelWarn, Check: "history/space", Do: "raise history.usage_mib or history.denials_mib, lower history.record_days, or free some disk space (see docs/history.md)"},
+	cluster.FaultHeldBack:     {Level: LevelFail, Check: "cluster/held_back", Do: "start or reconnect the node that has the entries; if it is permanently lost, restart the waiting nodes to continue without the entries (see docs/disaster-recovery.md)"},
+	cluster.FaultOverwritten:  {Level: LevelFail, Check: "cluster/overwritten", Do: "read the copy and repeat the changes that were lost, then move it out of the data directory to clear the alarm (see docs/disaster-recovery.md)"},
 	cluster.AlarmTrustedKeys:  {Level: LevelFail, Check: "config/trusted_keys", Do: "run seatkeeper license trust KEY for each key that a node lacks, or set the same trusted_keys in every node's config and run systemctl reload seatkeeper"},
 	cluster.AlarmName:         {Level: LevelFail, Check: "cluster/name", Do: "stop the newer node, remove it (seatkeeper operator raft remove-peer ID), and start it with a unique name and an empty data directory"},
 

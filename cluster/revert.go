@@ -1,0 +1,136 @@
+package cluster
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/seatkeeper/seatkeeper/cluster/storage"
+	"github.com/seatkeeper/seatkeeper/cluster/transport"
+)
+
+// Raft assumes that a node never forgets an entry or a vote. A node whose VM was reverted to a snapshot has forgotten
+// both, and cannot tell. Every starting node therefore asks its peers for their positions. It gives up its vote in the
+// highest term that they report, and supports only candidates that have the newest entry that they know to be committed.
+
+// heldBackAfter is how many Raft timeouts a node that lacks a committed entry waits for a leader before it raises an
+// alarm. After an ordinary restart, a leader appears well before that.
+const heldBackAfter = 10
+
+// PeerPosition is the position that another member reported.
+type PeerPosition struct {
+	ID string
+	transport.Position
+}
+
+// askPositions returns the positions of the members that respond in time. Released builds report no position.
+//
+// The query goes to the wildcard ID, because a starting node does not respond to queries for its own ID. It names no
+// cluster, because the peer would otherwise conclude from the wildcard that it is no longer a member (see senderOf).
+// Only a response with the member's ID counts. A node of another cluster has a different ID, and so has a recovered
+// node, so the positions always refer to this node's log.
+func askPositions(ctx context.Context, ask asker, self string, members []raft.Server) []PeerPosition {
+	ctx, cancel := context.WithTimeout(ctx, searchTimeout)
+	defer cancel()
+	positions := make([]PeerPosition, len(members))
+	var asking sync.WaitGroup
+	for i, s := range members {
+		if string(s.ID) == self {
+			continue
+		}
+		asking.Go(func() {
+			a, err := ask.Ask(ctx, raft.Server{ID: transport.Anybody, Address: s.Address}, transport.Question{From: self})
+			if err == nil && a.ID == string(s.ID) && a.Position != nil {
+				positions[i] = PeerPosition{a.ID, *a.Position}
+			}
+		})
+	}
+	asking.Wait()
+	return slices.DeleteFunc(positions, func(p PeerPosition) bool { return p.ID == "" })
+}
+
+// Position returns this node's current term and the last entry that it knows to be committed.
+func (n *Node) Position() transport.Position {
+	committed := max(n.raftLog.CapCommit(n.raft.CommitIndex()), n.storedCommit.Load())
+	return transport.Position{Committed: entryAt(n.raftLog, n.snapshots, committed), Term: n.raft.CurrentTerm()}
+}
+
+// storedPosition returns the position of a node whose Raft has not started yet.
+func storedPosition(dir *storage.Dir) (transport.Position, error) {
+	term, err := dir.Term()
+	return transport.Position{Term: term, Committed: entryAt(dir.Log, dir.Snapshots, dir.Log.Applied.Load())}, err
+}
+
+// entryAt identifies the log entry at the given index. If the newest snapshot contains that entry or the log does not
+// have it, entryAt returns the snapshot's last entry.
+func entryAt(logs raft.LogStore, snaps raft.SnapshotStore, index uint64) transport.EntryID {
+	var l raft.Log
+	if snapshot := newestSnapshot(snaps); index <= snapshot.Index || logs.GetLog(index, &l) != nil {
+		return transport.EntryID{Index: snapshot.Index, Term: snapshot.Term}
+	}
+	return transport.EntryID{Index: l.Index, Term: l.Term}
+}
+
+// heedPeers applies the positions that the peers reported at startup. It must be called before Raft starts.
+func (n *Node) heedPeers(stable raft.StableStore, peers []PeerPosition) error {
+	n.require(peers)
+	var term uint64
+	for _, p := range peers {
+		term = max(term, p.Term)
+	}
+	return storage.AbstainUpTo(stable, term)
+}
+
+// require makes the newest committed entry among the positions a condition for this node's vote.
+func (n *Node) require(peers []PeerPosition) {
+	for _, p := range peers {
+		if n.electable(p.Committed) {
+			n.required.Store(&p)
+		}
+	}
+}
+
+// electable reports whether a log that ends with the given entry has everything that the peers reported as committed.
+// Unless a node was reverted, a candidate that fails this test could not have won anyway.
+func (n *Node) electable(last transport.EntryID) bool {
+	p := n.required.Load()
+	return p == nil || !last.Before(p.Committed)
+}
+
+// watchCatchUp runs until this node has a leader and the required entry. While there is no leader, it asks the peers
+// again, because the one with the newest entries may start a little later. It raises an alarm if the wait is long.
+func (n *Node) watchCatchUp(ctx context.Context, askPeers func(context.Context) []PeerPosition) {
+	leaderSeen := time.Now()
+	for {
+		// Ask often before the first election can take place, and less often during a long outage.
+		pause := min(max(n.cfg.HeartbeatTimeout/4, time.Since(leaderSeen)/4), heldBackAfter*n.cfg.HeartbeatTimeout)
+		select {
+		case <-time.After(pause):
+		case <-ctx.Done():
+			return
+		}
+		_, leader := n.raft.LeaderWithID()
+		if leader == "" {
+			n.require(askPeers(ctx))
+		} else {
+			leaderSeen = time.Now()
+		}
+		last := entryAt(n.raftLog, n.snapshots, n.raft.LastIndex())
+		var heldBack error
+		if n.electable(last) {
+			if leader != "" {
+				n.SetFault(FaultHeldBack, nil)
+				return
+			}
+		} else if time.Since(leaderSeen) > heldBackAfter*n.cfg.HeartbeatTimeout {
+			p := n.required.Load()
+			heldBack = fmt.Errorf("%s has committed entry %d of term %d, but this node's log ends with entry %d of term %d; start that node, or see \"Reverted VM snapshots\" in docs/disaster-recovery.md",
+				p.ID, p.Committed.Index, p.Committed.Term, last.Index, last.Term)
+		}
+		n.SetFault(FaultHeldBack, heldBack)
+	}
+}
