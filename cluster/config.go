@@ -104,6 +104,9 @@ type Config struct {
 	BootstrapExpect int
 	// TieBreaker makes the node transfer leadership to another voter whenever it is elected.
 	TieBreaker bool
+	// Voters also sets the target number of voters, but never lets the node bootstrap a cluster. Such a node finds the
+	// members at their last known gossip addresses, in addition to those in Join.
+	Voters int
 	// GossipKeys are 32-byte keys shared by all members. The first key encrypts outgoing gossip, and any of the keys
 	// can decrypt incoming gossip. Keys are required unless gossip listens on loopback or Insecure is set.
 	GossipKeys [][]byte

@@ -78,6 +78,14 @@ func (n *Node) ChangeGossipKeys(ids []string, fresh []byte) (inUse []string, err
 	return inUse, nil
 }
 
+// GossipKeys returns the gossip keys in use. The first key encrypts.
+func (n *Node) GossipKeys() [][]byte {
+	if n.gossip == nil {
+		return nil
+	}
+	return n.gossip.Keys()
+}
+
 // gossipKeysAtStart returns the gossip keys to use at startup.
 func gossipKeysAtStart(cfg Config) ([][]byte, error) {
 	keys, rotated, err := storage.GossipKeys(cfg.DataDir, cfg.GossipKeys)

@@ -28,7 +28,7 @@ const (
 type Member = transport.Member
 
 func memberOf(cfg Config, id string, o storage.Origin) Member {
-	return Member{ID: id, Name: cfg.Name, APIAddress: cfg.APIAddress, Expect: cfg.BootstrapExpect, TieBreaker: cfg.TieBreaker,
+	return Member{ID: id, Name: cfg.Name, APIAddress: cfg.APIAddress, Expect: cfg.BootstrapExpect, Voters: cfg.Voters, TieBreaker: cfg.TieBreaker,
 		Founded: o.Founded, ClusterID: o.ClusterID, Recoveries: o.Recoveries, Lineage: o.Lineage}
 }
 
@@ -145,16 +145,30 @@ func (n *Node) membershipChanges(term uint64, members []Member, goal uint64) (ch
 			changes = append(changes, memberChange{"promoting caught-up member to voter", true, m})
 		}
 	}
-	return append(changes, n.promotionsWithoutGossip(term, members, want-voters, goal)...)
+	changes = append(changes, n.promotionsWithoutGossip(term, members, want-voters, goal)...)
+	if others := slices.DeleteFunc(slices.Clone(changes), func(c memberChange) bool { return c.voter }); len(changes)-len(others) == 1 && n.promotesInPairs(want) {
+		return others
+	}
+	return changes
 }
 
-// wantedVoters returns the target number of voters, which is the highest bootstrap_expect among the
-// members. Using the highest value lets a cluster grow without restarting its existing nodes.
+// promotesInPairs reports whether this node is the only voter, and waits for two more nodes before it promotes any. With
+// two voters, the cluster would stop if the installation of the second node were abandoned.
+func (n *Node) promotesInPairs(want int) bool {
+	others := slices.ContainsFunc(n.configuration().Servers, func(s raft.Server) bool { return s.Suffrage == raft.Voter && string(s.ID) != n.id })
+	return n.cfg.Voters > 0 && want > 2 && !others
+}
+
+// WantedVoters returns the target number of voters.
+func (n *Node) WantedVoters() int { return n.wantedVoters(n.gossiped()) }
+
+// wantedVoters returns the target number of voters, which is the highest bootstrap_expect or voters setting
+// among the members. Using the highest value lets a cluster grow without restarting its existing nodes.
 func (n *Node) wantedVoters(members []Member) int {
-	want := n.cfg.BootstrapExpect
+	want := max(n.cfg.BootstrapExpect, n.cfg.Voters)
 	for _, m := range members {
 		if n.isMember(m.ID) {
-			want = max(want, min(m.Expect, MaxBootstrapExpect))
+			want = max(want, min(max(m.Expect, m.Voters), MaxBootstrapExpect))
 		}
 	}
 	return want

@@ -6,11 +6,14 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/seatkeeper/seatkeeper/cluster/storage"
 )
 
 // publishSelf keeps this node's gossip metadata up to date, and bootstraps the cluster once the expected nodes are
@@ -19,6 +22,8 @@ func (n *Node) publishSelf(ctx context.Context) {
 	ticker := time.NewTicker(memberInterval)
 	defer ticker.Stop()
 	var published Member
+	addresses := map[string]string{}
+	maps.Copy(addresses, storage.ReadGossipAddresses(n.cfg.DataDir))
 	for {
 		self := n.self()
 		if why := outdated(self, askRecovered(ctx, n.asker, self, n.gossip.Members())...); why != "" {
@@ -45,6 +50,7 @@ func (n *Node) publishSelf(ctx context.Context) {
 			n.bootstrapCluster()
 		}
 		n.rememberAPIAddresses()
+		n.rememberGossipAddresses(addresses)
 		select {
 		case <-ticker.C:
 		case <-n.gossip.Changed():

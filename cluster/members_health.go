@@ -139,10 +139,14 @@ func (n *Node) whyNoVote(h ServerHealth, a Autopilot) string {
 	switch want := n.wantedVoters(n.gossiped()); {
 	case !n.inContact(h.ID):
 		return fmt.Sprintf("it is not responding at %s; start it, open that port, or remove it (seatkeeper operator raft remove-peer %s)", h.Address, h.ID)
+	case n.promotesInPairs(want) && len(a.Servers) < 3:
+		return "a cluster with two voters would stop if either failed; add a third node, and both become voters"
 	case len(a.Voters) < want:
 		return fmt.Sprintf("it is catching up (at log entry %d of %d) and will then be promoted", h.LastIndex, n.raft.LastIndex())
 	case dead >= 0:
 		return fmt.Sprintf("the unresponsive member %s still counts as a voter; if that member is permanently lost, replace it (seatkeeper operator raft replace-peer %[1]s %s)", a.Servers[dead].ID, h.ID)
+	case n.cfg.Voters > 0:
+		return fmt.Sprintf("it is a spare, because the cluster has its %d voters; to promote it, raise voters in its configuration and restart it", want)
 	default:
 		return fmt.Sprintf("it is a spare, because no member's bootstrap_expect is above %d; to promote it, set its bootstrap_expect to the desired number of voters and restart it", want)
 	}

@@ -108,7 +108,7 @@ func openPorts(cfg Config, self Member, members []raft.Server, position transpor
 		return nil, nil, nil, err
 	}
 	g, err := cfg.startGossip(transport.GossipConfig{ClusterName: cfg.ClusterName, Address: cfg.GossipAddr, Advertise: cfg.GossipAdvertise,
-		Join: cfg.Join, Keys: keys, Logger: cfg.Logger, Metrics: m}, self)
+		Join: joinAddresses(cfg, self.ID, members), Keys: keys, Logger: cfg.Logger, Metrics: m}, self)
 	if err != nil {
 		return nil, nil, nil, err
 	}

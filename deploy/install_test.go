@@ -6,6 +6,8 @@ import (
 	"bytes"
 	"compress/gzip"
 	"fmt"
+	"net"
+	"net/netip"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -17,26 +19,41 @@ import (
 )
 
 // nextSteps matches the instructions that the package prints, and captures the command of the first step.
-var nextSteps = regexp.MustCompile(`Create the configuration file: ([^\r\n]+)\s+2\. Edit the file.*\s+3\. Start the service: systemctl enable --now seatkeeper`)
+var nextSteps = regexp.MustCompile(`To create a cluster, run: ([^\r\n]+)`)
+
+// byHand writes the config of a node without TLS.
+const byHand = "seatkeeper config init /etc/seatkeeper/seatkeeper.yaml && chown seatkeeper: /etc/seatkeeper/seatkeeper.yaml"
+
+func TestPackageNamesACommandThatSetsUpItsService(t *testing.T) {
+	m := newMachine(t)
+	said := m.install(thePackage(t, "seatkeeper_*_"+strings.TrimSpace(m.run("dpkg", "--print-architecture"))+".deb"))
+	hint := nextSteps.FindStringSubmatch(said)
+	if hint == nil {
+		t.Fatalf("the package does not say what comes next:\n%s", said)
+	}
+	port := threeFreePorts(t)
+	// The machine does not run systemd, so the test starts the service as its unit would.
+	if out := m.run("sh", "-c", fmt.Sprint(hint[1], " --advertise 127.0.0.1 --port ", port)); !strings.Contains(out, "seatkeeper server --config") {
+		t.Errorf("the command does not say how to start the node:\n%s", out)
+	}
+	node := m.startService()
+	m.run("seatkeeper", "token", "list", "--config", "/etc/seatkeeper/admin.yaml")
+	node.stop()
+}
 
 // The whole life of the package on a machine that has nothing but Debian's required
-// packages: installed by its own dpkg, configured as it says itself, run as its unit
+// packages: installed by its own dpkg, configured by hand, run as its unit
 // says, upgraded under the running node, removed, installed again, purged.
 func TestDebianPackageLivesOnACleanMachine(t *testing.T) {
 	m := newMachine(t)
 	before := m.files()
 	deb := thePackage(t, "seatkeeper_*_"+strings.TrimSpace(m.run("dpkg", "--print-architecture"))+".deb")
-	said := m.install(deb)
+	m.install(deb)
 	m.installed(t)
 	m.hasItsUsers(t)
 	m.hasWhatShellsAndReadersLookFor(t)
 
-	// What the package said last is what its operator does.
-	hint := nextSteps.FindStringSubmatch(said)
-	if hint == nil {
-		t.Fatalf("the package does not say what comes next:\n%s", said)
-	}
-	m.run("sh", "-c", hint[1])
+	m.run("sh", "-c", byHand)
 	api := m.edit(t)
 	if got := m.has("/etc/seatkeeper/seatkeeper.yaml"); got != "600 seatkeeper:seatkeeper" {
 		t.Errorf("the config is %s", got)
@@ -49,7 +66,7 @@ func TestDebianPackageLivesOnACleanMachine(t *testing.T) {
 	}
 
 	config := m.read("etc/seatkeeper/seatkeeper.yaml")
-	if again := m.install(later(t, deb)); strings.Contains(again, "Create the configuration file") {
+	if again := m.install(later(t, deb)); nextSteps.MatchString(again) {
 		t.Errorf("an upgrade asks for a config that is there:\n%s", again)
 	}
 	m.installed(t)
@@ -218,8 +235,7 @@ func TestRPMPackageLivesOnACleanMachine(t *testing.T) {
 	before := m.files()
 	m.rpm("--initdb")
 	said := m.rpm("--install", "--force-debian", "--nodeps", file)
-	hint := nextSteps.FindStringSubmatch(said)
-	if hint == nil {
+	if !nextSteps.MatchString(said) {
 		t.Fatalf("the package does not say what comes next:\n%s", said)
 	}
 	m.hasItsUsers(t)
@@ -227,7 +243,7 @@ func TestRPMPackageLivesOnACleanMachine(t *testing.T) {
 	if got := m.has("/usr/share/zsh/site-functions/_seatkeeper"); got != "644 root:root" {
 		t.Errorf("zsh's completion: %q", got)
 	}
-	m.run("sh", "-c", hint[1])
+	m.run("sh", "-c", byHand)
 	api := m.edit(t)
 	node := m.startService()
 	config, identity := m.read("etc/seatkeeper/seatkeeper.yaml"), m.identity(api)
@@ -263,4 +279,21 @@ func (m *machine) left(before []string) (names []string) {
 		}
 	}
 	return names
+}
+
+// threeFreePorts returns the first of three consecutive ports that are free on loopback.
+func threeFreePorts(t *testing.T) int {
+	t.Helper()
+	for {
+		first, free := int(netip.MustParseAddrPort(freeAddress(t)).Port()), 0
+		for port := first; port < first+3; port++ {
+			if l, err := net.Listen("tcp", fmt.Sprint("127.0.0.1:", port)); err == nil {
+				l.Close()
+				free++
+			}
+		}
+		if free == 3 {
+			return first
+		}
+	}
 }

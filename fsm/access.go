@@ -31,6 +31,15 @@ type RevokeToken struct {
 	By string
 }
 
+// JoinNode records that a join token was used, and changes nothing. The command is refused if the token is not valid at
+// its position in the log, so no node receives the cluster's keys after the token was revoked.
+type JoinNode struct {
+	lease.Foreign
+	TokenID       string
+	Name, Address string // of the new node
+	From          string // the IP address that the request came from
+}
+
 // Access returns the access tokens, and the cluster's current date for checking their expiry. Every API request calls
 // Access, so it avoids taking a lock.
 func (f *FSM) Access() (*access.Table, lease.Calendar) {
@@ -56,12 +65,14 @@ func toAccess(cmd lease.Command) *logv1.Command {
 	switch c := cmd.(type) {
 	case CreateToken:
 		x := &logv1.CreateToken{Token: toToken(&c.Token), First: c.First, ResetAdmin: c.Reset, By: c.By}
-		if c.Token.Role == access.Mirror || c.Token.Role == access.Scheduler || c.Token.Vendor != "" { // earlier builds would refuse the role, or ignore the vendor
+		if c.Token.Role >= access.Mirror || c.Token.Vendor != "" { // earlier builds would refuse the role, or ignore the vendor
 			return &logv1.Command{Kind: &logv1.Command_CreateTokenV5{CreateTokenV5: x}}
 		}
 		return &logv1.Command{Kind: &logv1.Command_CreateToken{CreateToken: x}}
 	case RevokeToken:
 		return &logv1.Command{Kind: &logv1.Command_RevokeToken{RevokeToken: &logv1.RevokeToken{Id: c.ID, By: c.By}}}
+	case JoinNode:
+		return &logv1.Command{Kind: &logv1.Command_JoinNode{JoinNode: &logv1.JoinNode{TokenId: c.TokenID, Name: c.Name, Address: c.Address, From: c.From}}}
 	}
 	return nil
 }
@@ -74,6 +85,8 @@ func fromAccess(pb *logv1.Command) lease.Command {
 		return CreateToken{Token: fromToken(x.GetToken()), First: x.GetFirst(), Reset: x.GetResetAdmin(), By: x.GetBy()}
 	case *logv1.Command_RevokeToken:
 		return RevokeToken{ID: k.RevokeToken.GetId(), By: k.RevokeToken.GetBy()}
+	case *logv1.Command_JoinNode:
+		return JoinNode{TokenID: k.JoinNode.GetTokenId(), Name: k.JoinNode.GetName(), Address: k.JoinNode.GetAddress(), From: k.JoinNode.GetFrom()}
 	}
 	return nil
 }
@@ -129,6 +142,8 @@ func auditAccess(cmd lease.Command) (AuditCommand, bool) {
 		return AuditCommand{Kind: kind, Tenant: c.Token.Tenant, By: c.By, Access: text}, true
 	case RevokeToken:
 		return AuditCommand{Kind: "revoke_token", By: c.By, Access: c.ID}, true
+	case JoinNode:
+		return AuditCommand{Kind: "join_node", By: "token:" + c.TokenID, Access: fmt.Sprintf("%s at %s from %s", c.Name, c.Address, c.From)}, true
 	}
 	return AuditCommand{}, false
 }

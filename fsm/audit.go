@@ -84,6 +84,7 @@ type AuditCommand struct {
 	Prices []AuditPrice `json:"prices,omitempty"`
 	Mirror *AuditMirror `json:"mirror,omitempty"`
 	// Access is the ID of an access token that was created or revoked. For a new token, the role follows the ID.
+	// For a join, Access describes the new node.
 	Access string `json:"access,omitempty"`
 	// LogVersion is the new log version set by a raise_version command.
 	LogVersion uint32 `json:"log_version,omitempty"`

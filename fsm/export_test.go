@@ -56,7 +56,7 @@ func EveryCommand() []lease.Command {
 		&lease.InstallLicence{}, &lease.RemoveLicence{}, &lease.Fence{}, &lease.Tick{}, &RestorePart{}, &Restore{}, &lease.RenewMany{}, &lease.RenewAt{}, &lease.ApplyPolicy{},
 		&lease.Borrow{}, &lease.RenewBorrow{}, &lease.ReturnEarly{}, &lease.RevokeBorrow{}, &lease.RotateBorrowKey{}, &lease.SetClusterKey{},
 		&lease.Leave{}, &lease.Dequeue{}, &lease.MakeBooking{}, &lease.HoldBooking{}, &lease.CancelBooking{}, &lease.ExpireBooking{},
-		&CreateToken{}, &RevokeToken{}, &RaiseVersion{}, &lease.SetNote{}, &lease.CancelWaiter{}, &lease.LiftFence{}, &lease.SetPrices{},
+		&CreateToken{}, &RevokeToken{}, &JoinNode{}, &RaiseVersion{}, &lease.SetNote{}, &lease.CancelWaiter{}, &lease.LiftFence{}, &lease.SetPrices{},
 		&lease.ClaimMirror{}, &lease.UpdateMirror{}, &lease.RemoveMirror{}, &lease.ReserveForMirror{}, &lease.TrustKey{},
 	} {
 		v := reflect.ValueOf(c).Elem()

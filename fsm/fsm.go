@@ -200,6 +200,8 @@ func (f *FSM) applyCommand(l *raft.Log, cmd lease.Command) lease.Reply {
 		return lease.Reply{}
 	case CreateToken:
 		return f.createToken(c)
+	case JoinNode:
+		return lease.Reply{Refusal: f.tokens.Load().AllowsJoin(c.TokenID, f.book.Calendar())}
 	case RevokeToken:
 		return f.storeTokens(f.tokens.Load().Revoke(c.ID, f.book.Calendar()))
 	}

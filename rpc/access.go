@@ -2,6 +2,7 @@ package rpc
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -73,15 +74,23 @@ func (h *accessService) TokenCreate(ctx context.Context, r *pb.TokenCreateReques
 		return nil, apierror.Invalid(err.Error())
 	}
 	x := access.Token{Role: role, Tenant: r.GetTenant(), User: r.GetUser(), Vendor: r.GetVendor(), Description: r.GetDescription()}
-	if r.GetExpiresInS() > 0 {
+	life := time.Duration(r.GetExpiresInS()) * time.Second
+	var target *pb.JoinTarget
+	if role == access.Join && h.s.cfg.Node.Leading() {
+		life = cmp.Or(life, DefaultJoinTokenLife)
+		if target, err = h.s.joinTarget(life); err != nil {
+			return nil, err
+		}
+	}
+	if life > 0 {
 		_, today := h.s.cfg.Node.Access()
-		x.Expires = today + lease.Calendar(time.Duration(r.GetExpiresInS())*time.Second/time.Millisecond)
+		x.Expires = today + lease.Calendar(life/time.Millisecond)
 	}
 	token, secret, err := h.create(ctx, r, fsm.CreateToken{Token: x})
 	if err != nil {
 		return nil, err
 	}
-	return &pb.TokenCreateResponse{Token: token, Secret: secret}, nil
+	return &pb.TokenCreateResponse{Token: token, Secret: secret, Join: target}, nil
 }
 
 // checkLeaderBindsVendor refuses to pass a request for a bound token to the leader while that may run an earlier release,

@@ -109,6 +109,8 @@ type Config struct {
 	// asked for a token with the given ID and digest. Each reset request can be confirmed only once. If ConfirmReset is
 	// nil, resets are disabled.
 	ConfirmReset func(tokenID string, digest []byte) error
+	// Enrollment supplies what new nodes need to join. If it is nil, join tokens are refused.
+	Enrollment Enrollment
 	// SignIn configures single sign-on (SSO) through an OpenID Connect provider. SSO is optional.
 	SignIn signin.Config
 

@@ -6,24 +6,44 @@ import (
 	"path/filepath"
 )
 
-// addressesFile holds the last known API address of each member, by server ID. The addresses are saved because gossip
-// forgets a member that is down, while monitoring still identifies the member by its address.
-const addressesFile = "api-addresses"
+// These files hold the last known addresses of each member, by server ID. The addresses are saved because gossip
+// forgets a member that is down. Monitoring still identifies such a member by its API address, and a restarted node looks
+// for it at its gossip address.
+const (
+	addressesFile       = "api-addresses"
+	gossipAddressesFile = "gossip-addresses"
+)
 
-// ReadAPIAddresses returns the addresses that WriteAPIAddresses saved. The addresses are only informational, so an
-// unreadable file yields nil instead of an error.
-func ReadAPIAddresses(dir string) (byID map[string]string) {
-	if data, err := os.ReadFile(filepath.Join(dir, addressesFile)); err != nil || json.Unmarshal(data, &byID) != nil {
+// ReadAPIAddresses returns the addresses that WriteAPIAddresses saved.
+func ReadAPIAddresses(dir string) map[string]string { return readAddresses(dir, addressesFile) }
+
+// WriteAPIAddresses saves the members' API addresses for the next start.
+func WriteAPIAddresses(dir string, byID map[string]string) error {
+	return writeAddresses(dir, addressesFile, byID)
+}
+
+// ReadGossipAddresses returns the addresses that WriteGossipAddresses saved.
+func ReadGossipAddresses(dir string) map[string]string {
+	return readAddresses(dir, gossipAddressesFile)
+}
+
+// WriteGossipAddresses saves the members' gossip addresses for the next start.
+func WriteGossipAddresses(dir string, byID map[string]string) error {
+	return writeAddresses(dir, gossipAddressesFile, byID)
+}
+
+// readAddresses returns nil for an unreadable file instead of an error, because the addresses are only hints.
+func readAddresses(dir, file string) (byID map[string]string) {
+	if data, err := os.ReadFile(filepath.Join(dir, file)); err != nil || json.Unmarshal(data, &byID) != nil {
 		return nil
 	}
 	return byID
 }
 
-// WriteAPIAddresses saves the members' addresses for the next start.
-func WriteAPIAddresses(dir string, byID map[string]string) error {
+func writeAddresses(dir, file string, byID map[string]string) error {
 	data, err := json.Marshal(byID)
 	if err != nil {
 		return err
 	}
-	return writeSynced(filepath.Join(dir, addressesFile), string(data))
+	return writeSynced(filepath.Join(dir, file), string(data))
 }

@@ -50,6 +50,7 @@ type Member struct {
 	APIAddress  string `json:"a"`           // host:port
 	IP          string `json:"-"`           // the node's gossip IP address
 	Expect      int    `json:"e,omitempty"` // the node's bootstrap_expect
+	Voters      int    `json:"v,omitempty"` // the node's voters setting
 	// Founded is set once the node has a Raft configuration, after it has bootstrapped or joined a cluster.
 	Founded bool `json:"b,omitempty"`
 	// ClusterID is the ID of the node's cluster, if the node knows it.

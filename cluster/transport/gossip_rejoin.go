@@ -3,6 +3,7 @@ package transport
 import (
 	"context"
 	"fmt"
+	"maps"
 	"net"
 	"slices"
 	"sync"
@@ -110,6 +111,13 @@ func (g *Gossip) Expect(ids []string) {
 		}
 	}
 	g.expected = expected
+}
+
+// Expected returns the last known gossip address of each expected server, or "" if the server has not been seen.
+func (g *Gossip) Expected() map[string]string {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return maps.Clone(g.expected)
 }
 
 // missing returns the last known addresses of the expected servers that are absent. The second result is true if any

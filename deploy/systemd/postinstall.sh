@@ -14,8 +14,7 @@ if [ -d /run/systemd/system ]; then
   systemctl daemon-reload
 fi
 if [ ! -e /etc/seatkeeper/seatkeeper.yaml ]; then
-  echo "Seatkeeper is installed but not configured. To start a node:"
-  echo "  1. Create the configuration file: seatkeeper config init /etc/seatkeeper/seatkeeper.yaml && chown seatkeeper: /etc/seatkeeper/seatkeeper.yaml"
-  echo "  2. Edit the file. See /usr/share/doc/seatkeeper/install.md."
-  echo "  3. Start the service: systemctl enable --now seatkeeper"
+  echo "Seatkeeper is installed but not configured. To create a cluster, run: seatkeeper init"
+  echo "To add this host to a cluster, run the join command that init printed on the first host."
+  echo "For details, see /usr/share/doc/seatkeeper/install.md."
 fi

@@ -114,7 +114,7 @@ func (x *Token) check(now lease.Calendar) string {
 		return "an access token needs an ID and a digest"
 	}
 	if _, ok := roleNames[x.Role]; !ok {
-		return "an access token needs a role: viewer, operator, admin, vendor, client, mirror or scheduler"
+		return "an access token needs a role: viewer, operator, admin, vendor, client, mirror, scheduler or join"
 	}
 	for _, field := range [...]struct{ name, text string }{{"tenant", x.Tenant}, {"user", x.User}, {"vendor", x.Vendor}, {"description", x.Description}} {
 		if len(field.text) > lease.MaxNameLen || strings.ContainsFunc(field.text, unicode.IsControl) {
@@ -126,6 +126,9 @@ func (x *Token) check(now lease.Calendar) string {
 	}
 	if x.Vendor == lease.UnknownVendor {
 		return fmt.Sprintf("an access token cannot be bound to the vendor %q, because that name stands for the mirrored pools of all unidentified vendors", x.Vendor)
+	}
+	if x.Role == Join && (x.Expires == 0 || x.Tenant != "" || x.User != "") {
+		return "a join token needs an expiry, and cannot be scoped to a tenant or user"
 	}
 	if x.Expired(now) {
 		return "the access token's expiry is in the past"
@@ -156,6 +159,14 @@ func (t *Table) Revoke(id string, now lease.Calendar) (*Table, *lease.Refusal) {
 }
 
 func (x *Token) isPermanentAdmin() bool { return x.Role == Admin && x.Tenant == "" && x.Expires == 0 }
+
+// AllowsJoin refuses unless the ID belongs to a valid join token.
+func (t *Table) AllowsJoin(id string, now lease.Calendar) *lease.Refusal {
+	if t == nil || t.tokens[id] == nil || t.tokens[id].Role != Join || t.tokens[id].Expired(now) {
+		return refuse(lease.Forbidden, "a node needs a valid join token: create one with seatkeeper token create --role join")
+	}
+	return nil
+}
 
 // List returns all tokens, the oldest first.
 func (t *Table) List() []Token {
@@ -190,12 +201,13 @@ func Load(list []Token) (*Table, error) {
 
 // After returns the access tokens to use after a restore. If the backup comes from the same cluster, the current
 // tokens are kept, because a restore must not bring back revoked tokens. If the backup comes from another cluster, the
-// two sets of tokens are merged, so the result may exceed MaxTokens.
+// two sets of tokens are merged, so the result may exceed MaxTokens. Join tokens are never restored.
 func (t *Table) After(backup *Table, same bool) *Table {
 	if same && t.Enforced() || !backup.Enforced() {
 		return t
 	}
 	next := &Table{tokens: maps.Clone(backup.tokens)}
+	maps.DeleteFunc(next.tokens, func(_ string, x *Token) bool { return x.Role == Join })
 	if t != nil {
 		maps.Copy(next.tokens, t.tokens)
 	}

@@ -27,9 +27,11 @@ const (
 	Mirror Role = 6
 	// The Scheduler role can create, extend and cancel bookings.
 	Scheduler Role = 7
+	// The Join role can only add a node to the cluster. Such a token always expires.
+	Join Role = 8
 )
 
-var roleNames = map[Role]string{Viewer: "viewer", Operator: "operator", Admin: "admin", Vendor: "vendor", Client: "client", Mirror: "mirror", Scheduler: "scheduler"}
+var roleNames = map[Role]string{Viewer: "viewer", Operator: "operator", Admin: "admin", Vendor: "vendor", Client: "client", Mirror: "mirror", Scheduler: "scheduler", Join: "join"}
 
 func (r Role) String() string {
 	if name, ok := roleNames[r]; ok {
@@ -45,7 +47,7 @@ func ParseRole(name string) (Role, error) {
 			return r, nil
 		}
 	}
-	return 0, fmt.Errorf("unknown role %.40q: use viewer, operator, admin, vendor, client, mirror or scheduler", name)
+	return 0, fmt.Errorf("unknown role %.40q: use viewer, operator, admin, vendor, client, mirror, scheduler or join", name)
 }
 
 // Digest is the SHA-256 of a token's text. The text itself is never stored.

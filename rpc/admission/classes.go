@@ -116,4 +116,5 @@ var MethodClasses = map[string]Class{
 	pb.Membership_AddPeer_FullMethodName:        Keeping,
 	pb.Membership_ReplacePeer_FullMethodName:    Keeping,
 	pb.Membership_GossipKeys_FullMethodName:     Keeping,
+	pb.Membership_Join_FullMethodName:           Keeping,
 }

@@ -134,6 +134,7 @@ var Rules = map[string]Rule{
 	pb.Membership_AddPeer_FullMethodName:        {Roles: adminsOnly, Wide: true},
 	pb.Membership_ReplacePeer_FullMethodName:    {Roles: adminsOnly, Wide: true},
 	pb.Membership_GossipKeys_FullMethodName:     {Roles: adminsOnly, Wide: true},
+	pb.Membership_Join_FullMethodName:           {Roles: []access.Role{access.Join}, Wide: true},
 
 	pb.Tenants_TenantList_FullMethodName: {Roles: reportReaders}, // a token scoped to a tenant sees only that tenant
 

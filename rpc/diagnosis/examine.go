@@ -181,22 +181,21 @@ func processLimits(connections int) *pb.ProcessLimits {
 	return l
 }
 
-func certificatesPB(read func() []*x509.Certificate) (list []*pb.Certificate) {
+func certificatesPB(read func() map[string][]*x509.Certificate) (list []*pb.Certificate) {
 	if read == nil {
 		return nil
 	}
-	for i, c := range read() {
-		use := "ca"
-		if i == 0 {
-			use = "node"
+	byUse := read()
+	for _, use := range []string{"node", "api", "ca"} {
+		for _, c := range byUse[use] {
+			sum := sha256.Sum256(c.Raw)
+			names := slices.Clone(c.DNSNames)
+			for _, ip := range c.IPAddresses {
+				names = append(names, ip.String())
+			}
+			list = append(list, &pb.Certificate{Use: use, Subject: c.Subject.String(), Issuer: c.Issuer.String(), Names: names,
+				NotBefore: c.NotBefore.Format(time.RFC3339), NotAfter: c.NotAfter.Format(time.RFC3339), Fingerprint: hex.EncodeToString(sum[:])})
 		}
-		sum := sha256.Sum256(c.Raw)
-		names := slices.Clone(c.DNSNames)
-		for _, ip := range c.IPAddresses {
-			names = append(names, ip.String())
-		}
-		list = append(list, &pb.Certificate{Use: use, Subject: c.Subject.String(), Issuer: c.Issuer.String(), Names: names,
-			NotBefore: c.NotBefore.Format(time.RFC3339), NotAfter: c.NotAfter.Format(time.RFC3339), Fingerprint: hex.EncodeToString(sum[:])})
 	}
 	return list
 }

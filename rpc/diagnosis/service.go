@@ -42,8 +42,8 @@ type Process struct {
 	APIBind string
 	// Settings returns the effective settings, without secrets.
 	Settings func() []Setting
-	// Certificates returns the node's certificate, followed by the CA certificates.
-	Certificates func() []*x509.Certificate
+	// Certificates returns the certificates whose expiry must be watched, by their use: "node", "api" or "ca".
+	Certificates func() map[string][]*x509.Certificate
 	// CheckFiles refreshes the alarms about the node's files. CheckFiles must not block indefinitely.
 	CheckFiles func()
 	// ProbeProvider tests the connection to the SSO identity provider, and returns nil if there is none.

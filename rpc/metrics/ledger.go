@@ -159,14 +159,14 @@ func firstEnd(ends []lease.End) (at lease.Calendar, seats int) {
 
 // certificateEnds exports the expiry times of the certificates that this node currently uses.
 type certificateEnds struct {
-	read func() []*x509.Certificate // the node's certificate, then the CA certificates
+	read func() map[string][]*x509.Certificate // by use
 	end  *prometheus.Desc
 }
 
 // NewCertificateEnds returns a collector for the expiry times of the certificates in use.
-func NewCertificateEnds(read func() []*x509.Certificate) prometheus.Collector {
+func NewCertificateEnds(read func() map[string][]*x509.Certificate) prometheus.Collector {
 	return &certificateEnds{read, prometheus.NewDesc("seatkeeper_tls_certificate_expiry_timestamp_seconds",
-		"Unix time at which this node's certificate (use=node) or its earliest-expiring CA certificate (use=ca) expires.", []string{"use"}, nil)}
+		"Unix time at which this node's certificate (use=node), its API certificate (use=api) or its earliest-expiring CA certificate (use=ca) expires.", []string{"use"}, nil)}
 }
 
 // Describe implements prometheus.Collector.
@@ -174,16 +174,8 @@ func (c *certificateEnds) Describe(to chan<- *prometheus.Desc) { to <- c.end }
 
 // Collect implements prometheus.Collector.
 func (c *certificateEnds) Collect(to chan<- prometheus.Metric) {
-	var ca *x509.Certificate
-	for i, x := range c.read() {
-		switch {
-		case i == 0:
-			to <- prometheus.MustNewConstMetric(c.end, prometheus.GaugeValue, float64(x.NotAfter.Unix()), "node")
-		case ca == nil || x.NotAfter.Before(ca.NotAfter):
-			ca = x
-		}
-	}
-	if ca != nil {
-		to <- prometheus.MustNewConstMetric(c.end, prometheus.GaugeValue, float64(ca.NotAfter.Unix()), "ca")
+	for use, list := range c.read() {
+		first := slices.MinFunc(list, func(a, b *x509.Certificate) int { return a.NotAfter.Compare(b.NotAfter) })
+		to <- prometheus.MustNewConstMetric(c.end, prometheus.GaugeValue, float64(first.NotAfter.Unix()), use)
 	}
 }

@@ -73,6 +73,7 @@ http:
     - {selector: seatkeeper.v1.Membership.AddPeer, post: /v1/operator/add-peer, body: "*"}
     - {selector: seatkeeper.v1.Membership.ReplacePeer, post: /v1/operator/replace-peer, body: "*"}
     - {selector: seatkeeper.v1.Membership.GossipKeys, post: /v1/operator/gossip-keys, body: "*"}
+    - {selector: seatkeeper.v1.Membership.Join, post: /v1/operator/join, body: "*"}
     - {selector: seatkeeper.v1.Tenants.TenantList, get: /v1/tenants}
     - {selector: seatkeeper.v1.Notes.NoteList, get: /v1/notes}
     - {selector: seatkeeper.v1.Notes.NoteSet, post: /v1/notes, body: "*"}

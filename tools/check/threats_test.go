@@ -22,6 +22,7 @@ var threatTests = []struct{ test, threat string }{
 	{"TestServerReachableByOthersNeedsInsecure", "A server is exposed without protection by mistake"},
 	{"TestNodesReplicateOverTLSAndStrangersStayOut", "An attacker poses as a Raft peer"},
 	{"TestNodesOfAnotherClusterNameOrKeyStayOut", "An attacker poses as a gossip peer"},
+	{"TestJoinRefusesBadTokens", "A join token is stolen, or a new node is lured into another cluster"},
 	{"TestClusterWithTLSEverywhereRotatesCertificatesAndLosesItsLeader", "A certificate expires or is leaked"},
 	{"TestRedirectToAnUnknownAddressIsNotFollowed", "A malicious redirect steals an access token"},
 	{"TestAForwardedCallIsThatOfItsCaller", "A caller hides its identity behind a node that forwards its request"},

@@ -133,10 +133,10 @@ func TestComposeFileIsThatOfASafeCluster(t *testing.T) {
 	}
 }
 
-// installBlocks are the shell blocks of a section of docs/install.md.
+// installBlocks are the shell blocks of a section of docs/install-by-hand.md.
 func installBlocks(t *testing.T, title string) []string {
 	t.Helper()
-	return shellBlocks(sectionOf(t, "docs/install.md", title))
+	return shellBlocks(sectionOf(t, "docs/install-by-hand.md", title))
 }
 
 // containerBlocks are the shell blocks of a section of docs/containers.md.

@@ -145,7 +145,7 @@ func (s *site) step(name string, do func()) {
 }
 
 // procedurePages are the pages of the manual whose procedures the site tests follow.
-var procedurePages = []string{"troubleshooting.md", "membership.md", "disaster-recovery.md", "upgrades.md", "tls.md", "authentication.md"}
+var procedurePages = []string{"troubleshooting.md", "membership.md", "disaster-recovery.md", "upgrades.md", "tls.md", "authentication.md", "install-by-hand.md"}
 
 // section returns the text under a second-level heading, which must be on exactly one of the procedurePages.
 func (s *site) section(title string) string {
@@ -175,8 +175,19 @@ func (s *site) quote(title, prefix string) string {
 	return strings.ReplaceAll(strings.Trim(codes[at], "`"), "\n", " ")
 }
 
-// install follows docs/install.md, with pairs of old and new text, and gives ann a seat.
+// install follows docs/install-by-hand.md, with pairs of old and new text, and gives ann a seat.
 func (s *site) install(changes ...string) {
+	s.t.Helper()
+	// The longer timeout keeps a busy machine from electing in the middle of a command.
+	adapt := strings.NewReplacer(append(changes, "acme+1b2c3d4e+AbCd", s.signLicense(), "raft: {", "raft: {timeout: 1s, ")...).Replace
+	blocks := installBlocks(s.t, "Three hosts: Debian, Ubuntu, Red Hat")
+	s.sh(adapt(blocks[0] + blocks[1]))
+	s.until(on("seatkeeper health --config "+nodeConfig, 1), "\n", 1)
+	s.sh(adapt(blocks[2]) + "\nseatkeeper checkout cad --user ann --host ws1")
+}
+
+// signLicense writes floating.lic in the administrator's directory, and returns the vendor's public key.
+func (s *site) signLicense() string {
 	s.t.Helper()
 	vendor := &dev.Cluster{Dir: filepath.Join(s.dir, "admin")}
 	if err := vendor.MakeVendor(); err != nil {
@@ -185,18 +196,13 @@ func (s *site) install(changes ...string) {
 	cad := licensed("cad", 5, lease.Profile{Lifespan: 10 * time.Minute, Grace: 10 * time.Minute})
 	document := write(s.t, "floating.txt", string(dev.SampleLicence("L-1", dev.DevVendorName, []dev.SampleFeature{cad}, time.Now().AddDate(0, 0, -1))))
 	s.sh("seatkeeper license sign " + document + " --out floating.lic --key " + vendor.Vendor.SignerFile)
-	// The longer timeout keeps a busy machine from electing in the middle of a command.
-	adapt := strings.NewReplacer(append(changes, "acme+1b2c3d4e+AbCd", vendor.Vendor.VerifierKey, "raft: {", "raft: {timeout: 1s, ")...).Replace
-	blocks := installBlocks(s.t, "Three hosts: Debian, Ubuntu, Red Hat")
-	s.sh(adapt(blocks[0] + blocks[1]))
-	s.until(on("seatkeeper health --config "+nodeConfig, 1), "\n", 1)
-	s.sh(adapt(blocks[2]) + "\nseatkeeper checkout cad --user ann --host ws1")
+	return vendor.Vendor.VerifierKey
 }
 
-// setUp follows "Set up a new machine".
+// setUp follows "Add a machine by hand".
 func (s *site) setUp(machine int) {
 	s.t.Helper()
-	s.sh(strings.ReplaceAll(strings.Join(s.blocks("Set up a new machine"), "")+
+	s.sh(strings.ReplaceAll(strings.Join(s.blocks("Add a machine by hand"), "")+
 		"\nSEATKEEPER_ADDR=$SEATKEEPER_ADDR,https://node-4.example.com:7800", "node-4", fmt.Sprint("node-", machine)))
 }
 

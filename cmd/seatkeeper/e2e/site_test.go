@@ -204,7 +204,7 @@ func TestSiteOnQuietDays(t *testing.T) {
 		}
 	})
 	s.step("mixed gossip", func() {
-		setUp, rotate := s.blocks("Set up a new machine"), s.quote("Two clusters share their gossip", "seatkeeper")
+		setUp, rotate := s.blocks("Add a machine by hand"), s.quote("Two clusters share their gossip", "seatkeeper")
 		s.sh(setUp[0] + "\nsed -i 's/expect: 3/expect: 1/; s/^join/#join/' node-4.yaml" + setUp[1])
 		s.until(on("seatkeeper health --config "+nodeConfig, 4), "\n", 1)
 		s.sh(on(editConfig("s/expect: 1/expect: 0/; s/#join/join/")+"; systemctl restart seatkeeper", 4))

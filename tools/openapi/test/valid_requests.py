@@ -24,6 +24,7 @@ UNREACHABLE = {
     "POST /v1/signin/start": "needs an identity provider",
     "POST /v1/signin/finish": "needs an identity provider",
     "POST /v1/operator/add-peer": "needs a fourth node",
+    "POST /v1/operator/join": "needs a cluster that has its CA key",
     "POST /v1/operator/replace-peer": "needs a dead node",
     "POST /v1/operator/remove-peer": "needs a dead node",
     "POST /v1/operator/lift-fence": "needs a restore",

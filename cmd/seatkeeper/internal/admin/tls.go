@@ -133,11 +133,8 @@ func issueCertificate(dir string, kind certs.Kind, days int) (m certInfo, certPE
 	return m, certPEM, keyPEM, err
 }
 
-var (
-	// fileName matches names that are safe as file names and cannot escape the directory.
-	fileName = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._@-]{0,63}$`)
-	dnsName  = regexp.MustCompile(`^(\*\.)?[A-Za-z0-9_]([A-Za-z0-9_-]*[A-Za-z0-9_])?(\.[A-Za-z0-9_]([A-Za-z0-9_-]*[A-Za-z0-9_])?)*$`)
-)
+// fileName matches names that are safe as file names and cannot escape the directory.
+var fileName = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._@-]{0,63}$`)
 
 func check(k certs.Kind, days int) error {
 	switch {
@@ -149,13 +146,13 @@ func check(k certs.Kind, days int) error {
 		return cli.Usagef("the name ca is reserved for the CA's files: choose another one")
 	case k.Client && len(k.Hosts) > 0:
 		return cli.Usagef("a client certificate cannot name a host: omit --host or --client")
-	case !k.Client && !dnsName.MatchString(k.Name):
+	case !k.Client && !config.IsDNSName(k.Name):
 		return cli.Usagef("%.80q is not a valid node name: use letters, digits, dots and dashes", k.Name)
-	case !dnsName.MatchString(k.Peer):
+	case !config.IsDNSName(k.Peer):
 		return cli.Usagef("--peer-name %.80q is not a valid DNS name", k.Peer)
 	}
 	for _, h := range k.Hosts {
-		if net.ParseIP(h) == nil && !dnsName.MatchString(h) {
+		if net.ParseIP(h) == nil && !config.IsDNSName(h) {
 			return cli.Usagef("--host %.80q is neither a DNS name nor an IP address (omit any port)", h)
 		}
 	}

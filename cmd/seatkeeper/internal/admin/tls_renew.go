@@ -23,6 +23,7 @@ const oldSuffix = ".old"
 func certRenewCommand(a *cli.App) *cobra.Command {
 	var dir string
 	var days int
+	var hosts []string
 	cmd := &cobra.Command{
 		Use:   "renew NAME",
 		Short: "Replace NAME.pem and NAME-key.pem with a new pair for the same hosts",
@@ -41,6 +42,11 @@ directory. The previous files are kept as NAME.pem.old and NAME-key.pem.old.`,
 			if err != nil {
 				return err
 			}
+			if kind.Hosts = append(kind.Hosts, hosts...); len(hosts) > 0 {
+				if err := check(certs.Kind{Name: name, Client: kind.Client, Hosts: hosts, Peer: config.DefaultPeerName}, days); err != nil {
+					return err
+				}
+			}
 			m, certPEM, keyPEM, err := issueCertificate(dir, kind, days)
 			if err != nil {
 				return err
@@ -56,6 +62,7 @@ directory. The previous files are kept as NAME.pem.old and NAME-key.pem.old.`,
 	}
 	f := cmd.Flags()
 	f.StringVar(&dir, "dir", ".", "directory that contains the CA and the files to renew")
+	f.StringSliceVar(&hosts, "host", nil, "DNS name or IP address to add to a node's certificate (repeatable or comma separated)")
 	f.IntVar(&days, "days", 365, "validity period in days, limited by the expiry of the CA")
 	return cmd
 }

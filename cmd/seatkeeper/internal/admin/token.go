@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/jointoken"
 	"github.com/seatkeeper/seatkeeper/lease/access"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
@@ -125,6 +126,8 @@ determines what it can do:
               check out seats and transfer leadership
     vendor    install and remove licenses, and read their usage
     admin     do everything
+    join      add a node with "seatkeeper join"; expires after one hour,
+              or after --expires-in, which can be up to 24h
 
 Use --tenant or --user to scope the token to one tenant or one user. The variable
 SEATKEEPER_TENANT and the config file do not scope it.
@@ -167,6 +170,9 @@ the token can see the usage of all vendors and remove their licenses.`,
 			if made.GetToken().GetVendor() != r.Vendor {
 				return discardUnbound(cmd.Context(), c, r.TokenId)
 			}
+			if role == access.Join {
+				return printJoinToken(a, made.GetToken(), jointoken.Token{Access: text, JoinTarget: made.GetJoin()})
+			}
 			if role == access.Vendor && r.Vendor == "" {
 				a.Warnf("this access token can see the licenses and usage of all vendors, and can remove their licenses; to limit it to one vendor, use --vendor")
 			}
@@ -174,7 +180,7 @@ the token can see the usage of all vendors and remove their licenses.`,
 		},
 	}
 	f := cmd.Flags()
-	f.StringVar(&r.Role, "role", "", "role of the access token: viewer, operator, admin, vendor, client, mirror or scheduler")
+	f.StringVar(&r.Role, "role", "", "role of the access token: viewer, operator, admin, vendor, client, mirror, scheduler or join")
 	f.StringVar(&r.Tenant, "only-tenant", "", "scope the access token to this tenant, like --tenant (default: all tenants)")
 	f.StringVar(&r.User, "user", "", "scope the access token to this user (default: all users)")
 	f.StringVar(&r.Vendor, "vendor", "", "bind an access token with the role vendor to this vendor (default: all vendors)")
@@ -183,7 +189,7 @@ the token can see the usage of all vendors and remove their licenses.`,
 	cli.FreeText.Mark(cmd, "description")
 	_ = cmd.MarkFlagRequired("role")
 	_ = cmd.RegisterFlagCompletionFunc("role", cobra.FixedCompletions(
-		[]string{"viewer", "operator", "admin", "vendor", "client", "mirror", "scheduler"}, cobra.ShellCompDirectiveNoFileComp))
+		[]string{"viewer", "operator", "admin", "vendor", "client", "mirror", "scheduler", "join"}, cobra.ShellCompDirectiveNoFileComp))
 	return cmd
 }
 
@@ -214,6 +220,14 @@ func printToken(a *cli.App, x *pb.AccessToken, text string) error {
 	return a.Print(n, func(t *cli.Table) {
 		t.Text("%s", n.Token)
 		fmt.Fprintf(a.Stderr, "created access token %s with role %s for %s: save it now, because it is not shown again; to use it, set SEATKEEPER_TOKEN\n", n.ID, n.Role, scope)
+	})
+}
+
+func printJoinToken(a *cli.App, x *pb.AccessToken, token jointoken.Token) error {
+	n := NewToken{ID: x.GetId(), Token: token.Text(), Role: x.GetRole(), Description: x.GetDescription(), Created: x.GetCreated(), Expires: x.GetExpires()}
+	return a.Print(n, func(t *cli.Table) {
+		t.Text("%s", n.Token)
+		fmt.Fprintf(a.Stderr, "created join token %s, valid until %s: run `seatkeeper join TOKEN` on the new host, and keep the token secret\n", n.ID, n.Expires)
 	})
 }
 
@@ -264,7 +278,8 @@ func tokenRevokeCommand(a *cli.App) *cobra.Command {
 		Aliases: []string{"rm", "delete"},
 		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if _, _, ok := access.Parse(args[0]); ok {
+			_, notJoin := jointoken.Parse(args[0])
+			if _, _, ok := access.Parse(args[0]); ok || notJoin == nil {
 				return cli.Usagef("give the token's ID, not the token itself: other users on this host can see command-line arguments")
 			}
 			c, err := a.Dial(0)

@@ -4,8 +4,8 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
-	"fmt"
 	"os"
+	"slices"
 	"sync"
 	"time"
 
@@ -15,27 +15,35 @@ import (
 	"github.com/seatkeeper/seatkeeper/internal/pemfile"
 )
 
-const (
-	// reloadInterval is the minimum time between checks for changed certificate files. Checking the files takes three
-	// stat calls, which cost far less than a TLS handshake. Loading a new certificate one second late is harmless.
-	reloadInterval = time.Second
-)
+// reloadInterval is the minimum time between checks for changed certificate files. Checking the files takes a few stat
+// calls, which cost far less than a TLS handshake. Loading a new certificate one second late is harmless.
+const reloadInterval = time.Second
 
-// Files holds a node's certificate, its private key and the cluster's CA. The files are reloaded when they change, so a
-// certificate can be replaced without a restart. New connections use the new certificate, and existing connections stay
-// open.
+// Files holds a node's certificates, their private keys and the cluster's CA. The files are reloaded when they change,
+// so a certificate can be replaced without a restart. New connections use the new certificate, and existing connections
+// stay open.
 type Files struct {
-	cfg config.TLS
-	log hclog.Logger
+	// These settings cannot change while the node runs.
+	peerName, clientCerts string
+	log                   hclog.Logger
 
 	mu        sync.Mutex
-	paths     [3]string // certificate, key and CA
+	cfg       *config.Config
 	lastCheck time.Time
-	stamp     [3]fileStamp
-	pair      tls.Certificate
-	roots     *x509.CertPool
-	// reloadErr is set if the last Reload was given new paths and could not load the files there.
+	stamp     []fileStamp
+	inUse
+	// reloadErr is set if the last Reload was given new settings and could not load their files.
 	reloadErr error
+}
+
+// inUse holds the certificates that passed validation.
+type inUse struct {
+	node  tls.Certificate
+	api   *tls.Certificate // nil without tls.api_cert
+	cas   []*x509.Certificate
+	roots *x509.CertPool
+	// issuer is nil unless the node issues its own certificate.
+	issuer *issuer
 }
 
 // fileStamp is the metadata used to detect that a file has changed.
@@ -44,28 +52,28 @@ type fileStamp struct {
 	size     int64
 }
 
-// Open loads the TLS files. If a file is invalid, the error names that file.
-func Open(cfg config.TLS, log hclog.Logger) (*Files, error) {
-	f := &Files{cfg: cfg, log: log}
-	return f, f.Reload(Paths(cfg))
+// Open loads the TLS files of a node. If a file is invalid, the error names that file.
+func Open(cfg *config.Config, log hclog.Logger) (*Files, error) {
+	f := &Files{peerName: cfg.TLS.NodeName(), clientCerts: cfg.TLS.ClientCerts, log: log}
+	return f, f.Reload(cfg)
 }
 
-// Paths returns the paths of the certificate, the key and the CA.
-func Paths(c config.TLS) [3]string { return [3]string{c.Cert, c.Key, c.CA} }
+func paths(c *config.Config) []string {
+	return []string{c.TLS.Cert, c.TLS.Key, c.TLS.CA, c.TLS.CAKey, c.TLS.APICert, c.TLS.APIKey}
+}
 
-// Reload immediately loads the certificate, key and CA from the given paths, which may differ from the current paths.
-// If a file is unusable, the old certificates stay in use and the old paths continue to be watched.
-func (f *Files) Reload(paths [3]string) error {
+// Reload immediately loads the files that the settings name, which may differ from the current ones. If a file is
+// unusable, the old certificates stay in use and the old paths continue to be watched.
+func (f *Files) Reload(cfg *config.Config) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	before := f.paths
-	f.paths = paths
+	before, old := f.cfg, f.inUse
+	f.cfg = new(*cfg)
 	err := f.read()
-	if f.reloadErr = nil; err != nil && paths != before {
-		f.paths, f.reloadErr = before, err
+	if f.reloadErr = nil; err != nil && before != nil && !slices.Equal(paths(cfg), paths(before)) {
+		f.cfg, f.inUse, f.reloadErr = before, old, err
 	}
-	f.lastCheck = time.Now()
-	f.stamp = f.stamps()
+	f.lastCheck, f.stamp = time.Now(), f.stamps()
 	return err
 }
 
@@ -78,129 +86,97 @@ func (f *Files) Check() error {
 	return errors.Join(f.reloadErr, f.read())
 }
 
+// read loads both certificates independently, so that an expired API certificate cannot block a new node certificate.
 func (f *Files) read() error {
-	cert, key, ca := f.paths[0], f.paths[1], f.paths[2]
-	pair, err := ReadPair(cert, key)
+	api, apiErr := readAPICert(f.cfg.TLS)
+	if apiErr == nil {
+		f.api = api
+	}
+	return errors.Join(f.readNodeCert(), apiErr)
+}
+
+func (f *Files) readNodeCert() (err error) {
+	t, next := f.cfg.TLS, f.inUse
+	if next.cas, err = (pemfile.File{Setting: "tls.ca", Path: t.CA}).Certificates(); err != nil {
+		return err
+	}
+	next.roots = poolOf(next.cas)
+	if t.CAKey == "" {
+		next.issuer = nil
+		next.node, err = ReadPair(t.Cert, t.Key)
+	} else if next.issuer, err = newIssuer(f.cfg); err == nil && !next.issuer.equal(f.issuer) {
+		next.node, err = next.issuer.issue(time.Now())
+	}
 	if err != nil {
 		return err
 	}
-	roots, err := ReadRoots(ca)
-	if err != nil {
+	unchanged := next.node.Leaf.Equal(f.node.Leaf) && next.roots.Equal(f.roots)
+	if err := verifyNodeCert(f.cfg, &next.node, next.roots, !unchanged); err != nil {
 		return err
 	}
-	usages := []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth}
-	if _, err := pair.Leaf.Verify(x509.VerifyOptions{Roots: roots, Intermediates: Rest(&pair), KeyUsages: usages}); err != nil {
-		return fmt.Errorf("tls.cert %s is not a valid node certificate for tls.ca %s: %w", cert, ca, err)
-	}
-	if err := pair.Leaf.VerifyHostname(f.cfg.NodeName()); err != nil {
-		return fmt.Errorf("tls.cert %s is not a node certificate because it lacks the name %s: create one with `seatkeeper tls cert create NAME`", cert, f.cfg.NodeName())
-	}
-	f.pair, f.roots = pair, roots
+	f.inUse = next
 	return nil
 }
 
-// ReadPair loads the files of tls.cert and tls.key.
-func ReadPair(cert, key string) (tls.Certificate, error) {
-	return pemfile.LoadPair(pemfile.File{Setting: "tls.cert", Path: cert}, pemfile.File{Setting: "tls.key", Path: key})
-}
-
-// ReadRoots loads the file of tls.ca.
-func ReadRoots(file string) (*x509.CertPool, error) {
-	return pemfile.File{Setting: "tls.ca", Path: file}.Pool()
-}
-
-// Rest returns the intermediate certificates of a chain, which are all certificates after the first.
-func Rest(pair *tls.Certificate) *x509.CertPool {
-	pool := x509.NewCertPool()
-	for _, der := range pair.Certificate[1:] {
-		if c, err := x509.ParseCertificate(der); err == nil {
-			pool.AddCert(c)
-		}
+// Shown returns the certificates in use by their purpose ("node", "api" or "ca"), for diagnostics. It leaves out a
+// certificate that the node renews itself, because nobody has to watch its expiry.
+func (f *Files) Shown() map[string][]*x509.Certificate {
+	c := f.current()
+	shown := map[string][]*x509.Certificate{"ca": c.cas}
+	if c.issuer == nil {
+		shown["node"] = []*x509.Certificate{c.node.Leaf}
 	}
-	return pool
+	if c.api != nil {
+		shown["api"] = []*x509.Certificate{c.api.Leaf}
+	}
+	return shown
 }
 
-// Shown returns the node's certificate followed by the CA certificates, for diagnostics.
-func (f *Files) Shown() []*x509.Certificate {
-	pair, _ := f.current()
-	f.mu.Lock()
-	ca := f.paths[2]
-	f.mu.Unlock()
-	return append([]*x509.Certificate{pair.Leaf}, ReadCertificates(ca)...)
-}
-
-// ReadCertificates returns the certificates in a PEM file, or nil if the file cannot be read.
-func ReadCertificates(file string) []*x509.Certificate {
-	list, _ := pemfile.File{Path: file}.Certificates()
+func (f *Files) stamps() (list []fileStamp) {
+	for _, name := range paths(f.cfg) {
+		var s fileStamp
+		if info, err := os.Stat(name); err == nil {
+			s = fileStamp{info.ModTime(), info.Size()}
+		}
+		list = append(list, s)
+	}
 	return list
 }
 
-func (f *Files) stamps() (s [3]fileStamp) {
-	for i, name := range f.paths {
-		if info, err := os.Stat(name); err == nil {
-			s[i] = fileStamp{info.ModTime(), info.Size()}
-		}
-	}
-	return s
-}
-
-// current returns the certificate and CA pool, reloading them if a file has changed. If the new files do not match, for
-// example because the key has not been copied yet, the old certificate stays in use. Loading is tried again the next
-// time a file changes.
-func (f *Files) current() (tls.Certificate, *x509.CertPool) {
+// current returns the certificates, after renewing the node's own if that is due, and reloading them if a file has
+// changed. If the new files do not match, for example because the key has not been copied yet, the old certificate stays
+// in use. Loading is tried again the next time a file changes.
+func (f *Files) current() inUse {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if now := time.Now(); now.Sub(f.lastCheck) >= reloadInterval {
+	now := time.Now()
+	if f.issuer != nil && f.issuer.renewalDue(f.node.Leaf, now) {
+		f.renew(now)
+	}
+	if now.Sub(f.lastCheck) >= reloadInterval {
 		f.lastCheck = now
-		if s := f.stamps(); s != f.stamp {
+		if s := f.stamps(); !slices.Equal(s, f.stamp) {
 			f.stamp = s
 			if err := f.read(); err != nil {
 				f.log.Error("failed to load the changed certificate; keeping the old one", "error", err)
 			} else {
-				f.log.Info("certificate replaced", "serial", f.pair.Leaf.SerialNumber.Text(16), "expires", f.pair.Leaf.NotAfter.Format(time.RFC3339))
+				f.logCertificate("certificate replaced")
 			}
 		}
 	}
-	return f.pair, f.roots
+	return f.inUse
 }
 
-// API returns the TLS configuration of the API listener. The listener prefers HTTP/2, so that all tabs of a browser
-// share one connection.
-func (f *Files) API() *tls.Config {
-	return &tls.Config{MinVersion: tls.VersionTLS13, GetConfigForClient: func(*tls.ClientHelloInfo) (*tls.Config, error) {
-		pair, roots := f.current()
-		c := &tls.Config{MinVersion: tls.VersionTLS13, Certificates: []tls.Certificate{pair}, ClientCAs: roots, NextProtos: []string{"h2", "http/1.1"}}
-		switch f.cfg.ClientCerts {
-		case config.ClientCertsRequired:
-			c.ClientAuth = tls.RequireAndVerifyClientCert
-		case config.ClientCertsOptional:
-			c.ClientAuth = tls.VerifyClientCertIfGiven
-		default:
-			// Even if clients need no certificate, other nodes present one, and it must be verified.
-			c.ClientAuth = tls.VerifyClientCertIfGiven
-		}
-		return c, nil
-	}}
+func (f *Files) renew(now time.Time) {
+	renewed, err := f.issuer.issue(now)
+	if err != nil {
+		f.log.Error("failed to renew the certificate; keeping the old one", "error", err)
+		return
+	}
+	f.node = renewed
+	f.logCertificate("certificate renewed")
 }
 
-// DialNode returns the TLS configuration for connecting to another node. The other node's certificate is checked for
-// the DNS name that all nodes share, not for that node's address.
-func (f *Files) DialNode() *tls.Config {
-	pair, roots := f.current()
-	return &tls.Config{MinVersion: tls.VersionTLS13, Certificates: []tls.Certificate{pair}, RootCAs: roots, ServerName: f.cfg.NodeName()}
-}
-
-// Raft returns the TLS configurations for both ends of a Raft connection. Both ends of a Raft connection must present a
-// node certificate.
-func (f *Files) Raft() (dial, accept *tls.Config) {
-	pair, roots := f.current()
-	accept = &tls.Config{MinVersion: tls.VersionTLS13, Certificates: []tls.Certificate{pair}, ClientCAs: roots,
-		ClientAuth: tls.RequireAndVerifyClientCert,
-		VerifyConnection: func(s tls.ConnectionState) error {
-			if len(s.PeerCertificates) == 0 {
-				return errors.New("the peer presented no certificate")
-			}
-			return s.PeerCertificates[0].VerifyHostname(f.cfg.NodeName())
-		}}
-	return f.DialNode(), accept
+func (f *Files) logCertificate(message string) {
+	f.log.Info(message, "serial", f.node.Leaf.SerialNumber.Text(16), "expires", f.node.Leaf.NotAfter.Format(time.RFC3339))
 }

@@ -55,14 +55,24 @@ func MintCA(name string, life time.Duration, now time.Time) (certPEM, keyPEM []b
 // client certificate is valid only for client authentication and names no host, so its holder cannot impersonate a
 // server.
 func MintCert(ca *x509.Certificate, caKey crypto.Signer, kind Kind, life time.Duration, now time.Time) (certPEM, keyPEM []byte, err error) {
+	t := kind.template(life, now)
+	if t.NotAfter.After(ca.NotAfter) {
+		t.NotAfter = ca.NotAfter // a certificate is useless once its CA has expired
+	}
+	return sign(t, ca, caKey)
+}
+
+// sign creates a key, and a certificate for it from a template.
+func sign(t, ca *x509.Certificate, caKey crypto.Signer) (certPEM, keyPEM []byte, err error) {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
 		return nil, nil, err
 	}
+	return encodePair(t, ca, key, caKey)
+}
+
+func (kind Kind) template(life time.Duration, now time.Time) *x509.Certificate {
 	t := CertTemplate(kind.Name, life, now)
-	if t.NotAfter.After(ca.NotAfter) {
-		t.NotAfter = ca.NotAfter // a certificate is useless once its CA has expired
-	}
 	t.BasicConstraintsValid = true
 	t.KeyUsage = x509.KeyUsageDigitalSignature
 	t.ExtKeyUsage = []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}
@@ -78,7 +88,7 @@ func MintCert(ca *x509.Certificate, caKey crypto.Signer, kind Kind, life time.Du
 			}
 		}
 	}
-	return encodePair(t, ca, key, caKey)
+	return t
 }
 
 func CertTemplate(name string, life time.Duration, now time.Time) *x509.Certificate {
@@ -104,7 +114,7 @@ func encodePair(t, parent *x509.Certificate, key *ecdsa.PrivateKey, signer crypt
 		pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: raw}), nil
 }
 
-// ReadCA loads a CA for signing and checks that the key matches the certificate.
+// ReadCA loads a CA for signing. If the file has several certificates, ReadCA returns the one that matches the key.
 func ReadCA(certFile, keyFile string) (*x509.Certificate, crypto.Signer, error) {
 	list, certErr := pemfile.File{Path: certFile}.Certificates()
 	private, keyErr := pemfile.File{Path: keyFile}.PrivateKey()
@@ -118,8 +128,7 @@ func ReadCA(certFile, keyFile string) (*x509.Certificate, crypto.Signer, error) 
 	case keyErr != nil:
 		return nil, nil, keyErr
 	}
-	ca := list[0]
-	if !ca.IsCA {
+	if list = slices.DeleteFunc(list, func(c *x509.Certificate) bool { return !c.IsCA }); len(list) == 0 {
 		return nil, nil, fmt.Errorf("%s is not a CA certificate", certFile)
 	}
 	parsed, err := x509.ParsePKCS8PrivateKey(private.Bytes)
@@ -127,10 +136,11 @@ func ReadCA(certFile, keyFile string) (*x509.Certificate, crypto.Signer, error) 
 	if err != nil || !ok {
 		return nil, nil, fmt.Errorf("%s is not an ECDSA key in PKCS #8 format: use a key from `seatkeeper tls ca create`", keyFile)
 	}
-	if !key.PublicKey.Equal(ca.PublicKey) {
+	at := slices.IndexFunc(list, func(c *x509.Certificate) bool { return key.PublicKey.Equal(c.PublicKey) })
+	if at < 0 {
 		return nil, nil, fmt.Errorf("the key %s does not match the certificate %s", keyFile, certFile)
 	}
-	return ca, key, nil
+	return list[at], key, nil
 }
 
 // WritePair writes a certificate to base.pem and its key to base-key.pem (mode 0600). WritePair never overwrites a

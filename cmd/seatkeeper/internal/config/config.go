@@ -37,8 +37,11 @@ type Config struct {
 	Raft            Raft     `yaml:"raft"`
 	Gossip          Gossip   `yaml:"gossip"`
 	BootstrapExpect int      `yaml:"bootstrap_expect"`
-	Join            []string `yaml:"join"`
-	TrustedKeys     []string `yaml:"trusted_keys"`
+	// Voters is the number of voters that the cluster should have. Unlike BootstrapExpect, it never lets the node
+	// bootstrap a cluster.
+	Voters      int      `yaml:"voters"`
+	Join        []string `yaml:"join"`
+	TrustedKeys []string `yaml:"trusted_keys"`
 	// TrustedProxies lists the addresses and networks of the proxies that may report a client's IP address.
 	TrustedProxies []string `yaml:"trusted_proxies"`
 	Log            Log      `yaml:"log"`
@@ -99,29 +102,6 @@ type Gossip struct {
 	// Keys replaces Key during a key rotation. The first key encrypts, and all keys can decrypt.
 	Keys []string `yaml:"keys" secret:"true"`
 }
-
-// TLS configures the certificate that this node presents to clients and other nodes. If Cert is empty, TLS is
-// disabled.
-type TLS struct {
-	Cert string `yaml:"cert"`
-	Key  string `yaml:"key"`
-	// CA is the certificate authority that signed the certificates of all nodes and clients.
-	CA string `yaml:"ca"`
-	// ClientCerts controls whether API clients must present a certificate.
-	ClientCerts string `yaml:"client_certs"`
-	// If BindUser is true, a client that presents a certificate can act only as the user named in that certificate.
-	BindUser bool `yaml:"bind_user"`
-	// PeerName is the DNS name that every node certificate contains.
-	PeerName string `yaml:"peer_name"`
-}
-
-// These are the allowed values of tls.client_certs. With "none", the server still verifies any certificate that it
-// receives, but uses certificates only to recognize other nodes.
-const (
-	ClientCertsNone     = "none"
-	ClientCertsOptional = "optional"
-	ClientCertsRequired = "required"
-)
 
 // ACL configures authentication for the API.
 type ACL struct {
@@ -401,34 +381,12 @@ func (c *Config) openTo(endpoint, host string) string {
 	switch {
 	case c.Insecure || IsLoopback(host) || endpoint == "gossip": // gossip is protected by gossip.key
 		return ""
-	case c.TLS.Cert == "":
+	case !c.TLS.Enabled():
 		return "without TLS: set tls.cert, tls.key and tls.ca (see `seatkeeper tls`)"
 	case endpoint == "api" && c.TLS.ClientCerts != ClientCertsRequired && !c.ACL.Required:
 		return "without authentication: set acl.required: true (access tokens) or tls.client_certs: required"
 	}
 	return ""
-}
-
-// validateTLS checks that the TLS settings are consistent. The certificate files are not read until the server starts.
-func (c *Config) validateTLS(bad func(key, format string, args ...any)) {
-	given := 0
-	for _, f := range []string{c.TLS.Cert, c.TLS.Key, c.TLS.CA} {
-		if f != "" {
-			given++
-		}
-	}
-	if given != 0 && given != 3 {
-		bad("tls", "cert, key and ca must be set together: set all three or none")
-	}
-	modes := []string{ClientCertsNone, ClientCertsOptional, ClientCertsRequired}
-	if !slices.Contains(modes, c.TLS.ClientCerts) {
-		bad("tls.client_certs", "invalid value %q: use one of %s", c.TLS.ClientCerts, strings.Join(modes, ", "))
-	} else if c.TLS.ClientCerts != ClientCertsNone && given == 0 {
-		bad("tls.client_certs", "%s needs tls.cert, tls.key and tls.ca", c.TLS.ClientCerts)
-	}
-	if c.TLS.BindUser && c.TLS.ClientCerts == ClientCertsNone {
-		bad("tls.bind_user", "needs tls.client_certs: required (or optional)")
-	}
 }
 
 // GossipKeys returns the decoded gossip keys. The first key is used for encryption.
@@ -467,7 +425,11 @@ func (c *Config) validateMembership(bad func(key, format string, args ...any)) {
 	if c.BootstrapExpect < 0 || c.BootstrapExpect > cluster.MaxBootstrapExpect {
 		bad("bootstrap_expect", "%d is out of range: use 1 to %d, or 0 to only join an existing cluster", c.BootstrapExpect, cluster.MaxBootstrapExpect)
 	}
-	if c.BootstrapExpect != 1 && len(c.Join) == 0 {
+	if c.Voters < 0 || c.Voters > cluster.MaxBootstrapExpect {
+		bad("voters", "%d is out of range: use 1 to %d (usually 3 or 5)", c.Voters, cluster.MaxBootstrapExpect)
+	}
+	firstNode := c.BootstrapExpect == 0 && c.Voters > 0 // the other nodes contact the node that "seatkeeper init" set up
+	if c.BootstrapExpect != 1 && len(c.Join) == 0 && !firstNode {
 		bad("join", "must list gossip addresses of other nodes unless bootstrap_expect is 1")
 	}
 	if c.BootstrapExpect == 1 && len(c.Join) > 0 {
@@ -530,15 +492,4 @@ func (l *Loaded) Settings() []diagnosis.Setting {
 		list = append(list, diagnosis.Setting{Key: f.Key, Value: f.Text(), Source: source})
 	}
 	return list
-}
-
-// DefaultPeerName is the DNS name that marks a certificate as a node certificate. Every node certificate contains this
-// name, and no client certificate does.
-const DefaultPeerName = "node.seatkeeper"
-
-func (c TLS) NodeName() string {
-	if c.PeerName != "" {
-		return c.PeerName
-	}
-	return DefaultPeerName
 }

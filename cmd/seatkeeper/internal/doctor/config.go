@@ -12,8 +12,11 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/hashicorp/go-hclog"
+
 	"github.com/seatkeeper/seatkeeper/cluster"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/certs"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/files"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
@@ -34,7 +37,14 @@ func (d *Doctor) checkConfig(ctx context.Context) {
 	if l.TLS.Key != "" {
 		d.checkMode("tls/mode", l.TLS.Key, "it is this node's private key")
 	}
+	if l.TLS.CAKey != "" {
+		d.checkMode("tls/mode", l.TLS.CAKey, "it is the private key of the cluster's CA")
+	}
+	if l.TLS.APIKey != "" {
+		d.checkMode("tls/mode", l.TLS.APIKey, "it is the private key of the API certificate")
+	}
 	d.checkCertificate()
+	d.checkServerAccepts()
 	for _, e := range []struct{ key, address string }{
 		{"api.advertise", l.API.Advertise}, {"raft.advertise", l.Raft.Advertise}, {"gossip.advertise", l.Gossip.Advertise}} {
 		if e.address != "" {
@@ -102,6 +112,19 @@ func (d *Doctor) checkCertificate() {
 	host, _, _ := net.SplitHostPort(config.Advertised(d.Server.API.Bind, d.Server.API.Advertise))
 	if !config.IsWildcard(host) && pair.Leaf.VerifyHostname(host) != nil {
 		d.Fail("tls/name", d.Server.Name, fmt.Sprintf("the certificate in %s is not valid for %s, the advertised API host; its names are: %s", t.Cert, host, certNames(pair.Leaf)), "run seatkeeper tls cert create NAME --host "+host+" in the CA's directory")
+	}
+}
+
+// checkServerAccepts reports any other reason why the server would refuse its TLS files.
+func (d *Doctor) checkServerAccepts() {
+	reported := slices.ContainsFunc(d.sorted(), func(f Finding) bool {
+		return f.Level == LevelFail && strings.HasPrefix(f.Check, "tls/") && f.Check != "tls/mode"
+	})
+	if !d.Server.TLS.Enabled() || reported {
+		return
+	}
+	if _, err := certs.Open(&d.Server.Config, hclog.NewNullLogger()); err != nil {
+		d.Fail("tls/files", d.Server.Name, cli.OneLine(err.Error()), "fix the files before you restart the node, because it would not start with them")
 	}
 }
 

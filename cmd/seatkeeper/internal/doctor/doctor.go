@@ -254,7 +254,7 @@ func (d *Doctor) addresses() []string {
 	if d.Server.Origin["client.addr"] == "" {
 		list = nil // use the local node's address instead of the default client address
 	}
-	if d.Server.TLS.Cert != "" {
+	if d.Server.TLS.Enabled() {
 		own, bound = "https://"+own, "https://"+bound
 	}
 	return append(list, own, bound)

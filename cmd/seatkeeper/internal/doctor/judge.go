@@ -15,6 +15,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/certs"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
 	"github.com/seatkeeper/seatkeeper/lease"
@@ -168,6 +169,12 @@ func timeWithinValidity(c *x509.Certificate, now time.Time) time.Time {
 
 // checkDates checks a certificate's validity period and returns the time until it expires.
 func (d *Doctor) checkDates(check, node, what string, c *x509.Certificate, do string) time.Duration {
+	if now := d.Now(); certs.RenewsItself(c) {
+		if now.After(c.NotBefore) && now.Before(c.NotAfter) {
+			return c.NotAfter.Sub(now)
+		}
+		do = "correct the clock of that node or of this machine; the node renews its certificate by its own clock"
+	}
 	sum := sha256.Sum256(c.Raw)
 	return d.checkValidity(check, node, what, hex.EncodeToString(sum[:]), c.NotBefore, c.NotAfter, do)
 }

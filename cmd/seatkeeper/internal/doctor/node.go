@@ -85,8 +85,11 @@ func (d *Doctor) checkNode(w *pb.ExamineResponse) {
 			d.checkValidity("tls/dates", w.Name, fmt.Sprintf("the CA certificate %s on %s", c.Subject, w.Name), c.Fingerprint, from, to, rotateCAAdvice)
 			continue
 		}
-		d.checkValidity("tls/dates", w.Name, fmt.Sprintf("the certificate %s that %s uses", c.Subject, w.Name), c.Fingerprint, from, to,
-			renewCertAdvice(w.Name))
+		advice := renewCertAdvice(w.Name)
+		if c.Use == "api" {
+			advice = "get a new certificate from its CA, and replace the files in tls.api_cert and tls.api_key"
+		}
+		d.checkValidity("tls/dates", w.Name, fmt.Sprintf("the certificate %s that %s uses", c.Subject, w.Name), c.Fingerprint, from, to, advice)
 	}
 	for _, m := range w.RaftState.GetMembers() {
 		if m.Health == "failed" && m.Id != w.Id {

@@ -19,6 +19,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/scheduler"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/seats"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/server"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/setup"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/top"
 )
 
@@ -41,6 +42,7 @@ func Command(a *cli.App) *cobra.Command {
 state with Raft, usually across three or five nodes.
 
     Try it:           seatkeeper dev
+    Make a cluster:   seatkeeper init
     Use a seat:       seatkeeper run cad -- CMD…
     Show the status:  seatkeeper status
 
@@ -80,7 +82,7 @@ file. Run "seatkeeper config show" to see where each setting comes from.
 			root.AddCommand(c)
 		}
 	}
-	grouped("cluster", dev.DevCommand(a), server.ServerCommand(a), server.ConfigCommand(a), admin.TLSCommand(a), server.HealthCommand(a))
+	grouped("cluster", dev.DevCommand(a), setup.InitCommand(a), setup.JoinCommand(a), server.ServerCommand(a), server.ConfigCommand(a), admin.TLSCommand(a), server.HealthCommand(a))
 	grouped("seats", seats.RunCommand(a), seats.CheckoutCommand(a), seats.CheckinCommand(a), seats.RenewCommand(a),
 		seats.PreviewCommand(a), seats.FreeCommand(a), seats.VerifyCommand(a), seats.BorrowCommand(a), seats.ReturnCommand(a), seats.QueueCommand(a), seats.BookingCommand(a), seats.AgentCommand(a))
 	grouped("look", admin.StatusCommand(a), top.TopCommand(a), admin.LeasesCommand(a), admin.KillCommand(a), admin.UsageCommand(a), admin.DenialsCommand(a), admin.PlanCommand(a), admin.PriceCommand(a),

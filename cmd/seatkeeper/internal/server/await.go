@@ -59,7 +59,7 @@ func startupBlocker(ctx context.Context, l *config.Loaded, note string) error {
 	if err := storage.CheckMount(note, l.DataDir); err != nil {
 		return err
 	}
-	if err := certs.CheckBegun(l.TLS, time.Now()); err != nil {
+	if err := certs.CheckBegun(&l.Config, time.Now()); err != nil {
 		return err
 	}
 	for _, bind := range []string{l.API.Bind, l.Raft.Bind, l.Gossip.Bind} {

@@ -221,6 +221,10 @@ gossip:
 # value among the members sets the number of voters.
 bootstrap_expect: {{.BootstrapExpect}}
 
+# The number of voters, for a node that must never bootstrap a cluster (bootstrap_expect: 0).
+# "seatkeeper init" and "seatkeeper join" set it.
+# voters: 3
+
 # Gossip addresses of other nodes. Only one of them needs to be reachable.
 # join: [node-2.example.com:7802, node-3.example.com:7802]
 
@@ -259,6 +263,14 @@ tls:
   # cert: /etc/seatkeeper/node-1.pem
   # key: /etc/seatkeeper/node-1-key.pem
   # ca: /etc/seatkeeper/ca.pem
+  # Instead of cert and key, the CA's private key. The node then issues and renews its own
+  # certificate, for its advertised addresses and for hosts.
+  # ca_key: /etc/seatkeeper/ca-key.pem
+  # hosts: [licenses.example.com]
+  # cert_lifetime: 90d
+  # A corporate or public certificate for the clients that connect by one of its names.
+  # api_cert: /etc/seatkeeper/api.pem
+  # api_key: /etc/seatkeeper/api-key.pem
   # Whether clients must present a certificate signed by this CA (none, optional or required).
   client_certs: {{.TLS.ClientCerts}}
   # Restricts a client to the user named in its certificate's common name (CN).

@@ -51,7 +51,7 @@ respond.`,
 			if live {
 				path = "/livez"
 			}
-			answer, err := askHealth(cmd.Context(), &l.Config, path, cmp.Or(a.Timeout, HealthTimeout))
+			answer, err := AskHealth(cmd.Context(), &l.Config, path, cmp.Or(a.Timeout, HealthTimeout))
 			if err != nil {
 				return err
 			}
@@ -63,13 +63,13 @@ respond.`,
 	return cmd
 }
 
-// askHealth requests a health endpoint of the configured node and returns the response body. askHealth returns an error
+// AskHealth requests a health endpoint of the configured node and returns the response body. AskHealth returns an error
 // if the node is unhealthy.
-func askHealth(ctx context.Context, c *config.Config, path string, timeout time.Duration) (string, error) {
+func AskHealth(ctx context.Context, c *config.Config, path string, timeout time.Duration) (string, error) {
 	transport := &http.Transport{DisableKeepAlives: true, Proxy: nil} // the node is on this host
 	scheme := "http"
-	if c.TLS.Cert != "" {
-		certs, err := certs.Open(c.TLS, hclog.NewNullLogger())
+	if c.TLS.Enabled() {
+		certs, err := certs.Open(c, hclog.NewNullLogger())
 		if err != nil {
 			return "", cli.Exitf(cli.ExitConfig, "%w", err)
 		}

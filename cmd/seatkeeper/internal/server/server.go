@@ -144,6 +144,7 @@ func serve(ctx context.Context, a *cli.App, l *config.Loaded) error {
 	if keys != nil {
 		served.TLS, served.PeerTLS, served.PeerName = keys.API(), keys.DialNode, l.TLS.NodeName()
 		served.Diagnosis.Certificates = keys.Shown
+		served.Enrollment = &enrollment{node, keys, running.Load}
 	}
 	api, err := rpc.New(served)
 	if err != nil {
@@ -193,10 +194,10 @@ func serve(ctx context.Context, a *cli.App, l *config.Loaded) error {
 
 // Certificates loads the node's TLS files, or returns nil if TLS is not configured.
 func Certificates(l *config.Loaded, log hclog.Logger) (*certs.Files, error) {
-	if l.TLS.Cert == "" {
+	if !l.TLS.Enabled() {
 		return nil, nil
 	}
-	keys, err := certs.Open(l.TLS, log.Named("tls"))
+	keys, err := certs.Open(&l.Config, log.Named("tls"))
 	if err != nil {
 		return nil, cli.Exitf(cli.ExitConfig, "%w", err)
 	}
@@ -211,7 +212,7 @@ func ClusterConfig(l *config.Loaded, log hclog.Logger, reg prometheus.Registerer
 		RaftAddr: l.Raft.Bind, RaftAdvertise: l.Raft.Advertise, HeartbeatTimeout: timeout, TieBreaker: l.Raft.TieBreaker,
 		GossipAddr: l.Gossip.Bind, GossipAdvertise: l.Gossip.Advertise, GossipKeys: keys,
 		APIAddress: config.Advertised(l.API.Bind, l.API.Advertise),
-		Join:       l.Join, BootstrapExpect: l.BootstrapExpect, Insecure: l.Insecure,
+		Join:       l.Join, BootstrapExpect: l.BootstrapExpect, Voters: l.Voters, Insecure: l.Insecure,
 		AuditLog: l.Audit.File, DebugLog: debugLogOf(&l.Config), SnapshotThreshold: uint64(l.Snapshots.Entries), SnapshotBytes: int64(l.Snapshots.Bytes),
 		LowSpace: l.Disk.Low(), History: history.Retention(l.History),
 		Version: cli.BuildVersion(), Logger: log, Metrics: reg, Fatal: fatal,
@@ -322,7 +323,7 @@ func reload(a *cli.App, l *config.Loaded, log hclog.Logger, api *rpc.Server, nod
 		log.Warn("some changed settings take effect only after a restart of this node", "keys", strings.Join(waiting, ","))
 	}
 	if keys != nil {
-		if err := keys.Reload(certs.Paths(next.TLS)); err != nil {
+		if err := keys.Reload(&next.Config); err != nil {
 			log.Error("failed to reload the certificate; keeping the old one", "error", err)
 			next.TLS = l.TLS
 		}
@@ -356,7 +357,7 @@ func revertRestartOnly(l *config.Loaded, old *config.Loaded) (waiting []string) 
 		switch f.Key {
 		case "log.level", "trusted_keys", "disk.low_percent", "disk.low_mib", "gossip.key", "gossip.keys":
 			continue
-		case "tls.cert", "tls.key", "tls.ca":
+		case "tls.cert", "tls.key", "tls.ca", "tls.ca_key", "tls.hosts", "tls.cert_lifetime", "tls.api_cert", "tls.api_key":
 			if (l.TLS.CA == "") == (old.TLS.CA == "") { // enabling or disabling TLS on open ports needs a restart
 				continue
 			}

@@ -275,7 +275,7 @@ func (x *AclBootstrapResponse) GetSecret() string {
 // TokenCreateRequest is the request for `Access.TokenCreate`.
 type TokenCreateRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The token's role: "client", "viewer", "operator", "vendor" or "admin". Required.
+	// The token's role: "client", "viewer", "operator", "vendor", "mirror", "scheduler", "join" or "admin". Required.
 	Role string `protobuf:"bytes,1,opt,name=role,proto3" json:"role,omitempty"`
 	// If set, the token may act only for this tenant.
 	Tenant string `protobuf:"bytes,2,opt,name=tenant,proto3" json:"tenant,omitempty"`
@@ -283,7 +283,7 @@ type TokenCreateRequest struct {
 	User string `protobuf:"bytes,3,opt,name=user,proto3" json:"user,omitempty"`
 	// A free-form description of the token, up to 128 bytes.
 	Description string `protobuf:"bytes,4,opt,name=description,proto3" json:"description,omitempty"`
-	// The token's lifetime in seconds. 0 means that it never expires.
+	// The token's lifetime in seconds. 0 means that it never expires, or one hour for the role "join".
 	ExpiresInS uint32 `protobuf:"varint,5,opt,name=expires_in_s,json=expiresInS,proto3" json:"expires_in_s,omitempty"`
 	// The ID of an access token that the caller has generated, as in `AclBootstrapRequest`. Optional.
 	TokenId string `protobuf:"bytes,6,opt,name=token_id,json=tokenId,proto3" json:"token_id,omitempty"`
@@ -389,7 +389,9 @@ type TokenCreateResponse struct {
 	Token *AccessToken `protobuf:"bytes,1,opt,name=token,proto3" json:"token,omitempty"`
 	// The secret text of the access token. It is returned only once and cannot be retrieved later. Empty if the caller
 	// generated the token.
-	Secret        string `protobuf:"bytes,2,opt,name=secret,proto3" json:"secret,omitempty"`
+	Secret string `protobuf:"bytes,2,opt,name=secret,proto3" json:"secret,omitempty"`
+	// For the role "join", how a new node finds and authenticates the cluster.
+	Join          *JoinTarget `protobuf:"bytes,3,opt,name=join,proto3" json:"join,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -438,6 +440,77 @@ func (x *TokenCreateResponse) GetSecret() string {
 	return ""
 }
 
+func (x *TokenCreateResponse) GetJoin() *JoinTarget {
+	if x != nil {
+		return x.Join
+	}
+	return nil
+}
+
+// JoinTarget is the part of a join token that identifies the cluster.
+type JoinTarget struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The SHA-256 digest of the public key (SubjectPublicKeyInfo) of the cluster's CA.
+	CaSha256 []byte `protobuf:"bytes,1,opt,name=ca_sha256,json=caSha256,proto3" json:"ca_sha256,omitempty"`
+	// The DNS name that all node certificates contain.
+	PeerName string `protobuf:"bytes,2,opt,name=peer_name,json=peerName,proto3" json:"peer_name,omitempty"`
+	// The API addresses of the members.
+	Addresses     []string `protobuf:"bytes,3,rep,name=addresses,proto3" json:"addresses,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *JoinTarget) Reset() {
+	*x = JoinTarget{}
+	mi := &file_seatkeeper_v1_access_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *JoinTarget) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*JoinTarget) ProtoMessage() {}
+
+func (x *JoinTarget) ProtoReflect() protoreflect.Message {
+	mi := &file_seatkeeper_v1_access_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use JoinTarget.ProtoReflect.Descriptor instead.
+func (*JoinTarget) Descriptor() ([]byte, []int) {
+	return file_seatkeeper_v1_access_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *JoinTarget) GetCaSha256() []byte {
+	if x != nil {
+		return x.CaSha256
+	}
+	return nil
+}
+
+func (x *JoinTarget) GetPeerName() string {
+	if x != nil {
+		return x.PeerName
+	}
+	return ""
+}
+
+func (x *JoinTarget) GetAddresses() []string {
+	if x != nil {
+		return x.Addresses
+	}
+	return nil
+}
+
 // TokenListRequest is the request for `Access.TokenList`.
 type TokenListRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -447,7 +520,7 @@ type TokenListRequest struct {
 
 func (x *TokenListRequest) Reset() {
 	*x = TokenListRequest{}
-	mi := &file_seatkeeper_v1_access_proto_msgTypes[5]
+	mi := &file_seatkeeper_v1_access_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -459,7 +532,7 @@ func (x *TokenListRequest) String() string {
 func (*TokenListRequest) ProtoMessage() {}
 
 func (x *TokenListRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_access_proto_msgTypes[5]
+	mi := &file_seatkeeper_v1_access_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -472,7 +545,7 @@ func (x *TokenListRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TokenListRequest.ProtoReflect.Descriptor instead.
 func (*TokenListRequest) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_access_proto_rawDescGZIP(), []int{5}
+	return file_seatkeeper_v1_access_proto_rawDescGZIP(), []int{6}
 }
 
 // TokenListResponse is the response from `Access.TokenList`.
@@ -486,7 +559,7 @@ type TokenListResponse struct {
 
 func (x *TokenListResponse) Reset() {
 	*x = TokenListResponse{}
-	mi := &file_seatkeeper_v1_access_proto_msgTypes[6]
+	mi := &file_seatkeeper_v1_access_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -498,7 +571,7 @@ func (x *TokenListResponse) String() string {
 func (*TokenListResponse) ProtoMessage() {}
 
 func (x *TokenListResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_access_proto_msgTypes[6]
+	mi := &file_seatkeeper_v1_access_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -511,7 +584,7 @@ func (x *TokenListResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TokenListResponse.ProtoReflect.Descriptor instead.
 func (*TokenListResponse) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_access_proto_rawDescGZIP(), []int{6}
+	return file_seatkeeper_v1_access_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *TokenListResponse) GetTokens() []*AccessToken {
@@ -532,7 +605,7 @@ type TokenRevokeRequest struct {
 
 func (x *TokenRevokeRequest) Reset() {
 	*x = TokenRevokeRequest{}
-	mi := &file_seatkeeper_v1_access_proto_msgTypes[7]
+	mi := &file_seatkeeper_v1_access_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -544,7 +617,7 @@ func (x *TokenRevokeRequest) String() string {
 func (*TokenRevokeRequest) ProtoMessage() {}
 
 func (x *TokenRevokeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_access_proto_msgTypes[7]
+	mi := &file_seatkeeper_v1_access_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -557,7 +630,7 @@ func (x *TokenRevokeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TokenRevokeRequest.ProtoReflect.Descriptor instead.
 func (*TokenRevokeRequest) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_access_proto_rawDescGZIP(), []int{7}
+	return file_seatkeeper_v1_access_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *TokenRevokeRequest) GetId() string {
@@ -576,7 +649,7 @@ type TokenRevokeResponse struct {
 
 func (x *TokenRevokeResponse) Reset() {
 	*x = TokenRevokeResponse{}
-	mi := &file_seatkeeper_v1_access_proto_msgTypes[8]
+	mi := &file_seatkeeper_v1_access_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -588,7 +661,7 @@ func (x *TokenRevokeResponse) String() string {
 func (*TokenRevokeResponse) ProtoMessage() {}
 
 func (x *TokenRevokeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_access_proto_msgTypes[8]
+	mi := &file_seatkeeper_v1_access_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -601,7 +674,7 @@ func (x *TokenRevokeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TokenRevokeResponse.ProtoReflect.Descriptor instead.
 func (*TokenRevokeResponse) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_access_proto_rawDescGZIP(), []int{8}
+	return file_seatkeeper_v1_access_proto_rawDescGZIP(), []int{9}
 }
 
 // WhoAmIRequest is the request for `Access.WhoAmI`.
@@ -613,7 +686,7 @@ type WhoAmIRequest struct {
 
 func (x *WhoAmIRequest) Reset() {
 	*x = WhoAmIRequest{}
-	mi := &file_seatkeeper_v1_access_proto_msgTypes[9]
+	mi := &file_seatkeeper_v1_access_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -625,7 +698,7 @@ func (x *WhoAmIRequest) String() string {
 func (*WhoAmIRequest) ProtoMessage() {}
 
 func (x *WhoAmIRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_access_proto_msgTypes[9]
+	mi := &file_seatkeeper_v1_access_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -638,7 +711,7 @@ func (x *WhoAmIRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WhoAmIRequest.ProtoReflect.Descriptor instead.
 func (*WhoAmIRequest) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_access_proto_rawDescGZIP(), []int{9}
+	return file_seatkeeper_v1_access_proto_rawDescGZIP(), []int{10}
 }
 
 // WhoAmIResponse is the response from `Access.WhoAmI`.
@@ -664,7 +737,7 @@ type WhoAmIResponse struct {
 
 func (x *WhoAmIResponse) Reset() {
 	*x = WhoAmIResponse{}
-	mi := &file_seatkeeper_v1_access_proto_msgTypes[10]
+	mi := &file_seatkeeper_v1_access_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -676,7 +749,7 @@ func (x *WhoAmIResponse) String() string {
 func (*WhoAmIResponse) ProtoMessage() {}
 
 func (x *WhoAmIResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_access_proto_msgTypes[10]
+	mi := &file_seatkeeper_v1_access_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -689,7 +762,7 @@ func (x *WhoAmIResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WhoAmIResponse.ProtoReflect.Descriptor instead.
 func (*WhoAmIResponse) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_access_proto_rawDescGZIP(), []int{10}
+	return file_seatkeeper_v1_access_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *WhoAmIResponse) GetName() string {
@@ -750,7 +823,7 @@ type SignInOptionsRequest struct {
 
 func (x *SignInOptionsRequest) Reset() {
 	*x = SignInOptionsRequest{}
-	mi := &file_seatkeeper_v1_access_proto_msgTypes[11]
+	mi := &file_seatkeeper_v1_access_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -762,7 +835,7 @@ func (x *SignInOptionsRequest) String() string {
 func (*SignInOptionsRequest) ProtoMessage() {}
 
 func (x *SignInOptionsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_access_proto_msgTypes[11]
+	mi := &file_seatkeeper_v1_access_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -775,7 +848,7 @@ func (x *SignInOptionsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SignInOptionsRequest.ProtoReflect.Descriptor instead.
 func (*SignInOptionsRequest) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_access_proto_rawDescGZIP(), []int{11}
+	return file_seatkeeper_v1_access_proto_rawDescGZIP(), []int{12}
 }
 
 // SignInOptionsResponse is the response from `SignIn.SignInOptions`.
@@ -789,7 +862,7 @@ type SignInOptionsResponse struct {
 
 func (x *SignInOptionsResponse) Reset() {
 	*x = SignInOptionsResponse{}
-	mi := &file_seatkeeper_v1_access_proto_msgTypes[12]
+	mi := &file_seatkeeper_v1_access_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -801,7 +874,7 @@ func (x *SignInOptionsResponse) String() string {
 func (*SignInOptionsResponse) ProtoMessage() {}
 
 func (x *SignInOptionsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_access_proto_msgTypes[12]
+	mi := &file_seatkeeper_v1_access_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -814,7 +887,7 @@ func (x *SignInOptionsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SignInOptionsResponse.ProtoReflect.Descriptor instead.
 func (*SignInOptionsResponse) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_access_proto_rawDescGZIP(), []int{12}
+	return file_seatkeeper_v1_access_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *SignInOptionsResponse) GetProvider() string {
@@ -835,7 +908,7 @@ type SignInStartRequest struct {
 
 func (x *SignInStartRequest) Reset() {
 	*x = SignInStartRequest{}
-	mi := &file_seatkeeper_v1_access_proto_msgTypes[13]
+	mi := &file_seatkeeper_v1_access_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -847,7 +920,7 @@ func (x *SignInStartRequest) String() string {
 func (*SignInStartRequest) ProtoMessage() {}
 
 func (x *SignInStartRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_access_proto_msgTypes[13]
+	mi := &file_seatkeeper_v1_access_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -860,7 +933,7 @@ func (x *SignInStartRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SignInStartRequest.ProtoReflect.Descriptor instead.
 func (*SignInStartRequest) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_access_proto_rawDescGZIP(), []int{13}
+	return file_seatkeeper_v1_access_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *SignInStartRequest) GetRedirectUri() string {
@@ -885,7 +958,7 @@ type SignInStartResponse struct {
 
 func (x *SignInStartResponse) Reset() {
 	*x = SignInStartResponse{}
-	mi := &file_seatkeeper_v1_access_proto_msgTypes[14]
+	mi := &file_seatkeeper_v1_access_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -897,7 +970,7 @@ func (x *SignInStartResponse) String() string {
 func (*SignInStartResponse) ProtoMessage() {}
 
 func (x *SignInStartResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_access_proto_msgTypes[14]
+	mi := &file_seatkeeper_v1_access_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -910,7 +983,7 @@ func (x *SignInStartResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SignInStartResponse.ProtoReflect.Descriptor instead.
 func (*SignInStartResponse) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_access_proto_rawDescGZIP(), []int{14}
+	return file_seatkeeper_v1_access_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *SignInStartResponse) GetUrl() string {
@@ -949,7 +1022,7 @@ type SignInFinishRequest struct {
 
 func (x *SignInFinishRequest) Reset() {
 	*x = SignInFinishRequest{}
-	mi := &file_seatkeeper_v1_access_proto_msgTypes[15]
+	mi := &file_seatkeeper_v1_access_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -961,7 +1034,7 @@ func (x *SignInFinishRequest) String() string {
 func (*SignInFinishRequest) ProtoMessage() {}
 
 func (x *SignInFinishRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_access_proto_msgTypes[15]
+	mi := &file_seatkeeper_v1_access_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -974,7 +1047,7 @@ func (x *SignInFinishRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SignInFinishRequest.ProtoReflect.Descriptor instead.
 func (*SignInFinishRequest) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_access_proto_rawDescGZIP(), []int{15}
+	return file_seatkeeper_v1_access_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *SignInFinishRequest) GetRedirectUri() string {
@@ -1009,7 +1082,7 @@ type SignInFinishResponse struct {
 
 func (x *SignInFinishResponse) Reset() {
 	*x = SignInFinishResponse{}
-	mi := &file_seatkeeper_v1_access_proto_msgTypes[16]
+	mi := &file_seatkeeper_v1_access_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1021,7 +1094,7 @@ func (x *SignInFinishResponse) String() string {
 func (*SignInFinishResponse) ProtoMessage() {}
 
 func (x *SignInFinishResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_access_proto_msgTypes[16]
+	mi := &file_seatkeeper_v1_access_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1034,7 +1107,7 @@ func (x *SignInFinishResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SignInFinishResponse.ProtoReflect.Descriptor instead.
 func (*SignInFinishResponse) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_access_proto_rawDescGZIP(), []int{16}
+	return file_seatkeeper_v1_access_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *SignInFinishResponse) GetSecret() string {
@@ -1053,7 +1126,7 @@ type SignOutRequest struct {
 
 func (x *SignOutRequest) Reset() {
 	*x = SignOutRequest{}
-	mi := &file_seatkeeper_v1_access_proto_msgTypes[17]
+	mi := &file_seatkeeper_v1_access_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1065,7 +1138,7 @@ func (x *SignOutRequest) String() string {
 func (*SignOutRequest) ProtoMessage() {}
 
 func (x *SignOutRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_access_proto_msgTypes[17]
+	mi := &file_seatkeeper_v1_access_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1078,7 +1151,7 @@ func (x *SignOutRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SignOutRequest.ProtoReflect.Descriptor instead.
 func (*SignOutRequest) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_access_proto_rawDescGZIP(), []int{17}
+	return file_seatkeeper_v1_access_proto_rawDescGZIP(), []int{18}
 }
 
 // SignOutResponse is the response from `SignIn.SignOut`.
@@ -1090,7 +1163,7 @@ type SignOutResponse struct {
 
 func (x *SignOutResponse) Reset() {
 	*x = SignOutResponse{}
-	mi := &file_seatkeeper_v1_access_proto_msgTypes[18]
+	mi := &file_seatkeeper_v1_access_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1102,7 +1175,7 @@ func (x *SignOutResponse) String() string {
 func (*SignOutResponse) ProtoMessage() {}
 
 func (x *SignOutResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_access_proto_msgTypes[18]
+	mi := &file_seatkeeper_v1_access_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1115,7 +1188,7 @@ func (x *SignOutResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SignOutResponse.ProtoReflect.Descriptor instead.
 func (*SignOutResponse) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_access_proto_rawDescGZIP(), []int{18}
+	return file_seatkeeper_v1_access_proto_rawDescGZIP(), []int{19}
 }
 
 var File_seatkeeper_v1_access_proto protoreflect.FileDescriptor
@@ -1151,10 +1224,16 @@ const file_seatkeeper_v1_access_proto_rawDesc = "" +
 	"expiresInS\x12\x19\n" +
 	"\btoken_id\x18\x06 \x01(\tR\atokenId\x12!\n" +
 	"\ftoken_digest\x18\a \x01(\fR\vtokenDigest\x12\x16\n" +
-	"\x06vendor\x18\b \x01(\tR\x06vendor\"_\n" +
+	"\x06vendor\x18\b \x01(\tR\x06vendor\"\x8e\x01\n" +
 	"\x13TokenCreateResponse\x120\n" +
 	"\x05token\x18\x01 \x01(\v2\x1a.seatkeeper.v1.AccessTokenR\x05token\x12\x16\n" +
-	"\x06secret\x18\x02 \x01(\tR\x06secret\"\x12\n" +
+	"\x06secret\x18\x02 \x01(\tR\x06secret\x12-\n" +
+	"\x04join\x18\x03 \x01(\v2\x19.seatkeeper.v1.JoinTargetR\x04join\"d\n" +
+	"\n" +
+	"JoinTarget\x12\x1b\n" +
+	"\tca_sha256\x18\x01 \x01(\fR\bcaSha256\x12\x1b\n" +
+	"\tpeer_name\x18\x02 \x01(\tR\bpeerName\x12\x1c\n" +
+	"\taddresses\x18\x03 \x03(\tR\taddresses\"\x12\n" +
 	"\x10TokenListRequest\"G\n" +
 	"\x11TokenListResponse\x122\n" +
 	"\x06tokens\x18\x01 \x03(\v2\x1a.seatkeeper.v1.AccessTokenR\x06tokens\"$\n" +
@@ -1211,55 +1290,57 @@ func file_seatkeeper_v1_access_proto_rawDescGZIP() []byte {
 	return file_seatkeeper_v1_access_proto_rawDescData
 }
 
-var file_seatkeeper_v1_access_proto_msgTypes = make([]protoimpl.MessageInfo, 19)
+var file_seatkeeper_v1_access_proto_msgTypes = make([]protoimpl.MessageInfo, 20)
 var file_seatkeeper_v1_access_proto_goTypes = []any{
 	(*AccessToken)(nil),           // 0: seatkeeper.v1.AccessToken
 	(*AclBootstrapRequest)(nil),   // 1: seatkeeper.v1.AclBootstrapRequest
 	(*AclBootstrapResponse)(nil),  // 2: seatkeeper.v1.AclBootstrapResponse
 	(*TokenCreateRequest)(nil),    // 3: seatkeeper.v1.TokenCreateRequest
 	(*TokenCreateResponse)(nil),   // 4: seatkeeper.v1.TokenCreateResponse
-	(*TokenListRequest)(nil),      // 5: seatkeeper.v1.TokenListRequest
-	(*TokenListResponse)(nil),     // 6: seatkeeper.v1.TokenListResponse
-	(*TokenRevokeRequest)(nil),    // 7: seatkeeper.v1.TokenRevokeRequest
-	(*TokenRevokeResponse)(nil),   // 8: seatkeeper.v1.TokenRevokeResponse
-	(*WhoAmIRequest)(nil),         // 9: seatkeeper.v1.WhoAmIRequest
-	(*WhoAmIResponse)(nil),        // 10: seatkeeper.v1.WhoAmIResponse
-	(*SignInOptionsRequest)(nil),  // 11: seatkeeper.v1.SignInOptionsRequest
-	(*SignInOptionsResponse)(nil), // 12: seatkeeper.v1.SignInOptionsResponse
-	(*SignInStartRequest)(nil),    // 13: seatkeeper.v1.SignInStartRequest
-	(*SignInStartResponse)(nil),   // 14: seatkeeper.v1.SignInStartResponse
-	(*SignInFinishRequest)(nil),   // 15: seatkeeper.v1.SignInFinishRequest
-	(*SignInFinishResponse)(nil),  // 16: seatkeeper.v1.SignInFinishResponse
-	(*SignOutRequest)(nil),        // 17: seatkeeper.v1.SignOutRequest
-	(*SignOutResponse)(nil),       // 18: seatkeeper.v1.SignOutResponse
+	(*JoinTarget)(nil),            // 5: seatkeeper.v1.JoinTarget
+	(*TokenListRequest)(nil),      // 6: seatkeeper.v1.TokenListRequest
+	(*TokenListResponse)(nil),     // 7: seatkeeper.v1.TokenListResponse
+	(*TokenRevokeRequest)(nil),    // 8: seatkeeper.v1.TokenRevokeRequest
+	(*TokenRevokeResponse)(nil),   // 9: seatkeeper.v1.TokenRevokeResponse
+	(*WhoAmIRequest)(nil),         // 10: seatkeeper.v1.WhoAmIRequest
+	(*WhoAmIResponse)(nil),        // 11: seatkeeper.v1.WhoAmIResponse
+	(*SignInOptionsRequest)(nil),  // 12: seatkeeper.v1.SignInOptionsRequest
+	(*SignInOptionsResponse)(nil), // 13: seatkeeper.v1.SignInOptionsResponse
+	(*SignInStartRequest)(nil),    // 14: seatkeeper.v1.SignInStartRequest
+	(*SignInStartResponse)(nil),   // 15: seatkeeper.v1.SignInStartResponse
+	(*SignInFinishRequest)(nil),   // 16: seatkeeper.v1.SignInFinishRequest
+	(*SignInFinishResponse)(nil),  // 17: seatkeeper.v1.SignInFinishResponse
+	(*SignOutRequest)(nil),        // 18: seatkeeper.v1.SignOutRequest
+	(*SignOutResponse)(nil),       // 19: seatkeeper.v1.SignOutResponse
 }
 var file_seatkeeper_v1_access_proto_depIdxs = []int32{
 	0,  // 0: seatkeeper.v1.AclBootstrapResponse.token:type_name -> seatkeeper.v1.AccessToken
 	0,  // 1: seatkeeper.v1.TokenCreateResponse.token:type_name -> seatkeeper.v1.AccessToken
-	0,  // 2: seatkeeper.v1.TokenListResponse.tokens:type_name -> seatkeeper.v1.AccessToken
-	1,  // 3: seatkeeper.v1.Access.AclBootstrap:input_type -> seatkeeper.v1.AclBootstrapRequest
-	3,  // 4: seatkeeper.v1.Access.TokenCreate:input_type -> seatkeeper.v1.TokenCreateRequest
-	5,  // 5: seatkeeper.v1.Access.TokenList:input_type -> seatkeeper.v1.TokenListRequest
-	7,  // 6: seatkeeper.v1.Access.TokenRevoke:input_type -> seatkeeper.v1.TokenRevokeRequest
-	9,  // 7: seatkeeper.v1.Access.WhoAmI:input_type -> seatkeeper.v1.WhoAmIRequest
-	11, // 8: seatkeeper.v1.SignIn.SignInOptions:input_type -> seatkeeper.v1.SignInOptionsRequest
-	13, // 9: seatkeeper.v1.SignIn.SignInStart:input_type -> seatkeeper.v1.SignInStartRequest
-	15, // 10: seatkeeper.v1.SignIn.SignInFinish:input_type -> seatkeeper.v1.SignInFinishRequest
-	17, // 11: seatkeeper.v1.SignIn.SignOut:input_type -> seatkeeper.v1.SignOutRequest
-	2,  // 12: seatkeeper.v1.Access.AclBootstrap:output_type -> seatkeeper.v1.AclBootstrapResponse
-	4,  // 13: seatkeeper.v1.Access.TokenCreate:output_type -> seatkeeper.v1.TokenCreateResponse
-	6,  // 14: seatkeeper.v1.Access.TokenList:output_type -> seatkeeper.v1.TokenListResponse
-	8,  // 15: seatkeeper.v1.Access.TokenRevoke:output_type -> seatkeeper.v1.TokenRevokeResponse
-	10, // 16: seatkeeper.v1.Access.WhoAmI:output_type -> seatkeeper.v1.WhoAmIResponse
-	12, // 17: seatkeeper.v1.SignIn.SignInOptions:output_type -> seatkeeper.v1.SignInOptionsResponse
-	14, // 18: seatkeeper.v1.SignIn.SignInStart:output_type -> seatkeeper.v1.SignInStartResponse
-	16, // 19: seatkeeper.v1.SignIn.SignInFinish:output_type -> seatkeeper.v1.SignInFinishResponse
-	18, // 20: seatkeeper.v1.SignIn.SignOut:output_type -> seatkeeper.v1.SignOutResponse
-	12, // [12:21] is the sub-list for method output_type
-	3,  // [3:12] is the sub-list for method input_type
-	3,  // [3:3] is the sub-list for extension type_name
-	3,  // [3:3] is the sub-list for extension extendee
-	0,  // [0:3] is the sub-list for field type_name
+	5,  // 2: seatkeeper.v1.TokenCreateResponse.join:type_name -> seatkeeper.v1.JoinTarget
+	0,  // 3: seatkeeper.v1.TokenListResponse.tokens:type_name -> seatkeeper.v1.AccessToken
+	1,  // 4: seatkeeper.v1.Access.AclBootstrap:input_type -> seatkeeper.v1.AclBootstrapRequest
+	3,  // 5: seatkeeper.v1.Access.TokenCreate:input_type -> seatkeeper.v1.TokenCreateRequest
+	6,  // 6: seatkeeper.v1.Access.TokenList:input_type -> seatkeeper.v1.TokenListRequest
+	8,  // 7: seatkeeper.v1.Access.TokenRevoke:input_type -> seatkeeper.v1.TokenRevokeRequest
+	10, // 8: seatkeeper.v1.Access.WhoAmI:input_type -> seatkeeper.v1.WhoAmIRequest
+	12, // 9: seatkeeper.v1.SignIn.SignInOptions:input_type -> seatkeeper.v1.SignInOptionsRequest
+	14, // 10: seatkeeper.v1.SignIn.SignInStart:input_type -> seatkeeper.v1.SignInStartRequest
+	16, // 11: seatkeeper.v1.SignIn.SignInFinish:input_type -> seatkeeper.v1.SignInFinishRequest
+	18, // 12: seatkeeper.v1.SignIn.SignOut:input_type -> seatkeeper.v1.SignOutRequest
+	2,  // 13: seatkeeper.v1.Access.AclBootstrap:output_type -> seatkeeper.v1.AclBootstrapResponse
+	4,  // 14: seatkeeper.v1.Access.TokenCreate:output_type -> seatkeeper.v1.TokenCreateResponse
+	7,  // 15: seatkeeper.v1.Access.TokenList:output_type -> seatkeeper.v1.TokenListResponse
+	9,  // 16: seatkeeper.v1.Access.TokenRevoke:output_type -> seatkeeper.v1.TokenRevokeResponse
+	11, // 17: seatkeeper.v1.Access.WhoAmI:output_type -> seatkeeper.v1.WhoAmIResponse
+	13, // 18: seatkeeper.v1.SignIn.SignInOptions:output_type -> seatkeeper.v1.SignInOptionsResponse
+	15, // 19: seatkeeper.v1.SignIn.SignInStart:output_type -> seatkeeper.v1.SignInStartResponse
+	17, // 20: seatkeeper.v1.SignIn.SignInFinish:output_type -> seatkeeper.v1.SignInFinishResponse
+	19, // 21: seatkeeper.v1.SignIn.SignOut:output_type -> seatkeeper.v1.SignOutResponse
+	13, // [13:22] is the sub-list for method output_type
+	4,  // [4:13] is the sub-list for method input_type
+	4,  // [4:4] is the sub-list for extension type_name
+	4,  // [4:4] is the sub-list for extension extendee
+	0,  // [0:4] is the sub-list for field type_name
 }
 
 func init() { file_seatkeeper_v1_access_proto_init() }
@@ -1273,7 +1354,7 @@ func file_seatkeeper_v1_access_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_seatkeeper_v1_access_proto_rawDesc), len(file_seatkeeper_v1_access_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   19,
+			NumMessages:   20,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

@@ -1183,7 +1183,7 @@ func (x *ProcessLimits) GetMemoryBytes() uint64 {
 // Certificate describes a TLS certificate that a node uses.
 type Certificate struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The certificate's purpose: "node" or "ca".
+	// The certificate's purpose: "node", "api" or "ca". A certificate that the node renews itself is not listed.
 	Use string `protobuf:"bytes,1,opt,name=use,proto3" json:"use,omitempty"`
 	// The certificate's subject.
 	Subject string `protobuf:"bytes,2,opt,name=subject,proto3" json:"subject,omitempty"`

@@ -736,6 +736,215 @@ func (x *GossipKeysResponse) GetKeyIds() []string {
 	return nil
 }
 
+// JoinRequest is the request for `Membership.Join`.
+type JoinRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The new node's name. Required.
+	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// The new node's Raft address. Required.
+	Address       string `protobuf:"bytes,2,opt,name=address,proto3" json:"address,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *JoinRequest) Reset() {
+	*x = JoinRequest{}
+	mi := &file_seatkeeper_v1_membership_proto_msgTypes[10]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *JoinRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*JoinRequest) ProtoMessage() {}
+
+func (x *JoinRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_seatkeeper_v1_membership_proto_msgTypes[10]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use JoinRequest.ProtoReflect.Descriptor instead.
+func (*JoinRequest) Descriptor() ([]byte, []int) {
+	return file_seatkeeper_v1_membership_proto_rawDescGZIP(), []int{10}
+}
+
+func (x *JoinRequest) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *JoinRequest) GetAddress() string {
+	if x != nil {
+		return x.Address
+	}
+	return ""
+}
+
+// JoinResponse is the response from `Membership.Join`. Its settings are those of the leader.
+type JoinResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The certificates of the cluster's CAs, in PEM format.
+	CaCertificates string `protobuf:"bytes,1,opt,name=ca_certificates,json=caCertificates,proto3" json:"ca_certificates,omitempty"`
+	// The private key of the CA that issues certificates, in PEM format.
+	CaKey string `protobuf:"bytes,2,opt,name=ca_key,json=caKey,proto3" json:"ca_key,omitempty"`
+	// The gossip keys in use, in base64. The first key encrypts.
+	GossipKeys []string `protobuf:"bytes,3,rep,name=gossip_keys,json=gossipKeys,proto3" json:"gossip_keys,omitempty"`
+	// The gossip addresses of the members.
+	GossipAddresses []string `protobuf:"bytes,4,rep,name=gossip_addresses,json=gossipAddresses,proto3" json:"gossip_addresses,omitempty"`
+	// The number of voters that the cluster should have.
+	Voters uint32 `protobuf:"varint,5,opt,name=voters,proto3" json:"voters,omitempty"`
+	// The setting `cluster_name`.
+	ClusterName string `protobuf:"bytes,6,opt,name=cluster_name,json=clusterName,proto3" json:"cluster_name,omitempty"`
+	// The setting `raft.timeout`.
+	RaftTimeout string `protobuf:"bytes,7,opt,name=raft_timeout,json=raftTimeout,proto3" json:"raft_timeout,omitempty"`
+	// The setting `trusted_keys`.
+	TrustedKeys []string `protobuf:"bytes,8,rep,name=trusted_keys,json=trustedKeys,proto3" json:"trusted_keys,omitempty"`
+	// The setting `trusted_proxies`.
+	TrustedProxies []string `protobuf:"bytes,9,rep,name=trusted_proxies,json=trustedProxies,proto3" json:"trusted_proxies,omitempty"`
+	// The setting `tls.client_certs`.
+	ClientCerts string `protobuf:"bytes,10,opt,name=client_certs,json=clientCerts,proto3" json:"client_certs,omitempty"`
+	// The setting `tls.bind_user`.
+	BindUser bool `protobuf:"varint,11,opt,name=bind_user,json=bindUser,proto3" json:"bind_user,omitempty"`
+	// The setting `tls.cert_lifetime`.
+	CertLifetime string `protobuf:"bytes,12,opt,name=cert_lifetime,json=certLifetime,proto3" json:"cert_lifetime,omitempty"`
+	// The server ID of a dead member with the same name or address, which an admin must replace with the new node.
+	Replaces      string `protobuf:"bytes,13,opt,name=replaces,proto3" json:"replaces,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *JoinResponse) Reset() {
+	*x = JoinResponse{}
+	mi := &file_seatkeeper_v1_membership_proto_msgTypes[11]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *JoinResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*JoinResponse) ProtoMessage() {}
+
+func (x *JoinResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_seatkeeper_v1_membership_proto_msgTypes[11]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use JoinResponse.ProtoReflect.Descriptor instead.
+func (*JoinResponse) Descriptor() ([]byte, []int) {
+	return file_seatkeeper_v1_membership_proto_rawDescGZIP(), []int{11}
+}
+
+func (x *JoinResponse) GetCaCertificates() string {
+	if x != nil {
+		return x.CaCertificates
+	}
+	return ""
+}
+
+func (x *JoinResponse) GetCaKey() string {
+	if x != nil {
+		return x.CaKey
+	}
+	return ""
+}
+
+func (x *JoinResponse) GetGossipKeys() []string {
+	if x != nil {
+		return x.GossipKeys
+	}
+	return nil
+}
+
+func (x *JoinResponse) GetGossipAddresses() []string {
+	if x != nil {
+		return x.GossipAddresses
+	}
+	return nil
+}
+
+func (x *JoinResponse) GetVoters() uint32 {
+	if x != nil {
+		return x.Voters
+	}
+	return 0
+}
+
+func (x *JoinResponse) GetClusterName() string {
+	if x != nil {
+		return x.ClusterName
+	}
+	return ""
+}
+
+func (x *JoinResponse) GetRaftTimeout() string {
+	if x != nil {
+		return x.RaftTimeout
+	}
+	return ""
+}
+
+func (x *JoinResponse) GetTrustedKeys() []string {
+	if x != nil {
+		return x.TrustedKeys
+	}
+	return nil
+}
+
+func (x *JoinResponse) GetTrustedProxies() []string {
+	if x != nil {
+		return x.TrustedProxies
+	}
+	return nil
+}
+
+func (x *JoinResponse) GetClientCerts() string {
+	if x != nil {
+		return x.ClientCerts
+	}
+	return ""
+}
+
+func (x *JoinResponse) GetBindUser() bool {
+	if x != nil {
+		return x.BindUser
+	}
+	return false
+}
+
+func (x *JoinResponse) GetCertLifetime() string {
+	if x != nil {
+		return x.CertLifetime
+	}
+	return ""
+}
+
+func (x *JoinResponse) GetReplaces() string {
+	if x != nil {
+		return x.Replaces
+	}
+	return ""
+}
+
 var File_seatkeeper_v1_membership_proto protoreflect.FileDescriptor
 
 const file_seatkeeper_v1_membership_proto_rawDesc = "" +
@@ -792,14 +1001,34 @@ const file_seatkeeper_v1_membership_proto_rawDesc = "" +
 	"\anew_key\x18\x02 \x01(\fR\x06newKey\"=\n" +
 	"\x12GossipKeysResponse\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x17\n" +
-	"\akey_ids\x18\x02 \x03(\tR\x06keyIds2\xde\x02\n" +
+	"\akey_ids\x18\x02 \x03(\tR\x06keyIds\";\n" +
+	"\vJoinRequest\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
+	"\aaddress\x18\x02 \x01(\tR\aaddress\"\xc5\x03\n" +
+	"\fJoinResponse\x12'\n" +
+	"\x0fca_certificates\x18\x01 \x01(\tR\x0ecaCertificates\x12\x15\n" +
+	"\x06ca_key\x18\x02 \x01(\tR\x05caKey\x12\x1f\n" +
+	"\vgossip_keys\x18\x03 \x03(\tR\n" +
+	"gossipKeys\x12)\n" +
+	"\x10gossip_addresses\x18\x04 \x03(\tR\x0fgossipAddresses\x12\x16\n" +
+	"\x06voters\x18\x05 \x01(\rR\x06voters\x12!\n" +
+	"\fcluster_name\x18\x06 \x01(\tR\vclusterName\x12!\n" +
+	"\fraft_timeout\x18\a \x01(\tR\vraftTimeout\x12!\n" +
+	"\ftrusted_keys\x18\b \x03(\tR\vtrustedKeys\x12'\n" +
+	"\x0ftrusted_proxies\x18\t \x03(\tR\x0etrustedProxies\x12!\n" +
+	"\fclient_certs\x18\n" +
+	" \x01(\tR\vclientCerts\x12\x1b\n" +
+	"\tbind_user\x18\v \x01(\bR\bbindUser\x12#\n" +
+	"\rcert_lifetime\x18\f \x01(\tR\fcertLifetime\x12\x1a\n" +
+	"\breplaces\x18\r \x01(\tR\breplaces2\x9f\x03\n" +
 	"\n" +
 	"Membership\x12]\n" +
 	"\x0eAutopilotState\x12$.seatkeeper.v1.AutopilotStateRequest\x1a%.seatkeeper.v1.AutopilotStateResponse\x12H\n" +
 	"\aAddPeer\x12\x1d.seatkeeper.v1.AddPeerRequest\x1a\x1e.seatkeeper.v1.AddPeerResponse\x12T\n" +
 	"\vReplacePeer\x12!.seatkeeper.v1.ReplacePeerRequest\x1a\".seatkeeper.v1.ReplacePeerResponse\x12Q\n" +
 	"\n" +
-	"GossipKeys\x12 .seatkeeper.v1.GossipKeysRequest\x1a!.seatkeeper.v1.GossipKeysResponseBGZEgithub.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1;seatkeeperv1b\x06proto3"
+	"GossipKeys\x12 .seatkeeper.v1.GossipKeysRequest\x1a!.seatkeeper.v1.GossipKeysResponse\x12?\n" +
+	"\x04Join\x12\x1a.seatkeeper.v1.JoinRequest\x1a\x1b.seatkeeper.v1.JoinResponseBGZEgithub.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1;seatkeeperv1b\x06proto3"
 
 var (
 	file_seatkeeper_v1_membership_proto_rawDescOnce sync.Once
@@ -813,7 +1042,7 @@ func file_seatkeeper_v1_membership_proto_rawDescGZIP() []byte {
 	return file_seatkeeper_v1_membership_proto_rawDescData
 }
 
-var file_seatkeeper_v1_membership_proto_msgTypes = make([]protoimpl.MessageInfo, 10)
+var file_seatkeeper_v1_membership_proto_msgTypes = make([]protoimpl.MessageInfo, 12)
 var file_seatkeeper_v1_membership_proto_goTypes = []any{
 	(*AutopilotStateRequest)(nil),  // 0: seatkeeper.v1.AutopilotStateRequest
 	(*AutopilotStateResponse)(nil), // 1: seatkeeper.v1.AutopilotStateResponse
@@ -825,23 +1054,27 @@ var file_seatkeeper_v1_membership_proto_goTypes = []any{
 	(*ReplacePeerResponse)(nil),    // 7: seatkeeper.v1.ReplacePeerResponse
 	(*GossipKeysRequest)(nil),      // 8: seatkeeper.v1.GossipKeysRequest
 	(*GossipKeysResponse)(nil),     // 9: seatkeeper.v1.GossipKeysResponse
+	(*JoinRequest)(nil),            // 10: seatkeeper.v1.JoinRequest
+	(*JoinResponse)(nil),           // 11: seatkeeper.v1.JoinResponse
 }
 var file_seatkeeper_v1_membership_proto_depIdxs = []int32{
-	2, // 0: seatkeeper.v1.AutopilotStateResponse.servers:type_name -> seatkeeper.v1.ServerHealth
-	3, // 1: seatkeeper.v1.AutopilotStateResponse.waiting:type_name -> seatkeeper.v1.WaitingServer
-	0, // 2: seatkeeper.v1.Membership.AutopilotState:input_type -> seatkeeper.v1.AutopilotStateRequest
-	4, // 3: seatkeeper.v1.Membership.AddPeer:input_type -> seatkeeper.v1.AddPeerRequest
-	6, // 4: seatkeeper.v1.Membership.ReplacePeer:input_type -> seatkeeper.v1.ReplacePeerRequest
-	8, // 5: seatkeeper.v1.Membership.GossipKeys:input_type -> seatkeeper.v1.GossipKeysRequest
-	1, // 6: seatkeeper.v1.Membership.AutopilotState:output_type -> seatkeeper.v1.AutopilotStateResponse
-	5, // 7: seatkeeper.v1.Membership.AddPeer:output_type -> seatkeeper.v1.AddPeerResponse
-	7, // 8: seatkeeper.v1.Membership.ReplacePeer:output_type -> seatkeeper.v1.ReplacePeerResponse
-	9, // 9: seatkeeper.v1.Membership.GossipKeys:output_type -> seatkeeper.v1.GossipKeysResponse
-	6, // [6:10] is the sub-list for method output_type
-	2, // [2:6] is the sub-list for method input_type
-	2, // [2:2] is the sub-list for extension type_name
-	2, // [2:2] is the sub-list for extension extendee
-	0, // [0:2] is the sub-list for field type_name
+	2,  // 0: seatkeeper.v1.AutopilotStateResponse.servers:type_name -> seatkeeper.v1.ServerHealth
+	3,  // 1: seatkeeper.v1.AutopilotStateResponse.waiting:type_name -> seatkeeper.v1.WaitingServer
+	0,  // 2: seatkeeper.v1.Membership.AutopilotState:input_type -> seatkeeper.v1.AutopilotStateRequest
+	4,  // 3: seatkeeper.v1.Membership.AddPeer:input_type -> seatkeeper.v1.AddPeerRequest
+	6,  // 4: seatkeeper.v1.Membership.ReplacePeer:input_type -> seatkeeper.v1.ReplacePeerRequest
+	8,  // 5: seatkeeper.v1.Membership.GossipKeys:input_type -> seatkeeper.v1.GossipKeysRequest
+	10, // 6: seatkeeper.v1.Membership.Join:input_type -> seatkeeper.v1.JoinRequest
+	1,  // 7: seatkeeper.v1.Membership.AutopilotState:output_type -> seatkeeper.v1.AutopilotStateResponse
+	5,  // 8: seatkeeper.v1.Membership.AddPeer:output_type -> seatkeeper.v1.AddPeerResponse
+	7,  // 9: seatkeeper.v1.Membership.ReplacePeer:output_type -> seatkeeper.v1.ReplacePeerResponse
+	9,  // 10: seatkeeper.v1.Membership.GossipKeys:output_type -> seatkeeper.v1.GossipKeysResponse
+	11, // 11: seatkeeper.v1.Membership.Join:output_type -> seatkeeper.v1.JoinResponse
+	7,  // [7:12] is the sub-list for method output_type
+	2,  // [2:7] is the sub-list for method input_type
+	2,  // [2:2] is the sub-list for extension type_name
+	2,  // [2:2] is the sub-list for extension extendee
+	0,  // [0:2] is the sub-list for field type_name
 }
 
 func init() { file_seatkeeper_v1_membership_proto_init() }
@@ -855,7 +1088,7 @@ func file_seatkeeper_v1_membership_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_seatkeeper_v1_membership_proto_rawDesc), len(file_seatkeeper_v1_membership_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   10,
+			NumMessages:   12,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -23,6 +23,7 @@ const (
 	Membership_AddPeer_FullMethodName        = "/seatkeeper.v1.Membership/AddPeer"
 	Membership_ReplacePeer_FullMethodName    = "/seatkeeper.v1.Membership/ReplacePeer"
 	Membership_GossipKeys_FullMethodName     = "/seatkeeper.v1.Membership/GossipKeys"
+	Membership_Join_FullMethodName           = "/seatkeeper.v1.Membership/Join"
 )
 
 // MembershipClient is the client API for Membership service.
@@ -43,6 +44,9 @@ type MembershipClient interface {
 	// GossipKeys lists or changes the gossip encryption keys of the node that receives the call. The node stores a change
 	// in its data directory, and uses it until the keys in its configuration change.
 	GossipKeys(ctx context.Context, in *GossipKeysRequest, opts ...grpc.CallOption) (*GossipKeysResponse, error)
+	// Join gives a new node the keys and settings that it needs to become a member. The caller must present a join token.
+	// The call is recorded in the audit log.
+	Join(ctx context.Context, in *JoinRequest, opts ...grpc.CallOption) (*JoinResponse, error)
 }
 
 type membershipClient struct {
@@ -93,6 +97,16 @@ func (c *membershipClient) GossipKeys(ctx context.Context, in *GossipKeysRequest
 	return out, nil
 }
 
+func (c *membershipClient) Join(ctx context.Context, in *JoinRequest, opts ...grpc.CallOption) (*JoinResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(JoinResponse)
+	err := c.cc.Invoke(ctx, Membership_Join_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // MembershipServer is the server API for Membership service.
 // All implementations must embed UnimplementedMembershipServer
 // for forward compatibility.
@@ -111,6 +125,9 @@ type MembershipServer interface {
 	// GossipKeys lists or changes the gossip encryption keys of the node that receives the call. The node stores a change
 	// in its data directory, and uses it until the keys in its configuration change.
 	GossipKeys(context.Context, *GossipKeysRequest) (*GossipKeysResponse, error)
+	// Join gives a new node the keys and settings that it needs to become a member. The caller must present a join token.
+	// The call is recorded in the audit log.
+	Join(context.Context, *JoinRequest) (*JoinResponse, error)
 	mustEmbedUnimplementedMembershipServer()
 }
 
@@ -132,6 +149,9 @@ func (UnimplementedMembershipServer) ReplacePeer(context.Context, *ReplacePeerRe
 }
 func (UnimplementedMembershipServer) GossipKeys(context.Context, *GossipKeysRequest) (*GossipKeysResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method GossipKeys not implemented")
+}
+func (UnimplementedMembershipServer) Join(context.Context, *JoinRequest) (*JoinResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method Join not implemented")
 }
 func (UnimplementedMembershipServer) mustEmbedUnimplementedMembershipServer() {}
 func (UnimplementedMembershipServer) testEmbeddedByValue()                    {}
@@ -226,6 +246,24 @@ func _Membership_GossipKeys_Handler(srv interface{}, ctx context.Context, dec fu
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Membership_Join_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(JoinRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(MembershipServer).Join(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Membership_Join_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(MembershipServer).Join(ctx, req.(*JoinRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // Membership_ServiceDesc is the grpc.ServiceDesc for Membership service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -248,6 +286,10 @@ var Membership_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "GossipKeys",
 			Handler:    _Membership_GossipKeys_Handler,
+		},
+		{
+			MethodName: "Join",
+			Handler:    _Membership_Join_Handler,
 		},
 	},
 	Streams:  []grpc.StreamDesc{},

@@ -1,0 +1,327 @@
+//go:build linux
+
+package e2e
+
+import (
+	"crypto/tls"
+	"crypto/x509"
+	"encoding/json"
+	"errors"
+	"flag"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/certs"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/dev"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/jointoken"
+	"github.com/seatkeeper/seatkeeper/lease"
+)
+
+var certLifetime = flag.Duration("cert-lifetime", 10*time.Second, "lifetime of the certificates in TestCertificatesRenewUnderLoad")
+
+// A newHost is a directory and three ports on loopback, on which init or join sets up a node.
+type newHost struct {
+	t         *testing.T
+	name, dir string
+	port      int
+	server    *process
+}
+
+func newHosts(t *testing.T, n int) (hosts []*newHost) {
+	port := takePorts(t)
+	for i := range n {
+		hosts = append(hosts, &newHost{t: t, name: fmt.Sprint("node-", i+1), dir: t.TempDir(), port: port + dev.PortsPerNode*i})
+	}
+	return hosts
+}
+
+func (h *newHost) file(name string) string { return filepath.Join(h.dir, name) }
+
+func (h *newHost) command(args ...string) []string {
+	return append(args, "--config", h.file("seatkeeper.yaml"), "--data-dir", h.file("data"), "--name", h.name, "--advertise", "127.0.0.1", "--port", strconv.Itoa(h.port))
+}
+
+func (h *newHost) must(args ...string) string {
+	h.t.Helper()
+	code, stdout, stderr := run(h.t, nil, args...)
+	if code != 0 {
+		h.t.Fatalf("%v: exit code %d: %s", args, code, stderr)
+	}
+	return stdout
+}
+
+func (h *newHost) refuses(code int, message string, args ...string) {
+	h.t.Helper()
+	if got, _, stderr := run(h.t, nil, args...); got != code || !strings.Contains(stderr, message) {
+		h.t.Errorf("want exit code %d and %q, got %d: %s", code, message, got, stderr)
+	}
+}
+
+// admin runs a command with the admin token of the host on which init ran.
+func (h *newHost) admin(args ...string) string {
+	h.t.Helper()
+	return h.must(append(args, "--config", h.file("admin.yaml"))...)
+}
+
+func (h *newHost) edit(old, with string) {
+	h.t.Helper()
+	text := strings.Replace(string(readAll(h.t, h.file("seatkeeper.yaml"))), old, with, 1)
+	if err := os.WriteFile(h.file("seatkeeper.yaml"), []byte(text), 0o600); err != nil {
+		h.t.Fatal(err)
+	}
+}
+
+func (h *newHost) start() {
+	h.server = start(h.t, nil, "server", "--config", h.file("seatkeeper.yaml"))
+}
+
+func (h *newHost) kill() {
+	h.server.signal(syscall.SIGKILL)
+	h.server.exitCode()
+}
+
+func (h *newHost) waitFor(want string, args ...string) {
+	h.t.Helper()
+	eventually(h.t, want, func() error {
+		if _, stdout, stderr := run(h.t, nil, args...); !strings.Contains(stdout, want) {
+			return fmt.Errorf("%s%s", stdout, stderr)
+		}
+		return nil
+	})
+}
+
+func (h *newHost) waitForTolerance(n int) {
+	h.t.Helper()
+	h.waitFor(fmt.Sprintf("Healthy: true\nFailure Tolerance: %d", n), "operator", "autopilot", "state", "--config", h.file("admin.yaml"))
+}
+
+// certificate waits until the node presents a certificate that is valid for the cluster's CA.
+func (h *newHost) certificate() (leaf *x509.Certificate) {
+	h.t.Helper()
+	eventually(h.t, "a valid certificate", func() error {
+		roots, err := certs.ReadRoots(h.file("ca.pem"))
+		if err != nil {
+			return err
+		}
+		conn, err := tls.Dial("tcp", loopback(h.port), &tls.Config{RootCAs: roots})
+		if err != nil {
+			return err
+		}
+		leaf = conn.ConnectionState().PeerCertificates[0]
+		return conn.Close()
+	})
+	return leaf
+}
+
+func TestJoinRefusesBadTokens(t *testing.T) {
+	inFull(t)
+	t.Parallel()
+	hosts := newHosts(t, 3)
+	first, second, stranger := hosts[0], hosts[1], hosts[2]
+	token := joinTokenText.FindString(first.must(first.command("init")...))
+	foreign := joinTokenText.FindString(stranger.must(stranger.command("init")...))
+	first.edit("acl:", "audit: {file: "+first.file("audit")+"}\nacl:")
+	first.start()
+	first.waitForTolerance(0)
+	expired := first.admin("token", "create", "--role", "join", "--expires-in", "1s")
+	var revoked struct{ ID, Token string }
+	if err := json.Unmarshal([]byte(first.admin("token", "create", "--role", "join", "--json")), &revoked); err != nil {
+		t.Fatal(err)
+	}
+	first.admin("snapshot", "save", first.file("backup"))
+	first.admin("token", "revoke", revoked.ID)
+	first.admin("snapshot", "restore", first.file("backup"), "--yes")
+	first.waitFor("(expired)", "token", "list", "--config", first.file("admin.yaml"))
+	withAdmin, _ := jointoken.Parse(token)
+	withAdmin.Access = strings.TrimSpace(first.admin("token", "create", "--role", "admin"))
+
+	second.refuses(cli.ExitNotAllowed, "has expired", second.command("join", expired)...)
+	second.refuses(cli.ExitNotAllowed, "revoked", second.command("join", revoked.Token)...)
+	second.refuses(cli.ExitUsage, "altered", second.command("join", token[:len(token)-3])...)
+	second.refuses(cli.ExitNotAllowed, "another cluster", second.command("join", foreign, "--addr", loopback(first.port))...)
+	second.refuses(cli.ExitNotAllowed, "needs a valid join token", second.command("join", withAdmin.Text())...)
+	second.refuses(cli.ExitUsage, "same name", (&newHost{name: first.name, dir: second.dir, port: second.port}).command("join", token)...)
+	if left, _ := filepath.Glob(second.file("*.*")); len(left) > 0 {
+		t.Errorf("the refused joins left %v", left)
+	}
+	stranger.refuses(cli.ExitError1, "another cluster", stranger.command("join", token)...)
+	first.refuses(cli.ExitUsage, "at most 24 hours", "token", "create", "--role", "join", "--expires-in", "25h", "--config", first.file("admin.yaml"))
+	joinOnly, _ := jointoken.Parse(token)
+	if code, _, stderr := run(t, map[string]string{"SEATKEEPER_TOKEN": joinOnly.Access}, "leases", "--config", first.file("admin.yaml")); code != cli.ExitNotAllowed {
+		t.Errorf("a join token lists leases: %d %s", code, stderr)
+	}
+
+	second.must(second.command("join", token)...)
+	second.start()
+	first.waitFor("add a third node", "operator", "autopilot", "state", "--config", first.file("admin.yaml"))
+	eventually(t, "the join in the audit log", func() error {
+		if audit := string(readAll(t, first.file("audit"))); !strings.Contains(audit, "node-2 at "+loopback(second.port+1)+" from 127.0.0.1") {
+			return errors.New(audit)
+		}
+		return nil
+	})
+
+	// A new cluster that restores the backup keeps its CA, and does not get the join tokens.
+	stranger.start()
+	stranger.waitForTolerance(0)
+	first.kill()
+	second.kill()
+	stranger.admin("snapshot", "restore", first.file("backup"), "--force-cluster-id", "--yes")
+	if list := stranger.admin("token", "list"); strings.Contains(list, revoked.ID) || strings.Count(list, " admin  ") != 2 {
+		t.Errorf("after the restore, the access tokens are:\n%s", list)
+	}
+}
+
+// Each run is killed as soon as one more of its files exists.
+func TestInterruptedInitAndJoinCanBeRunAgain(t *testing.T) {
+	inFull(t)
+	t.Parallel()
+	hosts := newHosts(t, 3)
+	interrupt := func(h *newHost, args []string, files ...string) {
+		for _, name := range files {
+			p := start(t, nil, args...)
+			eventually(t, name, func() error {
+				if _, err := os.Stat(h.file("seatkeeper.yaml")); err == nil {
+					return nil
+				}
+				_, err := os.Stat(h.file(name))
+				return err
+			})
+			p.signal(syscall.SIGKILL)
+			p.exitCode()
+		}
+	}
+	// The last step is too short to hit by timing, so it is undone.
+	undoLastStep := func(h *newHost) {
+		if err := os.Rename(h.file("seatkeeper.yaml"), h.file("seatkeeper.yaml.new")); err != nil {
+			t.Fatal(err)
+		}
+	}
+	first := hosts[0]
+	interrupt(first, first.command("init"), "ca.pem", "seatkeeper.yaml.new", "data/node-id", "admin.yaml")
+	first.must(first.command("init")...)
+	ca := readAll(t, first.file("ca-key.pem"))
+	undoLastStep(first)
+	first.must(first.command("init")...)
+	first.start()
+	first.waitForTolerance(0)
+	if list := first.admin("token", "list"); strings.Count(list, "first admin token") != 1 || string(ca) != string(readAll(t, first.file("ca-key.pem"))) {
+		t.Errorf("a repeated init changed the CA, or left an admin token behind:\n%s", list)
+	}
+	first.refuses(cli.ExitUsage, "--voters", first.command("init", "--voters", "5")...)
+	token := joinTokenText.FindString(first.must(first.command("init")...))
+	for _, h := range hosts[1:] {
+		interrupt(h, h.command("join", token), "data", "ca.pem")
+		h.must(h.command("join", token)...)
+		undoLastStep(h)
+		h.must(h.command("join", token)...)
+	}
+	for _, h := range hosts[1:] {
+		h.start()
+		h.must(h.command("join", token)...)
+	}
+	first.waitForTolerance(1)
+
+	// The configs of the other two nodes name only the first one.
+	for _, h := range hosts[1:] {
+		eventually(t, "the addresses to be saved", func() error {
+			if saved, _ := os.ReadFile(h.file("data/gossip-addresses")); strings.Count(string(saved), "node-") != 3 {
+				return fmt.Errorf("saved: %s", saved)
+			}
+			return nil
+		})
+	}
+	for _, h := range hosts {
+		h.kill()
+	}
+	hosts[1].start()
+	hosts[2].start()
+	first.waitFor(loopback(hosts[2].port), "members", "--config", first.file("admin.yaml"), "--addr", "https://"+loopback(hosts[1].port))
+	eventually(t, "gossip between the two nodes", func() error {
+		if _, out, _ := run(t, nil, "members", "--config", first.file("admin.yaml"), "--addr", "https://"+loopback(hosts[1].port)); strings.Count(out, " alive ") != 2 {
+			return fmt.Errorf("%s", out)
+		}
+		return nil
+	})
+}
+
+func TestCertificatesRenewUnderLoad(t *testing.T) {
+	inFull(t)
+	t.Parallel()
+	hosts := newHosts(t, 3)
+	first := hosts[0]
+	token := joinTokenText.FindString(first.must(first.command("init")...))
+	first.edit("  peer_name:", fmt.Sprintf("  cert_lifetime: %v\n  peer_name:", *certLifetime))
+	first.edit("  timeout: ", "  timeout: 1s # ") // a busy machine must not cause elections
+	first.start()
+	addresses := "https://" + loopback(first.port)
+	for _, h := range hosts[1:] {
+		h.must(h.command("join", token, "--timeout", "1m")...)
+		h.start()
+		addresses += ",https://" + loopback(h.port)
+	}
+	first.waitForTolerance(1)
+	vendor := &dev.Cluster{Dir: t.TempDir()}
+	if err := vendor.MakeVendor(); err != nil {
+		t.Fatal(err)
+	}
+	cad := licensed("cad", 10, lease.Profile{Lifespan: 20 * time.Second, Grace: time.Second})
+	document := write(t, "floating.txt", string(dev.SampleLicence("L-1", dev.DevVendorName, []dev.SampleFeature{cad}, time.Now().AddDate(0, 0, -1))))
+	first.must("license", "sign", document, "--key", vendor.Vendor.SignerFile, "--out", first.file("floating.lic"))
+	first.admin("license", "apply", first.file("floating.lic"), "--trust", vendor.Vendor.VerifierKey)
+
+	client := []string{"--config", first.file("admin.yaml"), "--addr", addresses}
+	var holders []*process
+	for i := range 4 {
+		holders = append(holders, start(t, nil, append(client, "run", "cad", "--user", fmt.Sprint("holder", i), "--on-lost", "term", "--", "sleep", "1d")...))
+		first.waitFor(fmt.Sprint("holder", i), append(client, "leases")...)
+	}
+	// Each short job makes new connections, so it sees the current certificates.
+	workUntil := func(done func() bool) {
+		for !done() {
+			first.must(append(client, "run", "cad", "--timeout", "1m", "--", "true")...)
+			elapse(t, 200*time.Millisecond)
+		}
+	}
+	for i, h := range hosts {
+		other := hosts[(i+1)%len(hosts)]
+		before := other.certificate()
+		h.kill()
+		workUntil(func() bool { return !other.certificate().Equal(before) })
+		h.start()
+		first.waitForTolerance(1)
+		if last := h.certificate(); time.Until(last.NotAfter) > *certLifetime {
+			t.Errorf("%s has not inherited the lifetime: its certificate expires at %v", h.name, last.NotAfter)
+		}
+	}
+	if leases := first.admin("leases"); strings.Count(leases, "holder") != len(holders) {
+		t.Errorf("a program has lost its seat:\n%s", leases)
+	}
+	for _, p := range holders {
+		if p.signal(syscall.SIGTERM); strings.Contains(p.stderr.String(), "lost") {
+			t.Errorf("a program has lost its seat: %s", p.stderr.String())
+		}
+		p.exitCode()
+	}
+
+	// All certificates expire while one node is frozen and the others are off.
+	first.server.signal(syscall.SIGSTOP)
+	hosts[1].kill()
+	hosts[2].kill()
+	elapse(t, *certLifetime+time.Second)
+	hosts[1].start()
+	hosts[1].certificate() // without a quorum
+	first.server.signal(syscall.SIGCONT)
+	hosts[2].start()
+	first.waitForTolerance(1)
+	if _, report, _ := run(t, nil, "doctor", "--config", first.file("admin.yaml")); strings.Contains(report, "tls/dates") || !strings.Contains(report, "node-3") {
+		t.Errorf("doctor says:\n%s", report)
+	}
+}

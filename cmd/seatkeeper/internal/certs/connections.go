@@ -1,0 +1,66 @@
+package certs
+
+import (
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"net"
+
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
+)
+
+// API returns the TLS configuration of the API listener. The listener prefers HTTP/2, so that all tabs of a browser
+// share one connection.
+func (f *Files) API() *tls.Config {
+	// Even if clients need no certificate, other nodes present one, and it must be verified.
+	clientAuth := tls.VerifyClientCertIfGiven
+	if f.clientCerts == config.ClientCertsRequired {
+		clientAuth = tls.RequireAndVerifyClientCert
+	}
+	return &tls.Config{MinVersion: tls.VersionTLS13, GetConfigForClient: func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
+		c := f.current()
+		pair := c.node
+		if c.api != nil && hello.ServerName != f.peerName && c.api.Leaf.VerifyHostname(requestedHost(hello)) == nil {
+			pair = *c.api
+		}
+		return &tls.Config{MinVersion: tls.VersionTLS13, Certificates: []tls.Certificate{pair}, ClientCAs: c.roots, ClientAuth: clientAuth,
+			NextProtos: []string{"h2", "http/1.1"}}, nil
+	}}
+}
+
+// requestedHost returns the host that a client expects in the certificate. A client that connects by IP address sends
+// no name.
+func requestedHost(hello *tls.ClientHelloInfo) string {
+	if hello.ServerName != "" {
+		return hello.ServerName
+	}
+	host, _, _ := net.SplitHostPort(hello.Conn.LocalAddr().String())
+	return host
+}
+
+// DialNode returns the TLS configuration for connecting to another node. The other node's certificate is checked for
+// the DNS name that all nodes share, not for that node's address.
+func (f *Files) DialNode() *tls.Config {
+	dial, _ := f.Raft()
+	return dial
+}
+
+// Raft returns the TLS configurations for both ends of a Raft connection. Both ends of a Raft connection must present a
+// node certificate.
+func (f *Files) Raft() (dial, accept *tls.Config) {
+	c := f.current()
+	return betweenNodes(c.node, c.roots, f.peerName)
+}
+
+func betweenNodes(pair tls.Certificate, roots *x509.CertPool, peerName string) (dial, accept *tls.Config) {
+	dial = &tls.Config{MinVersion: tls.VersionTLS13, Certificates: []tls.Certificate{pair}, RootCAs: roots, ServerName: peerName}
+	accept = &tls.Config{MinVersion: tls.VersionTLS13, Certificates: []tls.Certificate{pair}, ClientCAs: roots,
+		ClientAuth: tls.RequireAndVerifyClientCert,
+		VerifyConnection: func(s tls.ConnectionState) error {
+			if len(s.PeerCertificates) == 0 {
+				return errors.New("the peer presented no certificate")
+			}
+			return s.PeerCertificates[0].VerifyHostname(peerName)
+		}}
+	return dial, accept
+}

@@ -1,0 +1,88 @@
+package setup
+
+import (
+	"bytes"
+	"encoding/json"
+	"text/template"
+
+	"github.com/seatkeeper/seatkeeper/internal/atomicfile"
+)
+
+// quoting writes values as JSON, which is also valid YAML.
+var quoting = template.FuncMap{"q": func(value any) (string, error) {
+	text, err := json.Marshal(value)
+	return string(text), err
+}}
+
+var nodeTemplate = template.Must(template.New("node").Funcs(quoting).Parse(`# Configuration of a Seatkeeper node. To see all other settings, run: seatkeeper config init -
+name: {{q .Name}}
+cluster_name: {{q .ClusterName}}
+data_dir: {{q .DataDir}}
+
+api:
+  bind: {{q .API.Bind}}
+  advertise: {{q .API.Advertise}}
+raft:
+  bind: {{q .Raft.Bind}}
+  advertise: {{q .Raft.Advertise}}
+  timeout: {{q .Raft.Timeout}}
+{{- if .Raft.TieBreaker}}
+  tie_breaker: true
+{{- end}}
+gossip:
+  bind: {{q .Gossip.Bind}}
+  advertise: {{q .Gossip.Advertise}}
+{{- if .Gossip.Key}}
+  key: {{q .Gossip.Key}}
+{{- else}}
+  keys: {{q .Gossip.Keys}}
+{{- end}}
+
+# The cluster already exists, so this node never bootstraps one, even if it loses its data.
+bootstrap_expect: 0
+voters: {{.Voters}}
+{{- with .Join}}
+join: {{q .}}
+{{- end}}
+{{- with .TrustedKeys}}
+trusted_keys: {{q .}}
+{{- end}}
+{{- with .TrustedProxies}}
+trusted_proxies: {{q .}}
+{{- end}}
+
+# The node issues and renews its own certificate. The certificate is valid for the advertised
+# addresses, and for the names and addresses in hosts.
+tls:
+  ca: {{q .TLS.CA}}
+  ca_key: {{q .TLS.CAKey}}
+  hosts: {{q .TLS.Hosts}}
+  peer_name: {{q .TLS.PeerName}}
+  client_certs: {{q .TLS.ClientCerts}}
+{{- if .TLS.BindUser}}
+  bind_user: true
+{{- end}}
+{{- with .TLS.CertLifetime}}
+  cert_lifetime: {{q .}}
+{{- end}}
+
+acl:
+  required: true
+`))
+
+var adminTemplate = template.Must(template.New("admin").Funcs(quoting).Parse(`# Settings for administering a Seatkeeper cluster. The access token has the admin role, so keep this
+# file secret. To use it, set SEATKEEPER_CONFIG to its path.
+client:
+  addr: {{q .Addr}}
+  cacert: {{q .CACert}}
+  token: {{q .Token}}
+`))
+
+// writeTemplate replaces a file, which only its owner can read.
+func writeTemplate(path string, t *template.Template, data any) error {
+	var text bytes.Buffer
+	if err := t.Execute(&text, data); err != nil {
+		return err
+	}
+	return atomicfile.Write(path, text.Bytes(), atomicfile.SingleWriter)
+}

@@ -1,0 +1,221 @@
+package setup
+
+import (
+	"bytes"
+	"context"
+	"crypto/rand"
+	"encoding/base64"
+	"errors"
+	"fmt"
+	"os"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/admin"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/certs"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/jointoken"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/server"
+	"github.com/seatkeeper/seatkeeper/internal/atomicfile"
+	"github.com/seatkeeper/seatkeeper/lease/access"
+	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
+)
+
+// result is the structured output of init and join.
+type result struct {
+	Name        string `json:"name"`
+	Address     string `json:"address"`
+	Config      string `json:"config"`
+	CA          string `json:"ca"`
+	Running     bool   `json:"running"`
+	AdminConfig string `json:"admin_config,omitempty"`
+	JoinToken   string `json:"join_token,omitempty"`
+	Replaces    string `json:"replaces,omitempty"`
+}
+
+func (h *host) result(c *config.Config) result {
+	return result{Name: c.Name, Address: "https://" + config.Advertised(c.API.Bind, c.API.Advertise), Config: h.configFile(), CA: c.TLS.CA}
+}
+
+// InitCommand returns "seatkeeper init".
+func InitCommand(a *cli.App) *cobra.Command {
+	h := &host{app: a}
+	var clusterName string
+	cmd := &cobra.Command{
+		Use:   "init",
+		Short: "Create a cluster with TLS and authentication, with this host as its first node",
+		Long: `Creates the cluster's CA, its gossip key, the node's config file and the first
+admin token, and starts the systemd service. It then prints the command that
+adds the other nodes. If there is no service, it says how to start the node.
+
+The files are written to /etc/seatkeeper, or to the directory of --config. If
+ca.pem and ca-key.pem already exist there, the cluster uses that CA.
+
+It is safe to run the command again. It finishes an interrupted setup, and
+prints a new join command.`,
+		Example: `  seatkeeper init
+  seatkeeper init --advertise node-1.example.com --host licenses.example.com`,
+		Annotations: cli.Traits(cli.LocalNode, cli.OwnSettings),
+		Args:        cobra.NoArgs,
+		RunE:        func(cmd *cobra.Command, _ []string) error { return h.init(cmd.Context(), clusterName) },
+	}
+	h.addFlags(cmd, "its IP address")
+	cmd.Flags().IntVar(&h.voters, "voters", 3, "number of voting nodes that the cluster will have")
+	cmd.Flags().StringVar(&clusterName, "cluster-name", config.Default().ClusterName, "name of the cluster in notifications")
+	return cmd
+}
+
+func (h *host) init(ctx context.Context, clusterName string) error {
+	c, err := h.existing()
+	var token string
+	switch {
+	case err != nil:
+		return err
+	case c == nil:
+		if c, token, err = h.createCluster(ctx, clusterName); err != nil {
+			return err
+		}
+	case h.cmd.Flags().Changed("cluster-name") && clusterName != c.ClusterName:
+		return cli.Usagef("this host is already a node of the cluster %s, which cannot be renamed by init", c.ClusterName)
+	case !hasNodeData(c.DataDir):
+		return fmt.Errorf("this host is set up as a node, but %s has no data: if other nodes of its cluster exist, start the node and replace the old member with it; to create a new cluster, move %s away and run init again", c.DataDir, h.configFile())
+	case !exists(h.adminFile()):
+		return errors.New("this host is already a node of a cluster: to add another node, run `seatkeeper token create --role join` with an admin token")
+	}
+	r := h.result(c)
+	if r.Running, err = h.start(ctx, c); err != nil {
+		return err
+	}
+	if r.Running {
+		if err := awaitReady(ctx, c); err != nil {
+			return fmt.Errorf("the service has started, but the node is not ready: %w: see `journalctl -u seatkeeper`", err)
+		}
+	} else if token == "" {
+		_, err := server.AskHealth(ctx, c, "/livez", server.HealthTimeout)
+		r.Running = err == nil
+	}
+	if r.Running && token == "" {
+		if token, err = h.newJoinToken(ctx); err != nil {
+			return err
+		}
+	}
+	r.AdminConfig, r.JoinToken = h.adminFile(), token
+	return h.app.Print(r, func(t *cli.Table) { h.printInit(t, r) })
+}
+
+func (h *host) printInit(t *cli.Table, r result) {
+	if r.Running {
+		t.Text("Node %s is running at %s.\n", r.Name, r.Address)
+	} else {
+		t.Text("Node %s is set up for %s.\n%s", r.Name, r.Address, h.startCommand())
+	}
+	if r.JoinToken == "" {
+		t.Text("Then run this command again to get a join command for the other hosts.\n")
+	} else {
+		t.Text("To add a node, run this command on its host within one hour. Keep it secret.\n\n    seatkeeper join %s\n", r.JoinToken)
+	}
+	t.Text("The admin token is in %s. To install a license, run:\n\n    seatkeeper license apply FILE --trust VENDOR_KEY --config %s\n", r.AdminConfig, shellWord(r.AdminConfig))
+	t.Text("Clients need a copy of %s.", r.CA)
+}
+
+// createCluster sets up the first node, and returns its config and a join token.
+func (h *host) createCluster(ctx context.Context, clusterName string) (c *config.Config, token string, err error) {
+	if h.voters < 1 {
+		return nil, "", cli.Usagef("--voters %d is out of range: a cluster usually has 3 or 5", h.voters)
+	}
+	address := h.advertise
+	if address == "" {
+		if address, err = ownAddress(); err != nil {
+			return nil, "", err
+		}
+	}
+	if c, err = h.settings(address); err != nil {
+		return nil, "", err
+	}
+	var key [config.GossipKeyBytes]byte
+	rand.Read(key[:])
+	c.ClusterName, c.Gossip.Key = clusterName, base64.StdEncoding.EncodeToString(key[:])
+	// Data that an interrupted init has left belongs to a cluster that nobody has used.
+	pending, err := load(h.pendingFile())
+	resumed := err == nil && pending.DataDir == c.DataDir && len(pending.Join) == 0
+	if hasNodeData(c.DataDir) && !resumed {
+		return nil, "", errHasData(c.DataDir)
+	}
+	if err := check(c); err != nil {
+		return nil, "", err
+	}
+	if err := h.makeDirs(c); err != nil {
+		return nil, "", err
+	}
+	if !resumed && exists(h.adminFile()) { // it may be the only admin token of a cluster on other hosts
+		if err := os.Rename(h.adminFile(), h.adminFile()+time.Now().UTC().Format(".20060102T150405Z")); err != nil {
+			return nil, "", err
+		}
+	}
+	if err := h.ensureCA(); err != nil {
+		return nil, "", err
+	}
+	if err := writeTemplate(h.pendingFile(), nodeTemplate, c); err != nil {
+		return nil, "", err
+	}
+	adminToken, join, err := bootstrap(ctx, c)
+	if err != nil {
+		return nil, "", err
+	}
+	if err := writeTemplate(h.adminFile(), adminTemplate, config.Client{Addr: h.result(c).Address, CACert: c.TLS.CA, Token: adminToken}); err != nil {
+		return nil, "", err
+	}
+	return c, join.Text(), h.complete(c)
+}
+
+// ensureCA creates a CA unless its key exists.
+func (h *host) ensureCA() error {
+	if exists(h.caKeyFile()) {
+		_, _, err := certs.ReadCA(h.caFile(), h.caKeyFile())
+		return err
+	}
+	// The CA is backdated by a day, because a new host often has a wrong time zone.
+	const day = 24 * time.Hour
+	cert, key, err := certs.MintCA("Seatkeeper CA "+rand.Text()[:8], certs.MaxCADays*day, time.Now().Add(-day))
+	if err != nil {
+		return err
+	}
+	return h.writeCA(cert, key)
+}
+
+// writeCA stores a CA. Its key has a temporary name until the certificate is in place, which tells a certificate of an
+// interrupted run from one that something else on this host uses.
+func (h *host) writeCA(cert, key []byte) error {
+	pendingKey := h.caKeyFile() + ".new"
+	if old, err := os.ReadFile(h.caFile()); err == nil && !bytes.Equal(old, cert) && !exists(pendingKey) && !exists(h.caKeyFile()) {
+		return fmt.Errorf("%s exists without its private key: to use that CA for a new cluster, restore %s; otherwise, move the file away", h.caFile(), h.caKeyFile())
+	}
+	if err := atomicfile.Write(pendingKey, key, atomicfile.SingleWriter); err != nil {
+		return err
+	}
+	if err := atomicfile.Write(h.caFile(), cert, atomicfile.SingleWriter); err != nil {
+		return err
+	}
+	return os.Rename(pendingKey, h.caKeyFile())
+}
+
+// newJoinToken asks the running cluster for a join token.
+func (h *host) newJoinToken(ctx context.Context) (string, error) {
+	l, err := load(h.adminFile())
+	if err != nil {
+		return "", err
+	}
+	conn, err := cli.DialCluster(l.Client, cli.CallTimeout)
+	if err != nil {
+		return "", err
+	}
+	defer conn.Close()
+	text, id, digest := admin.MintToken()
+	made, err := conn.Client.Access().TokenCreate(ctx, &pb.TokenCreateRequest{Role: access.Join.String(), Description: joinDescription, TokenId: id, TokenDigest: digest})
+	if err != nil {
+		return "", fmt.Errorf("the node is running, but no join token could be created with %s: %w", h.adminFile(), cli.APIError(err))
+	}
+	return jointoken.Token{Access: text, JoinTarget: made.Join}.Text(), nil
+}

@@ -1,0 +1,153 @@
+package setup
+
+import (
+	"cmp"
+	"context"
+	"encoding/base64"
+	"fmt"
+	"net"
+	"slices"
+
+	"github.com/spf13/cobra"
+
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/certs"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/jointoken"
+	"github.com/seatkeeper/seatkeeper/internal/plaintext"
+	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
+)
+
+// JoinCommand returns "seatkeeper join".
+func JoinCommand(a *cli.App) *cobra.Command {
+	h := &host{app: a}
+	cmd := &cobra.Command{
+		Use:   "join TOKEN",
+		Short: "Add this host to a cluster, using the join token from \"seatkeeper init\"",
+		Long: `Verifies the cluster against the join token, fetches the cluster's keys and
+settings, writes the node's config file, and starts the systemd service. If there
+is no service, it says how to start the node. It is safe to run the command again.
+
+Other users of this host can see command-line arguments. To keep the token from
+them, give - as TOKEN and pass the token on standard input.
+
+The token contains the addresses of the nodes. Use --addr if those have changed.
+If the cluster requires client certificates, add --client-cert and --client-key.`,
+		Example: `  seatkeeper join skj_AbCd
+  seatkeeper join - --advertise node-3.example.com --tie-breaker < join.token`,
+		Annotations: cli.Traits(cli.OwnSettings),
+		Args:        cobra.ExactArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if a.Flags["client.cacert"] != "" || a.Flags["client.proxy"] != "" {
+				return cli.Usagef("join accepts neither --cacert nor --proxy, because the token identifies the CA and nodes connect directly: omit the flag")
+			}
+			text := args[0]
+			if text == "-" {
+				data, err := a.ReadFile(text, jointoken.MaxBytes)
+				if err != nil {
+					return err
+				}
+				text = plaintext.Value(data)
+			}
+			token, err := jointoken.Parse(text)
+			if err != nil {
+				return cli.Usagef("%w", err)
+			}
+			return h.join(cmd.Context(), token)
+		},
+	}
+	h.addFlags(cmd, "the IP address from which it reaches the cluster")
+	cmd.Flags().IntVar(&h.voters, "voters", 0, "raise the cluster's number of voting nodes (default: unchanged)")
+	return cmd
+}
+
+func (h *host) join(ctx context.Context, token jointoken.Token) error {
+	c, err := h.existing()
+	var replaces string
+	switch {
+	case err != nil:
+		return err
+	case c == nil:
+		if c, replaces, err = h.enroll(ctx, token); err != nil {
+			return err
+		}
+	case !slices.ContainsFunc(certs.ReadCertificates(c.TLS.CA), token.Pins):
+		return fmt.Errorf("this host is a node of another cluster than the join token's: to reuse it, stop the node and move %s, %s and %s away", h.configFile(), c.TLS.CAKey, c.DataDir)
+	}
+	r := h.result(c)
+	if r.Running, err = h.start(ctx, c); err != nil {
+		return err
+	}
+	if r.Replaces = replaces; r.Running && replaces == "" {
+		if err := awaitReady(ctx, c); err != nil {
+			return fmt.Errorf("the node is running, but the cluster has not added it (%w): allow connections in both directions on %s (TCP) and %s (TCP and UDP), "+
+				"and see `seatkeeper status` for other causes; the node keeps trying", err, c.Raft.Advertise, c.Gossip.Advertise)
+		}
+	}
+	return h.app.Print(r, func(t *cli.Table) {
+		switch {
+		case !r.Running:
+			t.Text("Node %s is set up for %s, and joins the cluster when it starts.\n%s", r.Name, r.Address, h.startCommand())
+		case replaces == "":
+			t.Text("Node %s has joined the cluster, and is running at %s.", r.Name, r.Address)
+		default:
+			t.Text("Node %s is running at %s.", r.Name, r.Address)
+		}
+		if replaces != "" {
+			t.Text("The dead member %s has the same name or address. To replace it, run this command as an admin:\n\n    seatkeeper operator raft replace-peer %[1]s %s", replaces, r.Name)
+		}
+	})
+}
+
+// enroll sets up a node with the keys and settings that it fetches from the cluster. It also returns the ID of a member
+// that the node must replace.
+func (h *host) enroll(ctx context.Context, token jointoken.Token) (c *config.Config, replaces string, err error) {
+	if hasNodeData(h.dataDir) {
+		return nil, "", errHasData(h.dataDir)
+	}
+	if exists(h.caKeyFile()) && !slices.ContainsFunc(certs.ReadCertificates(h.caFile()), token.Pins) {
+		return nil, "", fmt.Errorf("%s is the CA key of another cluster than the join token's: move it away if that cluster is no longer needed", h.caKeyFile())
+	}
+	if h.voters < 0 {
+		return nil, "", cli.Usagef("--voters %d is out of range: a cluster usually has 3 or 5", h.voters)
+	}
+	given, err := callCluster(ctx, h.app, token, func(local net.IP) (*pb.JoinRequest, error) {
+		if c, err = h.settings(cmp.Or(h.advertise, local.String())); err != nil {
+			return nil, err
+		}
+		draft := *c // with stand-ins for the settings that come from the cluster
+		draft.Voters, draft.Gossip.Key = max(c.Voters, 1), base64.StdEncoding.EncodeToString(make([]byte, config.GossipKeyBytes))
+		if err := check(&draft); err != nil {
+			return nil, err
+		}
+		return &pb.JoinRequest{Name: c.Name, Address: c.Raft.Advertise}, h.makeDirs(c)
+	})
+	if err != nil {
+		return nil, "", err
+	}
+	if h.voters != 0 && h.voters < int(given.Voters) {
+		return nil, "", cli.Usagef("--voters %d cannot lower the number of voters, which is %d: omit the flag", h.voters, given.Voters)
+	}
+	adopt(c, given, token.PeerName)
+	if problems := c.Validate(); len(problems) > 0 {
+		return nil, "", fmt.Errorf("the cluster's settings are not valid on this host: %s", problems[0].Message)
+	}
+	if err := h.writeCA([]byte(given.CaCertificates), []byte(given.CaKey)); err != nil {
+		return nil, "", err
+	}
+	if err := writeTemplate(h.pendingFile(), nodeTemplate, c); err != nil {
+		return nil, "", err
+	}
+	return c, given.Replaces, h.complete(c)
+}
+
+// adopt adds the cluster's settings to a node's config.
+func adopt(c *config.Config, given *pb.JoinResponse, peerName string) {
+	c.ClusterName, c.Voters, c.Raft.Timeout = given.ClusterName, max(c.Voters, int(given.Voters)), given.RaftTimeout
+	c.Join = slices.DeleteFunc(given.GossipAddresses, func(address string) bool { return address == c.Gossip.Advertise })
+	if c.Gossip.Keys = given.GossipKeys; len(given.GossipKeys) == 1 {
+		c.Gossip.Key, c.Gossip.Keys = given.GossipKeys[0], nil
+	}
+	c.TrustedKeys, c.TrustedProxies = given.TrustedKeys, given.TrustedProxies
+	c.TLS.PeerName, c.TLS.ClientCerts, c.TLS.BindUser, c.TLS.CertLifetime = peerName, given.ClientCerts, given.BindUser, given.CertLifetime
+}
