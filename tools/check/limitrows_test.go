@@ -18,6 +18,7 @@ var limitRows = map[string]string{
 	"admission.DefaultWait":     "Time that a request waits for a slot while its tenant is at its limit",
 	"rpc.DefaultRequestTimeout": "Processing time of a request, excluding any wait for seats",
 	"gateway.MaxBody":           "Size of a request body",
+	"rpc.MaxJoinTokenLife":      "Lifetime of a join token",
 	"rpc.MaxHeader":             "Size of a request's headers",
 	"rpc.MaxStreams":            "Calls in flight on one gRPC connection",
 	"listener.MaxProxies":       "Entries in `trusted_proxies`",
