@@ -145,7 +145,7 @@ func (n *Node) whyNoVote(h ServerHealth, a Autopilot) string {
 		return fmt.Sprintf("it is catching up (at log entry %d of %d) and will then be promoted", h.LastIndex, n.raft.LastIndex())
 	case dead >= 0:
 		return fmt.Sprintf("the unresponsive member %s still counts as a voter; if that member is permanently lost, replace it (seatkeeper operator raft replace-peer %[1]s %s)", a.Servers[dead].ID, h.ID)
-	case n.cfg.Voters > 0:
+	case slices.ContainsFunc(n.gossiped(), func(m Member) bool { return m.ID == h.ID && m.Voters > 0 }):
 		return fmt.Sprintf("it is a spare, because the cluster has its %d voters; to promote it, raise voters in its configuration and restart it", want)
 	default:
 		return fmt.Sprintf("it is a spare, because no member's bootstrap_expect is above %d; to promote it, set its bootstrap_expect to the desired number of voters and restart it", want)

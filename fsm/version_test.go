@@ -60,7 +60,7 @@ func TestEveryKindOfCommandSaysWhatItNeeds(t *testing.T) {
 			}
 		}
 		switch c := cmd.(type) {
-		case lease.CancelWaiter, lease.LiftFence, lease.SetPrices, lease.TrustKey, lease.ClaimMirror, lease.UpdateMirror, lease.RemoveMirror, lease.ReserveForMirror:
+		case fsm.JoinNode, lease.CancelWaiter, lease.LiftFence, lease.SetPrices, lease.TrustKey, lease.ClaimMirror, lease.UpdateMirror, lease.RemoveMirror, lease.ReserveForMirror:
 			want = 5
 		case fsm.CreateToken:
 			if c.Token.Role == access.Mirror {

@@ -130,7 +130,7 @@ func StartGossip(cfg GossipConfig, self Member) (*Gossip, error) {
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	g.cancel = cancel
-	g.done.Go(func() { g.keepJoining(ctx, cfg.Join) })
+	g.done.Go(func() { g.keepJoining(ctx, cfg.Join, self.Voters) })
 	g.done.Go(func() { g.followOwnName(ctx, cfg) })
 	return g, nil
 }

@@ -141,11 +141,13 @@ func (g *Gossip) Join(addresses ...string) error {
 	return err
 }
 
-func (g *Gossip) keepJoining(ctx context.Context, join []string) {
+// keepJoining also tries often while this node sees fewer nodes than the cluster should have, because a node with an
+// empty data directory may know no address and wait to be contacted.
+func (g *Gossip) keepJoining(ctx context.Context, join []string, wanted int) {
 	var last time.Time
 	for running := true; running; running = pause(ctx, rejoinMissing) {
 		addresses, incomplete := g.missing()
-		if !incomplete && time.Since(last) < rejoin {
+		if !incomplete && len(g.Members()) >= wanted && time.Since(last) < rejoin {
 			continue
 		}
 		last = time.Now()

@@ -162,8 +162,11 @@ func (x *Token) isPermanentAdmin() bool { return x.Role == Admin && x.Tenant == 
 
 // AllowsJoin refuses unless the ID belongs to a valid join token.
 func (t *Table) AllowsJoin(id string, now lease.Calendar) *lease.Refusal {
-	if t == nil || t.tokens[id] == nil || t.tokens[id].Role != Join || t.tokens[id].Expired(now) {
+	if t == nil || t.tokens[id] == nil || t.tokens[id].Role != Join {
 		return refuse(lease.Forbidden, "a node needs a valid join token: create one with seatkeeper token create --role join")
+	}
+	if t.tokens[id].Expired(now) {
+		return refuse(lease.Forbidden, "the join token has expired: create a new one with seatkeeper token create --role join")
 	}
 	return nil
 }

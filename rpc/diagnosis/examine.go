@@ -213,7 +213,7 @@ const (
 func expiringTokens(table *access.Table, today lease.Calendar) (list []*pb.TokenEnd) {
 	near := slices.DeleteFunc(table.List(), func(x access.Token) bool {
 		left := x.Expires.Time().Sub(today.Time())
-		return x.Expires == 0 || left > expiryLookahead || left < -expiryLookback
+		return x.Expires == 0 || x.Role == access.Join || left > expiryLookahead || left < -expiryLookback
 	})
 	slices.SortFunc(near, func(a, b access.Token) int { return cmp.Compare(a.Expires, b.Expires) })
 	for _, x := range near[:min(len(near), maxExpiringTokens)] {

@@ -168,6 +168,14 @@ func TestJoinRefusesBadTokens(t *testing.T) {
 		return nil
 	})
 
+	twin := newHosts(t, 1)[0]
+	for _, name := range []string{"ca.pem", "ca-key.pem"} {
+		if err := os.WriteFile(twin.file(name), readAll(t, first.file(name)), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	second.refuses(cli.ExitError1, "with the same CA", second.command("join", joinTokenText.FindString(twin.must(twin.command("init")...)))...)
+
 	// A new cluster that restores the backup keeps its CA, and does not get the join tokens.
 	stranger.start()
 	stranger.waitForTolerance(0)

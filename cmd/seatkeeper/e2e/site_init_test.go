@@ -46,6 +46,9 @@ func TestSiteFromInitAndJoinSurvivesTheLossOfAnyNode(t *testing.T) {
 		t.Errorf("a call without an access token: %s", out)
 	}
 	s.until(on("stat -c '%a %U:%G' /etc/seatkeeper/ca-key.pem /etc/seatkeeper/seatkeeper.yaml", 1, 2), "640 root:seatkeeper\n", 4)
+	if out, _ := s.try(on("seatkeeper doctor -q --config "+adminConfig, 1)); !strings.Contains(out, "0 failed") || strings.Contains(out, "token/dates") {
+		t.Errorf("doctor with the admin's config says:\n%s", out)
+	}
 	s.until(on("stat -c '%a %U' "+adminConfig, 1), "600 root\n", 1)
 	for i := 1; i <= 3; i++ {
 		s.sh(on("systemctl power-cut", i) + fmt.Sprintf("\nseatkeeper run cad --user u%d --timeout 1m -- true\n", i) + on("systemctl boot", i))
@@ -59,12 +62,29 @@ func TestSiteFromInitAndJoinSurvivesTheLossOfAnyNode(t *testing.T) {
 	})
 	s.step("a reinstalled machine joins again", func() {
 		s.sh(on("systemctl power-cut; rm -r /var/lib/seatkeeper /etc/seatkeeper/*", 3))
-		s.until("seatkeeper members", " failed ", 1)
+		s.until("seatkeeper operator autopilot state || true", " failed ", 1)
 		s.sh(regexp.MustCompile(`seatkeeper operator raft replace-peer .*`).FindString(s.join(3, "")))
 		s.healthy(3)
 	})
+	s.step("a corporate certificate, with a follower as the only address", func() {
+		s.sh(`seatkeeper tls ca create --dir corporate; seatkeeper tls cert create api --dir corporate --peer-name node-2.example.com
+			scp corporate/api.pem node-2:/etc/seatkeeper/api.pem; scp corporate/api-key.pem node-2:/etc/seatkeeper/api-key.pem`)
+		s.sh(on(editConfig(`s|^  peer_name.*|&\n  api_cert: /etc/seatkeeper/api.pem\n  api_key: /etc/seatkeeper/api-key.pem|`)+
+			"; chown seatkeeper /etc/seatkeeper/api*; systemctl reload seatkeeper", 2))
+		s.lead(1)
+		const client = "env -u SEATKEEPER_CONFIG -u SEATKEEPER_CACERT SSL_CERT_FILE=corporate/ca.pem SEATKEEPER_TOKEN=$(seatkeeper token create --role client) " +
+			"SEATKEEPER_ADDR=https://node-2.example.com:7800 seatkeeper "
+		s.until(client+"run cad -- echo started", "started", 1)
+		if out, _ := s.try(client + "doctor"); !strings.Contains(out, "0 failed") {
+			t.Errorf("doctor without a CA file says:\n%s", out)
+		}
+	})
 	s.step("two more voters after a rotation of the gossip key", func() {
 		s.sh("seatkeeper operator gossip rotate-key")
+		token := joinTokenText.FindString(s.sh("seatkeeper token create --role join"))
+		if out, err := s.try(on("seatkeeper join --advertise 127.0.0.1 "+token, 4)); err == nil || !strings.Contains(out, "cannot reach this host") {
+			t.Errorf("a join with a loopback address: %s", out)
+		}
 		s.join(4, "--voters 5")
 		s.join(5, "--advertise node-5.example.com")
 		s.healthy(5)

@@ -71,6 +71,16 @@ func Load(file string, lookupEnv func(string) (string, bool), flags map[string]s
 	return l, nil
 }
 
+// OnlyForClients reports whether the config file has a client section, and no settings of a server.
+func (l *Loaded) OnlyForClients() bool {
+	for key := range l.places {
+		if section, _, _ := strings.Cut(key, "."); !slices.Contains([]string{"client", "agent", "mirror", "log"}, section) {
+			return false
+		}
+	}
+	return l.places["client"] != nil
+}
+
 // Check runs Validate and adds the line and column to each problem.
 func (l *Loaded) Check() error {
 	return l.refused(l.Validate())

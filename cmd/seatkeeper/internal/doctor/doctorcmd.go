@@ -72,7 +72,7 @@ func newDoctor(a *cli.App, files []string) (*Doctor, error) {
 	if a.ConfigFile != "" && errors.As(err, &bad) {
 		d.badConfig(bad)
 		cfg, err = config.Load("", a.LookupEnv, a.Flags)
-	} else if a.ConfigFile != "" && err == nil {
+	} else if a.ConfigFile != "" && err == nil && !cfg.OnlyForClients() {
 		d.Server = cfg
 	}
 	if err != nil {

@@ -140,6 +140,7 @@ func (v *Visit) connect(ctx context.Context) {
 	}
 	settings.InsecureSkipVerify = true
 	settings.NextProtos = []string{"h2"}
+	settings.ServerName, _, _ = net.SplitHostPort(v.address) // the name selects the certificate
 	secure := tls.Client(conn, settings)
 	if v.tlsErr = secure.HandshakeContext(ctx); v.tlsErr == nil {
 		state := secure.ConnectionState()

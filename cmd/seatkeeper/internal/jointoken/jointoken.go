@@ -13,6 +13,7 @@ import (
 	"hash/crc32"
 	"strings"
 
+	"github.com/seatkeeper/seatkeeper/cluster/transport"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
 	"github.com/seatkeeper/seatkeeper/lease/access"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
@@ -22,8 +23,8 @@ const (
 	prefix = "skj_" // lets secret scanners detect leaked tokens
 	// MaxBytes limits the text, which is usually about 150 bytes long.
 	MaxBytes = 16 << 10
-	// fixedBytes is the size of the access token's ID and secret, and of the CA's hash. They are followed by the peer name
-	// and the addresses, separated by commas, and by a checksum.
+	// fixedBytes is the size of the access token's ID and secret, and of the CA's hash. They are followed by the ID of the
+	// gossip key, the peer name and the addresses, separated by commas, and by a checksum.
 	fixedBytes = access.IDBytes + access.SecretBytes + sha256.Size
 )
 
@@ -34,9 +35,13 @@ type Token struct {
 	*pb.JoinTarget
 }
 
-// Target returns the target of a join token that leads to one node.
-func Target(ca *x509.Certificate, node *config.Config) *pb.JoinTarget {
-	return &pb.JoinTarget{CaSha256: pin(ca), PeerName: node.TLS.NodeName(), Addresses: []string{config.Advertised(node.API.Bind, node.API.Advertise)}}
+// Target returns the target of a join token that leads to one node. The gossip keys are those that the node uses.
+func Target(ca *x509.Certificate, node *config.Config, gossipKeys [][]byte) *pb.JoinTarget {
+	t := &pb.JoinTarget{CaSha256: pin(ca), PeerName: node.TLS.NodeName(), Addresses: []string{config.Advertised(node.API.Bind, node.API.Advertise)}}
+	if len(gossipKeys) > 0 {
+		t.GossipKeyId = transport.GossipKeyID(gossipKeys[0])
+	}
+	return t
 }
 
 func pin(ca *x509.Certificate) []byte {
@@ -55,7 +60,7 @@ func (t Token) Text() string {
 	if peerName == config.DefaultPeerName {
 		peerName = ""
 	}
-	data = append(append(data, t.CaSha256...), peerName+","+strings.Join(t.Addresses, ",")...)
+	data = append(append(data, t.CaSha256...), t.GossipKeyId+","+peerName+","+strings.Join(t.Addresses, ",")...)
 	return prefix + base64.RawURLEncoding.EncodeToString(binary.BigEndian.AppendUint32(data, crc32.ChecksumIEEE(data)))
 }
 
@@ -74,8 +79,10 @@ func Parse(text string) (t Token, err error) {
 	if err != nil || end <= fixedBytes || binary.BigEndian.Uint32(data[end:]) != crc32.ChecksumIEEE(data[:end]) {
 		return t, errors.New("the join token is incomplete or has been altered: copy it again")
 	}
-	names := strings.Split(string(data[fixedBytes:end]), ",")
+	keyID, rest, _ := strings.Cut(string(data[fixedBytes:end]), ",")
+	names := strings.Split(rest, ",")
 	t.Access = access.Text([access.IDBytes]byte(data), [access.SecretBytes]byte(data[access.IDBytes:]))
-	t.JoinTarget = &pb.JoinTarget{CaSha256: data[fixedBytes-sha256.Size : fixedBytes], PeerName: config.TLS{PeerName: names[0]}.NodeName(), Addresses: names[1:]}
+	t.JoinTarget = &pb.JoinTarget{CaSha256: data[fixedBytes-sha256.Size : fixedBytes], GossipKeyId: keyID,
+		PeerName: config.TLS{PeerName: names[0]}.NodeName(), Addresses: names[1:]}
 	return t, nil
 }

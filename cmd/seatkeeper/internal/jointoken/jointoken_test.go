@@ -13,7 +13,7 @@ import (
 
 func sample(peerName string) Token {
 	return Token{access.Text([access.IDBytes]byte{1, 2}, [access.SecretBytes]byte{3, 31: 4}),
-		&pb.JoinTarget{CaSha256: bytes.Repeat([]byte{0xfe}, 32), PeerName: peerName, Addresses: []string{"node-1.example.com:7800", "[2001:db8::1]:7800"}}}
+		&pb.JoinTarget{CaSha256: bytes.Repeat([]byte{0xfe}, 32), GossipKeyId: "0a1b2c3d", PeerName: peerName, Addresses: []string{"node-1.example.com:7800", "[2001:db8::1]:7800"}}}
 }
 
 func TestATokenSurvivesLineWrapping(t *testing.T) {

@@ -24,7 +24,7 @@ func (e *enrollment) Target() (*pb.JoinTarget, error) {
 		return nil, err
 	}
 	l := e.settings()
-	target := jointoken.Target(ca.Signer, &l.Config)
+	target := jointoken.Target(ca.Signer, &l.Config, e.node.GossipKeys())
 	for _, p := range e.node.Peers() {
 		if p.APIAddress != "" && !slices.Contains(target.Addresses, p.APIAddress) {
 			target.Addresses = append(target.Addresses, p.APIAddress)

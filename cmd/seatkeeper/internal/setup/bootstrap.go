@@ -56,7 +56,7 @@ func bootstrap(ctx context.Context, c *config.Config) (adminToken string, join j
 	if err = errors.Join(err, node.Shutdown(stopping)); err != nil {
 		return "", join, fmt.Errorf("cannot create the cluster: %w: fix the cause and run the command again", err)
 	}
-	return adminToken, jointoken.Token{Access: joinToken, JoinTarget: jointoken.Target(ca.Signer, c)}, nil
+	return adminToken, jointoken.Token{Access: joinToken, JoinTarget: jointoken.Target(ca.Signer, c, settings.GossipKeys)}, nil
 }
 
 func mint(t access.Token) (string, access.Token) {

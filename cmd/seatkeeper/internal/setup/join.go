@@ -10,10 +10,13 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/seatkeeper/seatkeeper/cluster/storage"
+	"github.com/seatkeeper/seatkeeper/cluster/transport"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/certs"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/jointoken"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/server"
 	"github.com/seatkeeper/seatkeeper/internal/plaintext"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
@@ -73,6 +76,8 @@ func (h *host) join(ctx context.Context, token jointoken.Token) error {
 		}
 	case !slices.ContainsFunc(certs.ReadCertificates(c.TLS.CA), token.Pins):
 		return fmt.Errorf("this host is a node of another cluster than the join token's: to reuse it, stop the node and move %s, %s and %s away", h.configFile(), c.TLS.CAKey, c.DataDir)
+	case !hasGossipKey(c, token.GossipKeyId):
+		return fmt.Errorf("this host is a node of another cluster with the same CA, or has an old gossip key: to set it up again, stop the node and move %s and %s away", h.configFile(), c.DataDir)
 	}
 	r := h.result(c)
 	if r.Running, err = h.start(ctx, c); err != nil {
@@ -83,6 +88,9 @@ func (h *host) join(ctx context.Context, token jointoken.Token) error {
 			return fmt.Errorf("the node is running, but the cluster has not added it (%w): allow connections in both directions on %s (TCP) and %s (TCP and UDP), "+
 				"and see `seatkeeper status` for other causes; the node keeps trying", err, c.Raft.Advertise, c.Gossip.Advertise)
 		}
+	} else if !r.Running {
+		_, err := server.AskHealth(ctx, c, "/readyz", server.HealthTimeout)
+		r.Running = err == nil
 	}
 	return h.app.Print(r, func(t *cli.Table) {
 		switch {
@@ -99,6 +107,13 @@ func (h *host) join(ctx context.Context, token jointoken.Token) error {
 	})
 }
 
+// hasGossipKey reports whether a node's config or data directory has the gossip key with the given ID.
+func hasGossipKey(c *config.Config, id string) bool {
+	configured, _ := c.Gossip.GossipKeys()                     // the config has been validated
+	rotated, _, _ := storage.GossipKeys(c.DataDir, configured) // nil if the keys cannot be read
+	return id == "" || slices.ContainsFunc(slices.Concat(configured, rotated), func(key []byte) bool { return transport.GossipKeyID(key) == id })
+}
+
 // enroll sets up a node with the keys and settings that it fetches from the cluster. It also returns the ID of a member
 // that the node must replace.
 func (h *host) enroll(ctx context.Context, token jointoken.Token) (c *config.Config, replaces string, err error) {
@@ -112,6 +127,9 @@ func (h *host) enroll(ctx context.Context, token jointoken.Token) (c *config.Con
 		return nil, "", cli.Usagef("--voters %d is out of range: a cluster usually has 3 or 5", h.voters)
 	}
 	given, err := callCluster(ctx, h.app, token, func(local net.IP) (*pb.JoinRequest, error) {
+		if config.IsLoopback(h.advertise) && !local.IsLoopback() {
+			return nil, cli.Usagef("the other nodes cannot reach this host at %s: omit --advertise to use %s, or give another address", h.advertise, local)
+		}
 		if c, err = h.settings(cmp.Or(h.advertise, local.String())); err != nil {
 			return nil, err
 		}

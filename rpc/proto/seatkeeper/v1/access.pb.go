@@ -455,7 +455,9 @@ type JoinTarget struct {
 	// The DNS name that all node certificates contain.
 	PeerName string `protobuf:"bytes,2,opt,name=peer_name,json=peerName,proto3" json:"peer_name,omitempty"`
 	// The API addresses of the members.
-	Addresses     []string `protobuf:"bytes,3,rep,name=addresses,proto3" json:"addresses,omitempty"`
+	Addresses []string `protobuf:"bytes,3,rep,name=addresses,proto3" json:"addresses,omitempty"`
+	// The ID of the cluster's gossip key, which tells apart clusters that have the same CA.
+	GossipKeyId   string `protobuf:"bytes,4,opt,name=gossip_key_id,json=gossipKeyId,proto3" json:"gossip_key_id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -509,6 +511,13 @@ func (x *JoinTarget) GetAddresses() []string {
 		return x.Addresses
 	}
 	return nil
+}
+
+func (x *JoinTarget) GetGossipKeyId() string {
+	if x != nil {
+		return x.GossipKeyId
+	}
+	return ""
 }
 
 // TokenListRequest is the request for `Access.TokenList`.
@@ -1228,12 +1237,13 @@ const file_seatkeeper_v1_access_proto_rawDesc = "" +
 	"\x13TokenCreateResponse\x120\n" +
 	"\x05token\x18\x01 \x01(\v2\x1a.seatkeeper.v1.AccessTokenR\x05token\x12\x16\n" +
 	"\x06secret\x18\x02 \x01(\tR\x06secret\x12-\n" +
-	"\x04join\x18\x03 \x01(\v2\x19.seatkeeper.v1.JoinTargetR\x04join\"d\n" +
+	"\x04join\x18\x03 \x01(\v2\x19.seatkeeper.v1.JoinTargetR\x04join\"\x88\x01\n" +
 	"\n" +
 	"JoinTarget\x12\x1b\n" +
 	"\tca_sha256\x18\x01 \x01(\fR\bcaSha256\x12\x1b\n" +
 	"\tpeer_name\x18\x02 \x01(\tR\bpeerName\x12\x1c\n" +
-	"\taddresses\x18\x03 \x03(\tR\taddresses\"\x12\n" +
+	"\taddresses\x18\x03 \x03(\tR\taddresses\x12\"\n" +
+	"\rgossip_key_id\x18\x04 \x01(\tR\vgossipKeyId\"\x12\n" +
 	"\x10TokenListRequest\"G\n" +
 	"\x11TokenListResponse\x122\n" +
 	"\x06tokens\x18\x01 \x03(\v2\x1a.seatkeeper.v1.AccessTokenR\x06tokens\"$\n" +
