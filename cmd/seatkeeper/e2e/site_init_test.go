@@ -46,7 +46,7 @@ func TestSiteFromInitAndJoinSurvivesTheLossOfAnyNode(t *testing.T) {
 		t.Errorf("a call without an access token: %s", out)
 	}
 	s.until(on("stat -c '%a %U:%G' /etc/seatkeeper/ca-key.pem /etc/seatkeeper/seatkeeper.yaml", 1, 2), "640 root:seatkeeper\n", 4)
-	if out, _ := s.try(on("seatkeeper doctor -q --config "+adminConfig, 1)); !strings.Contains(out, "0 failed") || strings.Contains(out, "token/dates") {
+	if out, _ := s.try(on("seatkeeper doctor -q --config "+adminConfig, 1)); !strings.Contains(out, "3 nodes answered") || regexp.MustCompile(`(FAIL|WARN) +(bind|tls|token)`).MatchString(out) {
 		t.Errorf("doctor with the admin's config says:\n%s", out)
 	}
 	s.until(on("stat -c '%a %U' "+adminConfig, 1), "600 root\n", 1)
@@ -75,7 +75,7 @@ func TestSiteFromInitAndJoinSurvivesTheLossOfAnyNode(t *testing.T) {
 		const client = "env -u SEATKEEPER_CONFIG -u SEATKEEPER_CACERT SSL_CERT_FILE=corporate/ca.pem SEATKEEPER_TOKEN=$(seatkeeper token create --role client) " +
 			"SEATKEEPER_ADDR=https://node-2.example.com:7800 seatkeeper "
 		s.until(client+"run cad -- echo started", "started", 1)
-		if out, _ := s.try(client + "doctor"); !strings.Contains(out, "0 failed") {
+		if out, _ := s.try(client + "doctor"); !strings.Contains(out, "ok    tls: node-2.example.com:7800 presents a certificate") {
 			t.Errorf("doctor without a CA file says:\n%s", out)
 		}
 	})

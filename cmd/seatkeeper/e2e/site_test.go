@@ -101,7 +101,7 @@ func TestSiteGetsNewAddresses(t *testing.T) {
 	s.sh(on(editConfig(`s/node-\(.\).example.com/10.9.2.\1/g`)+";"+s.quote(page, "systemctl"), 1, 2, 3))
 	s.step("from new IP addresses to a healthy cluster", func() {
 		s.healthy(3)
-		s.until(s.quote(page, "seatkeeper"), "10.9.2.", 3)
+		s.until(s.quote(page, "seatkeeper operator"), "10.9.2.", 3)
 	})
 }
 
