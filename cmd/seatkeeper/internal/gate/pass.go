@@ -160,12 +160,13 @@ func (p *pass) wait(ctx context.Context, w *workload, granted bool) (err error) 
 	if w.request = request; changed {
 		w.nextRequest = time.Time{}
 	}
-	if ticket := p.seats.entries[w.id]; ticket != 0 && (changed || p.delaysHigherPriority(w, items, ticket)) {
+	full := p.ofKind[kind] >= entriesPerKind || slices.ContainsFunc(items, func(it *pb.Item) bool { return len(p.ofFeature[it.Feature]) >= entriesPerFeature })
+	// An entry beyond the limit can come from another gate process that has not seen the latest pods yet.
+	if ticket := p.seats.entries[w.id]; ticket != 0 && (changed || full || p.delaysHigherPriority(w, items, ticket)) {
 		if granted, err = p.leaveQueue(ctx, w, items); err != nil {
 			return err
 		}
 	}
-	full := p.ofKind[kind] >= entriesPerKind || slices.ContainsFunc(items, func(it *pb.Item) bool { return len(p.ofFeature[it.Feature]) >= entriesPerFeature })
 	switch {
 	case full && !granted && p.seats.entries[w.id] == 0:
 		if w.reason.reason != reasonRefused {

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -53,17 +54,17 @@ func TestAReservationCountsOnceThroughAJobsLife(t *testing.T) {
 				s.policy(lease.Policy{Rules: []lease.Rule{{Kind: lease.RuleReserve, Feature: "solver", Seats: 3, Who: lease.Subject{Type: lease.SubjectUser, Name: "batch"}}}})
 			}
 			idle := server("lic1", feature("solver", 10, 4, holder("u1 ws1 ws1", 101, 1), "3 RESERVATIONs for USER batch (lic1/27000)"))
-			text := idle
-			s.start(readingFrom(&text))
+			text := share(idle)
+			s.start(readingFrom(text))
 			s.want("u1", 6)
 			s.expect("", "batch", "solver", 3)
 			s.want("batch u1", 6)
-			text = server("lic1", feature("solver", 10, 4, holder("u1 ws1 ws1", 101, 1), holder("batch node node", 102, 3)))
+			text.Store(new(server("lic1", feature("solver", 10, 4, holder("u1 ws1 ws1", 101, 1), holder("batch node node", 102, 3)))))
 			pass(every)
 			s.want("batch u1", 6)
 			s.Apply(lease.CheckIn{Session: s.session()})
 			s.want("u1", 6) // the seats return to the reservation before a report says so
-			text = idle
+			text.Store(new(idle))
 			pass(every)
 			s.want("u1", 6)
 		})
@@ -142,11 +143,11 @@ func TestJobsKeepTheirSeatsWhenTheServersLicenseIsUpgraded(t *testing.T) {
 		rlm := func(version string) string {
 			return "acme license pool status on lic2 (port 5054)\nflow v" + version + ", pool: 1\ncount: 2, # reservations: 0, inuse: 0, exp: permanent"
 		}
-		text := rlm("1.0")
-		s.start(readingFrom(&text))
+		text := share(rlm("1.0"))
+		s.start(readingFrom(text))
 		s.expect("", "ann", "flow", 1)
 		s.book("job", "bob")
-		text = rlm("2.0")
+		text.Store(new(rlm("2.0")))
 		pass(every)
 		if s.want("ann", 0); len(s.pools()) != 1 || s.pools()[0].Version != "2.0" {
 			t.Errorf("pools: %+v", s.pools())
@@ -158,14 +159,14 @@ func TestAServerThatDropsOutOfTheReportRaisesAnAlarm(t *testing.T) {
 	bubble(t, 0, func(t *testing.T, s *site) {
 		dual := feature("dual", 5, 3, holder("a h1 h1", 101, 3))
 		both := server("s1", dual) + server("s2", dual)
-		text := both
-		s.start(readingFrom(&text))
-		text = server("s1", dual) + "----------------\nError getting status: Cannot connect to license server system. (-15,570)\n"
+		text := share(both)
+		s.start(readingFrom(text))
+		text.Store(new(server("s1", dual) + "----------------\nError getting status: Cannot connect to license server system. (-15,570)\n"))
 		pass(every)
 		s.want("a a", 4, "Cannot connect")
 		pass(stale)
 		s.want("a a", 2, "Cannot connect", "27000@s2 is missing from the report")
-		text = both
+		text.Store(new(both))
 		pass(every)
 		s.want("a a", 4)
 	})
@@ -182,10 +183,10 @@ func TestOveruseOnTheServerDoesNotEnlargeThePool(t *testing.T) {
 
 func TestAUserNameWithASpaceIsMatchedToItsJob(t *testing.T) {
 	bubble(t, 0, func(t *testing.T, s *site) {
-		text := server("lic1", feature("hook", 3, 0))
-		s.start(readingFrom(&text))
+		text := share(server("lic1", feature("hook", 3, 0)))
+		s.start(readingFrom(text))
 		s.checkout(lease.Principal{User: "Lab User", Host: "pc7"}, "hook", "", 1)
-		text = server("lic1", feature("hook", 3, 1, holder("Lab User pc7 thin3", 501, 1)))
+		text.Store(new(server("lic1", feature("hook", 3, 1, holder("Lab User pc7 thin3", 501, 1)))))
 		pass(every)
 		s.want("Lab User", 2)
 	})
@@ -201,9 +202,9 @@ func TestAPoolWithMoreCheckoutsThanOneUpdateHoldsIsMirroredWhole(t *testing.T) {
 			}
 			return server("lic1", feature("cad", n+7, n, lines...))
 		}
-		text := generation(100)
-		s.start(readingFrom(&text))
-		text = generation(100 + n)
+		text := share(generation(100))
+		s.start(readingFrom(text))
+		text.Store(new(generation(100 + n)))
 		pass(every)
 		if p := s.pools()[0]; p.InUse != n || p.Free != 7 {
 			t.Errorf("%d in use, %d free", p.InUse, p.Free)
@@ -215,7 +216,7 @@ var siteFeatures = flag.Int("features", 5000, "features of the large site, each 
 
 func TestALargeSiteIsMirroredWholeAndFailsClosed(t *testing.T) {
 	bubble(t, 0, func(t *testing.T, s *site) {
-		features, changed, down := *siteFeatures, 0, false
+		features, changed, down := *siteFeatures, new(atomic.Int64), new(atomic.Bool)
 		var policy lease.Policy
 		for i := range 4000 {
 			policy.Rules = append(policy.Rules, lease.Rule{Kind: lease.RuleMax, Feature: fmt.Sprint("f", i), Seats: 5, Who: lease.Subject{Type: lease.SubjectUser, Name: fmt.Sprint("u", i)}})
@@ -224,13 +225,13 @@ func TestALargeSiteIsMirroredWholeAndFailsClosed(t *testing.T) {
 		s.start(func(c *settings) {
 			c.headroomPercent, c.format = 4, report.Lmstat
 			c.read = func(context.Context) ([]byte, error) {
-				if down {
+				if down.Load() {
 					return nil, errors.New("no route to host")
 				}
 				var list []string
 				for i := range features {
 					handle := 101
-					if i < changed {
+					if i < int(changed.Load()) {
 						handle = 103
 					}
 					list = append(list, feature(fmt.Sprint("f", i), 50, 2, holder(fmt.Sprintf("u%d ws1 ws1", i), handle, 1), holder("eve ws2 ws2", 102, 1)))
@@ -244,7 +245,7 @@ func TestALargeSiteIsMirroredWholeAndFailsClosed(t *testing.T) {
 		}
 		written := func(changes int) int64 {
 			before := s.LogBytes()
-			changed += changes
+			changed.Add(int64(changes))
 			pass(every)
 			return s.LogBytes() - before
 		}
@@ -256,7 +257,7 @@ func TestALargeSiteIsMirroredWholeAndFailsClosed(t *testing.T) {
 			}
 		}
 		s.expect("", "ann", "f7", 1)
-		down = true
+		down.Store(true)
 		pass(stale)
 		if slices.ContainsFunc(s.pools(), func(p lease.PoolStatus) bool { return p.Free > 0 }) {
 			t.Error("a pool has free seats although the report is stale")

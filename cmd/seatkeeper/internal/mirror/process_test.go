@@ -257,10 +257,10 @@ func TestAListWithoutATotalRaisesAnAlarm(t *testing.T) {
 func TestAListTakesItsTotalFromAnInstalledLicense(t *testing.T) {
 	bubble(t, 5, func(t *testing.T, s *site) {
 		s.License("flow", 10)
-		list := "# nothing is in use"
-		s.start(readingFrom(&list), describedByLicense("flow"), func(c *settings) { c.headroomPercent = 20 })
+		list := share("# nothing is in use")
+		s.start(readingFrom(list), describedByLicense("flow"), func(c *settings) { c.headroomPercent = 20 })
 		s.want("", 8)
-		list = "ann ws1 flow 3"
+		list.Store(new("ann ws1 flow 3"))
 		pass(every)
 		s.want("ann", 5)
 	})

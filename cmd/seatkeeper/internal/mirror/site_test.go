@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -79,12 +80,19 @@ func (s *site) lmstat(context.Context) ([]byte, error) {
 }
 
 // reading makes a mirror read a fixed report.
-func reading(text string) func(*settings) { return readingFrom(&text) }
+func reading(text string) func(*settings) { return readingFrom(share(text)) }
+
+// share returns a variable that a test can change while a mirror reads it.
+func share(text string) *atomic.Pointer[string] {
+	p := new(atomic.Pointer[string])
+	p.Store(&text)
+	return p
+}
 
 // readingFrom makes a mirror read the current value of a variable.
-func readingFrom(text *string) func(*settings) {
+func readingFrom(text *atomic.Pointer[string]) func(*settings) {
 	return func(c *settings) {
-		c.format, c.read = report.Guess([]byte(*text)), func(context.Context) ([]byte, error) { return []byte(*text), nil }
+		c.format, c.read = report.Guess([]byte(*text.Load())), func(context.Context) ([]byte, error) { return []byte(*text.Load()), nil }
 	}
 }
 
