@@ -24,6 +24,8 @@ PACKAGES = $(SLOW_PACKAGES) $(filter-out $(SLOW_PACKAGES) $(E2E) ./tools/check, 
   $(patsubst $(MODULE)/%,./%,$(or $(shell go list -e -find ./...),$(error go list failed))))
 # These packages start no goroutines, so the race detector has nothing to find in them.
 SEQUENTIAL_PACKAGES = $(filter-out ./lease/plan,$(filter ./lease ./lease/% ./jepsen/checker ./jepsen/model ./jepsen/report,$(PACKAGES)))
+# These tests repeat the same code many times, which takes minutes under the race detector. make test runs them without it.
+STATISTICAL_TESTS := TestPlanAgreesWithErlang|TestPlanPredictsAWorldWithOtherCounts
 # The packages whose tests skip cases under -short. test-e2e runs them in full.
 SHORTENED = $(filter-out $(E2E)/,$(sort $(dir $(shell grep -rlF --include='*_test.go' --exclude-dir=bin 'testing.Short()' .))))
 # The tests of $(E2E) that "make test" also runs: one leader kill, and two that start no cluster.
@@ -74,7 +76,7 @@ test: ## run the unit and integration tests, and one test that kills the leader 
 .PHONY: test-race
 test-race: ## run the tests of the concurrent packages with the race detector (needs a C compiler)
 	@$(if $(HAVE_CC),,echo 'the race detector needs a C compiler: install gcc or clang' >&2; exit 1)
-	@$(RACE_TEST) -short $(TEST_FLAGS) $(filter-out $(SEQUENTIAL_PACKAGES),$(PACKAGES))
+	@$(RACE_TEST) -short $(TEST_FLAGS) -skip '^($(STATISTICAL_TESTS))$$' $(filter-out $(SEQUENTIAL_PACKAGES),$(PACKAGES))
 
 .PHONY: test-e2e
 test-e2e: $(WEB_TOOLS) ## run the end-to-end and browser tests, and the long variants of the unit tests (needs npm)
