@@ -119,7 +119,7 @@ func (f *Files) readNodeCert() (err error) {
 }
 
 // Shown returns the certificates in use by their purpose ("node", "api" or "ca"), for diagnostics. It leaves out a
-// certificate that the node renews itself, because nobody has to watch its expiry.
+// certificate that the node renews itself, because its expiry needs no monitoring.
 func (f *Files) Shown() map[string][]*x509.Certificate {
 	c := f.current()
 	shown := map[string][]*x509.Certificate{"ca": c.cas}

@@ -137,7 +137,7 @@ func (h *host) createCluster(ctx context.Context, clusterName string) (c *config
 	var key [config.GossipKeyBytes]byte
 	rand.Read(key[:])
 	c.ClusterName, c.Gossip.Key = clusterName, base64.StdEncoding.EncodeToString(key[:])
-	// Data that an interrupted init has left belongs to a cluster that nobody has used.
+	// The data of an interrupted init can be reused, because its cluster has never served a request.
 	pending, err := load(h.pendingFile())
 	resumed := err == nil && pending.DataDir == c.DataDir && len(pending.Join) == 0
 	if hasNodeData(c.DataDir) && !resumed {

@@ -104,7 +104,7 @@ func awaitReady(ctx context.Context, c *config.Config) (err error) {
 	return err
 }
 
-// startCommand tells the user how to run the node if there is no service.
+// startCommand tells the user how to run the node on a host without the systemd service.
 func (h *host) startCommand() string {
 	return "Start the node with this command, under a process supervisor of your choice:\n\n    seatkeeper server --config " + shellWord(h.configFile()) + "\n"
 }
