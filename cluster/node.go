@@ -97,6 +97,7 @@ type Node struct {
 	faults         faults
 	epochOver      chan *epoch // capacity 1; see restartEpoch
 	membersChanged chan struct{}
+	diskChanged    chan struct{} // wakes publishSelf
 	raftAddress    string
 	asker          asker // nil if the transport cannot query other members
 	dates          dates
@@ -142,7 +143,7 @@ func New(cfg Config, parts Parts) (*Node, error) {
 		cfg: cfg, id: parts.ID, log: cfg.Logger.Named("cluster"), fsm: parts.FSM, clocks: parts.Clocks,
 		raftLog: storage.NewParallelLog(parts.LogStore), acks: &transport.Acks{}, gossip: parts.gossip, metrics: m,
 		history: parts.history, storedOrigin: parts.storedOrigin, closeAll: parts.Close, handOver: parts.HandOver,
-		membersChanged: make(chan struct{}, 1), epochOver: make(chan *epoch, 1), newClusterID: randomID(),
+		membersChanged: make(chan struct{}, 1), diskChanged: make(chan struct{}, 1), epochOver: make(chan *epoch, 1), newClusterID: randomID(),
 		raftAddress: string(parts.Transport.LocalAddr()),
 	}
 	n.faults.own, n.faults.said = map[string]string{}, map[string]transport.Answer{}

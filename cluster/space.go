@@ -145,6 +145,13 @@ func (n *Node) updateDiskAlarm(free, total uint64) {
 	was := fullness(n.disk.Load())
 	is := low.classify(was, free, total)
 	n.disk.Store(int32(is))
+	if is != was {
+		// Publish the change now. A tie-breaker that takes over without knowing of it would transfer leadership back.
+		select {
+		case n.diskChanged <- struct{}{}:
+		default:
+		}
+	}
 	switch {
 	case was == hasSpace && is != hasSpace:
 		n.metrics.diskAlarm.Set(1)

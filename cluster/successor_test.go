@@ -74,7 +74,6 @@ func TestATieBreakerLeadsOnlyWhileNoOtherVoterHasDiskSpace(t *testing.T) {
 		}
 		eventually(t, "gossip reports the full disk", func() bool { return second.disks()[first.ID()] != hasSpace })
 		disks[second.Name()].percent.Store(5)
-		time.Sleep(spaceTransferInterval) // if the first transfer leaves a node with a full disk as the leader, it tries again
 		if leader := leadershipSettles(t, nodes); leader != nodes[0] {
 			t.Fatalf("%s leads with a full disk", leader.Name())
 		}
