@@ -220,10 +220,19 @@ func (s *story) leases(t *testing.T, feature string) []*pb.LeaseEntry {
 	return list.Leases
 }
 
-// cli runs a command against the cluster and returns its output and exit code.
+// cli runs a command against the cluster and returns its output and exit code. A busy machine can cause an election at
+// any time, so a license or policy is applied again if the outcome is unknown, as an administrator would do.
 func (s *story) cli(t testing.TB, args ...string) (code int, stdout, stderr string) {
 	t.Helper()
-	return run(t, map[string]string{"SEATKEEPER_ADDR": s.Address()}, args...)
+	const attempts = 5
+	repeatable := len(args) > 1 && args[1] == "apply"
+	for range attempts {
+		code, stdout, stderr = run(t, map[string]string{"SEATKEEPER_ADDR": s.Address()}, args...)
+		if !repeatable || !strings.Contains(stderr, "unknown_outcome") {
+			break
+		}
+	}
+	return code, stdout, stderr
 }
 
 // leader is the node that leads now.

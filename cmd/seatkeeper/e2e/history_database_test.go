@@ -6,7 +6,6 @@ import (
 	"database/sql"
 	"encoding/json"
 	"math"
-	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
@@ -29,11 +28,7 @@ func TestSampleHistoryIsLoadedOnceAndCopiedForSQL(t *testing.T) {
 	t.Parallel()
 	// Under the race detector, SQLite would take many minutes to store and summarize a year.
 	binary := filepath.Join(t.TempDir(), "seatkeeper")
-	build := exec.CommandContext(t.Context(), "go", "build", "-o", binary, "..")
-	build.Env = append(os.Environ(), "CGO_ENABLED=0")
-	if out, err := build.CombinedOutput(); err != nil {
-		t.Fatalf("go build: %v\n%s", err, out)
-	}
+	goBuild(t, "..", "-o", binary, ".")
 	args := []string{"dev", "--sample-history", "--nodes", "1", "--port", strconv.Itoa(takePorts(t)), "--data-dir", t.TempDir(), "-o", "json"}
 	startDev := func() (p *process, ready dev.Ready) {
 		p = startProcess(t, nil, exec.Command(binary, args...))

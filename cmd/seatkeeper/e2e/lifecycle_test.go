@@ -29,9 +29,7 @@ func buildAgainstRelease(t *testing.T, name string) string {
 	if err := os.CopyFS(filepath.Join(source, name), os.DirFS("testdata/"+name)); err != nil {
 		t.Fatal(err)
 	}
-	if out, err := exec.CommandContext(t.Context(), "go", "build", "-C", source, "-o", program, "./"+name).CombinedOutput(); err != nil {
-		t.Fatalf("go build: %v\n%s", err, out)
-	}
+	goBuild(t, source, "-o", program, "./"+name)
 	return program
 }
 

@@ -281,9 +281,7 @@ func TestProgramsOfTheFirstSDKWorkUnchanged(t *testing.T) {
 	const source = "./testdata/released/sdk"
 	works := func(t *testing.T, dir string) {
 		binary := filepath.Join(t.TempDir(), "program")
-		if out, err := exec.Command("go", "build", "-C", dir, "-o", binary, source).CombinedOutput(); err != nil {
-			t.Fatalf("%v: %s", err, out)
-		}
+		goBuild(t, dir, "-o", binary, source)
 		cmd := exec.Command(binary)
 		cmd.Env = []string{"SEATKEEPER_ADDR=" + s.Address(), "HOME=" + t.TempDir()}
 		if out, err := cmd.CombinedOutput(); err != nil || string(out) != "cad true\nno_feature\ntrue\n" {

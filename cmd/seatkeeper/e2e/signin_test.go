@@ -24,9 +24,7 @@ import (
 func startProvider(t *testing.T, s *story, otherPages ...string) string {
 	t.Helper()
 	binary := filepath.Join(t.TempDir(), "provider")
-	if out, err := exec.Command("go", "build", "-C", "../../../tools/provider", "-o", binary, ".").CombinedOutput(); err != nil {
-		t.Fatalf("%v: %s", err, out)
-	}
+	goBuild(t, "../../../tools/provider", "-o", binary, ".")
 	cmd := exec.CommandContext(t.Context(), binary, write(t, "users.json", `{
 		"1": {"ID": "1", "Username": "zoë", "Password": "pw", "FirstName": "cad-team", "LastName": "default"},
 		"2": {"ID": "2", "Username": "eve", "Password": "pw", "FirstName": "guests", "LastName": "default"}}`))

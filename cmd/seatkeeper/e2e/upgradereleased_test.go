@@ -52,12 +52,19 @@ func releasedBuild(t *testing.T, commit string) string {
 	t.Helper()
 	dir := releasedSource(t, commit)
 	binary := filepath.Join(dir, "seatkeeper-"+commit[:7])
-	build := exec.CommandContext(t.Context(), "go", "build", "-C", dir, "-ldflags", "-X main.version="+commit[:7], "-o", binary, "./cmd/seatkeeper")
+	goBuild(t, dir, "-ldflags", "-X main.version="+commit[:7], "-o", binary, "./cmd/seatkeeper")
+	return binary
+}
+
+// goBuild runs "go build" in a directory. It uses the lowest priority, because a compiler that occupies every core
+// causes elections in the clusters of other tests.
+func goBuild(t *testing.T, dir string, args ...string) {
+	t.Helper()
+	build := exec.CommandContext(t.Context(), "nice", append([]string{"-n", "19", "go", "build", "-C", dir}, args...)...)
 	build.Env = append(os.Environ(), "CGO_ENABLED=0")
 	if out, err := build.CombinedOutput(); err != nil {
-		t.Fatalf("go build of %s: %v\n%s", commit, err, out)
+		t.Fatalf("go build %q in %s: %v\n%s", args, dir, err, out)
 	}
-	return binary
 }
 
 // keysOfTheFirstRelease are those of a config file that a small cluster needs.
