@@ -203,89 +203,74 @@ func resetForReuse(rec *logv1.SnapshotRecord) *logv1.SnapshotRecord {
 // loadRecord passes one snapshot record to the loader. It validates row numbers before they are used as indexes, so
 // that a corrupt record cannot make the node allocate unlimited memory.
 func loadRecord(load *lease.Loader, rec *logv1.SnapshotRecord) error {
-	bad := func(slot uint32) bool { return slot == 0 || slot > lease.MaxLeases }
+	inRange := func(slot uint32) bool { return slot != 0 && slot <= lease.MaxLeases }
+	valid := true
 	switch k := rec.Kind.(type) {
 	case *logv1.SnapshotRecord_Licence:
 		l := fromLicence(k.Licence)
 		load.Licence(&l)
-		return nil
 	case *logv1.SnapshotRecord_Policy:
 		p := fromPolicy(k.Policy)
 		load.Policy(&p)
-		return nil
 	case *logv1.SnapshotRecord_Pool:
-		if !bad(k.Pool.Slot) {
+		if valid = inRange(k.Pool.Slot); valid {
 			load.Pool(k.Pool.Slot, fromPool(k.Pool))
-			return nil
 		}
 	case *logv1.SnapshotRecord_Seats:
 		return loadSeats(load, k.Seats)
 	case *logv1.SnapshotRecord_Session:
-		if !bad(k.Session.Slot) {
+		if valid = inRange(k.Session.Slot); valid {
 			load.Session(k.Session.Slot, fromSessionRecord(k.Session))
-			return nil
 		}
 	case *logv1.SnapshotRecord_Group:
 		g, err := fromGroup(k.Group)
 		if err != nil {
 			return err
 		}
-		if !bad(k.Group.Slot) {
+		if valid = inRange(k.Group.Slot); valid {
 			load.Group(k.Group.Slot, g)
-			return nil
 		}
 	case *logv1.SnapshotRecord_Draw:
-		if !bad(k.Draw.Slot) {
+		if valid = inRange(k.Draw.Slot); valid {
 			load.Draw(k.Draw.Slot, fromDraw(k.Draw))
-			return nil
 		}
 	case *logv1.SnapshotRecord_Lease:
-		if !bad(k.Lease.Slot) {
+		if valid = inRange(k.Lease.Slot); valid {
 			load.Lease(k.Lease.Slot, fromLeaseRecord(k.Lease))
-			return nil
 		}
 	case *logv1.SnapshotRecord_Note:
 		load.Note(lease.NoteRecord{Note: fromNote(k.Note), Until: lease.Time(k.Note.GetTime())})
-		return nil
 	case *logv1.SnapshotRecord_Mirror:
 		load.Mirror(fromMirrorRecord(k.Mirror))
-		return nil
 	case *logv1.SnapshotRecord_ExternalPool:
 		load.ExternalPool(k.ExternalPool.GetSlot(), fromExternalPoolRecord(k.ExternalPool))
-		return nil
 	case *logv1.SnapshotRecord_ExternalHolder:
 		load.ExternalHolder(k.ExternalHolder.GetSlot(), fromExternalHolderRecord(k.ExternalHolder))
-		return nil
 	case *logv1.SnapshotRecord_Cutoff:
 		load.Cutoff(fromCutoff(k.Cutoff))
 	case *logv1.SnapshotRecord_TrustedKey:
 		load.TrustedKey(k.TrustedKey.GetKey())
-		return nil
 	case *logv1.SnapshotRecord_Price:
 		load.Price(fromPriceRecord(k.Price))
-		return nil
 	case *logv1.SnapshotRecord_Fence:
 		load.Fence(fromFence(k.Fence))
-		return nil
 	case *logv1.SnapshotRecord_ClusterKey:
 		load.ClusterSeed(fromClusterKey(k.ClusterKey))
-		return nil
 	case *logv1.SnapshotRecord_BorrowKey:
 		load.BorrowKey(fromBorrowKey(k.BorrowKey))
-		return nil
 	case *logv1.SnapshotRecord_Overdrawn:
 		load.Overdrawn(fromOverdrawn(k.Overdrawn))
-		return nil
 	case *logv1.SnapshotRecord_Pin:
-		if !bad(k.Pin.Slot) {
+		if valid = inRange(k.Pin.Slot); valid {
 			load.Pin(fromPin(k.Pin))
-			return nil
 		}
+	default:
+		valid = loadQueue(load, rec)
 	}
-	if loadQueue(load, rec) {
-		return nil
+	if !valid {
+		return fmt.Errorf("snapshot: a record has an unknown kind or an invalid row number: %T", rec.Kind)
 	}
-	return fmt.Errorf("snapshot: a record has an unknown kind or an invalid row number: %T", rec.Kind)
+	return nil
 }
 
 func loadSeats(load *lease.Loader, x *logv1.SeatRecords) error {
