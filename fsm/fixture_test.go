@@ -22,7 +22,7 @@ var update = flag.Bool("update", false, "write the fixtures of fixtureVersion; n
 
 // fixtureVersion is the version that -update writes. Raise it when an entry or a snapshot
 // gets a new form.
-const fixtureVersion = "v4"
+const fixtureVersion = "v5"
 
 func TestWriteFixtures(t *testing.T) {
 	if !*update {

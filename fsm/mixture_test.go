@@ -31,6 +31,7 @@ type mixture struct {
 	seqs        map[int]uint64
 	sent        []lease.Command // to come again
 	cmds        []lease.Command // of the entry that is applied
+	replies     []lease.Reply   // to the last entry
 	backup      []byte
 	sum         [32]byte
 	cluster     string // that the backup is of
@@ -39,12 +40,12 @@ type mixture struct {
 	version  uint32   // of the log
 	features []string // that are requested; nil means all
 	unjudged bool     // the invariants are not checked, because old rules break them
+	diverges bool     // the replicas are not compared, because version 1 has a rule on which they can disagree
 	inputs   []string // the log in the format of a recording
 }
 
-// A seed reproduces a run, alone with -run TestRulesHoldWhereTheyMeet/SEED;
-// SEATKEEPER_PROPERTY_SEEDS asks for more of them.
-func TestRulesHoldWhereTheyMeet(t *testing.T) {
+// mixtureSeeds returns how many mixtures a test runs. Set SEATKEEPER_PROPERTY_SEEDS for more.
+func mixtureSeeds(t *testing.T) int {
 	seeds := 20
 	if testing.Short() { // make test-e2e tries all
 		seeds = 2
@@ -55,8 +56,13 @@ func TestRulesHoldWhereTheyMeet(t *testing.T) {
 			t.Fatalf("SEATKEEPER_PROPERTY_SEEDS: %v", err)
 		}
 	}
+	return seeds
+}
+
+// To reproduce one run, use -run TestRulesHoldWhereTheyMeet/SEED.
+func TestRulesHoldWhereTheyMeet(t *testing.T) {
 	done, ran := map[string]bool{}, 0
-	for seed := range seeds {
+	for seed := range mixtureSeeds(t) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			m := newMixture(uint64(seed))
 			if err := m.run(400); err != nil {
@@ -158,7 +164,7 @@ func (m *mixture) step() error {
 		return m.restore()
 	case n < 12:
 		return m.recover()
-	case n < 40 && !m.unjudged:
+	case n < 40 && !m.diverges:
 		return m.replaceTwin()
 	case n < 200 && len(due) > 0: // else requests find what is due, and reclaim it
 		return m.apply(passed, due...)
@@ -209,6 +215,7 @@ func (m *mixture) apply(passed time.Duration, cmds ...lease.Command) error {
 func (m *mixture) both(l *raft.Log) error {
 	m.inputs = append(m.inputs, fmt.Sprintf("entry %d %d %x", l.Index, l.Term, l.Data))
 	o, twin := m.whole.Apply(l).(fsm.Outcome), m.twin.Apply(l).(fsm.Outcome)
+	m.replies = o.Replies
 	for _, r := range o.Replies {
 		if r.Refusal != nil {
 			m.trace = append(m.trace, "    "+r.Refusal.Error())
@@ -219,7 +226,7 @@ func (m *mixture) both(l *raft.Log) error {
 		return m.judge.err
 	case o.Stale:
 		return fmt.Errorf("entry %d was stale", l.Index)
-	case m.unjudged: // version 1 has a rule on which replicas can disagree
+	case m.diverges:
 	case o.StateHash != twin.StateHash:
 		return fmt.Errorf("F1: the replicas answer differently: %+v\nand %+v", o.Replies, twin.Replies)
 	case fmt.Sprint(m.heard[0]) != fmt.Sprint(m.heard[1]):

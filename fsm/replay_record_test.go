@@ -17,7 +17,7 @@ import (
 )
 
 // lastRecordedVersion is the latest released log version.
-const lastRecordedVersion = 4
+const lastRecordedVersion = 5
 
 var recordSeeds = flag.Int("record", 0, "record this many logs for each released log version; existing files are kept")
 
@@ -42,16 +42,20 @@ func TestRecordLogs(t *testing.T) {
 // version. Two of three mixtures compete for a few features, so that queues and bookings are busy.
 func recordedInputs(t *testing.T, version uint32, seed uint64) []string {
 	m := newMixture(1000*uint64(version) + seed)
-	m.version, m.unjudged = version, true
+	m.version, m.unjudged, m.diverges = version, true, version == fsm.FirstVersion
 	m.features = [][]string{nil, {"cad", "cad", "mesh"}, {"draft", "solver", "units", "paint"}}[seed%3]
 	check := func(err error) {
 		if err != nil {
 			t.Fatal(err)
 		}
 	}
+	added := version5Mixture{mixture: m}
 	steps := func(n int) {
 		for range n {
 			check(m.step())
+			if m.version >= 5 && m.chance(2) {
+				check(added.step())
+			}
 		}
 	}
 	check(m.start())
@@ -73,11 +77,13 @@ func recordedInputs(t *testing.T, version uint32, seed uint64) []string {
 func writeRecording(t *testing.T, file string, inputs []string) {
 	const entriesPerSnapshot = 100
 	var lines []string
-	replica := newTranscriber(t)
+	replica, kinds := newTranscriber(t), map[string]bool{}
 	for i, input := range inputs {
 		lines = append(append(lines, input), replica.apply(input)...)
-		if (len(inputs)-1-i)%entriesPerSnapshot == 0 {
-			lines = append(lines, fmt.Sprintf("snapshot %x", bytesOf(t, replica.FSM)))
+		// Some kinds of records exist only briefly, so a snapshot is also kept when it has a new kind.
+		snapshot, known := bytesOf(t, replica.FSM), len(kinds)
+		if addRecordKinds(t, kinds, snapshot); len(kinds) > known || (len(inputs)-1-i)%entriesPerSnapshot == 0 {
+			lines = append(lines, fmt.Sprintf("snapshot %x", snapshot))
 		}
 	}
 	out, err := os.Create(file)
@@ -91,6 +97,16 @@ func writeRecording(t *testing.T, file string, inputs []string) {
 	}
 	if err := packer.Close(); err != nil {
 		t.Fatal(err)
+	}
+}
+
+func addRecordKinds(t *testing.T, kinds map[string]bool, snapshot []byte) {
+	records, err := fsm.OpenSnapshot(snapshot)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, r := range records {
+		kinds[kindOf("record", r)] = true
 	}
 }
 

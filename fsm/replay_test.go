@@ -70,6 +70,25 @@ func TestRecordingsContainEveryKindOfCommand(t *testing.T) {
 	}
 }
 
+// The replay loads every recorded snapshot, so this test ensures that every kind of record is loaded at least once.
+func TestRecordingsContainEveryKindOfSnapshotRecord(t *testing.T) {
+	files, _ := filepath.Glob(filepath.Join(*recordings, "*.gz"))
+	seen := map[string]bool{"record end": true, "record stirred": true} // see TestASnapshotKeepsAPartlyServedQueue
+	for _, file := range files {
+		for _, line := range readRecording(t, file) {
+			if text, ok := strings.CutPrefix(line, "snapshot "); ok {
+				data, _ := hex.DecodeString(text)
+				addRecordKinds(t, seen, data)
+			}
+		}
+	}
+	for _, kind := range kindsOf("record", &logv1.SnapshotRecord{}) {
+		if !seen[kind] {
+			t.Errorf("no recorded snapshot contains a %s", kind)
+		}
+	}
+}
+
 // replay runs a recording on two replicas. One applies the whole log, and the other restarts from each
 // recorded snapshot.
 func replay(t *testing.T, lines []string) {

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"testing"
+	"time"
 
 	"github.com/hashicorp/raft"
 
@@ -161,5 +162,35 @@ func TestSeatsAboveTheLargestCountLoad(t *testing.T) {
 	}
 	if sessions, leases := counts(r.reloaded()); sessions != leases || leases != lease.MaxSeats/lease.MaxCount+1 {
 		t.Errorf("%d sessions and %d leases were loaded", sessions, leases)
+	}
+}
+
+// One command serves only a limited number of waiters, and a snapshot can be taken before the next one continues.
+func TestASnapshotKeepsAPartlyServedQueue(t *testing.T) {
+	r := newReplica(t, "c")
+	features := []string{"a", "b", "c"}
+	install := func(seats int) {
+		var list []lease.Entitlement
+		for _, name := range features {
+			list = append(list, entitled(name, name, seats))
+		}
+		r.must(installs("A", list...))
+	}
+	install(1)
+	requests := len(features) * lease.MaxQueue
+	for n := range requests {
+		r.Apply(r.next(lease.Checkout{Tenant: "default", Session: session(n, 1), Principal: lease.Principal{User: fmt.Sprint("u", n)},
+			Items: []lease.Item{{Feature: features[n%len(features)], Count: 1}}, Wait: time.Hour}))
+	}
+	install(lease.MaxQueue)
+	restored := r.reloaded()
+	if _, leases := counts(restored); leases == requests {
+		t.Fatal("one command served the whole queue")
+	}
+	tick := r.next(lease.Tick{})
+	r.Apply(tick)
+	restored.Apply(tick)
+	if _, leases := counts(restored); leases != requests || !bytes.Equal(bytesOf(t, restored), bytesOf(t, r.FSM)) {
+		t.Errorf("the restored replica has %d of %d leases, or differs from the original", leases, requests)
 	}
 }

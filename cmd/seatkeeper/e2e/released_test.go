@@ -15,6 +15,7 @@ import (
 	"os"
 	"path/filepath"
 	"reflect"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -24,7 +25,6 @@ import (
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/dev"
-	"github.com/seatkeeper/seatkeeper/fsm"
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/lease/license"
 	"github.com/seatkeeper/seatkeeper/lease/offline"
@@ -37,7 +37,7 @@ import (
 const (
 	releasedDir = "testdata/released"
 	// releasedSet is the set that -released writes.
-	releasedSet = "v4"
+	releasedSet = "v5"
 )
 
 var writeReleased = flag.Bool("released", false, "write the set of files of this release (see testdata/released); never over an existing one")
@@ -73,6 +73,8 @@ func startReleased(t *testing.T, dir, store string) *story {
 	}
 	settings = bytes.Replace(settings, []byte("log_store: bolt"), []byte("log_store: "+store), 1)
 	settings = bytes.Replace(settings, []byte("entries: 32768"), fmt.Appendf(nil, "entries: %d", config.MinSnapshotEntries), 1)
+	// The history in a set must not expire as the set gets older.
+	settings = regexp.MustCompile(`(record|summary)_days: \d+`).ReplaceAll(settings, []byte("${1}_days: 36600"))
 	if err := os.WriteFile(d.Nodes[0].Config, settings, 0o600); err != nil {
 		t.Fatal(err)
 	}
@@ -100,6 +102,9 @@ func TestWhatEarlierReleasesWroteIsRead(t *testing.T) {
 	}
 	for _, set := range sets {
 		t.Run(filepath.Base(set)+"/files", func(t *testing.T) { readReleasedFiles(t, set) })
+		if versionOfSet(set) >= 5 {
+			t.Run(filepath.Base(set)+"/init", func(t *testing.T) { serveInitializedHost(t, set) })
+		}
 		dirs, err := filepath.Glob(filepath.Join(set, "*.tar.gz"))
 		if err != nil || len(dirs) == 0 {
 			t.Fatalf("no data directory in %s: %v", set, err)
@@ -127,6 +132,9 @@ func serveReleased(t *testing.T, set, store string) {
 	}
 	if versionOfSet(set) >= 4 {
 		s.readVersion4(t)
+	}
+	if versionOfSet(set) >= 5 {
+		s.readVersion5(t)
 	}
 	states := map[string]int{}
 	for _, l := range s.leases(t, "cad") {
@@ -181,20 +189,21 @@ func serveReleased(t *testing.T, set, store string) {
 
 // readReleasedFiles reads what needs no server.
 func readReleasedFiles(t *testing.T, set string) {
-	features := len(releasedFeatures)
+	features, licences := len(releasedFeatures), 1
 	if versionOfSet(set) < 4 {
 		features--
+	}
+	if versionOfSet(set) >= 5 {
+		licences++
 	}
 	code, out, stderr := run(t, nil, "config", "validate", "--config", filepath.Join(set, "seatkeeper.yaml"))
 	if code != cli.ExitOK {
 		t.Errorf("the config: %s%s", out, stderr)
 	}
-	backup, err := os.ReadFile(filepath.Join(set, "backup.snap"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	if b, err := fsm.ReadBackup(bytes.NewReader(backup)); err != nil || b.Header.Leases < 3 || b.Header.Licences != 1 {
-		t.Errorf("the backup: %+v, %v", b, err)
+	var backup struct{ Leases, Licenses int }
+	_, out, stderr = run(t, nil, "snapshot", "inspect", filepath.Join(set, "backup.snap"), "-o", "json")
+	if err := json.Unmarshal([]byte(out), &backup); err != nil || backup.Leases < 3 || backup.Licenses != licences {
+		t.Errorf("the backup: %s%s", out, stderr)
 	}
 
 	dir := t.TempDir()
@@ -290,6 +299,7 @@ func TestWriteReleasedSet(t *testing.T) {
 		t.Fatal("a feature that nobody has licensed is given")
 	}
 	s.writeVersion4(t)
+	s.writeVersion5(t)
 	s.fill(t)
 	s.does(t, "checkout", "cad", "--user", "bob", "--host", "ws-2", "--state", filepath.Join(dir, "steps.json"))
 	s.does(t, "borrow", "cad", "--for", "2h", "--user", "ann", "--host", "ws-1", "--folder", filepath.Join(dir, "borrowed"))
@@ -307,6 +317,7 @@ func TestWriteReleasedSet(t *testing.T) {
 	cancel()
 	_ = c.Close(ctx)
 	must(pack(filepath.Join(set, "bolt.tar.gz"), dir))
+	writeInitializedHost(t, set)
 }
 
 func versionOfSet(set string) int {

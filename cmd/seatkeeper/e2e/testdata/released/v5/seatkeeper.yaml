@@ -1,0 +1,272 @@
+# Configuration of a Seatkeeper node. Check it with: seatkeeper config validate FILE
+#
+# An environment variable can override each value. Its name is SEATKEEPER_ followed by the key in
+# upper case, such as SEATKEEPER_NAME, SEATKEEPER_DATA_DIR or SEATKEEPER_RAFT_ADVERTISE. To read a
+# secret from a file, add _FILE to the variable's name, as in SEATKEEPER_GOSSIP_KEY_FILE.
+
+# The name of this node. It must be a DNS label that is unique in the cluster, and it cannot be
+# changed after the node has joined.
+name: vm
+
+# Nodes with different cluster names never join each other.
+cluster_name: seatkeeper
+
+# The directory for this node's Raft log, state and identity. Never copy it to another node.
+# A node with an empty directory joins as a new member.
+data_dir: /var/lib/seatkeeper
+
+# The address for clients (JSON and gRPC). Redirects to this node use advertise, which defaults
+# to bind.
+api:
+  bind: 127.0.0.1:7800
+  # advertise: node-1.example.com:7800
+
+# The addresses or networks of the load balancers that may report a client's IP address with
+# X-Forwarded-For or the PROXY protocol. Policy rules and the audit log then use that address.
+# trusted_proxies: [10.0.0.5, 10.0.1.0/28]
+
+# The address for Raft replication between nodes.
+raft:
+  bind: 127.0.0.1:7801
+  # advertise: node-1.example.com:7801
+  # How long nodes wait to hear from the leader before they elect a new one (100ms to 1s). Use the
+  # same value on all nodes, and at least three times the round-trip time between them. Raise it
+  # if nodes pause briefly, as on busy virtual machines. A failover takes two to four timeouts.
+  timeout: 200ms
+  # A tie-breaker votes, but transfers leadership to another voter whenever it is elected.
+  # Set this on a node at a small site or behind a slow link.
+  tie_breaker: false
+
+# The address for node discovery (TCP and UDP). The encryption key must be the same on all nodes.
+gossip:
+  bind: 127.0.0.1:7802
+  # advertise: node-1.example.com:7802
+  key: xxazkMFaLmQYVNaA9I6RJZp7DRE5DkW9a7E+lY5JFMI=
+  # To rotate the key, run "seatkeeper operator gossip rotate-key". To rotate it manually, set keys
+  # instead of key. The first key in the list encrypts, and all of them can decrypt.
+  # keys: [old, new]
+
+# The number of nodes that must discover each other before the cluster bootstraps. For a three-node
+# cluster, set it to 3 on every node. A node with 0 only joins an existing cluster. The highest
+# value among the members sets the number of voters.
+bootstrap_expect: 1
+
+# The number of voters, for a node that must never bootstrap a cluster (bootstrap_expect: 0).
+# "seatkeeper init" and "seatkeeper join" set it.
+# voters: 3
+
+# Gossip addresses of other nodes. Only one of them needs to be reachable.
+# join: [node-2.example.com:7802, node-3.example.com:7802]
+
+# Public keys of the vendors whose license files are accepted, in addition to those
+# that "seatkeeper license trust" stores in the cluster. Reloaded on SIGHUP.
+# trusted_keys:
+#   - acme+1b2c3d4e+AbCd…
+
+# The level is trace, debug, info, warn or error, and is reloaded on SIGHUP. The format is text
+# or json.
+log:
+  level: info
+  format: text
+
+# The audit log records every Raft entry that this node applies, as one JSON object per line. Read
+# it with "seatkeeper debug log". Requests do not wait for it to be written. To rotate it, rename
+# the file and send SIGHUP.
+# audit:
+#   file: /var/log/seatkeeper/applied.jsonl
+
+# How long this node keeps individual usage records and daily summaries, and how much disk space they may take.
+history:
+  record_days: 400
+  summary_days: 3660
+  usage_mib: 4096
+  denials_mib: 1024
+
+# A log in the format of FlexNet's debug log, for tools that analyze that format. Rotate it with
+# logrotate's copytruncate option. The default file is DATA_DIR/debug.log.
+# debug_log: flexnet
+# debug_log_file: /var/log/seatkeeper/debug.log
+
+# TLS 1.3 for clients and between nodes. Create the files with "seatkeeper tls ca create" and
+# "seatkeeper tls cert create". They are reloaded when they change, and on SIGHUP.
+tls:
+  # cert: /etc/seatkeeper/node-1.pem
+  # key: /etc/seatkeeper/node-1-key.pem
+  # ca: /etc/seatkeeper/ca.pem
+  # Instead of cert and key, the CA's private key. The node then issues and renews its own
+  # certificate, for its advertised addresses and for hosts.
+  # ca_key: /etc/seatkeeper/ca-key.pem
+  # hosts: [licenses.example.com]
+  # cert_lifetime: 90d
+  # A corporate or public certificate for the clients that connect by one of its names.
+  # api_cert: /etc/seatkeeper/api.pem
+  # api_key: /etc/seatkeeper/api-key.pem
+  # Whether clients must present a certificate signed by this CA (none, optional or required).
+  client_certs: none
+  # Restricts a client to the user named in its certificate's common name (CN).
+  bind_user: false
+  # A DNS name that every node certificate contains and no client certificate does.
+  peer_name: node.seatkeeper
+
+# Authentication with access tokens. By default, the cluster accepts unauthenticated requests until
+# "seatkeeper acl bootstrap" creates the first token. Set required to true to reject them from
+# the start. Create further tokens with "seatkeeper token create".
+acl:
+  required: false
+
+# Single sign-on (SSO) to the dashboard with OpenID Connect. Each role lists the values of
+# roles_claim that grant it.
+# oidc:
+#   issuer: https://id.example.com
+#   client_id: seatkeeper
+#   client_secret: ""
+#   ca: ""
+#   scopes: [profile, email]
+#   valid_for: 12h
+#   name_claim: preferred_username
+#   roles_claim: groups
+#   admins: [license-admins]
+#   operators: []
+#   viewers: [staff]
+#   vendors: []
+#   tenant_claim: ""
+#   all_tenants: []
+
+# A server that other hosts can reach requires TLS, and either access tokens or client
+# certificates. Set this to true to let it start without them.
+insecure: false
+
+# Limits on concurrent requests to this node. Heartbeats and check-ins have a separate allowance of
+# the same size. All keys that start with in_flight are reloaded on SIGHUP.
+limits:
+  # Concurrent requests per tenant. A limited number of further requests wait, and the rest get
+  # HTTP status 429 with a Retry-After header.
+  in_flight_per_tenant: 60
+  # Overrides in_flight_per_tenant for specific tenants.
+  # in_flight_of: {acme: 200}
+  # How many of a tenant's requests are processed at once while another tenant is also active.
+  in_flight_shared: 16
+  # Replaces in_flight_shared for checkouts and reads while an active tenant has a light load. If
+  # the CPUs are busy, these requests are also throttled, unless the two limits are equal.
+  in_flight_beside_quiet: 4
+  # The combined limit for all unknown tenants, which have no license and no access token.
+  in_flight_strangers: 8
+  # The limit for one client. It applies only while the client's tenant is at its own limit.
+  in_flight_per_client: 30
+  in_flight_per_connection: 1024
+  # The combined limit for all tenants.
+  in_flight: 4096
+  # The limit for open connections. It bounds memory. Further clients reconnect for each heartbeat.
+  connections: 10000
+  # The limit for checkouts that are waiting for a seat (wait_ms).
+  waiting: 1000
+  pipelines: 2048
+
+# A node writes a snapshot of its state when the Raft log has grown by this many entries or bytes.
+# If the last snapshot was larger than bytes, its size is used instead. A restart replays the log
+# from the last snapshot.
+snapshots:
+  entries: 32768
+  bytes: 8388608
+
+# The disk of data_dir is nearly full when its free space is below both thresholds. A leader with
+# a nearly full disk transfers leadership to a node that has space. If no node has space, new
+# checkouts are denied. Reloaded on SIGHUP.
+disk:
+  low_percent: 10
+  low_mib: 4096
+
+# Automatic backups. If dir is set, the leader writes backups there and keeps the newest ones. Put
+# dir on another disk, and copy the backups off the machine. Restore one with
+# "seatkeeper snapshot restore".
+backups:
+  dir: ""
+  every: 1h
+  keep: 48
+
+# Notifications about alarms, lost nodes, full pools and expiring licenses. Each one is sent as JSON
+# to the webhook at url, or to the standard input of command. Use the same settings on all nodes,
+# and test them with "seatkeeper config test-notify".
+notify:
+  url: ""
+  command: []
+  # Additional HTTP headers, such as {Authorization: Bearer TOKEN}.
+  headers: {}
+  # A file with a template for the body. The manual's page webhooks.md has templates for
+  # Alertmanager, Slack, Microsoft Teams and Google Chat.
+  template: ""
+  # Also send a notification when a problem is resolved.
+  resolved: false
+  # Repeat the notification at this interval while the problem lasts. Alertmanager needs 1m.
+  repeat: ""
+
+# OpenTelemetry tracing. Set otlp_endpoint or OTEL_EXPORTER_OTLP_ENDPOINT to the host:port or URL of
+# a collector for OTLP over gRPC. sample_ratio is the fraction of calls for which this node starts
+# a trace. Calls that already belong to a trace follow the caller's sampling decision.
+tracing:
+  otlp_endpoint: ""
+  sample_ratio: 0.01
+  # Disables TLS for the connection to the collector.
+  insecure: false
+
+# Settings for seatkeeper commands on this host. They apply when --config or SEATKEEPER_CONFIG
+# names this file.
+client:
+  addr: 127.0.0.1:7800
+  tenant: default
+
+# Settings for "seatkeeper agent", which also uses the client section. See docs/agent.md.
+agent:
+  # socket: /run/seatkeeper-agent/agent.sock
+  # Use 0600 for the agent's user only, 0660 to add socket_group, or 0666 for all local users.
+  # The agent identifies callers by their user ID.
+  socket_mode: "0600"
+  # socket_group: licensed
+  # A loopback port for systems without Unix sockets. Callers must present the token in token_file.
+  # listen: 127.0.0.1:7805
+  # token_file: /var/lib/seatkeeper-agent/token
+  # state_dir: /var/lib/seatkeeper-agent
+  # The host name reported in all checkouts. The default is this machine's host name.
+  # host: ws1
+  # What happens to seats when the agent stops. "return" releases them. "keep" holds them for the
+  # agent's next run, until their TTL and grace period expire.
+  on_exit: keep
+  # How long a seat that is held by TTL lasts without a renewal, unless the caller sets ttl_ms.
+  default_ttl: 1m0s
+  # How long a program has to reconnect after an agent restart has closed its connection.
+  rejoin: 1m0s
+  # Users who may check out seats for other users, such as job schedulers. Root and the agent's
+  # own user are always trusted.
+  # trusted_users: [slurm]
+  sessions: 4096
+  sessions_per_user: 1024
+  connections: 4608
+  connections_per_user: 1152
+  # Limits on concurrent calls. Calls that wait for a seat or a state change count toward waiting
+  # instead of in_flight.
+  in_flight: 256
+  in_flight_per_user: 64
+  waiting: 1024
+  waiting_per_user: 256
+
+# Settings for "seatkeeper mirror", which mirrors one third-party license server and also uses the
+# client section. See docs/mirror.md.
+mirror:
+  # name: old
+  # command: [/opt/flexnet/lmutil, lmstat, -a, -i, -c, 27000@old.example.com]
+  # The format of the command's output (lmstat, rlmstat or list).
+  format: lmstat
+  # The features to mirror. The default is all of them.
+  # features: [solver]
+  # prefix: old.
+  # FlexNet debug logs to follow. They add the server's denials and its past usage.
+  # debug_logs: [/var/log/flexnet/debug.log]
+  every: 30s
+  # If the last report is older than this, no new seats are granted.
+  stale: 3m
+  # Matches a job to its checkout on the third-party server by user only, ignoring the host.
+  any_host: false
+  # The seats of each pool to leave free for users who go directly to the third-party server. The
+  # larger of the two settings applies.
+  headroom_seats: 0
+  headroom_percent: 0
