@@ -220,8 +220,9 @@ shellcheck: ## run shellcheck on all shell scripts
 	@{ git ls-files -co --exclude-standard -- '*.sh'; git grep --untracked -InE '^#!.*[/ ](ba)?sh( |$$)' | sed -n 's/:1:#!.*//p'; } | sort -u | xargs shellcheck -x
 
 .PHONY: vet
-vet: ## run go vet
+vet: ## run go vet, and check that the benchmark module still matches the main module's dependencies
 	@go vet ./...
+	@go list -C jepsen/peers -deps . >/dev/null
 
 .PHONY: staticcheck
 staticcheck: $(TOOLS)/staticcheck ## run staticcheck
