@@ -110,17 +110,13 @@ func (d *Doctor) checkHandshake(v *Visit) {
 // certificate.
 func (d *Doctor) checkChain(v *Visit, host string) (good bool) {
 	leaf := v.tls.PeerCertificates[0]
-	settings, err := cli.ClientTLS(v.client)
-	if err != nil {
-		return false
-	}
 	good = true
 	until := d.checkDates("tls/dates", v.name(), "the certificate of "+v.address, leaf,
 		renewCertAdvice("NAME"))
 	if until <= 0 {
 		good = false
 	}
-	if _, err := leaf.Verify(x509.VerifyOptions{Roots: settings.RootCAs, Intermediates: intermediates(v.tls), CurrentTime: timeWithinValidity(leaf, d.Now())}); err != nil {
+	if v.untrusted {
 		d.Fail("tls/chain", v.name(), fmt.Sprintf("the certificate of %s is signed by %q, which this client does not trust", v.address, leaf.Issuer.CommonName),
 			"set SEATKEEPER_CACERT (--cacert) to this cluster's CA file; if it already is, the node's certificate was issued by another CA")
 		good = false

@@ -9,6 +9,7 @@ import (
 
 	"google.golang.org/grpc/metadata"
 
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
 	"github.com/seatkeeper/seatkeeper/rpc/diagnosis"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
@@ -53,11 +54,18 @@ func answered(p *pb.PeerProbe) bool { return p.Port == "api" && p.Error == "" &&
 // unreachable reports whether this host could not open a connection to the address.
 func (v *Visit) unreachable() bool { return v.lookupErr != nil || v.dialErr != nil }
 
-// The hidden method reports whether a member is running but its advertised address is unreachable from this host.
-// Clients can still use the cluster through another address. The result is always false for an address that the user
-// listed.
+// usesAPICertificate reports whether this client has reached a node through a certificate that is not a node's own, such
+// as a separate API certificate or that of a load balancer. Such a client does not need to trust the cluster's CA.
+func (d *Doctor) usesAPICertificate() bool {
+	return slices.ContainsFunc(d.visits, func(v *Visit) bool {
+		return v.Who != nil && v.tls != nil && v.tls.PeerCertificates[0].VerifyHostname(config.DefaultPeerName) != nil
+	})
+}
+
+// The hidden method reports whether a member is running but this host cannot use its advertised address. Clients can
+// still use the cluster through another address. The result is always false for an address that the user listed.
 func (d *Doctor) hidden(v *Visit) bool {
-	if v.member == "" || !v.unreachable() {
+	if v.member == "" || !v.unreachable() && !(v.untrusted && d.usesAPICertificate()) {
 		return false
 	}
 	return d.node(v.member) != nil || slices.ContainsFunc(d.visits, func(o *Visit) bool { return o.relayTo == v.member })
@@ -67,6 +75,11 @@ func (d *Doctor) hidden(v *Visit) bool {
 func (d *Doctor) checkHidden(v *Visit) {
 	name := d.namesByID()[v.member]
 	what := fmt.Sprintf("the address of %s, %s, is unreachable from this host", name, v.address)
+	normal := "behind a load balancer"
+	if v.untrusted {
+		what = fmt.Sprintf("the address of %s, %s, has a certificate that this client does not trust", name, v.address)
+		normal = "with a separate API certificate"
+	}
 	switch {
 	case d.node(v.member) == nil:
 		i := slices.IndexFunc(d.visits, func(o *Visit) bool { return o.relayTo == v.member })
@@ -76,9 +89,9 @@ func (d *Doctor) checkHidden(v *Visit) {
 		} else {
 			d.Fail("api", v.address, what, "run seatkeeper doctor --config FILE on that node")
 		}
-	case slices.ContainsFunc(d.visits, func(o *Visit) bool { return o.member != "" && o.Who != nil }):
+	case !v.untrusted && slices.ContainsFunc(d.visits, func(o *Visit) bool { return o.member != "" && o.Who != nil }):
 		d.warn("api", v.address, what+", although the addresses of other nodes are reachable", "check the node's api.advertise, and that no firewall blocks that address")
 	default:
-		d.ok("api", name, "%s, which is normal behind a load balancer; the node was examined through another address", what)
+		d.ok("api", name, "%s, which is normal %s; the node was examined through another address", what, normal)
 	}
 }

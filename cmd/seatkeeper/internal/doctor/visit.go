@@ -3,6 +3,7 @@ package doctor
 import (
 	"context"
 	"crypto/tls"
+	"crypto/x509"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -40,6 +41,7 @@ type Visit struct {
 	dialErr   error
 	tls       *tls.ConnectionState
 	tlsErr    error // the TLS handshake failed
+	untrusted bool  // the certificate is not from a CA that this client trusts
 	settings  error // this client's TLS files could not be loaded
 	plainText bool  // TLS was requested, but the node serves plain HTTP
 	raftPort  bool
@@ -145,6 +147,9 @@ func (v *Visit) connect(ctx context.Context) {
 	if v.tlsErr = secure.HandshakeContext(ctx); v.tlsErr == nil {
 		state := secure.ConnectionState()
 		v.tls = &state
+		leaf := state.PeerCertificates[0]
+		_, err := leaf.Verify(x509.VerifyOptions{Roots: settings.RootCAs, Intermediates: intermediates(v.tls), CurrentTime: timeWithinValidity(leaf, time.Now())})
+		v.untrusted = err != nil
 	}
 }
 
