@@ -47,11 +47,17 @@ func (r *Run) onceInLog(vb *verdictBuilder, again map[perClient]int) int {
 	where := map[uint64]holder{}
 	grants := map[perClient][]granted{}
 	clientRequests, got := r.clientRequests(), map[clientRequest]uint64{}
+	newest := map[string]uint64{}    // the lease from each session's last checkout
+	endedBefore := map[uint64]bool{} // leases that had ended when their session's next checkout was refused
 	total := 0
 	for _, e := range r.log.Entries {
 		release(r.log.ended[e.Index], held, where) // reclaimed leases end before the entry's grants
 		for i := range e.Commands {
 			c := &e.Commands[i]
+			if id := newest[c.Session]; id != 0 && c.Kind == history.KindCheckout && !e.Stale {
+				endedBefore[id] = c.Result.Reason != "" && held[where[id]] != id
+				delete(newest, c.Session)
+			}
 			if c.Kind == history.KindCheckout && c.Result.Reason == "" && !e.Stale {
 				fresh := 0
 				for n, x := range c.Result.Leases {
@@ -66,7 +72,7 @@ func (r *Run) onceInLog(vb *verdictBuilder, again map[perClient]int) int {
 					if n < len(c.Items) && (x.Count != c.Items[n].Count || len(x.Seats) != c.Items[n].Count) {
 						vb.violation("entry %d: session %s requested %d of %s, but got %d", e.Index, c.Session, c.Items[n].Count, x.Feature, max(x.Count, len(x.Seats)))
 					}
-					held[h], where[x.ID] = x.ID, h
+					held[h], where[x.ID], newest[c.Session] = x.ID, h, x.ID
 					if w, ok := clientRequests[numbered{c.Session, c.Incarnation, c.Seq}]; ok {
 						w.feature = x.Feature
 						if other := got[w]; other != 0 && held[where[other]] == other {
@@ -91,7 +97,7 @@ func (r *Run) onceInLog(vb *verdictBuilder, again map[perClient]int) int {
 		}
 		release(r.log.ended[e.Index], held, where)
 	}
-	r.perClient(vb, grants, again)
+	r.perClient(vb, grants, again, endedBefore)
 	return total
 }
 
@@ -119,7 +125,11 @@ func release(list []history.AuditEnded, held map[holder]uint64, where map[uint64
 
 // perClient checks that no client got more grants than it requested. A client may get one grant for each request that
 // was not definitely refused. A repeated request may get another grant if its first lease had already ended.
-func (r *Run) perClient(vb *verdictBuilder, grants map[perClient][]granted, again map[perClient]int) {
+//
+// A waiting request makes several attempts. If the response to its grant is lost, and the lease ends before the next
+// attempt, the request can be refused although it was granted once.
+func (r *Run) perClient(vb *verdictBuilder, grants map[perClient][]granted, again map[perClient]int, endedBefore map[uint64]bool) {
+	refusedWaits := map[perClient]int{}
 	asked := map[perClient]map[string]bool{}
 	refused := map[perClient]map[string]bool{} // requests with an attempt that was definitely refused
 	for _, p := range r.Pairs {
@@ -137,7 +147,9 @@ func (r *Run) perClient(vb *verdictBuilder, grants map[perClient][]granted, agai
 				asked[k], refused[k] = map[string]bool{}, map[string]bool{}
 			}
 			if p.Failed() || p.OK() && neverGranted(history.ResultOf(p.Done.Value)) {
-				refused[k][request] = true
+				if refused[k][request] = true; v.WaitMS > 0 {
+					refusedWaits[k]++
+				}
 				continue
 			}
 			asked[k][request] = true
@@ -152,15 +164,22 @@ func (r *Run) perClient(vb *verdictBuilder, grants map[perClient][]granted, agai
 	slices.SortFunc(keys, func(a, b perClient) int {
 		return cmp.Or(cmp.Compare(a.client, b.client), cmp.Compare(a.feature, b.feature))
 	})
+	told := r.reportedLeases()
 	for _, k := range keys {
-		if n, most := len(grants[k]), len(asked[k])+again[k]; n > most {
-			vb.violation("client %s was granted %s %d times, but its requests allow at most %d%s", k.client, k.feature, n, most, r.unreportedLeases(grants[k]))
+		lost := 0
+		for _, g := range grants[k] {
+			if endedBefore[g.lease] && !told[g.lease] {
+				lost++
+			}
+		}
+		if n, most := len(grants[k]), len(asked[k])+again[k]+min(lost, refusedWaits[k]); n > most {
+			vb.violation("client %s was granted %s %d times, but its requests allow at most %d%s", k.client, k.feature, n, most, describeUnreported(grants[k], told))
 		}
 	}
 }
 
-// unreportedLeases describes each given lease that no checkout response mentions.
-func (r *Run) unreportedLeases(list []granted) string {
+// reportedLeases returns the leases that a checkout response mentions.
+func (r *Run) reportedLeases() map[uint64]bool {
 	told := map[uint64]bool{}
 	for _, p := range r.Pairs {
 		if v, ok := p.Invoke.Value.(*history.Checkout); ok && v != nil && p.OK() {
@@ -169,6 +188,10 @@ func (r *Run) unreportedLeases(list []granted) string {
 			}
 		}
 	}
+	return told
+}
+
+func describeUnreported(list []granted, told map[uint64]bool) string {
 	text := ""
 	for _, g := range list {
 		if !told[g.lease] {

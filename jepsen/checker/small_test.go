@@ -73,6 +73,11 @@ func TestSmallRuns(t *testing.T) {
 		x[0].Client, x[0].Request, x[1].Client, x[1].Request = "c", "c/1", "c", "c/1"
 		return x
 	}
+	waitedInVain := refused("no_seats")
+	waitedInVain[0].Value.(*history.Checkout).WaitMS = 1000
+	noSeats := func(index uint64, session string) history.Entry {
+		return history.Entry{Index: index, Term: 1, Commands: []history.Command{{Kind: history.KindCheckout, Session: session, Result: history.CommandResult{Reason: "no_seats"}}}}
+	}
 	believes := func(at int64, client string, id uint64) []history.Op {
 		return []history.Op{{Time: at, Process: history.Observer, Type: history.Info, F: history.FBelieve, Client: client, Session: client,
 			Value: &history.Believe{Lease: history.Lease{ID: id, Token: id, Feature: "cad", Version: "1.0", Count: 1, Seats: []int{1}, User: client, Host: client}, At: at, Until: at + 100}}}
@@ -118,6 +123,10 @@ func TestSmallRuns(t *testing.T) {
 		{"a kill is refused", [][]history.Op{believes(0, "a", 1), revocation(history.Kill{IDs: []uint64{1}, Result: "permission_denied"}), believes(30, "b", 2)}, nil, CheckBelief, true},
 		{"a request is granted, not heard of, and asked again when its lease has ended", [][]history.Op{refused("fenced")}, []history.Entry{taken(3, 1, "a")}, CheckOnce, false},
 		{"a request is refused and granted", [][]history.Op{refused("no_seats")}, []history.Entry{taken(3, 1, "a")}, CheckOnce, true},
+		{"a waiter's unseen lease is revoked before its next attempt", [][]history.Op{waitedInVain}, []history.Entry{taken(3, 1, "a"), kill(4, 1), noSeats(5, "a")}, CheckOnce, false},
+		{"a waiter is refused while it has an unseen lease", [][]history.Op{waitedInVain}, []history.Entry{taken(3, 1, "a"), noSeats(4, "a"), kill(5, 1)}, CheckOnce, true},
+		{"a waiter is refused in another session than the one with its lease", [][]history.Op{waitedInVain}, []history.Entry{taken(3, 1, "a"), kill(4, 1), noSeats(5, "b")}, CheckOnce, true},
+		{"a request that does not wait is granted and then refused", [][]history.Op{refused("no_seats")}, []history.Entry{taken(3, 1, "a"), kill(4, 1), noSeats(5, "a")}, CheckOnce, true},
 		{"a heartbeat comes after the reclaim in one entry", nil, []history.Entry{taken(3, 1, "a"), reclaimed(over)}, CheckExpiry, false},
 		{"a reclaim comes after the heartbeat in one entry", nil, []history.Entry{taken(3, 1, "a"), reclaimed(over, history.AuditLease{ID: 1})}, CheckExpiry, true},
 		{"leases that ended together end before what is seen after them", [][]history.Op{asked(0, 3, 1), asked(10, 4, 2), looks(0)},
