@@ -265,7 +265,8 @@ var single = []mutant{
 	{
 		name: "own-commit", what: "the leader announces a commit before its own disk has the entry",
 		edits: []edit{{"cluster/storage/log_parallel.go", "commit = min(commit, p.queue[0].Index-1)", ""}},
-		tests: []test{simulator("F1", diskFaults)},
+		// The simulator also catches this mutant as a violation of F1, but only after more than a thousand seeds.
+		tests: []test{{pkg: "cluster/storage", run: "^TestALeadersEntriesAreReadBeforeTheyAreWritten$", want: "want none: nothing is written"}},
 	},
 	{
 		name: "reverted", what: "a reverted node votes for a candidate that lacks committed entries",
