@@ -104,8 +104,8 @@ NEXT_TESTS := Version|Upgrade|Kind|Released|Fixture|Snapshot|Backup|Restore|Log
 
 .PHONY: test-next-version
 test-next-version: ## vet and test the build that the upgrade tests use as the next version (tag nextversion)
-	@go vet -tags nextversion ./fsm/... ./cluster ./rpc ./cmd/seatkeeper/...
-	@go test -tags nextversion -count=1 -timeout 8m -run '$(NEXT_TESTS)' ./fsm ./cluster ./cluster/storage ./rpc
+	@go vet -tags hashicorpmetrics,nextversion ./fsm/... ./cluster ./rpc ./cmd/seatkeeper/...
+	@go test -tags hashicorpmetrics,nextversion -count=1 -timeout 8m -run '$(NEXT_TESTS)' ./fsm ./cluster ./cluster/storage ./rpc
 
 .PHONY: peers-build
 peers-build:

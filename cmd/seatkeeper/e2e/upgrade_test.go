@@ -33,16 +33,11 @@ const (
 // nextBuild builds what comes after this version: it knows one command more.
 func nextBuild(t *testing.T) string {
 	t.Helper()
-	tool, err := exec.LookPath("go")
-	if err != nil {
+	if _, err := exec.LookPath("go"); err != nil {
 		t.Skip("the next version is built from source: no go command here")
 	}
 	out := filepath.Join(t.TempDir(), "seatkeeper-next")
-	build := exec.CommandContext(t.Context(), tool, "build", "-tags", "nextversion", "-ldflags", "-X main.version=next", "-o", out, "..")
-	build.Env = append(os.Environ(), "CGO_ENABLED=0")
-	if text, err := build.CombinedOutput(); err != nil {
-		t.Fatalf("go build -tags nextversion: %v\n%s", err, text)
-	}
+	goBuild(t, "..", "-tags", "hashicorpmetrics,nextversion", "-ldflags", "-X main.version=next", "-o", out, ".")
 	return out
 }
 
