@@ -34,6 +34,7 @@ var cHostScenarios = []struct {
 	{"a forked child stops before the seat is free", true, childStopsBeforeCheckIn},
 	{"a forked child follows renewals until the parent is killed", false, childOutlivesParent},
 	{"a stale handle is never valid", false, func(m *machine) { m.run("handles") }},
+	{"a validity check neither locks nor waits", false, func(m *machine) { m.run("realtime") }},
 	{"options select and share seats", false, optionsReachTheCluster},
 	{"a program from the last release runs unchanged", false, releasedProgramRuns},
 }
