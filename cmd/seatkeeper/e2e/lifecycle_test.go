@@ -138,6 +138,9 @@ func TestACustomerFromTrialToRevocation(t *testing.T) {
 	acme, rotated, zeta := newKeyPair(t, "acme"), newKeyPair(t, "acme"), newKeyPair(t, "zeta")
 	c := startCustomer(t, acme.public, zeta.public)
 	entry := func(serial, variant string, count int, expiry, more string) string {
+		if variant != "trial" {
+			more += "\nborrow: 168h" // with this term, the paid pool sorts after the trial's pool
+		}
 		return fmt.Sprintf("\nfeature: draw\nversion: 1.0\ncount: %d\nexpiry: %s\nserial: %s\nshare: none\nvariant: %s\nend-at-expiry: yes\n%s", count, expiry, serial, variant, more)
 	}
 	pro, bound := client.WithVariant("pro"), client.WithConfig(client.Config{RequireBound: true})
@@ -145,6 +148,9 @@ func TestACustomerFromTrialToRevocation(t *testing.T) {
 	// A second vendor sells a feature of the same name.
 	c.apply(0, c.sign("zeta-1", 1, entry("z", "pro", 1, "never", "linger: 30m"), zeta))
 	c.starts("not_genuine", acme)
+	if free, _ := c.cli(0, c.admin, "free", "draw"); free != "1\n" {
+		t.Errorf("the failed start left the other vendor's seat in use: free prints %q", free)
+	}
 	c.apply(0, c.sign("trial", 1, entry("t", "trial", 5, "2099-01-31", ""), acme))
 	trial := c.starts("trial", acme)
 	c.releasedStarts("trial", acme)
