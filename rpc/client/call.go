@@ -291,6 +291,9 @@ func (c *Client) Invoke(ctx context.Context, method string, args, reply any, opt
 		canceled.Booking = &pb.Booking{Id: request.GetId()} // an attempt whose response was lost has canceled the booking
 		return nil
 	}
+	if e, failed := errors.AsType[*Error](err); failed && got.doubted && refusedIfRepeated(args) && e.Reason != UnknownOutcome && e.Reason != Closed {
+		return &Error{Reason: UnknownOutcome, Message: "the response to the first attempt was lost, and the cluster refused the retry (" + string(e.Reason) + ")"}
+	}
 	return err
 }
 
@@ -309,13 +312,24 @@ func repeatable(request any) bool {
 		return r.Seq != 0 && r.SessionId != ""
 	case *pb.RotateBorrowKeyRequest:
 		return false
-	case *pb.LicenseApplyRequest, *pb.LicenseRemoveRequest, *pb.TransferLeadershipRequest, *pb.RemovePeerRequest,
-		*pb.QueueCancelRequest, *pb.LiftFenceRequest:
+	case *pb.LicenseRemoveRequest, *pb.TransferLeadershipRequest, *pb.RemovePeerRequest, *pb.QueueCancelRequest, *pb.LiftFenceRequest:
 		return false
 	case interface{ GetTokenDigest() []byte }: // creating an access token is idempotent only if the client generated it
 		return len(r.GetTokenDigest()) > 0
 	}
 	return true
+}
+
+// refusedIfRepeated reports whether the cluster may refuse a request because it has already applied it. Such a refusal
+// of a retry does not show that the request had no effect.
+func refusedIfRepeated(request any) bool {
+	switch r := request.(type) {
+	case *pb.PolicyApplyRequest:
+		return r.ExpectedVersion != nil
+	case *pb.LicenseApplyRequest, *pb.TokenRevokeRequest, *pb.TrustedKeyRemoveRequest, *pb.MirrorRemoveRequest, *pb.RevokeBorrowRequest:
+		return true
+	}
+	return false
 }
 
 // requestsSeats reports whether a method asks for new seats, as a program does when it starts.

@@ -84,9 +84,11 @@ func applyLicence(ctx context.Context, a *cli.App, name string, file []byte, o a
 		return previewLicence(ctx, a, c, l, file, o)
 	}
 	answer, err := c.Cluster.LicenseApply(ctx, &pb.LicenseApplyRequest{File: file, Replace: o.replace})
-	if client.ReasonOf(err) == lease.Invalid {
+	if reason := client.ReasonOf(err); reason == lease.Invalid || reason == client.UnknownOutcome {
 		if same := installedCopy(ctx, c, l); same != nil {
-			fmt.Fprintf(a.Stderr, "license %s is already installed; nothing changed\n", l.ID)
+			if reason == lease.Invalid {
+				fmt.Fprintf(a.Stderr, "license %s is already installed; nothing changed\n", l.ID)
+			}
 			answer, err = &pb.LicenseApplyResponse{License: same}, nil
 		}
 	}

@@ -1,0 +1,116 @@
+package admin_test
+
+import (
+	"context"
+	"net"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/clitest"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/dev"
+	"github.com/seatkeeper/seatkeeper/lease/license"
+	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
+)
+
+// electingCluster loses its leader during the first write. Like a real cluster, it refuses a write that it has already
+// applied.
+type electingCluster struct {
+	pb.UnimplementedClusterServer
+	pb.UnimplementedPoliciesServer
+	pb.UnimplementedAccessServer
+	commitsFirstWrite bool
+
+	mu      sync.Mutex
+	writes  int
+	applied bool
+	file    []byte
+}
+
+func (c *electingCluster) write(file []byte) error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.applied {
+		return clitest.ProblemError(codes.InvalidArgument, "invalid", "nothing changed")
+	}
+	if c.writes++; c.writes > 1 || c.commitsFirstWrite {
+		c.applied, c.file = true, file
+	}
+	if c.writes == 1 {
+		return clitest.ProblemError(codes.Unknown, "unknown_outcome", "leadership lost")
+	}
+	return nil
+}
+
+func (c *electingCluster) LicenseApply(_ context.Context, r *pb.LicenseApplyRequest) (*pb.LicenseApplyResponse, error) {
+	return &pb.LicenseApplyResponse{License: &pb.License{}}, c.write(r.File)
+}
+
+func (c *electingCluster) LicenseList(context.Context, *pb.LicenseListRequest) (*pb.LicenseListResponse, error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return &pb.LicenseListResponse{Licenses: []*pb.License{{File: c.file}}}, nil
+}
+
+func (c *electingCluster) PolicyApply(context.Context, *pb.PolicyApplyRequest) (*pb.PolicyApplyResponse, error) {
+	return &pb.PolicyApplyResponse{}, c.write(nil)
+}
+
+func (c *electingCluster) TokenRevoke(context.Context, *pb.TokenRevokeRequest) (*pb.TokenRevokeResponse, error) {
+	return &pb.TokenRevokeResponse{}, c.write(nil)
+}
+
+func TestCommandsReportTheTrueOutcomeAfterAnElection(t *testing.T) {
+	t.Parallel()
+	signer, _, err := license.GenerateKey("acme")
+	if err != nil {
+		t.Fatal(err)
+	}
+	signed, err := license.Sign(dev.SampleLicence("first", "acme", []dev.SampleFeature{{Name: "cad", Version: "1.0", Count: 2, Profile: "default"}}, time.Now()), signer)
+	if err != nil {
+		t.Fatal(err)
+	}
+	applyLicense := []string{"license", "apply", clitest.WriteFile(t, "acme.lic", string(signed))}
+	applyPolicy := []string{"policy", "apply", clitest.WriteFile(t, "policy.yaml", "max: [{feature: cad, user: ann, seats: 1}]\n"), "--expect-version", "0"}
+	for _, c := range []struct {
+		name      string
+		args      []string
+		committed bool
+		code      int
+		stderr    string
+	}{
+		{"license not committed", applyLicense, false, cli.ExitOK, ""},
+		{"license committed", applyLicense, true, cli.ExitOK, ""},
+		{"policy not committed", applyPolicy, false, cli.ExitOK, ""},
+		{"policy committed", applyPolicy, true, cli.ExitUnreachable, "unknown_outcome"},
+		{"revocation committed", []string{"token", "revoke", "0123abcd"}, true, cli.ExitUnreachable, "unknown_outcome"},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			t.Parallel()
+			l, err := net.Listen("tcp", "127.0.0.1:0")
+			if err != nil {
+				t.Fatal(err)
+			}
+			cluster, s := &electingCluster{commitsFirstWrite: c.committed}, grpc.NewServer()
+			pb.RegisterClusterServer(s, cluster)
+			pb.RegisterPoliciesServer(s, cluster)
+			pb.RegisterAccessServer(s, cluster)
+			go func() { _ = s.Serve(l) }()
+			t.Cleanup(s.Stop)
+			code, _, stderr := clitest.Run(t, map[string]string{"SEATKEEPER_ADDR": l.Addr().String()}, c.args...)
+			if code != c.code || !strings.Contains(stderr, c.stderr) || strings.Contains(stderr, "nothing changed") {
+				t.Errorf("exit code %d, want %d with %q: %s", code, c.code, c.stderr, stderr)
+			}
+			cluster.mu.Lock()
+			defer cluster.mu.Unlock()
+			if !cluster.applied {
+				t.Error("the change was not applied")
+			}
+		})
+	}
+}
