@@ -683,3 +683,20 @@ func TestServerSaysInOneLineWhyItDoesNotStart(t *testing.T) {
 		t.Errorf("the server ends with %d: %s", code, server.stderr.String())
 	}
 }
+
+func TestDevPassesTheRaftTimeoutToItsServers(t *testing.T) {
+	t.Parallel()
+	const setting = "SEATKEEPER_RAFT_TIMEOUT=300ms"
+	p := start(t, []string{setting}, "dev", "--nodes", "1", "--port", strconv.Itoa(takePorts(t)), "--data-dir", t.TempDir(), "-o", "json")
+	var ready dev.Ready
+	if err := json.Unmarshal([]byte(p.line()), &ready); err != nil {
+		t.Fatal(err)
+	}
+	if env := readAll(t, fmt.Sprintf("/proc/%d/environ", ready.PIDs[0])); !bytes.Contains(env, []byte(setting)) {
+		t.Errorf("the server runs without %s", setting)
+	}
+	p.signal(syscall.SIGINT)
+	if code := p.exitCode(); code != 0 {
+		t.Errorf("dev exited with code %d: %s", code, p.stderr.String())
+	}
+}

@@ -141,9 +141,6 @@ func TestCommandLinePageShowsRealOutput(t *testing.T) {
 		}
 	}
 	got := followPage(t, "mkdir /tmp/tutorial; cd /tmp/tutorial; export SEATKEEPER_ADDR=127.0.0.1:7810\n"+commands.String())
-	// The cluster starts without a policy. If the response to the first attempt is lost in an election, the command
-	// retries and finds its own policy as version 1.
-	got = strings.Replace(got, "the policy of tenant default is already up to date (version 1)", "policy of tenant default applied (version 1): 0 groups, 1 rule", 1)
 	words := func(text string) []string { return strings.Fields(variable.ReplaceAllString(text, "N")) }
 	if want.Len() == 0 || !slices.Equal(words(got), words(want.String())) {
 		t.Errorf("the commands in docs/cli.md print:\n%s", got)

@@ -26,7 +26,9 @@ func followPage(t *testing.T, commands string) string {
 		}
 	}
 	dir, devPort, ownPort := t.TempDir(), takePorts(t), takePorts(t)
-	startShell(t).typed(fmt.Sprintf("seatkeeper dev --port %d --data-dir %[2]q/dev >%[2]q/dev.log 2>&1 &", devPort, dir))
+	// The manual recommends this Raft timeout for a busy machine. An election would change what the commands print.
+	const patient = "SEATKEEPER_RAFT_TIMEOUT=1s"
+	startShell(t, patient).typed(fmt.Sprintf("seatkeeper dev --port %d --data-dir %[2]q/dev >%[2]q/dev.log 2>&1 &", devPort, dir))
 	eventually(t, "make dev to be ready", func() error {
 		if out, _ := os.ReadFile(filepath.Join(dir, "dev.log")); !strings.Contains(string(out), "SEATKEEPER_ADDR") {
 			return errors.New(string(out))
@@ -42,8 +44,7 @@ func followPage(t *testing.T, commands string) string {
 	})
 	commands = strings.ReplaceAll(commands, "/tmp/tutorial", filepath.Join(dir, "tutorial"))
 	script := write(t, "typed.sh", "trap 'echo \"exit code $? of $BASH_COMMAND\"' ERR\n"+commands)
-	// The time-out that the page on configuration advises for a crowded machine.
-	return startShell(t, "SEATKEEPER_RAFT_TIMEOUT=1s").typed(fmt.Sprintf("bash %q 2>&1", script))
+	return startShell(t, patient).typed(fmt.Sprintf("bash %q 2>&1", script))
 }
 
 // wantPrinted wants so many commands to have failed, and the texts in this order.

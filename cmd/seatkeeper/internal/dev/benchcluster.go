@@ -112,7 +112,7 @@ func startBench(ctx context.Context, f benchFlags, secure bool) (*Cluster, error
 	for _, n := range d.Nodes {
 		n.cpus, n.env = f.serverCPUs, f.settings
 	}
-	if err := d.checkPorts("--port"); err != nil {
+	if err := d.checkPorts(); err != nil {
 		return d, err
 	}
 	if secure {

@@ -237,11 +237,11 @@ func (d *Cluster) dial(timeout time.Duration) (*cli.Conn, error) {
 }
 
 // checkPorts checks that all ports are free before any process starts, so that a conflict produces one clear error.
-func (d *Cluster) checkPorts(remedy string) error {
+func (d *Cluster) checkPorts() error {
 	for _, n := range d.Nodes {
 		for _, address := range []string{n.API, n.Raft, n.Gossip} {
 			if err := checkFree(address, address == n.Gossip); err != nil {
-				return cli.Exitf(cli.ExitError1, "address %s for %s is in use; stop the process that uses it, or choose other ports with %s", address, n.Name, remedy)
+				return cli.Exitf(cli.ExitError1, "address %s for %s is in use; stop the process that uses it, or choose other ports with --port", address, n.Name)
 			}
 		}
 	}

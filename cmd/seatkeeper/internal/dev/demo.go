@@ -109,7 +109,7 @@ func (s *demo) say(format string, args ...any) {
 func Since(t time.Time) time.Duration { return time.Since(t).Round(10 * time.Millisecond) }
 
 func (s *demo) startCluster(ctx context.Context, port int) error {
-	d, err := startDev(ctx, 3, port, "", demoFeatures, "--port")
+	d, err := startDev(ctx, 3, port, "", demoFeatures, nil)
 	s.cluster = d
 	if err != nil {
 		return err

@@ -18,7 +18,6 @@ import (
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/files"
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/lease/license"
-	"github.com/seatkeeper/seatkeeper/rpc/client"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
@@ -76,7 +75,8 @@ licenses and prices that belong to it, so that you can try the reports. Every re
 that includes this year labels it as sample data.
 
 Press Ctrl-C to stop the servers. Unless you use --data-dir, all data is then deleted.
-A server that exits is not restarted, so you can kill one to watch a failover.`,
+A server that exits is not restarted, so you can kill one to watch a failover.
+If a busy machine causes unwanted elections, set SEATKEEPER_RAFT_TIMEOUT=1s.`,
 		Example: `  seatkeeper dev
   seatkeeper dev --sample-history
   seatkeeper dev --nodes 5 --port 9800 --data-dir cluster`,
@@ -95,9 +95,17 @@ A server that exits is not restarted, so you can kill one to watch a failover.`,
 	return cmd
 }
 
+// raftTimeoutVariable is the only setting that dev passes on to its servers, because a busy machine needs a longer
+// timeout.
+const raftTimeoutVariable = "SEATKEEPER_RAFT_TIMEOUT"
+
 // dev runs a cluster until ctx is canceled.
 func dev(ctx context.Context, a *cli.App, nodes, port int, dir string, sample bool) (err error) {
-	d, err := startDev(ctx, nodes, port, dir, devFeatures, "--port")
+	var env []string
+	if timeout, set := a.LookupEnv(raftTimeoutVariable); set {
+		env = []string{raftTimeoutVariable + "=" + timeout}
+	}
+	d, err := startDev(ctx, nodes, port, dir, devFeatures, env)
 	if d != nil {
 		defer func() {
 			stopped := d.Stop()
@@ -133,7 +141,7 @@ func dev(ctx context.Context, a *cli.App, nodes, port int, dir string, sample bo
 
 // startDev starts a cluster and returns once it has a leader, all its nodes and its license. Even on error, startDev
 // may return a cluster that the caller must stop.
-func startDev(ctx context.Context, nodes, port int, dir string, features []SampleFeature, portRemedy string) (*Cluster, error) {
+func startDev(ctx context.Context, nodes, port int, dir string, features []SampleFeature, env []string) (*Cluster, error) {
 	binary, err := os.Executable()
 	if err != nil {
 		return nil, err
@@ -142,7 +150,10 @@ func startDev(ctx context.Context, nodes, port int, dir string, features []Sampl
 	if err != nil {
 		return nil, err
 	}
-	if err := d.checkPorts(portRemedy); err != nil {
+	for _, n := range d.Nodes {
+		n.env = env
+	}
+	if err := d.checkPorts(); err != nil {
 		return d, err
 	}
 	if err := d.Start(); err != nil {
@@ -222,18 +233,10 @@ func (d *Cluster) sign(id string, features []SampleFeature) ([]byte, error) {
 	return license.Sign(SampleLicence(id, d.Vendor.Name, features, time.Now().AddDate(0, 0, -1)), string(key))
 }
 
-// applyTries limits the attempts to install a license. A busy machine may go through several leader changes meanwhile.
-const applyTries = 5
-
-// applyOwnLicence installs a license, and retries if the outcome is unknown. Retrying is safe because nobody else
-// changes this license.
+// applyOwnLicence installs a license, and replaces any earlier copy.
 func applyOwnLicence(ctx context.Context, c pb.ClusterClient, signed []byte) error {
-	for try := 1; ; try++ {
-		_, err := c.LicenseApply(ctx, &pb.LicenseApplyRequest{File: signed, Replace: true})
-		if !errors.Is(err, client.ErrUnknownOutcome) || try == applyTries {
-			return cli.APIError(err)
-		}
-	}
+	_, err := c.LicenseApply(ctx, &pb.LicenseApplyRequest{File: signed, Replace: true})
+	return cli.APIError(err)
 }
 
 // Ready is the output of "seatkeeper dev" once the cluster is ready to use.
