@@ -63,6 +63,15 @@ func TestPodsTakeTurnsOnTwentySeats(t *testing.T) {
 		}
 	}
 	awaitRunning(0)
+	for listing, pod := range map[string]string{"booking list": "job-0000", "queue": fmt.Sprintf("job-%04d", seats)} {
+		eventually(t, "the pod's name in "+listing, func() error {
+			_, out, stderr := run(t, map[string]string{"SEATKEEPER_ADDR": ready.Addresses[0]}, strings.Fields(listing)...)
+			if !strings.Contains(out, "pod default/"+pod) {
+				return errors.New(out + stderr)
+			}
+			return nil
+		})
+	}
 	runAt(ready, t, cli.ExitNoSeat, "run", "flow", "--", "true")
 	inPod := start(t, []string{"SEATKEEPER_BOOKING=" + running[0].Metadata.Annotations["seatkeeper.dev/booking"]}, "run", "flow", "--addr", ready.Addresses[0], "--", "true")
 	if inPod.exitCode() != 0 {

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"regexp"
 	"strings"
 	"syscall"
 	"testing"
@@ -48,6 +49,9 @@ func TestBookingsWaitAndProgramsFindThemByTheEnvironment(t *testing.T) {
 	in("", 0, "booking create first cad --for 1h")
 	if got := in("", 0, "free cad") + in("", 0, "free mesh") + in("", cli.ExitError1, "free cad:9"); got != "1\n0\n" {
 		t.Errorf("free prints %q", got)
+	}
+	if status := in("", 0, "status"); !regexp.MustCompile(`(?m) BOOKED\n *cad .* 1$`).MatchString(status) {
+		t.Errorf("status does not show the booked seat:\n%s", status)
 	}
 	in("", cli.ExitUsage, "booking create odd cad=0 --for 1h")
 	in("", cli.ExitNoSeat, "booking create hasty cad=2 --for 1h --wait 10ms")

@@ -80,6 +80,13 @@ func TestSchedulersFilesHoldJobsBackUntilTheirSeatsAreBooked(t *testing.T) {
 			f.sh(t, 0, `. ./jobs.sh; book j0 ann "" && book j1 ann "mem=4G mesh" && echo j1 | extend && [ "$(free_seats mesh)" = 0 ] &&
 				{ book j2 ann mesh=2; [ $? = "$NEVER" ]; } && unbook j1 && unbook j1 && [ "$(free_seats mesh)" = 1 ]`)
 		})
+		t.Run("exit codes for later and never", func(t *testing.T) {
+			const prolog = "seatkeeper scheduler prolog custom --features mesh --wait 10ms "
+			f.sh(t, 65, prolog+"large ann mesh=2")
+			f.sh(t, 0, prolog+"first ann mesh")
+			f.sh(t, 75, prolog+"second ann mesh")
+			f.sh(t, 0, "seatkeeper scheduler epilog custom first")
+		})
 		if !f.mirrored {
 			t.Run("reserved seats", func(t *testing.T) { bookReservedSeats(t, f) })
 		}

@@ -6,6 +6,9 @@ import (
 	"bufio"
 	"cmp"
 	"errors"
+	"fmt"
+	"net/http"
+	"net/http/httptest"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -16,7 +19,10 @@ import (
 	"github.com/chromedp/chromedp"
 	"github.com/goccy/go-yaml"
 
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/clitest"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/dev"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/doctor"
 )
 
 // startProvider runs a real OpenID provider that knows the dashboards of a story, and returns its
@@ -138,6 +144,37 @@ func TestAPersonSignsInOnceABrowserOnAnyNode(t *testing.T) {
 		}
 		return nil
 	})
+}
+
+func TestDoctorFailsIfANodeHasTheWrongIssuer(t *testing.T) {
+	inFull(t)
+	t.Parallel()
+	provider := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { fmt.Fprintf(w, `{"issuer": "http://%s"}`, r.Host) }))
+	defer provider.Close()
+	d, err := dev.NewCluster(programUnderTest(t), t.TempDir(), 1, takePorts(t))
+	if err != nil {
+		t.Fatal(err)
+	}
+	s := &story{Cluster: d, t: t}
+	t.Cleanup(s.end)
+	edit(d.Nodes[0], t, func(c *config.Config) {
+		c.ACL.Required, c.OIDC.Issuer, c.OIDC.ClientID, c.OIDC.Admins = true, provider.URL+"/", "seatkeeper", []string{"it"}
+	})
+	if err := d.Start(); err != nil {
+		t.Fatal(err)
+	}
+	env := map[string]string{"SEATKEEPER_ADDR": d.Address()}
+	eventually(t, "the first access token", func() error {
+		code, out, stderr := run(t, env, "acl", "bootstrap")
+		if code != 0 {
+			return errors.New(stderr)
+		}
+		env["SEATKEEPER_TOKEN"] = strings.TrimSpace(out)
+		return nil
+	})
+	if code, r := clitest.RunDoctor(t, env); code != 1 || !clitest.HasFinding(r, doctor.LevelFail, "sso/issuer", provider.URL, "trailing slash") {
+		t.Errorf("doctor exits with %d:\n%s", code, r)
+	}
 }
 
 func secondTab(first *page) *page {

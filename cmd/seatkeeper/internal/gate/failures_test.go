@@ -100,7 +100,9 @@ func TestStartTimeout(t *testing.T) {
 		"unschedulable":          {timeout: time.Minute, want: "b"},
 		"no permission to evict": {timeout: time.Minute, rejects: "eviction", want: "a"},
 		"running":                {timeout: time.Minute, patch: `{"status": {"phase": "Running"}}`, want: ""},
-		"long init container":    {timeout: time.Minute, patch: `{"status": {"initContainerStatuses": [` + running + `]}}`, want: "a"},
+		"image cannot be pulled": {timeout: time.Minute, want: "b",
+			patch: `{"spec": {"nodeName": "n1"}, "status": {"containerStatuses": [{"name": "job", "state": {"waiting": {"reason": "ImagePullBackOff"}}}]}}`},
+		"long init container": {timeout: time.Minute, patch: `{"status": {"initContainerStatuses": [` + running + `]}}`, want: "a"},
 		"only a sidecar": {timeout: time.Minute, want: "b",
 			patch: `{"spec": {"initContainers": [{"name": "first", "restartPolicy": "Always"}]}, "status": {"initContainerStatuses": [` + running + `]}}`},
 	} {

@@ -45,6 +45,31 @@ func TestTheIdentityOfAPod(t *testing.T) {
 	}
 }
 
+func TestThePolicyAppliesToTheUserAndProjectOfAPod(t *testing.T) {
+	for name, c := range map[string]struct {
+		rule lease.Rule
+		want string
+	}{
+		"reserved for a project": {lease.Rule{Kind: lease.RuleReserve, Feature: "cad", Who: lease.Subject{Type: lease.SubjectProject, Name: "farm"}, Seats: 2}, "b c"},
+		"capped for each user":   {lease.Rule{Kind: lease.RuleMax, Feature: "cad", Per: lease.SubjectUser, Seats: 1}, "a c"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			bubble(t, func(t *testing.T, w *world) {
+				if r := w.Apply(lease.ApplyPolicy{Policy: lease.Policy{Rules: []lease.Rule{c.rule}}}); r.Refusal != nil {
+					t.Fatal(r.Refusal)
+				}
+				w.Create("a", "cad", annotated(userKey, "ann"))
+				w.Create("b", "cad", annotated(userKey, "ann"), annotated(projectKey, "farm"))
+				w.Create("c", "cad", annotated(userKey, "bob"), annotated(projectKey, "farm"))
+				w.start(immortal)
+				if got := strings.Join(w.ungated(), " "); got != c.want {
+					t.Errorf("[%s] run, want [%s]", got, c.want)
+				}
+			})
+		})
+	}
+}
+
 func TestUnusualNamesHoldNobodyUp(t *testing.T) {
 	bubble(t, func(t *testing.T, w *world) {
 		long := strings.Repeat("x", 253)
