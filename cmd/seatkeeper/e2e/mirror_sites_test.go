@@ -12,13 +12,19 @@ import (
 	"regexp"
 	"strconv"
 	"strings"
+	"syscall"
 	"testing"
+	"time"
 
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/dev"
+	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-var sitesBinary = flag.String("sites-binary", "", "the seatkeeper binary for TestMirroredSites, such as that of a release")
+var sitesBinary = flag.String("sites-binary", "", "the seatkeeper binary for the tests of mirrored sites, such as that of a release")
+
+// These values of a siteStep's code match several exit codes.
+const anyFailure, anyExitCode = -1, -2
 
 // A siteStep runs a command until it has the expected exit code, and its output matches a pattern.
 type siteStep struct {
@@ -35,15 +41,31 @@ func usersOf(feature string, total, inUse int) string {
 	return fmt.Sprintf("Users of %s:  (Total of %d licenses issued;  Total of %d licenses in use)", feature, total, inUse)
 }
 
+// startDevWith starts a development cluster with the given binary.
+func startDevWith(t *testing.T, binary string, flags ...string) (*process, dev.Ready) {
+	t.Helper()
+	p := startProcess(t, nil, exec.Command(binary, append([]string{"dev", "--port", strconv.Itoa(takePorts(t)), "-o", "json"}, flags...)...))
+	var ready dev.Ready
+	if err := json.Unmarshal([]byte(p.line()), &ready); err != nil {
+		t.Fatal(err)
+	}
+	return p, ready
+}
+
+// replaceReport replaces a file atomically, so that a mirror never reads a part of it.
+func replaceReport(t *testing.T, name, text string) {
+	t.Helper()
+	if err := os.Rename(write(t, "next.txt", text), name); err != nil {
+		t.Fatal(err)
+	}
+}
+
 // Each case uses only commands and config keys that the latest release has too.
 func TestMirroredSites(t *testing.T) {
 	inFull(t)
 	t.Parallel()
 	binary := cmp.Or(*sitesBinary, programUnderTest(t))
-	var ready dev.Ready
-	if err := json.Unmarshal([]byte(startProcess(t, nil, exec.Command(binary, "dev", "--port", strconv.Itoa(takePorts(t)), "-o", "json")).line()), &ready); err != nil {
-		t.Fatal(err)
-	}
+	_, ready := startDevWith(t, binary)
 	env := []string{"SEATKEEPER_ADDR=" + strings.Join(ready.Addresses, ",")}
 	const holder = "    u1 ws1 ws1 (v8.0) (lic1/27000 101), start Mon 2/16/2026 8:00"
 	busy := func(feature string) string {
@@ -53,45 +75,117 @@ func TestMirroredSites(t *testing.T) {
 	for i := range 2001 {
 		many = append(many, usersOf(fmt.Sprint("many", i), 5, 0))
 	}
+	fullPolicy := []byte("max:\n")
+	for i := range lease.MaxPolicyRules {
+		fullPolicy = fmt.Appendf(fullPolicy, "  - {feature: cad, user: u%d, seats: 1}\n", i)
+	}
 	for name, c := range map[string]struct {
 		report, config string
 		steps          []siteStep
+		// If nextReport is set, it replaces the report after the steps, and nextSteps follow.
+		nextReport string
+		nextSteps  []siteStep
 	}{
 		"reserved": {report: lmstatOf("lic1", usersOf("reserved", 4, 4), holder, "\t3 RESERVATIONs for USER batch (lic1/27000)"),
 			steps: []siteStep{{"checkout reserved -n 3 --user batch", cli.ExitOK, ""}}},
 		"expiry":  {report: busy("expiry"), steps: []siteStep{{"status -o json", cli.ExitOK, `"2099-0(6-30|7-01)T`}}},
 		"queue":   {report: busy("queued"), steps: []siteStep{{"queue queued -o json", cli.ExitOK, `"u3"`}}},
 		"start":   {report: busy("start"), steps: []siteStep{{"leases --feature start -o json", cli.ExitOK, `"2026-02-1[56]T`}}},
-		"version": {report: busy("version"), steps: []siteStep{{"checkout version:20240101", -1, `only up to version 9\.0`}}},
-		"kill":    {report: busy("kill"), steps: []siteStep{{"lmutil lmremove kill u1 ws1 ws1", -1, "27000@lic1"}}},
+		"version": {report: busy("version"), steps: []siteStep{{"checkout version:20240101", anyFailure, `only up to version 9\.0`}}},
+		"kill":    {report: busy("kill"), steps: []siteStep{{"lmutil lmremove kill u1 ws1 ws1", anyFailure, "27000@lic1"}}},
 		"servers": {report: lmstatOf("s1", usersOf("dual", 2, 0)) + lmstatOf("s2", usersOf("dual", 2, 0)),
-			steps: []siteStep{{"preview dual -n 2", cli.ExitOK, ""}, {"preview dual -n 4", -1, "at most 2"}}},
+			steps: []siteStep{{"preview dual -n 2", cli.ExitOK, ""}, {"preview dual -n 4", anyFailure, "at most 2"}}},
 		"daemons": {report: lmstatOf("lic1", usersOf("tower", 5, 0), "  other: UP v11.16", "Feature usage info:", usersOf("tower", 1, 1), holder),
 			steps: []siteStep{{"leases --feature tower -o json", cli.ExitOK, `"u1"`}}},
 		"down": {report: lmstatOf("s3", usersOf("up", 2, 0)) + "--------\nError getting status: Cannot connect to license server system. (-15,570)\n",
 			steps: []siteStep{{"status -o json", cli.ExitOK, "mirror down: .*Cannot connect"}}},
 		"many": {report: lmstatOf("lic1", many...), steps: []siteStep{{"checkout many2000", cli.ExitOK, ""}}},
 		"project": {report: lmstatOf("lic1", usersOf("gate", 10, 0)), config: ", headroom_percent: 20",
-			steps: []siteStep{{"free gate", cli.ExitOK, "^8"}, {"checkout gate --project mirror:project", -1, "is reserved for the mirror"}}},
+			steps: []siteStep{{"free gate", cli.ExitOK, "^8"}, {"checkout gate --project mirror:project", anyFailure, "is reserved for the mirror"}}},
 		"headroom": {report: lmstatOf("lic1", usersOf("small", 24, 0)), config: ", headroom_percent: 4", steps: []siteStep{{"free small", cli.ExitOK, "^23"}}},
+		"peak": {report: lmstatOf("lic1", usersOf("peak", 4, 4), holder, "\t3 RESERVATIONs for USER batch (lic1/27000)"),
+			steps: []siteStep{{"lmutil lmstat -f peak", cli.ExitOK, "Total of 4 licenses in use"}, {"usage --peaks --feature peak", cli.ExitOK, `(?m)^peak +- +1 +\S+ +1 `}}},
+		"unknown": {report: lmstatOf("lic1", usersOf("idle", 2, 0)), steps: []siteStep{{"status", cli.ExitOK, `(?m)^idle +unknown +flex +2 +0 +2 +0 +unknown `}}},
+		"table":   {report: busy("table"), steps: []siteStep{{"lmutil lmstat -i", cli.ExitOK, `(?m)^table +9\.0 +1 +30-jun-2099 `}}},
+		"warning": {report: lmstatOf("lic1", usersOf("soon", 2, 1), `  "soon" v9.0, vendor: flex, expiry: `+time.Now().AddDate(0, 0, 2).Format("2-Jan-2006"), holder),
+			steps: []siteStep{{"doctor", anyExitCode, `seats of soon .*expires in`}}},
+		"plan":    {report: busy("plan"), steps: []siteStep{{"plan plan --seats 1..3", cli.ExitOK, "This plan is a lower bound"}}},
+		"denials": {report: busy("denials"), steps: []siteStep{{"denials --feature denials", cli.ExitOK, "Lower bound: the denials of flex on 27000@lic1 are unknown"}}},
+		"linger": {report: lmstatOf("lic1", usersOf("linger", 1, 1), holder+" (linger: 6900 / 604800)"),
+			steps: []siteStep{{"leases --feature linger", cli.ExitOK, `linger +8\.0 .*\(linger\)`}}},
+		"plus": {report: lmstatOf("lic1", usersOf("lint-C++", 3, 0)), steps: []siteStep{{"checkout lint-C++", cli.ExitOK, ""}}},
+		"policy": {report: lmstatOf("lic1", usersOf("wide", 50, 0)), config: ", headroom_percent: 4",
+			steps: []siteStep{{"free wide", cli.ExitOK, "^48"}, {"policy apply " + write(t, "policy.yaml", string(fullPolicy)), cli.ExitOK, ""}}},
+		"booked": {report: lmstatOf("lic1", usersOf("fem", 4, 1), holder), config: ", every: 1s",
+			steps:      []siteStep{{"free fem", cli.ExitOK, "^3"}, {"booking create job fem=3 --for 1h --user ann", cli.ExitOK, ""}},
+			nextReport: lmstatOf("lic1", usersOf("fem", 4, 4), holder, "    ann n1 n1 (v8.0) (lic1/27000 201), start Mon 2/16/2026 9:00, 3 licenses"),
+			nextSteps: []siteStep{{"usage --feature fem --by user", cli.ExitOK, `(?m)^fem +ann +1 +\S+ +3 `},
+				{"usage --peaks --feature fem", cli.ExitOK, `(?m)^fem +- +2 +\S+ +4 `}}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			config := write(t, "mirror.yaml", fmt.Sprintf("mirror: {name: %s, command: [cat, %q], key: %q%s}", name, write(t, "report.txt", c.report), ready.SignerFile, c.config))
+			report := write(t, "report.txt", c.report)
+			config := write(t, "mirror.yaml", fmt.Sprintf("mirror: {name: %s, command: [cat, %q], key: %q%s}", name, report, ready.SignerFile, c.config))
 			startProcess(t, env, exec.Command(binary, "mirror", "--config", config))
-			for _, step := range c.steps {
-				eventually(t, step.command, func() error { return step.run(binary, env) })
+			await := func(steps []siteStep) {
+				for _, step := range steps {
+					eventually(t, step.command, func() error { return step.run(binary, env) })
+				}
+			}
+			await(c.steps)
+			if c.nextReport != "" {
+				replaceReport(t, report, c.nextReport)
+				await(c.nextSteps)
 			}
 		})
 	}
 }
 
-// run checks the step once. The code -1 stands for any failure.
+func TestAMirrorAuditsOnlyWhatChanged(t *testing.T) {
+	inFull(t)
+	t.Parallel()
+	binary, audit := cmp.Or(*sitesBinary, programUnderTest(t)), write(t, "audit.log", "")
+	// A development cluster has no audit log, so the test restarts its node with one.
+	cluster, ready := startDevWith(t, binary, "--nodes", "1", "--data-dir", t.TempDir())
+	cluster.signal(syscall.SIGTERM)
+	cluster.exitCode()
+	startProcess(t, []string{"SEATKEEPER_AUDIT_FILE=" + audit}, exec.Command(binary, "server", "--config", ready.Nodes[0].Config))
+
+	var steady strings.Builder
+	for i := range 100 {
+		fmt.Fprintf(&steady, "total steady%d 50\nann ws steady%[1]d 1\n", i)
+	}
+	report := write(t, "report.txt", steady.String())
+	startProcess(t, []string{"SEATKEEPER_ADDR=" + ready.Addresses[0]}, exec.Command(binary, "mirror", "--config", write(t, "mirror.yaml",
+		fmt.Sprintf("mirror: {name: old, format: list, command: [cat, %q], key: %q, every: 1s, headroom_percent: 4}", report, ready.SignerFile))))
+	// change reports one more user, and returns the audit log once it names that user.
+	change := func(user string, seats int) (log string) {
+		replaceReport(t, report, fmt.Sprintf("%stotal busy 50\n%s ws busy %d\n", &steady, user, seats))
+		eventually(t, user+" in the audit log", func() error {
+			if log = string(readAll(t, audit)); !strings.Contains(log, `"`+user+`"`) {
+				return errNotYet
+			}
+			return nil
+		})
+		return log
+	}
+	change("bob", 1)
+	loaded := change("dan", 2) // a later report, so the first one has been audited completely
+	// The limit applies to each record, because the number of records depends on how long the test takes.
+	const maxRecord = 2048
+	for record := range strings.Lines(change("eve", 3)[len(loaded):]) {
+		if len(record) > maxRecord || strings.Contains(record, "steady") {
+			t.Errorf("a record of %d bytes is too large or names an unchanged feature: %.300s", len(record), record)
+		}
+	}
+}
+
+// run checks the step once.
 func (s siteStep) run(binary string, env []string) error {
 	cmd := exec.Command(binary, strings.Fields(s.command)...)
 	cmd.Env = append(dev.WithoutSettings(os.Environ()), env...)
 	out, err := cmd.CombinedOutput()
-	if code := cmd.ProcessState.ExitCode(); (code == s.code || s.code == -1 && code > 0) && regexp.MustCompile(s.output).Match(out) {
+	if code := cmd.ProcessState.ExitCode(); (code == s.code || s.code == anyFailure && code > 0 || s.code == anyExitCode) && regexp.MustCompile(s.output).Match(out) {
 		return nil
 	}
 	return fmt.Errorf("got %v and %.300q, want exit code %d and %q", err, out, s.code, s.output)

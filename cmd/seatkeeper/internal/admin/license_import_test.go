@@ -11,9 +11,9 @@ import (
 )
 
 func TestImportCreatesItsOutputDirectory(t *testing.T) {
-	file, dir := clitest.WriteFile(t, "f.lic", "INCREMENT lint-C++ acme 1.0 permanent 4\n"), t.TempDir()+"/new/licenses/"
+	file, dir := clitest.WriteFile(t, "f.lic", "INCREMENT lint acme 1.0 permanent 4\n"), t.TempDir()+"/new/licenses/"
 	code, _, stderr := clitest.Run(t, nil, "license", "import", file, "--id", "x", "--out", dir)
-	if text, _ := os.ReadFile(dir + "x.txt"); code != 0 || !strings.Contains(string(text), "feature: lint-C++\n") {
+	if text, _ := os.ReadFile(dir + "x.txt"); code != 0 || !strings.Contains(string(text), "feature: lint\n") {
 		t.Errorf("exit code %d: %s%s", code, stderr, text)
 	}
 }

@@ -101,7 +101,7 @@ func TestAPoolShowsWhatTheReportSays(t *testing.T) {
 	})
 }
 
-func TestServersAndVersionsAreSeparatePools(t *testing.T) {
+func TestServersAreSeparatePools(t *testing.T) {
 	dual := feature("dual", 5, 3, holder("a h1 h1", 101, 3))
 	bubble(t, 0, func(t *testing.T, s *site) {
 		s.start(reading(server("s1", dual) + server("s2", dual)))
@@ -112,6 +112,9 @@ func TestServersAndVersionsAreSeparatePools(t *testing.T) {
 			s.expect("", "ann", "dual", 2)
 		}
 	})
+}
+
+func TestVersionsAreSeparatePools(t *testing.T) {
 	bubble(t, 0, func(t *testing.T, s *site) {
 		s.start(reading(`acme license pool status on lic2 (port 5054)
 			paint v2019.0, pool: 1
@@ -212,16 +215,47 @@ func TestAPoolWithMoreCheckoutsThanOneUpdateHoldsIsMirroredWhole(t *testing.T) {
 	})
 }
 
+func policyWithRules(n int) (policy lease.Policy) {
+	for i := range n {
+		policy.Rules = append(policy.Rules, lease.Rule{Kind: lease.RuleMax, Feature: fmt.Sprint("f", i), Seats: 5, Who: lease.Subject{Type: lease.SubjectUser, Name: fmt.Sprint("u", i)}})
+	}
+	return policy
+}
+
+// Earlier releases closed each stale pool with a policy rule, so they kept granting seats if the policy had no room for it.
+func TestStalePoolsCloseWhateverTheSizeOfThePolicy(t *testing.T) {
+	for name, c := range map[string]struct{ rules, mirrors, features int }{
+		"full policy":           {lease.MaxPolicyRules, 1, 1},
+		"more pools than rules": {0, 3, lease.MaxPolicyRules/3 + 1},
+	} {
+		t.Run(name, func(t *testing.T) {
+			bubble(t, 0, func(t *testing.T, s *site) {
+				s.policy(policyWithRules(c.rules))
+				var list strings.Builder
+				for i := range c.features {
+					fmt.Fprintf(&list, "total f%d 2\n", i)
+				}
+				text := share(list.String())
+				for m := range c.mirrors {
+					s.start(readingFrom(text), func(c *settings) { c.name, c.prefix = fmt.Sprint("m", m), fmt.Sprintf("m%d.", m) })
+					s.expect("", "ann", fmt.Sprintf("m%d.f0", m), 1)
+				}
+				text.Store(new("connection refused"))
+				pass(stale + every)
+				for m := range c.mirrors {
+					s.expect(lease.NoSeats, "bob", fmt.Sprintf("m%d.f0", m), 1)
+				}
+			})
+		})
+	}
+}
+
 var siteFeatures = flag.Int("features", 5000, "features of the large site, each with two holders")
 
 func TestALargeSiteIsMirroredWholeAndFailsClosed(t *testing.T) {
 	bubble(t, 0, func(t *testing.T, s *site) {
 		features, changed, down := *siteFeatures, new(atomic.Int64), new(atomic.Bool)
-		var policy lease.Policy
-		for i := range 4000 {
-			policy.Rules = append(policy.Rules, lease.Rule{Kind: lease.RuleMax, Feature: fmt.Sprint("f", i), Seats: 5, Who: lease.Subject{Type: lease.SubjectUser, Name: fmt.Sprint("u", i)}})
-		}
-		s.policy(policy)
+		s.policy(policyWithRules(4000))
 		s.start(func(c *settings) {
 			c.headroomPercent, c.format = 4, report.Lmstat
 			c.read = func(context.Context) ([]byte, error) {
@@ -241,7 +275,7 @@ func TestALargeSiteIsMirroredWholeAndFailsClosed(t *testing.T) {
 		})
 		pools := s.pools()
 		if len(pools) != features || slices.ContainsFunc(pools, func(p lease.PoolStatus) bool { return p.InUse != 2 || p.Free != 46 }) {
-			t.Fatalf("%d pools, the first is %+v", len(pools), pools[0])
+			t.Fatalf("%d pools, the first is %+v", len(pools), pools[:min(1, len(pools))])
 		}
 		written := func(changes int) int64 {
 			before := s.LogBytes()

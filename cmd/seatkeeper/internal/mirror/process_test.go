@@ -185,6 +185,22 @@ func TestAStandbyContinuesWithTheSameLeases(t *testing.T) {
 	})
 }
 
+func TestOnlyOneOfTheProcessesThatStartTogetherPolls(t *testing.T) {
+	for range 20 { // the processes race, so one round can miss a faulty election
+		bubble(t, 5, func(t *testing.T, s *site) {
+			var polls atomic.Int32
+			for range 16 {
+				s.launch(func(c *settings) {
+					c.read = func(ctx context.Context) ([]byte, error) { polls.Add(1); return s.lmstat(ctx) }
+				})
+			}
+			if pass(time.Second); polls.Load() != 1 {
+				t.Errorf("%d processes polled the server, want 1", polls.Load())
+			}
+		})
+	}
+}
+
 func TestAMirrorThatGetsReportsTakesOverFromOneThatDoesNot(t *testing.T) {
 	bubble(t, 5, func(t *testing.T, s *site) {
 		s.take("eve ws9")
@@ -307,6 +323,18 @@ func TestTheMirrorsProjectIsNoPrivilege(t *testing.T) {
 			}
 		}
 		s.want("", 3)
+	})
+}
+
+func TestTheMirrorsProjectGetsNoSeatOfAStalePool(t *testing.T) {
+	bubble(t, 5, func(t *testing.T, s *site) {
+		s.start()
+		s.setTotal(0)
+		pass(stale + every)
+		s.expect(lease.NoSeats, "ann", "flow", 1)
+		if s.checkout(lease.Principal{User: "u9", Project: "mirror:old"}, "flow", "", 1) == nil {
+			t.Error("the checkout was granted")
+		}
 	})
 }
 

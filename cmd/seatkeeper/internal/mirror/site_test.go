@@ -101,8 +101,15 @@ func describedByLicense(feature string) func(*settings) {
 	return func(c *settings) { c.features, c.useLicense = map[string]bool{feature: true}, true }
 }
 
-// start runs a mirror process. The returned function stops it as a crash would.
+// start runs a mirror process and lets it send its first report. The returned function stops it as a crash would.
 func (s *site) start(change ...func(*settings)) (kill func()) {
+	kill = s.launch(change...)
+	pass(time.Second)
+	return kill
+}
+
+// launch is like start, but returns immediately.
+func (s *site) launch(change ...func(*settings)) (kill func()) {
 	sdk := s.Client()
 	cfg := settings{client: sdk, logger: slog.New(slog.DiscardHandler), name: "old", read: s.lmstat, format: report.Lmstat, every: every, stale: stale}
 	for _, f := range change {
@@ -119,7 +126,6 @@ func (s *site) start(change ...func(*settings)) (kill func()) {
 		}
 	})
 	s.t.Cleanup(kill)
-	pass(time.Second)
 	return kill
 }
 
