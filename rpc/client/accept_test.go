@@ -39,7 +39,9 @@ func TestAServerThatIgnoresTheVariantIsNoticed(t *testing.T) {
 			t.Error(err)
 		}
 		r.change(func(leases []*pb.Lease, p *pb.Proof) *pb.Proof {
-			leases[0].Variant = "pro"
+			for _, l := range leases { // a heartbeat may have none
+				l.Variant = "pro"
+			}
 			return p
 		})
 		refused(t, client.ErrNotGenuine, c.Option(), relayed, client.WithVariant("pro"))
