@@ -684,19 +684,20 @@ func TestServerSaysInOneLineWhyItDoesNotStart(t *testing.T) {
 	}
 }
 
-func TestDevPassesTheRaftTimeoutToItsServers(t *testing.T) {
+func TestDevPassesOnlyAValidRaftTimeoutToItsServers(t *testing.T) {
 	t.Parallel()
-	const setting = "SEATKEEPER_RAFT_TIMEOUT=300ms"
-	p := start(t, []string{setting}, "dev", "--nodes", "1", "--port", strconv.Itoa(takePorts(t)), "--data-dir", t.TempDir(), "-o", "json")
-	var ready dev.Ready
-	if err := json.Unmarshal([]byte(p.line()), &ready); err != nil {
-		t.Fatal(err)
-	}
-	if env := readAll(t, fmt.Sprintf("/proc/%d/environ", ready.PIDs[0])); !bytes.Contains(env, []byte(setting)) {
-		t.Errorf("the server runs without %s", setting)
-	}
-	p.signal(syscall.SIGINT)
-	if code := p.exitCode(); code != 0 {
-		t.Errorf("dev exited with code %d: %s", code, p.stderr.String())
+	for value, valid := range map[string]bool{"300ms": true, "soon": false} {
+		setting := "SEATKEEPER_RAFT_TIMEOUT=" + value
+		p := start(t, []string{setting}, "dev", "--nodes", "1", "--port", strconv.Itoa(takePorts(t)), "--data-dir", t.TempDir(), "-o", "json")
+		var ready dev.Ready
+		if err := json.Unmarshal([]byte(p.line()), &ready); err != nil {
+			t.Fatal(err)
+		}
+		passed := bytes.Contains(readAll(t, fmt.Sprintf("/proc/%d/environ", ready.PIDs[0])), []byte(setting))
+		p.signal(syscall.SIGINT)
+		code := p.exitCode()
+		if warned := strings.Contains(p.stderr.String(), "ignoring SEATKEEPER_RAFT_TIMEOUT"); code != 0 || passed != valid || warned == valid {
+			t.Errorf("%s: passed to the server: %t, exit code %d, stderr %q", setting, passed, code, p.stderr.String())
+		}
 	}
 }

@@ -95,17 +95,24 @@ If a busy machine causes unwanted elections, set SEATKEEPER_RAFT_TIMEOUT=1s.`,
 	return cmd
 }
 
-// raftTimeoutVariable is the only setting that dev passes on to its servers, because a busy machine needs a longer
-// timeout.
-const raftTimeoutVariable = "SEATKEEPER_RAFT_TIMEOUT"
+// serverEnv returns the settings that dev passes on to its servers. It passes only the Raft timeout, because a busy
+// machine needs a longer one. Other settings in the environment may belong to another cluster.
+func serverEnv(a *cli.App) []string {
+	const name = "SEATKEEPER_RAFT_TIMEOUT"
+	timeout, _ := a.LookupEnv(name)
+	if timeout == "" {
+		return nil
+	}
+	if _, err := (config.Raft{Timeout: timeout}).Patience(); err != nil {
+		a.Warnf("ignoring %s: %v", name, err)
+		return nil
+	}
+	return []string{name + "=" + timeout}
+}
 
 // dev runs a cluster until ctx is canceled.
 func dev(ctx context.Context, a *cli.App, nodes, port int, dir string, sample bool) (err error) {
-	var env []string
-	if timeout, set := a.LookupEnv(raftTimeoutVariable); set {
-		env = []string{raftTimeoutVariable + "=" + timeout}
-	}
-	d, err := startDev(ctx, nodes, port, dir, devFeatures, env)
+	d, err := startDev(ctx, nodes, port, dir, devFeatures, serverEnv(a))
 	if d != nil {
 		defer func() {
 			stopped := d.Stop()
