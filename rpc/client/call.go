@@ -303,7 +303,8 @@ func (c *Client) NewStream(context.Context, *grpc.StreamDesc, string, ...grpc.Ca
 	return nil, errors.New("seatkeeper client: streams are not supported")
 }
 
-// repeatable reports whether a request is idempotent, so that it may be sent again if its outcome is unknown.
+// repeatable reports whether a request may be sent again if its outcome is unknown, because a second attempt does no
+// harm.
 func repeatable(request any) bool {
 	switch r := request.(type) {
 	case *pb.CheckoutRequest:
