@@ -63,7 +63,6 @@ func (l *Listener) SetTicketKeys(keys [][32]byte) { l.tls.SetSessionTicketKeys(k
 func (c *trackedConn) handshake() error {
 	err := c.secure.HandshakeContext(context.WithValue(context.Background(), connKey{}, c))
 	c.socket.flushHook()
-	var plain tls.RecordHeaderError
 	switch {
 	case err == nil:
 		state := c.secure.ConnectionState()
@@ -75,13 +74,17 @@ func (c *trackedConn) handshake() error {
 	case errors.Is(err, errHandshakeRefused):
 		c.l.cfg.Metrics.HandshakesRefused.Inc()
 		return err
+	}
+	// Count the failure first, so that a client that has read the rejection also sees it in the metrics.
+	c.l.cfg.Metrics.HandshakesFailed.Inc()
+	var plain tls.RecordHeaderError
+	switch {
 	case !errors.As(err, &plain) || plain.Conn == nil:
 	case looksLikeHTTP(plain.RecordHeader[:]):
 		rejectPlainHTTP(plain.Conn)
 	case looksLikeProxyHeader(plain.RecordHeader[:]):
 		err = errUntrustedProxy
 	}
-	c.l.cfg.Metrics.HandshakesFailed.Inc()
 	c.linger()
 	return fmt.Errorf("TLS: %w", err)
 }
