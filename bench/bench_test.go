@@ -8,6 +8,7 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -94,17 +95,26 @@ func (t *Target) license(test *testing.T, tenant, id, signer string) {
 	}
 }
 
-// wantRows checks that each row measured something, and nothing about how fast.
-func wantRows(t *testing.T, r *load.Report, names ...string) {
-	t.Helper()
-	for _, name := range names {
+// emptyRows returns the names of the rows that are missing from the report or that counted no operation.
+func emptyRows(r *load.Report, names ...string) []string {
+	return slices.DeleteFunc(slices.Clone(names), func(name string) bool {
 		row, ok := r.Row(name, 0)
-		if !ok {
-			t.Errorf("no row %q", name)
-			continue
+		return ok && row.Count > 0 && row.PerSecond > 0
+	})
+}
+
+// measureUntilCounted repeats a benchmark, doubling its duration each time, until every named row has counted an
+// operation. A single slow disk write can outlast a short run, so no fixed duration is enough on a busy machine.
+func measureUntilCounted(t *testing.T, d time.Duration, rows []string, run func(time.Duration) *load.Report) *load.Report {
+	t.Helper()
+	for ; ; d *= 2 {
+		r := run(d)
+		empty := emptyRows(r, rows...)
+		if len(empty) == 0 {
+			return r
 		}
-		if row.Count < 1 || row.PerSecond <= 0 {
-			t.Errorf("%s: nothing was done: %+v", name, row)
+		if d > 5*time.Second {
+			t.Fatalf("rows %q counted no operation in a run of %s: %+v", empty, d, r.Rows)
 		}
 	}
 }
@@ -119,7 +129,8 @@ func raftEcho(t *testing.T) func() (Peer, error) {
 			t.Error(err)
 		}
 	})
-	return func() (Peer, error) { return transport.DialRaftEcho(<-address) }
+	listening := sync.OnceValue(func() string { return <-address })
+	return func() (Peer, error) { return transport.DialRaftEcho(listening()) }
 }
 
 // wantNothingHeld checks that the benchmark gave back what it took.
@@ -141,54 +152,64 @@ func wantNothingHeld(t *testing.T, target *Target) {
 	}
 }
 
-// short and long are enough for many cycles on a slow machine with the race detector,
-// where sixty clients at once need longer than a few.
+// short and long are the durations of a benchmark's first run. Sixty concurrent clients need the longer one.
 const short, long = 300 * time.Millisecond, 2 * time.Second
 
 func TestEveryBenchmarkMeasuresSomething(t *testing.T) {
 	target := server(t)
 	for name, each := range map[string]struct {
-		b    Benchmark
-		rows []string
+		lasting func(time.Duration) Benchmark
+		rows    []string
 	}{
-		"cycle": {Cycle{Clients: []int{1, 3}, Warmup: short / 4, Duration: short, Via: ViaRaw, Limits: true, Probe: short / 4},
-			[]string{"fsync", "raft round trip", RowEcho, RowBare, RowCycle, RowCheckout, "cycle checkin"}},
-		"cycle, fresh sessions": {Cycle{Clients: []int{2}, Duration: short, Via: ViaRaw, Fresh: true}, []string{RowCycle}},
-		"cycle, open loop":      {Cycle{Clients: []int{2}, Duration: short, Via: ViaRaw, Rate: 100}, []string{RowCycle}},
-		"cycle, SDK":            {Cycle{Clients: []int{2}, Duration: short, Via: ViaSDK}, []string{RowCycle, RowCheckout}},
-		"heartbeat": {Heartbeat{Clients: []int{2}, Forms: Forms, PerMessage: 5, Window: 4, Duration: short},
-			[]string{RowHeartbeat(FormUnary), RowHeartbeat(FormStream), RowHeartbeat(FormBatch), RowHeartbeat(FormStreamBatch)}},
-		"heartbeat, open loop": {Heartbeat{Clients: []int{2}, Forms: Forms, PerMessage: 5, Window: 4, Duration: short, Rate: 200},
-			[]string{RowHeartbeat(FormStream)}},
+		"cycle": {func(d time.Duration) Benchmark {
+			return Cycle{Clients: []int{1, 3}, Warmup: d / 4, Duration: d, Via: ViaRaw, Limits: true, Probe: d / 4}
+		}, []string{"fsync", "raft round trip", RowEcho, RowBare, RowCycle, RowCheckout, "cycle checkin"}},
+		"cycle, fresh sessions": {func(d time.Duration) Benchmark {
+			return Cycle{Clients: []int{2}, Duration: d, Via: ViaRaw, Fresh: true}
+		}, []string{RowCycle}},
+		"cycle, open loop": {func(d time.Duration) Benchmark {
+			return Cycle{Clients: []int{2}, Duration: d, Via: ViaRaw, Rate: 100}
+		}, []string{RowCycle}},
+		"cycle, SDK": {func(d time.Duration) Benchmark {
+			return Cycle{Clients: []int{2}, Duration: d, Via: ViaSDK}
+		}, []string{RowCycle, RowCheckout}},
+		"heartbeat": {func(d time.Duration) Benchmark {
+			return Heartbeat{Clients: []int{2}, Forms: Forms, PerMessage: 5, Window: 4, Duration: d}
+		}, []string{RowHeartbeat(FormUnary), RowHeartbeat(FormStream), RowHeartbeat(FormBatch), RowHeartbeat(FormStreamBatch)}},
+		"heartbeat, open loop": {func(d time.Duration) Benchmark {
+			return Heartbeat{Clients: []int{2}, Forms: Forms, PerMessage: 5, Window: 4, Duration: d, Rate: 200}
+		}, []string{RowHeartbeat(FormStream)}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			r := load.NewReport("test", "seatkeeper", "test", target.DataDir)
-			if err := target.Measure(t.Context(), r, each.b); err != nil {
-				t.Fatal(err)
-			}
-			if v, ok := r.Find(ValueElections); !ok || v.Value != 0 {
-				t.Errorf("elections: %+v", v)
-			}
-			wantRows(t, r, each.rows...)
-			for _, row := range r.Rows {
-				if row.Failed() > 0 {
-					t.Errorf("%s: errors %v", row.Name, row.Errors)
+			measureUntilCounted(t, short, each.rows, func(d time.Duration) *load.Report {
+				r := load.NewReport("test", "seatkeeper", "test", target.DataDir)
+				if err := target.Measure(t.Context(), r, each.lasting(d)); err != nil {
+					t.Fatal(err)
 				}
-			}
-			if len(r.Notes) == 0 {
-				t.Error("no notes: a report says how it was measured")
-			}
-			if _, err := json.Marshal(r); err != nil {
-				t.Errorf("the report is no JSON: %v", err)
-			}
-			wantNothingHeld(t, target)
+				if v, ok := r.Find(ValueElections); !ok || v.Value != 0 {
+					t.Errorf("elections: %+v", v)
+				}
+				for _, row := range r.Rows {
+					if row.Failed() > 0 {
+						t.Errorf("%s: errors %v", row.Name, row.Errors)
+					}
+				}
+				if len(r.Notes) == 0 {
+					t.Error("no notes: a report says how it was measured")
+				}
+				if _, err := json.Marshal(r); err != nil {
+					t.Errorf("the report is no JSON: %v", err)
+				}
+				wantNothingHeld(t, target)
+				return r
+			})
 		})
 	}
 }
 
 func TestSurgeMeasuresBothTenants(t *testing.T) {
 	target := server(t)
-	s := Surge{Quiet: 2, QuietRate: 50, Aggressive: 8, Warmup: short / 4, Duration: long,
+	s := Surge{Quiet: 2, QuietRate: 50, Aggressive: 8, Warmup: short / 4,
 		Aggressors: func(ctx context.Context, a Aggression, working func()) (*load.Report, error) {
 			working()
 			if a.Tenant != "loud" || a.Clients != 8 {
@@ -197,11 +218,18 @@ func TestSurgeMeasuresBothTenants(t *testing.T) {
 			r := load.NewReport("aggressors", "seatkeeper", "test", "")
 			return r, a.Run(ctx, target, r)
 		}}
-	r := load.NewReport("surge", "seatkeeper", "test", target.DataDir)
-	if err := s.Run(t.Context(), target, r); err != nil {
-		t.Fatal(err)
+	rows := []string{RowQuietAlone, RowSixty}
+	for _, style := range []string{StylePolite, StyleRude, StyleStreamed, StyleGreedy} {
+		rows = append(rows, RowQuiet(style), RowAggressors(style))
 	}
-	wantRows(t, r, RowQuietAlone, RowQuiet(StylePolite), RowQuiet(StyleRude), RowAggressors(StylePolite), RowAggressors(StyleRude), RowQuiet(StyleStreamed), RowAggressors(StyleStreamed), RowQuiet(StyleGreedy), RowAggressors(StyleGreedy), RowSixty)
+	r := measureUntilCounted(t, long, rows, func(d time.Duration) *load.Report {
+		s.Duration = d
+		r := load.NewReport("surge", "seatkeeper", "test", target.DataDir)
+		if err := s.Run(t.Context(), target, r); err != nil {
+			t.Fatal(err)
+		}
+		return r
+	})
 	for _, style := range Styles {
 		if v, ok := r.Find(QuietRefused(style)); !ok || v.Value < 0 {
 			t.Errorf("%s: not said how many of the quiet ones were refused", style)
@@ -246,7 +274,9 @@ func TestLeasesThatFallDueTogetherAreWaitedFor(t *testing.T) {
 	if err := m.expire(t.Context(), target, r); err != nil {
 		t.Fatal(err)
 	}
-	wantRows(t, r, RowExpiry)
+	if len(emptyRows(r, RowExpiry)) > 0 {
+		t.Errorf("row %q counted no operation: %+v", RowExpiry, r.Rows)
+	}
 	if _, ok := r.Find(ValueDecay); !ok {
 		t.Errorf("not said when they were gone: %v", r.Notes)
 	}

@@ -204,6 +204,17 @@ func TestReportKeepsItsNames(t *testing.T) {
 	}
 }
 
+func TestReportOmitsARatioToAnEmptyRow(t *testing.T) {
+	var empty Row
+	r := &Report{}
+	r.Add("infinite", 5/empty.Latency.P50, "")
+	r.Add("undefined", empty.PerSecond/empty.PerSecond, "")
+	r.Add("zero", empty.PerSecond/5, "")
+	if _, err := json.Marshal(r); err != nil || len(r.Values) != 1 || r.Values[0].Name != "zero" {
+		t.Errorf("got the values %v and the error %v; want only the zero", r.Values, err)
+	}
+}
+
 func TestMachineIsMeasured(t *testing.T) {
 	dir := t.TempDir()
 	disk, err := OpenDisk(dir)

@@ -1,6 +1,7 @@
 package load
 
 import (
+	"math"
 	"time"
 )
 
@@ -78,8 +79,12 @@ type Value struct {
 	Unit  string  `json:"unit"`
 }
 
-// Add puts a value into the report.
+// Add puts a value into the report. It omits a value that is not finite, such as a ratio to a row that counted no
+// operation, because JSON cannot represent it and the whole report would be lost.
 func (r *Report) Add(name string, value float64, unit string) {
+	if math.IsInf(value, 0) || math.IsNaN(value) {
+		return
+	}
 	r.Values = append(r.Values, Value{name, value, unit})
 }
 
