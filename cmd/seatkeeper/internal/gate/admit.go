@@ -46,7 +46,7 @@ func (g *gate) admit(ctx context.Context, w *workload, capacity int) (err error)
 	if inUse {
 		return nil
 	}
-	return g.cancel(ctx, w.id, false)
+	return g.yield(ctx, w)
 }
 
 func (g *gate) refuse(ctx context.Context, w *workload, why error) error {

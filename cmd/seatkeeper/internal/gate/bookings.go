@@ -107,6 +107,12 @@ func (g *gate) cancel(ctx context.Context, id string, revoke bool) error {
 	return ignoreUnknownBooking(err)
 }
 
+// The yield method cancels the booking or queue entry of a workload that could not use its seats.
+func (g *gate) yield(ctx context.Context, w *workload) error {
+	w.yielded = true
+	return g.cancel(ctx, w.id, false)
+}
+
 func ignoreUnknownBooking(err error) error {
 	if client.ReasonOf(err) == lease.BookingUnknown {
 		return nil

@@ -128,3 +128,49 @@ func TestHigherPrioritiesGoFirst(t *testing.T) {
 		w.want("low1", 1, 3)
 	})
 }
+
+// Two gate processes that move the same entries concurrently can leave an older pod behind a newer one.
+func TestTheGateRestoresTheOrderOfItsQueueEntries(t *testing.T) {
+	bubble(t, func(t *testing.T, w *world) {
+		for _, name := range []string{"a", "b", "c", "d"} {
+			w.Create(name, "cad=2")
+		}
+		w.start(immortal)
+		w.want("a", 1, 3)
+		w.Apply(lease.CancelBooking{ID: podPrefix + "prod:default:" + w.List()[1].Metadata.UID})
+		w.want("a", 1, 2)
+		time.Sleep(requestInterval) // b joins the queue again, behind c and d
+		w.Finish("a", "Succeeded")
+		w.want("b", 1, 2)
+		w.Finish("b", "Succeeded")
+		w.want("c", 1, 1)
+	})
+}
+
+func TestAWorkloadThatCouldNotStartStaysBehindNewerOnes(t *testing.T) {
+	for name, create := range map[string]func(*world){
+		"evicted": func(w *world) {
+			w.settings.startTimeout = 25 * time.Second
+			w.CreateJob("a", 2, "cad")
+			w.CreatePodsOf("a", "0", "1", "2") // the third pod represents a replacement
+		},
+		"rejected": func(w *world) {
+			w.rejects("PATCH .*/pods/a", http.StatusForbidden)
+			w.Create("a", "cad=2")
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			bubble(t, func(t *testing.T, w *world) {
+				create(w)
+				w.Create("b", "cad=2")
+				w.Create("c", "cad=2")
+				w.start(immortal)
+				time.Sleep(requestInterval + 5*time.Second)
+				w.want("b", 1, 2)
+				w.reject.Store(nil)
+				w.Finish("b", "Succeeded")
+				w.want("c", 1, 1)
+			})
+		})
+	}
+}

@@ -41,18 +41,19 @@ type pass struct {
 	*gate
 	seats *seatState
 	// These maps describe the queue entries of the workloads that have been visited.
-	ofKind    map[string]int
+	ofKind    map[string][]queueEntry
 	ofFeature map[string][]queueEntry
 }
 
 type queueEntry struct {
 	priority int
 	ticket   uint64
+	yielded  bool
 }
 
 // The serve method makes one pass. The result is true if another pass should follow immediately.
 func (g *gate) serve(ctx context.Context) (more bool, err error) {
-	p := &pass{g, &seatState{}, map[string]int{}, map[string][]queueEntry{}}
+	p := &pass{g, &seatState{}, map[string][]queueEntry{}, map[string][]queueEntry{}}
 	if len(g.pods) > 0 || len(g.progress) > 0 || time.Since(g.seatsRead) >= idleCheckInterval ||
 		slices.ContainsFunc(slices.Collect(maps.Values(g.jobs)), func(j *job) bool { return j != nil && !j.stopped() }) {
 		if p.seats, err = g.readSeats(ctx); err != nil {
@@ -104,7 +105,7 @@ func (p *pass) advance(ctx context.Context, w *workload) error {
 	b := p.seats.bookings[w.id]
 	if w.evicted && len(w.admitted) == 0 { // replacement pods join the end of the queue
 		w.evicted, w.nextRequest = false, time.Time{}
-		return p.cancel(ctx, w.id, false)
+		return p.yield(ctx, w)
 	}
 	if !w.wantsSeats() {
 		return p.rest(ctx, w, b)
@@ -139,7 +140,7 @@ func (p *pass) rest(ctx context.Context, w *workload, b *pb.Booking) (err error)
 	}
 	if p.seats.has(w.id) && elapsed(&w.idle) >= idleLimit {
 		w.nextRequest = time.Time{}
-		return p.cancel(ctx, w.id, false)
+		return p.yield(ctx, w)
 	}
 	if b != nil {
 		_, err = p.extend(ctx, w, b)
@@ -160,9 +161,9 @@ func (p *pass) wait(ctx context.Context, w *workload, granted bool) (err error) 
 	if w.request = request; changed {
 		w.nextRequest = time.Time{}
 	}
-	full := p.ofKind[kind] >= entriesPerKind || slices.ContainsFunc(items, func(it *pb.Item) bool { return len(p.ofFeature[it.Feature]) >= entriesPerFeature })
+	full := len(p.ofKind[kind]) >= entriesPerKind || slices.ContainsFunc(items, func(it *pb.Item) bool { return len(p.ofFeature[it.Feature]) >= entriesPerFeature })
 	// An entry beyond the limit can come from another gate process that has not seen the latest pods yet.
-	if ticket := p.seats.entries[w.id]; ticket != 0 && (changed || full || p.delaysHigherPriority(w, items, ticket)) {
+	if ticket := p.seats.entries[w.id]; ticket != 0 && (changed || full || p.delaysHigherPriority(w, items, ticket) || p.delaysOlder(kind, ticket)) {
 		if granted, err = p.leaveQueue(ctx, w, items); err != nil {
 			return err
 		}
@@ -176,9 +177,10 @@ func (p *pass) wait(ctx context.Context, w *workload, granted bool) (err error) 
 		err = p.request(ctx, w)
 	}
 	if ticket := p.seats.entries[w.id]; ticket != 0 {
-		p.ofKind[kind]++
+		entry := queueEntry{w.priority, ticket, w.yielded}
+		p.ofKind[kind] = append(p.ofKind[kind], entry)
 		for _, it := range items {
-			p.ofFeature[it.Feature] = append(p.ofFeature[it.Feature], queueEntry{w.priority, ticket})
+			p.ofFeature[it.Feature] = append(p.ofFeature[it.Feature], entry)
 		}
 	}
 	return err
@@ -189,6 +191,12 @@ func (p *pass) delaysHigherPriority(w *workload, items []*pb.Item, ticket uint64
 	return slices.ContainsFunc(items, func(it *pb.Item) bool {
 		return slices.ContainsFunc(p.ofFeature[it.Feature], func(e queueEntry) bool { return e.priority > w.priority && e.ticket > ticket })
 	})
+}
+
+// delaysOlder reports whether an older workload of the same kind has joined the wait queue behind this one. That happens
+// if two gate processes move entries concurrently, or if the older workload became ready later.
+func (p *pass) delaysOlder(kind string, ticket uint64) bool {
+	return slices.ContainsFunc(p.ofKind[kind], func(e queueEntry) bool { return e.ticket > ticket && !e.yielded })
 }
 
 // leaveQueue removes a workload's queue entry. It repeats the request without a wait time instead of canceling it,

@@ -46,6 +46,7 @@ type progress struct {
 	reported    map[string]report
 	idle        time.Time // since when the booking has had no pod to serve
 	evicted     bool      // pods were evicted before any had started, so the booking ends when they are gone
+	yielded     bool      // the workload could not use its seats, so newer workloads may stay ahead of it in the queue
 	abandoned   bool      // a pod is stuck in Terminating and may still be running
 }
 

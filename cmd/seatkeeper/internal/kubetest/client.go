@@ -32,8 +32,8 @@ func (c *Client) jobs() string      { return "/apis/batch/v1/namespaces/" + c.na
 // Pod holds the pod fields that tests read.
 type Pod struct {
 	Metadata struct {
-		Name, DeletionTimestamp string
-		Annotations             map[string]string
+		Name, UID, DeletionTimestamp string
+		Annotations                  map[string]string
 	}
 	Spec struct {
 		NodeName        string
