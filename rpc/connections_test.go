@@ -254,3 +254,31 @@ func TestTheSDKResumesItsTLSSession(t *testing.T) {
 		t.Error("the second connection did not resume the session")
 	}
 }
+
+// closedByShutdown is a listener that a concurrent Shutdown closed just before Serve tried to close it.
+type closedByShutdown struct{ net.Listener }
+
+func (l closedByShutdown) Close() error {
+	_ = l.Listener.Close()
+	return l.Listener.Close()
+}
+
+func TestServeReturnsNoErrorIfShutdownComesFirst(t *testing.T) {
+	s, err := New(Config{Node: newFakeNode(t), Version: "test"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := s.Shutdown(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	if err := s.Serve(closedByShutdown{l}); err != nil {
+		t.Errorf("Serve returned %v, want nil", err)
+	}
+	if l.Close() == nil {
+		t.Error("Serve left the listener open")
+	}
+}

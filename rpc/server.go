@@ -245,7 +245,8 @@ func (s *Server) Serve(l net.Listener) error {
 	s.mu.Unlock()
 	select {
 	case <-s.stopping:
-		return capped.Close()
+		_ = capped.Close() // Shutdown may have closed it already
+		return nil
 	default:
 	}
 
