@@ -15,6 +15,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/bench/load"
 	"github.com/seatkeeper/seatkeeper/cluster"
 	"github.com/seatkeeper/seatkeeper/cluster/transport"
+	"github.com/seatkeeper/seatkeeper/internal/porttest"
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/lease/license"
 	"github.com/seatkeeper/seatkeeper/rpc"
@@ -32,13 +33,8 @@ func server(t *testing.T) *Target {
 	if err != nil {
 		t.Fatal(err)
 	}
-	gossip, err := net.Listen("tcp", "127.0.0.1:0") // a port that is free
-	if err != nil {
-		t.Fatal(err)
-	}
-	_ = gossip.Close()
 	dir := t.TempDir()
-	n, err := cluster.Start(cluster.Config{Name: "n1", DataDir: dir, RaftAddr: "127.0.0.1:0", GossipAddr: gossip.Addr().String(),
+	n, err := cluster.Start(cluster.Config{Name: "n1", DataDir: dir, RaftAddr: "127.0.0.1:0", GossipAddr: porttest.Unused(t),
 		APIAddress: l.Addr().String(), BootstrapExpect: 1, Version: "test", Fatal: func(reason string) { t.Error(reason) }})
 	if err != nil {
 		t.Fatal(err)

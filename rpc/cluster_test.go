@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/seatkeeper/seatkeeper/cluster"
+	"github.com/seatkeeper/seatkeeper/internal/porttest"
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/lease/license"
 )
@@ -25,12 +26,7 @@ func startCluster(t *testing.T, trusted ...string) (addresses []string) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		gossip, err := net.Listen("tcp", "127.0.0.1:0") // a port that is free
-		if err != nil {
-			t.Fatal(err)
-		}
-		address := gossip.Addr().String()
-		_ = gossip.Close()
+		address := porttest.Unused(t)
 		n, err := cluster.Start(cluster.Config{Name: fmt.Sprint("n", i+1), DataDir: t.TempDir(), RaftAddr: "127.0.0.1:0",
 			GossipAddr: address, APIAddress: l.Addr().String(), Join: join, BootstrapExpect: 3, Version: "test",
 			Fatal: func(reason string) { t.Error(reason) }})

@@ -5,7 +5,6 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
-	"net"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -24,6 +23,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/dev"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/doctor"
+	"github.com/seatkeeper/seatkeeper/internal/porttest"
 	"github.com/seatkeeper/seatkeeper/lease/license"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
@@ -530,13 +530,8 @@ func TestDoctorLooksAtTheDiskOfANodeThatDoesNotRun(t *testing.T) {
 		"broken": {cluster.DiskTried{Err: errors.New("input/output error")}, "input/output error"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			l, err := net.Listen("tcp", "127.0.0.1:0")
-			if err != nil {
-				t.Fatal(err)
-			}
-			l.Close()
 			cfg := config.Default()
-			cfg.Name, cfg.DataDir, cfg.API.Bind = "node-1", t.TempDir(), l.Addr().String()
+			cfg.Name, cfg.DataDir, cfg.API.Bind = "node-1", t.TempDir(), porttest.Unused(t)
 			d := &doctor.Doctor{Server: &config.Loaded{Config: cfg, File: "node-1.yaml", Origin: map[string]string{}}, TryDir: func(_ context.Context, dir string) cluster.DiskTried {
 				c.tried.Dir = dir
 				return c.tried

@@ -29,6 +29,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/dev"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/doctor"
+	"github.com/seatkeeper/seatkeeper/internal/porttest"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
@@ -230,7 +231,7 @@ func (w *doctorWorld) tokenEnds(left time.Duration) {
 func (w *doctorWorld) serve(l net.Listener, n *doctorNode) {
 	switch {
 	case n.closed:
-		l.Close()
+		porttest.Close(w.t, l)
 		return
 	case n.silent:
 		w.t.Cleanup(func() { l.Close() })

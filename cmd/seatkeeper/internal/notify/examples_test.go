@@ -5,13 +5,14 @@ import (
 	"fmt"
 	"html"
 	"io"
-	"net"
 	"net/http"
 	"os"
 	"os/exec"
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/seatkeeper/seatkeeper/internal/porttest"
 )
 
 const examples = "../../../../deploy/helm/seatkeeper/webhooks/"
@@ -124,19 +125,15 @@ func startAlertmanager(t *testing.T) string {
 	if err != nil && os.Getenv("REQUIRE_ALERTMANAGER") == "" {
 		t.Skip("prometheus-alertmanager is not installed")
 	}
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	l.Close()
-	cmd := exec.CommandContext(t.Context(), program, "--cluster.listen-address=", "--web.listen-address="+l.Addr().String(), "--storage.path="+t.TempDir(),
+	address := porttest.Unused(t)
+	cmd := exec.CommandContext(t.Context(), program, "--cluster.listen-address=", "--web.listen-address="+address, "--storage.path="+t.TempDir(),
 		"--config.file="+writeFile(t, "route: {receiver: none}\nreceivers: [{name: none}]"))
 	cmd.Stderr = t.Output()
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = cmd.Wait() })
-	url := "http://" + l.Addr().String() + "/api/v2/alerts"
+	url := "http://" + address + "/api/v2/alerts"
 	for deadline := time.Now().Add(time.Minute); ; time.Sleep(20 * time.Millisecond) {
 		if resp, err := http.Get(url); err == nil {
 			resp.Body.Close()
