@@ -127,14 +127,34 @@ func takePorts(t testing.TB) int {
 	}
 }
 
-// startStory starts three servers from three config files and installs the licence.
-func startStory(t testing.TB, features ...dev.SampleFeature) *story {
+// newCluster writes the config files of a cluster, with the Raft timeout that the manual recommends for a busy machine.
+// Several clusters run at once under the race detector, so the default timeout would cause elections at random times.
+func newCluster(t testing.TB, binary string, nodes int) *dev.Cluster {
 	t.Helper()
-	d, err := dev.NewCluster(programUnderTest(t), t.TempDir(), 3, takePorts(t))
+	d, err := dev.NewCluster(binary, t.TempDir(), nodes, takePorts(t))
 	if err != nil {
 		t.Fatal(err)
 	}
-	return startConfigured(t, d, features)
+	for _, n := range d.Nodes {
+		text, err := os.ReadFile(n.Config)
+		if err != nil {
+			t.Fatal(err)
+		}
+		before, after, found := strings.Cut(string(text), "  timeout: "+cluster.DefaultRaftTimeout.String())
+		if !found {
+			t.Fatalf("%s does not set the default Raft timeout:\n%s", n.Config, text)
+		}
+		if err := os.WriteFile(n.Config, []byte(before+"  timeout: 1s"+after), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	return d
+}
+
+// startStory starts three servers from three config files and installs the licence.
+func startStory(t testing.TB, features ...dev.SampleFeature) *story {
+	t.Helper()
+	return startConfigured(t, newCluster(t, programUnderTest(t), 3), features)
 }
 
 // startConfigured starts the servers of a cluster whose config files are ready, and installs the license.

@@ -47,10 +47,7 @@ type closedPeriod struct {
 // startHistoryCluster starts servers that take snapshots as often as possible.
 func startHistoryCluster(t *testing.T, nodes int) *historyCluster {
 	t.Helper()
-	d, err := dev.NewCluster(programUnderTest(t), t.TempDir(), nodes, takePorts(t))
-	if err != nil {
-		t.Fatal(err)
-	}
+	d := newCluster(t, programUnderTest(t), nodes)
 	for _, n := range d.Nodes {
 		configure(n, t, func(c *config.Config) { c.Snapshots.Entries = config.MinSnapshotEntries })
 	}

@@ -53,7 +53,7 @@ type customer struct {
 
 func startCustomer(t *testing.T, trusted ...string) *customer {
 	c := &customer{released: buildAgainstRelease(t, "shippedprogram")}
-	c.secureStory = startSecure(t, func(cfg *config.Config) { cfg.TrustedKeys, cfg.Raft.Timeout = trusted, "1s" })
+	c.secureStory = startSecure(t, func(cfg *config.Config) { cfg.TrustedKeys = trusted })
 	leader := c.ready(c.settings("ann", ""))
 	token, _ := c.cli(0, c.settings("ann", ""), "acl", "bootstrap")
 	c.admin = c.settings("ann", strings.TrimSpace(token))

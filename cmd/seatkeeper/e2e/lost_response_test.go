@@ -63,7 +63,7 @@ func TestLicenseApplyThroughAFollowerSurvivesALostResponse(t *testing.T) {
 	inFull(t)
 	t.Parallel()
 	zeta := newKeyPair(t, "zeta")
-	s := startSecure(t, func(c *config.Config) { c.TrustedKeys, c.Raft.Timeout = append(c.TrustedKeys, zeta.public), "1s" })
+	s := startSecure(t, func(c *config.Config) { c.TrustedKeys = append(c.TrustedKeys, zeta.public) })
 	leader := s.ready(s.settings("ann", ""))
 	token := s.bootstrap()
 	text := "seatkeeper-license/1\nlicense: zeta-1\nvendor: zeta\ntenant: lab\ncluster: any\nissued: 2026-01-01\n"

@@ -29,7 +29,6 @@ func TestOpenAPIDocumentDescribesARealCluster(t *testing.T) {
 	}
 	s := startSecure(t, func(c *config.Config) {
 		c.TLS.ClientCerts = config.ClientCertsNone
-		c.Raft.Timeout = "1s" // schemathesis would count the 503 responses of an accidental election as errors
 	})
 	s.ready(s.settings("", ""))
 	out, _ := s.cli(0, s.settings("", ""), "acl", "bootstrap")

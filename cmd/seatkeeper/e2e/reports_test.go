@@ -80,10 +80,7 @@ func startWithTwoVendors(t *testing.T, features ...dev.SampleFeature) (s *story,
 	if err != nil {
 		t.Fatal(err)
 	}
-	d, err := dev.NewCluster(programUnderTest(t), t.TempDir(), 3, takePorts(t))
-	if err != nil {
-		t.Fatal(err)
-	}
+	d := newCluster(t, programUnderTest(t), 3)
 	for _, n := range d.Nodes {
 		data, err := os.ReadFile(n.Config)
 		if err != nil {

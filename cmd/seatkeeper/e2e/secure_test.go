@@ -84,10 +84,7 @@ func startSecureOf(t *testing.T, binary string, change func(*config.Config)) *se
 	if binary == "" {
 		binary = programUnderTest(t)
 	}
-	d, err := dev.NewCluster(binary, t.TempDir(), 3, takePorts(t))
-	if err != nil {
-		t.Fatal(err)
-	}
+	d := newCluster(t, binary, 3)
 	s := &secureStory{Cluster: d, t: t, pki: filepath.Join(d.Dir, "pki")}
 	s.mint("tls", "ca", "create")
 	for _, n := range d.Nodes {

@@ -12,7 +12,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/dev"
 	"github.com/seatkeeper/seatkeeper/lease"
 )
@@ -87,7 +86,7 @@ func TestCommandsDoWhatTheySay(t *testing.T) {
 	if _, err := exec.LookPath("script"); err != nil {
 		t.Skip("the terminal cases need script, from util-linux")
 	}
-	s := startSecure(t, func(c *config.Config) { c.Raft.Timeout = "1s" })
+	s := startSecure(t, nil)
 	settings := s.settings("ann", "")
 	leader := s.ready(settings)
 	token, _ := s.cli(0, settings, "acl", "bootstrap")

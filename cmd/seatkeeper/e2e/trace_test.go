@@ -125,10 +125,7 @@ func (c *collector) whole(t *testing.T, trace string, want ...string) {
 // by themselves.
 func startTraced(t *testing.T, to *collector) *story {
 	t.Helper()
-	d, err := dev.NewCluster(programUnderTest(t), t.TempDir(), 3, takePorts(t))
-	if err != nil {
-		t.Fatal(err)
-	}
+	d := newCluster(t, programUnderTest(t), 3)
 	for _, n := range d.Nodes {
 		l, err := config.Load(n.Config, clitest.NoEnv, nil)
 		if err != nil {
@@ -143,6 +140,7 @@ func startTraced(t *testing.T, to *collector) *story {
 			t.Fatal(err)
 		}
 	}
+	var err error
 	s := &story{Cluster: d, t: t}
 	t.Cleanup(s.end)
 	if err := d.Start(); err != nil {

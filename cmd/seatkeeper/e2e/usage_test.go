@@ -17,7 +17,6 @@ import (
 	"time"
 
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
-	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/consumer"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/dev"
 	"github.com/seatkeeper/seatkeeper/lease"
@@ -29,10 +28,7 @@ import (
 // write a snapshot every thousand entries.
 func startLogged(t *testing.T, features ...dev.SampleFeature) *story {
 	t.Helper()
-	d, err := dev.NewCluster(programUnderTest(t), t.TempDir(), 3, takePorts(t))
-	if err != nil {
-		t.Fatal(err)
-	}
+	d := newCluster(t, programUnderTest(t), 3)
 	for _, n := range d.Nodes {
 		data, err := os.ReadFile(n.Config)
 		if err != nil {
@@ -51,21 +47,7 @@ func startLogged(t *testing.T, features ...dev.SampleFeature) *story {
 			t.Fatal(err)
 		}
 	}
-	s := &story{Cluster: d, t: t}
-	t.Cleanup(s.end)
-	if err := d.Start(); err != nil {
-		t.Fatal(err)
-	}
-	if err := d.WaitReady(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-	if err := d.InstallLicence(t.Context(), features); err != nil {
-		t.Fatal(err)
-	}
-	if s.conn, err = cli.DialCluster(config.Client{Addr: d.Address()}, cli.CallTimeout); err != nil {
-		t.Fatal(err)
-	}
-	return s
+	return startConfigured(t, d, features)
 }
 
 func auditFile(n *dev.Node) string { return n.Dir + ".jsonl" }
