@@ -191,10 +191,10 @@ func TestEveryBenchmarkMeasuresSomething(t *testing.T) {
 					}
 				}
 				if len(r.Notes) == 0 {
-					t.Error("no notes: a report says how it was measured")
+					t.Error("the report has no notes on how it was measured")
 				}
 				if _, err := json.Marshal(r); err != nil {
-					t.Errorf("the report is no JSON: %v", err)
+					t.Errorf("failed to encode the report as JSON: %v", err)
 				}
 				wantNothingHeld(t, target)
 				return r

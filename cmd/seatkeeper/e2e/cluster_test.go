@@ -151,7 +151,7 @@ func newCluster(t testing.TB, binary string, nodes int) *dev.Cluster {
 	return d
 }
 
-// startStory starts three servers from three config files and installs the licence.
+// startStory starts three servers from three config files and installs the license.
 func startStory(t testing.TB, features ...dev.SampleFeature) *story {
 	t.Helper()
 	return startConfigured(t, newCluster(t, programUnderTest(t), 3), features)

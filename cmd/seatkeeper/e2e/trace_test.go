@@ -22,7 +22,6 @@ import (
 	tracepb "go.opentelemetry.io/proto/otlp/trace/v1"
 	"google.golang.org/grpc"
 
-	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/clitest"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/dev"
@@ -140,22 +139,7 @@ func startTraced(t *testing.T, to *collector) *story {
 			t.Fatal(err)
 		}
 	}
-	var err error
-	s := &story{Cluster: d, t: t}
-	t.Cleanup(s.end)
-	if err := d.Start(); err != nil {
-		t.Fatal(err)
-	}
-	if err := d.WaitReady(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-	if err := d.InstallLicence(t.Context(), []dev.SampleFeature{licensed("cad", 10, patientProfile)}); err != nil {
-		t.Fatal(err)
-	}
-	if s.conn, err = cli.DialCluster(config.Client{Addr: d.Address()}, cli.CallTimeout); err != nil {
-		t.Fatal(err)
-	}
-	return s
+	return startConfigured(t, d, []dev.SampleFeature{licensed("cad", 10, patientProfile)})
 }
 
 func TestOneCheckoutIsOneTraceFromTheClientToTheStateMachine(t *testing.T) {
