@@ -36,7 +36,7 @@ func TestTheGateMayOnlyFollowAndPatchThePodsOfItsNamespaces(t *testing.T) {
 		docs := strings.Split(r.gate, "\n---\n")
 		account, gate := objectOf[corev1.ServiceAccount](t, docs[0]), objectOf[appsv1.Deployment](t, docs[len(docs)-1]).Spec.Template
 		var roles []string
-		for pair := range slices.Chunk(docs[1:len(docs)-1], 2) {
+		for pair := range slices.Chunk(docs[1:len(docs)-3], 2) { // the last Role is for the leader election
 			role, binding := objectOf[rbacv1.Role](t, pair[0]), objectOf[rbacv1.RoleBinding](t, pair[1])
 			roles = append(roles, role.Kind+"/"+role.Namespace)
 			if permissions(role) != "[pods] [list watch patch], [events] [create], " {
@@ -76,10 +76,10 @@ gate: {enabled: true, name: prod, tokenSecret: t, namespaces: [cad], replicas: 2
 	if got != "[pods] [list watch patch], [events] [create], [jobs] [list watch patch], [pods/eviction] [create], [priorityclasses] [list], " {
 		t.Error(got)
 	}
-	if monitor := objectOf[map[string]any](t, docs[5]); monitor["kind"] != "PodMonitor" {
+	if monitor := objectOf[map[string]any](t, docs[7]); monitor["kind"] != "PodMonitor" {
 		t.Error(monitor)
 	}
-	spec := objectOf[appsv1.Deployment](t, docs[6]).Spec
+	spec := objectOf[appsv1.Deployment](t, docs[8]).Spec
 	gate := spec.Template.Spec.Containers[0]
 	for _, arg := range []string{"--user-from=namespace", "--start-timeout=15m", "--before-gate=example.com/gpu", fmt.Sprint("--listen=:", gate.Ports[0].ContainerPort)} {
 		if !slices.Contains(gate.Args, arg) {
@@ -88,6 +88,22 @@ gate: {enabled: true, name: prod, tokenSecret: t, namespaces: [cad], replicas: 2
 	}
 	if port := gate.Ports[0].Name; *spec.Replicas != 2 || gate.LivenessProbe.HTTPGet.Port.StrVal != port || gate.ReadinessProbe.HTTPGet.Port.StrVal != port {
 		t.Error(spec)
+	}
+}
+
+func TestEvenOneReplicaOfTheGateUsesALeaderElection(t *testing.T) {
+	docs := strings.Split(mustRender(t, "gate: {enabled: true, name: prod, tokenSecret: t, namespaces: [cad]}").gate, "\n---\n")
+	role, binding := objectOf[rbacv1.Role](t, docs[3]), objectOf[rbacv1.RoleBinding](t, docs[4])
+	gate := objectOf[appsv1.Deployment](t, docs[5]).Spec.Template.Spec
+	if permissions(role) != "[leases] [create], [leases] [get patch], " || len(role.Rules[1].ResourceNames) != 1 {
+		t.Fatalf("rules %v", role.Rules)
+	}
+	if subject := binding.Subjects[0]; binding.RoleRef.Name != role.Name || binding.Namespace != role.Namespace ||
+		subject.Name != gate.ServiceAccountName || subject.Namespace != role.Namespace {
+		t.Errorf("binding %v", binding)
+	}
+	if arg := "--leader-election=" + role.Namespace + "/" + role.Rules[1].ResourceNames[0]; !slices.Contains(gate.Containers[0].Args, arg) {
+		t.Errorf("%s is missing from %v", arg, gate.Containers[0].Args)
 	}
 }
 

@@ -119,7 +119,8 @@ func TestTheGateSaysWhyItDoesNotStart(t *testing.T) {
 	runAt(ready, t, cli.ExitUsage, "gate", "kubernetes", "--server", refusing.URL)
 	runAt(ready, t, cli.ExitConfig, "gate", "kubernetes", "--server", refusing.URL, "--name", "test", "--server-cacert", write(t, "ca", "text"))
 	flags := []string{"gate", "kubernetes", "--server", refusing.URL, "--name", "test"}
-	for _, invalid := range []string{"--user-from=label", "--project-from=label", "--start-timeout=1ms", "--before-gate=example.com/gpu"} {
+	for _, invalid := range []string{"--user-from=label", "--project-from=label", "--start-timeout=1ms", "--before-gate=example.com/gpu",
+		"--leader-election=", "--leader-election=gate", "--leader-election=a/../b", "--leader-election=a/" + strings.Repeat("b", 254)} {
 		runAt(ready, t, cli.ExitUsage, append(flags, invalid)...)
 	}
 	runAt(ready, t, cli.ExitConfig, append(flags, "--listen", refusing.Listener.Addr().String())...)

@@ -8,6 +8,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
@@ -67,7 +68,7 @@ func TestGateWithARealControlPlane(t *testing.T) {
 		test func(*kubeCase)
 	}{
 		{"jobs", testGateWholeJobs}, {"priority", testGatePriority}, {"refused-patch", testGateRefusedPatch}, {"start-timeout", testGateStartTimeout},
-		{"rolling-update", testGateRollingUpdate}, {"restart", testGateAPIServerRestart}, {"policy", testGatePolicy},
+		{"rolling-update", testGateRollingUpdate}, {"replicas", testGateReplicas}, {"restart", testGateAPIServerRestart}, {"policy", testGatePolicy},
 	} {
 		t.Run(step.name, func(t *testing.T) {
 			s.kube.Call(http.MethodPost, "/api/v1/namespaces", fmt.Sprintf(`{"metadata": {"name": %q}}`, step.name))
@@ -86,7 +87,8 @@ type kubeCase struct {
 }
 
 func (c *kubeCase) startGate(flags ...string) *process {
-	gate := start(c.T, environment(c.site.gateEnv), slices.Concat([]string{"gate", "kubernetes", "--name", "test", "--namespace", c.Namespace}, c.site.kube.GateFlags, flags)...)
+	gate := start(c.T, environment(c.site.gateEnv), slices.Concat([]string{"gate", "kubernetes", "--name", "test", "--namespace", c.Namespace,
+		"--leader-election", c.Namespace + "/gate"}, c.site.kube.GateFlags, flags)...)
 	c.T.Cleanup(func() {
 		if c.T.Failed() {
 			c.T.Log(gate.stderr.String())
@@ -243,6 +245,54 @@ func testGateRollingUpdate(c *kubeCase) {
 	for _, p := range c.List() {
 		c.Finish(p.Metadata.Name, "Succeeded")
 	}
+	c.awaitNoBookings()
+}
+
+func testGateReplicas(c *kubeCase) {
+	var gates [3]*process
+	var readiness [3]func() string
+	startReplica := func(i int, state string) {
+		gates[i] = c.startGate("--start-timeout", "5s", "--listen", "127.0.0.1:0")
+		readiness[i] = readinessOf(c.T, gates[i])
+		c.await("the new replica's health report", "^200 replicas: "+state, readiness[i])
+	}
+	startReplica(0, "ok")
+	startReplica(1, "standby")
+
+	// The Job's pods cannot be scheduled. After their eviction, the Job controller replaces them.
+	c.CreateJob("stuck", 2, "mesh", `{"spec": {"template": {"spec": {"nodeSelector": {"typo": "true"}}}}}`)
+	c.await("the Job's booking", "job replicas/stuck", func() string { return c.output("booking", "list") })
+	c.Create("a", "mesh=2")
+	c.awaitScheduled("a")
+	c.Finish("a", "Running")
+	c.awaitEvent("stuck", "WaitingForSeats")
+	for _, p := range c.List() {
+		if p.MayRun() && p.Metadata.DeletionTimestamp == "" {
+			c.T.Errorf("pod %s was admitted without seats", p.Metadata.Name)
+		}
+	}
+	c.DeleteJob("stuck")
+
+	// Each failure of the leader is followed by a handover of the seats to a new pod.
+	handOver := func(next string) {
+		c.Create(next, "mesh=2")
+		c.finishAll()
+		c.awaitScheduled(next)
+		c.Finish(next, "Running")
+	}
+	gates[0].signal(syscall.SIGSTOP)
+	handOver("b")
+	gates[0].signal(syscall.SIGCONT)
+	c.await("the former leader's health report", "^200 replicas: standby", readiness[0])
+	gates[1].signal(syscall.SIGKILL)
+	handOver("c")
+	startReplica(2, "standby")
+	gates[0].signal(syscall.SIGTERM)
+	if code, log := gates[0].exitCode(), gates[0].stderr.String(); code != 0 || strings.Contains(log, "failed to release") {
+		c.T.Errorf("the leader exited with %d: %s", code, log)
+	}
+	handOver("d")
+	c.finishAll()
 	c.awaitNoBookings()
 }
 

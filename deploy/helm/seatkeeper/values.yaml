@@ -126,7 +126,7 @@ gate:
   # The namespaces in which the gate manages pods and Jobs. If empty, it does so in all namespaces.
   namespaces: []
   tenant: default
-  # All replicas are active at the same time. A second one keeps pods starting while the first is down.
+  # The replicas elect a leader. The others are on standby, and take over if the leader fails.
   replicas: 1
   # Where the user and the project that the policy evaluates come from: pod, namespace or service-account.
   userFrom: pod

@@ -27,9 +27,12 @@ const serviceAccount = "/var/run/secrets/kubernetes.io/serviceaccount/"
 // nameForm limits the length of --name, because a booking ID must hold the name, a namespace and a pod UID.
 var nameForm = regexp.MustCompile(`^[a-z0-9-]{1,20}$`)
 
+// leaseForm matches the namespace and the name of a Kubernetes Lease.
+var leaseForm = regexp.MustCompile(`^([a-z0-9](?:[a-z0-9-]{0,61}[a-z0-9])?)/([a-z0-9](?:[a-z0-9.-]{0,251}[a-z0-9])?)$`)
+
 type options struct {
 	settings
-	server, tokenFile, caFile, listen string
+	server, tokenFile, caFile, listen, leaderElection string
 }
 
 // Command returns the "seatkeeper gate" command.
@@ -47,11 +50,21 @@ Bookings remain valid if this command stops.
 The command needs a Seatkeeper access token with the scheduler role, and
 Kubernetes permissions to list, watch and patch pods. Whole Jobs, Events and
 evictions need further permissions. Inside a pod, the command uses the pod's
-service account. See docs/kubernetes.md.`,
+service account. To run more than one replica, set --leader-election.
+See docs/kubernetes.md.`,
 		Example:     `  seatkeeper gate kubernetes --name farm --namespace cad,solver`,
 		Annotations: cli.Traits(cli.PerTenant, cli.Service),
 		Args:        cobra.NoArgs,
-		RunE:        func(cmd *cobra.Command, _ []string) error { return o.run(cmd.Context(), a) },
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if cmd.Flags().Changed("leader-election") { // an empty value must not turn the election off
+				parts := leaseForm.FindStringSubmatch(o.leaderElection)
+				if parts == nil {
+					return cli.Usagef("invalid --leader-election %.80q: use NAMESPACE/NAME with lowercase letters, digits and dashes, such as licensing/seatkeeper-gate", o.leaderElection)
+				}
+				o.electionLease = metadata{Namespace: parts[1], Name: parts[2]}
+			}
+			return o.run(cmd.Context(), a)
+		},
 	}
 	f := cmd.Flags()
 	f.StringVar(&o.name, "name", "", "name of this Kubernetes cluster; must be unique within the tenant")
@@ -63,6 +76,7 @@ service account. See docs/kubernetes.md.`,
 	f.StringVar(&o.projectFrom, "project-from", fromPod, "source of the project that the policy evaluates: pod, namespace or service-account")
 	f.DurationVar(&o.startTimeout, "start-timeout", 0, "evict a pod that has not started this long after it got its seats (default: never)")
 	f.StringSliceVar(&o.beforeGates, "before-gate", nil, "scheduling gates of other controllers not to wait for, comma separated (needs --start-timeout)")
+	f.StringVar(&o.leaderElection, "leader-election", "", "NAMESPACE/NAME of the Kubernetes Lease with which replicas elect the active one (default: no election)")
 	f.StringVar(&o.listen, "listen", "", "address for /healthz, /readyz and /metrics, such as :7810 (default: none)")
 	cli.InputPath.Mark(cmd, "server-token-file", "server-cacert")
 	parent := &cobra.Command{

@@ -35,6 +35,7 @@ type settings struct {
 	userFrom, projectFrom string
 	startTimeout          time.Duration // 0 means none
 	beforeGates           []string
+	electionLease         metadata // the namespace and name of the Kubernetes Lease; without a name, there is no election
 }
 
 // A controller runs one gate for each namespace, so that a failure in one namespace does not affect the others.
@@ -55,13 +56,33 @@ func newController(s settings, kube *kubernetes, queue pb.QueueClient, log *slog
 
 // The run method manages pods until ctx is canceled. Bookings remain valid after the controller stops.
 func (c *controller) run(ctx context.Context) {
-	var gates sync.WaitGroup
+	var gates []*gate // they outlast a term as leader, so that a short outage does not restart their timers
 	for _, namespace := range c.namespaces {
-		g := &gate{controller: c, namespace: namespace, scope: scopeOf(namespace),
-			tooLarge: map[string]bool{}, progress: map[string]*progress{}, eventsPaused: map[string]time.Time{}}
-		gates.Go(func() { g.run(ctx) })
+		gates = append(gates, &gate{controller: c, namespace: namespace, scope: scopeOf(namespace),
+			tooLarge: map[string]bool{}, progress: map[string]*progress{}, eventsPaused: map[string]time.Time{}})
 	}
-	gates.Wait()
+	work := func(ctx context.Context) {
+		c.monitor.activate()
+		var running sync.WaitGroup
+		for _, g := range gates {
+			running.Go(func() { g.run(ctx) })
+		}
+		running.Wait()
+	}
+	if c.electionLease.Name == "" {
+		work(ctx)
+	} else {
+		newElection(c).run(ctx, work)
+	}
+}
+
+// The sleep function waits for the given time. It returns false as soon as ctx is canceled.
+func sleep(ctx context.Context, duration time.Duration) bool {
+	select {
+	case <-ctx.Done():
+	case <-time.After(duration):
+	}
+	return ctx.Err() == nil
 }
 
 // A gate books seats for the pods of one namespace, or of all namespaces if the namespace field is empty.
@@ -118,10 +139,7 @@ func (g *gate) run(ctx context.Context) {
 			pause = pollInterval
 			continue
 		}
-		select {
-		case <-ctx.Done():
-		case <-time.After(pause):
-		}
+		sleep(ctx, pause)
 		pause = min(2*pause, maxBackoff)
 	}
 }

@@ -126,15 +126,20 @@ func (w *world) start(calls int) (life context.Context, left *atomic.Int64) {
 	life, kill := context.WithCancel(w.t.Context())
 	m := &mortal{ClientConnInterface: w.Cluster.Client(), transport: w.HTTP.Transport, kill: kill}
 	m.calls.Store(int64(calls))
+	w.run(life, m, m)
+	return life, &m.calls
+}
+
+// The run method runs a gate with the given connections until ctx is canceled.
+func (w *world) run(ctx context.Context, kube http.RoundTripper, cluster grpc.ClientConnInterface) {
 	settings := w.settings
 	settings.name, settings.tenant = "prod", lease.DefaultTenant
-	c := newController(settings, &kubernetes{http: &http.Client{Transport: m}, server: w.URL}, pb.NewQueueClient(m),
+	c := newController(settings, &kubernetes{http: &http.Client{Transport: kube}, server: w.URL}, pb.NewQueueClient(cluster),
 		slog.New(slog.NewTextHandler(w.t.Output(), &slog.HandlerOptions{Level: slog.LevelWarn})))
 	w.monitor = c.monitor
 	var running sync.WaitGroup
-	running.Go(func() { c.run(life) })
+	running.Go(func() { c.run(ctx) })
 	w.t.Cleanup(running.Wait)
-	return life, &m.calls
 }
 
 // ungated lists the live pods without a gate a second from now, and checks that each has its booking.

@@ -30,10 +30,11 @@ var (
 	podKind      = &resource{"Pod", "v1", "pods", "status.phase!=Succeeded,status.phase!=Failed"}
 	jobKind      = &resource{"Job", "batch/v1", "jobs", ""}
 	eventKind    = &resource{"Event", "v1", "events", ""}
+	leaseKind    = &resource{"Lease", "coordination.k8s.io/v1", "leases", ""}
 	priorityKind = &resource{"PriorityClass", "scheduling.k8s.io/v1", "priorityclasses", ""}
 )
 
-// kubernetes is a minimal Kubernetes API client that can list, watch, patch and create objects.
+// kubernetes is a minimal Kubernetes API client that can get, list, watch, patch and create objects.
 type kubernetes struct {
 	http   *http.Client
 	server string

@@ -18,16 +18,20 @@ import (
 // A monitor holds the health and the metrics of all namespaces. docs/metrics.md lists the metrics.
 type monitor struct {
 	registry                         *prometheus.Registry
+	active                           prometheus.Gauge
 	up, wholeJobs, waiting, bookings *prometheus.GaugeVec
 	failures, evictions              *prometheus.CounterVec
 
-	mu     sync.Mutex
-	health map[string]error // by scope
+	mu      sync.Mutex
+	health  map[string]error // by scope
+	standby bool
 }
 
 // scopeOf returns the name of a watched namespace in metrics and logs. The label is not called "namespace", because
 // Prometheus uses that label for the namespace in which the gate runs.
 func scopeOf(namespace string) string { return cmp.Or(namespace, "*") }
+
+var errStarting = errors.New("starting")
 
 func newMonitor(namespaces []string) *monitor {
 	registry := prometheus.NewRegistry()
@@ -39,6 +43,7 @@ func newMonitor(namespaces []string) *monitor {
 		return promauto.With(registry).NewCounterVec(prometheus.CounterOpts{Name: name, Help: help}, labels)
 	}
 	m := &monitor{registry: registry, health: map[string]error{},
+		active:    promauto.With(registry).NewGauge(prometheus.GaugeOpts{Name: "seatkeeper_gate_active", Help: "1 if this replica manages pods, and 0 if it is on standby."}),
 		up:        gauge("seatkeeper_gate_up", "1 if the gate can use both Kubernetes and Seatkeeper."),
 		wholeJobs: gauge("seatkeeper_gate_whole_jobs", "1 if the gate may watch Jobs."),
 		waiting:   gauge("seatkeeper_gate_waiting", "Pods and whole Jobs that have no booking."),
@@ -48,7 +53,7 @@ func newMonitor(namespaces []string) *monitor {
 	}
 	for _, namespace := range namespaces {
 		scope := scopeOf(namespace)
-		m.health[scope] = errors.New("starting")
+		m.health[scope] = errStarting
 		m.up.WithLabelValues(scope)
 		m.evictions.WithLabelValues(scope)
 		for _, operation := range []string{"sync", "patch", "evict", "event"} {
@@ -66,8 +71,43 @@ func (m *monitor) report(scope string, err error) {
 		m.up.WithLabelValues(scope).Set(1)
 		return
 	}
+	m.countFailure(scope)
+}
+
+func (m *monitor) countFailure(scope string) {
 	m.up.WithLabelValues(scope).Set(0)
 	m.failures.WithLabelValues(scope, "sync").Inc()
+}
+
+// The activate method records that this replica has begun to manage pods.
+func (m *monitor) activate() {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.standby = false
+	m.active.Set(1)
+	for scope := range m.health {
+		m.health[scope] = errStarting
+		m.up.WithLabelValues(scope).Set(0)
+	}
+}
+
+// The standBy method records that this replica does not manage pods. The error says why it could not take over. A
+// working standby reports no gauges for the namespaces, because its values would hide a failing leader from the alerts.
+func (m *monitor) standBy(err error) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.standby = true
+	m.active.Set(0)
+	for _, gauge := range []*prometheus.GaugeVec{m.wholeJobs, m.waiting, m.bookings} {
+		gauge.Reset()
+	}
+	for scope := range m.health {
+		if m.health[scope] = err; err == nil {
+			m.up.DeleteLabelValues(scope)
+		} else {
+			m.countFailure(scope)
+		}
+	}
 }
 
 func (m *monitor) handler() http.Handler {
@@ -79,10 +119,14 @@ func (m *monitor) handler() http.Handler {
 	return mux
 }
 
-// serveReadiness succeeds if any namespace works, so that one deleted namespace cannot block a rollout of the gate.
+// serveReadiness succeeds if any namespace works, so that one deleted namespace cannot block a rollout of the gate. A
+// standby is ready too, because a rollout waits for the new replica before it stops the leader.
 func (m *monitor) serveReadiness(w http.ResponseWriter, _ *http.Request) {
 	m.mu.Lock()
-	health := maps.Clone(m.health)
+	health, working := maps.Clone(m.health), "ok"
+	if m.standby {
+		working = "standby"
+	}
 	m.mu.Unlock()
 	w.Header().Set("Content-Type", "text/plain; charset=utf-8")
 	if !slices.Contains(slices.Collect(maps.Values(health)), nil) {
@@ -92,7 +136,7 @@ func (m *monitor) serveReadiness(w http.ResponseWriter, _ *http.Request) {
 		if err := health[scope]; err != nil {
 			fmt.Fprintf(w, "%s: %v\n", scope, err)
 		} else {
-			fmt.Fprintf(w, "%s: ok\n", scope)
+			fmt.Fprintf(w, "%s: %s\n", scope, working)
 		}
 	}
 }

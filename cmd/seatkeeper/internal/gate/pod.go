@@ -32,7 +32,7 @@ type metadata struct {
 	}
 }
 
-// An object is a pod or a Job.
+// An object is a pod, a Job or a Lease.
 type object struct {
 	kind *resource
 	*metadata

@@ -15,7 +15,7 @@ import (
 
 type object = map[string]any
 
-var kinds = map[string]string{"pods": "Pod", "jobs": "Job", "events": "Event", "priorityclasses": "PriorityClass"}
+var kinds = map[string]string{"pods": "Pod", "jobs": "Job", "events": "Event", "priorityclasses": "PriorityClass", "leases": "Lease"}
 
 // The fake type is an in-memory Kubernetes API server. Stored objects are replaced, never modified. The fake server
 // uses the number of events so far as the resource version.
@@ -27,12 +27,12 @@ type fake struct {
 	lists   []object      // the remaining items of paginated lists, indexed by continue token
 }
 
-// NewFake returns an API server for pods, Jobs, Events and priority classes. It supports resource versions, pagination,
-// watches, merge patches and evictions. It ignores selectors and runs no controllers. When a watch times out, the fake
-// server sends the error that means that the resource version has expired.
+// NewFake returns an API server for pods, Jobs, Events, Leases and priority classes. It supports resource versions,
+// pagination, watches, merge patches and evictions. It ignores selectors and runs no controllers. When a watch times
+// out, the fake server sends the error that means that the resource version has expired.
 func NewFake() http.Handler {
 	f, mux := &fake{objects: map[string]object{}, changed: make(chan struct{})}, http.NewServeMux()
-	for _, group := range []string{"/api/v1", "/apis/batch/v1", "/apis/scheduling.k8s.io/v1"} {
+	for _, group := range []string{"/api/v1", "/apis/batch/v1", "/apis/scheduling.k8s.io/v1", "/apis/coordination.k8s.io/v1"} {
 		const namespaced = "/namespaces/{namespace}/{resource}"
 		for _, path := range []string{"/{resource}", namespaced, namespaced + "/{name}", namespaced + "/{name}/{subresource}"} {
 			mux.HandleFunc(group+path, func(w http.ResponseWriter, r *http.Request) {
@@ -68,14 +68,18 @@ func (f *fake) answer(r *http.Request, body object) (int, object) {
 	kind, namespace := kinds[r.PathValue("resource")], r.PathValue("namespace")
 	old, version := f.objects[kind+"/"+namespace+"/"+r.PathValue("name")], metadata(body, "resourceVersion")
 	switch {
-	case r.Method == http.MethodGet:
+	case r.PathValue("name") == "" && r.Method == http.MethodGet:
 		return http.StatusOK, f.list(r)
+	case r.PathValue("name") == "" && f.objects[kind+"/"+namespace+"/"+metadata(body, "name")] != nil:
+		return http.StatusConflict, nil
 	case r.PathValue("name") == "":
 		return http.StatusCreated, f.store("ADDED", merge(body, object{"kind": kind, "status": object{"phase": "Pending"},
 			"metadata": object{"namespace": namespace, "name": cmp.Or(metadata(body, "name"), strconv.Itoa(1e6+len(f.events))),
 				"uid": strings.ToLower(rand.Text()), "creationTimestamp": time.Now().UTC().Format(time.RFC3339)}}))
 	case old == nil:
 		return http.StatusNotFound, nil
+	case r.Method == http.MethodGet:
+		return http.StatusOK, old
 	case r.Method == http.MethodDelete:
 		return http.StatusOK, f.store("DELETED", old)
 	case r.PathValue("subresource") == "eviction":

@@ -35,9 +35,11 @@ type Cluster struct {
 const (
 	// PodRules are the rules that the gate cannot work without.
 	PodRules = `{"apiGroups": [""], "resources": ["pods"], "verbs": ["list", "watch", "patch"]}`
-	// AllRules are the rules that the Helm chart grants.
+	// AllRules are the rules that the Helm chart grants, for a leader election with the Lease "gate".
 	AllRules = PodRules + `, {"apiGroups": ["batch"], "resources": ["jobs"], "verbs": ["list", "watch", "patch"]},
-		{"apiGroups": [""], "resources": ["events", "pods/eviction"], "verbs": ["create"]}`
+		{"apiGroups": [""], "resources": ["events", "pods/eviction"], "verbs": ["create"]},
+		{"apiGroups": ["coordination.k8s.io"], "resources": ["leases"], "verbs": ["create"]},
+		{"apiGroups": ["coordination.k8s.io"], "resources": ["leases"], "verbs": ["get", "patch"], "resourceNames": ["gate"]}`
 )
 
 // Start runs an API server until the test ends. If a directory is given, Start runs the etcd and kube-apiserver

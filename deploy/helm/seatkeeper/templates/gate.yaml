@@ -77,6 +77,30 @@ subjects:
     name: {{ $name }}
     namespace: {{ quote .Release.Namespace }}
 {{- end }}
+---
+# Even a single replica needs the leader election, because two run during a rolling update.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: {{ $name }}-{{ .Release.Namespace }}-election
+  namespace: {{ quote .Release.Namespace }}
+rules:
+  - {apiGroups: [coordination.k8s.io], resources: [leases], verbs: [create]}
+  - {apiGroups: [coordination.k8s.io], resources: [leases], verbs: [get, patch], resourceNames: [{{ quote $name }}]}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: {{ $name }}-{{ .Release.Namespace }}-election
+  namespace: {{ quote .Release.Namespace }}
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: Role
+  name: {{ $name }}-{{ .Release.Namespace }}-election
+subjects:
+  - kind: ServiceAccount
+    name: {{ $name }}
+    namespace: {{ quote .Release.Namespace }}
 {{- if .Values.serviceMonitor.enabled }}
 ---
 apiVersion: monitoring.coreos.com/v1
@@ -144,6 +168,7 @@ spec:
             - --addr={{ ternary "https" "http" .Values.tls.enabled }}://{{ include "seatkeeper.name" . }}.{{ .Release.Namespace }}.svc:7800
             - {{ printf "--tenant=%s" .Values.gate.tenant | quote }}
             - --listen=:7810
+            - --leader-election={{ .Release.Namespace }}/{{ $name }}
             - --user-from={{ dig "userFrom" "pod" .Values.gate }}
             - --project-from={{ dig "projectFrom" "pod" .Values.gate }}
             {{- with $startTimeout }}
