@@ -7,6 +7,9 @@ import (
 	"time"
 )
 
+// busyInterval is how often the gate repeats an admission while the API server is busy.
+const busyInterval = 5 * time.Second
+
 // The admit method resumes a suspended Job, or removes the scheduling gate from as many pods as the booking has seats
 // for. If the API server refuses that and no pod has been admitted, the seats are returned.
 func (g *gate) admit(ctx context.Context, w *workload, capacity int) (err error) {
@@ -32,6 +35,7 @@ func (g *gate) admit(ctx context.Context, w *workload, capacity int) (err error)
 	}
 	switch {
 	case err == nil:
+		w.delayed = time.Time{}
 		return nil
 	case outdated(err):
 		w.nextRequest = time.Time{}
@@ -43,7 +47,11 @@ func (g *gate) admit(ctx context.Context, w *workload, capacity int) (err error)
 	g.log.Warn("failed to admit the workload", w.subject.logAttr(), "error", err)
 	g.monitor.failures.WithLabelValues(g.scope, "patch").Inc()
 	w.rejected, w.nextRequest, w.reason = true, time.Now().Add(requestInterval), event{reasonPatchRefused, "Kubernetes refused the gate's update: " + err.Error()}
-	if inUse {
+	if busy(err) && elapsed(&w.delayed) < requestInterval { // the patch may still be applied, or succeed soon
+		w.nextRequest = time.Now().Add(busyInterval)
+		return nil
+	}
+	if w.delayed = (time.Time{}); inUse {
 		return nil
 	}
 	return g.yield(ctx, w)

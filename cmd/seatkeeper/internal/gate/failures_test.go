@@ -47,6 +47,41 @@ func TestARefusedPatchReturnsTheSeats(t *testing.T) {
 	}
 }
 
+func TestABusyAPIServerDoesNotCostAPodItsSeatsImmediately(t *testing.T) {
+	for _, status := range []int{http.StatusTooManyRequests, http.StatusBadGateway, http.StatusServiceUnavailable, http.StatusGatewayTimeout} {
+		for _, c := range []struct {
+			outage time.Duration
+			want   string
+			queued int
+		}{{10 * time.Second, "a-0 a-1", 1}, {45 * time.Second, "b", 0}} {
+			bubble(t, func(t *testing.T, w *world) {
+				w.rejects("PATCH .*/a-", status)
+				w.CreateJob("a", 2, "cad")
+				w.CreatePodsOf("a", "0", "1")
+				w.Create("b", "cad=2")
+				w.start(immortal)
+				time.Sleep(c.outage)
+				w.reject.Store(nil)
+				time.Sleep(10 * time.Second)
+				w.want(c.want, 1, c.queued)
+			})
+		}
+	}
+}
+
+func TestAPatchThatTimesOutAndIsAppliedLaterKeepsTheBooking(t *testing.T) {
+	bubble(t, func(t *testing.T, w *world) {
+		w.rejects("PATCH .*/a$", http.StatusGatewayTimeout)
+		w.Create("a", "cad=2")
+		w.Create("b", "cad=2")
+		w.start(immortal)
+		time.Sleep(2 * time.Second)
+		w.Patch("a", annotated(bookingKey, podPrefix+"prod:default:"+w.List()[0].Metadata.UID))
+		w.Patch("a", `{"spec": {"schedulingGates": null}}`)
+		w.want("a", 1, 1)
+	})
+}
+
 func TestOneForbiddenNamespaceDoesNotStopTheOthers(t *testing.T) {
 	bubble(t, func(t *testing.T, w *world) {
 		var attempts atomic.Int32

@@ -9,6 +9,7 @@ import (
 	"io"
 	"net/http"
 	"net/url"
+	"slices"
 	"strings"
 	"time"
 
@@ -212,4 +213,9 @@ func (k *kubernetes) evict(ctx context.Context, o object) error {
 // outdated reports whether a request failed because the object has changed or is gone. The watch will report that.
 func outdated(err error) bool {
 	return statusOf(err) == http.StatusConflict || statusOf(err) == http.StatusNotFound
+}
+
+// busy reports whether a request failed because the API server is overloaded, is restarting or has timed out.
+func busy(err error) bool {
+	return slices.Contains([]int{http.StatusTooManyRequests, http.StatusBadGateway, http.StatusServiceUnavailable, http.StatusGatewayTimeout}, statusOf(err))
 }

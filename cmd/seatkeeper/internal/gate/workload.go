@@ -42,6 +42,7 @@ type progress struct {
 	nextRequest time.Time // when to repeat the request, unless the seats are granted earlier
 	nextShrink  time.Time // when to try again to return the seats that a Job no longer needs
 	rejected    bool      // the API server refused to admit the workload, so nothing is tried before nextRequest
+	delayed     time.Time // since when the API server has been too busy to admit the workload
 	reason      event     // why the workload waits
 	reported    map[string]report
 	idle        time.Time // since when the booking has had no pod to serve
