@@ -58,7 +58,11 @@ func (r *replica) NewStream(context.Context, *grpc.StreamDesc, string, ...grpc.C
 	return nil, errors.ErrUnsupported
 }
 
+// RoundTrip delays each write to the Lease, so that replicas that campaign at the same time read the same version.
 func (r *replica) RoundTrip(request *http.Request) (*http.Response, error) {
+	if request.Method != http.MethodGet && strings.Contains(request.URL.Path, "/leases") {
+		time.Sleep(10 * time.Millisecond)
+	}
 	switch f := r.faultOf(request.Method + " " + request.URL.Path); {
 	case f == nil:
 		return r.kube.RoundTrip(request)
@@ -157,10 +161,18 @@ func (w *world) getFrom(r *replica, path string, status int) string {
 	return w.get(path, status)
 }
 
-// watchLeaders fails the test if two replicas are active at any tenth of a second during the given time.
+// keepsLeader checks twice a second that only the given replica is active.
+func (w *world) keepsLeader(duration time.Duration, leader *replica, all ...*replica) {
+	w.t.Helper()
+	for end := time.Now().Add(duration); time.Now().Before(end) && !w.t.Failed(); time.Sleep(pollInterval / 2) {
+		w.wantLeader(leader, all...)
+	}
+}
+
+// watchLeaders checks twice a second that at most one replica is active.
 func (w *world) watchLeaders(duration time.Duration, all ...*replica) {
 	w.t.Helper()
-	for end := time.Now().Add(duration); time.Now().Before(end); time.Sleep(100 * time.Millisecond) {
+	for end := time.Now().Add(duration); time.Now().Before(end); time.Sleep(pollInterval / 2) {
 		active := 0
 		for _, r := range all {
 			if w.isActive(r) {
@@ -183,8 +195,7 @@ func TestAStandbyTakesOverFromAFailingLeader(t *testing.T) {
 					w.Create(name, "cad=2")
 				}
 				first, second := w.startReplica(), w.startReplica()
-				w.watchLeaders(2*takeoverDelay, first, second)
-				w.wantLeader(first, first, second)
+				w.keepsLeader(2*takeoverDelay, first, first, second)
 				first.fails(pattern, 0)
 				w.watchLeaders(takeoverDelay+2*electionInterval, first, second)
 				w.wantLeader(second, first, second)
@@ -192,8 +203,7 @@ func TestAStandbyTakesOverFromAFailingLeader(t *testing.T) {
 				w.neverAdmits("c", 3)
 				w.want("b", 1, 1)
 				first.faults.Store(nil)
-				w.watchLeaders(2*takeoverDelay, first, second)
-				w.wantLeader(second, first, second)
+				w.keepsLeader(2*takeoverDelay, second, first, second)
 				w.wantText(w.getFrom(first, "/readyz", http.StatusOK), "*: standby")
 			})
 		})
@@ -202,13 +212,34 @@ func TestAStandbyTakesOverFromAFailingLeader(t *testing.T) {
 
 func TestALeaderThatShutsDownHandsOverEarly(t *testing.T) {
 	bubble(t, func(t *testing.T, w *world) {
-		first, second, third := w.startReplica(), w.startReplica(), w.startReplica()
-		third.stop() // a standby must not release the leader's Lease
-		w.watchLeaders(takeoverDelay, first, second)
+		first := w.startReplica()
+		w.startReplica()
 		first.stop()
 		w.Create("a", "cad")
 		time.Sleep(2 * electionInterval)
 		w.want("a", 1, 0)
+	})
+}
+
+func TestALeaderRespectsALeaseThatItHasLost(t *testing.T) {
+	const taken = `{"spec": {"holderIdentity": "another"}}`
+	path := leaseKind.path("licensing") + "/gate"
+	t.Run("while it runs", func(t *testing.T) {
+		bubble(t, func(t *testing.T, w *world) {
+			r := w.startReplica()
+			w.Call(http.MethodPatch, path, taken)
+			time.Sleep(electionInterval)
+			w.keepsLeader(takeoverDelay-electionInterval, nil, r)
+		})
+	})
+	t.Run("when it shuts down", func(t *testing.T) {
+		bubble(t, func(t *testing.T, w *world) {
+			r := w.startReplica()
+			w.Call(http.MethodPatch, path, taken)
+			r.stop()
+			time.Sleep(electionInterval)
+			w.wantText(string(w.Call(http.MethodGet, path, "")), `"holderIdentity":"another"`)
+		})
 	})
 }
 
@@ -236,8 +267,7 @@ func TestDeletingTheLeaseCausesNoSecondLeader(t *testing.T) {
 		first, second := w.startReplica(), w.startReplica()
 		time.Sleep(electionInterval - 3*pollInterval/4) // the standby reads the Lease next
 		w.Call(http.MethodDelete, leaseKind.path("licensing")+"/gate", "")
-		w.watchLeaders(2*takeoverDelay, first, second)
-		w.wantLeader(first, first, second)
+		w.keepsLeader(2*takeoverDelay, first, first, second)
 	})
 }
 
