@@ -7,6 +7,7 @@ import (
 	"flag"
 	"fmt"
 	"io"
+	"maps"
 	"math/rand/v2"
 	"net/http"
 	"net/http/httptest"
@@ -133,6 +134,30 @@ func TestTheGateSaysWhyItDoesNotStart(t *testing.T) {
 		}
 		return nil
 	})
+}
+
+func TestAGateWithTheWrongRoleWaitsForANewToken(t *testing.T) {
+	inFull(t)
+	s := startKubeSite(t, "")
+	s.applyLicence(s.admin, unshared("cad", 2, patientProfile))
+	viewer, _ := s.cli(0, s.admin, "token", "create", "--role", "viewer")
+	for name, flags := range map[string][]string{"alone": nil, "elected": {"--leader-election", "default/gate"}} {
+		c, env := &kubeCase{s.kube.In(name), s}, maps.Clone(s.gateEnv)
+		delete(env, "SEATKEEPER_TOKEN")
+		env["SEATKEEPER_TOKEN_FILE"] = write(t, "token", viewer)
+		c.Create("a", "cad")
+		gate := start(t, environment(env), slices.Concat([]string{"gate", "kubernetes", "--name", "test", "--namespace", name, "--listen", "127.0.0.1:0"}, s.kube.GateFlags, flags)...)
+		c.await("the health report", "^503 .*role viewer", readinessOf(t, gate))
+		if log := gate.stderr.String(); strings.Contains(log, "became the leader") {
+			t.Errorf("a replica that cannot book seats took the Lease:\n%s", log)
+		}
+		if err := os.WriteFile(env["SEATKEEPER_TOKEN_FILE"], []byte(s.gateEnv["SEATKEEPER_TOKEN"]), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		c.await("the pod's admission", "true", func() string { return fmt.Sprint(c.List()[0].MayRun()) })
+		c.Finish("a", "Succeeded")
+		c.await("the log", "booking canceled.*pod "+name+"/a", gate.stderr.String)
+	}
 }
 
 // readinessOf returns a function that fetches the status code and the text of a gate's /readyz.

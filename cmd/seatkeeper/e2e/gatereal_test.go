@@ -29,7 +29,7 @@ var gateRules = []struct {
 	{"max_overdraft", "seats: 1", 6, 6}, {"soft_limit", "seats: 2", 5, 5},
 }
 
-// A kubeSite is a real Kubernetes control plane and a Seatkeeper cluster with TLS and access tokens. The tests play the
+// A kubeSite is a Kubernetes control plane and a Seatkeeper cluster with TLS and access tokens. The tests play the
 // part of the kubelet.
 type kubeSite struct {
 	*secureStory
@@ -37,12 +37,9 @@ type kubeSite struct {
 	admin, gateEnv map[string]string
 }
 
-func TestGateWithARealControlPlane(t *testing.T) {
-	if *kubernetes == "" {
-		t.Skip("run make test-kubernetes")
-	}
-	s := &kubeSite{secureStory: startSecure(t, func(c *config.Config) { c.ACL.Required = true }), kube: kubetest.Start(t, *kubernetes)}
-	s.kube.StartControllers()
+// startKubeSite gives the gate the address of a follower. Without a directory of programs, it uses the fake API server.
+func startKubeSite(t *testing.T, programs string) *kubeSite {
+	s := &kubeSite{secureStory: startSecure(t, func(c *config.Config) { c.ACL.Required = true }), kube: kubetest.Start(t, programs)}
 	eventually(t, "the first access token", func() error {
 		code, out, stderr := run(t, s.settings("ann", ""), "acl", "bootstrap")
 		if s.admin = s.settings("ann", strings.TrimSpace(out)); code != 0 {
@@ -54,6 +51,15 @@ func TestGateWithARealControlPlane(t *testing.T) {
 	token, _ := s.cli(0, s.admin, "token", "create", "--role", "scheduler")
 	s.gateEnv = s.settings("ann", strings.TrimSpace(token))
 	s.gateEnv["SEATKEEPER_ADDR"] = "https://" + s.Nodes[(slices.Index(s.Nodes, leader)+1)%len(s.Nodes)].API
+	return s
+}
+
+func TestGateWithARealControlPlane(t *testing.T) {
+	if *kubernetes == "" {
+		t.Skip("run make test-kubernetes")
+	}
+	s := startKubeSite(t, *kubernetes)
+	s.kube.StartControllers()
 	features := []dev.SampleFeature{unshared("cad", 10, patientProfile), unshared("mesh", 2, patientProfile)}
 	for i := range gateRules {
 		for _, user := range []string{"ann", "bob"} {

@@ -54,7 +54,7 @@ func (g *gate) admit(ctx context.Context, w *workload, capacity int) (err error)
 	if w.delayed = (time.Time{}); inUse {
 		return nil
 	}
-	return g.yield(ctx, w)
+	return g.yield(ctx, w, "Kubernetes refused the gate's update")
 }
 
 func (g *gate) refuse(ctx context.Context, w *workload, why error) error {

@@ -3,6 +3,7 @@ package gate
 import (
 	"cmp"
 	"context"
+	"log/slog"
 	"slices"
 	"time"
 
@@ -108,9 +109,28 @@ func (g *gate) cancel(ctx context.Context, id string, revoke bool) error {
 }
 
 // The yield method cancels the booking or queue entry of a workload that could not use its seats.
-func (g *gate) yield(ctx context.Context, w *workload) error {
-	w.yielded = true
-	return g.cancel(ctx, w.id, false)
+func (g *gate) yield(ctx context.Context, w *workload, why string) error {
+	w.yielded, w.announced = true, false
+	if err := g.cancel(ctx, w.id, false); err != nil {
+		return err
+	}
+	g.log.Info("booking canceled", w.subject.logAttr(), "reason", why)
+	return nil
+}
+
+// The finish method cancels the booking or queue entry of a workload that no longer exists. The booking is nil if the
+// workload was still waiting.
+func (g *gate) finish(ctx context.Context, id string, b *pb.Booking) error {
+	abandoned := g.progress[id].abandoned
+	if err := g.cancel(ctx, id, !abandoned); err != nil || b == nil {
+		return err
+	}
+	level, why := slog.LevelInfo, "its pods have finished or are gone"
+	if abandoned {
+		level, why = slog.LevelWarn, "a pod is still in Terminating; its programs keep the seats that they have checked out"
+	}
+	g.log.Log(ctx, level, "booking canceled", "workload", cmp.Or(b.Label, id), "reason", why)
+	return nil
 }
 
 func ignoreUnknownBooking(err error) error {

@@ -3,13 +3,18 @@ package gate
 import (
 	"context"
 	"errors"
+	"fmt"
 	"sync"
 
 	"google.golang.org/grpc"
 
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
+	"github.com/seatkeeper/seatkeeper/lease"
+	"github.com/seatkeeper/seatkeeper/lease/access"
+	"github.com/seatkeeper/seatkeeper/rpc/auth"
 	"github.com/seatkeeper/seatkeeper/rpc/client"
+	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
 // clusterConn is the gate's connection to Seatkeeper. If the access token is rejected, clusterConn reads it again,
@@ -27,10 +32,24 @@ func (c *clusterConn) Invoke(ctx context.Context, method string, request, respon
 	c.mu.RLock()
 	err := c.conn.Client.Invoke(ctx, method, request, response, options...)
 	c.mu.RUnlock()
-	if client.ReasonOf(err) == client.Unauthenticated {
+	if reason := client.ReasonOf(err); reason == client.Unauthenticated || reason == lease.Forbidden {
 		c.reloadToken()
 	}
 	return err
+}
+
+// checkRole returns an error if the access token's role may not book seats. A read request cannot show that.
+func (c *clusterConn) checkRole(ctx context.Context) error {
+	me, err := pb.NewAccessClient(c).WhoAmI(ctx, &pb.WhoAmIRequest{})
+	if err != nil {
+		return err
+	}
+	// The role is empty if authentication is disabled, and can be unknown if the server is newer.
+	if role, err := access.ParseRole(me.Role); err != nil || auth.Rules[pb.Queue_BookingHold_FullMethodName].Allows(role) {
+		return nil
+	}
+	c.reloadToken()
+	return fmt.Errorf("an access token with the role %s may not book seats: give the gate one with the role scheduler", me.Role)
 }
 
 // NewStream implements grpc.ClientConnInterface. The gate uses no streams.

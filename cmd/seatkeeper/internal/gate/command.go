@@ -50,8 +50,8 @@ Bookings remain valid if this command stops.
 The command needs a Seatkeeper access token with the scheduler role, and
 Kubernetes permissions to list, watch and patch pods. Whole Jobs, Events and
 evictions need further permissions. Inside a pod, the command uses the pod's
-service account. To run more than one replica, set --leader-election.
-See docs/kubernetes.md.`,
+service account. To run more than one replica, set --leader-election, which
+needs permissions for Leases. See docs/kubernetes.md.`,
 		Example:     `  seatkeeper gate kubernetes --name farm --namespace cad,solver`,
 		Annotations: cli.Traits(cli.PerTenant, cli.Service),
 		Args:        cobra.NoArgs,
@@ -118,7 +118,7 @@ func (o options) run(ctx context.Context, a *cli.App) error {
 	defer stop()
 	log := seats.Logger(a)
 	o.tenant = cmp.Or(conn.Client.Tenant(), lease.DefaultTenant)
-	c := newController(o.settings, kube, pb.NewQueueClient(cluster), log)
+	c := newController(o.settings, kube, pb.NewQueueClient(cluster), cluster.checkRole, log)
 	if o.listen != "" {
 		listener, err := net.Listen("tcp", o.listen)
 		if err != nil {

@@ -53,6 +53,7 @@ func newElection(c *controller) *election {
 // The run method calls work whenever this replica becomes the leader, until ctx is canceled. The context of each call is
 // canceled before another replica can take over.
 func (e *election) run(ctx context.Context, work func(context.Context)) {
+	e.log.Info("joined the leader election", "identity", e.self)
 	defer e.release(context.WithoutCancel(ctx))
 	for logged := ""; ctx.Err() == nil; sleep(ctx, electionInterval) {
 		begun := time.Now()
@@ -64,13 +65,14 @@ func (e *election) run(ctx context.Context, work func(context.Context)) {
 			return
 		}
 		e.monitor.standBy(err)
-		switch status := fmt.Sprint(e.seen.Spec.HolderIdentity, err); {
+		leader := e.seen.Spec.HolderIdentity
+		switch status := fmt.Sprint(leader, err); {
 		case status == logged:
 		case err != nil:
 			e.log.Warn("cannot take part in the leader election; retrying", "error", err)
 			logged = status
-		default:
-			e.log.Info("on standby", "leader", e.seen.Spec.HolderIdentity)
+		case leader != "" && leader != e.self:
+			e.log.Info("on standby", "leader", leader)
 			logged = status
 		}
 	}
@@ -79,7 +81,7 @@ func (e *election) run(ctx context.Context, work func(context.Context)) {
 // The lead method runs work and renews the Lease. It returns after work has returned. The result is the error of the
 // last renewal, if that failed.
 func (e *election) lead(ctx context.Context, renewed time.Time, work func(context.Context)) (err error) {
-	e.log.Info("became the leader", "identity", e.self)
+	e.log.Info("became the leader")
 	var working sync.WaitGroup
 	defer working.Wait()
 	term, endTerm := context.WithCancel(ctx)
@@ -96,7 +98,7 @@ func (e *election) lead(ctx context.Context, renewed time.Time, work func(contex
 		}
 	}
 	if ctx.Err() == nil {
-		e.log.Warn("stopped being the leader, because the Lease was not renewed")
+		e.log.Warn("stopped being the leader") // the run method logs the error or the new leader
 	}
 	return err
 }
@@ -106,6 +108,9 @@ func (e *election) lead(ctx context.Context, renewed time.Time, work func(contex
 func (e *election) campaign(ctx context.Context) (elected bool, err error) {
 	ctx, cancel := context.WithTimeout(ctx, renewDeadline/2)
 	defer cancel()
+	if err := e.checkRole(ctx); err != nil {
+		return false, err
+	}
 	if _, err := e.queue.QueueList(ctx, &pb.QueueListRequest{Tenant: e.tenant, Limit: 1}); err != nil {
 		return false, err
 	}

@@ -41,17 +41,18 @@ type settings struct {
 // A controller runs one gate for each namespace, so that a failure in one namespace does not affect the others.
 type controller struct {
 	settings
-	kube    *kubernetes
-	queue   pb.QueueClient
-	log     *slog.Logger
-	monitor *monitor
+	kube      *kubernetes
+	queue     pb.QueueClient
+	checkRole func(context.Context) error // fails if the gate may not book seats
+	log       *slog.Logger
+	monitor   *monitor
 }
 
-func newController(s settings, kube *kubernetes, queue pb.QueueClient, log *slog.Logger) *controller {
+func newController(s settings, kube *kubernetes, queue pb.QueueClient, checkRole func(context.Context) error, log *slog.Logger) *controller {
 	if s.namespaces = slices.Compact(slices.Sorted(slices.Values(s.namespaces))); len(s.namespaces) == 0 {
 		s.namespaces = []string{""}
 	}
-	return &controller{s, kube, queue, log, newMonitor(s.namespaces)}
+	return &controller{s, kube, queue, checkRole, log, newMonitor(s.namespaces)}
 }
 
 // The run method manages pods until ctx is canceled. Bookings remain valid after the controller stops.

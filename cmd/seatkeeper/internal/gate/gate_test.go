@@ -135,6 +135,7 @@ func (w *world) run(ctx context.Context, kube http.RoundTripper, cluster grpc.Cl
 	settings := w.settings
 	settings.name, settings.tenant = "prod", lease.DefaultTenant
 	c := newController(settings, &kubernetes{http: &http.Client{Transport: kube}, server: w.URL}, pb.NewQueueClient(cluster),
+		func(context.Context) error { return nil }, // the cluster has no authentication
 		slog.New(slog.NewTextHandler(w.t.Output(), &slog.HandlerOptions{Level: slog.LevelWarn})))
 	w.monitor = c.monitor
 	var running sync.WaitGroup

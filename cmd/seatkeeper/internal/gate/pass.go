@@ -62,12 +62,12 @@ func (g *gate) serve(ctx context.Context) (more bool, err error) {
 		g.seatsRead = time.Now()
 	}
 	all := g.workloads(ctx, p.seats)
-	for id, state := range g.progress {
+	for id := range g.progress {
 		if all[id] != nil {
 			continue
 		}
 		if p.seats.has(id) {
-			if err := g.cancel(ctx, id, !state.abandoned); err != nil {
+			if err := g.finish(ctx, id, p.seats.bookings[id]); err != nil {
 				return false, err
 			}
 			more = true // the seats may have gone to a waiting workload
@@ -105,7 +105,7 @@ func (p *pass) advance(ctx context.Context, w *workload) error {
 	b := p.seats.bookings[w.id]
 	if w.evicted && len(w.admitted) == 0 { // replacement pods join the end of the queue
 		w.evicted, w.nextRequest = false, time.Time{}
-		return p.yield(ctx, w)
+		return p.yield(ctx, w, "its pods were evicted")
 	}
 	if !w.wantsSeats() {
 		return p.rest(ctx, w, b)
@@ -140,7 +140,7 @@ func (p *pass) rest(ctx context.Context, w *workload, b *pb.Booking) (err error)
 	}
 	if p.seats.has(w.id) && elapsed(&w.idle) >= idleLimit {
 		w.nextRequest = time.Time{}
-		return p.yield(ctx, w)
+		return p.yield(ctx, w, "it has no pod that could run")
 	}
 	if b != nil {
 		_, err = p.extend(ctx, w, b)
@@ -230,13 +230,16 @@ func (p *pass) request(ctx context.Context, w *workload) error {
 	refusal, _ := errors.AsType[*client.Error](err)
 	switch {
 	case err == nil:
-		p.log.Info("seats booked", w.subject.logAttr(), "seats", w.seats())
-		w.reason = event{}
+		if !w.announced {
+			p.log.Info("seats booked", w.subject.logAttr(), "seats", w.seats())
+		}
+		w.reason, w.announced = event{}, true
 		return p.admit(ctx, w, w.size)
 	case generalFailure(err) || refusal == nil:
 		w.nextRequest = time.Time{}
 		return err
 	case refusal.Reason == lease.InQueue:
+		w.announced = false
 		if p.seats.entries[w.id] = ticket; ticket == 0 {
 			p.seats.entries[w.id] = math.MaxUint64
 		}

@@ -41,6 +41,7 @@ type progress struct {
 	request     string    // the seats and identity that were last requested
 	nextRequest time.Time // when to repeat the request, unless the seats are granted earlier
 	nextShrink  time.Time // when to try again to return the seats that a Job no longer needs
+	announced   bool      // the booking has been logged, so a repeated request is not
 	rejected    bool      // the API server refused to admit the workload, so nothing is tried before nextRequest
 	delayed     time.Time // since when the API server has been too busy to admit the workload
 	reason      event     // why the workload waits
