@@ -60,6 +60,7 @@ func TestSlurmStartsNoJobBeforeItsSeats(t *testing.T) {
 		startSlurm(t, f)
 		t.Run("many jobs", func(t *testing.T) { slurmRunsMany(t, f, jobs) })
 		if !f.mirrored {
+			t.Run("many refused jobs", func(t *testing.T) { slurmRefusesMany(t, f, jobs) })
 			t.Run("requeued, killed, refused", func(t *testing.T) { slurmRequeues(t, f) })
 		}
 	})
@@ -125,6 +126,19 @@ func slurmRunsMany(t *testing.T, f *farm, jobs int) {
 		t.Fail()
 	}
 	f.waitFree(t, farmSeats)
+}
+
+// slurmRefusesMany submits jobs that can never get their seats. Each prolog's exit races with Slurm, which kills it.
+func slurmRefusesMany(t *testing.T, f *farm, jobs int) {
+	array := strings.TrimSpace(f.sh(t, 0, fmt.Sprintf("sbatch --parsable --array=1-%d --licenses=solver:%d --output=/dev/null --wrap='touch ran'", jobs, farmSeats+1)))
+	tasks := "squeue --noheader --array --states=all --jobs=" + array + " --Format='State:0 ,RestartCnt:0'"
+	for n := 1; n <= jobs; n += 10 {
+		f.until(t, fmt.Sprintf("test $(%s | grep -c CANCELLED) -ge %d", tasks, min(n+9, jobs)))
+	}
+	if requeued := jobs - strings.Count(f.sh(t, 0, tasks), "CANCELLED 0\n"); requeued > 0 {
+		t.Errorf("%d of %d jobs were requeued after the prolog had canceled them", requeued, jobs)
+	}
+	f.sh(t, 0, "test ! -e ran")
 }
 
 func slurmRequeues(t *testing.T, f *farm) {
