@@ -46,7 +46,7 @@ func testMetrics(t *testing.T, ready dev.Ready) {
 		}
 		always++
 		if _, ok := told[name]; !ok && !strings.HasPrefix(name, "seatkeeper_raft_") {
-			t.Errorf("docs/metrics.md lists %s, which no node tells", name)
+			t.Errorf("the node does not export %s; if it is optional or belongs to another process, its labels in docs/metrics.md must be (none)", name)
 		}
 	}
 	if always < 20 {
