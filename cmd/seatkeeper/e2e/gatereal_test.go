@@ -11,6 +11,8 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/goccy/go-yaml"
+
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/dev"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/kubetest"
@@ -224,11 +226,26 @@ func testGateStartTimeout(c *kubeCase) {
 	c.awaitNoBookings()
 }
 
+// rolloutStrategy returns the Deployment strategy that the manual recommends for a full pool, as JSON.
+func rolloutStrategy(t *testing.T) []byte {
+	t.Helper()
+	section := sectionOf(t, "docs/kubernetes.md", "Rolling updates on a full pool")
+	example := regexp.MustCompile("(?s)```yaml\nspec:\n  strategy:\n(.*?)```").FindStringSubmatch(section)
+	if example == nil {
+		t.Fatalf("the manual shows no Deployment strategy:\n%s", section)
+	}
+	strategy, err := yaml.YAMLToJSON([]byte(example[1]))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return strategy
+}
+
 func testGateRollingUpdate(c *kubeCase) {
 	deployments := "/apis/apps/v1/namespaces/" + c.Namespace + "/deployments"
 	c.startGate()
 	c.Call(http.MethodPost, deployments, fmt.Sprintf(`{"metadata": {"name": "app"}, "spec": {"replicas": 2, "selector": {"matchLabels": {"app": "app"}},
-		"strategy": {"rollingUpdate": {"maxSurge": 0, "maxUnavailable": 1}}, "template": %s}}`,
+		"strategy": %s, "template": %s}}`, rolloutStrategy(c.T),
 		kubetest.Template("mesh", `{"metadata": {"labels": {"app": "app"}}, "spec": {"restartPolicy": "Always"}}`)))
 	for _, version := range []string{"1", "2"} {
 		c.Call(http.MethodPatch, deployments+"/app", fmt.Sprintf(`{"spec": {"template": {"metadata": {"annotations": {"version": %q}}}}}`, version))
