@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -97,7 +98,13 @@ func (b *bench) add(t *testing.T, s raft.Server, trans raft.Transport, first raf
 	t.Helper()
 	name, _, _ := storage.SplitID(string(s.ID))
 	disk := &slowLog{InmemStore: raft.NewInmemStore()}
-	snaps := &sizedSnapshots{SnapshotStore: raft.NewInmemSnapshotStore()}
+	// Raft's in-memory store lists a snapshot while it is still being written, which is a data race with the node's
+	// size check. The file store lists only complete snapshots.
+	files, err := raft.NewFileSnapshotStore(t.TempDir(), 2, io.Discard)
+	if err != nil {
+		t.Fatal(err)
+	}
+	snaps := &sizedSnapshots{SnapshotStore: files}
 	rc := raft.DefaultConfig()
 	rc.LocalID = s.ID
 	if err := raft.BootstrapCluster(rc, disk, disk, snaps, trans, first); err != nil {
