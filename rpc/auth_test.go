@@ -18,10 +18,10 @@ import (
 	"github.com/seatkeeper/seatkeeper/fsm"
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/lease/access"
-	"github.com/seatkeeper/seatkeeper/rpc/admission"
 	"github.com/seatkeeper/seatkeeper/rpc/apierror"
 	"github.com/seatkeeper/seatkeeper/rpc/auth"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
+	"github.com/seatkeeper/seatkeeper/rpc/proto/wire"
 )
 
 // ownMethods are all methods of the API.
@@ -42,18 +42,18 @@ func fullName(m protoreflect.MethodDescriptor) string {
 	return fmt.Sprintf("/%s/%s", m.Parent().FullName(), m.Name())
 }
 
-func TestEveryMethodHasARule(t *testing.T) {
-	known := map[string]bool{auth.MetricsMethod: true}
+func TestEveryMethodHasARowAndRoles(t *testing.T) {
+	known := map[string]bool{}
 	for _, m := range ownMethods() {
 		name := fullName(m)
 		known[name] = true
+		if _, ok := wire.Methods[name]; !ok {
+			t.Errorf("%s has no row in proto/wire/methods.go: add one with its class and its retry rule", name)
+		}
 		r, ok := auth.Rules[name]
 		if !ok {
-			t.Errorf("%s is in no row of the table in auth/roles.go: say there who may call it", name)
+			t.Errorf("%s has no row in auth/roles.go: add one with the roles that may call it", name)
 			continue
-		}
-		if _, ok := admission.MethodClasses[name]; !ok {
-			t.Errorf("%s is not in admission/classes.go: say there what it is worth under load", name)
 		}
 		// A token of one tenant is held to it by the request's tenant. A request without
 		// one must be about the whole cluster, or show the secret of a session.
@@ -70,8 +70,13 @@ func TestEveryMethodHasARule(t *testing.T) {
 		t.Fatalf("only %d methods are found", len(known))
 	}
 	for name := range auth.Rules {
+		if !known[name] && name != auth.MetricsMethod {
+			t.Errorf("auth.Rules has a row for %s, which is not a method", name)
+		}
+	}
+	for name := range wire.Methods {
 		if !known[name] {
-			t.Errorf("the table has a rule for %s, which is no method", name)
+			t.Errorf("wire.Methods has a row for %s, which is not a method", name)
 		}
 	}
 }

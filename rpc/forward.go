@@ -16,7 +16,6 @@ import (
 
 	"github.com/seatkeeper/seatkeeper/cluster"
 	"github.com/seatkeeper/seatkeeper/fsm"
-	"github.com/seatkeeper/seatkeeper/rpc/admission"
 	"github.com/seatkeeper/seatkeeper/rpc/apierror"
 	"github.com/seatkeeper/seatkeeper/rpc/auth"
 	"github.com/seatkeeper/seatkeeper/rpc/listener"
@@ -27,7 +26,7 @@ import (
 const (
 	// leaderPoll is how often a forwarded call checks whether the leader has changed.
 	leaderPoll = 50 * time.Millisecond
-	// handoverGrace is how long a call that cannot be repeated still waits for a former leader. A leader that is alive
+	// handoverGrace is how long a call that is not idempotent still waits for a former leader. A leader that is alive
 	// responds within this time, and its response is better than an unknown outcome.
 	handoverGrace = 250 * time.Millisecond
 	// electionWait is how long a forwarded call is retried after it has failed. It covers an ordinary election, and is
@@ -71,11 +70,12 @@ func (s *Server) forward(ctx context.Context, method string, req any, local func
 		}
 		return reply, err
 	}
+	safety := wire.Methods[method].Safety(req)
 	for {
 		reply, err := s.forwardOnce(ctx, method, req)
 		switch {
-		case errors.Is(err, cluster.ErrUnknown) && wire.IsRead(method): // a read has no outcome to be unsure of
-		case errors.Is(err, cluster.ErrUnknown) && repeatable(method, req):
+		case errors.Is(err, cluster.ErrUnknown) && safety == wire.ReadOnly: // a read has no outcome to be unsure of
+		case errors.Is(err, cluster.ErrUnknown) && safety.Repeatable():
 			failure = cluster.ErrUnknown
 		case !errors.Is(err, errLeaderUnreachable):
 			return result(reply, err)
@@ -110,9 +110,10 @@ func (s *Server) forwardOnce(ctx context.Context, method string, req any) (any, 
 		return nil, err
 	}
 	grace := handoverGrace
-	if _, transfers := req.(*pb.TransferLeadershipRequest); transfers {
+	switch safety := wire.Methods[method].Safety(req); {
+	case method == pb.Cluster_TransferLeadership_FullMethodName:
 		grace = s.cfg.RequestTimeout // the former leader responds after the change
-	} else if repeatable(method, req) {
+	case safety == wire.ReadOnly, safety == wire.Idempotent:
 		grace = 0
 	}
 	err = s.withLeader(ctx, grace, func(ctx context.Context, leader *grpc.ClientConn) error {
@@ -178,24 +179,6 @@ func (s *Server) cancelOnLeaderChange(ctx context.Context, cancel context.Cancel
 			return
 		}
 	}
-}
-
-// repeatable reports whether a call with an unknown outcome may be sent again without the caller's knowledge. A call that
-// selects leases, such as Kill, is not repeatable, because the second attempt could select others.
-func repeatable(method string, req any) bool {
-	switch r := req.(type) {
-	case *pb.RenewRequest, *pb.RenewBatchRequest, *pb.VerifyRequest, *pb.StatusRequest, *pb.BookingHoldRequest:
-		return true
-	case *pb.SignInFinishRequest: // an authorization code is valid only once
-		return false
-	case interface {
-		GetSeq() uint64
-		GetSessionId() string
-	}:
-		return r.GetSeq() != 0 && r.GetSessionId() != ""
-	}
-	class, known := admission.MethodClasses[method]
-	return known && class == admission.Reading
 }
 
 // otherLeader returns the leader's epoch if another node is the leader.

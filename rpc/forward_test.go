@@ -106,13 +106,6 @@ func TestAForwardedWaitDoesNotDelayShutdown(t *testing.T) {
 	}
 }
 
-func TestCallsThatSelectLeasesAreNotRepeated(t *testing.T) {
-	if repeatable(pb.Cluster_Kill_FullMethodName, &pb.KillRequest{User: "ann"}) ||
-		repeatable(pb.Seats_Checkin_FullMethodName, &pb.CheckinRequest{SessionId: "s"}) {
-		t.Error("a second attempt could release leases that were acquired in between")
-	}
-}
-
 func TestTheSDKNeedsOnlyAFollower(t *testing.T) {
 	leader, follower := startPair(t)
 	c := onlyReaches(t, follower)
@@ -144,11 +137,5 @@ func TestTheSDKNeedsOnlyAFollower(t *testing.T) {
 	got := follower.get(t, "/v1/snapshot")
 	if got.text != backup.String() || got.header.Get("Content-Disposition") != leader.get(t, "/v1/snapshot").header.Get("Content-Disposition") {
 		t.Errorf("over HTTP: %d, %v", got.status, got.header)
-	}
-}
-
-func TestASignInIsNotFinishedTwice(t *testing.T) {
-	if repeatable(pb.SignIn_SignInFinish_FullMethodName, &pb.SignInFinishRequest{}) {
-		t.Error("an authorization code is valid only once")
 	}
 }

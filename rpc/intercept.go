@@ -49,7 +49,7 @@ func (s *Server) intercept(ctx context.Context, req any, info *grpc.UnaryServerI
 		// A panic in one request must not crash the leader and disrupt all other clients. Replicated commands are
 		// applied elsewhere, where a panic does stop the process.
 		if bug := recover(); bug != nil {
-			resp, err = nil, forMethod(info.FullMethod, status.Convert(s.reportPanic(info.FullMethod, bug, debug.Stack()))).Err()
+			resp, err = nil, forRequest(info.FullMethod, req, status.Convert(s.reportPanic(info.FullMethod, bug, debug.Stack()))).Err()
 		}
 	}()
 	serve := s.serve
@@ -69,7 +69,7 @@ func (s *Server) intercept(ctx context.Context, req any, info *grpc.UnaryServerI
 	if missedLeader(err) {
 		s.sendElsewhere(conn)
 	}
-	st := forMethod(info.FullMethod, s.errorStatus(err))
+	st := forRequest(info.FullMethod, req, s.errorStatus(err))
 	s.metrics.Answered(info.FullMethod, st, time.Since(start))
 	return nil, st.Err()
 }
@@ -80,7 +80,8 @@ const compressFrom = 256 << 10
 // compress enables gzip for a large response, if the client supports it. That shrinks a listing by about 90%. It
 // matters because clients wait only a few seconds for a node, and a forwarded response crosses a slow link twice.
 func compress(ctx context.Context, method string, answer any) {
-	if admission.MethodClasses[method] != admission.Reading && method != pb.Cluster_Status_FullMethodName || grpc.ServerTransportStreamFromContext(ctx) == nil {
+	isListing := wire.Methods[method].Class == wire.Reading || method == pb.Cluster_Status_FullMethodName
+	if !isListing || grpc.ServerTransportStreamFromContext(ctx) == nil {
 		return
 	}
 	if m, ok := answer.(proto.Message); ok && wire.Size(m) >= compressFrom {
@@ -194,7 +195,7 @@ func (s *Server) serveLocally(ctx context.Context, req any, method string, who a
 	ctx, cancel := context.WithTimeout(ctx, s.cfg.RequestTimeout+extraTime(method, req))
 	defer cancel()
 	a := &admittedCall{Context: ctx, caller: who}
-	a.ticket = s.admission.NewTicket(s.bucketFor(tenant, who), admission.MethodClasses[method], admission.ClientOf(req, who.IP))
+	a.ticket = s.admission.NewTicket(s.bucketFor(tenant, who), wire.Methods[method].Class, admission.ClientOf(req, who.IP))
 	t := &a.ticket
 	if conn := listener.PeerOf(ctx); conn != nil {
 		defer conn.InFlight.Add(-1)
@@ -210,7 +211,7 @@ func (s *Server) serveLocally(ctx context.Context, req any, method string, who a
 		return nil, err
 	}
 	var resp any
-	if wire.IsReport(method) {
+	if wire.Methods[method].Report {
 		resp, err = s.serveReport(a, req, next)
 	} else {
 		resp, err = next(a, req)
@@ -261,7 +262,7 @@ func callerOf(ctx context.Context) auth.Caller {
 
 // extraTime returns how long a request may wait for seats or compute a report, in addition to the request timeout.
 func extraTime(method string, req any) time.Duration {
-	if wire.IsReport(method) {
+	if wire.Methods[method].Report {
 		return wire.ReportTimeout
 	}
 	return waitOf(req)
@@ -283,10 +284,13 @@ func (s *Server) errorStatus(err error) *status.Status {
 	return apierror.StatusOf(err, s.cfg.Node.ID(), s.cfg.Node.Leader)
 }
 
-// forMethod corrects the status of a failed read. A read has no effect, so its outcome is never unknown, and the client
+// forRequest corrects the status of a failed read. A read has no effect, so its outcome is never unknown, and the client
 // can try another node.
-func forMethod(method string, st *status.Status) *status.Status {
-	if problem, _ := apierror.Details(st); wire.IsRead(method) && problem.GetReason() == string(apierror.UnknownOutcome) {
+func forRequest(method string, req any, st *status.Status) *status.Status {
+	if wire.Methods[method].Safety(req) != wire.ReadOnly {
+		return st
+	}
+	if problem, _ := apierror.Details(st); problem.GetReason() == string(apierror.UnknownOutcome) {
 		return apierror.Refused(&lease.Refusal{Reason: apierror.NotLeader, Message: "the read failed: " + problem.GetMessage()})
 	}
 	return st

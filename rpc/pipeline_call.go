@@ -13,6 +13,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/rpc/auth"
 	"github.com/seatkeeper/seatkeeper/rpc/decode"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
+	"github.com/seatkeeper/seatkeeper/rpc/proto/wire"
 )
 
 // pipedCall is the kind of a call on a pipeline.
@@ -112,7 +113,7 @@ func (x *piped) readCheckout(p *pipeline, r *pb.CheckoutRequest, who auth.Caller
 		return
 	}
 	x.cmd = cmd
-	x.ticket = p.s.admission.NewTicket(p.s.bucketFor(cmd.Tenant, who), admission.Asking, admission.ClientOf(r, who.IP))
+	x.ticket = p.s.admission.NewTicket(p.s.bucketFor(cmd.Tenant, who), wire.Asking, admission.ClientOf(r, who.IP))
 }
 
 // nothingApplied is the placeholder result for a command that did not reach the state machine.

@@ -9,6 +9,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/rpc/admission"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
+	"github.com/seatkeeper/seatkeeper/rpc/proto/wire"
 )
 
 // A stream gets no more at once than unary calls do, and its heartbeats pass by.
@@ -124,7 +125,7 @@ func TestPipelineThatIsCutGivesItsPlacesBack(t *testing.T) {
 	p := a.pipe(t)
 	p.send(renewal(1, id, secret), asksAs(2, "ann"), asksAs(3, "bob"), asksAs(4, "eve"), asksAs(5, "max"))
 	eventually(t, "some are on their way, some in the line", func() bool { return a.inLine() == 2 })
-	rude := a.admission.NewTicket(lease.DefaultTenant, admission.Asking, admission.ClientOf(asksAs(6, "rude").GetCheckout(), ""))
+	rude := a.admission.NewTicket(lease.DefaultTenant, wire.Asking, admission.ClientOf(asksAs(6, "rude").GetCheckout(), ""))
 	if rude.CheckConnection(math.MaxInt64) == nil {
 		t.Fatal("the client was not refused")
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/rpc/admission"
 	"github.com/seatkeeper/seatkeeper/rpc/metrics"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
+	"github.com/seatkeeper/seatkeeper/rpc/proto/wire"
 )
 
 func TestTracingThatIsOffCostsNothing(t *testing.T) {
@@ -20,7 +21,7 @@ func TestTracingThatIsOffCostsNothing(t *testing.T) {
 	}
 	s := &Server{}
 	gate := admission.New(admission.Limits{InFlight: 8, InFlightShared: 8, ClientInFlight: 8, MaxInFlight: 8}, admission.DefaultWait, func() time.Duration { return 0 }, m)
-	tk := new(gate.NewTicket("default", admission.Keeping, admission.Client{}))
+	tk := new(gate.NewTicket("default", wire.Keeping, admission.Client{}))
 	ctx := metadata.NewIncomingContext(context.Background(), metadata.Pairs("traceparent", "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01"))
 	plain := testing.AllocsPerRun(200, func() {
 		if err := tk.Enter(ctx); err != nil {

@@ -3,6 +3,8 @@ package admission
 import (
 	"sync"
 	"time"
+
+	"github.com/seatkeeper/seatkeeper/rpc/proto/wire"
 )
 
 // Attempt is the state of a request that may have to wait for admission. A request that was retried too early is first
@@ -34,7 +36,7 @@ func (a *Attempt) Begin() (known bool, err error) {
 		return false, nil
 	}
 	adm := a.t.gate
-	if a.t.Class != Keeping && !a.t.ranBefore {
+	if a.t.Class != wire.Keeping && !a.t.ranBefore {
 		if wait := adm.holdTime(a.t); wait > 0 {
 			if !adm.addHeld(a.t, 1) {
 				return a.end(adm.refuse(a.t, "held"))

@@ -9,6 +9,7 @@ import (
 
 	"github.com/seatkeeper/seatkeeper/rpc/metrics"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
+	"github.com/seatkeeper/seatkeeper/rpc/proto/wire"
 )
 
 const (
@@ -43,7 +44,7 @@ type Gate struct {
 	limits  atomic.Pointer[Limits] // replaced by SetLimits
 	wait    time.Duration          // maximum time in the admission queue
 	metrics *metrics.API
-	queued  [classes]prometheus.Gauge
+	queued  [wire.Classes]prometheus.Gauge
 	// entryTime returns the shortest commit time among recent log entries, or 0 if that is unknown.
 	entryTime func() time.Duration
 
@@ -64,7 +65,7 @@ type bucket struct {
 	requests int // running and queued requests
 	asks     int // running and queued checkouts and reads
 	running  [2]int
-	queues   [classes]fairQueue
+	queues   [wire.Classes]fairQueue
 	turns    int // admissions from the checkout and read queues; see readInterval
 	// of counts each client's checkouts and reads. Renewals are not counted.
 	of      map[Client]clientUsage
@@ -84,8 +85,8 @@ func New(limits Limits, wait time.Duration, entryTime func() time.Duration, m *m
 		penalties:        penalties{maxHeld: maxHeld, max: maxPenalties},
 		unknownPenalties: penalties{maxHeld: maxHeld / unknownTenantDivisor, max: maxPenalties / unknownTenantDivisor}}
 	a.limits.Store(&limits)
-	for c, name := range classNames {
-		a.queued[c] = m.Queued.WithLabelValues(name)
+	for c := range wire.Classes {
+		a.queued[c] = m.Queued.WithLabelValues(c.String())
 	}
 	return a
 }
@@ -100,10 +101,19 @@ func (a *Gate) SetLimits(limits Limits) {
 	}
 }
 
+// slotGroupOf returns the index of the concurrency limit that applies to a class of requests. Checkouts and reads share
+// one limit. Renewals have a separate limit, so that slow checkouts cannot delay heartbeats.
+func slotGroupOf(c wire.Class) int {
+	if c == wire.Keeping {
+		return 1
+	}
+	return 0
+}
+
 // nodeLimit returns the node-wide in-flight limit for requests of the given class.
-func (a *Gate) nodeLimit(c Class) int {
+func (a *Gate) nodeLimit(c wire.Class) int {
 	all := a.limits.Load().MaxInFlight
-	if c == Keeping {
+	if c == wire.Keeping {
 		return all
 	}
 	return int(float64(all) * askingShare)
@@ -125,12 +135,12 @@ func (a *Gate) enterOrQueue(t *Ticket, wake func()) (w *waiter, limit string) {
 		return nil, "node"
 	}
 	r := a.bucketOf(t.Tenant)
-	if t.Class != Keeping && a.clientIsFull(r, t.client) {
+	if t.Class != wire.Keeping && a.clientIsFull(r, t.client) {
 		a.dropIfEmpty(r)
 		return nil, "client"
 	}
 	r.markActive(t)
-	slotGroup := t.Class.slotGroup()
+	slotGroup := slotGroupOf(t.Class)
 	if a.fits(r, t) {
 		a.countPresent(r, t, 1)
 		a.countRunning(r, t, 1)
@@ -156,9 +166,9 @@ func (a *Gate) enterOrQueue(t *Ticket, wake func()) (w *waiter, limit string) {
 
 func (r *bucket) waiting(slotGroup int) int {
 	if slotGroup == 1 {
-		return r.queues[Keeping].n
+		return r.queues[wire.Keeping].n
 	}
-	return r.queues[Asking].n + r.queues[Reading].n
+	return r.queues[wire.Asking].n + r.queues[wire.Reading].n
 }
 
 // evictFor makes space for a request in a full queue and reports whether it succeeded. The first choice is to evict the
@@ -168,8 +178,8 @@ func (r *bucket) waiting(slotGroup int) int {
 func (a *Gate) evictFor(r *bucket, t *Ticket) bool {
 	l := &r.queues[t.Class]
 	w := l.lastOfLongest(len(l.waiters(t.client)) + 2)
-	if w == nil && t.Class == Asking {
-		w = r.queues[Reading].lastOfLongest(1)
+	if w == nil && t.Class == wire.Asking {
+		w = r.queues[wire.Reading].lastOfLongest(1)
 	}
 	if w == nil {
 		w = l.leastRefused(t.refused)
@@ -200,7 +210,7 @@ func (a *Gate) allowed(r *bucket, slotGroup int) int {
 	switch {
 	case r.tenant == UnknownTenants, !a.active.shared():
 		return most
-	case slotGroup == Asking.slotGroup() && a.active.besideQuiet(r.tenant):
+	case slotGroup == slotGroupOf(wire.Asking) && a.active.besideQuiet(r.tenant):
 		return min(most, a.besideQuiet()-len(r.throttled))
 	}
 	return min(most, a.limits.Load().InFlightShared)
@@ -216,8 +226,8 @@ func (a *Gate) besideQuiet() int {
 
 // fits reports whether a new request can run immediately, which requires a free slot and an empty queue.
 func (a *Gate) fits(r *bucket, t *Ticket) bool {
-	slotGroup := t.Class.slotGroup()
-	return r.running[slotGroup] < a.allowed(r, slotGroup) && r.waiting(slotGroup) == 0 && (slotGroup != Asking.slotGroup() || a.mayEnter(r, t.client))
+	slotGroup := slotGroupOf(t.Class)
+	return r.running[slotGroup] < a.allowed(r, slotGroup) && r.waiting(slotGroup) == 0 && (slotGroup != slotGroupOf(wire.Asking) || a.mayEnter(r, t.client))
 }
 
 // mayEnter reports whether a client may run one more checkout or read. While a lightly loaded client of the same tenant
@@ -227,7 +237,7 @@ func (a *Gate) mayEnter(r *bucket, c Client) bool {
 }
 
 func (r *bucket) markActive(t *Ticket) {
-	if t.Class != Keeping {
+	if t.Class != wire.Keeping {
 		r.clients.markActive(time.Now(), t.client)
 	}
 }
@@ -236,7 +246,7 @@ func (r *bucket) markActive(t *Ticket) {
 func (a *Gate) countPresent(r *bucket, t *Ticket, n int) {
 	a.all += n
 	r.requests += n
-	if t.Class != Keeping {
+	if t.Class != wire.Keeping {
 		of := r.of[t.client]
 		if of.requests += n; of.requests == 0 {
 			delete(r.of, t.client)
@@ -252,8 +262,8 @@ func (a *Gate) countPresent(r *bucket, t *Ticket, n int) {
 
 // countRunning adds n to the counts of running requests for the ticket's client and tenant.
 func (a *Gate) countRunning(r *bucket, t *Ticket, n int) {
-	r.running[t.Class.slotGroup()] += n
-	if t.Class == Keeping {
+	r.running[slotGroupOf(t.Class)] += n
+	if t.Class == wire.Keeping {
 		return
 	}
 	if n > 0 {
@@ -295,13 +305,13 @@ func (a *Gate) letWaitersIn(r *bucket) {
 // nextWaiter removes and returns the next queued request. slotGroup selects either the renewals or the checkouts and
 // reads. It returns nil if no queued request may run.
 func (a *Gate) nextWaiter(r *bucket, slotGroup int) *waiter {
-	if slotGroup == Keeping.slotGroup() {
-		return r.queues[Keeping].pop(func(Client) bool { return true })
+	if slotGroup == slotGroupOf(wire.Keeping) {
+		return r.queues[wire.Keeping].pop(func(Client) bool { return true })
 	}
 	r.turns++
-	first, second := Asking, Reading
+	first, second := wire.Asking, wire.Reading
 	if r.turns%readInterval == 0 {
-		first, second = Reading, Asking
+		first, second = wire.Reading, wire.Asking
 	}
 	may := func(c Client) bool { return a.mayEnter(r, c) }
 	if w := r.queues[first].pop(may); w != nil {

@@ -16,6 +16,7 @@ import (
 
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/rpc/metrics"
+	"github.com/seatkeeper/seatkeeper/rpc/proto/wire"
 )
 
 // door is an admission on virtual time.
@@ -47,12 +48,12 @@ func nearby() time.Duration { return time.Millisecond }
 
 var someLimits = Limits{InFlight: 60, InFlightShared: 16, InFlightBesideQuiet: 4, InFlightStrangers: 8, ClientInFlight: 30, MaxInFlight: 4096}
 
-func (d door) ticket(tenant string, c Class, who string) *Ticket {
+func (d door) ticket(tenant string, c wire.Class, who string) *Ticket {
 	return &Ticket{gate: d.Gate, Tenant: tenant, Class: c, client: Client{name: who}}
 }
 
 // inside lets n requests of clients of their own in.
-func (d door) inside(tenant string, c Class, n int) (list []*Ticket) {
+func (d door) inside(tenant string, c wire.Class, n int) (list []*Ticket) {
 	d.t.Helper()
 	for i := range n {
 		tk := d.ticket(tenant, c, fmt.Sprint("in-", i))
@@ -69,7 +70,7 @@ func (d door) together(tenant string, n int) (list []*Ticket) {
 	d.t.Helper()
 	var known []<-chan error
 	for i := range n {
-		tk := d.ticket(tenant, Asking, fmt.Sprint("in-", i))
+		tk := d.ticket(tenant, wire.Asking, fmt.Sprint("in-", i))
 		list, known = append(list, tk), append(known, d.queued(tk))
 	}
 	for i, err := range known {
@@ -102,8 +103,8 @@ func isOverloaded(err error) bool {
 
 func TestATenantHasSixtyRequestsInFlightAndNoMore(t *testing.T) {
 	atDoor(t, someLimits, func(d door) {
-		in := d.inside("a", Asking, 60)
-		late := d.queued(d.ticket("a", Asking, "late"))
+		in := d.inside("a", wire.Asking, 60)
+		late := d.queued(d.ticket("a", wire.Asking, "late"))
 		time.Sleep(DefaultWait)
 		if err := <-late; !isOverloaded(err) {
 			t.Errorf("the 61st: %v", err)
@@ -114,15 +115,15 @@ func TestATenantHasSixtyRequestsInFlightAndNoMore(t *testing.T) {
 
 func TestHeartbeatsAreServedWhileCheckoutsAreRefused(t *testing.T) {
 	atDoor(t, someLimits, func(d door) {
-		in := d.inside("a", Asking, 60) // and they hang
+		in := d.inside("a", wire.Asking, 60) // and they hang
 		for i := range queueFactor * 60 {
-			go func() { _ = d.ticket("a", Asking, fmt.Sprint("waits-", i)).Enter(d.t.Context()) }()
+			go func() { _ = d.ticket("a", wire.Asking, fmt.Sprint("waits-", i)).Enter(d.t.Context()) }()
 		}
 		synctest.Wait()
-		if err := d.ticket("a", Asking, "late").Enter(d.t.Context()); !isOverloaded(err) {
+		if err := d.ticket("a", wire.Asking, "late").Enter(d.t.Context()); !isOverloaded(err) {
 			t.Errorf("a checkout beside a full line: %v", err)
 		}
-		keep := d.inside("a", Keeping, 60)
+		keep := d.inside("a", wire.Keeping, 60)
 		leaveAll(keep)
 		time.Sleep(2 * DefaultWait)
 		leaveAll(in)
@@ -131,18 +132,18 @@ func TestHeartbeatsAreServedWhileCheckoutsAreRefused(t *testing.T) {
 
 func TestWhoGoesFirst(t *testing.T) {
 	atDoor(t, someLimits, func(d door) {
-		in := d.inside("a", Asking, 60)
+		in := d.inside("a", wire.Asking, 60)
 		var order []string
 		var all sync.WaitGroup
 		for i := range 20 {
-			for _, c := range []Class{Reading, Asking} {
-				tk := d.ticket("a", c, fmt.Sprint(classNames[c], i))
+			for _, c := range []wire.Class{wire.Reading, wire.Asking} {
+				tk := d.ticket("a", c, fmt.Sprint(c.String(), i))
 				all.Go(func() {
 					if err := tk.Enter(d.t.Context()); err != nil {
 						t.Error(err)
 						return
 					}
-					order = append(order, classNames[tk.Class])
+					order = append(order, tk.Class.String())
 					tk.Leave()
 				})
 				synctest.Wait()
@@ -166,11 +167,11 @@ func TestWhoGoesFirst(t *testing.T) {
 // One client with many requests gets its turn, and no more than that.
 func TestClientsOfATenantTakeTurns(t *testing.T) {
 	atDoor(t, someLimits, func(d door) {
-		in := d.inside("a", Asking, 60)
+		in := d.inside("a", wire.Asking, 60)
 		var order []string
 		var all sync.WaitGroup
 		send := func(who string) {
-			tk := d.ticket("a", Asking, who)
+			tk := d.ticket("a", wire.Asking, who)
 			all.Go(func() {
 				if err := tk.Enter(d.t.Context()); err != nil {
 					t.Errorf("%s: %v", who, err)
@@ -202,9 +203,9 @@ func TestAFullLineMakesPlaceForAClientThatHasLess(t *testing.T) {
 	limits := someLimits
 	limits.InFlight, limits.InFlightShared, limits.ClientInFlight = 3, 3, 5
 	atDoor(t, limits, func(d door) {
-		in := d.inside("a", Asking, 3)
+		in := d.inside("a", wire.Asking, 3)
 		send := func(who string) (*Ticket, chan error) {
-			tk := d.ticket("a", Asking, who)
+			tk := d.ticket("a", wire.Asking, who)
 			return tk, d.queued(tk)
 		}
 		var greedy []chan error
@@ -216,7 +217,7 @@ func TestAFullLineMakesPlaceForAClientThatHasLess(t *testing.T) {
 				first = tk
 			}
 		}
-		if err := d.ticket("a", Asking, "greedy").Enter(d.t.Context()); !isOverloaded(err) {
+		if err := d.ticket("a", wire.Asking, "greedy").Enter(d.t.Context()); !isOverloaded(err) {
 			t.Errorf("a sixth request of one client: %v", err)
 		}
 		one, oneDone := send("modest-0") // the line of six is full
@@ -242,17 +243,17 @@ func TestAFullLineMakesPlaceForAClientThatHasLess(t *testing.T) {
 
 func TestTenantsThatAreActiveTogetherHaveLessEach(t *testing.T) {
 	atDoor(t, someLimits, func(d door) {
-		in := d.inside("a", Asking, 60)
+		in := d.inside("a", wire.Asking, 60)
 		leaveAll(d.together("b", maxQuietRequests+1)) // are let in at once, whatever a does
 		leaveAll(in[10:])
-		more := d.inside("a", Asking, someLimits.InFlightShared-10)
-		late := d.queued(d.ticket("a", Asking, "late"))
+		more := d.inside("a", wire.Asking, someLimits.InFlightShared-10)
+		late := d.queued(d.ticket("a", wire.Asking, "late"))
 		time.Sleep(DefaultWait)
 		if err := <-late; !isOverloaded(err) {
 			t.Errorf("more than its share: %v", err)
 		}
 		time.Sleep(3 * activeFor) // alone again
-		rest := d.inside("a", Asking, 60-someLimits.InFlightShared)
+		rest := d.inside("a", wire.Asking, 60-someLimits.InFlightShared)
 		leaveAll(append(append(in, more...), rest...))
 	})
 }
@@ -260,7 +261,7 @@ func TestTenantsThatAreActiveTogetherHaveLessEach(t *testing.T) {
 // A tenant that asks for little is the one that another's haste makes wait.
 func TestBesideAQuietTenantOthersHaveFewCheckoutsInFlight(t *testing.T) {
 	atDoor(t, someLimits, func(d door) {
-		has := func(want int, c Class, why string) {
+		has := func(want int, c wire.Class, why string) {
 			t.Helper()
 			ctx, cancel := context.WithCancel(d.t.Context())
 			var all sync.WaitGroup
@@ -274,7 +275,7 @@ func TestBesideAQuietTenantOthersHaveFewCheckoutsInFlight(t *testing.T) {
 				})
 			}
 			synctest.Wait()
-			if got := d.tenants["a"].running[c.slotGroup()]; got != want {
+			if got := d.tenants["a"].running[slotGroupOf(c)]; got != want {
 				t.Errorf("%s: a has %d in flight, want %d", why, got, want)
 			}
 			cancel()
@@ -282,27 +283,27 @@ func TestBesideAQuietTenantOthersHaveFewCheckoutsInFlight(t *testing.T) {
 		}
 		ask := func(tenant string, n int) { leaveAll(d.together(tenant, n)) }
 
-		leaveAll(d.inside("b", Keeping, 1))
-		has(16, Asking, "beside heartbeats alone")
+		leaveAll(d.inside("b", wire.Keeping, 1))
+		has(16, wire.Asking, "beside heartbeats alone")
 		time.Sleep(3 * activeFor)
 		ask("b", 1)
-		has(4, Asking, "beside one that asks for little")
-		has(4, Reading, "beside one that asks for little, reading")
+		has(4, wire.Asking, "beside one that asks for little")
+		has(4, wire.Reading, "beside one that asks for little, reading")
 		for took, want := range map[time.Duration]int{2*localCommitTime - 1: 4, 3 * localCommitTime: 12, time.Second: 16} {
 			d.entryTime = func() time.Duration { return took }
-			has(want, Asking, fmt.Sprint("the same, with entries that take ", took))
+			has(want, wire.Asking, fmt.Sprint("the same, with entries that take ", took))
 		}
 		d.entryTime = nearby
 		ask("b", maxQuietRequests+1)
-		has(16, Asking, "beside one that asks for much")
+		has(16, wire.Asking, "beside one that asks for much")
 		// What it asked for counts for a while.
 		time.Sleep(activeFor)
 		ask("b", 1)
-		has(16, Asking, "beside one that asked for much a moment ago")
+		has(16, wire.Asking, "beside one that asked for much a moment ago")
 		time.Sleep(3 * activeFor)
-		has(60, Asking, "alone again")
+		has(60, wire.Asking, "alone again")
 		ask("b", 1)
-		has(16, Keeping, "heartbeats and check-ins beside one that asks for little")
+		has(16, wire.Keeping, "heartbeats and check-ins beside one that asks for little")
 	})
 }
 
@@ -314,7 +315,7 @@ func TestBesideAQuietClientAGreedyOneHasFewCheckoutsInFlight(t *testing.T) {
 		greedy := func(n int) (asked []chan error, in *atomic.Int32) {
 			in = new(atomic.Int32)
 			for range n {
-				tk, known := d.ticket("a", Asking, "greedy"), make(chan error, 1)
+				tk, known := d.ticket("a", wire.Asking, "greedy"), make(chan error, 1)
 				go func() {
 					err := tk.Enter(d.t.Context())
 					if err == nil {
@@ -345,7 +346,7 @@ func TestBesideAQuietClientAGreedyOneHasFewCheckoutsInFlight(t *testing.T) {
 		}
 		served(asked)
 
-		colleagues := d.inside("a", Asking, 30)
+		colleagues := d.inside("a", wire.Asking, 30)
 		asked, in = greedy(n)
 		begun := time.Now()
 		for in.Load() > 0 {
@@ -356,7 +357,7 @@ func TestBesideAQuietClientAGreedyOneHasFewCheckoutsInFlight(t *testing.T) {
 			if got := int(in.Load()); got > most {
 				t.Errorf("%d of the greedy one's are in flight beside quiet clients, want %d at most", got, most)
 			}
-			quiet := d.ticket("a", Asking, "quiet")
+			quiet := d.ticket("a", wire.Asking, "quiet")
 			begin := time.Now()
 			if err := quiet.Enter(d.t.Context()); err != nil || time.Since(begin) > 0 {
 				t.Errorf("a quiet client waits for %v: %v", time.Since(begin), err)
@@ -368,7 +369,7 @@ func TestBesideAQuietClientAGreedyOneHasFewCheckoutsInFlight(t *testing.T) {
 		served(asked)
 		var few []*Ticket
 		for range maxQuietRequests {
-			few = append(few, d.ticket("a", Asking, "busy"))
+			few = append(few, d.ticket("a", wire.Asking, "busy"))
 			begin := time.Now()
 			if err := few[len(few)-1].Enter(d.t.Context()); err != nil || time.Since(begin) > 0 {
 				t.Errorf("request %d of a client that asks for few waits for %v: %v", len(few), time.Since(begin), err)
@@ -426,7 +427,7 @@ func TestPlacesRestBesideSomebodyQuiet(t *testing.T) {
 						if c.other == "loud" {
 							who = "greedy"
 						}
-						tk := d.ticket("loud", Asking, who)
+						tk := d.ticket("loud", wire.Asking, who)
 						if tk.Enter(d.t.Context()) != nil {
 							return // nobody waits for ever
 						}
@@ -454,12 +455,12 @@ func TestAllTenantsTogetherAreBoundedAndLeaveRoomForHeartbeats(t *testing.T) {
 	atDoor(t, limits, func(d door) {
 		var in []*Ticket
 		for i := range 3 {
-			in = append(in, d.inside(fmt.Sprint("t", i), Asking, 1)...)
+			in = append(in, d.inside(fmt.Sprint("t", i), wire.Asking, 1)...)
 		}
-		if err := d.ticket("t9", Asking, "x").Enter(d.t.Context()); !isOverloaded(err) {
+		if err := d.ticket("t9", wire.Asking, "x").Enter(d.t.Context()); !isOverloaded(err) {
 			t.Errorf("a fourth asking request fits into three quarters of four: %v", err)
 		}
-		in = append(in, d.inside("t9", Keeping, 1)...)
+		in = append(in, d.inside("t9", wire.Keeping, 1)...)
 		leaveAll(in)
 	})
 }
@@ -469,16 +470,16 @@ func TestAClientThatComesBackTooSoonIsHeld(t *testing.T) {
 	limits := someLimits
 	limits.InFlight, limits.InFlightShared = 1, 1
 	atDoor(t, limits, func(d door) {
-		in := d.inside("a", Asking, 1)
-		err := d.ticket("a", Asking, "hasty").Enter(d.t.Context())
+		in := d.inside("a", wire.Asking, 1)
+		err := d.ticket("a", wire.Asking, "hasty").Enter(d.t.Context())
 		var refusal *lease.Refusal
 		if !errors.As(err, &refusal) {
 			t.Fatal(err)
 		}
 		leaveAll(in)
 		begin := time.Now()
-		tk := d.ticket("a", Asking, "hasty")
-		other := d.inside("a", Asking, 1) // others are not held
+		tk := d.ticket("a", wire.Asking, "hasty")
+		other := d.inside("a", wire.Asking, 1) // others are not held
 		leaveAll(other)
 		if err := tk.Enter(d.t.Context()); err != nil {
 			t.Error(err)
@@ -492,7 +493,7 @@ func TestAClientThatComesBackTooSoonIsHeld(t *testing.T) {
 			t.Errorf("held a second time: %v, %v", time.Since(begin), err)
 		}
 		tk.Leave()
-		keep := d.ticket("a", Keeping, "hasty")
+		keep := d.ticket("a", wire.Keeping, "hasty")
 		if err := keep.Enter(d.t.Context()); err != nil || time.Since(begin) > 0 {
 			t.Errorf("a heartbeat was held: %v, %v", time.Since(begin), err)
 		}
@@ -504,8 +505,8 @@ func TestAClientThatComesBackTooSoonIsHeld(t *testing.T) {
 // after the other: refused in one moment, they would take the processor from everybody else.
 func TestRequestsOfOneClientDoNotComeBackTogether(t *testing.T) {
 	atDoor(t, someLimits, func(d door) {
-		held := d.inside("a", Asking, someLimits.InFlight)
-		greedy := func() *Ticket { return d.ticket("a", Asking, "greedy") }
+		held := d.inside("a", wire.Asking, someLimits.InFlight)
+		greedy := func() *Ticket { return d.ticket("a", wire.Asking, "greedy") }
 		var refusal *lease.Refusal
 		if err := greedy().Enter(d.t.Context()); !errors.As(err, &refusal) {
 			t.Fatalf("is let into a full room: %v", err)
@@ -563,7 +564,7 @@ func TestFiveHundredClientsAreAllServedAndAnotherTenantNotesNothing(t *testing.T
 				for i := range clients {
 					all.Go(func() {
 						for ctx.Err() == nil {
-							tk := d.ticket("loud", Asking, fmt.Sprint("c", i))
+							tk := d.ticket("loud", wire.Asking, fmt.Sprint("c", i))
 							err := tk.Enter(ctx)
 							var refusal *lease.Refusal
 							switch {
@@ -585,7 +586,7 @@ func TestFiveHundredClientsAreAllServedAndAnotherTenantNotesNothing(t *testing.T
 				}
 				all.Go(func() {
 					for ctx.Err() == nil {
-						tk := d.ticket("quiet", Asking, "q")
+						tk := d.ticket("quiet", wire.Asking, "q")
 						begin := time.Now()
 						if err := tk.Enter(ctx); err != nil || time.Since(begin) > 0 {
 							t.Errorf("the quiet tenant waited %v: %v", time.Since(begin), err)

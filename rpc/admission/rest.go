@@ -1,6 +1,10 @@
 package admission
 
-import "time"
+import (
+	"time"
+
+	"github.com/seatkeeper/seatkeeper/rpc/proto/wire"
+)
 
 const (
 	// When a busy tenant's request finishes, its concurrency slot stays empty for a short pause. The pause is
@@ -25,7 +29,7 @@ const (
 // requests are batched into one log entry.
 func (a *Gate) throttle(r *bucket, t *Ticket) {
 	slots, limits := a.besideQuiet(), a.limits.Load()
-	if t.Class == Keeping || slots > limits.InFlightBesideQuiet || slots == limits.InFlightShared || !a.shouldThrottle(r, t.client) {
+	if t.Class == wire.Keeping || slots > limits.InFlightBesideQuiet || slots == limits.InFlightShared || !a.shouldThrottle(r, t.client) {
 		return
 	}
 	d := min(throttleFactor*(time.Since(t.admittedAt)-2*a.entryTime()), maxThrottle)

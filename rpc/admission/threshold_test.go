@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/seatkeeper/seatkeeper/lease"
+	"github.com/seatkeeper/seatkeeper/rpc/proto/wire"
 )
 
 // clients are n clients of a tenant that send one request after the other until ctx ends, each of
@@ -20,7 +21,7 @@ func (d door) clients(ctx context.Context, tenant string, n int, work, pause tim
 	for i := range n {
 		all.Go(func() {
 			for ctx.Err() == nil {
-				tk := d.ticket(tenant, Asking, fmt.Sprint("c", i))
+				tk := d.ticket(tenant, wire.Asking, fmt.Sprint("c", i))
 				switch err := tk.Enter(ctx); {
 				case err == nil:
 					d.pass(work)
@@ -66,13 +67,13 @@ func TestNobodyIsRefusedWithinTheThresholdOfItsTenant(t *testing.T) {
 // A hundred at once are forty more than a tenant may have.
 func TestOnlyWhatIsBeyondTheThresholdIsRefused(t *testing.T) {
 	atDoor(t, someLimits, func(d door) {
-		leaveAll(d.inside("quiet", Asking, 1))
+		leaveAll(d.inside("quiet", wire.Asking, 1))
 		var all sync.WaitGroup
 		var mu sync.Mutex
 		served := 0
 		for i := range 100 {
 			all.Go(func() {
-				tk := d.ticket("busy", Asking, fmt.Sprint("c", i))
+				tk := d.ticket("busy", wire.Asking, fmt.Sprint("c", i))
 				if err := tk.Enter(d.t.Context()); err != nil {
 					return
 				}
@@ -95,13 +96,13 @@ func TestOneClientMayHaveAllThatItsTenantMay(t *testing.T) {
 	atDoor(t, someLimits, func(d door) {
 		var in []*Ticket
 		for i := range someLimits.InFlight {
-			tk := d.ticket("a", Asking, "ci")
+			tk := d.ticket("a", wire.Asking, "ci")
 			if err := tk.Enter(d.t.Context()); err != nil {
 				d.t.Fatalf("request %d is refused: %v", i+1, err)
 			}
 			in = append(in, tk)
 		}
-		if err := d.ticket("a", Asking, "ci").Enter(d.t.Context()); !isOverloaded(err) {
+		if err := d.ticket("a", wire.Asking, "ci").Enter(d.t.Context()); !isOverloaded(err) {
 			t.Errorf("one more: %v", err)
 		}
 		leaveAll(in)
@@ -121,7 +122,7 @@ func TestAThousandClientsAreServedInTurn(t *testing.T) {
 			all.Go(func() {
 				begin := time.Now()
 				for ctx.Err() == nil {
-					tk := d.ticket("a", Asking, fmt.Sprint("c", i))
+					tk := d.ticket("a", wire.Asking, fmt.Sprint("c", i))
 					err := tk.Enter(ctx)
 					var refusal *lease.Refusal
 					if errors.As(err, &refusal) {
@@ -145,8 +146,8 @@ func TestAThousandClientsAreServedInTurn(t *testing.T) {
 
 func TestTheThresholdOfOneTenantChangesWhileItAsks(t *testing.T) {
 	atDoor(t, someLimits, func(d door) {
-		in := d.inside("acme", Asking, someLimits.InFlight)
-		next := d.ticket("acme", Asking, "next")
+		in := d.inside("acme", wire.Asking, someLimits.InFlight)
+		next := d.ticket("acme", wire.Asking, "next")
 		known := d.queued(next)
 		more := someLimits
 		more.InFlightOf = map[string]int{"acme": 100}
@@ -155,10 +156,10 @@ func TestTheThresholdOfOneTenantChangesWhileItAsks(t *testing.T) {
 		if err := <-known; err != nil || time.Since(begin) > 0 {
 			t.Errorf("who waits when its tenant may have more is let in after %v: %v", time.Since(begin), err)
 		}
-		leaveAll(append(append(in, next), d.inside("acme", Asking, 39)...))
+		leaveAll(append(append(in, next), d.inside("acme", wire.Asking, 39)...))
 		d.pass(2 * activeFor)
-		in = d.inside("other", Asking, someLimits.InFlight)
-		known = d.queued(d.ticket("other", Asking, "next"))
+		in = d.inside("other", wire.Asking, someLimits.InFlight)
+		known = d.queued(d.ticket("other", wire.Asking, "next"))
 		if err := <-known; !isOverloaded(err) {
 			t.Errorf("another tenant has more, too: %v", err)
 		}
@@ -170,9 +171,9 @@ func TestTheThresholdOfOneTenantChangesWhileItAsks(t *testing.T) {
 func TestCompanyEndsWithTheOneThatWasThere(t *testing.T) {
 	atDoor(t, someLimits, func(d door) {
 		in := d.together("busy", 30)
-		quiet := d.inside("quiet", Asking, 1)
+		quiet := d.inside("quiet", wire.Asking, 1)
 		d.pass(time.Second) // however long its request takes, it is there
-		late := d.ticket("busy", Asking, "late")
+		late := d.ticket("busy", wire.Asking, "late")
 		known := d.queued(late)
 		if d.tenants["busy"].waiting(0) != 1 {
 			t.Error("a busy tenant has more than its share beside a quiet one")
@@ -184,7 +185,7 @@ func TestCompanyEndsWithTheOneThatWasThere(t *testing.T) {
 		if err := <-known; err != nil || time.Since(begin) > 0 {
 			t.Errorf("when it is gone a busy tenant still waits for %v: %v", time.Since(begin), err)
 		}
-		leaveAll(append(in[1:], d.inside("busy", Asking, someLimits.InFlight-30)...))
+		leaveAll(append(in[1:], d.inside("busy", wire.Asking, someLimits.InFlight-30)...))
 		late.Leave()
 	})
 }
@@ -206,7 +207,7 @@ func TestInventedTenantsDoNotSlowAKnownOne(t *testing.T) {
 		for i := range 500 {
 			all.Go(func() {
 				for try := 0; ctx.Err() == nil; try++ {
-					tk := d.ticket(UnknownTenants, Asking, fmt.Sprint("s", i, "-", try)) // another name each time
+					tk := d.ticket(UnknownTenants, wire.Asking, fmt.Sprint("s", i, "-", try)) // another name each time
 					if tk.Enter(ctx) != nil {
 						time.Sleep(50 * time.Millisecond)
 						continue
@@ -220,10 +221,10 @@ func TestInventedTenantsDoNotSlowAKnownOne(t *testing.T) {
 			})
 		}
 		synctest.Wait()
-		in := d.inside("known", Asking, limits.InFlight) // all its places: nobody else counts as active
+		in := d.inside("known", wire.Asking, limits.InFlight) // all its places: nobody else counts as active
 		leaveAll(in)
 		for ctx.Err() == nil {
-			tk := d.ticket("known", Asking, "k")
+			tk := d.ticket("known", wire.Asking, "k")
 			begin := time.Now()
 			if err := tk.Enter(ctx); err != nil || time.Since(begin) > 0 {
 				t.Fatalf("the known tenant waited %v: %v", time.Since(begin), err)

@@ -6,6 +6,7 @@ import (
 
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/rpc/apierror"
+	"github.com/seatkeeper/seatkeeper/rpc/proto/wire"
 )
 
 // Client identifies a caller within a tenant. A caller is identified by its session ID if the request has one. The
@@ -31,7 +32,7 @@ func ClientOf(req any, ip string) Client {
 type Ticket struct {
 	gate   *Gate
 	Tenant string // name of the bucket; UnknownTenants if the tenant has none of its own
-	Class  Class
+	Class  wire.Class
 	client Client
 	// refused counts the client's refusals since it was last admitted.
 	refused    int
@@ -41,13 +42,13 @@ type Ticket struct {
 }
 
 // NewTicket returns the ticket for one request, which is not yet admitted.
-func (a *Gate) NewTicket(tenant string, c Class, who Client) Ticket {
+func (a *Gate) NewTicket(tenant string, c wire.Class, who Client) Ticket {
 	return Ticket{gate: a, Tenant: tenant, Class: c, client: who}
 }
 
 // CheckConnection refuses a checkout or read if its connection has too many requests in flight.
 func (t *Ticket) CheckConnection(inFlight int64) error {
-	if t.Class != Keeping && inFlight > int64(t.gate.limits.Load().ConnInFlight) {
+	if t.Class != wire.Keeping && inFlight > int64(t.gate.limits.Load().ConnInFlight) {
 		return t.gate.refuse(t, "connection")
 	}
 	return nil
@@ -122,8 +123,8 @@ func (a *Gate) refuse(t *Ticket, limit string) error {
 	}
 	err := overloadedBy(limit, t.Tenant)
 	a.countRefusal(t.Tenant)
-	a.metrics.Overloaded.WithLabelValues(classNames[t.Class], limit).Inc()
-	if t.Class != Keeping && !t.ranBefore {
+	a.metrics.Overloaded.WithLabelValues(t.Class.String(), limit).Inc()
+	if t.Class != wire.Keeping && !t.ranBefore {
 		a.recordRefusal(t, err.RetryAfter)
 	}
 	return err

@@ -258,12 +258,21 @@ const reportSlack = time.Minute
 type oneLap struct{}
 
 // Invoke implements [grpc.ClientConnInterface], so that you can pass a Client to any generated gRPC client.
-// The call is retried and redirected like the SDK's own requests. A report on the usage history may take up to 15
-// minutes once a node has accepted it, unless ctx has an earlier deadline.
+// The call is retried and redirected like the SDK's own requests. If a response is lost and a second attempt
+// could have a further effect, the call fails with [ErrUnknownOutcome] instead. A report on the usage history may take
+// up to 15 minutes once a node has accepted it, unless ctx has an earlier deadline.
 func (c *Client) Invoke(ctx context.Context, method string, args, reply any, opts ...grpc.CallOption) error {
-	p := plan{once: !repeatable(args), attempt: max(operatorAttempt, c.cfg.AttemptTimeout), laps: c.cfg.RetryCount, tryOtherClusters: isSeatMethod(method)}
-	p.urgent, p.read = !requestsSeats(method), wire.IsRead(method)
-	if wire.IsReport(method) {
+	row := wire.Methods[method]
+	safety := row.Safety(args)
+	p := plan{
+		once:             !safety.Repeatable(),
+		read:             safety == wire.ReadOnly,
+		attempt:          max(operatorAttempt, c.cfg.AttemptTimeout),
+		laps:             c.cfg.RetryCount,
+		tryOtherClusters: row.AnyCluster,
+		urgent:           !row.RequestsSeats,
+	}
+	if row.Report {
 		// A report may take minutes, and sending it to another node would only double the work. Keepalive pings detect a
 		// node that has died. The call timeout therefore limits only the search for a node that accepts the report.
 		p.attempt = wire.ReportTimeout + reportSlack
@@ -291,7 +300,8 @@ func (c *Client) Invoke(ctx context.Context, method string, args, reply any, opt
 		canceled.Booking = &pb.Booking{Id: request.GetId()} // an attempt whose response was lost has canceled the booking
 		return nil
 	}
-	if e, failed := errors.AsType[*Error](err); failed && got.doubted && refusedIfRepeated(args) && e.Reason != UnknownOutcome && e.Reason != Closed {
+	mayHaveSucceeded := got.doubted && safety == wire.RefusedIfRepeated
+	if e, failed := errors.AsType[*Error](err); failed && mayHaveSucceeded && e.Reason != UnknownOutcome && e.Reason != Closed {
 		return &Error{Reason: UnknownOutcome, Message: "the response to the first attempt was lost, and the cluster refused the retry (" + string(e.Reason) + ")"}
 	}
 	return err
@@ -301,45 +311,6 @@ func (c *Client) Invoke(ctx context.Context, method string, args, reply any, opt
 // cannot be retried on another.
 func (c *Client) NewStream(context.Context, *grpc.StreamDesc, string, ...grpc.CallOption) (grpc.ClientStream, error) {
 	return nil, errors.New("seatkeeper client: streams are not supported")
-}
-
-// repeatable reports whether a request may be sent again if its outcome is unknown, because a second attempt does no
-// harm.
-func repeatable(request any) bool {
-	switch r := request.(type) {
-	case *pb.CheckoutRequest:
-		return r.Seq != 0 && r.SessionId != ""
-	case *pb.BorrowRequest:
-		return r.Seq != 0 && r.SessionId != ""
-	case *pb.RotateBorrowKeyRequest:
-		return false
-	case *pb.LicenseRemoveRequest, *pb.TransferLeadershipRequest, *pb.RemovePeerRequest, *pb.QueueCancelRequest, *pb.LiftFenceRequest:
-		return false
-	case interface{ GetTokenDigest() []byte }: // creating an access token is idempotent only if the client generated it
-		return len(r.GetTokenDigest()) > 0
-	}
-	return true
-}
-
-// refusedIfRepeated reports whether the cluster may refuse a request because it has already applied it. Such a refusal
-// of a retry does not show that the request had no effect.
-func refusedIfRepeated(request any) bool {
-	switch r := request.(type) {
-	case *pb.PolicyApplyRequest:
-		return r.ExpectedVersion != nil
-	case *pb.LicenseApplyRequest, *pb.TokenRevokeRequest, *pb.TrustedKeyRemoveRequest, *pb.MirrorRemoveRequest, *pb.RevokeBorrowRequest:
-		return true
-	}
-	return false
-}
-
-// requestsSeats reports whether a method asks for new seats, as a program does when it starts.
-func requestsSeats(method string) bool {
-	switch method {
-	case pb.Seats_Checkout_FullMethodName, pb.Seats_Preview_FullMethodName, pb.Borrowing_Borrow_FullMethodName, pb.Queue_BookingHold_FullMethodName:
-		return true
-	}
-	return false
 }
 
 // reasonIs reports whether err is an *Error with the given reason.

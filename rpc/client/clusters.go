@@ -8,7 +8,6 @@ import (
 	"google.golang.org/grpc/metadata"
 
 	"github.com/seatkeeper/seatkeeper/lease"
-	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
 // A client sends the gRPC metadata key clusterKey to ask a node for its cluster ID. The node returns the ID under the
@@ -27,17 +26,6 @@ func clusterIn(header metadata.MD) string {
 		return ids[0]
 	}
 	return ""
-}
-
-// isSeatMethod reports whether an API method operates on seats. Only these methods may be tried on one cluster after
-// another. An administrative request that one cluster denied must never be sent to another.
-func isSeatMethod(method string) bool {
-	switch method {
-	case pb.Seats_Checkout_FullMethodName, pb.Seats_Renew_FullMethodName, pb.Seats_Checkin_FullMethodName, pb.Seats_Verify_FullMethodName,
-		pb.Borrowing_Borrow_FullMethodName, pb.Borrowing_RenewBorrow_FullMethodName, pb.Borrowing_ReturnBorrow_FullMethodName:
-		return true
-	}
-	return false
 }
 
 // tryElsewhereReasons lists the denial reasons that make the client try another cluster. The most informative reason

@@ -9,6 +9,7 @@ import (
 	"google.golang.org/grpc"
 
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
+	"github.com/seatkeeper/seatkeeper/rpc/proto/wire"
 )
 
 const (
@@ -22,12 +23,12 @@ const (
 // SaveSnapshot writes a backup of the cluster to w, including its usage history. If SaveSnapshot fails, discard the data
 // that was written. An incomplete backup lacks the final checksum and cannot be restored.
 func (c *Client) SaveSnapshot(ctx context.Context, w io.Writer) error {
-	return download(ctx, c, w, pb.OperatorClient.SnapshotSave, &pb.SnapshotSaveRequest{})
+	return download(ctx, c, w, pb.Operator_SnapshotSave_FullMethodName, pb.OperatorClient.SnapshotSave, &pb.SnapshotSaveRequest{})
 }
 
 // SaveState is like SaveSnapshot, but leaves out the usage history.
 func (c *Client) SaveState(ctx context.Context, w io.Writer) error {
-	return download(ctx, c, w, pb.OperatorClient.SnapshotSave, &pb.SnapshotSaveRequest{WithoutHistory: true})
+	return download(ctx, c, w, pb.Operator_SnapshotSave_FullMethodName, pb.OperatorClient.SnapshotSave, &pb.SnapshotSaveRequest{WithoutHistory: true})
 }
 
 // SaveHistory is like SaveSnapshot, but writes only the usage history. Unless since is zero, the history begins with the
@@ -37,17 +38,17 @@ func (c *Client) SaveHistory(ctx context.Context, w io.Writer, since time.Time) 
 	if !since.IsZero() {
 		r.From = since.Format(time.RFC3339)
 	}
-	return download(ctx, c, w, pb.OperatorClient.HistorySave, r)
+	return download(ctx, c, w, pb.Operator_HistorySave_FullMethodName, pb.OperatorClient.HistorySave, r)
 }
 
 // download copies the data of a streaming call to w.
 func download[Request, Response any, Piece interface {
 	*Response
 	GetData() []byte
-}](ctx context.Context, c *Client, w io.Writer,
+}](ctx context.Context, c *Client, w io.Writer, method string,
 	call func(pb.OperatorClient, context.Context, Request, ...grpc.CallOption) (grpc.ServerStreamingClient[Response], error), r Request) error {
 	written := false
-	return c.transfer(ctx, func(ctx context.Context, cc grpc.ClientConnInterface, opts ...grpc.CallOption) error {
+	return c.transfer(ctx, method, func(ctx context.Context, cc grpc.ClientConnInterface, opts ...grpc.CallOption) error {
 		stream, err := call(pb.NewOperatorClient(cc), ctx, r, opts...)
 		for err == nil {
 			var m Piece
@@ -87,7 +88,7 @@ func (c *Client) RestoreHistory(ctx context.Context, backup io.ReadSeeker) error
 }
 
 func (c *Client) upload(ctx context.Context, backup io.ReadSeeker, forceClusterID, historyOnly bool) (r *pb.SnapshotRestoreResponse, err error) {
-	err = c.transfer(ctx, func(ctx context.Context, cc grpc.ClientConnInterface, opts ...grpc.CallOption) error {
+	err = c.transfer(ctx, pb.Operator_SnapshotRestore_FullMethodName, func(ctx context.Context, cc grpc.ClientConnInterface, opts ...grpc.CallOption) error {
 		if _, err := backup.Seek(0, io.SeekStart); err != nil {
 			return &localError{err}
 		}
@@ -121,14 +122,16 @@ func (e *localError) Unwrap() error { return e.error }
 
 // transfer runs a streaming request on the leader. transfer first finds the leader with a status request, because a
 // stream to an unreachable node would take a long time to fail.
-func (c *Client) transfer(ctx context.Context, send try) error {
+func (c *Client) transfer(ctx context.Context, method string, send try) error {
 	if _, err := c.Cluster().Status(ctx, &pb.StatusRequest{}); err != nil {
 		return err
 	}
 	ctx, cancel := context.WithTimeout(ctx, transferLimit)
 	defer cancel()
 	var local *localError
-	_, err := c.do(ctx, plan{once: true, attempt: transferLimit, laps: c.cfg.RetryCount, returnBusy: true},
+	read := wire.Methods[method].Safety(nil) == wire.ReadOnly
+	// Even a download is not repeated, because an error on the leader would be retried until transferLimit.
+	_, err := c.do(ctx, plan{once: true, read: read, attempt: transferLimit, laps: c.cfg.RetryCount, returnBusy: true},
 		func(ctx context.Context, cc grpc.ClientConnInterface, opts ...grpc.CallOption) error {
 			err := send(ctx, cc, opts...)
 			if errors.As(err, &local) {

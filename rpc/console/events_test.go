@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/http/httptest"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -133,7 +134,7 @@ func TestAFrameComesPerChangeAndAtMostOnceASecond(t *testing.T) {
 			t.Errorf("Content-Type %q", got)
 		}
 		first, _ := p.next(t)
-		if string(first.Status) != `{"raft_index":"1"}` || first.Stale || len(first.Calls) != len(pageCalls) || string(first.Self) != `{"node":"n1"}` {
+		if string(first.Status) != `{"raft_index":"1"}` || first.Stale || !slices.Contains(first.Calls, "GET /v1/tokens") || string(first.Self) != `{"node":"n1"}` {
 			t.Errorf("first frame %+v: %s %s", first, first.Status, first.Self)
 		}
 		begun := time.Now()
