@@ -64,8 +64,8 @@ func server(t *testing.T) *Target {
 // license installs seats of every feature that a benchmark takes.
 func (t *Target) license(test *testing.T, tenant, id, signer string) {
 	test.Helper()
-	const day = lease.Calendar(24 * time.Hour / time.Millisecond)
-	doc := lease.Licence{ID: id, Vendor: "acme", Tenant: tenant, Issued: lease.CalendarOf(time.Now()) / day * day}
+	const day = lease.Date(24 * time.Hour / time.Millisecond)
+	doc := lease.License{ID: id, Vendor: "acme", Tenant: tenant, Issued: lease.DateOf(time.Now()) / day * day}
 	for _, f := range []string{"seat", BatchFeature(0), BatchFeature(1)} {
 		doc.Entitlements = append(doc.Entitlements, lease.Entitlement{Feature: f, Version: "1.0", Count: 1000, Serial: id + f})
 	}

@@ -83,7 +83,7 @@ func (n *Node) keysIDs() (configured, unstored string) {
 	}
 	var stored []string
 	if len(keys) > 0 {
-		n.fsm.Read(func(b *lease.Book) { stored = b.TrustedKeys() })
+		n.fsm.Read(func(b *lease.Ledger) { stored = b.TrustedKeys() })
 	}
 	return keysID(keys), keysID(slices.DeleteFunc(slices.Clone(keys), func(key string) bool { return slices.Contains(stored, strings.TrimSpace(key)) }))
 }

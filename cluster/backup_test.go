@@ -38,7 +38,7 @@ func newOffice(t *testing.T, size int) *office {
 }
 
 func (o *office) license() {
-	o.must(lease.InstallLicence{Licence: lease.Licence{ID: "l", Vendor: "v", Tenant: lease.DefaultTenant,
+	o.must(lease.InstallLicense{Licence: lease.License{ID: "l", Vendor: "v", Tenant: lease.DefaultTenant,
 		Entitlements: []lease.Entitlement{{Feature: "cad", Version: "1", Count: officeSeats, Serial: "1", Profile: lease.Profiles["ci"]}}}})
 }
 
@@ -353,8 +353,8 @@ func TestALargeBackupHasTimeToBeLoaded(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		o := newOffice(t, 1)
-		for i := range 3 * loadRate / largeLicence {
-			o.must(lease.InstallLicence{Licence: aLargeLicence(i)})
+		for i := range 3 * loadRate / largeLicense {
+			o.must(lease.InstallLicense{Licence: aLargeLicense(i)})
 		}
 		hold := func(entry []byte) {
 			if bytes.Contains(entry, []byte("ann")) { // the last entry names who asked

@@ -183,7 +183,7 @@ func TestOneNodeLivesAndStopsInABubble(t *testing.T) {
 		if passed < 8*time.Second || passed > 10*time.Second {
 			t.Errorf("cluster time moved by %v in 10s of an idle leader", passed)
 		}
-		if _, err := n.Read(t.Context(), func(*lease.Book) {}); err != nil {
+		if _, err := n.Read(t.Context(), func(*lease.Ledger) {}); err != nil {
 			t.Error(err)
 		}
 		b.stop(t)
@@ -206,14 +206,14 @@ func TestLeasesThatAreNotRenewedAreReclaimedInTime(t *testing.T) {
 		}
 		const sessions = 2*expireBatch + 1 // more than one round
 		profile := lease.Profiles["ci"]
-		do(lease.InstallLicence{Licence: lease.Licence{ID: "l", Vendor: "v", Tenant: lease.DefaultTenant,
+		do(lease.InstallLicense{Licence: lease.License{ID: "l", Vendor: "v", Tenant: lease.DefaultTenant,
 			Entitlements: []lease.Entitlement{{Feature: "cad", Version: "1", Count: sessions, Serial: "1", Profile: profile}}}})
 		for i := range sessions {
 			do(lease.Checkout{Tenant: lease.DefaultTenant, Session: lease.SessionRef{ID: lease.SessionID{1, byte(i), byte(i >> 8)}, Incarnation: 1, Seq: 1},
 				Principal: lease.Principal{User: fmt.Sprint("u", i), Host: "h"}, Items: []lease.Item{{Feature: "cad", Version: "1", Count: 1}}})
 		}
 		live := func() (leases int) {
-			n.ReadStale(func(b *lease.Book) { _, leases = b.Counts() })
+			n.ReadStale(func(b *lease.Ledger) { _, leases = b.Counts() })
 			return leases
 		}
 		life := profile.Lifespan + profile.Grace
@@ -285,12 +285,12 @@ func TestLeaderWithOnlyANonVoterServesNoRead(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBench(t, 4, 1)
 		leader := leaderOf(t, b.nodes...)
-		if _, err := leader.Read(t.Context(), func(*lease.Book) {}); err != nil {
+		if _, err := leader.Read(t.Context(), func(*lease.Ledger) {}); err != nil {
 			t.Fatal(err)
 		}
 		b.cut(b.index(leader), 3) // raft's VerifyLeader takes the non-voter's word
 		for leader.Leading() {
-			if _, err := leader.Read(t.Context(), func(*lease.Book) {}); err == nil {
+			if _, err := leader.Read(t.Context(), func(*lease.Ledger) {}); err == nil {
 				t.Fatal("read served without a majority of voters")
 			}
 		}
@@ -355,7 +355,7 @@ func TestCrashInTheMiddleOfWorkLeavesNoGoroutine(t *testing.T) {
 				answers := make(chan error, 40)
 				for range cap(answers) / 2 {
 					go func() { _, err := leader.Propose(context.Background(), lease.Tick{}); answers <- err }()
-					go func() { _, err := leader.Read(context.Background(), func(*lease.Book) {}); answers <- err }()
+					go func() { _, err := leader.Read(context.Background(), func(*lease.Ledger) {}); answers <- err }()
 				}
 				time.Sleep(20 * time.Microsecond)
 				free() // a simulated disk must be free before its node is stopped

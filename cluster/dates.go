@@ -55,7 +55,7 @@ func (n *Node) watchDates(ctx context.Context) {
 			continue
 		}
 		held := false
-		n.fsm.Read(func(b *lease.Book) { held = b.HeldSince != 0 })
+		n.fsm.Read(func(b *lease.Ledger) { held = b.HeldSince != 0 })
 		if e == compared && now < next && !held {
 			continue
 		}
@@ -64,7 +64,7 @@ func (n *Node) watchDates(ctx context.Context) {
 		n.dates.off.Store(int64(c.middle))
 		n.dates.wrong.Store(&c.wrong)
 		if held && c.agreed {
-			agree := lease.Tick{Agreed: lease.CalendarOf(n.date())}
+			agree := lease.Tick{Agreed: lease.DateOf(n.date())}
 			if err := e.proposer.submitOwn(ctx, []lease.Command{agree}); err != nil {
 				n.log.Warn("failed to commit the date that the nodes' clocks agree on; will retry", "error", err)
 			}

@@ -45,7 +45,7 @@ const silent = time.Duration(1<<63 - 1)
 
 // A leader whose clock is ten years ahead ends no licence; after a weekend for which all nodes
 // were off they have the date at once.
-func TestLicenceDatesFollowAMajorityOfClocks(t *testing.T) {
+func TestLicenseDatesFollowAMajorityOfClocks(t *testing.T) {
 	onWires(t, func(t *testing.T) {
 		dir := t.TempDir()
 		var off [3]atomic.Int64
@@ -64,7 +64,7 @@ func TestLicenceDatesFollowAMajorityOfClocks(t *testing.T) {
 			leader = leaderOf(t, nodes...)
 			<-time.After(DefaultTick / 10) // on virtual time; an entry for each poll would be thousands of syncs
 			_, _ = leader.Propose(t.Context(), lease.Tick{})
-			leader.fsm.Read(func(b *lease.Book) { ahead, held = time.Until(b.Calendar().Time()), b.HeldSince != 0 })
+			leader.fsm.Read(func(b *lease.Ledger) { ahead, held = time.Until(b.Calendar().Time()), b.HeldSince != 0 })
 			return ahead, held
 		}
 		wrong := func(n *Node) *atomic.Int64 {

@@ -123,7 +123,7 @@ func (n *Node) tryLead(ctx context.Context, e *epoch) (fsm.Outcome, error) {
 		id = n.newClusterID
 	}
 	lead := fsm.Lead{Node: n.id, APIAddress: n.cfg.APIAddress, ClusterID: id, Version: n.cfg.Version}
-	entry, err := fsm.EncodeLead(lead, lease.CalendarOf(n.date()))
+	entry, err := fsm.EncodeLead(lead, lease.DateOf(n.date()))
 	if err != nil {
 		return fsm.Outcome{}, err
 	}

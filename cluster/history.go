@@ -32,7 +32,7 @@ func (h *historyLink) config(cfg Config) history.Config {
 }
 
 func viewOf(machine *fsm.FSM) (v history.View) {
-	st := machine.Read(func(b *lease.Book) { v.Ledger = fsm.Freeze(b) })
+	st := machine.Read(func(b *lease.Ledger) { v.Ledger = fsm.Freeze(b) })
 	v.Cluster, v.Index = st.ClusterID, st.AppliedIndex
 	return v
 }

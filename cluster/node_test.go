@@ -174,7 +174,7 @@ func TestThreeNodesFormAClusterByGossip(t *testing.T) {
 		}
 		return true
 	})
-	if status, err := leader.Read(t.Context(), func(*lease.Book) {}); err != nil || status.AppliedIndex < a.Index {
+	if status, err := leader.Read(t.Context(), func(*lease.Ledger) {}); err != nil || status.AppliedIndex < a.Index {
 		t.Fatalf("read: index %d after %d, error %v", status.AppliedIndex, a.Index, err)
 	}
 	if leader.EntryTime() <= 0 {
@@ -189,7 +189,7 @@ func TestThreeNodesFormAClusterByGossip(t *testing.T) {
 		if !errors.As(err, &nl) || nl.Leader.APIAddress != leader.Name()+":7800" {
 			t.Errorf("propose on follower %s: %v", f.Name(), err)
 		}
-		if _, err := f.Read(t.Context(), func(*lease.Book) {}); !errors.As(err, &nl) {
+		if _, err := f.Read(t.Context(), func(*lease.Ledger) {}); !errors.As(err, &nl) {
 			t.Errorf("read on follower %s: %v", f.Name(), err)
 		}
 	}
@@ -397,7 +397,7 @@ func BenchmarkReadOnThreeNodes(b *testing.B) {
 	b.ResetTimer()
 	b.RunParallel(func(pb *testing.PB) {
 		for pb.Next() {
-			if _, err := leader.Read(b.Context(), func(*lease.Book) {}); err != nil {
+			if _, err := leader.Read(b.Context(), func(*lease.Ledger) {}); err != nil {
 				b.Log(err)
 				return
 			}

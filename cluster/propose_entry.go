@@ -119,7 +119,7 @@ func (p *proposer) send() (f *flight, wait time.Duration) {
 	stamp := p.clock.stamp(p.clocks.leaderClock())
 	p.metrics.lost.Set(p.clock.lost.Seconds())
 	p.mu.Unlock()
-	entry, err := fsm.JoinBatch(p.epoch.Index, stamp, lease.CalendarOf(p.clocks.Wall()), cmds)
+	entry, err := fsm.JoinBatch(p.epoch.Index, stamp, lease.DateOf(p.clocks.Wall()), cmds)
 	if err != nil { // cannot happen, because the command sizes and their total were checked
 		p.answer(batch, fsm.Outcome{}, fmt.Errorf("%w: %v", ErrNotApplied, err))
 		return nil, 0

@@ -197,7 +197,7 @@ func TestFewCommandsWaitForTheManyInFlight(t *testing.T) {
 
 func TestProposerKeepsEntriesBelowTheByteLimit(t *testing.T) {
 	proposing(t, 4000, func(t *testing.T, p *proposer, r *fakeRaft, _ func()) {
-		big := lease.InstallLicence{Licence: lease.Licence{ID: "x", Text: make([]byte, fsm.MaxEntryBytes/3)}}
+		big := lease.InstallLicense{Licence: lease.License{ID: "x", Text: make([]byte, fsm.MaxEntryBytes/3)}}
 		answers := make(chan error, 8)
 		for range 8 {
 			go func() { _, err := p.submit(t.Context(), big); answers <- err }()

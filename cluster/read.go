@@ -19,7 +19,7 @@ const verifyRetry = 2 * time.Millisecond
 // Read performs a linearizable read. Read calls fn once with the replicated state. A nil error means that the state
 // included every write that any node acknowledged before the call. After an error, fn may have run, but its results
 // must be discarded. fn must not keep a reference to the state after it returns.
-func (n *Node) Read(ctx context.Context, fn func(*lease.Book)) (fsm.Status, error) {
+func (n *Node) Read(ctx context.Context, fn func(*lease.Ledger)) (fsm.Status, error) {
 	e := n.current.Load()
 	if e == nil || n.stopping.Load() {
 		return fsm.Status{}, n.notLeader()
@@ -38,7 +38,7 @@ func (n *Node) Read(ctx context.Context, fn func(*lease.Book)) (fsm.Status, erro
 }
 
 // ReadStale calls fn with this node's local state, which may be out of date.
-func (n *Node) ReadStale(fn func(*lease.Book)) fsm.Status {
+func (n *Node) ReadStale(fn func(*lease.Ledger)) fsm.Status {
 	return n.fsm.Read(fn)
 }
 

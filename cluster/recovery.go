@@ -26,7 +26,7 @@ type RecoverOptions struct {
 	RaftAddress string // the address at which other nodes will reach it
 	// RaftTLS is the same as Config.RaftTLS.
 	RaftTLS func() (dial, accept *tls.Config)
-	// Fence is how long checkouts are refused after the recovery. See lease.Book.Recover.
+	// Fence is how long checkouts are refused after the recovery. See lease.Ledger.Recover.
 	Fence time.Duration
 }
 
@@ -49,7 +49,7 @@ type RecoveryPlan struct {
 	Sessions  int               `json:"sessions"`
 	Leases    int               `json:"leases"`
 	Seats     int               `json:"seats_in_use"`
-	Licences  int               `json:"licenses"`
+	Licenses  int               `json:"licenses"`
 	// Recoveries is the number of recoveries of this cluster, including this one.
 	Recoveries uint64 `json:"recoveries,string"`
 	FenceMs    int64  `json:"checkouts_wait_ms"`
@@ -133,7 +133,7 @@ func (r *Recovery) read() (err error) {
 	r.self = Member{ID: id, ClusterID: st.ClusterID, Recoveries: st.Recoveries}
 	r.Plan.ClusterID, r.Plan.NewID = st.ClusterID, r.opts.Name+"-"+lineage
 	r.next.Self = raft.Server{ID: raft.ServerID(r.Plan.NewID), Address: raft.ServerAddress(r.opts.RaftAddress)}
-	r.Plan.Sessions, r.Plan.Leases, r.Plan.Seats, r.Plan.Licences = b.Sessions, b.Leases, b.SeatsInUse, b.Licences
+	r.Plan.Sessions, r.Plan.Leases, r.Plan.Seats, r.Plan.Licenses = b.Sessions, b.Leases, b.SeatsInUse, b.Licenses
 	machine.Recover(fsm.Recovery{Index: r.next.Index, Term: r.next.Term, Lineage: lineage, Fence: r.opts.Fence})
 	r.Plan.Recoveries, r.Plan.FenceMs = machine.Status().Recoveries, machine.Fence().Milliseconds()
 	return nil

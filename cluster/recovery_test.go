@@ -63,7 +63,7 @@ func TestARecoveredLedgerGivesNothingAwayUntilTheFenceIsOver(t *testing.T) {
 	t.Parallel()
 	n := start(t, testConfig(t, "solo", filepath.Join(t.TempDir(), "solo"), 1))
 	leaderOf(t, n)
-	install := lease.InstallLicence{Licence: lease.Licence{ID: "l", Vendor: "v", Tenant: lease.DefaultTenant,
+	install := lease.InstallLicense{Licence: lease.License{ID: "l", Vendor: "v", Tenant: lease.DefaultTenant,
 		Entitlements: []lease.Entitlement{{Feature: "cad", Version: "1", Count: 3, Serial: "1", Profile: lease.Profiles["wan"]}}}}
 	if _, err := n.Propose(t.Context(), install); err != nil {
 		t.Fatal(err)
@@ -105,7 +105,7 @@ func TestARecoveredLedgerGivesNothingAwayUntilTheFenceIsOver(t *testing.T) {
 		t.Errorf("it has %v left, want a whole lifespan", left)
 	}
 	var floor lease.Token
-	n.ReadStale(func(b *lease.Book) { floor = b.Floor })
+	n.ReadStale(func(b *lease.Ledger) { floor = b.Floor })
 	if floor <= before.Reply.Leases[0].Token+recoveryIndexJump/2 {
 		t.Errorf("tokens go on from %d, after %d", floor, before.Reply.Leases[0].Token)
 	}

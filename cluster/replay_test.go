@@ -55,7 +55,7 @@ func TestReplayOfAStoppedNodeIsWhatItApplied(t *testing.T) {
 	cfg.AuditLog = filepath.Join(t.TempDir(), "audit.jsonl")
 	n := start(t, cfg)
 	leaderOf(t, n)
-	for _, cmd := range []lease.Command{licenceOf(2), checkoutOf(1), checkoutOf(2), checkoutOf(3), lease.Renew{Session: checkoutOf(1).Session},
+	for _, cmd := range []lease.Command{licenseOf(2), checkoutOf(1), checkoutOf(2), checkoutOf(3), lease.Renew{Session: checkoutOf(1).Session},
 		lease.CheckIn{Session: lease.SessionRef{ID: lease.SessionID{1}, Digest: checkoutOf(1).Session.Digest, Incarnation: 1, Seq: 2}}} {
 		if _, err := n.Propose(t.Context(), cmd); err != nil {
 			t.Fatal(err)
@@ -104,7 +104,7 @@ func TestReplayOfACompactedLogBeginsWithTheState(t *testing.T) {
 	cfg := testConfig(t, "n", filepath.Join(t.TempDir(), "n"), 1)
 	n := start(t, cfg)
 	leaderOf(t, n)
-	for _, cmd := range []lease.Command{licenceOf(2), checkoutOf(1)} {
+	for _, cmd := range []lease.Command{licenseOf(2), checkoutOf(1)} {
 		if _, err := n.Propose(t.Context(), cmd); err != nil {
 			t.Fatal(err)
 		}

@@ -26,18 +26,18 @@ func TestARestartedNodeGivesNoSeatAwayTwice(t *testing.T) {
 			})
 			return r
 		}
-		licence := func(id string, e lease.Entitlement) lease.Command {
+		license := func(id string, e lease.Entitlement) lease.Command {
 			e.Serial, e.Version, e.Profile = id, "1", lease.DefaultProfile
-			return lease.InstallLicence{Replace: true, Licence: lease.Licence{ID: id, Vendor: "v", Tenant: lease.DefaultTenant, Entitlements: []lease.Entitlement{e}}}
+			return lease.InstallLicense{Replace: true, Licence: lease.License{ID: id, Vendor: "v", Tenant: lease.DefaultTenant, Entitlements: []lease.Entitlement{e}}}
 		}
 		ask := func(n byte, who string) lease.Reply {
 			return do(lease.Checkout{Session: lease.SessionRef{ID: lease.SessionID{n}}, Principal: lease.Principal{User: who, Host: "h"}, Items: []lease.Item{{Feature: "studio", Count: 2}}})
 		}
 		for _, c := range []lease.Command{
-			licence("A", lease.Entitlement{Feature: "x", Count: 1}),
-			licence("B", lease.Entitlement{Feature: "studio", Count: 3, Package: lease.Package{Suite: true, Components: []lease.Component{{Feature: "cad", Count: 1}}}}),
-			lease.RemoveLicence{Tenant: lease.DefaultTenant, ID: "A"},
-			licence("C", lease.Entitlement{Feature: "studio", Count: 2}),
+			license("A", lease.Entitlement{Feature: "x", Count: 1}),
+			license("B", lease.Entitlement{Feature: "studio", Count: 3, Package: lease.Package{Suite: true, Components: []lease.Component{{Feature: "cad", Count: 1}}}}),
+			lease.RemoveLicense{Tenant: lease.DefaultTenant, ID: "A"},
+			license("C", lease.Entitlement{Feature: "studio", Count: 2}),
 			lease.ApplyPolicy{Policy: lease.Policy{Rules: []lease.Rule{{Kind: lease.RuleReserve, Feature: "studio", Who: lease.Subject{Type: lease.SubjectUser, Name: "ann"}, Seats: 1}}}},
 		} {
 			if r := do(c); r.Refusal != nil {

@@ -39,7 +39,7 @@ func revertFollowers(t *testing.T, newTerm bool) reversion {
 		eventually(t, "the new leader serves", next.Leading)
 		witness = next
 	}
-	_, err := witness.Propose(t.Context(), licenceOf(2))
+	_, err := witness.Propose(t.Context(), licenseOf(2))
 	must(t, err)
 	r := reversion{witness, others(nodes, witness), ended}
 	for _, n := range r.reverted {
@@ -69,7 +69,7 @@ func (r *reversion) restartSlowly(t *testing.T) {
 func (r *reversion) all() []*Node { return append([]*Node{r.witness}, r.reverted...) }
 
 func hasLicense(n *Node) (has bool) {
-	n.ReadStale(func(b *lease.Book) { has = len(b.Pools("")) > 0 })
+	n.ReadStale(func(b *lease.Ledger) { has = len(b.Pools("")) > 0 })
 	return has
 }
 

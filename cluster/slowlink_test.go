@@ -11,17 +11,17 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// largeLicence is nearly as large as an entry can be.
-const largeLicence = fsm.MaxEntryBytes - 2*entryOverhead
+// largeLicense is nearly as large as an entry can be.
+const largeLicense = fsm.MaxEntryBytes - 2*entryOverhead
 
-func aLargeLicence(i int) lease.Licence {
-	return lease.Licence{ID: fmt.Sprint(i), Vendor: "v", Tenant: lease.DefaultTenant, Text: make([]byte, largeLicence),
+func aLargeLicense(i int) lease.License {
+	return lease.License{ID: fmt.Sprint(i), Vendor: "v", Tenant: lease.DefaultTenant, Text: make([]byte, largeLicense),
 		Entitlements: []lease.Entitlement{{Feature: "cad", Version: "1", Count: 1, Serial: fmt.Sprint(i), Profile: lease.Profiles["ci"]}}}
 }
 
-func install(t *testing.T, n *Node, l lease.Licence) {
+func install(t *testing.T, n *Node, l lease.License) {
 	t.Helper()
-	if a, err := n.Propose(t.Context(), lease.InstallLicence{Replace: true, Licence: l}); err != nil || a.Reply.Refusal != nil {
+	if a, err := n.Propose(t.Context(), lease.InstallLicense{Replace: true, Licence: l}); err != nil || a.Reply.Refusal != nil {
 		t.Fatalf("error %v, reply %+v", err, a.Reply)
 	}
 }
@@ -29,7 +29,7 @@ func install(t *testing.T, n *Node, l lease.Licence) {
 // fillLog writes about that many bytes in entries of one size.
 func fillLog(t *testing.T, n *Node, bytes, size int) {
 	t.Helper()
-	l := aLargeLicence(0)
+	l := aLargeLicense(0)
 	l.Text = l.Text[:size]
 	for written := 0; written < bytes; written += size {
 		install(t, n, l)
@@ -62,11 +62,11 @@ func TestANodeThatWasAwayGetsLevelOverASlowLink(t *testing.T) {
 		size int // of an entry
 	}{
 		{"a restore, 50 Mbit", 50 * mbit, fsm.MaxPart},
-		{"large licences, 50 Mbit", 50 * mbit, largeLicence},
+		{"large licences, 50 Mbit", 50 * mbit, largeLicense},
 		{"a restore over a link that can carry a quorum", quorumLink, fsm.MaxPart},
-		{"large licences over a link that can carry a quorum", quorumLink, largeLicence},
-		{"large licences, 10 Mbit", 10 * mbit, largeLicence},
-		{"large licenses, 2 Mbit", 2 * mbit, largeLicence},
+		{"large licences over a link that can carry a quorum", quorumLink, largeLicense},
+		{"large licences, 10 Mbit", 10 * mbit, largeLicense},
+		{"large licenses, 2 Mbit", 2 * mbit, largeLicense},
 	} {
 		t.Run(c.what, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -100,7 +100,7 @@ func TestLargeEntriesOverSlowLinksCostNoLeader(t *testing.T) {
 		}
 		var writers sync.WaitGroup
 		for range 4 {
-			writers.Go(func() { fillLog(t, leader, 4<<20, largeLicence) })
+			writers.Go(func() { fillLog(t, leader, 4<<20, largeLicense) })
 		}
 		writers.Wait()
 		if e, _ := leaderOf(t, b.nodes...).Leader(); e != began {
@@ -144,8 +144,8 @@ func TestAMemberThatWasSentALargeStateFindsTheLogBehindIt(t *testing.T) {
 		})
 		defer b.stop(t)
 		leader := leaderOf(t, b.nodes...)
-		for i := range 8 << 20 / largeLicence {
-			install(t, leader, aLargeLicence(i))
+		for i := range 8 << 20 / largeLicense {
+			install(t, leader, aLargeLicense(i))
 		}
 		away := others(b.nodes, leader)[0]
 		line := ports[b.index(away)]
@@ -178,8 +178,8 @@ func TestANodeStopsWhileAStateIsOnItsWay(t *testing.T) {
 				away := others(b.nodes, leader)[0]
 				line := ports[b.index(away)]
 				line.set(0, true)
-				for i := range 16 << 20 / largeLicence {
-					install(t, leader, aLargeLicence(i))
+				for i := range 16 << 20 / largeLicense {
+					install(t, leader, aLargeLicense(i))
 				}
 				for range 2 * MaxEntriesInFlight {
 					propose(t, leader)
@@ -210,7 +210,7 @@ func TestALeaderWaitsForASlowFollowerThatItNeedsForAQuorum(t *testing.T) {
 		leader := leaderOf(t, b.nodes...)
 		rest := others(b.nodes, leader)
 		ports[b.index(rest[0])].set(0, true)
-		fillLog(t, leader, 6<<20, largeLicence)
+		fillLog(t, leader, 6<<20, largeLicense)
 		ports[b.index(rest[0])].set(2*mbit, false)
 		time.Sleep(2 * time.Second)
 		ports[b.index(rest[1])].set(0, true)

@@ -105,7 +105,7 @@ func TestLargeEntriesLeaveFewerBehindASnapshot(t *testing.T) {
 			features[i] = lease.Entitlement{Feature: fmt.Sprint("feature-", i), Version: "1", Count: 1, Serial: fmt.Sprint(i), Profile: lease.Profiles["ci"]}
 		}
 		large := func() {
-			_, err := n.Propose(t.Context(), lease.InstallLicence{Licence: lease.Licence{ID: "l", Vendor: "v", Tenant: lease.DefaultTenant, Entitlements: features}})
+			_, err := n.Propose(t.Context(), lease.InstallLicense{Licence: lease.License{ID: "l", Vendor: "v", Tenant: lease.DefaultTenant, Entitlements: features}})
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -35,8 +35,8 @@ func fakeDisks(nodes *map[string]*fakeDisk) (set func(*Config)) {
 	}
 }
 
-func licenceOf(seats int) lease.Command {
-	return lease.InstallLicence{Licence: lease.Licence{ID: "l", Vendor: "v", Tenant: lease.DefaultTenant,
+func licenseOf(seats int) lease.Command {
+	return lease.InstallLicense{Licence: lease.License{ID: "l", Vendor: "v", Tenant: lease.DefaultTenant,
 		Entitlements: []lease.Entitlement{{Feature: "cad", Version: "1", Count: seats, Serial: "1", Profile: lease.Profiles["ci"]}}}}
 }
 
@@ -65,7 +65,7 @@ func TestNearlyFullDiskStopsNewCheckoutsOnly(t *testing.T) {
 				t.Fatalf("%T: error %v, refusal %v", cmd, err, r.Refusal)
 			}
 		}
-		must2(licenceOf(5))
+		must2(licenseOf(5))
 		must2(checkoutOf(1))
 		must2(checkoutOf(2))
 		if a := n.Alarms(); len(a) != 0 {
@@ -92,7 +92,7 @@ func TestNearlyFullDiskStopsNewCheckoutsOnly(t *testing.T) {
 		must2(lease.CheckIn{Session: lease.SessionRef{ID: lease.SessionID{1}, Digest: checkoutOf(1).Session.Digest, Incarnation: 1, Seq: 2}})
 		time.Sleep(time.Minute) // the other one is not renewed
 		var left int
-		n.ReadStale(func(b *lease.Book) { _, left = b.Counts() })
+		n.ReadStale(func(b *lease.Ledger) { _, left = b.Counts() })
 		if left != 0 {
 			t.Errorf("%d leases not reclaimed", left)
 		}
@@ -205,7 +205,7 @@ func TestALeaderWithoutSpaceHandsOverToANodeThatHasSome(t *testing.T) {
 				return err == nil
 			})
 		}
-		served(licenceOf(5))
+		served(licenseOf(5))
 		first := leaderOf(t, nodes...)
 		disks[first.Name()].percent.Store(0)
 		eventually(t, "another leads", func() bool { return leaderOf(t, nodes...) != first })

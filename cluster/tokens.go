@@ -17,7 +17,7 @@ const tokensInterval = time.Second
 // Access returns the access tokens known to this node (see fsm.FSM.Access). Until the node has caught up with the log,
 // Access returns the tokens saved in the data directory. Catching up requires a leader. Without the saved tokens, a
 // node that starts without a quorum would either skip authentication or lock the operator out.
-func (n *Node) Access() (*access.Table, lease.Calendar) {
+func (n *Node) Access() (*access.Table, lease.Date) {
 	if g := n.savedTokens.Load(); g != nil {
 		if n.fsm.Status().AppliedIndex < g.Index {
 			return g.Tokens, g.Today
@@ -38,7 +38,7 @@ func (n *Node) loadTokens() {
 		n.log.Warn("cannot read the saved access tokens; this node will get them from the leader", "error", err)
 		return
 	}
-	g.Today = max(g.Today, lease.CalendarOf(n.clocks.Wall())) // reject tokens that expired while the node was down
+	g.Today = max(g.Today, lease.DateOf(n.clocks.Wall())) // reject tokens that expired while the node was down
 	n.savedTokens.Store(&g)
 }
 

@@ -73,7 +73,7 @@ func TestDebianPackageHasAllThatItsDocumentsName(t *testing.T) {
 	}
 }
 
-func TestPackagesHoldTheLicenceOfEveryModuleInTheProgram(t *testing.T) {
+func TestPackagesHoldTheLicenseOfEveryModuleInTheProgram(t *testing.T) {
 	root := unpacked(t)
 	texts, err := os.ReadFile(filepath.Join(root, "usr/share/doc/seatkeeper/copyright"))
 	program, infoErr := buildinfo.ReadFile(filepath.Join(root, "usr/bin/seatkeeper"))

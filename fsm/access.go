@@ -43,15 +43,15 @@ type JoinNode struct {
 
 // Access returns the access tokens, and the cluster's current date for checking their expiry. Every API request calls
 // Access, so it avoids taking a lock.
-func (f *FSM) Access() (*access.Table, lease.Calendar) {
-	return f.tokens.Load(), lease.Calendar(f.today.Load())
+func (f *FSM) Access() (*access.Table, lease.Date) {
+	return f.tokens.Load(), lease.Date(f.today.Load())
 }
 
 func (f *FSM) createToken(c CreateToken) lease.Reply {
 	if c.Reset {
-		return f.storeTokens(f.tokens.Load().Reset(c.Token, f.book.Calendar()))
+		return f.storeTokens(f.tokens.Load().Reset(c.Token, f.ledger.Calendar()))
 	}
-	return f.storeTokens(f.tokens.Load().Create(c.Token, c.First, f.book.Calendar()))
+	return f.storeTokens(f.tokens.Load().Create(c.Token, c.First, f.ledger.Calendar()))
 }
 
 func (f *FSM) storeTokens(table *access.Table, refusal *lease.Refusal) lease.Reply {
@@ -99,7 +99,7 @@ func toToken(t *access.Token) *logv1.Token {
 
 func fromToken(x *logv1.Token) access.Token {
 	t := access.Token{ID: x.GetId(), Role: access.Role(min(x.GetRole(), 255)), Tenant: x.GetTenant(), User: x.GetUser(), Vendor: x.GetVendor(),
-		Description: x.GetDescription(), Created: lease.Calendar(x.GetCreated()), Expires: lease.Calendar(x.GetExpires())}
+		Description: x.GetDescription(), Created: lease.Date(x.GetCreated()), Expires: lease.Date(x.GetExpires())}
 	copy(t.Digest[:], x.GetDigest())
 	return t
 }
@@ -153,14 +153,14 @@ func auditAccess(cmd lease.Command) (AuditCommand, bool) {
 type KnownTokens struct {
 	Index  uint64 // the last applied index
 	Tokens *access.Table
-	Today  lease.Calendar
+	Today  lease.Date
 }
 
 // KnownTokens returns the current access tokens and the last applied index.
 func (f *FSM) KnownTokens() KnownTokens {
 	f.mu.RLock()
 	defer f.mu.RUnlock()
-	return KnownTokens{f.status.AppliedIndex, f.tokens.Load(), f.book.Calendar()}
+	return KnownTokens{f.status.AppliedIndex, f.tokens.Load(), f.ledger.Calendar()}
 }
 
 // Write writes a snapshot that contains only the access tokens.
@@ -176,14 +176,14 @@ func (k KnownTokens) Write(out io.Writer) error {
 
 // ReadKnownTokens reads the output of KnownTokens.Write.
 func ReadKnownTokens(in io.Reader) (KnownTokens, error) {
-	st, book, _, tokens, err := readSnapshot(in, LatestVersion)
+	st, ledger, _, tokens, err := readSnapshot(in, LatestVersion)
 	if err != nil {
 		return KnownTokens{}, err
 	}
 	if tokens, err = loadTokens(invertBound(tokens.List())); err != nil {
 		return KnownTokens{}, err
 	}
-	return KnownTokens{st.AppliedIndex, tokens, book.Calendar()}, nil
+	return KnownTokens{st.AppliedIndex, tokens, ledger.Calendar()}, nil
 }
 
 // invertBound inverts the digests of the tokens that are bound to a vendor, or restores them. Unlike a snapshot, the file

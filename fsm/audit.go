@@ -70,7 +70,7 @@ type AuditCommand struct {
 	Close       bool            `json:"close,omitempty"`
 	Reason      uint32          `json:"reason,omitempty"` // for checkin
 	By          string          `json:"by,omitempty"`     // who requested the change
-	Licence     *AuditLicence   `json:"licence,omitempty"`
+	License     *AuditLicense   `json:"licence,omitempty"`
 	Replace     bool            `json:"replace,omitempty"`
 	Renewals    []AuditRenewal  `json:"renewals,omitempty"` // for renew_many
 	Restore     *AuditRestore   `json:"restore,omitempty"`
@@ -149,8 +149,8 @@ type AuditRef struct {
 	Token uint64 `json:"token,string"`
 }
 
-// AuditLicence is a license without the text of its file.
-type AuditLicence struct {
+// AuditLicense is a license without the text of its file.
+type AuditLicense struct {
 	ID           string             `json:"id"`
 	Vendor       string             `json:"vendor,omitempty"`
 	Tenant       string             `json:"tenant"`
@@ -221,7 +221,7 @@ type AuditSnapshot struct {
 	EpochTerm  uint64         `json:"epoch_term,string"`
 	NowNS      int64          `json:"now_ns,string"`
 	CalendarMS int64          `json:"calendar_ms,string"`
-	Licences   []AuditLicence `json:"licences"`
+	Licenses   []AuditLicense `json:"licences"`
 	Pools      []AuditPool    `json:"pools"`
 	Sessions   []AuditSession `json:"sessions"`
 	Leases     []AuditLease   `json:"leases"`
@@ -249,7 +249,7 @@ type AuditSession struct {
 }
 
 // Audit describes one applied entry. Its arguments are the ones passed to Options.Observe.
-func Audit(l *raft.Log, e *logv1.Entry, o Outcome, b *lease.Book, events []lease.Event) AuditEntry {
+func Audit(l *raft.Log, e *logv1.Entry, o Outcome, b *lease.Ledger, events []lease.Event) AuditEntry {
 	a := AuditEntry{
 		Index: l.Index, Term: l.Term, NowNS: int64(o.Now), StampNS: e.Stamp, CalendarMS: e.Calendar,
 		Epoch: e.Epoch, Stale: o.Stale, Hash: hex.EncodeToString(o.StateHash[:]),
@@ -280,14 +280,14 @@ func Audit(l *raft.Log, e *logv1.Entry, o Outcome, b *lease.Book, events []lease
 }
 
 // AuditState describes the whole replicated state as one line of JSON, with the keys "snapshot" and "hash".
-func AuditState(st Status, b *lease.Book) []byte {
+func AuditState(st Status, b *lease.Ledger) []byte {
 	s := &AuditSnapshot{
 		Index: st.AppliedIndex, Term: st.AppliedTerm, ClusterID: st.ClusterID, Epoch: st.Epoch.Index, EpochTerm: st.Epoch.Term,
 		NowNS: int64(b.Now()), CalendarMS: int64(b.Calendar()),
-		Licences: []AuditLicence{}, Pools: []AuditPool{}, Sessions: []AuditSession{}, Leases: []AuditLease{},
+		Licenses: []AuditLicense{}, Pools: []AuditPool{}, Sessions: []AuditSession{}, Leases: []AuditLease{},
 	}
-	for _, x := range b.Licences("") {
-		s.Licences = append(s.Licences, *auditLicence(&x))
+	for _, x := range b.Licenses("") {
+		s.Licenses = append(s.Licenses, *auditLicense(&x))
 	}
 	for _, p := range b.Pools("") {
 		s.Pools = append(s.Pools, AuditPool{p.Tenant, p.Feature, p.Version, p.Total, p.InUse})
@@ -331,10 +331,10 @@ func auditCommand(cmd lease.Command) AuditCommand {
 		return AuditCommand{Kind: "expire_session", Session: c.ID.String(), Rev: c.Rev}
 	case lease.Kill:
 		return AuditCommand{Kind: "kill", Refs: auditRefs(c.Refs), By: c.By}
-	case lease.InstallLicence:
-		return AuditCommand{Kind: "install_licence", Tenant: c.Licence.Tenant, Licence: auditLicence(&c.Licence), Replace: c.Replace, By: c.By}
-	case lease.RemoveLicence:
-		return AuditCommand{Kind: "remove_licence", Tenant: c.Tenant, Licence: &AuditLicence{ID: c.ID, Tenant: c.Tenant, Vendor: c.Vendor}, By: c.By}
+	case lease.InstallLicense:
+		return AuditCommand{Kind: "install_licence", Tenant: c.Licence.Tenant, License: auditLicense(&c.Licence), Replace: c.Replace, By: c.By}
+	case lease.RemoveLicense:
+		return AuditCommand{Kind: "remove_licence", Tenant: c.Tenant, License: &AuditLicense{ID: c.ID, Tenant: c.Tenant, Vendor: c.Vendor}, By: c.By}
 	case lease.SetNote:
 		return AuditCommand{Kind: "set_note", Tenant: c.Tenant, Note: c.Key, ForNS: int64(c.Keep), By: c.Author}
 	case lease.ClaimMirror, lease.UpdateMirror, lease.RemoveMirror, lease.ReserveForMirror:
@@ -433,8 +433,8 @@ func auditPrincipal(p lease.Principal) *AuditPrincipal {
 	return &AuditPrincipal{p.User, p.Host, p.IP, p.Display, p.VendorDefined, p.Project}
 }
 
-func auditLicence(x *lease.Licence) *AuditLicence {
-	a := &AuditLicence{ID: x.ID, Vendor: x.Vendor, Tenant: x.Tenant, Final: x.Final, Revoked: x.Revoked}
+func auditLicense(x *lease.License) *AuditLicense {
+	a := &AuditLicense{ID: x.ID, Vendor: x.Vendor, Tenant: x.Tenant, Final: x.Final, Revoked: x.Revoked}
 	for _, e := range x.Entitlements {
 		a.Entitlements = append(a.Entitlements, AuditEntitlement{
 			Feature: e.Feature, Version: e.Version, Count: int64(e.Count), StartMS: int64(e.Start), ExpiryMS: int64(e.Expiry), Serial: e.Serial,

@@ -77,7 +77,7 @@ func auditPolicy(p *lease.Policy) *AuditPolicy {
 }
 
 // auditEvents lists the events of a command. It returns nil if the reply already shows all of them.
-func auditEvents(b *lease.Book, events []lease.Event, r *lease.Reply) (list []AuditEvent) {
+func auditEvents(b *lease.Ledger, events []lease.Event, r *lease.Reply) (list []AuditEvent) {
 	told := true
 	for _, e := range events {
 		switch e.Kind {

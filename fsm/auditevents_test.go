@@ -16,14 +16,14 @@ import (
 // policy says. What a result says already is not told twice.
 func TestAuditTellsWhatACommandDidForOthers(t *testing.T) {
 	var told fsm.AuditEntry
-	n := &node{t: t, f: fsm.New(fsm.Options{Observe: func(l *raft.Log, e *logv1.Entry, o fsm.Outcome, b *lease.Book, events []lease.Event) {
+	n := &node{t: t, f: fsm.New(fsm.Options{Observe: func(l *raft.Log, e *logv1.Entry, o fsm.Outcome, b *lease.Ledger, events []lease.Event) {
 		told = fsm.Audit(l, e, o, b, events)
 	}})}
 	data, err := fsm.EncodeLead(fsm.Lead{Node: "n1", ClusterID: "c1"}, launch)
 	n.log(data, err)
-	l := licence()
+	l := license()
 	l.Entitlements = []lease.Entitlement{{Feature: "cad", Count: 1, Serial: "s1", Profile: lease.Profile{Lifespan: time.Minute, Grace: time.Minute}}}
-	n.apply(lease.InstallLicence{Licence: l})
+	n.apply(lease.InstallLicense{Licence: l})
 	n.apply(lease.ApplyPolicy{Policy: lease.Policy{Groups: []lease.PolicyGroup{{Name: "g", Members: []string{"ann"}, Priority: 3}}, Rules: []lease.Rule{
 		{Kind: lease.RuleMax, Feature: "cad", Who: lease.Subject{Type: lease.SubjectGroup, Name: "g"}, Seats: 1}}}, Expected: lease.AnyVersion})
 	if p := told.Commands[0].Policy; told.Commands[0].Kind != "apply_policy" || p == nil || len(p.Rules) != 1 || p.Groups[0].Priority != 3 ||

@@ -41,7 +41,7 @@ type BackupHeader struct {
 	MadeAt     time.Time `json:"made_at"`
 	MadeBy     string    `json:"made_by"`
 	Version    string    `json:"version,omitempty"`
-	Licences   int       `json:"licenses"`
+	Licenses   int       `json:"licenses"`
 	Sessions   int       `json:"sessions"`
 	Leases     int       `json:"leases"`
 	SeatsInUse int       `json:"seats_in_use"`
@@ -60,7 +60,7 @@ type Backup struct {
 	LogVersion uint32
 
 	snap       *snapshot
-	book       *lease.Book
+	ledger     *lease.Ledger
 	tokens     *access.Table
 	recoveries uint64
 }
@@ -74,20 +74,20 @@ func (f *FSM) Backup(madeBy, version string, now time.Time) *Backup {
 	h := BackupHeader{
 		Format: backupFormat, ClusterID: st.ClusterID, Index: st.AppliedIndex, Term: st.AppliedTerm,
 		StateHash: hex.EncodeToString(st.StateHash[:]), ClusterTime: st.Now,
-		MadeAt: now.UTC().Truncate(time.Second), MadeBy: madeBy, Version: version, Licences: len(f.book.Licences("")),
+		MadeAt: now.UTC().Truncate(time.Second), MadeBy: madeBy, Version: version, Licenses: len(f.ledger.Licenses("")),
 	}
 	if st.LogVersion > FirstVersion {
 		h.LogVersion = st.LogVersion
 	}
-	h.Sessions, h.Leases = f.book.Counts()
-	for _, p := range f.book.Pools("") {
+	h.Sessions, h.Leases = f.ledger.Counts()
+	for _, p := range f.ledger.Pools("") {
 		h.SeatsInUse += p.InUse
 	}
-	return &Backup{Header: h, LogVersion: st.LogVersion, snap: &snapshot{status: st, frozen: f.book.Freeze(), tokens: f.tokens.Load()}}
+	return &Backup{Header: h, LogVersion: st.LogVersion, snap: &snapshot{status: st, view: f.ledger.Freeze(), tokens: f.tokens.Load()}}
 }
 
 // Ledger returns the ledger of a backup that is yet to be written.
-func (b *Backup) Ledger() *lease.Frozen { return b.snap.frozen }
+func (b *Backup) Ledger() *lease.View { return b.snap.view }
 
 // WriteTo writes the backup in chunks of about 64 KiB.
 func (b *Backup) WriteTo(w io.Writer) (int64, error) {
@@ -101,7 +101,7 @@ func (b *Backup) WriteTo(w io.Writer) (int64, error) {
 	if _, err := c.Write(append(head, header...)); err != nil {
 		return c.n, err
 	}
-	if err := writeSnapshot(c, b.snap.status, b.snap.frozen, stage{}, b.snap.tokens); err != nil {
+	if err := writeSnapshot(c, b.snap.status, b.snap.view, stage{}, b.snap.tokens); err != nil {
 		return c.n, err
 	}
 	n, err := w.Write(sum.Sum(nil))
@@ -114,14 +114,14 @@ func ReadBackup(r io.Reader) (*Backup, error) { return readWholeBackup(r, Latest
 
 func readWholeBackup(r io.Reader, understands uint32) (*Backup, error) {
 	b, err := readBackup(r, understands, func(in io.Reader, b *Backup) error {
-		st, book, _, tokens, err := readSnapshot(in, understands)
-		b.book, b.tokens, b.LogVersion, b.recoveries = book, tokens, st.LogVersion, st.Recoveries
+		st, ledger, _, tokens, err := readSnapshot(in, understands)
+		b.ledger, b.tokens, b.LogVersion, b.recoveries = ledger, tokens, st.LogVersion, st.Recoveries
 		return err
 	})
 	if err != nil {
 		return nil, err
 	}
-	if sessions, leases := b.book.Counts(); sessions != b.Header.Sessions || leases != b.Header.Leases {
+	if sessions, leases := b.ledger.Counts(); sessions != b.Header.Sessions || leases != b.Header.Leases {
 		return nil, errors.New("the session and lease counts in the backup's header do not match its contents")
 	}
 	return b, nil

@@ -85,7 +85,7 @@ func TestRestoreIsTheSameOnEveryReplica(t *testing.T) {
 // backup comes back as such.
 func leasesOf(f *fsm.FSM) map[lease.Ref]bool {
 	held := map[lease.Ref]bool{}
-	f.Read(func(b *lease.Book) {
+	f.Read(func(b *lease.Ledger) {
 		list, _ := b.Leases(lease.Filter{}, 0, lease.MaxLeases)
 		for _, l := range list {
 			if l.State == lease.Quarantined {
@@ -157,7 +157,7 @@ func TestEveryByteOfABackupCounts(t *testing.T) {
 		f.Apply(l)
 	}
 	file, b := backupOf(t, f)
-	if sessions, leases := counts(f); b.Header.Sessions != sessions || b.Header.Leases != leases || b.Header.Licences != 2 || b.Header.SeatsInUse == 0 {
+	if sessions, leases := counts(f); b.Header.Sessions != sessions || b.Header.Leases != leases || b.Header.Licenses != 2 || b.Header.SeatsInUse == 0 {
 		t.Errorf("header %+v", b.Header)
 	}
 	for i := range file {

@@ -18,7 +18,7 @@ import (
 
 // crowded is a node with n live leases, one a session.
 func crowded(b *testing.B, n int) *node {
-	e := licence().Entitlements[1]
+	e := license().Entitlements[1]
 	e.Count = lease.MaxCount
 	more := e // one entitlement cannot count more
 	more.Serial = "more"

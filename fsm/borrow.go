@@ -102,7 +102,7 @@ func appendLent(buf []byte, x *lease.Lent) []byte {
 
 // putBorrowing writes the snapshot records that borrowing needs. They cover leases with a fixed end time, the signing
 // keys for borrow tokens, and borrowed seats that were reclaimed early.
-func putBorrowing(w *recordWriter, f *lease.Frozen) {
+func putBorrowing(w *recordWriter, f *lease.View) {
 	f.Pins(func(p *lease.PinRecord) bool { return w.put(pinRecord(p)) })
 	for _, k := range f.BorrowKeys() {
 		w.put(borrowKeyRecord(k))
@@ -121,7 +121,7 @@ func borrowKeyRecord(k *lease.BorrowKey) *logv1.SnapshotRecord {
 }
 
 func fromBorrowKey(x *logv1.BorrowKeyRecord) lease.BorrowKey {
-	k := lease.BorrowKey{Kid: x.Kid, Created: lease.Calendar(x.Created), Last: lease.Calendar(x.Last)}
+	k := lease.BorrowKey{Kid: x.Kid, Created: lease.Date(x.Created), Last: lease.Date(x.Last)}
 	copy(k.Public[:], x.Public)
 	copy(k.Seed[:], x.Seed)
 	return k
@@ -137,6 +137,6 @@ func overdrawnRecord(o *lease.Overdrawn) *logv1.SnapshotRecord {
 func fromOverdrawn(x *logv1.OverdrawnRecord) lease.Overdrawn {
 	return lease.Overdrawn{
 		Ref: fromRef(x.Ref), Tenant: x.Tenant, Feature: x.Feature, Version: x.Version, Count: int(x.Count),
-		End: lease.Time(x.End), Until: lease.Calendar(x.Until), Principal: FromPrincipal(x.Principal), By: x.By,
+		End: lease.Time(x.End), Until: lease.Date(x.Until), Principal: FromPrincipal(x.Principal), By: x.By,
 	}
 }

@@ -20,7 +20,7 @@ import (
 // borrowing makes a command of borrowing that fits what is there.
 func borrowing(f *fsm.FSM, rnd *rand.Rand, s int) lease.Command {
 	var some lease.Lease
-	f.Read(func(b *lease.Book) {
+	f.Read(func(b *lease.Ledger) {
 		if all, _ := b.Leases(lease.Filter{State: lease.Borrowed}, 0, 20); len(all) > 0 {
 			some = all[rnd.IntN(len(all))]
 		}
@@ -103,7 +103,7 @@ func TestAuditShowsNoPrivateHalf(t *testing.T) {
 	if !strings.Contains(said[1], `"rotate_borrow_key"`) || !strings.Contains(said[1], `"set_cluster_key"`) || !strings.Contains(said[1], `"k1"`) {
 		t.Fatal(said[1])
 	}
-	f.Read(func(b *lease.Book) {
+	f.Read(func(b *lease.Ledger) {
 		said = append(said, string(fsm.AuditState(f.Status(), b)), fmt.Sprintf("%+v %+v", b.BorrowKeys(), clusterKey))
 	})
 	for _, line := range said {

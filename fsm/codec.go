@@ -42,7 +42,7 @@ var ErrCorrupt = errors.New("corrupt log entry")
 type Lead struct{ Node, APIAddress, ClusterID, Version string }
 
 // EncodeLead encodes a new leader's first log entry. The second argument is the leader's wall-clock time.
-func EncodeLead(l Lead, cal lease.Calendar) ([]byte, error) {
+func EncodeLead(l Lead, cal lease.Date) ([]byte, error) {
 	return seal(&logv1.Entry{Calendar: int64(cal), Lead: &logv1.Lead{
 		Node: l.Node, ApiAddress: l.APIAddress, ClusterId: l.ClusterID, Version: l.Version,
 	}})
@@ -51,7 +51,7 @@ func EncodeLead(l Lead, cal lease.Calendar) ([]byte, error) {
 // EncodeBatch encodes up to MaxBatch commands as one log entry, together with the cluster time and the leader's
 // wall-clock time. The epoch argument identifies the current period of leadership. If that period ends before the
 // entry is applied, the entry is ignored.
-func EncodeBatch(epoch uint64, stamp lease.Time, cal lease.Calendar, cmds []lease.Command) ([]byte, error) {
+func EncodeBatch(epoch uint64, stamp lease.Time, cal lease.Date, cmds []lease.Command) ([]byte, error) {
 	if len(cmds) > MaxBatch {
 		return nil, fmt.Errorf("%d commands exceed the limit of %d per log entry", len(cmds), MaxBatch)
 	}
@@ -196,7 +196,7 @@ func toCommand(cmd lease.Command) (*logv1.Command, error) {
 		pb.Kind = &logv1.Command_ExpireSession{ExpireSession: &logv1.ExpireSession{Id: c.ID[:], Rev: c.Rev}}
 	case lease.Kill:
 		pb.Kind = &logv1.Command_Kill{Kill: &logv1.Kill{Refs: toRefs(nil, c.Refs), By: c.By}}
-	case lease.InstallLicence:
+	case lease.InstallLicense:
 		return toInstall(c), nil
 	case lease.SetNote:
 		pb.Kind = &logv1.Command_SetNote{SetNote: toNote(c.Note, int64(c.Keep))}
@@ -208,7 +208,7 @@ func toCommand(cmd lease.Command) (*logv1.Command, error) {
 		pb.Kind = &logv1.Command_SetPrices{SetPrices: toSetPrices(c)}
 	case lease.SetClusterKey:
 		pb.Kind = &logv1.Command_SetClusterKey{SetClusterKey: toClusterKey(c.Seed)}
-	case lease.RemoveLicence:
+	case lease.RemoveLicense:
 		x := &logv1.RemoveLicence{Tenant: c.Tenant, Id: c.ID, Vendor: c.Vendor, By: c.By}
 		pb.Kind = &logv1.Command_RemoveLicence{RemoveLicence: x}
 		if c.By != "" {
@@ -330,9 +330,9 @@ func commandIn(buffers *renewBuffers, pb *logv1.Command) lease.Command {
 	case *logv1.Command_SetClusterKey:
 		return lease.SetClusterKey{Seed: fromClusterKey(k.SetClusterKey)}
 	case *logv1.Command_RemoveLicence:
-		return lease.RemoveLicence{Tenant: k.RemoveLicence.Tenant, ID: k.RemoveLicence.Id, Vendor: k.RemoveLicence.Vendor, By: k.RemoveLicence.By}
+		return lease.RemoveLicense{Tenant: k.RemoveLicence.Tenant, ID: k.RemoveLicence.Id, Vendor: k.RemoveLicence.Vendor, By: k.RemoveLicence.By}
 	case *logv1.Command_RemoveLicenceBy:
-		return lease.RemoveLicence{Tenant: k.RemoveLicenceBy.Tenant, ID: k.RemoveLicenceBy.Id, Vendor: k.RemoveLicenceBy.Vendor, By: k.RemoveLicenceBy.By}
+		return lease.RemoveLicense{Tenant: k.RemoveLicenceBy.Tenant, ID: k.RemoveLicenceBy.Id, Vendor: k.RemoveLicenceBy.Vendor, By: k.RemoveLicenceBy.By}
 	case *logv1.Command_ApplyPolicy:
 		return lease.ApplyPolicy{Policy: fromPolicy(k.ApplyPolicy.Policy), Expected: k.ApplyPolicy.Expected, By: k.ApplyPolicy.By}
 	case *logv1.Command_ApplyPolicyBy:
@@ -340,7 +340,7 @@ func commandIn(buffers *renewBuffers, pb *logv1.Command) lease.Command {
 	case *logv1.Command_Fence:
 		return lease.Fence{}
 	case *logv1.Command_Tick:
-		return lease.Tick{Agreed: lease.Calendar(k.Tick.GetAgreed())}
+		return lease.Tick{Agreed: lease.Date(k.Tick.GetAgreed())}
 	case *logv1.Command_RestorePart:
 		return fromPart(k.RestorePart)
 	case *logv1.Command_Restore:
@@ -358,7 +358,7 @@ func commandIn(buffers *renewBuffers, pb *logv1.Command) lease.Command {
 	return fromQueueCommand(pb)
 }
 
-func toLicence(l *lease.Licence) *logv1.Licence {
+func toLicense(l *lease.License) *logv1.Licence {
 	x := &logv1.Licence{Id: l.ID, Vendor: l.Vendor, Tenant: l.Tenant, Customer: l.Customer, Cluster: l.Cluster, Issued: int64(l.Issued), Text: l.Text,
 		Final: l.Final, Revoked: l.Revoked, Partition: l.Partition}
 	for i := range l.Entitlements {
@@ -367,8 +367,8 @@ func toLicence(l *lease.Licence) *logv1.Licence {
 	return x
 }
 
-func fromLicence(x *logv1.Licence) lease.Licence {
-	l := lease.Licence{ID: x.GetId(), Vendor: x.GetVendor(), Tenant: x.GetTenant(), Customer: x.GetCustomer(), Cluster: x.GetCluster(), Issued: lease.Calendar(x.GetIssued()), Text: x.GetText(),
+func fromLicense(x *logv1.Licence) lease.License {
+	l := lease.License{ID: x.GetId(), Vendor: x.GetVendor(), Tenant: x.GetTenant(), Customer: x.GetCustomer(), Cluster: x.GetCluster(), Issued: lease.Date(x.GetIssued()), Text: x.GetText(),
 		Final: x.GetFinal(), Revoked: x.GetRevoked(), Partition: x.GetPartition()}
 	for _, e := range x.GetEntitlements() {
 		l.Entitlements = append(l.Entitlements, fromEntitlement(e))

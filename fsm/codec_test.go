@@ -117,10 +117,10 @@ func TestEntriesAreBounded(t *testing.T) {
 	if _, err := fsm.EncodeBatch(1, 1, 1, cmds[:fsm.MaxBatch]); err != nil {
 		t.Error(err)
 	}
-	l := licence()
+	l := license()
 	for size, ok := range map[int]bool{256 << 10: true, fsm.MaxEntryBytes: false} {
 		l.Text = []byte(strings.Repeat("x", size))
-		data, err := fsm.EncodeBatch(1, 1, 1, []lease.Command{lease.InstallLicence{Licence: l}})
+		data, err := fsm.EncodeBatch(1, 1, 1, []lease.Command{lease.InstallLicense{Licence: l}})
 		if (err == nil) != ok || len(data) > fsm.MaxEntryBytes {
 			t.Errorf("licence of %d bytes: entry of %d, %v", size, len(data), err)
 		}
@@ -133,7 +133,7 @@ func TestEntriesAreBounded(t *testing.T) {
 		e.Feature = strings.Repeat("f", 64)
 		l.Entitlements = append(l.Entitlements, e)
 	}
-	if _, err := fsm.EncodeBatch(1, 1, 1, []lease.Command{lease.InstallLicence{Licence: l}}); err != nil {
+	if _, err := fsm.EncodeBatch(1, 1, 1, []lease.Command{lease.InstallLicense{Licence: l}}); err != nil {
 		t.Error(err)
 	}
 }
@@ -160,7 +160,7 @@ func FuzzDecode(f *testing.F) {
 		}
 		m := fsm.New(fsm.Options{Fatal: func(error) {}})
 		m.Apply(&raft.Log{Index: 1, Data: fsm.Sealed(data)})
-		m.Read(func(b *lease.Book) {
+		m.Read(func(b *lease.Ledger) {
 			if err := b.Check(); err != nil {
 				t.Fatal(err)
 			}

@@ -20,7 +20,7 @@ var notCompared = []string{"tables", "gen", "spanUse", "lastRefused", "events", 
 var ownOrder = []string{"graceBound", "Index", "Due", "DueByPool", "crowds", "matcher"}
 
 // differentlyDerived gives the first field in which two ledgers differ, and both.
-func differentlyDerived(a, b *lease.Book) (field, x, y string) {
+func differentlyDerived(a, b *lease.Ledger) (field, x, y string) {
 	one, two := reflect.ValueOf(a).Elem(), reflect.ValueOf(b).Elem()
 	for i := range one.NumField() {
 		name := one.Type().Field(i).Name

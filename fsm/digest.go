@@ -66,12 +66,12 @@ func (f *FSM) extendHash(l *raft.Log, replies []lease.Reply, events []lease.Even
 	buf := f.hashBuffer[:0]
 	buf = binary.BigEndian.AppendUint64(buf, l.Index)
 	buf = binary.BigEndian.AppendUint64(buf, l.Term)
-	buf = binary.BigEndian.AppendUint64(buf, uint64(f.book.Now()))
+	buf = binary.BigEndian.AppendUint64(buf, uint64(f.ledger.Now()))
 	for i := range replies {
 		buf = appendReply(buf, &replies[i])
 	}
-	if f.book.LogVersion >= widerHashVersion {
-		buf = appendSideEffects(buf, f.book, replies, events)
+	if f.ledger.LogVersion >= widerHashVersion {
+		buf = appendSideEffects(buf, f.ledger, replies, events)
 	}
 	h.Write(l.Data)
 	h.Write(buf)
@@ -86,7 +86,7 @@ const widerHashVersion = 5
 
 // appendSideEffects adds changes that do not appear in responses to the input of the state hash. The input includes
 // the entry's events, such as grants from the queue, and the pools and seats of all bookings.
-func appendSideEffects(buf []byte, b *lease.Book, replies []lease.Reply, events []lease.Event) []byte {
+func appendSideEffects(buf []byte, b *lease.Ledger, replies []lease.Reply, events []lease.Event) []byte {
 	for i := range events {
 		e := &events[i]
 		buf = append(buf, byte(e.Kind))

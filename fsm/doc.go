@@ -1,4 +1,4 @@
-// Package fsm turns the ledger (lease.Book) into a Raft state machine. It encodes commands as log entries, applies
+// Package fsm turns the ledger (lease.Ledger) into a Raft state machine. It encodes commands as log entries, applies
 // them to the ledger, and writes and reads snapshots. The package is the only link between Raft and the licensing
 // rules.
 //

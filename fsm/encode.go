@@ -66,7 +66,7 @@ func EncodeCommand(cmd lease.Command) (Encoded, error) {
 
 // JoinBatch builds one log entry from up to MaxBatch encoded commands. The result is identical to the output of
 // EncodeBatch for the same commands.
-func JoinBatch(epoch uint64, stamp lease.Time, cal lease.Calendar, cmds []Encoded) ([]byte, error) {
+func JoinBatch(epoch uint64, stamp lease.Time, cal lease.Date, cmds []Encoded) ([]byte, error) {
 	if len(cmds) > MaxBatch {
 		return nil, fmt.Errorf("%d commands exceed the limit of %d per log entry", len(cmds), MaxBatch)
 	}

@@ -82,16 +82,16 @@ func TestHeartbeatsOfManyAreProposedByPlaceAndToldByName(t *testing.T) {
 	var told fsm.AuditEntry
 	stepped := false
 	n := &node{t: t, f: fsm.New(fsm.Options{Named: true,
-		Observe: func(l *raft.Log, e *logv1.Entry, o fsm.Outcome, b *lease.Book, events []lease.Event) {
+		Observe: func(l *raft.Log, e *logv1.Entry, o fsm.Outcome, b *lease.Ledger, events []lease.Event) {
 			told = fsm.Audit(l, e, o, b, events)
 		},
-		Step: func(_ *raft.Log, pb *logv1.Command, _ lease.Reply, _ *lease.Book, _ []lease.Event) {
+		Step: func(_ *raft.Log, pb *logv1.Command, _ lease.Reply, _ *lease.Ledger, _ []lease.Event) {
 			stepped = pb.GetRenewMany() != nil
 		},
 	})}
 	data, err := fsm.EncodeLead(fsm.Lead{Node: "n1", ClusterID: "c1"}, launch)
 	n.log(data, err)
-	n.apply(lease.InstallLicence{Licence: licence()})
+	n.apply(lease.InstallLicense{Licence: license()})
 	n.apply(take(1, "cad"))
 	mine := session(1, 0)
 	many := lease.RenewMany{Sessions: []lease.Heartbeat{{ID: mine.ID, Digest: mine.Digest, Incarnation: mine.Incarnation}}}
@@ -131,7 +131,7 @@ func TestOnlyAWholeBatchIsJoined(t *testing.T) {
 	if _, err := fsm.JoinBatch(1, 1, 1, many); err == nil || !strings.Contains(err.Error(), "exceed the limit of 512") {
 		t.Errorf("too many commands: %v", err)
 	}
-	big, err := fsm.EncodeCommand(lease.InstallLicence{Licence: lease.Licence{Text: make([]byte, fsm.MaxEntryBytes)}})
+	big, err := fsm.EncodeCommand(lease.InstallLicense{Licence: lease.License{Text: make([]byte, fsm.MaxEntryBytes)}})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -143,8 +143,8 @@ func TestOnlyAWholeBatchIsJoined(t *testing.T) {
 // Strings out of files are no words of the API: what is not UTF-8 is refused before the log has it.
 func TestWhatComesOutOfFilesIsUTF8(t *testing.T) {
 	for name, cmd := range map[string]lease.Command{
-		"a licence":  lease.InstallLicence{Licence: lease.Licence{ID: "a\xffb"}},
-		"its number": lease.RemoveLicence{Tenant: "default", ID: "a\xffb"},
+		"a licence":  lease.InstallLicense{Licence: lease.License{ID: "a\xffb"}},
+		"its number": lease.RemoveLicense{Tenant: "default", ID: "a\xffb"},
 		"a policy":   lease.ApplyPolicy{Policy: lease.Policy{Tenant: "a\xffb"}},
 		"a kill":     lease.Kill{By: "a\xffb"},
 	} {

@@ -12,10 +12,10 @@ import (
 // This file encodes and decodes entitlements. Protobuf omits zero fields, so adding a field does not change how
 // older entries and snapshots are read.
 
-// toInstall encodes an InstallLicence using the oldest command type that supports all of its fields. If the license
+// toInstall encodes an InstallLicense using the oldest command type that supports all of its fields. If the license
 // needs a newer type, an older build stops with an error instead of silently ignoring a field.
-func toInstall(c lease.InstallLicence) *logv1.Command {
-	x := &logv1.InstallLicence{Licence: toLicence(&c.Licence), Replace: c.Replace, By: c.By}
+func toInstall(c lease.InstallLicense) *logv1.Command {
+	x := &logv1.InstallLicence{Licence: toLicense(&c.Licence), Replace: c.Replace, By: c.By}
 	switch {
 	case c.Licence.Final, c.Licence.Revoked, c.Licence.Partition != 0, len(c.Licence.Files()) > 1, slices.ContainsFunc(c.Licence.Entitlements, lineNeedsVersion5):
 		return &logv1.Command{Kind: &logv1.Command_InstallLicenceV5{InstallLicenceV5: x}}
@@ -61,11 +61,11 @@ func toEntitlement(e *lease.Entitlement) *logv1.Entitlement {
 
 func fromEntitlement(x *logv1.Entitlement) lease.Entitlement {
 	e := lease.Entitlement{
-		Feature: x.Feature, Version: x.Version, Count: int(x.Count), Start: lease.Calendar(x.Start), Expiry: lease.Calendar(x.Expiry), Serial: x.Serial,
+		Feature: x.Feature, Version: x.Version, Count: int(x.Count), Start: lease.Date(x.Start), Expiry: lease.Date(x.Expiry), Serial: x.Serial,
 		Profile: lease.Profile{Lifespan: time.Duration(x.Lifespan), Grace: time.Duration(x.Grace)},
 		Share:   lease.ShareRule{By: lease.Mask(x.ShareBy), MaxSessions: int(x.ShareMaxSessions), Total: int(x.ShareTotal)},
 		Terms:   fromTerms(x.Terms), Overdraft: int(x.Overdraft), GraceDays: int(x.GraceDays),
-		Issued: lease.Calendar(x.Issued), Supersedes: x.Supersedes, Zone: int(x.Zone),
+		Issued: lease.Date(x.Issued), Supersedes: x.Supersedes, Zone: int(x.Zone),
 		Package: lease.Package{Suite: x.Suite}, Attributes: x.Attributes,
 	}
 	for _, c := range x.Components {
@@ -111,8 +111,8 @@ func fromDraw(x *logv1.DrawRecord) lease.DrawRecord {
 	return lease.DrawRecord{Pool: x.Pool, Seats: x.Seats, Charges: x.Charges}
 }
 
-func fromInstall(x *logv1.InstallLicence) lease.InstallLicence {
-	return lease.InstallLicence{Licence: fromLicence(x.Licence), Replace: x.Replace, By: x.By}
+func fromInstall(x *logv1.InstallLicence) lease.InstallLicense {
+	return lease.InstallLicense{Licence: fromLicense(x.Licence), Replace: x.Replace, By: x.By}
 }
 
 func cutoffRecord(c *lease.Cutoff) *logv1.SnapshotRecord {
@@ -123,7 +123,7 @@ func cutoffRecord(c *lease.Cutoff) *logv1.SnapshotRecord {
 
 func fromCutoff(x *logv1.CutoffRecord) lease.Cutoff {
 	c := lease.Cutoff{Tenant: x.GetTenant(), Vendor: x.GetVendor(), Kind: lease.CutoffKind(x.GetKind()), Name: x.GetName(),
-		Start: lease.Calendar(x.GetStart()), Issued: lease.Calendar(x.GetIssued())}
+		Start: lease.Date(x.GetStart()), Issued: lease.Date(x.GetIssued())}
 	copy(c.Digest[:], x.GetDigest())
 	return c
 }

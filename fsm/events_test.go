@@ -23,11 +23,11 @@ func newNode(t testing.TB, ents ...lease.Entitlement) *node {
 	n := &node{t: t, f: fsm.New(fsm.Options{})}
 	data, err := fsm.EncodeLead(fsm.Lead{Node: "n1", ClusterID: "c1"}, launch)
 	n.log(data, err)
-	l := licence()
+	l := license()
 	if len(ents) > 0 {
 		l.Entitlements = ents
 	}
-	n.apply(lease.InstallLicence{Licence: l})
+	n.apply(lease.InstallLicense{Licence: l})
 	return n
 }
 
@@ -85,7 +85,7 @@ func (n *node) queueUp(from, count int) {
 }
 
 func TestAReaderOfEndedWaitsMissesNoneUnknowingly(t *testing.T) {
-	e := licence().Entitlements[0]
+	e := license().Entitlements[0]
 	e.Feature, e.Count = "cad", 1
 	n := newNode(t, e)
 	_, mark, whole, more := n.f.DequeuedSince(n.f.Mark())

@@ -53,7 +53,7 @@ func EveryCommand() []lease.Command {
 	var out []lease.Command
 	for _, c := range []lease.Command{
 		&lease.Checkout{}, &lease.Renew{}, &lease.CheckIn{}, &lease.Expire{}, &lease.ExpireSession{}, &lease.Kill{},
-		&lease.InstallLicence{}, &lease.RemoveLicence{}, &lease.Fence{}, &lease.Tick{}, &RestorePart{}, &Restore{}, &lease.RenewMany{}, &lease.RenewAt{}, &lease.ApplyPolicy{},
+		&lease.InstallLicense{}, &lease.RemoveLicense{}, &lease.Fence{}, &lease.Tick{}, &RestorePart{}, &Restore{}, &lease.RenewMany{}, &lease.RenewAt{}, &lease.ApplyPolicy{},
 		&lease.Borrow{}, &lease.RenewBorrow{}, &lease.ReturnEarly{}, &lease.RevokeBorrow{}, &lease.RotateBorrowKey{}, &lease.SetClusterKey{},
 		&lease.Leave{}, &lease.Dequeue{}, &lease.MakeBooking{}, &lease.HoldBooking{}, &lease.CancelBooking{}, &lease.ExpireBooking{},
 		&CreateToken{}, &RevokeToken{}, &JoinNode{}, &RaiseVersion{}, &lease.SetNote{}, &lease.CancelWaiter{}, &lease.LiftFence{}, &lease.SetPrices{},
@@ -65,7 +65,7 @@ func EveryCommand() []lease.Command {
 			raise.Version = FirstVersion // a higher one would stop whoever applies it
 		}
 		out = append(out, v.Interface().(lease.Command))
-		if install, ok := c.(*lease.InstallLicence); ok { // and as before log version 5
+		if install, ok := c.(*lease.InstallLicense); ok { // and as before log version 5
 			install.Licence.Entitlements = slices.Clone(install.Licence.Entitlements)
 			for i := range install.Licence.Entitlements {
 				e := &install.Licence.Entitlements[i]
@@ -99,11 +99,11 @@ func EveryCommand() []lease.Command {
 			out = append(out, *create)
 		}
 		switch c.(type) {
-		case *lease.InstallLicence, *lease.RemoveLicence, *lease.ApplyPolicy: // and as before AuthorsVersion
+		case *lease.InstallLicense, *lease.RemoveLicense, *lease.ApplyPolicy: // and as before AuthorsVersion
 			v.FieldByName("By").SetZero()
 			out = append(out, beforeVersion4(v.Interface().(lease.Command)))
 		}
-		if install, ok := out[len(out)-1].(lease.InstallLicence); ok { // and those that older builds read
+		if install, ok := out[len(out)-1].(lease.InstallLicense); ok { // and those that older builds read
 			install.Licence.Customer = ""
 			out = append(out, install)
 			install.Licence.Entitlements = slices.Clone(install.Licence.Entitlements)
@@ -119,7 +119,7 @@ func EveryCommand() []lease.Command {
 // beforeVersion4 clears what log version 4 added to licences and policies.
 func beforeVersion4(cmd lease.Command) lease.Command {
 	switch c := cmd.(type) {
-	case lease.InstallLicence:
+	case lease.InstallLicense:
 		c.Licence.Entitlements = slices.Clone(c.Licence.Entitlements)
 		for i := range c.Licence.Entitlements {
 			c.Licence.Entitlements[i].Attributes = nil
@@ -176,13 +176,13 @@ func Records() map[string][2]any {
 	var st Status
 	var p lease.PoolRecord
 	var s lease.SessionRecord
-	var g lease.GroupRecord
+	var g lease.ChargeRecord
 	var l lease.LeaseRecord
 	var d lease.DrawRecord
 	var pin lease.PinRecord
 	var key lease.BorrowKey
 	var over lease.Overdrawn
-	var place lease.PlaceRecord
+	var place lease.QueueRecord
 	var booking lease.BookingRecord
 	var booked lease.BookedLease
 	var fence lease.FenceRecord

@@ -49,7 +49,7 @@ type Status struct {
 	// StateHash is equal on all nodes that have the same AppliedIndex.
 	StateHash [32]byte
 	Now       lease.Time
-	Calendar  lease.Calendar
+	Calendar  lease.Date
 	// LogVersion determines which commands the log may contain. Every node in the cluster has confirmed that it
 	// supports this version.
 	LogVersion uint32
@@ -68,16 +68,16 @@ type Options struct {
 	// Observe is an optional callback that runs after every log entry, with the FSM's lock held. The simulator uses
 	// Observe to check invariants. The callback must not retain any part of the decoded entry, whose memory is reused
 	// for the next entry. The callback may retain the events.
-	Observe func(l *raft.Log, e *logv1.Entry, o Outcome, b *lease.Book, events []lease.Event)
+	Observe func(l *raft.Log, e *logv1.Entry, o Outcome, b *lease.Ledger, events []lease.Event)
 	// Step is an optional callback that runs after each command of a log entry, with the FSM's lock held. Step lets
 	// tests check the effect of a single command before the next command changes the state. The callback must not
 	// retain any part of the decoded command.
-	Step func(l *raft.Log, pb *logv1.Command, r lease.Reply, b *lease.Book, events []lease.Event)
+	Step func(l *raft.Log, pb *logv1.Command, r lease.Reply, b *lease.Ledger, events []lease.Event)
 	// If Named is true, each RenewAt command is converted to a RenewMany before it is passed to Observe and Step. The
 	// callbacks then see session IDs instead of row numbers.
 	Named bool
 	// Restored is an optional callback that runs after a snapshot has replaced the state, with the FSM's lock held.
-	Restored func(s Status, b *lease.Book)
+	Restored func(s Status, b *lease.Ledger)
 	// Persisting is an optional callback that runs before a snapshot is written, without the FSM's lock. Once the
 	// snapshot is stored, a restart no longer replays the log entries that the snapshot covers.
 	Persisting func(s Status)
@@ -91,8 +91,8 @@ type FSM struct {
 	opts Options
 
 	mu       sync.RWMutex
-	status   Status // Now, Calendar and LogVersion are read from book instead
-	book     *lease.Book
+	status   Status // Now, Calendar and LogVersion are read from the ledger instead
+	ledger   *lease.Ledger
 	version  atomic.Uint32 // copy of book's log version, for reading without the lock
 	events   ring
 	digests  digests
@@ -116,7 +116,7 @@ func New(opts Options) *FSM {
 	if opts.Understands == 0 {
 		opts.Understands = LatestVersion
 	}
-	f := &FSM{opts: opts, book: lease.NewBook(), events: newRing()}
+	f := &FSM{opts: opts, ledger: lease.NewLedger(), events: newRing()}
 	f.digests.add(Digest{}) // the hash of the empty log
 	f.setVersion(FirstVersion)
 	return f
@@ -138,7 +138,7 @@ func (f *FSM) Apply(l *raft.Log) any {
 	f.digests.add(Digest{l.Index, o.StateHash})
 	if f.opts.Observe != nil {
 		e.Commands = named
-		f.opts.Observe(l, e, o, f.book, f.events.last)
+		f.opts.Observe(l, e, o, f.ledger, f.events.last)
 	}
 	return o
 }
@@ -152,11 +152,11 @@ func (f *FSM) applyEntry(l *raft.Log, e *logv1.Entry, named []*logv1.Command) Ou
 	case e.Lead != nil:
 		f.beginEpoch(l, e)
 	case e.Epoch != f.status.Epoch.Index, l.Term != f.status.Epoch.Term:
-		o.Stale, o.Now, o.Epoch, o.StateHash = true, f.book.Now(), f.status.Epoch, f.status.StateHash
+		o.Stale, o.Now, o.Epoch, o.StateHash = true, f.ledger.Now(), f.status.Epoch, f.status.StateHash
 		return o
 	default:
 		// Use the leader's timestamp, so that every replica and every replay sees the same time.
-		f.book.Advance(lease.Time(e.Stamp), lease.Calendar(e.Calendar))
+		f.ledger.Advance(lease.Time(e.Stamp), lease.Date(e.Calendar))
 		o.Replies = make([]lease.Reply, len(e.Commands))
 		for i, pb := range e.Commands {
 			cmd := commandIn(&f.many, pb)
@@ -166,13 +166,13 @@ func (f *FSM) applyEntry(l *raft.Log, e *logv1.Entry, named []*logv1.Command) Ou
 			}
 			o.Replies[i] = f.applyCommand(l, cmd)
 			if f.opts.Observe != nil {
-				o.Steps = append(o.Steps, len(f.replaced)+f.book.Happened())
+				o.Steps = append(o.Steps, len(f.replaced)+f.ledger.Happened())
 			}
 			if f.opts.Step != nil {
 				f.reportStep(l, named[i], o.Replies[i])
 			}
 		}
-		events := f.book.TakeEvents()
+		events := f.ledger.TakeEvents()
 		if len(f.replaced) > 0 {
 			events = append(f.replaced, events...)
 		}
@@ -180,10 +180,10 @@ func (f *FSM) applyEntry(l *raft.Log, e *logv1.Entry, named []*logv1.Command) Ou
 		f.replaced, f.reported = nil, 0
 	}
 	f.status.AppliedIndex, f.status.AppliedTerm = l.Index, l.Term
-	o.Now, o.Epoch, o.ClusterID = f.book.Now(), f.status.Epoch, f.status.ClusterID
+	o.Now, o.Epoch, o.ClusterID = f.ledger.Now(), f.status.Epoch, f.status.ClusterID
 	f.extendHash(l, o.Replies, f.events.last)
 	o.StateHash = f.status.StateHash
-	f.today.Store(int64(f.book.Calendar()))
+	f.today.Store(int64(f.ledger.Calendar()))
 	return o
 }
 
@@ -201,14 +201,14 @@ func (f *FSM) applyCommand(l *raft.Log, cmd lease.Command) lease.Reply {
 	case CreateToken:
 		return f.createToken(c)
 	case JoinNode:
-		return lease.Reply{Refusal: f.tokens.Load().AllowsJoin(c.TokenID, f.book.Calendar())}
+		return lease.Reply{Refusal: f.tokens.Load().AllowsJoin(c.TokenID, f.ledger.Calendar())}
 	case RevokeToken:
-		return f.storeTokens(f.tokens.Load().Revoke(c.ID, f.book.Calendar()))
+		return f.storeTokens(f.tokens.Load().Revoke(c.ID, f.ledger.Calendar()))
 	}
 	if isNext(cmd) {
 		return lease.Reply{}
 	}
-	return f.book.Apply(l.Index, cmd)
+	return f.ledger.Apply(l.Index, cmd)
 }
 
 // named prepares an entry's commands for the Observe and Step callbacks; see Options.Named. The method must run before
@@ -221,7 +221,7 @@ func (f *FSM) named(e *logv1.Entry) []*logv1.Command {
 	named := slices.Clone(e.Commands)
 	for i, pb := range named {
 		if at, ok := fromCommand(pb).(lease.RenewAt); ok {
-			named[i], _ = toCommand(f.book.Named(at)) // cannot fail for a RenewMany
+			named[i], _ = toCommand(f.ledger.Named(at)) // cannot fail for a RenewMany
 		}
 	}
 	return named
@@ -236,15 +236,15 @@ func (f *FSM) Located(cmd lease.Command) lease.Command {
 	}
 	f.mu.RLock()
 	defer f.mu.RUnlock()
-	if at, ok := f.book.Locate(many); ok {
+	if at, ok := f.ledger.Locate(many); ok {
 		return at
 	}
 	return cmd
 }
 
 func (f *FSM) reportStep(l *raft.Log, pb *logv1.Command, r lease.Reply) {
-	f.replaced = append(f.replaced, f.book.TakeEvents()...)
-	f.opts.Step(l, pb, r, f.book, f.replaced[f.reported:])
+	f.replaced = append(f.replaced, f.ledger.TakeEvents()...)
+	f.opts.Step(l, pb, r, f.ledger, f.replaced[f.reported:])
 	f.reported = len(f.replaced)
 }
 
@@ -256,25 +256,25 @@ func (f *FSM) beginEpoch(l *raft.Log, e *logv1.Entry) {
 		f.status.ClusterID = e.Lead.ClusterId
 	}
 	f.stage = stage{} // discard any restore that the previous leader had started
-	f.book.Advance(f.book.Now(), lease.Calendar(e.Calendar))
+	f.ledger.Advance(f.ledger.Now(), lease.Date(e.Calendar))
 }
 
 // Read calls the given function with the current ledger, while holding the read lock. The function must not modify or
 // retain the ledger.
-func (f *FSM) Read(fn func(b *lease.Book)) Status {
+func (f *FSM) Read(fn func(b *lease.Ledger)) Status {
 	f.mu.RLock()
 	defer f.mu.RUnlock()
-	fn(f.book)
+	fn(f.ledger)
 	return f.statusLocked()
 }
 
-// The "freezing" mutex serializes calls of Book.Freeze, because several readers can hold the FSM's read lock at once.
+// The "freezing" mutex serializes calls of Ledger.Freeze, because several readers can hold the FSM's read lock at once.
 var freezing sync.Mutex
 
 // Freeze returns a read-only snapshot of the ledger, and is meant to be called inside a Read callback. Freeze is a
 // constant-time operation. The caller can compute a report from the snapshot after Read returns, without delaying log
 // entries.
-func Freeze(b *lease.Book) *lease.Frozen {
+func Freeze(b *lease.Ledger) *lease.View {
 	freezing.Lock()
 	defer freezing.Unlock()
 	return b.Freeze()
@@ -289,7 +289,7 @@ func (f *FSM) Status() Status {
 
 func (f *FSM) statusLocked() Status {
 	s := f.status
-	s.Now, s.Calendar, s.LogVersion = f.book.Now(), f.book.Calendar(), f.book.LogVersion
+	s.Now, s.Calendar, s.LogVersion = f.ledger.Now(), f.ledger.Calendar(), f.ledger.LogVersion
 	return s
 }
 
@@ -299,7 +299,7 @@ func (f *FSM) statusLocked() Status {
 func (f *FSM) Due(limit int) []lease.Command {
 	for {
 		f.mu.Lock()
-		due, done := f.book.DueStep(limit)
+		due, done := f.ledger.DueStep(limit)
 		f.mu.Unlock()
 		if done {
 			return due
@@ -317,7 +317,7 @@ func (f *FSM) Snapshot() (raft.FSMSnapshot, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.unsaved.Store(0)
-	return &snapshot{status: f.statusLocked(), frozen: f.book.Freeze(), stage: f.stage, tokens: f.tokens.Load(), persisting: f.opts.Persisting}, nil
+	return &snapshot{status: f.statusLocked(), view: f.ledger.Freeze(), stage: f.stage, tokens: f.tokens.Load(), persisting: f.opts.Persisting}, nil
 }
 
 // Restore replaces the state with a snapshot. If the snapshot cannot be read, the old state is unchanged. If the
@@ -325,7 +325,7 @@ func (f *FSM) Snapshot() (raft.FSMSnapshot, error) {
 // forever.
 func (f *FSM) Restore(r io.ReadCloser) error {
 	defer r.Close()
-	status, book, staged, tokens, err := readSnapshot(r, f.opts.Understands)
+	status, ledger, staged, tokens, err := readSnapshot(r, f.opts.Understands)
 	if newer := (*NewerError)(nil); errors.As(err, &newer) {
 		f.opts.Fatal(err)
 	}
@@ -335,15 +335,15 @@ func (f *FSM) Restore(r io.ReadCloser) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.unsaved.Store(0)
-	f.status, f.book, f.stage = status, book, staged
+	f.status, f.ledger, f.stage = status, ledger, staged
 	f.setVersion(status.LogVersion)
 	f.tokens.Store(tokens)
-	f.today.Store(int64(book.Calendar()))
+	f.today.Store(int64(ledger.Calendar()))
 	f.events.gap()
 	f.digests = digests{}
 	f.digests.add(Digest{status.AppliedIndex, status.StateHash})
 	if f.opts.Restored != nil {
-		f.opts.Restored(f.statusLocked(), book)
+		f.opts.Restored(f.statusLocked(), ledger)
 	}
 	return nil
 }

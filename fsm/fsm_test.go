@@ -18,26 +18,26 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-var launch = lease.CalendarOf(time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC))
+var launch = lease.DateOf(time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC))
 
 func session(n int, seq uint64) lease.SessionRef {
 	d := sha256.Sum256([]byte{byte(n)})
 	return lease.SessionRef{ID: lease.SessionID{byte(n), byte(n >> 8), 1}, Digest: lease.SecretDigest(d[:16]), Incarnation: 1, Seq: seq}
 }
 
-func licence() lease.Licence {
+func license() lease.License {
 	share := lease.ShareRule{By: lease.MaskUser | lease.MaskHost, MaxSessions: 4}
-	return lease.Licence{ID: "L-1", Vendor: "acme", Tenant: "default", Text: []byte("signed"), Entitlements: []lease.Entitlement{
+	return lease.License{ID: "L-1", Vendor: "acme", Tenant: "default", Text: []byte("signed"), Entitlements: []lease.Entitlement{
 		{Feature: "cad", Version: "2026.0", Count: 10, Serial: "1", Profile: lease.Profiles["ci"], Share: share},
 		{Feature: "solver", Version: "1", Count: 5, Serial: "2", Profile: lease.Profiles["lan"]},
 		{Feature: "mesh", Version: "1", Count: 2, Serial: "3", Profile: lease.DefaultProfile, Expiry: launch + 1000*60*60},
 	}}
 }
 
-// richLicence has what is paid in tokens, by a suite's seat, or not at all.
-func richLicence() lease.Licence {
+// richLicense has what is paid in tokens, by a suite's seat, or not at all.
+func richLicense() lease.License {
 	share := lease.ShareRule{By: lease.MaskUser, MaxSessions: 4}
-	return lease.Licence{ID: "L-2", Vendor: "acme", Tenant: "default", Entitlements: []lease.Entitlement{
+	return lease.License{ID: "L-2", Vendor: "acme", Tenant: "default", Entitlements: []lease.Entitlement{
 		{Feature: "units", Version: "1", Count: 20, Serial: "4", Profile: lease.DefaultProfile, Expiry: launch + 1000*60, GraceDays: 2},
 		{Feature: "cam", Version: "1", Serial: "5", Profile: lease.Profiles["lan"], Share: share,
 			Terms: lease.Terms{Uncounted: true, BorrowHours: 5, Draw: lease.Draw{Of: "units", Cost: 3, Per: 1}}},
@@ -65,14 +65,14 @@ func logOf(t testing.TB, seed uint64, n int) []*raft.Log {
 	o := add(term, data, err)
 	epoch, now := o.Epoch.Index, o.Now
 	seqs := map[int]uint64{}
-	batch := []lease.Command{lease.InstallLicence{Licence: licence()}, lease.InstallLicence{Licence: richLicence()}, lease.RotateBorrowKey{Kid: "k1", Public: [32]byte{1}, Seed: [32]byte{2}}}
+	batch := []lease.Command{lease.InstallLicense{Licence: license()}, lease.InstallLicense{Licence: richLicense()}, lease.RotateBorrowKey{Kid: "k1", Public: [32]byte{1}, Seed: [32]byte{2}}}
 	for len(logs) < n {
 		now = now.Add(time.Duration(rnd.IntN(3000)) * time.Millisecond)
 		stampEpoch, stampTerm := epoch, term
 		if rnd.IntN(10) == 0 {
 			stampEpoch-- // a deposed leader's entry
 		}
-		data, err := fsm.EncodeBatch(stampEpoch, now, launch+lease.Calendar(now/1e6), batch)
+		data, err := fsm.EncodeBatch(stampEpoch, now, launch+lease.Date(now/1e6), batch)
 		add(stampTerm, data, err)
 		if rnd.IntN(20) == 0 {
 			term++
@@ -163,7 +163,7 @@ func TestSameLogGivesEqualSnapshotsAcrossRestores(t *testing.T) {
 }
 
 func counts(f *fsm.FSM) (sessions, leases int) {
-	f.Read(func(b *lease.Book) { sessions, leases = b.Counts() })
+	f.Read(func(b *lease.Ledger) { sessions, leases = b.Counts() })
 	return sessions, leases
 }
 
@@ -219,7 +219,7 @@ func TestLeadStartsAnEpochWithoutMovingTime(t *testing.T) {
 
 // A flipped bit anywhere in an entry stops the node instead of being applied.
 func TestFlippedBitInAnEntryIsFatal(t *testing.T) {
-	data, err := fsm.EncodeBatch(1, 1, 1, []lease.Command{lease.InstallLicence{Licence: licence()}})
+	data, err := fsm.EncodeBatch(1, 1, 1, []lease.Command{lease.InstallLicense{Licence: license()}})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -301,7 +301,7 @@ func (*memorySink) Close() error  { return nil }
 
 func TestUsageRecordsAreWhatEnded(t *testing.T) {
 	var records []lease.UsageRecord
-	f := fsm.New(fsm.Options{Observe: func(_ *raft.Log, _ *logv1.Entry, _ fsm.Outcome, _ *lease.Book, events []lease.Event) {
+	f := fsm.New(fsm.Options{Observe: func(_ *raft.Log, _ *logv1.Entry, _ fsm.Outcome, _ *lease.Ledger, events []lease.Event) {
 		for _, e := range events {
 			if e.Kind == lease.Ended {
 				records = append(records, e.Usage())

@@ -40,7 +40,7 @@ func TestLateCopiesChangeNothingInAnyInterleaving(t *testing.T) {
 			f, _ := applyAfterRestore(t, snap, todo[0])
 			copies, rest := append(slices.Clip(sent), todo[0]), left
 			rest[client] = todo[1:]
-			f.Read(func(b *lease.Book) {
+			f.Read(func(b *lease.Ledger) {
 				leases, _ := b.Leases(lease.Filter{}, 0, 2)
 				if len(leases) > 1 {
 					t.Fatalf("one seat has two leases after %+v", copies)
@@ -52,9 +52,9 @@ func TestLateCopiesChangeNothingInAnyInterleaving(t *testing.T) {
 			visit(bytesOf(t, f), copies, rest)
 		}
 	}
-	oneSeat := licence()
+	oneSeat := license()
 	oneSeat.Entitlements[0].Count = 1
-	f, _ := applyAfterRestore(t, bytesOf(t, fsm.New(fsm.Options{})), fsm.RaiseVersion{Version: fsm.LatestVersion}, lease.InstallLicence{Licence: oneSeat})
+	f, _ := applyAfterRestore(t, bytesOf(t, fsm.New(fsm.Options{})), fsm.RaiseVersion{Version: fsm.LatestVersion}, lease.InstallLicense{Licence: oneSeat})
 	visit(bytesOf(t, f), nil, [2][]lease.Command{script(1), script(2)})
 	if grants == 0 {
 		t.Error("the seat was never granted")
@@ -64,7 +64,7 @@ func TestLateCopiesChangeNothingInAnyInterleaving(t *testing.T) {
 // applyAfterRestore has a new leader that begins from a snapshot apply one entry, a second later.
 func applyAfterRestore(t *testing.T, snap []byte, cmds ...lease.Command) (f *fsm.FSM, events []lease.Event) {
 	t.Helper()
-	f = fsm.New(fsm.Options{Observe: func(_ *raft.Log, _ *logv1.Entry, _ fsm.Outcome, _ *lease.Book, e []lease.Event) { events = e }})
+	f = fsm.New(fsm.Options{Observe: func(_ *raft.Log, _ *logv1.Entry, _ fsm.Outcome, _ *lease.Ledger, e []lease.Event) { events = e }})
 	if err := f.Restore(readerOf(snap)); err != nil {
 		t.Fatal(err)
 	}

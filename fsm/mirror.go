@@ -107,7 +107,7 @@ func toFacts(f *lease.ExternalFacts) *logv1.ExternalFacts {
 func fromFacts(f *logv1.ExternalFacts) lease.ExternalFacts {
 	return lease.ExternalFacts{Total: int(f.GetTotal()), Highest: f.GetHighest(), Headroom: int(f.GetHeadroom()), UseLicense: f.GetUseLicense(),
 		Ends: convert(f.GetEnds(), func(x *logv1.ExternalEnd) lease.ExternalEnd {
-			return lease.ExternalEnd{Seats: int(x.GetSeats()), At: lease.Calendar(x.GetAt()), Zone: int(x.GetZone())}
+			return lease.ExternalEnd{Seats: int(x.GetSeats()), At: lease.Date(x.GetAt()), Zone: int(x.GetZone())}
 		}),
 		Reservations: convert(f.GetReservations(), func(x *logv1.ExternalReservation) lease.ExternalReservation {
 			return lease.ExternalReservation{For: lease.Subject{Type: lease.SubjectType(x.GetType()), Name: x.GetName()}, Seats: int(x.GetSeats())}
@@ -125,15 +125,15 @@ func toExternalCheckout(c lease.ExternalCheckout) *logv1.ExternalCheckout {
 
 func fromExternalCheckout(x *logv1.ExternalCheckout) lease.ExternalCheckout {
 	return lease.ExternalCheckout{ID: x.GetId(), User: x.GetUser(), Host: x.GetHost(), Display: x.GetDisplay(), Version: x.GetVersion(), PoolVersion: x.GetPoolVersion(),
-		Count: int(x.GetCount()), Start: lease.Calendar(x.GetStart()), Linger: x.GetLinger()}
+		Count: int(x.GetCount()), Start: lease.Date(x.GetStart()), Linger: x.GetLinger()}
 }
 
-func writeMirrors(w *recordWriter, f *lease.Frozen) {
+func writeMirrors(w *recordWriter, f *lease.View) {
 	for _, m := range f.Mirrors() {
 		w.put(mirrorRecord(m))
 	}
 	f.ExternalPools(func(slot uint32, p *lease.ExternalPoolRecord) bool { return w.put(externalPoolRecord(slot, p)) })
-	f.ExternalHolders(func(slot uint32, h *lease.ExternalHolderRecord) bool { return w.put(externalHolderRecord(slot, h)) })
+	f.ExternalCheckouts(func(slot uint32, h *lease.ExternalCheckoutRecord) bool { return w.put(externalHolderRecord(slot, h)) })
 }
 
 func mirrorRecord(m *lease.MirrorRecord) *logv1.SnapshotRecord {
@@ -147,7 +147,7 @@ func mirrorRecord(m *lease.MirrorRecord) *logv1.SnapshotRecord {
 func fromMirrorRecord(x *logv1.MirrorRecord) lease.MirrorRecord {
 	return lease.MirrorRecord{
 		Tenant: x.GetTenant(), Name: x.GetName(), Process: x.GetProcess(), Claim: x.GetClaim(), Revision: x.GetRevision(), Claimed: lease.Time(x.GetClaimed()), Seen: lease.Time(x.GetSeen()),
-		Reported: lease.Moment{At: lease.Time(x.GetReported()), Date: lease.Calendar(x.GetReportedDate())}, StaleAfter: time.Duration(x.GetStaleAfter()),
+		Reported: lease.Moment{At: lease.Time(x.GetReported()), Date: lease.Date(x.GetReportedDate())}, StaleAfter: time.Duration(x.GetStaleAfter()),
 		AnyHost: x.GetAnyHost(), Problems: convert(x.GetProblems(), fromProblem), Legacy: x.GetLegacy(),
 	}
 }
@@ -162,12 +162,12 @@ func externalPoolRecord(slot uint32, p *lease.ExternalPoolRecord) *logv1.Snapsho
 func fromExternalPoolRecord(x *logv1.ExternalPoolRecord) lease.ExternalPoolRecord {
 	return lease.ExternalPoolRecord{
 		Tenant: x.GetTenant(), Mirror: x.GetMirror(), ExternalKey: fromExternalKey(x.GetKey()), ExternalFacts: fromFacts(x.GetFacts()),
-		Listed: x.GetListed(), LastListed: lease.Moment{At: lease.Time(x.GetLastListed()), Date: lease.Calendar(x.GetLastListedDate())}, Licensed: x.GetLicensed(),
+		Listed: x.GetListed(), LastListed: lease.Moment{At: lease.Time(x.GetLastListed()), Date: lease.Date(x.GetLastListedDate())}, Licensed: x.GetLicensed(),
 	}
 }
 
-func externalHolderRecord(slot uint32, h *lease.ExternalHolderRecord) *logv1.SnapshotRecord {
-	parts := convert(h.Parts, func(p lease.HolderPart) *logv1.HolderPart {
+func externalHolderRecord(slot uint32, h *lease.ExternalCheckoutRecord) *logv1.SnapshotRecord {
+	parts := convert(h.Parts, func(p lease.CheckoutPart) *logv1.HolderPart {
 		return &logv1.HolderPart{Lease: p.Lease, Seats: int64(p.Seats)}
 	})
 	return &logv1.SnapshotRecord{Kind: &logv1.SnapshotRecord_ExternalHolder{ExternalHolder: &logv1.ExternalHolderRecord{
@@ -175,11 +175,11 @@ func externalHolderRecord(slot uint32, h *lease.ExternalHolderRecord) *logv1.Sna
 	}}}
 }
 
-func fromExternalHolderRecord(x *logv1.ExternalHolderRecord) lease.ExternalHolderRecord {
-	parts := convert(x.GetParts(), func(p *logv1.HolderPart) lease.HolderPart {
-		return lease.HolderPart{Lease: p.GetLease(), Seats: int(p.GetSeats())}
+func fromExternalHolderRecord(x *logv1.ExternalHolderRecord) lease.ExternalCheckoutRecord {
+	parts := convert(x.GetParts(), func(p *logv1.HolderPart) lease.CheckoutPart {
+		return lease.CheckoutPart{Lease: p.GetLease(), Seats: int(p.GetSeats())}
 	})
-	return lease.ExternalHolderRecord{Pool: x.GetPool(), ExternalCheckout: fromExternalCheckout(x.GetCheckout()), Parts: parts, Loosened: lease.Time(x.GetLoosened())}
+	return lease.ExternalCheckoutRecord{Pool: x.GetPool(), ExternalCheckout: fromExternalCheckout(x.GetCheckout()), Parts: parts, Loosened: lease.Time(x.GetLoosened())}
 }
 
 // AuditMirror describes a mirror's command. The leases that an update begins and ends are in the command's events.

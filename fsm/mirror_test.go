@@ -37,7 +37,7 @@ func oneOf[T any](p *mirrorProgram, list ...T) T { return list[p.random.IntN(len
 func (p *mirrorProgram) do(cmd lease.Command) lease.Reply {
 	p.t.Helper()
 	p.now += time.Millisecond
-	data, err := fsm.EncodeBatch(p.Status().Epoch.Index, lease.Time(p.now), launch+lease.Calendar(p.now.Milliseconds()), []lease.Command{cmd})
+	data, err := fsm.EncodeBatch(p.Status().Epoch.Index, lease.Time(p.now), launch+lease.Date(p.now.Milliseconds()), []lease.Command{cmd})
 	if err != nil {
 		p.t.Fatal(err)
 	}
@@ -47,7 +47,7 @@ func (p *mirrorProgram) do(cmd lease.Command) lease.Reply {
 	if other := p.restored.Apply(entry).(fsm.Outcome); other.StateHash != outcome.StateHash {
 		p.t.Fatalf("%+v: the restored replica responds %+v, the other %+v", cmd, other.Replies[0], outcome.Replies[0])
 	}
-	p.Read(func(b *lease.Book) {
+	p.Read(func(b *lease.Ledger) {
 		if err := b.Check(); err != nil {
 			p.t.Fatalf("after %T%+[1]v: %v", cmd, err)
 		}
@@ -124,7 +124,7 @@ func (p *mirrorProgram) report() {
 			}
 		}
 	}
-	p.Read(func(b *lease.Book) {
+	p.Read(func(b *lease.Ledger) {
 		leases, _ := b.Leases(lease.Filter{Feature: "cad"}, 0, 1000)
 		for _, l := range leases {
 			if inUse += l.Count; l.External == nil {
@@ -147,7 +147,7 @@ func (p *mirrorProgram) checkout() {
 	if p.now-p.reported >= mirrorStale {
 		p.t.Fatalf("a seat was granted %v after the last report", p.now-p.reported)
 	}
-	p.Read(func(b *lease.Book) {
+	p.Read(func(b *lease.Ledger) {
 		fits := func(x lease.PoolStatus) bool {
 			return x.Feature == "cad" && x.Version == reply.Leases[0].Version && x.InUse >= c.Items[0].Count && x.InUse <= x.Total
 		}
@@ -174,7 +174,7 @@ func (p *mirrorProgram) step() {
 	case 12:
 		newer := entitled("2", "fem", 3)
 		newer.Version = "2"
-		p.do(oneOf[lease.Command](p, installs("A", entitled("1", "fem", 4)), installs("A", entitled("1", "fem", 4), newer), lease.RemoveLicence{Tenant: "default", ID: "A"}))
+		p.do(oneOf[lease.Command](p, installs("A", entitled("1", "fem", 4)), installs("A", entitled("1", "fem", 4), newer), lease.RemoveLicense{Tenant: "default", ID: "A"}))
 	case 13:
 		rule := lease.Rule{Kind: oneOf(p, lease.RuleReserve, lease.RuleMax), Feature: oneOf(p, "cad", "fem"), Who: p.subject(), Seats: 2}
 		groups := []lease.PolicyGroup{{Name: "g", Members: []string{oneOf(p, "ann", "bob")}}}
@@ -195,8 +195,8 @@ func (p *mirrorProgram) step() {
 
 // restore restores a backup over the current state, and checks that nothing is granted from it without a new report.
 func (p *mirrorProgram) restore(backup *fsm.FSM) {
-	p.reloaded().Read(func(current *lease.Book) {
-		backup.Read(func(b *lease.Book) {
+	p.reloaded().Read(func(current *lease.Ledger) {
+		backup.Read(func(b *lease.Ledger) {
 			b.Resume(current, p.random.IntN(2) == 0)
 			if err := b.Check(); err != nil {
 				p.t.Fatal("after a restore: ", err)
@@ -223,7 +223,7 @@ func TestRandomProgramsWithAMirror(t *testing.T) {
 			p.restore(backup)
 			p.now += lease.MirrorTakeover
 			p.do(lease.RemoveMirror{Tenant: "default", Name: "old"})
-			p.Read(func(b *lease.Book) {
+			p.Read(func(b *lease.Ledger) {
 				leases, _ := b.Leases(lease.Filter{}, 0, 1000)
 				if slices.ContainsFunc(leases, func(l lease.Lease) bool { return l.External != nil }) || len(b.Mirrors("")) > 0 {
 					t.Errorf("the mirror has left something behind; its pools were %v", slices.Collect(maps.Keys(p.pools)))

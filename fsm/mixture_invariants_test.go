@@ -13,7 +13,7 @@ import (
 type judge struct {
 	is       view
 	err      error
-	book     *lease.Book
+	ledger   *lease.Ledger
 	foretold *foretold                // what the next checkout must come to
 	foreign  bool                     // the next restore is of another cluster's backup
 	tokens   map[string]lease.Token   // L3: the last one of each seat
@@ -68,7 +68,7 @@ func newJudge() judge {
 	return judge{tokens: map[string]lease.Token{}, beliefs: map[lease.Ref]belief{}, open: map[lease.ID]lease.Event{}, waiting: map[uint64]bool{}, handles: map[lease.Handle]string{}, done: map[string]bool{}}
 }
 
-func viewOf(b *lease.Book) view {
+func viewOf(b *lease.Ledger) view {
 	v := view{now: b.Now(), leases: map[lease.ID]held{}, sessions: map[lease.SessionID]bool{}, features: map[feature]load{}, bookings: b.ListBookings("", 10)}
 	v.pools = b.Pools("")
 	for _, p := range v.pools {
@@ -82,7 +82,7 @@ func viewOf(b *lease.Book) view {
 		by[names[i]] = p.Share.By
 		return true
 	})
-	f.Groups(func(i uint32, g *lease.GroupRecord) bool { charges[i] = names[g.Pool]; return true })
+	f.Charges(func(i uint32, g *lease.ChargeRecord) bool { charges[i] = names[g.Pool]; return true })
 	f.Sessions(func(_ uint32, s *lease.SessionRecord) bool { v.sessions[s.ID] = !s.Closed; return true })
 	all, _ := b.Leases(lease.Filter{}, 0, 10_000)
 	for _, l := range all {
@@ -102,11 +102,11 @@ func (j *judge) fail(format string, args ...any) {
 }
 
 // saw is called after each command.
-func (j *judge) saw(cmd lease.Command, r lease.Reply, b *lease.Book, events []lease.Event) {
+func (j *judge) saw(cmd lease.Command, r lease.Reply, b *lease.Ledger, events []lease.Event) {
 	if j.err != nil {
 		return
 	}
-	j.book = b
+	j.ledger = b
 	kind := fmt.Sprintf("%T", cmd)
 	j.done[kind] = j.done[kind] || r.Refusal == nil
 	if err := b.Check(); err != nil {
@@ -140,7 +140,7 @@ func (j *judge) saw(cmd lease.Command, r lease.Reply, b *lease.Book, events []le
 
 // records wants each lease and each place to begin once and to end once. Of the leases that
 // another cluster's backup brings nothing was told here.
-func (j *judge) records(events []lease.Event, b *lease.Book, foreign bool) {
+func (j *judge) records(events []lease.Event, b *lease.Ledger, foreign bool) {
 	for _, e := range events {
 		_, open := j.open[e.Lease.ID]
 		switch e.Kind {
@@ -177,7 +177,7 @@ func (j *judge) records(events []lease.Event, b *lease.Book, foreign bool) {
 	if len(j.open) != len(j.is.leases) {
 		j.fail("U1: %d leases granted and not ended, %d live", len(j.open), len(j.is.leases))
 	}
-	places := b.Queue("", "", lease.MaxPlaces)
+	places := b.Queue("", "", lease.MaxQueueEntries)
 	for _, p := range places {
 		if !j.waiting[p.Ticket] {
 			j.fail("U1: place %d waits and was never queued", p.Ticket)
@@ -190,7 +190,7 @@ func (j *judge) records(events []lease.Event, b *lease.Book, foreign bool) {
 
 // named wants a handle to name one lease or one place, and nothing else afterwards. It does not
 // for what another cluster's backup brings, nor before log version 2.
-func (j *judge) named(b *lease.Book, foreign bool) {
+func (j *judge) named(b *lease.Ledger, foreign bool) {
 	if foreign {
 		clear(j.handles)
 	}
@@ -206,7 +206,7 @@ func (j *judge) named(b *lease.Book, foreign bool) {
 	for id, l := range j.is.leases {
 		name(l.Handle, fmt.Sprint("lease ", id))
 	}
-	for _, p := range b.Queue("", "", lease.MaxPlaces) {
+	for _, p := range b.Queue("", "", lease.MaxQueueEntries) {
 		name(p.Handle, fmt.Sprint("place ", p.Ticket))
 	}
 }
@@ -358,7 +358,7 @@ func (j *judge) believe(cmd lease.Command, r lease.Reply, was view) {
 
 // booked wants the job of a booking that was just made to get its seats, as far as it is known
 // whose it is.
-func (j *judge) booked(c lease.MakeBooking, b *lease.Book) {
+func (j *judge) booked(c lease.MakeBooking, b *lease.Ledger) {
 	if c.Only.User == "" || c.Only.Host == "" || len(c.Items) == 0 {
 		return
 	}
@@ -370,8 +370,8 @@ func (j *judge) booked(c lease.MakeBooking, b *lease.Book) {
 }
 
 // served wants nobody to wait for what could be had.
-func (j *judge) served(b *lease.Book) {
-	if b.FenceLeft("") > 0 || len(b.Freeze().Stirred()) > 0 || j.err != nil { // the next command serves them
+func (j *judge) served(b *lease.Ledger) {
+	if b.FenceLeft("") > 0 || len(b.Freeze().QueueMarks()) > 0 || j.err != nil { // the next command serves them
 		return
 	}
 	due := map[uint64]bool{}
@@ -380,7 +380,7 @@ func (j *judge) served(b *lease.Book) {
 			due[d.Ticket] = true
 		}
 	}
-	for _, p := range b.Queue("", "", lease.MaxPlaces) {
+	for _, p := range b.Queue("", "", lease.MaxQueueEntries) {
 		if due[p.Ticket] || j.silent(p) || p.Books != "" && j.onlyCheckoutsServed(p, b) {
 			continue
 		}
@@ -392,7 +392,7 @@ func (j *judge) served(b *lease.Book) {
 
 // onlyCheckoutsServed says whether a checkout might get what the booking at a place cannot: seats of
 // a suite, seats that its user shares or left lingering, or what other bookings keep of a cap.
-func (j *judge) onlyCheckoutsServed(p lease.Place, b *lease.Book) bool {
+func (j *judge) onlyCheckoutsServed(p lease.QueueEntry, b *lease.Ledger) bool {
 	wants := func(feature string) bool {
 		return slices.ContainsFunc(p.Items, func(it lease.Item) bool { return it.Feature == feature })
 	}
@@ -407,7 +407,7 @@ func (j *judge) onlyCheckoutsServed(p lease.Place, b *lease.Book) bool {
 
 // silent says whether somebody with whom a place's client may share was not heard: it gets that place when it
 // asks again, which it does as often as it would send a heartbeat.
-func (j *judge) silent(p lease.Place) bool {
+func (j *judge) silent(p lease.QueueEntry) bool {
 	for _, l := range j.is.leases {
 		if l.State == lease.Expiring && l.Tenant == p.Tenant && l.Principal.User == p.Principal.User {
 			return true

@@ -84,8 +84,8 @@ func TestRulesHoldWhereTheyMeet(t *testing.T) {
 func newMixture(seed uint64) *mixture {
 	m := &mixture{rnd: rand.New(rand.NewPCG(seed, 99)), term: 1, seqs: map[int]uint64{}, judge: newJudge(), version: fsm.LatestVersion}
 	m.whole = fsm.New(fsm.Options{
-		Observe: func(_ *raft.Log, _ *logv1.Entry, _ fsm.Outcome, _ *lease.Book, e []lease.Event) { m.heard[0] = e },
-		Step: func(_ *raft.Log, _ *logv1.Command, r lease.Reply, b *lease.Book, e []lease.Event) {
+		Observe: func(_ *raft.Log, _ *logv1.Entry, _ fsm.Outcome, _ *lease.Ledger, e []lease.Event) { m.heard[0] = e },
+		Step: func(_ *raft.Log, _ *logv1.Command, r lease.Reply, b *lease.Ledger, e []lease.Event) {
 			cmd := m.cmds[0]
 			m.cmds = m.cmds[1:]
 			if m.judge.saw(cmd, r, b, e); m.unjudged {
@@ -98,7 +98,7 @@ func newMixture(seed uint64) *mixture {
 }
 
 func (m *mixture) twinOptions() fsm.Options {
-	return fsm.Options{Observe: func(_ *raft.Log, _ *logv1.Entry, _ fsm.Outcome, _ *lease.Book, e []lease.Event) { m.heard[1] = e }}
+	return fsm.Options{Observe: func(_ *raft.Log, _ *logv1.Entry, _ fsm.Outcome, _ *lease.Ledger, e []lease.Event) { m.heard[1] = e }}
 }
 
 func (m *mixture) chance(n int) bool { return m.rnd.IntN(n) == 0 }
@@ -135,7 +135,7 @@ func (m *mixture) start() error {
 	}
 	first := []lease.Command{fsm.RaiseVersion{Version: m.version}, lease.RotateBorrowKey{Kid: "k", Public: [32]byte{1}, Seed: [32]byte{2}}}
 	for _, id := range []string{"acme-1", "acme-2", "beta-1", "lab-1"} {
-		first = append(first, m.licence(id))
+		first = append(first, m.license(id))
 	}
 	return m.apply(0, first...)
 }
@@ -193,7 +193,7 @@ func (m *mixture) apply(passed time.Duration, cmds ...lease.Command) error {
 	for i, c := range cmds {
 		cmds[i] = forVersion(c, m.version)
 	}
-	data, err := fsm.EncodeBatch(st.Epoch.Index, stamp, launch+lease.Calendar(stamp/1e6), cmds)
+	data, err := fsm.EncodeBatch(st.Epoch.Index, stamp, launch+lease.Date(stamp/1e6), cmds)
 	if err != nil {
 		return err
 	}
@@ -340,7 +340,7 @@ func (m *mixture) command() lease.Command {
 	case x < 64:
 		return m.checkIn(n, some)
 	case x < 67:
-		if list := m.judge.book.Queue("", "", 100); m.chance(2) && len(list) > 0 {
+		if list := m.judge.ledger.Queue("", "", 100); m.chance(2) && len(list) > 0 {
 			p := list[m.rnd.IntN(len(list))]
 			if m.version >= 5 && m.chance(2) {
 				return lease.CancelWaiter{Handle: p.Handle, By: "root"}
@@ -372,9 +372,9 @@ func (m *mixture) command() lease.Command {
 		tenant := among(m, "default", "lab")
 		return lease.CancelBooking{Tenant: tenant, ID: m.job(tenant)}
 	case x < 95:
-		return m.licence(among(m, "acme-1", "acme-2", "beta-1", "lab-1"))
+		return m.license(among(m, "acme-1", "acme-2", "beta-1", "lab-1"))
 	case x < 96:
-		return lease.RemoveLicence{Tenant: "default", ID: among(m, "acme-1", "acme-2", "beta-1")}
+		return lease.RemoveLicense{Tenant: "default", ID: among(m, "acme-1", "acme-2", "beta-1")}
 	}
 	return m.policy()
 }
@@ -454,14 +454,14 @@ func (m *mixture) booking() lease.Command {
 // located makes short heartbeats of some, as a leader does.
 func (m *mixture) located(cmds []lease.Command) []lease.Command {
 	for i, c := range cmds {
-		if many, ok := c.(lease.RenewMany); ok && m.chance(2) && m.judge.book != nil {
+		if many, ok := c.(lease.RenewMany); ok && m.chance(2) && m.judge.ledger != nil {
 			var few lease.RenewMany
 			for _, s := range many.Sessions {
-				if _, all := m.judge.book.Locate(lease.RenewMany{Sessions: []lease.Heartbeat{s}}); all {
+				if _, all := m.judge.ledger.Locate(lease.RenewMany{Sessions: []lease.Heartbeat{s}}); all {
 					few.Sessions = append(few.Sessions, s)
 				}
 			}
-			if at, all := m.judge.book.Locate(few); all {
+			if at, all := m.judge.ledger.Locate(few); all {
 				cmds[i] = at
 			}
 		}
@@ -473,7 +473,7 @@ func (m *mixture) located(cmds []lease.Command) []lease.Command {
 // reclaimed only then, so nothing may be.
 func (m *mixture) foretell(cmds []lease.Command) {
 	c, ok := cmds[0].(lease.Checkout)
-	if b := m.judge.book; ok && b != nil && len(cmds) == 1 && c.Session.Seq == 0 && !c.Partial && len(m.whole.Due(1)) == 0 && len(b.Freeze().Stirred()) == 0 {
+	if b := m.judge.ledger; ok && b != nil && len(cmds) == 1 && c.Session.Seq == 0 && !c.Partial && len(m.whole.Due(1)) == 0 && len(b.Freeze().QueueMarks()) == 0 {
 		said, may := b.Preview(c)
 		m.judge.foretold = &foretold{said, may}
 	}
@@ -488,7 +488,7 @@ func (m *mixture) drain() error {
 	if err := m.apply(time.Second, none...); err != nil {
 		return err
 	}
-	b := m.judge.book
+	b := m.judge.ledger
 	left := func() int {
 		sessions, leases := b.Counts()
 		return sessions + leases + b.BookingCounts() + b.QueueCounts()
@@ -501,7 +501,7 @@ func (m *mixture) drain() error {
 		if err := m.apply(max(10*time.Minute, m.whole.Fence()), due...); err != nil {
 			return err
 		}
-		b = m.judge.book
+		b = m.judge.ledger
 	}
 	if left() > 0 {
 		return fmt.Errorf("leak: %d sessions, leases, bookings and places are left", left())

@@ -40,7 +40,7 @@ func TestTheRulesOfVersion5SurviveSnapshotsAndRestores(t *testing.T) {
 func (m *version5Mixture) send(cmd lease.Command) (lease.Reply, error) {
 	err := m.apply(0, cmd)
 	if err == nil {
-		m.whole.Read(func(b *lease.Book) { err = b.Check() })
+		m.whole.Read(func(b *lease.Ledger) { err = b.Check() })
 	}
 	return m.replies[0], err
 }
@@ -86,7 +86,7 @@ func (m *version5Mixture) command() lease.Command {
 	case x < 60:
 		return m.shrink(job)
 	case x < 72:
-		return m.laterLicence()
+		return m.laterLicense()
 	case x < 78:
 		return lease.SetPrices{Tenant: tenant, Changes: []lease.PriceChange{{PriceKey: lease.PriceKey{Vendor: "acme", Feature: items[0].Feature}, Cents: 100 * int64(x), Remove: m.chance(4)}}}
 	case x < 84:
@@ -98,8 +98,8 @@ func (m *version5Mixture) command() lease.Command {
 	case x < 92:
 		token := access.Token{ID: fmt.Sprintf("%016x", x), Digest: access.Digest{byte(x)}, Role: among(m.mixture, access.Admin, access.Join, access.Join, access.Mirror)}
 		if token.Role == access.Join {
-			token.Created = launch + lease.Calendar(m.whole.Status().Now/1e6)
-			token.Expires = token.Created + lease.Calendar(time.Hour.Milliseconds())
+			token.Created = launch + lease.Date(m.whole.Status().Now/1e6)
+			token.Expires = token.Created + lease.Date(time.Hour.Milliseconds())
 		}
 		return fsm.CreateToken{Token: token, First: token.Role == access.Admin}
 	case x < 96:
@@ -122,11 +122,11 @@ func (m *version5Mixture) shrink(job lease.MakeBooking) lease.Command {
 	return lease.HoldBooking{MakeBooking: job, Shrink: true}
 }
 
-// laterLicence returns a renewal, a final file or a revocation.
-func (m *version5Mixture) laterLicence() lease.Command {
-	c := m.licence("acme-2").(lease.InstallLicence)
+// laterLicense returns a renewal, a final file or a revocation.
+func (m *version5Mixture) laterLicense() lease.Command {
+	c := m.license("acme-2").(lease.InstallLicense)
 	l := &c.Licence
-	l.Issued, l.Final = launch+lease.Calendar(m.index/100)*lease.Calendar(24*time.Hour/time.Millisecond), m.chance(2)
+	l.Issued, l.Final = launch+lease.Date(m.index/100)*lease.Date(24*time.Hour/time.Millisecond), m.chance(2)
 	for i := range l.Entitlements {
 		l.Entitlements[i].MaxLeaseTime, l.Entitlements[i].NoBorrowReclaim = among(m.mixture, 0, time.Minute), m.chance(2)
 	}

@@ -29,7 +29,7 @@ func TestPricesAreInSnapshots(t *testing.T) {
 		t.Fatal(err)
 	}
 	var got []lease.Price
-	restored.Read(func(b *lease.Book) { got = b.Prices("") })
+	restored.Read(func(b *lease.Ledger) { got = b.Prices("") })
 	if want := (lease.Price{Tenant: "lab", PriceKey: change.PriceKey, Cents: 123456}); len(got) != 1 || got[0] != want {
 		t.Errorf("prices after a restore: %v, want %v", got, want)
 	}

@@ -95,9 +95,9 @@ func fromQueueCommand(pb *logv1.Command) lease.Command {
 }
 
 // writeQueue writes the queue and the bookings, if there are any.
-func writeQueue(w *recordWriter, f *lease.Frozen) {
-	f.Places(func(slot uint32, p *lease.PlaceRecord) bool { return w.put(placeRecord(slot, p)) })
-	if pools := f.Stirred(); len(pools) > 0 {
+func writeQueue(w *recordWriter, f *lease.View) {
+	f.QueueEntries(func(slot uint32, p *lease.QueueRecord) bool { return w.put(placeRecord(slot, p)) })
+	if pools := f.QueueMarks(); len(pools) > 0 {
 		w.put(&logv1.SnapshotRecord{Kind: &logv1.SnapshotRecord_Stirred{Stirred: &logv1.StirredRecord{Pools: pools}}})
 	}
 	f.Bookings(func(slot uint32, r *lease.BookingRecord) bool { return w.put(bookingRecord(slot, r)) })
@@ -113,9 +113,9 @@ func loadQueue(load *lease.Loader, rec *logv1.SnapshotRecord) (ok bool) {
 		if bad(k.Place.Slot) {
 			return false
 		}
-		load.Place(k.Place.Slot, fromPlace(k.Place))
+		load.QueueEntry(k.Place.Slot, fromPlace(k.Place))
 	case *logv1.SnapshotRecord_Stirred:
-		load.Stirred(k.Stirred.Pools)
+		load.QueueMarks(k.Stirred.Pools)
 	case *logv1.SnapshotRecord_Booking:
 		if bad(k.Booking.Slot) {
 			return false
@@ -132,7 +132,7 @@ func loadQueue(load *lease.Loader, rec *logv1.SnapshotRecord) (ok bool) {
 	return true
 }
 
-func placeRecord(slot uint32, p *lease.PlaceRecord) *logv1.SnapshotRecord {
+func placeRecord(slot uint32, p *lease.QueueRecord) *logv1.SnapshotRecord {
 	x := &logv1.PlaceRecord{
 		Slot: slot, Ticket: p.Ticket, Handle: uint32(p.Handle), Session: p.Session, Items: toItems(p.Items), Booking: p.Booking, Priority: int64(p.Priority),
 		Joined: int64(p.Joined), JoinedDate: int64(p.JoinedDate), Until: int64(p.Until),
@@ -145,10 +145,10 @@ func placeRecord(slot uint32, p *lease.PlaceRecord) *logv1.SnapshotRecord {
 	return &logv1.SnapshotRecord{Kind: &logv1.SnapshotRecord_Place{Place: x}}
 }
 
-func fromPlace(x *logv1.PlaceRecord) lease.PlaceRecord {
-	return lease.PlaceRecord{
+func fromPlace(x *logv1.PlaceRecord) lease.QueueRecord {
+	return lease.QueueRecord{
 		Ticket: x.Ticket, Handle: lease.Handle(x.Handle), Session: x.Session, Items: fromItems(x.Items), Booking: x.Booking, Priority: int(x.Priority),
-		Joined: lease.Time(x.Joined), JoinedDate: lease.Calendar(x.JoinedDate), Until: lease.Time(x.Until),
+		Joined: lease.Time(x.Joined), JoinedDate: lease.Date(x.JoinedDate), Until: lease.Time(x.Until),
 		Profile: lease.Profile{Lifespan: time.Duration(x.Lifespan), Grace: time.Duration(x.Grace)}, Short: int(x.Short), Aside: x.Aside,
 		Books: x.Books, By: x.By, Cap: uint16(x.Cap), Cancelled: x.Cancelled, Job: fromJob(x.Job), Only: FromPrincipal(x.Only),
 	}
@@ -168,7 +168,7 @@ func bookingRecord(slot uint32, r *lease.BookingRecord) *logv1.SnapshotRecord {
 func fromBooking(x *logv1.BookingRecord) lease.BookingRecord {
 	r := lease.BookingRecord{
 		Number: x.Number, Tenant: x.Tenant, ID: x.Id, Only: FromPrincipal(x.Only), By: x.By,
-		Made: lease.Time(x.Made), MadeDate: lease.Calendar(x.MadeDate), Until: lease.Time(x.Until), Job: fromJob(x.Job), LastUsed: lease.Time(x.LastUsed),
+		Made: lease.Time(x.Made), MadeDate: lease.Date(x.MadeDate), Until: lease.Time(x.Until), Job: fromJob(x.Job), LastUsed: lease.Time(x.LastUsed),
 	}
 	for _, l := range x.Lines {
 		r.Lines = append(r.Lines, lease.BookedLine{Item: fromItem(l.Item), Pool: l.Pool, Used: int(l.Used), Payer: l.Payer})

@@ -33,7 +33,7 @@ func fromHeader(x *logv1.SnapshotHeader) (Status, lease.Header) {
 	}
 	copy(st.StateHash[:], x.StateHash)
 	return st, lease.Header{
-		LogVersion: x.Version, Now: lease.Time(x.Now), Calendar: lease.Calendar(x.Calendar), Anchor: lease.Calendar(x.Anchor), AnchorTime: lease.Time(x.AnchorTime),
+		LogVersion: x.Version, Now: lease.Time(x.Now), Calendar: lease.Date(x.Calendar), Anchor: lease.Date(x.Anchor), AnchorTime: lease.Time(x.AnchorTime),
 		HeldSince: lease.Time(x.HeldSince), FenceUntil: lease.Time(x.FenceUntil), UnknownSince: lease.Time(x.UnknownSince),
 		ServedTo: lease.Turn{Priority: int(x.ServedPriority), Ticket: x.ServedTicket},
 		Floor:    lease.Token(x.Floor), High: lease.Token(x.High), Grants: x.Grants, Places: x.Places, Bookings: x.Bookings, Handles: x.Handles,
@@ -99,7 +99,7 @@ func fromSessionRecord(x *logv1.SessionRecord) lease.SessionRecord {
 	return s
 }
 
-func groupRecord(slot uint32, g *lease.GroupRecord) *logv1.SnapshotRecord {
+func groupRecord(slot uint32, g *lease.ChargeRecord) *logv1.SnapshotRecord {
 	return new(groupMessage).of(slot, g)
 }
 
@@ -109,15 +109,15 @@ type groupMessage struct {
 	group  logv1.GroupRecord
 }
 
-func (m *groupMessage) of(slot uint32, g *lease.GroupRecord) *logv1.SnapshotRecord {
+func (m *groupMessage) of(slot uint32, g *lease.ChargeRecord) *logv1.SnapshotRecord {
 	x := &m.group
 	x.Slot, x.Pool, x.Seats, x.Members, x.Shared = slot, g.Pool, g.Seats, g.Members[:g.N], g.Shared
 	m.kind.Group, m.record.Kind = x, &m.kind
 	return &m.record
 }
 
-func fromGroup(x *logv1.GroupRecord) (lease.GroupRecord, error) {
-	g := lease.GroupRecord{Pool: x.Pool, Seats: x.Seats, Shared: x.Shared, N: uint8(len(x.Members))}
+func fromGroup(x *logv1.GroupRecord) (lease.ChargeRecord, error) {
+	g := lease.ChargeRecord{Pool: x.Pool, Seats: x.Seats, Shared: x.Shared, N: uint8(len(x.Members))}
 	if len(x.Members) > len(g.Members) {
 		return g, fmt.Errorf("snapshot: a share group has too many members (%d)", len(x.Members))
 	}
@@ -148,7 +148,7 @@ func (m *leaseMessage) of(slot uint32, l *lease.LeaseRecord) *logv1.SnapshotReco
 func fromLeaseRecord(x *logv1.LeaseRecord) lease.LeaseRecord {
 	return lease.LeaseRecord{
 		ID: lease.ID(x.Id), Token: lease.Token(x.Token), Session: x.Session, Group: x.Group,
-		Next: x.Next, Prev: x.Prev, Count: x.Count, Granted: lease.Time(x.Granted), Since: lease.Calendar(x.Since), Handle: lease.Handle(x.Handle),
+		Next: x.Next, Prev: x.Prev, Count: x.Count, Granted: lease.Time(x.Granted), Since: lease.Date(x.Since), Handle: lease.Handle(x.Handle),
 		RequestedVersion: x.RequestedVersion, RequestedWait: time.Duration(x.RequestedWait),
 		Profile: lease.Profile{Lifespan: time.Duration(x.Lifespan), Grace: time.Duration(x.Grace)},
 	}
@@ -162,7 +162,7 @@ func pinRecord(p *lease.PinRecord) *logv1.SnapshotRecord {
 
 func fromPin(x *logv1.PinRecord) lease.PinRecord {
 	return lease.PinRecord{Slot: x.Slot, Pin: lease.Pin{
-		Kind: lease.PinKind(x.Kind), End: lease.Time(x.End), Until: lease.Calendar(x.Until), Revoked: x.Revoked,
+		Kind: lease.PinKind(x.Kind), End: lease.Time(x.End), Until: lease.Date(x.Until), Revoked: x.Revoked,
 	}}
 }
 
@@ -207,8 +207,8 @@ func loadRecord(load *lease.Loader, rec *logv1.SnapshotRecord) error {
 	valid := true
 	switch k := rec.Kind.(type) {
 	case *logv1.SnapshotRecord_Licence:
-		l := fromLicence(k.Licence)
-		load.Licence(&l)
+		l := fromLicense(k.Licence)
+		load.License(&l)
 	case *logv1.SnapshotRecord_Policy:
 		p := fromPolicy(k.Policy)
 		load.Policy(&p)
@@ -228,7 +228,7 @@ func loadRecord(load *lease.Loader, rec *logv1.SnapshotRecord) error {
 			return err
 		}
 		if valid = inRange(k.Group.Slot); valid {
-			load.Group(k.Group.Slot, g)
+			load.Charge(k.Group.Slot, g)
 		}
 	case *logv1.SnapshotRecord_Draw:
 		if valid = inRange(k.Draw.Slot); valid {
@@ -245,7 +245,7 @@ func loadRecord(load *lease.Loader, rec *logv1.SnapshotRecord) error {
 	case *logv1.SnapshotRecord_ExternalPool:
 		load.ExternalPool(k.ExternalPool.GetSlot(), fromExternalPoolRecord(k.ExternalPool))
 	case *logv1.SnapshotRecord_ExternalHolder:
-		load.ExternalHolder(k.ExternalHolder.GetSlot(), fromExternalHolderRecord(k.ExternalHolder))
+		load.ExternalCheckout(k.ExternalHolder.GetSlot(), fromExternalHolderRecord(k.ExternalHolder))
 	case *logv1.SnapshotRecord_Cutoff:
 		load.Cutoff(fromCutoff(k.Cutoff))
 	case *logv1.SnapshotRecord_TrustedKey:

@@ -21,7 +21,7 @@ type Recovery struct {
 	Index, Term uint64
 	// Lineage is a unique ID for this recovery.
 	Lineage string
-	// Fence is how long checkouts are blocked after the recovery. 0 selects the default of lease.Book.Recover.
+	// Fence is how long checkouts are blocked after the recovery. 0 selects the default of lease.Ledger.Recover.
 	Fence time.Duration
 }
 
@@ -30,7 +30,7 @@ type Recovery struct {
 func (f *FSM) Recover(r Recovery) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.book.Recover(r.Fence)
+	f.ledger.Recover(r.Fence)
 	f.stage = stage{}
 	f.status.Recoveries++
 	f.status.Lineage = r.Lineage

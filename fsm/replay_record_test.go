@@ -116,7 +116,7 @@ func forVersion(cmd lease.Command, version uint32) lease.Command {
 		return cmd
 	}
 	switch c := cmd.(type) {
-	case lease.InstallLicence:
+	case lease.InstallLicense:
 		c.Licence.Entitlements = slices.Clone(c.Licence.Entitlements)
 		for i := range c.Licence.Entitlements {
 			e := &c.Licence.Entitlements[i]

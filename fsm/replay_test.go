@@ -185,7 +185,7 @@ func newTranscriber(t *testing.T) *transcriber {
 	r := &transcriber{t: t}
 	r.FSM = fsm.New(fsm.Options{
 		Fatal: func(err error) { t.Fatal(err) },
-		Step: func(_ *raft.Log, c *logv1.Command, reply lease.Reply, _ *lease.Book, events []lease.Event) {
+		Step: func(_ *raft.Log, c *logv1.Command, reply lease.Reply, _ *lease.Ledger, events []lease.Event) {
 			if c.GetRestorePart() == nil {
 				r.commands = append(r.commands, fsm.FromCommand(c))
 			}

@@ -70,7 +70,7 @@ func entitled(serial, name string, count int, parts ...lease.Component) lease.En
 }
 
 func installs(id string, list ...lease.Entitlement) lease.Command {
-	return lease.InstallLicence{Replace: true, Licence: lease.Licence{ID: id, Vendor: "v", Tenant: "default", Entitlements: list}}
+	return lease.InstallLicense{Replace: true, Licence: lease.License{ID: id, Vendor: "v", Tenant: "default", Entitlements: list}}
 }
 
 func rules(list ...lease.Rule) lease.Command {
@@ -88,16 +88,16 @@ func TestARestoredReplicaOrdersPoolsAsTheOthersDo(t *testing.T) {
 	for name, program := range map[string][]lease.Command{
 		"seats that are reserved for somebody else": {
 			installs("A", entitled("1", "x", 1)), installs("B", entitled("2", "a", 3, lease.Component{Feature: "b", Count: 1})),
-			lease.RemoveLicence{Tenant: "default", ID: "A"}, installs("C", entitled("3", "a", 2)), reserved, ask("a", 2),
+			lease.RemoveLicense{Tenant: "default", ID: "A"}, installs("C", entitled("3", "a", 2)), reserved, ask("a", 2),
 		},
 		"seats above the licensed count": {
 			installs("A", entitled("1", "x", 1)), installs("B", above(entitled("2", "a", 1, lease.Component{Feature: "b", Count: 1}))),
-			lease.RemoveLicence{Tenant: "default", ID: "A"}, installs("C", above(entitled("3", "a", 1))),
+			lease.RemoveLicense{Tenant: "default", ID: "A"}, installs("C", above(entitled("3", "a", 1))),
 			rules(lease.Rule{Kind: lease.RuleMaxOverdraft, Feature: "a", Seats: 1}), ask("a", 2),
 		},
 		"components of a suite": {
 			installs("A", entitled("1", "x", 1)), installs("B", entitled("2", "a", 1)),
-			lease.RemoveLicence{Tenant: "default", ID: "A"}, installs("C", entitled("3", "a", 1, lease.Component{Feature: "b", Count: 2})), reserved, ask("b", 2),
+			lease.RemoveLicense{Tenant: "default", ID: "A"}, installs("C", entitled("3", "a", 1, lease.Component{Feature: "b", Count: 2})), reserved, ask("b", 2),
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -150,13 +150,13 @@ func TestSeatsAboveTheLargestCountLoad(t *testing.T) {
 		t.Skip("needs some 400 MB")
 	}
 	r := newReplica(t, "c")
-	l := lease.Licence{ID: "L", Vendor: "v", Tenant: "default"}
+	l := lease.License{ID: "L", Vendor: "v", Tenant: "default"}
 	for i := range lease.MaxSeats / lease.MaxCount {
 		e := entitled(fmt.Sprint(i), "a", lease.MaxCount)
 		e.Overdraft = lease.MaxCount
 		l.Entitlements = append(l.Entitlements, e)
 	}
-	r.must(lease.InstallLicence{Licence: l}, rules(lease.Rule{Kind: lease.RuleMaxOverdraft, Feature: "a", Seats: lease.MaxCount}))
+	r.must(lease.InstallLicense{Licence: l}, rules(lease.Rule{Kind: lease.RuleMaxOverdraft, Feature: "a", Seats: lease.MaxCount}))
 	for i := range lease.MaxSeats/lease.MaxCount + 1 {
 		r.must(lease.Checkout{Session: session(i+1, 0), Principal: lease.Principal{User: "u"}, Items: []lease.Item{{Feature: "a", Count: lease.MaxCount}}})
 	}

@@ -41,7 +41,7 @@ type RestorePart struct {
 	Data   []byte
 }
 
-// Restore replaces the state with the backup that RestorePart commands have uploaded. See lease.Book.Resume for how
+// Restore replaces the state with the backup that RestorePart commands have uploaded. See lease.Ledger.Resume for how
 // the backup is adjusted. A restore counts as a change of leadership, so entries that were proposed earlier but not
 // yet applied have no effect. The FSM handles this command without passing it to the ledger.
 type Restore struct {
@@ -116,11 +116,11 @@ func (f *FSM) restore(l *raft.Log, c Restore) *lease.Refusal {
 		f.opts.Fatal(fmt.Errorf("log index %d: the backup cannot be restored: %w; run the Seatkeeper version that restored it, or a later one", l.Index, err))
 		return notStaged("%v", err)
 	}
-	old, known := f.book, backup.Header.ClusterID == f.status.ClusterID
-	f.book, f.stage = backup.book, stage{}
-	f.book.Handles = max(f.book.Handles, old.Handles)    // do not reuse the lease handles that were issued after the backup
-	f.setVersion(max(old.LogVersion, backup.LogVersion)) // never lower the version, because the log may already use it
-	f.book.Resume(old, known)
+	old, known := f.ledger, backup.Header.ClusterID == f.status.ClusterID
+	f.ledger, f.stage = backup.ledger, stage{}
+	f.ledger.Handles = max(f.ledger.Handles, old.Handles) // do not reuse the lease handles that were issued after the backup
+	f.setVersion(max(old.LogVersion, backup.LogVersion))  // never lower the version, because the log may already use it
+	f.ledger.Resume(old, known)
 	f.tokens.Store(f.tokens.Load().After(backup.tokens, known))
 	f.replaced = append(f.replaced, old.TakeEvents()...)
 	if !known {
@@ -173,5 +173,5 @@ func fromRestore(x *logv1.Restore) Restore {
 func (f *FSM) Fence() (left time.Duration) {
 	f.mu.RLock()
 	defer f.mu.RUnlock()
-	return f.book.FenceLeft("")
+	return f.ledger.FenceLeft("")
 }

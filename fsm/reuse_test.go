@@ -48,7 +48,7 @@ func TestNothingOfAnEarlierEntryIsLeft(t *testing.T) {
 			}
 			list, want = append(list, one), append(want, kinds[kind][empty])
 		}
-		data, err := fsm.JoinBatch(uint64(round%3), lease.Time(round%5), lease.Calendar(round%7), list)
+		data, err := fsm.JoinBatch(uint64(round%3), lease.Time(round%5), lease.Date(round%7), list)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -29,7 +29,7 @@ var errNoSnapshot = errors.New("this is not a Seatkeeper snapshot, or this build
 // snapshot is a read-only copy of the state that is waiting to be written.
 type snapshot struct {
 	status Status
-	frozen *lease.Frozen
+	view   *lease.View
 	stage  stage
 	tokens *access.Table
 
@@ -41,7 +41,7 @@ func (s *snapshot) Persist(sink raft.SnapshotSink) error {
 	if s.persisting != nil {
 		s.persisting(s.status)
 	}
-	if err := writeSnapshot(sink, s.status, s.frozen, s.stage, s.tokens); err != nil {
+	if err := writeSnapshot(sink, s.status, s.view, s.stage, s.tokens); err != nil {
 		sink.Cancel()
 		return err
 	}
@@ -59,7 +59,7 @@ func (f *FSM) WriteTo(w io.Writer) (int64, error) {
 	}
 	s := snap.(*snapshot)
 	c := &counter{w: w}
-	err = writeSnapshot(c, s.status, s.frozen, s.stage, s.tokens)
+	err = writeSnapshot(c, s.status, s.view, s.stage, s.tokens)
 	return c.n, err
 }
 
@@ -122,7 +122,7 @@ func (w *recordWriter) end() error {
 	return w.w.Flush()
 }
 
-func writeSnapshot(out io.Writer, st Status, f *lease.Frozen, staged stage, tokens *access.Table) error {
+func writeSnapshot(out io.Writer, st Status, f *lease.View, staged stage, tokens *access.Table) error {
 	w := newRecordWriter(out)
 	w.write([]byte(snapshotMagic))
 	w.put(headerRecord(st, f.Header()))
@@ -132,8 +132,8 @@ func writeSnapshot(out io.Writer, st Status, f *lease.Frozen, staged stage, toke
 	for _, key := range f.TrustedKeys() {
 		w.put(trustedKeyRecord(key))
 	}
-	for _, l := range f.Licences() {
-		w.put(&logv1.SnapshotRecord{Kind: &logv1.SnapshotRecord_Licence{Licence: toLicence(l)}})
+	for _, l := range f.Licenses() {
+		w.put(&logv1.SnapshotRecord{Kind: &logv1.SnapshotRecord_Licence{Licence: toLicense(l)}})
 	}
 	for _, c := range f.Cutoffs("") {
 		w.put(cutoffRecord(c))
@@ -153,7 +153,7 @@ func writeSnapshot(out io.Writer, st Status, f *lease.Frozen, staged stage, toke
 	var group groupMessage
 	var held leaseMessage
 	f.Sessions(func(slot uint32, s *lease.SessionRecord) bool { return w.put(session.of(slot, s)) })
-	f.Groups(func(slot uint32, g *lease.GroupRecord) bool { return w.put(group.of(slot, g)) })
+	f.Charges(func(slot uint32, g *lease.ChargeRecord) bool { return w.put(group.of(slot, g)) })
 	f.Leases(func(slot uint32, l *lease.LeaseRecord) bool { return w.put(held.of(slot, l)) })
 	putBorrowing(w, f)
 	f.Draws(func(slot uint32, d *lease.DrawRecord) bool { return w.put(drawRecord(slot, d)) })
@@ -187,7 +187,7 @@ func writePool(w *recordWriter, slot uint32, p *lease.PoolRecord) bool {
 
 // readSnapshot decodes and verifies a whole snapshot without touching the current state. It returns a
 // *NewerError if the snapshot's log version is higher than this node supports.
-func readSnapshot(in io.Reader, understands uint32) (st Status, book *lease.Book, staged stage, tokens *access.Table, err error) {
+func readSnapshot(in io.Reader, understands uint32) (st Status, ledger *lease.Ledger, staged stage, tokens *access.Table, err error) {
 	crc := crc32.New(CRCTable)
 	r := &recordReader{r: bufio.NewReaderSize(in, 64<<10), crc: crc}
 	magic := make([]byte, len(snapshotMagic))
@@ -222,8 +222,8 @@ func readSnapshot(in io.Reader, understands uint32) (st Status, book *lease.Book
 			if tokens, err = loadTokens(list); err != nil {
 				return Status{}, nil, stage{}, nil, err
 			}
-			book, err := load.Finish()
-			return st, book, staged, tokens, err
+			ledger, err := load.Finish()
+			return st, ledger, staged, tokens, err
 		case *logv1.SnapshotRecord_Token:
 			x, err := readToken(k.Token)
 			if err != nil {

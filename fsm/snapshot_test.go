@@ -83,12 +83,12 @@ func TestInconsistentSnapshotNeverPanics(t *testing.T) {
 // use lets every session act and everything expire.
 func use(t *testing.T, f *fsm.FSM) {
 	st := f.Status()
-	f.Read(func(b *lease.Book) {
+	f.Read(func(b *lease.Ledger) {
 		b.Leases(lease.Filter{}, 0, 1000)
 		b.Pools("")
 		b.Alarms("")
 	})
-	cmds := []lease.Command{lease.RemoveLicence{Tenant: "default", ID: "L-1"}, lease.InstallLicence{Licence: licence()}, lease.Fence{}}
+	cmds := []lease.Command{lease.RemoveLicense{Tenant: "default", ID: "L-1"}, lease.InstallLicense{Licence: license()}, lease.Fence{}}
 	for n := range 60 { // the sessions of busy are among them
 		cmds = append(cmds, lease.Renew{Session: session(n, 0)}, lease.Checkout{Session: session(n, 0), Items: []lease.Item{{Feature: "cad", Count: 1}}}, lease.CheckIn{Session: session(n, 0)})
 	}

@@ -19,7 +19,7 @@ func TestEachCommandOfAnEntryIsToldByItself(t *testing.T) {
 	var replies []lease.Reply
 	var told, all []lease.Event
 	looked := fsm.New(fsm.Options{
-		Step: func(l *raft.Log, _ *logv1.Command, r lease.Reply, b *lease.Book, events []lease.Event) {
+		Step: func(l *raft.Log, _ *logv1.Command, r lease.Reply, b *lease.Ledger, events []lease.Event) {
 			replies, told = append(replies, r), append(told, events...)
 			for _, e := range events {
 				switch e.Kind {
@@ -33,7 +33,7 @@ func TestEachCommandOfAnEntryIsToldByItself(t *testing.T) {
 				t.Fatalf("entry %d: %d leases after a command that left %d", l.Index, leases, live)
 			}
 		},
-		Observe: func(l *raft.Log, _ *logv1.Entry, o fsm.Outcome, _ *lease.Book, events []lease.Event) {
+		Observe: func(l *raft.Log, _ *logv1.Entry, o fsm.Outcome, _ *lease.Ledger, events []lease.Event) {
 			if len(replies) != len(o.Replies) || len(replies) > 0 && !reflect.DeepEqual(replies, o.Replies) {
 				t.Fatalf("entry %d: %d commands were told of %d", l.Index, len(replies), len(o.Replies))
 			}
@@ -47,7 +47,7 @@ func TestEachCommandOfAnEntryIsToldByItself(t *testing.T) {
 		},
 	})
 	var alone []lease.Event
-	plain := fsm.New(fsm.Options{Observe: func(_ *raft.Log, _ *logv1.Entry, _ fsm.Outcome, _ *lease.Book, events []lease.Event) {
+	plain := fsm.New(fsm.Options{Observe: func(_ *raft.Log, _ *logv1.Entry, _ fsm.Outcome, _ *lease.Ledger, events []lease.Event) {
 		alone = append(alone, events...)
 	}})
 	for _, l := range logOf(t, 17, 300) {

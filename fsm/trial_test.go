@@ -20,12 +20,12 @@ import (
 type trial struct {
 	f           [3]*fsm.FSM
 	heard       [3][]lease.Event // of the last entry
-	split       *lease.Book      // a ledger that is given each command in an entry of its own
+	split       *lease.Ledger    // a ledger that is given each command in an entry of its own
 	index, term uint64
 	raised      bool // to the latest log version: before, replicas that were restored may differ
 	pending     []lease.Command
 	passed      time.Duration  // since the last entry
-	off         lease.Calendar // how far the wall clock is from cluster time
+	off         lease.Date     // how far the wall clock is from cluster time
 	seqs, runs  map[int]uint64 // by session
 	backup      []byte
 	sum         [32]byte
@@ -58,7 +58,7 @@ func differ(class, format string, args ...any) {
 func (r *trial) options(i int) fsm.Options {
 	return fsm.Options{
 		Fatal:   func(err error) { panic(fatal{err}) },
-		Observe: func(_ *raft.Log, _ *logv1.Entry, _ fsm.Outcome, _ *lease.Book, e []lease.Event) { r.heard[i] = e },
+		Observe: func(_ *raft.Log, _ *logv1.Entry, _ fsm.Outcome, _ *lease.Ledger, e []lease.Event) { r.heard[i] = e },
 	}
 }
 
@@ -85,7 +85,7 @@ func try(prog []operation, say func(string, ...any), done map[string]int) (class
 			class, detail = "panic", fmt.Sprint(x)+"\n"+ownStack(buf)
 		}
 	}()
-	r.split = lease.NewBook()
+	r.split = lease.NewLedger()
 	if err := r.split.SetLogVersion(fsm.FirstVersion); err != nil {
 		return "raised", err.Error()
 	}
@@ -111,7 +111,7 @@ func (r *trial) lead() {
 	r.all(&raft.Log{Index: r.index, Term: r.term, Data: data}, nil)
 }
 
-func (r *trial) wall(now lease.Time) lease.Calendar { return launch + lease.Calendar(now/1e6) + r.off }
+func (r *trial) wall(now lease.Time) lease.Date { return launch + lease.Date(now/1e6) + r.off }
 
 func (r *trial) add(join bool, cmds ...lease.Command) {
 	if !join {
@@ -162,10 +162,10 @@ func (r *trial) cut(l *raft.Log, replies []lease.Reply) {
 		return
 	}
 	if e.Lead != nil {
-		r.split.Advance(r.split.Now(), lease.Calendar(e.Calendar))
+		r.split.Advance(r.split.Now(), lease.Date(e.Calendar))
 		return
 	}
-	r.split.Advance(lease.Time(e.Stamp), lease.Calendar(e.Calendar))
+	r.split.Advance(lease.Time(e.Stamp), lease.Date(e.Calendar))
 	for i, pb := range e.Commands {
 		c := fsm.FromCommand(pb)
 		switch c := c.(type) {
@@ -180,7 +180,7 @@ func (r *trial) cut(l *raft.Log, replies []lease.Reply) {
 		if strings.HasPrefix(fmt.Sprintf("%T", c), "fsm.") {
 			continue
 		}
-		r.split.Advance(lease.Time(e.Stamp), lease.Calendar(e.Calendar))
+		r.split.Advance(lease.Time(e.Stamp), lease.Date(e.Calendar))
 		if reply := r.split.Apply(l.Index, c); !same(reflect.ValueOf(reply), reflect.ValueOf(replies[i])) {
 			differ("cut", "%T is answered\n  together: %s\n  apart: %s", c, inWords(&replies[i]), inWords(&reply))
 		}
@@ -243,7 +243,7 @@ func (r *trial) all(l *raft.Log, cmds []lease.Command) {
 	}
 	r.late(l.Index)
 	r.f[asked].Due(1 + int(l.Index%5))
-	r.f[asked].Read(func(b *lease.Book) { // this one is asked much
+	r.f[asked].Read(func(b *lease.Ledger) { // this one is asked much
 		n := int(l.Index % programSessions)
 		b.Preview(lease.Checkout{Tenant: programTenant(n), Session: session(n, 0), Principal: programPerson(n), Items: []lease.Item{{Feature: programNames[l.Index%3], Count: 1 + n%3}, {Feature: programNames[l.Index/3%3], Count: 1}}})
 		if l.Index%4 == 0 {
@@ -262,8 +262,8 @@ func (r *trial) all(l *raft.Log, cmds []lease.Command) {
 
 // foretell compares what both replicas would answer now, and what they show.
 func (r *trial) foretell() {
-	r.f[steady].Read(func(a *lease.Book) {
-		r.f[restored].Read(func(b *lease.Book) {
+	r.f[steady].Read(func(a *lease.Ledger) {
+		r.f[restored].Read(func(b *lease.Ledger) {
 			if err := a.Check(); err != nil {
 				differ("check", "%v", err)
 			}

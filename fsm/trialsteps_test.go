@@ -50,7 +50,7 @@ func (r *trial) numbered(d *dice, n int) lease.SessionRef {
 		return ref
 	}
 	known := false
-	r.f[0].Read(func(b *lease.Book) {
+	r.f[0].Read(func(b *lease.Ledger) {
 		_, known = b.Locate(lease.RenewMany{Sessions: []lease.Heartbeat{{ID: ref.ID, Digest: ref.Digest, Incarnation: 1}}})
 	})
 	if !known {
@@ -63,7 +63,7 @@ func (r *trial) numbered(d *dice, n int) lease.SessionRef {
 
 func (r *trial) item(d *dice) lease.Item {
 	var names []string
-	r.f[0].Read(func(b *lease.Book) {
+	r.f[0].Read(func(b *lease.Ledger) {
 		for _, p := range b.Pools("") {
 			if !p.Suite && p.Total > 0 && !slices.Contains(names, p.Feature) {
 				names = append(names, p.Feature)
@@ -80,7 +80,7 @@ func (r *trial) item(d *dice) lease.Item {
 }
 
 func (r *trial) leases() (all []lease.Lease) {
-	r.f[0].Read(func(b *lease.Book) { all, _ = b.Leases(lease.Filter{}, 0, 1000) })
+	r.f[0].Read(func(b *lease.Ledger) { all, _ = b.Leases(lease.Filter{}, 0, 1000) })
 	return all
 }
 
@@ -226,9 +226,9 @@ func (r *trial) step(op operation) {
 		r.add(false, lease.CancelBooking{ID: pick(d, "j1", "j2")})
 	case "install":
 		r.flush()
-		r.add(false, r.licence(d))
+		r.add(false, r.license(d))
 	case "remove":
-		r.add(false, lease.RemoveLicence{ID: pick(d, "L1", "L2", "L3", "L4"), Vendor: pick(d, "v", "v", "", "w"), Tenant: r.tenant(d)})
+		r.add(false, lease.RemoveLicense{ID: pick(d, "L1", "L2", "L3", "L4"), Vendor: pick(d, "v", "v", "", "w"), Tenant: r.tenant(d)})
 	case "policy":
 		r.add(false, r.policy(d))
 	case "fence":
@@ -255,7 +255,7 @@ func (r *trial) step(op operation) {
 	case "clock":
 		r.flush()
 		const minute = 60 * 1000
-		r.off += pick[lease.Calendar](d, minute, 20*minute, 26*60*minute, -30*minute, 80*60*minute)
+		r.off += pick[lease.Date](d, minute, 20*minute, 26*60*minute, -30*minute, 80*60*minute)
 	case "lead":
 		r.lead()
 	case "backup":

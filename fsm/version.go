@@ -129,12 +129,12 @@ func (f *FSM) raise(l *raft.Log, c RaiseVersion) {
 		f.opts.Fatal(fmt.Errorf("log index %d: %w", l.Index, &NewerError{"the cluster", c.Version, f.opts.Understands}))
 		return
 	}
-	f.setVersion(max(f.book.LogVersion, c.Version))
+	f.setVersion(max(f.ledger.LogVersion, c.Version))
 }
 
 // setVersion switches the ledger to the rules of log version v.
 func (f *FSM) setVersion(v uint32) {
-	if err := f.book.SetLogVersion(v); err != nil {
+	if err := f.ledger.SetLogVersion(v); err != nil {
 		f.opts.Fatal(fmt.Errorf("cannot switch to log version %d because the replicated state is inconsistent: %w", v, err))
 	}
 	f.version.Store(v)
@@ -199,8 +199,8 @@ const clusterKeyVersion = 3
 func (f *FSM) NeedsClusterKey() bool {
 	f.mu.RLock()
 	defer f.mu.RUnlock()
-	_, has := f.book.ClusterSeed()
-	return !has && f.book.LogVersion >= clusterKeyVersion
+	_, has := f.ledger.ClusterSeed()
+	return !has && f.ledger.LogVersion >= clusterKeyVersion
 }
 
 func toClusterKey(seed lease.ClusterSeed) *logv1.ClusterKey { return &logv1.ClusterKey{Seed: seed[:]} }

@@ -46,7 +46,7 @@ func TestEveryKindOfCommandSaysWhatItNeeds(t *testing.T) {
 			want = 4
 		case lease.SetClusterKey:
 			want = 3
-		case lease.InstallLicence: // by what earlier builds would skip
+		case lease.InstallLicense: // by what earlier builds would skip
 			if c.Licence.Customer != "" {
 				want = 3
 			} else if c.Licence.Entitlements[0].Share.Total > 0 {
@@ -54,7 +54,7 @@ func TestEveryKindOfCommandSaysWhatItNeeds(t *testing.T) {
 			}
 		}
 		switch cmd.(type) {
-		case lease.InstallLicence, lease.RemoveLicence, lease.ApplyPolicy:
+		case lease.InstallLicense, lease.RemoveLicense, lease.ApplyPolicy:
 			if !reflect.ValueOf(cmd).FieldByName("By").IsZero() {
 				want = fsm.AuthorsVersion
 			}
@@ -66,7 +66,7 @@ func TestEveryKindOfCommandSaysWhatItNeeds(t *testing.T) {
 			if c.Token.Role == access.Mirror {
 				want = 5
 			}
-		case lease.InstallLicence:
+		case lease.InstallLicense:
 			if c.Licence.Entitlements[0].MaxLeaseTime != 0 {
 				want = 5
 			}
@@ -181,7 +181,7 @@ func TestAPlusSignInAFeatureNameNeedsVersion5(t *testing.T) {
 		{Feature: "f", Terms: lease.Terms{Draw: lease.Draw{Of: "c++"}}},
 		{Feature: "f", Package: lease.Package{Components: []lease.Component{{Feature: "c++"}}}},
 	} {
-		encoded, err := fsm.EncodeCommand(lease.InstallLicence{Licence: lease.Licence{Entitlements: []lease.Entitlement{e}}})
+		encoded, err := fsm.EncodeCommand(lease.InstallLicense{Licence: lease.License{Entitlements: []lease.Entitlement{e}}})
 		if err != nil || encoded.Needs() != 5 {
 			t.Errorf("%+v needs version %d (%v)", e, encoded.Needs(), err)
 		}

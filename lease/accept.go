@@ -83,7 +83,7 @@ func (a Accept) Allows(vendor string, p Provenance) bool {
 
 // trusts reports whether a pool has a license with an accepted signature and binding. A mirrored pool has no license, so
 // only its vendor's name can match.
-func (b *Book) trusts(a Accept, pool uint32) bool {
+func (b *Ledger) trusts(a Accept, pool uint32) bool {
 	if a.Keys == "" && !a.Bound {
 		return true
 	}
@@ -95,12 +95,12 @@ func (b *Book) trusts(a Accept, pool uint32) bool {
 }
 
 // acceptedPayers returns the pools that can pay for a pool's seats, and that a request accepts.
-func (b *Book) acceptedPayers(p *PoolRecord, a Accept) []uint32 {
+func (b *Ledger) acceptedPayers(p *PoolRecord, a Accept) []uint32 {
 	return slices.DeleteFunc(b.payers(p), func(i uint32) bool { return !b.trusts(a, i) })
 }
 
 // accepts reports whether a request accepts the seats of a pool, and the license tokens that they cost.
-func (b *Book) accepts(a Accept, pool uint32) bool {
+func (b *Ledger) accepts(a Accept, pool uint32) bool {
 	if a == (Accept{}) {
 		return true
 	}
@@ -118,7 +118,7 @@ func (k *PoolKey) reusable(it Item) bool {
 }
 
 // refuseUnaccepted explains why a request accepts none of the licensed pools of a feature.
-func (b *Book) refuseUnaccepted(it Item, pools []uint32) *Refusal {
+func (b *Ledger) refuseUnaccepted(it Item, pools []uint32) *Refusal {
 	a := it.Accept
 	none := func(a Accept) bool {
 		return !slices.ContainsFunc(pools, func(i uint32) bool { return b.accepts(a, i) })
@@ -139,7 +139,7 @@ func (b *Book) refuseUnaccepted(it Item, pools []uint32) *Refusal {
 // can use: those with the fewest signatures, and of these the ones that were installed last.
 //
 // The vendors keep their positions, because a released program works only if its own vendor's pool comes first.
-func (b *Book) preferPools(pools []uint32, a Accept) {
+func (b *Ledger) preferPools(pools []uint32, a Accept) {
 	bound := func(i uint32) bool {
 		return slices.ContainsFunc(b.state[i].provenances, func(p Provenance) bool { return p.Bound })
 	}
@@ -169,7 +169,7 @@ func (b *Book) preferPools(pools []uint32, a Accept) {
 
 // deniedVendor returns the vendor whose seats a denied item asked for, or "" if that is unknown. If several vendors sell
 // the feature, it prefers one whose license covers the item, because a vendor can read the denials that name it.
-func (b *Book) deniedVendor(tenant string, it Item) string {
+func (b *Ledger) deniedVendor(tenant string, it Item) string {
 	var named, covering string
 	for _, i := range b.poolsByFeature[featureKey{tenant, it.Feature}] {
 		vendor, st := b.pools.At(i).Vendor, &b.state[i]

@@ -25,7 +25,7 @@ type usage struct {
 	// session already has the lease.
 	pays, held bool
 	// borrowedUntil is the date until which the session's existing lease is borrowed, or 0.
-	borrowedUntil Calendar
+	borrowedUntil Date
 }
 
 // denial is the result of admit. Its Refusal is nil if the usage is allowed.
@@ -44,7 +44,7 @@ var notFree = refuse(NoSeats, "not enough seats are free")
 
 // admit decides whether a request may take the given seats in addition to the seats chosen for its earlier items. admit
 // changes no state.
-func (b *Book) admit(req *request, u usage, earlier []plan) denial {
+func (b *Ledger) admit(req *request, u usage, earlier []plan) denial {
 	if !u.held && !req.moves {
 		if r := b.refuseFenced(b.pools.At(u.pool).feature()); r != nil {
 			return denial{Refusal: r}
@@ -87,7 +87,7 @@ func (b *Book) admit(req *request, u usage, earlier []plan) denial {
 
 // admitByPolicy applies the EXCLUDE, INCLUDE and MAX rules. Seats that are reserved for the principal are
 // exempt from INCLUDE and MAX.
-func (b *Book) admitByPolicy(req *request, x *poolRules, u usage, earlier []plan) denial {
+func (b *Ledger) admitByPolicy(req *request, x *poolRules, u usage, earlier []plan) denial {
 	who := req.who
 	if at := x.firstRule(RuleExclude, who.is); at >= 0 {
 		return denial{Refusal: refuse(Excluded, "feature %s: the policy excludes %s", x.feature, x.tenant.subjectText(at, who.Principal))}
@@ -120,7 +120,7 @@ func (b *Book) admitByPolicy(req *request, x *poolRules, u usage, earlier []plan
 
 // usesUnder collects all seats of one feature that a request takes, for the current item and for earlier items. An
 // earlier item is included only if the applies function accepts the rules of its pool.
-func (b *Book) usesUnder(x *poolRules, u usage, earlier []plan, applies func(*poolRules) bool) []usage {
+func (b *Ledger) usesUnder(x *poolRules, u usage, earlier []plan, applies func(*poolRules) bool) []usage {
 	uses := []usage{u}
 	for i := range earlier {
 		for _, other := range earlier[i].uses {
@@ -132,7 +132,7 @@ func (b *Book) usesUnder(x *poolRules, u usage, earlier []plan, applies func(*po
 	return uses
 }
 
-func (b *Book) refuseNotIncluded(x *poolRules, who matched, uses []usage) *Refusal {
+func (b *Ledger) refuseNotIncluded(x *poolRules, who matched, uses []usage) *Refusal {
 	n := 0
 	for _, u := range uses {
 		n += u.seats + u.reused
@@ -146,7 +146,7 @@ func (b *Book) refuseNotIncluded(x *poolRules, who matched, uses []usage) *Refus
 
 // admitByCap applies one MAX rule. Seats in use, booked seats and earlier requests that are waiting for the
 // same cap all count toward the limit.
-func (b *Book) admitByCap(req *request, x *poolRules, rule uint16, uses []usage) denial {
+func (b *Ledger) admitByCap(req *request, x *poolRules, rule uint16, uses []usage) denial {
 	t, limit := x.tenant, x.tenant.policy.Rules[rule].Seats
 	counted := req.Booking != "" && t.capCountsBooking(rule, b.bookerOf(req))
 	for i := range uses {
@@ -189,7 +189,7 @@ func (b *Book) admitByCap(req *request, x *poolRules, rule uint16, uses []usage)
 
 // outsideReservations returns how many of the requested seats are not reserved for the requester. Booked and reused
 // seats already count toward reservations, so the function subtracts them first to avoid counting them twice.
-func (b *Book) outsideReservations(req *request, x *poolRules, uses []usage) int {
+func (b *Ledger) outsideReservations(req *request, x *poolRules, uses []usage) int {
 	n, counted := 0, 0
 	for _, u := range uses {
 		n, counted = n+u.seats+u.reused, counted+u.booked+u.reused

@@ -35,11 +35,11 @@ func AlarmTexts(alarms []Alarm) (texts []string) {
 }
 
 // Alarms returns the texts of the alarms that Raised returns.
-func (b *Book) Alarms(tenant string) []string { return AlarmTexts(b.Raised(tenant)) }
+func (b *Ledger) Alarms(tenant string) []string { return AlarmTexts(b.Raised(tenant)) }
 
 // Raised returns the alarms about the cluster and about the features of a tenant. An empty tenant means all
 // tenants.
-func (b *Book) Raised(tenant string) (out []Alarm) {
+func (b *Ledger) Raised(tenant string) (out []Alarm) {
 	out = b.calendarAlarms()
 	out = append(out, b.fenceAlarms(tenant)...)
 	out = append(out, b.reclaimAlarms(tenant)...)
@@ -55,11 +55,11 @@ func (b *Book) Raised(tenant string) (out []Alarm) {
 
 // RaisedFor returns the alarms that one vendor may see. It leaves out the alarms that are kept by feature name, such as
 // soft limits and fences, because several vendors can use the same name.
-func (b *Book) RaisedFor(tenant, vendor string) []Alarm {
+func (b *Ledger) RaisedFor(tenant, vendor string) []Alarm {
 	return append(b.calendarAlarms(), b.poolAlarms(tenant, vendor)...)
 }
 
-func (b *Book) calendarAlarms() (out []Alarm) {
+func (b *Ledger) calendarAlarms() (out []Alarm) {
 	if b.HeldSince != 0 {
 		out = append(out, Alarm{AlarmCalendar, "", "the leader's wall clock has jumped ahead, so license dates follow cluster time for now; check the clock"})
 	}
@@ -67,7 +67,7 @@ func (b *Book) calendarAlarms() (out []Alarm) {
 }
 
 // poolAlarms returns the alarms about a vendor's pools. An empty vendor means all vendors.
-func (b *Book) poolAlarms(tenant, vendor string) (out []Alarm) {
+func (b *Ledger) poolAlarms(tenant, vendor string) (out []Alarm) {
 	reported := map[*siblings]int{}
 	for _, i := range b.slotsOfPools(tenant) {
 		p := b.pools.At(i)

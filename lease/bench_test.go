@@ -34,17 +34,17 @@ func numberedCheckout(n int) lease.Checkout {
 	return c
 }
 
-// full returns a Book with n live leases, one a session, and room for more.
-func full(t testing.TB, n int) *lease.Book {
+// full returns a Ledger with n live leases, one a session, and room for more.
+func full(t testing.TB, n int) *lease.Ledger {
 	return fullOf(t, n, feature("cad", lease.MaxCount), manyCheckout)
 }
 
-func fullOf(t testing.TB, n int, e lease.Entitlement, checkout func(n int) lease.Checkout) *lease.Book {
-	b := lease.NewBook()
+func fullOf(t testing.TB, n int, e lease.Entitlement, checkout func(n int) lease.Checkout) *lease.Ledger {
+	b := lease.NewLedger()
 	b.Advance(0, launch)
-	apply(t, b, lease.InstallLicence{Licence: licence("L-1", e)})
+	apply(t, b, lease.InstallLicense{Licence: license("L-1", e)})
 	e.Serial = "more"
-	apply(t, b, lease.InstallLicence{Licence: licence("L-2", e)})
+	apply(t, b, lease.InstallLicense{Licence: license("L-2", e)})
 	for i := range n {
 		apply(t, b, checkout(i))
 		if i%4096 == 0 {
@@ -55,7 +55,7 @@ func fullOf(t testing.TB, n int, e lease.Entitlement, checkout func(n int) lease
 	return b
 }
 
-func apply(t testing.TB, b *lease.Book, c lease.Command) {
+func apply(t testing.TB, b *lease.Ledger, c lease.Command) {
 	if r := b.Apply(1, c); r.Refusal != nil {
 		t.Fatal(r.Refusal)
 	}
@@ -94,13 +94,13 @@ func visit(n int) (lease.Command, lease.Command) {
 func BenchmarkCheckoutAndCheckIn(b *testing.B) {
 	for _, live := range []int{1_000, 1_000_000} {
 		b.Run(fmt.Sprint(live), func(b *testing.B) {
-			book := fullOf(b, live, shared("cad", lease.MaxCount, 4), numberedCheckout)
+			ledger := fullOf(b, live, shared("cad", lease.MaxCount, 4), numberedCheckout)
 			in, out := visit(live)
 			b.ReportAllocs()
 			for b.Loop() {
-				apply(b, book, in)
-				apply(b, book, out)
-				book.TakeEvents()
+				apply(b, ledger, in)
+				apply(b, ledger, out)
+				ledger.TakeEvents()
 			}
 		})
 	}
@@ -111,19 +111,19 @@ func BenchmarkCheckoutAndCheckIn(b *testing.B) {
 // nobody touched lately; the rest of the difference is what memory costs.
 func BenchmarkGrowth(b *testing.B) {
 	const few, many = 1_000, 1_000_000
-	books := map[int]*lease.Book{}
+	ledgers := map[int]*lease.Ledger{}
 	for _, live := range []int{few, many} {
-		books[live] = fullOf(b, live, shared("cad", lease.MaxCount, 4), numberedCheckout)
+		ledgers[live] = fullOf(b, live, shared("cad", lease.MaxCount, 4), numberedCheckout)
 	}
 	took := map[int][]time.Duration{}
 	for i := 0; b.Loop(); i++ {
 		in, out := visit(many + i)
 		for _, live := range []int{few, many} {
 			start := time.Now()
-			apply(b, books[live], in)
+			apply(b, ledgers[live], in)
 			took[live] = append(took[live], time.Since(start))
-			apply(b, books[live], out)
-			books[live].TakeEvents()
+			apply(b, ledgers[live], out)
+			ledgers[live].TakeEvents()
 		}
 	}
 	for _, list := range took {
@@ -139,10 +139,10 @@ func BenchmarkGrowth(b *testing.B) {
 func BenchmarkRenew(b *testing.B) {
 	for _, live := range []int{1_000, 1_000_000} {
 		b.Run(fmt.Sprint(live), func(b *testing.B) {
-			book := full(b, live)
+			ledger := full(b, live)
 			b.ReportAllocs()
 			for i := 0; b.Loop(); i++ {
-				apply(b, book, lease.Renew{Session: manySession(i * 7919 % live)})
+				apply(b, ledger, lease.Renew{Session: manySession(i * 7919 % live)})
 			}
 		})
 	}
@@ -150,24 +150,24 @@ func BenchmarkRenew(b *testing.B) {
 
 // One batch of renewals after each Freeze: what a snapshot costs those that go on.
 func BenchmarkRenewAfterFreeze(b *testing.B) {
-	book := full(b, 1_000_000)
+	ledger := full(b, 1_000_000)
 	b.ReportAllocs()
 	for i := 0; b.Loop(); {
-		book.Freeze()
+		ledger.Freeze()
 		for range 512 {
 			i++
-			apply(b, book, lease.Renew{Session: manySession(i * 7919 % 1_000_000)})
+			apply(b, ledger, lease.Renew{Session: manySession(i * 7919 % 1_000_000)})
 		}
 	}
 }
 
 func BenchmarkDue(b *testing.B) {
 	const live = 100_000
-	book := full(b, live)
-	book.Advance(lease.Time(time.Hour), launch)
+	ledger := full(b, live)
+	ledger.Advance(lease.Time(time.Hour), launch)
 	b.ReportAllocs()
 	for b.Loop() {
-		if n := len(book.Due(live)); n != live {
+		if n := len(ledger.Due(live)); n != live {
 			b.Fatalf("%d due", n)
 		}
 	}
@@ -176,17 +176,17 @@ func BenchmarkDue(b *testing.B) {
 // The same when all were renewed since: every key is put right once.
 func BenchmarkDueAfterRenewal(b *testing.B) {
 	const live = 100_000
-	book := full(b, live)
+	ledger := full(b, live)
 	b.ReportAllocs()
 	for b.Loop() {
 		b.StopTimer()
-		book.Advance(book.Now().Add(239*time.Second), launch)
+		ledger.Advance(ledger.Now().Add(239*time.Second), launch)
 		for i := range live {
-			apply(b, book, lease.Renew{Session: manySession(i)})
+			apply(b, ledger, lease.Renew{Session: manySession(i)})
 		}
-		book.Advance(book.Now().Add(time.Second), launch)
+		ledger.Advance(ledger.Now().Add(time.Second), launch)
 		b.StartTimer()
-		if n := len(book.Due(live)); n != 0 {
+		if n := len(ledger.Due(live)); n != 0 {
 			b.Fatalf("%d due", n)
 		}
 	}
@@ -198,21 +198,21 @@ func BenchmarkDenialAmongDue(b *testing.B) {
 	const live = 100_000
 	cam := feature("cam", 1)
 	cam.Profile = lease.Profiles["wan"]
-	book := full(b, live)
-	apply(b, book, lease.InstallLicence{Licence: licence("L-3", cam)})
+	ledger := full(b, live)
+	apply(b, ledger, lease.InstallLicense{Licence: license("L-3", cam)})
 	want := manyCheckout(live)
 	want.Items = []lease.Item{{Feature: "cam", Count: 1}}
-	apply(b, book, want)
-	book.Advance(lease.Time(250*time.Second), launch)
+	apply(b, ledger, want)
+	ledger.Advance(lease.Time(250*time.Second), launch)
 	want.Session = manySession(live + 1)
 	b.ReportAllocs()
 	for b.Loop() {
-		if r := book.Apply(2, want); r.Refusal == nil || r.Refusal.Reason != lease.NoSeats {
+		if r := ledger.Apply(2, want); r.Refusal == nil || r.Refusal.Reason != lease.NoSeats {
 			b.Fatal(r.Refusal)
 		}
-		book.TakeEvents()
+		ledger.TakeEvents()
 	}
-	if _, leases := book.Counts(); leases != live+1 {
+	if _, leases := ledger.Counts(); leases != live+1 {
 		b.Fatalf("%d leases left", leases)
 	}
 }
@@ -223,22 +223,22 @@ func BenchmarkReclaimByOneCommand(b *testing.B) {
 	const live = 8192
 	for b.Loop() {
 		b.StopTimer()
-		book := fullOf(b, live, feature("cad", live/2), manyCheckout)
-		book.Advance(lease.Time(250*time.Second), launch)
+		ledger := fullOf(b, live, feature("cad", live/2), manyCheckout)
+		ledger.Advance(lease.Time(250*time.Second), launch)
 		want := manyCheckout(live)
 		want.Items[0].Count = live
 		b.StartTimer()
-		if r := book.Apply(2, want); r.Refusal == nil || r.Refusal.Reason != lease.Overloaded {
+		if r := ledger.Apply(2, want); r.Refusal == nil || r.Refusal.Reason != lease.Overloaded {
 			b.Fatal(r.Refusal)
 		}
 	}
 }
 
 func BenchmarkFreeze(b *testing.B) {
-	book := full(b, 1_000_000)
+	ledger := full(b, 1_000_000)
 	b.ReportAllocs()
 	for b.Loop() {
-		book.Freeze()
+		ledger.Freeze()
 	}
 }
 
@@ -260,10 +260,10 @@ func BenchmarkMemoryPerLease(b *testing.B) {
 			for b.Loop() {
 				runtime.GC()
 				runtime.ReadMemStats(&before)
-				book := fullOf(b, live, kind.feature, kind.checkout)
+				ledger := fullOf(b, live, kind.feature, kind.checkout)
 				runtime.GC()
 				runtime.ReadMemStats(&after)
-				runtime.KeepAlive(book)
+				runtime.KeepAlive(ledger)
 			}
 			b.ReportMetric(float64(after.HeapAlloc-before.HeapAlloc)/live, "B/lease")
 		})
@@ -274,7 +274,7 @@ func BenchmarkMemoryPerLease(b *testing.B) {
 // who each of them is, is asked in one entry.
 func BenchmarkApplyPolicy(b *testing.B) {
 	const live = 50_000
-	book := fullOf(b, live, feature("cad", lease.MaxCount), func(n int) lease.Checkout {
+	ledger := fullOf(b, live, feature("cad", lease.MaxCount), func(n int) lease.Checkout {
 		c := numberedCheckout(n)
 		c.Principal.IP = fmt.Sprintf("10.%d.%d.%d", n>>16, n>>8&255, n&255)
 		return c
@@ -296,7 +296,7 @@ func BenchmarkApplyPolicy(b *testing.B) {
 			p := lease.Policy{Groups: []lease.PolicyGroup{team}, Rules: []lease.Rule{rule(lease.RuleMax, "cad", lease.Subject{Type: lease.SubjectHostGroup, Name: "team"}, 9)}}
 			for b.Loop() {
 				p.Rules[0].Seats++
-				apply(b, book, lease.ApplyPolicy{Policy: p, Expected: lease.AnyVersion})
+				apply(b, ledger, lease.ApplyPolicy{Policy: p, Expected: lease.AnyVersion})
 			}
 		})
 	}
@@ -310,21 +310,21 @@ func manyItems(count, n int) (items []lease.Item) {
 	return items
 }
 
-func manyFeatures(b *testing.B, n, count int) *lease.Book {
+func manyFeatures(b *testing.B, n, count int) *lease.Ledger {
 	var ents []lease.Entitlement
 	for i := range n {
 		ents = append(ents, feature(fmt.Sprint("f", i), count))
 	}
-	book := lease.NewBook()
-	book.Advance(0, launch)
-	apply(b, book, lease.InstallLicence{Licence: licence("L-1", ents...)})
-	return book
+	ledger := lease.NewLedger()
+	ledger.Advance(0, launch)
+	apply(b, ledger, lease.InstallLicense{Licence: license("L-1", ents...)})
+	return ledger
 }
 
-func mustWait(b *testing.B, book *lease.Book, n int, items []lease.Item) {
+func mustWait(b *testing.B, ledger *lease.Ledger, n int, items []lease.Item) {
 	c := manyCheckout(n)
 	c.Items, c.Wait = items, time.Hour
-	if r := book.Apply(1, c); r.Refusal.Reason != lease.InQueue {
+	if r := ledger.Apply(1, c); r.Refusal.Reason != lease.InQueue {
 		b.Fatal(r.Refusal)
 	}
 }
@@ -335,18 +335,18 @@ func BenchmarkHandOnAmongWaiting(b *testing.B) {
 	const places = 300
 	for _, items := range []int{1, 64} {
 		b.Run(fmt.Sprint(items), func(b *testing.B) {
-			book := manyFeatures(b, items, 2)
+			ledger := manyFeatures(b, items, 2)
 			first := manyCheckout(0)
 			first.Items = manyItems(items, 0)
-			apply(b, book, first)
-			apply(b, book, lease.MakeBooking{ID: "job", Items: first.Items, For: time.Hour})
+			apply(b, ledger, first)
+			apply(b, ledger, lease.MakeBooking{ID: "job", Items: first.Items, For: time.Hour})
 			for n := 1; n < places; n++ {
-				mustWait(b, book, n, manyItems(items, n))
+				mustWait(b, ledger, n, manyItems(items, n))
 			}
 			for i := 0; b.Loop(); i++ {
-				apply(b, book, lease.CheckIn{Session: manySession(i % places)})
-				mustWait(b, book, i%places, manyItems(items, i%places))
-				book.TakeEvents()
+				apply(b, ledger, lease.CheckIn{Session: manySession(i % places)})
+				mustWait(b, ledger, i%places, manyItems(items, i%places))
+				ledger.TakeEvents()
 			}
 		})
 	}
@@ -354,65 +354,65 @@ func BenchmarkHandOnAmongWaiting(b *testing.B) {
 
 // A policy may let others be served, so all places are put in order anew.
 func BenchmarkApplyPolicyWhileWaiting(b *testing.B) {
-	book := manyFeatures(b, lease.MaxItems, 1)
+	ledger := manyFeatures(b, lease.MaxItems, 1)
 	for n := range 900 {
 		c := manyCheckout(n)
 		c.Items, c.Wait = manyItems(lease.MaxItems, n), time.Hour
-		book.Apply(1, c)
+		ledger.Apply(1, c)
 	}
 	p := lease.Policy{Rules: []lease.Rule{rule(lease.RuleSoftLimit, "f0", lease.Subject{}, 0)}}
 	for b.Loop() {
 		p.Rules = []lease.Rule{p.Rules[0]}
 		p.Rules[0].Seats++
-		apply(b, book, lease.ApplyPolicy{Policy: p, Expected: lease.AnyVersion})
+		apply(b, ledger, lease.ApplyPolicy{Policy: p, Expected: lease.AnyVersion})
 	}
 }
 
 // A session that waits for much takes much else, and gives it back at once.
 func BenchmarkComeAndGoWhileWaiting(b *testing.B) {
 	const wanted, others = 64, 256
-	book := manyFeatures(b, wanted+others, 1)
+	ledger := manyFeatures(b, wanted+others, 1)
 	holder := manyCheckout(1)
 	holder.Items = manyItems(wanted, 0)
-	apply(b, book, holder)
-	for n := range lease.MaxPlacesPerSession {
-		mustWait(b, book, 0, manyItems(wanted, n))
+	apply(b, ledger, holder)
+	for n := range lease.MaxQueueEntriesPerSession {
+		mustWait(b, ledger, 0, manyItems(wanted, n))
 	}
 	for b.Loop() {
 		var refs []lease.Ref
 		for n := 0; n < others; n += lease.MaxItems {
 			c := manyCheckout(0)
 			c.Items = manyItems(wanted+others, wanted+n)[:lease.MaxItems]
-			for _, l := range book.Apply(1, c).Leases {
+			for _, l := range ledger.Apply(1, c).Leases {
 				refs = append(refs, l.Ref)
 			}
 		}
 		if len(refs) != others {
 			b.Fatal(len(refs))
 		}
-		apply(b, book, lease.CheckIn{Session: manySession(0), Refs: refs})
-		book.TakeEvents()
+		apply(b, ledger, lease.CheckIn{Session: manySession(0), Refs: refs})
+		ledger.TakeEvents()
 	}
 }
 
 // A request for many features by somebody whose name is compared with many patterns.
 func BenchmarkCheckoutAmongPatterns(b *testing.B) {
 	const items = 20
-	book := manyFeatures(b, items, 1)
+	ledger := manyFeatures(b, items, 1)
 	g := lease.PolicyGroup{Name: "g"}
 	for range lease.MaxPolicyPatterns {
 		g.Members = append(g.Members, "*"+strings.Repeat("a", 62)+"b")
 	}
-	apply(b, book, lease.ApplyPolicy{Policy: lease.Policy{Groups: []lease.PolicyGroup{g}, Rules: []lease.Rule{rule(lease.RuleExclude, "", group("g"), 0)}}})
+	apply(b, ledger, lease.ApplyPolicy{Policy: lease.Policy{Groups: []lease.PolicyGroup{g}, Rules: []lease.Rule{rule(lease.RuleExclude, "", group("g"), 0)}}})
 	var asks [2]lease.Checkout // in turn, so that each is somebody else than the last
 	for i := range asks {
 		asks[i] = manyCheckout(i)
 		asks[i].Principal.User, asks[i].Items = "ab"+strings.Repeat("a", 126-i), manyItems(items, 0)
 	}
 	for i := 0; b.Loop(); i++ {
-		apply(b, book, asks[i%2])
-		apply(b, book, lease.CheckIn{Session: asks[i%2].Session})
-		book.TakeEvents()
+		apply(b, ledger, asks[i%2])
+		apply(b, ledger, lease.CheckIn{Session: asks[i%2].Session})
+		ledger.TakeEvents()
 	}
 }
 
@@ -424,10 +424,10 @@ func TestALeaseTakesLessThan300BytesOfHeap(t *testing.T) {
 	var before, after runtime.MemStats
 	runtime.GC()
 	runtime.ReadMemStats(&before)
-	book := fullOf(t, int(live), shared("cad", lease.MaxCount, 4), numberedCheckout)
+	ledger := fullOf(t, int(live), shared("cad", lease.MaxCount, 4), numberedCheckout)
 	runtime.GC()
 	runtime.ReadMemStats(&after)
-	runtime.KeepAlive(book)
+	runtime.KeepAlive(ledger)
 	if got := (after.HeapAlloc - before.HeapAlloc) / live; got > most {
 		t.Errorf("%d bytes, want at most %d", got, most)
 	} else {

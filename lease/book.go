@@ -9,12 +9,12 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease/internal/table"
 )
 
-// Book is the ledger, which holds all tenants, pools, sessions and leases of one cluster. It is not safe for
+// Ledger is the ledger, which holds all tenants, pools, sessions and leases of one cluster. It is not safe for
 // concurrent use, so package fsm guards it with a lock.
 //
 // A command costs at most O(log n) for n live leases. Installing a license or policy takes longer, because the tenant's
 // seats are recounted. A command that reclaims expired leases also takes longer, but each lease is reclaimed only once.
-type Book struct {
+type Ledger struct {
 	tables
 	// gen is the current generation number for copy-on-write. A table page from an older generation must be copied
 	// before it is modified. Freeze starts a new generation.
@@ -47,13 +47,13 @@ type Book struct {
 	fenceEnds                                       map[string]Time         // by tenant, including lifted fences
 	lastFenceEnd                                    Time
 	catalogs                                        map[string]*catalog // by tenant, for those that have pools
-	serials                                         map[vendorSerial]*Licence
+	serials                                         map[vendorSerial]*License
 	queue                                           queueState
 	booking                                         bookingState
 	external                                        externalIndex
 	offers                                          int // leases granted from the queue but not yet accepted
 	// nextDate is the next date on which an entitlement of any tenant starts or ends, or 0 if there is none.
-	nextDate Calendar
+	nextDate Date
 
 	events    []Event
 	recounted map[string]bool // tenants whose seats were recounted since the last call of TakeRecounted
@@ -63,22 +63,22 @@ type Book struct {
 // poolState holds the derived data of one pool.
 type poolState struct {
 	total   int
-	expiry  Calendar // when the last valid license line expires (or the last one expired); 0 means never
-	zone    int      // UTC offset of expiry; see Entitlement.Zone
-	expired bool     // an entitlement has expired
-	early   bool     // an entitlement is not valid yet
+	expiry  Date // when the last valid license line expires (or the last one expired); 0 means never
+	zone    int  // UTC offset of expiry; see Entitlement.Zone
+	expired bool // an entitlement has expired
+	early   bool // an entitlement is not valid yet
 	seats   table.Numbers
 	// overdraft is how many seats beyond total a policy may allow. It is the sum of the overdrafts of the
 	// currently valid entitlements.
 	overdraft int
 	valid     bool           // an entitlement is currently valid
 	inGrace   int            // seats that have expired but are still usable during their grace days
-	graceEnd  Calendar       // when the first of those grace periods ends
+	graceEnd  Date           // when the first of those grace periods ends
 	most      int            // the most seats that a single license token or suite pool can pay for
 	packages  []string       // the packages that currently provide seats
 	lines     []*Entitlement // the currently valid license lines; a package stands in for its components
 	ends      []End
-	licence   string // ID of the first license with a line for this pool, valid or not
+	license   string // ID of the first license with a line for this pool, valid or not
 	allLines  int    // number of license lines for this pool, valid or not
 	// signed is the total count of the valid license lines, even if the license tokens or suite seats cannot pay for
 	// that many seats. expiring lists the dates on which the valid license lines expire.
@@ -111,22 +111,22 @@ func compareFeatures(x, y featureKey) int {
 	return cmp.Or(cmp.Compare(x.tenant, y.tenant), cmp.Compare(x.feature, y.feature))
 }
 
-// NewBook returns an empty ledger at time 0 that uses the rules of the latest log version.
-func NewBook() *Book {
-	b := &Book{gen: 1, spanUse: spanUse{at: map[Profile]uint32{}}}
+// NewLedger returns an empty ledger at time 0 that uses the rules of the latest log version.
+func NewLedger() *Ledger {
+	b := &Ledger{gen: 1, spanUse: spanUse{at: map[Profile]uint32{}}}
 	b.LogVersion = LatestLogVersion
 	_ = b.reindex() // cannot fail on an empty ledger
 	return b
 }
 
 // Now returns the cluster time of the last call to Advance.
-func (b *Book) Now() Time { return b.Header.Now }
+func (b *Ledger) Now() Time { return b.Header.Now }
 
 // Calendar returns the current date of the license calendar, which decides whether licenses are valid.
-func (b *Book) Calendar() Calendar { return b.Header.Calendar }
+func (b *Ledger) Calendar() Date { return b.Header.Calendar }
 
 // Apply executes one command. The index argument is the Raft index of the log entry that contains the command.
-func (b *Book) Apply(index uint64, cmd Command) Reply {
+func (b *Ledger) Apply(index uint64, cmd Command) Reply {
 	r := b.dispatch(index, cmd)
 	if len(b.toServe) > 0 || len(b.queue.changed) > 0 {
 		b.serveQueue(index)
@@ -135,7 +135,7 @@ func (b *Book) Apply(index uint64, cmd Command) Reply {
 	return r
 }
 
-func (b *Book) dispatch(index uint64, cmd Command) Reply {
+func (b *Ledger) dispatch(index uint64, cmd Command) Reply {
 	switch c := cmd.(type) {
 	case Checkout:
 		return b.checkout(index, c)
@@ -153,10 +153,10 @@ func (b *Book) dispatch(index uint64, cmd Command) Reply {
 		return b.expireSession(c)
 	case Kill:
 		return b.kill(c)
-	case InstallLicence:
-		return b.installLicence(c)
-	case RemoveLicence:
-		return b.removeLicence(c)
+	case InstallLicense:
+		return b.installLicense(c)
+	case RemoveLicense:
+		return b.removeLicense(c)
 	case ApplyPolicy:
 		return b.applyPolicy(c)
 	case Fence:
@@ -213,19 +213,19 @@ func (b *Book) dispatch(index uint64, cmd Command) Reply {
 
 // Freeze returns an immutable view of the ledger in constant time. Table pages are copied when they are next
 // modified. Freeze may run concurrently with readers, but not with another call to Freeze.
-func (b *Book) Freeze() *Frozen {
-	f := &Frozen{b.tables}
+func (b *Ledger) Freeze() *View {
+	f := &View{b.tables}
 	b.gen++
 	return f
 }
 
 // Counts returns the numbers of live sessions and leases.
-func (b *Book) Counts() (sessions, leases int) { return b.liveSessions, b.liveLeases }
+func (b *Ledger) Counts() (sessions, leases int) { return b.liveSessions, b.liveLeases }
 
-func (b *Book) poolAt(slot uint32) uint32 { return b.groups.At(b.leases.At(slot).Group).Pool }
+func (b *Ledger) poolAt(slot uint32) uint32 { return b.groups.At(b.leases.At(slot).Group).Pool }
 
 // findLease returns the slot of the live lease with the given ID, or 0 if there is none.
-func (b *Book) findLease(id ID) uint32 {
+func (b *Ledger) findLease(id ID) uint32 {
 	slot := uint32(id & maxSlot)
 	if l := b.leases.At(slot); id != 0 && l != nil && !l.free() && l.id(slot) == id {
 		return slot
@@ -252,7 +252,7 @@ const (
 )
 
 // reindex rebuilds everything that is derived from the tables. It fails if it finds a duplicate key.
-func (b *Book) reindex() error {
+func (b *Ledger) reindex() error {
 	b.poolsByFeature, b.drawers = map[featureKey][]uint32{}, map[featureKey][]uint32{}
 	b.state, b.compiled, b.catalogs = nil, compiledPolicies{}, map[string]*catalog{}
 	b.dueLeases, b.dueSessions = table.DueByPool[Time]{}, table.Due[Time]{}
@@ -260,7 +260,7 @@ func (b *Book) reindex() error {
 	b.liveSessions, b.liveLeases = 0, 0
 	b.tenants, b.unleased, b.unlicensed = map[string]*tenantUse{}, 0, 0
 	b.poolSlots, b.sessionSlots, b.leaseSlots, b.groupSlots = table.Numbers{}, table.Numbers{}, table.Numbers{}, table.Numbers{}
-	f := Frozen{b.tables}
+	f := View{b.tables}
 	f.Pools(func(i uint32, p *PoolRecord) bool {
 		b.poolSlots.MarkTaken(i)
 		b.indexPool(i, p)
@@ -310,7 +310,7 @@ func (b *Book) reindex() error {
 	return err
 }
 
-func (b *Book) indexKeys() error {
+func (b *Ledger) indexKeys() error {
 	b.sessionByID, b.groupByShare = table.NewIndex(), table.NewIndex()
 	sessions := func(yield func(slot uint32) bool) {
 		b.eachSession(func(i uint32, _ *sessionRow) bool { return yield(i) })
@@ -334,7 +334,7 @@ func (b *Book) indexKeys() error {
 
 // indexPool adds a pool to the indexes by tenant and by feature. A feature's pools are sorted by version,
 // lowest first.
-func (b *Book) indexPool(i uint32, p *PoolRecord) {
+func (b *Ledger) indexPool(i uint32, p *PoolRecord) {
 	for int(i) >= len(b.state) {
 		b.state = append(b.state, poolState{})
 	}

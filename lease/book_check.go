@@ -8,7 +8,7 @@ import (
 // Check verifies that the ledger is consistent and that a snapshot of it would load. It returns the first problem that
 // it finds. Check scans the whole ledger, so only tests and the simulator run it after each command. A node checks its
 // ledger after restoring a snapshot.
-func (b *Book) Check() error {
+func (b *Ledger) Check() error {
 	l := Loader{b: b}
 	if l.checkRecords(); l.err != nil {
 		return l.err
@@ -21,7 +21,7 @@ func (b *Book) Check() error {
 
 // checkIndexes verifies that every session, lease and shared group of seats is indexed. The check is unnecessary right
 // after the indexes have been rebuilt.
-func (b *Book) checkIndexes() (err error) {
+func (b *Ledger) checkIndexes() (err error) {
 	b.eachSession(func(i uint32, s *sessionRow) bool {
 		if b.findSession(s.ID) != i {
 			err = fmt.Errorf("session %s cannot be found", s.ID)
@@ -43,7 +43,7 @@ func (b *Book) checkIndexes() (err error) {
 	return err
 }
 
-func (b *Book) checkRules() error {
+func (b *Ledger) checkRules() error {
 	for _, check := range []func() error{b.checkLeases, b.checkGroups, b.checkPools, b.checkHeldBack, b.checkSessions, b.checkPins, b.checkDraws, b.checkPinned, b.checkQueue, b.checkBookings, b.checkExternal, b.checkPolicies, b.checkTenants} {
 		if err := check(); err != nil {
 			return err
@@ -52,7 +52,7 @@ func (b *Book) checkRules() error {
 	return nil
 }
 
-func (b *Book) checkLeases() (err error) {
+func (b *Ledger) checkLeases() (err error) {
 	live := 0
 	b.leases.All(func(i uint32, l *leaseRow) bool {
 		if l.free() {
@@ -85,7 +85,7 @@ func (b *Book) checkLeases() (err error) {
 	return err
 }
 
-func (b *Book) checkGroups() (err error) {
+func (b *Ledger) checkGroups() (err error) {
 	members := 0
 	b.groups.All(func(i uint32, g *groupRow) bool {
 		if g.Pool == 0 {
@@ -137,7 +137,7 @@ func (b *Book) checkGroups() (err error) {
 	return err
 }
 
-func (b *Book) checkPools() (err error) {
+func (b *Ledger) checkPools() (err error) {
 	charges := map[uint32]int{}
 	b.eachGroup(func(i uint32, g *groupRow) bool {
 		charges[g.Pool] += len(b.seats(i))
@@ -177,7 +177,7 @@ func (b *Book) checkPools() (err error) {
 	return err
 }
 
-func (b *Book) checkSessions() (err error) {
+func (b *Ledger) checkSessions() (err error) {
 	total := 0
 	b.sessions.All(func(i uint32, s *sessionRow) bool {
 		if s.ID.IsZero() {

@@ -33,7 +33,7 @@ func TestRowsFillTheirPages(t *testing.T) {
 
 // A flood of equal refusals costs each session a pointer.
 func TestEqualRefusalsAreKeptOnce(t *testing.T) {
-	b := NewBook()
+	b := NewLedger()
 	for i := range byte(10) {
 		c := Checkout{Session: SessionRef{ID: SessionID{1, i}, Seq: 1}, Items: []Item{{Feature: "cad", Count: 1}}}
 		if r := b.Apply(1, c); r.Refusal == nil {
@@ -59,11 +59,11 @@ func TestEqualRefusalsAreKeptOnce(t *testing.T) {
 // that place everything differently answer alike and are alike.
 func TestNothingDependsOnPlacesInTheIndex(t *testing.T) {
 	const sessions, steps = 600, 6000
-	books := []*Book{NewBook(), NewBook(), NewBook()}
-	if books[0].sessionByID.Seed() == books[1].sessionByID.Seed() {
+	ledgers := []*Ledger{NewLedger(), NewLedger(), NewLedger()}
+	if ledgers[0].sessionByID.Seed() == ledgers[1].sessionByID.Seed() {
 		t.Fatal("two ledgers hash alike")
 	}
-	licence := Licence{ID: "L", Vendor: "v", Tenant: "default", Entitlements: []Entitlement{
+	license := License{ID: "L", Vendor: "v", Tenant: "default", Entitlements: []Entitlement{
 		{Feature: "cad", Version: "1", Count: 300, Serial: "1", Profile: DefaultProfile, Share: DefaultShareRule},
 		{Feature: "cam", Version: "1", Count: 200, Serial: "2", Profile: Profiles["lan"]},
 	}}
@@ -73,7 +73,7 @@ func TestNothingDependsOnPlacesInTheIndex(t *testing.T) {
 		now = now.Add(time.Duration(r.IntN(200)) * time.Millisecond)
 		n := r.IntN(sessions)
 		ref := SessionRef{ID: SessionID{byte(n), byte(n >> 8), 9}, Incarnation: 1}
-		var cmd Command = InstallLicence{Licence: licence}
+		var cmd Command = InstallLicense{Licence: license}
 		switch k := r.IntN(10); {
 		case step == 0:
 		case k < 5:
@@ -91,7 +91,7 @@ func TestNothingDependsOnPlacesInTheIndex(t *testing.T) {
 		}
 		var first Reply
 		var happened []Event
-		for i, b := range books {
+		for i, b := range ledgers {
 			b.Advance(now, 1)
 			reply := b.Apply(uint64(step+1), cmd)
 			if i == 0 {
@@ -106,23 +106,23 @@ func TestNothingDependsOnPlacesInTheIndex(t *testing.T) {
 			}
 		}
 	}
-	if err := books[1].Check(); err != nil {
+	if err := ledgers[1].Check(); err != nil {
 		t.Fatal(err)
 	}
-	if books[0].sessionByID.Len() <= 256 { // one table of the index would hold them
+	if ledgers[0].sessionByID.Len() <= 256 { // one table of the index would hold them
 		t.Error("too few sessions to be placed differently")
 	}
-	for _, b := range books[1:] {
-		if !reflect.DeepEqual(recordsOf(b), recordsOf(books[0])) {
+	for _, b := range ledgers[1:] {
+		if !reflect.DeepEqual(recordsOf(b), recordsOf(ledgers[0])) {
 			t.Error("other records")
 		}
 	}
 }
 
-func recordsOf(b *Book) (out []any) {
+func recordsOf(b *Ledger) (out []any) {
 	f := b.Freeze()
 	f.Sessions(func(i uint32, r *SessionRecord) bool { out = append(out, i, *r); return true })
-	f.Groups(func(i uint32, r *GroupRecord) bool { out = append(out, i, *r); return true })
+	f.Charges(func(i uint32, r *ChargeRecord) bool { out = append(out, i, *r); return true })
 	f.Leases(func(i uint32, r *LeaseRecord) bool { out = append(out, i, *r); return true })
 	return append(out, f.Header())
 }

@@ -2,22 +2,22 @@ package lease
 
 import "fmt"
 
-// Loader builds a Book from the records of a snapshot. A Loader remembers the first invalid record, and Finish reports
+// Loader builds a Ledger from the records of a snapshot. A Loader remembers the first invalid record, and Finish reports
 // it as an error.
 type Loader struct {
-	b   *Book
+	b   *Ledger
 	err error
 }
 
-// NewLoader returns a Loader for a new Book.
+// NewLoader returns a Loader for a new Ledger.
 func NewLoader(h Header) *Loader {
-	b := NewBook()
+	b := NewLedger()
 	b.Header = h
 	return &Loader{b: b}
 }
 
-// Licence adds an installed license. Licenses must be added in sorted order.
-func (l *Loader) Licence(x *Licence) { l.b.licences = append(l.b.licences, x) }
+// License adds an installed license. Licenses must be added in sorted order.
+func (l *Loader) License(x *License) { l.b.licenses = append(l.b.licenses, x) }
 
 // Session adds a session at the given slot.
 func (l *Loader) Session(slot uint32, r SessionRecord) {
@@ -46,8 +46,8 @@ func (l *Loader) Lease(slot uint32, r LeaseRecord) {
 	l.b.setRequestedWait(slot, r.RequestedWait)
 }
 
-// Group adds a group of seats in use at the given slot.
-func (l *Loader) Group(slot uint32, r GroupRecord) {
+// Charge adds a group of seats in use at the given slot.
+func (l *Loader) Charge(slot uint32, r ChargeRecord) {
 	l.fresh("seat allocation", slot, r.Pool != 0, l.b.groups.Edit(l.b.gen, slot).Pool == 0)
 	if r.N > maxMembers {
 		l.fail("seat allocation %d has too many leases (%d)", slot, r.N)
@@ -74,9 +74,9 @@ func (l *Loader) Seat(pool, number uint32, s SeatRecord) {
 	*l.b.pools.Edit(l.b.gen, pool).Seats.Edit(l.b.gen, number) = s
 }
 
-// Finish builds the indexes and returns the Book. Finish fails if the records are inconsistent or break a licensing
+// Finish builds the indexes and returns the Ledger. Finish fails if the records are inconsistent or break a licensing
 // rule.
-func (l *Loader) Finish() (*Book, error) {
+func (l *Loader) Finish() (*Ledger, error) {
 	if l.checkRecords(); l.err != nil {
 		return nil, l.err
 	}
@@ -90,7 +90,7 @@ func (l *Loader) Finish() (*Book, error) {
 }
 
 func (l *Loader) checkRecords() {
-	for _, check := range []func(){l.checkPools, l.checkSessions, l.checkGroups, l.checkLeases, l.checkLicences, l.checkDraws, l.checkQueue, l.checkBookings, l.checkExternal} {
+	for _, check := range []func(){l.checkPools, l.checkSessions, l.checkGroups, l.checkLeases, l.checkLicenses, l.checkDraws, l.checkQueue, l.checkBookings, l.checkExternal} {
 		if l.err == nil {
 			check()
 		}
@@ -113,9 +113,9 @@ func (l *Loader) fresh(what string, slot uint32, used, free bool) {
 // safely follow the references.
 
 func (l *Loader) checkPools() {
-	(&Frozen{l.b.tables}).Pools(func(i uint32, p *PoolRecord) bool {
+	(&View{l.b.tables}).Pools(func(i uint32, p *PoolRecord) bool {
 		life, grace, share := p.Profile.Lifespan, p.Profile.Grace, p.Share.MaxSessions
-		if life < MinLifespan || life > MaxLifespan || grace < 0 || grace > MaxGrace || p.Share.By != 0 && (share < 1 || share > MaxShareSessions || p.Share.Total < 0) || !p.Draw.possible() {
+		if life < MinTTL || life > MaxTTL || grace < 0 || grace > MaxGrace || p.Share.By != 0 && (share < 1 || share > MaxShareSessions || p.Share.Total < 0) || !p.Draw.possible() {
 			l.fail("pool %d has an invalid profile or share rule", i)
 		}
 		return l.err == nil
@@ -125,7 +125,7 @@ func (l *Loader) checkPools() {
 func (l *Loader) checkSessions() {
 	l.b.eachSession(func(i uint32, s *sessionRow) bool {
 		span, extra := l.b.spanOf(s), l.b.extra(i)
-		if span.Lifespan < 0 || span.Lifespan > MaxLifespan || span.Grace < 0 || span.Grace > MaxGrace || s.Renewed < 0 || s.Renewed > l.b.Now() ||
+		if span.Lifespan < 0 || span.Lifespan > MaxTTL || span.Grace < 0 || span.Grace > MaxGrace || s.Renewed < 0 || s.Renewed > l.b.Now() ||
 			extra.told < 0 || extra.told > len(extra.lost) || extra.done != nil && extra.done.Kind > DoneCheckIn {
 			l.fail("session %d is in an invalid state", i)
 		}
@@ -168,18 +168,18 @@ func (l *Loader) checkLeases() {
 	})
 }
 
-// checkLicences verifies that the licenses are sorted and that every entitlement has a pool.
-func (l *Loader) checkLicences() {
+// checkLicenses verifies that the licenses are sorted and that every entitlement has a pool.
+func (l *Loader) checkLicenses() {
 	pools := map[PoolKey]bool{}
-	(&Frozen{l.b.tables}).Pools(func(i uint32, p *PoolRecord) bool {
+	(&View{l.b.tables}).Pools(func(i uint32, p *PoolRecord) bool {
 		if pools[p.PoolKey] {
 			l.fail("pool %d has the same key as another pool", i)
 		}
 		pools[p.PoolKey] = true
 		return l.err == nil
 	})
-	for n, x := range l.b.licences {
-		if n > 0 && compareLicences(l.b.licences[n-1], x) >= 0 {
+	for n, x := range l.b.licenses {
+		if n > 0 && compareLicenses(l.b.licenses[n-1], x) >= 0 {
 			l.fail("license %q is out of order", x.ID)
 		}
 		x.eachLine(func(e *Entitlement, _ string) {

@@ -8,11 +8,11 @@ import (
 
 // What can be there only once is not loaded twice: the second would hold seats that nobody finds.
 func TestWhatIsThereTwiceIsNotLoaded(t *testing.T) {
-	b := NewBook()
+	b := NewLedger()
 	if err := b.SetLogVersion(1); err != nil { // from 2 on one principal may share several charges
 		t.Fatal(err)
 	}
-	b.Apply(1, InstallLicence{Licence: Licence{ID: "L", Vendor: "v", Tenant: "default", Entitlements: []Entitlement{
+	b.Apply(1, InstallLicense{Licence: License{ID: "L", Vendor: "v", Tenant: "default", Entitlements: []Entitlement{
 		{Feature: "cad", Version: "1", Count: 2, Serial: "1", Profile: DefaultProfile, Share: DefaultShareRule}}}})
 	for i, user := range []string{"ann", "bob"} {
 		if r := b.Apply(uint64(i+2), Checkout{Session: one(i + 1), Principal: Principal{User: user, Host: "ws1"}, Items: []Item{{Feature: "cad", Count: 1}}}); r.Refusal != nil {
@@ -30,8 +30,8 @@ func TestWhatIsThereTwiceIsNotLoaded(t *testing.T) {
 		{"a charge", func(first, second *SessionRecord) { second.Principal = first.Principal }, "has the same share key as another seat allocation"},
 	} {
 		f, load := b.Freeze(), NewLoader(b.Header)
-		for _, x := range f.Licences() {
-			load.Licence(x)
+		for _, x := range f.Licenses() {
+			load.License(x)
 		}
 		f.Pools(func(i uint32, p *PoolRecord) bool { load.Pool(i, *p); return true })
 		var first *SessionRecord
@@ -44,7 +44,7 @@ func TestWhatIsThereTwiceIsNotLoaded(t *testing.T) {
 			load.Session(i, x)
 			return true
 		})
-		f.Groups(func(i uint32, r *GroupRecord) bool { load.Group(i, *r); return true })
+		f.Charges(func(i uint32, r *ChargeRecord) bool { load.Charge(i, *r); return true })
 		f.Leases(func(i uint32, r *LeaseRecord) bool { load.Lease(i, *r); return true })
 		if _, err := load.Finish(); !strings.Contains(fmt.Sprint(err), c.want) {
 			t.Errorf("%s: %v, want %s", c.name, err, c.want)
@@ -55,24 +55,24 @@ func TestWhatIsThereTwiceIsNotLoaded(t *testing.T) {
 // A session that loses one lease after another shares what it remembers with the views that were
 // frozen meanwhile; each keeps what it had.
 func TestAFrozenViewKeepsWhatWasLostUntilThen(t *testing.T) {
-	b := NewBook()
-	l := Licence{ID: "L", Vendor: "v", Tenant: "default"}
+	b := NewLedger()
+	l := License{ID: "L", Vendor: "v", Tenant: "default"}
 	var items []Item
 	for i := range 6 {
 		name := fmt.Sprintf("f%d", i)
 		l.Entitlements = append(l.Entitlements, Entitlement{Feature: name, Version: "1", Count: 1, Serial: name, Profile: DefaultProfile})
 		items = append(items, Item{Feature: name, Count: 1})
 	}
-	b.Apply(1, InstallLicence{Licence: l})
+	b.Apply(1, InstallLicense{Licence: l})
 	r := b.Apply(2, Checkout{Session: one(1), Items: items})
 	if r.Refusal != nil {
 		t.Fatal(r.Refusal)
 	}
-	lostIn := func(f *Frozen) (text string) {
+	lostIn := func(f *View) (text string) {
 		f.Sessions(func(_ uint32, s *SessionRecord) bool { text = fmt.Sprint(s.Lost, s.Told); return true })
 		return text
 	}
-	var views []*Frozen
+	var views []*View
 	var was []string
 	for i, x := range r.Leases {
 		if i == 3 {

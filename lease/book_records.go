@@ -9,7 +9,7 @@ import (
 
 // This file defines the ledger's records. The records are exported only so that package fsm can encode snapshots. Other
 // callers use types such as Lease and PoolStatus. Never modify a slice in a record, because read-only copies of the
-// ledger (Frozen) share it. Replace the slice instead.
+// ledger (View) share it. Replace the slice instead.
 
 // Header is the part of the ledger that is not stored in a table.
 type Header struct {
@@ -19,7 +19,7 @@ type Header struct {
 	// Calendar is the current date, which decides whether licenses are valid. Anchor is the last trusted date, and
 	// AnchorTime is the cluster time on that date. The ledger compares the wall clock with the anchor to detect clock
 	// jumps.
-	Calendar, Anchor Calendar
+	Calendar, Anchor Date
 	AnchorTime       Time
 	// HeldSince is when the wall clock was first seen to be implausibly far ahead, or 0 if it is not ahead.
 	HeldSince Time
@@ -102,7 +102,7 @@ type LeaseRecord struct {
 	Next, Prev     uint32 // neighbors in the session's list of leases
 	Count          uint32
 	Granted        Time
-	Since          Calendar
+	Since          Date
 	Handle         Handle // 0 before log version 2
 	// Profile is the TTL and grace period that the policy set when the lease was granted. If it is zero, the pool's
 	// profile applies.
@@ -115,9 +115,9 @@ type LeaseRecord struct {
 // sessions, because a new session joins before the session that it replaces is removed.
 const maxMembers = MaxShareSessions + 1
 
-// GroupRecord describes a group of seats in use, held by one lease or shared by several. The group has as many seats as
+// ChargeRecord describes a group of seats in use, held by one lease or shared by several. The group has as many seats as
 // its largest lease requested.
-type GroupRecord struct {
+type ChargeRecord struct {
 	Pool    uint32 // zero if the slot is free
 	Seats   []uint32
 	Members [maxMembers]uint32 // lease slots
@@ -161,7 +161,7 @@ type tables struct {
 	keys      []*BorrowKey
 	overdrawn []Overdrawn
 	draws     table.Rows[DrawRecord] // license tokens and suite seats that pay for leases
-	places    table.Rows[*PlaceRecord]
+	places    table.Rows[*QueueRecord]
 	// toServe lists the pools whose waiting requests must be retried. In snapshots, toServe is named "stirred".
 	toServe []uint32
 	// fences is sorted by tenant and feature. Every change replaces the slice.
@@ -169,7 +169,7 @@ type tables struct {
 	bookings     table.Rows[*BookingRecord]
 	bookedLeases table.Rows[BookedLease] // by lease slot
 	// licences is sorted by tenant and ID. Every change replaces the slice.
-	licences []*Licence
+	licenses []*License
 	// cutoffs is sorted by compareCutoffs. Every change replaces the slice.
 	cutoffs  []*Cutoff
 	profiles table.Rows[Profile] // by lease slot, for leases whose profile comes from the policy
@@ -182,7 +182,7 @@ type tables struct {
 	// mirrors is sorted by tenant and name. Every change replaces the slice.
 	mirrors         []*MirrorRecord
 	externalPools   table.Rows[*ExternalPoolRecord]
-	externalHolders table.Rows[*ExternalHolderRecord]
+	externalHolders table.Rows[*ExternalCheckoutRecord]
 	// notes is sorted by tenant and key. Every change replaces the slice.
 	notes             []*NoteRecord
 	requestedVersions table.Rows[unique.Handle[string]] // by lease slot
@@ -201,18 +201,18 @@ func (t *tables) eachLease(yield func(slot uint32, r *leaseRow) bool) {
 	t.leases.All(func(i uint32, r *leaseRow) bool { return r.free() || yield(i, r) })
 }
 
-// Frozen is an immutable view of a Book, used for snapshots and reports.
-type Frozen struct{ t tables }
+// View is an immutable view of a Ledger, used for snapshots and reports.
+type View struct{ t tables }
 
 // Header returns the part of the ledger that is not stored in a table.
-func (f *Frozen) Header() Header { return f.t.Header }
+func (f *View) Header() Header { return f.t.Header }
 
-// Licences returns the installed licenses, sorted by tenant and ID.
-func (f *Frozen) Licences() []*Licence { return f.t.licences }
+// Licenses returns the installed licenses, sorted by tenant and ID.
+func (f *View) Licenses() []*License { return f.t.licenses }
 
 // Sessions calls yield for each session in slot order. The record is valid only until yield returns, but the data that
-// it points to may be kept. The records that Leases, Groups and Pools yield have the same lifetime.
-func (f *Frozen) Sessions(yield func(slot uint32, r *SessionRecord) bool) {
+// it points to may be kept. The records that Leases, Charges and Pools yield have the same lifetime.
+func (f *View) Sessions(yield func(slot uint32, r *SessionRecord) bool) {
 	var x SessionRecord
 	f.t.eachSession(func(i uint32, r *sessionRow) bool {
 		x = f.t.sessionRecord(i, r)
@@ -221,7 +221,7 @@ func (f *Frozen) Sessions(yield func(slot uint32, r *SessionRecord) bool) {
 }
 
 // Leases calls yield for each live lease in slot order.
-func (f *Frozen) Leases(yield func(slot uint32, r *LeaseRecord) bool) {
+func (f *View) Leases(yield func(slot uint32, r *LeaseRecord) bool) {
 	var x LeaseRecord
 	f.t.eachLease(func(i uint32, r *leaseRow) bool {
 		x = r.record(i)
@@ -236,9 +236,9 @@ func (f *Frozen) Leases(yield func(slot uint32, r *LeaseRecord) bool) {
 	})
 }
 
-// Groups calls yield for each group of seats in use, in slot order.
-func (f *Frozen) Groups(yield func(slot uint32, r *GroupRecord) bool) {
-	var x GroupRecord
+// Charges calls yield for each group of seats in use, in slot order.
+func (f *View) Charges(yield func(slot uint32, r *ChargeRecord) bool) {
+	var x ChargeRecord
 	f.t.eachGroup(func(i uint32, r *groupRow) bool {
 		x = f.t.groupRecord(i, r)
 		return yield(i, &x)
@@ -246,7 +246,7 @@ func (f *Frozen) Groups(yield func(slot uint32, r *GroupRecord) bool) {
 }
 
 // Pools calls yield for each pool in slot order.
-func (f *Frozen) Pools(yield func(slot uint32, r *PoolRecord) bool) {
+func (f *View) Pools(yield func(slot uint32, r *PoolRecord) bool) {
 	f.t.pools.All(func(i uint32, r *PoolRecord) bool { return r.Feature == "" || yield(i, r) })
 }
 

@@ -56,7 +56,7 @@ func (t *tables) extra(slot uint32) sessionExtra {
 	return sessionExtra{}
 }
 
-func (b *Book) setExtra(slot uint32, x sessionExtra) {
+func (b *Ledger) setExtra(slot uint32, x sessionExtra) {
 	if len(b.reclaimed) > 0 && x.told == len(x.lost) {
 		delete(b.reclaimed, slot)
 	}
@@ -79,7 +79,7 @@ func (t *tables) lastResult(slot uint32) Done {
 	return Done{}
 }
 
-func (b *Book) setLastResult(slot uint32, d Done) {
+func (b *Ledger) setLastResult(slot uint32, d Done) {
 	s := b.sessions.Edit(b.gen, slot)
 	s.granted, s.flags = Ref{}, s.flags&^doneGranted
 	extra := b.extra(slot)
@@ -100,7 +100,7 @@ func (b *Book) setLastResult(slot uint32, d Done) {
 
 // internRefusal reuses the last stored refusal if the new one is equal. Sharing one copy saves memory when many
 // identical requests are refused.
-func (b *Book) internRefusal(d Done) *sessionExtra {
+func (b *Ledger) internRefusal(d Done) *sessionExtra {
 	if last := b.lastRefused; last == nil || *last.done.Refusal != *d.Refusal {
 		kept := d
 		b.lastRefused = &sessionExtra{done: &kept}
@@ -108,7 +108,7 @@ func (b *Book) internRefusal(d Done) *sessionExtra {
 	return b.lastRefused
 }
 
-func (b *Book) setLost(slot uint32, list []Lost, told int) {
+func (b *Ledger) setLost(slot uint32, list []Lost, told int) {
 	extra := b.extra(slot)
 	extra.lost, extra.told = list, told
 	b.setExtra(slot, extra)
@@ -128,7 +128,7 @@ func (t *tables) sessionRecord(slot uint32, r *sessionRow) SessionRecord {
 	}
 }
 
-func (b *Book) putSession(slot uint32, x *SessionRecord) {
+func (b *Ledger) putSession(slot uint32, x *SessionRecord) {
 	r := sessionRow{
 		ID: x.ID, Digest: x.Digest, Incarnation: x.Incarnation, Seq: x.Seq, Renewed: x.Renewed, Rev: x.Rev,
 		First: x.First, Tail: x.Tail, Leases: uint16(x.Leases), span: b.retainSpan(Profile{x.Lifespan, x.Grace}),
@@ -145,7 +145,7 @@ func (b *Book) putSession(slot uint32, x *SessionRecord) {
 	b.setLost(slot, x.Lost, x.Told)
 }
 
-func (b *Book) clearSession(slot uint32) {
+func (b *Ledger) clearSession(slot uint32) {
 	s := b.sessions.Edit(b.gen, slot)
 	b.releaseSpan(s.span)
 	*s = sessionRow{}
@@ -162,7 +162,7 @@ type spanUse struct {
 	numbers table.Numbers
 }
 
-func (b *Book) retainSpan(p Profile) uint32 {
+func (b *Ledger) retainSpan(p Profile) uint32 {
 	u := &b.spanUse
 	i, known := u.at[p]
 	if !known {
@@ -177,7 +177,7 @@ func (b *Book) retainSpan(p Profile) uint32 {
 	return i
 }
 
-func (b *Book) releaseSpan(i uint32) {
+func (b *Ledger) releaseSpan(i uint32) {
 	u := &b.spanUse
 	if u.count[i]--; u.count[i] == 0 {
 		delete(u.at, *b.spans.At(i))
@@ -185,7 +185,7 @@ func (b *Book) releaseSpan(i uint32) {
 	}
 }
 
-func (b *Book) extendSpan(s *sessionRow, p Profile) {
+func (b *Ledger) extendSpan(s *sessionRow, p Profile) {
 	have := b.spanOf(s)
 	if want := (Profile{max(have.Lifespan, p.Lifespan), max(have.Grace, p.Grace)}); want != have {
 		old := s.span
@@ -204,7 +204,7 @@ type leaseRow struct {
 	Prev           uint32 // the session's previous lease
 	Count          uint32
 	Granted        Time
-	Since          Calendar
+	Since          Date
 }
 
 func (l *leaseRow) free() bool          { return l.grantAndNext == 0 }
@@ -237,7 +237,7 @@ func (t *tables) requestedVersion(slot uint32) string {
 
 // setRequestedVersion stores the version that the client requested. It overwrites any value that an earlier
 // lease left in the slot.
-func (b *Book) setRequestedVersion(slot uint32, version string) {
+func (b *Ledger) setRequestedVersion(slot uint32, version string) {
 	if version != b.requestedVersion(slot) && b.corrects(requestedVersionIsKept) {
 		*b.requestedVersions.Edit(b.gen, slot) = unique.Make(version)
 	}
@@ -252,14 +252,14 @@ func (t *tables) requestedWait(slot uint32) time.Duration {
 
 // setRequestedWait stores how long the client was willing to wait. It overwrites any value that an earlier lease left
 // in the slot.
-func (b *Book) setRequestedWait(slot uint32, wait time.Duration) {
+func (b *Ledger) setRequestedWait(slot uint32, wait time.Duration) {
 	wait = min(max(wait, 0), MaxWait).Truncate(time.Millisecond)
 	if wait != b.requestedWait(slot) && b.corrects(requestedWaitIsKept) {
 		*b.requestedWaits.Edit(b.gen, slot) = uint32(wait.Milliseconds())
 	}
 }
 
-// groupRow is the stored form of a GroupRecord and takes 16 bytes. Nearly all groups have one lease
+// groupRow is the stored form of a ChargeRecord and takes 16 bytes. Nearly all groups have one lease
 // and one seat. Larger groups store their leases and seats in a largeGroup.
 type groupRow struct {
 	Pool   uint32 // zero if the slot is free
@@ -298,7 +298,7 @@ func (t *tables) seats(slot uint32) []uint32 {
 }
 
 // setGroup replaces the leases and seat numbers of a group. It copies both slices.
-func (b *Book) setGroup(slot uint32, members, seats []uint32) {
+func (b *Ledger) setGroup(slot uint32, members, seats []uint32) {
 	var m, s [1]uint32
 	copy(m[:], members)
 	copy(s[:], seats)
@@ -313,7 +313,7 @@ func (b *Book) setGroup(slot uint32, members, seats []uint32) {
 	g.member, g.seat, g.many = m, s, many
 }
 
-func (b *Book) addMember(slot, member uint32) {
+func (b *Ledger) addMember(slot, member uint32) {
 	if old := b.members(slot); len(old) > 0 || b.groups.At(slot).many {
 		b.setGroup(slot, append(slices.Clone(old), member), b.seats(slot))
 		return
@@ -321,7 +321,7 @@ func (b *Book) addMember(slot, member uint32) {
 	b.groups.Edit(b.gen, slot).member[0] = member
 }
 
-func (b *Book) removeMember(slot, member uint32) {
+func (b *Ledger) removeMember(slot, member uint32) {
 	if g := b.groups.Edit(b.gen, slot); !g.many {
 		g.member = [1]uint32{} // it was the only member
 		return
@@ -330,14 +330,14 @@ func (b *Book) removeMember(slot, member uint32) {
 	b.setGroup(slot, left, b.seats(slot))
 }
 
-func (t *tables) groupRecord(slot uint32, g *groupRow) GroupRecord {
+func (t *tables) groupRecord(slot uint32, g *groupRow) ChargeRecord {
 	members := t.members(slot)
-	x := GroupRecord{Pool: g.Pool, Shared: g.Shared, Seats: t.seats(slot), N: uint8(len(members))}
+	x := ChargeRecord{Pool: g.Pool, Shared: g.Shared, Seats: t.seats(slot), N: uint8(len(members))}
 	copy(x.Members[:], members)
 	return x
 }
 
-func (b *Book) putGroup(slot uint32, x *GroupRecord) {
+func (b *Ledger) putGroup(slot uint32, x *ChargeRecord) {
 	*b.groups.Edit(b.gen, slot) = groupRow{Pool: x.Pool, Shared: x.Shared}
 	b.setGroup(slot, x.Members[:x.N], x.Seats)
 }

@@ -8,9 +8,9 @@ import (
 
 // busy has sessions with all that a row can have aside: a share group, many seats, leases
 // lost and not told, refusals and check-ins that are remembered.
-func busy(t *testing.T) *Book {
-	b := NewBook()
-	b.Apply(1, InstallLicence{Licence: Licence{ID: "L", Vendor: "v", Tenant: "default", Entitlements: []Entitlement{
+func busy(t *testing.T) *Ledger {
+	b := NewLedger()
+	b.Apply(1, InstallLicense{Licence: License{ID: "L", Vendor: "v", Tenant: "default", Entitlements: []Entitlement{
 		{Feature: "cad", Version: "1", Count: 20, Serial: "1", Profile: DefaultProfile, Share: DefaultShareRule},
 		{Feature: "cam", Version: "1", Count: 20, Serial: "2", Profile: Profiles["wan"]},
 	}}})
@@ -32,9 +32,9 @@ func busy(t *testing.T) *Book {
 // A frozen view stays as it is, whatever happens to the ledger.
 func TestFrozenViewStaysAsItIs(t *testing.T) {
 	b := busy(t)
-	dump := func(f *Frozen) (out []any) {
+	dump := func(f *View) (out []any) {
 		f.Sessions(func(i uint32, r *SessionRecord) bool { out = append(out, i, *r); return true })
-		f.Groups(func(i uint32, r *GroupRecord) bool { x := *r; out = append(out, i, x); return true })
+		f.Charges(func(i uint32, r *ChargeRecord) bool { x := *r; out = append(out, i, x); return true })
 		f.Leases(func(i uint32, r *LeaseRecord) bool { out = append(out, i, *r); return true })
 		f.Pools(func(i uint32, p *PoolRecord) bool {
 			p.EachSeat(func(n uint32, s SeatRecord) bool { out = append(out, n, s); return true })
@@ -54,7 +54,7 @@ func TestFrozenViewStaysAsItIs(t *testing.T) {
 }
 
 // end lets everything run out.
-func end(b *Book) {
+func end(b *Ledger) {
 	b.Apply(8, Checkout{Session: one(0), Items: []Item{{Feature: "cam", Count: 2}}})
 	for range 3 {
 		b.Advance(b.Now().Add(2*time.Hour), 0)

@@ -77,7 +77,7 @@ type BookingRecord struct {
 	Made       Time
 	// LastUsed is when the job last returned all of its seats to the booking, or 0.
 	LastUsed Time
-	MadeDate Calendar
+	MadeDate Date
 	Until    Time
 	Lines    []BookedLine
 }
@@ -113,7 +113,7 @@ type Booking struct {
 	Only       Principal
 	Job        Job
 	By         string
-	Since      Calendar
+	Since      Date
 	// Remaining is the time until the booking expires.
 	Remaining time.Duration
 }
@@ -148,9 +148,9 @@ func (t *tables) bookingAt(slot uint32) *BookingRecord {
 	return nil
 }
 
-func (b *Book) bookingDue(slot uint32) Time { return b.bookingAt(slot).Until }
+func (b *Ledger) bookingDue(slot uint32) Time { return b.bookingAt(slot).Until }
 
-func (b *Book) makeBooking(c MakeBooking) Reply {
+func (b *Ledger) makeBooking(c MakeBooking) Reply {
 	if c.Tenant == "" {
 		c.Tenant = DefaultTenant
 	}
@@ -180,7 +180,7 @@ func (b *Book) makeBooking(c MakeBooking) Reply {
 }
 
 // newBookingRequest returns a request that chooses the booking's seats as for a checkout from a new session.
-func (b *Book) newBookingRequest(c *MakeBooking) request {
+func (b *Ledger) newBookingRequest(c *MakeBooking) request {
 	req := b.newRequest(&Checkout{Tenant: c.Tenant, Session: SessionRef{ID: SessionID{1}}, Principal: c.booker(), Items: c.Items}, 0)
 	if !b.legacy() {
 		req.books = c
@@ -192,7 +192,7 @@ func (c MakeBooking) key() featureKey { return featureKey{c.Tenant, c.ID} }
 
 // liveBooking returns the slot of a booking, or 0. If the booking has expired, liveBooking ends it, so that its
 // ID can be used again.
-func (b *Book) liveBooking(k featureKey) uint32 {
+func (b *Ledger) liveBooking(k featureKey) uint32 {
 	slot := b.booking.byID[k]
 	if slot != 0 && b.bookingAt(slot).Until <= b.Now() {
 		b.endBooking(slot)
@@ -203,7 +203,7 @@ func (b *Book) liveBooking(k featureKey) uint32 {
 
 // bookingsFull refuses a booking that would exceed the tenant's quota or the cluster's limit. Waiting bookings
 // count too, so that they can always be created once their seats are free.
-func (b *Book) bookingsFull(tenant string) *Refusal {
+func (b *Ledger) bookingsFull(tenant string) *Refusal {
 	all, limit := len(b.booking.byID)+len(b.queue.ofBooking), maxClusterBookings
 	if b.legacy() {
 		limit = MaxBookings
@@ -225,7 +225,7 @@ func unknownBooking(id string) *Refusal {
 	return refuse(BookingUnknown, "booking %q does not exist; it may have expired or been cancelled", id)
 }
 
-func (b *Book) addBooking(c *MakeBooking, lines []BookedLine) (slot uint32) {
+func (b *Ledger) addBooking(c *MakeBooking, lines []BookedLine) (slot uint32) {
 	slot = b.booking.slots.Take()
 	b.Bookings++
 	*b.bookings.Edit(b.gen, slot) = &BookingRecord{
@@ -234,7 +234,7 @@ func (b *Book) addBooking(c *MakeBooking, lines []BookedLine) (slot uint32) {
 	}
 	b.indexBooking(slot)
 	if b.queue.n > 0 {
-		who, own := b.match(c.Tenant, c.booker()), func(x *PlaceRecord) bool { return x.Books == c.ID }
+		who, own := b.match(c.Tenant, c.booker()), func(x *QueueRecord) bool { return x.Books == c.ID }
 		for _, l := range lines {
 			b.reviewCaps(l.Pool, who, own)
 			b.reviewCaps(l.Payer, who, own)
@@ -272,7 +272,7 @@ func checkBooking(c *MakeBooking) *Refusal {
 }
 
 // seatsKeptBy returns how many seats of a pool are booked by one entry of a booking but not yet checked out.
-func (b *Book) seatsKeptBy(l *BookedLine, pool uint32) (n int) {
+func (b *Ledger) seatsKeptBy(l *BookedLine, pool uint32) (n int) {
 	left := l.Item.Count - l.Used
 	if l.Pool == pool {
 		n += left
@@ -283,7 +283,7 @@ func (b *Book) seatsKeptBy(l *BookedLine, pool uint32) (n int) {
 	return n
 }
 
-func (b *Book) sameBooking(slot uint32, c *MakeBooking) bool {
+func (b *Ledger) sameBooking(slot uint32, c *MakeBooking) bool {
 	x := b.bookingAt(slot)
 	return x.Only == c.Only && slices.Equal(x.items(), c.Items)
 }
@@ -296,7 +296,7 @@ func (r *BookingRecord) items() (items []Item) {
 }
 
 // indexBooking adds a booking to the indexes and counts its seats as booked.
-func (b *Book) indexBooking(slot uint32) {
+func (b *Ledger) indexBooking(slot uint32) {
 	x := b.bookingAt(slot)
 	b.booking.byID[featureKey{x.Tenant, x.ID}] = slot
 	b.booking.due.Push(slot, x.Until)
@@ -306,7 +306,7 @@ func (b *Book) indexBooking(slot uint32) {
 	}
 }
 
-func (b *Book) cancelBooking(c CancelBooking) Reply {
+func (b *Ledger) cancelBooking(c CancelBooking) Reply {
 	if c.Tenant == "" {
 		c.Tenant = DefaultTenant
 	}
@@ -323,7 +323,7 @@ func (b *Book) cancelBooking(c CancelBooking) Reply {
 	return Reply{Booking: &x}
 }
 
-func (b *Book) expireBooking(c ExpireBooking) Reply {
+func (b *Ledger) expireBooking(c ExpireBooking) Reply {
 	x := b.bookingAt(c.Slot)
 	switch {
 	case x == nil || x.Number != c.Number:
@@ -336,7 +336,7 @@ func (b *Book) expireBooking(c ExpireBooking) Reply {
 }
 
 // endBooking removes a booking and frees the seats that its job has not checked out.
-func (b *Book) endBooking(slot uint32) {
+func (b *Ledger) endBooking(slot uint32) {
 	x := b.bookingAt(slot)
 	delete(b.booking.byID, featureKey{x.Tenant, x.ID})
 	b.booking.due.Remove(slot)
@@ -347,7 +347,7 @@ func (b *Book) endBooking(slot uint32) {
 }
 
 // freeBookedSeats stops counting a booking's unused seats, and marks the queues that they may serve.
-func (b *Book) freeBookedSeats(x *BookingRecord) {
+func (b *Ledger) freeBookedSeats(x *BookingRecord) {
 	for k := range x.Lines {
 		l := &x.Lines[k]
 		b.postBookedLine(x, l, -1)
@@ -366,7 +366,7 @@ func (b *Book) freeBookedSeats(x *BookingRecord) {
 }
 
 // endNextBooking ends the booking that expired first, if any has expired, and returns its pools.
-func (b *Book) endNextBooking() (pools []uint32) {
+func (b *Ledger) endNextBooking() (pools []uint32) {
 	slot, ok := b.booking.due.Top(b.Now(), b.bookingDue)
 	if !ok {
 		return nil
@@ -382,11 +382,11 @@ func (b *Book) endNextBooking() (pools []uint32) {
 }
 
 // booked returns how many seats of a pool are booked but not checked out.
-func (b *Book) booked(pool uint32) int {
+func (b *Ledger) booked(pool uint32) int {
 	return b.booking.kept[pool]
 }
 
-func (b *Book) showBooking(slot uint32) Booking {
+func (b *Ledger) showBooking(slot uint32) Booking {
 	r := b.bookingAt(slot)
 	x := Booking{Tenant: r.Tenant, ID: r.ID, Only: r.Only, Job: r.Job, By: r.By, Since: r.MadeDate, Remaining: max(0, r.Until.Sub(b.Now()))}
 	for _, l := range r.Lines {
@@ -398,14 +398,14 @@ func (b *Book) showBooking(slot uint32) Booking {
 }
 
 // ListBookings returns up to limit live bookings of a tenant, oldest first. An empty tenant means all tenants.
-func (b *Book) ListBookings(tenant string, limit int) []Booking {
+func (b *Ledger) ListBookings(tenant string, limit int) []Booking {
 	list, _ := b.BookingsAfter(tenant, 0, limit)
 	return list
 }
 
 // BookingsAfter is like ListBookings, but returns only bookings whose number is greater than the given one. The second
 // result is the number to pass for the next page, or 0 on the last page.
-func (b *Book) BookingsAfter(tenant string, number uint64, limit int) (out []Booking, last uint64) {
+func (b *Ledger) BookingsAfter(tenant string, number uint64, limit int) (out []Booking, last uint64) {
 	var slots []uint32
 	b.bookings.All(func(i uint32, r **BookingRecord) bool {
 		if *r != nil && (*r).Number > number && (tenant == "" || (*r).Tenant == tenant) {
@@ -425,14 +425,14 @@ func (b *Book) BookingsAfter(tenant string, number uint64, limit int) (out []Boo
 }
 
 // BookingsDigest returns a hash that changes whenever a booking begins, ends, is used or moves to another pool.
-func (b *Book) BookingsDigest() uint64 { return b.booking.digest }
+func (b *Ledger) BookingsDigest() uint64 { return b.booking.digest }
 
 // bookingsOf returns the slots of a tenant's bookings, oldest first.
-func (b *Book) bookingsOf(tenant string) []uint32 {
+func (b *Ledger) bookingsOf(tenant string) []uint32 {
 	return slices.SortedFunc(maps.Keys(b.booking.ofTenant[tenant]), func(x, y uint32) int {
 		return cmp.Compare(b.bookingAt(x).Number, b.bookingAt(y).Number)
 	})
 }
 
 // BookingCounts returns the number of bookings.
-func (b *Book) BookingCounts() int { return len(b.booking.byID) }
+func (b *Ledger) BookingCounts() int { return len(b.booking.byID) }

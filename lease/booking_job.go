@@ -52,7 +52,7 @@ func (j Job) check(only Principal) *Refusal {
 }
 
 // JobOf returns the identity of a booking's job. The result is empty if the booking does not exist or describes no job.
-func (b *Book) JobOf(tenant, booking string) Principal {
+func (b *Ledger) JobOf(tenant, booking string) Principal {
 	if r := b.bookingAt(b.booking.byID[featureKey{cmp.Or(tenant, DefaultTenant), booking}]); r != nil && r.Until > b.Now() {
 		return r.Job.Identity
 	}
@@ -61,7 +61,7 @@ func (b *Book) JobOf(tenant, booking string) Principal {
 
 // FreeFor returns the most seats of a feature that a booking for one of the given jobs would get now. Item.Count is
 // ignored. A refusal means that the request is invalid, or that no license has the feature.
-func (b *Book) FreeFor(tenant string, it Item, jobs []Principal) (free int, refusal *Refusal) {
+func (b *Ledger) FreeFor(tenant string, it Item, jobs []Principal) (free int, refusal *Refusal) {
 	it.Count = 1
 	c := MakeBooking{Tenant: cmp.Or(tenant, DefaultTenant), ID: "free", Items: []Item{it}, For: MinBooking}
 	for _, job := range jobs {
@@ -99,7 +99,7 @@ func (r *BookingRecord) unused() bool {
 }
 
 // bookingAlarms returns one alarm for each tenant that has unused bookings. An empty tenant means all tenants.
-func (b *Book) bookingAlarms(tenant string) (list []Alarm) {
+func (b *Ledger) bookingAlarms(tenant string) (list []Alarm) {
 	for name, slots := range b.booking.ofTenant {
 		if tenant != "" && name != tenant {
 			continue

@@ -6,7 +6,7 @@ import (
 	"slices"
 )
 
-func (b *Book) rebook() {
+func (b *Ledger) rebook() {
 	if b.legacy() {
 		b.rebookV4()
 		return
@@ -19,7 +19,7 @@ func (b *Book) rebook() {
 // rebookTenant moves a tenant's bookings out of pools that no longer have enough seats. The move is needed because a
 // new license may provide the same feature in a different pool. A running job keeps its leases in the old pool. When
 // those leases end, the booking gets the same number of seats in the new pool.
-func (b *Book) rebookTenant(tenant string) {
+func (b *Ledger) rebookTenant(tenant string) {
 	for _, slot := range b.bookingsOf(tenant) {
 		for k, line := range b.bookingAt(slot).Lines {
 			if b.lostLicense(line) || b.overbooked(line.Pool) || b.overbooked(line.Payer) {
@@ -29,13 +29,13 @@ func (b *Book) rebookTenant(tenant string) {
 	}
 }
 
-func (b *Book) lostLicense(l BookedLine) bool {
+func (b *Ledger) lostLicense(l BookedLine) bool {
 	return !b.state[l.Pool].valid || l.Payer != 0 && !b.state[l.Payer].valid
 }
 
-func (b *Book) overbooked(pool uint32) bool { return pool != 0 && b.booked(pool) > b.freeSeats(pool) }
+func (b *Ledger) overbooked(pool uint32) bool { return pool != 0 && b.booked(pool) > b.freeSeats(pool) }
 
-func (b *Book) moveLine(slot uint32, k int) {
+func (b *Ledger) moveLine(slot uint32, k int) {
 	record := *b.bookingAt(slot)
 	record.Lines = slices.Clone(record.Lines) // read-only copies of the ledger share the old slice
 	line := &record.Lines[k]
@@ -50,7 +50,7 @@ func (b *Book) moveLine(slot uint32, k int) {
 // poolForLine chooses the pool for one item of a booking, and the pool of license tokens that pays for the item. The
 // caller must first subtract the item's seats from the counters. If the item's license is gone and no pool has room,
 // the item is still assigned to a pool. The booking then gets the next seats that become free in that pool.
-func (b *Book) poolForLine(r *BookingRecord, line BookedLine) (pool, payer uint32) {
+func (b *Ledger) poolForLine(r *BookingRecord, line BookedLine) (pool, payer uint32) {
 	pools, _ := b.bookable(r.Tenant, line.Item)
 	// A new pool may be withholding seats because the job still has leases under the old license. Prefer that pool if
 	// it has the same vendor, because its seats become free when the job's leases end.

@@ -8,7 +8,7 @@ import (
 
 // bookingsFenced refuses a booking request while any of the tenant's features is blocked after a
 // restore.
-func (b *Book) bookingsFenced(tenant string) *Refusal {
+func (b *Ledger) bookingsFenced(tenant string) *Refusal {
 	left := b.FenceLeft(tenant)
 	if left <= 0 {
 		return nil
@@ -20,7 +20,7 @@ func (b *Book) bookingsFenced(tenant string) *Refusal {
 
 // planBookingReclaiming is like planBooking, but reclaims expired leases before it refuses the booking for lack
 // of seats.
-func (b *Book) planBookingReclaiming(req *request) (lines []BookedLine, refusal *Refusal) {
+func (b *Ledger) planBookingReclaiming(req *request) (lines []BookedLine, refusal *Refusal) {
 	decided := func() bool {
 		lines, refusal = b.planBooking(req)
 		return refusal == nil || !reclaimHelps(refusal)
@@ -33,7 +33,7 @@ func (b *Book) planBookingReclaiming(req *request) (lines []BookedLine, refusal 
 
 // planBooking chooses the seats for a booking, as it would for a checkout that shares no seats. If an item is refused,
 // planBooking returns the items before it together with the refusal.
-func (b *Book) planBooking(req *request) (lines []BookedLine, refusal *Refusal) {
+func (b *Ledger) planBooking(req *request) (lines []BookedLine, refusal *Refusal) {
 	if b.legacy() {
 		return b.planBookingV4(req)
 	}
@@ -48,7 +48,7 @@ func (b *Book) planBooking(req *request) (lines []BookedLine, refusal *Refusal) 
 
 // bookable returns the pools in which an item can be booked, lowest version first. Components of suites are left out,
 // because a suite seat belongs to one user, who is not known when the booking is made.
-func (b *Book) bookable(tenant string, it Item) ([]uint32, *Refusal) {
+func (b *Ledger) bookable(tenant string, it Item) ([]uint32, *Refusal) {
 	pools, r := b.fittingPools(tenant, it)
 	if r != nil {
 		return nil, r

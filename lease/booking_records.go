@@ -2,7 +2,7 @@ package lease
 
 import "fmt"
 
-func (b *Book) reindexBookings() {
+func (b *Ledger) reindexBookings() {
 	b.booking = newBookingState()
 	b.bookings.All(func(i uint32, r **BookingRecord) bool {
 		if *r != nil {
@@ -14,12 +14,12 @@ func (b *Book) reindexBookings() {
 }
 
 // Bookings calls yield for each booking in slot order.
-func (f *Frozen) Bookings(yield func(slot uint32, r *BookingRecord) bool) {
+func (f *View) Bookings(yield func(slot uint32, r *BookingRecord) bool) {
 	f.t.bookings.All(func(i uint32, p **BookingRecord) bool { return *p == nil || yield(i, *p) })
 }
 
 // BookedLeases calls yield for each lease that has seats of a booking, in slot order.
-func (f *Frozen) BookedLeases(yield func(slot uint32, r BookedLease) bool) {
+func (f *View) BookedLeases(yield func(slot uint32, r BookedLease) bool) {
 	f.t.bookedLeases.All(func(i uint32, x *BookedLease) bool { return x.Number == 0 || yield(i, *x) })
 }
 
@@ -39,7 +39,7 @@ func (l *Loader) BookedLease(slot uint32, r BookedLease) {
 func (l *Loader) checkBookings() {
 	b := l.b
 	names := map[featureKey]bool{}
-	(&Frozen{b.tables}).Bookings(func(i uint32, r *BookingRecord) bool {
+	(&View{b.tables}).Bookings(func(i uint32, r *BookingRecord) bool {
 		k := featureKey{r.Tenant, r.ID}
 		if names[k] || r.ID == "" || r.Number > b.Bookings || len(r.Lines) < 1 || len(r.Lines) > MaxItems || r.Until < 0 {
 			l.fail("booking %d is in an invalid state", i)
@@ -54,7 +54,7 @@ func (l *Loader) checkBookings() {
 		}
 		return l.err == nil
 	})
-	(&Frozen{b.tables}).BookedLeases(func(i uint32, x BookedLease) bool {
+	(&View{b.tables}).BookedLeases(func(i uint32, x BookedLease) bool {
 		r := b.bookingAt(x.Booking)
 		if r != nil && r.Number == x.Number && int(x.Line) >= len(r.Lines) {
 			l.fail("lease slot %d refers to an item that its booking does not have", i)
@@ -63,7 +63,7 @@ func (l *Loader) checkBookings() {
 	})
 }
 
-func (b *Book) checkBookings() (err error) {
+func (b *Ledger) checkBookings() (err error) {
 	used := map[uint64]map[uint32]int{}
 	b.bookedLeases.All(func(i uint32, x *BookedLease) bool {
 		if x.Number == 0 {

@@ -9,7 +9,7 @@ import (
 
 // bookingOf returns the slot of the booking that a checkout refers to. The checkout is refused if the booking does not
 // exist or is for another user, host or project.
-func (b *Book) bookingOf(req *request) (slot uint32, refusal *Refusal) {
+func (b *Ledger) bookingOf(req *request) (slot uint32, refusal *Refusal) {
 	if req.Booking == "" {
 		return 0, nil
 	}
@@ -29,7 +29,7 @@ func (b *Book) bookingOf(req *request) (slot uint32, refusal *Refusal) {
 }
 
 // bookerOf returns the user, host and project that the request's booking was made for.
-func (b *Book) bookerOf(req *request) matched {
+func (b *Ledger) bookerOf(req *request) matched {
 	slot, _ := b.bookingOf(req)
 	if slot == 0 {
 		return req.who
@@ -39,7 +39,7 @@ func (b *Book) bookerOf(req *request) matched {
 
 // bookedIn finds unused seats of a pool in the request's booking. The Seats field of the result is how many booked
 // seats the request's earlier items leave over, or 0 if there are none.
-func (b *Book) bookedIn(pool uint32, req *request, earlier []plan) BookedLease {
+func (b *Ledger) bookedIn(pool uint32, req *request, earlier []plan) BookedLease {
 	slot, _ := b.bookingOf(req)
 	if slot == 0 {
 		return BookedLease{}
@@ -61,7 +61,7 @@ func (b *Book) bookedIn(pool uint32, req *request, earlier []plan) BookedLease {
 
 // bookedFor finds unused seats of a pool in the request's booking. If there are none, bookedFor looks for booked
 // license tokens that can pay for seats of the pool.
-func (b *Book) bookedFor(pool uint32, a Accept, req *request, earlier []plan) BookedLease {
+func (b *Ledger) bookedFor(pool uint32, a Accept, req *request, earlier []plan) BookedLease {
 	if req.Booking == "" {
 		return BookedLease{}
 	}
@@ -77,7 +77,7 @@ func (b *Book) bookedFor(pool uint32, a Accept, req *request, earlier []plan) Bo
 }
 
 // bookedFirst sorts the pools so that those with seats booked for the request come first.
-func (b *Book) bookedFirst(pools []uint32, a Accept, req *request) []uint32 {
+func (b *Ledger) bookedFirst(pools []uint32, a Accept, req *request) []uint32 {
 	slices.SortStableFunc(pools, func(x, y uint32) int {
 		return int(min(1, b.bookedFor(y, a, req, nil).Seats)) - int(min(1, b.bookedFor(x, a, req, nil).Seats))
 	})
@@ -87,7 +87,7 @@ func (b *Book) bookedFirst(pools []uint32, a Accept, req *request) []uint32 {
 // planBooked works out how an item uses the request's booking. If the item reuses shared or lingering seats, planBooked
 // records which of them are already booked. The first result is how many more seats the item may take from the booking.
 // The second result is true if the booking holds license tokens instead of seats.
-func (b *Book) planBooked(p *plan, offered BookedLease) (left int, tokens bool) {
+func (b *Ledger) planBooked(p *plan, offered BookedLease) (left int, tokens bool) {
 	switch {
 	case p.group != 0:
 		p.booked = b.bookedOfCharge(p.group)
@@ -117,12 +117,12 @@ func (p *plan) takeBooked(left int, u usage) int {
 
 // paysInTokens reports whether an entry of a booking holds license tokens to pay for a pool's seats, instead of holding
 // the seats.
-func (b *Book) paysInTokens(line *BookedLine, pool uint32) bool {
+func (b *Ledger) paysInTokens(line *BookedLine, pool uint32) bool {
 	return line.Item.Feature != b.pools.At(pool).Feature
 }
 
 // bookedPayerOf returns the pool of the booked license tokens that pay for an item, or 0.
-func (b *Book) bookedPayerOf(p *plan) uint32 {
+func (b *Ledger) bookedPayerOf(p *plan) uint32 {
 	switch line := b.bookedLine(p.booked); {
 	case line == nil:
 	case b.paysInTokens(line, p.pool):
@@ -134,7 +134,7 @@ func (b *Book) bookedPayerOf(p *plan) uint32 {
 }
 
 // bookedLine returns the booking item that a lease uses, or nil if its booking has ended.
-func (b *Book) bookedLine(x BookedLease) *BookedLine {
+func (b *Ledger) bookedLine(x BookedLease) *BookedLine {
 	if r := b.bookingAt(x.Booking); r != nil && r.Number == x.Number {
 		return &r.Lines[x.Line]
 	}
@@ -142,7 +142,7 @@ func (b *Book) bookedLine(x BookedLease) *BookedLine {
 }
 
 // bookedLease returns the booked seats that a lease uses, even if the booking has ended.
-func (b *Book) bookedLease(slot uint32) BookedLease {
+func (b *Ledger) bookedLease(slot uint32) BookedLease {
 	if x := b.bookedLeases.At(slot); x != nil {
 		return *x
 	}
@@ -150,7 +150,7 @@ func (b *Book) bookedLease(slot uint32) BookedLease {
 }
 
 // bookedOfCharge returns the booked seats that are used by a group of leases that share seats.
-func (b *Book) bookedOfCharge(charge uint32) (largest BookedLease) {
+func (b *Ledger) bookedOfCharge(charge uint32) (largest BookedLease) {
 	for _, slot := range b.members(charge) {
 		if x := b.bookedLease(slot); x.Seats > largest.Seats {
 			largest = x
@@ -161,14 +161,14 @@ func (b *Book) bookedOfCharge(charge uint32) (largest BookedLease) {
 
 // useBooked records that a lease uses booked seats. Call useBooked before adding the lease to its
 // group of seats.
-func (b *Book) useBooked(lease, charge uint32, x BookedLease) {
+func (b *Ledger) useBooked(lease, charge uint32, x BookedLease) {
 	*b.bookedLeases.Edit(b.gen, lease) = x
 	b.moveBooked(x, max(0, int(x.Seats)-int(b.bookedOfCharge(charge).Seats)))
 }
 
 // returnBooked gives a lease's seats back to the booking that they came from. Call returnBooked after removing the
 // lease from its group of seats.
-func (b *Book) returnBooked(lease, charge uint32) {
+func (b *Ledger) returnBooked(lease, charge uint32) {
 	x := b.bookedLease(lease)
 	if x.Number == 0 {
 		return
@@ -180,7 +180,7 @@ func (b *Book) returnBooked(lease, charge uint32) {
 	}
 }
 
-func (b *Book) moveBooked(x BookedLease, n int) {
+func (b *Ledger) moveBooked(x BookedLease, n int) {
 	r := b.bookingAt(x.Booking)
 	if r == nil || r.Number != x.Number {
 		return
@@ -198,7 +198,7 @@ func (b *Book) moveBooked(x BookedLease, n int) {
 }
 
 // bookedPart is like bookedLease, but returns the zero value if the booking has ended.
-func (b *Book) bookedPart(lease uint32) BookedLease {
+func (b *Ledger) bookedPart(lease uint32) BookedLease {
 	if x := b.bookedLease(lease); b.bookedLine(x) != nil {
 		return x
 	}
@@ -208,7 +208,7 @@ func (b *Book) bookedPart(lease uint32) BookedLease {
 // LeasesToTakeBack returns the leases that use a booking's seats and that the policy allows an operator to kill. Only
 // leases that depend on heartbeats are included. A lease that remains after the job has finished belongs to a process
 // that was killed before it could check in.
-func (b *Book) LeasesToTakeBack(tenant, booking string) (refs []Ref) {
+func (b *Ledger) LeasesToTakeBack(tenant, booking string) (refs []Ref) {
 	own := b.booking.byID[featureKey{cmp.Or(tenant, DefaultTenant), booking}]
 	if own == 0 {
 		return nil

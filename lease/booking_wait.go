@@ -29,7 +29,7 @@ type HoldBooking struct {
 	Shrink bool
 }
 
-func (b *Book) holdBooking(c HoldBooking) Reply {
+func (b *Ledger) holdBooking(c HoldBooking) Reply {
 	c.Tenant = cmp.Or(c.Tenant, DefaultTenant)
 	slot, place := b.liveBooking(c.key()), b.queue.ofBooking[c.key()]
 	if len(c.Items) == 0 {
@@ -65,7 +65,7 @@ func (b *Book) holdBooking(c HoldBooking) Reply {
 	return Reply{Booking: &shown, Replayed: true}
 }
 
-func (b *Book) setBookingEnd(slot uint32, until Time) {
+func (b *Ledger) setBookingEnd(slot uint32, until Time) {
 	record := *b.bookingAt(slot)
 	record.Until = until
 	*b.bookings.Edit(b.gen, slot) = &record
@@ -90,7 +90,7 @@ func checkHold(c *HoldBooking) *Refusal {
 
 // bookOrWait handles a request for a booking that does not exist yet. The place argument is the booking's queue entry,
 // or 0 if the booking is not waiting.
-func (b *Book) bookOrWait(c *HoldBooking, place uint32) Reply {
+func (b *Ledger) bookOrWait(c *HoldBooking, place uint32) Reply {
 	if place != 0 {
 		asked := b.bookingAskedBy(place, c.For)
 		if asked.Only != c.Only || !slices.Equal(asked.Items, c.Items) {
@@ -122,7 +122,7 @@ func (b *Book) bookOrWait(c *HoldBooking, place uint32) Reply {
 
 // bookingAskedBy returns the booking that a queue entry is waiting for. The span argument sets the
 // booking's duration.
-func (b *Book) bookingAskedBy(place uint32, span time.Duration) MakeBooking {
+func (b *Ledger) bookingAskedBy(place uint32, span time.Duration) MakeBooking {
 	p := b.placeAt(place)
 	owner := b.owner(p.Session)
 	c := MakeBooking{Tenant: owner.tenant(), ID: p.Books, Items: p.Items, For: span, Only: owner.principal(), Job: p.Job, By: p.By}
@@ -134,7 +134,7 @@ func (b *Book) bookingAskedBy(place uint32, span time.Duration) MakeBooking {
 
 // bookingRequest converts a booking to a request for seats. If the booking is already waiting, the request keeps the
 // booking's position in the queue.
-func (b *Book) bookingRequest(c *MakeBooking, place uint32) request {
+func (b *Ledger) bookingRequest(c *MakeBooking, place uint32) request {
 	checkout, session := Checkout{Tenant: c.Tenant, Principal: c.booker(), Items: c.Items, Ephemeral: true}, uint32(0)
 	if place != 0 {
 		session = b.placeAt(place).Session
@@ -149,7 +149,7 @@ func (b *Book) bookingRequest(c *MakeBooking, place uint32) request {
 
 // unusedSessionID derives a session ID for a waiting booking. A client may already have chosen the same ID, so IDs that
 // are in use are skipped.
-func (b *Book) unusedSessionID(k featureKey) SessionID {
+func (b *Ledger) unusedSessionID(k featureKey) SessionID {
 	sum := sha256.Sum256(fmt.Appendf(nil, "%s\n%s\n%d", k.tenant, k.feature, b.Places))
 	for b.findSession(SessionID(sum[:])) != 0 {
 		sum = sha256.Sum256(sum[:])
@@ -158,7 +158,7 @@ func (b *Book) unusedSessionID(k featureKey) SessionID {
 }
 
 // whyBookingWaits determines why a booking must wait in the queue. The short argument is the index of the refused item.
-func (b *Book) whyBookingWaits(req *request, short int, refusal *Refusal) waitReason {
+func (b *Ledger) whyBookingWaits(req *request, short int, refusal *Refusal) waitReason {
 	if b.legacy() {
 		short, refusal = b.decidingBookingRefusalV4(req, short, refusal)
 	}
@@ -173,7 +173,7 @@ func (b *Book) whyBookingWaits(req *request, short int, refusal *Refusal) waitRe
 // serveBooking tries to grant the seats of a booking that waits in the queue. The new booking keeps the expiry time of
 // its queue entry, so that the seats are soon freed if the scheduler has stopped. A running scheduler extends the
 // booking.
-func (b *Book) serveBooking(place uint32) bool {
+func (b *Ledger) serveBooking(place uint32) bool {
 	c := b.bookingAskedBy(place, b.placeDue(place).Sub(b.Now()))
 	req := b.bookingRequest(&c, place)
 	lines, refusal := b.planBooking(&req)
@@ -186,7 +186,7 @@ func (b *Book) serveBooking(place uint32) bool {
 }
 
 // endBookingPlace removes a booking's queue entry and its session. It does nothing if place is 0.
-func (b *Book) endBookingPlace(place uint32, reason Reason) {
+func (b *Ledger) endBookingPlace(place uint32, reason Reason) {
 	if place != 0 {
 		session := b.placeAt(place).Session
 		b.endPlace(place, reason)
@@ -195,7 +195,7 @@ func (b *Book) endBookingPlace(place uint32, reason Reason) {
 }
 
 // cancelWaitingBooking removes a waiting booking from the queue and returns what it would have booked.
-func (b *Book) cancelWaitingBooking(place uint32) Reply {
+func (b *Ledger) cancelWaitingBooking(place uint32) Reply {
 	c := b.bookingAskedBy(place, 0)
 	shown := Booking{Tenant: c.Tenant, ID: c.ID, Only: c.Only, Job: c.Job, By: c.By, Since: b.placeAt(place).JoinedDate}
 	for _, it := range c.Items {
@@ -205,6 +205,6 @@ func (b *Book) cancelWaitingBooking(place uint32) Reply {
 	return Reply{Booking: &shown}
 }
 
-func (b *Book) bookingKeyOf(p *PlaceRecord) featureKey {
+func (b *Ledger) bookingKeyOf(p *QueueRecord) featureKey {
 	return featureKey{b.owner(p.Session).tenant(), p.Books}
 }

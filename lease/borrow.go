@@ -65,7 +65,7 @@ type Lent struct {
 	// Kid is the ID of the key that must sign the borrow token.
 	Kid             string
 	Vendor, Licence string
-	Issued          Calendar
+	Issued          Date
 }
 
 // Overdrawn describes borrowed seats that an operator has freed although the borrower may still be using them.
@@ -74,12 +74,12 @@ type Overdrawn struct {
 	Tenant, Feature, Version string
 	Count                    int
 	End                      Time
-	Until                    Calendar
+	Until                    Date
 	Principal                Principal
 	By                       string
 }
 
-func (b *Book) borrow(index uint64, c Borrow) Reply {
+func (b *Ledger) borrow(index uint64, c Borrow) Reply {
 	if slot := b.findSession(c.Session.ID); slot != 0 {
 		c.InstanceID = b.owner(slot).instance() // the borrow token is bound to the session's instance ID
 	}
@@ -106,8 +106,8 @@ func (b *Book) borrow(index uint64, c Borrow) Reply {
 
 // pinBorrowed sets a lease to expire at the end of its borrow period. The lease never expires earlier than its holder
 // was already promised.
-func (b *Book) pinBorrowed(slot uint32, held bool, term time.Duration) {
-	p := Pin{Kind: PinBorrowed, End: b.Now().Add(term), Until: b.Calendar() + Calendar(term.Milliseconds())}
+func (b *Ledger) pinBorrowed(slot uint32, held bool, term time.Duration) {
+	p := Pin{Kind: PinBorrowed, End: b.Now().Add(term), Until: b.Calendar() + Date(term.Milliseconds())}
 	switch was := b.pinAt(slot); {
 	case was != nil:
 		p.End, p.Until = max(p.End, was.End), max(p.Until, was.Until)
@@ -119,15 +119,15 @@ func (b *Book) pinBorrowed(slot uint32, held bool, term time.Duration) {
 
 // lent returns the data for the lease's borrow token. The function also records that the signing key must be kept until
 // the borrow token expires.
-func (b *Book) lent(slot uint32) *Lent {
+func (b *Ledger) lent(slot uint32) *Lent {
 	g := b.groups.At(b.leases.At(slot).Group)
 	key := b.signingKeyUntil(b.pinAt(slot).Until)
-	return &Lent{Kid: key.Kid, Vendor: b.pools.At(g.Pool).Vendor, Licence: b.licenceOf(g.Pool), Issued: b.Calendar()}
+	return &Lent{Kid: key.Kid, Vendor: b.pools.At(g.Pool).Vendor, Licence: b.licenseOf(g.Pool), Issued: b.Calendar()}
 }
 
-// licenceOf returns the ID of the license that provides the pool's seats, directly or through a package. If
+// licenseOf returns the ID of the license that provides the pool's seats, directly or through a package. If
 // there are several, it returns the lowest ID.
-func (b *Book) licenceOf(pool uint32) string { return b.state[pool].licence }
+func (b *Ledger) licenseOf(pool uint32) string { return b.state[pool].license }
 
 // milderBorrowRefusal returns the refusal that is easier for the caller to resolve. A refusal that the caller can wait
 // out is the easiest. The next easiest is a refusal that the caller can avoid by borrowing for a shorter time.
@@ -139,7 +139,7 @@ func milderBorrowRefusal(r, s *Refusal) *Refusal {
 	return r
 }
 
-func (b *Book) borrowedLease(r Ref) (uint32, *Refusal) {
+func (b *Ledger) borrowedLease(r Ref) (uint32, *Refusal) {
 	slot := b.borrowedSlot(r)
 	if slot == 0 {
 		return 0, refuse(Fenced, "lease %d is no longer borrowed; nothing was changed", r.ID)
@@ -149,7 +149,7 @@ func (b *Book) borrowedLease(r Ref) (uint32, *Refusal) {
 
 // borrowedSlot returns the slot of a borrowed lease, or 0. Every check-in calls borrowedSlot, so the function avoids
 // the cost of formatting an error message.
-func (b *Book) borrowedSlot(r Ref) uint32 {
+func (b *Ledger) borrowedSlot(r Ref) uint32 {
 	slot := b.findLease(r.ID)
 	if slot == 0 || b.leases.At(slot).Token != r.Token || b.pinAt(slot) == nil || b.pinAt(slot).Kind != PinBorrowed {
 		return 0
@@ -157,7 +157,7 @@ func (b *Book) borrowedSlot(r Ref) uint32 {
 	return slot
 }
 
-func (b *Book) renewBorrow(c RenewBorrow) Reply {
+func (b *Ledger) renewBorrow(c RenewBorrow) Reply {
 	slot, refusal := b.borrowedLease(c.Ref)
 	if refusal != nil {
 		return Reply{Refusal: refusal}
@@ -187,7 +187,7 @@ func (b *Book) renewBorrow(c RenewBorrow) Reply {
 	return Reply{Leases: []Lease{b.showLease(slot)}, Lent: b.lent(slot)}
 }
 
-func (b *Book) returnEarly(c ReturnEarly) Reply {
+func (b *Ledger) returnEarly(c ReturnEarly) Reply {
 	slot, refusal := b.borrowedLease(c.Ref)
 	if refusal != nil {
 		return Reply{Refusal: refusal}
@@ -195,7 +195,7 @@ func (b *Book) returnEarly(c ReturnEarly) Reply {
 	return Reply{Released: []Released{b.end(slot, returned, ReleasedNormal, b.matchHolder(slot))}}
 }
 
-func (b *Book) revokeBorrow(c RevokeBorrow) Reply {
+func (b *Ledger) revokeBorrow(c RevokeBorrow) Reply {
 	slot := b.findLease(c.ID)
 	if slot == 0 || b.pinAt(slot) == nil || b.pinAt(slot).Kind != PinBorrowed || c.Tenant != "" && c.Tenant != b.showLease(slot).Tenant {
 		return Reply{Refusal: refuse(Invalid, "lease %d is not borrowed; `seatkeeper leases --state borrowed` lists the borrowed leases", c.ID)}
@@ -208,7 +208,7 @@ func (b *Book) revokeBorrow(c RevokeBorrow) Reply {
 }
 
 // quarantine revokes a borrowed lease but keeps its seats in use until the borrow period ends.
-func (b *Book) quarantine(slot uint32) {
+func (b *Ledger) quarantine(slot uint32) {
 	p := *b.pinAt(slot)
 	if p.Revoked {
 		return
@@ -223,7 +223,7 @@ func (b *Book) quarantine(slot uint32) {
 }
 
 // overdraw reclaims a borrowed lease while its holder may still use it offline.
-func (b *Book) overdraw(slot uint32, by string) Reply {
+func (b *Ledger) overdraw(slot uint32, by string) Reply {
 	x, p := b.showLease(slot), *b.pinAt(slot)
 	if b.termsOf(slot).NoBorrowReclaim {
 		return Reply{Refusal: refuse(Forbidden, "lease %d was not reclaimed: the license of feature %s forbids reclaiming a borrowed seat before its borrow period ends; revoke it without --now to prevent its renewal", x.ID, x.Feature)}
@@ -249,7 +249,7 @@ func (b *Book) overdraw(slot uint32, by string) Reply {
 
 // Overdrawn returns the borrowed seats of a tenant that were freed early and that their borrowers may still be
 // using. An empty tenant means all tenants.
-func (b *Book) Overdrawn(tenant string) (out []Overdrawn) {
+func (b *Ledger) Overdrawn(tenant string) (out []Overdrawn) {
 	for _, o := range b.overdrawn {
 		if o.End > b.Now() && (tenant == "" || tenant == o.Tenant) {
 			out = append(out, o)

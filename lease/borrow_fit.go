@@ -7,7 +7,7 @@ import (
 
 // refuseBorrow checks the borrowing limits for a request that borrows seats or extends a borrowed lease. Only admit
 // calls it.
-func (b *Book) refuseBorrow(req *request, u usage) *Refusal {
+func (b *Ledger) refuseBorrow(req *request, u usage) *Refusal {
 	p := b.pools.At(u.pool)
 	hours, lowWater, refusal := b.borrowAllowed(u.pool, req.who, u.pays)
 	longest := time.Duration(p.BorrowHours) * time.Hour
@@ -50,14 +50,14 @@ func (b *Book) refuseBorrow(req *request, u usage) *Refusal {
 
 // refuseBorrowWithin checks that the borrowed seats of the given pools never exceed their licensed seats during the
 // requested borrow period. The online argument is how many seats must stay available to users who do not borrow.
-func (b *Book) refuseBorrowWithin(req *request, u usage, pools []uint32, online int) *Refusal {
+func (b *Ledger) refuseBorrowWithin(req *request, u usage, pools []uint32, online int) *Refusal {
 	now, want, feature := b.Calendar(), u.seats+u.reused, b.pools.At(u.pool).Feature
 	// The number of seats left to borrow can change only when a license line expires or an earlier borrow period for
 	// the same seats ends. Only those dates are checked.
 	already := b.pinnedSteps(u.group, borrowedUntil)
-	dates := []Calendar{now, u.borrowedUntil}
+	dates := []Date{now, u.borrowedUntil}
 	for _, step := range already {
-		dates = append(dates, Calendar(step.end))
+		dates = append(dates, Date(step.end))
 	}
 	for _, i := range pools {
 		for _, line := range b.state[i].expiring {
@@ -67,7 +67,7 @@ func (b *Book) refuseBorrowWithin(req *request, u usage, pools []uint32, online 
 	slices.Sort(dates)
 	for _, date := range slices.Compact(dates) {
 		more := max(0, want-seatsAfter(already, int64(date)))
-		if date < now || date >= now+Calendar(req.borrow.Milliseconds()) || date < u.borrowedUntil {
+		if date < now || date >= now+Date(req.borrow.Milliseconds()) || date < u.borrowedUntil {
 			continue
 		}
 		licensed, borrowed := 0, 0
@@ -90,7 +90,7 @@ func (b *Book) refuseBorrowWithin(req *request, u usage, pools []uint32, online 
 
 // lendableAt returns how many seats of a pool are licensed on a date. A component of a suite has no separate seat
 // count, so the suite's seats determine the result.
-func (b *Book) lendableAt(pool uint32, date Calendar, payable bool) int {
+func (b *Ledger) lendableAt(pool uint32, date Date, payable bool) int {
 	seats := b.state[pool].licensedAt(date, payable)
 	if p := b.pools.At(pool); p.Draw.Suite {
 		covered := 0
@@ -102,7 +102,7 @@ func (b *Book) lendableAt(pool uint32, date Calendar, payable bool) int {
 	return seats
 }
 
-func (b *Book) someExpireBy(pools []uint32, date Calendar) bool {
+func (b *Ledger) someExpireBy(pools []uint32, date Date) bool {
 	return slices.ContainsFunc(pools, func(i uint32) bool {
 		lines := b.state[i].expiring
 		return len(lines) > 0 && lines[0].end <= date
@@ -112,12 +112,12 @@ func (b *Book) someExpireBy(pools []uint32, date Calendar) bool {
 // expiringSeats is a date on which license lines of a pool expire or are superseded. The seats field is the total
 // number of seats that have expired by that date.
 type expiringSeats struct {
-	end   Calendar
+	end   Date
 	seats int
 }
 
 // addTerm counts a license line that is currently valid. end is 0 if the line never expires.
-func (st *poolState) addTerm(e *Entitlement, end Calendar) {
+func (st *poolState) addTerm(e *Entitlement, end Date) {
 	seats := e.Count
 	if e.Uncounted {
 		seats = MaxSeats
@@ -138,9 +138,9 @@ func (st *poolState) sortTerms() {
 // licensedAt returns how many seats the current licenses still provide on a date. Grace days and license lines that start
 // later do not count, because a borrow token carries no proof of them. If payable is true, the result is also limited
 // to what the license tokens or suite seats can pay for today.
-func (st *poolState) licensedAt(date Calendar, payable bool) int {
+func (st *poolState) licensedAt(date Date, payable bool) int {
 	seats := st.signed
-	if ended, _ := slices.BinarySearchFunc(st.expiring, date+1, func(x expiringSeats, d Calendar) int { return int(x.end - d) }); ended > 0 {
+	if ended, _ := slices.BinarySearchFunc(st.expiring, date+1, func(x expiringSeats, d Date) int { return int(x.end - d) }); ended > 0 {
 		seats -= st.expiring[ended-1].seats
 	}
 	if payable {
@@ -150,7 +150,7 @@ func (st *poolState) licensedAt(date Calendar, payable bool) int {
 }
 
 // lastEnd returns the latest expiry among the pool's license lines, or 0 if none of them expires.
-func (st *poolState) lastEnd() Calendar {
+func (st *poolState) lastEnd() Date {
 	if len(st.expiring) == 0 {
 		return 0
 	}
@@ -158,7 +158,7 @@ func (st *poolState) lastEnd() Calendar {
 }
 
 // endOfLine returns when a license line expires or is superseded, or 0 if neither happens.
-func endOfLine(x *Licence, e *Entitlement, superseding map[vendorFeature][]term) Calendar {
+func endOfLine(x *License, e *Entitlement, superseding map[vendorFeature][]term) Date {
 	end := e.Expiry
 	for _, s := range superseding[vendorFeature{x.Tenant, x.Vendor, e.Feature}] {
 		if s.issued > x.issued(e) && (end == 0 || s.start < end) {

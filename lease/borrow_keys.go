@@ -16,9 +16,9 @@ type BorrowKey struct {
 	Public [32]byte
 	// Seed is the private key. It is zero once the key has been rotated out.
 	Seed    [32]byte
-	Created Calendar
+	Created Date
 	// Last is the latest expiry of any borrow token that the key has signed.
-	Last Calendar
+	Last Date
 }
 
 // String omits the private key, so that it cannot leak into logs.
@@ -55,7 +55,7 @@ func (t *tables) signingKey() *BorrowKey {
 }
 
 // signingKeyUntil returns the signing key, and records that its public key must be kept until the given date.
-func (b *Book) signingKeyUntil(until Calendar) *BorrowKey {
+func (b *Ledger) signingKeyUntil(until Date) *BorrowKey {
 	key := b.signingKey()
 	if until > key.Last {
 		longer := *key
@@ -65,7 +65,7 @@ func (b *Book) signingKeyUntil(until Calendar) *BorrowKey {
 	return b.signingKey()
 }
 
-func (b *Book) rotateBorrowKey(c RotateBorrowKey) Reply {
+func (b *Ledger) rotateBorrowKey(c RotateBorrowKey) Reply {
 	if r := checkName("key ID", c.Kid, false); r != nil {
 		return Reply{Refusal: r}
 	}
@@ -92,7 +92,7 @@ func (b *Book) rotateBorrowKey(c RotateBorrowKey) Reply {
 }
 
 // BorrowKeys returns the public keys that can verify borrow tokens. The current signing key comes last.
-func (b *Book) BorrowKeys() []BorrowKey {
+func (b *Ledger) BorrowKeys() []BorrowKey {
 	var out []BorrowKey
 	for _, k := range b.keys {
 		if public := *k; public.Last > b.Calendar() || k == b.signingKey() {
@@ -105,7 +105,7 @@ func (b *Book) BorrowKeys() []BorrowKey {
 
 // BorrowSeed returns the private key of the current signing key if that key has the given ID. Use the
 // private key only for signing, and do not log or store it.
-func (b *Book) BorrowSeed(kid string) (seed [32]byte, ok bool) {
+func (b *Ledger) BorrowSeed(kid string) (seed [32]byte, ok bool) {
 	if k := b.signingKey(); k != nil && k.Kid == kid {
 		return k.Seed, true
 	}
@@ -113,10 +113,10 @@ func (b *Book) BorrowSeed(kid string) (seed [32]byte, ok bool) {
 }
 
 // BorrowKeys returns all keys for borrow tokens, including the private key of the current signing key.
-func (f *Frozen) BorrowKeys() []*BorrowKey { return f.t.keys }
+func (f *View) BorrowKeys() []*BorrowKey { return f.t.keys }
 
 // Overdrawn returns the borrowed seats that operators have freed early.
-func (f *Frozen) Overdrawn() []Overdrawn { return f.t.overdrawn }
+func (f *View) Overdrawn() []Overdrawn { return f.t.overdrawn }
 
 // BorrowKey adds a key for borrow tokens. The signing key must be added last.
 func (l *Loader) BorrowKey(k BorrowKey) {
@@ -138,7 +138,7 @@ func (l *Loader) Overdrawn(o Overdrawn) {
 // ledger is a later state of the cluster in the backup. If known is true, the current keys and records of reclaimed
 // borrowed seats replace those in the backup. Otherwise only the current public keys are added, so that borrow tokens
 // issued before the restore can still be verified.
-func (b *Book) keepKeys(old *Book, known bool) {
+func (b *Ledger) keepKeys(old *Ledger, known bool) {
 	if known {
 		b.keys, b.overdrawn = old.keys, old.overdrawn
 		return
@@ -155,4 +155,4 @@ func (b *Book) keepKeys(old *Book, known bool) {
 }
 
 // CanSign reports whether the cluster has a key for signing borrow tokens.
-func (b *Book) CanSign() bool { return b.signingKey() != nil }
+func (b *Ledger) CanSign() bool { return b.signingKey() != nil }

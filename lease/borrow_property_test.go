@@ -14,7 +14,7 @@ import (
 // back itself or an operator took the overdraft on himself.
 type lender struct {
 	rnd   *rand.Rand
-	b     *lease.Book
+	b     *lease.Ledger
 	index uint64
 	told  map[lease.Ref]promise
 	stats map[string]int
@@ -59,7 +59,7 @@ func (p *lender) do(cmd lease.Command) (lease.Reply, error) {
 func (p *lender) step() error {
 	if p.chance(3) {
 		d := time.Duration(p.rnd.Int64N(int64(3 * time.Hour)))
-		p.b.Advance(p.b.Now().Add(d), p.b.Calendar()+lease.Calendar(d.Milliseconds()))
+		p.b.Advance(p.b.Now().Add(d), p.b.Calendar()+lease.Date(d.Milliseconds()))
 	}
 	n := byte(1 + p.rnd.IntN(12))
 	name := [...]string{"cad", "mesh"}[p.rnd.IntN(2)]
@@ -120,9 +120,9 @@ func (p *lender) believe(r lease.Reply, err error) error {
 }
 
 func lend(seed uint64, steps int) (stats map[string]int, err error) {
-	p := &lender{rnd: rand.New(rand.NewPCG(seed, 7)), b: lease.NewBook(), told: map[lease.Ref]promise{}, stats: map[string]int{}}
+	p := &lender{rnd: rand.New(rand.NewPCG(seed, 7)), b: lease.NewLedger(), told: map[lease.Ref]promise{}, stats: map[string]int{}}
 	p.b.Advance(0, launch)
-	for _, c := range []lease.Command{lease.InstallLicence{Licence: licence("L-1", lendable("cad", 3, 24), lendable("mesh", 4, 168))}, key("first")} {
+	for _, c := range []lease.Command{lease.InstallLicense{Licence: license("L-1", lendable("cad", 3, 24), lendable("mesh", 4, 168))}, key("first")} {
 		if _, err := p.do(c); err != nil {
 			return nil, err
 		}

@@ -44,7 +44,7 @@ func TestWhoMayBorrow(t *testing.T) {
 		return b
 	}
 	ending := lendable("ending", 1, 168)
-	ending.Expiry = launch + lease.Calendar((10 * time.Hour).Milliseconds())
+	ending.Expiry = launch + lease.Date((10 * time.Hour).Milliseconds())
 	for _, c := range []struct {
 		name string
 		cmd  lease.Borrow
@@ -71,7 +71,7 @@ func TestWhoMayBorrow(t *testing.T) {
 			}
 			r := w.must(c.cmd)
 			l := r.Leases[0]
-			if l.State != lease.Borrowed || l.Remaining != c.cmd.For || l.Until != launch+lease.Calendar(c.cmd.For.Milliseconds()) {
+			if l.State != lease.Borrowed || l.Remaining != c.cmd.For || l.Until != launch+lease.Date(c.cmd.For.Milliseconds()) {
 				t.Errorf("%+v", l)
 			}
 			if r.Lent == nil || r.Lent.Kid != "first" || r.Lent.Vendor != "acme" || r.Lent.Licence != "L-1" || r.Lent.Issued != launch {
@@ -180,7 +180,7 @@ func TestRenewMovesTheEndAndNeverBack(t *testing.T) {
 }
 
 // What a licence gives by a package is of that licence too, and the token says so.
-func TestATokenNamesTheLicenceOfAPackage(t *testing.T) {
+func TestATokenNamesTheLicenseOfAPackage(t *testing.T) {
 	studio := bundle("studio", 2, false, part("cad", 1))
 	studio.BorrowHours = 100
 	w := lendingWorld(t, studio)
@@ -222,13 +222,13 @@ func TestASharedSeatIsBorrowedOnce(t *testing.T) {
 
 // Without a licence nothing is lent, nor lent for longer: not even what is held or borrowed
 // already, of which no heartbeat could ever end the use offline.
-func TestWithoutItsLicenceASeatIsNotBorrowedOn(t *testing.T) {
+func TestWithoutItsLicenseASeatIsNotBorrowedOn(t *testing.T) {
 	uncounted := lendable("mesh", 0, 100)
 	uncounted.Uncounted = true
 	w := lendingWorld(t, lendable("cad", 2, 100), uncounted)
 	lent := w.must(borrow(1, "cad", time.Hour)).Leases[0]
 	w.must(checkout(2, "mesh", 1))
-	w.must(lease.RemoveLicence{Tenant: "default", ID: "L-1"})
+	w.must(lease.RemoveLicense{Tenant: "default", ID: "L-1"})
 	w.refused(lease.BorrowOff, lease.RenewBorrow{Ref: lent.Ref, For: 99 * time.Hour})
 	w.refused(lease.BorrowOff, borrow(2, "mesh", time.Hour))
 	w.wait(time.Hour)

@@ -26,7 +26,7 @@ type request struct {
 
 // newRequest looks up the caller of a checkout. An existing session keeps the user, host and project from its first
 // request.
-func (b *Book) newRequest(c *Checkout, session uint32) request {
+func (b *Ledger) newRequest(c *Checkout, session uint32) request {
 	req, who := request{Checkout: *c, slot: session}, c.Principal
 	if session != 0 {
 		req.row, who = b.sessions.At(session), b.principalOf(session)
@@ -35,7 +35,7 @@ func (b *Book) newRequest(c *Checkout, session uint32) request {
 	return req
 }
 
-func (b *Book) checkout(index uint64, c Checkout) Reply {
+func (b *Ledger) checkout(index uint64, c Checkout) Reply {
 	if r := normalize(&c); r != nil {
 		return Reply{Refusal: r}
 	}
@@ -75,7 +75,7 @@ func (b *Book) checkout(index uint64, c Checkout) Reply {
 }
 
 // grantAll grants the seats that were chosen for a checkout. The result is stored in case the request arrives again.
-func (b *Book) grantAll(index uint64, req *request, plans []plan) (reply Reply) {
+func (b *Ledger) grantAll(index uint64, req *request, plans []plan) (reply Reply) {
 	slot := req.slot
 	if slot == 0 {
 		slot = b.openSession(req)
@@ -163,7 +163,7 @@ func checkItem(it Item) *Refusal {
 
 // sessionOfCheckout finds and authenticates the session of a checkout. The returned slot is 0 if the checkout may open
 // a new session. replay is true if the request is a duplicate.
-func (b *Book) sessionOfCheckout(c *Checkout) (slot uint32, replay bool, refusal *Refusal) {
+func (b *Ledger) sessionOfCheckout(c *Checkout) (slot uint32, replay bool, refusal *Refusal) {
 	if b.findSession(c.Session.ID) == 0 {
 		if c.Session.Seq > 1 {
 			return 0, false, refuse(SessionUnknown, "session %s does not exist, because it was closed or has expired; check out again with a new session", c.Session.ID)
@@ -185,7 +185,7 @@ func (b *Book) sessionOfCheckout(c *Checkout) (slot uint32, replay bool, refusal
 
 // sameItems reports whether a duplicate checkout asks for the same features, versions and counts as the original. If
 // one of the original leases has ended, only its feature name can be compared, at best.
-func (b *Book) sameItems(session uint32, items []Item) bool {
+func (b *Ledger) sameItems(session uint32, items []Item) bool {
 	last := b.lastResult(session)
 	if last.Refusal != nil {
 		return true
@@ -213,7 +213,7 @@ func (b *Book) sameItems(session uint32, items []Item) bool {
 
 // replayCheckout responds to a duplicate checkout with the same leases and their current remaining time. Leases that
 // have ended since the original checkout are reported as lost.
-func (b *Book) replayCheckout(slot uint32) Reply {
+func (b *Ledger) replayCheckout(slot uint32) Reply {
 	last := b.lastResult(slot)
 	if last.Refusal != nil {
 		return Reply{Refusal: last.Refusal, Replayed: true}

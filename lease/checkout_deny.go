@@ -5,7 +5,7 @@ import "fmt"
 // deny responds to a refused checkout. If the request has a sequence number, the refusal is stored, so that a
 // late duplicate cannot take a seat without the client's knowledge. A temporary refusal is not stored if the
 // client will retry the request (Tentative or Wait).
-func (b *Book) deny(req *request, plans []plan, refusal *Refusal) Reply {
+func (b *Ledger) deny(req *request, plans []plan, refusal *Refusal) Reply {
 	if (req.Tentative || req.Wait > 0) && !refusal.Final {
 		return Reply{Refusal: refusal}
 	}
@@ -29,7 +29,7 @@ func (b *Book) deny(req *request, plans []plan, refusal *Refusal) Reply {
 
 // recordDenials emits a Denied event for each item that a partial checkout did not get, or for the item that
 // made a whole checkout fail.
-func (b *Book) recordDenials(req *request, plans []plan, refusal *Refusal) {
+func (b *Ledger) recordDenials(req *request, plans []plan, refusal *Refusal) {
 	item := req.Items[0] // used if the refusal is not about a particular item
 	recorded := false
 	for _, p := range plans {
@@ -47,7 +47,7 @@ func (b *Book) recordDenials(req *request, plans []plan, refusal *Refusal) {
 	}
 }
 
-func (b *Book) recordDenial(req *request, item Item, refusal *Refusal) {
+func (b *Ledger) recordDenial(req *request, item Item, refusal *Refusal) {
 	if refusal.Reason == BookingUnknown && b.corrects(unknownBookingNotRecorded) {
 		return
 	}
@@ -90,7 +90,7 @@ func preferTemporary(old, next *Refusal) *Refusal {
 }
 
 // usageText returns the part of a refusal message that says how many seats and license tokens are in use.
-func (b *Book) usageText(req *request, pools []uint32) string {
+func (b *Ledger) usageText(req *request, pools []uint32) string {
 	used, total, booked, claimed, waiting := 0, 0, 0, 0, 0
 	paid := ""
 	for _, i := range pools {
@@ -117,7 +117,7 @@ func (b *Book) usageText(req *request, pools []uint32) string {
 
 // paymentText returns the part of a refusal message that says what a seat costs and how many license tokens or suite
 // seats are free.
-func (b *Book) paymentText(req *request, p *PoolRecord) string {
+func (b *Ledger) paymentText(req *request, p *PoolRecord) string {
 	total, free, claimed := 0, 0, 0
 	for _, i := range b.payers(p) {
 		total, free, claimed = total+b.state[i].total, free+b.freeSeats(i), claimed+b.heldForWaiters(i, req)
@@ -140,7 +140,7 @@ func (d *Draw) costText() string {
 // them. The number of seats held for waiting requests may be out of date, and building a message must not update the
 // ledger. heldForWaiters returns 0 if the number is out of date. The number is always up to date if waiting requests
 // caused the refusal.
-func (b *Book) heldForWaiters(pool uint32, req *request) int {
+func (b *Ledger) heldForWaiters(pool uint32, req *request) int {
 	if b.waiting(pool) == 0 || b.unbooked(pool) == 0 || len(b.queue.changed) > 0 || b.limitedByPayer(pool) {
 		return 0
 	}
@@ -150,7 +150,7 @@ func (b *Book) heldForWaiters(pool uint32, req *request) int {
 
 // heldBackText returns the part of a refusal message that says how many seats are unavailable because leases from an
 // earlier license are still in use.
-func (b *Book) heldBackText(pools []uint32) string {
+func (b *Ledger) heldBackText(pools []uint32) string {
 	n := 0
 	for _, i := range pools {
 		n += b.state[i].heldBack

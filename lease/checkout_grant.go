@@ -7,7 +7,7 @@ import (
 
 // grant creates a lease on the seats that were chosen for an item, and returns the lease's slot. The wait argument
 // is how long the request was willing to wait.
-func (b *Book) grant(index uint64, session uint32, who matched, p *plan, wait time.Duration) uint32 {
+func (b *Ledger) grant(index uint64, session uint32, who matched, p *plan, wait time.Duration) uint32 {
 	if p.lingers != 0 && p.group == 0 { // free the lingering seats, so that the new lease can take them
 		b.release(p.lingers, ReleasedLingerOver)
 	}
@@ -79,7 +79,7 @@ func (b *Book) grant(index uint64, session uint32, who matched, p *plan, wait ti
 		b.evictSharer(p.replaces)
 	}
 	if who.is != nil {
-		own := func(x *PlaceRecord) bool { return x.Session == session && slices.Contains(x.Items, p.item) }
+		own := func(x *QueueRecord) bool { return x.Session == session && slices.Contains(x.Items, p.item) }
 		b.reviewCaps(p.pool, who, own)
 		b.reviewCaps(b.payerOf(charge), who, own)
 	}
@@ -88,7 +88,7 @@ func (b *Book) grant(index uint64, session uint32, who matched, p *plan, wait ti
 }
 
 // chargeSeats adds the n lowest-numbered free seats to a group of seats in use.
-func (b *Book) chargeSeats(charge uint32, n int) {
+func (b *Ledger) chargeSeats(charge uint32, n int) {
 	if n == 0 {
 		return
 	}
@@ -108,7 +108,7 @@ func (b *Book) chargeSeats(charge uint32, n int) {
 // issueToken returns the fencing token for a new lease on the first n seats of a group. The token is
 // the Raft index, raised if necessary to exceed every earlier token of those seats. The token is
 // stored on those seats, and on the license tokens or suite seats that pay for them.
-func (b *Book) issueToken(index uint64, charge uint32, n uint32) Token {
+func (b *Ledger) issueToken(index uint64, charge uint32, n uint32) Token {
 	used := [2]struct {
 		pool  uint32
 		seats []uint32
@@ -131,7 +131,7 @@ func (b *Book) issueToken(index uint64, charge uint32, n uint32) Token {
 	return t
 }
 
-func (b *Book) link(s *sessionRow, slot uint32, l *leaseRow) {
+func (b *Ledger) link(s *sessionRow, slot uint32, l *leaseRow) {
 	if s.Tail == 0 {
 		s.First = slot
 	} else {
@@ -141,7 +141,7 @@ func (b *Book) link(s *sessionRow, slot uint32, l *leaseRow) {
 	s.Leases++
 }
 
-func (b *Book) leaseEvent(k EventKind, slot uint32) Event {
+func (b *Ledger) leaseEvent(k EventKind, slot uint32) Event {
 	l := b.leases.At(slot)
 	s := b.sessions.At(l.Session)
 	p := b.pools.At(b.groups.At(l.Group).Pool)
@@ -155,7 +155,7 @@ func (b *Book) leaseEvent(k EventKind, slot uint32) Event {
 }
 
 // showLease describes a lease for use in a response.
-func (b *Book) showLease(slot uint32) Lease {
+func (b *Ledger) showLease(slot uint32) Lease {
 	l := b.leases.At(slot)
 	p := b.pools.At(b.groups.At(l.Group).Pool)
 	s := b.sessions.At(l.Session)

@@ -14,7 +14,7 @@ type drawPlan struct {
 
 // planPayment chooses the pool of license tokens or suite seats that pays for an item, and checks that the request may
 // take them. The left argument is how many seats or tokens the item may still take from its booking.
-func (b *Book) planPayment(p *plan, req *request, left int, earlier []plan) denial {
+func (b *Ledger) planPayment(p *plan, req *request, left int, earlier []plan) denial {
 	x := b.pools.At(p.pool)
 	pay := func(payer, draw uint32, have int) denial {
 		cost := x.Draw.cost(p.item.Count)
@@ -73,7 +73,7 @@ func (b *Book) planPayment(p *plan, req *request, left int, earlier []plan) deni
 
 // reusedDraw returns the license tokens or suite seats that already pay for the seats that an item reuses, or 0. To
 // find suite seats that the session already has or can share, use findDrawFor.
-func (b *Book) reusedDraw(p *plan) uint32 {
+func (b *Ledger) reusedDraw(p *plan) uint32 {
 	switch {
 	case b.pools.At(p.pool).Draw.Suite:
 		return p.draw.takesOver

@@ -27,7 +27,7 @@ type plan struct {
 // planCheckout decides where the seats of each item of a checkout or booking would come from. It stops at the first
 // refusal unless the checkout is partial. To avoid an allocation, the results are stored in the caller's buffer if they
 // fit.
-func (b *Book) planCheckout(req *request, buffer []plan) ([]plan, *Refusal) {
+func (b *Ledger) planCheckout(req *request, buffer []plan) ([]plan, *Refusal) {
 	if b.legacy() {
 		return b.planCheckoutV4(req, buffer)
 	}
@@ -72,7 +72,7 @@ func (b *Book) planCheckout(req *request, buffer []plan) ([]plan, *Refusal) {
 
 // planItem chooses the seats for one item, allowing for the seats that the request's earlier items take. A refused item
 // takes no seats.
-func (b *Book) planItem(req *request, it Item, earlier []plan) plan {
+func (b *Ledger) planItem(req *request, it Item, earlier []plan) plan {
 	if b.legacy() {
 		return b.planItemV4(req, it, earlier)
 	}
@@ -98,7 +98,7 @@ func plannedIn(earlier []plan, pool uint32) bool {
 }
 
 // planHeld handles a request for a feature that the session has already checked out.
-func (b *Book) planHeld(req *request, it Item, held uint32) plan {
+func (b *Ledger) planHeld(req *request, it Item, held uint32) plan {
 	l := b.leases.At(held)
 	p := plan{item: it, held: held, pool: b.poolAt(held)}
 	switch {
@@ -113,9 +113,9 @@ func (b *Book) planHeld(req *request, it Item, held uint32) plan {
 }
 
 // admitHeld decides whether a live lease may be borrowed, or its borrow period extended.
-func (b *Book) admitHeld(req *request, slot uint32) *Refusal {
+func (b *Ledger) admitHeld(req *request, slot uint32) *Refusal {
 	l, pool := b.leases.At(slot), b.poolAt(slot)
-	var until Calendar
+	var until Date
 	if pin := b.pinAt(slot); pin != nil && pin.Kind == PinBorrowed {
 		until = pin.Until
 	}
@@ -128,7 +128,7 @@ func (b *Book) admitHeld(req *request, slot uint32) *Refusal {
 }
 
 // choosePool chooses seats for an item from the first pool that can grant them.
-func (b *Book) choosePool(req *request, it Item, earlier []plan) plan {
+func (b *Ledger) choosePool(req *request, it Item, earlier []plan) plan {
 	pools, refusal := b.poolsThatServe(req.Tenant, it, req.books != nil)
 	if refusal != nil {
 		return plan{item: it, refusal: refusal}
@@ -164,7 +164,7 @@ func (b *Book) choosePool(req *request, it Item, earlier []plan) plan {
 
 // planInPool chooses seats for an item from one pool, along with any license tokens or suite seats that they cost. The
 // function then checks that the request may take them.
-func (b *Book) planInPool(p *plan, req *request, earlier []plan) denial {
+func (b *Ledger) planInPool(p *plan, req *request, earlier []plan) denial {
 	line := b.bookedFor(p.pool, p.item.Accept, req, earlier)
 	if req.books == nil {
 		if r := b.planReuse(p, req, line.Seats > 0, earlier); r != nil {
@@ -186,7 +186,7 @@ func (b *Book) planInPool(p *plan, req *request, earlier []plan) denial {
 
 // admitPlan works out how many free seats an item needs besides the seats that it reuses, and checks that the request
 // may take them. The line argument holds the booked seats that are available to the item.
-func (b *Book) admitPlan(p *plan, req *request, line BookedLease, earlier []plan) denial {
+func (b *Ledger) admitPlan(p *plan, req *request, line BookedLease, earlier []plan) denial {
 	own := usage{pool: p.pool, group: seatGroup(p.group), reused: min(p.item.Count, b.reusedSeats(p))}
 	own.seats = p.item.Count - own.reused
 	left, tokens := b.planBooked(p, line)
@@ -233,7 +233,7 @@ func (met *obstacles) add(d denial) {
 }
 
 // refuseItem chooses the refusal for an item that none of its pools can serve.
-func (b *Book) refuseItem(req *request, it Item, pools []uint32, met *obstacles) *Refusal {
+func (b *Ledger) refuseItem(req *request, it Item, pools []uint32, met *obstacles) *Refusal {
 	switch stale := b.refuseStale(pools); {
 	case met.policy != nil && !met.full && met.sharing == nil:
 		return met.policy
@@ -253,7 +253,7 @@ func (b *Book) refuseItem(req *request, it Item, pools []uint32, met *obstacles)
 }
 
 // heldBy returns the slot of the session's lease for an item, or 0 if it has none.
-func (b *Book) heldBy(s *sessionRow, it Item) (held uint32) {
+func (b *Ledger) heldBy(s *sessionRow, it Item) (held uint32) {
 	if s == nil {
 		return 0
 	}
@@ -268,7 +268,7 @@ func (b *Book) heldBy(s *sessionRow, it Item) (held uint32) {
 
 // fittingPools returns the pools that the item accepts and that are licensed for its version, lowest version first. The
 // result is a refusal if no pool could grant the item even with all of its seats free.
-func (b *Book) fittingPools(tenant string, it Item) ([]uint32, *Refusal) {
+func (b *Ledger) fittingPools(tenant string, it Item) ([]uint32, *Refusal) {
 	all := b.poolsByFeature[featureKey{tenant, it.Feature}]
 	var fit, unaccepted []uint32
 	var expired, early bool
@@ -321,7 +321,7 @@ func (b *Book) fittingPools(tenant string, it Item) ([]uint32, *Refusal) {
 // refuseKnownName explains why a name that appears in a license cannot be checked out. The name may be that of a
 // package or suite, or the feature may cost license tokens that have no valid license. refuseKnownName returns nil in
 // all other cases.
-func (b *Book) refuseKnownName(tenant string, it Item, pools []uint32) *Refusal {
+func (b *Ledger) refuseKnownName(tenant string, it Item, pools []uint32) *Refusal {
 	feature := it.Feature
 	if parts := b.componentsOf(tenant, feature); parts != "" {
 		kind := "package"
@@ -339,7 +339,7 @@ func (b *Book) refuseKnownName(tenant string, it Item, pools []uint32) *Refusal 
 }
 
 // largestCheckout returns the most seats that one checkout can get from the pool.
-func (b *Book) largestCheckout(i uint32) int {
+func (b *Ledger) largestCheckout(i uint32) int {
 	st := &b.state[i]
 	switch {
 	case st.mostOverdrawn > 0 && !b.legacy():

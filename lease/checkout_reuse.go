@@ -5,7 +5,7 @@ import "slices"
 // planReuse looks for shared or lingering seats that an item can use instead of free seats. The booked argument is true
 // if the request's booking has seats for the item. planReuse returns a refusal if the user has reached the license's
 // limit on sessions.
-func (b *Book) planReuse(p *plan, req *request, booked bool, earlier []plan) *Refusal {
+func (b *Ledger) planReuse(p *plan, req *request, booked bool, earlier []plan) *Refusal {
 	x, who := b.pools.At(p.pool), req.who.Principal
 	shares := b.shares(x.Share.By, who)
 	switch {
@@ -36,7 +36,7 @@ func (b *Book) planReuse(p *plan, req *request, booked bool, earlier []plan) *Re
 // planSharing finds the seats in use that an item can share, if any. A process of a job first tries to share seats with
 // the job's other processes. Otherwise the process takes the job's booked seats, and shares seats outside the job only
 // if none are left. Sessions outside the job cannot share booked seats.
-func (b *Book) planSharing(p *plan, req *request, booked bool) *Refusal {
+func (b *Ledger) planSharing(p *plan, req *request, booked bool) *Refusal {
 	who := req.who.Principal
 	key := shareKeyOf(p.pool, b.pools.At(p.pool).Share.By, who)
 	if slot, _ := b.bookingOf(req); slot != 0 {
@@ -53,7 +53,7 @@ func (b *Book) planSharing(p *plan, req *request, booked bool) *Refusal {
 
 // lingeringFor returns a lingering lease in a pool that the request can reuse, or 0. Only a booking's job can reuse the
 // lingering seats of that booking. A job reuses its booked lingering seats before any others.
-func (b *Book) lingeringFor(pool uint32, req *request) (found uint32) {
+func (b *Ledger) lingeringFor(pool uint32, req *request) (found uint32) {
 	if len(b.compiled.lingering) == 0 || req.who.Principal == (Principal{}) {
 		return 0
 	}
@@ -74,7 +74,7 @@ func (b *Book) lingeringFor(pool uint32, req *request) (found uint32) {
 
 // planSuiteLingering looks for lingering seats to reuse when a session requests a component of a suite that does not
 // allow sharing. If the session has no suite seat yet, it takes over a suite seat that is lingering for the same user.
-func (b *Book) planSuiteLingering(p *plan, req *request, earlier []plan) {
+func (b *Ledger) planSuiteLingering(p *plan, req *request, earlier []plan) {
 	if len(b.compiled.lingering) == 0 || req.who.Principal == (Principal{}) {
 		return
 	}
@@ -100,10 +100,10 @@ func (b *Book) planSuiteLingering(p *plan, req *request, earlier []plan) {
 	}
 }
 
-func (b *Book) inUse(slot uint32) bool { return !b.lingers(slot) }
+func (b *Ledger) inUse(slot uint32) bool { return !b.lingers(slot) }
 
 // leasesOn lists the leases that are paid for by the given license tokens or suite seats.
-func (b *Book) leasesOn(draw uint32) (slots []uint32) {
+func (b *Ledger) leasesOn(draw uint32) (slots []uint32) {
 	if draw != 0 {
 		for _, charge := range b.draws.At(draw).Charges {
 			slots = append(slots, b.members(charge)...)
@@ -114,7 +114,7 @@ func (b *Book) leasesOn(draw uint32) (slots []uint32) {
 
 // lingeringOn looks among the leases that the given suite seats pay for, and returns one that is lingering in the given
 // pool, or 0.
-func (b *Book) lingeringOn(draw, pool uint32) uint32 {
+func (b *Ledger) lingeringOn(draw, pool uint32) uint32 {
 	for _, slot := range b.leasesOn(draw) {
 		if b.poolAt(slot) == pool && b.lingers(slot) {
 			return slot
@@ -124,7 +124,7 @@ func (b *Book) lingeringOn(draw, pool uint32) uint32 {
 }
 
 // reusedSeats returns how many shared or lingering seats were chosen for an item.
-func (b *Book) reusedSeats(p *plan) int {
+func (b *Ledger) reusedSeats(p *plan) int {
 	switch {
 	case p.group != 0:
 		return len(b.seats(p.group))

@@ -191,10 +191,10 @@ func TestASessionHoldsABoundedNumberOfLeases(t *testing.T) {
 	w.must(checkout(2, ents[0].Feature, 1))
 }
 
-func TestAReplacedLicenceOfFewerSeatsStillCountsTheSharedOnes(t *testing.T) {
+func TestAReplacedLicenseOfFewerSeatsStillCountsTheSharedOnes(t *testing.T) {
 	w := newWorld(t, shared("cad", 2, 4))
 	w.must(as(checkout(1, "cad", 2), "ann", "ws1"))
-	w.must(lease.InstallLicence{Licence: licence("L-1", shared("cad", 1, 4)), Replace: true})
+	w.must(lease.InstallLicense{Licence: license("L-1", shared("cad", 1, 4)), Replace: true})
 	w.must(as(checkout(2, "cad", 1), "ann", "ws1")) // charges nothing
 	w.refused(lease.NoSeats, as(checkout(3, "cad", 1), "bob", "ws1"))
 }

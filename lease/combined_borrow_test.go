@@ -8,7 +8,7 @@ import (
 )
 
 func rented(e lease.Entitlement, in time.Duration) lease.Entitlement {
-	e.Expiry, e.Serial = launch+lease.Calendar(in.Milliseconds()), "rented-"+e.Feature
+	e.Expiry, e.Serial = launch+lease.Date(in.Milliseconds()), "rented-"+e.Feature
 	return e
 }
 
@@ -31,7 +31,7 @@ func TestBorrowedSeatsFitTheLicenseAtEveryDate(t *testing.T) {
 
 func TestBorrowingEndsWithALineThatWillBeSuperseded(t *testing.T) {
 	next := lendable("cad", 1, 720)
-	next.Version, next.Start, next.Issued, next.Supersedes = "2027.0", launch+lease.Calendar(day.Milliseconds()), launch, []string{"cad"}
+	next.Version, next.Start, next.Issued, next.Supersedes = "2027.0", launch+lease.Date(day.Milliseconds()), launch, []string{"cad"}
 	w := lendingWorld(t, lendable("cad", 5, 720), next)
 	w.refused(lease.BorrowTooLong, borrow(1, "cad", 2*day))
 	w.must(borrow(1, "cad", day))

@@ -107,15 +107,15 @@ func TestAHoldWithoutItemsKeepsAWaitingBooking(t *testing.T) {
 }
 
 func TestOneTenantCannotUseUpAnothersQueueOrBookings(t *testing.T) {
-	const features = lease.MaxPlaces / lease.MaxQueue
+	const features = lease.MaxQueueEntries / lease.MaxQueue
 	w := newWorld(t, feature("cad", 2))
 	ents := []lease.Entitlement{feature("large", lease.MaxBookings+1)}
 	for i := range features + 1 {
 		ents = append(ents, feature(fmt.Sprint("f", i), 1))
 	}
-	lab := licence("L-2", ents...)
+	lab := license("L-2", ents...)
 	lab.Tenant = "lab"
-	w.must(lease.InstallLicence{Licence: lab})
+	w.must(lease.InstallLicense{Licence: lab})
 	ask := func(n, feature int) *lease.Refusal {
 		c := waiting(manyCheckout(1000 + n))
 		c.Tenant, c.Items = "lab", []lease.Item{{Feature: fmt.Sprint("f", feature), Count: 1}}
@@ -126,7 +126,7 @@ func TestOneTenantCannotUseUpAnothersQueueOrBookings(t *testing.T) {
 		c.Tenant = "lab"
 		return w.Apply(1, c).Refusal
 	}
-	for n := range lease.MaxPlaces + features {
+	for n := range lease.MaxQueueEntries + features {
 		ask(n, n%features)
 	}
 	for n := range lease.MaxBookings {
@@ -159,7 +159,7 @@ func TestServingTheQueueResumesWhereItStopped(t *testing.T) {
 	w.queued(blocked+1, waiting(checkout(2, first, 1)))
 	w.must(lease.CheckIn{Session: session(1)})
 	for range 3 {
-		w.Book = w.backup()
+		w.Ledger = w.backup()
 		w.must(lease.Tick{})
 	}
 	w.hold(first, 2)

@@ -7,9 +7,9 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-func (w *world) backup() *lease.Book {
+func (w *world) backup() *lease.Ledger {
 	w.t.Helper()
-	b, err := reloaded(w.Book)
+	b, err := reloaded(w.Ledger)
 	if err != nil {
 		w.t.Fatal(err)
 	}
@@ -17,9 +17,9 @@ func (w *world) backup() *lease.Book {
 }
 
 // restore replaces the ledger with a backup of the same cluster, or of another one.
-func (w *world) restore(backup *lease.Book, sameCluster bool) {
-	backup.Resume(w.Book, sameCluster)
-	w.Book = backup
+func (w *world) restore(backup *lease.Ledger, sameCluster bool) {
+	backup.Resume(w.Ledger, sameCluster)
+	w.Ledger = backup
 	w.must(lease.Tick{})
 }
 
@@ -67,7 +67,7 @@ func TestALicenseInstalledAfterARestoreOfUnknownAgeIsFenced(t *testing.T) {
 	w.wait(time.Hour)
 	w.restore(w.backup(), false)
 	w.wait(time.Minute)
-	w.must(lease.InstallLicence{Licence: licence("L-2", withLeaseTime(feature("quick", 1), 30*time.Second), withLeaseTime(feature("slow", 1), time.Hour))})
+	w.must(lease.InstallLicense{Licence: license("L-2", withLeaseTime(feature("quick", 1), 30*time.Second), withLeaseTime(feature("slow", 1), time.Hour))})
 	w.fencedFor(3*time.Minute, "quick")
 	w.fencedFor(59*time.Minute, "slow")
 	w.wait(3 * time.Minute)

@@ -97,17 +97,17 @@ type Kill struct {
 	By   string // who asked, for the audit trail
 }
 
-// InstallLicence adds a verified license. With Replace, it atomically replaces the installed license that has
+// InstallLicense adds a verified license. With Replace, it atomically replaces the installed license that has
 // the same ID.
-type InstallLicence struct {
-	Licence Licence
+type InstallLicense struct {
+	Licence License
 	Replace bool
 	By      string // who asked, for the audit trail
 }
 
-// RemoveLicence uninstalls a license. Existing leases stay valid until they are released, even if they exceed the
+// RemoveLicense uninstalls a license. Existing leases stay valid until they are released, even if they exceed the
 // remaining licensed seats. Vendor is required only if two vendors have licenses with the same ID.
-type RemoveLicence struct {
+type RemoveLicense struct {
 	Tenant, ID, Vendor string
 	By                 string // who asked, for the audit trail
 }
@@ -119,7 +119,7 @@ type Fence struct{}
 // Tick advances cluster time when there are no other commands. Agreed, if set, is the current date according to a
 // quorum of nodes. The ledger normally waits before it trusts a large jump of the wall clock, but accepts the date in
 // Agreed immediately.
-type Tick struct{ Agreed Calendar }
+type Tick struct{ Agreed Date }
 
 func (Checkout) isCommand()       {}
 func (Renew) isCommand()          {}
@@ -127,8 +127,8 @@ func (CheckIn) isCommand()        {}
 func (Expire) isCommand()         {}
 func (ExpireSession) isCommand()  {}
 func (Kill) isCommand()           {}
-func (InstallLicence) isCommand() {}
-func (RemoveLicence) isCommand()  {}
+func (InstallLicense) isCommand() {}
+func (RemoveLicense) isCommand()  {}
 func (Fence) isCommand()          {}
 func (Tick) isCommand()           {}
 

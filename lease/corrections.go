@@ -52,14 +52,14 @@ const (
 const LatestLogVersion = 5
 
 // corrects reports whether a corrected rule applies at the ledger's log version.
-func (b *Book) corrects(rule uint32) bool { return b.LogVersion >= rule }
+func (b *Ledger) corrects(rule uint32) bool { return b.LogVersion >= rule }
 
 // legacy reports whether the rules of log versions 1 to 4 apply.
-func (b *Book) legacy() bool { return !b.corrects(oneAdmissionPath) }
+func (b *Ledger) legacy() bool { return !b.corrects(oneAdmissionPath) }
 
 // SetLogVersion switches to the rules of another log version. SetLogVersion rebuilds all derived data, as loading a
 // snapshot does. All waiting requests are then retried under the new rules.
-func (b *Book) SetLogVersion(v uint32) error {
+func (b *Ledger) SetLogVersion(v uint32) error {
 	if v == b.LogVersion {
 		return nil
 	}

@@ -1,5 +1,5 @@
 // Package lease implements Seatkeeper's licensing rules: who may hold which seat, for how long, and what
-// happens when a lease is not renewed. Its main type is [Book], the ledger, which is the state that Raft
+// happens when a lease is not renewed. Its main type is [Ledger], the ledger, which is the state that Raft
 // replicates.
 //
 // # Terms
@@ -10,13 +10,13 @@
 //   - A checkout gives a session a lease, which carries a fencing token. Each heartbeat of the session extends
 //     the lease by one TTL ([Profile].Lifespan). If the TTL passes, the seats stay in use for a grace period
 //     and are then reclaimed.
-//   - A charge ([GroupRecord]) holds the seats of one lease, or of several leases that share seats. "Charged"
+//   - A charge ([ChargeRecord]) holds the seats of one lease, or of several leases that share seats. "Charged"
 //     in an identifier means "in use".
 //   - A draw ([DrawRecord]) holds the license tokens or suite seats that pay for a charge. They come from a
 //     second pool, the paying pool.
 //   - A pinned lease ([Pin]) ends at a fixed time that heartbeats do not extend. Borrowed and lingering leases
 //     are pinned.
-//   - A queue entry ([Place]) is a request that waits for seats. It has a claim on the waitlist of each pool
+//   - A queue entry ([QueueEntry]) is a request that waits for seats. It has a claim on the waitlist of each pool
 //     that could serve it.
 //   - A booking holds seats for a job that a scheduler is about to start.
 //   - A mirror reports the seats of a third-party license server, which the ledger stores as external pools.
@@ -35,7 +35,7 @@
 // starts no goroutines, reads no clock, writes no log and never lets map iteration order affect a result.
 // Ledgers that apply the same commands at the same times therefore produce identical snapshots.
 //
-// The caller supplies the time through [Book.Advance]. That time must never decrease, and it must not run
+// The caller supplies the time through [Ledger.Advance]. That time must never decrease, and it must not run
 // faster than real time while leases are being renewed. The same call supplies the calendar date, which decides
 // when licenses start and expire.
 package lease

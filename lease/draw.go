@@ -20,7 +20,7 @@ type DrawRecord struct {
 }
 
 // drawMark is set in SeatRecord.Group if the seat pays for another feature. When this bit is set, the other bits refer
-// to a DrawRecord instead of a GroupRecord.
+// to a DrawRecord instead of a ChargeRecord.
 const drawMark = 1 << 31
 
 // cost returns how many license tokens or suite seats pay for n seats of the feature.
@@ -28,7 +28,7 @@ func (d *Draw) cost(n int) int { return (n*d.Cost + d.Per - 1) / d.Per }
 
 // payers returns the pools of license tokens or suite seats that can pay for a seat of the given pool. The pools are
 // listed in order of preference, and all have a valid license.
-func (b *Book) payers(p *PoolRecord) (pools []uint32) {
+func (b *Ledger) payers(p *PoolRecord) (pools []uint32) {
 	for _, i := range b.poolsByFeature[featureKey{p.Tenant, p.Draw.Of}] {
 		if b.state[i].valid && p.paidBy(b.pools.At(i)) {
 			pools = append(pools, i)
@@ -57,7 +57,7 @@ type holderKey struct {
 	session uint32 // 0 if the seat is shared
 }
 
-func (b *Book) holderKeyOf(pool, session uint32, who Principal) holderKey {
+func (b *Ledger) holderKeyOf(pool, session uint32, who Principal) holderKey {
 	by := b.pools.At(pool).Share.By
 	if !b.shares(by, who) {
 		return holderKey{shareKey{pool: pool}, session}
@@ -65,13 +65,13 @@ func (b *Book) holderKeyOf(pool, session uint32, who Principal) holderKey {
 	return holderKey{share: shareKeyOf(pool, by, who)}
 }
 
-func (b *Book) holderKeyAt(slot uint32) holderKey {
+func (b *Ledger) holderKeyAt(slot uint32) holderKey {
 	d := b.draws.At(slot)
 	session := b.leases.At(b.members(d.Charges[0])[0]).Session
 	return b.holderKeyOf(d.Pool, session, b.principalOf(session))
 }
 
-func (b *Book) holderHash(k holderKey) uint64 {
+func (b *Ledger) holderHash(k holderKey) uint64 {
 	var buf [8 + 4*(MaxNameLen+1)]byte
 	key := binary.LittleEndian.AppendUint32(buf[:0], k.share.pool)
 	key = binary.LittleEndian.AppendUint32(key, k.session)
@@ -81,10 +81,10 @@ func (b *Book) holderHash(k holderKey) uint64 {
 	return maphash.Bytes(b.drawByHolder.Seed(), key)
 }
 
-func (b *Book) drawHash(slot uint32) uint64 { return b.holderHash(b.holderKeyAt(slot)) }
+func (b *Ledger) drawHash(slot uint32) uint64 { return b.holderHash(b.holderKeyAt(slot)) }
 
 // findDraw returns the record of the suite seats that a holder has, or 0 if the holder has none.
-func (b *Book) findDraw(k holderKey) uint32 {
+func (b *Ledger) findDraw(k holderKey) uint32 {
 	return b.drawByHolder.Find(b.holderHash(k), func(slot uint32) bool { return b.holderKeyAt(slot) == k })
 }
 
@@ -93,7 +93,7 @@ func (t *tables) eachDraw(yield func(slot uint32, d *DrawRecord) bool) {
 }
 
 // covered returns how many suite seats the holder has, including those chosen for the request's earlier items.
-func (b *Book) covered(slot, pool uint32, earlier []plan) (have int) {
+func (b *Ledger) covered(slot, pool uint32, earlier []plan) (have int) {
 	if slot != 0 {
 		have = len(b.draws.At(slot).Seats)
 	}
@@ -107,7 +107,7 @@ func (b *Book) covered(slot, pool uint32, earlier []plan) (have int) {
 
 // coveredFirst moves a pool to the front of the list if the user already holds a suite seat that pays for the item in
 // that pool. The item then costs nothing extra.
-func (b *Book) coveredFirst(pools []uint32, it Item, req *request, earlier []plan) []uint32 {
+func (b *Ledger) coveredFirst(pools []uint32, it Item, req *request, earlier []plan) []uint32 {
 	at := slices.IndexFunc(pools, func(i uint32) bool {
 		p := b.pools.At(i)
 		return p.Draw.Suite && slices.ContainsFunc(b.payers(p), func(t uint32) bool {
@@ -125,7 +125,7 @@ func (b *Book) coveredFirst(pools []uint32, it Item, req *request, earlier []pla
 
 // payForCharge takes the license tokens or suite seats that pay for a group of seats. It creates,
 // joins or enlarges a DrawRecord. The caller must already have added the new lease to the group.
-func (b *Book) payForCharge(charge, session uint32, who matched, plan drawPlan) {
+func (b *Ledger) payForCharge(charge, session uint32, who matched, plan drawPlan) {
 	suite := b.pools.At(b.groups.At(charge).Pool).Draw.Suite
 	slot := b.drawOf[charge]
 	if slot == 0 && suite {
@@ -151,7 +151,7 @@ func (b *Book) payForCharge(charge, session uint32, who matched, plan drawPlan) 
 
 // drawToJoin returns suite seats that are already in use and can also pay for a session's new lease. The result is 0 if
 // the lease needs new suite seats.
-func (b *Book) drawToJoin(session uint32, plan drawPlan) uint32 {
+func (b *Ledger) drawToJoin(session uint32, plan drawPlan) uint32 {
 	who := b.principalOf(session)
 	switch {
 	case plan.slot != 0:
@@ -162,7 +162,7 @@ func (b *Book) drawToJoin(session uint32, plan drawPlan) uint32 {
 	return b.findDraw(b.holderKeyOf(plan.pool, session, who))
 }
 
-func (b *Book) indexDraw(slot uint32) {
+func (b *Ledger) indexDraw(slot uint32) {
 	if k := b.holderKeyAt(slot); k.session != 0 {
 		b.drawByHolder.Add(b.holderHash(k), slot, b.drawHash)
 	} else {
@@ -173,7 +173,7 @@ func (b *Book) indexDraw(slot uint32) {
 // shrinkDraw frees the license tokens or suite seats that a group of seats no longer needs. The DrawRecord is removed
 // once it pays for nothing. Before calling shrinkDraw, subtract the payment with postDraw and remove the lease from its
 // group. Free the lease's seats only after shrinkDraw returns.
-func (b *Book) shrinkDraw(charge, session uint32, who matched) {
+func (b *Ledger) shrinkDraw(charge, session uint32, who matched) {
 	slot := b.drawOf[charge]
 	if slot == 0 {
 		return
@@ -199,7 +199,7 @@ func (b *Book) shrinkDraw(charge, session uint32, who matched) {
 }
 
 // need returns how many seats a group of sharing leases needs, which is the seat count of the largest lease.
-func (b *Book) need(charge uint32) (n int) {
+func (b *Ledger) need(charge uint32) (n int) {
 	for _, m := range b.members(charge) {
 		n = max(n, int(b.leases.At(m).Count))
 	}
@@ -207,7 +207,7 @@ func (b *Book) need(charge uint32) (n int) {
 }
 
 // drawNeed returns how many license tokens or suite seats are needed to pay for all leases of a DrawRecord.
-func (b *Book) drawNeed(d *DrawRecord) (n int) {
+func (b *Ledger) drawNeed(d *DrawRecord) (n int) {
 	for _, g := range d.Charges {
 		n = max(n, b.pools.At(b.groups.At(g).Pool).Draw.cost(b.need(g)))
 	}
@@ -215,7 +215,7 @@ func (b *Book) drawNeed(d *DrawRecord) (n int) {
 }
 
 // fitDraw takes or frees license tokens or suite seats until a payment has exactly as many as it needs.
-func (b *Book) fitDraw(slot uint32) {
+func (b *Ledger) fitDraw(slot uint32) {
 	d := b.draws.Edit(b.gen, slot)
 	p := b.pools.Edit(b.gen, d.Pool)
 	need, have := b.drawNeed(d), len(d.Seats)
@@ -238,7 +238,7 @@ func (b *Book) fitDraw(slot uint32) {
 	b.updateHeldBack(d.Pool)
 }
 
-func (b *Book) indexDraws() {
+func (b *Ledger) indexDraws() {
 	b.drawByHolder, b.drawOf = table.NewIndex(), map[uint32]uint32{}
 	b.drawSlots = table.Numbers{}
 	b.eachDraw(func(i uint32, d *DrawRecord) bool {
@@ -255,7 +255,7 @@ func (b *Book) indexDraws() {
 
 // uncounted reports whether a pool has unlimited seats. A feature that costs license tokens or suite seats is unlimited
 // only if those are unlimited too.
-func (b *Book) uncounted(p *PoolRecord) bool {
+func (b *Ledger) uncounted(p *PoolRecord) bool {
 	if !p.Uncounted || p.Draw.Of == "" {
 		return p.Uncounted
 	}
@@ -268,14 +268,14 @@ func (b *Book) uncounted(p *PoolRecord) bool {
 }
 
 // payerOf returns the pool that pays for a group of seats, or 0 if the seats cost nothing.
-func (b *Book) payerOf(charge uint32) uint32 {
+func (b *Ledger) payerOf(charge uint32) uint32 {
 	if slot := b.drawOf[charge]; slot != 0 {
 		return b.draws.At(slot).Pool
 	}
 	return 0
 }
 
-func (b *Book) showDraw(slot uint32) *Drawn {
+func (b *Ledger) showDraw(slot uint32) *Drawn {
 	if slot == 0 {
 		return nil
 	}
@@ -285,7 +285,7 @@ func (b *Book) showDraw(slot uint32) *Drawn {
 }
 
 // costOf returns how many license tokens or suite seats a lease costs, or 0.
-func (b *Book) costOf(slot uint32) int {
+func (b *Ledger) costOf(slot uint32) int {
 	if d := &b.pools.At(b.poolAt(slot)).Draw; d.Of != "" {
 		return d.cost(int(b.leases.At(slot).Count))
 	}

@@ -4,7 +4,7 @@ import "fmt"
 
 // checkDraws verifies that every seat with a cost is paid for, and that a suite seat covers only one
 // holder.
-func (b *Book) checkDraws() (err error) {
+func (b *Ledger) checkDraws() (err error) {
 	paid := 0
 	b.eachDraw(func(i uint32, d *DrawRecord) bool {
 		p := b.pools.At(d.Pool)
@@ -61,7 +61,7 @@ func (b *Book) checkDraws() (err error) {
 }
 
 // Draws calls yield for each payment of license tokens or suite seats, in slot order.
-func (f *Frozen) Draws(yield func(slot uint32, d *DrawRecord) bool) { f.t.eachDraw(yield) }
+func (f *View) Draws(yield func(slot uint32, d *DrawRecord) bool) { f.t.eachDraw(yield) }
 
 // Draw adds a payment of license tokens or suite seats at the given slot. The pools, groups and leases that it refers
 // to may be added in any order.

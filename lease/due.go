@@ -3,7 +3,7 @@ package lease
 // profileOf returns the TTL and grace period of a lease. The durations come from the policy that applied when the lease
 // was granted, or from the pool if the policy set none. The two durations never change, because a later policy must not
 // end a lease earlier than its holder was promised.
-func (b *Book) profileOf(slot uint32) Profile {
+func (b *Ledger) profileOf(slot uint32) Profile {
 	if p := b.profiles.At(slot); p != nil && p.Lifespan > 0 {
 		return *p
 	}
@@ -11,12 +11,12 @@ func (b *Book) profileOf(slot uint32) Profile {
 }
 
 // deadlineOf returns when the TTL of a lease runs out and its grace period begins.
-func (b *Book) deadlineOf(slot uint32) Time {
+func (b *Ledger) deadlineOf(slot uint32) Time {
 	return b.sessions.At(b.leases.At(slot).Session).Renewed.Add(b.profileOf(slot).Lifespan)
 }
 
 // leaseDue returns when a lease expires and may be reclaimed.
-func (b *Book) leaseDue(slot uint32) Time {
+func (b *Ledger) leaseDue(slot uint32) Time {
 	if p := b.pinAt(slot); p != nil {
 		return p.End
 	}
@@ -24,7 +24,7 @@ func (b *Book) leaseDue(slot uint32) Time {
 }
 
 // sessionDue returns when a session without leases may be removed.
-func (b *Book) sessionDue(slot uint32) Time {
+func (b *Ledger) sessionDue(slot uint32) Time {
 	s := b.sessions.At(slot)
 	span := b.spanOf(s)
 	return s.Renewed.Add(span.Lifespan).Add(span.Grace)
@@ -41,7 +41,7 @@ const (
 
 // Due returns up to limit commands that remove expired leases, sessions, queue entries and bookings, in that
 // order.
-func (b *Book) Due(limit int) []Command {
+func (b *Ledger) Due(limit int) []Command {
 	for {
 		if due, done := b.DueStep(limit); done {
 			return due
@@ -51,7 +51,7 @@ func (b *Book) Due(limit int) []Command {
 
 // DueStep is like Due, but does a bounded amount of work. If done is false, DueStep has not finished looking for
 // expired items, and the caller should call it again.
-func (b *Book) DueStep(limit int) (due []Command, done bool) {
+func (b *Ledger) DueStep(limit int) (due []Command, done bool) {
 	leases, done := b.dueLeases.DueBy(b.Now(), limit, dueStep, b.leaseDue)
 	for _, slot := range leases {
 		l := b.leases.At(slot)
@@ -72,7 +72,7 @@ func (b *Book) DueStep(limit int) (due []Command, done bool) {
 }
 
 // dueOthers appends the commands for expired queue entries and bookings.
-func (b *Book) dueOthers(due []Command, limit int) ([]Command, bool) {
+func (b *Ledger) dueOthers(due []Command, limit int) ([]Command, bool) {
 	places, done := b.queue.due.DueBy(b.Now(), limit-len(due), dueStep, b.placeDue)
 	for _, slot := range places {
 		due = append(due, Dequeue{Slot: slot, Ticket: b.placeAt(slot).Ticket})

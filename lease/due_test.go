@@ -9,9 +9,9 @@ import (
 )
 
 // crowd is a ledger with n sessions of one lease each.
-func crowd(t *testing.T, n int) *Book {
-	b := NewBook()
-	b.Apply(1, InstallLicence{Licence: Licence{ID: "L", Vendor: "v", Tenant: "default", Entitlements: []Entitlement{
+func crowd(t *testing.T, n int) *Ledger {
+	b := NewLedger()
+	b.Apply(1, InstallLicense{Licence: License{ID: "L", Vendor: "v", Tenant: "default", Entitlements: []Entitlement{
 		{Feature: "cad", Version: "1", Count: n, Serial: "1", Profile: DefaultProfile},
 		{Feature: "cam", Version: "1", Count: 1, Serial: "2", Profile: Profiles["wan"]},
 	}}})
@@ -154,8 +154,8 @@ func TestOneCommandReclaimsABoundedNumber(t *testing.T) {
 // change what it gets.
 func TestReclaimingOnesOwnLeaseIsTheSameAfterAFreeze(t *testing.T) {
 	run := func(freeze bool) Reply {
-		b := NewBook()
-		b.Apply(1, InstallLicence{Licence: Licence{ID: "L", Vendor: "v", Tenant: "default", Entitlements: []Entitlement{
+		b := NewLedger()
+		b.Apply(1, InstallLicense{Licence: License{ID: "L", Vendor: "v", Tenant: "default", Entitlements: []Entitlement{
 			{Feature: "cad", Version: "1", Count: 1, Serial: "1", Profile: Profiles["lan"]},
 			{Feature: "cad", Version: "2", Count: 1, Serial: "2", Profile: Profiles["lan"]},
 			{Feature: "solver", Version: "1", Count: 5, Serial: "3", Profile: Profiles["wan"]},
@@ -192,13 +192,13 @@ func TestNothingIsDeniedThatIsDueInAPoolAskedFor(t *testing.T) {
 	}
 	for seed := range seeds {
 		rnd := rand.New(rand.NewPCG(seed, 1))
-		b := NewBook()
+		b := NewLedger()
 		tokens := func(feature string, cost int, p Profile) Entitlement {
 			return Entitlement{Feature: feature, Version: "1", Serial: feature, Profile: p, Share: ShareRule{MaxSessions: 1},
 				Terms: Terms{Uncounted: true, Draw: Draw{Of: "units", Cost: cost, Per: 1}}}
 		}
 		for _, tenant := range []string{"default", "other"} {
-			b.Apply(1, InstallLicence{Licence: Licence{ID: "L-" + tenant, Vendor: "v", Tenant: tenant, Entitlements: []Entitlement{
+			b.Apply(1, InstallLicense{Licence: License{ID: "L-" + tenant, Vendor: "v", Tenant: tenant, Entitlements: []Entitlement{
 				{Feature: "cad", Version: "1", Count: 3, Serial: "1", Profile: Profiles["lan"]},
 				{Feature: "cad", Version: "2", Count: 2, Serial: "2", Profile: DefaultProfile},
 				{Feature: "cam", Version: "1", Count: 2, Serial: "3", Profile: Profiles["wan"], Share: DefaultShareRule},
@@ -236,7 +236,7 @@ func TestNothingIsDeniedThatIsDueInAPoolAskedFor(t *testing.T) {
 }
 
 // dueAmong finds, by looking at all there are, a lease that is due and might help.
-func (b *Book) dueAmong(c *Checkout) (found uint32) {
+func (b *Ledger) dueAmong(c *Checkout) (found uint32) {
 	b.eachLease(func(slot uint32, _ *leaseRow) bool {
 		x := b.pools.At(b.poolAt(slot))
 		for _, it := range c.Items {

@@ -41,7 +41,7 @@ type Event struct {
 	Kind EventKind
 	// At and Date are the time of the event. In an Ended event, Start and StartDate are the time of the grant.
 	At, Start        Time
-	Date, StartDate  Calendar
+	Date, StartDate  Date
 	Lease            Ref
 	Tenant           string
 	Feature, Version string
@@ -90,14 +90,14 @@ type Payment struct {
 }
 
 // Happened returns the number of events that TakeEvents would return.
-func (b *Book) Happened() int { return len(b.events) }
+func (b *Ledger) Happened() int { return len(b.events) }
 
 // keptEvents is the capacity of the largest event buffer that TakeEvents keeps for reuse (about 400 KB). The capacity
 // is enough for two events per command in a full log entry.
 const keptEvents = 1024
 
 // TakeEvents returns the events since the last call, in order. The caller owns the slice.
-func (b *Book) TakeEvents() []Event {
+func (b *Ledger) TakeEvents() []Event {
 	if len(b.events) == 0 {
 		return nil
 	}
@@ -113,7 +113,7 @@ func (b *Book) TakeEvents() []Event {
 
 // SwapEvents is like TakeEvents but avoids the copy. The caller passes in a slice that it no longer
 // needs, and the ledger reuses that slice for new events.
-func (b *Book) SwapEvents(used []Event) (taken []Event) {
+func (b *Ledger) SwapEvents(used []Event) (taken []Event) {
 	taken, b.events = b.events, used[:0]
 	return taken
 }

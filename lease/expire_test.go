@@ -74,7 +74,7 @@ func TestAFullShareGroupReclaimsBeforeADenial(t *testing.T) {
 	if err := w.SetLogVersion(1); err != nil { // later the next seat is begun
 		t.Fatal(err)
 	}
-	w.must(lease.InstallLicence{Licence: licence("L-1", shared("cad", 5, 2))})
+	w.must(lease.InstallLicense{Licence: license("L-1", shared("cad", 5, 2))})
 	for n := byte(1); n <= 2; n++ {
 		w.must(as(checkout(n, "cad", 1), "ann", "ws1"))
 	}

@@ -27,25 +27,25 @@ func (p *Pin) external() bool { return p != nil && (p.Kind == PinExternal || p.K
 func (t *tables) isExternal(lease uint32) bool { return t.pinAt(lease).external() }
 
 // addCheckouts stores the new checkouts of an update and returns their slots.
-func (b *Book) addCheckouts(k mirrorKey, changes []ExternalChange) (slots []uint32) {
+func (b *Ledger) addCheckouts(k mirrorKey, changes []ExternalChange) (slots []uint32) {
 	for i := range changes {
 		pool := b.external.pools[k][changes[i].ExternalKey]
 		for _, c := range changes[i].Begun {
 			if b.external.holders[pool][c.ID] == 0 {
 				slots = append(slots, b.external.holderSlots.Take())
-				b.setHolder(slots[len(slots)-1], &ExternalHolderRecord{Pool: pool, ExternalCheckout: c})
+				b.setHolder(slots[len(slots)-1], &ExternalCheckoutRecord{Pool: pool, ExternalCheckout: c})
 			}
 		}
 	}
 	return slots
 }
 
-func (b *Book) holdersIn(pool uint32) []uint32 {
+func (b *Ledger) holdersIn(pool uint32) []uint32 {
 	return slices.Sorted(maps.Values(b.external.holders[pool]))
 }
 
 // endCheckouts removes the checkouts that a change ends.
-func (b *Book) endCheckouts(pool uint32, c *ExternalChange) {
+func (b *Ledger) endCheckouts(pool uint32, c *ExternalChange) {
 	end := func(slot uint32) {
 		b.endLeasesOf(slot)
 		b.setHolder(slot, nil)
@@ -63,15 +63,15 @@ func (b *Book) endCheckouts(pool uint32, c *ExternalChange) {
 }
 
 // loosenCheckouts detaches the checkouts of an external pool from their leases, so that the next report counts them again.
-func (b *Book) loosenCheckouts(pool uint32) {
+func (b *Ledger) loosenCheckouts(pool uint32) {
 	for _, slot := range b.holdersIn(pool) {
 		b.endLeasesOf(slot)
-		b.setHolder(slot, &ExternalHolderRecord{Pool: pool, ExternalCheckout: b.holderAt(slot).ExternalCheckout})
+		b.setHolder(slot, &ExternalCheckoutRecord{Pool: pool, ExternalCheckout: b.holderAt(slot).ExternalCheckout})
 	}
 }
 
 // endLeasesOf ends the leases that were created for a checkout.
-func (b *Book) endLeasesOf(holder uint32) {
+func (b *Ledger) endLeasesOf(holder uint32) {
 	for _, part := range b.holderAt(holder).Parts {
 		if b.isExternal(part.Lease) {
 			b.endExternalLease(part.Lease)
@@ -79,14 +79,14 @@ func (b *Book) endLeasesOf(holder uint32) {
 	}
 }
 
-func (b *Book) endExternalLease(slot uint32) {
+func (b *Ledger) endExternalLease(slot uint32) {
 	session := b.leases.At(slot).Session
 	b.release(slot, ReleasedNormal)
 	b.forgetSession(session)
 }
 
 // endJobLeases ends the leases that were created for a booked job, so that the next job need not wait for a report.
-func (b *Book) endJobLeases(booking uint64) {
+func (b *Ledger) endJobLeases(booking uint64) {
 	for _, slot := range slices.Sorted(maps.Keys(b.external.jobLeases[booking])) {
 		b.endExternalLease(slot)
 	}
@@ -94,10 +94,10 @@ func (b *Book) endJobLeases(booking uint64) {
 
 // detachHolders runs before a lease ends. The job has most likely released its seats on the third-party server too, so
 // they count as free until a later report says otherwise.
-func (b *Book) detachHolders(lease uint32) {
+func (b *Ledger) detachHolders(lease uint32) {
 	for _, slot := range slices.Clone(b.external.holdersOf[lease]) {
 		h := *b.holderAt(slot)
-		h.Parts = slices.DeleteFunc(slices.Clone(h.Parts), func(part HolderPart) bool { return part.Lease == lease })
+		h.Parts = slices.DeleteFunc(slices.Clone(h.Parts), func(part CheckoutPart) bool { return part.Lease == lease })
 		h.Loosened = b.Now()
 		b.setHolder(slot, &h)
 	}
@@ -105,7 +105,7 @@ func (b *Book) detachHolders(lease uint32) {
 
 // countCheckouts finds or creates the leases for new checkouts. After a complete report, it does the same for checkouts
 // that have outlived their job's lease. New checkouts come first, because they are more likely to belong to a new job.
-func (b *Book) countCheckouts(index uint64, m *MirrorRecord, holders []uint32, complete bool) {
+func (b *Ledger) countCheckouts(index uint64, m *MirrorRecord, holders []uint32, complete bool) {
 	if complete {
 		isNew := map[uint32]bool{}
 		for _, slot := range holders {
@@ -195,7 +195,7 @@ type jobIndex struct {
 }
 
 // findJobs collects the jobs of the features that the given checkouts are for.
-func (b *Book) findJobs(m *MirrorRecord, holders []uint32) jobIndex {
+func (b *Ledger) findJobs(m *MirrorRecord, holders []uint32) jobIndex {
 	jobs := jobIndex{map[jobKey][]*job{}, map[string][]*mirrorGroup{}}
 	add := func(who Principal, x *job) {
 		k := jobKey{jobNameOf(who, m.AnyHost), b.state[x.pool].mirrored}
@@ -241,7 +241,7 @@ func (b *Book) findJobs(m *MirrorRecord, holders []uint32) jobIndex {
 
 // matchJobs attributes a checkout to the jobs with a given name. It prefers jobs that got their seats from the same
 // pool, but a job can end up on any server or version of its feature.
-func (b *Book) matchJobs(index uint64, m *MirrorRecord, holder uint32, who Principal, name jobName, jobs jobIndex) {
+func (b *Ledger) matchJobs(index uint64, m *MirrorRecord, holder uint32, who Principal, name jobName, jobs jobIndex) {
 	pool := b.holderAt(holder).Pool
 	for _, g := range slices.Concat([]*mirrorGroup{b.groupOfRecord(pool)}, jobs.groups[b.externalPoolAt(pool).Feature]) {
 		for k := (jobKey{name, g}); len(jobs.open[k]) > 0 && b.holderAt(holder).loose() > 0; {
@@ -264,20 +264,20 @@ func (b *Book) matchJobs(index uint64, m *MirrorRecord, holder uint32, who Princ
 	}
 }
 
-func (b *Book) attachHolder(holder, lease uint32, seats int) {
+func (b *Ledger) attachHolder(holder, lease uint32, seats int) {
 	h := *b.holderAt(holder)
-	if at := slices.IndexFunc(h.Parts, func(part HolderPart) bool { return part.Lease == lease }); at >= 0 {
+	if at := slices.IndexFunc(h.Parts, func(part CheckoutPart) bool { return part.Lease == lease }); at >= 0 {
 		h.Parts = slices.Clone(h.Parts)
 		h.Parts[at].Seats += seats
 	} else {
-		h.Parts = append(slices.Clip(h.Parts), HolderPart{lease, seats})
+		h.Parts = append(slices.Clip(h.Parts), CheckoutPart{lease, seats})
 	}
 	b.setHolder(holder, &h)
 }
 
 // addExternalLease creates a lease for seats of a listed checkout. The third-party server has already granted them, so
 // they are not subject to admit, but they count toward the pool, its caps and its reservations like any other lease.
-func (b *Book) addExternalLease(index uint64, m *MirrorRecord, holder uint32, who Principal, p plan) {
+func (b *Ledger) addExternalLease(index uint64, m *MirrorRecord, holder uint32, who Principal, p plan) {
 	var id SessionID
 	for n := 0; id.IsZero() || b.findSession(id) != 0; n++ {
 		sum := sha256.Sum256(fmt.Appendf(nil, "external checkout %d %d", b.Grants, n))
@@ -295,7 +295,7 @@ func (b *Book) addExternalLease(index uint64, m *MirrorRecord, holder uint32, wh
 
 // poolForCheckout chooses the pool that counts a checkout. Among the pools of an installed license, it prefers the
 // version that the report names, and then the lowest one that covers the requested version and has room.
-func (b *Book) poolForCheckout(h *ExternalHolderRecord) uint32 {
+func (b *Ledger) poolForCheckout(h *ExternalCheckoutRecord) uint32 {
 	version := cmp.Or(h.PoolVersion, b.externalPoolAt(h.Pool).Version)
 	rank := func(i uint32) int {
 		switch p := b.pools.At(i); {
@@ -314,7 +314,7 @@ func (b *Book) poolForCheckout(h *ExternalHolderRecord) uint32 {
 }
 
 // refuseExternalKill explains that only the third-party server can take back the seats of a listed checkout.
-func (b *Book) refuseExternalKill(lease uint32) *Refusal {
+func (b *Ledger) refuseExternalKill(lease uint32) *Refusal {
 	p := b.externalPoolAt(b.holderAt(b.external.holdersOf[lease][0]).Pool)
 	return refuse(Invalid, "no lease was killed, because lease %d is a checkout on %s; remove it there with that server's own lmremove or rlmremove",
 		b.leases.At(lease).id(lease), serverText(p.source()))

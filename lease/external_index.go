@@ -60,29 +60,29 @@ func setMember[K comparable](m map[K][]uint32, k K, slot uint32, member bool) {
 	}
 }
 
-func (b *Book) reindexExternal() {
+func (b *Ledger) reindexExternal() {
 	b.indexExternalPools()
-	for slot, h := range (&Frozen{b.tables}).ExternalHolders {
+	for slot, h := range (&View{b.tables}).ExternalCheckouts {
 		b.external.holderSlots.MarkTaken(slot)
 		b.indexHolder(slot, h, 1)
 	}
 }
 
 // indexExternalPools starts a new index that has the external pools, but not their checkouts.
-func (b *Book) indexExternalPools() {
+func (b *Ledger) indexExternalPools() {
 	b.external = externalIndex{
 		pools: map[mirrorKey]map[ExternalKey]uint32{}, ofFeature: map[featureKey][]uint32{}, holders: map[uint32]map[uint64]uint32{},
 		use: map[string]externalUse{}, holdersOf: map[uint32][]uint32{}, confirmed: map[uint32]int{},
 		loose: map[mirrorKey]map[uint32]bool{}, jobLeases: map[uint64]map[uint32]bool{},
 	}
-	for slot, p := range (&Frozen{b.tables}).ExternalPools {
+	for slot, p := range (&View{b.tables}).ExternalPools {
 		b.external.poolSlots.MarkTaken(slot)
 		b.indexExternalPool(slot, p, 1)
 	}
 }
 
 // indexExternalPool adds a pool to the index (sign 1), or removes it (sign -1).
-func (b *Book) indexExternalPool(slot uint32, p *ExternalPoolRecord, sign int) {
+func (b *Ledger) indexExternalPool(slot uint32, p *ExternalPoolRecord, sign int) {
 	x := &b.external
 	x.count(p.Tenant, externalUse{pools: sign})
 	if setMember(x.ofFeature, p.feature(), slot, sign > 0); sign > 0 {
@@ -93,7 +93,7 @@ func (b *Book) indexExternalPool(slot uint32, p *ExternalPoolRecord, sign int) {
 }
 
 // indexHolder adds a checkout to the index (sign 1), or removes it (sign -1).
-func (b *Book) indexHolder(slot uint32, h *ExternalHolderRecord, sign int) {
+func (b *Ledger) indexHolder(slot uint32, h *ExternalCheckoutRecord, sign int) {
 	x, p := &b.external, b.externalPoolAt(h.Pool)
 	x.count(p.Tenant, externalUse{checkouts: sign, seats: sign * h.Count})
 	if sign < 0 {
@@ -118,7 +118,7 @@ func (b *Book) indexHolder(slot uint32, h *ExternalHolderRecord, sign int) {
 }
 
 // setHolder replaces a listed checkout, or removes it if the record is nil.
-func (b *Book) setHolder(slot uint32, h *ExternalHolderRecord) {
+func (b *Ledger) setHolder(slot uint32, h *ExternalCheckoutRecord) {
 	if old := b.holderAt(slot); old != nil {
 		b.postHolder(old, -1)
 		b.indexHolder(slot, old, -1)
@@ -132,7 +132,7 @@ func (b *Book) setHolder(slot uint32, h *ExternalHolderRecord) {
 }
 
 // poolsOfMirror returns the slots of a mirror's external pools in ascending order.
-func (b *Book) poolsOfMirror(k mirrorKey) []uint32 {
+func (b *Ledger) poolsOfMirror(k mirrorKey) []uint32 {
 	return slices.Sorted(maps.Values(b.external.pools[k]))
 }
 
@@ -150,21 +150,21 @@ func (l *Loader) ExternalPool(slot uint32, r ExternalPoolRecord) {
 	*l.b.externalPools.Edit(l.b.gen, slot) = &r
 }
 
-// ExternalHolder adds a listed checkout at the given slot.
-func (l *Loader) ExternalHolder(slot uint32, r ExternalHolderRecord) {
+// ExternalCheckout adds a listed checkout at the given slot.
+func (l *Loader) ExternalCheckout(slot uint32, r ExternalCheckoutRecord) {
 	l.fresh("external checkout", slot, r.Count > 0, l.b.holderAt(slot) == nil)
 	*l.b.externalHolders.Edit(l.b.gen, slot) = &r
 }
 
 func (l *Loader) checkExternal() {
 	b := l.b
-	for slot, p := range (&Frozen{b.tables}).ExternalPools {
+	for slot, p := range (&View{b.tables}).ExternalPools {
 		if b.findMirror(p.mirror()) == nil || p.ExternalKey.check() != nil || p.ExternalFacts.check() != nil {
 			l.fail("external pool %d is not valid", slot)
 		}
 	}
-	for slot, h := range (&Frozen{b.tables}).ExternalHolders {
-		broken := func(part HolderPart) bool {
+	for slot, h := range (&View{b.tables}).ExternalCheckouts {
+		broken := func(part CheckoutPart) bool {
 			x := b.leases.At(part.Lease)
 			return x == nil || x.free() || part.Seats < 1
 		}
@@ -175,7 +175,7 @@ func (l *Loader) checkExternal() {
 }
 
 // checkExternal rebuilds the index and the counters of mirrored seats, and compares them with the maintained ones.
-func (b *Book) checkExternal() (err error) {
+func (b *Ledger) checkExternal() (err error) {
 	b.eachLease(func(slot uint32, l *leaseRow) bool {
 		if n := b.external.confirmed[slot]; n > int(l.Count) || b.isExternal(slot) && n != int(l.Count) {
 			err = fmt.Errorf("lease %d has %d seats, but counts %d seats of external checkouts", l.id(slot), l.Count, n)

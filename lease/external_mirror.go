@@ -183,17 +183,17 @@ func (c *ExternalCheckout) check() *Refusal {
 }
 
 // running reports whether a mirror has an active process.
-func (b *Book) running(m *MirrorRecord) bool {
+func (b *Ledger) running(m *MirrorRecord) bool {
 	return m.Process != "" && b.Now().Sub(m.Seen) < MirrorTakeover
 }
 
 // reportOverdue reports whether the active process has had time to get a report, but has used up half of the time for
 // which the last one is trusted.
-func (b *Book) reportOverdue(m *MirrorRecord) bool {
+func (b *Ledger) reportOverdue(m *MirrorRecord) bool {
 	return !m.Legacy && b.Now().Sub(m.Reported.At) > m.StaleAfter/2 && b.Now().Sub(m.Claimed) >= min(MirrorTakeover, m.StaleAfter/2)
 }
 
-func (b *Book) claimMirror(index uint64, c ClaimMirror) Reply {
+func (b *Ledger) claimMirror(index uint64, c ClaimMirror) Reply {
 	if r := c.Check(); r != nil {
 		return Reply{Refusal: r}
 	}
@@ -221,7 +221,7 @@ func (b *Book) claimMirror(index uint64, c ClaimMirror) Reply {
 }
 
 // mirrorToEdit returns a copy of a mirror's record, or a new record.
-func (b *Book) mirrorToEdit(k mirrorKey) (MirrorRecord, *Refusal) {
+func (b *Ledger) mirrorToEdit(k mirrorKey) (MirrorRecord, *Refusal) {
 	if m := b.findMirror(k); m != nil {
 		return *m, nil
 	}
@@ -232,7 +232,7 @@ func (b *Book) mirrorToEdit(k mirrorKey) (MirrorRecord, *Refusal) {
 }
 
 // setMirror stores a mirror's record. If that makes its report current again, the waiting requests are retried.
-func (b *Book) setMirror(m *MirrorRecord) {
+func (b *Ledger) setMirror(m *MirrorRecord) {
 	at, found := slices.BinarySearchFunc(b.mirrors, m.key(), compareMirrors)
 	changed := !found || b.outdated(b.mirrors[at], b.mirrors[at].Reported) != b.outdated(m, m.Reported) || b.mirrors[at].StaleAfter != m.StaleAfter
 	if b.mirrors = slices.Clone(b.mirrors); found {
@@ -248,7 +248,7 @@ func (b *Book) setMirror(m *MirrorRecord) {
 	}
 }
 
-func (b *Book) updateMirror(index uint64, c UpdateMirror) Reply {
+func (b *Ledger) updateMirror(index uint64, c UpdateMirror) Reply {
 	k := mirrorKey{c.Tenant, c.Name}
 	old := b.findMirror(k)
 	switch r := c.Check(); {
@@ -278,7 +278,7 @@ func (b *Book) updateMirror(index uint64, c UpdateMirror) Reply {
 
 // checkExternalSize refuses changes that would exceed a tenant's limits. The mirror then cannot complete its report, so
 // its pools become stale.
-func (b *Book) checkExternalSize(k mirrorKey, changes []ExternalChange) *Refusal {
+func (b *Ledger) checkExternalSize(k mirrorKey, changes []ExternalChange) *Refusal {
 	before := b.external.use[k.tenant]
 	u := before
 	for i := range changes {
@@ -306,7 +306,7 @@ func (b *Book) checkExternalSize(k mirrorKey, changes []ExternalChange) *Refusal
 	return nil
 }
 
-func (b *Book) removeMirror(c RemoveMirror) Reply {
+func (b *Ledger) removeMirror(c RemoveMirror) Reply {
 	k := mirrorKey{c.Tenant, c.Name}
 	switch m := b.findMirror(k); {
 	case m == nil:
@@ -321,7 +321,7 @@ func (b *Book) removeMirror(c RemoveMirror) Reply {
 	return Reply{}
 }
 
-func (b *Book) dropMirror(k mirrorKey) {
+func (b *Ledger) dropMirror(k mirrorKey) {
 	var changes []ExternalChange
 	for _, slot := range b.poolsOfMirror(k) {
 		changes = append(changes, ExternalChange{ExternalKey: b.externalPoolAt(slot).ExternalKey, Presence: PoolRemoved})
@@ -332,7 +332,7 @@ func (b *Book) dropMirror(k mirrorKey) {
 
 // suspendMirrors runs after a restore. Nothing that the backup says about a third-party server can be trusted, so each
 // mirror must claim its role again and send a new report.
-func (b *Book) suspendMirrors() {
+func (b *Ledger) suspendMirrors() {
 	for _, old := range b.mirrors {
 		m := *old
 		m.Process, m.Seen, m.Reported = "", b.Now(), Moment{At: b.Now()}

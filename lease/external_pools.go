@@ -29,7 +29,7 @@ func (k *PoolKey) covers(version string) bool {
 }
 
 // externalPoolOf returns the record that a ledger pool was created for, or nil.
-func (b *Book) externalPoolOf(pool uint32) *ExternalPoolRecord {
+func (b *Ledger) externalPoolOf(pool uint32) *ExternalPoolRecord {
 	k := &b.pools.At(pool).PoolKey
 	if !k.mirrored() {
 		return nil
@@ -43,7 +43,7 @@ func (b *Book) externalPoolOf(pool uint32) *ExternalPoolRecord {
 
 // versionLimit returns the highest version for which a pool grants seats. The result is false if the version is
 // unknown, in which case only the third-party server can check it.
-func (b *Book) versionLimit(pool uint32) (version string, known bool) {
+func (b *Ledger) versionLimit(pool uint32) (version string, known bool) {
 	if p := b.externalPoolOf(pool); p != nil && p.Version == "" {
 		return p.Highest, p.Highest != ""
 	}
@@ -52,7 +52,7 @@ func (b *Book) versionLimit(pool uint32) (version string, known bool) {
 
 // countExternalTotal sets the total and the expiry of a pool from its report. The seats stay valid past their expiry
 // date for as long as the server lists them.
-func (b *Book) countExternalTotal(pool uint32) {
+func (b *Ledger) countExternalTotal(pool uint32) {
 	p, st := b.externalPoolOf(pool), &b.state[pool]
 	if p == nil {
 		return
@@ -67,7 +67,7 @@ func (b *Book) countExternalTotal(pool uint32) {
 }
 
 // installedPools returns the pools of installed licenses that can count a feature's external seats.
-func (b *Book) installedPools(k featureKey) (pools []uint32) {
+func (b *Ledger) installedPools(k featureKey) (pools []uint32) {
 	for _, i := range b.poolsByFeature[k] {
 		if b.pools.At(i).canMirror() {
 			pools = append(pools, i)
@@ -76,11 +76,11 @@ func (b *Book) installedPools(k featureKey) (pools []uint32) {
 	return pools
 }
 
-func (b *Book) usesLicense(p *ExternalPoolRecord) bool {
+func (b *Ledger) usesLicense(p *ExternalPoolRecord) bool {
 	return p.UseLicense && (b.findMirror(p.mirror()).Legacy || slices.ContainsFunc(b.installedPools(p.feature()), func(i uint32) bool { return b.state[i].valid }))
 }
 
-func (b *Book) slotOfChange(k mirrorKey, c *ExternalChange) uint32 {
+func (b *Ledger) slotOfChange(k mirrorKey, c *ExternalChange) uint32 {
 	return cmp.Or(b.external.pools[k][c.ExternalKey], b.external.pools[k][c.Was])
 }
 
@@ -93,7 +93,7 @@ type poolUpdate struct {
 
 // changePools applies changes to a mirror's pools and ends checkouts. It does not add the new checkouts. At the end of a
 // complete report, it also checks which features now have an installed license.
-func (b *Book) changePools(k mirrorKey, changes []ExternalChange, complete bool) {
+func (b *Ledger) changePools(k mirrorKey, changes []ExternalChange, complete bool) {
 	for i := range changes { // first, because ending a lease needs the counters to match the records
 		b.endCheckouts(b.slotOfChange(k, &changes[i]), &changes[i])
 	}
@@ -127,7 +127,7 @@ func (b *Book) changePools(k mirrorKey, changes []ExternalChange, complete bool)
 
 // changedPool returns a pool's slot and its record after a change. The record is nil if the pool is removed, and the
 // slot is 0 if the record stays the same.
-func (b *Book) changedPool(k mirrorKey, c *ExternalChange) (uint32, *ExternalPoolRecord) {
+func (b *Ledger) changedPool(k mirrorKey, c *ExternalChange) (uint32, *ExternalPoolRecord) {
 	slot := b.slotOfChange(k, c)
 	old := b.externalPoolAt(slot)
 	switch {
@@ -152,7 +152,7 @@ func (b *Book) changedPool(k mirrorKey, c *ExternalChange) (uint32, *ExternalPoo
 }
 
 // setExternalPool replaces a record, or removes it if the new one is nil. The caller must call finishPoolUpdate.
-func (b *Book) setExternalPool(slot uint32, p *ExternalPoolRecord, u *poolUpdate) {
+func (b *Ledger) setExternalPool(slot uint32, p *ExternalPoolRecord, u *poolUpdate) {
 	old := b.externalPoolAt(slot)
 	if old != nil {
 		b.indexExternalPool(slot, old, -1)
@@ -178,7 +178,7 @@ func (b *Book) setExternalPool(slot uint32, p *ExternalPoolRecord, u *poolUpdate
 }
 
 // renamePool gives a pool another key of the same feature, unless a pool with that key exists.
-func (b *Book) renamePool(from, to PoolKey, u *poolUpdate) {
+func (b *Ledger) renamePool(from, to PoolKey, u *poolUpdate) {
 	pool := b.findPool(from)
 	if pool == 0 || b.findPool(to) != 0 {
 		return
@@ -191,7 +191,7 @@ func (b *Book) renamePool(from, to PoolKey, u *poolUpdate) {
 }
 
 // finishPoolUpdate recomputes the derived data. It recounts the whole tenant only if a number of seats has changed.
-func (b *Book) finishPoolUpdate(tenant string, u *poolUpdate) {
+func (b *Ledger) finishPoolUpdate(tenant string, u *poolUpdate) {
 	if len(u.features) == 0 || b.catalogs[tenant] == nil {
 		return
 	}
@@ -202,7 +202,7 @@ func (b *Book) finishPoolUpdate(tenant string, u *poolUpdate) {
 		b.compilePolicy(t.policy)
 	}
 	if u.resized || u.renamed {
-		b.licencesChanged(tenant)
+		b.licensesChanged(tenant)
 		return
 	}
 	var pools []uint32
@@ -237,7 +237,7 @@ func (t *tables) reportOf(p *ExternalPoolRecord) (*MirrorRecord, Moment) {
 func (t *tables) stale(p *ExternalPoolRecord) bool { return t.outdated(t.reportOf(p)) }
 
 // watchAge makes sure that noteStaleReports notices when a report becomes stale.
-func (b *Book) watchAge(m *MirrorRecord, reported Moment) {
+func (b *Ledger) watchAge(m *MirrorRecord, reported Moment) {
 	if m.StaleAfter > 0 && !b.outdated(m, reported) {
 		next, end := &b.external.nextStale, reported.add(m.StaleAfter)
 		next.At, next.Date = min(next.At, end.At), min(next.Date, end.Date)
@@ -245,11 +245,11 @@ func (b *Book) watchAge(m *MirrorRecord, reported Moment) {
 }
 
 // noteStaleReports tells the usage history that capacities may have become stale. It changes no replicated state.
-func (b *Book) noteStaleReports() {
+func (b *Ledger) noteStaleReports() {
 	if len(b.mirrors) == 0 || !b.reached(b.external.nextStale) {
 		return
 	}
-	b.external.nextStale = Moment{Never, Calendar(Never)}
+	b.external.nextStale = Moment{Never, Date(Never)}
 	for _, m := range b.mirrors {
 		b.watchAge(m, m.Reported)
 		stale := b.outdated(m, m.Reported)

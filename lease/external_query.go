@@ -32,7 +32,7 @@ type MirrorStatus struct {
 }
 
 // Mirrors returns the mirrors of a tenant, sorted by tenant and name. An empty tenant means all tenants.
-func (b *Book) Mirrors(tenant string) (list []MirrorStatus) {
+func (b *Ledger) Mirrors(tenant string) (list []MirrorStatus) {
 	for _, m := range b.mirrors {
 		if tenant == "" || tenant == m.Tenant {
 			list = append(list, MirrorStatus{Tenant: m.Tenant, Name: m.Name, Running: b.running(m), Overdue: b.reportOverdue(m),
@@ -54,7 +54,7 @@ type ExternalPoolState struct {
 
 // ExternalPools returns one page of a mirror's pools, with about limit pools, checkouts, reservations and queued requests
 // in total. Pass 0 as the cursor for the first page. The second result is the cursor for the next page, or 0.
-func (b *Book) ExternalPools(tenant, mirror string, cursor uint32, limit int) (page []ExternalPoolState, next uint32) {
+func (b *Ledger) ExternalPools(tenant, mirror string, cursor uint32, limit int) (page []ExternalPoolState, next uint32) {
 	b.externalPools.From(cursor, func(slot uint32, record **ExternalPoolRecord) bool {
 		p := *record
 		if p == nil || p.mirror() != (mirrorKey{tenant, mirror}) {
@@ -76,8 +76,8 @@ func (b *Book) ExternalPools(tenant, mirror string, cursor uint32, limit int) (p
 
 // ExternalQueues returns the external pools that have queued requests in a current report, with about limit requests in
 // total. An empty tenant or feature means all of them.
-func (b *Book) ExternalQueues(tenant, feature string, limit int) (pools []ExternalPoolRecord) {
-	for _, p := range (&Frozen{b.tables}).ExternalPools {
+func (b *Ledger) ExternalQueues(tenant, feature string, limit int) (pools []ExternalPoolRecord) {
+	for _, p := range (&View{b.tables}).ExternalPools {
 		if len(p.Queue) > 0 && limit > 0 && (tenant == "" || tenant == p.Tenant) && (feature == "" || feature == p.Feature) && !b.stale(p) {
 			pools, limit = append(pools, *p), limit-len(p.Queue)
 		}
@@ -103,7 +103,7 @@ type ExternalStatus struct {
 
 // showExternal returns nil if a pool is not mirrored. The headroom, reservations and queue of a feature with an
 // installed license are shown with its first pool.
-func (b *Book) showExternal(pool uint32) *ExternalStatus {
+func (b *Ledger) showExternal(pool uint32) *ExternalStatus {
 	g, k := b.mirroredIn(pool), &b.pools.At(pool).PoolKey
 	if g == nil && k.mirrored() { // the mirror no longer has the pool, but jobs still hold its seats
 		return &ExternalStatus{ExternalSource: k.Source, Stale: true, ExpiryUnknown: true}
@@ -128,7 +128,7 @@ func (b *Book) showExternal(pool uint32) *ExternalStatus {
 }
 
 // reservedExternally lists the reservations of the third-party server that hold free seats of a pool for a known owner.
-func (b *Book) reservedExternally(pool uint32) (list []Reservation) {
+func (b *Ledger) reservedExternally(pool uint32) (list []Reservation) {
 	g := b.mirroredIn(pool)
 	if g == nil || g.pending == nil {
 		return nil
@@ -149,7 +149,7 @@ type ExternalLease struct {
 	StartUnknown, Linger, Stale bool
 }
 
-func (b *Book) showExternalLease(slot uint32, x *Lease) {
+func (b *Ledger) showExternalLease(slot uint32, x *Lease) {
 	h := b.holderAt(b.external.holdersOf[slot][0])
 	p := b.externalPoolAt(h.Pool)
 	m, reported := b.reportOf(p)
@@ -160,7 +160,7 @@ func (b *Book) showExternalLease(slot uint32, x *Lease) {
 }
 
 // sourceOf returns the third-party server that a pool's seats belong to, if any.
-func (b *Book) sourceOf(pool uint32) ExternalSource {
+func (b *Ledger) sourceOf(pool uint32) ExternalSource {
 	if g := b.mirroredIn(pool); g != nil {
 		return b.externalPoolAt(g.records[0]).source()
 	}
@@ -168,7 +168,7 @@ func (b *Book) sourceOf(pool uint32) ExternalSource {
 }
 
 // sourceOfFeature returns the third-party server of the feature's first pool that can grant seats.
-func (b *Book) sourceOfFeature(tenant, feature string) ExternalSource {
+func (b *Ledger) sourceOfFeature(tenant, feature string) ExternalSource {
 	for _, i := range b.poolsByFeature[featureKey{tenant, feature}] {
 		if g := b.mirroredIn(i); g != nil && !g.conflict {
 			return b.sourceOf(i)
@@ -177,7 +177,7 @@ func (b *Book) sourceOfFeature(tenant, feature string) ExternalSource {
 	return ExternalSource{}
 }
 
-func (b *Book) mirrorAlarms(tenant string) (list []Alarm) {
+func (b *Ledger) mirrorAlarms(tenant string) (list []Alarm) {
 	for _, m := range b.Mirrors(tenant) {
 		problems, record := map[string]string{}, b.findMirror(mirrorKey{m.Tenant, m.Name})
 		for _, p := range m.Problems {
@@ -207,7 +207,7 @@ func (b *Book) mirrorAlarms(tenant string) (list []Alarm) {
 }
 
 // findPoolProblems adds the problems of a mirror's pools. Problems that many pools can have share one alarm.
-func (b *Book) findPoolProblems(m *MirrorRecord, problems map[string]string) {
+func (b *Ledger) findPoolProblems(m *MirrorRecord, problems map[string]string) {
 	var conflicts, uncounted []string
 	missing, listed := map[string][]string{}, map[string]bool{}
 	for _, slot := range b.external.pools[m.key()] { // the lists are sorted later
@@ -244,7 +244,7 @@ func (b *Book) findPoolProblems(m *MirrorRecord, problems map[string]string) {
 }
 
 // displacers returns the newest direct users of a server, if they have taken seats that were granted to jobs.
-func (b *Book) displacers(g *mirrorGroup) (users []string) {
+func (b *Ledger) displacers(g *mirrorGroup) (users []string) {
 	excess, promised := 0, 0
 	for _, i := range g.pools {
 		excess += int(b.pools.At(i).Charged) + b.booked(i) - b.seatsOf(i)
@@ -270,7 +270,7 @@ func (b *Book) displacers(g *mirrorGroup) (users []string) {
 }
 
 // listedSeats returns how many seats of a mirrored pool the report shows in use.
-func (b *Book) listedSeats(pool uint32) (n int) {
+func (b *Ledger) listedSeats(pool uint32) (n int) {
 	for slot := range b.dueLeases.SlotsOf(pool) {
 		n += b.external.confirmed[slot]
 	}

@@ -52,11 +52,11 @@ type ExternalSource struct {
 // stops during an outage and the date stops while the clocks are set back. A Moment without a date is infinitely old.
 type Moment struct {
 	At   Time
-	Date Calendar
+	Date Date
 }
 
 func (m Moment) add(d time.Duration) Moment {
-	return Moment{m.At + Time(d), m.Date + Calendar(d.Milliseconds())}
+	return Moment{m.At + Time(d), m.Date + Date(d.Milliseconds())}
 }
 
 func (h *Header) moment() Moment { return Moment{h.Now, h.Calendar} }
@@ -120,7 +120,7 @@ func (f *ExternalFacts) Equal(o *ExternalFacts) bool {
 // ExternalEnd is when some seats of an external pool expire; see End.
 type ExternalEnd struct {
 	Seats int
-	At    Calendar
+	At    Date
 	Zone  int
 }
 
@@ -157,28 +157,28 @@ type ExternalCheckout struct {
 	// Version is the requested version, and PoolVersion is the licensed one. Each is empty if it is unknown.
 	Version, PoolVersion string
 	Count                int
-	Start                Calendar // 0 if unknown
+	Start                Date // 0 if unknown
 	// Linger is true if the server marks the seats as borrowed or lingering.
 	Linger bool
 }
 
-// ExternalHolderRecord is a listed checkout and the leases that count its seats.
-type ExternalHolderRecord struct {
+// ExternalCheckoutRecord is a listed checkout and the leases that count its seats.
+type ExternalCheckoutRecord struct {
 	Pool uint32 // the slot of the ExternalPoolRecord
 	ExternalCheckout
-	Parts []HolderPart
+	Parts []CheckoutPart
 	// Loosened is when one of those leases last ended. Only a later report can tell whether the checkout outlived it.
 	Loosened Time
 }
 
-// HolderPart says how many seats of a listed checkout a lease counts.
-type HolderPart struct {
+// CheckoutPart says how many seats of a listed checkout a lease counts.
+type CheckoutPart struct {
 	Lease uint32
 	Seats int
 }
 
 // loose returns the seats of the checkout that no lease counts.
-func (h *ExternalHolderRecord) loose() int {
+func (h *ExternalCheckoutRecord) loose() int {
 	n := h.Count
 	for _, part := range h.Parts {
 		n -= part.Seats
@@ -187,16 +187,16 @@ func (h *ExternalHolderRecord) loose() int {
 }
 
 // Mirrors returns all mirrors, sorted by tenant and name.
-func (f *Frozen) Mirrors() []*MirrorRecord { return f.t.mirrors }
+func (f *View) Mirrors() []*MirrorRecord { return f.t.mirrors }
 
 // ExternalPools calls yield for each external pool in slot order.
-func (f *Frozen) ExternalPools(yield func(slot uint32, r *ExternalPoolRecord) bool) {
+func (f *View) ExternalPools(yield func(slot uint32, r *ExternalPoolRecord) bool) {
 	f.t.externalPools.All(func(i uint32, p **ExternalPoolRecord) bool { return *p == nil || yield(i, *p) })
 }
 
-// ExternalHolders calls yield for each listed checkout in slot order.
-func (f *Frozen) ExternalHolders(yield func(slot uint32, r *ExternalHolderRecord) bool) {
-	f.t.externalHolders.All(func(i uint32, h **ExternalHolderRecord) bool { return *h == nil || yield(i, *h) })
+// ExternalCheckouts calls yield for each listed checkout in slot order.
+func (f *View) ExternalCheckouts(yield func(slot uint32, r *ExternalCheckoutRecord) bool) {
+	f.t.externalHolders.All(func(i uint32, h **ExternalCheckoutRecord) bool { return *h == nil || yield(i, *h) })
 }
 
 func (t *tables) externalPoolAt(slot uint32) *ExternalPoolRecord {
@@ -206,7 +206,7 @@ func (t *tables) externalPoolAt(slot uint32) *ExternalPoolRecord {
 	return nil
 }
 
-func (t *tables) holderAt(slot uint32) *ExternalHolderRecord {
+func (t *tables) holderAt(slot uint32) *ExternalCheckoutRecord {
 	if h := t.externalHolders.At(slot); h != nil {
 		return *h
 	}

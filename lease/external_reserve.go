@@ -27,7 +27,7 @@ type mirrorGroup struct {
 }
 
 // groupOfRecord returns the group of an external pool, or nil if no pool counts its seats.
-func (b *Book) groupOfRecord(slot uint32) *mirrorGroup {
+func (b *Ledger) groupOfRecord(slot uint32) *mirrorGroup {
 	p := b.externalPoolAt(slot)
 	if !p.Licensed {
 		return b.mirroredIn(b.findPool(p.ownKey()))
@@ -39,14 +39,14 @@ func (b *Book) groupOfRecord(slot uint32) *mirrorGroup {
 }
 
 // mirroredIn returns the group of a pool, or nil if the pool is not mirrored or is 0.
-func (b *Book) mirroredIn(pool uint32) *mirrorGroup {
+func (b *Ledger) mirroredIn(pool uint32) *mirrorGroup {
 	if int(pool) >= len(b.state) {
 		return nil
 	}
 	return b.state[pool].mirrored
 }
 
-func (b *Book) groupMirrored(tenant string) {
+func (b *Ledger) groupMirrored(tenant string) {
 	for _, i := range b.poolsOf(tenant) {
 		b.state[i].mirrored = nil
 	}
@@ -56,7 +56,7 @@ func (b *Book) groupMirrored(tenant string) {
 }
 
 // groupMirroredPools rebuilds the groups and counters of some features. The list must have all of their pools.
-func (b *Book) groupMirroredPools(tenant string, pools []uint32) {
+func (b *Ledger) groupMirroredPools(tenant string, pools []uint32) {
 	booked := map[uint32]bool{}
 	for _, i := range pools {
 		b.state[i].mirrored = nil
@@ -81,7 +81,7 @@ func (b *Book) groupMirroredPools(tenant string, pools []uint32) {
 	}
 }
 
-func (b *Book) newGroups(k featureKey) (groups []*mirrorGroup) {
+func (b *Ledger) newGroups(k featureKey) (groups []*mirrorGroup) {
 	licensed := &mirrorGroup{}
 	native := func(i uint32) bool { return !b.pools.At(i).mirrored() && !b.pools.At(i).Suite && b.state[i].valid }
 	for _, slot := range b.external.ofFeature[k] {
@@ -100,7 +100,7 @@ func (b *Book) newGroups(k featureKey) (groups []*mirrorGroup) {
 }
 
 // countGroup fills in a new group, except for its bookings. It notes the pools whose bookings must be counted.
-func (b *Book) countGroup(g *mirrorGroup, booked map[uint32]bool) {
+func (b *Ledger) countGroup(g *mirrorGroup, booked map[uint32]bool) {
 	surplus, known := 0, true // the seats that an installed license has beyond those of the server
 	for _, i := range g.pools {
 		b.state[i].mirrored, surplus = g, surplus+b.seatsOf(i)
@@ -143,7 +143,7 @@ func (b *Book) countGroup(g *mirrorGroup, booked map[uint32]bool) {
 }
 
 // ownerOf returns the reservations of a group that a client owns. The tenant's policy defines the groups.
-func (b *Book) ownerOf(g *mirrorGroup, who Principal) (c class) {
+func (b *Ledger) ownerOf(g *mirrorGroup, who Principal) (c class) {
 	t := b.compiled.tenants[b.pools.At(g.pools[0]).Tenant]
 	var is *subjects
 	for n, r := range g.reservations {
@@ -176,7 +176,7 @@ func (b *Book) ownerOf(g *mirrorGroup, who Principal) (c class) {
 	return c
 }
 
-func (b *Book) countPending(pool uint32, who Principal, seats int) {
+func (b *Ledger) countPending(pool uint32, who Principal, seats int) {
 	g := b.mirroredIn(pool)
 	if g == nil || g.pending == nil || seats == 0 {
 		return
@@ -188,7 +188,7 @@ func (b *Book) countPending(pool uint32, who Principal, seats int) {
 	}
 }
 
-func (b *Book) countReturned(g *mirrorGroup, h *ExternalHolderRecord, sign int) {
+func (b *Ledger) countReturned(g *mirrorGroup, h *ExternalCheckoutRecord, sign int) {
 	if g == nil || g.returned == nil || h.loose() == 0 {
 		return
 	}
@@ -201,7 +201,7 @@ func (b *Book) countReturned(g *mirrorGroup, h *ExternalHolderRecord, sign int) 
 
 // postMirrored counts seats that a job has gained (positive) or given up (negative) toward the reservations of the
 // third-party server.
-func (b *Book) postMirrored(pool uint32, who Principal, seats int) {
+func (b *Ledger) postMirrored(pool uint32, who Principal, seats int) {
 	g := b.mirroredIn(pool)
 	if g == nil {
 		return
@@ -214,7 +214,7 @@ func (b *Book) postMirrored(pool uint32, who Principal, seats int) {
 }
 
 // postHolder adds a listed checkout to the counters (sign 1), or subtracts it (sign -1).
-func (b *Book) postHolder(h *ExternalHolderRecord, sign int) {
+func (b *Ledger) postHolder(h *ExternalCheckoutRecord, sign int) {
 	for _, part := range h.Parts {
 		b.postMirrored(b.poolAt(part.Lease), b.principalOf(b.leases.At(part.Lease).Session), -sign*part.Seats)
 	}
@@ -229,7 +229,7 @@ func (b *Book) postHolder(h *ExternalHolderRecord, sign int) {
 // unusedExternal returns the unused seats of each external reservation, given the seats that the report does not list
 // yet. If the policy has the same reservation, the seats that it keeps are not kept a second time. A reservation with
 // an unknown owner is assumed to be one of the policy's.
-func (b *Book) unusedExternal(g *mirrorGroup, pending map[class]int) []int {
+func (b *Ledger) unusedExternal(g *mirrorGroup, pending map[class]int) []int {
 	want := slices.Clone(g.returned)
 	for n, r := range g.reservations {
 		want[n] += r.Seats
@@ -261,9 +261,9 @@ func sum(list []int) (n int) {
 }
 
 // closed reports whether a group grants no seats at all.
-func (b *Book) closed(g *mirrorGroup) bool { return g.conflict || b.staleRecord(g) != nil }
+func (b *Ledger) closed(g *mirrorGroup) bool { return g.conflict || b.staleRecord(g) != nil }
 
-func (b *Book) staleRecord(g *mirrorGroup) *ExternalPoolRecord {
+func (b *Ledger) staleRecord(g *mirrorGroup) *ExternalPoolRecord {
 	for _, slot := range g.records {
 		if p := b.externalPoolAt(slot); b.stale(p) {
 			return p
@@ -274,7 +274,7 @@ func (b *Book) staleRecord(g *mirrorGroup) *ExternalPoolRecord {
 
 // keptByMirror returns how many free, unbooked seats of a pool are kept from jobs in general. If an installed license
 // has several pools, the seats are kept in the lowest version.
-func (b *Book) keptByMirror(pool uint32) int {
+func (b *Ledger) keptByMirror(pool uint32) int {
 	g := b.mirroredIn(pool)
 	if g == nil {
 		return 0
@@ -293,7 +293,7 @@ func (b *Book) keptByMirror(pool uint32) int {
 }
 
 // ownExternal returns how many of n kept seats of a pool the third-party server has reserved for a client.
-func (b *Book) ownExternal(pool uint32, who Principal, n int) int {
+func (b *Ledger) ownExternal(pool uint32, who Principal, n int) int {
 	g := b.mirroredIn(pool)
 	if n == 0 || g.pending == nil || b.closed(g) {
 		return 0
@@ -308,7 +308,7 @@ func (b *Book) ownExternal(pool uint32, who Principal, n int) int {
 }
 
 // mostMirrored returns the most seats that a client could get from a pool's group by a deadline.
-func (b *Book) mostMirrored(g *mirrorGroup, who Principal, by deadline) int {
+func (b *Ledger) mostMirrored(g *mirrorGroup, who Principal, by deadline) int {
 	most, own := -g.withheld, b.ownerOf(g, who)
 	for _, i := range g.pools {
 		most += b.seatsBy(i, by)
@@ -325,7 +325,7 @@ func (b *Book) mostMirrored(g *mirrorGroup, who Principal, by deadline) int {
 }
 
 // refuseStale returns a refusal if all of the pools are closed because their reports are stale.
-func (b *Book) refuseStale(pools []uint32) *Refusal {
+func (b *Ledger) refuseStale(pools []uint32) *Refusal {
 	var p *ExternalPoolRecord
 	for _, i := range pools {
 		g := b.mirroredIn(i)
@@ -342,7 +342,7 @@ func (b *Book) refuseStale(pools []uint32) *Refusal {
 
 // headroomOf returns how many of a pool's seats no job can ever get. It is 0 if the pool has a reservation, whose owner
 // is exempt from the headroom, or if the headroom can be kept in another pool.
-func (b *Book) headroomOf(pool uint32) (seats int) {
+func (b *Ledger) headroomOf(pool uint32) (seats int) {
 	if g := b.mirroredIn(pool); g != nil && len(g.pools) == 1 && len(g.reservations) == 0 {
 		for _, slot := range g.records {
 			seats += b.externalPoolAt(slot).Headroom
@@ -352,7 +352,7 @@ func (b *Book) headroomOf(pool uint32) (seats int) {
 }
 
 // refuseMirrored explains why a request cannot have the seats that a mirror keeps free.
-func (b *Book) refuseMirrored(pool uint32) *Refusal {
+func (b *Ledger) refuseMirrored(pool uint32) *Refusal {
 	g, feature := b.mirroredIn(pool), b.pools.At(pool).Feature
 	if b.closed(g) {
 		return nil
@@ -372,7 +372,7 @@ func (b *Book) refuseMirrored(pool uint32) *Refusal {
 }
 
 // externalReservations lists the reservations of the third-party server that keep seats beyond those of the policy.
-func (b *Book) externalReservations(g *mirrorGroup) (list []ExternalReservation) {
+func (b *Ledger) externalReservations(g *mirrorGroup) (list []ExternalReservation) {
 	for n, seats := range b.unusedExternal(g, g.pending) {
 		if seats > 0 {
 			list = append(list, ExternalReservation{g.reservations[n].For, seats})

@@ -37,7 +37,7 @@ func TestOnlyTheActiveMirrorProcessCanReport(t *testing.T) {
 func TestAReportIsStaleAfterAnOutageThatClusterTimeDidNotSee(t *testing.T) {
 	w := newWorld(t, feature("other", 1))
 	w.must(reportOf(w.must(claimBy("a")).Claim, 0, cadPool(5)))
-	w.Advance(w.Now(), w.Calendar()+lease.Calendar((4*time.Minute).Milliseconds()))
+	w.Advance(w.Now(), w.Calendar()+lease.Date((4*time.Minute).Milliseconds()))
 	w.refused(lease.NoSeats, request("default", 1, "ann", seatOf("cad")))
 }
 
@@ -117,7 +117,7 @@ func TestANewProcessTakesOverFromOneOfAnEarlierRelease(t *testing.T) {
 	w.refused(lease.Fenced, claimBy("new"))
 	w.wait(lease.MirrorTakeover)
 	claim := w.must(claimBy("new")).Claim
-	w.equal("licenses", len(w.Licences("")), 1)
+	w.equal("licenses", len(w.Licenses("")), 1)
 	w.refused(lease.NoSeats, request("default", 3, "dan", seatOf("cad")))
 	w.refused(lease.Fenced, lease.ReserveForMirror{Tenant: "default", Name: "old"})
 

@@ -40,12 +40,12 @@ type LiftFence struct {
 
 func (LiftFence) isCommand() {}
 
-func (b *Book) findFence(k featureKey) (int, bool) {
+func (b *Ledger) findFence(k featureKey) (int, bool) {
 	return slices.BinarySearchFunc(b.fences, k, func(f FenceRecord, k featureKey) int { return compareFeatures(f.key(), k) })
 }
 
 // fenceOf returns when checkouts of a feature are allowed again after a restore.
-func (b *Book) fenceOf(k featureKey) Time {
+func (b *Ledger) fenceOf(k featureKey) Time {
 	switch at, found := b.findFence(k); {
 	case !found:
 		return b.FenceUntil
@@ -58,7 +58,7 @@ func (b *Book) fenceOf(k featureKey) Time {
 
 // payerFenceOf returns when the license tokens or suite seats that a feature costs become available again after a
 // restore. If several pools could pay for the feature, the earliest time applies.
-func (b *Book) payerFenceOf(k featureKey) (end Time) {
+func (b *Ledger) payerFenceOf(k featureKey) (end Time) {
 	for n, i := range b.serving(k) {
 		payer := b.pools.At(i).Draw.Of
 		if payer == "" {
@@ -72,7 +72,7 @@ func (b *Book) payerFenceOf(k featureKey) (end Time) {
 }
 
 // refuseFenced refuses a request for a feature that is still blocked after a restore.
-func (b *Book) refuseFenced(k featureKey) *Refusal {
+func (b *Ledger) refuseFenced(k featureKey) *Refusal {
 	if len(b.fences) == 0 && b.FenceUntil <= b.Now() {
 		return nil
 	}
@@ -88,7 +88,7 @@ func (b *Book) refuseFenced(k featureKey) *Refusal {
 
 // FenceLeft returns how much longer a restore blocks any of a tenant's features, or 0 if none is
 // blocked. An empty tenant means all tenants.
-func (b *Book) FenceLeft(tenant string) time.Duration {
+func (b *Ledger) FenceLeft(tenant string) time.Duration {
 	end := b.FenceUntil
 	if tenant != "" && b.liftedAll(tenant) {
 		end = 0
@@ -102,7 +102,7 @@ func (b *Book) FenceLeft(tenant string) time.Duration {
 }
 
 // liftedAll reports whether a restore blocked some of the tenant's features and all of them are available again.
-func (b *Book) liftedAll(tenant string) bool {
+func (b *Ledger) liftedAll(tenant string) bool {
 	if len(b.fencesOf(tenant)) == 0 {
 		return false
 	}
@@ -110,7 +110,7 @@ func (b *Book) liftedAll(tenant string) bool {
 }
 
 // featuresOf returns the features of a tenant in no particular order. An empty tenant means all tenants.
-func (b *Book) featuresOf(tenant string) (list []featureKey) {
+func (b *Ledger) featuresOf(tenant string) (list []featureKey) {
 	for k := range b.poolsByFeature {
 		if tenant == "" || k.tenant == tenant {
 			list = append(list, k)
@@ -119,7 +119,7 @@ func (b *Book) featuresOf(tenant string) (list []featureKey) {
 	return list
 }
 
-func (b *Book) fencesOf(tenant string) []FenceRecord {
+func (b *Ledger) fencesOf(tenant string) []FenceRecord {
 	if tenant == "" {
 		return b.fences
 	}
@@ -129,12 +129,12 @@ func (b *Book) fencesOf(tenant string) []FenceRecord {
 }
 
 // mayHaveLostLeases reports whether a session's client may still be using leases that were lost in a restore.
-func (b *Book) mayHaveLostLeases(session uint32) bool {
+func (b *Ledger) mayHaveLostLeases(session uint32) bool {
 	return b.Now() < b.FenceUntil || len(b.fences) > 0 && b.Now() < max(b.fenceEnds[""], b.fenceEnds[b.owner(session).tenant()])
 }
 
 // setFences adds or replaces the given fences, and removes those that have expired.
-func (b *Book) setFences(changed []FenceRecord) {
+func (b *Ledger) setFences(changed []FenceRecord) {
 	all := map[featureKey]FenceRecord{}
 	for _, f := range slices.Concat(b.fences, changed) {
 		if f.Until > b.Now() {
@@ -145,7 +145,7 @@ func (b *Book) setFences(changed []FenceRecord) {
 	b.indexFences()
 }
 
-func (b *Book) indexFences() {
+func (b *Ledger) indexFences() {
 	b.fenceEnds, b.lastFenceEnd = map[string]Time{}, 0
 	for _, f := range b.fences {
 		b.fenceEnds[f.Tenant], b.lastFenceEnd = max(b.fenceEnds[f.Tenant], f.Until), max(b.lastFenceEnd, f.Until)
@@ -167,8 +167,8 @@ func (t leaseTimes) cover(p *PoolRecord, profile Profile) {
 
 // coverLedger blocks each feature for the longest lease time that a ledger's licenses and policies allow. A feature is
 // blocked for longer if a live lease got a longer time from an earlier policy, or if an existing fence ends later.
-func (t leaseTimes) coverLedger(b *Book) {
-	(&Frozen{b.tables}).Pools(func(i uint32, p *PoolRecord) bool {
+func (t leaseTimes) coverLedger(b *Ledger) {
+	(&View{b.tables}).Pools(func(i uint32, p *PoolRecord) bool {
 		t.cover(p, p.Profile)
 		if x := b.rulesOf(i); x != nil {
 			for _, rule := range x.rules[RuleProfile] {
@@ -191,7 +191,7 @@ func (t leaseTimes) coverLedger(b *Book) {
 }
 
 // startFences replaces all fences. Every feature is blocked for at least the given minimum duration.
-func (b *Book) startFences(times leaseTimes, minimum time.Duration) {
+func (b *Ledger) startFences(times leaseTimes, minimum time.Duration) {
 	var fences []FenceRecord
 	for k, longest := range times {
 		if longest > minimum {
@@ -204,7 +204,7 @@ func (b *Book) startFences(times leaseTimes, minimum time.Duration) {
 
 // fenceNewPools blocks checkouts for a license that is installed after a restore, because the original cluster may have
 // granted leases under the same license. The function does nothing if the restore knew what happened after the backup.
-func (b *Book) fenceNewPools(pools []uint32) {
+func (b *Ledger) fenceNewPools(pools []uint32) {
 	if b.UnknownSince == 0 {
 		return
 	}
@@ -224,7 +224,7 @@ func (b *Book) fenceNewPools(pools []uint32) {
 	}
 }
 
-func (b *Book) liftFence(c LiftFence) Reply {
+func (b *Ledger) liftFence(c LiftFence) Reply {
 	if c.Feature != "" {
 		c.Tenant = cmp.Or(c.Tenant, DefaultTenant)
 	}
@@ -255,7 +255,7 @@ func (b *Book) liftFence(c LiftFence) Reply {
 
 // fencedFeatures returns the features that a LiftFence applies to. If the command names a feature, the result includes
 // the license tokens or suites that pay for the feature.
-func (b *Book) fencedFeatures(c LiftFence) (list []featureKey) {
+func (b *Ledger) fencedFeatures(c LiftFence) (list []featureKey) {
 	if c.Feature != "" {
 		times := leaseTimes{}
 		for _, i := range b.poolsByFeature[featureKey{c.Tenant, c.Feature}] {
@@ -275,7 +275,7 @@ func (b *Book) fencedFeatures(c LiftFence) (list []featureKey) {
 
 // fenceAlarms returns the alarms for a tenant's active fences and for those that were lifted early. An empty
 // tenant means all tenants.
-func (b *Book) fenceAlarms(tenant string) (list []Alarm) {
+func (b *Ledger) fenceAlarms(tenant string) (list []Alarm) {
 	var fenced []string
 	lifted := map[string][]FenceRecord{} // by tenant
 	for _, f := range b.fences {
@@ -301,7 +301,7 @@ func (b *Book) fenceAlarms(tenant string) (list []Alarm) {
 }
 
 // liftedAlarm returns the alarm for the lifted fences of a tenant, or of the whole cluster if tenant is empty.
-func (b *Book) liftedAlarm(tenant string, lifted []FenceRecord) Alarm {
+func (b *Ledger) liftedAlarm(tenant string, lifted []FenceRecord) Alarm {
 	var features, admins []string
 	end := b.Now()
 	for _, f := range lifted {
@@ -328,7 +328,7 @@ func namesText(names []string) string {
 }
 
 // Fences returns the fences of individual features, sorted by tenant and feature.
-func (f *Frozen) Fences() []FenceRecord { return f.t.fences }
+func (f *View) Fences() []FenceRecord { return f.t.fences }
 
 // Fence adds the fence of a feature. Fences must be added in sorted order.
 func (l *Loader) Fence(f FenceRecord) {

@@ -9,7 +9,7 @@ import (
 
 // LingerAfterKill returns how long the license would keep the seats of a lease in use if an operator killed it
 // now. It returns 0 for a borrowed lease, which stays in use until its borrow period ends.
-func (b *Book) LingerAfterKill(id ID) time.Duration {
+func (b *Ledger) LingerAfterKill(id ID) time.Duration {
 	slot := b.findLease(id)
 	if slot == 0 || b.legacy() {
 		return 0
@@ -23,7 +23,7 @@ func (b *Book) LingerAfterKill(id ID) time.Duration {
 // BookingWait returns how long a checkout would have to wait for the existing leases on its booked seats to expire. The
 // result assumes that none of the leases is renewed. BookingWait returns 0 if the booking could not serve the checkout
 // even after those leases expire.
-func (b *Book) BookingWait(c Checkout) time.Duration {
+func (b *Ledger) BookingWait(c Checkout) time.Duration {
 	if c.Booking == "" || b.legacy() {
 		return 0
 	}
@@ -47,7 +47,7 @@ func (b *Book) BookingWait(c Checkout) time.Duration {
 
 // bookingCovers reports whether a booking is large enough for an item, either in seats or in the license tokens
 // that pay for them.
-func (b *Book) bookingCovers(r *BookingRecord, it Item) bool {
+func (b *Ledger) bookingCovers(r *BookingRecord, it Item) bool {
 	pools, _ := b.fittingPools(r.Tenant, it)
 	for _, l := range r.Lines {
 		for _, i := range pools {

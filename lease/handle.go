@@ -23,7 +23,7 @@ const (
 )
 
 // nextHandle returns the next unused handle in the sequence.
-func (b *Book) nextHandle() Handle {
+func (b *Ledger) nextHandle() Handle {
 	if !b.corrects(handleSequence) {
 		return 0
 	}
@@ -45,13 +45,13 @@ func (b *Book) nextHandle() Handle {
 // assignAllHandles assigns handles to all leases and queue entries when the cluster upgrades to log version 2. Before
 // the upgrade, listings showed other numbers (lease slots and queue tickets). The new handles start above those numbers
 // to avoid confusion.
-func (b *Book) assignAllHandles() {
+func (b *Ledger) assignAllHandles() {
 	shown := uint64(firstHandle - 1)
 	b.eachLease(func(slot uint32, _ *leaseRow) bool {
 		shown = max(shown, uint64(slot))
 		return true
 	})
-	b.places.All(func(_ uint32, p **PlaceRecord) bool {
+	b.places.All(func(_ uint32, p **QueueRecord) bool {
 		if *p != nil && (*p).Ticket <= lastHandle { // the sequence will not reach higher tickets for a long time
 			shown = max(shown, (*p).Ticket)
 		}
@@ -62,7 +62,7 @@ func (b *Book) assignAllHandles() {
 		*b.handles.Edit(b.gen, slot) = b.nextHandle()
 		return true
 	})
-	b.places.All(func(slot uint32, p **PlaceRecord) bool {
+	b.places.All(func(slot uint32, p **QueueRecord) bool {
 		if *p != nil {
 			named := **p
 			named.Handle = b.nextHandle()
@@ -72,25 +72,25 @@ func (b *Book) assignAllHandles() {
 	})
 }
 
-func (b *Book) assignHandle(slot uint32) {
+func (b *Ledger) assignHandle(slot uint32) {
 	if h := b.nextHandle(); h != 0 {
 		b.setHandle(slot, h)
 	}
 }
 
-func (b *Book) setHandle(slot uint32, h Handle) {
+func (b *Ledger) setHandle(slot uint32, h Handle) {
 	*b.handles.Edit(b.gen, slot) = h
 	b.leaseByHandle.Add(b.handleHash(slot), slot, b.handleHash)
 }
 
-func (b *Book) freeHandle(slot uint32) {
+func (b *Ledger) freeHandle(slot uint32) {
 	if h := b.handles.At(slot); h != nil && *h != 0 {
 		b.leaseByHandle.Remove(b.handleHash(slot), slot)
 		*b.handles.Edit(b.gen, slot) = 0
 	}
 }
 
-func (b *Book) indexHandles() error {
+func (b *Ledger) indexHandles() error {
 	b.leaseByHandle = table.NewIndex()
 	if !b.corrects(handleSequence) {
 		return nil
@@ -111,7 +111,7 @@ func (q *queueState) name(h Handle, place uint32) {
 	}
 }
 
-func (b *Book) handleOf(slot uint32) Handle {
+func (b *Ledger) handleOf(slot uint32) Handle {
 	if !b.corrects(handleSequence) {
 		return Handle(slot)
 	}
@@ -119,7 +119,7 @@ func (b *Book) handleOf(slot uint32) Handle {
 }
 
 // leaseNamed returns the slot of the lease with the given handle, or 0 if there is none.
-func (b *Book) leaseNamed(h Handle) uint32 {
+func (b *Ledger) leaseNamed(h Handle) uint32 {
 	if !b.corrects(handleSequence) {
 		if l := b.leases.At(uint32(h)); l == nil || l.free() {
 			return 0
@@ -129,15 +129,15 @@ func (b *Book) leaseNamed(h Handle) uint32 {
 	return b.leaseByHandle.Find(b.hashOf(h), func(slot uint32) bool { return *b.handles.At(slot) == h })
 }
 
-func (b *Book) handleHash(slot uint32) uint64 { return b.hashOf(*b.handles.At(slot)) }
+func (b *Ledger) handleHash(slot uint32) uint64 { return b.hashOf(*b.handles.At(slot)) }
 
-func (b *Book) hashOf(h Handle) uint64 { return maphash.Comparable(b.leaseByHandle.Seed(), h) }
+func (b *Ledger) hashOf(h Handle) uint64 { return maphash.Comparable(b.leaseByHandle.Seed(), h) }
 
-// PlaceNamed returns the tenant's queue entry with the given handle. An empty tenant matches any tenant.
-func (b *Book) PlaceNamed(tenant string, h Handle) (Place, bool) {
+// QueueEntryByHandle returns the tenant's queue entry with the given handle. An empty tenant matches any tenant.
+func (b *Ledger) QueueEntryByHandle(tenant string, h Handle) (QueueEntry, bool) {
 	slot := b.queue.named[h]
 	if slot == 0 || b.placeAt(slot).Cancelled || tenant != "" && tenant != b.owner(b.placeAt(slot).Session).tenant() {
-		return Place{}, false
+		return QueueEntry{}, false
 	}
 	return b.showPlace(slot), true
 }

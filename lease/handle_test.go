@@ -7,17 +7,17 @@ import (
 
 // named is a ledger with some leases and some who wait.
 type named struct {
-	*Book
+	*Ledger
 	t     *testing.T
 	index uint64
 }
 
 func newNamed(t *testing.T, version uint32, seats int) *named {
-	n := &named{Book: NewBook(), t: t}
+	n := &named{Ledger: NewLedger(), t: t}
 	if err := n.SetLogVersion(version); err != nil {
 		t.Fatal(err)
 	}
-	n.do(InstallLicence{Licence: Licence{ID: "L", Vendor: "v", Tenant: "default", Entitlements: []Entitlement{
+	n.do(InstallLicense{Licence: License{ID: "L", Vendor: "v", Tenant: "default", Entitlements: []Entitlement{
 		{Feature: "cad", Version: "1", Count: seats, Serial: "1", Profile: DefaultProfile},
 	}}})
 	return n
@@ -58,7 +58,7 @@ func (n *named) handles() map[Handle]bool {
 	}
 	for _, p := range n.Queue("", "", 1000) {
 		add(p.Handle)
-		if found, ok := n.PlaceNamed("default", p.Handle); !ok || found.Ticket != p.Ticket {
+		if found, ok := n.QueueEntryByHandle("default", p.Handle); !ok || found.Ticket != p.Ticket {
 			n.t.Fatalf("handle %d finds %+v, not place %d", p.Handle, found, p.Ticket)
 		}
 	}

@@ -7,9 +7,9 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// watch sees one Book before and after every command and knows what must hold between.
+// watch sees one Ledger before and after every command and knows what must hold between.
 type watch struct {
-	b      *lease.Book
+	b      *lease.Ledger
 	before state
 	after  state
 	cmd    lease.Command
@@ -29,7 +29,7 @@ type requestKey struct {
 	inc, seq uint64
 }
 
-// state is what a full scan of the Book shows.
+// state is what a full scan of the Ledger shows.
 type state struct {
 	now      lease.Time
 	leases   map[lease.ID]lease.Lease
@@ -38,7 +38,7 @@ type state struct {
 	millis   map[string]uint64 // seats × time of ended leases, by pool
 }
 
-func newWatch(b *lease.Book) *watch {
+func newWatch(b *lease.Ledger) *watch {
 	w := &watch{b: b, lastToken: map[string]lease.Token{}, did: map[requestKey]bool{}, shut: map[lease.SessionID]lease.Time{}, latest: map[lease.SessionID]lease.SessionRef{},
 		open: map[lease.ID]lease.Event{}, ended: map[lease.ID]bool{}}
 	w.after = w.scan()
@@ -98,7 +98,7 @@ func (w *watch) checkL1() error {
 	}
 	owner := map[[2]uint32]uint32{}
 	var err error
-	w.b.Freeze().Groups(func(slot uint32, g *lease.GroupRecord) bool {
+	w.b.Freeze().Charges(func(slot uint32, g *lease.ChargeRecord) bool {
 		for _, n := range g.Seats {
 			if other := owner[[2]uint32{g.Pool, n}]; other != 0 {
 				err = fmt.Errorf("L1: seat %d of pool %d is charged to %d and to %d", n, g.Pool, other, slot)
@@ -142,7 +142,7 @@ func (w *watch) checkL3() error {
 	f := w.b.Freeze()
 	pools, groups := map[uint32]string{}, map[uint32]string{}
 	f.Pools(func(slot uint32, p *lease.PoolRecord) bool { pools[slot] = poolKey(p); return true })
-	f.Groups(func(slot uint32, g *lease.GroupRecord) bool { groups[slot] = pools[g.Pool]; return true })
+	f.Charges(func(slot uint32, g *lease.ChargeRecord) bool { groups[slot] = pools[g.Pool]; return true })
 	granted := map[lease.ID]string{}
 	f.Leases(func(_ uint32, l *lease.LeaseRecord) bool { granted[l.ID] = groups[l.Group]; return true })
 	for _, l := range w.reply.Leases {
@@ -369,7 +369,7 @@ func (w *watch) checkI2Many(many lease.RenewMany) error {
 func (w *watch) checkI3() error {
 	f := w.b.Freeze()
 	pool := map[uint32]uint32{}
-	f.Groups(func(slot uint32, g *lease.GroupRecord) bool { pool[slot] = g.Pool; return true })
+	f.Charges(func(slot uint32, g *lease.ChargeRecord) bool { pool[slot] = g.Pool; return true })
 	held := map[[2]uint32]lease.ID{}
 	var err error
 	f.Leases(func(_ uint32, l *lease.LeaseRecord) bool {
@@ -449,7 +449,7 @@ func (w *watch) usageAddsUp() error {
 	}
 	for label, millis := range w.after.millis {
 		switch w.cmd.(type) {
-		case lease.InstallLicence, lease.RemoveLicence: // pools come and go with their sums
+		case lease.InstallLicense, lease.RemoveLicense: // pools come and go with their sums
 			if len(sum) > 0 {
 				return fmt.Errorf("U1: a change of licences ended leases")
 			}

@@ -19,13 +19,13 @@ func allocated(fn func()) uint64 {
 	return after.TotalAlloc - before.TotalAlloc
 }
 
-func install(tenant, id string, lines ...lease.Entitlement) lease.InstallLicence {
+func install(tenant, id string, lines ...lease.Entitlement) lease.InstallLicense {
 	for i := range lines {
 		lines[i].Serial = fmt.Sprint(tenant, "-", id, "-", i)
 	}
-	x := licence(id, lines...)
+	x := license(id, lines...)
 	x.Tenant = tenant
-	return lease.InstallLicence{Licence: x, Replace: true}
+	return lease.InstallLicense{Licence: x, Replace: true}
 }
 
 func policyFor(tenant string, rules ...lease.Rule) lease.ApplyPolicy {
@@ -36,7 +36,7 @@ func policyFor(tenant string, rules ...lease.Rule) lease.ApplyPolicy {
 func features(prefix string, n int) (lines []lease.Entitlement) {
 	for i := range n {
 		e := feature(fmt.Sprint(prefix, i), 10)
-		e.Expiry = launch + lease.Calendar(300*day/time.Millisecond)
+		e.Expiry = launch + lease.Date(300*day/time.Millisecond)
 		lines = append(lines, e)
 	}
 	return lines
@@ -68,7 +68,7 @@ func request(tenant string, n int, user string, items ...lease.Item) lease.Check
 
 func seatOf(feature string) lease.Item { return lease.Item{Feature: feature, Count: 1} }
 
-func mustQueue(t testing.TB, b *lease.Book, c lease.Command) {
+func mustQueue(t testing.TB, b *lease.Ledger, c lease.Command) {
 	t.Helper()
 	if r := b.Apply(1, c); r.Refusal == nil || r.Refusal.Reason != lease.InQueue {
 		t.Fatalf("%T does not wait: %v", c, r.Refusal)
@@ -77,7 +77,7 @@ func mustQueue(t testing.TB, b *lease.Book, c lease.Command) {
 
 // addBusyTenant adds a tenant with 1,000 features, a policy, n leases, n/20 bookings and n/100 waiters.
 // Its sessions are numbered from first.
-func addBusyTenant(t testing.TB, b *lease.Book, tenant string, first, n int) {
+func addBusyTenant(t testing.TB, b *lease.Ledger, tenant string, first, n int) {
 	lines := append(features("f", 1000), feature("cad", 2*n), feature("rare", 1))
 	for i := range lines {
 		lines[i].Supersedes = []string{lines[i].Feature}
@@ -100,8 +100,8 @@ func addBusyTenant(t testing.TB, b *lease.Book, tenant string, first, n int) {
 	}
 }
 
-func bookAtLaunch() *lease.Book {
-	b := lease.NewBook()
+func ledgerAtLaunch() *lease.Ledger {
+	b := lease.NewLedger()
 	b.Advance(0, launch)
 	return b
 }
@@ -114,15 +114,15 @@ func TestCostDoesNotDependOnOtherTenants(t *testing.T) {
 	small := install("small", "A", expiring, feature("solver", 5))
 	steps := []struct {
 		name string
-		do   func(b *lease.Book)
+		do   func(b *lease.Ledger)
 	}{
-		{"replace a license", func(b *lease.Book) { apply(t, b, small) }},
-		{"apply a policy", func(b *lease.Book) { apply(t, b, policyFor("small", rulesPerUser(lease.RuleMax, "cad", 1)...)) }},
-		{"pass an expiry date", func(b *lease.Book) { b.Advance(lease.Time(2*time.Second), launch+2000) }},
-		{"read standings", func(b *lease.Book) { b.Standings(&small.Licence) }},
-		{"remove a license", func(b *lease.Book) { apply(t, b, lease.RemoveLicence{Tenant: "small", ID: "A"}) }},
+		{"replace a license", func(b *lease.Ledger) { apply(t, b, small) }},
+		{"apply a policy", func(b *lease.Ledger) { apply(t, b, policyFor("small", rulesPerUser(lease.RuleMax, "cad", 1)...)) }},
+		{"pass an expiry date", func(b *lease.Ledger) { b.Advance(lease.Time(2*time.Second), launch+2000) }},
+		{"read standings", func(b *lease.Ledger) { b.Standings(&small.Licence) }},
+		{"remove a license", func(b *lease.Ledger) { apply(t, b, lease.RemoveLicense{Tenant: "small", ID: "A"}) }},
 	}
-	alone, beside := bookAtLaunch(), bookAtLaunch()
+	alone, beside := ledgerAtLaunch(), ledgerAtLaunch()
 	addBusyTenant(t, beside, "large", 0, 2000)
 	apply(t, alone, small)
 	apply(t, beside, small)
@@ -139,7 +139,7 @@ func TestCostDoesNotDependOnOtherTenants(t *testing.T) {
 
 // An earlier release may have committed such a license, so every node must be able to apply and load it.
 func TestRulesForAHugePackageAreStoredOnce(t *testing.T) {
-	b := bookAtLaunch()
+	b := ledgerAtLaunch()
 	if err := b.SetLogVersion(4); err != nil {
 		t.Fatal(err)
 	}
@@ -178,14 +178,14 @@ func TestExpandedSizeIsBounded(t *testing.T) {
 
 	w = newWorld(t)
 	for i := range 3 {
-		apply(t, w.Book, install("default", fmt.Sprint("L", i), packageLines(10, 1000)...))
+		apply(t, w.Ledger, install("default", fmt.Sprint("L", i), packageLines(10, 1000)...))
 	}
 	w.tooLarge("30001 license entries", install("default", "M", feature("cad", 1)))
 	w.must(install("other", "M", feature("cad", 1)))
 }
 
 // addLargeSite gives the default tenant 5,000 features and returns a policy of 4,000 rules for them.
-func addLargeSite(t testing.TB, b *lease.Book) lease.ApplyPolicy {
+func addLargeSite(t testing.TB, b *lease.Ledger) lease.ApplyPolicy {
 	for i := range 5 {
 		apply(t, b, install("default", fmt.Sprint("L", i), features(fmt.Sprint("f", i, "-"), 1000)...))
 	}
@@ -199,7 +199,7 @@ func addLargeSite(t testing.TB, b *lease.Book) lease.ApplyPolicy {
 
 func TestALargeSiteIsWithinTheLimits(t *testing.T) {
 	w := newWorld(t)
-	w.must(addLargeSite(t, w.Book))
+	w.must(addLargeSite(t, w.Ledger))
 	w.refused(lease.Excluded, request("default", 1, "x1999", seatOf("f4-999")))
 }
 

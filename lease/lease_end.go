@@ -24,7 +24,7 @@ const (
 // same license terms apply to all commands. A borrowed seat stays in use, because its holder may be offline. A linger
 // time or a minimum checkout time also keeps seats in use for a while. In all other cases the seats are freed
 // immediately.
-func (b *Book) end(slot uint32, c cause, why Release, who matched) Released {
+func (b *Ledger) end(slot uint32, c cause, why Release, who matched) Released {
 	l, pin := b.leases.At(slot), b.pinAt(slot)
 	out := Released{Ref: Ref{l.id(slot), l.Token}, Feature: b.pools.At(b.poolAt(slot)).Feature, Count: int(l.Count), Reason: why}
 	if pin != nil && pin.Kind == PinBorrowed && c != returned && c != reclaimedOffline {
@@ -46,7 +46,7 @@ func (b *Book) end(slot uint32, c cause, why Release, who matched) Released {
 }
 
 // pinAfter returns why and for how long a lease's seats would stay in use if the lease ended now.
-func (b *Book) pinAfter(slot uint32, c cause, who matched) Pin {
+func (b *Ledger) pinAfter(slot uint32, c cause, who matched) Pin {
 	kept := Pin{Kind: PinLingering, End: b.chargedUntil(slot, c, who)}
 	switch pin := b.pinAt(slot); {
 	case pin != nil && pin.Kind == PinOffered: // the client never used the seats
@@ -63,7 +63,7 @@ func (b *Book) pinAfter(slot uint32, c cause, who matched) Pin {
 
 // termsOf returns the vendor's terms for a lease. If the lease costs license tokens or suite seats, their terms are
 // included too, and the stricter value of each term applies.
-func (b *Book) termsOf(slot uint32) Terms {
+func (b *Ledger) termsOf(slot uint32) Terms {
 	t := b.pools.At(b.poolAt(slot)).Terms
 	if payer := b.payerOf(b.leases.At(slot).Group); payer != 0 && !b.legacy() {
 		p := b.pools.At(payer)
@@ -80,7 +80,7 @@ func StricterBound(a, b time.Duration) time.Duration { return min(cmp.Or(a, b), 
 // chargedUntil returns the time until which the seats of a lease would stay in use if it ended now. The linger and
 // minimum checkout times in the license always apply. The times in the policy apply only if the client checks the lease
 // in.
-func (b *Book) chargedUntil(slot uint32, c cause, who matched) Time {
+func (b *Ledger) chargedUntil(slot uint32, c cause, who matched) Time {
 	terms := b.termsOf(slot)
 	linger, least := terms.LingerMin, terms.MinCheckout
 	if x := b.rulesOf(b.poolAt(slot)); x != nil && c == checkedIn {
@@ -96,7 +96,7 @@ func (b *Book) chargedUntil(slot uint32, c cause, who matched) Time {
 
 // reclaim ends a lease at an operator's request. The lease is added to the reply's Released list, or
 // to its Leases list if the seats stay in use.
-func (b *Book) reclaim(slot uint32, c cause, r *Reply) {
+func (b *Ledger) reclaim(slot uint32, c cause, r *Reply) {
 	l := *b.leases.At(slot)
 	running := b.pinAt(slot) == nil && !b.legacy()
 	alone, due := len(b.members(l.Group)) == 1, b.leaseDue(slot)
@@ -116,7 +116,7 @@ func (b *Book) reclaim(slot uint32, c cause, r *Reply) {
 	}
 }
 
-func (b *Book) matchHolder(slot uint32) matched { return b.matchSession(b.leases.At(slot).Session) }
+func (b *Ledger) matchHolder(slot uint32) matched { return b.matchSession(b.leases.At(slot).Session) }
 
 // told returns the description of a lost lease for the client, which omits the internal fields Count and Until.
 func (x Lost) told() Lost { return Lost{Ref: x.Ref, Feature: x.Feature, Reason: x.Reason} }
@@ -126,7 +126,7 @@ func (extra sessionExtra) unaware() []Lost {
 	return slices.DeleteFunc(slices.Clone(extra.lost[extra.told:]), func(x Lost) bool { return x.Count == 0 })
 }
 
-func (b *Book) indexReclaimed() {
+func (b *Ledger) indexReclaimed() {
 	b.reclaimed = map[uint32]bool{}
 	b.extras.All(func(session uint32, extra **sessionExtra) bool {
 		if *extra != nil && len((*extra).unaware()) > 0 {
@@ -139,7 +139,7 @@ func (b *Book) indexReclaimed() {
 // reclaimAlarms raises an alarm if reclaimed seats were granted again while their previous holders may still be
 // running. A holder stops when it learns of the loss at its next heartbeat, or when its lease would have
 // expired.
-func (b *Book) reclaimAlarms(tenant string) (list []Alarm) {
+func (b *Ledger) reclaimAlarms(tenant string) (list []Alarm) {
 	running := map[featureKey]int{}
 	for session := range b.reclaimed {
 		owner := b.owner(session).tenant()
@@ -159,7 +159,7 @@ func (b *Book) reclaimAlarms(tenant string) (list []Alarm) {
 }
 
 // uncharged returns how many more seats of a feature its licenses could cover now.
-func (b *Book) uncharged(k featureKey) (seats int) {
+func (b *Ledger) uncharged(k featureKey) (seats int) {
 	for _, i := range b.serving(k) {
 		free := b.freeSeats(i)
 		if p := b.pools.At(i); p.Draw.Of != "" {

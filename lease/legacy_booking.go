@@ -7,7 +7,7 @@ import "slices"
 
 // planBookingV4 finds a pool with enough seats for each item. If an item is refused, the function returns the items
 // before it together with the refusal.
-func (b *Book) planBookingV4(req *request) (lines []BookedLine, refusal *Refusal) {
+func (b *Ledger) planBookingV4(req *request) (lines []BookedLine, refusal *Refusal) {
 	if r := b.bookingsFenced(req.Tenant); r != nil {
 		return nil, r
 	}
@@ -47,7 +47,7 @@ func (b *Book) planBookingV4(req *request) (lines []BookedLine, refusal *Refusal
 
 // bookFrom reports whether a pool has n seats to book in addition to those of the booking's earlier items. The function
 // also returns the pool of license tokens that would pay for the seats.
-func (b *Book) bookFrom(req *request, pool uint32, n int, before []BookedLine) (_, payer uint32, ok bool) {
+func (b *Ledger) bookFrom(req *request, pool uint32, n int, before []BookedLine) (_, payer uint32, ok bool) {
 	if slices.ContainsFunc(before, func(l BookedLine) bool { return l.Pool == pool }) {
 		return pool, 0, n <= b.available(pool, req) // a duplicate item, which planBookingV4 refuses
 	}
@@ -74,7 +74,7 @@ func (b *Book) bookFrom(req *request, pool uint32, n int, before []BookedLine) (
 
 // jobForbidden checks whether the policy would let the job check out the last of the given booked items, and returns a
 // refusal if not. The result is nil if the decision depends on details of the job that are not known yet.
-func (b *Book) jobForbidden(who matched, lines []BookedLine) *Refusal {
+func (b *Ledger) jobForbidden(who matched, lines []BookedLine) *Refusal {
 	last := len(lines) - 1
 	for _, pool := range [...]uint32{lines[last].Pool, lines[last].Payer} {
 		x := b.rulesOf(pool)
@@ -103,7 +103,7 @@ func (b *Book) jobForbidden(who matched, lines []BookedLine) *Refusal {
 
 // cappedWithBookings temporarily refuses an item that could exceed a MAX limit. The check assumes that all other jobs
 // under the same limit will check out their booked seats. The check scans all bookings, but only if a MAX rule applies.
-func (b *Book) cappedWithBookings(who matched, line *BookedLine) *Refusal {
+func (b *Ledger) cappedWithBookings(who matched, line *BookedLine) *Refusal {
 	for _, pool := range [...]uint32{line.Pool, line.Payer} {
 		x := b.rulesOf(pool)
 		if x == nil {
@@ -127,7 +127,7 @@ func (b *Book) cappedWithBookings(who matched, line *BookedLine) *Refusal {
 
 // bookedUnderCap counts a feature's booked seats that are not checked out yet. A booking is included only if it counts
 // toward the same MAX limit as the given user or host.
-func (b *Book) bookedUnderCap(feature featureKey, rule uint16, with Principal) (seats int) {
+func (b *Ledger) bookedUnderCap(feature featureKey, rule uint16, with Principal) (seats int) {
 	for _, pool := range b.poolsByFeature[feature] {
 		x := b.rulesOf(pool)
 		if x == nil || b.booked(pool) == 0 || !slices.Contains(x.rules[RuleMax], rule) {
@@ -155,7 +155,7 @@ func (b *Book) bookedUnderCap(feature featureKey, rule uint16, with Principal) (
 // serve the same items and have enough unreserved seats. rebookV4 runs when licenses change and when a
 // license line starts or expires, because the new license may provide the seats in a different pool.
 // Seats that the job has checked out stay where they are.
-func (b *Book) rebookV4() {
+func (b *Ledger) rebookV4() {
 	var slots []uint32
 	b.bookings.All(func(slot uint32, r **BookingRecord) bool {
 		if *r != nil && slices.ContainsFunc((*r).Lines, b.needsNewPool) {
@@ -177,12 +177,12 @@ func (b *Book) rebookV4() {
 
 // needsNewPool reports whether an unused item of a booking has lost the license for its seats or for its license
 // tokens.
-func (b *Book) needsNewPool(l BookedLine) bool {
+func (b *Ledger) needsNewPool(l BookedLine) bool {
 	return l.Used == 0 && (!b.state[l.Pool].valid || l.Payer != 0 && !b.state[l.Payer].valid)
 }
 
 // rebookItem moves one item of a booking to another pool. If no pool has room, the item stays where it is.
-func (b *Book) rebookItem(r *BookingRecord, k int) {
+func (b *Ledger) rebookItem(r *BookingRecord, k int) {
 	l := &r.Lines[k]
 	fit, _ := b.bookable(r.Tenant, l.Item)
 	b.postBookedLine(r, l, -1)
@@ -211,7 +211,7 @@ func (b *Book) rebookItem(r *BookingRecord, k int) {
 // decidingBookingRefusalV4 chooses the refusal to report for a booking in which one item lacks seats. The function
 // prefers a refusal that would remain even if seats became free. For a final refusal, the function also returns the
 // index of its item.
-func (b *Book) decidingBookingRefusalV4(req *request, short int, decides *Refusal) (int, *Refusal) {
+func (b *Ledger) decidingBookingRefusalV4(req *request, short int, decides *Refusal) (int, *Refusal) {
 	if !queueHelps(decides) {
 		return short, decides
 	}
@@ -226,7 +226,7 @@ func (b *Book) decidingBookingRefusalV4(req *request, short int, decides *Refusa
 }
 
 // refuseDespiteSeats returns a refusal if an item could not be booked even if its seats were free.
-func (b *Book) refuseDespiteSeats(req *request, it Item) *Refusal {
+func (b *Ledger) refuseDespiteSeats(req *request, it Item) *Refusal {
 	pools, refusal := b.bookable(req.Tenant, it)
 	for _, pool := range pools {
 		r := b.jobForbidden(req.who, []BookedLine{{Item: it, Pool: pool}})

@@ -11,7 +11,7 @@ import (
 
 // planCheckoutV4 decides where the seats of each item would come from. It stops at the first refusal unless the
 // checkout is partial. To avoid an allocation, the results are stored in the caller's buffer if they fit.
-func (b *Book) planCheckoutV4(req *request, buffer []plan) ([]plan, *Refusal) {
+func (b *Ledger) planCheckoutV4(req *request, buffer []plan) ([]plan, *Refusal) {
 	if left := b.FenceUntil.Sub(b.Now()); left > 0 {
 		r := refuse(Overloaded, "the cluster was restored from a backup or recovered without a quorum; checkouts resume in %v", left.Round(time.Second))
 		r.RetryAfter = left
@@ -64,7 +64,7 @@ func (b *Book) planCheckoutV4(req *request, buffer []plan) ([]plan, *Refusal) {
 
 // planItemV4 chooses a pool for an item. It uses the session's existing lease if there is one. Otherwise it
 // picks the first matching pool that has enough seats left after the request's earlier items.
-func (b *Book) planItemV4(req *request, it Item, earlier []plan) plan {
+func (b *Ledger) planItemV4(req *request, it Item, earlier []plan) plan {
 	if req.row != nil {
 		if held := b.heldBy(req.row, it); held != 0 {
 			return b.planHeldV4(req, it, held)
@@ -98,7 +98,7 @@ func (b *Book) planItemV4(req *request, it Item, earlier []plan) plan {
 }
 
 // planHeldV4 handles a request for a feature that the session has already checked out.
-func (b *Book) planHeldV4(req *request, it Item, held uint32) plan {
+func (b *Ledger) planHeldV4(req *request, it Item, held uint32) plan {
 	l := b.leases.At(held)
 	p := plan{item: it, held: held, pool: b.poolAt(held)}
 	switch {
@@ -112,7 +112,7 @@ func (b *Book) planHeldV4(req *request, it Item, held uint32) plan {
 
 // planInPoolV4 chooses seats for an item from one pool. If the pool cannot grant the seats, the function records the
 // reason in its met argument. The result is empty if the request may not borrow from the pool.
-func (b *Book) planInPoolV4(req *request, it Item, pool uint32, earlier []plan, met *obstacles) (p plan, ok bool) {
+func (b *Ledger) planInPoolV4(req *request, it Item, pool uint32, earlier []plan, met *obstacles) (p plan, ok bool) {
 	who, record := req.who, b.pools.At(pool)
 	p = plan{item: it, pool: pool, seats: it.Count, lingers: b.lingeringForV4(pool, who.Principal)}
 	booked := 0
@@ -200,7 +200,7 @@ func drawnBefore(earlier []plan, pool uint32) (n int) {
 }
 
 // bookedBefore returns how many license tokens of a pool a booking holds for the request's earlier items.
-func (b *Book) bookedBefore(earlier []plan, pool uint32) (n int) {
+func (b *Ledger) bookedBefore(earlier []plan, pool uint32) (n int) {
 	for k := range earlier {
 		if kept, tokens := b.bookedPayer(earlier[k].booked); kept == pool && earlier[k].refusal == nil {
 			n += tokens
@@ -211,7 +211,7 @@ func (b *Book) bookedBefore(earlier []plan, pool uint32) (n int) {
 
 // planSharingV4 looks for seats in use that an item can share. If there are none, the item takes free seats. The
 // function returns a refusal if the user has too many sessions.
-func (b *Book) planSharingV4(p *plan, req *request, earlier []plan) *Refusal {
+func (b *Ledger) planSharingV4(p *plan, req *request, earlier []plan) *Refusal {
 	share := b.pools.At(p.pool).Share
 	switch {
 	case !b.corrects(nextSeat):
@@ -235,7 +235,7 @@ func (b *Book) planSharingV4(p *plan, req *request, earlier []plan) *Refusal {
 
 // planSharingV1 looks for seats to share under the rules of log version 1. In that version, sessions that may share
 // seats can have only one group of seats between them.
-func (b *Book) planSharingV1(p *plan, who Principal) *Refusal {
+func (b *Ledger) planSharingV1(p *plan, who Principal) *Refusal {
 	share := b.pools.At(p.pool).Share
 	p.group = b.findGroup(shareKeyOf(p.pool, share.By, who))
 	if p.group != 0 && len(b.members(p.group)) >= share.MaxSessions {
@@ -248,7 +248,7 @@ func (b *Book) planSharingV1(p *plan, who Principal) *Refusal {
 
 // drawFullV1 reports whether a suite seat is already shared by the maximum number of other sessions,
 // under the rules of log version 1. Lingering leases do not count.
-func (b *Book) drawFullV1(slot, session uint32) bool {
+func (b *Ledger) drawFullV1(slot, session uint32) bool {
 	d := b.draws.At(slot)
 	rule := b.pools.At(d.Pool).Share
 	if rule.By == 0 {
@@ -271,7 +271,7 @@ func (b *Book) drawFullV1(slot, session uint32) bool {
 
 // lingeringForV4 returns a lingering lease in the pool that the principal can reuse, or 0. Leases that cost
 // license tokens or suite seats are never reused, because each of them pays separately.
-func (b *Book) lingeringForV4(pool uint32, who Principal) uint32 {
+func (b *Ledger) lingeringForV4(pool uint32, who Principal) uint32 {
 	if len(b.compiled.lingering) == 0 || who == (Principal{}) || b.pools.At(pool).Draw.Of != "" {
 		return 0
 	}
@@ -283,7 +283,7 @@ func (b *Book) lingeringForV4(pool uint32, who Principal) uint32 {
 
 // planDrawV4 chooses the pool of license tokens or suite seats that pays for an item. The function returns a refusal if
 // no pool can pay.
-func (b *Book) planDrawV4(p *plan, req *request, earlier []plan) *Refusal {
+func (b *Ledger) planDrawV4(p *plan, req *request, earlier []plan) *Refusal {
 	x := b.pools.At(p.pool)
 	p.draw = drawPlan{}
 	if x.Draw.Of == "" {
@@ -331,7 +331,7 @@ func (b *Book) planDrawV4(p *plan, req *request, earlier []plan) *Refusal {
 
 // drawFromV4 checks whether an item can take more license tokens or suite seats from one pool. The have argument is how
 // many the item already has, and the want argument is how many it needs in total.
-func (b *Book) drawFromV4(p *plan, i uint32, want, have int, req *request, earlier []plan) *Refusal {
+func (b *Ledger) drawFromV4(p *plan, i uint32, want, have int, req *request, earlier []plan) *Refusal {
 	p.draw = drawPlan{pool: i, want: want, extra: max(0, want-have)}
 	if p.draw.extra == 0 {
 		return nil
@@ -362,7 +362,7 @@ func (b *Book) drawFromV4(p *plan, i uint32, want, have int, req *request, earli
 
 // bookedPayer returns the pool and the number of license tokens that a booking holds for a lease's
 // seats. It returns 0 if the lease has no booked seats or they cost no tokens.
-func (b *Book) bookedPayer(x BookedLease) (pool uint32, tokens int) {
+func (b *Ledger) bookedPayer(x BookedLease) (pool uint32, tokens int) {
 	if x.Seats == 0 {
 		return 0, 0
 	}
@@ -378,7 +378,7 @@ func (b *Book) bookedPayer(x BookedLease) (pool uint32, tokens int) {
 // planBookedLingering chooses which of the user's lingering leases an item reuses. A lingering lease on booked seats
 // can be reused only by the booking's job, because the seats return to the booking. A job reuses its booked lingering
 // seats before any others.
-func (b *Book) planBookedLingering(p *plan, req *request) {
+func (b *Ledger) planBookedLingering(p *plan, req *request) {
 	own, _ := b.bookingOf(req)
 	p.lingers = 0
 	for _, slot := range b.compiled.lingering[lingerKey{p.pool, req.who.Principal}] {

@@ -16,7 +16,7 @@ import (
 
 const (
 	mirrorNotePrefix    = "mirror/"
-	mirrorLicencePrefix = "mirror-"
+	mirrorLicensePrefix = "mirror-"
 	// A policy with hidden rules ends with an empty group whose name is versionGroup, followed by the policy version
 	// that administrators see.
 	versionGroup = "mirror:site-version-"
@@ -95,7 +95,7 @@ func (r *Rule) ofMirror() bool {
 }
 
 // migrateMirrors replaces hidden rules and status notes with records. It runs when the log version is raised.
-func (b *Book) migrateMirrors() {
+func (b *Ledger) migrateMirrors() {
 	for _, stored := range b.policies {
 		site, reservations, hidden := SplitHiddenRules(*stored)
 		if !hidden {
@@ -126,7 +126,7 @@ func (b *Book) migrateMirrors() {
 }
 
 // legacyMirrorToEdit returns a copy of a legacy mirror's record, or a new record.
-func (b *Book) legacyMirrorToEdit(k mirrorKey) (MirrorRecord, *Refusal) {
+func (b *Ledger) legacyMirrorToEdit(k mirrorKey) (MirrorRecord, *Refusal) {
 	if m := b.findMirror(k); m != nil && !m.Legacy {
 		return MirrorRecord{}, refuse(Fenced, "mirror %s has been taken over by a newer release of Seatkeeper; upgrade this process", k.name)
 	}
@@ -135,7 +135,7 @@ func (b *Book) legacyMirrorToEdit(k mirrorKey) (MirrorRecord, *Refusal) {
 	return m, cmp.Or(k.check(), refusal)
 }
 
-func (b *Book) reserveForMirror(c ReserveForMirror) Reply {
+func (b *Ledger) reserveForMirror(c ReserveForMirror) Reply {
 	k := mirrorKey{c.Tenant, c.Name}
 	m, refusal := b.legacyMirrorToEdit(k)
 	if refusal = cmp.Or(c.Check(), refusal); refusal != nil {
@@ -166,7 +166,7 @@ func legacyPool(k mirrorKey, it ReservedSeats) ExternalChange {
 }
 
 // LegacyReservations returns the seats that ReserveForMirror has withheld, by feature.
-func (b *Book) LegacyReservations(tenant, name string) (map[string]int32, *Refusal) {
+func (b *Ledger) LegacyReservations(tenant, name string) (map[string]int32, *Refusal) {
 	k, seats := mirrorKey{tenant, name}, map[string]int32{}
 	if _, refusal := b.legacyMirrorToEdit(k); refusal != nil {
 		return nil, refusal
@@ -185,7 +185,7 @@ func (n *Note) mirror() (k mirrorKey, ok bool) {
 }
 
 // noteLegacyStatus records that a mirror process was running when it wrote a note of the given age.
-func (b *Book) noteLegacyStatus(n Note, age time.Duration) {
+func (b *Ledger) noteLegacyStatus(n Note, age time.Duration) {
 	k, ok := n.mirror()
 	if !ok {
 		return
@@ -198,7 +198,7 @@ func (b *Book) noteLegacyStatus(n Note, age time.Duration) {
 	m.Seen = m.Reported.At
 	b.setMirror(&m)
 	var changes []ExternalChange // the features without reserved seats must close too when the process stops
-	for _, x := range b.legacyLicences(k) {
+	for _, x := range b.legacyLicenses(k) {
 		for _, e := range x.Entitlements {
 			if c := legacyPool(k, ReservedSeats{Feature: e.Feature}); b.slotOfChange(k, &c) == 0 && !slices.ContainsFunc(changes, func(o ExternalChange) bool { return o.Feature == e.Feature }) {
 				changes = append(changes, c)
@@ -209,7 +209,7 @@ func (b *Book) noteLegacyStatus(n Note, age time.Duration) {
 }
 
 // followLegacyNote applies a note that may be the status of a mirror. Deleting the status removes the mirror.
-func (b *Book) followLegacyNote(c SetNote) {
+func (b *Ledger) followLegacyNote(c SetNote) {
 	if k, ok := c.mirror(); c.Keep > 0 {
 		b.noteLegacyStatus(c.Note, 0)
 	} else if m := b.findMirror(k); ok && m != nil && m.Legacy {
@@ -217,13 +217,13 @@ func (b *Book) followLegacyNote(c SetNote) {
 	}
 }
 
-func (b *Book) legacyLicences(k mirrorKey) []*Licence {
-	return slices.DeleteFunc(slices.Clone(b.licencesOf(k.tenant)), func(x *Licence) bool { return x.ID != mirrorLicencePrefix+k.name })
+func (b *Ledger) legacyLicenses(k mirrorKey) []*License {
+	return slices.DeleteFunc(slices.Clone(b.licensesOf(k.tenant)), func(x *License) bool { return x.ID != mirrorLicensePrefix+k.name })
 }
 
 // adoptLegacyMirror ends the leases of a legacy mirror and turns the pools of its license into external pools. Jobs keep
 // their leases, bookings and places in the queue.
-func (b *Book) adoptLegacyMirror(k mirrorKey) {
+func (b *Ledger) adoptLegacyMirror(k mirrorKey) {
 	for _, pool := range b.poolsOf(k.tenant) {
 		for _, slot := range slices.Sorted(b.dueLeases.SlotsOf(pool)) {
 			if own := b.owner(b.leases.At(slot).Session); own.instance() == MirrorProjectPrefix+k.name && own.principal().Project == own.instance() {
@@ -232,7 +232,7 @@ func (b *Book) adoptLegacyMirror(k mirrorKey) {
 		}
 	}
 	u := poolUpdate{features: map[string]bool{}, resized: true}
-	for _, x := range b.legacyLicences(k) {
+	for _, x := range b.legacyLicenses(k) {
 		for i := range x.Entitlements {
 			e := &x.Entitlements[i]
 			p := &ExternalPoolRecord{Tenant: k.tenant, Mirror: k.name, ExternalKey: legacyPool(k, ReservedSeats{Feature: e.Feature}).ExternalKey, ExternalFacts: ExternalFacts{Total: e.Count}, Listed: true}
@@ -246,7 +246,7 @@ func (b *Book) adoptLegacyMirror(k mirrorKey) {
 			b.setExternalPool(slot, p, &u)
 		}
 		b.removeSerials(x)
-		b.licences = slices.DeleteFunc(slices.Clone(b.licences), func(other *Licence) bool { return other == x })
+		b.licenses = slices.DeleteFunc(slices.Clone(b.licenses), func(other *License) bool { return other == x })
 	}
 	b.finishPoolUpdate(k.tenant, &u)
 	b.notes = slices.DeleteFunc(slices.Clone(b.notes), func(n *NoteRecord) bool { return n.Tenant == k.tenant && n.Key == mirrorNotePrefix+k.name })
@@ -254,7 +254,7 @@ func (b *Book) adoptLegacyMirror(k mirrorKey) {
 
 // refuseMirrorProject keeps clients out of the project that marks a mirror's leases. Only a mirror process of an earlier
 // release checks out such leases itself.
-func (b *Book) refuseMirrorProject(req *request) *Refusal {
+func (b *Ledger) refuseMirrorProject(req *request) *Refusal {
 	name, ok := strings.CutPrefix(req.who.Project, MirrorProjectPrefix)
 	if !ok || req.moves {
 		return nil
@@ -266,7 +266,7 @@ func (b *Book) refuseMirrorProject(req *request) *Refusal {
 }
 
 // withLegacyMirrors adds what the status notes say to a sorted list of mirrors.
-func (b *Book) withLegacyMirrors(list []MirrorStatus, tenant string) []MirrorStatus {
+func (b *Ledger) withLegacyMirrors(list []MirrorStatus, tenant string) []MirrorStatus {
 	for _, n := range b.notes {
 		var note struct {
 			ReportAge time.Duration     `json:"report_age_ns"`

@@ -12,7 +12,7 @@ import (
 // charged argument counts the lingering or shared seats that the principal would also use. EXCLUDE
 // rules are checked first, and seats that are reserved for the principal are exempt from MAX and
 // INCLUDE rules.
-func (b *Book) forbidsV4(pool uint32, who matched, n, charged int) *Refusal {
+func (b *Ledger) forbidsV4(pool uint32, who matched, n, charged int) *Refusal {
 	x := b.rulesOf(pool)
 	if x == nil {
 		return nil
@@ -69,7 +69,7 @@ func (x *poolRules) capped(caps []uint16, n int, who matched) *Refusal {
 
 // forbidTogetherV4 checks an item against the policy together with the request's earlier items. The check includes all
 // seats of the same feature that the earlier items take, even those taken as license tokens or suite seats.
-func (b *Book) forbidTogetherV4(who matched, before []plan, p *plan) {
+func (b *Ledger) forbidTogetherV4(who matched, before []plan, p *plan) {
 	if p.refusal != nil || p.held != 0 || p.seats == 0 {
 		return
 	}
@@ -87,7 +87,7 @@ func (b *Book) forbidTogetherV4(who matched, before []plan, p *plan) {
 
 // forbidsWithV4 returns a refusal if the policy forbids an item's new seats in combination with the
 // request's other seats of the same feature. Each rule counts only the pools that it applies to.
-func (b *Book) forbidsWithV4(t newSeats, who matched, others []newSeats) *Refusal {
+func (b *Ledger) forbidsWithV4(t newSeats, who matched, others []newSeats) *Refusal {
 	x := b.rulesOf(t.pool)
 	if x == nil || len(others) == 0 {
 		return nil
@@ -121,7 +121,7 @@ func (b *Book) forbidsWithV4(t newSeats, who matched, others []newSeats) *Refusa
 
 // checkNamesV3 refuses a policy in which a feature name contains a colon. It has no effect from log version 4
 // on.
-func (b *Book) checkNamesV3(p *Policy) *Refusal {
+func (b *Ledger) checkNamesV3(p *Policy) *Refusal {
 	for i := range p.Rules {
 		if s := splitAtFirstColon(p.Rules[i].Feature); s.keyed && s.value == "" && !b.corrects(rulesSelectLines) {
 			return refuse(Invalid, "feature %q is neither a name nor NAME:KEY=VALUE", p.Rules[i].Feature)
@@ -132,7 +132,7 @@ func (b *Book) checkNamesV3(p *Policy) *Refusal {
 
 // checkGroupNamesV4 refuses a policy in which a group and a host group have the same name. It has no effect from log
 // version 5 on.
-func (b *Book) checkGroupNamesV4(p *Policy) *Refusal {
+func (b *Ledger) checkGroupNamesV4(p *Policy) *Refusal {
 	if b.corrects(hostGroupsHaveOwnNames) {
 		return nil
 	}
@@ -147,7 +147,7 @@ func (b *Book) checkGroupNamesV4(p *Policy) *Refusal {
 }
 
 // borrowRefusalV4 returns a refusal if a request may not borrow n more seats of the pool.
-func (b *Book) borrowRefusalV4(pool uint32, req *request, n int) *Refusal {
+func (b *Ledger) borrowRefusalV4(pool uint32, req *request, n int) *Refusal {
 	p, st := b.pools.At(pool), &b.state[pool]
 	hours, home, refusal := b.borrowAllowed(pool, req.who, false)
 	most := time.Duration(p.Terms.BorrowHours) * time.Hour
@@ -165,7 +165,7 @@ func (b *Book) borrowRefusalV4(pool uint32, req *request, n int) *Refusal {
 		return refusal
 	case req.borrow > most:
 		return refuse(BorrowTooLong, "feature %s: a seat may be borrowed for at most %s", p.Feature, countText(int(most/time.Hour), "hour"))
-	case st.expiry != 0 && b.Calendar()+Calendar(req.borrow.Milliseconds()) > st.expiry:
+	case st.expiry != 0 && b.Calendar()+Date(req.borrow.Milliseconds()) > st.expiry:
 		return refuse(BorrowTooLong, "feature %s: its license expires on %s, before the borrow period would end; borrow for a shorter time", p.Feature, st.expiry.Time().Format(time.DateTime))
 	case n > 0 && !p.Terms.Uncounted:
 		seats, lent := b.lendableV4(pool, req.who, home)
@@ -179,7 +179,7 @@ func (b *Book) borrowRefusalV4(pool uint32, req *request, n int) *Refusal {
 
 // lendableV4 returns how many seats may be borrowed at once and how many are currently borrowed. Both numbers include
 // all pools that the borrow_low_water rule applies to.
-func (b *Book) lendableV4(pool uint32, who matched, lowWater *Rule) (most, lent int) {
+func (b *Ledger) lendableV4(pool uint32, who matched, lowWater *Rule) (most, lent int) {
 	if lowWater == nil {
 		return b.state[pool].total, b.borrowedInPool(pool)
 	}
@@ -200,7 +200,7 @@ type newSeats struct {
 
 // borrowedInPool returns how many seats of a pool are borrowed. License tokens and suite seats that pay for borrowed
 // seats are not counted.
-func (b *Book) borrowedInPool(pool uint32) int {
+func (b *Ledger) borrowedInPool(pool uint32) int {
 	if p := b.pinned[pool]; p != nil {
 		return p.borrowedCharges
 	}
@@ -208,7 +208,7 @@ func (b *Book) borrowedInPool(pool uint32) int {
 }
 
 // borrowedInCharge returns how many seats of a group are borrowed. A shared seat counts once.
-func (b *Book) borrowedInCharge(charge uint32) (n int) {
+func (b *Ledger) borrowedInCharge(charge uint32) (n int) {
 	for _, slot := range b.members(charge) {
 		if p := b.pinAt(slot); p != nil && p.Kind == PinBorrowed {
 			n = max(n, int(b.leases.At(slot).Count))

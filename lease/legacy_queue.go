@@ -14,7 +14,7 @@ const (
 	serveWorkV4 = serveTries * MaxItems
 )
 
-func (b *Book) markAllForService() {
+func (b *Ledger) markAllForService() {
 	if b.queue.n == 0 {
 		return
 	}
@@ -30,7 +30,7 @@ func (b *Book) markAllForService() {
 
 // serveQueueV4 grants free seats to waiting requests. If a command reaches its work limit, the next command serves the
 // remaining pools. The log index decides which pool is served first, so that no pool is always left until last.
-func (b *Book) serveQueueV4(index uint64) {
+func (b *Ledger) serveQueueV4(index uint64) {
 	b.updateClaims()
 	for left := serveWorkV4; len(b.toServe) > 0 && left > 0 && b.Now() >= b.FenceUntil; {
 		list := slices.Sorted(slices.Values(b.toServe))
@@ -49,7 +49,7 @@ func (b *Book) serveQueueV4(index uint64) {
 // serveWaitlistV4 serves the requests that wait for one pool, in order. Once no seat is free, the function serves only
 // requests that can use shared, lingering, booked or reserved seats. The result is how much more work the command may
 // do; see serveWorkV4.
-func (b *Book) serveWaitlistV4(index uint64, pool uint32, work int) int {
+func (b *Ledger) serveWaitlistV4(index uint64, pool uint32, work int) int {
 	last := claim{priority: math.MaxInt}
 	for tries := 0; tries < serveTries; {
 		l := b.queue.waitlists[pool]
@@ -89,7 +89,7 @@ func (b *Book) serveWaitlistV4(index uint64, pool uint32, work int) int {
 
 // claimsAheadV4 returns how many seats of a pool are needed by the requests that are ahead of a checkout in the queue.
 // A new checkout counts as if it joined the queue at the position that its priority gives it.
-func (b *Book) claimsAheadV4(pool uint32, req *request) (seats, places int) {
+func (b *Ledger) claimsAheadV4(pool uint32, req *request) (seats, places int) {
 	b.updateClaims()
 	l := b.queue.waitlists[pool]
 	if l == nil {
@@ -121,7 +121,7 @@ func (b *Book) claimsAheadV4(pool uint32, req *request) (seats, places int) {
 // can never be granted, the caller can refuse the request without waiting for seats. The returned list then ends with
 // the item that can never be granted. If a later item is blocked by something other than a lack of seats, such as a MAX
 // limit, other requests may overtake this request.
-func (b *Book) decidingRefusalV4(req *request, plans []plan, first *Refusal) ([]plan, *Refusal) {
+func (b *Ledger) decidingRefusalV4(req *request, plans []plan, first *Refusal) ([]plan, *Refusal) {
 	decides, all := first, plans
 	if !queueHelps(first) {
 		return plans, first

@@ -5,7 +5,7 @@ import "time"
 // This file holds the rules of log versions 1 to 4 for ending leases and for blocking checkouts after a restore.
 
 // endV4 ends a lease. In these log versions, the linger and minimum checkout times apply only to a check-in.
-func (b *Book) endV4(slot uint32, c cause, why Release, who matched) Released {
+func (b *Ledger) endV4(slot uint32, c cause, why Release, who matched) Released {
 	end := b.chargedUntil(slot, c, who)
 	if c != checkedIn || end <= b.Now() || b.pinAt(slot) != nil {
 		return b.releaseMatched(slot, why, who)
@@ -17,7 +17,7 @@ func (b *Book) endV4(slot uint32, c cause, why Release, who matched) Released {
 
 // longestLeaseTime returns the longest time for which any lease may be in use after its last heartbeat. Checking the
 // pools is enough, because a pool exists for as long as it has leases.
-func (b *Book) longestLeaseTime() (longest time.Duration) {
+func (b *Ledger) longestLeaseTime() (longest time.Duration) {
 	longest = b.longestProfile()
 	b.pools.All(func(_ uint32, p *PoolRecord) bool {
 		longest = max(longest, p.Profile.Lifespan+p.Profile.Grace)
@@ -28,7 +28,7 @@ func (b *Book) longestLeaseTime() (longest time.Duration) {
 
 // longestProfile returns the longest TTL plus grace period that a policy sets, or that a live lease got from an
 // earlier policy.
-func (b *Book) longestProfile() (longest time.Duration) {
+func (b *Ledger) longestProfile() (longest time.Duration) {
 	for _, p := range b.policies {
 		for i := range p.Rules {
 			if r := &p.Rules[i]; r.Kind == RuleProfile {

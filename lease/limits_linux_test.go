@@ -22,7 +22,7 @@ func threadCPU() time.Duration {
 // lockTimer measures the steps that a node runs under the state machine's lock.
 type lockTimer struct {
 	*testing.B
-	book         *lease.Book
+	ledger       *lease.Ledger
 	total, worst time.Duration
 	steps        int
 }
@@ -32,10 +32,10 @@ func (m *lockTimer) locked(step func()) {
 	step()
 	took := threadCPU() - start
 	m.total, m.worst, m.steps = m.total+took, max(m.worst, took), m.steps+1
-	m.book.TakeEvents()
+	m.ledger.TakeEvents()
 }
 
-func (m *lockTimer) setUp(c lease.Command) { apply(m.B, m.book, c) }
+func (m *lockTimer) setUp(c lease.Command) { apply(m.B, m.ledger, c) }
 func (m *lockTimer) apply(c lease.Command) { m.locked(func() { m.setUp(c) }) }
 
 // reapply applies a policy with a group that changes each time, because an unchanged policy costs nothing.
@@ -67,7 +67,7 @@ func (m *lockTimer) cappedBookings() {
 		if i < 5000 {
 			m.setUp(c)
 		} else {
-			mustQueue(m.B, m.book, lease.HoldBooking{MakeBooking: c, Wait: time.Minute})
+			mustQueue(m.B, m.ledger, lease.HoldBooking{MakeBooking: c, Wait: time.Minute})
 		}
 	}
 }
@@ -87,7 +87,7 @@ func (m *lockTimer) overlappingReservations() (refs []lease.Ref) {
 		}
 	}
 	for i := range 5000 {
-		refs = append(refs, m.book.Apply(1, request("default", i, fmt.Sprint("u", i%users), seatOf("cad"))).Leases[0].Ref)
+		refs = append(refs, m.ledger.Apply(1, request("default", i, fmt.Sprint("u", i%users), seatOf("cad"))).Leases[0].Ref)
 	}
 	m.setUp(p)
 	return refs
@@ -107,7 +107,7 @@ func (m *lockTimer) waiters(items int, rules ...lease.Rule) (release lease.Comma
 	for i := range lease.MaxQueue {
 		c := request("default", 1+i, fmt.Sprint("u", i%500), each...)
 		c.Wait = time.Hour
-		mustQueue(m.B, m.book, c)
+		mustQueue(m.B, m.ledger, c)
 	}
 	return lease.CheckIn{Session: manySession(0), Close: true}
 }
@@ -138,16 +138,16 @@ var limitCases = []struct {
 			m.setUp(install(fmt.Sprint("t", i), "L", lines...))
 		}
 		return func(int) {
-			var view *lease.Frozen
-			m.locked(func() { view = m.book.Freeze() })
-			view.LicencesOf("")
+			var view *lease.View
+			m.locked(func() { view = m.ledger.Freeze() })
+			view.LicensesOf("")
 		}
 	}},
 	{"policy-check", func(m *lockTimer) func(int) {
 		p := m.largePackage().Policy
 		return func(int) {
-			var view *lease.Frozen
-			m.locked(func() { view = m.book.Freeze() })
+			var view *lease.View
+			m.locked(func() { view = m.ledger.Freeze() })
 			view.ExplainPolicy(p)
 		}
 	}},
@@ -168,21 +168,21 @@ var limitCases = []struct {
 		}
 	}},
 	{"large-site-change", func(m *lockTimer) func(int) {
-		p := addLargeSite(m.B, m.book)
+		p := addLargeSite(m.B, m.ledger)
 		return func(round int) {
 			m.reapply(p, round)
 			m.apply(install("default", "M", feature("cad", 1+round)))
 		}
 	}},
 	{"large-site-status", func(m *lockTimer) func(int) {
-		m.setUp(addLargeSite(m.B, m.book))
-		return func(int) { m.locked(func() { m.book.Pools("default"); m.book.Raised("default") }) }
+		m.setUp(addLargeSite(m.B, m.ledger))
+		return func(int) { m.locked(func() { m.ledger.Pools("default"); m.ledger.Raised("default") }) }
 	}},
 	{"largest-license", func(m *lockTimer) func(int) {
-		c := install("default", "L", packageLines(lease.MaxLicenceLines/1000, 1000)...)
+		c := install("default", "L", packageLines(lease.MaxLicenseLines/1000, 1000)...)
 		return func(int) {
 			m.apply(c)
-			m.apply(lease.RemoveLicence{Tenant: "default", ID: "L"})
+			m.apply(lease.RemoveLicense{Tenant: "default", ID: "L"})
 		}
 	}},
 	{"largest-tenant", func(m *lockTimer) func(int) {
@@ -194,7 +194,7 @@ var limitCases = []struct {
 		return func(int) { m.apply(last) }
 	}},
 	{"oversized-at-version-4", func(m *lockTimer) func(int) {
-		if err := m.book.SetLogVersion(4); err != nil {
+		if err := m.ledger.SetLogVersion(4); err != nil {
 			m.Fatal(err)
 		}
 		m.setUp(policyFor("default", rulesPerUser(lease.RuleMax, "pkg", 4000)...))
@@ -232,7 +232,7 @@ var limitCases = []struct {
 			if c.Wait = time.Hour; i < cad.Count {
 				m.setUp(c)
 			} else {
-				mustQueue(m.B, m.book, c)
+				mustQueue(m.B, m.ledger, c)
 			}
 		}
 		return func(round int) { m.apply(lease.CheckIn{Session: manySession(round)}) }
@@ -248,9 +248,9 @@ func BenchmarkLimits(b *testing.B) {
 	for _, c := range limitCases {
 		for _, place := range []string{"alone", "beside"} {
 			b.Run(c.name+"/"+place, func(b *testing.B) {
-				m := &lockTimer{B: b, book: bookAtLaunch()}
+				m := &lockTimer{B: b, ledger: ledgerAtLaunch()}
 				for i := 1; i <= 5 && place == "beside"; i++ {
-					addBusyTenant(b, m.book, fmt.Sprint("busy", i), i*1_000_000, 20_000)
+					addBusyTenant(b, m.ledger, fmt.Sprint("busy", i), i*1_000_000, 20_000)
 				}
 				run := c.prepare(m)
 				runtime.GC()

@@ -18,7 +18,7 @@ func number(version string) float64 {
 
 // total counts the seats of the entitlements that are valid now.
 func (m *model) total(p *modelPool) (n int, early, expired bool) {
-	for _, x := range m.licences {
+	for _, x := range m.licenses {
 		for _, e := range x.Entitlements {
 			switch {
 			case !p.is(x, e):
@@ -74,7 +74,7 @@ func (m *model) heldBack(of *modelPool) (n int) {
 	return n
 }
 
-func (p *modelPool) is(x lease.Licence, e lease.Entitlement) bool {
+func (p *modelPool) is(x lease.License, e lease.Entitlement) bool {
 	return p.tenant == x.Tenant && p.vendor == x.Vendor && p.ent.Feature == e.Feature && p.ent.Version == e.Version &&
 		p.ent.Profile == e.Profile && p.ent.Share == e.Share
 }
@@ -259,14 +259,14 @@ func (m *model) reclaim(c lease.Checkout) bool {
 	return first != nil
 }
 
-func (m *model) install(c lease.InstallLicence) *expected {
+func (m *model) install(c lease.InstallLicense) *expected {
 	x := c.Licence
 	key := x.Tenant + "/" + x.ID
-	if _, there := m.licences[key]; there && !c.Replace {
+	if _, there := m.licenses[key]; there && !c.Replace {
 		return no(lease.Invalid)
 	}
 	serials := map[string]bool{}
-	for k, o := range m.licences {
+	for k, o := range m.licenses {
 		for _, e := range o.Entitlements {
 			serials[o.Vendor+"/"+e.Serial] = k != key
 		}
@@ -277,7 +277,7 @@ func (m *model) install(c lease.InstallLicence) *expected {
 		}
 		serials[x.Vendor+"/"+e.Serial] = true
 	}
-	m.licences[key] = x
+	m.licenses[key] = x
 	for _, e := range x.Entitlements {
 		if !slices.ContainsFunc(m.pools, func(p *modelPool) bool { return p.is(x, e) }) {
 			m.pools = append(m.pools, &modelPool{tenant: x.Tenant, vendor: x.Vendor, ent: e, charges: map[string][]int{}, last: map[int]lease.Token{}})
@@ -287,11 +287,11 @@ func (m *model) install(c lease.InstallLicence) *expected {
 	return &expected{}
 }
 
-func (m *model) remove(c lease.RemoveLicence) *expected {
-	if _, there := m.licences[c.Tenant+"/"+c.ID]; !there {
+func (m *model) remove(c lease.RemoveLicense) *expected {
+	if _, there := m.licenses[c.Tenant+"/"+c.ID]; !there {
 		return no(lease.Invalid)
 	}
-	delete(m.licences, c.Tenant+"/"+c.ID)
+	delete(m.licenses, c.Tenant+"/"+c.ID)
 	m.dropPools()
 	return &expected{}
 }
@@ -301,7 +301,7 @@ func (m *model) remove(c lease.RemoveLicence) *expected {
 func (m *model) dropPools() {
 	had := len(m.pools)
 	m.pools = slices.DeleteFunc(m.pools, func(p *modelPool) bool {
-		for _, x := range m.licences {
+		for _, x := range m.licenses {
 			for _, e := range x.Entitlements {
 				if p.is(x, e) {
 					return false

@@ -16,13 +16,13 @@ import (
 type view struct {
 	now      lease.Time
 	policy   lease.Policy
-	places   []lease.Place
+	places   []lease.QueueEntry
 	leases   []lease.Lease
 	bookings []lease.Booking
 	pools    map[string]*standing // of queueFeatures
 }
 
-func viewOf(b *lease.Book) view {
+func viewOf(b *lease.Ledger) view {
 	v := view{now: b.Now(), policy: b.Policy(""), places: b.Queue("", "", 1000), bookings: b.ListBookings("", 1000), pools: map[string]*standing{}}
 	v.leases, _ = b.Leases(lease.Filter{}, 0, 1000)
 	pools := b.Pools("")
@@ -60,7 +60,7 @@ func (v *view) held(id lease.SessionID, feature string) int {
 }
 
 // wants is what a place still needs of a pool.
-func (v *view) wants(x lease.Place, pool string) (n int) {
+func (v *view) wants(x lease.QueueEntry, pool string) (n int) {
 	for _, it := range x.Items {
 		if v.held(x.Session, it.Feature) == 0 {
 			n += cost(it.Feature, it.Count, pool)
@@ -69,11 +69,11 @@ func (v *view) wants(x lease.Place, pool string) (n int) {
 	return n
 }
 
-func (v *view) place(ticket uint64) (lease.Place, bool) {
-	if i := slices.IndexFunc(v.places, func(x lease.Place) bool { return x.Ticket == ticket }); i >= 0 {
+func (v *view) place(ticket uint64) (lease.QueueEntry, bool) {
+	if i := slices.IndexFunc(v.places, func(x lease.QueueEntry) bool { return x.Ticket == ticket }); i >= 0 {
 		return v.places[i], true
 	}
-	return lease.Place{}, false
+	return lease.QueueEntry{}, false
 }
 
 func (v *view) priority(who lease.Principal) int {
@@ -85,7 +85,7 @@ func (v *view) priority(who lease.Principal) int {
 	return 0
 }
 
-func servedBefore(x, y lease.Place) bool {
+func servedBefore(x, y lease.QueueEntry) bool {
 	return x.Priority > y.Priority || x.Priority == y.Priority && x.Ticket < y.Ticket
 }
 
@@ -131,7 +131,7 @@ func (s *queueStep) orderHolds() error {
 
 // placeServedBy is the place that the grant at events[i] serves; for a newcomer, the one that it
 // would have got. A place ends right after its grants.
-func (s *queueStep) placeServedBy(i int) lease.Place {
+func (s *queueStep) placeServedBy(i int) lease.QueueEntry {
 	g := s.events[i]
 	c, _ := s.cmd.(lease.Checkout)
 	if b, ok := s.cmd.(lease.Borrow); ok {
@@ -147,11 +147,11 @@ func (s *queueStep) placeServedBy(i int) lease.Place {
 		}
 		break
 	}
-	return lease.Place{Ticket: math.MaxUint64, Priority: s.after.priority(g.Principal), Booking: c.Booking}
+	return lease.QueueEntry{Ticket: math.MaxUint64, Priority: s.after.priority(g.Principal), Booking: c.Booking}
 }
 
 // overtakesNobody wants enough seats left after a grant for all places that were ahead of it.
-func (s *queueStep) overtakesNobody(g lease.Event, own lease.Place, pool string) error {
+func (s *queueStep) overtakesNobody(g lease.Event, own lease.QueueEntry, pool string) error {
 	lingered := slices.ContainsFunc(s.events, func(e lease.Event) bool {
 		return e.Release == lease.ReleasedLingerOver && e.Feature == g.Feature && e.Principal == g.Principal
 	})
@@ -174,7 +174,7 @@ func (s *queueStep) overtakesNobody(g lease.Event, own lease.Place, pool string)
 }
 
 // inReach reports whether enough seats of a pool can be free before the deadline of a place.
-func (s *queueStep) inReach(x lease.Place, pool string) bool {
+func (s *queueStep) inReach(x lease.QueueEntry, pool string) bool {
 	left := s.after.pools[pool].most
 	for _, l := range slices.Concat(s.before.leases, s.after.leases) {
 		if (l.State == lease.Borrowed || l.State == lease.Lingering) && l.Deadline > s.after.now.Add(x.Remaining) {
@@ -185,7 +185,7 @@ func (s *queueStep) inReach(x lease.Place, pool string) bool {
 }
 
 // mayNeedSeatsOf reports whether a place waits for a pool in which the session of a grant had seats.
-func (s *queueStep) mayNeedSeatsOf(x lease.Place, g lease.Event) bool {
+func (s *queueStep) mayNeedSeatsOf(x lease.QueueEntry, g lease.Event) bool {
 	return slices.ContainsFunc(slices.Concat(s.before.leases, s.after.leases), func(l lease.Lease) bool {
 		return l.Session == g.Session && l.ID != g.Lease.ID && slices.ContainsFunc(queueFeatures, func(pool string) bool {
 			return cost(l.Feature, 1, pool) > 0 && s.after.wants(x, pool) > 0
@@ -218,7 +218,7 @@ func (s *queueStep) nobodyStarves() error {
 
 // asksPlainly reports whether only a lack of seats can hold a place up. An item that is named twice,
 // or held in another number, is refused when its client asks again.
-func (v *view) asksPlainly(x lease.Place) bool {
+func (v *view) asksPlainly(x lease.QueueEntry) bool {
 	for i, it := range x.Items {
 		held := v.held(x.Session, it.Feature)
 		if held > 0 && held != it.Count || slices.ContainsFunc(x.Items[:i], func(y lease.Item) bool { return y.Feature == it.Feature }) {
@@ -253,7 +253,7 @@ func (s *queueStep) policyAllows(i int, pool string) error {
 // policy may make an excess grow.
 func (s *queueStep) conserved() error {
 	switch s.cmd.(type) {
-	case lease.InstallLicence, lease.ApplyPolicy:
+	case lease.InstallLicense, lease.ApplyPolicy:
 		return nil
 	}
 	// A booking gets back the seats of its job, also those that filled a reservation.
@@ -286,7 +286,7 @@ func (s *queueStep) refusedRightly() error {
 		}
 	case lease.MaxReached, lease.NotIncluded:
 		reclaimed := slices.ContainsFunc(s.events, func(e lease.Event) bool { return e.Kind == lease.Ended })
-		capClaimed := reason == lease.MaxReached && slices.ContainsFunc(s.before.places, func(x lease.Place) bool { return x.Aside && s.before.wants(x, it.Feature) > 0 })
+		capClaimed := reason == lease.MaxReached && slices.ContainsFunc(s.before.places, func(x lease.QueueEntry) bool { return x.Aside && s.before.wants(x, it.Feature) > 0 })
 		if want := pool.verdict(c.Principal, it.Count); want != reason && !reclaimed && !capClaimed {
 			return fmt.Errorf("policy: %v, and the model says %q", s.reply.Refusal, want)
 		}

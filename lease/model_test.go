@@ -10,12 +10,12 @@ import (
 )
 
 // model is the ledger once more, written the slow way: plain lists, full scans, no
-// index, no record of its own that could go stale. It shares no code with the Book.
+// index, no record of its own that could go stale. It shares no code with the Ledger.
 type model struct {
 	now, fenceUntil lease.Time
-	calendar        lease.Calendar
+	calendar        lease.Date
 	floor, high     lease.Token
-	licences        map[string]lease.Licence // by tenant/id
+	licenses        map[string]lease.License // by tenant/id
 	pools           []*modelPool
 	sessions        map[lease.SessionID]*modelSession
 	leases          []*modelLease
@@ -69,7 +69,7 @@ type expected struct {
 }
 
 func newModel() *model {
-	return &model{licences: map[string]lease.Licence{}, sessions: map[lease.SessionID]*modelSession{}}
+	return &model{licenses: map[string]lease.License{}, sessions: map[lease.SessionID]*modelSession{}}
 }
 
 func no(r lease.Reason) *expected { return &expected{reason: r} }
@@ -90,9 +90,9 @@ func (m *model) apply(index uint64, cmd lease.Command) *expected {
 		return m.expireSession(c)
 	case lease.Kill:
 		return m.kill(c)
-	case lease.InstallLicence:
+	case lease.InstallLicense:
 		return m.install(c)
-	case lease.RemoveLicence:
+	case lease.RemoveLicense:
 		return m.remove(c)
 	case lease.Fence:
 		longest := lease.DefaultProfile.Lifespan + lease.DefaultProfile.Grace

@@ -62,7 +62,7 @@ func (c SetNote) Check() *Refusal {
 
 // setNote stores or removes a note, and also deletes all expired notes. Readers skip expired notes that have not been
 // deleted yet.
-func (b *Book) setNote(c SetNote) Reply {
+func (b *Ledger) setNote(c SetNote) Reply {
 	if refusal := c.Check(); refusal != nil {
 		return Reply{Refusal: refusal}
 	}
@@ -89,7 +89,7 @@ func (b *Book) setNote(c SetNote) Reply {
 }
 
 // Notes returns the notes of a tenant, sorted by key.
-func (b *Book) Notes(tenant string) (list []NoteRecord) {
+func (b *Ledger) Notes(tenant string) (list []NoteRecord) {
 	from, _ := slices.BinarySearchFunc(b.notes, Note{Tenant: tenant}, compareNotes)
 	for _, n := range b.notes[from:] {
 		if n.Tenant != tenant {
@@ -103,7 +103,7 @@ func (b *Book) Notes(tenant string) (list []NoteRecord) {
 }
 
 // Note returns the tenant's note with the given key.
-func (b *Book) Note(tenant, key string) (Note, bool) {
+func (b *Ledger) Note(tenant, key string) (Note, bool) {
 	at, found := slices.BinarySearchFunc(b.notes, Note{Tenant: tenant, Key: key}, compareNotes)
 	if !found || b.notes[at].Until <= b.Now() {
 		return Note{}, false
@@ -113,7 +113,7 @@ func (b *Book) Note(tenant, key string) (Note, bool) {
 
 // moveNotes adjusts the expiry of all notes when a restore changes the cluster time. Each note keeps the time that it
 // had left.
-func (b *Book) moveNotes(by Time) {
+func (b *Ledger) moveNotes(by Time) {
 	b.notes = slices.Clone(b.notes)
 	for i, n := range b.notes {
 		b.notes[i] = &NoteRecord{n.Note, n.Until + by}
@@ -121,7 +121,7 @@ func (b *Book) moveNotes(by Time) {
 }
 
 // Notes returns all notes, sorted by tenant and key.
-func (f *Frozen) Notes() []*NoteRecord { return f.t.notes }
+func (f *View) Notes() []*NoteRecord { return f.t.notes }
 
 // Note adds a note. Notes must be added in sorted order.
 func (l *Loader) Note(n NoteRecord) {

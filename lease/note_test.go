@@ -38,7 +38,7 @@ func TestANoteStaysUntilItIsReplacedRemovedOrOver(t *testing.T) {
 	}
 	older := newWorld(t)
 	older.wait(30 * day)
-	w.Resume(older.Book, false)
+	w.Resume(older.Ledger, false)
 	want("3")
 	w.must(setNote("lab", "a", "", 0))
 	want("")

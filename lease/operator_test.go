@@ -22,7 +22,7 @@ func TestAnOperatorCancelsAWaiter(t *testing.T) {
 	w.refused(lease.Invalid, lease.CancelWaiter{Handle: place.Handle})
 
 	// Its client waits with unnumbered requests and then asks with a number. It may queue again later.
-	w.Book = w.backup()
+	w.Ledger = w.backup()
 	for _, seq := range []uint64{0, 0, 2, 2} {
 		if r := w.do(numbered(large, seq)).Refusal; r == nil || r.Reason != lease.NoSeats || !r.Final {
 			t.Fatalf("request %d: got %+v, want a final refusal", seq, r)
@@ -44,7 +44,7 @@ func TestLiftingAFenceRaisesAnAlarm(t *testing.T) {
 	w.must(checkout(2, "cad", 1))
 	w.equal("alarm of the fence", w.hasAlarm(lease.AlarmRestored), false)
 
-	w.Book = w.backup()
+	w.Ledger = w.backup()
 	w.wait(59 * time.Minute)
 	w.equal("alarm", w.hasAlarm(lease.AlarmFenceLifted), true)
 	w.wait(time.Minute)
@@ -55,7 +55,7 @@ func TestALicenseBoundsTheLeaseTimeOfAPolicy(t *testing.T) {
 	cad := withLeaseTime(feature("cad", 1), 30*time.Second)
 	cad.MaxLeaseTime = 20 * time.Second
 	w := newWorld(t)
-	w.refused(lease.Invalid, lease.InstallLicence{Licence: licence("L-1", cad)})
+	w.refused(lease.Invalid, lease.InstallLicense{Licence: license("L-1", cad)})
 	cad.MaxLeaseTime = time.Minute
 	w.replaceLicense(cad)
 	w.policy(lease.Rule{Kind: lease.RuleProfile, Time: 40 * time.Second, Grace: day})
@@ -96,7 +96,7 @@ func TestOverbookedStateDrainsAfterAnUpgrade(t *testing.T) {
 	if err := w.SetLogVersion(lease.LatestLogVersion); err != nil {
 		t.Fatal(err)
 	}
-	w.Book = w.backup()
+	w.Ledger = w.backup()
 	w.refused(lease.NoSeats, by(10, "bob", "mesh", 1))
 	w.queued(1, waiting(by(10, "bob", "cad", 2)))
 	for i := range byte(4) {

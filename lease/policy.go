@@ -194,7 +194,7 @@ const (
 )
 
 // Check validates the policy without reference to any license, and returns the first problem.
-// Book.ExplainPolicy also checks the policy against the installed licenses.
+// Ledger.ExplainPolicy also checks the policy against the installed licenses.
 func (p *Policy) Check() *Refusal {
 	if found := p.Faults(); len(found) > 0 {
 		return refuse(Invalid, "%s", found[0].Message)
@@ -366,7 +366,7 @@ func checkAmounts(r *Rule, form *ruleForm) string {
 	least, most := time.Duration(0), time.Duration(MaxPolicyTime)
 	switch r.Kind {
 	case RuleProfile:
-		least, most = MinLifespan, MaxLifespan
+		least, most = MinTTL, MaxTTL
 	case RuleLinger, RuleMinCheckout:
 		most = MaxLinger
 	}

@@ -21,7 +21,7 @@ type ApplyPolicy struct {
 
 func (ApplyPolicy) isCommand() {}
 
-func (b *Book) applyPolicy(c ApplyPolicy) Reply {
+func (b *Ledger) applyPolicy(c ApplyPolicy) Reply {
 	p := c.Policy
 	if p.Tenant == "" {
 		p.Tenant = DefaultTenant
@@ -85,7 +85,7 @@ func (t *tables) findPolicy(tenant string) (int, bool) {
 
 // Policy returns the active policy of a tenant, or of the default tenant if tenant is empty. If the tenant has no
 // policy, the result has version 0. The caller must not modify the slices in the result.
-func (b *Book) Policy(tenant string) Policy {
+func (b *Ledger) Policy(tenant string) Policy {
 	if tenant == "" {
 		tenant = DefaultTenant
 	}
@@ -96,7 +96,7 @@ func (b *Book) Policy(tenant string) Policy {
 }
 
 // Policies returns all policies, sorted by tenant.
-func (f *Frozen) Policies() []*Policy { return f.t.policies }
+func (f *View) Policies() []*Policy { return f.t.policies }
 
 // Policy adds a policy. Policies must be added in the order of their tenants.
 func (l *Loader) Policy(p *Policy) {

@@ -67,7 +67,7 @@ type poolRules struct {
 	*reservations
 }
 
-func (b *Book) compileTenant(p *Policy) *tenantRules {
+func (b *Ledger) compileTenant(p *Policy) *tenantRules {
 	t := &tenantRules{policy: p, named: map[string][]uint16{}, underCaps: map[string]map[capShare]int{},
 		reserved: make(map[reservedName]*reservations, len(b.poolsOf(p.Tenant)))}
 	if old := b.compiled.tenants[p.Tenant]; old != nil && old.policy == p { // only licenses have changed
@@ -92,7 +92,7 @@ func (b *Book) compileTenant(p *Policy) *tenantRules {
 }
 
 // compilePolicies compiles the policies of all tenants. It is needed only when loading or checking a ledger.
-func (b *Book) compilePolicies() {
+func (b *Ledger) compilePolicies() {
 	b.compiled = compiledPolicies{}
 	b.reindexLingering()
 	for _, p := range b.policies {
@@ -104,7 +104,7 @@ func (b *Book) compilePolicies() {
 // compilePolicy compiles the policy of one tenant and recounts the seats under its MAX limits and reservations. The
 // work is proportional to the tenant's pools and bookings, plus the seats in use under MAX rules or reservations. The
 // caller must then call groupSiblings, because the overdraft may have changed.
-func (b *Book) compilePolicy(p *Policy) {
+func (b *Ledger) compilePolicy(p *Policy) {
 	if b.compiled.tenants == nil {
 		b.compiled.tenants = map[string]*tenantRules{}
 	}
@@ -142,7 +142,7 @@ func (t *tenantRules) setRecounting(on bool) {
 }
 
 // compilePools updates the rules of a tenant's pools after its pools, totals or policy have changed.
-func (b *Book) compilePools(tenant string) {
+func (b *Ledger) compilePools(tenant string) {
 	t := b.compiled.tenants[tenant]
 	if t == nil {
 		return
@@ -160,7 +160,7 @@ func (b *Book) compilePools(tenant string) {
 }
 
 // rulesOf returns the policy rules that apply to a pool, or nil if there are none.
-func (b *Book) rulesOf(pool uint32) *poolRules {
+func (b *Ledger) rulesOf(pool uint32) *poolRules {
 	if int(pool) >= len(b.compiled.pools) {
 		return nil
 	}
@@ -169,7 +169,7 @@ func (b *Book) rulesOf(pool uint32) *poolRules {
 
 // rulesForSession returns the policy rules for a pool, and the users, hosts and groups in the policy that match a
 // session. Both results are nil if no rule applies to the pool.
-func (b *Book) rulesForSession(pool, session uint32) (*poolRules, *subjects) {
+func (b *Ledger) rulesForSession(pool, session uint32) (*poolRules, *subjects) {
 	x := b.rulesOf(pool)
 	if x == nil {
 		return nil, nil
@@ -208,14 +208,14 @@ type matched struct {
 	is *subjects // nil if the tenant has no policy
 }
 
-func (b *Book) match(tenant string, who Principal) matched {
+func (b *Ledger) match(tenant string, who Principal) matched {
 	if t := b.compiled.tenants[tenant]; t != nil {
 		return matched{who, t.match.of(who)}
 	}
 	return matched{Principal: who}
 }
 
-func (b *Book) matchSession(session uint32) matched {
+func (b *Ledger) matchSession(session uint32) matched {
 	own := b.owner(session)
 	return b.match(own.tenant(), own.principal())
 }
@@ -223,7 +223,7 @@ func (b *Book) matchSession(session uint32) matched {
 // holderOfCharge returns the holder of the first lease in a group of seats. The whole group counts toward the MAX
 // limits and reservations of this holder. The holder is usually the client that sent the command, so the function
 // reuses that client's policy match if it can.
-func (b *Book) holderOfCharge(x *poolRules, charge uint32, who matched) matched {
+func (b *Ledger) holderOfCharge(x *poolRules, charge uint32, who matched) matched {
 	first := b.principalOf(b.leases.At(b.members(charge)[0]).Session)
 	if who.is != nil && first == who.Principal {
 		return who
@@ -233,7 +233,7 @@ func (b *Book) holderOfCharge(x *poolRules, charge uint32, who matched) matched 
 
 // priority returns a client's priority in the wait queue. The result is the highest priority among the client's groups,
 // or 0 if none of them has a priority.
-func (b *Book) priority(tenant string, who matched) int {
+func (b *Ledger) priority(tenant string, who matched) int {
 	t := b.compiled.tenants[tenant]
 	if t == nil || len(t.priorities) == 0 {
 		return 0
@@ -251,7 +251,7 @@ func (b *Book) priority(tenant string, who matched) int {
 // no limit. lowWater is the rule that keeps seats available for online use, or nil. When checking the license tokens
 // that pay for a borrowed feature, the function skips rules that apply to all features. A general rule could otherwise
 // override a more specific rule for the borrowed feature.
-func (b *Book) borrowAllowed(pool uint32, who matched, pays bool) (maxHours int, lowWater *Rule, refusal *Refusal) {
+func (b *Ledger) borrowAllowed(pool uint32, who matched, pays bool) (maxHours int, lowWater *Rule, refusal *Refusal) {
 	x := b.rulesOf(pool)
 	if x == nil {
 		return 0, nil, nil
@@ -287,7 +287,7 @@ func nameOf(who Principal) string {
 
 // checkPolicies compiles the policies from scratch and compares the result with the incrementally updated counters. The
 // comparison covers MAX limits, reservations and the index of lingering leases.
-func (b *Book) checkPolicies() error {
+func (b *Ledger) checkPolicies() error {
 	fresh := *b // the copy only reads the tables and rebuilds the derived data
 	fresh.compilePolicies()
 	was, is := &b.compiled, &fresh.compiled

@@ -33,7 +33,7 @@ func (t *tenantRules) subjectText(rule int, who Principal) string {
 // refuseReserved returns a refusal if a pool has n free seats but the principal cannot get them because they are
 // reserved for others. Otherwise it returns nil. The booked argument is how many of the requested seats come from the
 // request's booking.
-func (b *Book) refuseReserved(pool uint32, who matched, n, booked, available int) *Refusal {
+func (b *Ledger) refuseReserved(pool uint32, who matched, n, booked, available int) *Refusal {
 	free := b.freeSeats(pool)
 	if !b.legacy() {
 		free, n, available = b.unbooked(pool), n-booked, available-booked
@@ -61,7 +61,7 @@ type Reservation struct {
 }
 
 // reserved returns the reservations that are holding free seats of a pool, in policy order.
-func (b *Book) reserved(pool uint32) (list []Reservation) {
+func (b *Ledger) reserved(pool uint32) (list []Reservation) {
 	left := b.keptByPolicy(pool)
 	if left == 0 {
 		return nil

@@ -111,8 +111,8 @@ type Finding struct {
 
 // ExplainPolicy describes each group and rule of a policy, and its effect on the current licenses and leases.
 // ApplyPolicy would refuse a policy that has a finding of severity FindingError. ExplainPolicy scans all
-// leases, so a server should call Frozen.ExplainPolicy instead, which needs no lock.
-func (b *Book) ExplainPolicy(p Policy) []Finding {
+// leases, so a server should call View.ExplainPolicy instead, which needs no lock.
+func (b *Ledger) ExplainPolicy(p Policy) []Finding {
 	if p.Tenant == "" {
 		p.Tenant = DefaultTenant
 	}
@@ -154,7 +154,7 @@ func (b *Book) ExplainPolicy(p Policy) []Finding {
 
 // explainer works out how a policy would affect the current licenses and leases.
 type explainer struct {
-	b       *Book
+	b       *Ledger
 	p       *Policy
 	t       *tenantRules
 	used    map[string]bool   // groups that a rule or a mirrored reservation names

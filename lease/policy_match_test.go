@@ -50,25 +50,25 @@ func TestNoPatternThatMatchesIsLeftOut(t *testing.T) {
 func TestCheckRecountsWhatAPolicyCounts(t *testing.T) {
 	for _, c := range []struct {
 		name  string
-		wrong func(b *Book)
+		wrong func(b *Ledger)
 		want  string
 	}{
-		{"a cap", func(b *Book) { b.compiled.tenants[DefaultTenant].underCaps["cad"][capShare{}]++ }, "the seats under caps are"},
-		{"a class of holders", func(b *Book) {
+		{"a cap", func(b *Ledger) { b.compiled.tenants[DefaultTenant].underCaps["cad"][capShare{}]++ }, "the seats under caps are"},
+		{"a class of holders", func(b *Ledger) {
 			x := b.compiled.pools[1]
 			for k := range x.held {
 				x.held[k]++
 			}
 		}, "the seats that fill reservations are miscounted"},
-		{"an unfilled reservation", func(b *Book) { b.compiled.pools[1].short++ }, "unfilled"},
-		{"a lingering seat", func(b *Book) { b.compiled.lingering = nil }, "linger"},
-		{"a policy", func(b *Book) { delete(b.compiled.tenants, DefaultTenant) }, "compiled"},
+		{"an unfilled reservation", func(b *Ledger) { b.compiled.pools[1].short++ }, "unfilled"},
+		{"a lingering seat", func(b *Ledger) { b.compiled.lingering = nil }, "linger"},
+		{"a policy", func(b *Ledger) { delete(b.compiled.tenants, DefaultTenant) }, "compiled"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			b := NewBook()
+			b := NewLedger()
 			ann := Subject{Type: SubjectUser, Name: "ann"}
 			for i, cmd := range []Command{
-				InstallLicence{Licence: Licence{ID: "L", Vendor: "v", Tenant: DefaultTenant, Entitlements: []Entitlement{
+				InstallLicense{Licence: License{ID: "L", Vendor: "v", Tenant: DefaultTenant, Entitlements: []Entitlement{
 					{Feature: "cad", Version: "1", Count: 9, Serial: "1", Profile: DefaultProfile},
 				}}},
 				ApplyPolicy{Policy: Policy{Rules: []Rule{

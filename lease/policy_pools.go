@@ -26,7 +26,7 @@ func (s *ruleSet) addAll(other *ruleSet) {
 // poolCompiler finds the rules that apply to the pools of one tenant. Pools with the same rules share
 // their lists, so that many rules for a large package are stored once.
 type poolCompiler struct {
-	b        *Book
+	b        *Ledger
 	t        *tenantRules
 	byVendor map[string]*ruleSet
 	byLine   map[vendorLine]*ruleSet
@@ -39,7 +39,7 @@ type vendorLine struct {
 	line   *Entitlement
 }
 
-func (b *Book) newPoolCompiler(t *tenantRules) *poolCompiler {
+func (b *Ledger) newPoolCompiler(t *tenantRules) *poolCompiler {
 	return &poolCompiler{b, t, map[string]*ruleSet{}, map[vendorLine]*ruleSet{}, map[ruleSet]*ruleLists{}, map[[2]*ruleLists]*ruleLists{}}
 }
 

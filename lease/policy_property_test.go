@@ -14,7 +14,7 @@ import (
 // verdict.
 type ruler struct {
 	rnd    *rand.Rand
-	book   *lease.Book
+	ledger *lease.Ledger
 	index  uint64
 	policy lease.Policy
 	names  int // sessions so far
@@ -26,7 +26,7 @@ type ruler struct {
 var ruledFeatures = []string{"cad", "mesh"}
 
 func newRuler(seed uint64) *ruler {
-	return &ruler{rnd: rand.New(rand.NewPCG(seed, 5)), book: lease.NewBook(), held: map[byte]lease.Principal{}, seen: map[string]int{}}
+	return &ruler{rnd: rand.New(rand.NewPCG(seed, 5)), ledger: lease.NewLedger(), held: map[byte]lease.Principal{}, seen: map[string]int{}}
 }
 
 func pick[T any](r *ruler, list ...T) T { return list[r.rnd.IntN(len(list))] }
@@ -68,15 +68,15 @@ func (r *ruler) newPolicy(features []string) lease.Policy {
 	return p
 }
 
-func (r *ruler) licence() lease.InstallLicence {
+func (r *ruler) license() lease.InstallLicense {
 	cad, mesh := feature("cad", 2+r.rnd.IntN(6)), shared("mesh", 2+r.rnd.IntN(5), 3)
 	cad.Overdraft = r.rnd.IntN(3)
-	return lease.InstallLicence{Licence: licence("L-1", cad, mesh), Replace: true}
+	return lease.InstallLicense{Licence: license("L-1", cad, mesh), Replace: true}
 }
 
 func (r *ruler) standing(name string) standing {
-	leases, _ := r.book.Leases(lease.Filter{Feature: name}, 0, 1000)
-	return standingIn(r.book.Pools(""), leases, r.policy, name)
+	leases, _ := r.ledger.Leases(lease.Filter{Feature: name}, 0, 1000)
+	return standingIn(r.ledger.Pools(""), leases, r.policy, name)
 }
 
 // conserved: what is charged and what is kept for somebody is never more than there is,
@@ -109,11 +109,11 @@ func (r *ruler) conserved() error {
 func (r *ruler) do(c lease.Command) (lease.Reply, error) {
 	r.index++
 	r.trace = append(r.trace, fmt.Sprintf("%T %+v", c, c))
-	reply := r.book.Apply(r.index, c)
+	reply := r.ledger.Apply(r.index, c)
 	if reply.Refusal != nil {
 		r.trace = append(r.trace, "  "+reply.Refusal.Error())
 	}
-	if err := r.book.Check(); err != nil {
+	if err := r.ledger.Check(); err != nil {
 		return reply, err
 	}
 	return reply, r.conserved()
@@ -125,8 +125,8 @@ func (r *ruler) run(steps int) (err error) {
 			err = fmt.Errorf("%w\npolicy: %+v\nafter:\n%s", err, r.policy.Rules, strings.Join(r.trace[max(0, len(r.trace)-14):], "\n"))
 		}
 	}()
-	r.book.Advance(0, launch)
-	if _, err := r.do(r.licence()); err != nil {
+	r.ledger.Advance(0, launch)
+	if _, err := r.do(r.license()); err != nil {
 		return err
 	}
 	for range steps {
@@ -138,8 +138,8 @@ func (r *ruler) run(steps int) (err error) {
 }
 
 func (r *ruler) step() error {
-	r.book.Advance(r.book.Now().Add(time.Duration(r.rnd.IntN(15))*time.Second), launch)
-	for _, c := range r.book.Due(1000) { // else a denial reclaims them first
+	r.ledger.Advance(r.ledger.Now().Add(time.Duration(r.rnd.IntN(15))*time.Second), launch)
+	for _, c := range r.ledger.Due(1000) { // else a denial reclaims them first
 		if _, err := r.do(c); err != nil {
 			return err
 		}
@@ -151,14 +151,14 @@ func (r *ruler) step() error {
 		_, err := r.do(lease.ApplyPolicy{Policy: p, Expected: lease.AnyVersion})
 		return err
 	case 1:
-		_, err := r.do(r.licence())
+		_, err := r.do(r.license())
 		return err
 	case 2:
-		twin, err := reloaded(r.book)
+		twin, err := reloaded(r.ledger)
 		if err != nil {
 			return err
 		}
-		r.book = twin
+		r.ledger = twin
 		return r.conserved()
 	case 3, 4, 5, 6, 7:
 		_, err := r.do(lease.CheckIn{Session: session(n), Close: r.rnd.IntN(2) == 0})
@@ -198,7 +198,7 @@ func (r *ruler) checkout() error {
 			}
 		}
 		who = reply.Leases[0].Principal // of the session, whatever the request said
-	} else if l, _ := r.book.Leases(lease.Filter{Session: session(n).ID}, 0, 10); len(l) > 0 {
+	} else if l, _ := r.ledger.Leases(lease.Filter{Session: session(n).ID}, 0, 10); len(l) > 0 {
 		who = l[0].Principal
 		if got == lease.Invalid {
 			return nil // it holds another number of seats
@@ -216,7 +216,7 @@ func (r *ruler) checkout() error {
 // known says whether the session exists: a heartbeat without effect tells.
 func (r *ruler) known(n byte) bool {
 	ref := session(n)
-	return r.book.Apply(r.index, lease.Renew{Session: ref}).Refusal == nil
+	return r.ledger.Apply(r.index, lease.Renew{Session: ref}).Refusal == nil
 }
 
 const rulerSteps = 400

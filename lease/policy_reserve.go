@@ -256,7 +256,7 @@ func (f *filling) place(s, n int, seen *class) int {
 
 // sizeReservations computes how many seats each of a tenant's reservations can actually get. The function also computes
 // the overdraft of each pool.
-func (b *Book) sizeReservations(t *tenantRules) {
+func (b *Ledger) sizeReservations(t *tenantRules) {
 	all := b.poolsOf(t.policy.Tenant)
 	done, used := make(map[string]bool, len(t.reserved)), make(map[*reservations]bool, len(t.reserved))
 	for _, i := range all {
@@ -285,7 +285,7 @@ func (b *Book) sizeReservations(t *tenantRules) {
 // rules are left out. Higher versions come first, because they can also serve requests for lower versions. Pools that
 // cost license tokens or suite seats come after all pools that cost nothing, because the tokens or suite seats may run
 // out. A suite with the same name as the feature comes last, because its seats cannot serve requests for the feature.
-func (b *Book) reservationOrder(k featureKey) []uint32 {
+func (b *Ledger) reservationOrder(k featureKey) []uint32 {
 	list := slices.DeleteFunc(slices.Clone(b.poolsByFeature[k]), func(i uint32) bool { return b.rulesOf(i) == nil })
 	slices.SortStableFunc(list, func(i, j uint32) int {
 		p, q := b.pools.At(i), b.pools.At(j)
@@ -300,7 +300,7 @@ func (b *Book) reservationOrder(k featureKey) []uint32 {
 // sizeReservationsIn computes how many seats of these pools each reservation gets. The met argument lists reservations
 // that already have seats in other pools, and those get none here. The result lists the reservations that have seats
 // either in the other pools or in these.
-func (b *Book) sizeReservationsIn(pools []uint32, met class) class {
+func (b *Ledger) sizeReservationsIn(pools []uint32, met class) class {
 	if len(pools) == 0 {
 		return met
 	}
@@ -338,7 +338,7 @@ func (x *reservations) hasOtherPools(pool uint32) bool {
 
 // markOtherVersions schedules a retry of the requests that wait for a feature's other pools, after the free seats of
 // one pool have changed. A reservation may no longer need to hold back seats in those pools.
-func (b *Book) markOtherVersions(pool uint32) {
+func (b *Ledger) markOtherVersions(pool uint32) {
 	x := b.rulesOf(pool)
 	if x == nil || b.queue.n == 0 || !x.hasOtherPools(pool) || x.shortfall() == 0 {
 		return
@@ -352,7 +352,7 @@ func (b *Book) markOtherVersions(pool uint32) {
 
 // wantedByReservations returns how many seats of a pool are needed for the unused parts of reservations. The
 // reservations first take the free seats of the pools that come earlier in reservationOrder.
-func (b *Book) wantedByReservations(pool uint32) int {
+func (b *Ledger) wantedByReservations(pool uint32) int {
 	x := b.rulesOf(pool)
 	if x == nil || x.shortfall() == 0 {
 		return 0
@@ -372,7 +372,7 @@ func (b *Book) wantedByReservations(pool uint32) int {
 
 // fillersBefore counts the seats that reservations use before they take any free seat of the given pool. The count
 // includes the seats in use and the free seats of the pools that come earlier in reservationOrder.
-func (b *Book) fillersBefore(x *poolRules, pool uint32) map[class]int {
+func (b *Ledger) fillersBefore(x *poolRules, pool uint32) map[class]int {
 	seats := maps.Clone(x.held)
 	for _, i := range x.pools[:slices.Index(x.pools, pool)] {
 		seats[b.rulesOf(i).keeps] += b.reservable(i)
@@ -381,11 +381,11 @@ func (b *Book) fillersBefore(x *poolRules, pool uint32) map[class]int {
 }
 
 // reservable returns the free seats of a pool that the policy's reservations can hold.
-func (b *Book) reservable(pool uint32) int { return b.unbooked(pool) - b.keptByMirror(pool) }
+func (b *Ledger) reservable(pool uint32) int { return b.unbooked(pool) - b.keptByMirror(pool) }
 
 // keptByPolicy returns how many free seats of a pool are held for the policy's reservations. The result can be less than
 // the reservations need, for example if other users took the seats before the policy was applied.
-func (b *Book) keptByPolicy(pool uint32) int {
+func (b *Ledger) keptByPolicy(pool uint32) int {
 	wanted := b.wantedByReservations(pool)
 	if wanted == 0 {
 		return 0
@@ -394,18 +394,18 @@ func (b *Book) keptByPolicy(pool uint32) int {
 }
 
 // keptByReservations returns how many free, unbooked seats of a pool are not available to everybody.
-func (b *Book) keptByReservations(pool uint32) int {
+func (b *Ledger) keptByReservations(pool uint32) int {
 	return b.keptByMirror(pool) + b.keptByPolicy(pool)
 }
 
 // unreservedFor returns how many of n free seats a client may take. A client may take unreserved seats and the seats
 // that are reserved for that client.
-func (b *Book) unreservedFor(pool uint32, who matched, n int) int {
+func (b *Ledger) unreservedFor(pool uint32, who matched, n int) int {
 	kept := min(n, b.keptByMirror(pool))
 	return b.ownExternal(pool, who.Principal, kept) + b.unreservedByPolicy(pool, who, n-kept)
 }
 
-func (b *Book) unreservedByPolicy(pool uint32, who matched, n int) int {
+func (b *Ledger) unreservedByPolicy(pool uint32, who matched, n int) int {
 	x := b.rulesOf(pool)
 	if x == nil || x.shortfall() == 0 {
 		return n
@@ -430,7 +430,7 @@ func (b *Book) unreservedByPolicy(pool uint32, who matched, n int) int {
 }
 
 // ownReserved returns how many of n additional seats would come from the client's reservations.
-func (b *Book) ownReserved(x *poolRules, who matched, n int) int {
+func (b *Ledger) ownReserved(x *poolRules, who matched, n int) int {
 	if n <= 0 || x.shortfall() == 0 {
 		return 0
 	}

@@ -48,7 +48,7 @@ func TestReservationsAreFilledAsFarAsCanBe(t *testing.T) {
 func TestNoCheckoutTakesWhatIsKeptForAnother(t *testing.T) {
 	for seed := range uint64(40) {
 		rnd := rand.New(rand.NewPCG(seed, 3))
-		b, index := NewBook(), uint64(0)
+		b, index := NewLedger(), uint64(0)
 		lost := func() int { // reserved seats that are neither filled nor kept
 			x := b.rulesOf(1)
 			if x == nil {
@@ -69,11 +69,11 @@ func TestNoCheckoutTakesWhatIsKeptForAnother(t *testing.T) {
 			}
 			check(t, b)
 		}
-		x := Licence{ID: "L", Vendor: "v", Tenant: DefaultTenant}
+		x := License{ID: "L", Vendor: "v", Tenant: DefaultTenant}
 		for v := range 3 {
 			x.Entitlements = append(x.Entitlements, Entitlement{Feature: "cad", Version: fmt.Sprint(v + 1), Count: 1 + rnd.IntN(3), Serial: fmt.Sprint(v), Profile: DefaultProfile})
 		}
-		do(InstallLicence{Licence: x})
+		do(InstallLicense{Licence: x})
 		for range 150 {
 			n := 1 + rnd.IntN(12)
 			switch rnd.IntN(20) {

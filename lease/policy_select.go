@@ -134,7 +134,7 @@ func (t *tenantRules) featuresOf(rule int) []string {
 
 // indexRules indexes the rules by the feature or package that they name. The time needed is proportional to the number
 // of rules plus the number of package components, not to their product.
-func (b *Book) indexRules(t *tenantRules) {
+func (b *Ledger) indexRules(t *tenantRules) {
 	split := selectorOf
 	if !b.corrects(rulesSelectLines) {
 		split = splitAtFirstColon
@@ -150,16 +150,16 @@ func (b *Book) indexRules(t *tenantRules) {
 		}
 	}
 	if b.corrects(rulesSelectLines) {
-		t.packages = packagesIn(b.licencesOf(t.policy.Tenant), func(name string) bool { return t.named[name] != nil })
+		t.packages = packagesIn(b.licensesOf(t.policy.Tenant), func(name string) bool { return t.named[name] != nil })
 	}
 	b.indexReservations(t)
 }
 
 // packagesIn returns the features of each package, keyed by package name. The wanted function selects which packages to
 // include.
-func packagesIn(licences []*Licence, wanted func(name string) bool) map[string]*packageFeatures {
+func packagesIn(licenses []*License, wanted func(name string) bool) map[string]*packageFeatures {
 	packages := map[string]*packageFeatures{}
-	for _, x := range licences {
+	for _, x := range licenses {
 		for i := range x.Entitlements {
 			e := &x.Entitlements[i]
 			if len(e.Package.Components) == 0 || !wanted(e.Feature) {
@@ -187,7 +187,7 @@ func packagesIn(licences []*Licence, wanted func(name string) bool) map[string]*
 
 // indexReservations finds the RESERVE rules that apply to each feature. The components of a package share one
 // list, unless they have other reservations too.
-func (b *Book) indexReservations(t *tenantRules) {
+func (b *Ledger) indexReservations(t *tenantRules) {
 	t.reserves = map[string][]uint16{}
 	for _, rules := range t.named { // each list ends up sorted, so the order does not matter
 		var own []uint16
@@ -217,7 +217,7 @@ func countedReservations(rules []uint16) []uint16 { return rules[:min(len(rules)
 
 // rulesDependOnLines reports whether a tenant's rules may apply to different pools after a license is installed, is
 // removed, starts or expires.
-func (b *Book) rulesDependOnLines(t *tenantRules) bool {
+func (b *Ledger) rulesDependOnLines(t *tenantRules) bool {
 	packages := b.catalogs[t.policy.Tenant].packages
 	return b.corrects(rulesSelectLines) && (len(t.packages) > 0 ||
 		slices.ContainsFunc(t.selectors, func(s selector) bool { return s.needsLines() || packages[s.name] != nil }))
@@ -225,7 +225,7 @@ func (b *Book) rulesDependOnLines(t *tenantRules) bool {
 
 // ruleApplies reports whether a rule applies to a pool. otherLines counts the license lines in the pool that the
 // rule does not select.
-func (b *Book) ruleApplies(t *tenantRules, rule uint16, pool uint32) (reached bool, otherLines int) {
+func (b *Ledger) ruleApplies(t *tenantRules, rule uint16, pool uint32) (reached bool, otherLines int) {
 	r, s, p := &t.policy.Rules[rule], t.selectors[rule], b.pools.At(pool)
 	switch {
 	case r.Vendor != "" && r.Vendor != p.Vendor:

@@ -49,7 +49,7 @@ func TestARuleFollowsTheLinesOfAPool(t *testing.T) {
 	w.must(as(checkout(1, "hook", 1), "ann", "a"))
 	kit := bundle("kit", 5, false, part("hook", 1), part("rope", 1))
 	kit.Serial, kit.Expiry = "kit", w.Calendar()+1000
-	w.must(lease.InstallLicence{Licence: licence("later", kit)})
+	w.must(lease.InstallLicense{Licence: license("later", kit)})
 	w.refused(lease.MaxReached, as(checkout(2, "hook", 1), "ann", "b"))
 	w.must(as(checkout(2, "rope", 1), "ann", "b"))
 	w.equal("for the line of hook itself", w.ExplainPolicy(w.Policy(""))[0].Severity, lease.FindingWarning)

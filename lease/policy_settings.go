@@ -9,7 +9,7 @@ import (
 // time before a kill, overdrafts and soft limits.
 
 // setProfile gives a new lease the TTL and grace period that the policy sets for it, if any.
-func (b *Book) setProfile(slot, pool uint32, who matched) {
+func (b *Ledger) setProfile(slot, pool uint32, who matched) {
 	if r := b.rulesOf(pool).setting(RuleProfile, who.is); r != nil {
 		terms := b.termsOf(slot)
 		*b.profiles.Edit(b.gen, slot) = terms.boundProfile(r)
@@ -18,12 +18,12 @@ func (b *Book) setProfile(slot, pool uint32, who matched) {
 }
 
 // noteGrace records that the policy gave a lease in the pool this grace period; see catalog.policyGrace.
-func (b *Book) noteGrace(pool uint32, grace time.Duration) {
+func (b *Ledger) noteGrace(pool uint32, grace time.Duration) {
 	c := b.catalogs[b.pools.At(pool).Tenant]
 	c.policyGrace = max(c.policyGrace, graceBound(grace))
 }
 
-func (b *Book) indexProfiles() {
+func (b *Ledger) indexProfiles() {
 	b.profiles.All(func(slot uint32, p *Profile) bool {
 		if p.Lifespan > 0 {
 			b.noteGrace(b.poolAt(slot), p.Grace)
@@ -42,7 +42,7 @@ func (t *Terms) boundProfile(r *Rule) Profile {
 	return Profile{lifespan, min(r.Grace, t.MaxLeaseTime-lifespan)}
 }
 
-func (b *Book) dropProfile(slot uint32) {
+func (b *Ledger) dropProfile(slot uint32) {
 	if p := b.profiles.At(slot); p != nil && p.Lifespan > 0 {
 		*b.profiles.Edit(b.gen, slot) = Profile{}
 	}
@@ -53,7 +53,7 @@ func (l *Loader) profile(slot uint32, p Profile) {
 	if p == (Profile{}) {
 		return
 	}
-	if p.Lifespan < MinLifespan || p.Lifespan > MaxLifespan || p.Grace < 0 || p.Grace > MaxGrace {
+	if p.Lifespan < MinTTL || p.Lifespan > MaxTTL || p.Grace < 0 || p.Grace > MaxGrace {
 		l.fail("lease slot %d has an invalid profile", slot)
 		return
 	}
@@ -62,7 +62,7 @@ func (l *Loader) profile(slot uint32, p Profile) {
 
 // reclaimIdle ends those leases of a session whose idle timeout has passed. The timeout comes from the policy,
 // but is never shorter than the vendor's minimum.
-func (b *Book) reclaimIdle(session uint32, idle time.Duration) {
+func (b *Ledger) reclaimIdle(session uint32, idle time.Duration) {
 	if idle <= 0 || len(b.compiled.tenants) == 0 {
 		return
 	}
@@ -89,7 +89,7 @@ func idleFloor(p *PoolRecord) time.Duration {
 
 // killRefused returns a refusal if the policy does not yet allow an operator to kill a lease. Otherwise it
 // returns nil.
-func (b *Book) killRefused(slot uint32) *Refusal {
+func (b *Ledger) killRefused(slot uint32) *Refusal {
 	if b.isExternal(slot) {
 		return b.refuseExternalKill(slot)
 	}
@@ -108,7 +108,7 @@ func (b *Book) killRefused(slot uint32) *Refusal {
 }
 
 // overdraft returns how many seats beyond its total a pool may grant.
-func (b *Book) overdraft(pool uint32) int {
+func (b *Ledger) overdraft(pool uint32) int {
 	if b.pools.At(pool).Draw.Of != "" && !b.legacy() {
 		return b.state[pool].paidOverdraft
 	}
@@ -117,7 +117,7 @@ func (b *Book) overdraft(pool uint32) int {
 
 // policyOverdraft returns how many seats above the licensed count both the license and the policy allow in a pool. The
 // result ignores whether enough license tokens or suite seats exist to pay for them.
-func (b *Book) policyOverdraft(pool uint32) int {
+func (b *Ledger) policyOverdraft(pool uint32) int {
 	if x := b.rulesOf(pool); x != nil {
 		return x.overdraft
 	}
@@ -126,7 +126,7 @@ func (b *Book) policyOverdraft(pool uint32) int {
 
 // distributeOverdraft divides the seats that each max_overdraft rule allows among a feature's pools. The limit in a
 // rule applies to the total of all pools that the rule matches.
-func (b *Book) distributeOverdraft(pools []uint32) {
+func (b *Ledger) distributeOverdraft(pools []uint32) {
 	left := map[uint16]int{} // by rule
 	for _, i := range pools {
 		x := b.rulesOf(i)
@@ -144,7 +144,7 @@ func (b *Book) distributeOverdraft(pools []uint32) {
 }
 
 // softAlarms returns an alarm for each soft limit that is exceeded.
-func (b *Book) softAlarms(tenant string) (list []Alarm) {
+func (b *Ledger) softAlarms(tenant string) (list []Alarm) {
 	for _, name := range b.tenantsMatching(tenant) {
 		t := b.compiled.tenants[name]
 		if t == nil {
@@ -177,7 +177,7 @@ type featureUse struct {
 }
 
 // usedUnder lists the features that have seats in use in the pools to which a rule applies.
-func (b *Book) usedUnder(t *tenantRules, rule int) (list []featureUse) {
+func (b *Ledger) usedUnder(t *tenantRules, rule int) (list []featureUse) {
 	for _, name := range t.featuresOf(rule) {
 		used := 0
 		for _, at := range b.poolsByFeature[featureKey{t.policy.Tenant, name}] {

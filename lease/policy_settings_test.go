@@ -119,7 +119,7 @@ func TestALeaseIsNotKilledTooSoon(t *testing.T) {
 	w.equal("killed", len(w.must(lease.Kill{Refs: []lease.Ref{b}}).Released), 1)
 }
 
-func TestOverdraftIsWhatLicenceAndPolicyAllow(t *testing.T) {
+func TestOverdraftIsWhatLicenseAndPolicyAllow(t *testing.T) {
 	ent := feature("cad", 2)
 	ent.Overdraft = 2
 	w := newWorld(t, ent)

@@ -43,9 +43,9 @@ func TestAPolicyIsAppliedAsAWholeOrNotAtAll(t *testing.T) {
 	w.equal("second", w.must(lease.ApplyPolicy{Policy: good, Expected: 1}).PolicyVersion, uint64(2))
 	w.must(as(checkout(2, "cad", 1), "bob", "ws"))
 	// Each tenant has its own.
-	elsewhere := licence("L-9", feature("cad", 3))
+	elsewhere := license("L-9", feature("cad", 3))
 	elsewhere.Tenant = "other"
-	w.must(lease.InstallLicence{Licence: elsewhere})
+	w.must(lease.InstallLicense{Licence: elsewhere})
 	c := as(checkout(9, "cad", 3), "ann", "ws")
 	c.Tenant = "other"
 	w.must(c)
@@ -253,16 +253,16 @@ func TestACapCountsAllItemsOfARequest(t *testing.T) {
 // A rule about a feature counts the seats of all its pools, however they are licensed and asked for.
 func TestCapsAndExclusionsHoldInEveryKindOfPool(t *testing.T) {
 	parts := []lease.Component{{Feature: "cad", Count: 1}}
-	for kind, change := range map[string]func(l *lease.Licence, e *lease.Entitlement){
-		"version":   func(_ *lease.Licence, e *lease.Entitlement) { e.Version = "2027.0" },
-		"vendor":    func(l *lease.Licence, _ *lease.Entitlement) { l.Vendor = "beta" },
-		"shared":    func(_ *lease.Licence, e *lease.Entitlement) { e.Share = lease.DefaultShareRule },
-		"uncounted": func(_ *lease.Licence, e *lease.Entitlement) { e.Count, e.Uncounted = 0, true },
-		"tokens":    func(_ *lease.Licence, e *lease.Entitlement) { e.Draw = lease.Draw{Of: "units", Cost: 2, Per: 1} },
-		"package": func(_ *lease.Licence, e *lease.Entitlement) {
+	for kind, change := range map[string]func(l *lease.License, e *lease.Entitlement){
+		"version":   func(_ *lease.License, e *lease.Entitlement) { e.Version = "2027.0" },
+		"vendor":    func(l *lease.License, _ *lease.Entitlement) { l.Vendor = "beta" },
+		"shared":    func(_ *lease.License, e *lease.Entitlement) { e.Share = lease.DefaultShareRule },
+		"uncounted": func(_ *lease.License, e *lease.Entitlement) { e.Count, e.Uncounted = 0, true },
+		"tokens":    func(_ *lease.License, e *lease.Entitlement) { e.Draw = lease.Draw{Of: "units", Cost: 2, Per: 1} },
+		"package": func(_ *lease.License, e *lease.Entitlement) {
 			e.Feature, e.Package = "office", lease.Package{Components: parts}
 		},
-		"suite": func(_ *lease.Licence, e *lease.Entitlement) {
+		"suite": func(_ *lease.License, e *lease.Entitlement) {
 			e.Feature, e.Package = "studio", lease.Package{Suite: true, Components: parts}
 		},
 	} {
@@ -272,10 +272,10 @@ func TestCapsAndExclusionsHoldInEveryKindOfPool(t *testing.T) {
 			}}, feature("cad", 1), feature("units", 20))
 			w.must(lease.RotateBorrowKey{Kid: "k", Seed: [32]byte{1}})
 			w.must(as(checkout(1, "cad", 1), "ann", "h1"))
-			second := licence("L-2", feature("cad", 5))
+			second := license("L-2", feature("cad", 5))
 			second.Entitlements[0].BorrowHours = 1
 			change(&second, &second.Entitlements[0])
-			w.must(lease.InstallLicence{Licence: second})
+			w.must(lease.InstallLicense{Licence: second})
 			w.must(as(checkout(2, "cad", 1), "Ann", "h2"))
 			for name, want := range map[string]lease.Reason{"ANN": lease.MaxReached, "Eve": lease.Excluded} {
 				c := as(checkout(3, "cad", 1), name, "h3")

@@ -3,7 +3,7 @@ package lease
 // post counts n more seats of a pool toward the MAX limits and reservations of their holder. A negative n subtracts
 // seats. No other function writes these counters. The seats may belong to a lease or a booking, or may be license
 // tokens or suite seats that pay for a lease.
-func (b *Book) post(pool uint32, n int, who matched, booking bool) {
+func (b *Ledger) post(pool uint32, n int, who matched, booking bool) {
 	x := b.rulesOf(pool)
 	for _, rule := range x.rules[RuleMax] {
 		if who.is.has(x.tenant.who[rule]) && (!booking || x.tenant.capCountsBooking(rule, who)) {
@@ -34,7 +34,7 @@ func (b *Book) post(pool uint32, n int, who matched, booking bool) {
 
 // settleReservations recomputes the reservations whose seat counts have changed. Every command must call
 // settleReservations before it returns, because readers run concurrently and must not modify the counts.
-func (b *Book) settleReservations() {
+func (b *Ledger) settleReservations() {
 	for _, x := range b.compiled.stale {
 		x.settled()
 	}
@@ -49,7 +49,7 @@ func (x *poolRules) countsHolders() bool {
 // postCharge adds a group of seats to the counters of MAX limits and reservations (sign 1), or
 // subtracts it (sign -1). Code that changes a group must subtract it first and add it again
 // afterward.
-func (b *Book) postCharge(slot uint32, sign int, who matched) {
+func (b *Ledger) postCharge(slot uint32, sign int, who matched) {
 	pool := b.groups.At(slot).Pool
 	if x := b.rulesOf(pool); x.countsHolders() && len(b.members(slot)) > 0 {
 		b.post(pool, sign*len(b.seats(slot)), b.holderOfCharge(x, slot, who), false)
@@ -58,7 +58,7 @@ func (b *Book) postCharge(slot uint32, sign int, who matched) {
 
 // postDraw adds license tokens or suite seats to the counters of MAX limits and reservations (sign 1), or subtracts
 // them (sign -1).
-func (b *Book) postDraw(slot uint32, sign int, who matched) {
+func (b *Ledger) postDraw(slot uint32, sign int, who matched) {
 	if slot == 0 {
 		return
 	}
@@ -69,7 +69,7 @@ func (b *Book) postDraw(slot uint32, sign int, who matched) {
 }
 
 // postBookedLine adds the unused seats of one item of a booking to the counters (sign 1), or subtracts them (sign -1).
-func (b *Book) postBookedLine(r *BookingRecord, l *BookedLine, sign int) {
+func (b *Ledger) postBookedLine(r *BookingRecord, l *BookedLine, sign int) {
 	for _, pool := range [...]uint32{l.Pool, l.Payer} {
 		if pool == 0 {
 			continue
@@ -85,7 +85,7 @@ func (b *Book) postBookedLine(r *BookingRecord, l *BookedLine, sign int) {
 
 // postBooker counts the unused seats of a booked item toward the MAX limits and reservations of the booking's user,
 // host and project.
-func (b *Book) postBooker(r *BookingRecord, l *BookedLine, sign int) {
+func (b *Ledger) postBooker(r *BookingRecord, l *BookedLine, sign int) {
 	for _, pool := range [...]uint32{l.Pool, l.Payer} {
 		if !b.legacy() && b.rulesOf(pool).countsHolders() && l.Used < l.Item.Count {
 			b.post(pool, sign*b.seatsKeptBy(l, pool), b.match(r.Tenant, r.booker()), true)

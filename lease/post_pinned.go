@@ -45,7 +45,7 @@ type pinnedStep struct {
 
 // pinnedSteps lists the fixed times at which a group's seats become free, latest first, with the number of seats for
 // each time. A seat that several leases share counts once.
-func (b *Book) pinnedSteps(g seatGroup, endOf pinEnd) (steps []pinnedStep) {
+func (b *Ledger) pinnedSteps(g seatGroup, endOf pinEnd) (steps []pinnedStep) {
 	if g == 0 {
 		return nil
 	}
@@ -89,14 +89,14 @@ func seatsAfter(steps []pinnedStep, t int64) (seats int) {
 // postPins adds the seats of a group that stay in use until a fixed time to the counters (sign 1), or subtracts them
 // (sign -1). The license tokens or suite seats that pay for the group are counted too. Only setPin needs to call
 // postPins, because a lease never has a fixed end time when it joins or leaves a group.
-func (b *Book) postPins(charge uint32, sign int) {
+func (b *Ledger) postPins(charge uint32, sign int) {
 	b.postPinsOf(b.groups.At(charge).Pool, seatGroup(charge), sign)
 	if draw := b.drawOf[charge]; draw != 0 {
 		b.postPinsOf(b.draws.At(draw).Pool, groupOfDraw(draw), sign)
 	}
 }
 
-func (b *Book) postPinsOf(pool uint32, g seatGroup, sign int) {
+func (b *Ledger) postPinsOf(pool uint32, g seatGroup, sign int) {
 	all := b.pinnedSteps(g, fixedEnd)
 	if len(all) == 0 {
 		return
@@ -125,7 +125,7 @@ func (b *Book) postPinsOf(pool uint32, g seatGroup, sign int) {
 }
 
 // borrowedAt returns how many seats of a pool are still borrowed on a date.
-func (b *Book) borrowedAt(pool uint32, date Calendar) int {
+func (b *Ledger) borrowedAt(pool uint32, date Date) int {
 	if p := b.pinned[pool]; p != nil {
 		return p.borrowedUntil.After(int64(date))
 	}
@@ -133,7 +133,7 @@ func (b *Book) borrowedAt(pool uint32, date Calendar) int {
 }
 
 // indexPins rebuilds the counters of seats that stay in use until a fixed time.
-func (b *Book) indexPins() {
+func (b *Ledger) indexPins() {
 	b.pinned = map[uint32]*pinnedSeats{}
 	b.pins.All(func(slot uint32, pin **Pin) bool {
 		if *pin == nil {
@@ -154,7 +154,7 @@ func (b *Book) indexPins() {
 }
 
 // checkPinned verifies the counters of seats that stay in use until a fixed time, by recounting them.
-func (b *Book) checkPinned() error {
+func (b *Ledger) checkPinned() error {
 	fresh := *b
 	fresh.indexPins()
 	if !maps.EqualFunc(b.pinned, fresh.pinned, func(x, y *pinnedSeats) bool {

@@ -83,7 +83,7 @@ func (c SetPrices) Check() *Refusal {
 	return checkName("tenant", c.Tenant, false)
 }
 
-func (b *Book) setPrices(c SetPrices) Reply {
+func (b *Ledger) setPrices(c SetPrices) Reply {
 	if refusal := c.Check(); refusal != nil {
 		return Reply{Refusal: refusal}
 	}
@@ -108,7 +108,7 @@ func (b *Book) setPrices(c SetPrices) Reply {
 }
 
 // priceRange returns the part of b.prices that belongs to a tenant.
-func (b *Book) priceRange(tenant string) (from, to int) {
+func (b *Ledger) priceRange(tenant string) (from, to int) {
 	from, _ = slices.BinarySearchFunc(b.prices, Price{Tenant: tenant}, comparePrices)
 	for to = from; to < len(b.prices) && b.prices[to].Tenant == tenant; to++ {
 	}
@@ -117,7 +117,7 @@ func (b *Book) priceRange(tenant string) (from, to int) {
 
 // Prices returns the prices of a tenant, or of all tenants if the name is empty. They are sorted by tenant, vendor,
 // feature and version.
-func (b *Book) Prices(tenant string) []Price {
+func (b *Ledger) Prices(tenant string) []Price {
 	from, to := 0, len(b.prices)
 	if tenant != "" {
 		from, to = b.priceRange(tenant)
@@ -131,7 +131,7 @@ func (b *Book) Prices(tenant string) []Price {
 
 // PriceOf returns the price of one seat for one year. If the version has no price of its own, PriceOf returns the
 // feature's price without a version.
-func (b *Book) PriceOf(tenant, vendor, feature, version string) (cents int64, ok bool) {
+func (b *Ledger) PriceOf(tenant, vendor, feature, version string) (cents int64, ok bool) {
 	for _, v := range []string{version, ""} {
 		if at, found := slices.BinarySearchFunc(b.prices, Price{Tenant: tenant, PriceKey: PriceKey{vendor, feature, v}}, comparePrices); found {
 			return b.prices[at].Cents, true
@@ -141,7 +141,7 @@ func (b *Book) PriceOf(tenant, vendor, feature, version string) (cents int64, ok
 }
 
 // Prices returns all prices, sorted by tenant, vendor, feature and version.
-func (f *Frozen) Prices() []*Price { return f.t.prices }
+func (f *View) Prices() []*Price { return f.t.prices }
 
 // Price adds a price. Prices must be added in sorted order.
 func (l *Loader) Price(p Price) {

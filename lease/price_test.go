@@ -30,14 +30,14 @@ func TestPriceOfPrefersTheVersionsOwnPrice(t *testing.T) {
 	want("lab", "other", "2", 0, false)
 	want("office", "acme", "2", 0, false)
 
-	frozen := w.Freeze()
+	view := w.Freeze()
 	removal := priceChange("cad", "", 0)
 	removal.Remove = true
 	w.must(setPrices("lab", removal, priceChange("cad", "2.00", 250)))
 	w.must(setPrices("lab", removal))
 	want("lab", "acme", "2", 250, true)
 	want("lab", "acme", "3", 0, false)
-	if got := frozen.Prices(); len(got) != 3 || got[2].Cents != 200 {
+	if got := view.Prices(); len(got) != 3 || got[2].Cents != 200 {
 		t.Errorf("a later change reached the frozen ledger: %v", got)
 	}
 }

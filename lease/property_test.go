@@ -14,10 +14,10 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// program makes random commands and runs them against the Book and the model.
+// program makes random commands and runs them against the Ledger and the model.
 type program struct {
 	rnd      *rand.Rand
-	book     *lease.Book
+	ledger   *lease.Ledger
 	model    *model
 	watch    *watch
 	index    uint64
@@ -39,13 +39,13 @@ type client struct {
 }
 
 func newProgram(seed uint64) *program {
-	p := &program{rnd: rand.New(rand.NewPCG(seed, 0)), book: lease.NewBook(), model: newModel(), stats: map[string]int{}, ents: simpleLicence,
+	p := &program{rnd: rand.New(rand.NewPCG(seed, 0)), ledger: lease.NewLedger(), model: newModel(), stats: map[string]int{}, ents: simpleLicense,
 		features: []string{"cad", "cad", "cad", "mesh", "mesh", "solver", "late", "none"}}
 	for n := range 14 {
 		s := session(byte(n + 1))
 		p.clients = append(p.clients, &client{ref: s, who: p.principal(n)})
 	}
-	p.watch = newWatch(p.book)
+	p.watch = newWatch(p.ledger)
 	return p
 }
 
@@ -103,27 +103,27 @@ func (p *program) run(steps int) (err error) {
 func (p *program) pass(d time.Duration) {
 	before := p.model.now
 	p.model.now = p.model.now.Add(d)
-	ms := func(t lease.Time) lease.Calendar { return lease.Calendar(t / 1e6) }
+	ms := func(t lease.Time) lease.Date { return lease.Date(t / 1e6) }
 	wall := launch + ms(p.model.now)
 	switch {
 	case p.dateJump || d == 0 || !p.chance(6):
 		p.model.calendar, p.dateJump = wall, false
 	case p.chance(2):
-		wall -= lease.Calendar(p.rnd.IntN(1e10))
+		wall -= lease.Date(p.rnd.IntN(1e10))
 		p.dateJump = true
 	default: // held: the calendar goes on with cluster time
-		wall += lease.Calendar(1e7 + p.rnd.IntN(1e10))
+		wall += lease.Date(1e7 + p.rnd.IntN(1e10))
 		p.model.calendar += ms(p.model.now) - ms(before)
 		p.dateJump = true
 	}
-	p.book.Advance(p.model.now, wall)
+	p.ledger.Advance(p.model.now, wall)
 	p.trace = append(p.trace, fmt.Sprintf("  time passes to %v", time.Duration(p.model.now)))
 }
 
 // sweep does what a leader's expirer does, and sometimes gets it wrong first.
 func (p *program) sweep() error {
 	for {
-		due := p.book.Due(3)
+		due := p.ledger.Due(3)
 		for _, cmd := range due {
 			if e, ok := cmd.(lease.Expire); ok && p.chance(3) {
 				switch p.rnd.IntN(3) {
@@ -187,7 +187,7 @@ func (p *program) next() lease.Command {
 	case n < 96:
 		return p.install(oneOf(p, "L-1", "L-2", "L-3"), p.chance(2))
 	case n < 98:
-		return lease.RemoveLicence{Tenant: "default", ID: oneOf(p, "L-1", "L-2", "L-3", "L-4")}
+		return lease.RemoveLicense{Tenant: "default", ID: oneOf(p, "L-1", "L-2", "L-3", "L-4")}
 	case n < 99 && p.chance(4):
 		return lease.Fence{}
 	}
@@ -274,7 +274,7 @@ func (p *program) refs(c *client) []lease.Ref {
 
 // forgedExpire names a live lease, early or wrongly.
 func (p *program) forgedExpire() lease.Command {
-	all, _ := p.book.Leases(lease.Filter{}, 0, 100)
+	all, _ := p.ledger.Leases(lease.Filter{}, 0, 100)
 	if len(all) == 0 {
 		return lease.Expire{Ref: lease.Ref{ID: 1, Token: 1}}
 	}
@@ -283,23 +283,23 @@ func (p *program) forgedExpire() lease.Command {
 }
 
 // install makes one of some licences that fit together in changing ways.
-func (p *program) install(id string, replace bool) lease.InstallLicence {
-	l := licence(id, p.ents(p, id)...)
+func (p *program) install(id string, replace bool) lease.InstallLicense {
+	l := license(id, p.ents(p, id)...)
 	if p.chance(8) {
 		l.Entitlements[0].Serial = "the-same-for-all"
 	}
-	return lease.InstallLicence{Licence: l, Replace: replace}
+	return lease.InstallLicense{Licence: l, Replace: replace}
 }
 
-func simpleLicence(p *program, id string) []lease.Entitlement {
+func simpleLicense(p *program, id string) []lease.Entitlement {
 	cad := lease.Entitlement{Feature: "cad", Version: oneOf(p, "1", "1", "3"), Count: 1 + p.rnd.IntN(4), Share: lease.ShareRule{By: lease.MaskUser | lease.MaskHost, MaxSessions: 2}}
 	if cad.Version == "3" {
 		cad.Share.Total = 2
 	}
 	cad2 := lease.Entitlement{Feature: "cad", Version: "2.0", Count: 2}
 	mesh := lease.Entitlement{Feature: "mesh", Version: "1", Count: 1 + p.rnd.IntN(5), Profile: lease.Profiles["ci"], Share: lease.ShareRule{By: lease.MaskUser, MaxSessions: 1, Total: 2}}
-	solver := lease.Entitlement{Feature: "solver", Version: "1", Count: 3, Profile: lease.Profiles["lan"], Expiry: launch + lease.Calendar(p.rnd.IntN(6e7)) + 1}
-	late := lease.Entitlement{Feature: "late", Version: "1", Count: 2, Profile: lease.Profile{Lifespan: time.Second}, Start: launch + lease.Calendar(p.rnd.IntN(6e7))}
+	solver := lease.Entitlement{Feature: "solver", Version: "1", Count: 3, Profile: lease.Profiles["lan"], Expiry: launch + lease.Date(p.rnd.IntN(6e7)) + 1}
+	late := lease.Entitlement{Feature: "late", Version: "1", Count: 2, Profile: lease.Profile{Lifespan: time.Second}, Start: launch + lease.Date(p.rnd.IntN(6e7))}
 	return map[string][]lease.Entitlement{"L-1": {cad, mesh, late}, "L-2": {cad2, solver}, "L-3": {cad, mesh}}[id]
 }
 
@@ -309,11 +309,11 @@ func (p *program) located(cmd lease.Command) lease.Command {
 	if !ok || p.chance(4) {
 		return cmd
 	}
-	at, ok := p.book.Locate(many)
+	at, ok := p.ledger.Locate(many)
 	if !ok {
 		return cmd
 	}
-	if named := p.book.Named(at); !reflect.DeepEqual(named, many) {
+	if named := p.ledger.Named(at); !reflect.DeepEqual(named, many) {
 		panic(fmt.Sprintf("%+v is told as %+v", many, named))
 	}
 	return at
@@ -326,7 +326,7 @@ func (p *program) do(cmd lease.Command) error {
 	p.watch.advance()
 	preview, granted, comparable := p.preview(cmd)
 	p.index += uint64(p.rnd.IntN(2)) // several commands may share an entry
-	got := p.book.Apply(p.index, p.located(cmd))
+	got := p.ledger.Apply(p.index, p.located(cmd))
 	if p.blind {
 		defer p.learn(cmd, got)
 		if err := p.watch.saw(cmd, got); err != nil || !comparable {
@@ -443,7 +443,7 @@ func (p *program) samePools() error {
 			sum[k] = s
 		}
 	}
-	pools := p.book.Pools("")
+	pools := p.ledger.Pools("")
 	for _, got := range pools {
 		want := sum[poolLabel(got.Tenant, got.Feature, got.Version)]
 		if (sums{got.Total, got.InUse, got.Expiring}) != want {
@@ -453,7 +453,7 @@ func (p *program) samePools() error {
 	if len(pools) != shown {
 		return fmt.Errorf("%d pools, want %d", len(pools), shown)
 	}
-	if _, n := p.book.Counts(); n != len(p.model.leases) {
+	if _, n := p.ledger.Counts(); n != len(p.model.leases) {
 		return fmt.Errorf("%d live leases, want %d", n, len(p.model.leases))
 	}
 	return nil
@@ -463,10 +463,10 @@ func (p *program) samePools() error {
 // due (a preview reclaims nothing) and the request is not judged by its number.
 func (p *program) preview(cmd lease.Command) (items []lease.PreviewItem, ok, comparable bool) {
 	c, is := cmd.(lease.Checkout)
-	if !is || c.Session.Seq != 0 || len(p.book.Due(1)) > 0 {
+	if !is || c.Session.Seq != 0 || len(p.ledger.Due(1)) > 0 {
 		return nil, false, false
 	}
-	items, ok = p.book.Preview(c)
+	items, ok = p.ledger.Preview(c)
 	return items, ok, true
 }
 
@@ -534,7 +534,7 @@ func TestBookAgreesWithANaiveModel(t *testing.T) {
 		"lease.Checkout no_feature", "lease.Checkout version", "lease.Checkout license_expired", "lease.Checkout not_started", "lease.Checkout too_many_requested",
 		"lease.Checkout stale_request", "lease.Checkout session_unknown", "lease.Checkout forbidden", "lease.Checkout invalid", "lease.Checkout fenced", "lease.Checkout overloaded",
 		"lease.Renew ok", "lease.Renew fenced", "lease.Renew session_unknown", "lease.RenewMany ok", "lease.CheckIn ok", "lease.CheckIn ok replayed", "lease.CheckIn fenced", "lease.CheckIn stale_request",
-		"lease.Expire ok", "lease.Expire fenced", "lease.ExpireSession ok", "lease.ExpireSession fenced", "lease.Kill ok", "lease.InstallLicence ok", "lease.InstallLicence invalid", "lease.RemoveLicence ok",
+		"lease.Expire ok", "lease.Expire fenced", "lease.ExpireSession ok", "lease.ExpireSession fenced", "lease.Kill ok", "lease.InstallLicense ok", "lease.InstallLicense invalid", "lease.RemoveLicense ok",
 	} {
 		if total[want] == 0 {
 			t.Errorf("the programs never came to %q", want)

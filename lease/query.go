@@ -29,7 +29,7 @@ type PoolStatus struct {
 	ReservedFor []Reservation
 	// Expiry is the latest expiry date among the pool's valid license lines, or 0 if a valid line never expires. If no
 	// line is valid, Expiry is the date when the last line expired.
-	Expiry Calendar
+	Expiry Date
 	// Zone is the UTC offset in which to display Expiry; see Entitlement.Zone.
 	Zone int
 	Terms
@@ -48,7 +48,7 @@ type PoolStatus struct {
 	// InGrace is how many seats come from licenses that have expired but are still in their grace days. GraceEnd is
 	// when the first of these licenses stops working.
 	InGrace  int
-	GraceEnd Calendar
+	GraceEnd Date
 	// LicensedOverdraft is how many extra seats the license permits beyond Total. A policy cannot allow more.
 	LicensedOverdraft int
 	// Packages lists the packages that provide seats to the pool.
@@ -85,7 +85,7 @@ type PreviewItem struct {
 
 // Pools returns the pools of a tenant, sorted by tenant, feature and version. An empty tenant means all
 // tenants.
-func (b *Book) Pools(tenant string) []PoolStatus {
+func (b *Ledger) Pools(tenant string) []PoolStatus {
 	var out []PoolStatus
 	tenants, n := b.tenantsMatching(tenant), 0
 	for _, name := range tenants {
@@ -119,7 +119,7 @@ func (b *Book) Pools(tenant string) []PoolStatus {
 	return out
 }
 
-func (b *Book) listedPools(tenant string) []uint32 {
+func (b *Ledger) listedPools(tenant string) []uint32 {
 	list := slices.DeleteFunc(slices.Clone(b.poolsOf(tenant)), b.obsolete)
 	slices.SortFunc(list, func(i, j uint32) int {
 		x, y := b.pools.At(i), b.pools.At(j)
@@ -132,7 +132,7 @@ func (b *Book) listedPools(tenant string) []uint32 {
 }
 
 // slotsOfPools returns the row numbers of a tenant's pools in ascending order. An empty tenant means all tenants.
-func (b *Book) slotsOfPools(tenant string) (slots []uint32) {
+func (b *Ledger) slotsOfPools(tenant string) (slots []uint32) {
 	for _, name := range b.tenantsMatching(tenant) {
 		slots = append(slots, b.poolsOf(name)...)
 	}
@@ -141,13 +141,13 @@ func (b *Book) slotsOfPools(tenant string) (slots []uint32) {
 }
 
 // obsolete reports whether a pool has no license line left and no seat that is in use or booked.
-func (b *Book) obsolete(i uint32) bool {
+func (b *Ledger) obsolete(i uint32) bool {
 	return !b.state[i].licensed() && b.pools.At(i).Charged == 0 && b.booking.kept[i] == 0
 }
 
 // expiringIn counts the leases of a pool that are in their grace period. The expiry index lets it skip most of the
 // other leases.
-func (b *Book) expiringIn(pool uint32) (n int) {
+func (b *Ledger) expiringIn(pool uint32) (n int) {
 	p := b.pools.At(pool)
 	if p.Charged == 0 {
 		return 0
@@ -164,7 +164,7 @@ func (b *Book) expiringIn(pool uint32) (n int) {
 // Leases returns one page of the live leases that match the filter, in table order. The page has at most limit leases,
 // and a limit below 1 counts as 1. Pass 0 as the cursor for the first page. The second result is the cursor for the
 // following page, or 0 after the last page.
-func (b *Book) Leases(f Filter, cursor uint64, limit int) (leases []Lease, next uint64) {
+func (b *Ledger) Leases(f Filter, cursor uint64, limit int) (leases []Lease, next uint64) {
 	limit = max(limit, 1)
 	add := func(slot uint32) bool {
 		if slot <= uint32(min(cursor, maxSlot)) || !b.matches(slot, f) {
@@ -205,7 +205,7 @@ func (b *Book) Leases(f Filter, cursor uint64, limit int) (leases []Lease, next 
 
 // Together returns a live lease and all leases that share its seats. The seats become free when the last of
 // these leases ends.
-func (b *Book) Together(id ID) (leases []Lease) {
+func (b *Ledger) Together(id ID) (leases []Lease) {
 	if slot := b.findLease(id); slot != 0 {
 		for _, m := range b.members(b.leases.At(slot).Group) {
 			leases = append(leases, b.showLease(m))
@@ -214,7 +214,7 @@ func (b *Book) Together(id ID) (leases []Lease) {
 	return leases
 }
 
-func (b *Book) matches(slot uint32, f Filter) bool {
+func (b *Ledger) matches(slot uint32, f Filter) bool {
 	l := b.leases.At(slot)
 	s := b.sessions.At(l.Session)
 	p := b.pools.At(b.groups.At(l.Group).Pool)
@@ -227,7 +227,7 @@ func (b *Book) matches(slot uint32, f Filter) bool {
 
 // Verify returns the live lease with the given reference, provided that the fencing token matches and
 // the grace period is not over.
-func (b *Book) Verify(r Ref) (Lease, bool) {
+func (b *Ledger) Verify(r Ref) (Lease, bool) {
 	slot := b.findLease(r.ID)
 	if slot == 0 || b.leases.At(slot).Token != r.Token || b.leaseDue(slot) <= b.Now() || !b.stillHeld(slot) {
 		return Lease{}, false
@@ -237,7 +237,7 @@ func (b *Book) Verify(r Ref) (Lease, bool) {
 
 // Preview predicts the result of a checkout without changing anything. The second result reports whether all items
 // would be granted together. Expired leases count as in use until they are reclaimed.
-func (b *Book) Preview(c Checkout) (items []PreviewItem, ok bool) {
+func (b *Ledger) Preview(c Checkout) (items []PreviewItem, ok bool) {
 	if c.Session.ID.IsZero() {
 		c.Session.ID = SessionID{1} // a placeholder for the session that the checkout would open
 	}
@@ -285,13 +285,13 @@ func refuseTogether(items []PreviewItem, plans []plan, refusal *Refusal) {
 	}
 }
 
-// Licences returns the installed licenses of a tenant, sorted by tenant and ID. An empty tenant means all
+// Licenses returns the installed licenses of a tenant, sorted by tenant and ID. An empty tenant means all
 // tenants.
-func (b *Book) Licences(tenant string) []Licence {
-	var out []Licence
-	list := b.licences
+func (b *Ledger) Licenses(tenant string) []License {
+	var out []License
+	list := b.licenses
 	if tenant != "" {
-		list = b.licencesOf(tenant)
+		list = b.licensesOf(tenant)
 	}
 	for _, x := range list {
 		out = append(out, *x)
@@ -301,7 +301,7 @@ func (b *Book) Licences(tenant string) []Licence {
 
 // matchesSearch reports whether text equals the handle of a lease, or occurs in its user, host, display,
 // instance ID or feature. The search is case-insensitive.
-func (b *Book) matchesSearch(slot uint32, text string) bool {
+func (b *Ledger) matchesSearch(slot uint32, text string) bool {
 	l := b.leases.At(slot)
 	if strconv.FormatUint(uint64(b.handleOf(slot)), 10) == text {
 		return true

@@ -1,19 +1,19 @@
 package lease
 
-// This file computes reports from a read-only snapshot of the ledger (a Frozen). Taking the snapshot is a
+// This file computes reports from a read-only snapshot of the ledger (a View). Taking the snapshot is a
 // constant-time operation. A server therefore holds its lock only briefly, and commands can run while the report is
 // computed.
 
-// withoutIndexes returns a Book that has the tables but no indexes. Callers may use only read-only methods that need
+// withoutIndexes returns a Ledger that has the tables but no indexes. Callers may use only read-only methods that need
 // no index.
-func (f *Frozen) withoutIndexes() *Book { return &Book{tables: f.t} }
+func (f *View) withoutIndexes() *Ledger { return &Ledger{tables: f.t} }
 
-// ExplainPolicy runs [Book.ExplainPolicy] on the frozen view.
-func (f *Frozen) ExplainPolicy(p Policy) []Finding {
+// ExplainPolicy runs [Ledger.ExplainPolicy] on the frozen view.
+func (f *View) ExplainPolicy(p Policy) []Finding {
 	if p.Tenant == "" {
 		p.Tenant = DefaultTenant
 	}
-	b := NewBook()
+	b := NewLedger()
 	b.tables = f.t
 	b.indexExternalPools()
 	f.Pools(func(i uint32, pool *PoolRecord) bool {
@@ -28,30 +28,30 @@ func (f *Frozen) ExplainPolicy(p Policy) []Finding {
 	return b.ExplainPolicy(p)
 }
 
-// TryLicence runs [Book.TryLicence] on the frozen view.
-func (f *Frozen) TryLicence(x Licence) ([]PoolStatus, []Standing, *Refusal) {
-	return f.withoutIndexes().TryLicence(x)
+// TryLicense runs [Ledger.TryLicense] on the frozen view.
+func (f *View) TryLicense(x License) ([]PoolStatus, []Standing, *Refusal) {
+	return f.withoutIndexes().TryLicense(x)
 }
 
-// LiveUsage runs [Book.LiveUsage] on the frozen view.
-func (f *Frozen) LiveUsage(tenant string) []UsageRecord { return f.withoutIndexes().LiveUsage(tenant) }
+// LiveUsage runs [Ledger.LiveUsage] on the frozen view.
+func (f *View) LiveUsage(tenant string) []UsageRecord { return f.withoutIndexes().LiveUsage(tenant) }
 
-// LicencesOf returns the licenses of a tenant, sorted by tenant and ID, and the status of each of their
+// LicensesOf returns the licenses of a tenant, sorted by tenant and ID, and the status of each of their
 // entitlements. An empty tenant means all tenants.
-func (f *Frozen) LicencesOf(tenant string) (list []Licence, standings [][]Standing) {
-	licences, now := f.t.licences, f.t.Calendar
+func (f *View) LicensesOf(tenant string) (list []License, standings [][]Standing) {
+	licenses, now := f.t.licenses, f.t.Calendar
 	if tenant != "" {
-		licences = f.t.licencesOf(tenant)
+		licenses = f.t.licensesOf(tenant)
 	}
-	before := f.t.superseded(tenant, licences)
-	for _, x := range licences {
+	before := f.t.superseded(tenant, licenses)
+	for _, x := range licenses {
 		list, standings = append(list, *x), append(standings, x.standings(before, now))
 	}
 	return list, standings
 }
 
-// CheckLicenceSize refuses a license that would exceed a size limit once its packages are expanded.
-func (f *Frozen) CheckLicenceSize(x *Licence) *Refusal { return f.t.checkLicenceSize(x) }
+// CheckLicenseSize refuses a license that would exceed a size limit once its packages are expanded.
+func (f *View) CheckLicenseSize(x *License) *Refusal { return f.t.checkLicenseSize(x) }
 
 // CheckPolicySize refuses a policy that would exceed a size limit when it is applied to the tenant's current licenses.
-func (f *Frozen) CheckPolicySize(p *Policy) *Refusal { return f.t.checkPolicySize(p) }
+func (f *View) CheckPolicySize(p *Policy) *Refusal { return f.t.checkPolicySize(p) }

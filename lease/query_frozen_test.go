@@ -9,23 +9,23 @@ import (
 
 func TestAFrozenViewReportsTheStateWhenItWasTaken(t *testing.T) {
 	w := newWorld(t)
-	addBusyTenant(t, w.Book, "other", 1000, 100)
-	addBusyTenant(t, w.Book, "default", 0, 100)
+	addBusyTenant(t, w.Ledger, "other", 1000, 100)
+	addBusyTenant(t, w.Ledger, "default", 0, 100)
 	policy := lease.Policy{Rules: append(rulesPerUser(lease.RuleReserve, "cad", 3), rulesPerUser(lease.RuleMax, "pkg", 3)...)}
 	trial := install("default", "more", feature("cad", 1)).Licence
-	findings, usage, licences := w.ExplainPolicy(policy), w.LiveUsage("default"), w.Licences("default")
-	pools, _, _ := w.TryLicence(trial)
-	standings := [][]lease.Standing{w.Standings(&licences[0])}
+	findings, usage, licenses := w.ExplainPolicy(policy), w.LiveUsage("default"), w.Licenses("default")
+	pools, _, _ := w.TryLicense(trial)
+	standings := [][]lease.Standing{w.Standings(&licenses[0])}
 
 	view := w.Freeze()
 	w.must(lease.CheckIn{Session: manySession(0), Close: true})
-	w.must(lease.RemoveLicence{Tenant: "default", ID: "L"})
+	w.must(lease.RemoveLicense{Tenant: "default", ID: "L"})
 
-	gotPools, _, _ := view.TryLicence(trial)
-	gotLicences, gotStandings := view.LicencesOf("default")
+	gotPools, _, _ := view.TryLicense(trial)
+	gotLicenses, gotStandings := view.LicensesOf("default")
 	for name, pair := range map[string][2]any{
 		"findings": {view.ExplainPolicy(policy), findings}, "usage": {view.LiveUsage("default"), usage},
-		"trial": {gotPools, pools}, "licenses": {gotLicences, licences}, "standings": {gotStandings, standings},
+		"trial": {gotPools, pools}, "licenses": {gotLicenses, licenses}, "standings": {gotStandings, standings},
 	} {
 		if !reflect.DeepEqual(pair[0], pair[1]) {
 			t.Errorf("%s: the view differs from the ledger when it was frozen", name)

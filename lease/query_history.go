@@ -10,7 +10,7 @@ import (
 
 // usageEvent returns an Ended event for a lease. The draw argument is the slot of the lease's payment, or 0. The method
 // needs no index, so it also works on a frozen view.
-func (b *Book) usageEvent(slot, draw uint32) Event {
+func (b *Ledger) usageEvent(slot, draw uint32) Event {
 	e := b.leaseEvent(Ended, slot)
 	e.Shareable = b.groups.At(e.Charge).Shared
 	if draw != 0 {
@@ -23,17 +23,17 @@ func (b *Book) usageEvent(slot, draw uint32) Event {
 	return e
 }
 
-// licenceID returns the ID of the license that provides the pool's seats, or "" if it has been removed.
-func (st *poolState) licenceID() string {
+// licenseID returns the ID of the license that provides the pool's seats, or "" if it has been removed.
+func (st *poolState) licenseID() string {
 	if st.origin == nil {
-		return st.licence
+		return st.license
 	}
-	return cmp.Or(st.origin.Licence, st.licence)
+	return cmp.Or(st.origin.Licence, st.license)
 }
 
 // lackingPayment returns what an item costs, if license tokens or suite seats limit it: either too few of them are free,
 // or the feature has no limit of its own.
-func (b *Book) lackingPayment(tenant string, it Item) Payment {
+func (b *Ledger) lackingPayment(tenant string, it Item) Payment {
 	vendor := b.deniedVendor(tenant, it)
 	for _, i := range b.poolsByFeature[featureKey{tenant, it.Feature}] {
 		p := b.pools.At(i)
@@ -52,7 +52,7 @@ func (b *Book) lackingPayment(tenant string, it Item) Payment {
 
 // LiveLeases yields an Ended event for each live lease, as if the lease ended now. The events have no release reason,
 // license or overdraft. Each event is valid only until yield returns.
-func (f *Frozen) LiveLeases(yield func(*Event) bool) {
+func (f *View) LiveLeases(yield func(*Event) bool) {
 	b, drawOf := f.withoutIndexes(), map[uint32]uint32{}
 	b.eachDraw(func(slot uint32, d *DrawRecord) bool {
 		for _, charge := range d.Charges {
@@ -84,7 +84,7 @@ type Capacity struct {
 	Tenant, Vendor, Feature, Version string
 	Seats                            int
 	// Expiry is when the first of the seats expire, or when the last ones expired. It is 0 if no seat expires.
-	Expiry Calendar
+	Expiry Date
 	// PaidBy is the feature whose license tokens or suite seats pay for all of the seats, if any.
 	PaidBy string
 	// Mirrored is true if some of the seats belong to a third-party license server. Stale is true while the report about
@@ -110,7 +110,7 @@ func (c Capacity) Compare(o Capacity) int {
 
 // Capacities returns the capacity of each feature version that a tenant has a license line for, sorted. Pools that
 // differ only in their terms are added up. An empty tenant means all tenants.
-func (b *Book) Capacities(tenant string) []Capacity {
+func (b *Ledger) Capacities(tenant string) []Capacity {
 	var list []Capacity
 	for _, i := range b.slotsOfPools(tenant) {
 		p, st := b.pools.At(i), &b.state[i]
@@ -160,7 +160,7 @@ func (c *Capacity) Add(o Capacity) {
 	}
 }
 
-func (b *Book) noteRecounted(tenant string) {
+func (b *Ledger) noteRecounted(tenant string) {
 	if b.recounted == nil {
 		b.recounted = map[string]bool{}
 	}
@@ -176,7 +176,7 @@ type PolledPool struct {
 }
 
 // PolledPools returns the polled pools of a tenant. An empty tenant means all tenants.
-func (b *Book) PolledPools(tenant string) (list []PolledPool) {
+func (b *Ledger) PolledPools(tenant string) (list []PolledPool) {
 	for _, m := range b.mirrors {
 		if tenant != "" && tenant != m.Tenant {
 			continue
@@ -190,7 +190,7 @@ func (b *Book) PolledPools(tenant string) (list []PolledPool) {
 }
 
 // TakeRecounted returns the tenants whose capacities may have changed since the last call, sorted.
-func (b *Book) TakeRecounted() []string {
+func (b *Ledger) TakeRecounted() []string {
 	if len(b.recounted) == 0 {
 		return nil
 	}
@@ -203,10 +203,10 @@ func (b *Book) TakeRecounted() []string {
 type Policies struct{ list []*Policy }
 
 // AllPolicies returns the current policies in constant time.
-func (b *Book) AllPolicies() Policies { return Policies{b.policies} }
+func (b *Ledger) AllPolicies() Policies { return Policies{b.policies} }
 
 // AllPolicies returns the policies of the frozen view.
-func (f *Frozen) AllPolicies() Policies { return Policies{f.t.policies} }
+func (f *View) AllPolicies() Policies { return Policies{f.t.policies} }
 
 // Of returns a tenant's policy, or nil if it has none. The caller must not modify the policy.
 func (p Policies) Of(tenant string) *Policy {

@@ -165,7 +165,7 @@ func TestPagesOfManyLeases(t *testing.T) {
 }
 
 // A pool tells on whose clock its last day is, also of a licence that has ended.
-func TestAPoolEndsOnTheClockOfTheLicenceThatEndsLast(t *testing.T) {
+func TestAPoolEndsOnTheClockOfTheLicenseThatEndsLast(t *testing.T) {
 	ends := func(serial string, zone int, after time.Duration) lease.Entitlement {
 		e := feature("cad", 1)
 		e.Serial, e.Zone, e.Expiry = serial, zone, launch+ms(after)

@@ -15,7 +15,7 @@ type UsageRecord struct {
 	Principal        Principal
 	// Start and End are in cluster time. StartDate and EndDate are the same moments as calendar dates.
 	Start, End         Time
-	StartDate, EndDate Calendar
+	StartDate, EndDate Date
 	Reason             Release
 	// Vendor is the vendor that signed the license. Charge identifies the lease's seats; see Event.Charge.
 	Vendor string
@@ -42,7 +42,7 @@ func (e Event) Usage() UsageRecord {
 
 // LiveUsage returns usage records for the live leases of a tenant, as if the leases ended now. Usage reports combine
 // these records with the records of finished leases. An empty tenant means all tenants.
-func (b *Book) LiveUsage(tenant string) []UsageRecord {
+func (b *Ledger) LiveUsage(tenant string) []UsageRecord {
 	var out []UsageRecord
 	b.eachLease(func(slot uint32, l *leaseRow) bool {
 		if tenant == "" || tenant == b.pools.At(b.poolAt(slot)).Tenant {

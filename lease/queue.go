@@ -8,7 +8,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease/internal/table"
 )
 
-// This file implements the wait queue. A session creates a queue entry (a Place) for a list of items. A queue entry
+// This file implements the wait queue. A session creates a queue entry for a list of items. A queue entry
 // holds no seats, but records how many seats it still needs from each pool. Each such need is called a claim. A claim
 // appears on the waitlist of every pool that could serve the item.
 //
@@ -21,13 +21,13 @@ const (
 	// MaxQueue bounds the entries on one pool's waitlist, because freeing a seat may require checking all of
 	// them.
 	MaxQueue = 1000
-	// MaxPlaces limits the queue entries of one tenant, because every entry is rechecked when the tenant's licenses or
+	// MaxQueueEntries limits the queue entries of one tenant, because every entry is rechecked when the tenant's licenses or
 	// policy change.
-	MaxPlaces = 10_000
+	MaxQueueEntries = 10_000
 	// maxClusterPlaces bounds the memory that the queue entries of all tenants use.
 	maxClusterPlaces = 1_000_000
-	// MaxPlacesPerSession lets a session wait for several requests, but keeps it from filling a waitlist.
-	MaxPlacesPerSession = 16
+	// MaxQueueEntriesPerSession lets a session wait for several requests, but keeps it from filling a waitlist.
+	MaxQueueEntriesPerSession = 16
 	// MaxWait bounds the deadline of a queue entry. A client that wants to wait longer repeats its request.
 	MaxWait = 24 * time.Hour
 	// serveWork limits how many waiting items one command tries to grant, so that the command takes only a few
@@ -38,8 +38,8 @@ const (
 // InQueue is the reason that a checkout gets when it has been added to the wait queue; see Reply.Place.
 const InQueue Reason = "queued"
 
-// PlaceRecord is one entry in the wait queue.
-type PlaceRecord struct {
+// QueueRecord is one entry in the wait queue.
+type QueueRecord struct {
 	// Ticket numbers the queue entries in order of arrival, starting at 1, and is never reused. It is zero if
 	// the slot is free.
 	Ticket   uint64
@@ -50,7 +50,7 @@ type PlaceRecord struct {
 	Priority int
 	// Joined is when the request joined the queue, and Until is its deadline.
 	Joined     Time
-	JoinedDate Calendar
+	JoinedDate Date
 	Until      Time
 	// Profile is the longest TTL and grace period among the pools that the entry waits for. The entry expires if its
 	// client sends nothing for that TTL plus grace period.
@@ -76,10 +76,10 @@ type PlaceRecord struct {
 }
 
 // wait returns how long the request is willing to wait in total.
-func (p *PlaceRecord) wait() time.Duration { return p.Until.Sub(p.Joined) }
+func (p *QueueRecord) wait() time.Duration { return p.Until.Sub(p.Joined) }
 
-// Place describes an entry in the wait queue, for responses and listings.
-type Place struct {
+// QueueEntry describes an entry in the wait queue, for responses and listings.
+type QueueEntry struct {
 	Ticket  uint64
 	Handle  Handle // 0 before log version 2
 	Tenant  string
@@ -90,7 +90,7 @@ type Place struct {
 	Position  int
 	Priority  int
 	Principal Principal
-	Since     Calendar
+	Since     Date
 	// Remaining is the time until the entry's deadline.
 	Remaining time.Duration
 	// Aside is true if later requests may overtake this one, for example because a MAX rule blocks it.
@@ -159,7 +159,7 @@ func newQueueState() queueState {
 	}
 }
 
-func (t *tables) placeAt(slot uint32) *PlaceRecord {
+func (t *tables) placeAt(slot uint32) *QueueRecord {
 	if p := t.places.At(slot); p != nil && *p != nil {
 		return *p
 	}
@@ -167,13 +167,13 @@ func (t *tables) placeAt(slot uint32) *PlaceRecord {
 }
 
 // setPlace stores a queue entry. Records are immutable, so every change replaces the record.
-func (b *Book) setPlace(slot uint32, p PlaceRecord) {
+func (b *Ledger) setPlace(slot uint32, p QueueRecord) {
 	kept := p
 	*b.places.Edit(b.gen, slot) = &kept
 }
 
 // placeFor returns the session's queue entry for the request's items and booking, or 0 if there is none.
-func (b *Book) placeFor(session uint32, req *request) uint32 {
+func (b *Ledger) placeFor(session uint32, req *request) uint32 {
 	for _, slot := range b.queue.of[session] {
 		if p := b.placeAt(slot); slices.Equal(p.Items, req.Items) && p.Booking == req.Booking {
 			return slot
@@ -183,7 +183,7 @@ func (b *Book) placeFor(session uint32, req *request) uint32 {
 }
 
 // placeDue returns when a queue entry expires, unless it is served or the client repeats its request.
-func (b *Book) placeDue(slot uint32) Time {
+func (b *Ledger) placeDue(slot uint32) Time {
 	p := b.placeAt(slot)
 	heard := b.sessions.At(p.Session).Renewed
 	return min(p.Until, heard.Add(p.Profile.Lifespan).Add(p.Profile.Grace))
@@ -197,7 +197,7 @@ func queueHelps(r *Refusal) bool {
 
 // enqueue adds a refused checkout to the queue, unless the checkout is already queued. If any item can never be
 // granted, enqueue denies the checkout instead.
-func (b *Book) enqueue(req *request, plans []plan, refusal *Refusal) Reply {
+func (b *Ledger) enqueue(req *request, plans []plan, refusal *Refusal) Reply {
 	all, why := b.whyWaits(req, plans, refusal)
 	if why.Final {
 		return b.deny(req, all, why.Refusal)
@@ -208,7 +208,7 @@ func (b *Book) enqueue(req *request, plans []plan, refusal *Refusal) Reply {
 // mayWaitForCap reports whether a checkout may join the queue after a MAX rule has refused it. The checkout may join
 // only while each waitlist is less than half full, so that one user cannot crowd out the others. If a waitlist is
 // fuller, the checkout is refused and the client must retry.
-func (b *Book) mayWaitForCap(req *request, plans []plan) bool {
+func (b *Ledger) mayWaitForCap(req *request, plans []plan) bool {
 	if len(plans) == 0 || plans[len(plans)-1].cap == 0 {
 		return false
 	}
@@ -225,7 +225,7 @@ type waitReason struct {
 // whyWaits determines why a request must wait. It also checks the items after the first refused item, so that the
 // caller can deny a hopeless request immediately. If an item can never be granted, the returned list ends with that
 // item. If one item lacks free seats and another is blocked by a limit such as a MAX rule, the limit is reported.
-func (b *Book) whyWaits(req *request, plans []plan, first *Refusal) ([]plan, waitReason) {
+func (b *Ledger) whyWaits(req *request, plans []plan, first *Refusal) ([]plan, waitReason) {
 	if b.legacy() {
 		plans, first = b.decidingRefusalV4(req, plans, first)
 	}
@@ -247,7 +247,7 @@ func (b *Book) whyWaits(req *request, plans []plan, first *Refusal) ([]plan, wai
 }
 
 // takePlace adds a temporarily refused request to the queue, or updates its existing entry.
-func (b *Book) takePlace(req *request, why waitReason) Reply {
+func (b *Ledger) takePlace(req *request, why waitReason) Reply {
 	slot := req.slot
 	place := b.placeFor(slot, req)
 	pools, profile := b.poolsToWaitFor(req)
@@ -268,7 +268,7 @@ func (b *Book) takePlace(req *request, why waitReason) Reply {
 	s := b.sessions.Edit(b.gen, slot)
 	b.heartbeat(s)
 	b.extendSpan(s, profile)
-	p := PlaceRecord{Session: slot, Items: req.Items, Booking: req.Booking, Joined: b.Now(), JoinedDate: b.Calendar(), Profile: profile}
+	p := QueueRecord{Session: slot, Items: req.Items, Booking: req.Booking, Joined: b.Now(), JoinedDate: b.Calendar(), Profile: profile}
 	fresh := place == 0
 	if fresh {
 		place = b.queue.slots.Take()
@@ -313,7 +313,7 @@ func (b *Book) takePlace(req *request, why waitReason) Reply {
 
 // poolsToWaitFor returns the pools that a request may need seats or license tokens from. It also returns the longest
 // TTL and grace period of those pools.
-func (b *Book) poolsToWaitFor(req *request) (pools []uint32, longest Profile) {
+func (b *Ledger) poolsToWaitFor(req *request) (pools []uint32, longest Profile) {
 	for _, it := range req.Items {
 		for i := range b.claimsOf(req.Tenant, it, req.books != nil) {
 			pools = append(pools, i)
@@ -324,15 +324,15 @@ func (b *Book) poolsToWaitFor(req *request) (pools []uint32, longest Profile) {
 	return pools, longest
 }
 
-func (b *Book) queueFull(req *request, pools []uint32) *Refusal {
-	if len(b.queue.of[req.slot]) >= MaxPlacesPerSession {
-		return refuse(Overloaded, "a session can have at most %d waiting requests; open another session", MaxPlacesPerSession)
+func (b *Ledger) queueFull(req *request, pools []uint32) *Refusal {
+	if len(b.queue.of[req.slot]) >= MaxQueueEntriesPerSession {
+		return refuse(Overloaded, "a session can have at most %d waiting requests; open another session", MaxQueueEntriesPerSession)
 	}
-	if b.queue.n >= maxClusterPlaces || b.queue.n >= MaxPlaces && b.legacy() {
+	if b.queue.n >= maxClusterPlaces || b.queue.n >= MaxQueueEntries && b.legacy() {
 		return refuse(Overloaded, "the cluster's queue is full with %d requests; try again later", b.queue.n)
 	}
-	if len(b.queue.ofTenant[req.Tenant]) >= MaxPlaces {
-		return refuse(Overloaded, "tenant %s has reached its quota of %d waiting requests; try again later", req.Tenant, MaxPlaces)
+	if len(b.queue.ofTenant[req.Tenant]) >= MaxQueueEntries {
+		return refuse(Overloaded, "tenant %s has reached its quota of %d waiting requests; try again later", req.Tenant, MaxQueueEntries)
 	}
 	for _, i := range pools {
 		if l := b.queue.waitlists[i]; l != nil && len(l.claims) >= MaxQueue {
@@ -343,7 +343,7 @@ func (b *Book) queueFull(req *request, pools []uint32) *Refusal {
 }
 
 // endPlace removes a queue entry. reason is empty if the request was served.
-func (b *Book) endPlace(slot uint32, reason Reason) {
+func (b *Ledger) endPlace(slot uint32, reason Reason) {
 	p := *b.placeAt(slot)
 	if p.Cancelled { // the Dequeued event was already emitted when the entry was cancelled
 		b.queue.cancelled--
@@ -366,14 +366,14 @@ func (b *Book) endPlace(slot uint32, reason Reason) {
 	b.queue.n--
 }
 
-func (b *Book) endPlacesOf(session uint32, reason Reason) {
+func (b *Ledger) endPlacesOf(session uint32, reason Reason) {
 	for len(b.queue.of[session]) > 0 {
 		b.endPlace(b.queue.of[session][0], reason)
 	}
 }
 
 // denyPlace removes a queue entry whose request has failed, and records the denial.
-func (b *Book) denyPlace(slot uint32, reason Reason) {
+func (b *Ledger) denyPlace(slot uint32, reason Reason) {
 	e, cancelled := b.placeEvent(Denied, slot, reason), b.placeAt(slot).Cancelled
 	if b.endPlace(slot, reason); !cancelled {
 		b.events = append(b.events, e)
@@ -382,14 +382,14 @@ func (b *Book) denyPlace(slot uint32, reason Reason) {
 
 // dropEphemeral removes an ephemeral session that has no leases or queue entries left. The server creates an ephemeral
 // session for a single request, so no client will use the session again.
-func (b *Book) dropEphemeral(session uint32) {
+func (b *Ledger) dropEphemeral(session uint32) {
 	s := b.sessions.At(session)
 	if s.ephemeral() && !s.closed() && s.Leases == 0 && len(b.queue.of[session]) == 0 {
 		b.forgetSession(session)
 	}
 }
 
-func (b *Book) leave(c Leave) Reply {
+func (b *Ledger) leave(c Leave) Reply {
 	slot, s, refusal := b.enterSession(c.Session)
 	if refusal != nil {
 		return Reply{Refusal: refusal}
@@ -409,7 +409,7 @@ func (b *Book) leave(c Leave) Reply {
 	return r
 }
 
-func (b *Book) dequeue(c Dequeue) Reply {
+func (b *Ledger) dequeue(c Dequeue) Reply {
 	p := b.placeAt(c.Slot)
 	switch {
 	case p == nil || p.Ticket != c.Ticket:
@@ -421,7 +421,7 @@ func (b *Book) dequeue(c Dequeue) Reply {
 	return Reply{}
 }
 
-func (b *Book) expirePlace(slot uint32) {
+func (b *Ledger) expirePlace(slot uint32) {
 	session, reason := b.placeAt(slot).Session, NoSeats
 	if b.placeAt(slot).Cap != 0 {
 		reason = MaxReached
@@ -430,7 +430,7 @@ func (b *Book) expirePlace(slot uint32) {
 	b.dropEphemeral(session)
 }
 
-func (b *Book) placeEvent(k EventKind, slot uint32, reason Reason) Event {
+func (b *Ledger) placeEvent(k EventKind, slot uint32, reason Reason) Event {
 	p := b.placeAt(slot)
 	it := p.Items[min(p.Short, len(p.Items)-1)]
 	return Event{
@@ -443,10 +443,10 @@ func (b *Book) placeEvent(k EventKind, slot uint32, reason Reason) Event {
 	}
 }
 
-func (b *Book) showPlace(slot uint32) Place {
+func (b *Ledger) showPlace(slot uint32) QueueEntry {
 	p := b.placeAt(slot)
 	own := b.owner(p.Session)
-	return Place{
+	return QueueEntry{
 		Ticket: p.Ticket, Handle: p.Handle, Tenant: own.tenant(), Items: p.Items, Session: b.sessions.At(p.Session).ID, Position: b.position(slot),
 		Priority: p.Priority, Principal: own.principal(), Since: p.JoinedDate, Remaining: max(0, p.Until.Sub(b.Now())), Aside: p.Aside,
 		Booking: p.Booking, Books: p.Books, Label: p.Job.Label,
@@ -455,7 +455,7 @@ func (b *Book) showPlace(slot uint32) Place {
 
 // Queue lists a tenant's queue entries for a feature, in the order in which they will be served. The list has at most
 // limit entries. An empty tenant or feature acts as a wildcard.
-func (b *Book) Queue(tenant, feature string, limit int) []Place {
+func (b *Ledger) Queue(tenant, feature string, limit int) []QueueEntry {
 	list, _ := b.QueueAfter(tenant, feature, Turn{}, limit)
 	return list
 }
@@ -468,10 +468,10 @@ type Turn struct {
 
 // QueueAfter is like Queue, but returns only the entries that come after the given position. The second result reports
 // whether the limit cut the list short.
-func (b *Book) QueueAfter(tenant, feature string, after Turn, limit int) (out []Place, more bool) {
+func (b *Ledger) QueueAfter(tenant, feature string, after Turn, limit int) (out []QueueEntry, more bool) {
 	var slots []uint32
-	last := PlaceRecord{Priority: after.Priority, Ticket: after.Ticket}
-	b.places.All(func(i uint32, p **PlaceRecord) bool {
+	last := QueueRecord{Priority: after.Priority, Ticket: after.Ticket}
+	b.places.All(func(i uint32, p **QueueRecord) bool {
 		if *p != nil && !(*p).Cancelled && (after == Turn{} || comparePlaces(&last, *p) < 0) && (tenant == "" || b.owner((*p).Session).tenant() == tenant) &&
 			(feature == "" || slices.ContainsFunc((*p).Items, func(it Item) bool { return it.Feature == feature })) {
 			slots = append(slots, i)
@@ -487,9 +487,9 @@ func (b *Book) QueueAfter(tenant, feature string, after Turn, limit int) (out []
 }
 
 // comparePlaces defines the queue order: highest priority first, and then order of arrival.
-func comparePlaces(p, q *PlaceRecord) int {
+func comparePlaces(p, q *QueueRecord) int {
 	return cmp.Or(cmp.Compare(q.Priority, p.Priority), cmp.Compare(p.Ticket, q.Ticket))
 }
 
 // QueueCounts returns the number of waiting requests.
-func (b *Book) QueueCounts() int { return b.queue.n - b.queue.cancelled }
+func (b *Ledger) QueueCounts() int { return b.queue.n - b.queue.cancelled }

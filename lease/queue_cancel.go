@@ -13,8 +13,8 @@ func (CancelWaiter) isCommand() {}
 // cancelWaiter applies a CancelWaiter command. A waiting client keeps repeating its checkout, and would rejoin the
 // queue if its entry were deleted. The cancelled entry therefore stays until the client has been refused, but the
 // entry no longer blocks any seats.
-func (b *Book) cancelWaiter(c CancelWaiter) Reply {
-	shown, found := b.PlaceNamed(c.Tenant, c.Handle)
+func (b *Ledger) cancelWaiter(c CancelWaiter) Reply {
+	shown, found := b.QueueEntryByHandle(c.Tenant, c.Handle)
 	if !found {
 		return Reply{Refusal: refuse(Invalid, "no waiting request has the handle %d; `seatkeeper queue` lists the requests that are waiting", c.Handle)}
 	}
@@ -39,7 +39,7 @@ func (b *Book) cancelWaiter(c CancelWaiter) Reply {
 // refuseCancelled refuses a repeated request after an operator has cancelled its queue entry. While the SDK waits, it
 // sends requests without a sequence number. The SDK's final request has a sequence number, and only that request
 // removes the cancelled entry.
-func (b *Book) refuseCancelled(req *request) *Refusal {
+func (b *Ledger) refuseCancelled(req *request) *Refusal {
 	slot := b.placeFor(req.slot, req)
 	if slot == 0 || !b.placeAt(slot).Cancelled || req.Wait == 0 {
 		return nil

@@ -12,14 +12,14 @@ type capKey struct {
 }
 
 // capped reports whether a MAX rule applies to a pool.
-func (b *Book) capped(pool uint32, rule uint16) bool {
+func (b *Ledger) capped(pool uint32, rule uint16) bool {
 	x := b.rulesOf(pool)
 	return x != nil && slices.Contains(x.rules[RuleMax], rule)
 }
 
 // claimCap adds a queue entry to the waiters for its MAX rule, if that rule applies to the
 // pool.
-func (b *Book) claimCap(p *PlaceRecord, pool uint32, x *claim) {
+func (b *Ledger) claimCap(p *QueueRecord, pool uint32, x *claim) {
 	if p.Cap == 0 || !b.capped(pool, p.Cap-1) {
 		return
 	}
@@ -36,7 +36,7 @@ func (b *Book) claimCap(p *PlaceRecord, pool uint32, x *claim) {
 
 // unclaimCap removes a queue entry from the list of requests that wait for a MAX limit. If mark is true, unclaimCap
 // also schedules a retry of the next request on that list.
-func (b *Book) unclaimCap(place uint32, mark bool) {
+func (b *Ledger) unclaimCap(place uint32, mark bool) {
 	key, found := b.queue.capOf[place]
 	if !found {
 		return
@@ -50,7 +50,7 @@ func (b *Book) unclaimCap(place uint32, mark bool) {
 	}
 }
 
-func (b *Book) claimedCap(req *request) uint16 {
+func (b *Ledger) claimedCap(req *request) uint16 {
 	if place := b.placeFor(req.slot, req); place != 0 {
 		return b.placeAt(place).Cap
 	}
@@ -59,7 +59,7 @@ func (b *Book) claimedCap(req *request) uint16 {
 
 // capClaimsAhead returns how many of the seats that a MAX rule allows are needed by earlier waiters. To avoid a
 // deadlock, a session may overtake a waiter that needs the seats that this session holds.
-func (b *Book) capClaimsAhead(req *request, pool uint32, share capShare) (seats int) {
+func (b *Ledger) capClaimsAhead(req *request, pool uint32, share capShare) (seats int) {
 	b.updateClaims()
 	feature := b.pools.At(pool).feature()
 	waiters := b.queue.capWaiters[capKey{feature, share}]
@@ -85,7 +85,7 @@ func (b *Book) capClaimsAhead(req *request, pool uint32, share capShare) (seats 
 // reviewCaps runs after seats of a pool were granted or booked. The new seats count toward MAX limits, so some waiting
 // requests may now exceed a limit. reviewCaps schedules a retry of those requests, after which they stop blocking free
 // seats. The "served" callback identifies the request that just got the seats, so that reviewCaps can skip it.
-func (b *Book) reviewCaps(pool uint32, who matched, served func(*PlaceRecord) bool) {
+func (b *Ledger) reviewCaps(pool uint32, who matched, served func(*QueueRecord) bool) {
 	x := b.rulesOf(pool)
 	if b.queue.n == 0 || x == nil || b.legacy() {
 		return
@@ -126,7 +126,7 @@ func (t *tenantRules) countsUnder(share capShare, who Principal) bool {
 }
 
 // capMayAdmit reports whether a queue entry that a MAX limit has blocked is worth retrying now.
-func (b *Book) capMayAdmit(pool uint32, x *claim) bool {
+func (b *Ledger) capMayAdmit(pool uint32, x *claim) bool {
 	key, rules := b.queue.capOf[x.place], b.rulesOf(pool)
 	if rules.underCaps[key.capShare] >= rules.tenant.policy.Rules[key.rule].Seats && b.pinned[pool] == nil {
 		return false
@@ -136,7 +136,7 @@ func (b *Book) capMayAdmit(pool uint32, x *claim) bool {
 
 // capInReach reports whether an item could be granted by a deadline without exceeding a MAX limit. It assumes that all
 // seats are released in time, except those that are borrowed or lingering past the deadline.
-func (b *Book) capInReach(req *request, it Item, rule uint16, by deadline) bool {
+func (b *Ledger) capInReach(req *request, it Item, rule uint16, by deadline) bool {
 	for pool, need := range b.claimsOf(req.Tenant, it, req.books != nil) {
 		if !b.capped(pool, rule) {
 			continue
@@ -155,7 +155,7 @@ func (b *Book) capInReach(req *request, it Item, rule uint16, by deadline) bool 
 
 // pinnedUnderCap counts the seats of a pool that must stay in use past a deadline. Only seats that count toward the
 // given MAX limit are included.
-func (b *Book) pinnedUnderCap(pool uint32, share capShare, by deadline) (seats int) {
+func (b *Ledger) pinnedUnderCap(pool uint32, share capShare, by deadline) (seats int) {
 	if b.seatsBy(pool, by) == b.seatsOf(pool) {
 		return 0
 	}

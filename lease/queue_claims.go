@@ -18,7 +18,7 @@ type deadline struct {
 	rolling bool
 }
 
-func (b *Book) deadlineOfPlace(p *PlaceRecord) deadline {
+func (b *Ledger) deadlineOfPlace(p *QueueRecord) deadline {
 	if b.legacy() {
 		return deadline{}
 	}
@@ -26,7 +26,7 @@ func (b *Book) deadlineOfPlace(p *PlaceRecord) deadline {
 }
 
 // seatsBy returns how many seats of a pool could be free by a deadline.
-func (b *Book) seatsBy(pool uint32, by deadline) int {
+func (b *Ledger) seatsBy(pool uint32, by deadline) int {
 	seats, pinned := b.seatsOf(pool), b.pinned[pool]
 	switch {
 	case pinned == nil || by.at == 0:
@@ -38,15 +38,15 @@ func (b *Book) seatsBy(pool uint32, by deadline) int {
 }
 
 // claimCounts reports whether later requests must leave free seats of a pool for the given waiter.
-func (b *Book) claimCounts(pool uint32, x *claim) bool { return !x.aside && b.inReach(pool, x) }
+func (b *Ledger) claimCounts(pool uint32, x *claim) bool { return !x.aside && b.inReach(pool, x) }
 
-func (b *Book) inReach(pool uint32, x *claim) bool {
+func (b *Ledger) inReach(pool uint32, x *claim) bool {
 	return b.pinned[pool] == nil || x.by.at == 0 || x.need <= b.seatsBy(pool, x.by)
 }
 
 // decideClaims updates a queue entry after a failed attempt to serve it. It records which item is blocked, and whether
 // the entry waits for free seats or for a MAX limit.
-func (b *Book) decideClaims(p *PlaceRecord, req *request, why waitReason) {
+func (b *Ledger) decideClaims(p *QueueRecord, req *request, why waitReason) {
 	by := b.deadlineOfPlace(p)
 	servable := b.everServable(req, by) && !b.waitsInsideBooking(req)
 	p.Short, p.Aside, p.Cap = why.item, !servable || !queueHelps(why.Refusal), 0
@@ -56,13 +56,13 @@ func (b *Book) decideClaims(p *PlaceRecord, req *request, why waitReason) {
 }
 
 // claimsLess reports whether a change to a queue entry may unblock other requests.
-func (b *Book) claimsLess(old, p *PlaceRecord) bool {
+func (b *Ledger) claimsLess(old, p *QueueRecord) bool {
 	return p.Aside && !old.Aside || old.Cap != 0 && p.Cap != old.Cap || !b.legacy() && p.Until < old.Until && len(b.pinned) > 0
 }
 
 // waitsInsideBooking reports whether the request's booking is large enough for all requested items. If so, the request
 // only has to wait until its job releases other leases, such as those of a killed job step.
-func (b *Book) waitsInsideBooking(req *request) bool {
+func (b *Ledger) waitsInsideBooking(req *request) bool {
 	slot, _ := b.bookingOf(req)
 	if slot == 0 || b.legacy() {
 		return false
@@ -82,7 +82,7 @@ func (b *Book) waitsInsideBooking(req *request) bool {
 // everServable reports whether a request could get all of its items by its deadline. It assumes that all seats are
 // released in time, except those that are borrowed or lingering past the deadline. A request that can never be served
 // must not block free seats.
-func (b *Book) everServable(req *request, by deadline) bool {
+func (b *Ledger) everServable(req *request, by deadline) bool {
 	least := map[string]int{} // the fewest seats of each feature that the request could need
 	for _, it := range req.Items {
 		if b.heldBy(req.row, it) != 0 {
@@ -118,7 +118,7 @@ func (b *Book) everServable(req *request, by deadline) bool {
 
 // price returns how many license tokens an item costs in a pool. The cost of a suite component is 0, because one suite
 // seat pays for all components. The second result is false if the client cannot possibly get the item by the deadline.
-func (b *Book) price(pool uint32, who matched, it Item, by deadline) (tokens int, ok bool) {
+func (b *Ledger) price(pool uint32, who matched, it Item, by deadline) (tokens int, ok bool) {
 	p, n := b.pools.At(pool), it.Count
 	if n > min(b.largestCheckout(pool), b.mostFor(who, by, pool)) {
 		return 0, false
@@ -136,7 +136,7 @@ func (b *Book) price(pool uint32, who matched, it Item, by deadline) (tokens int
 
 // claimsAhead returns how many seats of a pool a request must leave for earlier waiters. It also returns the number of
 // those waiters.
-func (b *Book) claimsAhead(pool uint32, req *request) (seats, places int) {
+func (b *Ledger) claimsAhead(pool uint32, req *request) (seats, places int) {
 	if b.legacy() {
 		return b.claimsAheadV4(pool, req)
 	}
@@ -164,7 +164,7 @@ func (b *Book) claimsAhead(pool uint32, req *request) (seats, places int) {
 
 // turnOf returns the request's position in the queue. For a request that is not queued, turnOf returns the position
 // that a new entry would get.
-func (b *Book) turnOf(req *request) claim {
+func (b *Ledger) turnOf(req *request) claim {
 	if place := b.placeFor(req.slot, req); place != 0 && !b.placeAt(place).Cancelled {
 		return claim{priority: b.placeAt(place).Priority, ticket: b.placeAt(place).Ticket}
 	}
@@ -174,7 +174,7 @@ func (b *Book) turnOf(req *request) claim {
 // stalledBy finds the waiters that could deadlock with a session. It looks at each pool where the session holds seats.
 // For each of these pools, it returns the first waiter that needs seats from this session or from another waiting
 // session.
-func (b *Book) stalledBy(session uint32) (stalls map[uint32]claim) {
+func (b *Ledger) stalledBy(session uint32) (stalls map[uint32]claim) {
 	for pool, held := range b.holdingsOf(session) {
 		l := b.queue.waitlists[pool]
 		if l == nil {
@@ -196,13 +196,13 @@ func (b *Book) stalledBy(session uint32) (stalls map[uint32]claim) {
 
 // stuckSeats returns how many seats of a pool are held by waiting sessions, counting the given session as waiting. The
 // last argument is the number of seats that the given session holds.
-func (b *Book) stuckSeats(pool, session uint32, held int) int {
+func (b *Ledger) stuckSeats(pool, session uint32, held int) int {
 	return b.queue.heldByWaiters[pool] - b.queue.holdings[session][pool] + held
 }
 
 // stalled reports whether stalledBy found that a waiter could deadlock, or that an earlier waiter for the same pool
 // could.
-func (b *Book) stalled(x *claim, stalls map[uint32]claim) bool {
+func (b *Ledger) stalled(x *claim, stalls map[uint32]claim) bool {
 	return len(stalls) > 0 && slices.ContainsFunc(b.queue.poolsOf[x.place], func(pool uint32) bool {
 		first, found := stalls[pool]
 		return found && compareClaims(*x, first) >= 0
@@ -210,7 +210,7 @@ func (b *Book) stalled(x *claim, stalls map[uint32]claim) bool {
 }
 
 // holdingsOf returns, for each pool, how many seats a session would free by checking in all of its leases.
-func (b *Book) holdingsOf(session uint32) (held map[uint32]int) {
+func (b *Ledger) holdingsOf(session uint32) (held map[uint32]int) {
 	if session == 0 || b.sessions.At(session).Leases == 0 {
 		return nil
 	}
@@ -232,7 +232,7 @@ func (b *Book) holdingsOf(session uint32) (held map[uint32]int) {
 }
 
 // countHoldings updates heldByWaiters after the leases or queue entries of a session have changed.
-func (b *Book) countHoldings(session uint32) {
+func (b *Ledger) countHoldings(session uint32) {
 	q := &b.queue
 	for pool, n := range q.holdings[session] {
 		if q.heldByWaiters[pool] -= n; q.heldByWaiters[pool] == 0 {

@@ -20,20 +20,20 @@ const (
 const unfitPlaces = 0
 
 // markForService schedules a retry of a pool's waiters, because seats may have become available.
-func (b *Book) markForService(pool uint32) {
+func (b *Ledger) markForService(pool uint32) {
 	if pool != 0 && b.queue.n > 0 && b.queue.waitlists[pool] != nil {
 		b.addMark(pool)
 	}
 }
 
 // markForReviewOf schedules every waiter of a pool to be tried again.
-func (b *Book) markForReviewOf(pool uint32) {
+func (b *Ledger) markForReviewOf(pool uint32) {
 	if b.queue.waitlists[pool] != nil {
 		b.addMark(pool | reviewMark)
 	}
 }
 
-func (b *Book) addMark(mark uint32) {
+func (b *Ledger) addMark(mark uint32) {
 	if !slices.Contains(b.toServe, mark) {
 		b.toServe = append(b.toServe, mark)
 	}
@@ -42,7 +42,7 @@ func (b *Book) addMark(mark uint32) {
 // markAfterReturn schedules a retry of a pool's waiters after a seat of the pool was released. A MAX rule counts all
 // versions of a feature together. If a MAX rule applies, the waiters for the feature's other versions are therefore
 // retried too.
-func (b *Book) markAfterReturn(pool uint32) {
+func (b *Ledger) markAfterReturn(pool uint32) {
 	b.markForService(pool)
 	if x := b.rulesOf(pool); b.queue.n > 0 && x != nil && len(x.rules[RuleMax]) > 0 {
 		p := b.pools.At(pool)
@@ -53,14 +53,14 @@ func (b *Book) markAfterReturn(pool uint32) {
 }
 
 // markWaitlistsOf schedules a retry of the waiters in every pool that a queue entry waits for.
-func (b *Book) markWaitlistsOf(slot uint32) {
+func (b *Ledger) markWaitlistsOf(slot uint32) {
 	for _, pool := range b.queue.poolsOf[slot] {
 		b.markForService(pool)
 	}
 }
 
 // markForReview schedules a retry of the given queue entries, and of all other entries on the same waitlists.
-func (b *Book) markForReview(places []uint32) {
+func (b *Ledger) markForReview(places []uint32) {
 	if len(places) == 0 {
 		return
 	}
@@ -84,7 +84,7 @@ func (b *Book) markForReview(places []uint32) {
 // reviewDeadlines rechecks waiting requests when a lease gains or loses a fixed end time, for example by being
 // borrowed. If the seats now stay in use past a request's deadline, the request may be impossible to serve. An
 // impossible request must stop blocking free seats.
-func (b *Book) reviewDeadlines(pool uint32, pin *Pin) {
+func (b *Ledger) reviewDeadlines(pool uint32, pin *Pin) {
 	if pool == 0 || pin == nil || pin.Kind == PinOffered || pin.Kind == PinExternalJob || b.queue.n == 0 || b.legacy() {
 		return
 	}

@@ -15,13 +15,13 @@ import (
 // (model_queue_test.go). No seat is shared, so each lease charges what it shows.
 
 type queueProgram struct {
-	rnd   *rand.Rand
-	book  *lease.Book
-	index uint64
-	stats map[string]int
-	trace []string
-	ruled bool // policies are applied
-	last  view
+	rnd    *rand.Rand
+	ledger *lease.Ledger
+	index  uint64
+	stats  map[string]int
+	trace  []string
+	ruled  bool // policies are applied
+	last   view
 	// ofJobs are the leases that were asked for with a booking.
 	ofJobs map[lease.ID]bool
 	// offered are leases granted while their client did not ask, and when.
@@ -31,13 +31,13 @@ type queueProgram struct {
 func newQueueProgram(seed uint64) *queueProgram {
 	return &queueProgram{
 		ruled: seed%2 == 1, ofJobs: map[lease.ID]bool{},
-		rnd: rand.New(rand.NewPCG(seed, 7)), book: lease.NewBook(), stats: map[string]int{}, offered: map[lease.ID]lease.Event{},
+		rnd: rand.New(rand.NewPCG(seed, 7)), ledger: lease.NewLedger(), stats: map[string]int{}, offered: map[lease.ID]lease.Event{},
 	}
 }
 
 var queueFeatures = []string{"cad", "mesh", "units"}
 
-func (p *queueProgram) licence() lease.Licence {
+func (p *queueProgram) license() lease.License {
 	var ents []lease.Entitlement
 	for _, name := range queueFeatures {
 		e := feature(name, 2+p.rnd.IntN(4))
@@ -47,7 +47,7 @@ func (p *queueProgram) licence() lease.Licence {
 	}
 	draft := feature("draft", 0)
 	draft.Profile, draft.Uncounted, draft.Draw = lease.Profiles["ci"], true, lease.Draw{Of: "units", Cost: draftCost, Per: 1}
-	return licence("L-1", append(ents, draft)...)
+	return license("L-1", append(ents, draft)...)
 }
 
 func (p *queueProgram) feature() string {
@@ -89,7 +89,7 @@ func (p *queueProgram) next() lease.Command {
 	case n < 91:
 		return lease.CancelBooking{ID: fmt.Sprint("job-", p.rnd.IntN(3))}
 	case n < 93:
-		return lease.InstallLicence{Licence: p.licence(), Replace: true}
+		return lease.InstallLicense{Licence: p.license(), Replace: true}
 	case n < 96:
 		c := p.checkout()
 		return lease.Borrow{Session: c.Session, Principal: c.Principal, Item: c.Items[0], For: 20 * time.Second}
@@ -103,15 +103,15 @@ func (p *queueProgram) next() lease.Command {
 
 func (p *queueProgram) do(cmd lease.Command) error {
 	p.trace = append(p.trace, fmt.Sprintf("  %T %+v", cmd, cmd))
-	p.book.TakeEvents()
+	p.ledger.TakeEvents()
 	p.index++
-	r := p.book.Apply(p.index, cmd)
+	r := p.ledger.Apply(p.index, cmd)
 	kind := fmt.Sprintf("%T", cmd)
 	if r.Refusal != nil {
 		kind += " " + string(r.Refusal.Reason)
 	}
 	p.stats[kind]++
-	events := p.book.TakeEvents()
+	events := p.ledger.TakeEvents()
 	asks := heardOf(cmd)
 	for id, e := range p.offered {
 		if e.Session == asks {
@@ -127,10 +127,10 @@ func (p *queueProgram) do(cmd lease.Command) error {
 			p.stats["ended "+e.Release.String()]++
 		}
 	}
-	if err := p.book.Check(); err != nil {
+	if err := p.ledger.Check(); err != nil {
 		return err
 	}
-	s := queueStep{cmd: cmd, reply: r, events: events, before: p.last, after: viewOf(p.book), ofJobs: p.ofJobs}
+	s := queueStep{cmd: cmd, reply: r, events: events, before: p.last, after: viewOf(p.ledger), ofJobs: p.ofJobs}
 	p.last = s.after
 	return s.judge()
 }
@@ -161,42 +161,42 @@ func (p *queueProgram) run(steps int) (err error) {
 			err = fmt.Errorf("%w\nafter:\n%s", err, strings.Join(p.trace[max(0, len(p.trace)-8):], "\n"))
 		}
 	}()
-	p.book.Advance(0, launch)
-	p.book.Apply(0, lease.RotateBorrowKey{Kid: "k", Seed: [32]byte{1}})
-	if err := p.do(lease.InstallLicence{Licence: p.licence()}); err != nil {
+	p.ledger.Advance(0, launch)
+	p.ledger.Apply(0, lease.RotateBorrowKey{Kid: "k", Seed: [32]byte{1}})
+	if err := p.do(lease.InstallLicense{Licence: p.license()}); err != nil {
 		return err
 	}
 	for n := range steps {
 		if p.rnd.IntN(2) == 0 {
-			p.book.Advance(p.book.Now().Add(time.Duration(p.rnd.IntN(4000))*time.Millisecond), launch)
+			p.ledger.Advance(p.ledger.Now().Add(time.Duration(p.rnd.IntN(4000))*time.Millisecond), launch)
 		}
 		if err := p.do(p.next()); err != nil {
 			return err
 		}
-		for _, cmd := range p.book.Due(100) {
+		for _, cmd := range p.ledger.Due(100) {
 			if err := p.do(cmd); err != nil {
 				return err
 			}
 		}
 		// Nothing lives on past its time.
-		all, _ := p.book.Leases(lease.Filter{}, 0, 1000)
+		all, _ := p.ledger.Leases(lease.Filter{}, 0, 1000)
 		for _, l := range all {
-			if e, ok := p.offered[l.ID]; ok && e.At.Add(lease.Profiles["ci"].Lifespan) <= p.book.Now() {
+			if e, ok := p.offered[l.ID]; ok && e.At.Add(lease.Profiles["ci"].Lifespan) <= p.ledger.Now() {
 				return fmt.Errorf("lease %d was granted from the queue a lifespan ago and nobody collected it", l.ID)
 			}
-			if l.Deadline.Add(lease.Profiles["ci"].Grace) <= p.book.Now() {
+			if l.Deadline.Add(lease.Profiles["ci"].Grace) <= p.ledger.Now() {
 				return fmt.Errorf("lease %d lives past its time", l.ID)
 			}
 		}
 		if n%50 == 0 { // order and all else survive a snapshot
-			other, err := reloaded(p.book)
+			other, err := reloaded(p.ledger)
 			if err != nil {
 				return err
 			}
-			if a, b := fmt.Sprint(p.book.Queue("", "", 1000), p.book.ListBookings("", 1000)), fmt.Sprint(other.Queue("", "", 1000), other.ListBookings("", 1000)); a != b {
+			if a, b := fmt.Sprint(p.ledger.Queue("", "", 1000), p.ledger.ListBookings("", 1000)), fmt.Sprint(other.Queue("", "", 1000), other.ListBookings("", 1000)); a != b {
 				return fmt.Errorf("a snapshot changed the queue or the bookings:\n%s\n%s", a, b)
 			}
-			p.book = other
+			p.ledger = other
 		}
 	}
 	return nil

@@ -14,9 +14,9 @@ const Left Reason = "left"
 
 // reindexQueue rebuilds the indexes of queue entries. The waitlists are rebuilt later, because they depend on
 // the pool totals.
-func (b *Book) reindexQueue() {
+func (b *Ledger) reindexQueue() {
 	b.queue, b.offers = newQueueState(), 0
-	b.places.All(func(i uint32, p **PlaceRecord) bool {
+	b.places.All(func(i uint32, p **QueueRecord) bool {
 		if *p != nil {
 			b.queue.slots.MarkTaken(i)
 			b.indexPlace(i, *p)
@@ -35,7 +35,7 @@ func (b *Book) reindexQueue() {
 	})
 }
 
-func (b *Book) indexPlace(slot uint32, p *PlaceRecord) {
+func (b *Ledger) indexPlace(slot uint32, p *QueueRecord) {
 	q, tenant := &b.queue, b.owner(p.Session).tenant()
 	q.n++
 	q.name(p.Handle, slot)
@@ -53,14 +53,14 @@ func (b *Book) indexPlace(slot uint32, p *PlaceRecord) {
 // emptyQueue removes all queue entries from a ledger that was loaded from a backup. Waiting clients will repeat their
 // requests. emptyQueue emits no events, because the ledger from before the restore reports the removal of its queue
 // entries.
-func (b *Book) emptyQueue() {
+func (b *Ledger) emptyQueue() {
 	events := b.events
 	b.endAllPlaces()
 	b.toServe, b.ServedTo, b.events = nil, Turn{}, events
 }
 
-func (b *Book) endAllPlaces() {
-	b.places.All(func(i uint32, p **PlaceRecord) bool {
+func (b *Ledger) endAllPlaces() {
+	b.places.All(func(i uint32, p **QueueRecord) bool {
 		if *p != nil {
 			b.endPlace(i, Left)
 		}
@@ -70,7 +70,7 @@ func (b *Book) endAllPlaces() {
 
 // acceptAllOffers runs after a restore, and treats every lease that was granted from the queue as accepted. A client
 // may have accepted its lease after the backup was taken.
-func (b *Book) acceptAllOffers() {
+func (b *Ledger) acceptAllOffers() {
 	var offered []uint32
 	b.pins.All(func(i uint32, p **Pin) bool {
 		if *p != nil && (*p).Kind == PinOffered {
@@ -83,19 +83,19 @@ func (b *Book) acceptAllOffers() {
 	}
 }
 
-// Stirred returns the pools whose waitlists the next command must serve.
-func (f *Frozen) Stirred() []uint32 { return f.t.toServe }
+// QueueMarks returns the pools whose waitlists the next command must serve.
+func (f *View) QueueMarks() []uint32 { return f.t.toServe }
 
-// Places calls yield for each queue entry in slot order.
-func (f *Frozen) Places(yield func(slot uint32, r *PlaceRecord) bool) {
-	f.t.places.All(func(i uint32, p **PlaceRecord) bool { return *p == nil || yield(i, *p) })
+// QueueEntries calls yield for each queue entry in slot order.
+func (f *View) QueueEntries(yield func(slot uint32, r *QueueRecord) bool) {
+	f.t.places.All(func(i uint32, p **QueueRecord) bool { return *p == nil || yield(i, *p) })
 }
 
-// Stirred sets the pools whose waitlists the next command must serve.
-func (l *Loader) Stirred(pools []uint32) { l.b.toServe = slices.Clone(pools) }
+// QueueMarks sets the pools whose waitlists the next command must serve.
+func (l *Loader) QueueMarks(pools []uint32) { l.b.toServe = slices.Clone(pools) }
 
-// Place loads a queue entry into the given table row.
-func (l *Loader) Place(slot uint32, r PlaceRecord) {
+// QueueEntry loads a queue entry into the given table row.
+func (l *Loader) QueueEntry(slot uint32, r QueueRecord) {
 	l.fresh("queue entry", slot, r.Ticket != 0, l.b.placeAt(slot) == nil)
 	l.b.setPlace(slot, r)
 }
@@ -106,7 +106,7 @@ func (l *Loader) checkQueue() {
 		l.fail("too many pools (%d) have waiting requests that are scheduled for a retry", len(b.toServe))
 	}
 	tickets := map[uint64]bool{}
-	(&Frozen{b.tables}).Places(func(i uint32, p *PlaceRecord) bool {
+	(&View{b.tables}).QueueEntries(func(i uint32, p *QueueRecord) bool {
 		s := b.sessions.At(p.Session)
 		switch {
 		case s == nil || s.ID.IsZero() || s.closed():
@@ -117,7 +117,7 @@ func (l *Loader) checkQueue() {
 			l.fail("queue entry %d has a duplicate or out-of-range ticket number", i)
 		case (p.Handle != 0) != b.corrects(handleSequence):
 			l.fail("queue entry %d must have a handle from log version 2 on, and none before", i)
-		case p.Until < 0 || p.Profile.Lifespan < 0 || p.Profile.Lifespan > MaxLifespan || p.Profile.Grace < 0 || p.Profile.Grace > MaxGrace:
+		case p.Until < 0 || p.Profile.Lifespan < 0 || p.Profile.Lifespan > MaxTTL || p.Profile.Grace < 0 || p.Profile.Grace > MaxGrace:
 			l.fail("queue entry %d has an invalid deadline or profile", i)
 		}
 		for _, it := range p.Items {
@@ -131,9 +131,9 @@ func (l *Loader) checkQueue() {
 }
 
 // checkQueue verifies that the queue entries are consistent with the waitlists, indexes and counters.
-func (b *Book) checkQueue() (err error) {
+func (b *Ledger) checkQueue() (err error) {
 	n, claims, offers := 0, 0, 0
-	b.places.All(func(i uint32, r **PlaceRecord) bool {
+	b.places.All(func(i uint32, r **QueueRecord) bool {
 		if *r == nil {
 			return true
 		}
@@ -152,7 +152,7 @@ func (b *Book) checkQueue() (err error) {
 			err = fmt.Errorf("handle %d does not uniquely identify queue entry %d", p.Handle, p.Ticket)
 		case !indexed || key > b.placeDue(i):
 			err = fmt.Errorf("queue entry %d is missing from the expiry index, or the index has too late a deadline for it", p.Ticket)
-		case len(b.queue.of[p.Session]) > MaxPlacesPerSession:
+		case len(b.queue.of[p.Session]) > MaxQueueEntriesPerSession:
 			err = fmt.Errorf("session %s has too many queue entries (%d)", s.ID, len(b.queue.of[p.Session]))
 		case p.Books != "" && (b.queue.ofBooking[b.bookingKeyOf(p)] != i || b.booking.byID[b.bookingKeyOf(p)] != 0):
 			err = fmt.Errorf("booking %s does not uniquely identify queue entry %d", p.Books, p.Ticket)
@@ -192,7 +192,7 @@ func (b *Book) checkQueue() (err error) {
 }
 
 // checkHoldings verifies the count of seats that waiting sessions hold.
-func (b *Book) checkHoldings() error {
+func (b *Ledger) checkHoldings() error {
 	fresh := *b
 	fresh.queue.heldByWaiters, fresh.queue.holdings = map[uint32]int{}, map[uint32]map[uint32]int{}
 	for session := range b.queue.of {
@@ -206,7 +206,7 @@ func (b *Book) checkHoldings() error {
 
 // checkClaims verifies that a queue entry is on the waitlist of every pool that could serve it, and on no
 // other.
-func (b *Book) checkClaims(slot uint32, p *PlaceRecord, s *sessionRow) error {
+func (b *Ledger) checkClaims(slot uint32, p *QueueRecord, s *sessionRow) error {
 	want, unfit := map[uint32]int{}, false
 	for _, it := range p.Items {
 		if b.heldBy(s, it) != 0 {

@@ -8,7 +8,7 @@ import (
 
 // serveQueue grants free seats to waiting requests in the pools that recent commands have affected. One command does
 // only a limited amount of this work (serveWork). The next command continues where the previous one stopped.
-func (b *Book) serveQueue(index uint64) {
+func (b *Ledger) serveQueue(index uint64) {
 	if b.legacy() {
 		b.serveQueueV4(index)
 		return
@@ -28,7 +28,7 @@ func (b *Book) serveQueue(index uint64) {
 // pools compete for MAX limits, reservations and license tokens. Serving one pool at a time could therefore let a
 // later waiter overtake an earlier one.
 type round struct {
-	b     *Book
+	b     *Ledger
 	after claim // the waiter that was tried last
 	// The "marks" set holds the waitlists that this round serves. The "later" set holds the waitlists that need
 	// another round, because they were affected after this round began.
@@ -39,7 +39,7 @@ type round struct {
 	order candidates
 }
 
-func (b *Book) newRound() *round {
+func (b *Ledger) newRound() *round {
 	r := &round{b: b, after: claim{priority: math.MaxInt}, next: map[uint32]claim{}}
 	resumed := b.toServe[0]&resumeMark != 0
 	if resumed {
@@ -126,7 +126,7 @@ func (r *round) interrupt() {
 
 // workToTry estimates the CPU cost of trying to serve a queue entry. The cost is higher if a pool has overlapping
 // reservations or thousands of MAX rules.
-func (b *Book) workToTry(place uint32) int {
+func (b *Ledger) workToTry(place uint32) int {
 	perItem := 1
 	for _, pool := range b.queue.poolsOf[place] {
 		if x := b.rulesOf(pool); x != nil {

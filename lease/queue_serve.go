@@ -9,7 +9,7 @@ import (
 // nextToTry returns the next waiter for a pool that is worth retrying. A waiter is worth retrying if it might get its
 // seats now, or might have to let others overtake it. Skipping the other waiters is only an optimization, and the
 // admit method makes the actual decision.
-func (b *Book) nextToTry(pool uint32, after claim, review bool) (claim, bool) {
+func (b *Ledger) nextToTry(pool uint32, after claim, review bool) (claim, bool) {
 	l := b.queue.waitlists[pool]
 	if l == nil {
 		return claim{}, false
@@ -58,7 +58,7 @@ func (b *Book) nextToTry(pool uint32, after claim, review bool) (claim, bool) {
 
 // serveUnfit removes the queue entries that no license can serve any longer. It also removes entries whose session
 // already holds everything that they request.
-func (b *Book) serveUnfit(index uint64) {
+func (b *Ledger) serveUnfit(index uint64) {
 	slots := slices.Sorted(maps.Keys(b.queue.unfit))
 	if !b.legacy() {
 		slices.SortFunc(slots, func(x, y uint32) int { return comparePlaces(b.placeAt(x), b.placeAt(y)) })
@@ -71,7 +71,7 @@ func (b *Book) serveUnfit(index uint64) {
 }
 
 // keepsFor reports whether a booking or reservation may be holding seats of the pool for a queue entry.
-func (b *Book) keepsFor(pool, place uint32) bool {
+func (b *Ledger) keepsFor(pool, place uint32) bool {
 	p := b.placeAt(place)
 	if p.Booking != "" && b.booked(pool) > 0 {
 		return true
@@ -89,7 +89,7 @@ func (b *Book) keepsFor(pool, place uint32) bool {
 
 // reuses reports whether a session could get a seat of the pool that is already in use. The session could share the
 // seat, or take over a seat that is lingering for the same user and host.
-func (b *Book) reuses(pool, session uint32) bool {
+func (b *Ledger) reuses(pool, session uint32) bool {
 	who := b.principalOf(session)
 	switch p := b.pools.At(pool); {
 	case !b.shares(p.Share.By, who):
@@ -97,7 +97,7 @@ func (b *Book) reuses(pool, session uint32) bool {
 		if b.canShare(pool, session, who) {
 			return true
 		}
-	case p.Suite: // a suite's seats are recorded in a DrawRecord instead of a GroupRecord
+	case p.Suite: // a suite's seats are recorded in a DrawRecord instead of a ChargeRecord
 		d := b.findDraw(b.holderKeyOf(pool, 0, who))
 		return d != 0 && !b.drawFullV1(d, 0)
 	default:
@@ -113,7 +113,7 @@ func (b *Book) reuses(pool, session uint32) bool {
 
 // servePlace grants all items of a queue entry if they are available now. It reports whether the entry was
 // removed or is now waiting for a different item.
-func (b *Book) servePlace(index uint64, slot uint32) bool {
+func (b *Ledger) servePlace(index uint64, slot uint32) bool {
 	p := *b.placeAt(slot)
 	if b.placeDue(slot) <= b.Now() {
 		b.expirePlace(slot)
@@ -139,7 +139,7 @@ func (b *Book) servePlace(index uint64, slot uint32) bool {
 
 // refusePlace records why a queue entry cannot be served, and removes the entry if waiting cannot help. It reports
 // whether the entry was removed or is now waiting for a different item.
-func (b *Book) refusePlace(slot uint32, req *request, why waitReason) bool {
+func (b *Ledger) refusePlace(slot uint32, req *request, why waitReason) bool {
 	old := *b.placeAt(slot)
 	p := old
 	if why.Final {
@@ -165,7 +165,7 @@ func (b *Book) refusePlace(slot uint32, req *request, why waitReason) bool {
 
 // yieldPlace lets other requests overtake a queued request. It is used when the request is blocked by a limit, such as
 // a MAX rule, rather than by a lack of seats.
-func (b *Book) yieldPlace(req *request) {
+func (b *Ledger) yieldPlace(req *request) {
 	slot := b.placeFor(req.slot, req)
 	if slot == 0 || b.placeAt(slot).Aside {
 		return
@@ -185,7 +185,7 @@ func (b *Book) yieldPlace(req *request) {
 const PinOffered PinKind = 60
 
 // offer grants the items of a queue entry. The new leases expire after one TTL unless the client accepts them.
-func (b *Book) offer(index uint64, req *request, plans []plan, wait time.Duration) {
+func (b *Ledger) offer(index uint64, req *request, plans []plan, wait time.Duration) {
 	for i := range plans {
 		if plans[i].held != 0 {
 			continue
@@ -195,14 +195,14 @@ func (b *Book) offer(index uint64, req *request, plans []plan, wait time.Duratio
 	}
 }
 
-func (b *Book) acceptOffer(slot uint32) {
+func (b *Ledger) acceptOffer(slot uint32) {
 	if p := b.pinAt(slot); p != nil && p.Kind == PinOffered {
 		b.unpin(slot)
 	}
 }
 
 // offersOf lists the leases that a session was granted from the queue but has not accepted yet.
-func (b *Book) offersOf(s *sessionRow) (slots []uint32) {
+func (b *Ledger) offersOf(s *sessionRow) (slots []uint32) {
 	if b.offers == 0 {
 		return nil
 	}
@@ -216,7 +216,7 @@ func (b *Book) offersOf(s *sessionRow) (slots []uint32) {
 
 // acceptOffersOf accepts all leases that a session was granted from the queue. Call it only if the response lists the
 // session's leases, so that the client learns about them.
-func (b *Book) acceptOffersOf(s *sessionRow) {
+func (b *Ledger) acceptOffersOf(s *sessionRow) {
 	for _, slot := range b.offersOf(s) {
 		b.acceptOffer(slot)
 	}

@@ -16,7 +16,7 @@ func waiting(c lease.Checkout) lease.Checkout {
 }
 
 // queued wants the checkout to get a place at the position.
-func (w *world) queued(position int, c lease.Checkout) lease.Place {
+func (w *world) queued(position int, c lease.Checkout) lease.QueueEntry {
 	w.t.Helper()
 	r := w.do(c)
 	if r.Refusal == nil || r.Refusal.Reason != lease.InQueue || r.Refusal.Final || r.Place == nil {
@@ -243,13 +243,13 @@ func TestLeavingTheQueue(t *testing.T) {
 	w.hold("cad")
 }
 
-func TestALicenceChangeServesAndDrops(t *testing.T) {
+func TestALicenseChangeServesAndDrops(t *testing.T) {
 	w := newWorld(t, feature("cad", 1), feature("mesh", 1))
 	w.must(checkout(1, "cad", 1))
 	w.must(checkout(2, "mesh", 1))
 	w.queued(1, waiting(checkout(3, "cad", 1)))
 	w.queued(1, waiting(checkout(4, "mesh", 1)))
-	w.must(lease.InstallLicence{Replace: true, Licence: licence("L-1", feature("cad", 2))})
+	w.must(lease.InstallLicense{Replace: true, Licence: license("L-1", feature("cad", 2))})
 	w.hold("cad", 1, 3)
 	w.waits() // no licence has mesh any more
 	w.refused(lease.NoFeature, waiting(checkout(4, "mesh", 1)))
@@ -301,7 +301,7 @@ func TestPlacesOfASessionEndInOneOrder(t *testing.T) {
 	w.queued(1, waiting(as(checkout(2, "cad", 1), "ann", "ws")))
 	w.must(lease.ApplyPolicy{Policy: lease.Policy{Groups: []lease.PolicyGroup{{Name: "vip", Members: []string{"ann"}, Priority: 5}}}})
 	w.queued(1, waiting(as(checkout(2, "mesh", 1), "ann", "ws")))
-	other, err := reloaded(w.Book)
+	other, err := reloaded(w.Ledger)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -388,7 +388,7 @@ func TestTheQueueIsBounded(t *testing.T) {
 	w.equal("places", w.QueueCounts(), lease.MaxQueue)
 	// A session waits for so many things at a time.
 	c := waiting(checkout(3, "mesh", 1))
-	for n := range lease.MaxPlacesPerSession {
+	for n := range lease.MaxQueueEntriesPerSession {
 		c.Items = slices.Clone(c.Items)
 		c.Items[0].Version = "1." + string(rune('0'+n%10)) + string(rune('0'+n/10))
 		w.do(c)
@@ -415,11 +415,11 @@ func TestOneCommandServesABoundedNumber(t *testing.T) {
 		w.Apply(1, c)
 	}
 	w.equal("waiting", w.QueueCounts(), places)
-	w.must(lease.InstallLicence{Replace: true, Licence: licence("L-1", seats(places+1)...)})
+	w.must(lease.InstallLicense{Replace: true, Licence: license("L-1", seats(places+1)...)})
 	if n := w.QueueCounts(); n == 0 || n == places {
 		t.Fatalf("%d of %d wait still", n, places)
 	}
-	other, err := reloaded(w.Book)
+	other, err := reloaded(w.Ledger)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -449,11 +449,11 @@ func TestAPlaceForTheOverdraftSurvivesARestore(t *testing.T) {
 	w := ruled(t, lease.Policy{Rules: []lease.Rule{rule(lease.RuleMaxOverdraft, "cad", lease.Subject{}, 1)}}, e)
 	w.must(checkout(1, "cad", 1))
 	w.queued(1, waiting(checkout(2, "cad", 3)))
-	twin, err := reloaded(w.Book)
+	twin, err := reloaded(w.Ledger)
 	if err != nil {
 		t.Fatal(err)
 	}
-	w.Book = twin
+	w.Ledger = twin
 	w.must(lease.CheckIn{Session: session(1)})
 	w.hold("cad", 2)
 }

@@ -19,7 +19,7 @@ type claim struct {
 	need     int
 	// The retry flag is true if the entry should be tried again when seats of this pool become free. The flag is set
 	// if the entry's last attempt failed in this pool, or if the entry has let others overtake it. The aside flag is a
-	// copy of PlaceRecord.Aside.
+	// copy of QueueRecord.Aside.
 	retry, aside bool
 	// The capped flag is true if a MAX rule that applies to this pool blocks the entry.
 	capped bool
@@ -32,7 +32,7 @@ func compareClaims(x, y claim) int {
 
 // enterWaitlists adds a queue entry to the waitlist of every pool that could serve it. The entry is first removed from
 // any waitlists that it is already on.
-func (b *Book) enterWaitlists(slot uint32) {
+func (b *Ledger) enterWaitlists(slot uint32) {
 	b.leaveWaitlists(slot, false)
 	p := b.placeAt(slot)
 	s, tenant := b.sessions.At(p.Session), b.owner(p.Session).tenant()
@@ -75,7 +75,7 @@ func (b *Book) enterWaitlists(slot uint32) {
 
 // poolsThatServe returns the pools that could serve an item. The "books" argument is true for a booking and false for
 // a checkout.
-func (b *Book) poolsThatServe(tenant string, it Item, books bool) ([]uint32, *Refusal) {
+func (b *Ledger) poolsThatServe(tenant string, it Item, books bool) ([]uint32, *Refusal) {
 	if books {
 		return b.bookable(tenant, it)
 	}
@@ -84,7 +84,7 @@ func (b *Book) poolsThatServe(tenant string, it Item, books bool) ([]uint32, *Re
 
 // claimsOf yields each pool that an item could take seats or license tokens from, and how many the item needs. Pools
 // that are too small for the item are skipped, so that their free seats stay available to other requests.
-func (b *Book) claimsOf(tenant string, it Item, books bool) iter.Seq2[uint32, int] {
+func (b *Ledger) claimsOf(tenant string, it Item, books bool) iter.Seq2[uint32, int] {
 	return func(yield func(pool uint32, need int) bool) {
 		pools, _ := b.poolsThatServe(tenant, it, books)
 		for _, i := range pools {
@@ -109,7 +109,7 @@ func (b *Book) claimsOf(tenant string, it Item, books bool) iter.Seq2[uint32, in
 
 // leaveWaitlists removes a queue entry from all waitlists. If mark is true, it also schedules a retry of the remaining
 // waiters on those lists.
-func (b *Book) leaveWaitlists(slot uint32, mark bool) {
+func (b *Ledger) leaveWaitlists(slot uint32, mark bool) {
 	p := b.placeAt(slot)
 	for _, pool := range b.queue.poolsOf[slot] {
 		l := b.queue.waitlists[pool]
@@ -127,7 +127,7 @@ func (b *Book) leaveWaitlists(slot uint32, mark bool) {
 
 // outdateClaims records that the leases of a session have changed. Later, updateClaims recomputes how many seats the
 // session's queue entries still need. Deferring this work means that it is done only once per command.
-func (b *Book) outdateClaims(session uint32) {
+func (b *Ledger) outdateClaims(session uint32) {
 	if len(b.queue.of[session]) > 0 && !slices.Contains(b.queue.changed, session) {
 		b.queue.changed = append(b.queue.changed, session)
 	}
@@ -135,7 +135,7 @@ func (b *Book) outdateClaims(session uint32) {
 
 // updateClaims recomputes how many seats each queue entry still needs after its session's leases have changed. Call it
 // before reading the waitlists.
-func (b *Book) updateClaims() {
+func (b *Ledger) updateClaims() {
 	if len(b.queue.changed) == 0 {
 		return // read-only queries also call this method, and they must not write
 	}
@@ -156,7 +156,7 @@ func (b *Book) updateClaims() {
 // advanceShortItem handles a session that waited for an item but got it through another request. The session's queue
 // entry then starts to wait for its next missing item. Without this step, the entry would never be retried and would
 // block free seats.
-func (b *Book) advanceShortItem(slot uint32) {
+func (b *Ledger) advanceShortItem(slot uint32) {
 	p := *b.placeAt(slot)
 	s := b.sessions.At(p.Session)
 	lacks := func(it Item) bool { return b.heldBy(s, it) == 0 }
@@ -169,7 +169,7 @@ func (b *Book) advanceShortItem(slot uint32) {
 	}
 }
 
-func (b *Book) rebuildWaitlists() {
+func (b *Ledger) rebuildWaitlists() {
 	for _, tenant := range slices.Sorted(maps.Keys(b.queue.ofTenant)) {
 		b.rebuildWaitlistsOf(tenant)
 	}
@@ -181,7 +181,7 @@ func (b *Book) rebuildWaitlists() {
 // rebuildWaitlistsOf rebuilds a tenant's waitlists after its seat counts or policy have changed. It also schedules a
 // retry of all the tenant's queue entries. Before log version 5, the caller must schedule the retry by calling
 // markAllForService.
-func (b *Book) rebuildWaitlistsOf(tenant string) {
+func (b *Ledger) rebuildWaitlistsOf(tenant string) {
 	q := &b.queue
 	slots := slices.SortedFunc(maps.Keys(q.ofTenant[tenant]), func(x, y uint32) int { return comparePlaces(b.placeAt(x), b.placeAt(y)) })
 	for _, slot := range slots {
@@ -202,7 +202,7 @@ func (b *Book) rebuildWaitlistsOf(tenant string) {
 
 // position returns the position of a queue entry, starting at 1. If the entry is on several waitlists, the result is
 // the highest of its positions.
-func (b *Book) position(slot uint32) int {
+func (b *Ledger) position(slot uint32) int {
 	p := b.placeAt(slot)
 	most := 0
 	for _, pool := range b.queue.poolsOf[slot] {
@@ -212,7 +212,7 @@ func (b *Book) position(slot uint32) int {
 	return most + 1
 }
 
-func (b *Book) waiting(pool uint32) int {
+func (b *Ledger) waiting(pool uint32) int {
 	if l := b.queue.waitlists[pool]; l != nil {
 		return len(l.claims)
 	}

@@ -80,12 +80,3 @@ func (r Reason) FlexNetNumber() int {
 	}
 	return 0
 }
-
-// FlexNetWord calls [flexnet.Word]. It is kept for compatibility with earlier releases.
-func FlexNetWord(s string) string { return flexnet.Word(s) }
-
-// FlexNetHost calls [flexnet.Host]. It is kept for compatibility with earlier releases.
-func FlexNetHost(s string) string { return flexnet.Host(s) }
-
-// FlexNetName calls [flexnet.Name]. It is kept for compatibility with earlier releases.
-func FlexNetName(s string) string { return flexnet.Name(s) }

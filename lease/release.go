@@ -1,6 +1,6 @@
 package lease
 
-func (b *Book) checkIn(c CheckIn) Reply {
+func (b *Ledger) checkIn(c CheckIn) Reply {
 	if len(c.Refs) > MaxLeasesPerSession {
 		return Reply{Refusal: refuse(Invalid, "the check-in lists %d leases, but a session holds at most %d", len(c.Refs), MaxLeasesPerSession)}
 	}
@@ -44,7 +44,7 @@ func (b *Book) checkIn(c CheckIn) Reply {
 // leasesToReturn finds the leases that a check-in releases. Leases that the session does not hold are reported as lost
 // and left unchanged. Borrowed leases are also left unchanged, because returning one requires its borrow token, which
 // another process may have.
-func (b *Book) leasesToReturn(session uint32, s *sessionRow, c CheckIn) (slots []uint32, lost []Lost) {
+func (b *Ledger) leasesToReturn(session uint32, s *sessionRow, c CheckIn) (slots []uint32, lost []Lost) {
 	if len(c.Refs) == 0 || c.Close {
 		b.eachLeaseOf(s, func(slot uint32, _ *leaseRow) {
 			if p := b.pinAt(slot); p == nil || p.Kind == PinOffered {
@@ -68,7 +68,7 @@ func (b *Book) leasesToReturn(session uint32, s *sessionRow, c CheckIn) (slots [
 	return slots, lost
 }
 
-func (b *Book) borrowedBy(session uint32, r Ref) bool {
+func (b *Ledger) borrowedBy(session uint32, r Ref) bool {
 	if slot := b.findLease(r.ID); r.Token == 0 && slot != 0 && !b.legacy() { // a check-in may omit the fencing token
 		r.Token = b.leases.At(slot).Token
 	}
@@ -79,7 +79,7 @@ func (b *Book) borrowedBy(session uint32, r Ref) bool {
 // expire reclaims a lease whose grace period is over. The lease is kept if its session sent a heartbeat after the
 // leader proposed the Expire command. Heartbeats do not protect a lease with a fixed end time, such as a borrowed
 // lease, because a client could otherwise keep the seats forever.
-func (b *Book) expire(c Expire) Reply {
+func (b *Ledger) expire(c Expire) Reply {
 	slot := b.findLease(c.ID)
 	if slot == 0 {
 		return Reply{Refusal: refuse(Fenced, "lease %d no longer exists", c.ID)}
@@ -96,7 +96,7 @@ func (b *Book) expire(c Expire) Reply {
 	return Reply{Released: []Released{b.release(slot, b.dueReason(slot))}}
 }
 
-func (b *Book) expireSession(c ExpireSession) Reply {
+func (b *Ledger) expireSession(c ExpireSession) Reply {
 	slot := b.findSession(c.ID)
 	if slot == 0 {
 		return Reply{Refusal: refuse(SessionUnknown, "session %s no longer exists", c.ID)}
@@ -108,7 +108,7 @@ func (b *Book) expireSession(c ExpireSession) Reply {
 	return Reply{}
 }
 
-func (b *Book) kill(c Kill) Reply {
+func (b *Ledger) kill(c Kill) Reply {
 	for _, ref := range c.Refs {
 		if slot := b.findLease(ref.ID); slot != 0 && (ref.Token == 0 || ref.Token == b.leases.At(slot).Token) {
 			if refusal := b.killRefused(slot); refusal != nil {
@@ -128,15 +128,15 @@ func (b *Book) kill(c Kill) Reply {
 }
 
 // release ends a lease and frees its seats, except for seats that another lease shares.
-func (b *Book) release(slot uint32, why Release) Released {
+func (b *Ledger) release(slot uint32, why Release) Released {
 	return b.releaseMatched(slot, why, b.matchHolder(slot))
 }
 
 // releaseMatched is like release, but the caller passes in the policy rules that match the lease's holder.
-func (b *Book) releaseMatched(slot uint32, why Release, who matched) Released {
+func (b *Ledger) releaseMatched(slot uint32, why Release, who matched) Released {
 	e := b.usageEvent(slot, b.drawOf[b.leases.At(slot).Group])
 	st := &b.state[b.poolAt(slot)]
-	e.Release, e.Licence, e.Overdraft = why, st.licenceID(), st.overdrawn(b.seats(e.Charge)[:e.Count])
+	e.Release, e.Licence, e.Overdraft = why, st.licenseID(), st.overdrawn(b.seats(e.Charge)[:e.Count])
 	b.events = append(b.events, e)
 	if len(b.external.holdersOf) > 0 {
 		b.detachHolders(slot)
@@ -185,7 +185,7 @@ func (b *Book) releaseMatched(slot uint32, why Release, who matched) Released {
 	return out
 }
 
-func (b *Book) unlink(s *sessionRow, l *leaseRow) {
+func (b *Ledger) unlink(s *sessionRow, l *leaseRow) {
 	if l.Prev == 0 {
 		s.First = l.next()
 	} else {
@@ -202,7 +202,7 @@ func (b *Book) unlink(s *sessionRow, l *leaseRow) {
 // shrinkCharge runs after a lease has left a group of seats. It frees the seats that the remaining leases do not need,
 // and removes the group if no leases remain. The last two arguments are the holder and the booking number of the lease
 // that left.
-func (b *Book) shrinkCharge(charge uint32, who Principal, job uint64) {
+func (b *Ledger) shrinkCharge(charge uint32, who Principal, job uint64) {
 	g := b.groups.Edit(b.gen, charge)
 	p := b.pools.Edit(b.gen, g.Pool)
 	need, first := uint32(0), b.seats(charge)[0]

@@ -45,7 +45,7 @@ func (RenewAt) isCommand() {}
 
 // Locate converts a RenewMany to a RenewAt. It returns false if any session cannot be renewed now. In that case, the
 // caller should propose the original RenewMany, whose response says why each renewal failed.
-func (b *Book) Locate(c RenewMany) (RenewAt, bool) {
+func (b *Ledger) Locate(c RenewMany) (RenewAt, bool) {
 	if len(c.Sessions) > MaxRenewMany {
 		return RenewAt{}, false
 	}
@@ -63,7 +63,7 @@ func (b *Book) Locate(c RenewMany) (RenewAt, bool) {
 
 // Named converts a RenewAt back to a RenewMany, for code that inspects the log and needs session IDs. A session that
 // has ended gets a zero ID.
-func (b *Book) Named(c RenewAt) RenewMany {
+func (b *Ledger) Named(c RenewAt) RenewMany {
 	many := RenewMany{Sessions: make([]Heartbeat, len(c.Sessions))}
 	for i, x := range c.Sessions {
 		if s := b.marked(x); s != nil {
@@ -81,7 +81,7 @@ func (r *sessionRow) mark() uint64 {
 
 // marked returns the session that a SessionAt refers to, or nil if that session no
 // longer exists.
-func (b *Book) marked(x SessionAt) *sessionRow {
+func (b *Ledger) marked(x SessionAt) *sessionRow {
 	if s := b.sessions.At(x.Slot); s != nil && s.ID != (SessionID{}) && s.mark() == x.Mark {
 		return s
 	}
@@ -125,7 +125,7 @@ func (r Ref) mix() uint64 {
 	return x ^ x>>31
 }
 
-func (b *Book) renewMany(c RenewMany) Reply {
+func (b *Ledger) renewMany(c RenewMany) Reply {
 	if len(c.Sessions) > MaxRenewMany {
 		return tooMany(len(c.Sessions))
 	}
@@ -138,7 +138,7 @@ func (b *Book) renewMany(c RenewMany) Reply {
 	return Reply{Renewed: out}
 }
 
-func (b *Book) renewAt(c RenewAt) Reply {
+func (b *Ledger) renewAt(c RenewAt) Reply {
 	if len(c.Sessions) > MaxRenewMany {
 		return tooMany(len(c.Sessions))
 	}
@@ -159,7 +159,7 @@ func tooMany(sessions int) Reply {
 
 // renewOne renews one session of a RenewMany or RenewAt. If the caller passes a nonempty Reason, the renewal is
 // refused with that reason.
-func (b *Book) renewOne(slot uint32, against Reason, incarnation uint64) Renewed {
+func (b *Ledger) renewOne(slot uint32, against Reason, incarnation uint64) Renewed {
 	if against != "" {
 		return Renewed{Reason: against}
 	}
@@ -168,7 +168,7 @@ func (b *Book) renewOne(slot uint32, against Reason, incarnation uint64) Renewed
 	return b.renewed(slot, s)
 }
 
-func (b *Book) renewed(slot uint32, s *sessionRow) Renewed {
+func (b *Ledger) renewed(slot uint32, s *sessionRow) Renewed {
 	span := b.spanOf(s)
 	r := Renewed{Leases: int(s.Leases), Remaining: span.Lifespan, Grace: span.Grace}
 	b.eachLeaseOf(s, func(slot uint32, l *leaseRow) {

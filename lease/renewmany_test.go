@@ -158,7 +158,7 @@ func TestRenewManyExtendsAsRenewDoes(t *testing.T) {
 
 func BenchmarkRenewMany(b *testing.B) {
 	const live, batch = 100_000, 1000
-	book := full(b, live)
+	ledger := full(b, live)
 	cmds := make([]lease.RenewMany, live/batch)
 	for i := range cmds {
 		for k := range batch {
@@ -167,7 +167,7 @@ func BenchmarkRenewMany(b *testing.B) {
 	}
 	b.ReportAllocs()
 	for i := 0; b.Loop(); i++ {
-		if r := book.Apply(1, cmds[i%len(cmds)]); r.Renewed[0].Reason != "" {
+		if r := ledger.Apply(1, cmds[i%len(cmds)]); r.Renewed[0].Reason != "" {
 			b.Fatal(r.Renewed[0])
 		}
 	}

@@ -24,7 +24,7 @@ type Reply struct {
 	// Refused are the items that a partial checkout did not get.
 	Refused []Refused
 	// Place describes the request's entry in the wait queue. Place is set if the refusal's reason is InQueue.
-	Place *Place
+	Place *QueueEntry
 	// Booking is the booking that was made or cancelled.
 	Booking *Booking
 	// Claim is the fencing token that ClaimMirror issued.
@@ -54,7 +54,7 @@ type Lease struct {
 	// Remaining is the time until the lease's deadline, and is never negative. Grace is the grace period that follows
 	// the deadline.
 	Remaining, Grace time.Duration
-	Since            Calendar
+	Since            Date
 	Session          SessionID
 	Principal        Principal
 	InstanceID       string
@@ -64,7 +64,7 @@ type Lease struct {
 	// Deadline is when the lease becomes Expiring unless it is renewed.
 	Deadline Time
 	// Until is the date on which the borrow period ends, or 0 if the lease is not borrowed.
-	Until Calendar
+	Until Date
 	// Vendor is the vendor that signed the license. Charge identifies the set of seats that the lease uses, so
 	// leases with the same Charge share their seats.
 	Vendor string

@@ -22,14 +22,14 @@ const restoreGrantsGap = 1 << 28
 // since the backup are not revived, because their seats may have new holders. Bookings, borrowed leases and the stored
 // results of requests are then copied from the current ledger. If "known" is false, checkouts are blocked for at least
 // the default TTL plus grace period, and leases that nobody renews expire as usual.
-func (b *Book) Resume(old *Book, known bool) {
+func (b *Ledger) Resume(old *Ledger, known bool) {
 	b.resumeTrust(old, known)
 	b.resume(old, known && old.Now() >= b.Now(), 0)
 }
 
 // resume implements Resume and Recover. The last argument is the minimum time to block checkouts, or 0 for the default
 // (unknownFence).
-func (b *Book) resume(old *Book, known bool, chosen time.Duration) {
+func (b *Ledger) resume(old *Ledger, known bool, chosen time.Duration) {
 	fence := max(0, b.FenceUntil.Sub(b.Now()), old.FenceUntil.Sub(old.Now()), chosen)
 	if !known && chosen == 0 {
 		fence = max(fence, unknownFence)
@@ -91,13 +91,13 @@ func (b *Book) resume(old *Book, known bool, chosen time.Duration) {
 // The argument is the minimum time to block checkouts. Each feature is also blocked for at least its longest TTL plus
 // grace period. If the argument is 0, the minimum is the default TTL plus grace period. This default protects leases
 // on licenses that only the lost nodes knew about.
-func (b *Book) Recover(fence time.Duration) { b.resume(NewBook(), false, max(0, fence)) }
+func (b *Ledger) Recover(fence time.Duration) { b.resume(NewLedger(), false, max(0, fence)) }
 
 // restoreBookings updates the bookings in a restored backup. If the cluster still has its state from just before the
 // restore, the bookings of that state replace the backup's bookings. Otherwise each booking's expiry is shifted by the
 // change in cluster time, so that no booking expires early.
-func (b *Book) restoreBookings(later *Book, known bool, moved Time) {
-	(&Frozen{b.tables}).Bookings(func(slot uint32, r *BookingRecord) bool {
+func (b *Ledger) restoreBookings(later *Ledger, known bool, moved Time) {
+	(&View{b.tables}).Bookings(func(slot uint32, r *BookingRecord) bool {
 		switch now := later.bookingAt(later.booking.byID[featureKey{r.Tenant, r.ID}]); {
 		case !known:
 			b.setBookingEnd(slot, r.Until+moved)
@@ -116,10 +116,10 @@ func (b *Book) restoreBookings(later *Book, known bool, moved Time) {
 
 // copyBookings adds the bookings that were made after the backup. The restore loses the leases of the booked jobs, so
 // all seats of these bookings start out unused.
-func (b *Book) copyBookings(later *Book) {
+func (b *Ledger) copyBookings(later *Ledger) {
 	var missing []BookingRecord
 	var pools []uint32
-	(&Frozen{later.tables}).Bookings(func(_ uint32, r *BookingRecord) bool {
+	(&View{later.tables}).Bookings(func(_ uint32, r *BookingRecord) bool {
 		if b.booking.byID[featureKey{r.Tenant, r.ID}] == 0 {
 			missing = append(missing, *r)
 			for _, l := range r.Lines {
@@ -142,7 +142,7 @@ func (b *Book) copyBookings(later *Book) {
 
 // restorePools copies the given pools from the ledger that is being replaced, if the backup lacks them. A backup lacks
 // a pool if the pool's license was installed after the backup was taken.
-func (b *Book) restorePools(old *Book, pools []uint32) {
+func (b *Ledger) restorePools(old *Ledger, pools []uint32) {
 	added := false
 	for _, i := range pools {
 		if i != 0 && b.ensurePool(old.pools.At(i).PoolKey) {
@@ -156,21 +156,21 @@ func (b *Book) restorePools(old *Book, pools []uint32) {
 
 // samePool converts a pool's row number in another ledger to its row number in this ledger. It returns 0 if this
 // ledger does not have the pool.
-func (b *Book) samePool(other *Book, pool uint32) uint32 {
+func (b *Ledger) samePool(other *Ledger, pool uint32) uint32 {
 	if pool == 0 {
 		return 0
 	}
 	return b.findPool(other.pools.At(pool).PoolKey)
 }
 
-func (b *Book) hasLease(ref Ref, id SessionID) bool {
+func (b *Ledger) hasLease(ref Ref, id SessionID) bool {
 	slot := b.findLease(ref.ID)
 	return slot != 0 && b.leases.At(slot).Token == ref.Token && b.sessions.At(b.leases.At(slot).Session).ID == id
 }
 
 // dropEnded removes the leases and sessions that have ended since the backup was taken. It emits no events, because
 // the cluster already reported the end of each lease.
-func (b *Book) dropEnded(later *Book) {
+func (b *Ledger) dropEnded(later *Ledger) {
 	var leases, sessions []uint32
 	b.eachLease(func(slot uint32, l *leaseRow) bool {
 		if !later.hasLease(Ref{l.id(slot), l.Token}, b.sessions.At(l.Session).ID) {
@@ -204,7 +204,7 @@ func (b *Book) dropEnded(later *Book) {
 
 // endMissing runs on the ledger that a restore replaces. It ends all queue entries, and all leases that are missing
 // from the restored ledger. Ending these leases ensures that their usage is recorded.
-func (b *Book) endMissing(next *Book) {
+func (b *Ledger) endMissing(next *Ledger) {
 	b.endAllPlaces()
 	var gone []uint32
 	b.eachLease(func(slot uint32, l *leaseRow) bool {
@@ -220,7 +220,7 @@ func (b *Book) endMissing(next *Book) {
 
 // fence applies a Fence command. It blocks checkouts for as long as clients may hold leases that the ledger
 // does not know about.
-func (b *Book) fence() Reply {
+func (b *Ledger) fence() Reply {
 	minimum, times := max(unknownFence, b.FenceUntil.Sub(b.Now())), leaseTimes{}
 	if b.legacy() {
 		minimum = max(minimum, b.longestLeaseTime())

@@ -10,7 +10,7 @@ import "encoding/binary"
 // keeps its ID, so that the borrower can still return or renew it. If sameIDs is false, each lease gets a new ID and
 // serves only to keep the seats in use. The "moved" argument is this ledger's cluster time minus the old ledger's
 // cluster time.
-func (b *Book) restoreBorrowed(old *Book, moved Time, sameIDs bool) {
+func (b *Ledger) restoreBorrowed(old *Ledger, moved Time, sameIDs bool) {
 	var lent []uint32
 	old.pins.All(func(i uint32, p **Pin) bool {
 		if *p != nil && (*p).Kind == PinBorrowed && (*p).End > old.Now() {
@@ -52,7 +52,7 @@ func (b *Book) restoreBorrowed(old *Book, moved Time, sameIDs bool) {
 // copyBorrowed copies borrowed leases from the old ledger into the same table rows of the restored ledger. The row
 // numbers must be given in ascending order. The rows are free, because dropEnded has already removed the leases that
 // ended after the backup.
-func (b *Book) copyBorrowed(old *Book, slots []uint32) {
+func (b *Ledger) copyBorrowed(old *Ledger, slots []uint32) {
 	var skipped []uint32
 	for _, slot := range slots {
 		was := old.leases.At(slot)
@@ -84,7 +84,7 @@ func (b *Book) copyBorrowed(old *Book, slots []uint32) {
 
 // regrantBorrowed grants a session the same seats that a borrowed lease had before the restore. The usual checkout
 // rules are skipped, because the borrower is already using the seats offline.
-func (b *Book) regrantBorrowed(old *Book, slot, session uint32) (kept uint32) {
+func (b *Ledger) regrantBorrowed(old *Ledger, slot, session uint32) (kept uint32) {
 	l := old.leases.At(slot)
 	pool := b.findPool(old.pools.At(old.poolAt(slot)).PoolKey)
 	who := old.principalOf(l.Session)
@@ -118,7 +118,7 @@ func (b *Book) regrantBorrowed(old *Book, slot, session uint32) (kept uint32) {
 
 // shareOn returns the group of leases on a seat, if the given client can join the group. It returns 0 if the client
 // cannot share the seat.
-func (b *Book) shareOn(pool, seat uint32, who Principal) uint32 {
+func (b *Ledger) shareOn(pool, seat uint32, who Principal) uint32 {
 	g := b.groupOn(pool, seat)
 	if g == 0 || g.draw() != 0 || !b.groups.At(uint32(g)).Shared || b.shareKeyAt(uint32(g)) != shareKeyOf(pool, b.pools.At(pool).Share.By, who) {
 		return 0

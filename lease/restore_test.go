@@ -52,8 +52,8 @@ func TestFencingTokensGrowPerSeat(t *testing.T) {
 	for range 5 {
 		grant("again in one batch")
 	}
-	w.must(lease.RemoveLicence{Tenant: "default", ID: "L-1"})
-	w.must(lease.InstallLicence{Licence: licence("L-1", shared("cad", 1, 4))})
+	w.must(lease.RemoveLicense{Tenant: "default", ID: "L-1"})
+	w.must(lease.InstallLicense{Licence: license("L-1", shared("cad", 1, 4))})
 	w.index = 1 // as after a restore into a new log
 	grant("pool dropped and made again")
 	for range 3 {
@@ -68,7 +68,7 @@ func TestFencingTokensGrowPerSeat(t *testing.T) {
 func TestARestoreIntoANewClusterGoesOnWithItsDate(t *testing.T) {
 	w := expiring(t)
 	today := launch + ms(7*day)
-	fresh := lease.NewBook()
+	fresh := lease.NewLedger()
 	fresh.Advance(0, today)
 	w.Resume(fresh, false)
 	w.equal("date after the restore", w.Calendar(), today)
@@ -85,7 +85,7 @@ func TestARestoreIntoANewClusterGoesOnWithItsDate(t *testing.T) {
 func TestAKeyThatOnlyVerifiesSignsNothing(t *testing.T) {
 	here, backup := lendingWorld(t), newWorld(t, lendable("cad", 2, 168))
 	here.must(borrow(1, "cad", 24*time.Hour))
-	backup.Resume(here.Book, false)
+	backup.Resume(here.Ledger, false)
 	backup.wait(time.Hour)
 	backup.equal("keys by which tokens are verified", len(backup.BorrowKeys()), 1)
 	backup.refused(lease.Invalid, borrow(2, "cad", time.Hour))

@@ -5,12 +5,12 @@ import "slices"
 // available returns how many seats of a pool a request may take. The result is the free seats, minus seats that are
 // reserved or booked for others or needed by earlier waiters. Earlier waiters have no right to seats that are reserved
 // or booked for this request.
-func (b *Book) available(pool uint32, req *request) int {
+func (b *Ledger) available(pool uint32, req *request) int {
 	return b.availableWith(pool, req, int(b.bookedIn(pool, req, nil).Seats))
 }
 
 // availableWith is like available, for a request whose booking holds seats of the pool.
-func (b *Book) availableWith(pool uint32, req *request, booked int) int {
+func (b *Ledger) availableWith(pool uint32, req *request, booked int) int {
 	free := b.freeSeats(pool)
 	if req.who.is == nil && b.queue.n == 0 && len(b.booking.kept) == 0 && b.state[pool].mirrored == nil {
 		return free // there are no reservations, waiters or bookings
@@ -29,13 +29,13 @@ func (b *Book) availableWith(pool uint32, req *request, booked int) int {
 }
 
 // limitedByPayer reports whether a pool is limited only by the license tokens or suite seats that pay for it.
-func (b *Book) limitedByPayer(pool uint32) bool {
+func (b *Ledger) limitedByPayer(pool uint32) bool {
 	p := b.pools.At(pool)
 	return !b.legacy() && p.Draw.Of != "" && (p.Uncounted || p.Draw.Suite)
 }
 
 // freeForAnybody computes PoolStatus.Free.
-func (b *Book) freeForAnybody(pool uint32) int {
+func (b *Ledger) freeForAnybody(pool uint32) int {
 	if b.fenceOf(b.pools.At(pool).feature()) > b.Now() {
 		return 0
 	}
@@ -58,13 +58,13 @@ func (b *Book) freeForAnybody(pool uint32) int {
 }
 
 // unbooked returns how many free seats of the pool are not booked.
-func (b *Book) unbooked(pool uint32) int { return max(0, b.freeSeats(pool)-b.booked(pool)) }
+func (b *Ledger) unbooked(pool uint32) int { return max(0, b.freeSeats(pool)-b.booked(pool)) }
 
 // mostFor returns the most seats that a client could get from the given pools of one feature by a deadline. It assumes
 // that every seat that can be released by the deadline is free. Seats that are reserved for others do not count. If a
 // pool's INCLUDE rules do not match the client, the pool is left out, because the client can use only reserved seats
 // there.
-func (b *Book) mostFor(who matched, by deadline, pools ...uint32) (most int) {
+func (b *Ledger) mostFor(who matched, by deadline, pools ...uint32) (most int) {
 	var rules *poolRules
 	seats := map[class]int{}
 	for _, i := range pools {
@@ -97,7 +97,7 @@ func (b *Book) mostFor(who matched, by deadline, pools ...uint32) (most int) {
 
 // serving returns the pools that can serve requests for a feature. If a suite has the same name as the feature, the
 // suite's pool is left out.
-func (b *Book) serving(k featureKey) []uint32 {
+func (b *Ledger) serving(k featureKey) []uint32 {
 	pools := b.poolsByFeature[k]
 	if b.corrects(reserveFeatureBeforeSuite) {
 		pools = slices.DeleteFunc(slices.Clone(pools), func(i uint32) bool { return b.pools.At(i).Suite })
@@ -106,10 +106,10 @@ func (b *Book) serving(k featureKey) []uint32 {
 }
 
 // freeSeats returns how many seats of the pool are unused, excluding seats withheld to offset overuse in other pools.
-func (b *Book) freeSeats(i uint32) int {
+func (b *Ledger) freeSeats(i uint32) int {
 	return max(0, b.seatsOf(i)-int(b.pools.At(i).Charged)-b.state[i].heldBack)
 }
 
 // seatsOf returns the capacity of a pool, which is its licensed seats plus the overdraft that the policy
 // allows.
-func (b *Book) seatsOf(pool uint32) int { return b.state[pool].total + b.overdraft(pool) }
+func (b *Ledger) seatsOf(pool uint32) int { return b.state[pool].total + b.overdraft(pool) }

@@ -13,7 +13,7 @@ type lingerKey struct {
 
 // lingerKeysOf returns the index keys of a lingering lease. Every lease has a key for its pool. A lease of a suite
 // component has a second key for the suite's pool.
-func (b *Book) lingerKeysOf(slot uint32) []lingerKey {
+func (b *Ledger) lingerKeysOf(slot uint32) []lingerKey {
 	l := b.leases.At(slot)
 	keys := []lingerKey{{b.poolAt(slot), b.principalOf(l.Session)}}
 	if b.pools.At(keys[0].pool).Draw.Suite && !b.legacy() {
@@ -24,7 +24,7 @@ func (b *Book) lingerKeysOf(slot uint32) []lingerKey {
 
 // indexLingering adds a lease to the index of lingering leases. The index lists each client's leases from oldest to
 // newest.
-func (b *Book) indexLingering(slot uint32) {
+func (b *Ledger) indexLingering(slot uint32) {
 	if b.compiled.lingering == nil {
 		b.compiled.lingering = map[lingerKey][]uint32{}
 	}
@@ -38,7 +38,7 @@ func (b *Book) indexLingering(slot uint32) {
 	}
 }
 
-func (b *Book) unindexLingering(slot uint32) {
+func (b *Ledger) unindexLingering(slot uint32) {
 	if !b.lingers(slot) {
 		return
 	}
@@ -50,7 +50,7 @@ func (b *Book) unindexLingering(slot uint32) {
 	}
 }
 
-func (b *Book) reindexLingering() {
+func (b *Ledger) reindexLingering() {
 	b.compiled.lingering = nil
 	b.pins.All(func(slot uint32, p **Pin) bool {
 		if *p != nil && (*p).Kind == PinLingering {
@@ -62,7 +62,7 @@ func (b *Book) reindexLingering() {
 
 // lingeringMember returns a lingering lease among the leases that share a seat, or 0 if there is none. Nobody is using
 // a lingering lease, so a new session can replace it when the shared seat is full.
-func (b *Book) lingeringMember(charge uint32) uint32 {
+func (b *Ledger) lingeringMember(charge uint32) uint32 {
 	members := b.members(charge)
 	if i := slices.IndexFunc(members, b.lingers); i >= 0 {
 		return members[i]
@@ -71,13 +71,13 @@ func (b *Book) lingeringMember(charge uint32) uint32 {
 }
 
 // lingers reports whether a lease has been checked in but its seats are still held for the linger time.
-func (b *Book) lingers(slot uint32) bool {
+func (b *Ledger) lingers(slot uint32) bool {
 	p := b.pinAt(slot)
 	return p != nil && p.Kind == PinLingering
 }
 
 // lingerSeats returns how many seats become free for a request that reuses a lingering lease.
-func (b *Book) lingerSeats(slot uint32) int {
+func (b *Ledger) lingerSeats(slot uint32) int {
 	if len(b.members(b.leases.At(slot).Group)) > 1 {
 		return 0 // other leases share the seats, so the request joins them and no seat is freed
 	}

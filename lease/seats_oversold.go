@@ -18,7 +18,7 @@ type siblings struct {
 
 // groupSiblings groups a tenant's pools by feature and vendor. It then computes how many seats each pool must withhold
 // to offset overuse in the other pools. Call groupSiblings after pools, seat counts or overdrafts have changed.
-func (b *Book) groupSiblings(tenant string) {
+func (b *Ledger) groupSiblings(tenant string) {
 	for _, i := range b.poolsOf(tenant) {
 		st := &b.state[i]
 		st.siblings, st.over, st.heldBack = nil, 0, 0
@@ -51,18 +51,18 @@ func (b *Book) groupSiblings(tenant string) {
 	b.groupMirrored(tenant)
 }
 
-func (b *Book) overUse(pool uint32) int {
+func (b *Ledger) overUse(pool uint32) int {
 	return max(0, int(b.pools.At(pool).Charged)-b.seatsOf(pool))
 }
 
 // spare returns how many seats of a pool are unused, including seats withheld to offset overuse in other pools.
-func (b *Book) spare(pool uint32) int {
+func (b *Ledger) spare(pool uint32) int {
 	return max(0, b.seatsOf(pool)-int(b.pools.At(pool).Charged))
 }
 
 // updateHeldBack runs after a grant or release, and recomputes how many seats the feature's pools withhold to offset
 // overuse.
-func (b *Book) updateHeldBack(pool uint32) {
+func (b *Ledger) updateHeldBack(pool uint32) {
 	st := &b.state[pool]
 	if st.siblings == nil {
 		return
@@ -79,7 +79,7 @@ func (b *Book) updateHeldBack(pool uint32) {
 // holdBack decides which pools withhold seats when another pool of the feature has too many seats in use. Pools of the
 // same version withhold seats first. Higher versions come next, because they could serve the same clients, and lower
 // versions come last. If a pool withholds fewer seats than before, its waiting requests are retried.
-func (b *Book) holdBack(k *siblings) {
+func (b *Ledger) holdBack(k *siblings) {
 	share, debt := make([]int, len(k.pools)), 0
 	for at := 0; at < len(k.pools) && k.over > 0; {
 		end, version := at, b.pools.At(k.pools[at]).Version
@@ -106,7 +106,7 @@ func (b *Book) holdBack(k *siblings) {
 }
 
 // checkHeldBack verifies that the pools of each feature withhold the right number of seats to offset overuse.
-func (b *Book) checkHeldBack() (err error) {
+func (b *Ledger) checkHeldBack() (err error) {
 	type name struct {
 		tenant, vendor, feature string
 		suite                   bool
@@ -137,7 +137,7 @@ func (b *Book) checkHeldBack() (err error) {
 // oversoldAlarms returns the alarm messages for a pool that has more seats in use than are licensed. If other pools
 // withhold seats to offset the excess, those seats get a separate message. The map argument counts the withheld seats
 // that earlier calls have reported, so that no seat is reported twice.
-func (b *Book) oversoldAlarms(pool uint32, p *PoolRecord, reported map[*siblings]int) (list []string) {
+func (b *Ledger) oversoldAlarms(pool uint32, p *PoolRecord, reported map[*siblings]int) (list []string) {
 	st := &b.state[pool]
 	over, heldBack := int(p.Charged)-st.total, 0
 	if over > 0 && st.mirrored != nil && p.mirrored() { // the mirror's alarm covers the seats that were granted to jobs

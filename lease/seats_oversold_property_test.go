@@ -14,16 +14,16 @@ import (
 // Random licences of one feature whose lines change version, terms and count, under a
 // policy that reserves and overdraws, with people who wait. Judged by what is listed.
 type shifter struct {
-	rnd   *rand.Rand
-	book  *lease.Book
-	index uint64
-	trace []string
-	seen  map[string]int
+	rnd    *rand.Rand
+	ledger *lease.Ledger
+	index  uint64
+	trace  []string
+	seen   map[string]int
 }
 
 func (p *shifter) chance(n int) bool { return p.rnd.IntN(n) == 0 }
 
-func (p *shifter) licence(id string) lease.InstallLicence {
+func (p *shifter) license(id string) lease.InstallLicense {
 	var ents []lease.Entitlement
 	for n := range 1 + p.rnd.IntN(3) {
 		e := inVersion(feature("cad", 1+p.rnd.IntN(5)), fmt.Sprint(1+p.rnd.IntN(4)))
@@ -34,15 +34,15 @@ func (p *shifter) licence(id string) lease.InstallLicence {
 		e.Overdraft = p.rnd.IntN(2)
 		switch p.rnd.IntN(6) {
 		case 0:
-			e.Expiry = p.book.Calendar() + lease.Calendar(1+p.rnd.IntN(600_000))
+			e.Expiry = p.ledger.Calendar() + lease.Date(1+p.rnd.IntN(600_000))
 		case 1:
-			e.Start = p.book.Calendar() + lease.Calendar(1+p.rnd.IntN(600_000))
+			e.Start = p.ledger.Calendar() + lease.Date(1+p.rnd.IntN(600_000))
 		case 2:
-			e.Issued, e.Supersedes = p.book.Calendar(), []string{"cad"}
+			e.Issued, e.Supersedes = p.ledger.Calendar(), []string{"cad"}
 		}
 		ents = append(ents, e)
 	}
-	return lease.InstallLicence{Licence: licence(id, ents...), Replace: true}
+	return lease.InstallLicense{Licence: license(id, ents...), Replace: true}
 }
 
 func (p *shifter) policy() lease.ApplyPolicy {
@@ -71,9 +71,9 @@ func (p *shifter) next() lease.Command {
 	case x < 32:
 		return lease.Renew{Session: session(n)}
 	case x < 36:
-		return p.licence(fmt.Sprint("L-", 1+p.rnd.IntN(2)))
+		return p.license(fmt.Sprint("L-", 1+p.rnd.IntN(2)))
 	case x < 37:
-		return lease.RemoveLicence{Tenant: "default", ID: fmt.Sprint("L-", 1+p.rnd.IntN(2))}
+		return lease.RemoveLicense{Tenant: "default", ID: fmt.Sprint("L-", 1+p.rnd.IntN(2))}
 	case x < 38:
 		return p.policy()
 	}
@@ -84,7 +84,7 @@ func (p *shifter) next() lease.Command {
 type sums struct{ seats, used, reserved, over, spare, held, queued int }
 
 func (p *shifter) sums() (s sums) {
-	for _, x := range p.book.Pools("") {
+	for _, x := range p.ledger.Pools("") {
 		most := x.Total + x.OverdraftAllowed
 		s.seats, s.used, s.reserved, s.held = s.seats+most, s.used+x.InUse, s.reserved+x.Reserved, s.held+x.HeldBack
 		s.over, s.spare, s.queued = s.over+max(0, x.InUse-most), s.spare+max(0, most-x.InUse), s.queued+x.Queued
@@ -105,8 +105,8 @@ func (p *shifter) judge(c lease.Command, r lease.Reply, was, is sums) error {
 		x.Items[0].Count == 1 && x.Items[0].Version == "" && is.queued+is.reserved == 0 && is.used < is.seats {
 		return fmt.Errorf("refused, with %d of %d in use", is.used, is.seats)
 	}
-	for _, x := range p.book.Queue("", "", 100) {
-		if _, ok := p.book.Preview(lease.Checkout{Session: lease.SessionRef{ID: x.Session}, Items: x.Items}); ok {
+	for _, x := range p.ledger.Queue("", "", 100) {
+		if _, ok := p.ledger.Preview(lease.Checkout{Session: lease.SessionRef{ID: x.Session}, Items: x.Items}); ok {
 			return fmt.Errorf("session %v waits and could be served", x.Session[0])
 		}
 	}
@@ -117,13 +117,13 @@ func (p *shifter) do(c lease.Command) error {
 	was := p.sums()
 	p.index++
 	p.trace = append(p.trace, fmt.Sprintf("  %T %+v", c, c))
-	r := p.book.Apply(p.index, c)
+	r := p.ledger.Apply(p.index, c)
 	kind := fmt.Sprintf("%T ok", c)
 	if r.Refusal != nil {
 		kind = fmt.Sprintf("%T %s", c, r.Refusal.Reason)
 	}
 	p.seen[kind]++
-	if err := p.book.Check(); err != nil {
+	if err := p.ledger.Check(); err != nil {
 		return err
 	}
 	is := p.sums()
@@ -139,37 +139,37 @@ func (p *shifter) do(c lease.Command) error {
 func (p *shifter) run(steps int) (err error) {
 	defer func() {
 		if err != nil {
-			err = fmt.Errorf("%w\nafter:\n%s\npools %+v", err, strings.Join(p.trace[max(0, len(p.trace)-10):], "\n"), p.book.Pools(""))
+			err = fmt.Errorf("%w\nafter:\n%s\npools %+v", err, strings.Join(p.trace[max(0, len(p.trace)-10):], "\n"), p.ledger.Pools(""))
 		}
 	}()
-	p.book.Advance(0, launch)
+	p.ledger.Advance(0, launch)
 	for n := range steps {
 		d := time.Duration(p.rnd.IntN(40)) * time.Second
-		p.book.Advance(p.book.Now().Add(d), p.book.Calendar()+lease.Calendar(d.Milliseconds()))
+		p.ledger.Advance(p.ledger.Now().Add(d), p.ledger.Calendar()+lease.Date(d.Milliseconds()))
 		if err := p.do(p.next()); err != nil {
 			return err
 		}
-		for _, c := range p.book.Due(100) {
+		for _, c := range p.ledger.Due(100) {
 			if err := p.do(c); err != nil {
 				return err
 			}
 		}
 		if n%40 == 0 {
-			twin, err := reloaded(p.book)
+			twin, err := reloaded(p.ledger)
 			if err != nil {
 				return err
 			}
-			if !reflect.DeepEqual(twin.Pools(""), p.book.Pools("")) {
+			if !reflect.DeepEqual(twin.Pools(""), p.ledger.Pools("")) {
 				return fmt.Errorf("restored pools %+v", twin.Pools(""))
 			}
-			p.book = twin
+			p.ledger = twin
 		}
 	}
 	return nil
 }
 
 func shift(seed uint64, steps int) (map[string]int, error) {
-	p := &shifter{rnd: rand.New(rand.NewPCG(seed, 17)), book: lease.NewBook(), seen: map[string]int{}}
+	p := &shifter{rnd: rand.New(rand.NewPCG(seed, 17)), ledger: lease.NewLedger(), seen: map[string]int{}}
 	return p.seen, p.run(steps)
 }
 
@@ -184,7 +184,7 @@ func TestAFeatureNeverHasMoreSeatsOutThanAreLicensed(t *testing.T) {
 			total[k] += n
 		}
 	}
-	for _, want := range []string{"lease.Checkout ok", "lease.Checkout no_seats", "lease.Checkout queued", "lease.InstallLicence ok", "lease.RemoveLicence ok", "held back", "less held back"} {
+	for _, want := range []string{"lease.Checkout ok", "lease.Checkout no_seats", "lease.Checkout queued", "lease.InstallLicense ok", "lease.RemoveLicense ok", "held back", "less held back"} {
 		if total[want] < 20 {
 			t.Errorf("%q came up %d times: the programs do not try it", want, total[want])
 		}

@@ -14,13 +14,13 @@ func inVersion(e lease.Entitlement, version string) lease.Entitlement {
 	return e
 }
 
-func replace(ents ...lease.Entitlement) lease.InstallLicence {
-	return lease.InstallLicence{Licence: licence("L-1", ents...), Replace: true}
+func replace(ents ...lease.Entitlement) lease.InstallLicense {
+	return lease.InstallLicense{Licence: license("L-1", ents...), Replace: true}
 }
 
 // A changed file whose seats fall into other pools is one replacement as well: what is out
 // of the old ones stays, is shown, and counts against the new ones until it is returned.
-func TestSeatsOutOfAReplacedLicenceCountAgainstItsNewOnes(t *testing.T) {
+func TestSeatsOutOfAReplacedLicenseCountAgainstItsNewOnes(t *testing.T) {
 	changed := func(change func(e *lease.Entitlement)) []lease.Entitlement {
 		e := feature("cad", 3)
 		change(&e)
@@ -79,7 +79,7 @@ func TestALargerReplacementBringsOnlyWhatItAdds(t *testing.T) {
 	w.must(replace(inVersion(feature("cad", 5), "2027.0")))
 	w.must(checkout(2, "cad", 2))
 	w.refused(lease.NoSeats, checkout(3, "cad", 1))
-	w.must(lease.InstallLicence{Licence: licence("L-2", inVersion(feature("cad", 1), "2028.0"))}) // bought beside
+	w.must(lease.InstallLicense{Licence: license("L-2", inVersion(feature("cad", 1), "2028.0"))}) // bought beside
 	w.must(checkout(3, "cad", 1))
 	w.refused(lease.NoSeats, checkout(4, "cad", 1))
 	w.must(lease.CheckIn{Session: session(1)})
@@ -87,9 +87,9 @@ func TestALargerReplacementBringsOnlyWhatItAdds(t *testing.T) {
 }
 
 // It does not matter how the seats came to be more than are licensed.
-func TestSeatsOfALicenceThatEndedCountAgainstItsSuccessor(t *testing.T) {
+func TestSeatsOfALicenseThatEndedCountAgainstItsSuccessor(t *testing.T) {
 	ending, next := feature("cad", 2), inVersion(feature("cad", 2), "2027.0")
-	ending.Expiry = launch + lease.Calendar(day/time.Millisecond)
+	ending.Expiry = launch + lease.Date(day/time.Millisecond)
 	next.Start = ending.Expiry
 	superseding := inVersion(feature("cad", 2), "2027.0")
 	superseding.Supersedes, superseding.Issued = []string{"cad"}, launch+1
@@ -98,18 +98,18 @@ func TestSeatsOfALicenceThatEndedCountAgainstItsSuccessor(t *testing.T) {
 		then  func(w *world)
 	}{
 		"expired, the next year's starts": {ending, func(w *world) {
-			w.must(lease.InstallLicence{Licence: licence("L-2", next)})
+			w.must(lease.InstallLicense{Licence: license("L-2", next)})
 			w.wait(day)
 			w.must(lease.Renew{Session: session(1)})
 		}},
-		"superseded": {feature("cad", 2), func(w *world) { w.must(lease.InstallLicence{Licence: licence("L-2", superseding)}) }},
+		"superseded": {feature("cad", 2), func(w *world) { w.must(lease.InstallLicense{Licence: license("L-2", superseding)}) }},
 		"removed, another installed": {feature("cad", 2), func(w *world) {
-			w.must(lease.RemoveLicence{Tenant: "default", ID: "L-1"})
-			w.must(lease.InstallLicence{Licence: licence("L-2", inVersion(feature("cad", 2), "2027.0"))})
+			w.must(lease.RemoveLicense{Tenant: "default", ID: "L-1"})
+			w.must(lease.InstallLicense{Licence: license("L-2", inVersion(feature("cad", 2), "2027.0"))})
 		}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			c.first.Profile = lease.Profile{Lifespan: lease.MaxLifespan, Grace: lease.MaxGrace}
+			c.first.Profile = lease.Profile{Lifespan: lease.MaxTTL, Grace: lease.MaxGrace}
 			w := newWorld(t, c.first)
 			w.must(checkout(1, "cad", 2))
 			c.then(w)
@@ -127,9 +127,9 @@ func TestWhichSeatsAreHeldBack(t *testing.T) {
 	w := newWorld(t, inVersion(feature("cad", 6), "3.0"))
 	w.must(checkout(1, "cad", 5))
 	w.must(checkout(7, "cad", 1))
-	other := licence("L-9", inVersion(feature("cad", 4), "3.5"))
+	other := license("L-9", inVersion(feature("cad", 4), "3.5"))
 	other.Vendor = "other"
-	w.must(lease.InstallLicence{Licence: other})
+	w.must(lease.InstallLicense{Licence: other})
 	variant := inVersion(feature("cad", 1), "3") // the same as 3.0
 	variant.Variant = "new"
 	w.must(replace(inVersion(feature("cad", 1), "1"), inVersion(feature("cad", 1), "2"), variant, inVersion(feature("cad", 2), "4"), inVersion(feature("cad", 3), "5")))
@@ -157,7 +157,7 @@ func TestWhichSeatsAreHeldBack(t *testing.T) {
 	is(0, 0, 0, 0, 0)
 }
 
-func TestWhoWaitsIsServedWhenASeatOfAReplacedLicenceComesBack(t *testing.T) {
+func TestWhoWaitsIsServedWhenASeatOfAReplacedLicenseComesBack(t *testing.T) {
 	w := newWorld(t, feature("cad", 3))
 	w.must(checkout(1, "cad", 1))
 	w.must(checkout(2, "cad", 2))
@@ -172,7 +172,7 @@ func TestWhoWaitsIsServedWhenASeatOfAReplacedLicenceComesBack(t *testing.T) {
 }
 
 // What is due of the old licence is reclaimed before a seat of the new one is denied.
-func TestADenialReclaimsSeatsOfAReplacedLicence(t *testing.T) {
+func TestADenialReclaimsSeatsOfAReplacedLicense(t *testing.T) {
 	w := newWorld(t, feature("cad", 1))
 	w.must(checkout(1, "cad", 1))
 	w.must(replace(inVersion(feature("cad", 1), "2027.0")))
@@ -182,7 +182,7 @@ func TestADenialReclaimsSeatsOfAReplacedLicence(t *testing.T) {
 }
 
 // What a job has booked and not leased moves to the seats that the new file brings.
-func TestABookingFollowsItsSeatsToTheNewLicence(t *testing.T) {
+func TestABookingFollowsItsSeatsToTheNewLicense(t *testing.T) {
 	cad := func(version string, n int) lease.Entitlement { return inVersion(feature("cad", n), version) }
 	w := newWorld(t, cad("2026.0", 3), inVersion(feature("units", 9), "1"), priced("sim", 3, 2))
 	w.must(checkout(1, "cad", 1))

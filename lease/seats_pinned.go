@@ -34,7 +34,7 @@ type Pin struct {
 	// End is the cluster time at which the lease's seats become free.
 	End Time
 	// Until is the expiry date in the borrow token, or 0 if the lease is not borrowed.
-	Until Calendar
+	Until Date
 	// Revoked is true if the borrowed lease was revoked. An offline borrower may not know about the revocation, so the
 	// seats stay in use (quarantined) until the End time.
 	Revoked bool
@@ -55,7 +55,7 @@ func (t *tables) pinAt(slot uint32) *Pin {
 }
 
 // pin gives a live lease a fixed end time, replacing any previous one.
-func (b *Book) pin(slot uint32, p Pin) {
+func (b *Ledger) pin(slot uint32, p Pin) {
 	b.forgetPin(slot)
 	kept := p
 	b.setPin(slot, &kept)
@@ -75,13 +75,13 @@ func (b *Book) pin(slot uint32, p Pin) {
 }
 
 // unpin removes the fixed end time of a lease, so that heartbeats extend the lease again.
-func (b *Book) unpin(slot uint32) {
+func (b *Ledger) unpin(slot uint32) {
 	b.forgetPin(slot)
 	b.reindexDue(slot)
 	b.countHoldings(b.leases.At(slot).Session)
 }
 
-func (b *Book) forgetPin(slot uint32) {
+func (b *Ledger) forgetPin(slot uint32) {
 	b.unindexLingering(slot)
 	if b.pinAt(slot) != nil {
 		b.setPin(slot, nil)
@@ -89,7 +89,7 @@ func (b *Book) forgetPin(slot uint32) {
 }
 
 // setPin replaces the fixed end time of a lease, and updates the counters that depend on it.
-func (b *Book) setPin(slot uint32, p *Pin) {
+func (b *Ledger) setPin(slot uint32, p *Pin) {
 	charge, was := b.leases.At(slot).Group, b.pinAt(slot)
 	b.postPins(charge, -1)
 	*b.pins.Edit(b.gen, slot) = p
@@ -108,7 +108,7 @@ func (b *Book) setPin(slot uint32, p *Pin) {
 
 // reindexDue removes a lease from the expiry index and inserts it again. The index corrects itself only when a
 // deadline moves later, but a new fixed end time can be earlier than the old deadline.
-func (b *Book) reindexDue(slot uint32) {
+func (b *Ledger) reindexDue(slot uint32) {
 	pool := b.poolAt(slot)
 	b.dueLeases.Remove(pool, slot)
 	b.dueLeases.Push(pool, slot, b.leaseDue(slot))
@@ -117,20 +117,20 @@ func (b *Book) reindexDue(slot uint32) {
 
 // stillHeld reports whether a session may still use its lease. A lease is unusable once it has been checked in,
 // killed, revoked or replaced on a shared seat.
-func (b *Book) stillHeld(slot uint32) bool {
+func (b *Ledger) stillHeld(slot uint32) bool {
 	p := b.pinAt(slot)
 	return p == nil || p.Kind == PinOffered || p.Kind == PinBorrowed && !p.Revoked
 }
 
 // allPinned reports whether all leases of a session have a fixed end time. If so, closing the session affects none of
 // its leases.
-func (b *Book) allPinned(s *sessionRow) bool {
+func (b *Ledger) allPinned(s *sessionRow) bool {
 	pinned := true
 	b.eachLeaseOf(s, func(slot uint32, _ *leaseRow) { pinned = pinned && b.pinAt(slot) != nil })
 	return pinned
 }
 
-func (b *Book) stateOf(slot uint32) State {
+func (b *Ledger) stateOf(slot uint32) State {
 	if p := b.pinAt(slot); p != nil {
 		switch {
 		case p.Kind == PinLingering, p.Kind == PinReplaced, p.Kind == PinKilled:
@@ -149,7 +149,7 @@ func (b *Book) stateOf(slot uint32) State {
 }
 
 // dueReason returns the release reason for a lease that has expired.
-func (b *Book) dueReason(slot uint32) Release {
+func (b *Ledger) dueReason(slot uint32) Release {
 	p := b.pinAt(slot)
 	switch {
 	case p == nil, p.Kind == PinReplaced:
@@ -165,7 +165,7 @@ func (b *Book) dueReason(slot uint32) Release {
 }
 
 // Pins calls yield for each lease that has a fixed end time, in table order.
-func (f *Frozen) Pins(yield func(r *PinRecord) bool) {
+func (f *View) Pins(yield func(r *PinRecord) bool) {
 	f.t.pins.All(func(i uint32, p **Pin) bool { return *p == nil || yield(&PinRecord{i, **p}) })
 }
 
@@ -187,7 +187,7 @@ func (l *Loader) Pin(r PinRecord) {
 
 // checkPins verifies that every Pin belongs to a live lease, and that every lease of a closed session has a fixed end
 // time.
-func (b *Book) checkPins() (err error) {
+func (b *Ledger) checkPins() (err error) {
 	b.pins.All(func(i uint32, p **Pin) bool {
 		if l := b.leases.At(i); *p != nil && (l == nil || l.free()) {
 			err = fmt.Errorf("row %d of the lease table has a fixed end time but no lease", i)
@@ -206,7 +206,7 @@ func (b *Book) checkPins() (err error) {
 // keepPins updates the fixed end times in a restored backup to their values from just before the restore. An offline
 // borrower relies on the last expiry date that it was given. Leases that exist in only one of the two ledgers are
 // skipped. Call keepPins before dropEnded.
-func (b *Book) keepPins(later *Book) {
+func (b *Ledger) keepPins(later *Ledger) {
 	b.eachLease(func(slot uint32, l *leaseRow) bool {
 		if !later.hasLease(Ref{l.id(slot), l.Token}, b.sessions.At(l.Session).ID) {
 			return true
@@ -223,7 +223,7 @@ func (b *Book) keepPins(later *Book) {
 
 // movePins shifts the fixed end times of all leases when a restore changes the cluster time. Nobody knows how much
 // real time has passed since the backup, so each lease keeps its full remaining time.
-func (b *Book) movePins(by Time) {
+func (b *Ledger) movePins(by Time) {
 	var slots []uint32
 	b.pins.All(func(i uint32, p **Pin) bool {
 		if *p != nil && !(*p).external() {

@@ -8,10 +8,10 @@ import (
 
 // pinned is a ledger in which session 1 holds one of two seats by a lease at slot 1 that
 // is pinned as p says, and cam by an ordinary one.
-func pinned(t *testing.T, p Pin) *Book {
+func pinned(t *testing.T, p Pin) *Ledger {
 	t.Helper()
-	b := NewBook()
-	b.Apply(1, InstallLicence{Licence: Licence{ID: "L", Vendor: "v", Tenant: "default", Entitlements: []Entitlement{
+	b := NewLedger()
+	b.Apply(1, InstallLicense{Licence: License{ID: "L", Vendor: "v", Tenant: "default", Entitlements: []Entitlement{
 		{Feature: "cad", Version: "1", Count: 2, Serial: "1", Profile: DefaultProfile},
 		{Feature: "cam", Version: "1", Count: 2, Serial: "2", Profile: DefaultProfile},
 	}}})
@@ -22,7 +22,7 @@ func pinned(t *testing.T, p Pin) *Book {
 	return check(t, b)
 }
 
-func check(t *testing.T, b *Book) *Book {
+func check(t *testing.T, b *Ledger) *Ledger {
 	t.Helper()
 	if err := b.Check(); err != nil {
 		t.Fatal(err)
@@ -30,7 +30,7 @@ func check(t *testing.T, b *Book) *Book {
 	return b
 }
 
-func (b *Book) pass(d time.Duration) (ended []Event) {
+func (b *Ledger) pass(d time.Duration) (ended []Event) {
 	b.TakeEvents()
 	b.Advance(b.Now().Add(d), 0)
 	for _, c := range b.Due(100) {
@@ -161,12 +161,12 @@ func TestDamagedPinsAreRefused(t *testing.T) {
 	} {
 		f := pinned(t, Pin{Kind: PinBorrowed, End: 1}).Freeze()
 		load := NewLoader(f.Header())
-		for _, x := range f.Licences() {
-			load.Licence(x)
+		for _, x := range f.Licenses() {
+			load.License(x)
 		}
 		f.Pools(func(i uint32, p *PoolRecord) bool { load.Pool(i, *p); return true })
 		f.Sessions(func(i uint32, r *SessionRecord) bool { load.Session(i, *r); return true })
-		f.Groups(func(i uint32, r *GroupRecord) bool { load.Group(i, *r); return true })
+		f.Charges(func(i uint32, r *ChargeRecord) bool { load.Charge(i, *r); return true })
 		f.Leases(func(i uint32, r *LeaseRecord) bool { load.Lease(i, *r); return true })
 		for _, p := range c.pins {
 			load.Pin(p)
@@ -203,9 +203,9 @@ func TestRestoredLedgerKeepsPins(t *testing.T) {
 // What a restore brings back for a borrower is the very seat that its token names: another
 // number would let somebody else believe in it.
 func TestRestoreKeepsTheNumbersOfBorrowedSeats(t *testing.T) {
-	ledger := func() *Book {
-		b := NewBook()
-		b.Apply(1, InstallLicence{Licence: Licence{ID: "L", Vendor: "v", Tenant: "default", Entitlements: []Entitlement{
+	ledger := func() *Ledger {
+		b := NewLedger()
+		b.Apply(1, InstallLicense{Licence: License{ID: "L", Vendor: "v", Tenant: "default", Entitlements: []Entitlement{
 			{Feature: "cad", Version: "1", Count: 5, Serial: "1", Profile: DefaultProfile, Terms: Terms{BorrowHours: 100}},
 		}}})
 		b.Apply(2, RotateBorrowKey{Kid: "k", Public: [32]byte{1}, Seed: [32]byte{2}})
@@ -225,7 +225,7 @@ func TestRestoreKeepsTheNumbersOfBorrowedSeats(t *testing.T) {
 // A token is believed whatever the backup knows of licences, and whoever had the seats then.
 func TestRestoreKeepsBorrowedSeatsWhateverTheBackupHas(t *testing.T) {
 	ann, bob := Principal{User: "ann", Host: "ws"}, Principal{User: "bob", Host: "ws"}
-	file := InstallLicence{Licence: Licence{ID: "L", Vendor: "v", Tenant: "default", Entitlements: []Entitlement{
+	file := InstallLicense{Licence: License{ID: "L", Vendor: "v", Tenant: "default", Entitlements: []Entitlement{
 		{Feature: "cad", Version: "1", Count: 1, Serial: "1", Profile: DefaultProfile, Share: ShareRule{By: MaskUser, MaxSessions: 1}, Terms: Terms{BorrowHours: 5}},
 		{Feature: "units", Version: "1", Count: 3, Serial: "2", Profile: DefaultProfile},
 		{Feature: "cam", Version: "1", Serial: "3", Profile: DefaultProfile, Terms: Terms{Uncounted: true, BorrowHours: 5, Draw: Draw{Of: "units", Cost: 3, Per: 1}}},
@@ -237,7 +237,7 @@ func TestRestoreKeepsBorrowedSeatsWhateverTheBackupHas(t *testing.T) {
 		"a full share group":      {file, Checkout{Session: one(9), Principal: ann, Items: both}},
 		"the seats kept by a job": {file, MakeBooking{ID: "job", Items: both, For: time.Hour}},
 	} {
-		backup, later := NewBook(), NewBook()
+		backup, later := NewLedger(), NewLedger()
 		for i, c := range had {
 			if r := backup.Apply(uint64(i+1), c); r.Refusal != nil {
 				t.Fatal(name, r.Refusal)
@@ -269,7 +269,7 @@ func TestRestoreKeepsBorrowedSeatsWhateverTheBackupHas(t *testing.T) {
 
 // Who waits asks again after a restore; that the place ended is in the records.
 func TestARestoreTellsThatPlacesEnded(t *testing.T) {
-	ledger := func() *Book {
+	ledger := func() *Ledger {
 		b := pinned(t, Pin{Kind: PinBorrowed, End: Time(time.Hour)})
 		if r := b.Apply(9, Checkout{Session: one(7), Items: []Item{{Feature: "cad", Count: 2}}, Wait: time.Hour}); r.Place == nil {
 			t.Fatalf("%+v does not wait", r)
@@ -295,10 +295,10 @@ func TestRestoreKeepsSeatsThatWereBorrowedSince(t *testing.T) {
 	for _, share := range []ShareRule{{}, DefaultShareRule} {
 		for version, known := range map[uint32]bool{4: true, LatestLogVersion: false} {
 			terms := Terms{BorrowHours: 100}
-			ledger := func() *Book {
-				b := NewBook()
+			ledger := func() *Ledger {
+				b := NewLedger()
 				b.LogVersion = version
-				b.Apply(1, InstallLicence{Licence: Licence{ID: "L", Vendor: "v", Tenant: "default", Entitlements: []Entitlement{
+				b.Apply(1, InstallLicense{Licence: License{ID: "L", Vendor: "v", Tenant: "default", Entitlements: []Entitlement{
 					{Feature: "cad", Version: "1", Count: 2, Serial: "1", Profile: DefaultProfile, Share: share, Terms: terms},
 					{Feature: "units", Version: "1", Count: 9, Serial: "2", Profile: DefaultProfile},
 					{Feature: "cam", Version: "1", Serial: "3", Profile: DefaultProfile, Terms: Terms{Uncounted: true, BorrowHours: 5, Draw: Draw{Of: "units", Cost: 3, Per: 1}}},

@@ -28,7 +28,7 @@ func reclaimBacklog() *Refusal {
 // reclaimFor removes expired records one at a time, until the callback reports that enough seats are free. Leases are
 // removed first, then bookings, and then queue entries. The result is false if the work limit (maxReclaim) was reached
 // first. The order depends only on the replicated state, so all replicas remove the same records.
-func (b *Book) reclaimFor(req *request, enough func() bool) (all bool) {
+func (b *Ledger) reclaimFor(req *request, enough func() bool) (all bool) {
 	pools := b.poolsToReclaim(req)
 	for left := maxReclaim; left > 0; {
 		slot, _, ok := b.dueLeases.Top(b.Now(), pools, b.leaseDue)
@@ -60,7 +60,7 @@ func (b *Book) reclaimFor(req *request, enough func() bool) (all bool) {
 
 // endOverduePlace removes the first expired queue entry that waits for one of the given pools, and reports whether it
 // found one. The requesting session's entries are skipped, because the current request may be renewing one of them.
-func (b *Book) endOverduePlace(pools []uint32, asks SessionID) bool {
+func (b *Ledger) endOverduePlace(pools []uint32, asks SessionID) bool {
 	if _, due := b.queue.due.Top(b.Now(), b.placeDue); !due {
 		return false
 	}
@@ -82,7 +82,7 @@ func (b *Book) endOverduePlace(pools []uint32, asks SessionID) bool {
 // poolsToReclaim returns the pools where freeing seats may help a request. The result includes the pools of the
 // requested features, and the pools of any license tokens or suite seats that those features cost. The result also
 // includes the pools of other features that spend seats from any of these pools.
-func (b *Book) poolsToReclaim(req *request) (pools []uint32) {
+func (b *Ledger) poolsToReclaim(req *request) (pools []uint32) {
 	add := func(feature string) {
 		k := featureKey{req.Tenant, feature}
 		pools = append(append(pools, b.poolsByFeature[k]...), b.drawers[k]...)

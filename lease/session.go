@@ -8,7 +8,7 @@ import (
 // enterSession finds the session that a request names, and checks that the request may use it. A request with a higher
 // incarnation number comes from a newer process, which takes over the session. The takeover restarts the sequence
 // numbers and locks out the older process.
-func (b *Book) enterSession(ref SessionRef) (slot uint32, s *sessionRow, refusal *Refusal) {
+func (b *Ledger) enterSession(ref SessionRef) (slot uint32, s *sessionRow, refusal *Refusal) {
 	slot = b.findSession(ref.ID)
 	reason := b.authenticate(slot, ref.Digest, ref.Incarnation)
 	switch reason {
@@ -28,7 +28,7 @@ func (b *Book) enterSession(ref SessionRef) (slot uint32, s *sessionRow, refusal
 // authenticate returns the reason why a request may not use a session, or "" if the request is allowed. The slot
 // argument is 0 if the session was not found. No error message is formatted here, because one batch may have thousands
 // of refusals.
-func (b *Book) authenticate(slot uint32, digest SecretDigest, incarnation uint64) Reason {
+func (b *Ledger) authenticate(slot uint32, digest SecretDigest, incarnation uint64) Reason {
 	if slot != 0 && subtle.ConstantTimeCompare(b.sessions.At(slot).Digest[:], digest[:]) != 1 {
 		return Forbidden
 	}
@@ -36,7 +36,7 @@ func (b *Book) authenticate(slot uint32, digest SecretDigest, incarnation uint64
 }
 
 // mayAct is like authenticate, for a request whose secret has already been verified.
-func (b *Book) mayAct(slot uint32, incarnation uint64) Reason {
+func (b *Ledger) mayAct(slot uint32, incarnation uint64) Reason {
 	if slot == 0 {
 		return SessionUnknown
 	}
@@ -51,7 +51,7 @@ func (b *Book) mayAct(slot uint32, incarnation uint64) Reason {
 
 // editSession returns a session's record for modification. If the request has a higher incarnation number than the
 // session, the new process takes over the session and the sequence numbers restart.
-func (b *Book) editSession(slot uint32, incarnation uint64) *sessionRow {
+func (b *Ledger) editSession(slot uint32, incarnation uint64) *sessionRow {
 	s := b.sessions.Edit(b.gen, slot)
 	if incarnation > s.Incarnation {
 		s.Incarnation, s.Seq = incarnation, 0
@@ -62,7 +62,7 @@ func (b *Book) editSession(slot uint32, incarnation uint64) *sessionRow {
 
 // checkSeq compares a request's sequence number with the session's last one. A higher number is a new request,
 // the same number is a duplicate (replay), and a lower number is refused.
-func (b *Book) checkSeq(slot uint32, seq uint64, kind DoneKind) (replay bool, refusal *Refusal) {
+func (b *Ledger) checkSeq(slot uint32, seq uint64, kind DoneKind) (replay bool, refusal *Refusal) {
 	s := b.sessions.At(slot)
 	switch {
 	case seq == 0:
@@ -77,7 +77,7 @@ func (b *Book) checkSeq(slot uint32, seq uint64, kind DoneKind) (replay bool, re
 
 // storeResult stores the result of a request that has a sequence number, so that duplicates get the same
 // response.
-func (b *Book) storeResult(slot uint32, seq uint64, d Done) {
+func (b *Ledger) storeResult(slot uint32, seq uint64, d Done) {
 	if seq != 0 {
 		b.sessions.Edit(b.gen, slot).Seq = seq
 		b.setLastResult(slot, d)
@@ -85,7 +85,7 @@ func (b *Book) storeResult(slot uint32, seq uint64, d Done) {
 }
 
 // openSession creates the session of a request. The caller must have validated the request.
-func (b *Book) openSession(req *request) uint32 {
+func (b *Ledger) openSession(req *request) uint32 {
 	return b.addSession(SessionRecord{
 		ID: req.Session.ID, Digest: req.Session.Digest, Tenant: req.Tenant, Principal: req.Principal, InstanceID: req.InstanceID,
 		Incarnation: max(1, req.Session.Incarnation), Lifespan: DefaultProfile.Lifespan, Grace: DefaultProfile.Grace,
@@ -94,7 +94,7 @@ func (b *Book) openSession(req *request) uint32 {
 }
 
 // addSession stores a session that has no leases yet.
-func (b *Book) addSession(r SessionRecord) uint32 {
+func (b *Ledger) addSession(r SessionRecord) uint32 {
 	r.Renewed, r.Rev, r.First, r.Tail, r.Leases, r.Lost, r.Told = b.Now(), unleasedRev, 0, 0, 0, nil, 0
 	slot := b.sessionSlots.Take()
 	b.putSession(slot, &r)
@@ -110,7 +110,7 @@ func (b *Book) addSession(r SessionRecord) uint32 {
 // is kept for at least one TTL plus grace period after its last heartbeat, so that a delayed duplicate of its first
 // request cannot reopen it. If the server created the session for a single request and no leases remain, the session
 // is removed immediately, because it cannot receive duplicates.
-func (b *Book) closeSession(slot uint32) {
+func (b *Ledger) closeSession(slot uint32) {
 	s := b.sessions.Edit(b.gen, slot)
 	if s.Leases == 0 && s.ephemeral() {
 		b.forgetSession(slot)
@@ -124,7 +124,7 @@ func (b *Book) closeSession(slot uint32) {
 	s.flags |= closed
 }
 
-func (b *Book) forgetSession(slot uint32) {
+func (b *Ledger) forgetSession(slot uint32) {
 	b.endPlacesOf(slot, Left)
 	s := b.sessions.At(slot)
 	b.liveSessions -= s.liveCount()
@@ -137,14 +137,14 @@ func (b *Book) forgetSession(slot uint32) {
 
 // heartbeat extends the deadlines of all the session's leases. The heartbeat counter (Rev) stays at unleasedRev until
 // the session gets its first lease, because other code relies on that value to recognize unused sessions.
-func (b *Book) heartbeat(s *sessionRow) {
+func (b *Ledger) heartbeat(s *sessionRow) {
 	s.Renewed = b.Now()
 	if s.Rev != unleasedRev {
 		s.Rev++
 	}
 }
 
-func (b *Book) sessionInfo(s *sessionRow) SessionInfo {
+func (b *Ledger) sessionInfo(s *sessionRow) SessionInfo {
 	shortest := b.spanOf(s).Lifespan
 	b.eachLeaseOf(s, func(slot uint32, _ *leaseRow) {
 		shortest = min(shortest, b.profileOf(slot).Lifespan)
@@ -153,7 +153,7 @@ func (b *Book) sessionInfo(s *sessionRow) SessionInfo {
 }
 
 // eachLeaseOf visits the leases of a session in the order they were granted.
-func (b *Book) eachLeaseOf(s *sessionRow, visit func(slot uint32, l *leaseRow)) {
+func (b *Ledger) eachLeaseOf(s *sessionRow, visit func(slot uint32, l *leaseRow)) {
 	for slot := s.First; slot != 0; {
 		l := b.leases.At(slot)
 		next := l.next()
@@ -162,7 +162,7 @@ func (b *Book) eachLeaseOf(s *sessionRow, visit func(slot uint32, l *leaseRow)) 
 	}
 }
 
-func (b *Book) renew(c Renew) Reply {
+func (b *Ledger) renew(c Renew) Reply {
 	if len(c.Held) > MaxLeasesPerSession+MaxLost {
 		return Reply{Refusal: refuse(Invalid, "the heartbeat lists %d leases, but a session holds at most %d", len(c.Held), MaxLeasesPerSession)}
 	}
@@ -187,7 +187,7 @@ func (b *Book) renew(c Renew) Reply {
 // reportLost returns the leases that a session has lost. Once a loss has been reported, it is forgotten, unless the
 // client still lists the lease as held. If the client lists a lease that the ledger does not know, the lease is
 // reported as lost without a reason.
-func (b *Book) reportLost(slot uint32, held []Ref) (lost []Lost) {
+func (b *Ledger) reportLost(slot uint32, held []Ref) (lost []Lost) {
 	believed := func(r Ref) bool {
 		for _, h := range held {
 			if h.ID == r.ID {
@@ -219,7 +219,7 @@ func (b *Book) reportLost(slot uint32, held []Ref) (lost []Lost) {
 
 // holds reports whether a reference names a lease that the session holds. A zero fencing token matches
 // any lease with that ID.
-func (b *Book) holds(session uint32, r Ref) bool {
+func (b *Ledger) holds(session uint32, r Ref) bool {
 	slot := b.findLease(r.ID)
 	if slot == 0 {
 		return false
@@ -231,7 +231,7 @@ func (b *Book) holds(session uint32, r Ref) bool {
 // rememberLost records that a session has lost a lease. It appends to the list in place, because copying the list
 // would take quadratic time when a session loses all of its leases. Appending is safe, because a snapshot of the list
 // has a fixed length and never sees the new elements.
-func (b *Book) rememberLost(slot uint32, x Lost) {
+func (b *Ledger) rememberLost(slot uint32, x Lost) {
 	extra := b.extra(slot)
 	old, told := extra.lost, extra.told
 	if len(old) >= MaxLost {
@@ -242,7 +242,7 @@ func (b *Book) rememberLost(slot uint32, x Lost) {
 }
 
 // TenantOf returns the tenant of a session, or "" if the session does not exist.
-func (b *Book) TenantOf(id SessionID) string {
+func (b *Ledger) TenantOf(id SessionID) string {
 	if slot := b.findSession(id); slot != 0 {
 		return b.owner(slot).tenant()
 	}
@@ -250,11 +250,11 @@ func (b *Book) TenantOf(id SessionID) string {
 }
 
 // findSession returns the table row of a live or closed session, or 0 if the session is unknown.
-func (b *Book) findSession(id SessionID) uint32 {
+func (b *Ledger) findSession(id SessionID) uint32 {
 	h := maphash.Bytes(b.sessionByID.Seed(), id[:])
 	return b.sessionByID.Find(h, func(slot uint32) bool { return b.sessions.At(slot).ID == id })
 }
 
-func (b *Book) sessionHash(slot uint32) uint64 {
+func (b *Ledger) sessionHash(slot uint32) uint64 {
 	return maphash.Bytes(b.sessionByID.Seed(), b.sessions.At(slot).ID[:])
 }

@@ -14,16 +14,16 @@ import (
 // the one that expired first. If no session can be replaced, the new session takes another seat. Ties go to the lowest
 // seat number, so that all replicas choose the same group.
 //
-// Sessions share either the seats of one feature (a GroupRecord) or the seats of a whole suite (a DrawRecord). A
+// Sessions share either the seats of one feature (a ChargeRecord) or the seats of a whole suite (a DrawRecord). A
 // seatGroup can refer to either kind of record.
 
-// seatGroup identifies the GroupRecord or DrawRecord that holds a seat. The value is the record's row number, with the
+// seatGroup identifies the ChargeRecord or DrawRecord that holds a seat. The value is the record's row number, with the
 // drawMark bit set for a DrawRecord. SeatRecord.Group uses the same encoding.
 type seatGroup uint32
 
 func groupOfDraw(slot uint32) seatGroup { return seatGroup(slot | drawMark) }
 
-// draw returns the row number of the DrawRecord that g refers to, or 0 if g refers to a GroupRecord.
+// draw returns the row number of the DrawRecord that g refers to, or 0 if g refers to a ChargeRecord.
 func (g seatGroup) draw() uint32 {
 	if g&drawMark == 0 {
 		return 0
@@ -33,7 +33,7 @@ func (g seatGroup) draw() uint32 {
 
 // groupOf returns the share group of a lease. For a suite component, the group is the one that shares the suite's
 // seats. For any other feature, the group is the one that shares the lease's seats.
-func (b *Book) groupOf(lease uint32) seatGroup {
+func (b *Ledger) groupOf(lease uint32) seatGroup {
 	charge := b.leases.At(lease).Group
 	if b.pools.At(b.groups.At(charge).Pool).Draw.Suite {
 		return groupOfDraw(b.drawOf[charge])
@@ -42,14 +42,14 @@ func (b *Book) groupOf(lease uint32) seatGroup {
 }
 
 // groupOn returns the group that holds a seat of a pool, or 0 if the seat is free.
-func (b *Book) groupOn(pool, seat uint32) seatGroup {
+func (b *Ledger) groupOn(pool, seat uint32) seatGroup {
 	if s := b.pools.At(pool).Seats.At(seat); s != nil {
 		return seatGroup(s.Group)
 	}
 	return 0
 }
 
-func (b *Book) seatsAt(g seatGroup) []uint32 {
+func (b *Ledger) seatsAt(g seatGroup) []uint32 {
 	if slot := g.draw(); slot != 0 {
 		return b.draws.At(slot).Seats
 	}
@@ -67,7 +67,7 @@ type sharer struct {
 // sharers appends the sessions of a share group to the given list. Leases that another session has replaced are left
 // out. On an ordinary seat, every other lease counts as one session. On a suite seat, a session counts once however
 // many components it uses, and lingering leases do not count.
-func (b *Book) sharers(list []sharer, g seatGroup) []sharer {
+func (b *Ledger) sharers(list []sharer, g seatGroup) []sharer {
 	slot := g.draw()
 	if slot == 0 {
 		for _, m := range b.members(uint32(g)) {
@@ -96,7 +96,7 @@ func (b *Book) sharers(list []sharer, g seatGroup) []sharer {
 // replaceableFrom returns the earliest time when another session may replace a lease on a shared seat. A lingering
 // lease can be replaced immediately, and an ordinary lease can be replaced once its TTL has passed. Other leases, such
 // as borrowed ones, can never be replaced.
-func (b *Book) replaceableFrom(slot uint32) Time {
+func (b *Ledger) replaceableFrom(slot uint32) Time {
 	switch p := b.pinAt(slot); {
 	case p == nil:
 		return b.deadlineOf(slot)
@@ -120,7 +120,7 @@ func firstReplaceable(list []sharer) (x sharer) {
 // openFrom returns the earliest time when another session can join a share group, and the lease that the session would
 // replace. If the group is not full, the returned time is the negated number of seats, so that larger groups sort
 // first.
-func (b *Book) openFrom(pool uint32, g seatGroup) (from Time, replaces uint32) {
+func (b *Ledger) openFrom(pool uint32, g seatGroup) (from Time, replaces uint32) {
 	var some [maxMembers]sharer
 	list := b.sharers(some[:0], g)
 	switch most := b.pools.At(pool).Share.MaxSessions; {
@@ -141,7 +141,7 @@ type opening struct {
 
 // findOpening finds a shared seat that a new session can join. It returns a refusal if the user already has as many
 // sessions as the license allows.
-func (b *Book) findOpening(k shareKey, who Principal) (opening, *Refusal) {
+func (b *Ledger) findOpening(k shareKey, who Principal) (opening, *Refusal) {
 	if total := b.pools.At(k.pool).Share.Total; total > 0 {
 		if n, x := b.countSharers(k); n >= total {
 			if x.stays > b.Now() {
@@ -160,7 +160,7 @@ func (b *Book) findOpening(k shareKey, who Principal) (opening, *Refusal) {
 
 // countSharers counts the sessions that have the given share key, on all seats. It also returns the session that can
 // be replaced first.
-func (b *Book) countSharers(k shareKey) (n int, x sharer) {
+func (b *Ledger) countSharers(k shareKey) (n int, x sharer) {
 	x.stays = Never
 	on := uint32(0)                          // the first seat of x
 	b.eachOtherJob(k, func(other shareKey) { // other jobs' sessions count, but cannot be replaced
@@ -178,7 +178,7 @@ func (b *Book) countSharers(k shareKey) (n int, x sharer) {
 
 // sessionsExceeded returns the refusal for a user who already has as many sessions as the license allows. The last
 // argument is the earliest time when one of the user's sessions can be replaced.
-func (b *Book) sessionsExceeded(pool uint32, who Principal, n int, stays Time) *Refusal {
+func (b *Ledger) sessionsExceeded(pool uint32, who Principal, n int, stays Time) *Refusal {
 	until := ""
 	if stays < Never {
 		until = fmt.Sprintf(" (a crashed session still counts for another %v)", stays.Sub(b.Now()).Round(time.Second))
@@ -189,7 +189,7 @@ func (b *Book) sessionsExceeded(pool uint32, who Principal, n int, stays Time) *
 
 // evictSharer removes a lease from a shared seat to make room for another session. On a suite seat, it removes the
 // evicted session's leases for all components of the suite.
-func (b *Book) evictSharer(slot uint32) {
+func (b *Ledger) evictSharer(slot uint32) {
 	g := b.groupOf(slot)
 	if g.draw() == 0 {
 		b.replaceLease(slot)
@@ -210,7 +210,7 @@ func (b *Book) evictSharer(slot uint32) {
 // holder that stopped sending heartbeats may keep working until its grace period ends, so its lease keeps the seat in
 // use until then. If several leases in one group have been replaced, only the one with the most seats is kept. The
 // kept lease lasts until the latest of their end times.
-func (b *Book) replaceLease(slot uint32) {
+func (b *Ledger) replaceLease(slot uint32) {
 	if b.lingers(slot) {
 		b.release(slot, b.dueReason(slot))
 		return
@@ -230,7 +230,7 @@ func (b *Book) replaceLease(slot uint32) {
 	b.pin(slot, Pin{Kind: PinReplaced, End: end})
 }
 
-func (b *Book) replaced(slot uint32) bool {
+func (b *Ledger) replaced(slot uint32) bool {
 	p := b.pinAt(slot)
 	return p != nil && p.Kind == PinReplaced
 }
@@ -264,7 +264,7 @@ func shareKeyOf(pool uint32, by Mask, p Principal) shareKey {
 // shares reports whether a client has supplied every field that the sharing rule compares. Without this check,
 // unrelated anonymous users would share a seat. Windows programs and batch jobs have no display, so their host name is
 // used as the display.
-func (b *Book) shares(by Mask, p Principal) bool {
+func (b *Ledger) shares(by Mask, p Principal) bool {
 	return by != 0 &&
 		(by&MaskUser == 0 || p.User != "") && (by&MaskHost == 0 || p.Host != "") &&
 		(by&MaskDisplay == 0 || p.Display != "" || p.Host != "" && b.corrects(displayDefaultsToHost)) &&

@@ -25,7 +25,7 @@ type crowds struct {
 
 // firstOpen returns the group with the given share key that will be the first to have room for another session. It
 // returns 0 if there is no such group.
-func (b *Book) firstOpen(k shareKey) seatGroup {
+func (b *Ledger) firstOpen(k shareKey) seatGroup {
 	c := b.crowds.of[k]
 	if c == nil {
 		return b.findOnly(k)
@@ -37,7 +37,7 @@ func (b *Book) firstOpen(k shareKey) seatGroup {
 	return b.groupOn(k.pool, seat)
 }
 
-func (b *Book) openFromSeat(pool uint32) func(seat uint32) Time {
+func (b *Ledger) openFromSeat(pool uint32) func(seat uint32) Time {
 	return func(seat uint32) Time {
 		from, _ := b.openFrom(pool, b.groupOn(pool, seat))
 		return from
@@ -45,7 +45,7 @@ func (b *Book) openFromSeat(pool uint32) func(seat uint32) Time {
 }
 
 // eachGroupOf visits the groups of a share key in no particular order.
-func (b *Book) eachGroupOf(k shareKey, visit func(g seatGroup)) {
+func (b *Ledger) eachGroupOf(k shareKey, visit func(g seatGroup)) {
 	c := b.crowds.of[k]
 	if c == nil {
 		if g := b.findOnly(k); g != 0 {
@@ -59,7 +59,7 @@ func (b *Book) eachGroupOf(k shareKey, visit func(g seatGroup)) {
 }
 
 // findOnly returns the only group of a share key, or 0 if the key has no group or several.
-func (b *Book) findOnly(k shareKey) seatGroup {
+func (b *Ledger) findOnly(k shareKey) seatGroup {
 	if !b.pools.At(k.pool).Suite {
 		return seatGroup(b.findGroup(k))
 	}
@@ -69,7 +69,7 @@ func (b *Book) findOnly(k shareKey) seatGroup {
 	return 0
 }
 
-func (b *Book) addOnly(k shareKey, g seatGroup) {
+func (b *Ledger) addOnly(k shareKey, g seatGroup) {
 	if slot := g.draw(); slot != 0 {
 		b.drawByHolder.Add(b.holderHash(holderKey{share: k}), slot, b.drawHash)
 	} else {
@@ -77,7 +77,7 @@ func (b *Book) addOnly(k shareKey, g seatGroup) {
 	}
 }
 
-func (b *Book) dropOnly(k shareKey, g seatGroup) {
+func (b *Ledger) dropOnly(k shareKey, g seatGroup) {
 	if slot := g.draw(); slot != 0 {
 		b.drawByHolder.Remove(b.holderHash(holderKey{share: k}), slot)
 	} else {
@@ -85,12 +85,12 @@ func (b *Book) dropOnly(k shareKey, g seatGroup) {
 	}
 }
 
-func (b *Book) indexGroup(k shareKey, g seatGroup) {
+func (b *Ledger) indexGroup(k shareKey, g seatGroup) {
 	b.countJobGroups(k, 1)
 	b.addGroup(k, g)
 }
 
-func (b *Book) countJobGroups(k shareKey, n int) {
+func (b *Ledger) countJobGroups(k shareKey, n int) {
 	job := k.job
 	if job == 0 || b.pools.At(k.pool).Share.Total == 0 {
 		return
@@ -107,7 +107,7 @@ func (b *Book) countJobGroups(k shareKey, n int) {
 	}
 }
 
-func (b *Book) countAllJobGroups() {
+func (b *Ledger) countAllJobGroups() {
 	b.bookedLeases.All(func(slot uint32, x *BookedLease) bool {
 		if l := b.leases.At(slot); x.Number != 0 && l != nil && !l.free() && b.groups.At(l.Group).Shared && b.members(l.Group)[0] == slot {
 			b.countJobGroups(b.shareKeyAt(l.Group), 1)
@@ -118,7 +118,7 @@ func (b *Book) countAllJobGroups() {
 
 // eachOtherJob visits the share keys that the same user has in other jobs. A user has one key for each booking, and
 // one key for seats outside any booking.
-func (b *Book) eachOtherJob(k shareKey, visit func(other shareKey)) {
+func (b *Ledger) eachOtherJob(k shareKey, visit func(other shareKey)) {
 	own := k.job
 	if k.job = 0; own != 0 {
 		visit(k)
@@ -131,7 +131,7 @@ func (b *Book) eachOtherJob(k shareKey, visit func(other shareKey)) {
 	}
 }
 
-func (b *Book) addGroup(k shareKey, g seatGroup) {
+func (b *Ledger) addGroup(k shareKey, g seatGroup) {
 	c := b.crowds.of[k]
 	if c == nil {
 		only := b.findOnly(k)
@@ -154,7 +154,7 @@ func (b *Book) addGroup(k shareKey, g seatGroup) {
 
 // unindexGroup removes a share group from the index after its last lease has ended. The last argument is the group's
 // first seat number.
-func (b *Book) unindexGroup(k shareKey, g seatGroup, seat uint32) {
+func (b *Ledger) unindexGroup(k shareKey, g seatGroup, seat uint32) {
 	b.countJobGroups(k, -1)
 	c := b.crowds.of[k]
 	if c == nil {
@@ -171,7 +171,7 @@ func (b *Book) unindexGroup(k shareKey, g seatGroup, seat uint32) {
 
 // reindexGroup updates a share group's position in its heap after the group's leases or seats have changed. Calling it
 // for a group that no longer exists is safe.
-func (b *Book) reindexGroup(g seatGroup) {
+func (b *Ledger) reindexGroup(g seatGroup) {
 	if len(b.crowds.of) == 0 {
 		return
 	}
@@ -195,7 +195,7 @@ func (b *Book) reindexGroup(g seatGroup) {
 const heapsPerEntry = 32
 
 // correctShareHeapKeys updates a limited number of heap entries whose deadlines have been extended by heartbeats.
-func (b *Book) correctShareHeapKeys() {
+func (b *Ledger) correctShareHeapKeys() {
 	heaps, left := heapsPerEntry, correctStep
 	for k, c := range b.crowds.of { // no result depends on the map order
 		if left = c.CorrectKeys(b.Now(), left, b.openFromSeat(k.pool)); left == 0 || heaps == 0 {
@@ -207,13 +207,13 @@ func (b *Book) correctShareHeapKeys() {
 
 // sharedByDraw reports whether a pool belongs to a suite component. For a component, sharing is decided on the suite's
 // seats rather than on the component's seats.
-func (b *Book) sharedByDraw(pool uint32) bool {
+func (b *Ledger) sharedByDraw(pool uint32) bool {
 	return b.pools.At(pool).Draw.Suite && b.corrects(nextSeat)
 }
 
 // groupIndexed reports whether a share group is correctly indexed. If the group is in a heap, its stored time must not
 // be later than the real time when a session can join.
-func (b *Book) groupIndexed(k shareKey, g seatGroup) bool {
+func (b *Ledger) groupIndexed(k shareKey, g seatGroup) bool {
 	c := b.crowds.of[k]
 	if c == nil {
 		return b.findOnly(k) == g
@@ -223,7 +223,7 @@ func (b *Book) groupIndexed(k shareKey, g seatGroup) bool {
 	return c.Len() > 1 && found && key <= from
 }
 
-func (b *Book) drawIndexed(k holderKey, slot uint32) bool {
+func (b *Ledger) drawIndexed(k holderKey, slot uint32) bool {
 	if k.session != 0 {
 		return b.findDraw(k) == slot
 	}
@@ -232,27 +232,27 @@ func (b *Book) drawIndexed(k holderKey, slot uint32) bool {
 
 // findGroup returns the row number of the group with the given share key. It returns 0 unless the key has exactly one
 // group.
-func (b *Book) findGroup(k shareKey) uint32 {
+func (b *Ledger) findGroup(k shareKey) uint32 {
 	return b.groupByShare.Find(b.shareHash(k), func(slot uint32) bool { return b.shareKeyAt(slot) == k })
 }
 
 // shareKeyAt returns the share key of a shared group of seats. All leases of the group have the
 // same key.
-func (b *Book) shareKeyAt(slot uint32) shareKey {
+func (b *Ledger) shareKeyAt(slot uint32) shareKey {
 	return b.shareKeyOfLease(b.groups.At(slot).Pool, b.members(slot)[0])
 }
 
 // shareKeyOfLease returns the share key of a lease in the given pool. For a suite component, the caller may pass the
 // suite's pool instead of the component's pool.
-func (b *Book) shareKeyOfLease(pool, lease uint32) shareKey {
+func (b *Ledger) shareKeyOfLease(pool, lease uint32) shareKey {
 	k := shareKeyOf(pool, b.pools.At(pool).Share.By, b.principalOf(b.leases.At(lease).Session))
 	k.job = b.bookedLease(lease).Number
 	return k
 }
 
-func (b *Book) groupHash(slot uint32) uint64 { return b.shareHash(b.shareKeyAt(slot)) }
+func (b *Ledger) groupHash(slot uint32) uint64 { return b.shareHash(b.shareKeyAt(slot)) }
 
-func (b *Book) shareHash(k shareKey) uint64 {
+func (b *Ledger) shareHash(k shareKey) uint64 {
 	var buf [128]byte // enough for typical names; a larger buffer would take longer to zero
 	key := binary.AppendUvarint(binary.LittleEndian.AppendUint32(buf[:0], k.pool), k.job)
 	for _, field := range [...]string{k.user, k.host, k.display, k.vendor} {

@@ -4,7 +4,7 @@ import "slices"
 
 // planSuiteSharing is like planSharing, but for a component of a suite. If the session shares a suite seat, the
 // requested item reuses the component seats that are already checked out under that suite seat.
-func (b *Book) planSuiteSharing(p *plan, session uint32, who Principal, earlier []plan) *Refusal {
+func (b *Ledger) planSuiteSharing(p *plan, session uint32, who Principal, earlier []plan) *Refusal {
 	for _, payer := range b.payers(b.pools.At(p.pool)) {
 		x, refusal := b.findDrawFor(payer, session, who, earlier)
 		if refusal != nil {
@@ -29,7 +29,7 @@ func (b *Book) planSuiteSharing(p *plan, session uint32, who Principal, earlier 
 // chargeOn finds component seats that another session can share, among those checked out under the given suite seats.
 // The "leaves" argument is a lease whose session is about to be replaced, or 0. That session does not count toward the
 // sharing limit. The second result is a lingering lease that must end to make room, or 0.
-func (b *Book) chargeOn(draw, pool, leaves uint32) (charge, lingers uint32) {
+func (b *Ledger) chargeOn(draw, pool, leaves uint32) (charge, lingers uint32) {
 	most := b.pools.At(pool).Share.MaxSessions
 	for _, g := range b.draws.At(draw).Charges {
 		if x := b.groups.At(g); x.Pool != pool || !x.Shared {
@@ -57,7 +57,7 @@ func (b *Book) chargeOn(draw, pool, leaves uint32) (charge, lingers uint32) {
 
 // findDrawFor finds the suite seats that a session already has or can share. It returns a zero value if the session
 // needs new suite seats.
-func (b *Book) findDrawFor(pool, session uint32, who Principal, earlier []plan) (opening, *Refusal) {
+func (b *Ledger) findDrawFor(pool, session uint32, who Principal, earlier []plan) (opening, *Refusal) {
 	by := b.pools.At(pool).Share.By
 	if b.corrects(nextSeat) && b.shares(by, who) {
 		if slot := b.drawHeld(pool, session); slot != 0 {
@@ -84,7 +84,7 @@ func (b *Book) findDrawFor(pool, session uint32, who Principal, earlier []plan) 
 }
 
 // drawHeld returns the suite seats that a session is using in the given pool, or 0 if there are none.
-func (b *Book) drawHeld(pool, session uint32) (slot uint32) {
+func (b *Ledger) drawHeld(pool, session uint32) (slot uint32) {
 	if session == 0 {
 		return 0
 	}
@@ -98,7 +98,7 @@ func (b *Book) drawHeld(pool, session uint32) (slot uint32) {
 
 // canShare reports whether a session can share seats that are already in use. For a suite component, it looks at the
 // suite's seats.
-func (b *Book) canShare(pool, session uint32, who Principal) bool {
+func (b *Ledger) canShare(pool, session uint32, who Principal) bool {
 	p, suites := b.pools.At(pool), []uint32{pool}
 	switch {
 	case p.Draw.Suite:

@@ -125,7 +125,7 @@ func TestASeatStaysChargedWhileSomebodyMayBelieveInIt(t *testing.T) {
 	w.must(as(checkout(9, "cad", 1), "bob", "ws1"))
 }
 
-func TestALicenceMayBoundTheSessionsOfAUserAltogether(t *testing.T) {
+func TestALicenseMayBoundTheSessionsOfAUserAltogether(t *testing.T) {
 	e := shared("cad", 9, 2)
 	e.Share.Total = 4
 	w := newWorld(t, e)
@@ -199,7 +199,7 @@ func TestSessionsBeginTheNextSeatOnceTheLogVersionHasRisen(t *testing.T) {
 	}
 	studio := bundle("studio", 3, true, part("post", 1))
 	studio.Share = lease.ShareRule{By: lease.MaskUser, MaxSessions: 2}
-	w.must(lease.InstallLicence{Licence: licence("L-1", shared("cad", 3, 2), studio)})
+	w.must(lease.InstallLicense{Licence: license("L-1", shared("cad", 3, 2), studio)})
 	for n := byte(1); n <= 2; n++ {
 		w.must(and(as(checkout(n, "cad", 1), "ann", "ws1"), "post", 1))
 	}

@@ -57,13 +57,13 @@ type TenantStatus struct {
 
 // Licensed reports whether a tenant has a license or still has seats in use. A tenant with neither is only a name that
 // has appeared in requests.
-func (b *Book) Licensed(tenant string) bool {
+func (b *Ledger) Licensed(tenant string) bool {
 	u := b.tenants[tenant]
 	return u != nil && u.pools > 0
 }
 
 // LicensedTenants returns the tenants that have a license or still have seats in use, in no particular order.
-func (b *Book) LicensedTenants() (names []string) {
+func (b *Ledger) LicensedTenants() (names []string) {
 	for name, u := range b.tenants {
 		if u.pools > 0 {
 			names = append(names, name)
@@ -74,11 +74,11 @@ func (b *Book) LicensedTenants() (names []string) {
 
 // Unleased returns the number of stored sessions that never had a lease, and how many of those belong to
 // tenants without a license.
-func (b *Book) Unleased() (all, unlicensed int) { return b.unleased, b.unlicensed }
+func (b *Ledger) Unleased() (all, unlicensed int) { return b.unleased, b.unlicensed }
 
 // CountsOf returns how many live sessions and leases a tenant has. An empty tenant means all tenants. The running time
 // depends on the number of pools, not on the number of leases.
-func (b *Book) CountsOf(tenant string) (sessions, leases int) {
+func (b *Ledger) CountsOf(tenant string) (sessions, leases int) {
 	if tenant == "" {
 		return b.Counts()
 	}
@@ -93,7 +93,7 @@ func (b *Book) CountsOf(tenant string) (sessions, leases int) {
 }
 
 // LeasesOfVendor returns the number of a vendor's current leases in a tenant. An empty tenant means all tenants.
-func (b *Book) LeasesOfVendor(tenant, vendor string) (leases int) {
+func (b *Ledger) LeasesOfVendor(tenant, vendor string) (leases int) {
 	for _, i := range b.slotsOfPools(tenant) {
 		if p := b.pools.At(i); p.Vendor == vendor {
 			leases += int(p.Grants - p.Releases)
@@ -105,7 +105,7 @@ func (b *Book) LeasesOfVendor(tenant, vendor string) (leases int) {
 // Tenants returns the tenants that have a license, seats in use or a policy, sorted by name. Tenants named in the
 // argument are always included. The second result holds the totals for all tenants that are not listed. The call costs
 // about as much as listing the pools.
-func (b *Book) Tenants(also []string) (list []TenantStatus, unlicensed Strangers) {
+func (b *Ledger) Tenants(also []string) (list []TenantStatus, unlicensed UnknownTenants) {
 	by := map[string]*TenantStatus{}
 	of := func(name string) *TenantStatus {
 		if by[name] == nil {
@@ -116,7 +116,7 @@ func (b *Book) Tenants(also []string) (list []TenantStatus, unlicensed Strangers
 	for _, name := range also {
 		of(name)
 	}
-	for _, x := range b.licences {
+	for _, x := range b.licenses {
 		of(x.Tenant).Licences++
 	}
 	for _, p := range b.policies {
@@ -154,11 +154,11 @@ func (b *Book) Tenants(also []string) (list []TenantStatus, unlicensed Strangers
 	return list, unlicensed
 }
 
-// Strangers holds the totals of unknown tenants, which exist only as names in requests.
-type Strangers struct{ Tenants, Sessions, Unleased int }
+// UnknownTenants holds the totals of unknown tenants, which exist only as names in requests.
+type UnknownTenants struct{ Tenants, Sessions, Unleased int }
 
 // countSession adjusts a tenant's counts of live sessions and of sessions that never had a lease.
-func (b *Book) countSession(tenant string, live, unleased int) {
+func (b *Ledger) countSession(tenant string, live, unleased int) {
 	u := b.useOf(tenant)
 	u.sessions += live
 	u.unleased += unleased
@@ -170,7 +170,7 @@ func (b *Book) countSession(tenant string, live, unleased int) {
 }
 
 // countPool adds n to a tenant's count of pools. A tenant without pools counts as unlicensed.
-func (b *Book) countPool(tenant string, n int) {
+func (b *Ledger) countPool(tenant string, n int) {
 	u := b.useOf(tenant)
 	if u.pools == 0 {
 		b.unlicensed -= u.unleased
@@ -181,7 +181,7 @@ func (b *Book) countPool(tenant string, n int) {
 	b.dropTenantIfUnused(tenant, u)
 }
 
-func (b *Book) useOf(tenant string) *tenantUse {
+func (b *Ledger) useOf(tenant string) *tenantUse {
 	u := b.tenants[tenant]
 	if u == nil {
 		u = &tenantUse{}
@@ -190,7 +190,7 @@ func (b *Book) useOf(tenant string) *tenantUse {
 	return u
 }
 
-func (b *Book) dropTenantIfUnused(tenant string, u *tenantUse) {
+func (b *Ledger) dropTenantIfUnused(tenant string, u *tenantUse) {
 	if *u == (tenantUse{}) {
 		delete(b.tenants, tenant)
 	}
@@ -199,7 +199,7 @@ func (b *Book) dropTenantIfUnused(tenant string, u *tenantUse) {
 // refuseUnleased returns a refusal if a tenant has too many sessions that never got a lease (MaxUnleased). The ledger
 // calls it before opening a session for a request that got no seat. The refusal is not stored, so the request has no
 // effect.
-func (b *Book) refuseUnleased(tenant string) *Refusal {
+func (b *Ledger) refuseUnleased(tenant string) *Refusal {
 	n, whose := b.unlicensed, "tenants without a license have"
 	if b.Licensed(tenant) {
 		n, whose = b.tenants[tenant].unleased, "tenant "+tenant+" has"
@@ -213,8 +213,8 @@ func (b *Book) refuseUnleased(tenant string) *Refusal {
 }
 
 // checkTenants verifies the counters of each tenant by recounting them.
-func (b *Book) checkTenants() error {
-	again := Book{tenants: map[string]*tenantUse{}}
+func (b *Ledger) checkTenants() error {
+	again := Ledger{tenants: map[string]*tenantUse{}}
 	b.pools.All(func(_ uint32, p *PoolRecord) bool {
 		if p.Feature != "" {
 			again.countPool(p.Tenant, 1)
@@ -277,9 +277,9 @@ func (s slotsByTenant) remove(tenant string, slot uint32) {
 type catalog struct {
 	pools      []uint32                // sorted by row number
 	packages   map[string]*Entitlement // the last license line that defines each package
-	superseded map[vendorFeature]Calendar
+	superseded map[vendorFeature]Date
 	// nextDate is the next date when one of the tenant's license lines starts or expires, or 0 if there is none.
-	nextDate Calendar
+	nextDate Date
 	// policyGrace is an upper bound on the grace period that a policy has given to any live lease.
 	policyGrace graceBound
 }
@@ -289,7 +289,7 @@ type catalog struct {
 type graceBound time.Duration
 
 // poolsOf returns the row numbers of a tenant's pools in ascending order. The caller must not change the slice.
-func (b *Book) poolsOf(tenant string) []uint32 {
+func (b *Ledger) poolsOf(tenant string) []uint32 {
 	if c := b.catalogs[tenant]; c != nil {
 		return c.pools
 	}
@@ -298,22 +298,22 @@ func (b *Book) poolsOf(tenant string) []uint32 {
 
 // tenantsMatching returns a list with only the given tenant. If the tenant is empty, it returns the sorted names of
 // all tenants that have pools.
-func (b *Book) tenantsMatching(tenant string) []string {
+func (b *Ledger) tenantsMatching(tenant string) []string {
 	if tenant != "" {
 		return []string{tenant}
 	}
 	return slices.Sorted(maps.Keys(b.catalogs))
 }
 
-// licencesOf returns the licenses of a tenant, sorted by ID. The caller must not change the slice.
-func (t *tables) licencesOf(tenant string) []*Licence {
-	from := sort.Search(len(t.licences), func(i int) bool { return t.licences[i].Tenant >= tenant })
-	to := sort.Search(len(t.licences), func(i int) bool { return t.licences[i].Tenant > tenant })
-	return t.licences[from:to:to]
+// licensesOf returns the licenses of a tenant, sorted by ID. The caller must not change the slice.
+func (t *tables) licensesOf(tenant string) []*License {
+	from := sort.Search(len(t.licenses), func(i int) bool { return t.licenses[i].Tenant >= tenant })
+	to := sort.Search(len(t.licenses), func(i int) bool { return t.licenses[i].Tenant > tenant })
+	return t.licenses[from:to:to]
 }
 
-// eachChargeIn visits each GroupRecord that holds seats of a pool, in no particular order.
-func (b *Book) eachChargeIn(pool uint32, visit func(charge uint32)) {
+// eachChargeIn visits each ChargeRecord that holds seats of a pool, in no particular order.
+func (b *Ledger) eachChargeIn(pool uint32, visit func(charge uint32)) {
 	for slot := range b.dueLeases.SlotsOf(pool) {
 		if charge := b.leases.At(slot).Group; b.members(charge)[0] == slot {
 			visit(charge)
@@ -322,7 +322,7 @@ func (b *Book) eachChargeIn(pool uint32, visit func(charge uint32)) {
 }
 
 // eachDrawOf visits each DrawRecord that holds license tokens or suite seats of a tenant, in no particular order.
-func (b *Book) eachDrawOf(tenant string, visit func(draw uint32)) {
+func (b *Ledger) eachDrawOf(tenant string, visit func(draw uint32)) {
 	for _, pool := range b.poolsOf(tenant) {
 		if b.pools.At(pool).Draw.Of == "" {
 			continue
@@ -336,7 +336,7 @@ func (b *Book) eachDrawOf(tenant string, visit func(draw uint32)) {
 }
 
 // TenantNames returns the sorted names of the tenants that have a license, seats in use or a policy.
-func (b *Book) TenantNames() []string {
+func (b *Ledger) TenantNames() []string {
 	names := slices.Collect(maps.Keys(b.catalogs))
 	for _, p := range b.policies {
 		names = append(names, p.Tenant)

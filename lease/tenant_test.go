@@ -108,16 +108,16 @@ func TestInventedTenantsShareOneBoundOfSessions(t *testing.T) {
 	if others.Tenants != 4999 || others.Unleased != lease.MaxUnleased-20 {
 		t.Errorf("strangers: %+v", others)
 	}
-	l := licence("L-7", feature("cad", 3))
+	l := license("L-7", feature("cad", 3))
 	l.Tenant = "t7"
-	w.must(lease.InstallLicence{Licence: l})
+	w.must(lease.InstallLicense{Licence: l})
 	if !w.Licensed("t7") || w.Licensed("t8") {
 		t.Error("a licence does not make a tenant known")
 	}
 	all, strangers := w.Unleased()
 	w.equal("strangers' sessions beside those of a tenant that is licensed now", [2]int{all, strangers}, [2]int{lease.MaxUnleased + 1, lease.MaxUnleased - 20})
 	w.refused(lease.NoFeature, stranger(1<<42, "new", "cad"))
-	w.must(lease.RemoveLicence{Tenant: "t7", ID: "L-7"})
+	w.must(lease.RemoveLicense{Tenant: "t7", ID: "L-7"})
 	if w.Licensed("t7") {
 		t.Error("without its licence it is known still")
 	}

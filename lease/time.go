@@ -24,19 +24,19 @@ func (t Time) Add(d time.Duration) Time {
 // Sub returns the duration t-u.
 func (t Time) Sub(u Time) time.Duration { return time.Duration(t - u) }
 
-// Calendar is a date and time in Unix milliseconds. Calendar values are used for license dates and for display, but
+// Date is a calendar date and time in Unix milliseconds. Dates are used for license dates and for display, but
 // never for lease deadlines. Zero means no date.
-type Calendar int64
+type Date int64
 
-// CalendarOf converts a wall-clock time to a Calendar.
-func CalendarOf(t time.Time) Calendar { return Calendar(t.UnixMilli()) }
+// DateOf converts a wall-clock time to a Date.
+func DateOf(t time.Time) Date { return Date(t.UnixMilli()) }
 
 // Time returns the date as a time.Time in UTC.
-func (c Calendar) Time() time.Time { return time.UnixMilli(int64(c)).UTC() }
+func (c Date) Time() time.Time { return time.UnixMilli(int64(c)).UTC() }
 
 // Advance moves cluster time forward to t, and never moves it back. The second argument is the leader's wall-clock
 // time. If that time is plausible, it becomes the date that decides when licenses start and expire.
-func (b *Book) Advance(t Time, wall Calendar) {
+func (b *Ledger) Advance(t Time, wall Date) {
 	passed := max(0, t.Sub(b.Now()))
 	b.Header.Now = max(b.Header.Now, t)
 	b.dueLeases.CorrectKeys(b.Now(), correctStep, b.leaseDue)
@@ -71,7 +71,7 @@ const (
 // advanceCalendar updates the cluster's calendar date from the wall clock, as long as the clock is plausible. The date
 // never goes back, so setting a clock back cannot revive an expired license. A jump forward is delayed for a while, so
 // that one wrong clock cannot expire all licenses.
-func (b *Book) advanceCalendar(passed time.Duration, wall Calendar) {
+func (b *Ledger) advanceCalendar(passed time.Duration, wall Date) {
 	h := &b.Header
 	if h.Calendar == 0 {
 		if wall > h.Calendar {
@@ -79,7 +79,7 @@ func (b *Book) advanceCalendar(passed time.Duration, wall Calendar) {
 		}
 		return
 	}
-	plausible := h.Anchor + Calendar((h.Now.Sub(h.AnchorTime)+CalendarSlack)/time.Millisecond)
+	plausible := h.Anchor + Date((h.Now.Sub(h.AnchorTime)+CalendarSlack)/time.Millisecond)
 	switch {
 	case wall <= plausible:
 		h.HeldSince = 0
@@ -90,7 +90,7 @@ func (b *Book) advanceCalendar(passed time.Duration, wall Calendar) {
 		fallthrough
 	default:
 		// While the jump is delayed, advance the calendar at the rate of cluster time.
-		ms := Calendar(h.Now/Time(time.Millisecond)) - Calendar((h.Now-Time(passed))/Time(time.Millisecond))
+		ms := Date(h.Now/Time(time.Millisecond)) - Date((h.Now-Time(passed))/Time(time.Millisecond))
 		h.Calendar = max(h.Calendar, min(h.Calendar+ms, plausible))
 		if h.Now.Sub(h.HeldSince) >= CalendarHold {
 			h.Calendar, h.Anchor, h.AnchorTime, h.HeldSince = wall, wall, h.Now, 0
@@ -100,7 +100,7 @@ func (b *Book) advanceCalendar(passed time.Duration, wall Calendar) {
 
 // acceptAgreedDate immediately accepts a forward jump of the date that the cluster was delaying. One clock may be
 // wrong, but if a quorum of nodes agrees on the new date, the cluster must have been shut down in the meantime.
-func (b *Book) acceptAgreedDate(date Calendar) {
+func (b *Ledger) acceptAgreedDate(date Date) {
 	if b.HeldSince == 0 || date <= b.Header.Calendar {
 		return
 	}
@@ -110,12 +110,12 @@ func (b *Book) acceptAgreedDate(date Calendar) {
 
 // followDrift corrects the expected date (Header.Anchor) when the wall clock runs slightly faster than cluster time.
 // Each correction is limited, so many small clock jumps cannot add up to more than calendarDrift allows.
-func (h *Header) followDrift(wall Calendar) {
+func (h *Header) followDrift(wall Date) {
 	elapsed := h.Now.Sub(h.AnchorTime)
 	if elapsed < calendarStep {
 		return
 	}
-	expected := h.Anchor + Calendar(elapsed/time.Millisecond)
-	ahead := min(wall-expected, Calendar(elapsed/calendarDrift/time.Millisecond))
+	expected := h.Anchor + Date(elapsed/time.Millisecond)
+	ahead := min(wall-expected, Date(elapsed/calendarDrift/time.Millisecond))
 	h.Anchor, h.AnchorTime = expected+max(0, ahead), h.AnchorTime.Add(elapsed.Truncate(time.Millisecond))
 }

@@ -7,7 +7,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-func ms(d time.Duration) lease.Calendar { return lease.Calendar(d / time.Millisecond) }
+func ms(d time.Duration) lease.Date { return lease.Date(d / time.Millisecond) }
 
 // expiring returns a world with a feature that ends in a day.
 func expiring(t *testing.T) *world {
@@ -50,7 +50,7 @@ func TestADateOnWhichTheClocksAgreeIsBelievedAtOnce(t *testing.T) {
 	w := newWorld(t)
 	begins := feature("cad", 1)
 	begins.Start = launch + ms(day)
-	w.must(lease.InstallLicence{Licence: licence("next", begins)})
+	w.must(lease.InstallLicense{Licence: license("next", begins)})
 	now := launch + ms(4*day)
 	w.Advance(w.Now().Add(time.Second), now)
 	w.refused(lease.NotStarted, checkout(1, "cad", 1))
@@ -119,7 +119,7 @@ func TestTimeNeverRunsBack(t *testing.T) {
 
 // What is shown of a pool whose licence has ended is when it ended, not that it never does.
 func TestAnExpiredPoolShowsWhenItEnded(t *testing.T) {
-	ends := launch + lease.Calendar(day/time.Millisecond)
+	ends := launch + lease.Date(day/time.Millisecond)
 	e := feature("cad", 2)
 	e.Expiry = ends
 	w := newWorld(t, e)
@@ -128,8 +128,8 @@ func TestAnExpiredPoolShowsWhenItEnded(t *testing.T) {
 	w.must(lease.Tick{})
 	w.equal("expiry", w.Pools("")[0].Expiry, ends)
 	later := feature("cad", 1)
-	later.Expiry = ends + lease.Calendar(9*day/time.Millisecond)
+	later.Expiry = ends + lease.Date(9*day/time.Millisecond)
 	later.Serial = "later"
-	w.must(lease.InstallLicence{Licence: licence("L-2", later)})
+	w.must(lease.InstallLicense{Licence: license("L-2", later)})
 	w.equal("expiry of what is valid", w.Pools("")[0].Expiry, later.Expiry)
 }

@@ -24,10 +24,10 @@ type TrustKey struct {
 func (TrustKey) isCommand() {}
 
 // TrustedKeys returns the stored public keys in sorted order. The caller must not modify the result.
-func (b *Book) TrustedKeys() []string { return b.trustedKeys }
+func (b *Ledger) TrustedKeys() []string { return b.trustedKeys }
 
-// TrustedKeys is like Book.TrustedKeys.
-func (f *Frozen) TrustedKeys() []string { return f.t.trustedKeys }
+// TrustedKeys is like Ledger.TrustedKeys.
+func (f *View) TrustedKeys() []string { return f.t.trustedKeys }
 
 // Check refuses a command that is malformed, or that would exceed the limit, given the keys that are stored.
 func (c TrustKey) Check(stored []string) *Refusal {
@@ -40,7 +40,7 @@ func (c TrustKey) Check(stored []string) *Refusal {
 	return nil
 }
 
-func (b *Book) trustKey(c TrustKey) Reply {
+func (b *Ledger) trustKey(c TrustKey) Reply {
 	if refusal := c.Check(b.trustedKeys); refusal != nil {
 		return Reply{Refusal: refusal}
 	}
@@ -56,7 +56,7 @@ func (b *Book) trustKey(c TrustKey) Reply {
 // resumeTrust sets the trusted keys after a restore. A cluster that restores its own backup keeps its current keys, so that
 // a removed key stays removed. Any other cluster adds the backup's keys to its own, because it needs them to install
 // renewals of the backup's licenses. The result may then exceed MaxTrustedKeys.
-func (b *Book) resumeTrust(old *Book, sameCluster bool) {
+func (b *Ledger) resumeTrust(old *Ledger, sameCluster bool) {
 	if sameCluster {
 		b.trustedKeys = old.trustedKeys
 		return

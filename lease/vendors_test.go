@@ -11,7 +11,7 @@ import (
 )
 
 // signedBy gives a license a text with one signature line for each key. A key is a byte, which is repeated to form its ID.
-func signedBy(x lease.Licence, keys ...byte) lease.Licence {
+func signedBy(x lease.License, keys ...byte) lease.License {
 	x.Text = fmt.Appendf(nil, "%s %s %d %v %v\n\n", x.ID, x.Cluster, x.Issued, x.Revoked, x.Entitlements)
 	for _, k := range keys {
 		x.Text = fmt.Appendf(x.Text, "%s%s %s\n", lease.SignatureMark, x.Vendor, base64.StdEncoding.EncodeToString([]byte{k, k, k, k, 0, 0}))
@@ -21,17 +21,17 @@ func signedBy(x lease.Licence, keys ...byte) lease.Licence {
 
 const oldKey, newKey, zetaKey = "acme+01010101", "acme+02020202", "zeta+03030303"
 
-func (w *world) replace(x lease.Licence) {
+func (w *world) replace(x lease.License) {
 	w.t.Helper()
-	w.must(lease.InstallLicence{Licence: x, Replace: true})
+	w.must(lease.InstallLicense{Licence: x, Replace: true})
 }
 
-func ofZeta(x lease.Licence) lease.Licence {
+func ofZeta(x lease.License) lease.License {
 	x.Vendor = "zeta"
 	return signedBy(x, 3)
 }
 
-func boundAndSigned(x lease.Licence) lease.Licence {
+func boundAndSigned(x lease.License) lease.License {
 	x.Cluster = lease.ClusterKeyPrefix + "site"
 	return signedBy(x, 1)
 }
@@ -46,8 +46,8 @@ func accepting(c lease.Checkout, a lease.Accept) lease.Checkout {
 	return c
 }
 
-func issuedOn(day int, x lease.Licence) lease.Licence {
-	x.Issued = launch - lease.Calendar(100-day)*24*3600*1000
+func issuedOn(day int, x lease.License) lease.License {
+	x.Issued = launch - lease.Date(100-day)*24*3600*1000
 	return x
 }
 
@@ -55,8 +55,8 @@ func TestEveryCommandUsesOnlyTheAcceptedVendorsPools(t *testing.T) {
 	w := newWorld(t)
 	render := feature("render", 2)
 	render.BorrowHours = 24
-	w.replace(signedBy(licence("a", render), 1))
-	w.replace(ofZeta(licence("z", render)))
+	w.replace(signedBy(license("a", render), 1))
+	w.replace(ofZeta(license("z", render)))
 	zeta := lease.Accept{Keys: zetaKey}
 	item := lease.Item{Feature: "render", Count: 1, Accept: zeta}
 	w.must(lease.RotateBorrowKey{Kid: "k", Public: [32]byte{1}, Seed: [32]byte{2}})
@@ -79,10 +79,10 @@ func TestEveryCommandUsesOnlyTheAcceptedVendorsPools(t *testing.T) {
 
 func TestARefusalSaysWhatWasNotAccepted(t *testing.T) {
 	w := newWorld(t)
-	w.replace(signedBy(licence("a", variant("basic", feature("cad", 2))), 1))
+	w.replace(signedBy(license("a", variant("basic", feature("cad", 2))), 1))
 	ended := feature("cad", 2)
 	ended.Expiry = launch - 1
-	w.replace(ofZeta(licence("z", ended)))
+	w.replace(ofZeta(license("z", ended)))
 	for accept, want := range map[lease.Accept]lease.Reason{
 		{Keys: newKey}:                  lease.NotGenuine,
 		{Keys: oldKey, Bound: true}:     lease.NotGenuine,
@@ -99,8 +99,8 @@ func TestARefusalSaysWhatWasNotAccepted(t *testing.T) {
 
 func TestASessionCanHoldTwoEditionsOfAFeature(t *testing.T) {
 	w := newWorld(t)
-	w.replace(licence("basic", variant("basic", feature("cad", 1))))
-	w.replace(licence("pro", variant("pro", feature("cad", 1))))
+	w.replace(license("basic", variant("basic", feature("cad", 1))))
+	w.replace(license("pro", variant("pro", feature("cad", 1))))
 	for _, edition := range []string{"pro", "basic", "pro"} {
 		w.equal("edition", w.must(accepting(checkout(1, "cad", 1), lease.Accept{Variant: edition})).Leases[0].Origin.Variant, edition)
 	}
@@ -109,8 +109,8 @@ func TestASessionCanHoldTwoEditionsOfAFeature(t *testing.T) {
 
 func TestPaidSeatsAreUsedBeforeALeftoverTrial(t *testing.T) {
 	w := newWorld(t)
-	w.replace(signedBy(licence("trial", feature("draw", 2)), 1))
-	w.replace(boundAndSigned(licence("paid", feature("draw", 2))))
+	w.replace(signedBy(license("trial", feature("draw", 2)), 1))
+	w.replace(boundAndSigned(license("paid", feature("draw", 2))))
 	strict := lease.Accept{Keys: oldKey, Bound: true}
 	w.equal("a released program's license", w.must(checkout(1, "draw", 1)).Leases[0].Origin.Licence, "paid")
 	w.equal("seat", w.must(accepting(checkout(2, "draw", 1), strict)).Leases[0].Seats[0], 2)
@@ -122,11 +122,11 @@ func TestLicenseTokensMustBeAcceptedToo(t *testing.T) {
 	w := newWorld(t)
 	solve := feature("solve", 9)
 	solve.Draw = lease.Draw{Of: "units", Cost: 2, Per: 1}
-	w.replace(signedBy(licence("trial", feature("units", 10)), 1))
-	w.replace(boundAndSigned(licence("solver", solve)))
+	w.replace(signedBy(license("trial", feature("units", 10)), 1))
+	w.replace(boundAndSigned(license("solver", solve)))
 	strict := lease.Accept{Keys: oldKey, Bound: true}
 	w.refused(lease.NotGenuine, accepting(checkout(1, "solve", 1), strict))
-	w.replace(boundAndSigned(licence("paid", feature("units", 2))))
+	w.replace(boundAndSigned(license("paid", feature("units", 2))))
 	w.must(accepting(checkout(1, "solve", 1), strict))
 	w.queued(1, waiting(accepting(checkout(2, "solve", 1), strict)))
 	w.must(checkout(3, "units", 10))
@@ -134,36 +134,36 @@ func TestLicenseTokensMustBeAcceptedToo(t *testing.T) {
 
 func TestSeatsUnderTheOldKeyAreLeftToProgramsThatNeedThem(t *testing.T) {
 	w := newWorld(t)
-	w.replace(signedBy(licence("first", feature("cad", 1)), 1))
-	w.replace(signedBy(licence("second", feature("cad", 1)), 2))
+	w.replace(signedBy(license("first", feature("cad", 1)), 1))
+	w.replace(signedBy(license("second", feature("cad", 1)), 2))
 	w.equal("a new program's license", w.must(accepting(checkout(1, "cad", 1), lease.Accept{Keys: oldKey + " " + newKey})).Leases[0].Origin.Licence, "second")
 	w.equal("a released program's license", w.must(checkout(2, "cad", 1)).Leases[0].Origin.Licence, "first")
 }
 
 func TestALicenseWithTwoSignaturesCountsOnce(t *testing.T) {
 	w := newWorld(t)
-	order := licence("order", feature("cad", 2))
+	order := license("order", feature("cad", 2))
 	w.replace(signedBy(order, 1))
 	w.must(accepting(checkout(1, "cad", 1), lease.Accept{Keys: oldKey}))
-	w.must(lease.InstallLicence{Licence: signedBy(order, 2)})
-	w.refused(lease.Invalid, lease.InstallLicence{Licence: signedBy(order, 1)})
+	w.must(lease.InstallLicense{Licence: signedBy(order, 2)})
+	w.refused(lease.Invalid, lease.InstallLicense{Licence: signedBy(order, 1)})
 	w.replace(signedBy(order, 2))
-	w.equal("keys", w.Licences("")[0].Provenance().Keys, oldKey+" "+newKey)
+	w.equal("keys", w.Licenses("")[0].Provenance().Keys, oldKey+" "+newKey)
 	w.equal("pools", len(w.Pools("")), 1)
 	w.must(accepting(checkout(2, "cad", 1), lease.Accept{Keys: newKey}))
 	w.refused(lease.NoSeats, accepting(checkout(3, "cad", 1), lease.Accept{Keys: oldKey}))
-	w.refused(lease.Invalid, lease.InstallLicence{Licence: signedBy(order, 4, 5, 6), Replace: true})
+	w.refused(lease.Invalid, lease.InstallLicense{Licence: signedBy(order, 4, 5, 6), Replace: true})
 }
 
 func TestAnotherSignatureMovesNoSeatsThatAreInUse(t *testing.T) {
 	w := newWorld(t)
-	first, second := licence("first", feature("cad", 1)), licence("second", feature("cad", 1))
+	first, second := license("first", feature("cad", 1)), license("second", feature("cad", 1))
 	w.replace(signedBy(first, 1))
 	w.replace(signedBy(second, 1))
-	w.replace(signedBy(licence("other", feature("mesh", 1)), 1))
+	w.replace(signedBy(license("other", feature("mesh", 1)), 1))
 	w.must(checkout(1, "cad", 2))
 	w.must(checkout(2, "mesh", 1))
-	for _, x := range []lease.Licence{signedBy(first, 1, 2), signedBy(second, 1, 2), signedBy(licence("other", feature("mesh", 2)), 2)} {
+	for _, x := range []lease.License{signedBy(first, 1, 2), signedBy(second, 1, 2), signedBy(license("other", feature("mesh", 2)), 2)} {
 		w.replace(x)
 		w.equal("pools and alarms", fmt.Sprint(len(w.Pools("")), w.Alarms("")), "2 []")
 	}
@@ -171,9 +171,9 @@ func TestAnotherSignatureMovesNoSeatsThatAreInUse(t *testing.T) {
 
 func TestPoolsJoinOnceTheirLicensesHaveTheSameKeys(t *testing.T) {
 	w := newWorld(t)
-	first := licence("first", feature("cad", 1))
+	first := license("first", feature("cad", 1))
 	w.replace(signedBy(first, 1))
-	w.replace(signedBy(licence("second", feature("cad", 1)), 1, 2))
+	w.replace(signedBy(license("second", feature("cad", 1)), 1, 2))
 	w.equal("an old program's license", w.must(accepting(checkout(1, "cad", 1), lease.Accept{Keys: oldKey})).Leases[0].Origin.Licence, "first")
 	w.must(lease.CheckIn{Session: session(1), Close: true})
 	w.replace(signedBy(first, 1, 2))
@@ -184,9 +184,9 @@ func TestPaidLicenseTokensAreUsedBeforeALeftoverTrial(t *testing.T) {
 	w := newWorld(t)
 	paid := feature("draw", 1)
 	paid.Draw = lease.Draw{Of: "units", Cost: 1, Per: 1}
-	w.replace(signedBy(licence("trial", feature("draw", 1)), 1))
-	w.replace(boundAndSigned(licence("paid", paid, feature("units", 1))))
-	w.replace(ofZeta(licence("z", feature("draw", 1))))
+	w.replace(signedBy(license("trial", feature("draw", 1)), 1))
+	w.replace(boundAndSigned(license("paid", paid, feature("units", 1))))
+	w.replace(ofZeta(license("z", feature("draw", 1))))
 	w.equal("license", w.must(checkout(1, "draw", 1)).Leases[0].Origin.Licence, "paid")
 }
 
@@ -194,32 +194,32 @@ func TestLikelyMistakesInFinalFilesAreReported(t *testing.T) {
 	w := newWorld(t)
 	office := feature("office", 1)
 	office.Package.Components = []lease.Component{{Feature: "write", Count: 1}}
-	w.replace(issuedOn(1, licence("old", feature("cad", 10), office)))
+	w.replace(issuedOn(1, license("old", feature("cad", 10), office)))
 	warnings := func(day int, supersedes ...string) int {
 		e := feature("cad", 1)
 		e.Supersedes = supersedes
-		return len(w.Freeze().InstallWarnings(new(issuedOn(day, licence("new", e)))))
+		return len(w.Freeze().InstallWarnings(new(issuedOn(day, license("new", e)))))
 	}
 	w.equal("warnings", fmt.Sprint(warnings(2, "cad"), warnings(1, "cad"), warnings(2, "write"), warnings(2, "write", "office")), "0 1 1 0")
-	revocation := issuedOn(2, licence("Old"))
+	revocation := issuedOn(2, license("Old"))
 	revocation.Revoked, revocation.Final = true, true
 	w.equal("warnings about an unknown ID", len(w.Freeze().InstallWarnings(&revocation)), 1)
-	w.refused(lease.Invalid, lease.InstallLicence{Licence: issuedOn(500, revocation)})
+	w.refused(lease.Invalid, lease.InstallLicense{Licence: issuedOn(500, revocation)})
 }
 
 func TestLicensesOfAnEarlierReleaseKeepTheirPool(t *testing.T) {
 	w := newWorld(t)
 	w.equal("older rules", w.SetLogVersion(4), error(nil))
-	w.replace(signedBy(licence("unbound", feature("cad", 2)), 1))
-	w.replace(boundAndSigned(licence("bound", feature("cad", 2))))
+	w.replace(signedBy(license("unbound", feature("cad", 2)), 1))
+	w.replace(boundAndSigned(license("bound", feature("cad", 2))))
 	w.equal("latest rules", w.SetLogVersion(lease.LatestLogVersion), error(nil))
-	w.replace(boundAndSigned(licence("bound", feature("cad", 3))))
+	w.replace(boundAndSigned(license("bound", feature("cad", 3))))
 	w.must(checkout(1, "cad", 5))
 }
 
 func TestAFinalFileCannotBeUndone(t *testing.T) {
-	order := func(day, seats int, final bool) lease.Licence {
-		x := issuedOn(day, licence("order", feature("cad", seats)))
+	order := func(day, seats int, final bool) lease.License {
+		x := issuedOn(day, license("order", feature("cad", seats)))
 		x.Final = final
 		return signedBy(x, 1)
 	}
@@ -230,33 +230,33 @@ func TestAFinalFileCannotBeUndone(t *testing.T) {
 	w.replace(order(1, 10, false))
 
 	w.replace(order(3, 3, true))
-	w.must(lease.RemoveLicence{Tenant: "default", ID: "order"})
-	w.refused(lease.Forbidden, lease.InstallLicence{Licence: order(1, 10, false)})
-	w.refused(lease.Forbidden, lease.InstallLicence{Licence: order(3, 10, false)})
-	w.replace(ofZeta(issuedOn(1, licence("order", feature("mesh", 1)))))
+	w.must(lease.RemoveLicense{Tenant: "default", ID: "order"})
+	w.refused(lease.Forbidden, lease.InstallLicense{Licence: order(1, 10, false)})
+	w.refused(lease.Forbidden, lease.InstallLicense{Licence: order(3, 10, false)})
+	w.replace(ofZeta(issuedOn(1, license("order", feature("mesh", 1)))))
 	w.replace(order(3, 3, true))
 	w.replace(order(4, 20, false))
-	w.refused(lease.Forbidden, lease.InstallLicence{Licence: order(2, 5, false), Replace: true})
+	w.refused(lease.Forbidden, lease.InstallLicense{Licence: order(2, 5, false), Replace: true})
 	w.equal("seats", w.pool("cad").Total, 20)
 }
 
 func TestAFinalSupersessionOutlivesItsFile(t *testing.T) {
 	for _, final := range []bool{false, true} {
 		w := newWorld(t)
-		w.replace(issuedOn(1, licence("old", feature("cad", 10), feature("mesh", 1))))
+		w.replace(issuedOn(1, license("old", feature("cad", 10), feature("mesh", 1))))
 		less := feature("cad", 3)
 		less.Supersedes, less.Start = []string{"cad"}, launch+1000
-		downgrade := issuedOn(2, licence("new", less))
+		downgrade := issuedOn(2, license("new", less))
 		downgrade.Final = final
 		w.replace(downgrade)
-		removal := lease.RemoveLicence{Tenant: "default", ID: "new"}
+		removal := lease.RemoveLicense{Tenant: "default", ID: "new"}
 		if final {
 			w.must(removal)
 			w.equal("seats before the start", w.pool("cad").Total, 10)
 			w.wait(time.Minute)
 			w.refused(lease.NoFeature, checkout(1, "cad", 1))
 			w.must(checkout(1, "mesh", 1))
-			w.refused(lease.Forbidden, lease.InstallLicence{Licence: issuedOn(1, licence("older", feature("cad", 10)))})
+			w.refused(lease.Forbidden, lease.InstallLicense{Licence: issuedOn(1, license("older", feature("cad", 10)))})
 			continue
 		}
 		w.wait(time.Minute)
@@ -269,18 +269,18 @@ func TestAFinalSupersessionOutlivesItsFile(t *testing.T) {
 func TestARevocationRemovesItsLicense(t *testing.T) {
 	for _, final := range []bool{false, true} {
 		w := newWorld(t)
-		order, revocation := signedBy(issuedOn(1, licence("order", feature("cad", 1))), 1), issuedOn(2, licence("order"))
+		order, revocation := signedBy(issuedOn(1, license("order", feature("cad", 1))), 1), issuedOn(2, license("order"))
 		revocation.Revoked, revocation.Final = true, final
 		w.replace(order)
 		w.must(checkout(1, "cad", 1))
-		w.refused(lease.Invalid, lease.InstallLicence{Licence: signedBy(revocation, 1)})
+		w.refused(lease.Invalid, lease.InstallLicense{Licence: signedBy(revocation, 1)})
 		w.replace(signedBy(revocation, 1))
-		w.must(lease.InstallLicence{Licence: signedBy(revocation, 1)})
+		w.must(lease.InstallLicense{Licence: signedBy(revocation, 1)})
 		w.refused(lease.NoFeature, checkout(2, "cad", 1))
 		w.equal("running leases", len(w.must(lease.Renew{Session: session(1)}).Leases), 1)
 		w.equal("the revocation is final", w.Freeze().Revocations("")[0].Final, final)
 		if final {
-			w.refused(lease.Forbidden, lease.InstallLicence{Licence: order})
+			w.refused(lease.Forbidden, lease.InstallLicense{Licence: order})
 			order = signedBy(issuedOn(3, order), 1)
 		}
 		w.equal("warnings", len(w.Freeze().InstallWarnings(&order)) > 0, !final)
@@ -330,7 +330,7 @@ func TestLeasesEndAtExpiryUnlessARenewalCoversThem(t *testing.T) {
 				w.must(checkout(s+1, "cad", 1))
 			}
 			if c.renewals != nil {
-				w.replace(licence("renewal", c.renewals...))
+				w.replace(license("renewal", c.renewals...))
 			}
 			w.equal("leases before the expiry", w.survivors(1, 2, 3), 3)
 			w.wait(time.Minute)
@@ -349,7 +349,7 @@ func TestEveryKindOfHeartbeatNoticesAnUnlicensedLease(t *testing.T) {
 	w.must(checkout(1, "solve", 1))
 	w.must(checkout(2, "units", 1))
 	w.must(checkout(3, "plain", 1))
-	w.must(lease.RemoveLicence{Tenant: "default", ID: "L-1"})
+	w.must(lease.RemoveLicense{Tenant: "default", ID: "L-1"})
 	s := session(1)
 	batch := w.must(lease.RenewMany{Sessions: []lease.Heartbeat{{ID: s.ID, Digest: s.Digest, Incarnation: 1}}}).Renewed[0]
 	w.equal("a batch asks for a full heartbeat", batch.News, true)
@@ -362,8 +362,8 @@ func TestADenialNamesTheVendorWhoseLicenseCoversIt(t *testing.T) {
 	w := newWorld(t)
 	old, current := feature("cad", 1), feature("cad", 1)
 	old.Version, current.Version, old.Draw = "1.0", "2.0", lease.Draw{Of: "units", Cost: 5, Per: 1}
-	w.replace(licence("a", old, feature("units", 1)))
-	w.replace(ofZeta(licence("z", current)))
+	w.replace(license("a", old, feature("units", 1)))
+	w.replace(ofZeta(license("z", current)))
 	request := checkout(1, "cad", 2)
 	request.Items[0].Version = "2.0"
 	w.TakeEvents()

@@ -89,9 +89,9 @@ var Profiles = map[string]Profile{
 // These constants limit the TTL and grace period. With a TTL below one second, leases would expire during a leader
 // election. A client that needs more than a day without a heartbeat should borrow the seat.
 const (
-	MinLifespan = time.Second
-	MaxLifespan = 24 * time.Hour
-	MaxGrace    = 24 * time.Hour
+	MinTTL   = time.Second
+	MaxTTL   = 24 * time.Hour
+	MaxGrace = 24 * time.Hour
 )
 
 // HeartbeatFraction is the number of heartbeats that a client sends per TTL.
@@ -140,7 +140,7 @@ type Entitlement struct {
 	Version string
 	Count   int
 	// The entitlement is valid from Start up to, but not including, Expiry. Zero means no limit.
-	Start, Expiry Calendar
+	Start, Expiry Date
 	// Serial is unique per vendor, and the cluster never counts the same serial twice.
 	Serial  string
 	Profile Profile
@@ -154,7 +154,7 @@ type Entitlement struct {
 	GraceDays int
 	// Issued is the issue date, which decides whether one entitlement supersedes another. If Issued is 0, the
 	// license's issue date applies.
-	Issued Calendar
+	Issued Date
 	// Supersedes lists features whose older entitlements this entitlement replaces, starting on its start date. Only
 	// entitlements of the same tenant and vendor with an earlier issue date are replaced.
 	Supersedes []string
@@ -168,15 +168,15 @@ type Entitlement struct {
 	Attributes []string
 }
 
-// Licence is a verified license file, which InstallLicence adds to the ledger.
-type Licence struct {
+// License is a verified license file, which InstallLicense adds to the ledger.
+type License struct {
 	ID, Vendor, Tenant string
 	// Customer is the buyer's name. The name is used only for display, and may be empty.
 	Customer string
 	// Cluster is the key or ID of the only cluster that may use the license. If the field is empty, any
 	// cluster may use the license.
 	Cluster      string
-	Issued       Calendar
+	Issued       Date
 	Entitlements []Entitlement
 	// Final makes the cluster refuse the files that this one replaces or supersedes, even after this one is removed.
 	Final bool

@@ -8,28 +8,28 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// world drives a Book as a log would: every command has a higher index.
+// world drives a Ledger as a log would: every command has a higher index.
 type world struct {
 	t *testing.T
-	*lease.Book
+	*lease.Ledger
 	index uint64
 }
 
 const day = 24 * time.Hour
 
-var launch = lease.CalendarOf(time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC))
+var launch = lease.DateOf(time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC))
 
 func newWorld(t *testing.T, ents ...lease.Entitlement) *world {
 	t.Helper()
-	w := &world{t: t, Book: lease.NewBook()}
+	w := &world{t: t, Ledger: lease.NewLedger()}
 	w.Advance(0, launch)
 	if len(ents) > 0 {
-		w.must(lease.InstallLicence{Licence: licence("L-1", ents...)})
+		w.must(lease.InstallLicense{Licence: license("L-1", ents...)})
 	}
 	return w
 }
 
-func licence(id string, ents ...lease.Entitlement) lease.Licence {
+func license(id string, ents ...lease.Entitlement) lease.License {
 	for i := range ents {
 		e := &ents[i]
 		if e.Serial == "" {
@@ -39,7 +39,7 @@ func licence(id string, ents ...lease.Entitlement) lease.Licence {
 			e.Profile = lease.DefaultProfile
 		}
 	}
-	return lease.Licence{ID: id, Vendor: "acme", Tenant: "default", Entitlements: ents}
+	return lease.License{ID: id, Vendor: "acme", Tenant: "default", Entitlements: ents}
 }
 
 func feature(name string, count int) lease.Entitlement {
@@ -82,7 +82,7 @@ func (w *world) refused(want lease.Reason, c lease.Command) {
 
 // wait lets cluster time pass; the wall clock goes along.
 func (w *world) wait(d time.Duration) {
-	w.Advance(w.Now().Add(d), w.Calendar()+lease.Calendar(d/time.Millisecond))
+	w.Advance(w.Now().Add(d), w.Calendar()+lease.Date(d/time.Millisecond))
 }
 
 // expireDue does what a leader's expirer does.

@@ -84,7 +84,7 @@ func (h *accessService) TokenCreate(ctx context.Context, r *pb.TokenCreateReques
 	}
 	if life > 0 {
 		_, today := h.s.cfg.Node.Access()
-		x.Expires = today + lease.Calendar(life/time.Millisecond)
+		x.Expires = today + lease.Date(life/time.Millisecond)
 	}
 	token, secret, err := h.create(ctx, r, fsm.CreateToken{Token: x})
 	if err != nil {
@@ -99,7 +99,7 @@ func (s *Server) checkLeaderBindsVendor(req any) error {
 	if r, ok := req.(*pb.TokenCreateRequest); !ok || r.GetVendor() == "" {
 		return nil
 	}
-	if version := s.cfg.Node.ReadStale(func(*lease.Book) {}).LogVersion; version < fsm.VendorTokensVersion {
+	if version := s.cfg.Node.ReadStale(func(*lease.Ledger) {}).LogVersion; version < fsm.VendorTokensVersion {
 		return &cluster.VersionError{What: "binding an access token to a vendor", Needs: fsm.VendorTokensVersion, Cluster: version, Behind: []string{"all nodes"}}
 	}
 	return nil
@@ -154,13 +154,13 @@ func (h *accessService) create(ctx context.Context, by minted, ask fsm.CreateTok
 var hexID = regexp.MustCompile(`^[0-9a-f]{16}$`)
 
 func (h *accessService) redirectToLeader(ctx context.Context) error {
-	_, err := h.s.cfg.Node.Read(ctx, func(*lease.Book) {})
+	_, err := h.s.cfg.Node.Read(ctx, func(*lease.Ledger) {})
 	return err
 }
 
 func (h *accessService) TokenList(ctx context.Context, _ *pb.TokenListRequest) (*pb.TokenListResponse, error) {
 	// A linearizable read ensures that the token table is current.
-	if _, err := h.s.cfg.Node.Read(ctx, func(*lease.Book) {}); err != nil {
+	if _, err := h.s.cfg.Node.Read(ctx, func(*lease.Ledger) {}); err != nil {
 		return nil, err
 	}
 	table, today := h.s.cfg.Node.Access()
@@ -196,7 +196,7 @@ func (h *accessService) WhoAmI(ctx context.Context, _ *pb.WhoAmIRequest) (*pb.Wh
 	return answer, nil
 }
 
-func tokenPB(x access.Token, today lease.Calendar) *pb.AccessToken {
+func tokenPB(x access.Token, today lease.Date) *pb.AccessToken {
 	return &pb.AccessToken{Id: x.ID, Role: x.Role.String(), Tenant: x.Tenant, User: x.User, Vendor: x.Vendor, Description: x.Description,
 		Created: date(x.Created), Expires: date(x.Expires), Expired: x.Expired(today)}
 }
@@ -204,7 +204,7 @@ func tokenPB(x access.Token, today lease.Calendar) *pb.AccessToken {
 // author returns the caller's name, which is recorded as the author of a license or policy change. It returns "" while
 // the cluster's log version is too old to store authors.
 func (s *Server) author(ctx context.Context) string {
-	if s.cfg.Node.ReadStale(func(*lease.Book) {}).LogVersion < fsm.AuthorsVersion {
+	if s.cfg.Node.ReadStale(func(*lease.Ledger) {}).LogVersion < fsm.AuthorsVersion {
 		return ""
 	}
 	return callerOf(ctx).Name

@@ -57,7 +57,7 @@ var attributes = map[string]func(e *lease.Entitlement){
 }
 
 const (
-	oneDay  = lease.Calendar(24 * time.Hour / time.Millisecond)
+	oneDay  = lease.Date(24 * time.Hour / time.Millisecond)
 	someDay = 20_000 * oneDay
 )
 
@@ -76,9 +76,9 @@ func fieldNames(kind reflect.Type, prefix string) (names []string) {
 
 // Each failure names a place that a new field of lease.Entitlement has to reach. The test is here
 // because this package sees all of them.
-func TestALicenceAttributeIsHandledEverywhere(t *testing.T) {
+func TestALicenseAttributeIsHandledEverywhere(t *testing.T) {
 	plain := lease.Entitlement{Feature: "cad", Version: "1", Count: 1, Expiry: someDay + 9*oneDay, Serial: "1", Profile: lease.DefaultProfile, Share: lease.DefaultShareRule}
-	shown := []*pb.License{LicenseMessage(licenceWith(plain), nil, someDay)}
+	shown := []*pb.License{LicenseMessage(licenseWith(plain), nil, someDay)}
 	for _, name := range fieldNames(reflect.TypeFor[lease.Entitlement](), "") {
 		change, known := attributes[name]
 		if !known {
@@ -91,11 +91,11 @@ func TestALicenceAttributeIsHandledEverywhere(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			e := plain
 			change(&e)
-			l := licenceWith(e)
+			l := licenseWith(e)
 			if read, err := license.Parse(license.Format(l)); err != nil || !reflect.DeepEqual(read.Entitlements, l.Entitlements) {
 				t.Errorf("a file loses it (%v): see Format and Parse in lease/license", err)
 			}
-			if got := ledgerWith(t, e).Licences("")[0].Entitlements; !reflect.DeepEqual(got, l.Entitlements) {
+			if got := ledgerWith(t, e).Licenses("")[0].Entitlements; !reflect.DeepEqual(got, l.Entitlements) {
 				t.Error("the log loses it: see fsm/entitlement.go; a licence that has it must be a new kind of command")
 			}
 			message := LicenseMessage(l, nil, someDay)
@@ -126,14 +126,14 @@ func TestALicenceAttributeIsHandledEverywhere(t *testing.T) {
 	}
 }
 
-func licenceWith(lines ...lease.Entitlement) lease.Licence {
-	return lease.Licence{ID: "L", Vendor: "acme", Tenant: lease.DefaultTenant, Issued: someDay, Entitlements: lines}
+func licenseWith(lines ...lease.Entitlement) lease.License {
+	return lease.License{ID: "L", Vendor: "acme", Tenant: lease.DefaultTenant, Issued: someDay, Entitlements: lines}
 }
 
 // ledgerWith installs a licence through the log.
-func ledgerWith(t *testing.T, lines ...lease.Entitlement) (book *lease.Book) {
+func ledgerWith(t *testing.T, lines ...lease.Entitlement) (ledger *lease.Ledger) {
 	t.Helper()
-	data, err := fsm.EncodeBatch(0, 0, someDay, []lease.Command{fsm.RaiseVersion{Version: fsm.LatestVersion}, lease.InstallLicence{Licence: licenceWith(lines...)}})
+	data, err := fsm.EncodeBatch(0, 0, someDay, []lease.Command{fsm.RaiseVersion{Version: fsm.LatestVersion}, lease.InstallLicense{Licence: licenseWith(lines...)}})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -141,8 +141,8 @@ func ledgerWith(t *testing.T, lines ...lease.Entitlement) (book *lease.Book) {
 	if r := f.Apply(&raft.Log{Index: 1, Data: data}).(fsm.Outcome).Replies[1].Refusal; r != nil {
 		t.Fatal(r)
 	}
-	f.Read(func(b *lease.Book) { book = b }) // f is not used again
-	return book
+	f.Read(func(b *lease.Ledger) { ledger = b }) // f is not used again
+	return ledger
 }
 
 // chargedBy returns what one checkout charges to each pool.

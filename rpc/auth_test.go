@@ -279,7 +279,7 @@ func TestTokensOverJSON(t *testing.T) {
 		}
 	}
 	// In time it is over.
-	node.set(func() { node.book.Advance(lease.Time(node.index), fakeDay+61_000) })
+	node.set(func() { node.ledger.Advance(lease.Time(node.index), fakeDay+61_000) })
 	if r := a.call(t, "GET", "/v1/status", "", "Authorization", client); r.status != 401 || !strings.Contains(r.text, "has expired") {
 		t.Errorf("after its end: %d %s", r.status, r.text)
 	}

@@ -29,7 +29,7 @@ type twoVendors struct {
 	t                *testing.T
 	leader, follower *api
 	admin            string
-	today            lease.Calendar // the issue date of new files
+	today            lease.Date // the issue date of new files
 	signers          map[string]string
 	live             map[string]answer // the response to a checkout that is still held, by vendor
 }
@@ -54,7 +54,7 @@ func (v *twoVendors) file(vendor, tenant, id string, entries ...lease.Entitlemen
 		entries[i].Serial = fmt.Sprint(tenant, id, i)
 		entries[i].Profile = lease.Profile{Lifespan: time.Hour}
 	}
-	l := lease.Licence{ID: id, Vendor: vendor, Tenant: tenant, Issued: v.today, Entitlements: entries, Revoked: len(entries) == 0}
+	l := lease.License{ID: id, Vendor: vendor, Tenant: tenant, Issued: v.today, Entitlements: entries, Revoked: len(entries) == 0}
 	file, err := license.Sign(license.Format(l), v.signers[vendor])
 	if err != nil {
 		v.t.Fatal(err)
@@ -108,7 +108,7 @@ func startTwoVendors(t *testing.T) *twoVendors {
 		return v.leader != nil
 	})
 	v.admin = v.leader.post(t, "/v1/acl/bootstrap", `{}`).str(t, "secret")
-	v.today = lease.CalendarOf(time.Now())/dayMs*dayMs - dayMs
+	v.today = lease.DateOf(time.Now())/dayMs*dayMs - dayMs
 	v.install(v.file("zeta", "default", "zeta-superseded", entry("zeta-solver", "1.0", 1)))
 	v.today += dayMs
 	v.install(v.file("zeta", "default", "zeta-revoked"))

@@ -59,7 +59,7 @@ func (h *queueService) BookingHold(ctx context.Context, r *pb.BookingHoldRequest
 // so that a scheduler keeps starting jobs during a rolling upgrade.
 func (s *Server) completeBooking(ctx context.Context, cmd *lease.MakeBooking) {
 	cmd.By = callerOf(ctx).Name
-	s.cfg.Node.ReadStale(func(b *lease.Book) {
+	s.cfg.Node.ReadStale(func(b *lease.Ledger) {
 		if b.LogVersion < lease.JobsVersion {
 			cmd.Job = lease.Job{}
 		}
@@ -73,7 +73,7 @@ func (s *Server) joinJob(ctx context.Context, cmd *lease.Checkout) {
 		return
 	}
 	var job lease.Principal
-	s.cfg.Node.ReadStale(func(b *lease.Book) { job = b.JobOf(cmd.Tenant, cmd.Booking) })
+	s.cfg.Node.ReadStale(func(b *lease.Ledger) { job = b.JobOf(cmd.Tenant, cmd.Booking) })
 	cmd.Principal.User = cmp.Or(callerOf(ctx).User, job.User, cmd.Principal.User)
 	cmd.Principal.Project = cmp.Or(cmd.Principal.Project, job.Project)
 }
@@ -89,7 +89,7 @@ func (h *queueService) BookingFree(ctx context.Context, r *pb.BookingFreeRequest
 	}
 	var free int
 	var refusal *lease.Refusal
-	st, err := h.s.read(ctx, false, func(b *lease.Book) { free, refusal = b.FreeFor(tenant, it, jobs) })
+	st, err := h.s.read(ctx, false, func(b *lease.Ledger) { free, refusal = b.FreeFor(tenant, it, jobs) })
 	if err != nil {
 		return nil, err
 	}
@@ -101,7 +101,7 @@ func (h *queueService) BookingFree(ctx context.Context, r *pb.BookingFreeRequest
 
 // awaitBooking sleeps until the booking leaves the wait queue or the wait times out. It then submits the booking
 // command again to get the result.
-func (h *queueService) awaitBooking(ctx context.Context, cmd lease.HoldBooking, place *lease.Place, wait time.Duration) (none cluster.Applied, err error) {
+func (h *queueService) awaitBooking(ctx context.Context, cmd lease.HoldBooking, place *lease.QueueEntry, wait time.Duration) (none cluster.Applied, err error) {
 	ticket := ticketOf(ctx)
 	endWait, err := h.s.beginWait(ctx)
 	if err != nil {
@@ -111,7 +111,7 @@ func (h *queueService) awaitBooking(ctx context.Context, cmd lease.HoldBooking, 
 	woken := h.s.watch.add(place.Session)
 	defer h.s.watch.remove(place.Session, woken)
 	var waits bool // the booking may have been granted before the watch began
-	h.s.cfg.Node.ReadStale(func(b *lease.Book) { _, waits = b.PlaceNamed("", place.Handle) })
+	h.s.cfg.Node.ReadStale(func(b *lease.Ledger) { _, waits = b.QueueEntryByHandle("", place.Handle) })
 	if waits {
 		ticket.Leave()
 		if err = errors.Join(h.s.sleep(ctx, woken, wait, time.Now().Add(wait)), ctx.Err()); err != nil {
@@ -127,7 +127,7 @@ func (h *queueService) awaitBooking(ctx context.Context, cmd lease.HoldBooking, 
 	// Sending the items again could recreate a booking that was canceled in the meantime. However, only a command with
 	// items removes the booking from the wait queue. The items are therefore sent only if the booking is still queued
 	// and has to be removed.
-	h.s.cfg.Node.ReadStale(func(b *lease.Book) { _, waits = b.PlaceNamed("", place.Handle) })
+	h.s.cfg.Node.ReadStale(func(b *lease.Ledger) { _, waits = b.QueueEntryByHandle("", place.Handle) })
 	if !waits || cmd.Wait > 0 {
 		cmd.Items = nil
 	}
@@ -137,7 +137,7 @@ func (h *queueService) awaitBooking(ctx context.Context, cmd lease.HoldBooking, 
 // killBookedLeases revokes the leases that use a booking's seats, as Kill does.
 func (h *queueService) killBookedLeases(ctx context.Context, tenant, id string) error {
 	var refs []lease.Ref
-	if _, err := h.s.read(ctx, false, func(b *lease.Book) { refs = b.LeasesToTakeBack(tenant, id) }); err != nil {
+	if _, err := h.s.read(ctx, false, func(b *lease.Ledger) { refs = b.LeasesToTakeBack(tenant, id) }); err != nil {
 		return err
 	}
 	for some := range slices.Chunk(refs, decode.MaxPage) {
@@ -170,7 +170,7 @@ func (h *queueService) BookingList(ctx context.Context, r *pb.BookingListRequest
 	}
 	var list []lease.Booking
 	var last uint64
-	st, err := h.s.read(ctx, r.GetStale(), func(b *lease.Book) { list, last = b.BookingsAfter(r.GetTenant(), after, pageOf(r.GetLimit())) })
+	st, err := h.s.read(ctx, r.GetStale(), func(b *lease.Ledger) { list, last = b.BookingsAfter(r.GetTenant(), after, pageOf(r.GetLimit())) })
 	if err != nil {
 		return nil, err
 	}

@@ -41,7 +41,7 @@ func TestABookingWaitsForTheSeatsOfAKilledJob(t *testing.T) {
 func TestAProgramIsCountedUnderItsJob(t *testing.T) {
 	n := newFakeNode(t)
 	a := startAPI(t, n, nil)
-	n.book.LogVersion = lease.JobsVersion
+	n.ledger.LogVersion = lease.JobsVersion
 	n.give(t, access.Token{Role: access.Admin})
 	call := func(token access.Token, method, path, body string) answer {
 		return a.call(t, method, path, body, "Authorization", "Bearer "+n.give(t, token))

@@ -121,7 +121,7 @@ func (h *borrowing) token(a cluster.Applied, prove bool) (issued, error) {
 	var seed [32]byte
 	var known bool
 	var keys []lease.BorrowKey
-	st := h.s.cfg.Node.ReadStale(func(b *lease.Book) {
+	st := h.s.cfg.Node.ReadStale(func(b *lease.Ledger) {
 		seed, known = b.BorrowSeed(lent.Kid)
 		keys = b.BorrowKeys()
 	})
@@ -185,7 +185,7 @@ func (h *borrowing) verifyToken(ctx context.Context, token string) (c offline.Cl
 		return c, apierror.Invalid("token is missing")
 	}
 	var keys []lease.BorrowKey
-	h.s.cfg.Node.ReadStale(func(b *lease.Book) { keys = b.BorrowKeys() })
+	h.s.cfg.Node.ReadStale(func(b *lease.Ledger) { keys = b.BorrowKeys() })
 	c, err = offline.Read(token, jwks(keys))
 	switch offline.CodeOf(err) {
 	case "":
@@ -197,7 +197,7 @@ func (h *borrowing) verifyToken(ctx context.Context, token string) (c offline.Cl
 		return c, apierror.Invalid(err.Error())
 	case offline.UnknownKey:
 		if !h.s.cfg.Node.Leading() { // a follower may not have received the key yet
-			_, err := h.s.cfg.Node.Read(ctx, func(*lease.Book) {})
+			_, err := h.s.cfg.Node.Read(ctx, func(*lease.Ledger) {})
 			return c, err
 		}
 	}
@@ -253,7 +253,7 @@ func (h *borrowing) RevokeBorrow(ctx context.Context, r *pb.RevokeBorrowRequest)
 	if id == 0 {
 		var found []lease.Lease
 		var waits error
-		_, err := h.s.cfg.Node.Read(ctx, func(b *lease.Book) {
+		_, err := h.s.cfg.Node.Read(ctx, func(b *lease.Ledger) {
 			found, _ = b.Leases(lease.Filter{Tenant: tenant, Handle: lease.Handle(r.GetHandle())}, 0, 1)
 			waits = rejectQueueHandles(b, tenant, lease.Handle(r.GetHandle()))
 		})
@@ -290,7 +290,7 @@ func (h *borrowing) RevokeBorrow(ctx context.Context, r *pb.RevokeBorrowRequest)
 // rotation immediately. The JWK set that a follower serves may be out of date.
 func (h *borrowing) BorrowKeys(ctx context.Context, _ *pb.BorrowKeysRequest) (*pb.BorrowKeysResponse, error) {
 	var keys []lease.BorrowKey
-	if _, err := h.s.cfg.Node.Read(ctx, func(b *lease.Book) { keys = b.BorrowKeys() }); err != nil {
+	if _, err := h.s.cfg.Node.Read(ctx, func(b *lease.Ledger) { keys = b.BorrowKeys() }); err != nil {
 		return nil, err
 	}
 	answer := &pb.BorrowKeysResponse{}
@@ -317,7 +317,7 @@ func (h *borrowing) RotateBorrowKey(ctx context.Context, _ *pb.RotateBorrowKeyRe
 // ensureKey creates the first signing key when the first seat is borrowed.
 func (h *borrowing) ensureKey(ctx context.Context) error {
 	var have bool
-	h.s.cfg.Node.ReadStale(func(b *lease.Book) { have = b.CanSign() })
+	h.s.cfg.Node.ReadStale(func(b *lease.Ledger) { have = b.CanSign() })
 	if have {
 		return nil
 	}
@@ -347,7 +347,7 @@ func newBorrowKey() (lease.RotateBorrowKey, error) {
 // serveJWKS serves the public keys for borrow tokens from this node's local state.
 func (s *Server) serveJWKS(w http.ResponseWriter, _ *http.Request) {
 	var keys []lease.BorrowKey
-	s.cfg.Node.ReadStale(func(b *lease.Book) { keys = b.BorrowKeys() })
+	s.cfg.Node.ReadStale(func(b *lease.Ledger) { keys = b.BorrowKeys() })
 	text, err := json.Marshal(jwks(keys))
 	if err != nil {
 		http.Error(w, err.Error(), http.StatusInternalServerError) // cannot happen: the keys consist of plain strings

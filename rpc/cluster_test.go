@@ -67,8 +67,8 @@ func TestRealClusterAnswersOnEveryNode(t *testing.T) {
 			return callWith(t, follow, http.MethodGet, "http://"+a+"/readyz", "").status == 200
 		})
 	}
-	file, err := license.Sign(license.Format(lease.Licence{ID: "lic-1", Vendor: "acme", Tenant: "default",
-		Issued:       lease.CalendarOf(time.Now()) / dayMs * dayMs,
+	file, err := license.Sign(license.Format(lease.License{ID: "lic-1", Vendor: "acme", Tenant: "default",
+		Issued:       lease.DateOf(time.Now()) / dayMs * dayMs,
 		Entitlements: []lease.Entitlement{{Feature: "cad", Version: "1.0", Count: 3, Serial: "s1"}}}), signer)
 	if err != nil {
 		t.Fatal(err)

@@ -27,7 +27,7 @@ type debugLogsService struct {
 }
 
 // store reads the ledger and returns this node's history, if this node is the leader.
-func (h *debugLogsService) store(ctx context.Context, read func(*lease.Book)) (*history.Store, fsm.Status, error) {
+func (h *debugLogsService) store(ctx context.Context, read func(*lease.Ledger)) (*history.Store, fsm.Status, error) {
 	status, err := h.s.cfg.Node.Read(ctx, read)
 	if err != nil {
 		return nil, status, err
@@ -71,7 +71,7 @@ func (h *debugLogsService) DebugLogState(ctx context.Context, r *pb.DebugLogStat
 	}
 	response := &pb.DebugLogStateResponse{}
 	var pools []lease.PolledPool
-	store, status, err := h.store(ctx, func(b *lease.Book) {
+	store, status, err := h.store(ctx, func(b *lease.Ledger) {
 		pools = b.PolledPools(source.Tenant)
 		response.Licensed = slices.ContainsFunc(b.Capacities(source.Tenant), func(c lease.Capacity) bool { return c.Vendor == source.Vendor && !c.Mirrored })
 	})
@@ -83,7 +83,7 @@ func (h *debugLogsService) DebugLogState(ctx context.Context, r *pb.DebugLogStat
 			return nil, err
 		}
 	}
-	state, err := store.LogState(ctx, source, lease.Calendar(r.GetResumeMs()))
+	state, err := store.LogState(ctx, source, lease.Date(r.GetResumeMs()))
 	if err != nil {
 		return nil, importError(err)
 	}
@@ -146,11 +146,11 @@ func (h *debugLogsService) DebugLogAppend(ctx context.Context, r *pb.DebugLogApp
 	if err != nil {
 		return nil, err
 	}
-	store, status, err := h.store(ctx, func(*lease.Book) {})
+	store, status, err := h.store(ctx, func(*lease.Ledger) {})
 	if err != nil {
 		return nil, err
 	}
-	if batch.To > status.Calendar+lease.Calendar(history.MaxLogLead.Milliseconds()) {
+	if batch.To > status.Calendar+lease.Date(history.MaxLogLead.Milliseconds()) {
 		return nil, apierror.Invalid(fmt.Sprintf("the log reaches %s, which is in the future; check the log's time zone and the server's clock", decode.FormatDate(batch.To)))
 	}
 	id, err := store.AppendLog(ctx, batch)
@@ -169,7 +169,7 @@ var endReasons = func() map[string]lease.Release {
 }()
 
 func logBatch(r *pb.DebugLogAppendRequest) (b history.LogBatch, err error) {
-	b = history.LogBatch{ID: r.GetImportId(), From: lease.Calendar(r.GetFromMs()), To: lease.Calendar(r.GetToMs())}
+	b = history.LogBatch{ID: r.GetImportId(), From: lease.Date(r.GetFromMs()), To: lease.Date(r.GetToMs())}
 	if b.Source, err = logSource(r); err != nil {
 		return b, err
 	}
@@ -200,11 +200,11 @@ func logBatch(r *pb.DebugLogAppendRequest) (b history.LogBatch, err error) {
 		b.Events = append(b.Events, e)
 	}
 	for _, c := range r.GetCheckouts() {
-		e := lease.Event{Kind: lease.Ended, StartDate: lease.Calendar(c.GetStartMs()), Date: lease.Calendar(c.GetEndMs()), Release: endReasons[c.GetReason()]}
+		e := lease.Event{Kind: lease.Ended, StartDate: lease.Date(c.GetStartMs()), Date: lease.Date(c.GetEndMs()), Release: endReasons[c.GetReason()]}
 		add(e, c, e.StartDate > 0 && e.StartDate < end && e.Release != 0)
 	}
 	for _, d := range r.GetDenials() {
-		e := lease.Event{Kind: lease.Dequeued, StartDate: lease.Calendar(d.GetQueuedMs()), Date: lease.Calendar(d.GetTimeMs()), Reason: lease.Reason(d.GetReason())}
+		e := lease.Event{Kind: lease.Dequeued, StartDate: lease.Date(d.GetQueuedMs()), Date: lease.Date(d.GetTimeMs()), Reason: lease.Reason(d.GetReason())}
 		valid := e.StartDate > 0 && (e.Reason == "" || e.Reason == lease.Left)
 		if e.StartDate == 0 {
 			e.Kind, valid = lease.Denied, e.Reason != ""
@@ -219,7 +219,7 @@ func logBatch(r *pb.DebugLogAppendRequest) (b history.LogBatch, err error) {
 const peerPatience = 2 * time.Second
 
 func (h *debugLogsService) DebugLogSync(ctx context.Context, _ *pb.DebugLogSyncRequest) (*pb.DebugLogSyncResponse, error) {
-	store, _, err := h.store(ctx, func(*lease.Book) {})
+	store, _, err := h.store(ctx, func(*lease.Ledger) {})
 	if err != nil {
 		return nil, err
 	}

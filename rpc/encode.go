@@ -16,7 +16,7 @@ func millis(d time.Duration) uint32 {
 	return uint32(min(max(d.Milliseconds(), 0), math.MaxUint32))
 }
 
-func date(c lease.Calendar) string { return decode.FormatDate(c) }
+func date(c lease.Date) string { return decode.FormatDate(c) }
 
 // until returns the end date of a borrowed lease. For a lease that is not borrowed, the result is nil, so that the
 // response omits the field.

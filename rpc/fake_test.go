@@ -30,7 +30,7 @@ type fakeNode struct {
 	id string
 
 	mu       sync.Mutex
-	book     *lease.Book
+	ledger   *lease.Ledger
 	index    uint64
 	leading  bool
 	epoch    fsm.Epoch
@@ -59,30 +59,30 @@ type fakeNode struct {
 }
 
 const (
-	fakeDay = lease.Calendar(1_790_000_000_000) // 2026-09-21
+	fakeDay = lease.Date(1_790_000_000_000) // 2026-09-21
 	dayMs   = 24 * 60 * 60 * 1000
 )
 
 func newFakeNode(t testing.TB) *fakeNode {
 	t.Helper()
-	n := &fakeNode{id: "n1-00000001", book: lease.NewBook(), leading: true, known: true, more: make(chan struct{})}
+	n := &fakeNode{id: "n1-00000001", ledger: lease.NewLedger(), leading: true, known: true, more: make(chan struct{})}
 	n.epoch = fsm.Epoch{Index: 2, Term: 1, Node: n.id}
 	n.peers = []cluster.Peer{{ID: n.id, Name: "n1", Voter: true, Leader: true, Health: "alive"}}
-	_, err := n.Propose(context.Background(), lease.InstallLicence{Licence: testLicence()})
+	_, err := n.Propose(context.Background(), lease.InstallLicense{Licence: testLicense()})
 	if err != nil {
 		t.Fatal(err)
 	}
 	return n
 }
 
-func testLicence() lease.Licence {
+func testLicense() lease.License {
 	grant := func(feature, serial string, count int) lease.Entitlement {
 		return lease.Entitlement{Feature: feature, Version: "2026.0", Count: count, Serial: serial,
 			Profile: lease.DefaultProfile, Share: lease.ShareRule{}}
 	}
 	expired := grant("old", "s4", 1)
 	expired.Expiry = fakeDay - dayMs
-	return lease.Licence{ID: "lic-1", Vendor: "acme", Tenant: lease.DefaultTenant, Text: []byte("signed"),
+	return lease.License{ID: "lic-1", Vendor: "acme", Tenant: lease.DefaultTenant, Text: []byte("signed"),
 		Entitlements: []lease.Entitlement{grant("cad", "s1", 10), grant("solver", "s2", 5), grant("mesh", "s3", 1), expired}}
 }
 
@@ -114,20 +114,20 @@ func (n *fakeNode) Propose(ctx context.Context, cmd lease.Command) (cluster.Appl
 	}
 	n.index++
 	n.proposed = append(n.proposed, cmd)
-	n.book.Advance(lease.Time(n.index), fakeDay)
+	n.ledger.Advance(lease.Time(n.index), fakeDay)
 	reply, ok := n.applyAccess(cmd)
 	if !ok {
-		reply = n.book.Apply(n.index, cmd)
+		reply = n.ledger.Apply(n.index, cmd)
 	}
 	if reply.Refusal != nil {
 		after, n.refused = n.refused, nil
 	}
-	if events := n.book.TakeEvents(); len(events) > 0 {
+	if events := n.ledger.TakeEvents(); len(events) > 0 {
 		n.events = append(n.events, events...)
 		close(n.more)
 		n.more = make(chan struct{})
 	}
-	return cluster.Applied{Index: n.index, Term: 1, Now: n.book.Now(), Reply: &reply}, nil
+	return cluster.Applied{Index: n.index, Term: 1, Now: n.ledger.Now(), Reply: &reply}, nil
 }
 
 func (n *fakeNode) ProposeAsync(cmds []lease.Command, answered func(int, []cluster.Proposed)) (func(error), error) {
@@ -167,22 +167,22 @@ func (n *fakeNode) ProposeAsync(cmds []lease.Command, answered func(int, []clust
 func (n *fakeNode) applyAccess(cmd lease.Command) (reply lease.Reply, ok bool) {
 	switch c := cmd.(type) {
 	case fsm.CreateToken:
-		n.tokens, reply.Refusal = n.tokens.Create(c.Token, c.First, n.book.Calendar())
+		n.tokens, reply.Refusal = n.tokens.Create(c.Token, c.First, n.ledger.Calendar())
 	case fsm.RevokeToken:
-		n.tokens, reply.Refusal = n.tokens.Revoke(c.ID, n.book.Calendar())
+		n.tokens, reply.Refusal = n.tokens.Revoke(c.ID, n.ledger.Calendar())
 	default:
 		return reply, false
 	}
 	return reply, true
 }
 
-func (n *fakeNode) Access() (*access.Table, lease.Calendar) {
+func (n *fakeNode) Access() (*access.Table, lease.Date) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return n.tokens, n.book.Calendar()
+	return n.tokens, n.ledger.Calendar()
 }
 
-func (n *fakeNode) Read(_ context.Context, fn func(*lease.Book)) (fsm.Status, error) {
+func (n *fakeNode) Read(_ context.Context, fn func(*lease.Ledger)) (fsm.Status, error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if n.fail != nil {
@@ -191,21 +191,21 @@ func (n *fakeNode) Read(_ context.Context, fn func(*lease.Book)) (fsm.Status, er
 	if !n.leading {
 		return fsm.Status{}, &cluster.NotLeaderError{Leader: n.epoch}
 	}
-	fn(n.book)
+	fn(n.ledger)
 	return n.status(), nil
 }
 
-func (n *fakeNode) ReadStale(fn func(*lease.Book)) fsm.Status {
+func (n *fakeNode) ReadStale(fn func(*lease.Ledger)) fsm.Status {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.staleReads++
-	fn(n.book)
+	fn(n.ledger)
 	return n.status()
 }
 
 func (n *fakeNode) status() fsm.Status {
 	return fsm.Status{ClusterID: "c-1", Epoch: n.epoch, AppliedIndex: n.index, AppliedTerm: 1,
-		StateHash: [32]byte{0xab, byte(n.index)}, Now: n.book.Now(), Calendar: n.book.Calendar()}
+		StateHash: [32]byte{0xab, byte(n.index)}, Now: n.ledger.Now(), Calendar: n.ledger.Calendar()}
 }
 
 func (n *fakeNode) Leader() (fsm.Epoch, bool) {
@@ -288,7 +288,7 @@ func (n *fakeNode) HistoryPending(context.Context, string) (int, error) { return
 
 func (n *fakeNode) CheckVersion(what string, needs uint32) error {
 	var at uint32
-	n.ReadStale(func(b *lease.Book) { at = b.LogVersion })
+	n.ReadStale(func(b *lease.Ledger) { at = b.LogVersion })
 	if at < needs {
 		return &cluster.VersionError{What: what, Needs: needs, Cluster: at, Behind: []string{"node n2"}}
 	}

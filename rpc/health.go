@@ -38,7 +38,7 @@ func (s *Server) notReady() error {
 	if _, ok := s.cfg.Node.Leader(); !ok {
 		return errors.New("no leader is known")
 	}
-	if s.cfg.Node.ReadStale(func(*lease.Book) {}).AppliedIndex == 0 {
+	if s.cfg.Node.ReadStale(func(*lease.Ledger) {}).AppliedIndex == 0 {
 		return errors.New("the node has not applied any log entries yet")
 	}
 	return nil
@@ -60,7 +60,7 @@ type sysHealthBody struct {
 // leader, 429 on a follower (200 with ?standbyok) and 503 if there is no leader.
 func (s *Server) sysHealth(w http.ResponseWriter, r *http.Request) {
 	node := s.cfg.Node
-	st := node.ReadStale(func(*lease.Book) {})
+	st := node.ReadStale(func(*lease.Ledger) {})
 	body := sysHealthBody{Initialized: st.AppliedIndex > 0, Standby: !node.Leading(), Node: node.ID(),
 		ClusterID: st.ClusterID, Version: s.cfg.Version, ServerTimeUTC: time.Now().Unix()}
 	epoch, known := node.Leader()

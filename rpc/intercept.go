@@ -320,7 +320,7 @@ func (s *Server) clusterIDFor(ctx context.Context) string {
 		(time.Since(last.read) < clusterIDAge || !s.clusterID.CompareAndSwap(last, &clusterIDCopy{last.id, time.Now()})) {
 		return last.id
 	}
-	id := s.cfg.Node.ReadStale(func(*lease.Book) {}).ClusterID
+	id := s.cfg.Node.ReadStale(func(*lease.Ledger) {}).ClusterID
 	s.clusterID.Store(&clusterIDCopy{id, time.Now()})
 	return id
 }

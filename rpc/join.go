@@ -61,7 +61,7 @@ func (h *membershipService) Join(ctx context.Context, r *pb.JoinRequest) (*pb.Jo
 	if r.GetName() == "" || r.GetAddress() == "" || len(r.GetAddress()) > maxJoinAddress {
 		return nil, apierror.Invalid("name or address is missing or too long; specify the new node's name and its Raft address")
 	}
-	if _, err := h.s.cfg.Node.Read(ctx, func(*lease.Book) {}); err != nil {
+	if _, err := h.s.cfg.Node.Read(ctx, func(*lease.Ledger) {}); err != nil {
 		return nil, err // a follower redirects to the leader
 	}
 	if h.s.cfg.Enrollment == nil {

@@ -333,9 +333,9 @@ func TestKillShowsThenTakesBack(t *testing.T) {
 // A handle means a seat, which is free only when all who share it have lost it.
 func TestKillByHandleFreesASharedSeat(t *testing.T) {
 	n := newFakeNode(t)
-	shared := lease.Licence{ID: "lic-3", Vendor: "acme", Tenant: lease.DefaultTenant, Text: []byte("signed"), Entitlements: []lease.Entitlement{{
+	shared := lease.License{ID: "lic-3", Vendor: "acme", Tenant: lease.DefaultTenant, Text: []byte("signed"), Entitlements: []lease.Entitlement{{
 		Feature: "gaea", Version: "1", Count: 10, Serial: "g1", Profile: lease.DefaultProfile, Share: lease.ShareRule{By: lease.MaskUser | lease.MaskHost, MaxSessions: 4}}}}
-	if r, err := n.Propose(t.Context(), lease.InstallLicence{Licence: shared}); err != nil || r.Reply.Refusal != nil {
+	if r, err := n.Propose(t.Context(), lease.InstallLicense{Licence: shared}); err != nil || r.Reply.Refusal != nil {
 		t.Fatal(err, r.Reply)
 	}
 	a := startAPI(t, n, nil)
@@ -392,12 +392,12 @@ func TestPreviewTakesNothing(t *testing.T) {
 	}
 }
 
-func TestLicenceFromFileToSeats(t *testing.T) {
+func TestLicenseFromFileToSeats(t *testing.T) {
 	signer, verifier, err := license.GenerateKey("acme")
 	if err != nil {
 		t.Fatal(err)
 	}
-	l := lease.Licence{ID: "lic-2", Vendor: "acme", Tenant: "default", Issued: lease.CalendarOf(time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)),
+	l := lease.License{ID: "lic-2", Vendor: "acme", Tenant: "default", Issued: lease.DateOf(time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)),
 		Entitlements: []lease.Entitlement{{Feature: "render", Version: "1.0", Count: 2, Serial: "r1"}}}
 	file, err := license.Sign(license.Format(l), signer)
 	if err != nil {
@@ -427,14 +427,14 @@ func TestLicenceFromFileToSeats(t *testing.T) {
 
 // A renewal may be installed when it comes, not only on the day on which it begins; but not in the
 // place of the licence in use.
-func TestALicenceIsInstalledAheadOfItsTime(t *testing.T) {
+func TestALicenseIsInstalledAheadOfItsTime(t *testing.T) {
 	signer, verifier, err := license.GenerateKey("acme")
 	if err != nil {
 		t.Fatal(err)
 	}
 	a := startAPI(t, newFakeNode(t), func(c *Config) { c.TrustedKeys = []string{verifier} })
-	apply := func(id string, start lease.Calendar) answer {
-		file, err := license.Sign(license.Format(lease.Licence{ID: id, Vendor: "acme", Tenant: "default", Issued: fakeDay / dayMs * dayMs,
+	apply := func(id string, start lease.Date) answer {
+		file, err := license.Sign(license.Format(lease.License{ID: id, Vendor: "acme", Tenant: "default", Issued: fakeDay / dayMs * dayMs,
 			Entitlements: []lease.Entitlement{{Feature: "render", Version: "1.0", Count: 2, Serial: fmt.Sprint(id, start), Start: start}}}), signer)
 		if err != nil {
 			t.Fatal(err)
@@ -462,7 +462,7 @@ func TestUsageIsAnsweredFromOwnState(t *testing.T) {
 	site := simulated.NewSite("c1", fakeDay.Time())
 	node.history = site.Open(history.Config{Dir: t.TempDir()})
 	t.Cleanup(node.history.Close)
-	site.Apply(lease.InstallLicence{Licence: testLicence()})
+	site.Apply(lease.InstallLicense{Licence: testLicense()})
 	use := func(user string) {
 		c := site.Checkout("cad", 1, lease.Principal{User: user})
 		site.Apply(c)

@@ -44,7 +44,7 @@ func (h *clusterService) Leases(ctx context.Context, r *pb.LeasesRequest) (*pb.L
 	}
 	var found []lease.Lease
 	var next uint64
-	st, err := h.s.read(ctx, r.GetStale(), func(b *lease.Book) { found, next = b.Leases(filter, cursor, size) })
+	st, err := h.s.read(ctx, r.GetStale(), func(b *lease.Ledger) { found, next = b.Leases(filter, cursor, size) })
 	if err != nil {
 		return nil, err
 	}
@@ -58,7 +58,7 @@ func (h *clusterService) Leases(ctx context.Context, r *pb.LeasesRequest) (*pb.L
 // searchLeases serves a listing that has a search term, a sort order, totals or an offset. These listings have to scan
 // every lease.
 func (h *clusterService) searchLeases(ctx context.Context, r *pb.LeasesRequest, f lease.Filter, size int) (*pb.LeasesResponse, error) {
-	st, err := h.s.read(ctx, r.GetStale(), func(*lease.Book) {}) // later local reads are at least as current
+	st, err := h.s.read(ctx, r.GetStale(), func(*lease.Ledger) {}) // later local reads are at least as current
 	if err != nil {
 		return nil, err
 	}
@@ -98,7 +98,7 @@ func (h *clusterService) Kill(ctx context.Context, r *pb.KillRequest) (*pb.KillR
 	var whole bool
 	var waits error
 	var lingers []time.Duration // set only in a dry run
-	st, err := h.s.cfg.Node.Read(ctx, func(b *lease.Book) {
+	st, err := h.s.cfg.Node.Read(ctx, func(b *lease.Ledger) {
 		found, whole = sel.find(b)
 		waits = rejectQueueHandles(b, sel.filter.Tenant, sel.handles...)
 		lingers = nil
@@ -164,9 +164,9 @@ func stillInUsePB(l lease.Lease) *pb.LeaseEntry {
 }
 
 // rejectQueueHandles returns an error if one of the handles belongs to a queue entry, which holds no seat.
-func rejectQueueHandles(b *lease.Book, tenant string, handles ...lease.Handle) error {
+func rejectQueueHandles(b *lease.Ledger, tenant string, handles ...lease.Handle) error {
 	for _, h := range handles {
-		if p, ok := b.PlaceNamed(tenant, h); ok {
+		if p, ok := b.QueueEntryByHandle(tenant, h); ok {
 			return apierror.Invalid(fmt.Sprintf("nothing was revoked: handle %d is a queue entry for %s and holds no seat; run `seatkeeper queue cancel %[1]d` to remove it from the queue", h, p.Items[0].Feature))
 		}
 	}
@@ -215,7 +215,7 @@ func selectionOf(r *pb.KillRequest) (selection, error) {
 }
 
 // find returns the selected leases. The boolean result is false if more than MaxKill leases match.
-func (s selection) find(b *lease.Book) (found []lease.Lease, whole bool) {
+func (s selection) find(b *lease.Ledger) (found []lease.Lease, whole bool) {
 	seen := make(map[lease.ID]bool)
 	whole = true
 	scan := func(f lease.Filter) {

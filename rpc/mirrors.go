@@ -31,7 +31,7 @@ func (h *mirrorService) MirrorList(ctx context.Context, r *pb.MirrorListRequest)
 		return nil, err
 	}
 	var list []lease.MirrorStatus
-	if _, err := h.s.cfg.Node.Read(ctx, func(b *lease.Book) { list = b.Mirrors(r.GetTenant()) }); err != nil {
+	if _, err := h.s.cfg.Node.Read(ctx, func(b *lease.Ledger) { list = b.Mirrors(r.GetTenant()) }); err != nil {
 		return nil, err
 	}
 	response := &pb.MirrorListResponse{}
@@ -77,7 +77,7 @@ func (h *mirrorService) MirrorPools(ctx context.Context, r *pb.MirrorPoolsReques
 	}
 	var page []lease.ExternalPoolState
 	var next uint32
-	if _, err := h.s.cfg.Node.Read(ctx, func(b *lease.Book) { page, next = b.ExternalPools(tenant, r.GetName(), uint32(cursor), mirrorPage) }); err != nil {
+	if _, err := h.s.cfg.Node.Read(ctx, func(b *lease.Ledger) { page, next = b.ExternalPools(tenant, r.GetName(), uint32(cursor), mirrorPage) }); err != nil {
 		return nil, err
 	}
 	response := &pb.MirrorPoolsResponse{}
@@ -127,7 +127,7 @@ func (h *mirrorService) MirrorRemove(ctx context.Context, r *pb.MirrorRemoveRequ
 		return nil, err
 	}
 	var before []lease.MirrorStatus
-	if _, err := h.s.cfg.Node.Read(ctx, func(b *lease.Book) { before = b.Mirrors(tenant) }); err != nil {
+	if _, err := h.s.cfg.Node.Read(ctx, func(b *lease.Ledger) { before = b.Mirrors(tenant) }); err != nil {
 		return nil, err
 	}
 	if _, err := h.s.replicate(ctx, lease.RemoveMirror{Tenant: tenant, Name: r.GetName(), By: callerOf(ctx).Name}); err != nil {

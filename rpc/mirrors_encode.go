@@ -32,7 +32,7 @@ func externalChangeOf(x *pb.ExternalChange) (c lease.ExternalChange, err error) 
 	return c, err
 }
 
-func optionalDate(text string) (lease.Calendar, error) {
+func optionalDate(text string) (lease.Date, error) {
 	if text == "" {
 		return 0, nil
 	}
@@ -40,7 +40,7 @@ func optionalDate(text string) (lease.Calendar, error) {
 	if err != nil {
 		return 0, fmt.Errorf("%.40q is not an RFC 3339 time", text)
 	}
-	return lease.CalendarOf(t), nil
+	return lease.DateOf(t), nil
 }
 
 func externalKeyOf(x *pb.ExternalKey) lease.ExternalKey {

@@ -29,12 +29,12 @@ type Node interface {
 	// confirmed that this state includes all earlier acknowledged writes. Do not use the data that the callback read
 	// unless Read returns without an error. On a follower, Read returns *cluster.NotLeaderError. The callback may run
 	// more than once and must not keep a reference to the state.
-	Read(ctx context.Context, fn func(*lease.Book)) (fsm.Status, error)
+	Read(ctx context.Context, fn func(*lease.Ledger)) (fsm.Status, error)
 	// ReadStale runs the callback on this node's local state, which may lag behind the leader's.
-	ReadStale(fn func(*lease.Book)) fsm.Status
+	ReadStale(fn func(*lease.Ledger)) fsm.Status
 	// Access returns this node's copy of the access tokens, and the current date for checking their expiry. Access is
 	// called for every request.
-	Access() (*access.Table, lease.Calendar)
+	Access() (*access.Table, lease.Date)
 	// Leader returns the ID, API address and term of the most recent leader. It returns false if no live leader is
 	// known.
 	Leader() (fsm.Epoch, bool)

@@ -27,7 +27,7 @@ func (h *policyService) PolicyGet(ctx context.Context, r *pb.PolicyGetRequest) (
 		return nil, err
 	}
 	var p lease.Policy
-	st, err := h.s.cfg.Node.Read(ctx, func(b *lease.Book) { p = b.Policy(tenant) })
+	st, err := h.s.cfg.Node.Read(ctx, func(b *lease.Ledger) { p = b.Policy(tenant) })
 	if err != nil {
 		return nil, err
 	}
@@ -52,8 +52,8 @@ func (h *policyService) PolicyApply(ctx context.Context, r *pb.PolicyApplyReques
 	if r.ExpectedVersion != nil {
 		cmd.Expected = r.GetExpectedVersion()
 	}
-	var view *lease.Frozen
-	if _, err = h.s.cfg.Node.Read(ctx, func(b *lease.Book) { view = fsm.Freeze(b) }); err != nil {
+	var view *lease.View
+	if _, err = h.s.cfg.Node.Read(ctx, func(b *lease.Ledger) { view = fsm.Freeze(b) }); err != nil {
 		return nil, err
 	}
 	if refusal := view.CheckPolicySize(&p); refusal != nil {
@@ -72,7 +72,7 @@ func (h *policyService) PolicyApply(ctx context.Context, r *pb.PolicyApplyReques
 		Version: lease.SitePolicy(stored).Version, Unchanged: applied.Reply.PolicySame,
 		RaftIndex: applied.Index, Term: applied.Term,
 	}
-	h.s.cfg.Node.ReadStale(func(b *lease.Book) { view = fsm.Freeze(b) }) // this node has just applied the policy
+	h.s.cfg.Node.ReadStale(func(b *lease.Ledger) { view = fsm.Freeze(b) }) // this node has just applied the policy
 	for _, f := range view.ExplainPolicy(p) {
 		if f.Severity == lease.FindingWarning {
 			answer.Warnings = append(answer.Warnings, findingPB(f))
@@ -90,8 +90,8 @@ func (h *policyService) PolicyCheck(ctx context.Context, r *pb.PolicyCheckReques
 		return nil, err
 	}
 	var stored lease.Policy
-	var view *lease.Frozen
-	st, err := h.s.cfg.Node.Read(ctx, func(b *lease.Book) { stored, view = b.Policy(p.Tenant), fsm.Freeze(b) })
+	var view *lease.View
+	st, err := h.s.cfg.Node.Read(ctx, func(b *lease.Ledger) { stored, view = b.Policy(p.Tenant), fsm.Freeze(b) })
 	if err != nil {
 		return nil, err
 	}

@@ -25,7 +25,7 @@ func (h *pricesService) PriceList(ctx context.Context, r *pb.PriceListRequest) (
 		return nil, err
 	}
 	var prices []lease.Price
-	if _, err := h.s.cfg.Node.Read(ctx, func(b *lease.Book) { prices = b.Prices(r.GetTenant()) }); err != nil {
+	if _, err := h.s.cfg.Node.Read(ctx, func(b *lease.Ledger) { prices = b.Prices(r.GetTenant()) }); err != nil {
 		return nil, err
 	}
 	return priceList(prices), nil
@@ -40,7 +40,7 @@ func (s *Server) awaitPrices(ctx context.Context, tenant string) {
 	latest, err := s.forwardOnce(ctx, pb.Prices_PriceList_FullMethodName, &pb.PriceListRequest{Tenant: tenant})
 	for err == nil && ctx.Err() == nil {
 		var prices []lease.Price
-		s.cfg.Node.ReadStale(func(b *lease.Book) { prices = b.Prices(tenant) })
+		s.cfg.Node.ReadStale(func(b *lease.Ledger) { prices = b.Prices(tenant) })
 		if proto.Equal(priceList(prices), latest.(proto.Message)) {
 			return
 		}

@@ -38,10 +38,10 @@ func (h *queueService) QueueList(ctx context.Context, r *pb.QueueListRequest) (*
 			return nil, decode.ErrPageToken
 		}
 	}
-	var places []lease.Place
+	var places []lease.QueueEntry
 	var external []lease.ExternalPoolRecord
 	var more bool
-	st, err := h.s.read(ctx, r.GetStale(), func(b *lease.Book) {
+	st, err := h.s.read(ctx, r.GetStale(), func(b *lease.Ledger) {
 		if places, more = b.QueueAfter(r.GetTenant(), r.GetFeature(), after, pageOf(r.GetLimit())); r.GetPageToken() == "" {
 			external = b.ExternalQueues(r.GetTenant(), r.GetFeature(), pageOf(r.GetLimit()))
 		}
@@ -60,7 +60,7 @@ func (h *queueService) QueueList(ctx context.Context, r *pb.QueueListRequest) (*
 	return answer, nil
 }
 
-func placePB(p lease.Place) *pb.QueuePlace {
+func placePB(p lease.QueueEntry) *pb.QueuePlace {
 	return &pb.QueuePlace{
 		Position: uint32(p.Position), Ticket: p.Ticket, Handle: uint32(p.Handle), Items: queueItemsPB(p.Items), User: p.Principal.User, Host: p.Principal.Host, Display: p.Principal.Display,
 		SessionId: p.Session.String(), Tenant: p.Tenant, Priority: int32(p.Priority), Since: date(p.Since),

@@ -145,13 +145,13 @@ func TestALargeAnswerArrivesFromTheLeaderAndThroughAFollower(t *testing.T) {
 	leader, follower := startPair(t)
 	const files, lines = 13, lease.MaxEntitlements
 	for i := range files {
-		l := testLicence()
+		l := testLicense()
 		l.ID, l.Entitlements = fmt.Sprint("large-", i), make([]lease.Entitlement, lines)
 		for j := range l.Entitlements {
 			l.Entitlements[j] = lease.Entitlement{Feature: fmt.Sprintf("%0*d", lease.MaxNameLen, i*lines+j), Version: "2026.0", Count: 1,
 				Serial: fmt.Sprintf("%d-%d", i, j), Profile: lease.DefaultProfile}
 		}
-		if a, err := leader.node.Propose(t.Context(), lease.InstallLicence{Licence: l}); err != nil || a.Reply.Refusal != nil {
+		if a, err := leader.node.Propose(t.Context(), lease.InstallLicense{Licence: l}); err != nil || a.Reply.Refusal != nil {
 			t.Fatal(err, a.Reply.Refusal)
 		}
 	}

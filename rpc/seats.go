@@ -177,7 +177,7 @@ func (s *Server) completeRefs(session lease.SessionID, refs []lease.Ref) {
 	if len(refs) > lease.MaxLeasesPerSession || !slices.ContainsFunc(refs, func(r lease.Ref) bool { return r.Token == 0 }) {
 		return
 	}
-	s.cfg.Node.ReadStale(func(b *lease.Book) {
+	s.cfg.Node.ReadStale(func(b *lease.Ledger) {
 		if b.LogVersion > lastVersionWithoutIDCheck {
 			return
 		}
@@ -223,7 +223,7 @@ func (h *seats) Preview(ctx context.Context, r *pb.PreviewRequest) (*pb.PreviewR
 	var items []lease.PreviewItem
 	var granted bool
 	var wait time.Duration
-	st, err := h.s.cfg.Node.Read(ctx, func(b *lease.Book) {
+	st, err := h.s.cfg.Node.Read(ctx, func(b *lease.Ledger) {
 		if items, granted = b.Preview(cmd); !granted {
 			wait = b.BookingWait(cmd)
 		}
@@ -250,7 +250,7 @@ func (h *seats) Verify(ctx context.Context, r *pb.VerifyRequest) (*pb.VerifyResp
 	ref := lease.Ref{ID: lease.ID(r.GetLeaseId()), Token: lease.Token(r.GetFencingToken())}
 	var found lease.Lease
 	var valid bool
-	st, err := h.s.cfg.Node.Read(ctx, func(b *lease.Book) { found, valid = b.Verify(ref) })
+	st, err := h.s.cfg.Node.Read(ctx, func(b *lease.Ledger) { found, valid = b.Verify(ref) })
 	if err != nil {
 		return nil, err
 	}

@@ -203,7 +203,7 @@ func TestShutdownSendsWaitersHome(t *testing.T) {
 			if p, _ := apierror.Details(status.Convert(err)); p.GetReason() != string(apierror.NotLeader) || (p.GetTicket() != 0) != (tt.places != 0) {
 				t.Errorf("%v, %v", err, p)
 			}
-			a.node.ReadStale(func(b *lease.Book) {
+			a.node.ReadStale(func(b *lease.Ledger) {
 				if got := b.QueueCounts(); got != tt.places {
 					t.Errorf("%d places are left in the queue, want %d", got, tt.places)
 				}
@@ -250,7 +250,7 @@ func TestACallerWhoGoesAwayWithoutASessionLosesItsPlace(t *testing.T) {
 	eventually(t, "one waits", func() bool { return waiting(a) })
 	cancel()
 	eventually(t, "its place is free", func() (free bool) {
-		a.node.ReadStale(func(b *lease.Book) { free = b.QueueCounts() == 0 })
+		a.node.ReadStale(func(b *lease.Ledger) { free = b.QueueCounts() == 0 })
 		return free
 	})
 	eventually(t, "nobody reads the events", func() bool {

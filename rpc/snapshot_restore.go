@@ -63,7 +63,7 @@ func (o *operatorService) restore(ctx context.Context, upload io.Reader, options
 		return nil, fmt.Errorf("%w: it has only usage history", cluster.ErrBadBackup)
 	}
 	var trusted []string
-	o.s.cfg.Node.ReadStale(func(b *lease.Book) { trusted = b.TrustedKeys() })
+	o.s.cfg.Node.ReadStale(func(b *lease.Ledger) { trusted = b.TrustedKeys() })
 	r, err := o.s.cfg.Node.Restore(ctx, file.State(), cluster.RestoreOptions{TakeClusterID: options.GetForceClusterId(), By: callerOf(ctx).Name})
 	if err != nil {
 		return nil, badIfDamaged(err)

@@ -23,7 +23,7 @@ type clusterService struct {
 
 // read runs the callback on the replicated state. A stale read uses this node's local copy. Any other read is
 // linearizable, so only the leader can serve it.
-func (s *Server) read(ctx context.Context, stale bool, fn func(*lease.Book)) (fsm.Status, error) {
+func (s *Server) read(ctx context.Context, stale bool, fn func(*lease.Ledger)) (fsm.Status, error) {
 	if stale {
 		return s.cfg.Node.ReadStale(fn), nil
 	}
@@ -32,7 +32,7 @@ func (s *Server) read(ctx context.Context, stale bool, fn func(*lease.Book)) (fs
 
 func (h *clusterService) Status(ctx context.Context, r *pb.StatusRequest) (*pb.StatusResponse, error) {
 	if auth.Hopped(ctx) && r.GetStale() {
-		st := h.s.cfg.Node.ReadStale(func(*lease.Book) {})
+		st := h.s.cfg.Node.ReadStale(func(*lease.Ledger) {})
 		// Another node is collecting the status of all members, so report only this node.
 		return &pb.StatusResponse{ClusterId: st.ClusterID, Nodes: []*pb.NodeStatus{h.self(st)}}, nil
 	}
@@ -41,7 +41,7 @@ func (h *clusterService) Status(ctx context.Context, r *pb.StatusRequest) (*pb.S
 	var sessions, leases int
 	var key string
 	vendor := callerOf(ctx).Vendor()
-	st, err := h.s.read(ctx, r.GetStale(), func(b *lease.Book) {
+	st, err := h.s.read(ctx, r.GetStale(), func(b *lease.Ledger) {
 		pools, key = b.Pools(r.GetTenant()), proof.KeyOf(b) // auth.Caller.Redact removes the pools of other vendors
 		if vendor != "" {
 			alarms, leases = b.RaisedFor(r.GetTenant(), vendor), b.LeasesOfVendor(r.GetTenant(), vendor)
@@ -159,7 +159,7 @@ func (h *clusterService) StatusLeader(context.Context, *pb.StatusLeaderRequest) 
 // StatusPeers lists the cluster's members. As in Consul, any node can serve this call.
 func (h *clusterService) StatusPeers(ctx context.Context, _ *pb.StatusPeersRequest) (*pb.StatusPeersResponse, error) {
 	reported := make(map[string]*pb.NodeStatus)
-	st := h.s.cfg.Node.ReadStale(func(*lease.Book) {})
+	st := h.s.cfg.Node.ReadStale(func(*lease.Ledger) {})
 	for _, n := range h.nodes(ctx, st) {
 		reported[n.GetId()] = n
 	}

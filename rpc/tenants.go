@@ -82,7 +82,7 @@ func (f *tenantsFound) has(tenant string) (known, fresh bool) {
 // refresh reloads the cache from this node's local state. A lagging follower briefly treats new tenants as unknown.
 func (k *knownTenants) refresh() {
 	names := make(map[string]struct{})
-	k.node.ReadStale(func(b *lease.Book) {
+	k.node.ReadStale(func(b *lease.Ledger) {
 		for _, name := range b.LicensedTenants() {
 			names[name] = struct{}{}
 		}
@@ -94,7 +94,7 @@ func (k *knownTenants) refresh() {
 }
 
 // tokensByTenant counts the unexpired access tokens that are scoped to each tenant.
-func tokensByTenant(table *access.Table, today lease.Calendar) map[string]int {
+func tokensByTenant(table *access.Table, today lease.Date) map[string]int {
 	n := map[string]int{}
 	for _, x := range table.List() {
 		if x.Tenant != "" && !x.Expired(today) {
@@ -123,8 +123,8 @@ func (h *tenantsService) TenantList(ctx context.Context, r *pb.TenantListRequest
 		also = append(also, name)
 	}
 	var list []lease.TenantStatus
-	var others lease.Strangers
-	st, err := h.s.cfg.Node.Read(ctx, func(b *lease.Book) { list, others = b.Tenants(also) })
+	var others lease.UnknownTenants
+	st, err := h.s.cfg.Node.Read(ctx, func(b *lease.Ledger) { list, others = b.Tenants(also) })
 	if err != nil {
 		return nil, err
 	}

@@ -18,14 +18,14 @@ import (
 	"github.com/seatkeeper/seatkeeper/rpc/metrics"
 )
 
-func inventLicence(t *testing.T, n *fakeNode, tenant string) {
+func inventLicense(t *testing.T, n *fakeNode, tenant string) {
 	t.Helper()
-	l := testLicence()
+	l := testLicense()
 	l.ID, l.Tenant = "lic-"+tenant, tenant
 	for i := range l.Entitlements {
 		l.Entitlements[i].Serial += tenant // a serial counts once
 	}
-	if r, err := n.Propose(context.Background(), lease.InstallLicence{Licence: l}); err != nil || r.Reply.Refusal != nil {
+	if r, err := n.Propose(context.Background(), lease.InstallLicense{Licence: l}); err != nil || r.Reply.Refusal != nil {
 		t.Fatal(err, r.Reply.Refusal)
 	}
 }
@@ -50,11 +50,11 @@ func TestOnlyKnownTenantsHaveARoomOfTheirOwn(t *testing.T) {
 		}
 		room("default", "default", anybody)
 		room(admission.UnknownTenants, "acme", anybody)
-		inventLicence(t, n, "acme")
+		inventLicense(t, n, "acme")
 		room(admission.UnknownTenants, "acme", anybody) // looked at a moment ago
 		time.Sleep(refreshEvery)
 		room("acme", "acme", anybody)
-		if _, err := n.Propose(t.Context(), lease.RemoveLicence{Tenant: "acme", ID: "lic-acme"}); err != nil {
+		if _, err := n.Propose(t.Context(), lease.RemoveLicense{Tenant: "acme", ID: "lic-acme"}); err != nil {
 			t.Fatal(err)
 		}
 		time.Sleep(knownFor)
@@ -98,11 +98,11 @@ func TestOnlyKnownTenantsHaveARoomOfTheirOwn(t *testing.T) {
 
 func TestStatusOfATenantIsItsOwn(t *testing.T) {
 	n := newFakeNode(t)
-	l := testLicence()
+	l := testLicense()
 	l.ID, l.Tenant, l.Entitlements = "west", "acme", l.Entitlements[:1]
 	e := &l.Entitlements[0]
-	e.Serial, e.Zone, e.Expiry = "west", -480, lease.CalendarOf(time.Date(2100, 1, 1, 8, 0, 0, 0, time.UTC))
-	if r, err := n.Propose(t.Context(), lease.InstallLicence{Licence: l}); err != nil || r.Reply.Refusal != nil {
+	e.Serial, e.Zone, e.Expiry = "west", -480, lease.DateOf(time.Date(2100, 1, 1, 8, 0, 0, 0, time.UTC))
+	if r, err := n.Propose(t.Context(), lease.InstallLicense{Licence: l}); err != nil || r.Reply.Refusal != nil {
 		t.Fatal(err, r.Reply.Refusal)
 	}
 	a := startAPI(t, n, nil)
@@ -121,7 +121,7 @@ func TestStatusOfATenantIsItsOwn(t *testing.T) {
 
 func TestTenantListSaysWhoHasAndUsesWhat(t *testing.T) {
 	n := newFakeNode(t)
-	inventLicence(t, n, "acme")
+	inventLicense(t, n, "acme")
 	a := startAPI(t, n, nil)
 	a.checkout(t, "cad", "ann")
 	for i := range 3 {

@@ -28,7 +28,7 @@ type keyring struct {
 
 // readKeyring performs a linearizable read, so that a change of the keys applies to the very next request.
 func (s *Server) readKeyring(ctx context.Context) (k keyring, err error) {
-	_, err = s.cfg.Node.Read(ctx, func(b *lease.Book) { k.stored, k.logVersion = b.TrustedKeys(), b.LogVersion })
+	_, err = s.cfg.Node.Read(ctx, func(b *lease.Ledger) { k.stored, k.logVersion = b.TrustedKeys(), b.LogVersion })
 	for _, text := range *s.trusted.Load() {
 		if key, err := license.ParsePublicKey(text); err == nil { // a configuration with an invalid key is never loaded
 			k.configured = append(k.configured, key)
@@ -133,9 +133,9 @@ func (h *trustService) TrustedKeyRemove(ctx context.Context, r *pb.TrustedKeyRem
 		return nil, err
 	}
 	response.Key.InCluster = false
-	var view *lease.Frozen
-	h.s.cfg.Node.ReadStale(func(b *lease.Book) { view = fsm.Freeze(b) })
-	for _, l := range view.Licences() {
+	var view *lease.View
+	h.s.cfg.Node.ReadStale(func(b *lease.Ledger) { view = fsm.Freeze(b) })
+	for _, l := range view.Licenses() {
 		if l.Vendor == response.Key.Vendor && slices.Contains(strings.Fields(l.Provenance().Keys), response.Key.Id) {
 			response.Licenses++
 		}
@@ -143,21 +143,21 @@ func (h *trustService) TrustedKeyRemove(ctx context.Context, r *pb.TrustedKeyRem
 	return response, nil
 }
 
-// verifyLicence verifies a license file with the trusted keys. A caller that may add keys can name one more key.
-func (s *Server) verifyLicence(ctx context.Context, file []byte, extraKey string) (lease.Licence, error) {
+// verifyLicense verifies a license file with the trusted keys. A caller that may add keys can name one more key.
+func (s *Server) verifyLicense(ctx context.Context, file []byte, extraKey string) (lease.License, error) {
 	keys, err := s.readKeyring(ctx)
 	if err != nil {
-		return lease.Licence{}, err
+		return lease.License{}, err
 	}
 	trusted := keys.all()
 	if extraKey != "" {
 		if token := callerOf(ctx).Token; token != nil {
 			if err := auth.Rules[pb.Trust_TrustedKeyAdd_FullMethodName].Authorize(token); err != nil {
-				return lease.Licence{}, err
+				return lease.License{}, err
 			}
 		}
 		if extraKey, err = publicKeyOf("trust_key", extraKey); err != nil {
-			return lease.Licence{}, err
+			return lease.License{}, err
 		}
 		trusted = append(trusted, extraKey)
 	}
@@ -166,7 +166,7 @@ func (s *Server) verifyLicence(ctx context.Context, file []byte, extraKey string
 		return l, &lease.Refusal{Reason: lease.Forbidden, Message: keys.untrustedText(file), Final: true}
 	}
 	if err != nil {
-		return l, licenceRefusal(err)
+		return l, licenseRefusal(err)
 	}
 	return l, nil
 }
@@ -184,7 +184,7 @@ func (k keyring) untrustedText(file []byte) string {
 // keysTrustedSince returns the IDs of the stored keys that are not in an earlier list.
 func (s *Server) keysTrustedSince(earlier []string) (ids []string) {
 	var stored []string
-	s.cfg.Node.ReadStale(func(b *lease.Book) { stored = b.TrustedKeys() })
+	s.cfg.Node.ReadStale(func(b *lease.Ledger) { stored = b.TrustedKeys() })
 	for _, key := range stored {
 		if id, err := license.KeyID(key); err == nil && !slices.Contains(earlier, key) {
 			ids = append(ids, id)

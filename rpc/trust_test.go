@@ -20,7 +20,7 @@ func trustingAPI(t *testing.T, version uint32, inConfig bool) (a *api, signer, k
 		t.Fatal(err)
 	}
 	n := newFakeNode(t)
-	n.book.LogVersion = version
+	n.ledger.LogVersion = version
 	return startAPI(t, n, func(c *Config) {
 		if inConfig {
 			c.TrustedKeys = []string{key + "\n"}
@@ -58,7 +58,7 @@ func TestAKeyInTheConfigStaysTrusted(t *testing.T) {
 }
 
 func fileRequest(t *testing.T, signer, more string) string {
-	file, err := license.Sign(license.Format(lease.Licence{ID: "lic-2", Vendor: "acme", Tenant: "default", Issued: fakeDay - fakeDay%dayMs,
+	file, err := license.Sign(license.Format(lease.License{ID: "lic-2", Vendor: "acme", Tenant: "default", Issued: fakeDay - fakeDay%dayMs,
 		Entitlements: []lease.Entitlement{{Feature: "render", Version: "1.0", Count: 2, Serial: "r1"}}}), signer)
 	if err != nil {
 		t.Fatal(err)

@@ -41,13 +41,13 @@ func New(ctx context.Context, state *fsm.Backup, store *history.Store) *Source {
 }
 
 // OfHistory returns a file with only the usage history, from the UTC day of a date up to now.
-func OfHistory(ctx context.Context, store *history.Store, from lease.Calendar) (*Source, error) {
+func OfHistory(ctx context.Context, store *history.Store, from lease.Date) (*Source, error) {
 	view := store.View()
 	s := &Source{file: File{Header: fsm.BackupHeader{ClusterID: view.Cluster, Index: view.Index, MadeAt: view.Position().Date.Time().Truncate(time.Second)}}}
 	return s, s.addHistory(ctx, store, view, history.DayOf(from))
 }
 
-func (s *Source) addHistory(ctx context.Context, store *history.Store, view history.View, from lease.Calendar) (err error) {
+func (s *Source) addHistory(ctx context.Context, store *history.Store, view history.View, from lease.Date) (err error) {
 	h := &History{Gaps: len(store.Status().Missing)}
 	s.store, s.view, s.file.History = store, &view, h
 	s.file.Header.Format, s.file.Header.LogVersion = historyFormat, max(s.file.Header.LogVersion, HistoryVersion)
@@ -70,7 +70,7 @@ func (s *Source) addHistory(ctx context.Context, store *history.Store, view hist
 	return nil
 }
 
-func dayOf(p history.Selection) lease.Calendar {
+func dayOf(p history.Selection) lease.Date {
 	if p.Summary != 0 {
 		return p.Summary
 	}
@@ -92,7 +92,7 @@ const (
 
 // SplitDays moves the days that have been summarized out of the backup, which then only names their files.
 func (s *Source) SplitDays() (files []DayFile) {
-	days := map[lease.Calendar][]history.Selection{}
+	days := map[lease.Date][]history.Selection{}
 	s.parts = slices.DeleteFunc(s.parts, func(p history.Selection) bool {
 		_, summarized := s.inventory.Summaries[dayOf(p)]
 		if summarized {

@@ -44,11 +44,11 @@ func (c *Copy) Close() error { return c.db.writer.close() }
 
 // Finish summarizes the newest days and creates the views. It returns the coverage of the period from a date to the end
 // of the history.
-func (c *Copy) Finish(ctx context.Context, from lease.Calendar) (coverage Coverage, err error) {
+func (c *Copy) Finish(ctx context.Context, from lease.Date) (coverage Coverage, err error) {
 	d := c.db
 	read := func(fn func(*Reader) error) error {
 		return d.scan(ctx, func(sc *scanner) error {
-			return fn(&Reader{scanner: sc, view: View{Ledger: lease.NewBook().Freeze()}, at: lastCovered(&sc.state), handoverOf: map[int64]*handover{}})
+			return fn(&Reader{scanner: sc, view: View{Ledger: lease.NewLedger().Freeze()}, at: lastCovered(&sc.state), handoverOf: map[int64]*handover{}})
 		})
 	}
 	if err := read(func(r *Reader) error {
@@ -139,7 +139,7 @@ func createViews(u *update) error {
 	return nil
 }
 
-func timeText(date lease.Calendar) any {
+func timeText(date lease.Date) any {
 	if date == 0 {
 		return nil
 	}
@@ -186,9 +186,9 @@ func (u *update) expand(p *Piece) error {
 }
 
 // licensedBefore returns the licensed seats just before a date, or nil if they are unknown or unlimited.
-func licensedBefore(l *hv1.Timeline, date lease.Calendar) (seats any) {
+func licensedBefore(l *hv1.Timeline, date lease.Date) (seats any) {
 	for _, step := range l.Capacity {
-		if lease.Calendar(step.Date) >= date {
+		if lease.Date(step.Date) >= date {
 			break
 		}
 		if seats = step.Seats; step.Seats == lease.Unlimited {

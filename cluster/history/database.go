@@ -40,13 +40,13 @@ type state struct {
 	// Covered is the ranges for which the database has all records.
 	Covered byStream[Ranges]
 	// Deleted is the date before which retention has deleted records.
-	Deleted byStream[lease.Calendar]
+	Deleted byStream[lease.Date]
 	// Started is when the cluster started, and SampleUntil is when its sample data ends. Both are 0 if unknown.
-	Started, SampleUntil lease.Calendar
+	Started, SampleUntil lease.Date
 	// DenialBytes estimates the space that the denials take. SummaryBytes is the size of all summaries.
 	DenialBytes, SummaryBytes int64
 	// Migrated is when the files of an earlier release were imported, and MigratedBytes is their size at that time.
-	Migrated      lease.Calendar
+	Migrated      lease.Date
 	MigratedBytes int64
 	// AfterMigration is the space that the history took just after that.
 	AfterMigration sizes
@@ -54,7 +54,7 @@ type state struct {
 	logs logs
 }
 
-func (s *state) noteStart(date lease.Calendar) {
+func (s *state) noteStart(date lease.Date) {
 	if date > 0 && (s.Started == 0 || date < s.Started) {
 		s.Started = date
 	}

@@ -11,12 +11,12 @@ import (
 // deleteOldest deletes one batch of a stream's oldest records, after it has summarized their days. If limit is not 0, it
 // deletes nothing at or after that date. The result is the date before which the stream now has no records, or 0 if there
 // was nothing to delete.
-func (s *Store) deleteOldest(ctx context.Context, stream hv1.Stream, rows int64, limit lease.Calendar) (before lease.Calendar, err error) {
+func (s *Store) deleteOldest(ctx context.Context, stream hv1.Stream, rows int64, limit lease.Date) (before lease.Date, err error) {
 	table := recordTables[stream]
 	err = s.maintain(func(d *database) error {
 		return d.scan(ctx, func(sc *scanner) error {
 			date, err := sc.number("SELECT max(date) + 1 FROM (SELECT date FROM "+table+" ORDER BY date LIMIT ?)", rows)
-			before = lease.Calendar(date)
+			before = lease.Date(date)
 			return err
 		})
 	})
@@ -35,7 +35,7 @@ func (s *Store) deleteOldest(ctx context.Context, stream hv1.Stream, rows int64,
 	})
 }
 
-func (u *update) deleteBefore(stream hv1.Stream, date lease.Calendar) error {
+func (u *update) deleteBefore(stream hv1.Stream, date lease.Date) error {
 	u.Covered[stream] = u.Covered[stream].Within(Range{Before(date), everything.Through})
 	u.Deleted[stream] = max(u.Deleted[stream], date)
 	if err := u.trimLogs(stream, date); err != nil {

@@ -13,7 +13,7 @@ import (
 // handover describes the end of a debug log, where the leases of the mirrored pools begin to count again. Polling sees a
 // checkout begin and end later than the log does, so a lease after the end can repeat a checkout that the log already has.
 type handover struct {
-	at lease.Calendar
+	at lease.Date
 	// open has the IDs of the leases whose checkouts are open at the end of the log. ended has those whose checkouts have
 	// ended in the log.
 	open, ended map[uint64]bool
@@ -24,7 +24,7 @@ type handover struct {
 const clockSlack = 10_000
 
 // handovers returns the handovers that can affect a period.
-func (r *Reader) handovers(from, to lease.Calendar) (list []*handover, err error) {
+func (r *Reader) handovers(from, to lease.Date) (list []*handover, err error) {
 	for _, l := range r.logs.where(func(l *Log) bool { return from-logLag < l.To && l.To < to }) {
 		server := l.Source
 		server.Host = ""
@@ -60,7 +60,7 @@ func (r *Reader) matchLeases(log *Log) (*handover, error) {
 	var open, closed []*hv1.Lease
 	w := inRange(Dates(h.at-logLag, DayOf(h.at-1)+Day)).and("log_index = ? AND start < ?", -log.ID, h.at)
 	err = r.leases(usageColumns, w, false, func(c *hv1.Lease) error {
-		if date := lease.Calendar(c.Date); c.Ending == ended && date < h.at {
+		if date := lease.Date(c.Date); c.Ending == ended && date < h.at {
 			closed = append(closed, c)
 		} else if date >= h.at-1 {
 			open = append(open, c)
@@ -88,7 +88,7 @@ func (r *Reader) matchLeases(log *Log) (*handover, error) {
 	}
 	match(open, h.open, func(_, l *hv1.Lease) bool {
 		// A job gets its lease before it checks out at the server.
-		return lease.Calendar(l.Date) >= h.at && (l.Pool.Polled || lease.Calendar(l.Start) < h.at)
+		return lease.Date(l.Date) >= h.at && (l.Pool.Polled || lease.Date(l.Start) < h.at)
 	})
 	match(closed, h.ended, endsWith) // the leases that polling has not yet seen end
 	return h, err
@@ -98,7 +98,7 @@ func (r *Reader) matchLeases(log *Log) (*handover, error) {
 func (r *Reader) leasesAround(log *Log) (map[checkoutKey][]*hv1.Lease, error) {
 	latest, until := map[uint64]*hv1.Lease{}, log.To+logLag
 	add := func(l *hv1.Lease) error {
-		if l.Pool.Mirror != "" && lease.Calendar(l.Start) < until && log.mayBe(sourceOf(l.Pool)) {
+		if l.Pool.Mirror != "" && lease.Date(l.Start) < until && log.mayBe(sourceOf(l.Pool)) {
 			latest[l.Id] = l
 		}
 		return nil

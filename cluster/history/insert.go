@@ -105,7 +105,7 @@ func (u *update) addSummary(parts []*hv1.Summary) error {
 	if better, err := u.number("SELECT 1 FROM summaries WHERE day = ? AND lacking <= ?", day, lacking); err != nil || better != 0 {
 		return err
 	}
-	if err := u.deleteSummaries(lease.Calendar(day), lease.Calendar(day)+Day); err != nil {
+	if err := u.deleteSummaries(lease.Date(day), lease.Date(day)+Day); err != nil {
 		return err
 	}
 	for _, s := range parts {
@@ -121,7 +121,7 @@ func (u *update) addSummary(parts []*hv1.Summary) error {
 	return nil
 }
 
-func (u *update) deleteSummaries(from, to lease.Calendar) error {
+func (u *update) deleteSummaries(from, to lease.Date) error {
 	size, err := u.number("SELECT sum(length(data)) FROM summaries WHERE day >= ? AND day < ?", from, to)
 	if err != nil {
 		return err
@@ -183,13 +183,13 @@ func (u *update) idOf(stream hv1.Stream, label interface{ MarshalVTStrict() ([]b
 }
 
 // lifetime is when a pool or holder was first seen recently, and its used_until column.
-type lifetime struct{ since, until lease.Calendar }
+type lifetime struct{ since, until lease.Date }
 
 // keepLabel makes sure that a pool or holder is stored for as long as a record with the given date. The longer it has been
 // in use, the further ahead it is kept. A regular client then causes few updates, and a name that is used only briefly is
 // deleted along with its records.
 func (u *update) keepLabel(table string, stream hv1.Stream, id, date int64, columns func() []any) error {
-	now, known := lease.Calendar(date), u.stored[id]
+	now, known := lease.Date(date), u.stored[id]
 	if known.until > now {
 		return nil
 	}

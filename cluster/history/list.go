@@ -14,15 +14,15 @@ type Key struct {
 }
 
 // LeaseKey returns the key of a lease record.
-func LeaseKey(l *hv1.Lease) Key { return Key{Position{lease.Calendar(l.Date), l.Index}, int64(l.Id)} }
+func LeaseKey(l *hv1.Lease) Key { return Key{Position{lease.Date(l.Date), l.Index}, int64(l.Id)} }
 
 // DenialKey returns the key of a denial record.
-func DenialKey(d *hv1.Denial) Key { return Key{Position{lease.Calendar(d.Date), d.Index}, d.Event} }
+func DenialKey(d *hv1.Denial) Key { return Key{Position{lease.Date(d.Date), d.Index}, d.Event} }
 
 // Listing selects individual records by their date. A bound of 0 leaves that end of the period open.
 type Listing struct {
 	Filter
-	From, To    lease.Calendar
+	From, To    lease.Date
 	OldestFirst bool
 	// After is the last record of the previous page, or zero for the first page.
 	After Key
@@ -150,11 +150,11 @@ func (r *Reader) Denials(l Listing, visit func(*hv1.Denial) bool) error {
 // addVerdicts computes the verdicts that the attempts lack.
 func (r *Reader) addVerdicts(list []*hv1.Denial, f *Filter) error {
 	undecided := map[Key]*hv1.Denial{}
-	from, to := r.Now(), lease.Calendar(0)
+	from, to := r.Now(), lease.Date(0)
 	for _, d := range list {
 		if !d.Decided {
 			undecided[DenialKey(d)] = d
-			from, to = min(from, lease.Calendar(d.Date)), max(to, lease.Calendar(d.Date)+1)
+			from, to = min(from, lease.Date(d.Date)), max(to, lease.Date(d.Date)+1)
 		}
 	}
 	if len(undecided) == 0 {

@@ -69,15 +69,15 @@ type Log struct {
 	ID int64 `json:"id"`
 	Source
 	// From and To are the period that the import covers. Held is the parts for which the database has the records.
-	From lease.Calendar   `json:"from"`
-	To   lease.Calendar   `json:"to"`
+	From lease.Date       `json:"from"`
+	To   lease.Date       `json:"to"`
 	Held byStream[Ranges] `json:"held"`
 }
 
 func (l *Log) period() Range { return Dates(l.From, l.To) }
 
 // message describes the log up to a date.
-func (l *Log) message(to lease.Calendar) *hv1.Log {
+func (l *Log) message(to lease.Date) *hv1.Log {
 	return &hv1.Log{Id: l.ID, Source: &hv1.Pool{Tenant: l.Tenant, Vendor: l.Vendor, Mirror: l.Mirror, Server: l.Server}, Host: l.Host, From: int64(l.From), To: int64(to)}
 }
 
@@ -117,7 +117,7 @@ func (list logs) where(keep func(*Log) bool) (kept logs) {
 	return kept
 }
 
-func (list logs) overlapping(from, to lease.Calendar) logs {
+func (list logs) overlapping(from, to lease.Date) logs {
 	return list.where(func(l *Log) bool { return l.From < to && from < l.To })
 }
 
@@ -178,7 +178,7 @@ func (u *update) putLog(l Log) error {
 }
 
 // trimLogs notes that a stream's records before a date have been deleted.
-func (u *update) trimLogs(stream hv1.Stream, date lease.Calendar) error {
+func (u *update) trimLogs(stream hv1.Stream, date lease.Date) error {
 	for _, l := range u.logs {
 		if held := l.Held[stream]; len(held) > 0 && held[0].After.edge() < date {
 			l.Held[stream] = held.Within(Range{Before(date), everything.Through})
@@ -191,7 +191,7 @@ func (u *update) trimLogs(stream hv1.Stream, date lease.Calendar) error {
 }
 
 // forgetLogs deletes the logs that end before a date and have no records.
-func (u *update) forgetLogs(date lease.Calendar) error {
+func (u *update) forgetLogs(date lease.Date) error {
 	keep := func(l *Log) bool { return l.To > date || len(l.Held[Usage])+len(l.Held[Denials]) > 0 }
 	for _, l := range u.logs {
 		if !keep(&l) {
@@ -208,7 +208,7 @@ func (u *update) forgetLogs(date lease.Calendar) error {
 // of its end replaces. Reports cut it off where the log ends.
 func (u *update) addLoggedLease(l *hv1.Lease) error {
 	if l.Ending == ended {
-		if err := u.run("DELETE FROM leases WHERE (date, log_index, id) = (?, ?, ?)", DayOf(lease.Calendar(l.Date))+Day-1, l.Index, int64(l.Id)); err != nil {
+		if err := u.run("DELETE FROM leases WHERE (date, log_index, id) = (?, ?, ?)", DayOf(lease.Date(l.Date))+Day-1, l.Index, int64(l.Id)); err != nil {
 			return err
 		}
 	}

@@ -34,7 +34,7 @@ type LogBatch struct {
 	// ID is the import to continue, or 0.
 	ID int64
 	Source
-	From, To lease.Calendar
+	From, To lease.Date
 	// Events has Ended events for checkouts, and Denied and Dequeued events. A checkout that is still open has no Date.
 	Events []lease.Event
 }
@@ -74,7 +74,7 @@ func (s *Store) AppendLog(ctx context.Context, b LogBatch) (id int64, err error)
 }
 
 // nextID returns an ID that is higher than all known ones. Its random part keeps two leaders from choosing the same ID.
-func (list logs) nextID(now lease.Calendar) int64 {
+func (list logs) nextID(now lease.Date) int64 {
 	const randomBits = 16
 	date := int64(now)
 	if len(list) > 0 {
@@ -120,14 +120,14 @@ func (u *update) addLogBatch(l Log, b LogBatch, policies lease.Policies) error {
 type LogState struct {
 	Imported Ranges
 	// Earliest is the earliest date that can be imported. Started is when the cluster started, or 0 if that is unknown.
-	Earliest, Started lease.Calendar
+	Earliest, Started lease.Date
 	// Open lists the checkouts that were open at the requested date. ID is the import that can be continued from there, or 0.
 	Open []*hv1.Lease
 	ID   int64
 }
 
 // LogState returns the state of a daemon's log. The date "resume" is the end of an imported period, or 0.
-func (s *Store) LogState(ctx context.Context, source Source, resume lease.Calendar) (st LogState, err error) {
+func (s *Store) LogState(ctx context.Context, source Source, resume lease.Date) (st LogState, err error) {
 	err = s.read(ctx, func(d *database, r *Reader) error {
 		// The summary of a day cannot be computed again once some of its records have been deleted.
 		floors, _ := s.floors(&r.state)

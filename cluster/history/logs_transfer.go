@@ -11,7 +11,7 @@ import (
 
 // beyond returns the parts of these logs that another list lacks and that are not before its floors. A part without a stream
 // has no records. It only says that the log covers a period of which the summaries remain.
-func (list logs) beyond(other logs, floors byStream[lease.Calendar], summaryFloor lease.Calendar) (parts []Selection) {
+func (list logs) beyond(other logs, floors byStream[lease.Date], summaryFloor lease.Date) (parts []Selection) {
 	for _, l := range slices.Backward(list) {
 		own, recordsFrom := other.find(l.ID), l.To
 		for _, stream := range streams {
@@ -79,13 +79,13 @@ func validLog(c *Chunk) bool {
 }
 
 // addLogChunk stores the records of a log that the database lacks, except for those before the floor.
-func (u *update) addLogChunk(c *Chunk, floor lease.Calendar) error {
+func (u *update) addLogChunk(c *Chunk, floor lease.Date) error {
 	l := u.logs.find(c.Log.Id)
 	if l.ID == 0 {
-		l = Log{ID: c.Log.Id, Source: sourceOf(c.Log.Source), From: lease.Calendar(c.Log.From)}
+		l = Log{ID: c.Log.Id, Source: sourceOf(c.Log.Source), From: lease.Date(c.Log.From)}
 		l.Host = c.Log.Host
 	}
-	have, to := l.Held[c.Stream].With(Dates(0, floor)), lease.Calendar(c.Log.To)
+	have, to := l.Held[c.Stream].With(Dates(0, floor)), lease.Date(c.Log.To)
 	// If the database has the end of the range or a later part of the day, it knows better which checkouts are open.
 	knowsLater := len(have.Within(Range{Before(to - 1), Before(DayOf(to-1) + Day)})) > 0
 	var err error

@@ -54,7 +54,7 @@ func (s *Store) Maintain(ctx context.Context) error {
 	err := s.use(func(d *database) error {
 		if m.db != d {
 			*m = maintainer{db: d}
-			s.setFloors(byStream[lease.Calendar]{}, 0)
+			s.setFloors(byStream[lease.Date]{}, 0)
 		}
 		return nil
 	})
@@ -84,7 +84,7 @@ func (s *Store) applied() Position {
 
 // summarize brings the summaries of past days up to date. A day is summarized once the verdicts on its denials are final,
 // or as soon as it is over if it begins before the date "early".
-func (s *Store) summarize(ctx context.Context, early lease.Calendar) error {
+func (s *Store) summarize(ctx context.Context, early lease.Date) error {
 	m, st, now := &s.maintainer, s.maintainer.db.state.Load(), s.applied().Date
 	if lastCovered(st).Date < DayOf(now) {
 		// Records of past days are still queued, as after a replay of the log. Without them, those days would be skipped
@@ -99,7 +99,7 @@ func (s *Store) summarize(ctx context.Context, early lease.Calendar) error {
 		return nil
 	}
 	first := DayOf(held[0].After.edge())
-	var summarized map[lease.Calendar]int64
+	var summarized map[lease.Date]int64
 	if err := s.maintain(func(d *database) error {
 		return d.scan(ctx, func(sc *scanner) (err error) { summarized, err = sc.summarized(first); return err })
 	}); err != nil {

@@ -20,7 +20,7 @@ type mask struct {
 }
 
 // maskOf returns the mask of the day that contains a date.
-func (r *Reader) maskOf(date lease.Calendar) (*mask, error) {
+func (r *Reader) maskOf(date lease.Date) (*mask, error) {
 	day := DayOf(date)
 	if r.mask != nil && r.mask.day.After == Before(day) {
 		return r.mask, nil
@@ -75,7 +75,7 @@ func (m *mask) replacedLease(l *hv1.Lease) Ranges {
 
 // continues reports whether a lease began after the end of a log, and only continues a checkout that is open in the log.
 func (m *mask) continues(l *hv1.Lease) bool {
-	return l.Index >= 0 && slices.ContainsFunc(m.handovers, func(h *handover) bool { return h.open[l.Id] && lease.Calendar(l.Start) >= h.at })
+	return l.Index >= 0 && slices.ContainsFunc(m.handovers, func(h *handover) bool { return h.open[l.Id] && lease.Date(l.Start) >= h.at })
 }
 
 // unknown returns the periods in which a lease's use is unknown, because only an outdated report lists it.
@@ -105,7 +105,7 @@ func (r *Reader) countsLease(l *hv1.Lease) (bool, error) {
 // countedDenials is like scanner.denials, but leaves out the records that a later import has replaced. The denials of a
 // mirrored pool always count, because those requests never reached its server.
 func (r *Reader) countedDenials(w where, newestFirst bool, visit func(*hv1.Denial) error) error {
-	var day lease.Calendar
+	var day lease.Date
 	var m *mask
 	return r.denials(w, newestFirst, func(d *hv1.Denial) (err error) {
 		if at := DenialKey(d).Position; d.Index < 0 {

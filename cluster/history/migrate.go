@@ -82,7 +82,7 @@ type migration struct {
 	payers  map[poolKey]lease.Draw
 	outages outageFinder
 	// earliest is the earliest date of any record or lease.
-	earliest lease.Calendar
+	earliest lease.Date
 }
 
 func (m *migration) run(old oldFiles) error {
@@ -139,7 +139,7 @@ func (m *migration) run(old oldFiles) error {
 		}
 		for _, o := range m.outages.records() {
 			// An outage in a range that was already covered has its exact record.
-			if at := (Position{lease.Calendar(o.Date), o.Index}); !before.contains(at) {
+			if at := (Position{lease.Date(o.Date), o.Index}); !before.contains(at) {
 				if err := u.addOutage(o); err != nil {
 					return err
 				}
@@ -151,7 +151,7 @@ func (m *migration) run(old oldFiles) error {
 }
 
 // addOutlasting adds the earlier midnights of the leases that were live at the start of a day.
-func (m *migration) addOutlasting(day lease.Calendar) error {
+func (m *migration) addOutlasting(day lease.Date) error {
 	return m.store.read(m.ctx, func(_ *database, r *Reader) error {
 		day = min(day, DayOf(r.at.Date))
 		q := spanQuery{day: day, from: day, to: day + Day, columns: leaseColumns, where: func(w where) where { return w }, live: func(*hv1.Lease) bool { return true }}
@@ -169,7 +169,7 @@ func (m *migration) add(r *logv1.HistoryRecord) error {
 		e := &lease.Event{
 			Lease: lease.Ref{ID: lease.ID(x.Lease)}, Tenant: x.Tenant, Vendor: x.Vendor, Feature: x.Feature, Version: x.Version, Count: int(x.Count),
 			Session: SessionOf(x.Session), Principal: fsm.FromPrincipal(x.Principal), Start: lease.Time(x.Start), At: lease.Time(x.End),
-			StartDate: lease.Calendar(x.StartDate), Release: lease.Release(x.Reason), Charge: x.Charge, Shareable: true,
+			StartDate: lease.Date(x.StartDate), Release: lease.Release(x.Reason), Charge: x.Charge, Shareable: true,
 		}
 		m.addPayment(e)
 		m.outages.add(e, at)
@@ -183,7 +183,7 @@ func (m *migration) add(r *logv1.HistoryRecord) error {
 		}
 		e := &lease.Event{
 			Kind: kind, Tenant: d.Tenant, Vendor: d.Vendor, Feature: d.Feature, Version: d.Version, Count: int(d.Count), Session: SessionOf(d.Session),
-			Principal: fsm.FromPrincipal(d.Principal), Reason: lease.Reason(d.Reason), Final: d.Final, StartDate: lease.Calendar(d.StartDate),
+			Principal: fsm.FromPrincipal(d.Principal), Reason: lease.Reason(d.Reason), Final: d.Final, StartDate: lease.Date(d.StartDate),
 		}
 		m.pending.Denials = append(m.pending.Denials, m.convert.denial(e, at, int(r.Place/placesPerEvent), policies))
 	}
@@ -208,16 +208,16 @@ func (m *migration) addPayment(e *lease.Event) {
 	e.Payment = lease.Payment{Feature: d.Of, Version: d.Version, Count: int32((e.Count*d.Cost + d.Per - 1) / d.Per), Draw: shared}
 }
 
-func (m *migration) addMidnights(l *hv1.Lease, last lease.Calendar) {
+func (m *migration) addMidnights(l *hv1.Lease, last lease.Date) {
 	if l.Start > 0 {
-		m.earliest = min(m.earliest, lease.Calendar(l.Start))
+		m.earliest = min(m.earliest, lease.Date(l.Start))
 	}
 	m.pending.Leases = append(m.pending.Leases, midnightsOf(l, last)...)
 }
 
 // midnightsOf returns the records that a lease would have got at each midnight up to the given one, newest first.
-func midnightsOf(l *hv1.Lease, last lease.Calendar) (list []*hv1.Lease) {
-	for day := last; day > max(lease.Calendar(l.Start), last-maxSkippedDays*Day); day -= Day {
+func midnightsOf(l *hv1.Lease, last lease.Date) (list []*hv1.Lease) {
+	for day := last; day > max(lease.Date(l.Start), last-maxSkippedDays*Day); day -= Day {
 		at := Before(day)
 		list = append(list, &hv1.Lease{Date: int64(at.Date), Index: at.Index, Id: l.Id, Ending: midnight, Pool: l.Pool, Holder: l.Holder,
 			Start: l.Start, Count: l.Count, SharedSeat: l.SharedSeat, SharedPayment: l.SharedPayment, Drawn: l.Drawn, Session: l.Session})
@@ -239,15 +239,15 @@ func (m *migration) update(change func(*update) error) error {
 // addFetchedLease stores a lease from a peer or a backup. If the lease ended in a gap of migrated files, the days before
 // that gap lack its midnight records, and are summarized again.
 func (u *update) addFetchedLease(l *hv1.Lease) error {
-	if l.Ending != ended || lease.Calendar(l.Date) > u.Migrated {
+	if l.Ending != ended || lease.Date(l.Date) > u.Migrated {
 		return u.addLease(l)
 	}
-	for _, x := range midnightsOf(l, DayOf(lease.Calendar(l.Date))) {
+	for _, x := range midnightsOf(l, DayOf(lease.Date(l.Date))) {
 		if !u.Covered[Usage].contains(LeaseKey(x).Position) {
 			continue
 		}
 		found, err := u.number("SELECT 1 FROM leases WHERE (date, log_index, id) = (?, ?, ?)", x.Date, x.Index, int64(x.Id))
-		if day := DayOf(lease.Calendar(x.Date)); err == nil && found == 0 {
+		if day := DayOf(lease.Date(x.Date)); err == nil && found == 0 {
 			err = errors.Join(u.addLease(x), u.deleteSummaries(day, day+Day))
 		}
 		if err != nil {

@@ -85,7 +85,7 @@ func (old oldFiles) remove() error {
 }
 
 func oldPosition(r *logv1.HistoryRecord) Position {
-	return Position{lease.Calendar(r.Date), int64(r.Index)}
+	return Position{lease.Date(r.Date), int64(r.Index)}
 }
 
 // readOldFiles visits the records of consecutive files, and returns the ranges that they cover. The first range begins at

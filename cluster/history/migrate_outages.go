@@ -17,14 +17,14 @@ type outageFinder struct {
 }
 
 // instant is one moment by both clocks.
-type instant struct{ date, clock lease.Calendar }
+type instant struct{ date, clock lease.Date }
 
-func instantOf(date lease.Calendar, t lease.Time) instant {
-	return instant{date, lease.Calendar(t.Sub(0).Milliseconds())}
+func instantOf(date lease.Date, t lease.Time) instant {
+	return instant{date, lease.Date(t.Sub(0).Milliseconds())}
 }
 
 // downSince returns how long the cluster was down since an earlier instant.
-func (i instant) downSince(earlier instant) lease.Calendar {
+func (i instant) downSince(earlier instant) lease.Date {
 	const drift = 50 // cluster time runs slower than the calendar, by less than one part in this many
 	served := i.clock - earlier.clock
 	if down := i.date - earlier.date - served; down >= minOutage+served/drift {

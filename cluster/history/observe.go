@@ -12,7 +12,7 @@ import (
 const (
 	// minOutage is how far the date must advance without cluster time for the difference to count as an outage. Elections
 	// and the differences between the nodes' clocks are shorter.
-	minOutage lease.Calendar = 10_000
+	minOutage lease.Date = 10_000
 	// maxSkippedDays limits the days that get records when one entry advances the date, as a wrong clock can.
 	maxSkippedDays = 4000
 )
@@ -25,7 +25,7 @@ type observer struct {
 	now      lease.Time
 	queued   Position // the end of the range that has been passed to the writer or given up
 	policies lease.Policies
-	book     *lease.Book // only compared, to notice that a restore has replaced the ledger
+	ledger   *lease.Ledger // only compared, to notice that a restore has replaced the ledger
 	capacity map[string][]lease.Capacity
 	polling  map[string]pollingStates
 	// restate is true if the next entry must record all capacities, because the record at midnight may be missing.
@@ -41,8 +41,8 @@ type entry struct {
 	// policies were in force before the entry. If regrouped is set, the entry changed them to the given ones.
 	policies   lease.Policies
 	regrouped  *lease.Policies
-	midnights  []lease.Calendar
-	live       *lease.Frozen // the ledger after the entry; set if there is a midnight or regrouped is set
+	midnights  []lease.Date
+	live       *lease.View // the ledger after the entry; set if there is a midnight or regrouped is set
 	capacities []capacityAt
 	outages    []*hv1.Outage
 	pollings   []*hv1.Polling
@@ -64,7 +64,7 @@ type Entry struct {
 
 // Observe records a log entry, given the ledger after it. The caller holds the state machine's write lock, and must not
 // modify the events afterward. Observe does no I/O.
-func (s *Store) Observe(applied Entry, b *lease.Book) {
+func (s *Store) Observe(applied Entry, b *lease.Ledger) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	o, at := &s.observer, Position{b.Calendar(), int64(applied.Index)}
@@ -96,7 +96,7 @@ func (s *Store) Observe(applied Entry, b *lease.Book) {
 	if e.regrouped != nil || len(e.midnights) > 0 {
 		e.live = b.Freeze()
 	}
-	o.at, o.now, o.policies, o.book = at, b.Now(), policies, b
+	o.at, o.now, o.policies, o.ledger = at, b.Now(), policies, b
 	if starts || e.live != nil || len(e.capacities)+len(e.outages)+len(e.pollings) > 0 || slices.ContainsFunc(events, isRecorded) {
 		s.enqueue(e)
 	}
@@ -106,7 +106,7 @@ func isRecorded(e lease.Event) bool { return e.Kind != lease.Granted && e.Kind !
 
 // Restored records that a snapshot has replaced the state. The entries that led to the snapshot are missing unless the
 // database already has them.
-func (s *Store) Restored(cluster string, index uint64, b *lease.Book) {
+func (s *Store) Restored(cluster string, index uint64, b *lease.Ledger) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.enqueueProgress()
@@ -115,8 +115,8 @@ func (s *Store) Restored(cluster string, index uint64, b *lease.Book) {
 	s.revision.Add(1)
 }
 
-func (o *observer) reset(cluster string, at Position, b *lease.Book) {
-	*o = observer{cluster: cluster, at: at, queued: at, now: b.Now(), policies: b.AllPolicies(), book: b, capacity: map[string][]lease.Capacity{}, restate: true,
+func (o *observer) reset(cluster string, at Position, b *lease.Ledger) {
+	*o = observer{cluster: cluster, at: at, queued: at, now: b.Now(), policies: b.AllPolicies(), ledger: b, capacity: map[string][]lease.Capacity{}, restate: true,
 		polling: pollingStatesOf(b, "")}
 	if at.Index == lastIndex {
 		o.at.Date++
@@ -129,7 +129,7 @@ func (o *observer) reset(cluster string, at Position, b *lease.Book) {
 // passTime notes the midnights and the outage since the previous entry. The argument is the cluster time that has passed.
 func (o *observer) passTime(e *entry, served time.Duration) {
 	at := e.covers.Through
-	down := o.at.Date + lease.Calendar(max(served.Milliseconds(), 0)) // when the outage began
+	down := o.at.Date + lease.Date(max(served.Milliseconds(), 0)) // when the outage began
 	if at.Date-down < minOutage {
 		down = at.Date
 	}
@@ -162,8 +162,8 @@ func (o *observer) recordAll(e *entry, at Position) {
 }
 
 // noteCapacities records the capacities and the polling states that the entry has changed.
-func (o *observer) noteCapacities(e *entry, b *lease.Book, tenants []string) {
-	if b != o.book {
+func (o *observer) noteCapacities(e *entry, b *lease.Ledger, tenants []string) {
+	if b != o.ledger {
 		tenants = slices.AppendSeq(slices.Clip(tenants), maps.Keys(o.capacity))
 		tenants = slices.AppendSeq(tenants, maps.Keys(o.polling))
 	}

@@ -33,7 +33,7 @@ func (p polled) compare(o polled) int {
 // is not, so that a large server needs few records.
 type pollingStates map[polled]hv1.PollingState
 
-func pollingStatesOf(b *lease.Book, tenant string) map[string]pollingStates {
+func pollingStatesOf(b *lease.Ledger, tenant string) map[string]pollingStates {
 	tenants, pools := map[string]pollingStates{}, b.PolledPools(tenant)
 	sourceOf := func(p lease.PolledPool) Source {
 		return Source{Tenant: p.Tenant, Vendor: p.Vendor, Mirror: p.Mirror, Server: p.Server}
@@ -79,10 +79,10 @@ func (is pollingStates) changesFrom(was pollingStates, at Position) (records []*
 type pollingPeriods map[polled]*[stale + 1]Ranges
 
 // add adds the records of one day, which must be in order of time, as far as they concern a period.
-func (periods pollingPeriods) add(records []*hv1.Polling, from, to lease.Calendar) {
-	ends := map[polled]lease.Calendar{}
+func (periods pollingPeriods) add(records []*hv1.Polling, from, to lease.Date) {
+	ends := map[polled]lease.Date{}
 	for _, x := range slices.Backward(records) {
-		p, date := polledOf(x.Source), lease.Calendar(x.Date)
+		p, date := polledOf(x.Source), lease.Date(x.Date)
 		if periods[p] == nil {
 			periods[p] = &[stale + 1]Ranges{}
 		}
@@ -102,7 +102,7 @@ func (periods pollingPeriods) stale(pool *hv1.Pool) (all Ranges) {
 }
 
 // pollingsOf returns the polling records of a day. They remain in its summary after the other records have been deleted.
-func (r *Reader) pollingsOf(day lease.Calendar) (records []*hv1.Polling, err error) {
+func (r *Reader) pollingsOf(day lease.Date) (records []*hv1.Polling, err error) {
 	if len(r.lacking(Usage, r.dates(day, day+Day))) > 0 {
 		if head, err := r.summary(day, hv1.Part_PART_UNSPECIFIED); err != nil || head != nil && head.Lacking <= r.lackingFor(day, r.Now()) {
 			return head.GetPollings(), err
@@ -116,7 +116,7 @@ type ExternalGap struct {
 	Source
 	// Feature is set if the gap concerns only one of the daemon's features.
 	Feature  string
-	From, To lease.Calendar
+	From, To lease.Date
 	// Stale is true if the mirror had no current report, so that the usage is unknown too.
 	Stale bool
 }
@@ -133,13 +133,13 @@ func (r *Reader) withLag(logged Ranges) Ranges {
 }
 
 // externalGaps returns the external gaps of a period that concern a filter, oldest first.
-func (r *Reader) externalGaps(f *Filter, from, to lease.Calendar) (gaps []ExternalGap, err error) {
+func (r *Reader) externalGaps(f *Filter, from, to lease.Date) (gaps []ExternalGap, err error) {
 	first, err := r.number("SELECT min(day) FROM summaries")
 	if err != nil {
 		return nil, err
 	}
 	periods := pollingPeriods{}
-	for day := DayOf(max(from, r.Started, min(lease.Calendar(cmp.Or(first, latestDate)), r.oldestRecord(Usage)))); day < to; day += Day {
+	for day := DayOf(max(from, r.Started, min(lease.Date(cmp.Or(first, latestDate)), r.oldestRecord(Usage)))); day < to; day += Day {
 		records, err := r.pollingsOf(day)
 		if err != nil {
 			return nil, err
@@ -170,7 +170,7 @@ func (r *Reader) externalGaps(f *Filter, from, to lease.Calendar) (gaps []Extern
 }
 
 // Observed returns for how long within a period a mirrored feature was polled or logged, given its external gaps.
-func (r *Reader) Observed(f Filter, gaps []ExternalGap, from, to lease.Calendar) lease.Calendar {
+func (r *Reader) Observed(f Filter, gaps []ExternalGap, from, to lease.Date) lease.Date {
 	if f.Vendor == lease.UnknownVendor {
 		f.Vendor = ""
 	}

@@ -9,20 +9,20 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// Lengths of time in the unit of lease.Calendar.
+// Lengths of time in the unit of lease.Date.
 const (
-	Quarter lease.Calendar = 15 * 60 * 1000
-	hour                   = 4 * Quarter
-	Day                    = 24 * hour
+	Quarter lease.Date = 15 * 60 * 1000
+	hour               = 4 * Quarter
+	Day                = 24 * hour
 )
 
 // DayOf returns the start of the UTC day that contains a date.
-func DayOf(date lease.Calendar) lease.Calendar { return date - date%Day }
+func DayOf(date lease.Date) lease.Date { return date - date%Day }
 
 // Position identifies a log entry. The date comes first because it keeps increasing when a backup is restored into a new
 // cluster, whose log indexes start again at 1.
 type Position struct {
-	Date  lease.Calendar
+	Date  lease.Date
 	Index int64
 }
 
@@ -30,7 +30,7 @@ type Position struct {
 const lastIndex = math.MaxInt64
 
 // Before returns the last position before a date.
-func Before(date lease.Calendar) Position { return Position{date - 1, lastIndex} }
+func Before(date lease.Date) Position { return Position{date - 1, lastIndex} }
 
 // Compare orders positions chronologically.
 func (p Position) Compare(o Position) int {
@@ -38,7 +38,7 @@ func (p Position) Compare(o Position) int {
 }
 
 // edge returns the date at which a range that begins or ends at this position begins or ends.
-func (p Position) edge() lease.Calendar {
+func (p Position) edge() lease.Date {
 	if p.Index == lastIndex {
 		return p.Date + 1
 	}
@@ -63,10 +63,10 @@ func later(a, b Position) Position {
 type Range struct{ After, Through Position }
 
 // Dates returns the range of the dates from the first one up to but not including the second.
-func Dates(from, to lease.Calendar) Range { return Range{Before(from), Before(to)} }
+func Dates(from, to lease.Date) Range { return Range{Before(from), Before(to)} }
 
 // Span returns the dates at which the range begins and ends.
-func (r Range) Span() (from, to lease.Calendar) { return r.After.edge(), r.Through.edge() }
+func (r Range) Span() (from, to lease.Date) { return r.After.edge(), r.Through.edge() }
 
 func (r Range) empty() bool { return r.After.Compare(r.Through) >= 0 }
 
@@ -91,7 +91,7 @@ func (r Range) message() *hv1.Range {
 }
 
 func rangeOf(m *hv1.Range) Range {
-	return Range{Position{lease.Calendar(m.GetAfterDate()), m.GetAfterIndex()}, Position{lease.Calendar(m.GetThroughDate()), m.GetThroughIndex()}}
+	return Range{Position{lease.Date(m.GetAfterDate()), m.GetAfterIndex()}, Position{lease.Date(m.GetThroughDate()), m.GetThroughIndex()}}
 }
 
 // Ranges is a sorted list of ranges that do not touch. Its methods return new lists, so a list can be shared.
@@ -167,7 +167,7 @@ func (list Ranges) contains(p Position) bool {
 }
 
 // length returns the total time that the ranges span.
-func (list Ranges) length() (total lease.Calendar) {
+func (list Ranges) length() (total lease.Date) {
 	for _, r := range list {
 		from, to := r.Span()
 		total += to - from

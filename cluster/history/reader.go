@@ -15,9 +15,9 @@ type Reader struct {
 	*scanner
 	view     View
 	at       Position
-	wall     lease.Calendar
+	wall     lease.Date
 	convert  converter
-	expired  lease.Calendar  // the records before this date are past their retention
+	expired  lease.Date      // the records before this date are past their retention
 	mask     *mask           // of the day that was read last
 	mirrored map[polled]bool // the features that are or were mirrored; nil until needed
 	// handoverOf caches the handovers by the ID of their log.
@@ -41,7 +41,7 @@ func (s *Store) read(ctx context.Context, fn func(*database, *Reader) error) err
 		}
 		return d.scan(ctx, func(sc *scanner) error {
 			at := view.Position()
-			return fn(d, &Reader{scanner: sc, view: view, at: at, wall: lease.CalendarOf(s.cfg.Wall()),
+			return fn(d, &Reader{scanner: sc, view: view, at: at, wall: lease.DateOf(s.cfg.Wall()),
 				expired: s.ageFloor(&sc.state, at.Date, s.cfg.RecordDays), handoverOf: map[int64]*handover{}})
 		})
 	})
@@ -52,7 +52,7 @@ func (s *Store) read(ctx context.Context, fn func(*database, *Reader) error) err
 }
 
 // Now returns the date at which the history ends, which is just after the newest log entry.
-func (r *Reader) Now() lease.Calendar { return r.at.Date + 1 }
+func (r *Reader) Now() lease.Date { return r.at.Date + 1 }
 
 // maxLag is how old the newest log entry of a node may be by its own clock. The leader writes an entry every second, so
 // the margin is for clocks that disagree.
@@ -65,7 +65,7 @@ func (r *Reader) Stale() bool {
 
 // Start returns when the history of a filter begins: when the cluster started, or earlier if a debug log covers that time.
 // It returns 0 if the start is unknown.
-func (r *Reader) Start(f *Filter) lease.Calendar {
+func (r *Reader) Start(f *Filter) lease.Date {
 	if logged := r.logs.matching(f).periods(); len(logged) > 0 {
 		return min(r.Started, logged[0].After.edge())
 	}
@@ -73,15 +73,15 @@ func (r *Reader) Start(f *Filter) lease.Calendar {
 }
 
 // dates returns the range of a period, without the entries that were applied after the view.
-func (r *Reader) dates(from, to lease.Calendar) Range {
+func (r *Reader) dates(from, to lease.Date) Range {
 	return Range{Before(from), earlier(Before(to), r.at)}
 }
 
 // end returns the end of a period whose end may be open (0) or in the future.
-func (r *Reader) end(to lease.Calendar) lease.Calendar { return min(cmp.Or(to, r.Now()), r.Now()) }
+func (r *Reader) end(to lease.Date) lease.Date { return min(cmp.Or(to, r.Now()), r.Now()) }
 
 // oldestRecord returns the date at which a stream's records begin.
-func (r *Reader) oldestRecord(stream hv1.Stream) lease.Calendar {
+func (r *Reader) oldestRecord(stream hv1.Stream) lease.Date {
 	if list := r.held(stream); len(list) > 0 {
 		return list[0].After.edge()
 	}
@@ -103,7 +103,7 @@ const (
 
 // Gap is a period without data. From is 0 if the period has no known start.
 type Gap struct {
-	From, To lease.Calendar
+	From, To lease.Date
 	Reason   GapReason
 	// DenialsOnly is true if the usage of the period is complete.
 	DenialsOnly bool
@@ -116,7 +116,7 @@ type Coverage struct {
 	// Rounded is true if a whole day had to stand for a part of it.
 	Rounded bool
 	// SampleUntil is when the sample data ends, if the period includes any.
-	SampleUntil lease.Calendar
+	SampleUntil lease.Date
 }
 
 // Complete reports whether no records are lacking.
@@ -140,7 +140,7 @@ func (c *Coverage) Add(gaps ...Gap) {
 }
 
 // coverage returns the Coverage of a period without the gaps in the cluster's own records.
-func (r *Reader) coverage(f *Filter, from, to lease.Calendar) (c Coverage, err error) {
+func (r *Reader) coverage(f *Filter, from, to lease.Date) (c Coverage, err error) {
 	start := r.Start(f)
 	if from != 0 && from < start {
 		c.Add(Gap{From: from, To: min(to, start), Reason: NotStarted})
@@ -166,7 +166,7 @@ func (c *Coverage) sortGaps() {
 }
 
 // RecordCoverage returns the coverage of the individual records of the given streams.
-func (r *Reader) RecordCoverage(f *Filter, from, to lease.Calendar, of ...hv1.Stream) (Coverage, error) {
+func (r *Reader) RecordCoverage(f *Filter, from, to lease.Date, of ...hv1.Stream) (Coverage, error) {
 	to = r.end(to)
 	c, err := r.coverage(f, from, to)
 	if err != nil {
@@ -179,7 +179,7 @@ func (r *Reader) RecordCoverage(f *Filter, from, to lease.Calendar, of ...hv1.St
 }
 
 // logGaps returns the parts of a period for which the records of a debug log are lacking.
-func (r *Reader) logGaps(f *Filter, from, to lease.Calendar, of ...hv1.Stream) (gaps []Gap) {
+func (r *Reader) logGaps(f *Filter, from, to lease.Date, of ...hv1.Stream) (gaps []Gap) {
 	var reported Ranges
 	for _, stream := range of {
 		// The two streams of the newest records arrive one after the other.
@@ -195,7 +195,7 @@ func (r *Reader) logGaps(f *Filter, from, to lease.Calendar, of ...hv1.Stream) (
 }
 
 // recordGaps returns the outages in a period, and the parts for which the cluster's own records are lacking.
-func (r *Reader) recordGaps(f *Filter, from, to lease.Calendar, of ...hv1.Stream) (gaps []Gap, err error) {
+func (r *Reader) recordGaps(f *Filter, from, to lease.Date, of ...hv1.Stream) (gaps []Gap, err error) {
 	var reported Ranges
 	if own := r.Covered[Usage]; r.Started == 0 && len(own) > 0 { // a log from before the first record may predate the cluster
 		reported = r.logs.matching(f).periods().Within(Range{everything.After, own[0].After})
@@ -223,7 +223,7 @@ func (r *Reader) recordGaps(f *Filter, from, to lease.Calendar, of ...hv1.Stream
 		}
 	}
 	err = r.outages(inRange(r.dates(DayOf(from), to)), func(o *hv1.Outage) error {
-		if g := (Gap{From: max(from, lease.Calendar(o.Date)), To: min(to, lease.Calendar(o.End)), Reason: Outage}); g.From < g.To {
+		if g := (Gap{From: max(from, lease.Date(o.Date)), To: min(to, lease.Date(o.End)), Reason: Outage}); g.From < g.To {
 			gaps = append(gaps, g)
 		}
 		return nil

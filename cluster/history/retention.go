@@ -47,8 +47,8 @@ func (s *Store) limits(st *state) sizes {
 
 // ageFloor returns the date before which records are older than the given number of days. Migrated records count as
 // written at the migration, so that an upgrade deletes nothing. The node's own clock must agree that a record is old.
-func (s *Store) ageFloor(st *state, now lease.Calendar, days int) lease.Calendar {
-	floor := DayOf(min(now, lease.CalendarOf(s.cfg.Wall()))) - lease.Calendar(days)*Day
+func (s *Store) ageFloor(st *state, now lease.Date, days int) lease.Date {
+	floor := DayOf(min(now, lease.DateOf(s.cfg.Wall()))) - lease.Date(days)*Day
 	if floor <= st.Migrated {
 		return 0
 	}
@@ -56,14 +56,14 @@ func (s *Store) ageFloor(st *state, now lease.Calendar, days int) lease.Calendar
 }
 
 // ageFloors returns the dates before which records and summaries are too old.
-func (s *Store) ageFloors(st *state) (records byStream[lease.Calendar], summaries lease.Calendar) {
+func (s *Store) ageFloors(st *state) (records byStream[lease.Date], summaries lease.Date) {
 	now := s.applied().Date
 	floor := s.ageFloor(st, now, s.cfg.RecordDays)
-	return byStream[lease.Calendar]{Usage: floor, Denials: floor}, s.ageFloor(st, now, s.cfg.SummaryDays)
+	return byStream[lease.Date]{Usage: floor, Denials: floor}, s.ageFloor(st, now, s.cfg.SummaryDays)
 }
 
 // floors returns the dates before which the store does not keep records and summaries, for their age or for lack of space.
-func (s *Store) floors(st *state) (records byStream[lease.Calendar], summaries lease.Calendar) {
+func (s *Store) floors(st *state) (records byStream[lease.Date], summaries lease.Date) {
 	records, summaries = s.ageFloors(st)
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -74,7 +74,7 @@ func (s *Store) floors(st *state) (records byStream[lease.Calendar], summaries l
 	return records, summaries
 }
 
-func (s *Store) setFloors(records byStream[lease.Calendar], summaries lease.Calendar) {
+func (s *Store) setFloors(records byStream[lease.Date], summaries lease.Date) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.floor, s.summaryFloor = records, summaries
@@ -106,7 +106,7 @@ func (s *Store) enforceRetention(ctx context.Context) error {
 		case givenUp > 0 && headroom > 2*givenUp+keptBytes: // there is room to fetch the deleted records again
 			s.givenUp.Store(0)
 			defer s.revision.Add(1)
-			s.setFloors(byStream[lease.Calendar]{}, 0)
+			s.setFloors(byStream[lease.Date]{}, 0)
 			s.report(func(st *Status) { st.Squeezed = nil })
 		}
 	}
@@ -149,9 +149,9 @@ func (s *Store) deleteSome(ctx context.Context, used, fits int64) (deleted bool,
 	floors, summaryFloor := s.floors(st)
 	size, limits := st.sizes(used), s.limits(st)
 	if m.migrating { // only a shortage of disk space can justify deleting records now
-		floors, summaryFloor, limits = byStream[lease.Calendar]{}, 0, size
+		floors, summaryFloor, limits = byStream[lease.Date]{}, 0, size
 	}
-	oldest := func(stream hv1.Stream) lease.Calendar {
+	oldest := func(stream hv1.Stream) lease.Date {
 		if list := st.held(stream); len(list) > 0 {
 			return list[0].After.edge()
 		}
@@ -163,11 +163,11 @@ func (s *Store) deleteSome(ctx context.Context, used, fits int64) (deleted bool,
 			return true, err
 		}
 	}
-	var first lease.Calendar
+	var first lease.Date
 	if err := s.maintain(func(d *database) error {
 		return d.scan(ctx, func(sc *scanner) error {
 			day, err := sc.number("SELECT min(day) FROM summaries")
-			first = lease.Calendar(day)
+			first = lease.Date(day)
 			return err
 		})
 	}); err != nil {
@@ -218,7 +218,7 @@ func (s *Store) deleteSome(ctx context.Context, used, fits int64) (deleted bool,
 }
 
 // squeeze raises the alarm about deleted records, and raises one of the store's floors so that they are not fetched again.
-func (s *Store) squeeze(limit, what string, before lease.Calendar, floor *lease.Calendar) {
+func (s *Store) squeeze(limit, what string, before lease.Date, floor *lease.Date) {
 	s.maintainer.squeezed = s.cfg.Wall()
 	s.report(func(st *Status) {
 		*floor = max(*floor, before)

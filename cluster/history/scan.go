@@ -231,7 +231,7 @@ func (s *scanner) outages(w where, visit func(*hv1.Outage) error) error {
 }
 
 // summary returns one part of a day's summary, or nil if the day has none.
-func (s *scanner) summary(day lease.Calendar, part hv1.Part) (found *hv1.Summary, err error) {
+func (s *scanner) summary(day lease.Date, part hv1.Part) (found *hv1.Summary, err error) {
 	err = s.eachRecord("SELECT data FROM summaries WHERE day = ? AND part = ?", []any{day, int64(part)}, func(r row) error {
 		found = &hv1.Summary{}
 		if err := found.UnmarshalVT(r.bytes(0)); err != nil {
@@ -244,7 +244,7 @@ func (s *scanner) summary(day lease.Calendar, part hv1.Part) (found *hv1.Summary
 
 // series returns some of the series in one part of a day's summary. It does not decode the numbers of the others, which
 // is a large share of a report's time. The callback sees only the names of a series.
-func (s *scanner) series(day lease.Calendar, part hv1.Part, wanted func(*hv1.Series) bool) (list []*hv1.Series, err error) {
+func (s *scanner) series(day lease.Date, part hv1.Part, wanted func(*hv1.Series) bool) (list []*hv1.Series, err error) {
 	err = s.eachRecord("SELECT data FROM summaries WHERE day = ? AND part = ?", []any{day, int64(part)}, func(r row) (err error) {
 		if list, err = decodeSeries(r.bytes(0), wanted); err != nil {
 			return fmt.Errorf("%w: %w", errDamaged, err)
@@ -286,7 +286,7 @@ func offsetOf(message []byte, field protowire.Number) (offset int) {
 }
 
 // summarized returns the days from a date on that have a summary, with its measure of lacking records.
-func (s *scanner) summarized(from lease.Calendar) (map[lease.Calendar]int64, error) {
-	days := map[lease.Calendar]int64{}
+func (s *scanner) summarized(from lease.Date) (map[lease.Date]int64, error) {
+	days := map[lease.Date]int64{}
 	return days, s.each("SELECT day, lacking FROM summaries WHERE day >= ? AND part = 0", []any{from}, func(r row) error { days[r.date(0)] = r.int(1); return nil })
 }

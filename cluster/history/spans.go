@@ -10,16 +10,16 @@ import (
 // span is the period that a lease record stands for.
 type span struct {
 	*hv1.Lease
-	from, until lease.Calendar
+	from, until lease.Date
 	continued   bool // a debug log has the grant
 }
 
 // granted reports whether the span begins with the grant of its lease.
-func (s span) granted() bool { return s.from == lease.Calendar(s.Start) && !s.continued }
+func (s span) granted() bool { return s.from == lease.Date(s.Start) && !s.continued }
 
 // spanQuery selects the spans of one day that overlap a period.
 type spanQuery struct {
-	day, from, to lease.Calendar
+	day, from, to lease.Date
 	columns       string
 	// where narrows the records, and live narrows the live leases in the same way.
 	where func(where) where
@@ -49,16 +49,16 @@ func (r *Reader) spans(q spanQuery, visit func(span) error) error {
 	// A span that the mask has shortened waits until it is next in the order of ends.
 	var shortened starts[span]
 	var failed error
-	visitSince := func(date lease.Calendar) {
-		shortened.takeSince(date, func(_ lease.Calendar, s span) {
+	visitSince := func(date lease.Date) {
+		shortened.takeSince(date, func(_ lease.Date, s span) {
 			if failed == nil {
 				failed = visit(s)
 			}
 		})
 	}
 	visitRecord := func(l *hv1.Lease) error {
-		at := Position{lease.Calendar(l.Date), l.Index}
-		s := span{l, max(q.day, lease.Calendar(l.Start)), at.edge(), m.continues(l)}
+		at := Position{lease.Date(l.Date), l.Index}
+		s := span{l, max(q.day, lease.Date(l.Start)), at.edge(), m.continues(l)}
 		if l.Ending == midnight {
 			s.until = q.day + Day
 		}
@@ -146,7 +146,7 @@ func (m *mask) partsOf(s span, q *spanQuery) (parts []span, whole bool) {
 type starts[T any] []started[T]
 
 type started[T any] struct {
-	at   lease.Calendar
+	at   lease.Date
 	item T
 }
 
@@ -161,10 +161,10 @@ func (h *starts[T]) Pop() any {
 	return last
 }
 
-func (h *starts[T]) add(at lease.Calendar, item T) { heap.Push(h, started[T]{at, item}) }
+func (h *starts[T]) add(at lease.Date, item T) { heap.Push(h, started[T]{at, item}) }
 
 // takeSince removes and visits the items that started at or after a date, latest first.
-func (h *starts[T]) takeSince(date lease.Calendar, visit func(at lease.Calendar, item T)) {
+func (h *starts[T]) takeSince(date lease.Date, visit func(at lease.Date, item T)) {
 	for len(*h) > 0 && (*h)[0].at >= date {
 		x := heap.Pop(h).(started[T])
 		visit(x.at, x.item)

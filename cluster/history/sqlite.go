@@ -48,7 +48,7 @@ func (c *conn) bind(query string, args []any) (s driver.Stmt, err error) {
 	}
 	c.args = c.args[:0]
 	for i, a := range args {
-		if date, ok := a.(lease.Calendar); ok {
+		if date, ok := a.(lease.Date); ok {
 			a = int64(date)
 		}
 		c.args = append(c.args, driver.NamedValue{Ordinal: i + 1, Value: a})
@@ -80,7 +80,7 @@ func (c *conn) run(query string, args ...any) error {
 type row []driver.Value
 
 func (r row) int(i int) int64             { n, _ := r[i].(int64); return n }
-func (r row) date(i int) lease.Calendar   { return lease.Calendar(r.int(i)) }
+func (r row) date(i int) lease.Date       { return lease.Date(r.int(i)) }
 func (r row) bool(i int) bool             { return r.int(i) != 0 }
 func (r row) text(i int) string           { s, _ := r[i].(string); return s }
 func (r row) bytes(i int) (result []byte) { result, _ = r[i].([]byte); return result }

@@ -68,7 +68,7 @@ type Config struct {
 type View struct {
 	Cluster string
 	Index   uint64
-	Ledger  *lease.Frozen
+	Ledger  *lease.View
 }
 
 // Position returns the position of the entry.
@@ -116,8 +116,8 @@ type Store struct {
 	writeFailed bool // the last write failed
 	failedAt    time.Time
 	// floor is the date before which records were deleted for lack of space, and must not be fetched again.
-	floor        byStream[lease.Calendar]
-	summaryFloor lease.Calendar
+	floor        byStream[lease.Date]
+	summaryFloor lease.Date
 }
 
 // Open returns the history in a directory. Each cluster ID has its own database file, which is opened when the first

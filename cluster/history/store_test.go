@@ -47,7 +47,7 @@ func open(t *testing.T, site *simulated.Site, cfg history.Config) *node {
 func (n *node) close() { n.site.Close(n.Store) }
 
 func license(site *simulated.Site) {
-	site.Install(lease.Licence{ID: "l", Vendor: "acme", Tenant: lease.DefaultTenant, Entitlements: []lease.Entitlement{
+	site.Install(lease.License{ID: "l", Vendor: "acme", Tenant: lease.DefaultTenant, Entitlements: []lease.Entitlement{
 		{Feature: "cad", Version: "1", Serial: "1", Count: 10}, {Feature: "units", Version: "1", Serial: "2", Count: 100},
 		{Feature: "cfd", Version: "1", Serial: "3", Terms: lease.Terms{Uncounted: true, Draw: lease.Draw{Of: "units", Cost: 20, Per: 1}}},
 	}})
@@ -124,11 +124,11 @@ func (n *node) contents() contents {
 func TestRangesAgreeWithASetOfPositions(t *testing.T) {
 	random := rand.New(rand.NewPCG(1, 1))
 	pick := func() history.Range {
-		return history.Dates(lease.Calendar(1+random.IntN(40)), lease.Calendar(1+random.IntN(40)))
+		return history.Dates(lease.Date(1+random.IntN(40)), lease.Date(1+random.IntN(40)))
 	}
 	for range 300 {
 		var list history.Ranges
-		has := map[lease.Calendar]bool{}
+		has := map[lease.Date]bool{}
 		for range random.IntN(6) {
 			r := pick()
 			list = list.With(r)
@@ -138,7 +138,7 @@ func TestRangesAgreeWithASetOfPositions(t *testing.T) {
 		}
 		asked := pick()
 		from, to := asked.Span()
-		count := map[lease.Calendar]int{}
+		count := map[lease.Date]int{}
 		for want, parts := range map[bool]history.Ranges{true: list.Within(asked), false: list.Lacking(asked)} {
 			for _, part := range parts {
 				for date, end := part.Span(); date < end; date++ {
@@ -295,7 +295,7 @@ func TestAFailedWriteLeavesAStatedGap(t *testing.T) {
 		t.Fatal(err)
 	}
 	work(site, 5)
-	if c := n.contents(); c.leases != 5 || c.listed.Complete() || c.listed.Gaps[0].To != lease.CalendarOf(monday.Add(10*time.Second)) {
+	if c := n.contents(); c.leases != 5 || c.listed.Complete() || c.listed.Gaps[0].To != lease.DateOf(monday.Add(10*time.Second)) {
 		t.Errorf("the node has %d records, with the coverage %+v", c.leases, c.listed)
 	}
 	if site.Pass(2 * time.Minute); n.Status().WriteError != nil {

@@ -11,14 +11,14 @@ import (
 // Query selects the usage that a report adds up. A bound of 0 leaves that end of the period open.
 type Query struct {
 	Filter
-	From, To lease.Calendar
+	From, To lease.Date
 	Parts    []hv1.Part
 	Scope    Scope
 	// Cuts lists dates in ascending order that no piece may span, such as the starts of months.
-	Cuts []lease.Calendar
+	Cuts []lease.Date
 	// Steps lists the edges of the steps of a report that needs only timelines, in ascending order. No step of a piece
 	// spans one of these edges, but a piece may extend beyond the period. Without Steps, a piece has 15-minute steps.
-	Steps []lease.Calendar
+	Steps []lease.Date
 	// Stored makes every piece a whole stored summary, even that of an unfinished day.
 	Stored bool
 }
@@ -26,7 +26,7 @@ type Query struct {
 // Piece is the usage of a period within one UTC day.
 type Piece struct {
 	// Edges are the edges of the timelines' steps, including the start and the end of the piece.
-	Edges  []lease.Calendar
+	Edges  []lease.Date
 	Series map[hv1.Part][]*hv1.Series
 	Gaps   []Gap
 	logged Ranges
@@ -34,13 +34,13 @@ type Piece struct {
 }
 
 // From returns the start of the piece.
-func (p *Piece) From() lease.Calendar { return p.Edges[0] }
+func (p *Piece) From() lease.Date { return p.Edges[0] }
 
 // To returns the end of the piece.
-func (p *Piece) To() lease.Calendar { return p.Edges[len(p.Edges)-1] }
+func (p *Piece) To() lease.Date { return p.Edges[len(p.Edges)-1] }
 
 // Known returns how many milliseconds between two dates of the piece have data.
-func (p *Piece) Known(from, to lease.Calendar) int64 {
+func (p *Piece) Known(from, to lease.Date) int64 {
 	if p.window == nil {
 		p.window = newWindow(p.Edges, p.Gaps, p.logged)
 	}
@@ -66,7 +66,7 @@ func (r *Reader) Summarize(q Query, visit func(*Piece) error) (Coverage, error) 
 	case err != nil:
 		return c, err
 	case day != 0:
-		oldest = min(oldest, lease.Calendar(day))
+		oldest = min(oldest, lease.Date(day))
 	}
 	if q.From < oldest {
 		gaps, err := r.recordGaps(&q.Filter, q.From, min(oldest, to), Usage)
@@ -106,7 +106,7 @@ func (r *Reader) Summarize(q Query, visit func(*Piece) error) (Coverage, error) 
 
 // gapAfter returns the gap later on the same day that hides some of the use before a date, if there is one. A lease is
 // recorded when it ends or at midnight, so the leases that ended in such a gap are missing altogether.
-func (r *Reader) gapAfter(date lease.Calendar) ([]Gap, error) {
+func (r *Reader) gapAfter(date lease.Date) ([]Gap, error) {
 	if date%Day == 0 || !r.Covered[Usage].contains(Before(date)) {
 		return nil, nil
 	}
@@ -123,7 +123,7 @@ func (r *Reader) gapAfter(date lease.Calendar) ([]Gap, error) {
 }
 
 // piece returns the usage of a period within one day. It returns nil if the day has been rounded to another period.
-func (r *Reader) piece(q *Query, from, to lease.Calendar, c *Coverage) (*Piece, error) {
+func (r *Reader) piece(q *Query, from, to lease.Date, c *Coverage) (*Piece, error) {
 	day := DayOf(from)
 	head, err := r.summary(day, hv1.Part_PART_UNSPECIFIED)
 	if err != nil {
@@ -138,7 +138,7 @@ func (r *Reader) piece(q *Query, from, to lease.Calendar, c *Coverage) (*Piece, 
 	}
 	edges, start := q.edges(from, to), r.Start(&q.Filter)
 	whole := from <= max(day, start) && to == day+Day
-	aligned := !slices.ContainsFunc(edges, func(e lease.Calendar) bool { return e%Quarter != 0 && e != start })
+	aligned := !slices.ContainsFunc(edges, func(e lease.Date) bool { return e%Quarter != 0 && e != start })
 	hasRecords := r.lacking(Usage, Dates(day, day+Day)).length() <= missingUsage(head) && len(r.logs.lacking(Usage, Dates(day, day+Day))) == 0
 	current := head.Lacking <= r.lackingFor(day, r.Now())
 	if hasRecords && !(current && aligned && (whole || q.Steps != nil)) {
@@ -164,8 +164,8 @@ func (r *Reader) piece(q *Query, from, to lease.Calendar, c *Coverage) (*Piece, 
 }
 
 // edges returns the edges of the steps of a period.
-func (q *Query) edges(from, to lease.Calendar) []lease.Calendar {
-	edges := []lease.Calendar{from}
+func (q *Query) edges(from, to lease.Date) []lease.Date {
+	edges := []lease.Date{from}
 	if q.Steps != nil {
 		first, _ := slices.BinarySearch(q.Steps, from+1)
 		end, _ := slices.BinarySearch(q.Steps, to)
@@ -177,10 +177,10 @@ func (q *Query) edges(from, to lease.Calendar) []lease.Calendar {
 	return append(edges, to)
 }
 
-func missingUsage(head *hv1.Summary) (total lease.Calendar) {
+func missingUsage(head *hv1.Summary) (total lease.Date) {
 	for _, g := range head.Gaps {
 		if g.Stream == Usage {
-			total += lease.Calendar(g.To - g.From)
+			total += lease.Date(g.To - g.From)
 		}
 	}
 	return total
@@ -191,7 +191,7 @@ const weightOfDay = 1000
 
 // lackingFor measures how many records that matter for a day's summary are lacking. The records of debug logs lower the
 // measure, so a summary is computed again when its day gains such records.
-func (s *state) lackingFor(day, now lease.Calendar) int64 {
+func (s *state) lackingFor(day, now lease.Date) int64 {
 	score := s.unrecorded(day, now)
 	for i := range s.logs {
 		for _, held := range s.logs[i].Held {
@@ -202,7 +202,7 @@ func (s *state) lackingFor(day, now lease.Calendar) int64 {
 }
 
 // unrecorded is the part of lackingFor that concerns the cluster's own records.
-func (s *state) unrecorded(day, now lease.Calendar) (score int64) {
+func (s *state) unrecorded(day, now lease.Date) (score int64) {
 	end := day + Day
 	for _, stream := range streams {
 		around := Dates(day-verdictWindow, end+verdictWindow)
@@ -217,11 +217,11 @@ func (s *state) unrecorded(day, now lease.Calendar) (score int64) {
 
 // pieceOfSummary reads a stored summary. The result is not exact if it would have to add up the peaks of several series.
 func (r *Reader) pieceOfSummary(q *Query, head *hv1.Summary) (p *Piece, exact bool, err error) {
-	day := lease.Calendar(head.Day)
+	day := lease.Date(head.Day)
 	p = &Piece{Edges: (&Query{}).edges(day, day+Day), Series: map[hv1.Part][]*hv1.Series{}, Gaps: r.beforeStart(day),
 		logged: r.logs.overlapping(day, day+Day).matching(&q.Filter).periods()}
 	for _, g := range head.Gaps {
-		gap := Gap{From: lease.Calendar(g.From), To: lease.Calendar(g.To), Reason: Missing, DenialsOnly: g.Stream == Denials}
+		gap := Gap{From: lease.Date(g.From), To: lease.Date(g.To), Reason: Missing, DenialsOnly: g.Stream == Denials}
 		if g.Stream == hv1.Stream_STREAM_UNSPECIFIED {
 			gap.Reason = Outage
 		}
@@ -256,14 +256,14 @@ func (r *Reader) pieceOfSummary(q *Query, head *hv1.Summary) (p *Piece, exact bo
 	return p, exact, nil
 }
 
-func (r *Reader) beforeStart(from lease.Calendar) []Gap {
+func (r *Reader) beforeStart(from lease.Date) []Gap {
 	if from >= r.Started {
 		return nil
 	}
 	return []Gap{{From: from, To: r.Started, Reason: NotStarted}}
 }
 
-func (r *Reader) pieceOfRecords(q *Query, from, to lease.Calendar) (*Piece, error) {
+func (r *Reader) pieceOfRecords(q *Query, from, to lease.Date) (*Piece, error) {
 	t, p, err := r.tallyUsage(q, from, to, []Scope{q.Scope})
 	if err != nil {
 		return nil, err
@@ -276,7 +276,7 @@ func (r *Reader) pieceOfRecords(q *Query, from, to lease.Calendar) (*Piece, erro
 }
 
 // tallyUsage adds up everything in a period within one day, except the denied attempts.
-func (r *Reader) tallyUsage(q *Query, from, to lease.Calendar, scopes []Scope) (*tally, *Piece, error) {
+func (r *Reader) tallyUsage(q *Query, from, to lease.Date, scopes []Scope) (*tally, *Piece, error) {
 	gaps, err := r.recordGaps(&q.Filter, from, to, Usage, Denials)
 	if err != nil {
 		return nil, nil, err
@@ -317,7 +317,7 @@ var allParts = []hv1.Part{hv1.Part_PART_TIMELINE, hv1.Part_PART_FEATURE, hv1.Par
 
 // summarizeDay computes and stores the summary of a day. If final is true, it also stores the verdicts on the day's denials,
 // which reports then no longer compute.
-func (r *Reader) summarizeDay(d *database, day lease.Calendar, final bool) error {
+func (r *Reader) summarizeDay(d *database, day lease.Date, final bool) error {
 	t, p, err := r.tallyUsage(&Query{Parts: allParts}, day, day+Day, []Scope{EachFeature, EachTenant, AllTenants})
 	if err != nil {
 		return err

@@ -31,7 +31,7 @@ type shareKey struct {
 // share is the legs that use the same seats. Together they use as many seats as the largest one.
 type share struct {
 	legs []*leg
-	at   lease.Calendar // the time after this date has been charged
+	at   lease.Date // the time after this date has been charged
 }
 
 // addSpan counts a span. Spans must be added in descending order of their ends.
@@ -45,7 +45,7 @@ func (t *tally) addSpan(s span) {
 	}
 }
 
-func (t *tally) addLeg(s span, use poolUse, count int32, shared uint32, from, until lease.Calendar, granted bool) {
+func (t *tally) addLeg(s span, use poolUse, count int32, shared uint32, from, until lease.Date, granted bool) {
 	length := t.time(from, until)
 	if length <= 0 && !granted {
 		return
@@ -85,8 +85,8 @@ func (t *tally) addLeg(s span, use poolUse, count int32, shared uint32, from, un
 }
 
 // sweepTo moves the sweep back to a date. A lease that starts when another ends does not overlap it.
-func (t *tally) sweepTo(date lease.Calendar) {
-	t.live.takeSince(date, func(at lease.Calendar, l *leg) {
+func (t *tally) sweepTo(date lease.Date) {
+	t.live.takeSince(date, func(at lease.Date, l *leg) {
 		sh := t.shares[l.key]
 		if sh == nil {
 			t.changeLevels(l, nil, at, -1)
@@ -102,7 +102,7 @@ func (t *tally) sweepTo(date lease.Calendar) {
 
 // changeLevels adds or removes the seats of a leg in each of its cells. Seats that other legs of the same cell share with
 // it are counted only once.
-func (t *tally) changeLevels(l *leg, sharers []*leg, at lease.Calendar, sign int64) {
+func (t *tally) changeLevels(l *leg, sharers []*leg, at lease.Date, sign int64) {
 	for i, c := range l.targets {
 		extra := l.count
 		for _, other := range sharers {
@@ -122,7 +122,7 @@ func (t *tally) changeLevels(l *leg, sharers []*leg, at lease.Calendar, sign int
 }
 
 // settle divides the time of shared seats back to a date among their legs, in proportion to the legs' sizes.
-func (t *tally) settle(sh *share, date lease.Calendar) {
+func (t *tally) settle(sh *share, date lease.Date) {
 	if len(sh.legs) > 0 && date < sh.at {
 		var seats, sum, before int64
 		for _, l := range sh.legs {

@@ -214,7 +214,7 @@ func (t *tally) addCapacities() func(*hv1.Capacity) error {
 			for _, seats := range versions[s] {
 				total = lease.AddSeats(total, seats)
 			}
-			t.cellOf(s, "").line.setCapacity(max(lease.Calendar(c.Date), t.from()), int64(total))
+			t.cellOf(s, "").line.setCapacity(max(lease.Date(c.Date), t.from()), int64(total))
 		}
 		return nil
 	}
@@ -226,9 +226,9 @@ func (t *tally) addDenial(d *hv1.Denial) {
 	if waited && (d.Capped || d.Reason != "" && lease.Reason(d.Reason) != lease.Left) {
 		return // more seats would not have helped, or the wait also has a denial record
 	}
-	unmet, step := !waited && Unmet(d), t.stepAt(lease.Calendar(d.Date))
+	unmet, step := !waited && Unmet(d), t.stepAt(lease.Date(d.Date))
 	if waited {
-		step = t.stepAt(lease.Calendar(d.Queued))
+		step = t.stepAt(lease.Date(d.Queued))
 	}
 	count := func(u poolUse, seats int32) {
 		for _, c := range t.targets(u, d.Holder, false) {

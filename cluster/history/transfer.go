@@ -22,18 +22,18 @@ var ErrBadChunk = errors.New("cannot import the usage history")
 type Inventory struct {
 	Cluster string `json:"cluster"`
 	// Started is when the cluster started, or 0 if that is unknown.
-	Started lease.Calendar `json:"started"`
+	Started lease.Date `json:"started"`
 	// Usage and Denials are the ranges for which the node has the records.
 	Usage   Ranges `json:"usage"`
 	Denials Ranges `json:"denials"`
 	// Summaries lists the days that have a summary, each with its measure of lacking records (lower is better).
-	Summaries map[lease.Calendar]int64 `json:"summaries"`
+	Summaries map[lease.Date]int64 `json:"summaries"`
 	// Logs lists the imports of debug logs.
 	Logs logs `json:"logs,omitempty"`
 
 	// The node keeps no records and no summaries before these dates.
-	floors       byStream[lease.Calendar]
-	summaryFloor lease.Calendar
+	floors       byStream[lease.Date]
+	summaryFloor lease.Date
 }
 
 // Of returns the ranges of a stream.
@@ -46,9 +46,9 @@ func (i *Inventory) Of(stream hv1.Stream) Ranges {
 
 // Selection is a part of the history within one day: either a range of one stream, or the day's summary.
 type Selection struct {
-	Stream  hv1.Stream     `json:"stream,omitempty"`
-	Range   Range          `json:"range,omitzero"`
-	Summary lease.Calendar `json:"summary,omitempty"`
+	Stream  hv1.Stream `json:"stream,omitempty"`
+	Range   Range      `json:"range,omitzero"`
+	Summary lease.Date `json:"summary,omitempty"`
 	// Log is set if the range is one of an imported debug log. Continues is true if the receiver has the range before it.
 	Log       int64 `json:"log,omitempty"`
 	Continues bool  `json:"continues,omitempty"`
@@ -62,7 +62,7 @@ func (s Selection) IsCompletedBy(c *Chunk) bool {
 }
 
 // SpanOf returns the earliest and the latest date of some parts.
-func SpanOf(parts []Selection) (from, to lease.Calendar) {
+func SpanOf(parts []Selection) (from, to lease.Date) {
 	from = everything.Through.Date
 	for _, part := range parts {
 		start, end := part.Range.Span()
@@ -146,7 +146,7 @@ func (s *Store) Lacks(ctx context.Context, offered Inventory) ([]Selection, erro
 	return s.Wanted(ctx, offered)
 }
 
-func (s *Store) lacks(ctx context.Context, offered Inventory, floorsOf func(*state) (byStream[lease.Calendar], lease.Calendar)) (wanted []Selection, err error) {
+func (s *Store) lacks(ctx context.Context, offered Inventory, floorsOf func(*state) (byStream[lease.Date], lease.Date)) (wanted []Selection, err error) {
 	applied := s.applied()
 	err = s.scanNow(ctx, func(cluster string, sc *scanner) error {
 		own, err := sc.inventory(cluster)
@@ -338,7 +338,7 @@ func CheckChunk(c *Chunk) error {
 		!slices.ContainsFunc(c.Denials, func(d *hv1.Denial) bool { return d.Pool == nil || d.Holder == nil || !validDate(d.Date) }) &&
 		!slices.ContainsFunc(c.Capacities, func(x *hv1.Capacity) bool { return x.Pool == nil || !validDate(x.Date) })
 	for i, s := range c.Summaries {
-		ok = ok && len(c.Summaries) == len(allParts)+1 && int(s.Part) == i && s.Day == c.Summaries[0].Day && s.Day > 0 && validDate(s.Day) && lease.Calendar(s.Day)%Day == 0
+		ok = ok && len(c.Summaries) == len(allParts)+1 && int(s.Part) == i && s.Day == c.Summaries[0].Day && s.Day > 0 && validDate(s.Day) && lease.Date(s.Day)%Day == 0
 		ok = ok && !slices.ContainsFunc(s.Pollings, badPolling)
 		for _, x := range s.Series {
 			l := x.GetTimeline()
@@ -357,19 +357,19 @@ func CheckChunk(c *Chunk) error {
 
 // noteSource adopts what a chunk says about the history as a whole.
 func (u *update) noteSource(c *Chunk) {
-	u.noteStart(lease.Calendar(c.Started))
-	u.SampleUntil, u.Migrated = max(u.SampleUntil, lease.Calendar(c.SampleUntil)), max(u.Migrated, lease.Calendar(c.Migrated))
+	u.noteStart(lease.Date(c.Started))
+	u.SampleUntil, u.Migrated = max(u.SampleUntil, lease.Date(c.SampleUntil)), max(u.Migrated, lease.Date(c.Migrated))
 	if len(c.Summaries) > 0 { // the records of this day will not follow if the source has deleted them
-		end := lease.Calendar(c.Summaries[0].Day) + Day
-		u.Deleted[Usage] = max(u.Deleted[Usage], min(end, lease.Calendar(c.UsageDeleted)))
-		u.Deleted[Denials] = max(u.Deleted[Denials], min(end, lease.Calendar(c.DenialsDeleted)))
+		end := lease.Date(c.Summaries[0].Day) + Day
+		u.Deleted[Usage] = max(u.Deleted[Usage], min(end, lease.Date(c.UsageDeleted)))
+		u.Deleted[Denials] = max(u.Deleted[Denials], min(end, lease.Date(c.DenialsDeleted)))
 	}
 }
 
 // addChunk stores the contents of a chunk, except for records and summaries before their floors. The coverage does not
 // extend beyond the position upTo, because the node must still record the entries after it.
-func (u *update) addChunk(c *Chunk, floor, summaryFloor lease.Calendar, upTo Position) error {
-	if len(c.Summaries) > 0 && lease.Calendar(c.Summaries[0].Day) >= summaryFloor {
+func (u *update) addChunk(c *Chunk, floor, summaryFloor lease.Date, upTo Position) error {
+	if len(c.Summaries) > 0 && lease.Date(c.Summaries[0].Day) >= summaryFloor {
 		if err := u.addSummary(c.Summaries); err != nil {
 			return err
 		}
@@ -398,7 +398,7 @@ type record interface {
 
 func addLacking[R record](have Ranges, records []R, add func(R) error) error {
 	for _, r := range records {
-		if !have.contains(Position{lease.Calendar(r.GetDate()), r.GetIndex()}) {
+		if !have.contains(Position{lease.Date(r.GetDate()), r.GetIndex()}) {
 			if err := add(r); err != nil {
 				return err
 			}

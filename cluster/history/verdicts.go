@@ -10,21 +10,21 @@ import (
 )
 
 // verdictWindow is how far before and after a denial the records matter for its verdict.
-const verdictWindow = lease.Calendar(usage.ServedWithin / time.Millisecond)
+const verdictWindow = lease.Date(usage.ServedWithin / time.Millisecond)
 
 // Unmet reports whether a denied attempt is a true denial.
 func Unmet(d *hv1.Denial) bool {
-	return usage.Verdict{Retry: d.Retry, Served: lease.Calendar(d.Served)}.Unmet()
+	return usage.Verdict{Retry: d.Retry, Served: lease.Date(d.Served)}.Unmet()
 }
 
 // attemptsOf returns the condition for the denied attempts of a period. If payers is true, the filter's feature also
 // matches the attempts that lacked its license tokens or suite seats.
-func (r *Reader) attemptsOf(from, to lease.Calendar, f *Filter, payers bool) where {
+func (r *Reader) attemptsOf(from, to lease.Date, f *Filter, payers bool) where {
 	return inRange(r.dates(from, to)).and("queued = 0").ofPools(f, payers).ofHolders(f, "0")
 }
 
 // eachDenial visits the denied attempts of a period within one day, with their verdicts and in no particular order.
-func (r *Reader) eachDenial(from, to lease.Calendar, f *Filter, payers bool, visit func(*hv1.Denial) error) error {
+func (r *Reader) eachDenial(from, to lease.Date, f *Filter, payers bool, visit func(*hv1.Denial) error) error {
 	w := r.attemptsOf(from, to, f, payers)
 	switch undecided, err := r.number("SELECT 1 FROM denials WHERE NOT decided AND "+w.text, w.args...); {
 	case err != nil:
@@ -43,7 +43,7 @@ func (r *Reader) eachDenial(from, to lease.Calendar, f *Filter, payers bool, vis
 
 // decide computes the verdicts on the denied attempts of a period, and visits the attempts in no particular order. It
 // covers the features of the attempts that match the condition.
-func (r *Reader) decide(from, to lease.Calendar, denied where, visit func(*hv1.Denial) error) error {
+func (r *Reader) decide(from, to lease.Date, denied where, visit func(*hv1.Denial) error) error {
 	if found, err := r.number("SELECT 1 FROM denials WHERE "+denied.text, denied.args...); err != nil || found == 0 {
 		return err
 	}
@@ -53,7 +53,7 @@ func (r *Reader) decide(from, to lease.Calendar, denied where, visit func(*hv1.D
 	}
 	var failed error
 	demand := usage.NewDemand(func(d *hv1.Denial, v usage.Verdict) {
-		if date := lease.Calendar(d.Date); from <= date && date < to && failed == nil {
+		if date := lease.Date(d.Date); from <= date && date < to && failed == nil {
 			d.Retry, d.Served = v.Retry, int64(v.Served)
 			failed = visit(d)
 		}
@@ -75,17 +75,17 @@ func (r *Reader) decide(from, to lease.Calendar, denied where, visit func(*hv1.D
 	// Sweep backward through the denials and the starts and ends of leases. A denial in the same millisecond as a grant
 	// counts as coming after the grant.
 	var held starts[span]
-	begin := func(at lease.Calendar, s span) {
+	begin := func(at lease.Date, s span) {
 		a := attemptOf(at, s.Pool, s.Holder, s.Count, s.Session, s.InstanceId)
 		if demand.Holding(&a, -1); s.granted() {
 			demand.Granted(&a)
 		}
 	}
 	d, more := next()
-	sweepTo := func(date lease.Calendar) {
-		for ; more && lease.Calendar(d.Date) >= date && failed == nil; d, more = next() {
-			held.takeSince(lease.Calendar(d.Date)+1, begin)
-			a := attemptOf(lease.Calendar(d.Date), d.Pool, d.Holder, d.Count, d.Session, d.InstanceId)
+	sweepTo := func(date lease.Date) {
+		for ; more && lease.Date(d.Date) >= date && failed == nil; d, more = next() {
+			held.takeSince(lease.Date(d.Date)+1, begin)
+			a := attemptOf(lease.Date(d.Date), d.Pool, d.Holder, d.Count, d.Session, d.InstanceId)
 			demand.Denied(d, &a, d.Final)
 		}
 		held.takeSince(date, begin)
@@ -114,7 +114,7 @@ func (r *Reader) decide(from, to lease.Calendar, denied where, visit func(*hv1.D
 	return failed
 }
 
-func attemptOf(date lease.Calendar, p *hv1.Pool, h *hv1.Holder, count int32, session []byte, instance string) usage.Attempt {
+func attemptOf(date lease.Date, p *hv1.Pool, h *hv1.Holder, count int32, session []byte, instance string) usage.Attempt {
 	return usage.Attempt{Date: date, Tenant: p.Tenant, Feature: p.Feature, Version: p.Version, Count: int(count), Session: SessionOf(session),
 		User: NameKey(h, h.User), Host: NameKey(h, h.Host), InstanceID: instance}
 }

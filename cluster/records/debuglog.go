@@ -36,9 +36,9 @@ type debugLog struct {
 	out       *spool[debugItem]
 
 	mu     sync.Mutex
-	seen   uint64         // entries up to this index are not logged again
-	minute lease.Calendar // minute of the last queued entry
-	behind bool           // entries were dropped, so the next item must reconcile the log
+	seen   uint64     // entries up to this index are not logged again
+	minute lease.Date // minute of the last queued entry
+	behind bool       // entries were dropped, so the next item must reconcile the log
 
 	// Only the writer goroutine uses the following fields.
 	file    *os.File
@@ -62,7 +62,7 @@ type debugPlace struct {
 // debugItem is one unit of work for the writer.
 type debugItem struct {
 	index     uint64
-	date      lease.Calendar
+	date      lease.Date
 	events    []lease.Event
 	live      []lease.UsageRecord // the active leases; set together with balance
 	balance   bool
@@ -102,7 +102,7 @@ func openDebugLog(path, dataDir string, zone *time.Location, log hclog.Logger) (
 }
 
 // observe queues the events of an applied entry. The argument b is the replicated state after the entry.
-func (d *debugLog) observe(index uint64, date lease.Calendar, events []lease.Event, b *lease.Book) {
+func (d *debugLog) observe(index uint64, date lease.Date, events []lease.Event, b *lease.Ledger) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if index <= d.seen {
@@ -118,7 +118,7 @@ func (d *debugLog) observe(index uint64, date lease.Calendar, events []lease.Eve
 	}
 }
 
-func (d *debugLog) restored(s fsm.Status, b *lease.Book) {
+func (d *debugLog) restored(s fsm.Status, b *lease.Ledger) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if s.AppliedIndex > d.seen {
@@ -129,7 +129,7 @@ func (d *debugLog) restored(s fsm.Status, b *lease.Book) {
 
 // catchUp queues the list of active leases, so that the writer can correct the debug log after missed entries. The
 // caller must hold mu. Listing the leases is expensive, so catchUp does nothing while the write queue is overflowing.
-func (d *debugLog) catchUp(date lease.Calendar, b *lease.Book) {
+func (d *debugLog) catchUp(date lease.Date, b *lease.Ledger) {
 	d.behind = d.out.overflowing() || !d.out.add(debugItem{index: d.seen, date: date, live: b.LiveUsage(""), balance: true}, 1)
 }
 

@@ -37,7 +37,7 @@ func openLogbook(t *testing.T, dir string, zone *time.Location) *logbook {
 }
 
 func (l *logbook) entry(index uint64, at time.Time, events ...lease.Event) {
-	date := lease.CalendarOf(at)
+	date := lease.DateOf(at)
 	for i := range events {
 		events[i].Date = date
 	}
@@ -316,7 +316,7 @@ func TestDebugLogIsBalancedAfterAStretchNotSeen(t *testing.T) {
 	}
 	l.mu.Lock()
 	l.seen = 90
-	l.out.add(debugItem{index: 90, date: lease.CalendarOf(at.Add(time.Hour)), balance: true,
+	l.out.add(debugItem{index: 90, date: lease.DateOf(at.Add(time.Hour)), balance: true,
 		live: []lease.UsageRecord{record(move(lease.Granted, "bob", 2)), record(move(lease.Granted, "kim", 1))}}, 1)
 	l.mu.Unlock()
 	if err := l.close(); err != nil {
@@ -340,7 +340,7 @@ func TestDebugLogCatchesUpAfterLeavingEntriesOut(t *testing.T) {
 	if l.place.Index != 1 {
 		t.Errorf("a restart would go on after entry %d, but only entry 1 is logged", l.place.Index)
 	}
-	fsm.New(fsm.Options{}).Read(func(empty *lease.Book) { l.observe(3, lease.CalendarOf(at), nil, empty) })
+	fsm.New(fsm.Options{}).Read(func(empty *lease.Ledger) { l.observe(3, lease.DateOf(at), nil, empty) })
 	must(t, l.close())
 	if !strings.HasSuffix(l.text(), `IN: "cad" ann@ws-0a`+"\n") {
 		t.Errorf("the seat is still out:\n%s", l.text())

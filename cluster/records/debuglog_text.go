@@ -35,7 +35,7 @@ func newDebugText(zone *time.Location, p debugPlace) *debugText {
 
 // advance moves the clock to the given date and writes any TIMESTAMP lines that
 // are due.
-func (t *debugText) advance(date lease.Calendar, mayStart bool) {
+func (t *debugText) advance(date lease.Date, mayStart bool) {
 	at := date.Time().In(t.zone)
 	_, offset := at.Zone()
 	now := max(at.Unix()+int64(offset), t.clock)
@@ -62,7 +62,7 @@ func (t *debugText) line(daemon, text string) {
 
 // lines formats the events that occurred at the given date. If mayStart is true, the output may include the TIMESTAMP
 // line that marks the start of this process.
-func (t *debugText) lines(date lease.Calendar, events []lease.Event, mayStart bool) []byte {
+func (t *debugText) lines(date lease.Date, events []lease.Event, mayStart bool) []byte {
 	t.buf = t.buf[:0]
 	t.advance(date, mayStart)
 	for i := range events {
@@ -106,7 +106,7 @@ var debugOutInLine = regexp.MustCompile(`^\d+:\d\d:\d\d \((\w+)\) (OUT|IN): (.*)
 
 // balance makes the debug log match the active leases after this node has missed entries. An OUT line is added for each
 // active lease that is missing from the log, and an IN line for each logged lease that is no longer active.
-func (t *debugText) balance(path string, date lease.Calendar, live []lease.UsageRecord) []byte {
+func (t *debugText) balance(path string, date lease.Date, live []lease.UsageRecord) []byte {
 	type seat struct{ vendor, who string }
 	open := map[seat]int{}
 	if f, err := os.Open(path); err == nil {

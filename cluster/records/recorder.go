@@ -51,7 +51,7 @@ func Open(cfg Config) (r *Recorder, err error) {
 }
 
 // Observe records an applied entry; see fsm.Options.
-func (r *Recorder) Observe(l *raft.Log, e *logv1.Entry, o fsm.Outcome, b *lease.Book, events []lease.Event) {
+func (r *Recorder) Observe(l *raft.Log, e *logv1.Entry, o fsm.Outcome, b *lease.Ledger, events []lease.Event) {
 	if !o.Stale {
 		r.History.Observe(history.Entry{Cluster: o.ClusterID, Index: l.Index, Events: events, Recounted: b.TakeRecounted()}, b)
 	}
@@ -64,7 +64,7 @@ func (r *Recorder) Observe(l *raft.Log, e *logv1.Entry, o fsm.Outcome, b *lease.
 }
 
 // Restored records that a snapshot has replaced the state.
-func (r *Recorder) Restored(s fsm.Status, b *lease.Book) {
+func (r *Recorder) Restored(s fsm.Status, b *lease.Ledger) {
 	r.History.Restored(s.ClusterID, s.AppliedIndex, b)
 	if r.audit != nil {
 		r.audit.addLine(fsm.AuditState(s, b))

@@ -108,7 +108,7 @@ func (w *world) violated(letter, format string, args ...any) {
 func (w *world) serveWaiters() {
 	var pools []lease.PoolStatus
 	if c := w.target(true).current(); c != nil {
-		c.ReadStale(func(b *lease.Book) { pools = b.Pools("") })
+		c.ReadStale(func(b *lease.Ledger) { pools = b.Pools("") })
 	}
 	healed := w.real()
 	if w.cfg.Ruled { // remove all restrictions and reservations
@@ -249,7 +249,7 @@ func (w *world) compareReplicas() bool {
 
 // checkNoLeaks checks that no seats, leases or sessions remain after all clients are gone.
 func (w *world) checkNoLeaks() {
-	w.nodes[0].current().ReadStale(func(b *lease.Book) {
+	w.nodes[0].current().ReadStale(func(b *lease.Ledger) {
 		w.mu.Lock()
 		defer w.mu.Unlock()
 		for _, p := range b.Pools("") {

@@ -32,17 +32,17 @@ func (j *judgedLog) next(id lease.SessionID) uint64 {
 func newJudgedLog(t *testing.T) *judgedLog {
 	j := &judgedLog{t: t, w: newWorld(Config{Seed: 1, Ruled: true}), seqs: map[lease.SessionID]uint64{}}
 	j.fsm = fsm.New(fsm.Options{
-		Step: func(_ *raft.Log, pb *logv1.Command, r lease.Reply, b *lease.Book, events []lease.Event) {
+		Step: func(_ *raft.Log, pb *logv1.Command, r lease.Reply, b *lease.Ledger, events []lease.Event) {
 			j.steps = append(j.steps, newStep(pb, r, b, events))
 		},
-		Observe: func(l *raft.Log, e *logv1.Entry, o fsm.Outcome, _ *lease.Book, _ []lease.Event) {
+		Observe: func(l *raft.Log, e *logv1.Entry, o fsm.Outcome, _ *lease.Ledger, _ []lease.Event) {
 			j.w.monitor.entry("n1", l, e, o, j.steps)
 			j.steps = nil
 		},
 	})
 	data, err := fsm.EncodeLead(fsm.Lead{Node: "n1", ClusterID: "c"}, 1)
 	j.apply(data, err)
-	j.entry(fsm.RaiseVersion{Version: fsm.LatestVersion}, lease.InstallLicence{Licence: j.w.license(2)}, lease.RotateBorrowKey{Kid: "k", Public: [32]byte{1}, Seed: [32]byte{2}})
+	j.entry(fsm.RaiseVersion{Version: fsm.LatestVersion}, lease.InstallLicense{Licence: j.w.license(2)}, lease.RotateBorrowKey{Kid: "k", Public: [32]byte{1}, Seed: [32]byte{2}})
 	return j
 }
 

@@ -243,7 +243,7 @@ func (w *world) operate(ctx context.Context) {
 			continue
 		}
 		var leases, late []lease.Lease
-		n.ReadStale(func(b *lease.Book) {
+		n.ReadStale(func(b *lease.Ledger) {
 			leases, _ = b.Leases(lease.Filter{}, 0, 100)
 			late, _ = b.Leases(lease.Filter{State: lease.Expiring}, 0, 100)
 		})
@@ -258,7 +258,7 @@ func (w *world) operate(ctx context.Context) {
 			}
 			cmd = lease.Kill{Refs: []lease.Ref{l.Ref}, By: "operator"}
 		case p < 2:
-			cmd = lease.InstallLicence{Licence: w.license(1 + rnd.IntN(4)), Replace: true}
+			cmd = lease.InstallLicense{Licence: w.license(1 + rnd.IntN(4)), Replace: true}
 		case len(leases) > 0:
 			// Propose an invalid expiration, like one from a former or buggy leader.
 			l := leases[rnd.IntN(len(leases))]
@@ -322,7 +322,7 @@ func (w *world) readAt(ctx context.Context, n *node) {
 	w.mu.Unlock()
 	short, cancel := context.WithTimeout(ctx, 3*time.Second)
 	defer cancel()
-	st, err := c.Read(short, func(*lease.Book) {})
+	st, err := c.Read(short, func(*lease.Ledger) {})
 	if err == nil && n.current() == c && st.AppliedIndex < before {
 		w.violated("R2", "%s answered a read from index %d after %d had been acknowledged", n.name, st.AppliedIndex, before)
 	}

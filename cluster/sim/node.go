@@ -82,10 +82,10 @@ func (n *node) start() {
 	r.fsm = fsm.New(fsm.Options{
 		Named: true,
 		Fatal: func(err error) { n.w.logf("%s FATAL %v", n.name, err) },
-		Step: func(l *raft.Log, pb *logv1.Command, reply lease.Reply, b *lease.Book, ev []lease.Event) {
+		Step: func(l *raft.Log, pb *logv1.Command, reply lease.Reply, b *lease.Ledger, ev []lease.Event) {
 			n.step(r, l, pb, reply, b, ev)
 		},
-		Observe: func(l *raft.Log, e *logv1.Entry, o fsm.Outcome, b *lease.Book, _ []lease.Event) {
+		Observe: func(l *raft.Log, e *logv1.Entry, o fsm.Outcome, b *lease.Ledger, _ []lease.Event) {
 			n.observe(r, l, e, o, b)
 		},
 	})
@@ -283,14 +283,14 @@ func (n *node) asking(e *endpoint) func(ctx context.Context, id raft.ServerID, u
 }
 
 // step runs after each command that this node applies. Only the first node that applies an entry records its commands.
-func (n *node) step(r *run, l *raft.Log, pb *logv1.Command, reply lease.Reply, b *lease.Book, events []lease.Event) {
+func (n *node) step(r *run, l *raft.Log, pb *logv1.Command, reply lease.Reply, b *lease.Ledger, events []lease.Event) {
 	if n.isNew(r, l) {
 		r.steps = append(r.steps, newStep(pb, reply, b, events))
 	}
 }
 
 // observe runs after each entry this node applies.
-func (n *node) observe(r *run, l *raft.Log, e *logv1.Entry, o fsm.Outcome, b *lease.Book) {
+func (n *node) observe(r *run, l *raft.Log, e *logv1.Entry, o fsm.Outcome, b *lease.Ledger) {
 	steps := r.steps
 	r.steps = nil
 	if len(e.Commands) == 0 && n.isNew(r, l) {

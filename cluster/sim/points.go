@@ -134,7 +134,7 @@ func (w *world) scriptSession(c *client, i int) *session {
 
 // noSeatInUse checks that closed sessions hold no leases.
 func (w *world) noSeatInUse() {
-	w.nodes[0].current().ReadStale(func(b *lease.Book) {
+	w.nodes[0].current().ReadStale(func(b *lease.Ledger) {
 		w.mu.Lock()
 		defer w.mu.Unlock()
 		open := map[lease.SessionID]bool{}

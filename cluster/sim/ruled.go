@@ -50,7 +50,7 @@ func ruledEntitlements() []lease.Entitlement {
 
 // license returns the simulation's license, with the given number of seats of
 // the feature "cad".
-func (w *world) license(count int) lease.Licence {
+func (w *world) license(count int) lease.License {
 	l := simLicense(count)
 	if w.cfg.Ruled {
 		l.Entitlements[0].Overdraft = 1
@@ -147,7 +147,7 @@ func (w *world) rule(ctx context.Context) {
 		}
 		var borrowed []lease.Lease
 		var booked []lease.Booking
-		n.ReadStale(func(b *lease.Book) {
+		n.ReadStale(func(b *lease.Ledger) {
 			borrowed, _ = b.Leases(lease.Filter{State: lease.Borrowed}, 0, 100)
 			booked = b.ListBookings("", 100)
 		})

@@ -23,7 +23,7 @@ type step struct {
 	wrong   error // result of the state's built-in consistency check
 }
 
-func newStep(pb *logv1.Command, r lease.Reply, b *lease.Book, events []lease.Event) step {
+func newStep(pb *logv1.Command, r lease.Reply, b *lease.Ledger, events []lease.Event) step {
 	if pb != nil {
 		pb = proto.CloneOf(pb) // the next entry is decoded into the same memory
 	}
@@ -57,12 +57,12 @@ func (d done) String() string {
 // view is the state of the seats and the wait queue after a command, as an operator would see it.
 type view struct {
 	pools    []lease.PoolStatus
-	places   []lease.Place
+	places   []lease.QueueEntry
 	bookings []lease.Booking
 	leases   []lease.Lease
 }
 
-func viewOf(b *lease.Book) view {
+func viewOf(b *lease.Ledger) view {
 	v := view{pools: b.Pools(""), bookings: b.ListBookings("", lease.MaxBookings), places: b.Queue("", "", 1000)}
 	v.leases, _ = b.Leases(lease.Filter{}, 0, 10_000)
 	return v

@@ -234,9 +234,9 @@ var (
 	slow  = lease.Profile{Lifespan: 45 * time.Second, Grace: 0}
 )
 
-func simLicense(count int) lease.Licence {
+func simLicense(count int) lease.License {
 	share := lease.ShareRule{By: lease.MaskUser | lease.MaskHost, MaxSessions: 2}
-	return lease.Licence{ID: "L-1", Vendor: "acme", Tenant: lease.DefaultTenant, Entitlements: []lease.Entitlement{
+	return lease.License{ID: "L-1", Vendor: "acme", Tenant: lease.DefaultTenant, Entitlements: []lease.Entitlement{
 		{Feature: "cad", Version: "2026.0", Count: count, Serial: "1", Profile: usual},
 		{Feature: "mesh", Version: "1", Count: 1, Serial: "2", Profile: quick},
 		{Feature: "shared", Version: "1", Count: 2, Serial: "3", Profile: usual, Share: share},
@@ -250,7 +250,7 @@ func (w *world) boot() {
 		n.bootstrap()
 		n.start()
 	}
-	for _, first := range []lease.Command{fsm.RaiseVersion{Version: fsm.LatestVersion}, lease.InstallLicence{Licence: w.license(2)}} {
+	for _, first := range []lease.Command{fsm.RaiseVersion{Version: fsm.LatestVersion}, lease.InstallLicense{Licence: w.license(2)}} {
 		for !w.eventually(first) {
 			if w.real() > time.Minute {
 				w.mu.Lock()

@@ -114,7 +114,7 @@ func (p *replayer) restore(machine *fsm.FSM) (next, last uint64, err error) {
 	return 1, last, nil
 }
 
-func (p *replayer) observe(l *raft.Log, e *logv1.Entry, o fsm.Outcome, b *lease.Book, events []lease.Event) {
+func (p *replayer) observe(l *raft.Log, e *logv1.Entry, o fsm.Outcome, b *lease.Ledger, events []lease.Event) {
 	if l.Index < p.From || p.err != nil {
 		return
 	}
@@ -123,7 +123,7 @@ func (p *replayer) observe(l *raft.Log, e *logv1.Entry, o fsm.Outcome, b *lease.
 	p.err = p.out.Encode(a)
 }
 
-func (p *replayer) restored(s fsm.Status, b *lease.Book) {
+func (p *replayer) restored(s fsm.Status, b *lease.Ledger) {
 	if p.From <= s.AppliedIndex+1 {
 		_, p.err = p.w.Write(append(fsm.AuditState(s, b), '\n'))
 	}

@@ -48,7 +48,7 @@ type holding struct {
 
 func newAccount(r *run) *account {
 	return &account{
-		configuration: configuration{map[[2]string]lease.Licence{}, map[string][]lease.Rule{}},
+		configuration: configuration{map[[2]string]lease.License{}, map[string][]lease.Rule{}},
 		run:           r, now: lease.Time(time.Second), terms: map[product]lease.Entitlement{},
 	}
 }
@@ -159,7 +159,7 @@ func (a *account) record(s step) {
 
 func (a *account) recordCommand(s step) {
 	switch c := s.cmd.(type) {
-	case lease.InstallLicence:
+	case lease.InstallLicense:
 		x := c.Licence
 		a.licenses[[2]string{x.Tenant, x.ID}] = x
 		for _, e := range x.Entitlements {
@@ -172,7 +172,7 @@ func (a *account) recordCommand(s step) {
 				a.terms[product{x.Tenant, x.Vendor, line.Feature}] = line
 			}
 		}
-	case lease.RemoveLicence:
+	case lease.RemoveLicense:
 		delete(a.licenses, [2]string{c.Tenant, c.ID})
 	case lease.ApplyPolicy:
 		a.rules[c.Policy.Tenant] = c.Policy.Rules

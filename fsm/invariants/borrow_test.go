@@ -71,7 +71,7 @@ func borrowing(r *run) {
 			license()
 		case x < 17:
 			if len(c.licenses) > 1 || r.oneIn(4) {
-				c.do(lease.RemoveLicence{Tenant: tenant, ID: "file-1"})
+				c.do(lease.RemoveLicense{Tenant: tenant, ID: "file-1"})
 			}
 		default:
 			c.advance(time.Duration(r.between(1, 48)) * time.Hour)

@@ -71,12 +71,12 @@ func sharedBy(sessions int) lease.ShareRule {
 	return lease.ShareRule{By: lease.MaskUser | lease.MaskHost, MaxSessions: sessions}
 }
 
-func install(tenant, vendor, id string, lines ...lease.Entitlement) lease.InstallLicence {
+func install(tenant, vendor, id string, lines ...lease.Entitlement) lease.InstallLicense {
 	lines = slices.Clone(lines)
 	for i := range lines {
 		lines[i].Serial = fmt.Sprint(tenant, "-", id, "-", i)
 	}
-	return lease.InstallLicence{Replace: true, Licence: lease.Licence{Tenant: tenant, Vendor: vendor, ID: id, Entitlements: lines}}
+	return lease.InstallLicense{Replace: true, Licence: lease.License{Tenant: tenant, Vendor: vendor, ID: id, Entitlements: lines}}
 }
 
 var users = []string{"ann", "bob", "cy", "dee"}
@@ -116,7 +116,7 @@ type product struct{ tenant, vendor, feature string }
 
 // A configuration is the licenses and policy rules that a cluster has accepted.
 type configuration struct {
-	licenses map[[2]string]lease.Licence // by tenant and id
+	licenses map[[2]string]lease.License // by tenant and id
 	rules    map[string][]lease.Rule     // by tenant
 }
 
@@ -162,9 +162,9 @@ func (c configuration) lines(p product) (lines []lease.Entitlement) {
 
 // licensed returns how many seats of a product are licensed at a date, including grace days, and
 // how many more the licenses allow as overdraft.
-func (c configuration) licensed(p product, date lease.Calendar) (count, overdraft int) {
+func (c configuration) licensed(p product, date lease.Date) (count, overdraft int) {
 	for _, e := range c.lines(p) {
-		if e.Start <= date && (e.Expiry == 0 || date < e.Expiry+lease.Calendar(e.GraceDays)*lease.Calendar(day.Milliseconds())) {
+		if e.Start <= date && (e.Expiry == 0 || date < e.Expiry+lease.Date(e.GraceDays)*lease.Date(day.Milliseconds())) {
 			count, overdraft = count+countOf(e), overdraft+e.Overdraft
 		}
 	}
@@ -172,7 +172,7 @@ func (c configuration) licensed(p product, date lease.Calendar) (count, overdraf
 }
 
 // lendable returns how many seats of a product are valid today and still valid at a later date.
-func (c configuration) lendable(p product, today, date lease.Calendar) (count int) {
+func (c configuration) lendable(p product, today, date lease.Date) (count int) {
 	for _, e := range c.lines(p) {
 		if e.Start <= today && (e.Expiry == 0 || date < e.Expiry) {
 			count += countOf(e)

@@ -18,11 +18,11 @@ import (
 )
 
 // launch is the calendar date at cluster time 0.
-var launch = lease.CalendarOf(time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC))
+var launch = lease.DateOf(time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC))
 
-func dateAt(t lease.Time) lease.Calendar { return launch + lease.Calendar(t/1e6) }
+func dateAt(t lease.Time) lease.Date { return launch + lease.Date(t/1e6) }
 
-func timeAt(d lease.Calendar) lease.Time { return lease.Time(d-launch) * 1e6 }
+func timeAt(d lease.Date) lease.Time { return lease.Time(d-launch) * 1e6 }
 
 // A cluster drives one state machine. It records every command in its account, which checks
 // the invariants that hold in all programs.
@@ -64,7 +64,7 @@ func (r *run) newCluster() *cluster {
 }
 
 func (c *cluster) newFSM() *fsm.FSM {
-	return fsm.New(fsm.Options{Observe: func(_ *raft.Log, _ *logv1.Entry, _ fsm.Outcome, _ *lease.Book, events []lease.Event) {
+	return fsm.New(fsm.Options{Observe: func(_ *raft.Log, _ *logv1.Entry, _ fsm.Outcome, _ *lease.Ledger, events []lease.Event) {
 		c.events = slices.Clone(events)
 	}})
 }
@@ -152,7 +152,7 @@ func (c *cluster) restart() {
 
 func (c *cluster) checkState() {
 	var err error
-	c.fsm.Read(func(b *lease.Book) { err = b.Check() })
+	c.fsm.Read(func(b *lease.Ledger) { err = b.Check() })
 	require(err == nil, "the state is inconsistent: %v", err)
 }
 
@@ -194,13 +194,13 @@ func (c *cluster) restore(b *backup) {
 	require(slices.Equal(before, after), "a restore changed the bookings from %v to %v", before, after)
 	c.run.note("restore with bookings", len(before) > 0)
 	var listed []lease.Lease
-	c.fsm.Read(func(b *lease.Book) { listed, _ = b.Leases(lease.Filter{}, 0, 10_000) })
+	c.fsm.Read(func(b *lease.Ledger) { listed, _ = b.Leases(lease.Filter{}, 0, 10_000) })
 	c.restored(listed)
 }
 
 // bookings lists the bookings that have not expired, as an operator sees them.
 func (c *cluster) bookings() (list []string) {
-	c.fsm.Read(func(b *lease.Book) {
+	c.fsm.Read(func(b *lease.Ledger) {
 		for _, x := range b.ListBookings("", 10_000) {
 			text := fmt.Sprint(x.Tenant, "/", x.ID, x.Only, x.Job, x.Remaining)
 			for _, line := range x.Lines {
@@ -216,7 +216,7 @@ func (c *cluster) bookings() (list []string) {
 }
 
 func (c *cluster) alarmRaised(kind string) (raised bool) {
-	c.fsm.Read(func(b *lease.Book) {
+	c.fsm.Read(func(b *lease.Ledger) {
 		raised = slices.ContainsFunc(b.Raised(""), func(a lease.Alarm) bool { return a.Kind == kind })
 	})
 	return raised
@@ -293,8 +293,8 @@ func describe(cmd any) string {
 		return fmt.Sprintf("Renew client %d idle=%v", clientNumber(c.Session.ID), c.Idle)
 	case lease.Leave:
 		return fmt.Sprintf("Leave client %d", clientNumber(c.Session.ID))
-	case lease.InstallLicence:
-		text := fmt.Sprintf("InstallLicence %s/%s/%s", c.Licence.Tenant, c.Licence.Vendor, c.Licence.ID)
+	case lease.InstallLicense:
+		text := fmt.Sprintf("InstallLicense %s/%s/%s", c.Licence.Tenant, c.Licence.Vendor, c.Licence.ID)
 		for _, e := range c.Licence.Entitlements {
 			text += fmt.Sprintf("\n      %s:%s %d+%d from %d to %d+%dd %v share %v %v %v", e.Feature, e.Version, e.Count, e.Overdraft, max(0, e.Start-launch), max(0, e.Expiry-launch), e.GraceDays, e.Profile, e.Share, e.Terms, e.Package)
 		}

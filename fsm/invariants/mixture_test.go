@@ -11,7 +11,7 @@ import (
 var mixtureCases = []string{
 	"shared seat", "lingering seat reused", "restore with bookings", "restore with borrowed seats", "restore forgets a lease",
 	"Checkout", "Borrow", "RenewBorrow", "ReturnEarly", "RevokeBorrow", "Kill", "CheckIn", "Renew", "Leave", "CancelWaiter",
-	"MakeBooking", "HoldBooking", "CancelBooking", "RemoveLicence", "replayed", "partial checkout", "served from the queue",
+	"MakeBooking", "HoldBooking", "CancelBooking", "RemoveLicense", "replayed", "partial checkout", "served from the queue",
 }
 
 // mixture combines all rules and all forms of requests in two tenants. It predicts no response, and
@@ -195,7 +195,7 @@ func (s *site) command() lease.Command {
 	case x < 57:
 		return s.license(pick(s, "acme-1", "acme-2", "beta-1"))
 	case x < 58:
-		return lease.RemoveLicence{Tenant: s.tenant, ID: pick(s, "acme-2", "beta-1")}
+		return lease.RemoveLicense{Tenant: s.tenant, ID: pick(s, "acme-2", "beta-1")}
 	case x < 60:
 		return s.policy()
 	}

@@ -18,7 +18,7 @@ type request struct {
 	client
 	count int
 	books bool
-	place *lease.Place // while it waits
+	place *lease.QueueEntry // while it waits
 }
 
 // A queueModel tracks the requests for one feature.

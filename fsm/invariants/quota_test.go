@@ -15,7 +15,7 @@ func TestQuotasArePerTenant(t *testing.T) {
 	p := property{program: func(r *run) {
 		c := r.newCluster()
 		lines := []lease.Entitlement{seats("cad", 2*lease.MaxBookings)}
-		for i := range lease.MaxPlaces/lease.MaxQueue + 1 {
+		for i := range lease.MaxQueueEntries/lease.MaxQueue + 1 {
 			lines = append(lines, seats(fmt.Sprint("scarce-", i), 1))
 		}
 		n := 0
@@ -34,7 +34,7 @@ func TestQuotasArePerTenant(t *testing.T) {
 				wait(tenant, feature) // takes the only seat
 			}
 		}
-		for i := range lease.MaxPlaces {
+		for i := range lease.MaxQueueEntries {
 			require(wait("lab", i/lease.MaxQueue).Place != nil, "queue entry %d is within the quota but was refused", i)
 		}
 		for i := range lease.MaxBookings {

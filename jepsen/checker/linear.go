@@ -92,7 +92,7 @@ func (r *Run) firstLicenseChange() int64 {
 		switch p.Invoke.F {
 		case history.FCheckout:
 			used = true
-		case history.FLicence:
+		case history.FLicense:
 			if used {
 				return p.Invoke.Time
 			}

@@ -218,12 +218,12 @@ func (m *mini) lead(t int64) {
 }
 
 func (m *mini) install(t int64) {
-	x := &history.LicenceFile{ID: "L1", Tenant: "default", Vendor: "v"}
+	x := &history.LicenseFile{ID: "L1", Tenant: "default", Vendor: "v"}
 	for _, p := range miniPools {
 		x.Entitlements = append(x.Entitlements, history.Entitlement{Feature: p.Feature, Version: p.Version, Count: p.Total,
 			LifespanNS: p.LifespanNS, GraceNS: p.GraceNS, ShareBy: p.ShareBy, ShareMax: p.ShareMax, Serial: p.Feature})
 	}
-	m.commit(t, history.Command{Kind: history.KindInstall, Licence: x})
+	m.commit(t, history.Command{Kind: history.KindInstall, License: x})
 }
 
 // commit carries one command out and writes it to the log.

@@ -100,10 +100,10 @@ var kinds = map[history.F]string{
 
 // matchesCommand reports whether the operation could have produced the command.
 func matchesCommand(p history.Pair, c *history.Command) bool {
-	if p.Invoke.F == history.FLicence {
-		v, ok := p.Done.Value.(*history.Licence)
-		return ok && (v.Remove && c.Kind == history.KindRemove && c.LicenceID == v.ID ||
-			!v.Remove && c.Kind == history.KindInstall && c.Licence != nil && c.Licence.ID == v.ID)
+	if p.Invoke.F == history.FLicense {
+		v, ok := p.Done.Value.(*history.License)
+		return ok && (v.Remove && c.Kind == history.KindRemove && c.LicenseID == v.ID ||
+			!v.Remove && c.Kind == history.KindInstall && c.License != nil && c.License.ID == v.ID)
 	}
 	if v, ok := p.Invoke.Value.(*history.Book); ok && v.QueueMS > 0 {
 		return c.Kind == history.KindHold && c.Booking == v.ID

@@ -120,11 +120,11 @@ type Command struct {
 	Token uint64 `edn:"token,omitempty"`
 	Rev   uint64 `edn:"rev,omitempty"`
 
-	Licence   *LicenceFile `edn:"licence,omitempty"` // install_licence
+	License   *LicenseFile `edn:"licence,omitempty"` // install_licence
 	Replace   bool         `edn:"replace,omitempty"`
-	LicenceID string       `edn:"licence-id,omitempty"` // remove_licence
-	// LicenceVendor selects the vendor of the license to remove. If it is empty, the license ID must be unique.
-	LicenceVendor string `edn:"licence-vendor,omitempty"`
+	LicenseID string       `edn:"licence-id,omitempty"` // remove_licence
+	// LicenseVendor selects the vendor of the license to remove. If it is empty, the license ID must be unique.
+	LicenseVendor string `edn:"licence-vendor,omitempty"`
 
 	Restore *AuditRestore `edn:"restore,omitempty"` // restore, restore_part
 	By      string        `edn:"by,omitempty"`      // kill, restore
@@ -264,8 +264,8 @@ type AuditEnded struct {
 	Reason  string `edn:"reason,omitempty"`
 }
 
-// LicenceFile is an installed license.
-type LicenceFile struct {
+// LicenseFile is an installed license.
+type LicenseFile struct {
 	ID           string        `edn:"id"`
 	Vendor       string        `edn:"vendor,omitempty"`
 	Tenant       string        `edn:"tenant"`

@@ -203,7 +203,7 @@ type Write struct {
 }
 
 // Licence applies a license, or removes it if Remove is set.
-type Licence struct {
+type License struct {
 	ID      string `edn:"id"`
 	Remove  bool   `edn:"remove,omitempty"`
 	Replace bool   `edn:"replace,omitempty"`
@@ -300,8 +300,8 @@ func valueOf(f F) any {
 		return &Verify{}
 	case FWrite:
 		return &Write{}
-	case FLicence:
-		return &Licence{}
+	case FLicense:
+		return &License{}
 	case FTransfer:
 		return &Transfer{}
 	case FLeave:
@@ -345,7 +345,7 @@ func ResultOf(value any) Result {
 		return v.Result
 	case *Write:
 		return v.Result
-	case *Licence:
+	case *License:
 		return v.Result
 	case *Transfer:
 		return v.Result

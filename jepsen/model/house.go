@@ -47,7 +47,7 @@ type House struct {
 	lastHash              string
 	epochIndex, epochTerm uint64
 
-	licences []*history.LicenceFile
+	licenses []*history.LicenseFile
 	pools    []*pool
 	sessions map[string]*session
 	leases   map[uint64]*lease

@@ -30,7 +30,7 @@ func story() []history.Entry {
 	}
 	list := []history.Entry{
 		{Index: 1, Term: 1, CalendarMS: 1000, Hash: "h1", Lead: &history.Lead{Node: "n1"}},
-		entry(2, 1*s, history.Command{Kind: history.KindInstall, Licence: &history.LicenceFile{ID: "L", Vendor: "v", Tenant: "default",
+		entry(2, 1*s, history.Command{Kind: history.KindInstall, License: &history.LicenseFile{ID: "L", Vendor: "v", Tenant: "default",
 			Entitlements: []history.Entitlement{{Feature: "cad", Version: "1.0", Count: 2, LifespanNS: 4 * s, GraceNS: 3 * s, Serial: "1"}}}}),
 		entry(3, 2*s, take("ann", 1, history.CommandResult{Leases: seat(11, 3, 1, 6*s, 2)})),
 		entry(4, 3*s, history.Command{Kind: history.KindRenew, Session: "ann", Digest: "dann", Incarnation: 1, Refs: []history.Ref{{ID: 11, Token: 3}},

@@ -30,7 +30,7 @@ type seatGroup struct {
 }
 
 // sameKind reports whether an entitlement belongs to the pool.
-func (p *pool) sameKind(x *history.LicenceFile, e *history.Entitlement) bool {
+func (p *pool) sameKind(x *history.LicenseFile, e *history.Entitlement) bool {
 	t := &p.terms
 	return p.tenant == x.Tenant && p.vendor == x.Vendor && t.Feature == e.Feature && t.Version == e.Version &&
 		t.LifespanNS == e.LifespanNS && t.GraceNS == e.GraceNS && t.ShareBy == e.ShareBy && t.ShareMax == e.ShareMax && t.ShareTotal == e.ShareTotal
@@ -116,7 +116,7 @@ func (h *House) recount() {
 		p.licensed, p.over, p.early = 0, false, false
 	}
 	h.dated = false
-	for _, x := range h.licences {
+	for _, x := range h.licenses {
 		for i := range x.Entitlements {
 			e := &x.Entitlements[i]
 			p := h.poolOf(x, e)
@@ -134,7 +134,7 @@ func (h *House) recount() {
 	}
 }
 
-func (h *House) poolOf(x *history.LicenceFile, e *history.Entitlement) *pool {
+func (h *House) poolOf(x *history.LicenseFile, e *history.Entitlement) *pool {
 	for _, p := range h.pools {
 		if p.sameKind(x, e) {
 			return p
@@ -153,12 +153,12 @@ func (h *House) poolOf(x *history.LicenceFile, e *history.Entitlement) *pool {
 }
 
 func (h *House) install(c *history.Command) {
-	x := c.Licence
+	x := c.License
 	if x == nil {
 		h.mismatch("the log dump does not include the license")
 		return
 	}
-	at := slices.IndexFunc(h.licences, func(o *history.LicenceFile) bool { return o.Tenant == x.Tenant && o.Vendor == x.Vendor && o.ID == x.ID })
+	at := slices.IndexFunc(h.licenses, func(o *history.LicenseFile) bool { return o.Tenant == x.Tenant && o.Vendor == x.Vendor && o.ID == x.ID })
 	want := ""
 	if at >= 0 && !c.Replace || h.duplicateSerial(x) {
 		want = "invalid"
@@ -168,10 +168,10 @@ func (h *House) install(c *history.Command) {
 		return
 	}
 	if at >= 0 {
-		h.licences = slices.Delete(h.licences, at, at+1)
+		h.licenses = slices.Delete(h.licenses, at, at+1)
 		h.tokensRaised = true // deleting a pool may raise the fencing tokens
 	}
-	h.licences = append(h.licences, x)
+	h.licenses = append(h.licenses, x)
 	h.recount()
 	h.retirePools()
 }
@@ -219,9 +219,9 @@ func (h *House) fencedUntil(tenant string) int64 {
 }
 
 // duplicateSerial reports whether an entitlement of the license has a serial number that is already in use.
-func (h *House) duplicateSerial(x *history.LicenceFile) bool {
+func (h *House) duplicateSerial(x *history.LicenseFile) bool {
 	seen := map[string]bool{}
-	for _, o := range h.licences {
+	for _, o := range h.licenses {
 		if o.Vendor == x.Vendor && (o.Tenant != x.Tenant || o.ID != x.ID) {
 			for _, e := range o.Entitlements {
 				seen[e.Serial] = true
@@ -239,8 +239,8 @@ func (h *House) duplicateSerial(x *history.LicenceFile) bool {
 
 func (h *House) remove(c *history.Command) {
 	at, found := 0, 0
-	for i, o := range h.licences {
-		if o.Tenant == c.Tenant && o.ID == c.LicenceID && (c.LicenceVendor == "" || o.Vendor == c.LicenceVendor) {
+	for i, o := range h.licenses {
+		if o.Tenant == c.Tenant && o.ID == c.LicenseID && (c.LicenseVendor == "" || o.Vendor == c.LicenseVendor) {
 			at, found = i, found+1
 		}
 	}
@@ -249,7 +249,7 @@ func (h *House) remove(c *history.Command) {
 		want = "invalid"
 	}
 	if h.expectReason(c, want) {
-		h.licences = slices.Delete(h.licences, at, at+1)
+		h.licenses = slices.Delete(h.licenses, at, at+1)
 		h.tokensRaised = true
 		h.recount()
 		h.retirePools()

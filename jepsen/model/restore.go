@@ -40,7 +40,7 @@ func (h *House) restore(c *history.Command) {
 			h.ended[id] = restored
 		}
 	}
-	h.licences, h.pools, h.sessions, h.leases = was.licences, was.pools, was.sessions, was.leases
+	h.licenses, h.pools, h.sessions, h.leases = was.licenses, was.pools, was.sessions, was.leases
 	h.minToken = max(h.minToken, h.topToken, was.minToken, was.topToken) + restoreTokenGap
 	h.tokensRaised = true
 	h.recount()

@@ -119,11 +119,11 @@ func TestModelFindsWrongRecoveries(t *testing.T) {
 func TestFenceIgnoresPoolsThatTheServerDeleted(t *testing.T) {
 	const short, long = 7 * second, 600 * second
 	install := func(id string, term int64) history.Command {
-		return history.Command{Kind: history.KindInstall, Licence: &history.LicenceFile{ID: id, Vendor: "v", Tenant: "default",
+		return history.Command{Kind: history.KindInstall, License: &history.LicenseFile{ID: id, Vendor: "v", Tenant: "default",
 			Entitlements: []history.Entitlement{{Feature: id, Version: "1.0", Count: 1, LifespanNS: term - second, GraceNS: second}}}}
 	}
 	bulk, other := install("bulk", long), install("other", short)
-	remove := history.Command{Kind: history.KindRemove, Tenant: "default", LicenceID: "bulk"}
+	remove := history.Command{Kind: history.KindRemove, Tenant: "default", LicenseID: "bulk"}
 	replace := install("bulk", short)
 	replace.Replace = true
 	checkout := history.Command{Kind: history.KindCheckout, Session: "ann", Digest: "dann", Incarnation: 1, Seq: 1, Items: []history.Item{{Feature: "bulk", Count: 1}},

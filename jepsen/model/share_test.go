@@ -24,7 +24,7 @@ func TestModelKnowsWhoSharesASeat(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			h := New()
 			entries := []history.Entry{{Index: 1, Term: 1, CalendarMS: 1000, Lead: &history.Lead{Node: "n1"}},
-				{Index: 2, Term: 1, Epoch: 1, CalendarMS: 1000, Commands: []history.Command{{Kind: history.KindInstall, Licence: &history.LicenceFile{ID: "L", Vendor: "v", Tenant: "default",
+				{Index: 2, Term: 1, Epoch: 1, CalendarMS: 1000, Commands: []history.Command{{Kind: history.KindInstall, License: &history.LicenseFile{ID: "L", Vendor: "v", Tenant: "default",
 					Entitlements: []history.Entitlement{{Feature: "cad", Version: "1.0", Count: 3, LifespanNS: 4 * second, GraceNS: 30 * second, ShareBy: "uh", ShareMax: 2}}}}}}}
 			for i, seat := range c.seats {
 				now, index := int64(i+1)*second, uint64(i+3)

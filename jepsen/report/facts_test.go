@@ -82,7 +82,7 @@ func TestSeatIssuedTwiceIsSeen(t *testing.T) {
 	for share, over := range map[string]bool{"": true, "u": false} {
 		m := small("")
 		m.test.Pools[0].Total, m.test.Pools[0].ShareBy = 1, share
-		m.audit.Entries[1].Commands[0].Licence.Entitlements[0].Count = 1
+		m.audit.Entries[1].Commands[0].License.Entitlements[0].Count = 1
 		if f := drawSeats(seats(t, m), nil); f.Over != over {
 			t.Errorf("shared by %q: warns %v, must be %v", share, f.Over, over)
 		}
@@ -92,7 +92,7 @@ func TestSeatIssuedTwiceIsSeen(t *testing.T) {
 func TestReclaimedLeaseThatNoResultNames(t *testing.T) {
 	m := &tape{test: checker.Test{Pools: []checker.Pool{{Feature: "cad", Total: 1}}}}
 	m.lead(3, 2, 0, "n1")
-	m.entry(4, 2, 1, history.Command{Kind: history.KindInstall, Tenant: "default", Licence: &history.LicenceFile{ID: "L", Tenant: "default",
+	m.entry(4, 2, 1, history.Command{Kind: history.KindInstall, Tenant: "default", License: &history.LicenseFile{ID: "L", Tenant: "default",
 		Entitlements: []history.Entitlement{{Feature: "cad", Count: 1, LifespanNS: second, GraceNS: second}}}})
 	m.entry(5, 2, second, grant("cad", 5))
 	second := grant("cad", 6)

@@ -53,11 +53,11 @@ func findPools(r *checker.Run, log []placed) *pools {
 					p.lease(l.ID, poolOf(c.Tenant, l.Feature))
 				}
 			case history.KindInstall:
-				if c.Licence == nil {
+				if c.License == nil {
 					continue
 				}
-				for _, t := range c.Licence.Entitlements {
-					k := poolOf(c.Licence.Tenant, t.Feature)
+				for _, t := range c.License.Entitlements {
+					k := poolOf(c.License.Tenant, t.Feature)
 					p.add(k)
 					p.shared[k] = p.shared[k] || t.ShareBy != ""
 				}

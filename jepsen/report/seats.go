@@ -79,7 +79,7 @@ func seatsOverTime(r *checker.Run, log []placed, p *pools, shown []pool) []*usag
 func committed(log []placed, p *pools, byPool map[pool]*usage) {
 	held := map[uint64]history.AuditLease{}
 	in := charges(p)
-	files := licences{}
+	files := licenses{}
 	house := model.New()
 	for _, e := range log {
 		house.Apply(e.Entry)
@@ -131,24 +131,24 @@ func committed(log []placed, p *pools, byPool map[pool]*usage) {
 }
 
 // licences holds the installed license files by tenant and ID.
-type licences map[pool]*history.LicenceFile
+type licenses map[pool]*history.LicenseFile
 
 // apply applies a license command and returns the new sizes of the affected pools.
-func (f licences) apply(c *history.Command) map[pool]int {
+func (f licenses) apply(c *history.Command) map[pool]int {
 	if c.Result.Reason != "" {
 		return nil
 	}
 	var key pool
 	switch {
-	case c.Kind == history.KindInstall && c.Licence != nil:
-		key = poolOf(c.Licence.Tenant, c.Licence.ID)
+	case c.Kind == history.KindInstall && c.License != nil:
+		key = poolOf(c.License.Tenant, c.License.ID)
 	case c.Kind == history.KindRemove:
-		key = poolOf(c.Tenant, c.LicenceID)
+		key = poolOf(c.Tenant, c.LicenseID)
 	default:
 		return nil
 	}
 	size := map[pool]int{}
-	touch := func(l *history.LicenceFile) {
+	touch := func(l *history.LicenseFile) {
 		if l != nil {
 			for _, t := range l.Entitlements {
 				size[poolOf(key.tenant, t.Feature)] = 0
@@ -157,9 +157,9 @@ func (f licences) apply(c *history.Command) map[pool]int {
 	}
 	touch(f[key])
 	delete(f, key)
-	if c.Licence != nil {
-		f[key] = c.Licence
-		touch(c.Licence)
+	if c.License != nil {
+		f[key] = c.License
+		touch(c.License)
 	}
 	for k, l := range f {
 		for _, t := range l.Entitlements {

@@ -91,7 +91,7 @@ func small(mark string) *tape {
 		{Name: "C4", Title: "fencing tokens grow", Result: checker.Valid, Summary: "2 grants" + mark},
 	}}
 	t.lead(3, 2, 0, "n1"+mark)
-	t.entry(4, 2, second/10, history.Command{Kind: history.KindInstall, Tenant: "default", Licence: &history.LicenceFile{ID: "L", Tenant: "default",
+	t.entry(4, 2, second/10, history.Command{Kind: history.KindInstall, Tenant: "default", License: &history.LicenseFile{ID: "L", Tenant: "default",
 		Entitlements: []history.Entitlement{{Feature: cad, Count: 2}}}})
 	t.entry(5, 2, second, grant(cad, 11))
 	t.lead(7, 4, 4*second, "n2"+mark)

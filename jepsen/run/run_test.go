@@ -32,7 +32,7 @@ func TestTheServersLogBecomesAnAudit(t *testing.T) {
 	if e := a.Entries[1]; e.Lead == nil || e.Epoch != 0 || e.WallMS != 1000 {
 		t.Errorf("lead %+v", e)
 	}
-	if e := a.Entries[2].Commands[0].Licence.Entitlements[0]; e.ShareBy != "uh" || e.ShareMax != 4 || e.LifespanNS != 7 {
+	if e := a.Entries[2].Commands[0].License.Entitlements[0]; e.ShareBy != "uh" || e.ShareMax != 4 || e.LifespanNS != 7 {
 		t.Errorf("entitlement %+v", e)
 	}
 	c := a.Entries[3].Commands

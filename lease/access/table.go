@@ -29,7 +29,7 @@ func (t *Table) Enforced() bool { return t != nil && len(t.tokens) > 0 }
 
 // Judge authenticates the text of an access token. It returns the token, or nil and the reason for rejecting
 // it. Digests are compared in constant time.
-func (t *Table) Judge(text string, now lease.Calendar) (token *Token, problem string) {
+func (t *Table) Judge(text string, now lease.Date) (token *Token, problem string) {
 	id, digest, ok := Parse(text)
 	if !ok {
 		return nil, "the credential is not a valid access token"
@@ -49,7 +49,7 @@ func (t *Table) Judge(text string, now lease.Calendar) (token *Token, problem st
 
 // Create adds an access token. If the "first" argument is true, the token must be an admin token and the table must be
 // empty. Adding the same token again changes nothing.
-func (t *Table) Create(x Token, first bool, now lease.Calendar) (*Table, *lease.Refusal) {
+func (t *Table) Create(x Token, first bool, now lease.Date) (*Table, *lease.Refusal) {
 	if t == nil {
 		t = &Table{}
 	}
@@ -79,7 +79,7 @@ func (t *Table) Create(x Token, first bool, now lease.Calendar) (*Table, *lease.
 // Reset adds an admin token when all other admin tokens have been lost. The caller must already have verified that the
 // operator has access to the leader's machine. Existing tokens are kept, so that they can be listed and revoked.
 // Adding the same token again changes nothing.
-func (t *Table) Reset(x Token, now lease.Calendar) (*Table, *lease.Refusal) {
+func (t *Table) Reset(x Token, now lease.Date) (*Table, *lease.Refusal) {
 	if t == nil {
 		t = &Table{}
 	}
@@ -109,7 +109,7 @@ func (t *Table) with(x Token) *Table {
 	return next
 }
 
-func (x *Token) check(now lease.Calendar) string {
+func (x *Token) check(now lease.Date) string {
 	if len(x.ID) != 2*IDBytes || x.Digest == (Digest{}) {
 		return "an access token needs an ID and a digest"
 	}
@@ -138,7 +138,7 @@ func (x *Token) check(now lease.Calendar) string {
 
 // Revoke removes an access token. It refuses to remove the last permanent cluster-wide admin token, because
 // that would lock out all administrators.
-func (t *Table) Revoke(id string, now lease.Calendar) (*Table, *lease.Refusal) {
+func (t *Table) Revoke(id string, now lease.Date) (*Table, *lease.Refusal) {
 	if t == nil || t.tokens[id] == nil {
 		return t, refuse(lease.Invalid, "no access token has the ID %.40q", id)
 	}
@@ -161,7 +161,7 @@ func (t *Table) Revoke(id string, now lease.Calendar) (*Table, *lease.Refusal) {
 func (x *Token) isPermanentAdmin() bool { return x.Role == Admin && x.Tenant == "" && x.Expires == 0 }
 
 // AllowsJoin refuses unless the ID belongs to a valid join token.
-func (t *Table) AllowsJoin(id string, now lease.Calendar) *lease.Refusal {
+func (t *Table) AllowsJoin(id string, now lease.Date) *lease.Refusal {
 	if t == nil || t.tokens[id] == nil || t.tokens[id].Role != Join {
 		return refuse(lease.Forbidden, "a node needs a valid join token: create one with seatkeeper token create --role join")
 	}

@@ -70,7 +70,7 @@ func TestOnlyTheWholeTokenInItsTimeIsAccepted(t *testing.T) {
 	other := Text([IDBytes]byte{1}, [SecretBytes]byte{9}) // the id of one, the secret of nobody
 	for _, c := range []struct {
 		name, text string
-		now        lease.Calendar
+		now        lease.Date
 		want       bool
 	}{
 		{"right", text, 50, true},

@@ -64,13 +64,13 @@ type Token struct {
 	// Vendor binds a token with the Vendor role to one vendor's licenses and usage. An empty value means all vendors.
 	Vendor      string
 	Description string
-	Created     lease.Calendar
+	Created     lease.Date
 	// Expires is when the token expires, or 0 if it never does.
-	Expires lease.Calendar
+	Expires lease.Date
 }
 
 // Expired reports whether the token has expired.
-func (t *Token) Expired(now lease.Calendar) bool { return t.Expires != 0 && now >= t.Expires }
+func (t *Token) Expired(now lease.Date) bool { return t.Expires != 0 && now >= t.Expires }
 
 // These constants define the format of a token's text.
 const (

@@ -14,14 +14,14 @@ import (
 //	Expired       no feature is valid now and none will be
 //
 // If the cluster has a key, pass the result of ClusterName as clusterID.
-func Check(l lease.Licence, clusterID string, now lease.Calendar) error {
+func Check(l lease.License, clusterID string, now lease.Date) error {
 	if l.Cluster != "" && l.Cluster != clusterID {
 		return failf(WrongCluster, "license %s is bound to cluster %q, but this cluster is %q: send %s the output of seatkeeper license request to get a license for this cluster", l.ID, l.Cluster, clusterID, l.Vendor)
 	}
 	if l.Revoked {
 		return nil
 	}
-	var first, last lease.Calendar
+	var first, last lease.Date
 	for _, e := range l.Entitlements {
 		switch e.StandingAt(now) {
 		case lease.Expired:
@@ -44,7 +44,7 @@ func Check(l lease.Licence, clusterID string, now lease.Calendar) error {
 // yet, so that operators can install the license in advance. However, a license that has not started must not replace
 // a valid license. The last argument holds the status of each entitlement in the installed license with the same ID,
 // if there is one.
-func CheckInstall(l lease.Licence, clusterID string, now lease.Calendar, current []lease.Standing) error {
+func CheckInstall(l lease.License, clusterID string, now lease.Date, current []lease.Standing) error {
 	err := Check(l, clusterID, now)
 	if CodeOf(err) != NotStarted {
 		return err

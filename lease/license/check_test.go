@@ -7,7 +7,7 @@ import (
 )
 
 func TestCheck(t *testing.T) {
-	valid := func(start, expiry lease.Calendar) lease.Entitlement {
+	valid := func(start, expiry lease.Date) lease.Entitlement {
 		return lease.Entitlement{Feature: "cad", Version: "1", Count: 1, Start: start, Expiry: expiry}
 	}
 	first, after := day(2026, 2, 10), day(2028, 1, 1)
@@ -15,7 +15,7 @@ func TestCheck(t *testing.T) {
 		name    string
 		bound   string
 		cluster string
-		now     lease.Calendar
+		now     lease.Date
 		lines   []lease.Entitlement
 		want    Code
 	}{
@@ -35,14 +35,14 @@ func TestCheck(t *testing.T) {
 		{"one valid, one to come", "", "c1", first, []lease.Entitlement{valid(after, 0), valid(0, 0)}, ""},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			l := lease.Licence{ID: "L1", Vendor: "acme", Cluster: tc.bound, Entitlements: tc.lines}
+			l := lease.License{ID: "L1", Vendor: "acme", Cluster: tc.bound, Entitlements: tc.lines}
 			wantCode(t, Check(l, tc.cluster, tc.now), tc.want)
 		})
 	}
 }
 
 func TestCheckNamesTheDays(t *testing.T) {
-	l := lease.Licence{ID: "L1", Vendor: "acme", Entitlements: []lease.Entitlement{
+	l := lease.License{ID: "L1", Vendor: "acme", Entitlements: []lease.Entitlement{
 		{Start: day(2026, 3, 1), Expiry: day(2027, 1, 1)},
 		{Start: day(2026, 2, 10), Expiry: day(2028, 1, 1)},
 	}}

@@ -16,17 +16,17 @@ import (
 // narrower syntax that released SDKs and servers parse. This file converts the former to the latter.
 
 // readDocument parses an unsigned document. It also returns the text that would be signed, apart from termPrefix.
-func readDocument(document []byte) (text string, l lease.Licence, err error) {
+func readDocument(document []byte) (text string, l lease.License, err error) {
 	if text, _, err = normalise(document); err != nil {
-		return "", lease.Licence{}, err
+		return "", lease.License{}, err
 	}
 	return parseDocument(text)
 }
 
 // parseDocument is like readDocument, for normalized text.
-func parseDocument(text string) (string, lease.Licence, error) {
+func parseDocument(text string) (string, lease.License, error) {
 	if text == "\n" {
-		return "", lease.Licence{}, failAt(BadSyntax, 1, 1, "the file is empty: a license begins with the line %q", formatLine)
+		return "", lease.License{}, failAt(BadSyntax, 1, 1, "the file is empty: a license begins with the line %q", formatLine)
 	}
 	lines := strings.Split(strings.TrimSuffix(text, "\n"), "\n")
 	// Empty lines at the top move below the format line, so that all other lines keep their numbers.
@@ -34,18 +34,18 @@ func parseDocument(text string) (string, lease.Licence, error) {
 		lines[0], lines[first] = lines[first], ""
 	}
 	if err := checkFormat(lines[0]); err != nil {
-		return "", lease.Licence{}, err
+		return "", lease.License{}, err
 	}
 	for start, end := 0, 1; end <= len(lines); end++ {
 		if end == len(lines) || beginsBlock(keyOf(lines[end])) {
 			if err := convertSection(lines[start:end], start+1); err != nil {
-				return "", lease.Licence{}, err
+				return "", lease.License{}, err
 			}
 			start = end
 		}
 	}
 	if text = strings.Join(lines, "\n") + "\n"; len(text) > MaxFileBytes {
-		return "", lease.Licence{}, tooLarge(len(text))
+		return "", lease.License{}, tooLarge(len(text))
 	}
 	l, err := parse(text)
 	return text, l, err
@@ -99,7 +99,7 @@ var converters = map[string]converter{
 	"linger":        convertSpan(lease.MaxFloor),
 	"idle-floor":    convertSpan(lease.MaxFloor),
 	"min-checkout":  convertSpan(lease.MaxFloor),
-	maxLeaseTimeKey: convertSpan(lease.MaxLifespan + lease.MaxGrace),
+	maxLeaseTimeKey: convertSpan(lease.MaxTTL + lease.MaxGrace),
 	"profile":       convertProfile,
 }
 
@@ -164,7 +164,7 @@ func convertProfile(value string, zone *time.Location) (string, error) {
 	if m == nil {
 		return value, nil // parse lists the valid profiles
 	}
-	lifespan, err := convertSpan(lease.MaxLifespan)(m[1], zone)
+	lifespan, err := convertSpan(lease.MaxTTL)(m[1], zone)
 	if err != nil {
 		return "", err
 	}

@@ -52,7 +52,7 @@ func TestSignWritesDurationsAndDatesInTheReleasedSyntax(t *testing.T) {
 		if err != nil {
 			t.Fatalf("%q: %v", written, err)
 		}
-		sameLicence(t, inspected, verified)
+		sameLicense(t, inspected, verified)
 
 		// A vendor's own signing code does not convert values. Released SDKs would reject its file, so servers must too.
 		unconverted := signedUnchecked(t, withLines(written), signer)

@@ -43,8 +43,8 @@ serial: acme-0001
 	fmt.Printf("%s: %d seats of %s %s\n", l.ID, cad.Count, cad.Feature, cad.Version)
 
 	lastEvening := time.Date(2027, 12, 31, 23, 59, 0, 0, time.UTC)
-	fmt.Println("last evening:", license.Check(l, "c1", lease.CalendarOf(lastEvening)))
-	newYear := license.Check(l, "c1", lease.CalendarOf(lastEvening.Add(time.Minute)))
+	fmt.Println("last evening:", license.Check(l, "c1", lease.DateOf(lastEvening)))
+	newYear := license.Check(l, "c1", lease.DateOf(lastEvening.Add(time.Minute)))
 	fmt.Println("a minute later:", license.CodeOf(newYear))
 
 	// Output:

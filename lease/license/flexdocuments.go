@@ -34,7 +34,7 @@ func (m *importer) write() error {
 		return failf(NothingToImport, "these files contain no seats that can be imported: see the import report for each line")
 	}
 	for _, v := range vendors {
-		header := lease.Licence{ID: m.options.ID, Vendor: v, Tenant: m.options.Tenant, Cluster: m.options.Cluster, Issued: m.options.Issued}
+		header := lease.License{ID: m.options.ID, Vendor: v, Tenant: m.options.Tenant, Cluster: m.options.Cluster, Issued: m.options.Issued}
 		if len(vendors) > 1 {
 			header.ID += "-" + v
 		}
@@ -54,7 +54,7 @@ func (m *importer) write() error {
 
 // documents returns one document with all lines of a vendor, if necessary without their unused attributes. If that is
 // still too large, it returns several documents with all attributes. It returns nil if maxParts documents are too few.
-func (m *importer) documents(header lease.Licence, lines []*flexFeature) []Document {
+func (m *importer) documents(header lease.License, lines []*flexFeature) []Document {
 	if d, ok := newDocument(header, lines); ok {
 		return []Document{d}
 	}
@@ -64,19 +64,19 @@ func (m *importer) documents(header lease.Licence, lines []*flexFeature) []Docum
 		return []Document{d}
 	}
 	for parts := 2; parts <= maxParts; parts *= 2 {
-		if documents := splitLicence(header, lines, parts); documents != nil {
+		if documents := splitLicense(header, lines, parts); documents != nil {
 			return documents
 		}
 	}
 	return nil
 }
 
-// splitLicence distributes lines over a number of documents, and returns nil if one of them is too large.
+// splitLicense distributes lines over a number of documents, and returns nil if one of them is too large.
 //
 // The ledger refuses a serial that another installed license has. A line's document therefore depends only on its
 // serial and on the number of parts, which is a power of two. When a file grows, a line stays in its document or moves
 // to a new one, so the documents can replace the installed ones in ascending order.
-func splitLicence(header lease.Licence, lines []*flexFeature, parts int) (documents []Document) {
+func splitLicense(header lease.License, lines []*flexFeature, parts int) (documents []Document) {
 	byPart := make([][]*flexFeature, parts)
 	for _, f := range lines {
 		sum := sha256.Sum256([]byte(f.e.Serial))
@@ -101,7 +101,7 @@ func splitLicence(header lease.Licence, lines []*flexFeature, parts int) (docume
 }
 
 // newDocument formats lines as a document. It returns false if the document would exceed a limit of a license.
-func newDocument(l lease.Licence, lines []*flexFeature) (Document, bool) {
+func newDocument(l lease.License, lines []*flexFeature) (Document, bool) {
 	if len(lines) > lease.MaxEntitlements {
 		return Document{}, false
 	}
@@ -110,7 +110,7 @@ func newDocument(l lease.Licence, lines []*flexFeature) (Document, bool) {
 	}
 	text := formatImported(l, lines)
 	const signatureBytes = lease.MaxNameLen + 128 // the signature line has the vendor's name and 68 bytes in base64
-	fits := len(text)+signatureBytes <= MaxFileBytes && l.ExpandedLines() <= lease.MaxLicenceLines
+	fits := len(text)+signatureBytes <= MaxFileBytes && l.ExpandedLines() <= lease.MaxLicenseLines
 	return Document{Vendor: l.Vendor, Licence: l, Text: text}, fits
 }
 
@@ -138,7 +138,7 @@ func (m *importer) withoutUnusedAttributes(lines []*flexFeature) (shrunk []*flex
 	return shrunk
 }
 
-func formatImported(header lease.Licence, lines []*flexFeature) []byte {
+func formatImported(header lease.License, lines []*flexFeature) []byte {
 	var b bytes.Buffer
 	formatHeader(&b, &header)
 	b.WriteString("\n# Imported from FlexNet license lines, whose signatures were not checked.\n")

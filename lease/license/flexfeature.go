@@ -89,7 +89,7 @@ func (m *importer) positional(f *flexFeature, words []flexWord) bool {
 			a.reject(words[3], "the line expired on %s", day.Format(dateLayout))
 			return false
 		}
-		e.Expiry = zoned(lease.CalendarOf(day.AddDate(0, 0, 1)), m.options.Zone)
+		e.Expiry = zoned(lease.DateOf(day.AddDate(0, 0, 1)), m.options.Zone)
 	}
 	if e.Count, e.Uncounted, err = flexCount(words[4].text); err != nil {
 		return bad(words[4], err)
@@ -108,8 +108,8 @@ type flexAttributes struct {
 	feature    *flexFeature
 	seen       map[string]string
 	variant    []string
-	start      lease.Calendar
-	issued     lease.Calendar
+	start      lease.Date
+	issued     lease.Date
 	sn         string
 	borrowMax  int
 	supersedes flexWord
@@ -283,7 +283,7 @@ func (l *flexAttributes) addVariant(key, value string) {
 	l.variant = append(l.variant, key+"="+strings.Join(strings.Fields(value), " "))
 }
 
-func (l *flexAttributes) date(key, value string, w flexWord) (lease.Calendar, error) {
+func (l *flexAttributes) date(key, value string, w flexWord) (lease.Date, error) {
 	day, never, note, err := flexDate(value)
 	switch {
 	case err != nil:
@@ -293,7 +293,7 @@ func (l *flexAttributes) date(key, value string, w flexWord) (lease.Calendar, er
 	case note != "":
 		l.account.note(w, "%s", note)
 	}
-	return lease.CalendarOf(day), nil
+	return lease.DateOf(day), nil
 }
 
 func (l *flexAttributes) hours(key, value string, w flexWord) (int, error) {
@@ -317,7 +317,7 @@ func (l *flexAttributes) finish(o ImportOptions) {
 	}
 	if e.Issued = f.issued; e.Issued == 0 {
 		// A line with neither ISSUED nor START is treated as older than any dated line.
-		e.Issued = lease.CalendarOf(time.Date(firstYear, 1, 1, 0, 0, 0, 0, time.UTC))
+		e.Issued = lease.DateOf(time.Date(firstYear, 1, 1, 0, 0, 0, 0, time.UTC))
 	}
 	if len(e.Supersedes) > 0 && f.issued == 0 {
 		l.account.note(l.supersedes, "SUPERSEDE has no effect: the line has neither ISSUED nor START")

@@ -53,7 +53,7 @@ func TestAGroupAndAHostGroupMayHaveTheSameName(t *testing.T) {
 	names := VendorNames{"acme": {"crane", "tower"}, "sampled": {"f1"}}
 	apply := func(vendor, text string) {
 		t.Helper()
-		p, _ := names.Merge(s.book.Policy(""), policyOf(t, text), vendor)
+		p, _ := names.Merge(s.ledger.Policy(""), policyOf(t, text), vendor)
 		s.must(lease.ApplyPolicy{Policy: p, Expected: lease.AnyVersion})
 	}
 	apply("sampled", "GROUP g bob\nEXCLUDE f1 GROUP g")
@@ -62,7 +62,7 @@ func TestAGroupAndAHostGroupMayHaveTheSameName(t *testing.T) {
 		s.try("eve@ws crane excluded, eve@ws tower, bob@lab crane, bob@lab tower excluded, bob@ws f1 excluded, eve@lab f1")
 	}
 	apply("acme", "# no rules")
-	if groups := s.book.Policy("").Groups; len(groups) != 1 {
+	if groups := s.ledger.Policy("").Groups; len(groups) != 1 {
 		t.Errorf("unused groups were kept: %v", groups)
 	}
 }
@@ -102,7 +102,7 @@ func TestALargeImportIsSplitIntoSeveralLicenses(t *testing.T) {
 	s := newSite(t, lines(500, long), nil)
 	for _, file := range []string{lines(1500, long), lines(700, strings.Replace(long, " f", " e", 1)) + lines(1500, long)} {
 		for _, d := range newSite(t, file, nil).imported.Documents {
-			s.must(lease.InstallLicence{Licence: d.Licence, Replace: true})
+			s.must(lease.InstallLicense{Licence: d.Licence, Replace: true})
 		}
 	}
 	s.try("ann f0, bob f0 no_seats, ann f1499, ann e699")

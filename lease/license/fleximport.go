@@ -21,7 +21,7 @@ type ImportOptions struct {
 	// lines need several licenses, the further ones have the suffix "-part2", "-part3" and so on.
 	ID, Tenant, Cluster string
 	// Issued is the date of issue, a whole UTC day.
-	Issued lease.Calendar
+	Issued lease.Date
 	// Zone is the UTC offset, in minutes, for the dates in the files. FlexNet uses the server's local time.
 	Zone int
 	// Profile applies to every feature. The zero value selects the default profile.
@@ -74,7 +74,7 @@ type LineAccount struct {
 // Document is an unsigned license of one vendor. To sign it, call Sign with that vendor's key.
 type Document struct {
 	Vendor  string
-	Licence lease.Licence
+	Licence lease.License
 	Text    []byte
 }
 
@@ -142,7 +142,7 @@ type flexFeature struct {
 	rank             int              // value of sort=
 	suite            *lease.ShareRule // SUITE_DUP_GROUP
 	from             string
-	issued           lease.Calendar // the ISSUED date, the START date if there is no ISSUED, or 0
+	issued           lease.Date // the ISSUED date, the START date if there is no ISSUED, or 0
 	site             bool
 	gone             bool
 	as               string   // describes the package that the line licenses, if any
@@ -240,7 +240,7 @@ func (m *importer) vendorLine(a *LineAccount, words []flexWord) {
 // the future, both lines are kept, and "supersedes" takes effect when the newer line starts.
 func (m *importer) replaceSuperseded() {
 	type latest struct {
-		issued lease.Calendar
+		issued lease.Date
 		by     *flexFeature
 	}
 	before := map[[2]string]latest{}

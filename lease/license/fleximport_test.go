@@ -65,7 +65,7 @@ func TestEveryLineOfAFlexNetFileIsAccountedFor(t *testing.T) {
 		if err != nil {
 			t.Fatalf("%s: %v", d.Vendor, err)
 		}
-		sameLicence(t, l, d.Licence)
+		sameLicense(t, l, d.Licence)
 	}
 	if len(m.Documents) != 3 {
 		t.Errorf("%d documents, want one of each vendor", len(m.Documents))
@@ -101,10 +101,10 @@ func TestEveryLineOfAFlexNetFileIsAccountedFor(t *testing.T) {
 
 // The documents of the sample do in a ledger what the lines say.
 func TestAnImportedFileCountsAsItsLinesDo(t *testing.T) {
-	b := lease.NewBook()
+	b := lease.NewLedger()
 	b.Advance(0, day(2026, 2, 20))
 	for i, d := range importSample(t).Documents {
-		if r := b.Apply(uint64(i+1), lease.InstallLicence{Licence: d.Licence}); r.Refusal != nil {
+		if r := b.Apply(uint64(i+1), lease.InstallLicense{Licence: d.Licence}); r.Refusal != nil {
 			t.Fatalf("%s: %v", d.Vendor, r.Refusal)
 		}
 	}
@@ -123,7 +123,7 @@ func TestAnImportedFileCountsAsItsLinesDo(t *testing.T) {
 	}
 	again := importSample(t).Documents[0].Licence
 	again.ID = "another"
-	if r := b.Apply(9, lease.InstallLicence{Licence: again}); r.Refusal == nil || !strings.Contains(r.Refusal.Message, "already used") {
+	if r := b.Apply(9, lease.InstallLicense{Licence: again}); r.Refusal == nil || !strings.Contains(r.Refusal.Message, "already used") {
 		t.Errorf("the same lines count twice: %+v", r.Refusal)
 	}
 }
@@ -177,7 +177,7 @@ func FuzzImportFlexNet(f *testing.F) {
 				t.Fatalf("%v\n%s", err, d.Text)
 			}
 			checkLimits(t, l)
-			sameLicence(t, l, d.Licence)
+			sameLicense(t, l, d.Licence)
 		}
 	})
 }
@@ -222,9 +222,9 @@ func TestWhatCountsOfLinesThatMeet(t *testing.T) {
 		if err != nil {
 			t.Fatalf("%s: %v\n%s", c.name, err, accountText(m))
 		}
-		b := lease.NewBook()
+		b := lease.NewLedger()
 		b.Advance(0, today)
-		if r := b.Apply(1, lease.InstallLicence{Licence: m.Documents[0].Licence}); r.Refusal != nil {
+		if r := b.Apply(1, lease.InstallLicense{Licence: m.Documents[0].Licence}); r.Refusal != nil {
 			t.Fatalf("%s: %v", c.name, r.Refusal)
 		}
 		if got := poolsText(b); got != c.pools {
@@ -238,7 +238,7 @@ func TestWhatCountsOfLinesThatMeet(t *testing.T) {
 }
 
 // poolsText lists the pools that have seats.
-func poolsText(b *lease.Book) string {
+func poolsText(b *lease.Ledger) string {
 	var list []string
 	for _, p := range b.Pools("") {
 		switch {
@@ -253,7 +253,7 @@ func poolsText(b *lease.Book) string {
 }
 
 // The line that licenses a suite says who shares its seats.
-func TestASuiteIsSharedAsItsLicenceSays(t *testing.T) {
+func TestASuiteIsSharedAsItsLicenseSays(t *testing.T) {
 	m, err := ImportFlexNet([]Source{{Name: "x.lic", Data: []byte("PACKAGE s acme 1.0 COMPONENTS=\"sa sb\" OPTIONS=SUITE SIGN=0\n" +
 		"INCREMENT s acme 1.0 permanent 2 SUITE_DUP_GROUP=UH SN=2\n")}}, ImportOptions{ID: "L", Tenant: "default", Issued: day(2026, 2, 10)})
 	if err != nil {

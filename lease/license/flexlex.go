@@ -63,7 +63,7 @@ type flexLine struct {
 // flexLines splits a license file into logical lines, leaving out empty lines and comments. It also returns the number
 // of comment lines.
 func flexLines(file []byte) (lines []flexLine, comments int) {
-	return cutLines(legacyText(decodeText(file)), (*flexLexer).nextOfLicence)
+	return cutLines(legacyText(decodeText(file)), (*flexLexer).nextOfLicense)
 }
 
 // cutLines splits text into logical lines. A "#" at the start of a word begins a comment. The callback returns the
@@ -140,10 +140,10 @@ var (
 // minWords is the minimum number of words in each kind of line that grants seats.
 var minWords = map[string]int{"FEATURE": 6, "INCREMENT": 6, "UPGRADE": 7, "PACKAGE": 4}
 
-// nextOfLicence finds the continuation of a license line. Since version 7, FlexNet does not require a backslash, so a
+// nextOfLicense finds the continuation of a license line. Since version 7, FlexNet does not require a backslash, so a
 // license line continues until the next license line starts. Any text after the last attribute is not part of the
 // license line.
-func (l *flexLexer) nextOfLicence(physical []string) int {
+func (l *flexLexer) nextOfLicense(physical []string) int {
 	least := 0
 	if len(l.words) > 0 {
 		least = minWords[strings.ToUpper(l.words[0].text)]

@@ -16,7 +16,7 @@ type flexPackage struct {
 	components []lease.Component
 	suite      bool
 	share      *lease.ShareRule
-	issued     lease.Calendar
+	issued     lease.Date
 	used       bool
 }
 
@@ -118,7 +118,7 @@ func (p *flexPackage) take(w flexWord) (err error) {
 	case key == "ISSUED":
 		day, never, _, bad := flexDate(value)
 		if err = bad; err == nil && !never {
-			p.issued = lease.CalendarOf(day)
+			p.issued = lease.DateOf(day)
 		}
 	case key == "SUPERSEDE", keyed && name == strings.ToLower(name), !keyed && isHex(w.text), slices.Contains(flexSilent, key), isSignature(key):
 	default:

@@ -98,7 +98,7 @@ func (m *importer) keepSelectedApart() {
 		if f.gone {
 			continue
 		}
-		for _, e := range (&lease.Licence{Entitlements: []lease.Entitlement{f.e}}).Lines() {
+		for _, e := range (&lease.License{Entitlements: []lease.Entitlement{f.e}}).Lines() {
 			if k := (pool{f.vendor, e.Feature, e.Version, e.Variant}); !e.Draw.Suite {
 				pools[k] = append(pools[k], f)
 			}

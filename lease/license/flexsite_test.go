@@ -11,16 +11,16 @@ import (
 // site is a ledger with what FlexNet files come to.
 type site struct {
 	t        *testing.T
-	book     *lease.Book
+	ledger   *lease.Ledger
 	imported Import
 	index    uint64
 }
 
-func newSite(t *testing.T, licence string, policy *lease.Policy) *site {
-	s, today := &site{t: t, book: lease.NewBook()}, day(2026, 12, 21)
-	s.book.Advance(0, today)
+func newSite(t *testing.T, license string, policy *lease.Policy) *site {
+	s, today := &site{t: t, ledger: lease.NewLedger()}, day(2026, 12, 21)
+	s.ledger.Advance(0, today)
 	var err error
-	s.imported, err = ImportFlexNet([]Source{{Name: "x", Data: []byte(licence)}}, ImportOptions{ID: "L", Tenant: "default", Issued: today, Zone: 60, Policy: policy})
+	s.imported, err = ImportFlexNet([]Source{{Name: "x", Data: []byte(license)}}, ImportOptions{ID: "L", Tenant: "default", Issued: today, Zone: 60, Policy: policy})
 	if err != nil && CodeOf(err) != NothingToImport {
 		t.Fatal(err)
 	}
@@ -29,7 +29,7 @@ func newSite(t *testing.T, licence string, policy *lease.Policy) *site {
 		if err != nil {
 			t.Fatal(err)
 		}
-		s.must(lease.InstallLicence{Licence: l})
+		s.must(lease.InstallLicense{Licence: l})
 	}
 	return s
 }
@@ -37,7 +37,7 @@ func newSite(t *testing.T, licence string, policy *lease.Policy) *site {
 func (s *site) must(c lease.Command) {
 	s.t.Helper()
 	s.index++
-	if r := s.book.Apply(s.index, c).Refusal; r != nil {
+	if r := s.ledger.Apply(s.index, c).Refusal; r != nil {
 		s.t.Fatal(r)
 	}
 }
@@ -49,13 +49,13 @@ func (s *site) try(checkouts string) {
 		words := append(strings.Fields(text), "")
 		user, host, _ := strings.Cut(words[0], "@")
 		s.index++
-		r := s.book.Apply(s.index, lease.Checkout{Session: lease.SessionRef{ID: lease.SessionID{byte(s.index)}},
+		r := s.ledger.Apply(s.index, lease.Checkout{Session: lease.SessionRef{ID: lease.SessionID{byte(s.index)}},
 			Principal: lease.Principal{User: user, Host: host}, Items: []lease.Item{{Feature: words[1], Count: 1}}}).Refusal
 		if (r == nil) != (words[2] == "") || r != nil && string(r.Reason) != words[2] {
 			s.t.Errorf("%s: refusal %v", text, r)
 		}
 	}
-	if err := s.book.Check(); err != nil {
+	if err := s.ledger.Check(); err != nil {
 		s.t.Error(err)
 	}
 }
@@ -75,7 +75,7 @@ const (
 	kit   = "INCREMENT kit acme 1.0 permanent 2 SN=k\nPACKAGE kit acme 1.0 COMPONENTS=\"hook rope:3.0\""
 )
 
-func TestALicenceLineCountsWholeOrNotAtAll(t *testing.T) {
+func TestALicenseLineCountsWholeOrNotAtAll(t *testing.T) {
 	for name, c := range map[string]struct{ file, pools, rejection string }{
 		"no backslash":              {tower + "uncounted\n HOSTID=0011 SIGN=0A", "", "uncounted and node-locked"},
 		"double spaced":             {tower + "uncounted \\\n\n HOSTID=0011", "", "uncounted and node-locked"},
@@ -102,7 +102,7 @@ func TestALicenceLineCountsWholeOrNotAtAll(t *testing.T) {
 		for _, end := range []string{"\n", "\r\n", "\r", "\n\n"} {
 			s := newSite(t, strings.ReplaceAll(c.file, "\n", end), nil)
 			said := accountText(s.imported)
-			if got := poolsText(s.book); got != c.pools || (s.imported.Summary()[NotTaken] > 0) != (c.rejection != "") || end != "\n\n" && !strings.Contains(said, c.rejection) {
+			if got := poolsText(s.ledger); got != c.pools || (s.imported.Summary()[NotTaken] > 0) != (c.rejection != "") || end != "\n\n" && !strings.Contains(said, c.rejection) {
 				t.Errorf("%s, with %q: pools %q\n%s", name, end, got, said)
 			}
 		}
@@ -114,7 +114,7 @@ func TestImportedFilesJudgeAsFlexNetDoes(t *testing.T) {
 	for i := range 200 {
 		many += fmt.Sprint(" p", i)
 	}
-	for name, c := range map[string]struct{ licence, options, checkouts string }{
+	for name, c := range map[string]struct{ license, options, checkouts string }{
 		"package":               {kit, "EXCLUDE kit USER eve", "eve hook excluded, eve rope excluded, ann hook"},
 		"version of a package":  {kit, "EXCLUDE kit:VERSION=1 USER eve", "eve rope excluded"},
 		"cap on each component": {kit, "MAX 1 kit USER ann", "ann hook, ann rope, ann hook max_reached"},
@@ -134,7 +134,7 @@ func TestImportedFilesJudgeAsFlexNetDoes(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			p := policyOf(t, c.options)
-			s := newSite(t, c.licence, &p)
+			s := newSite(t, c.license, &p)
 			s.must(lease.ApplyPolicy{Policy: p})
 			s.try(c.checkouts)
 		})
@@ -194,7 +194,7 @@ func TestOptionsFilesOfVendorsHoldSideBySide(t *testing.T) {
 		t.Helper()
 		options := policyOf(t, text)
 		vendors := names.Candidates(file, options.Rules)
-		p, removed := names.Merge(s.book.Policy(""), options, vendors[0])
+		p, removed := names.Merge(s.ledger.Policy(""), options, vendors[0])
 		if len(vendors) != 1 || len(removed) != wantRemoved {
 			t.Errorf("%s: vendors %v, removed %v", file, vendors, removed)
 		}
@@ -208,7 +208,7 @@ func TestOptionsFilesOfVendorsHoldSideBySide(t *testing.T) {
 	}
 	apply("acme.opt", "# no rules", 1)
 	s.try("eve crane, eve f1 not_included, Ann f1")
-	if groups := s.book.Policy("").Groups; len(groups) != 1 {
+	if groups := s.ledger.Policy("").Groups; len(groups) != 1 {
 		t.Errorf("groups pile up: %v", groups)
 	}
 }

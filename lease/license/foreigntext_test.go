@@ -26,14 +26,14 @@ func savedAs(text string) map[string][]byte {
 }
 
 func TestFilesAreReadAsWindowsAndOldEditorsSaveThem(t *testing.T) {
-	licence := "# Müller GmbH\nSERVER n1 ANY\nFEATURE cad acme 1.0 permanent 5 \\\n\tNOTICE=\"Müller GmbH\" SIGN=1\nINCREMENT cad acme 1.0 permanent 2 SIGN=2\n"
+	license := "# Müller GmbH\nSERVER n1 ANY\nFEATURE cad acme 1.0 permanent 5 \\\n\tNOTICE=\"Müller GmbH\" SIGN=1\nINCREMENT cad acme 1.0 permanent 2 SIGN=2\n"
 	options := "# Who may what\nGROUP designers ann \\\n  jörg\nEXCLUDE cad USER eve\n"
 	o := ImportOptions{ID: "L", Tenant: "default", Issued: day(2026, 2, 10)}
-	want, err := ImportFlexNet([]Source{{Data: []byte(licence)}}, o)
+	want, err := ImportFlexNet([]Source{{Data: []byte(license)}}, o)
 	if err != nil {
 		t.Fatal(err)
 	}
-	for how, file := range savedAs(licence) {
+	for how, file := range savedAs(license) {
 		if got, err := ImportFlexNet([]Source{{Data: file}}, o); err != nil || !reflect.DeepEqual(got, want) {
 			t.Errorf("a licence file with %s: %v\n%s", how, err, accountText(got))
 		}

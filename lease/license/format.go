@@ -13,7 +13,7 @@ import (
 // back with Parse if the license is within the format's limits and its dates are whole UTC days. Unlike Sign, Format
 // does not validate the license. If the profile or share rule is the zero value, Format omits it so that the default
 // applies. The Text field is ignored.
-func Format(l lease.Licence) []byte {
+func Format(l lease.License) []byte {
 	var b bytes.Buffer
 	formatHeader(&b, &l)
 	for i := range l.Entitlements {
@@ -23,7 +23,7 @@ func Format(l lease.Licence) []byte {
 	return b.Bytes()
 }
 
-func formatHeader(b *bytes.Buffer, l *lease.Licence) {
+func formatHeader(b *bytes.Buffer, l *lease.License) {
 	line := func(key, value string) { fmt.Fprintf(b, "%s: %s\n", key, value) }
 	b.WriteString(formatLine + "\n")
 	line("license", l.ID)

@@ -12,7 +12,7 @@ import (
 
 func TestFormatRoundTrip(t *testing.T) {
 	profiles := slices.Collect(maps.Values(lease.Profiles))
-	for _, lifespan := range []time.Duration{lease.MinLifespan, 1500 * time.Millisecond, 45 * time.Second, 90 * time.Second, time.Hour, lease.MaxLifespan} {
+	for _, lifespan := range []time.Duration{lease.MinTTL, 1500 * time.Millisecond, 45 * time.Second, 90 * time.Second, time.Hour, lease.MaxTTL} {
 		for _, grace := range []time.Duration{0, time.Millisecond, time.Minute, lease.MaxGrace} {
 			profiles = append(profiles, lease.Profile{Lifespan: lifespan, Grace: grace})
 		}
@@ -24,7 +24,7 @@ func TestFormatRoundTrip(t *testing.T) {
 				rule.MaxSessions += int(by) % lease.MaxShareSessions
 				rule.Total = int(by) % 3 * lease.MaxShareSessions
 			}
-			want := lease.Licence{
+			want := lease.License{
 				ID: "L.1", Vendor: "acme", Tenant: "lab", Cluster: "0a1b", Issued: day(2026, 12, 31),
 				Entitlements: []lease.Entitlement{
 					{Feature: "cad", Version: "2026.0", Count: lease.MaxCount, Start: day(2026, 1, 1), Expiry: day(2028, 3, 1), Serial: "1", Profile: profile, Share: rule},
@@ -35,7 +35,7 @@ func TestFormatRoundTrip(t *testing.T) {
 			if err != nil {
 				t.Fatalf("%v\n%s", err, Format(want))
 			}
-			sameLicence(t, got, want)
+			sameLicense(t, got, want)
 		}
 	}
 }
@@ -52,7 +52,7 @@ func TestFormatIsTheSampleWithoutComments(t *testing.T) {
 }
 
 func TestFormatLeavesOutWhatIsNotGiven(t *testing.T) {
-	l := lease.Licence{ID: "L1", Vendor: "acme", Tenant: "default", Issued: day(2026, 1, 1), Entitlements: []lease.Entitlement{
+	l := lease.License{ID: "L1", Vendor: "acme", Tenant: "default", Issued: day(2026, 1, 1), Entitlements: []lease.Entitlement{
 		{Feature: "cad", Version: "1", Count: 1, Serial: "1"},
 	}}
 	if text := string(Format(l)); strings.Contains(text, "profile") || strings.Contains(text, "share") || strings.Contains(text, "start") {
@@ -63,13 +63,13 @@ func TestFormatLeavesOutWhatIsNotGiven(t *testing.T) {
 		t.Fatal(err)
 	}
 	l.Entitlements[0].Profile, l.Entitlements[0].Share = lease.DefaultProfile, lease.DefaultShareRule
-	sameLicence(t, got, l)
+	sameLicense(t, got, l)
 }
 
 // A licence value that breaks the grammar must not become a document that is
 // accepted and says something else.
 func TestFormatCannotSmuggleALine(t *testing.T) {
-	l := lease.Licence{ID: "L1\ncount: 9", Vendor: "acme", Tenant: "default", Issued: day(2026, 1, 1), Entitlements: []lease.Entitlement{
+	l := lease.License{ID: "L1\ncount: 9", Vendor: "acme", Tenant: "default", Issued: day(2026, 1, 1), Entitlements: []lease.Entitlement{
 		{Feature: "cad", Version: "1", Count: 1, Serial: "1"},
 	}}
 	_, err := Parse(Format(l))

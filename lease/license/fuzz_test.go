@@ -69,7 +69,7 @@ func checkRefusal(t *testing.T, err error) {
 	}
 }
 
-func checkLimits(t *testing.T, l lease.Licence) {
+func checkLimits(t *testing.T, l lease.License) {
 	t.Helper()
 	names := []string{l.ID, l.Vendor, l.Tenant}
 	if n := len(l.Entitlements); n == 0 || n > lease.MaxEntitlements || l.Issued <= 0 || len(l.Cluster) > lease.MaxNameLen {
@@ -84,7 +84,7 @@ func checkLimits(t *testing.T, l lease.Licence) {
 		switch {
 		case e.Count < 1 && !e.Uncounted, e.Count > lease.MaxCount,
 			e.Start < 0, e.Expiry < 0, e.Expiry != 0 && e.Expiry <= e.Start,
-			e.Profile.Lifespan < lease.MinLifespan, e.Profile.Lifespan > lease.MaxLifespan,
+			e.Profile.Lifespan < lease.MinTTL, e.Profile.Lifespan > lease.MaxTTL,
 			e.Profile.Grace < 0, e.Profile.Grace > lease.MaxGrace,
 			e.Share.MaxSessions < 1, e.Share.MaxSessions > lease.MaxShareSessions,
 			serials[e.Serial]:

@@ -172,7 +172,7 @@ func FuzzParseOptions(f *testing.F) {
 		if o.Count(Malformed) > 0 {
 			return
 		}
-		b := lease.NewBook()
+		b := lease.NewLedger()
 		if r := b.Apply(1, lease.ApplyPolicy{Policy: o.Policy}); r.Refusal != nil && len(o.Lines) > 0 {
 			t.Errorf("the account finds nothing wrong, the ledger does: %v", r.Refusal)
 		}

@@ -11,7 +11,7 @@ import (
 )
 
 // docs/licenses.md has a row for each field, whose example the parser takes, and a whole document.
-func TestEveryFieldOfALicenceIsDocumented(t *testing.T) {
+func TestEveryFieldOfALicenseIsDocumented(t *testing.T) {
 	text, err := os.ReadFile("../../docs/licenses.md")
 	if err != nil {
 		t.Fatal(err)
@@ -29,7 +29,7 @@ func TestEveryFieldOfALicenceIsDocumented(t *testing.T) {
 	}
 }
 
-func compareRows[T lease.Licence | lease.Entitlement](t *testing.T, part, page string, keys []key[T]) {
+func compareRows[T lease.License | lease.Entitlement](t *testing.T, part, page string, keys []key[T]) {
 	var listed []string
 	for _, row := range regexp.MustCompile("(?m)^\\| `([#@a-z-]+)` \\| `([^`]+)` \\|").FindAllStringSubmatch(page, -1) {
 		listed = append(listed, row[1])
@@ -49,7 +49,7 @@ func compareRows[T lease.Licence | lease.Entitlement](t *testing.T, part, page s
 
 // Programs that check their seats read the licence with the SDK that they were built with.
 func TestAttributesAreCommentsToEarlierReaders(t *testing.T) {
-	l := lease.Licence{ID: "l", Vendor: "acme", Tenant: "default", Entitlements: []lease.Entitlement{{Feature: "cad", Version: "1.0", Count: 1, Serial: "s"}}}
+	l := lease.License{ID: "l", Vendor: "acme", Tenant: "default", Entitlements: []lease.Entitlement{{Feature: "cad", Version: "1.0", Count: 1, Serial: "s"}}}
 	without := Format(l)
 	l.Entitlements[0].Attributes = []string{"SN=4711"}
 	with := Format(l)

@@ -64,7 +64,7 @@ func checkPrefixes(text string) error {
 
 // Parse parses an unsigned document and leaves the license's Text field empty. Errors are of type *Error, with
 // the code BadSyntax, UnsupportedFormat, DuplicateSerial or TooLarge.
-func Parse(document []byte) (lease.Licence, error) {
+func Parse(document []byte) (lease.License, error) {
 	_, l, err := readDocument(document)
 	return l, err
 }
@@ -77,15 +77,15 @@ type key[T any] struct {
 	set      func(to *T, value string) error
 }
 
-var headerKeys = []key[lease.Licence]{
-	{name: "license", set: func(l *lease.Licence, v string) error { l.ID = v; return checkName(v) }},
-	{name: "vendor", set: func(l *lease.Licence, v string) error { l.Vendor = v; return checkVendor(v) }},
-	{name: "tenant", set: func(l *lease.Licence, v string) error { l.Tenant = v; return checkName(v) }},
-	{name: "customer", optional: true, set: func(l *lease.Licence, v string) error { l.Customer = v; return checkCustomer(v) }},
-	{name: "cluster", set: func(l *lease.Licence, v string) (err error) { l.Cluster, err = parseCluster(v); return err }},
-	{name: "issued", set: func(l *lease.Licence, v string) (err error) { l.Issued, err = ParseDay(v); return err }},
-	{name: finalKey, optional: true, set: func(l *lease.Licence, v string) (err error) { l.Final, err = parseYes(v); return err }},
-	{name: revokedKey, optional: true, set: func(l *lease.Licence, v string) (err error) { l.Revoked, err = parseYes(v); return err }},
+var headerKeys = []key[lease.License]{
+	{name: "license", set: func(l *lease.License, v string) error { l.ID = v; return checkName(v) }},
+	{name: "vendor", set: func(l *lease.License, v string) error { l.Vendor = v; return checkVendor(v) }},
+	{name: "tenant", set: func(l *lease.License, v string) error { l.Tenant = v; return checkName(v) }},
+	{name: "customer", optional: true, set: func(l *lease.License, v string) error { l.Customer = v; return checkCustomer(v) }},
+	{name: "cluster", set: func(l *lease.License, v string) (err error) { l.Cluster, err = parseCluster(v); return err }},
+	{name: "issued", set: func(l *lease.License, v string) (err error) { l.Issued, err = ParseDay(v); return err }},
+	{name: finalKey, optional: true, set: func(l *lease.License, v string) (err error) { l.Final, err = parseYes(v); return err }},
+	{name: revokedKey, optional: true, set: func(l *lease.License, v string) (err error) { l.Revoked, err = parseYes(v); return err }},
 }
 
 var featureKeys = []key[lease.Entitlement]{
@@ -179,8 +179,8 @@ func (s *section[T]) complete() error {
 
 // parser builds a license line by line. It adds an entitlement at the end of each block.
 type parser struct {
-	licence lease.Licence
-	header  section[lease.Licence]
+	license lease.License
+	header  section[lease.License]
 	block   *section[lease.Entitlement] // nil while in the header
 	current lease.Entitlement
 	serials map[string]int // serial → line
@@ -188,31 +188,31 @@ type parser struct {
 
 // parse parses normalized text in the syntax of a signed file. Released SDKs and servers have the same parser, so a
 // new key must begin with termPrefix.
-func parse(text string) (lease.Licence, error) {
+func parse(text string) (lease.License, error) {
 	p := &parser{
-		header:  section[lease.Licence]{name: "header", keys: headerKeys, line: 1, seen: map[string]bool{}},
+		header:  section[lease.License]{name: "header", keys: headerKeys, line: 1, seen: map[string]bool{}},
 		serials: map[string]int{},
 	}
 	number := 0
 	for line := range strings.SplitSeq(strings.TrimSuffix(text, "\n"), "\n") {
 		number++
 		if err := p.line(number, line); err != nil {
-			return lease.Licence{}, err
+			return lease.License{}, err
 		}
 	}
 	if p.block == nil {
 		if err := p.header.complete(); err != nil {
-			return lease.Licence{}, err
+			return lease.License{}, err
 		}
-		if p.licence.Revoked {
-			return p.licence, nil
+		if p.license.Revoked {
+			return p.license, nil
 		}
-		return lease.Licence{}, failAt(BadSyntax, number, 1, "the license has no features: add a block that begins with \"feature: NAME\"")
+		return lease.License{}, failAt(BadSyntax, number, 1, "the license has no features: add a block that begins with \"feature: NAME\"")
 	}
 	if err := p.endBlock(); err != nil {
-		return lease.Licence{}, err
+		return lease.License{}, err
 	}
-	return p.licence, nil
+	return p.license, nil
 }
 
 func (p *parser) line(number int, text string) error {
@@ -242,7 +242,7 @@ func (p *parser) line(number int, text string) error {
 		}
 	}
 	if p.block == nil {
-		return p.header.set(&p.licence, kv)
+		return p.header.set(&p.license, kv)
 	}
 	if err := p.block.set(&p.current, kv); err != nil {
 		return err
@@ -264,10 +264,10 @@ func (p *parser) beginBlock(number int, kind string) error {
 	} else if err := p.endBlock(); err != nil {
 		return err
 	}
-	if p.licence.Revoked {
+	if p.license.Revoked {
 		return failAt(BadSyntax, number, 1, "a revocation cannot have features: remove them, or remove the %q line", revokedKey)
 	}
-	if len(p.licence.Entitlements) == lease.MaxEntitlements {
+	if len(p.license.Entitlements) == lease.MaxEntitlements {
 		return tooMany(number)
 	}
 	p.block = &section[lease.Entitlement]{name: kind + " block", keys: featureKeys, line: number, seen: map[string]bool{}}
@@ -297,7 +297,7 @@ func (p *parser) endBlock() error {
 	if r := e.Check(); r != nil {
 		return failAt(BadSyntax, p.block.line, 1, "%s", r.Message)
 	}
-	p.licence.Entitlements = append(p.licence.Entitlements, e)
+	p.license.Entitlements = append(p.license.Entitlements, e)
 	return nil
 }
 

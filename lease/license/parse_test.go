@@ -10,12 +10,12 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-func day(year int, month time.Month, d int) lease.Calendar {
-	return lease.CalendarOf(time.Date(year, month, d, 0, 0, 0, 0, time.UTC))
+func day(year int, month time.Month, d int) lease.Date {
+	return lease.DateOf(time.Date(year, month, d, 0, 0, 0, 0, time.UTC))
 }
 
-// sameLicence compares all but Text.
-func sameLicence(t *testing.T, got, want lease.Licence) {
+// sameLicense compares all but Text.
+func sameLicense(t *testing.T, got, want lease.License) {
 	t.Helper()
 	got.Text, want.Text = nil, nil
 	if !reflect.DeepEqual(got, want) {
@@ -28,7 +28,7 @@ func TestParseReadsADocument(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	sameLicence(t, got, lease.Licence{
+	sameLicense(t, got, lease.License{
 		ID: "L-2026-001", Vendor: "acme", Tenant: "default", Issued: day(2026, 2, 10),
 		Entitlements: []lease.Entitlement{{
 			Feature: "cad", Version: "2026.0", Count: 10, Serial: "acme-0001",
@@ -63,7 +63,7 @@ profile: lifespan 1s grace 0s`))
 	if err != nil {
 		t.Fatal(err)
 	}
-	sameLicence(t, got, lease.Licence{
+	sameLicense(t, got, lease.License{
 		ID: "L1", Vendor: "acme", Tenant: "lab", Cluster: "c-1", Issued: day(2026, 2, 10),
 		Entitlements: []lease.Entitlement{{
 			Feature: "cad", Version: "9", Count: lease.MaxCount, Serial: "s1",

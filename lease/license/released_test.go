@@ -23,7 +23,7 @@ func TestReleasedFormat1StillVerifies(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	sameLicence(t, got, lease.Licence{
+	sameLicense(t, got, lease.License{
 		ID: "L-2026-001", Vendor: "acme", Tenant: "default", Issued: day(2026, 2, 10),
 		Entitlements: []lease.Entitlement{{
 			Feature: "cad", Version: "2026.0", Count: 10, Serial: "acme-0001",

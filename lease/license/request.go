@@ -98,7 +98,7 @@ func SignFor(document, request []byte, signerKey string) ([]byte, error) {
 }
 
 // checkClusterKey rejects a damaged cluster key, because no cluster could use the signed license.
-func checkClusterKey(l *lease.Licence) error {
+func checkClusterKey(l *lease.License) error {
 	if _, ok := ParseKeyName(l.Cluster); !ok && strings.HasPrefix(l.Cluster, keyPrefix) {
 		return failf(BadSyntax, "the key in the cluster line is damaged or truncated: copy it again from the customer's request")
 	}

@@ -73,45 +73,45 @@ func AddSignature(file []byte, signerKey string) ([]byte, error) {
 // the normalized file. Verify does not check the dates or the cluster binding; use Check for that. Errors are
 // of type *Error. The code is NotSigned, BadSignature, UntrustedKey, WrongVendor, BadKey (for an invalid
 // trusted key) or one of Parse's codes.
-func Verify(file []byte, trustedKeys []string) (lease.Licence, error) {
+func Verify(file []byte, trustedKeys []string) (lease.License, error) {
 	trusted, err := verifiers(trustedKeys)
 	if err != nil {
-		return lease.Licence{}, err
+		return lease.License{}, err
 	}
 	text, recoded, err := normalise(file)
 	if err != nil {
-		return lease.Licence{}, err
+		return lease.License{}, err
 	}
 	document, sigs, err := split(text)
 	if err != nil {
-		return lease.Licence{}, err
+		return lease.License{}, err
 	}
 	if text == "\n" {
-		return lease.Licence{}, failf(NotSigned, "the file is empty: get it again from its vendor")
+		return lease.License{}, failf(NotSigned, "the file is empty: get it again from its vendor")
 	}
 	if sigs == nil && !utf8.ValidString(text) && strings.HasPrefix(text, formatName) {
-		return lease.Licence{}, failf(NotSigned, "the file has no readable signature and is not UTF-8 text: get an unmodified copy from its vendor, and do not save it in another encoding")
+		return lease.License{}, failf(NotSigned, "the file has no readable signature and is not UTF-8 text: get an unmodified copy from its vendor, and do not save it in another encoding")
 	}
 	if sigs == nil {
-		return lease.Licence{}, failf(NotSigned, "the file has no signature or is truncated: get it again from its vendor, or sign the document first")
+		return lease.License{}, failf(NotSigned, "the file has no signature or is truncated: get it again from its vendor, or sign the document first")
 	}
 	text, document = strings.TrimLeft(text, "\n"), strings.TrimLeft(document, "\n")
 	sig, err := open(document, sigs, trusted)
 	if CodeOf(err) == BadSignature && recoded {
-		return lease.Licence{}, failf(BadSignature, "the file was saved in an encoding other than UTF-8 after %s signed it, and its text has changed: get an unmodified copy from its vendor", sig.key())
+		return lease.License{}, failf(BadSignature, "the file was saved in an encoding other than UTF-8 after %s signed it, and its text has changed: get an unmodified copy from its vendor", sig.key())
 	}
 	if err != nil {
-		return lease.Licence{}, err
+		return lease.License{}, err
 	}
 	l, err := parse(document)
 	if err != nil {
-		return lease.Licence{}, err
+		return lease.License{}, err
 	}
 	if err := checkPrefixes(document); err != nil {
-		return lease.Licence{}, err
+		return lease.License{}, err
 	}
 	if l.Vendor != sig.vendor {
-		return lease.Licence{}, failf(WrongVendor, "the license is for vendor %q but is signed by %q: ask %q for a file signed with its own key", l.Vendor, sig.vendor, l.Vendor)
+		return lease.License{}, failf(WrongVendor, "the license is for vendor %q but is signed by %q: ask %q for a file signed with its own key", l.Vendor, sig.vendor, l.Vendor)
 	}
 	l.Text = []byte(text)
 	return l, nil
@@ -161,14 +161,14 @@ func Signers(file []byte) (vendor, ids string) {
 // trusted. The second result is the "vendor+hash" from each signature line, or empty if the file is unsigned. The
 // license's Text field holds the normalized input. Errors are of type *Error, and their code is BadSignature or one of
 // the codes that Parse returns.
-func Inspect(file []byte) (l lease.Licence, signedBy string, err error) {
+func Inspect(file []byte) (l lease.License, signedBy string, err error) {
 	text, _, err := normalise(file)
 	if err != nil {
-		return lease.Licence{}, "", err
+		return lease.License{}, "", err
 	}
 	document, sigs, err := split(text)
 	if err != nil {
-		return lease.Licence{}, "", err
+		return lease.License{}, "", err
 	}
 	if sigs == nil {
 		text, l, err = parseDocument(text)
@@ -180,7 +180,7 @@ func Inspect(file []byte) (l lease.Licence, signedBy string, err error) {
 		l, err = parse(strings.TrimLeft(document, "\n"))
 	}
 	if err != nil {
-		return lease.Licence{}, "", err
+		return lease.License{}, "", err
 	}
 	l.Text = []byte(text)
 	return l, signedBy, nil

@@ -89,7 +89,7 @@ func parseBorrow(s string) (int, error) {
 func parseFloor(s string) (time.Duration, error) { return parseSpan(s, lease.MaxFloor) }
 
 func parseMaxLeaseTime(s string) (time.Duration, error) {
-	d, err := parseSpan(s, lease.MaxLifespan+lease.MaxGrace)
+	d, err := parseSpan(s, lease.MaxTTL+lease.MaxGrace)
 	if err == nil && d == 0 {
 		err = errors.New("the time must be greater than 0; omit the line to set no limit")
 	}
@@ -162,11 +162,11 @@ func formatZone(minutes int) string {
 
 // zoned converts midnight UTC to midnight on the same date in another time zone. The zone is given as its offset from
 // UTC in minutes.
-func zoned(c lease.Calendar, minutes int) lease.Calendar {
+func zoned(c lease.Date, minutes int) lease.Date {
 	if c == 0 {
 		return 0
 	}
-	return c - lease.Calendar(minutes)*60_000
+	return c - lease.Date(minutes)*60_000
 }
 
 // parseNames reads names separated by single spaces.

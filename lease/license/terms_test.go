@@ -19,8 +19,8 @@ func TestParseReadsEveryTerm(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	minutes := func(n int) lease.Calendar { return lease.Calendar(n) * 60_000 }
-	want := lease.Licence{
+	minutes := func(n int) lease.Date { return lease.Date(n) * 60_000 }
+	want := lease.License{
 		ID: "L-2026-002", Vendor: "acme", Tenant: "default", Issued: day(2026, 2, 10),
 		Entitlements: []lease.Entitlement{{
 			Feature: "units", Version: "1.0", Count: 100, Start: day(2026, 2, 10) - minutes(330), Expiry: day(2028, 1, 1) - minutes(330),
@@ -40,12 +40,12 @@ func TestParseReadsEveryTerm(t *testing.T) {
 	for i := range want.Entitlements {
 		want.Entitlements[i].Profile, want.Entitlements[i].Share = lease.DefaultProfile, lease.DefaultShareRule
 	}
-	sameLicence(t, got, want)
+	sameLicense(t, got, want)
 	again, err := Parse(Format(got))
 	if err != nil {
 		t.Fatal(err)
 	}
-	sameLicence(t, again, want)
+	sameLicense(t, again, want)
 }
 
 func TestParseSaysWhatIsWrongWithATerm(t *testing.T) {
@@ -81,7 +81,7 @@ func TestParseSaysWhatIsWrongWithATerm(t *testing.T) {
 	}
 }
 
-func TestALicenceWithFarTooManyFeaturesSaysTheLimit(t *testing.T) {
+func TestALicenseWithFarTooManyFeaturesSaysTheLimit(t *testing.T) {
 	var b strings.Builder
 	b.WriteString("seatkeeper-license/1\nlicense: L\nvendor: v\ntenant: t\ncluster: any\nissued: 2026-01-01\n")
 	for i := range 100_000 {

@@ -18,7 +18,7 @@ const (
 	noShareWord = "none"
 	dateLayout  = time.DateOnly
 	// firstYear is the earliest year that a license date may have. An earlier date is probably a typo. The limit also
-	// excludes the start of 1970, which the Calendar type uses to mean "no date".
+	// excludes the start of 1970, which lease.Date uses to mean "no date".
 	firstYear = 2000
 )
 
@@ -110,16 +110,16 @@ func parseCount(s string) (int, error) {
 }
 
 // ParseDay parses a date and returns the first instant of that UTC day.
-func ParseDay(s string) (lease.Calendar, error) {
+func ParseDay(s string) (lease.Date, error) {
 	t, err := time.Parse(dateLayout, s)
 	if err != nil || t.Year() < firstYear {
 		return 0, fmt.Errorf("%.40q is not a valid date: use YYYY-MM-DD, no earlier than %d-01-01", s, firstYear)
 	}
-	return lease.CalendarOf(t), nil
+	return lease.DateOf(t), nil
 }
 
 // parseLastDay parses an expiry date and returns the first instant after that UTC day, or 0 for "never".
-func parseLastDay(s string) (lease.Calendar, error) {
+func parseLastDay(s string) (lease.Date, error) {
 	if s == neverWord {
 		return 0, nil
 	}
@@ -127,12 +127,12 @@ func parseLastDay(s string) (lease.Calendar, error) {
 	if err != nil {
 		return 0, fmt.Errorf("%w, or %q", err, neverWord)
 	}
-	return lease.CalendarOf(day.Time().AddDate(0, 0, 1)), nil
+	return lease.DateOf(day.Time().AddDate(0, 0, 1)), nil
 }
 
-func formatDay(c lease.Calendar) string { return c.Time().Format(dateLayout) }
+func formatDay(c lease.Date) string { return c.Time().Format(dateLayout) }
 
-func formatLastDay(c lease.Calendar) string {
+func formatLastDay(c lease.Date) string {
 	if c == 0 {
 		return neverWord
 	}
@@ -182,12 +182,12 @@ func parseProfile(s string) (lease.Profile, error) {
 	if len(words) != 4 || words[0] != "lifespan" || words[2] != "grace" {
 		return lease.Profile{}, fmt.Errorf("%.40q is not a profile: use %s, or \"lifespan 45s grace 15s\"", s, strings.Join(ProfileNames(), ", "))
 	}
-	lifespan, err := parseSpan(words[1], lease.MaxLifespan)
+	lifespan, err := parseSpan(words[1], lease.MaxTTL)
 	if err != nil {
 		return lease.Profile{}, err
 	}
-	if lifespan < lease.MinLifespan {
-		return lease.Profile{}, fmt.Errorf("lifespan %s is too short: use at least %s", words[1], formatSpan(lease.MinLifespan))
+	if lifespan < lease.MinTTL {
+		return lease.Profile{}, fmt.Errorf("lifespan %s is too short: use at least %s", words[1], formatSpan(lease.MinTTL))
 	}
 	grace, err := parseSpan(words[3], lease.MaxGrace)
 	return lease.Profile{Lifespan: lifespan, Grace: grace}, err

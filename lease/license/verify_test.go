@@ -193,7 +193,7 @@ func TestVerifyAcceptsWhatEditorsAndMailDo(t *testing.T) {
 			if string(got.Text) != string(want.Text) {
 				t.Errorf("Text is not the normalised file:\n%q\n%q", got.Text, want.Text)
 			}
-			sameLicence(t, got, want)
+			sameLicense(t, got, want)
 		})
 	}
 }

@@ -25,8 +25,8 @@ func Warnings(document []byte) (list []string) {
 	if !utf8.ValidString(plaintext.Unicode(document)) {
 		list = append(list, "the document is not UTF-8 and was read as Windows-1252; check its accented letters in the signed file")
 	}
-	if lines := l.ExpandedLines(); lines > lease.MaxLicenceLines {
-		list = append(list, fmt.Sprintf("the license has %d entries, counting each component of a package; servers refuse more than %d, so split it", lines, lease.MaxLicenceLines))
+	if lines := l.ExpandedLines(); lines > lease.MaxLicenseLines {
+		list = append(list, fmt.Sprintf("the license has %d entries, counting each component of a package; servers refuse more than %d, so split it", lines, lease.MaxLicenseLines))
 	}
 	return list
 }

@@ -11,7 +11,7 @@ import (
 
 func TestWarningsNameMisspelledTermsAndOversizedLicenses(t *testing.T) {
 	document := func(lines, components int) string {
-		l := lease.Licence{ID: "L-1", Vendor: "acme", Tenant: "default", Issued: 20_000 * 86_400_000}
+		l := lease.License{ID: "L-1", Vendor: "acme", Tenant: "default", Issued: 20_000 * 86_400_000}
 		for i := range lines {
 			e := lease.Entitlement{Feature: fmt.Sprint("f", i), Version: "1.0", Count: 1, Serial: fmt.Sprint("s", i), Profile: lease.DefaultProfile}
 			for n := range components {

@@ -13,7 +13,7 @@ import (
 
 // millis is a calendar date or a duration in milliseconds. The replay does not use cluster time, because cluster time
 // stops during outages.
-type millis = lease.Calendar
+type millis = lease.Date
 
 const (
 	hour = millis(time.Hour / time.Millisecond)

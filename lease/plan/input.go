@@ -25,7 +25,7 @@ const (
 // can be passed to Make only once.
 type Input struct {
 	Feature  string
-	From, To lease.Calendar
+	From, To lease.Date
 	// Gaps lists the periods that have no records, oldest first. They must not overlap.
 	Gaps []Gap
 	// DenialsUnknown is true if a third-party license server may have denied requests that have no record.
@@ -45,7 +45,7 @@ type Input struct {
 }
 
 // Gap is a period that has no records.
-type Gap struct{ From, To lease.Calendar }
+type Gap struct{ From, To lease.Date }
 
 // lacking returns how much of a period lies within the gaps.
 func lacking(gaps []Gap, from, to millis) (total millis) {

@@ -54,10 +54,10 @@ func (s stock) item(version string, count int) lease.Item {
 	return lease.Item{Feature: s.newest().Feature, Version: version, Count: count}
 }
 
-// ledger builds a Book for a replay, with the given number of seats and licenses that never expire. Seats beyond the
+// ledger builds a Ledger for a replay, with the given number of seats and licenses that never expire. Seats beyond the
 // licensed count are added to the newest version. If there are fewer seats than licensed, the oldest version loses
-// seats first. Leases in this Book need only one heartbeat a day.
-func (s stock) ledger(seats int, policy lease.Policy) (*lease.Book, error) {
+// seats first. Leases in this Ledger need only one heartbeat a day.
+func (s stock) ledger(seats int, policy lease.Policy) (*lease.Ledger, error) {
 	var setup []lease.Command
 	extra := max(0, seats-s.licensed())
 	for i, p := range slices.Backward(s) {
@@ -67,10 +67,10 @@ func (s stock) ledger(seats int, policy lease.Policy) (*lease.Book, error) {
 		}
 		id := strconv.Itoa(i)
 		p.Terms.Uncounted, p.Draw = false, lease.Draw{}
-		setup = append(setup, lease.InstallLicence{Licence: lease.Licence{ID: id, Vendor: p.Vendor, Tenant: lease.DefaultTenant,
+		setup = append(setup, lease.InstallLicense{Licence: lease.License{ID: id, Vendor: p.Vendor, Tenant: lease.DefaultTenant,
 			Entitlements: []lease.Entitlement{{
 				Feature: p.Feature, Version: p.Version, Count: count, Serial: id, Share: p.Share, Terms: p.Terms,
-				Overdraft: min(p.LicensedOverdraft, count), Profile: lease.Profile{Lifespan: lease.MaxLifespan, Grace: lease.MaxGrace},
+				Overdraft: min(p.LicensedOverdraft, count), Profile: lease.Profile{Lifespan: lease.MaxTTL, Grace: lease.MaxGrace},
 			}}}})
 	}
 	// Drop the policy rules that set TTLs or restrict killing leases, because the records already say when each lease
@@ -80,7 +80,7 @@ func (s stock) ledger(seats int, policy lease.Policy) (*lease.Book, error) {
 	if len(policy.Rules)+len(policy.Groups) > 0 { // an empty policy would only slow the replay down
 		setup = append(setup, lease.ApplyPolicy{Policy: policy, Expected: lease.AnyVersion})
 	}
-	b := lease.NewBook()
+	b := lease.NewLedger()
 	for _, cmd := range setup {
 		if refusal := b.Apply(1, cmd).Refusal; refusal != nil {
 			return nil, errors.New(refusal.Message)

@@ -25,7 +25,7 @@ const (
 
 // Result is a capacity plan for one feature. If Requests is 0, the feature was not used and there are no outcomes.
 type Result struct {
-	From, To                   lease.Calendar
+	From, To                   lease.Date
 	Requests, People, Licensed int
 	// Target is the percentage of refused requests that the recommendations stay below.
 	Target float64

@@ -73,7 +73,7 @@ const yieldEvery = 256
 // replay holds the state of one simulation of the recorded requests.
 type replay struct {
 	*demand
-	book    *lease.Book
+	ledger  *lease.Ledger
 	events  []lease.Event // events of the last command
 	index   uint64
 	now     millis
@@ -90,11 +90,11 @@ type replay struct {
 }
 
 func (d *demand) replay(ctx context.Context, s stock, seats int, policy lease.Policy) (Outcome, error) {
-	book, err := s.ledger(seats, policy)
+	ledger, err := s.ledger(seats, policy)
 	if err != nil {
 		return Outcome{}, err
 	}
-	p := &replay{demand: d, book: book, now: d.from, states: make([]requestState, len(d.requests)),
+	p := &replay{demand: d, ledger: ledger, now: d.from, states: make([]requestState, len(d.requests)),
 		tally: newTally(d.people), gaps: d.gaps, satisfiedUntil: make([]millis, len(d.people))}
 	p.outcome = &p.tally.Outcome
 	p.outcome.Seats = seats
@@ -131,7 +131,7 @@ func (p *replay) advance(to millis) {
 	}
 	p.outcome.SeatHoursUnused += float64(max(0, p.outcome.Seats-p.charges.seats)) * hours(to-p.now-lacking(p.gaps, p.now, to))
 	p.now = to
-	p.book.Advance(lease.Time(to-p.from)*lease.Time(time.Millisecond), to)
+	p.ledger.Advance(lease.Time(to-p.from)*lease.Time(time.Millisecond), to)
 }
 
 func (p *replay) schedule(in millis, a action, request int) {
@@ -157,7 +157,7 @@ func (p *replay) do(a action, i int) {
 	case finish:
 		p.finish(i)
 	case endLinger:
-		for _, cmd := range p.book.Due(len(p.requests)) {
+		for _, cmd := range p.ledger.Due(len(p.requests)) {
 			p.apply(cmd)
 		}
 	}
@@ -168,8 +168,8 @@ func (p *replay) apply(cmd lease.Command) *lease.Refusal {
 	if p.index++; p.index%yieldEvery == 0 {
 		runtime.Gosched()
 	}
-	refusal := p.book.Apply(p.index, cmd).Refusal
-	p.events = p.book.SwapEvents(p.events)
+	refusal := p.ledger.Apply(p.index, cmd).Refusal
+	p.events = p.ledger.SwapEvents(p.events)
 	for k := range p.events {
 		switch e := &p.events[k]; e.Kind {
 		case lease.Granted:
@@ -288,7 +288,7 @@ func (p *replay) finish(i int) {
 	}
 	p.apply(lease.CheckIn{Session: sessionOf(i), Close: true})
 	if c.lease != 0 {
-		lingering, _ := p.book.Leases(lease.Filter{ID: c.lease}, 0, 1)
+		lingering, _ := p.ledger.Leases(lease.Filter{ID: c.lease}, 0, 1)
 		p.schedule(millis(lingering[0].Remaining.Milliseconds()), endLinger, i)
 	}
 }

@@ -22,7 +22,7 @@ import (
 // or the planner, and the planner sees only its records. People react to the number of seats: a task
 // that comes up while its owner is working or waiting never reaches the server.
 
-type date = lease.Calendar
+type date = lease.Date
 
 const (
 	minute date = 60_000
@@ -30,7 +30,7 @@ const (
 	day         = 24 * hour
 )
 
-var monday = lease.CalendarOf(time.Date(2026, 1, 5, 0, 0, 0, 0, time.UTC))
+var monday = lease.DateOf(time.Date(2026, 1, 5, 0, 0, 0, 0, time.UTC))
 
 type temper int
 

@@ -38,7 +38,7 @@ func TestAProgramGetsAllTheSeatsThatItAcceptsAndNoOthers(t *testing.T) {
 			}
 			l, err := license.Verify(file, []string{signers[len(signers)-1].public})
 			s.must(err)
-			s.apply(lease.InstallLicence{Licence: l, Replace: true})
+			s.apply(lease.InstallLicense{Licence: l, Replace: true})
 			if accepted[id] = 0; (signers[0] == own || signers[len(signers)-1] == own) && (!bound || cluster != "any") && (variant == "" || variant == edition) {
 				accepted[id] = count
 			}
@@ -58,7 +58,7 @@ func TestAProgramGetsAllTheSeatsThatItAcceptsAndNoOthers(t *testing.T) {
 				t.Fatalf("seed %d: %v", seed, err)
 			}
 		}
-		if s.must(s.book.Check()); got != want {
+		if s.must(s.ledger.Check()); got != want {
 			t.Fatalf("seed %d: the program got %d seats, want %d", seed, got, want)
 		}
 	}
@@ -90,7 +90,7 @@ func TestAProgramEnforcesEndAtExpiryItself(t *testing.T) {
 			}
 			for days, want := range []lease.Reason{genuine, genuine, c.want} {
 				now := launch.Add(time.Duration(days) * 24 * time.Hour)
-				s.book.Advance(lease.Time(1).Add(now.Sub(launch)), lease.CalendarOf(now))
+				s.ledger.Advance(lease.Time(1).Add(now.Sub(launch)), lease.DateOf(now))
 				later, err := s.verifier.Recheck(s.statement(held), seat, now)
 				if seat = later; reasonOf(err) != want {
 					t.Fatalf("after %d days: %v, want %q", days, err, want)

@@ -28,7 +28,7 @@ func (s *site) borrow(user string, term time.Duration, edit func(*Statement)) le
 		NotBefore: launch.Unix(), Expires: launch.Add(term).Unix()})
 	s.must(err)
 	token := "." + encoding.EncodeToString(claims) + "."
-	p := s.signer.Sign(ForToken(token), Gather(s.book, r.Leases), "c1", Position{})
+	p := s.signer.Sign(ForToken(token), Gather(s.ledger, r.Leases), "c1", Position{})
 	if edit != nil {
 		st := readStatement(p.Statement)
 		edit(st)
@@ -60,7 +60,7 @@ func TestABorrowedSeatMustNotOutlastTheLinesThatBackIt(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := newSite(t)
-			s.must(s.book.SetLogVersion(c.version))
+			s.must(s.ledger.SetLogVersion(c.version))
 			s.install(vendor, "a", c.signed...)
 			if c.forged != nil {
 				s.install(customer, "b", c.forged...)
@@ -111,10 +111,10 @@ func TestASeatInTheOverdraftOfItsPayerIsGenuine(t *testing.T) {
 func TestLinesThatDifferOnlyInNewTermsAddUp(t *testing.T) {
 	s := newSite(t)
 	s.install(vendor, "a", "feature: cad; count: 1", "feature: cad; count: 1; max-lease-time: 5m; borrow-reclaim: off")
-	l := s.book.Licences("")[0]
+	l := s.ledger.Licenses("")[0]
 	l.Entitlements = []lease.Entitlement{l.Entitlements[0], l.Entitlements[1]}
 	l.Entitlements[1].Terms = l.Entitlements[0].Terms
-	s.apply(lease.InstallLicence{Licence: l, Replace: true})
+	s.apply(lease.InstallLicense{Licence: l, Replace: true})
 	s.take("ann")
 	s.want("the second seat", s.take("bob"), genuine)
 }

@@ -38,18 +38,18 @@ type Seat struct {
 	EndAtExpiry bool
 	// payer is the feature that pays for the seat. The two dates are when the licenses of the seat and of that feature end.
 	payer           string
-	ownEnd, paidEnd lease.Calendar
+	ownEnd, paidEnd lease.Date
 }
 
 // Check verifies that the vendor licensed the seats of one lease. The statement must come from the Open method.
 func (v *Verifier) Check(s *Statement, w Want, now time.Time) (Seat, error) {
-	seat, _, err := v.check(s, w, lease.CalendarOf(now.Add(-ClockLeeway)), 0)
+	seat, _, err := v.check(s, w, lease.DateOf(now.Add(-ClockLeeway)), 0)
 	return seat, err
 }
 
 // check implements Check. It rejects entitlements that had already expired on the cutoff date given in the "past"
 // argument. The "until" argument is the end of the borrow period, or 0 if the seat is not borrowed.
-func (v *Verifier) check(s *Statement, w Want, past, until lease.Calendar) (Seat, lease.Terms, error) {
+func (v *Verifier) check(s *Statement, w Want, past, until lease.Date) (Seat, lease.Terms, error) {
 	l, err := s.find(w.Ref)
 	if err == nil {
 		err = w.metBy(s, l)
@@ -93,8 +93,8 @@ type chain struct {
 	verifier  *Verifier
 	statement *Statement
 	vendor    string
-	past      lease.Calendar
-	until     lease.Calendar
+	past      lease.Date
+	until     lease.Date
 }
 
 // licensed holds the combined seats and terms of a pool's entitlements that the vendor signed.
@@ -186,10 +186,10 @@ func (c *chain) coverTerm(p *Pool, lines []*lease.Entitlement, n, need int) erro
 func (c *chain) add(p *Pool) (sum licensed, rejection error) {
 	counted, known := map[string]bool{}, map[string]bool{}
 	for _, named := range p.Lines {
-		known[named.Serial] = known[named.Serial] || c.verifier.licence(named.Licence) != nil
+		known[named.Serial] = known[named.Serial] || c.verifier.license(named.Licence) != nil
 	}
 	for _, named := range p.Lines {
-		x := c.verifier.licence(named.Licence)
+		x := c.verifier.license(named.Licence)
 		if x == nil && known[named.Serial] {
 			continue // a copy of the license for another key of the vendor
 		}
@@ -218,17 +218,17 @@ func (c *chain) add(p *Pool) (sum licensed, rejection error) {
 	return sum, rejection
 }
 
-func (sum *licensed) include(x *signedLicence, line *lease.Entitlement, key string) {
+func (sum *licensed) include(x *signedLicense, line *lease.Entitlement, key string) {
 	sum.seats, sum.terms = min(sum.seats+seatsOf(line), lease.MaxSeatNumber), pooledTerms(line.Terms)
 	sum.maxLeaseTime, sum.lines = lease.StricterBound(sum.maxLeaseTime, line.MaxLeaseTime), append(sum.lines, line)
 	sum.endAtExpiry = sum.endAtExpiry || line.EndAtExpiry
 	if x.Cluster == key {
 		sum.boundTo = key
 	}
-	sum.origin.Include(&x.Licence, line)
+	sum.origin.Include(&x.License, line)
 }
 
-func (c *chain) checkLicense(x *signedLicence, p *Pool) error {
+func (c *chain) checkLicense(x *signedLicense, p *Pool) error {
 	switch s := c.statement; {
 	case x == nil || x.Vendor != c.vendor:
 		return notGenuine("seat %d of %s comes from a license that this program's vendor did not sign", p.Highest, p.Feature)
@@ -242,7 +242,7 @@ func (c *chain) checkLicense(x *signedLicence, p *Pool) error {
 	return nil
 }
 
-func (c *chain) checkDates(x *signedLicence, line *lease.Entitlement) error {
+func (c *chain) checkDates(x *signedLicense, line *lease.Entitlement) error {
 	switch at := line.StandingAt(c.statement.Date); {
 	case at != lease.Valid && at != lease.InGrace:
 		return notGenuine("license %s is not valid on the license server's current date", x.ID)

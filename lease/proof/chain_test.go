@@ -78,12 +78,12 @@ func TestOverdraftIsGenuineAsFarAsItIsLicensed(t *testing.T) {
 	s.want("seat 3", s.take("eve"), lease.NotGenuine)
 }
 
-func TestSeatSaysWhoseItIsAndLicencesComeOnce(t *testing.T) {
+func TestSeatSaysWhoseItIsAndLicensesComeOnce(t *testing.T) {
 	s := newSite(t)
 	s.install(vendor, "a", "feature: cad; count: 1; variant: pro; expiry: 2026-06-30")
 	s.install(vendor, "b", "feature: cad; count: 1; variant: pro; expiry: 2026-12-31")
 	held := s.take("ann")
-	want := lease.Origin{Licence: "b", Customer: "Söhne & Co", Variant: "pro", End: lease.CalendarOf(time.Date(2027, 1, 1, 0, 0, 0, 0, time.UTC))}
+	want := lease.Origin{Licence: "b", Customer: "Söhne & Co", Variant: "pro", End: lease.DateOf(time.Date(2027, 1, 1, 0, 0, 0, 0, time.UTC))}
 	if seat := s.want("first", held, genuine); seat.Origin != want || *held[0].Origin != want {
 		t.Errorf("the proof says %+v, the ledger %+v", seat.Origin, held[0].Origin)
 	}
@@ -96,7 +96,7 @@ func TestSeatSaysWhoseItIsAndLicencesComeOnce(t *testing.T) {
 	}
 }
 
-func TestLicenceChangesWhileSeatsAreHeld(t *testing.T) {
+func TestLicenseChangesWhileSeatsAreHeld(t *testing.T) {
 	s := newSite(t)
 	s.install(vendor, "a", "feature: cad; count: 2")
 	ann, bob := s.take("ann"), s.take("bob")
@@ -109,7 +109,7 @@ func TestLicenceChangesWhileSeatsAreHeld(t *testing.T) {
 	s.want("a lease that has just ended", ann, lease.NoSeats)
 	s.want("sharing seat 2, with 1 of 1 in use", s.take("bob"), genuine)
 
-	s.apply(lease.RemoveLicence{Tenant: "default", ID: "a"})
+	s.apply(lease.RemoveLicense{Tenant: "default", ID: "a"})
 	s.want("a new program without a licence", bob, lease.NoSeats)
 	st := s.statement(bob)
 	s.must(st.Holds(seat))
@@ -202,7 +202,7 @@ func TestClusterThatLiesIsNotBelieved(t *testing.T) {
 		"another tenant":         func(st *Statement, _ *Lease) { st.Tenant = "other" },
 		"before the start":       func(st *Statement, _ *Lease) { st.Date = 1 },
 		"a clock that stands": func(st *Statement, l *Lease) {
-			st.Date, l.Pools[0].Lines[0].Licence = lease.CalendarOf(launch.AddDate(0, -2, 0)), Hash(ended)
+			st.Date, l.Pools[0].Lines[0].Licence = lease.DateOf(launch.AddDate(0, -2, 0)), Hash(ended)
 		},
 	} {
 		st := s.statement(held)
@@ -293,7 +293,7 @@ func TestBorrowedSeatHasTheSameChain(t *testing.T) {
 			NotBefore: launch.Unix(), Expires: launch.Add(48 * time.Hour).Unix()})
 		s.must(err)
 		token := "." + encoding.EncodeToString(claims) + "."
-		p := s.signer.Sign(c.request(token), Gather(s.book, held), "c1", Position{})
+		p := s.signer.Sign(c.request(token), Gather(s.ledger, held), "c1", Position{})
 		if _, _, err := s.verifier.Borrowed(token, p); reasonOf(err) != c.want {
 			t.Errorf("%s: %v", name, err)
 		}

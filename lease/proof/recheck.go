@@ -17,7 +17,7 @@ func (v *Verifier) Recheck(s *Statement, seat Seat, now time.Time) (Seat, error)
 		return Seat{}, err
 	}
 	l, _ := s.find(seat.Ref)
-	c := chain{v, s, seat.Vendor, lease.CalendarOf(now.Add(-ClockLeeway)), 0}
+	c := chain{v, s, seat.Vendor, lease.DateOf(now.Add(-ClockLeeway)), 0}
 	own, covered := c.current(&l.Pools[0], func(p *Pool, sum *licensed) bool {
 		return p.Feature == seat.Feature && lease.CompareVersions(p.Version, seat.Version) >= 0 && sum.terms.Variant == seat.Variant
 	})
@@ -53,7 +53,7 @@ func (c *chain) current(own *Pool, fits func(*Pool, *licensed) bool) (latest lic
 }
 
 // end returns when the grace days of the last entitlement end, or 0 if they never do.
-func (sum *licensed) end() (last lease.Calendar) {
+func (sum *licensed) end() (last lease.Date) {
 	for _, line := range sum.lines {
 		if line.Expiry == 0 {
 			return 0
@@ -65,7 +65,7 @@ func (sum *licensed) end() (last lease.Calendar) {
 
 // EndsAt returns when the program must stop using the seat unless its license is renewed. The result is 0 if the seat
 // does not have the term EndAtExpiry, or if its license never expires.
-func (s Seat) EndsAt() lease.Calendar {
+func (s Seat) EndsAt() lease.Date {
 	switch {
 	case !s.EndAtExpiry:
 		return 0

@@ -27,13 +27,13 @@ func ForToken(token string) Request { return Request{Nonce: Hash(token), borrowe
 // be signed without holding the ledger's lock.
 type Evidence struct {
 	seed     lease.ClusterSeed
-	date     lease.Calendar
+	date     lease.Date
 	leases   []lease.Lease
 	backings [][]lease.Backing
 }
 
 // Gather collects the data needed to sign a proof for the given leases, which must belong to one session.
-func Gather(b *lease.Book, leases []lease.Lease) Evidence {
+func Gather(b *lease.Ledger, leases []lease.Lease) Evidence {
 	e := Evidence{date: b.Calendar(), leases: leases, backings: make([][]lease.Backing, len(leases))}
 	e.seed, _ = b.ClusterSeed()
 	for i := range leases {
@@ -43,7 +43,7 @@ func Gather(b *lease.Book, leases []lease.Lease) Evidence {
 }
 
 // KeyOf returns the cluster's public key in the format of license.KeyName, or "" if the cluster has no key yet.
-func KeyOf(b *lease.Book) string {
+func KeyOf(b *lease.Ledger) string {
 	if seed, ok := b.ClusterSeed(); ok {
 		return newKey(seed).name
 	}
@@ -106,13 +106,13 @@ func (s *Signer) Sign(r Request, e Evidence, clusterID string, at Position) Proo
 	}
 	k := s.key(e.seed)
 	st := Statement{Nonce: r.Nonce, Borrowed: r.borrowed, Key: k.name, Cluster: clusterID, Position: at, Date: e.date, Leases: make([]Lease, len(e.leases))}
-	named := namedLicences{known: r.Known, hashes: map[*lease.Licence][]string{}}
+	named := namedLicenses{known: r.Known, hashes: map[*lease.License][]string{}}
 	for i := range e.leases {
 		l := &e.leases[i]
 		if i == 0 {
 			st.Tenant, st.Session, st.User, st.Host = l.Tenant, l.Session.String(), l.Principal.User, l.Principal.Host
 		}
-		st.Leases[i] = Lease{ID: l.ID, Token: l.Token, Vendor: l.Vendor, Seats: l.Seats, End: e.date + lease.Calendar((l.Remaining + l.Grace).Milliseconds())}
+		st.Leases[i] = Lease{ID: l.ID, Token: l.Token, Vendor: l.Vendor, Seats: l.Seats, End: e.date + lease.Date((l.Remaining + l.Grace).Milliseconds())}
 		for _, b := range e.backings[i] {
 			st.Leases[i].Pools = append(st.Leases[i].Pools, named.pool(b))
 		}
@@ -120,16 +120,16 @@ func (s *Signer) Sign(r Request, e Evidence, clusterID string, at Position) Proo
 	return Proof{Statement: k.sign(&st), Licences: named.toSend}
 }
 
-// namedLicences collects the licenses that one proof refers to, so that each license is hashed and sent only once.
-type namedLicences struct {
+// namedLicenses collects the licenses that one proof refers to, so that each license is hashed and sent only once.
+type namedLicenses struct {
 	known  []string
-	hashes map[*lease.Licence][]string
+	hashes map[*lease.License][]string
 	toSend []string
 }
 
 // pool describes a pool for a proof. All of the pool's entitlements are listed, because only the client knows which
 // vendor keys it trusts.
-func (n *namedLicences) pool(b lease.Backing) Pool {
+func (n *namedLicenses) pool(b lease.Backing) Pool {
 	p := Pool{Feature: b.Feature, Version: b.Version, Highest: b.Highest, Lines: make([]Line, 0, len(b.Sources))}
 	if b.LeftOver {
 		p.InUse = b.InUse
@@ -150,7 +150,7 @@ func (n *namedLicences) pool(b lease.Backing) Pool {
 
 // hashesOf returns a hash for each signature of a license. A program counts a serial once, even if it knows several of the
 // keys.
-func (n *namedLicences) hashesOf(x *lease.Licence) []string {
+func (n *namedLicenses) hashesOf(x *lease.License) []string {
 	if n.hashes[x] == nil {
 		for _, file := range x.Files() {
 			hash := Hash(file)

@@ -31,7 +31,7 @@ const (
 // site is a customer's ledger, which installs whatever it is given, and a program that asks it.
 type site struct {
 	*testing.T
-	book     *lease.Book
+	ledger   *lease.Ledger
 	signer   *Signer
 	verifier *Verifier
 	cluster  string // of the next licence
@@ -39,10 +39,10 @@ type site struct {
 }
 
 func newSite(t *testing.T) *site {
-	s := &site{T: t, book: lease.NewBook(), signer: NewSigner()}
-	s.book.Advance(1, lease.CalendarOf(launch))
+	s := &site{T: t, ledger: lease.NewLedger(), signer: NewSigner()}
+	s.ledger.Advance(1, lease.DateOf(launch))
 	s.apply(lease.SetClusterKey{Seed: siteSeed})
-	s.cluster = KeyOf(s.book)
+	s.cluster = KeyOf(s.ledger)
 	s.newProgram(false)
 	return s
 }
@@ -50,7 +50,7 @@ func newSite(t *testing.T) *site {
 // newPoolingSite returns a site that adds forged seats to a genuine pool, as servers before log version 5 do.
 func newPoolingSite(t *testing.T) *site {
 	s := newSite(t)
-	s.must(s.book.SetLogVersion(4))
+	s.must(s.ledger.SetLogVersion(4))
 	return s
 }
 
@@ -69,7 +69,7 @@ func (s *site) newProgram(requireBound bool) {
 
 func (s *site) apply(cmd lease.Command) lease.Reply {
 	s.index++
-	return s.book.Apply(s.index, cmd)
+	return s.ledger.Apply(s.index, cmd)
 }
 
 // install takes blocks with ";" between their lines, and adds what they leave out. It returns the file.
@@ -88,7 +88,7 @@ func (s *site) install(key, id string, blocks ...string) string {
 	s.must(err)
 	l, _, err := license.Inspect(file)
 	s.must(err)
-	if r := s.apply(lease.InstallLicence{Licence: l, Replace: true}).Refusal; r != nil {
+	if r := s.apply(lease.InstallLicense{Licence: l, Replace: true}).Refusal; r != nil {
 		s.Fatal(r)
 	}
 	return string(file)
@@ -101,7 +101,7 @@ func (s *site) take(user string) []lease.Lease {
 }
 
 func (s *site) prove(held []lease.Lease) Proof {
-	return s.signer.Sign(Request{Nonce: testNonce, Known: s.verifier.Known()}, Gather(s.book, held), "c1", Position{})
+	return s.signer.Sign(Request{Nonce: testNonce, Known: s.verifier.Known()}, Gather(s.ledger, held), "c1", Position{})
 }
 
 func (s *site) statement(held []lease.Lease) *Statement {

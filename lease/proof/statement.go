@@ -44,12 +44,12 @@ type Statement struct {
 	Cluster  string   `json:"cluster"`
 	Position Position `json:"position,omitzero"`
 	// Date is the current date on the cluster's calendar.
-	Date    lease.Calendar `json:"date_ms"`
-	Tenant  string         `json:"tenant"`
-	Session string         `json:"session"`
-	User    string         `json:"user,omitempty"`
-	Host    string         `json:"host,omitempty"`
-	Leases  []Lease        `json:"leases"`
+	Date    lease.Date `json:"date_ms"`
+	Tenant  string     `json:"tenant"`
+	Session string     `json:"session"`
+	User    string     `json:"user,omitempty"`
+	Host    string     `json:"host,omitempty"`
+	Leases  []Lease    `json:"leases"`
 }
 
 // Lease describes one lease in the signed message with which the cluster proves its licenses.
@@ -59,7 +59,7 @@ type Lease struct {
 	Vendor string      `json:"vendor"`
 	Seats  []int       `json:"seats"`
 	// End is when the lease will be reclaimed unless it is renewed.
-	End lease.Calendar `json:"end_ms"`
+	End lease.Date `json:"end_ms"`
 	// Pools lists the pool of the lease's seats, followed by the license token or suite pool that pays for
 	// them, if any. The list is empty if the lease ended before the statement was created.
 	Pools []Pool `json:"pools"`
@@ -83,8 +83,8 @@ type Pool struct {
 
 // BorrowedSeats says that at most this many seats of a pool are borrowed from the given date onward.
 type BorrowedSeats struct {
-	At    lease.Calendar `json:"at_ms"`
-	Seats int            `json:"seats"`
+	At    lease.Date `json:"at_ms"`
+	Seats int        `json:"seats"`
 }
 
 // Line identifies an entitlement by its serial number and the hash of its license file.

@@ -25,12 +25,12 @@ type Verifier struct {
 
 	// Only vendor-signed licenses are cached, so a malicious server cannot make the cache grow without limit.
 	mu       sync.Mutex
-	licences map[string]*signedLicence // by hash
+	licenses map[string]*signedLicense // by hash
 	hashes   []string                  // in the order in which the licenses were cached
 }
 
-type signedLicence struct {
-	lease.Licence
+type signedLicense struct {
+	lease.License
 	bySerial map[string][]lease.Entitlement
 }
 
@@ -45,7 +45,7 @@ func NewVerifier(vendorKeys []string, requireBound bool) (*Verifier, error) {
 			return nil, fmt.Errorf("vendor key %d: %w", i+1, err)
 		}
 	}
-	return &Verifier{vendorKeys: slices.Clone(vendorKeys), requireBound: requireBound, licences: map[string]*signedLicence{}}, nil
+	return &Verifier{vendorKeys: slices.Clone(vendorKeys), requireBound: requireBound, licenses: map[string]*signedLicense{}}, nil
 }
 
 // Known lists the hashes of the cached licenses, which the server need not send again.
@@ -55,29 +55,29 @@ func (v *Verifier) Known() []string {
 	return slices.Clone(v.hashes[max(0, len(v.hashes)-MaxKnown):])
 }
 
-func (v *Verifier) licence(hash string) *signedLicence {
+func (v *Verifier) license(hash string) *signedLicense {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	return v.licences[hash]
+	return v.licenses[hash]
 }
 
 // learn caches a license if the vendor signed it. Other licenses are ignored without an error.
 func (v *Verifier) learn(file string) {
-	if v.licence(Hash(file)) != nil {
+	if v.license(Hash(file)) != nil {
 		return
 	}
 	l, err := license.Verify([]byte(file), v.vendorKeys)
 	if err != nil || string(l.Text) != file || len(l.Files()) > 1 { // other line endings or signatures would give one license many hashes
 		return
 	}
-	signed := &signedLicence{l, map[string][]lease.Entitlement{}}
+	signed := &signedLicense{l, map[string][]lease.Entitlement{}}
 	for _, line := range l.Lines() {
 		signed.bySerial[line.Serial] = append(signed.bySerial[line.Serial], line)
 	}
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	if hash := Hash(file); v.licences[hash] == nil {
-		v.licences[hash], v.hashes = signed, append(v.hashes, hash)
+	if hash := Hash(file); v.licenses[hash] == nil {
+		v.licenses[hash], v.hashes = signed, append(v.hashes, hash)
 	}
 }
 
@@ -88,7 +88,7 @@ func (v *Verifier) Open(p Proof, nonce string) (*Statement, error) {
 		return nil, notGenuine("the license server sent no proof for the seat and may need an upgrade")
 	}
 	s := readStatement(p.Statement)
-	if s == nil || len(p.Licences) > lease.MaxLicences {
+	if s == nil || len(p.Licences) > lease.MaxLicenses {
 		return nil, notGenuine("the license server's proof is damaged or was modified")
 	}
 	if len(nonce) < MinNonce || s.Nonce != nonce {
@@ -135,7 +135,7 @@ func (v *Verifier) Borrowed(token string, p Proof) (offline.Claims, Seat, error)
 		return offline.Claims{}, Seat{}, notGenuine("the proof is not for a borrowed seat")
 	}
 	want := Want{Ref: c.Ref(), Item: lease.Item{Feature: c.Feature, Version: c.Version, Count: c.Count}}
-	seat, terms, err := v.check(s, want, s.Date, lease.CalendarOf(c.Until()))
+	seat, terms, err := v.check(s, want, s.Date, lease.DateOf(c.Until()))
 	switch {
 	case err != nil:
 	case c.Until().Sub(time.Unix(c.NotBefore, 0)) > time.Duration(terms.BorrowHours)*time.Hour:

@@ -20,7 +20,7 @@ const (
 
 // Attempt is one checkout of one feature, whether it was granted or denied.
 type Attempt struct {
-	Date                     lease.Calendar
+	Date                     lease.Date
 	Tenant, Feature, Version string
 	Count                    int
 	Session                  lease.SessionID
@@ -34,7 +34,7 @@ type Verdict struct {
 	// Retry is true if the attempt repeats an earlier denied attempt of the same request.
 	Retry bool
 	// Served is when the requester got the seats, or 0 if that did not happen within ServedWithin.
-	Served lease.Calendar
+	Served lease.Date
 	// Next is the ID of the granted or denied attempt that directly repeats this one, or 0 if there is none. No two
 	// verdicts have the same Next.
 	Next int
@@ -73,7 +73,7 @@ type requester struct {
 }
 
 type grant struct {
-	date    lease.Calendar
+	date    lease.Date
 	count   int
 	version string
 	attempt int
@@ -81,18 +81,18 @@ type grant struct {
 }
 
 type grantOf struct {
-	date lease.Calendar
+	date lease.Date
 	keys [2]requester
 }
 
 // denial is a denied attempt that may still turn out to be a retry.
 type denial[T any] struct {
 	id      T
-	date    lease.Calendar
+	date    lease.Date
 	count   int
 	version string
 	keys    [2]requester
-	served  lease.Calendar
+	served  lease.Date
 	decided bool
 	// The "attempt" field is the ID of this attempt. If "repeated" is true, "next" is the ID of the one that repeats it.
 	attempt, next int
@@ -161,7 +161,7 @@ func (d *Demand[T]) Denied(id T, a *Attempt, final bool) {
 			within = millis(RestartWithin)
 		}
 		separateJobs := person && parallel
-		repeatedAt := func(date lease.Calendar, count int) bool {
+		repeatedAt := func(date lease.Date, count int) bool {
 			return !x.repeated && !separateJobs && count == a.Count && date-a.Date <= within
 		}
 		if later := d.denials[k]; later != nil && later.version == a.Version && repeatedAt(later.date, later.count) {
@@ -221,7 +221,7 @@ func (d *Demand[T]) settle(x *denial[T], retry bool) {
 }
 
 // forget drops the grants and decides the denials that are too far in the future to matter, or that exceed maxTracked.
-func (d *Demand[T]) forget(now lease.Calendar) {
+func (d *Demand[T]) forget(now lease.Date) {
 	horizon := now + millis(ServedWithin)
 	for len(d.granted) > 0 && (d.granted[0].date > horizon || len(d.granted) > maxTracked) {
 		for _, k := range d.granted[0].keys {
@@ -244,4 +244,4 @@ func (d *Demand[T]) forget(now lease.Calendar) {
 	}
 }
 
-func millis(d time.Duration) lease.Calendar { return lease.Calendar(d.Milliseconds()) }
+func millis(d time.Duration) lease.Date { return lease.Date(d.Milliseconds()) }

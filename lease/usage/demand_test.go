@@ -37,7 +37,7 @@ func verdictsOf(list []checkout) string {
 	})
 	for now := 200; now >= 0; now-- {
 		for i, c := range list {
-			a := &usage.Attempt{ID: i + 1, Date: lease.Calendar(c.at * minute), Feature: "cad", Count: cmp.Or(c.count, 1),
+			a := &usage.Attempt{ID: i + 1, Date: lease.Date(c.at * minute), Feature: "cad", Count: cmp.Or(c.count, 1),
 				Session: lease.SessionID{byte(cmp.Or(c.session, 100+i))}, User: cmp.Or(c.user, "ann"), Host: c.host, InstanceID: c.instance}
 			switch {
 			case c.at == now && c.end == 0:

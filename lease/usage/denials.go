@@ -13,7 +13,7 @@ const ServedWithin = time.Hour
 // Denial is the record of one denied request, as shown in reports.
 type Denial struct {
 	At               lease.Time
-	Date             lease.Calendar
+	Date             lease.Date
 	Tenant, Vendor   string
 	Feature, Version string
 	Count            int
@@ -23,10 +23,10 @@ type Denial struct {
 	Final            bool
 	// Served is when the client later got the seat, or 0 if that did not happen within ServedWithin. Reports count a
 	// denial as a true denial only if Served is 0.
-	Served lease.Calendar
+	Served lease.Date
 	// Queued is nonzero if the record describes a wait in the queue. The Queued field is then the start of the wait,
 	// and the Date field is its end. If Reason is empty, the wait ended with a grant.
-	Queued lease.Calendar
+	Queued lease.Date
 	// InstanceID identifies the workload, and Wait is how long the request was willing to wait in the queue.
 	InstanceID string
 	Wait       time.Duration

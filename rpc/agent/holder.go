@@ -35,7 +35,7 @@ type held struct {
 func heldOf(l *client.Lease) held {
 	h := held{Lease: l, view: lostView{ID: uint64(l.ID()), FencingToken: uint64(l.Token()), Feature: l.Feature(), Count: l.Count()}}
 	if l.Borrowed() != nil {
-		h.borrowed = &item{l.Feature(), l.Version(), l.Count(), accept{Vendors: strings.Fields(l.Licence().Vendor), Variant: l.Licence().Variant}}
+		h.borrowed = &item{l.Feature(), l.Version(), l.Count(), accept{Vendors: strings.Fields(l.License().Vendor), Variant: l.License().Variant}}
 	}
 	return h
 }

@@ -140,7 +140,7 @@ type leaseView struct {
 }
 
 func leaseViewOf(l *client.Lease, state client.State) leaseView {
-	of := l.Licence()
+	of := l.License()
 	v := leaseView{ID: uint64(l.ID()), Handle: uint32(l.Handle()), Feature: l.Feature(), Version: l.Version(),
 		Count: l.Count(), Seats: l.Seats(), FencingToken: uint64(l.Token()), State: state.String(), Valid: true,
 		RemainingMS: l.Remaining().Milliseconds(),

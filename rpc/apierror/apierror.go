@@ -275,7 +275,7 @@ func (e *PlacedError) Error() string { return e.Err.Error() }
 // QueuedError is the refusal for a request that has been added to the wait queue.
 type QueuedError struct {
 	*lease.Refusal
-	Place   *lease.Place
+	Place   *lease.QueueEntry
 	Session *pb.Session
 }
 

@@ -25,10 +25,10 @@ import (
 
 // Node is the part of a cluster node that authentication uses.
 type Node interface {
-	Access() (*access.Table, lease.Calendar)
+	Access() (*access.Table, lease.Date)
 	Leader() (fsm.Epoch, bool)
 	Leading() bool
-	ReadStale(fn func(*lease.Book)) fsm.Status
+	ReadStale(fn func(*lease.Ledger)) fsm.Status
 	Peers() []cluster.Peer
 	ID() string
 }
@@ -135,7 +135,7 @@ func (a *Authenticator) checkUnknownOrigin(req any) error {
 		return err
 	}
 	var usesAddresses bool
-	a.Node.ReadStale(func(b *lease.Book) { usesAddresses = b.PolicyUsesAddresses(tenant) })
+	a.Node.ReadStale(func(b *lease.Ledger) { usesAddresses = b.PolicyUsesAddresses(tenant) })
 	if !usesAddresses {
 		return nil
 	}
@@ -145,7 +145,7 @@ func (a *Authenticator) checkUnknownOrigin(req any) error {
 }
 
 // validateToken checks the access token of a call and returns its record.
-func (a *Authenticator) validateToken(ctx context.Context, table *access.Table, today lease.Calendar) (*access.Token, error) {
+func (a *Authenticator) validateToken(ctx context.Context, table *access.Table, today lease.Date) (*access.Token, error) {
 	text, err := bearer(ctx)
 	if err != nil {
 		return nil, err

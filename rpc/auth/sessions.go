@@ -20,7 +20,7 @@ func (a *Authenticator) CheckSessions(who Caller, req any) error {
 		return nil
 	}
 	var foreign bool
-	a.Node.ReadStale(func(b *lease.Book) {
+	a.Node.ReadStale(func(b *lease.Ledger) {
 		foreign = slices.ContainsFunc(ids, func(id lease.SessionID) bool {
 			tenant := b.TenantOf(id)
 			return tenant != "" && tenant != who.Tenant()

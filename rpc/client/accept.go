@@ -62,7 +62,7 @@ func (s *Session) withVariant(items []Item) []Item {
 }
 
 // acceptedBy reports whether the license has a vendor and a variant that an item accepts.
-func (l Licence) acceptedBy(it Item) bool {
+func (l License) acceptedBy(it Item) bool {
 	return it.Accept.Matches(l.Vendor, l.Variant)
 }
 
@@ -70,7 +70,7 @@ func (l Licence) acceptedBy(it Item) bool {
 func checkAccepted(items []Item, leases ...*pb.Lease) error {
 	for _, l := range leases {
 		requested := func(it Item) bool { return it.Feature == l.GetFeature() }
-		accepted := func(it Item) bool { return requested(it) && licenceOfLease(l).acceptedBy(it) }
+		accepted := func(it Item) bool { return requested(it) && licenseOfLease(l).acceptedBy(it) }
 		if slices.ContainsFunc(items, requested) && !slices.ContainsFunc(items, accepted) {
 			return &lease.Refusal{Reason: NotUpgraded, Final: true, Message: fmt.Sprintf(
 				"the license server granted %s from another vendor or variant than the requested one; upgrade the license server", l.GetFeature())}
@@ -79,9 +79,9 @@ func checkAccepted(items []Item, leases ...*pb.Lease) error {
 	return nil
 }
 
-// hasAcceptedLicence reports whether the seat's proof has a license with an accepted key and binding. It verifies nothing,
+// hasAcceptedLicense reports whether the seat's proof has a license with an accepted key and binding. It verifies nothing,
 // because it only selects a seat for a program that may verify the proof itself.
-func (s *BorrowedSeat) hasAcceptedLicence(a Accept) bool {
+func (s *BorrowedSeat) hasAcceptedLicense(a Accept) bool {
 	if a.Allows(s.claims().Vendor, lease.Provenance{}) {
 		return true
 	}

@@ -24,8 +24,8 @@ func TestAProgramKeepsItsEditionWhenItRetakesOrBorrows(t *testing.T) {
 		c.Disconnect()
 		c.Advance(10 * time.Minute)
 		c.Reconnect()
-		if err := lic.Retake(t.Context()); err != nil || lic.Licence().Variant != "pro" || lic.Borrowed() != nil {
-			t.Errorf("%v: %+v", err, lic.Licence())
+		if err := lic.Retake(t.Context()); err != nil || lic.License().Variant != "pro" || lic.Borrowed() != nil {
+			t.Errorf("%v: %+v", err, lic.License())
 		}
 	})
 }
@@ -54,8 +54,8 @@ func TestRenewShowsARenewedLicenseImmediately(t *testing.T) {
 		c.License("cad", 1, "expiry: 2101-06-30", "#@attribute: CORES=8")
 		lic := granted(t, c.Option())
 		c.License("cad", 1, "expiry: 2102-06-30", "version: 9999.5", "#@attribute: CORES=16")
-		if err := lic.Session().Renew(t.Context()); err != nil || lic.Licence().Expires.Year() != 2102 || lic.Licence().Attributes.Get("cores") != "16" {
-			t.Errorf("%v: %+v", err, lic.Licence())
+		if err := lic.Session().Renew(t.Context()); err != nil || lic.License().Expires.Year() != 2102 || lic.License().Attributes.Get("cores") != "16" {
+			t.Errorf("%v: %+v", err, lic.License())
 		}
 	})
 }
@@ -64,7 +64,7 @@ func TestATrialEndsWhileItsProgramRuns(t *testing.T) {
 	clienttest.Run(t, func(t *testing.T, c *clienttest.Cluster) {
 		c.License("cad", 1, "expiry: "+time.Now().UTC().Format(time.DateOnly), "end-at-expiry: yes")
 		lic := granted(t, c.Option())
-		if c.Advance(time.Until(lic.Licence().Expires) - time.Minute); !lic.Valid() {
+		if c.Advance(time.Until(lic.License().Expires) - time.Minute); !lic.Valid() {
 			t.Fatal("lost before the expiry:", lic.Reason())
 		}
 		c.Advance(2 * time.Minute)

@@ -270,7 +270,7 @@ func (s *BorrowedSeat) saveToken(r borrowResponse, sent time.Time) error {
 	}
 	err = s.save(func() {
 		s.renewed(c)
-		s.saved.Licence = licenceOfLease(l).endingAt(l.GetLicenseEnd())
+		s.saved.Licence = licenseOfLease(l).endingAt(l.GetLicenseEnd())
 		s.keys, s.saved.Token, s.saved.Revoked = keys, token, false
 		s.saved.NotAfter = sent.Add(time.Duration(l.GetRemainingMs()) * time.Millisecond)
 		if l.GetRemainingMs() == math.MaxUint32 { // the remaining time is too long for the field

@@ -63,7 +63,7 @@ type savedSeat struct {
 	// Token is the borrow token. It is empty until the response arrives.
 	Token string `json:"token,omitempty"`
 	// Licence holds the license details as the cluster reported them.
-	Licence Licence `json:"license,omitzero"`
+	Licence License `json:"license,omitzero"`
 	// NotAfter is the seat's deadline on this machine's clock. The deadline is the time when the request was sent, plus
 	// the remaining lease time that the response reported.
 	NotAfter time.Time `json:"not_after,omitzero"`
@@ -113,7 +113,7 @@ type BorrowedSeat struct {
 	using  []*os.File // file locks that give this program exclusive use of the seats
 	saved  savedSeat
 	keys   offline.Keys
-	signed Licence // the license details from the proof
+	signed License // the license details from the proof
 	// until is the deadline of a verified seat on the client's clock, or 0 if the seat is not valid.
 	until Instant
 }
@@ -225,7 +225,7 @@ func (s *BorrowedSeat) Valid() bool {
 // Covers reports whether the borrowed seat satisfies a checkout item. The borrow token must have the same feature, the
 // same or a later version, and at least as many seats as the item. The item must also accept its license.
 func (s *BorrowedSeat) Covers(it Item) bool {
-	return covers(s.claims(), it) && s.Licence().acceptedBy(it) && s.hasAcceptedLicence(it.Accept)
+	return covers(s.claims(), it) && s.License().acceptedBy(it) && s.hasAcceptedLicense(it.Accept)
 }
 
 func covers(c offline.Claims, it Item) bool {

@@ -110,7 +110,7 @@ func (s *Session) fromBorrowed(ctx context.Context, it Item) (*Lease, error) {
 		if err := seat.verifyAndUse(s.holder(), it.Count); err != nil {
 			return err
 		}
-		if !seat.Licence().acceptedBy(it) { // now according to the signed license
+		if !seat.License().acceptedBy(it) { // now according to the signed license
 			seat.Release()
 			return fs.ErrNotExist
 		}
@@ -129,7 +129,7 @@ func (s *Session) fromBorrowed(ctx context.Context, it Item) (*Lease, error) {
 	}
 	keeping, stop := context.WithCancel(s.ctx)
 	h := &leaseRecord{ref: seat.ref(), feature: it.Feature, version: seat.Version(), asked: it.Version, accept: it.Accept, count: max(1, it.Count),
-		licence: seat.Licence(), published: Active, lost: make(chan struct{}), claims: 1, borrowed: seat, stopKeeping: stop}
+		license: seat.License(), published: Active, lost: make(chan struct{}), claims: 1, borrowed: seat, stopKeeping: stop}
 	seat.onDeadline = func() {
 		s.mu.Lock()
 		defer s.mu.Unlock()
@@ -146,13 +146,13 @@ func (s *Session) heldAlready(it Item) (l *Lease, held bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, h := range s.borrowed {
-		if h.borrowed.Valid() && h.feature == it.Feature && h.count == max(1, it.Count) && lease.CompareVersions(h.version, it.Version) >= 0 && h.licence.acceptedBy(it) {
+		if h.borrowed.Valid() && h.feature == it.Feature && h.count == max(1, it.Count) && lease.CompareVersions(h.version, it.Version) >= 0 && h.license.acceptedBy(it) {
 			h.claims++
 			return &Lease{s: s, h: h, claimed: true}, true
 		}
 	}
 	for _, h := range s.held {
-		held = held || h.feature == it.Feature && h.licence.acceptedBy(it) && h.state(s.c.now()) != Lost
+		held = held || h.feature == it.Feature && h.license.acceptedBy(it) && h.state(s.c.now()) != Lost
 	}
 	return nil, held
 }

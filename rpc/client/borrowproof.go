@@ -72,7 +72,7 @@ func (s *BorrowedSeat) readToken() (offline.Claims, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.renewed(c)
-	s.signed = licenceOfSeat(seat)
+	s.signed = licenseOfSeat(seat)
 	return c, nil
 }
 

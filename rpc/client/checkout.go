@@ -341,7 +341,7 @@ func (s *Session) grant(sent Instant, items []Item, resp *pb.CheckoutResponse, e
 		}
 		h.confirm(sent, l)
 		for _, it := range items {
-			if it.Feature == h.feature && h.licence.acceptedBy(it) {
+			if it.Feature == h.feature && h.license.acceptedBy(it) {
 				h.asked, h.accept = cmp.Or(it.Version, h.asked), it.Accept
 			}
 		}

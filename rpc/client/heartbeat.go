@@ -20,7 +20,7 @@ const (
 	minSleep = time.Millisecond
 	// minHeartbeat is the shortest heartbeat interval that a server can request. The value is a third of the shortest
 	// lease TTL.
-	minHeartbeat = lease.MinLifespan / lease.HeartbeatFraction
+	minHeartbeat = lease.MinTTL / lease.HeartbeatFraction
 	// beatBudget is the minimum time that the SDK keeps retrying one heartbeat. When the retries time out, the SDK
 	// builds a new heartbeat from the session's current leases.
 	beatBudget = 10 * time.Second

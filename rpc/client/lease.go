@@ -21,8 +21,8 @@ type leaseRecord struct {
 	// asked is the minimum version that the checkout requested.
 	asked      string
 	accept     Accept
-	licence    Licence
-	licenceEnd string // unparsed, because few programs read it
+	license    License
+	licenseEnd string // unparsed, because few programs read it
 	// proven holds the result of verifying the lease's signed proof, and is nil unless Config.VendorKeys is set. For a
 	// verified lease, the feature, version, seats and license fields are taken from the proof.
 	proven *proven
@@ -66,14 +66,14 @@ type Lease struct {
 func (h *leaseRecord) confirm(sent Instant, l *pb.Lease) {
 	h.handle = lease.Handle(l.Handle)
 	if h.proven == nil {
-		h.licence, h.licenceEnd = licenceOfLease(l), l.LicenseEnd
+		h.license, h.licenseEnd = licenseOfLease(l), l.LicenseEnd
 		h.feature, h.version, h.count = l.Feature, l.Version, int(l.Count)
 		h.seats = h.seats[:0:0]
 		for _, n := range l.Seats {
 			h.seats = append(h.seats, int(n))
 		}
 	} else {
-		h.proven.noteLicence(sent, l)
+		h.proven.noteLicense(sent, l)
 	}
 	if l.State == lease.Active.String() || l.State == lease.Borrowed.String() || l.State == "" {
 		h.extend(sent, time.Duration(l.RemainingMs)*time.Millisecond, time.Duration(l.GraceMs)*time.Millisecond)
@@ -283,9 +283,9 @@ func (l *Lease) Seats() []int {
 	return readLease(l, func(h *leaseRecord) []int { return slices.Clone(h.seats) })
 }
 
-// Licence returns the details of the license that the seats come from.
-func (l *Lease) Licence() Licence {
-	return readLease(l, func(h *leaseRecord) Licence { return h.licence.endingAt(h.licenceEnd) })
+// License returns the details of the license that the seats come from.
+func (l *Lease) License() License {
+	return readLease(l, func(h *leaseRecord) License { return h.license.endingAt(h.licenseEnd) })
 }
 
 func readLease[T any](l *Lease, read func(*leaseRecord) T) T {

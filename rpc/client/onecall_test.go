@@ -133,10 +133,10 @@ func TestASeatSaysWhoseItIs(t *testing.T) {
 		c.License("cad", 4, "variant: pro", "expiry: 2099-12-31")
 		c.Borrow("cad", time.Hour)
 		c.Borrow("cad", time.Hour)
-		want := client.Licence{ID: "test-cad", Customer: clienttest.Customer, Vendor: clienttest.Vendor, Variant: "pro", Expires: time.Date(2100, 1, 1, 0, 0, 0, 0, time.UTC)}
+		want := client.License{ID: "test-cad", Customer: clienttest.Customer, Vendor: clienttest.Vendor, Variant: "pro", Expires: time.Date(2100, 1, 1, 0, 0, 0, 0, time.UTC)}
 		for i, way := range []client.Option{c.Option(), withoutKeys(c), c.Option(), withoutKeys(c)} {
-			if lic := granted(t, way); lic.Licence() != want || (lic.Borrowed() != nil) != (i < 2) {
-				t.Errorf("seat %d: %+v, borrowed: %v", i, lic.Licence(), lic.Borrowed() != nil)
+			if lic := granted(t, way); lic.License() != want || (lic.Borrowed() != nil) != (i < 2) {
+				t.Errorf("seat %d: %+v, borrowed: %v", i, lic.License(), lic.Borrowed() != nil)
 			}
 		}
 	})

@@ -68,27 +68,27 @@ type proven struct {
 	// missing is true if a proof was requested but the response had none.
 	missing bool
 	// reported is the license that the cluster named in the response with the proof, or nil until that response is applied.
-	reported *reportedLicence
+	reported *reportedLicense
 	changed  bool
 }
 
-type reportedLicence struct {
-	Licence
+type reportedLicense struct {
+	License
 	end string
 }
 
-// noteLicence requests a new proof if the cluster names another license than it did with the last one. The details that a
+// noteLicense requests a new proof if the cluster names another license than it did with the last one. The details that a
 // verified lease shows are only ever taken from a proof.
-func (p *proven) noteLicence(sent Instant, l *pb.Lease) {
-	if now := (reportedLicence{licenceOfLease(l), l.LicenseEnd}); p.reported == nil {
+func (p *proven) noteLicense(sent Instant, l *pb.Lease) {
+	if now := (reportedLicense{licenseOfLease(l), l.LicenseEnd}); p.reported == nil {
 		p.reported = new(now)
 	} else if *p.reported != now {
 		p.due, p.changed = min(p.due, sent), true
 	}
 }
 
-// licenceChanged reports whether the last response named a license that has not been verified yet.
-func (s *Session) licenceChanged() bool {
+// licenseChanged reports whether the last response named a license that has not been verified yet.
+func (s *Session) licenseChanged() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, h := range s.held {
@@ -106,7 +106,7 @@ func (h *leaseRecord) prove(sent Instant, st *proof.Statement, seat proof.Seat) 
 		due = sent.Add(min(proveEvery, max(end.Time().Sub(st.Date.Time()), time.Second)))
 	}
 	h.proven = &proven{seat: seat, due: due, until: due.Add(proveSlack + proofcheck.Life(st, seat.ID))}
-	h.feature, h.version, h.licence = seat.Feature, seat.Version, licenceOfSeat(seat)
+	h.feature, h.version, h.license = seat.Feature, seat.Version, licenseOfSeat(seat)
 	h.count, h.seats = len(seat.Seats), seat.Seats
 }
 

@@ -141,8 +141,8 @@ func TestWhatIsNotSignedIsNotBelieved(t *testing.T) {
 		})
 		lic := granted(t, c.Option(), relayed)
 		c.Advance(time.Minute)
-		if lic.Count() != 1 || lic.Licence().Variant != "" || lic.Remaining() > 75*time.Minute {
-			t.Error(lic.Count(), lic.Licence(), lic.Remaining())
+		if lic.Count() != 1 || lic.License().Variant != "" || lic.Remaining() > 75*time.Minute {
+			t.Error(lic.Count(), lic.License(), lic.Remaining())
 		}
 		r.request = func(req *pb.CheckoutRequest) { req.Items[0].Feature = "viewer" }
 		refused(t, client.ErrNotGenuine, c.Option(), relayed)
@@ -199,7 +199,7 @@ func TestOnlyGenuineSeatsOfACrashedRunAreAdopted(t *testing.T) {
 	})
 }
 
-func TestAProgramMayInsistOnABoundLicence(t *testing.T) {
+func TestAProgramMayInsistOnABoundLicense(t *testing.T) {
 	clienttest.Run(t, func(t *testing.T, c *clienttest.Cluster) {
 		insist := client.WithConfig(client.Config{RequireBound: true})
 		c.License("cad", 2, "cluster: any")

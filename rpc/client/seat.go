@@ -23,17 +23,18 @@ type Seat interface {
 	Version() string
 	// Count returns the number of seats.
 	Count() int
-	// Licence returns the details of the license that the seat comes from.
-	Licence() Licence
+	// Licence returns the details of the license that the seat comes from. It is the same as the License method of a
+	// Lease or BorrowedSeat. Programs may implement Seat, so this method keeps the spelling with which it was released.
+	Licence() License
 	// Close ends this program's use of the seat.
 	Close() error
 }
 
 var _, _ Seat = (*Lease)(nil), (*BorrowedSeat)(nil)
 
-// Licence describes the license that a seat comes from. If Config.VendorKeys is set, the details are read from the
+// License describes the license that a seat comes from. If Config.VendorKeys is set, the details are read from the
 // license file that the vendor signed. Without VendorKeys, the details come from the cluster and are not verified.
-type Licence struct {
+type License struct {
 	ID, Customer, Vendor string
 	// Variant is free text that the vendor put in the feature's license entry, such as an edition.
 	Variant string
@@ -44,31 +45,31 @@ type Licence struct {
 	Attributes lease.Attributes `json:",omitempty"`
 }
 
-// licenceOfLease returns the license details of a lease, without the expiry date. endingAt adds that date.
-func licenceOfLease(l *pb.Lease) Licence {
-	return Licence{ID: l.GetLicenseId(), Customer: l.GetCustomer(), Vendor: l.GetVendor(), Variant: l.GetVariant(), Attributes: lease.AttributesOf(l.GetAttributes())}
+// licenseOfLease returns the license details of a lease, without the expiry date. endingAt adds that date.
+func licenseOfLease(l *pb.Lease) License {
+	return License{ID: l.GetLicenseId(), Customer: l.GetCustomer(), Vendor: l.GetVendor(), Variant: l.GetVariant(), Attributes: lease.AttributesOf(l.GetAttributes())}
 }
 
-func (l Licence) endingAt(date string) Licence {
+func (l License) endingAt(date string) License {
 	if end, err := time.Parse(time.RFC3339, date); err == nil {
 		l.Expires = end.UTC()
 	}
 	return l
 }
 
-func licenceOfSeat(s proof.Seat) Licence {
-	l := Licence{ID: s.Licence, Customer: s.Customer, Vendor: s.Vendor, Variant: s.Variant, Attributes: s.Attributes}
+func licenseOfSeat(s proof.Seat) License {
+	l := License{ID: s.Licence, Customer: s.Customer, Vendor: s.Vendor, Variant: s.Variant, Attributes: s.Attributes}
 	if s.End != 0 {
 		l.Expires = s.End.Time().UTC()
 	}
 	return l
 }
 
-// Licence returns the details of the license that the seat comes from.
-func (s *BorrowedSeat) Licence() Licence {
+// License returns the details of the license that the seat comes from.
+func (s *BorrowedSeat) License() License {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return cmp.Or(s.signed, s.saved.Licence, Licence{ID: s.Claims.Licence, Vendor: s.Claims.Vendor})
+	return cmp.Or(s.signed, s.saved.Licence, License{ID: s.Claims.Licence, Vendor: s.Claims.Vendor})
 }
 
 func (s *BorrowedSeat) claims() offline.Claims {

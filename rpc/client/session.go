@@ -222,7 +222,7 @@ func (s *Session) Renew(ctx context.Context) error {
 	}
 	ctx, cancel := s.within(ctx, 0)
 	defer cancel()
-	if err := s.beat(ctx); err != nil || !s.licenceChanged() {
+	if err := s.beat(ctx); err != nil || !s.licenseChanged() {
 		return err
 	}
 	return s.beat(ctx) // this one fetches the proof of the new license

@@ -350,7 +350,7 @@ func TestStateFileIsPrivateAndNotShared(t *testing.T) {
 	}
 }
 
-func TestALicenceIsHadWhereNothingCanBeWritten(t *testing.T) {
+func TestALicenseIsHadWhereNothingCanBeWritten(t *testing.T) {
 	for _, home := range []string{"HOME", "XDG_CONFIG_HOME", "AppData"} {
 		t.Setenv(home, "")
 	}
@@ -453,7 +453,7 @@ func TestUnreachableCheckInIsMadeGoodByTheHeartbeat(t *testing.T) {
 	})
 }
 
-func TestLicenceCheckFromTheEnvironment(t *testing.T) {
+func TestLicenseCheckFromTheEnvironment(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		t.Setenv(EnvAddr, "a:1")
 		f := newFake(t, "a:1")

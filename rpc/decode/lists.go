@@ -27,7 +27,7 @@ func PageSize(n uint32) (int, error) {
 }
 
 // Date parses an RFC 3339 timestamp. An empty string gives the zero date.
-func Date(field, s string) (lease.Calendar, error) {
+func Date(field, s string) (lease.Date, error) {
 	if s == "" {
 		return 0, nil
 	}
@@ -35,11 +35,11 @@ func Date(field, s string) (lease.Calendar, error) {
 	if err != nil {
 		return 0, apierror.Invalid(field + " must be a date and time such as 2026-01-31T08:00:00Z")
 	}
-	return lease.CalendarOf(t), nil
+	return lease.DateOf(t), nil
 }
 
 // FormatDate formats a date as RFC 3339. The zero date gives an empty string.
-func FormatDate(c lease.Calendar) string {
+func FormatDate(c lease.Date) string {
 	if c == 0 {
 		return ""
 	}

@@ -55,7 +55,7 @@ func (d *Service) Examine(ctx context.Context, r *pb.ExamineRequest) (*pb.Examin
 	}
 	node := d.node
 	var alarms []lease.Alarm
-	st := node.ReadStale(func(b *lease.Book) { alarms = b.Raised("") })
+	st := node.ReadStale(func(b *lease.Ledger) { alarms = b.Raised("") })
 	alarms = append(alarms, node.Raised()...)
 	f := d.node.Facts()
 	_, mono := d.node.Clocks()
@@ -210,7 +210,7 @@ const (
 
 // expiringTokens lists the access tokens that expire soon or have expired recently. Expired tokens are included because
 // clients may still be trying to use them.
-func expiringTokens(table *access.Table, today lease.Calendar) (list []*pb.TokenEnd) {
+func expiringTokens(table *access.Table, today lease.Date) (list []*pb.TokenEnd) {
 	near := slices.DeleteFunc(table.List(), func(x access.Token) bool {
 		left := x.Expires.Time().Sub(today.Time())
 		return x.Expires == 0 || x.Role == access.Join || left > expiryLookahead || left < -expiryLookback

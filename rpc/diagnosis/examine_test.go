@@ -22,7 +22,7 @@ func TestExamineTellsOfTokensThatEnd(t *testing.T) {
 			t.Fatal(refusal)
 		}
 	}
-	in := func(d time.Duration) lease.Calendar { return lease.CalendarOf(now.Add(d)) }
+	in := func(d time.Duration) lease.Date { return lease.DateOf(now.Add(d)) }
 	const day = 24 * time.Hour
 	for _, left := range []time.Duration{0, 400 * day, 31 * day, 29 * day, 2 * day, -day, -8 * day} {
 		x := access.Token{Role: access.Client, Description: "the build farm's", User: "ann", Expires: in(left)}
@@ -32,7 +32,7 @@ func TestExamineTellsOfTokensThatEnd(t *testing.T) {
 		give(x)
 	}
 	var got []string
-	for _, x := range expiringTokens(table, lease.CalendarOf(now)) {
+	for _, x := range expiringTokens(table, lease.DateOf(now)) {
 		got = append(got, x.Role+" "+x.Expires)
 		if text := x.String(); len(x.Id) != 2*access.IDBytes || strings.Contains(text, "farm") || strings.Contains(text, "ann") {
 			t.Errorf("it tells %s", text)
@@ -44,7 +44,7 @@ func TestExamineTellsOfTokensThatEnd(t *testing.T) {
 	for range 2 * maxExpiringTokens {
 		give(access.Token{Role: access.Viewer, Expires: in(day)})
 	}
-	if n := len(expiringTokens(table, lease.CalendarOf(now))); n != maxExpiringTokens {
+	if n := len(expiringTokens(table, lease.DateOf(now))); n != maxExpiringTokens {
 		t.Errorf("%d are told of, want at most %d", n, maxExpiringTokens)
 	}
 	if expiringTokens(nil, 0) != nil {

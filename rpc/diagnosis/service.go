@@ -25,8 +25,8 @@ type Node interface {
 	ID() string
 	Name() string
 	Peers() []cluster.Peer
-	ReadStale(func(*lease.Book)) fsm.Status
-	Access() (*access.Table, lease.Calendar)
+	ReadStale(func(*lease.Ledger)) fsm.Status
+	Access() (*access.Table, lease.Date)
 	Understands() uint32
 	Raised() []lease.Alarm
 	Facts() cluster.Facts

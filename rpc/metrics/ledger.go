@@ -22,7 +22,7 @@ const maxMirroredSeries = 10_000
 // poolMetrics exports metrics from this node's copy of the replicated state. All nodes export the same values, although
 // followers can lag. A graph should therefore take the maximum over the nodes, not the sum.
 type poolMetrics struct {
-	read                                   func(func(*lease.Book)) fsm.Status
+	read                                   func(func(*lease.Ledger)) fsm.Status
 	nodeAlarms                             func() []lease.Alarm
 	total, inUse, reserved, booked, queued *prometheus.Desc
 	expiring, expiry, ending               *prometheus.Desc
@@ -31,7 +31,7 @@ type poolMetrics struct {
 }
 
 // NewLedger returns a collector that reads pools, sessions and alarms at each scrape.
-func NewLedger(read func(func(*lease.Book)) fsm.Status, nodeAlarms func() []lease.Alarm) prometheus.Collector {
+func NewLedger(read func(func(*lease.Ledger)) fsm.Status, nodeAlarms func() []lease.Alarm) prometheus.Collector {
 	pool := func(name, help string) *prometheus.Desc {
 		return prometheus.NewDesc("seatkeeper_pool_"+name, help, []string{"tenant", "vendor", "feature", "version"}, nil)
 	}
@@ -72,7 +72,7 @@ func (m *poolMetrics) Collect(to chan<- prometheus.Metric) {
 	var pools []lease.PoolStatus
 	var sessions, unleased, leases int
 	var alarms []lease.Alarm
-	status := m.read(func(b *lease.Book) {
+	status := m.read(func(b *lease.Ledger) {
 		pools = b.Pools("")
 		sessions, leases = b.Counts()
 		unleased, _ = b.Unleased()
@@ -145,7 +145,7 @@ func withinLimits(pools []lease.PoolStatus) []lease.PoolStatus {
 	})
 }
 
-func firstEnd(ends []lease.End) (at lease.Calendar, seats int) {
+func firstEnd(ends []lease.End) (at lease.Date, seats int) {
 	for _, e := range ends {
 		if at == 0 || e.At < at {
 			at, seats = e.At, 0

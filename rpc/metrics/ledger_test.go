@@ -13,14 +13,14 @@ import (
 
 func TestTheEndOfAPoolIsThatOfItsNextSeats(t *testing.T) {
 	const soon, late = 2_000_000_000_000, 2_100_000_000_000
-	line := func(serial, variant string, count int, expiry lease.Calendar) lease.Entitlement {
+	line := func(serial, variant string, count int, expiry lease.Date) lease.Entitlement {
 		return lease.Entitlement{Feature: "cad", Version: "1", Serial: serial, Count: count, Expiry: expiry, Profile: lease.DefaultProfile, Terms: lease.Terms{Variant: variant}}
 	}
-	b := lease.NewBook()
-	b.Apply(1, lease.InstallLicence{Licence: lease.Licence{ID: "L", Vendor: "acme", Tenant: "t", Entitlements: []lease.Entitlement{
+	b := lease.NewLedger()
+	b.Apply(1, lease.InstallLicense{Licence: lease.License{ID: "L", Vendor: "acme", Tenant: "t", Entitlements: []lease.Entitlement{
 		line("1", "a", 1, late), line("2", "b", 2, soon), line("3", "b", 4, late), line("4", "c", 8, soon), line("5", "d", 16, 0)}}})
 	registry := prometheus.NewRegistry()
-	registry.MustRegister(NewLedger(func(read func(*lease.Book)) fsm.Status { read(b); return fsm.Status{} }, func() []lease.Alarm { return nil }))
+	registry.MustRegister(NewLedger(func(read func(*lease.Ledger)) fsm.Status { read(b); return fsm.Status{} }, func() []lease.Alarm { return nil }))
 	families, err := registry.Gather()
 	got := map[string]float64{}
 	for _, f := range families {
@@ -40,11 +40,11 @@ func TestMirroredPoolsHaveMetricsAndNoInventedExpiry(t *testing.T) {
 	for i := range features {
 		pools = append(pools, pool("27000@lic1", fmt.Sprint("f", i)))
 	}
-	b := lease.NewBook()
+	b := lease.NewLedger()
 	claim := b.Apply(1, lease.ClaimMirror{Tenant: "t", Name: "old", Process: "p", StaleAfter: time.Minute}).Claim
 	b.Apply(2, lease.UpdateMirror{Tenant: "t", Name: "old", Claim: claim, Pools: pools, Complete: true})
 	registry := prometheus.NewRegistry()
-	registry.MustRegister(NewLedger(func(read func(*lease.Book)) fsm.Status { read(b); return fsm.Status{} }, func() []lease.Alarm { return nil }))
+	registry.MustRegister(NewLedger(func(read func(*lease.Ledger)) fsm.Status { read(b); return fsm.Status{} }, func() []lease.Alarm { return nil }))
 	families, err := registry.Gather() // fails if two series have the same labels
 	if err != nil {
 		t.Fatal(err)

@@ -8,13 +8,13 @@ import (
 )
 
 type mirrorAges struct {
-	read func(func(*lease.Book)) fsm.Status
+	read func(func(*lease.Ledger)) fsm.Status
 	age  *prometheus.Desc
 }
 
 // NewMirrors returns a collector for the age of each mirror's last report. The age keeps growing even if no mirror
 // process is running.
-func NewMirrors(read func(func(*lease.Book)) fsm.Status) prometheus.Collector {
+func NewMirrors(read func(func(*lease.Ledger)) fsm.Status) prometheus.Collector {
 	return &mirrorAges{read, prometheus.NewDesc("seatkeeper_mirror_report_age_seconds",
 		"Seconds since the mirror last received a report from the third-party license server.", []string{"tenant", "mirror"}, nil)}
 }
@@ -23,7 +23,7 @@ func (c *mirrorAges) Describe(to chan<- *prometheus.Desc) { to <- c.age }
 
 func (c *mirrorAges) Collect(to chan<- prometheus.Metric) {
 	var list []lease.MirrorStatus
-	c.read(func(b *lease.Book) { list = b.Mirrors("") })
+	c.read(func(b *lease.Ledger) { list = b.Mirrors("") })
 	for _, m := range list {
 		to <- prometheus.MustNewConstMetric(c.age, prometheus.GaugeValue, m.ReportAge.Seconds(), m.Tenant, m.Name)
 	}

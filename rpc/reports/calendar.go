@@ -34,9 +34,9 @@ func startOfDay(year int, month time.Month, day int, zone *time.Location) time.T
 
 // edges returns the start and the end of a period, and the starts of the units between them. It returns nil if there
 // would be more than the given number of steps.
-func (next calendarUnit) edges(from, to lease.Calendar, zone *time.Location, limit int) []lease.Calendar {
-	var edges []lease.Calendar
-	for date := from; date < to; date = max(lease.CalendarOf(next(date.Time().In(zone))), date+1) {
+func (next calendarUnit) edges(from, to lease.Date, zone *time.Location, limit int) []lease.Date {
+	var edges []lease.Date
+	for date := from; date < to; date = max(lease.DateOf(next(date.Time().In(zone))), date+1) {
 		if edges = append(edges, date); len(edges) > limit {
 			return nil
 		}

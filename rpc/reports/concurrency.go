@@ -82,7 +82,7 @@ func stepOf(req *pb.ConcurrencyRequest) (calendarUnit, *time.Location, error) {
 
 // chart adds up the pieces of a concurrency report.
 type chart struct {
-	edges     []lease.Calendar
+	edges     []lease.Date
 	known     []int64 // the milliseconds of each step that have data
 	lines     map[featureKey]*line
 	drawn     int // the number of lines that have steps
@@ -99,7 +99,7 @@ type line struct {
 type step struct{ peak, charged, denials int64 }
 
 // stepAt returns the step that contains a date, or -1.
-func (c *chart) stepAt(date lease.Calendar) int {
+func (c *chart) stepAt(date lease.Date) int {
 	if i := sort.Search(len(c.edges), func(i int) bool { return c.edges[i] > date }); i < len(c.edges) {
 		return i - 1
 	}
@@ -162,16 +162,16 @@ func (c *chart) points() (points []*pb.ConcurrencyPoint) {
 type capacityHistory []capacityPeriod
 
 type capacityPeriod struct {
-	from, to lease.Calendar
+	from, to lease.Date
 	seats    int64
 }
 
 // add appends the capacity of a piece that ends at the given date.
-func (h *capacityHistory) add(steps []*hv1.Step, end lease.Calendar) {
+func (h *capacityHistory) add(steps []*hv1.Step, end lease.Date) {
 	for i, s := range steps {
-		p := capacityPeriod{lease.Calendar(s.Date), end, s.Seats}
+		p := capacityPeriod{lease.Date(s.Date), end, s.Seats}
 		if i+1 < len(steps) {
-			p.to = lease.Calendar(steps[i+1].Date)
+			p.to = lease.Date(steps[i+1].Date)
 		}
 		if n := len(*h); n > 0 && (*h)[n-1].to == p.from && (*h)[n-1].seats == p.seats {
 			(*h)[n-1].to = p.to
@@ -182,7 +182,7 @@ func (h *capacityHistory) add(steps []*hv1.Step, end lease.Calendar) {
 }
 
 // highest returns the highest number of seats in a period. The result is unknown if the feature was uncounted.
-func (h capacityHistory) highest(from, to lease.Calendar) (seats int64, known bool) {
+func (h capacityHistory) highest(from, to lease.Date) (seats int64, known bool) {
 	for _, p := range h[sort.Search(len(h), func(i int) bool { return h[i].to > from }):] {
 		if p.from >= to {
 			break

@@ -18,8 +18,8 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// mixedLicence has shared seats, license tokens, a suite and an unused feature.
-const mixedLicence = `seatkeeper-license/1
+// mixedLicense has shared seats, license tokens, a suite and an unused feature.
+const mixedLicense = `seatkeeper-license/1
 license: mixed
 vendor: acme
 tenant: default
@@ -62,7 +62,7 @@ serial: 5
 
 func newMixedSite(t *testing.T) *site {
 	s := newEmptySite(t)
-	l := must(license.Parse([]byte(mixedLicence)))
+	l := must(license.Parse([]byte(mixedLicense)))
 	l.Entitlements = append(l.Entitlements, lease.Entitlement{Feature: "office", Version: "1.0", Count: 3, Serial: "6",
 		Package: lease.Package{Suite: true, Components: []lease.Component{{Feature: "draw", Count: 1}, {Feature: "paint", Count: 1}}}})
 	if refusal := s.Install(l); refusal != nil {
@@ -116,7 +116,7 @@ func (s *site) workRandomly(random *rand.Rand, steps int, each func()) (truth []
 	features := []string{"cad", "sim", "cfd", "draw", "paint"}
 	for range steps {
 		o := observed{from: s.Now(), inUse: map[string]int{}}
-		s.ReadStale(func(b *lease.Book) {
+		s.ReadStale(func(b *lease.Ledger) {
 			for _, p := range b.Pools("") {
 				o.inUse[p.Feature] += p.InUse
 			}

@@ -78,5 +78,5 @@ func parsePageToken(token string) (k history.Key, err error) {
 	if len(fields) != len(numbers) || numbers[0] < 1 || numbers[0] > latestDate || numbers[1] == math.MinInt64 {
 		return k, decode.ErrPageToken
 	}
-	return history.Key{Position: history.Position{Date: lease.Calendar(numbers[0]), Index: numbers[1]}, Number: numbers[2]}, nil
+	return history.Key{Position: history.Position{Date: lease.Date(numbers[0]), Index: numbers[1]}, Number: numbers[2]}, nil
 }

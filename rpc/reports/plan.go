@@ -67,7 +67,7 @@ func (s *Service) planInput(ctx context.Context, r *pb.PlanRequest) (in plan.Inp
 	if err != nil {
 		return in, nil, false, err
 	}
-	s.node.ReadStale(func(b *lease.Book) { in.Pools, in.Policy = b.Pools(tenant), lease.SitePolicy(b.Policy(tenant)) })
+	s.node.ReadStale(func(b *lease.Ledger) { in.Pools, in.Policy = b.Pools(tenant), lease.SitePolicy(b.Policy(tenant)) })
 	if r.GetPolicy() != nil {
 		trial, err := s.decodePolicy(span, r.GetPolicy())
 		if err != nil {
@@ -81,12 +81,12 @@ func (s *Service) planInput(ctx context.Context, r *pb.PlanRequest) (in plan.Inp
 	err = s.read(ctx, s.historySlots, func(r reader) error {
 		in.Feature, in.From, in.To = q.Feature, q.From, min(cmp.Or(q.To, r.Now()), r.Now())
 		add := func(l *hv1.Lease) bool {
-			if l.Pool.Feature != q.Feature || lease.Calendar(l.Start) >= in.To {
+			if l.Pool.Feature != q.Feature || lease.Date(l.Start) >= in.To {
 				return true
 			}
 			return in.AddLease(&lease.UsageRecord{Lease: lease.ID(l.Id), Tenant: l.Pool.Tenant, Vendor: l.Pool.Vendor, Feature: l.Pool.Feature,
 				Version: l.Pool.Version, Count: int(l.Count), Session: history.SessionOf(l.Session), Principal: countedAs(l.Holder),
-				StartDate: lease.Calendar(l.Start), EndDate: lease.Calendar(l.Date), Reason: lease.Release(l.Reason),
+				StartDate: lease.Date(l.Start), EndDate: lease.Date(l.Date), Reason: lease.Release(l.Reason),
 				InstanceID: l.InstanceId, Wait: time.Duration(l.Wait) * time.Millisecond})
 		}
 		if err := r.LiveLeases(q.Filter, add); err != nil {
@@ -96,9 +96,9 @@ func (s *Service) planInput(ctx context.Context, r *pb.PlanRequest) (in plan.Inp
 			return err
 		}
 		err := r.Attempts(history.Listing{Filter: q.Filter, From: q.From, To: q.To}, func(d *hv1.Denial) bool {
-			return in.AddDenial(&usage.Denial{Date: lease.Calendar(d.Date), Tenant: d.Pool.Tenant, Vendor: d.Pool.Vendor, Feature: d.Pool.Feature,
+			return in.AddDenial(&usage.Denial{Date: lease.Date(d.Date), Tenant: d.Pool.Tenant, Vendor: d.Pool.Vendor, Feature: d.Pool.Feature,
 				Version: d.Pool.Version, Count: int(d.Count), Session: history.SessionOf(d.Session), Principal: countedAs(d.Holder),
-				Reason: lease.Reason(d.Reason), Final: d.Final, Queued: lease.Calendar(d.Queued), InstanceID: d.InstanceId, Wait: time.Duration(d.Wait) * time.Millisecond})
+				Reason: lease.Reason(d.Reason), Final: d.Final, Queued: lease.Date(d.Queued), InstanceID: d.InstanceId, Wait: time.Duration(d.Wait) * time.Millisecond})
 		})
 		if err != nil {
 			return err

@@ -123,8 +123,8 @@ func (s *site) submit(user, instance string) {
 
 func newSiteWithSim(t *testing.T) *site {
 	s := newSite(t, 1)
-	s.apply(lease.InstallLicence{Licence: lease.Licence{ID: "sim", Vendor: "acme", Tenant: lease.DefaultTenant, Entitlements: []lease.Entitlement{
-		{Feature: "sim", Version: "1", Serial: "sim", Count: 2, Share: lease.ShareRule{MaxSessions: 1}, Profile: lease.Profile{Lifespan: lease.MaxLifespan}}}}})
+	s.apply(lease.InstallLicense{Licence: lease.License{ID: "sim", Vendor: "acme", Tenant: lease.DefaultTenant, Entitlements: []lease.Entitlement{
+		{Feature: "sim", Version: "1", Serial: "sim", Count: 2, Share: lease.ShareRule{MaxSessions: 1}, Profile: lease.Profile{Lifespan: lease.MaxTTL}}}}})
 	return s
 }
 

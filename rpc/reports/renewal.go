@@ -43,7 +43,7 @@ func (s *Service) Renewal(ctx context.Context, req *pb.RenewalRequest) (*pb.Rene
 	}
 	report := &renewal{features: map[featureKey]*featureUse{}, named: map[featureKey]featureKey{}, users: map[string]int{},
 		prices: &prices{node: s.node, known: map[featureKey]*int64{}}}
-	s.node.ReadStale(func(b *lease.Book) {
+	s.node.ReadStale(func(b *lease.Ledger) {
 		for _, c := range b.Capacities(q.Tenant) {
 			if (q.Vendor == "" || q.Vendor == c.Vendor || c.Mirrored && c.Vendor == lease.UnknownVendor) && (q.Feature == "" || q.Feature == c.Feature) {
 				f := report.feature(featureKey{c.Tenant, c.Vendor, c.Feature, ""})

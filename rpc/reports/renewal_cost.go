@@ -27,7 +27,7 @@ type prices struct {
 func (p *prices) of(k featureKey) (cents int64, found bool) {
 	if _, cached := p.known[k]; !cached {
 		p.known[k] = nil
-		p.node.ReadStale(func(b *lease.Book) {
+		p.node.ReadStale(func(b *lease.Ledger) {
 			if cents, found := b.PriceOf(k.tenant, k.vendor, k.feature, k.version); found {
 				p.known[k] = &cents
 			}
@@ -58,13 +58,13 @@ type costReport struct {
 	report *renewal
 	by     hv1.Part
 	zone   *time.Location
-	months []lease.Calendar // the edges of the remaining months
+	months []lease.Date // the edges of the remaining months
 	used   map[featureKey]map[string]int64
 	names  int
 	rows   []*pb.RenewalCost
 }
 
-func newCostReport(report *renewal, by hv1.Part, months []lease.Calendar, zone *time.Location) *costReport {
+func newCostReport(report *renewal, by hv1.Part, months []lease.Date, zone *time.Location) *costReport {
 	return &costReport{report: report, by: by, zone: zone, months: months, used: map[featureKey]map[string]int64{}}
 }
 
@@ -143,7 +143,7 @@ func (c *costReport) closeMonth() {
 
 // yearlyCostTime returns the yearly cost of a feature's licensed seats, in cents, multiplied by the milliseconds of a
 // period for which they were licensed.
-func (c *costReport) yearlyCostTime(k featureKey, f *featureUse, from, to lease.Calendar) (total float64) {
+func (c *costReport) yearlyCostTime(k featureKey, f *featureUse, from, to lease.Date) (total float64) {
 	uses := f.versions
 	if pools := f.pools(); len(pools) == 1 && (f.unversioned() || pools[0].Mirrored && pools[0].Version == "") {
 		uses = map[string]*poolUse{pools[0].Version: &f.all}
@@ -155,7 +155,7 @@ func (c *costReport) yearlyCostTime(k featureKey, f *featureUse, from, to lease.
 		k.version = version
 		price, _ := c.report.prices.of(k)
 		use := uses[version]
-		add := func(seats int64, start, end lease.Calendar) {
+		add := func(seats int64, start, end lease.Date) {
 			total += float64(price) * float64(max(seats, 0)) * float64(max(min(end, to)-max(start, from), 0))
 		}
 		// A recorded number of seats lasts until the next one, even through a gap.

@@ -22,7 +22,7 @@ const (
 type poolUse struct {
 	peak, charged, full, lastUse int64
 	// usedUnrecorded is the start of the first piece in which seats were used before their number was recorded, or 0.
-	usedUnrecorded lease.Calendar
+	usedUnrecorded lease.Date
 	refused        bool
 	capacity       capacityHistory
 	// levels has the time for which each number of seats was in use. demand counts the requests by the number of seats
@@ -80,7 +80,7 @@ func (u *poolUse) add(p *history.Piece, t *hv1.Timeline) {
 
 // assumeCapacity applies a mirrored pool's current seats to the time before its capacity was recorded. It reports whether that
 // has changed the timeline.
-func assumeCapacity(t *hv1.Timeline, from lease.Calendar, seats int64) (changed bool) {
+func assumeCapacity(t *hv1.Timeline, from lease.Date, seats int64) (changed bool) {
 	if t.Capacity == nil {
 		t.Capacity, changed = []*hv1.Step{{Date: int64(from), Seats: seats}}, true
 	}
@@ -101,9 +101,9 @@ func sum(list []int64) (total int64) {
 }
 
 // licensedAt returns the licensed seats at a date, or 0 if they are unknown or unlimited.
-func licensedAt(t *hv1.Timeline, date lease.Calendar) (seats int64) {
+func licensedAt(t *hv1.Timeline, date lease.Date) (seats int64) {
 	for _, step := range t.Capacity {
-		if lease.Calendar(step.Date) <= date {
+		if lease.Date(step.Date) <= date {
 			seats = max(step.Seats, 0)
 		}
 	}

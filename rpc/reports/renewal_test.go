@@ -31,7 +31,7 @@ func (s *site) renewal(r *pb.RenewalRequest) (map[string]*pb.RenewalPool, *pb.Re
 
 func (s *site) license(id, vendor, feature, version string, seats int) {
 	s.t.Helper()
-	if refusal := s.Install(lease.Licence{ID: id, Vendor: vendor, Tenant: lease.DefaultTenant,
+	if refusal := s.Install(lease.License{ID: id, Vendor: vendor, Tenant: lease.DefaultTenant,
 		Entitlements: []lease.Entitlement{{Feature: feature, Version: version, Serial: id, Count: seats}}}); refusal != nil {
 		s.t.Fatal(refusal)
 	}
@@ -73,7 +73,7 @@ func TestRenewalComparesEachPoolWithItsUse(t *testing.T) {
 
 func TestNothingIsRecommendedIfMostOfThePeriodIsMissing(t *testing.T) {
 	for _, c := range []struct {
-		known, missing lease.Calendar // days
+		known, missing lease.Date // days
 		want           bool
 	}{{0, 0, false}, {1, 0, true}, {1, 364, false}, {10, 2, true}, {60, 305, true}} {
 		gaps := history.Coverage{Gaps: []history.Gap{{From: 1, To: 1 + c.missing*history.Day, Reason: history.Missing}}}
@@ -162,7 +162,7 @@ func TestDaysFollowTheCalendarAcrossAClockChange(t *testing.T) {
 	for zone, want := range map[string][]float64{"Europe/Berlin": {24, 23, 24}, "America/Havana": {24, 24, 24}, "Asia/Beirut": {24, 23, 24}} {
 		location := must(time.LoadLocation(zone))
 		from := time.Date(2026, 3, 28, 0, 0, 0, 0, location)
-		edges := calendarUnits["day"].edges(lease.CalendarOf(from), lease.CalendarOf(from.AddDate(0, 0, 3)), location, 10)
+		edges := calendarUnits["day"].edges(lease.DateOf(from), lease.DateOf(from.AddDate(0, 0, 3)), location, 10)
 		for i, hours := range want {
 			if got := float64(edges[i+1]-edges[i]) / millisPerHour; math.Abs(got-hours) > 0 || len(edges) != 4 {
 				t.Errorf("%s: day %d of %d has %v hours, want %v", zone, i, len(edges)-1, got, hours)

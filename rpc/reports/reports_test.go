@@ -33,12 +33,12 @@ func newSite(t *testing.T, seats ...int) *site {
 	s.store = s.Open(history.Config{Dir: t.TempDir()})
 	t.Cleanup(s.store.Close)
 	s.api = New(s, nil)
-	l := lease.Licence{ID: "l", Vendor: "acme", Tenant: lease.DefaultTenant}
+	l := lease.License{ID: "l", Vendor: "acme", Tenant: lease.DefaultTenant}
 	for i, n := range seats {
 		l.Entitlements = append(l.Entitlements, lease.Entitlement{Feature: "cad", Version: fmt.Sprint(i + 1), Serial: fmt.Sprint(i), Count: n,
-			Share: lease.DefaultShareRule, Profile: lease.Profile{Lifespan: lease.MaxLifespan}})
+			Share: lease.DefaultShareRule, Profile: lease.Profile{Lifespan: lease.MaxTTL}})
 	}
-	s.apply(lease.InstallLicence{Licence: l})
+	s.apply(lease.InstallLicense{Licence: l})
 	return s
 }
 

@@ -29,7 +29,7 @@ type Node interface {
 	ID() string
 	Peers() []cluster.Peer
 	Leader() (fsm.Epoch, bool)
-	ReadStale(fn func(*lease.Book)) fsm.Status
+	ReadStale(fn func(*lease.Ledger)) fsm.Status
 	History() *history.Store
 }
 
@@ -106,7 +106,7 @@ func (s *Service) read(ctx context.Context, slots semaphore, fn func(reader) err
 }
 
 // coverage converts the coverage of a period that ends at the given date, and reports whether records are lacking.
-func (r reader) coverage(c history.Coverage, to lease.Calendar) (out *pb.Coverage, truncated bool) {
+func (r reader) coverage(c history.Coverage, to lease.Date) (out *pb.Coverage, truncated bool) {
 	if !r.current && (to == 0 || to > r.Now()) {
 		c.Gaps = append(c.Gaps, history.Gap{From: r.Now(), To: to, Reason: history.Missing})
 	}

@@ -29,7 +29,7 @@ func (s *Service) Usage(ctx context.Context, req *pb.UsageRequest) (*pb.UsageRes
 	})
 }
 
-func formatDate(millis int64) string { return decode.FormatDate(lease.Calendar(millis)) }
+func formatDate(millis int64) string { return decode.FormatDate(lease.Date(millis)) }
 
 // sessionText returns "" for a record from a debug log, which has no session.
 func sessionText(session []byte) string {

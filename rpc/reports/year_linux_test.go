@@ -29,7 +29,7 @@ var (
 func largeSite(b *testing.B, start time.Time) (*simulated.Site, func(), []simulated.Workload) {
 	const features, length = 50, 45 * time.Minute
 	site := simulated.NewSite("c1", start)
-	licence, policy := lease.Licence{ID: "l", Vendor: "acme", Tenant: lease.DefaultTenant}, lease.Policy{Tenant: lease.DefaultTenant}
+	license, policy := lease.License{ID: "l", Vendor: "acme", Tenant: lease.DefaultTenant}, lease.Policy{Tenant: lease.DefaultTenant}
 	prices := lease.SetPrices{Tenant: lease.DefaultTenant}
 	for g := range 20 {
 		policy.Groups = append(policy.Groups, lease.PolicyGroup{Name: fmt.Sprint("group-", g), Members: []string{fmt.Sprintf("team%02d-*", g)}})
@@ -44,12 +44,12 @@ func largeSite(b *testing.B, start time.Time) (*simulated.Site, func(), []simula
 				IP: fmt.Sprintf("10.0.%d.%d", u/250, u%250), Project: fmt.Sprint("project-", u/10%40)})
 		}
 		load := 1.6 * rate * length.Hours()
-		licence.Entitlements = append(licence.Entitlements, lease.Entitlement{Feature: w.Feature, Version: "1.0", Serial: w.Feature, Count: int(load + math.Sqrt(load))})
+		license.Entitlements = append(license.Entitlements, lease.Entitlement{Feature: w.Feature, Version: "1.0", Serial: w.Feature, Count: int(load + math.Sqrt(load))})
 		prices.Changes = append(prices.Changes, lease.PriceChange{PriceKey: lease.PriceKey{Vendor: "acme", Feature: w.Feature}, Cents: 1000_00})
 		workloads = append(workloads, w)
 	}
 	return site, func() {
-		if refusal := cmp.Or(site.Install(licence), site.Apply(lease.ApplyPolicy{Policy: policy}).Refusal, site.Apply(prices).Refusal); refusal != nil {
+		if refusal := cmp.Or(site.Install(license), site.Apply(lease.ApplyPolicy{Policy: policy}).Refusal, site.Apply(prices).Refusal); refusal != nil {
 			b.Fatal(refusal)
 		}
 	}, workloads
@@ -73,7 +73,7 @@ func recordYear(b *testing.B, config history.Config, end time.Time) {
 	first := simulate(history.Config{Dir: b.TempDir()}, sunday, sunday.Add(week+2*time.Hour))
 	defer first.Close()
 	var chunks []*history.Chunk
-	has, weekEnd := must(first.Inventory(ctx)), history.Before(lease.CalendarOf(sunday.Add(week)))
+	has, weekEnd := must(first.Inventory(ctx)), history.Before(lease.DateOf(sunday.Add(week)))
 	for _, part := range has.Beyond(&history.Inventory{}, weekEnd) {
 		if err := first.Export(ctx, part, func(c *history.Chunk) error { chunks = append(chunks, c); return nil }); err != nil {
 			b.Fatal(err)

@@ -37,7 +37,7 @@ func Start(t *testing.T) *Cluster {
 	if err != nil {
 		t.Fatal(err)
 	}
-	c := &Cluster{signer, prometheus.NewRegistry(), t, &node{started: time.Now(), book: lease.NewBook()}, bufconn.Listen(1 << 16)}
+	c := &Cluster{signer, prometheus.NewRegistry(), t, &node{started: time.Now(), ledger: lease.NewLedger()}, bufconn.Listen(1 << 16)}
 	server, err := rpc.New(rpc.Config{Node: c.node, TrustedKeys: []string{verifier}, Registerer: c.Metrics, Gatherer: c.Metrics})
 	if err != nil {
 		t.Fatal(err)
@@ -78,14 +78,14 @@ func (c *Cluster) Apply(cmd lease.Command) *lease.Reply {
 }
 
 // Read runs the callback on the replicated state.
-func (c *Cluster) Read(fn func(*lease.Book)) { c.node.ReadStale(fn) }
+func (c *Cluster) Read(fn func(*lease.Ledger)) { c.node.ReadStale(fn) }
 
 // LogBytes returns the total size of the commands that have been proposed.
 func (c *Cluster) LogBytes() int64 { return c.node.logged.Load() }
 
 // License installs a license for the given number of seats of a feature. The seats cannot be shared.
 func (c *Cluster) License(feature string, count int) {
-	if r := c.Apply(lease.InstallLicence{Licence: lease.Licence{ID: feature, Vendor: "acme", Tenant: lease.DefaultTenant,
+	if r := c.Apply(lease.InstallLicense{Licence: lease.License{ID: feature, Vendor: "acme", Tenant: lease.DefaultTenant,
 		Entitlements: []lease.Entitlement{{Feature: feature, Version: "1.0", Count: count, Serial: feature, Profile: lease.DefaultProfile}}}}); r.Refusal != nil {
 		c.t.Fatal(r.Refusal)
 	}
@@ -96,29 +96,29 @@ type node struct {
 	started  time.Time
 	logged   atomic.Int64
 
-	mu    sync.Mutex
-	book  *lease.Book
-	index uint64
+	mu     sync.Mutex
+	ledger *lease.Ledger
+	index  uint64
 }
 
 func (n *node) apply(cmd lease.Command) cluster.Applied {
 	n.index++
-	reply := n.book.Apply(n.index, cmd)
-	n.book.TakeEvents()
-	return cluster.Applied{Index: n.index, Term: 1, Now: n.book.Now(), Reply: &reply}
+	reply := n.ledger.Apply(n.index, cmd)
+	n.ledger.TakeEvents()
+	return cluster.Applied{Index: n.index, Term: 1, Now: n.ledger.Now(), Reply: &reply}
 }
 
 // ReadStale advances cluster time and expires the leases that are due, as a leader would. It then runs the callback.
-func (n *node) ReadStale(fn func(*lease.Book)) fsm.Status {
+func (n *node) ReadStale(fn func(*lease.Ledger)) fsm.Status {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.book.Advance(lease.Time(time.Since(n.started)), lease.CalendarOf(time.Now()))
+	n.ledger.Advance(lease.Time(time.Since(n.started)), lease.DateOf(time.Now()))
 	n.apply(lease.Tick{})
-	for due := n.book.Due(1); len(due) > 0; due = n.book.Due(1) {
+	for due := n.ledger.Due(1); len(due) > 0; due = n.ledger.Due(1) {
 		n.apply(due[0])
 	}
-	fn(n.book)
-	return fsm.Status{ClusterID: "rpctest", AppliedIndex: n.index, AppliedTerm: 1, Now: n.book.Now(), Calendar: n.book.Calendar(), LogVersion: fsm.LatestVersion}
+	fn(n.ledger)
+	return fsm.Status{ClusterID: "rpctest", AppliedIndex: n.index, AppliedTerm: 1, Now: n.ledger.Now(), Calendar: n.ledger.Calendar(), LogVersion: fsm.LatestVersion}
 }
 
 func (n *node) Propose(_ context.Context, cmd lease.Command) (applied cluster.Applied, err error) {
@@ -127,19 +127,19 @@ func (n *node) Propose(_ context.Context, cmd lease.Command) (applied cluster.Ap
 		return applied, err
 	}
 	n.logged.Add(int64(len(encoded)))
-	n.ReadStale(func(*lease.Book) { applied = n.apply(cmd) })
+	n.ReadStale(func(*lease.Ledger) { applied = n.apply(cmd) })
 	return applied, nil
 }
 
-func (n *node) Read(_ context.Context, fn func(*lease.Book)) (fsm.Status, error) {
+func (n *node) Read(_ context.Context, fn func(*lease.Ledger)) (fsm.Status, error) {
 	return n.ReadStale(fn), nil
 }
 
-func (*node) Access() (*access.Table, lease.Calendar) { return nil, 0 }
-func (*node) Leader() (fsm.Epoch, bool)               { return fsm.Epoch{Index: 1, Term: 1, Node: "n1"}, true }
-func (*node) Leading() bool                           { return true }
-func (*node) EntryTime() time.Duration                { return 0 }
-func (*node) Peers() []cluster.Peer                   { return nil }
-func (*node) ID() string                              { return "n1" }
-func (*node) Name() string                            { return "n1" }
-func (*node) Mark() fsm.Mark                          { return fsm.Mark{} }
+func (*node) Access() (*access.Table, lease.Date) { return nil, 0 }
+func (*node) Leader() (fsm.Epoch, bool)           { return fsm.Epoch{Index: 1, Term: 1, Node: "n1"}, true }
+func (*node) Leading() bool                       { return true }
+func (*node) EntryTime() time.Duration            { return 0 }
+func (*node) Peers() []cluster.Peer               { return nil }
+func (*node) ID() string                          { return "n1" }
+func (*node) Name() string                        { return "n1" }
+func (*node) Mark() fsm.Mark                      { return fsm.Mark{} }

@@ -39,8 +39,8 @@ const (
 
 // Node is the part of a cluster node that sign-in uses. rpc.Node documents its methods.
 type Node interface {
-	Access() (*access.Table, lease.Calendar)
-	Read(ctx context.Context, fn func(*lease.Book)) (fsm.Status, error)
+	Access() (*access.Table, lease.Date)
+	Read(ctx context.Context, fn func(*lease.Ledger)) (fsm.Status, error)
 	Propose(ctx context.Context, cmd lease.Command) (cluster.Applied, error)
 }
 
@@ -83,7 +83,7 @@ func (s *Service) SignInFinish(ctx context.Context, r *pb.SignInFinishRequest) (
 		return nil, apierror.Invalid("code or verifier is missing; call /v1/signin/start first")
 	}
 	// An authorization code works only once, so redeem it only on the leader, which can create the access token.
-	if _, err := s.node.Read(ctx, func(*lease.Book) {}); err != nil {
+	if _, err := s.node.Read(ctx, func(*lease.Ledger) {}); err != nil {
 		return nil, err
 	}
 	person, err := s.provider.redeem(ctx, r.GetRedirectUri(), r.GetCode(), r.GetVerifier())
@@ -127,14 +127,14 @@ func (s *Service) issue(ctx context.Context, token access.Token, by string) (sec
 		}
 	}
 	secret = auth.Mint(&token)
-	token.Description, token.Expires = description, now+lease.Calendar(s.provider.ValidFor.Milliseconds())
+	token.Description, token.Expires = description, now+lease.Date(s.provider.ValidFor.Milliseconds())
 	return secret, s.replicate(ctx, fsm.CreateToken{Token: token, By: by})
 }
 
 // tokensToRevoke selects the access tokens to revoke during a sign-in. If the new token would put the user over
 // maxPerPerson, the user's oldest tokens are selected first. Expired tokens of any user are selected next. The given
 // list must be ordered oldest first.
-func tokensToRevoke(signedIn []access.Token, next access.Token, now lease.Calendar) []string {
+func tokensToRevoke(signedIn []access.Token, next access.Token, now lease.Date) []string {
 	var own, expired []string
 	for _, t := range signedIn {
 		if t.Expired(now) {

@@ -35,11 +35,11 @@ func roles(names ...any) map[string]any { return map[string]any{"roles": names} 
 // tokenNode is a leader that keeps only tokens.
 type tokenNode struct {
 	table *access.Table
-	now   lease.Calendar
+	now   lease.Date
 }
 
-func (n *tokenNode) Access() (*access.Table, lease.Calendar) { return n.table, n.now }
-func (n *tokenNode) Read(context.Context, func(*lease.Book)) (fsm.Status, error) {
+func (n *tokenNode) Access() (*access.Table, lease.Date) { return n.table, n.now }
+func (n *tokenNode) Read(context.Context, func(*lease.Ledger)) (fsm.Status, error) {
 	return fsm.Status{}, nil
 }
 func (n *tokenNode) Propose(_ context.Context, cmd lease.Command) (a cluster.Applied, err error) {
@@ -152,7 +152,7 @@ func TestSignInsDoNotPileUp(t *testing.T) {
 	if list := r.node.table.List(); len(list) != 1+maxPerPerson || slices.Contains(list, *oldest) {
 		t.Errorf("%d tokens, or the oldest is among them", len(list))
 	}
-	r.node.now += lease.Calendar(time.Hour.Milliseconds())
+	r.node.now += lease.Date(time.Hour.Milliseconds())
 	must(r.signIn(claims{"name": "kim"}))
 	if got, want := len(r.node.table.List()), 2+maxPerPerson-maxRevocations; got != want {
 		t.Errorf("%d tokens after all have expired, want %d", got, want)

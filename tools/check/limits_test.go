@@ -8,6 +8,7 @@ import (
 	"go/token"
 	"go/types"
 	"os"
+	"path/filepath"
 	"regexp"
 	"strconv"
 	"strings"
@@ -88,7 +89,7 @@ func TestEveryLimitIsDocumented(t *testing.T) {
 		code, _ := check.Check(dir, fileSet, packageFiles(t, dir), nil) // fails for want of imports
 		for _, name := range code.Scope().Names() {
 			c, ok := code.Scope().Lookup(name).(*types.Const)
-			if !ok || c.Val().Kind() != constant.Int {
+			if !ok || c.Val().Kind() != constant.Int || filepath.Base(fileSet.Position(c.Pos()).Filename) == "deprecated.go" {
 				continue
 			}
 			full := code.Name() + "." + name

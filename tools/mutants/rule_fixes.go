@@ -120,7 +120,7 @@ var ruleFixes = []mutant{
 	// Tokens, suites and caps.
 	{
 		name: "payer-overdraft", what: "token and suite features cannot use the payer's overdraft",
-		edits: []edit{{"lease/licence_totals.go", "b.seatsOf(payer) * p.Draw.Per", "b.state[payer].total * p.Draw.Per"}},
+		edits: []edit{{"lease/license_totals.go", "b.seatsOf(payer) * p.Draw.Per", "b.state[payer].total * p.Draw.Per"}},
 		tests: []test{invariant("forms")},
 	},
 	{
@@ -242,7 +242,7 @@ var ruleFixes = []mutant{
 	},
 	{
 		name: "quota-places", what: "all tenants share one quota of queue entries",
-		edits: []edit{{"lease/queue.go", "b.queue.n >= MaxPlaces && b.legacy()", "b.queue.n >= MaxPlaces"}},
+		edits: []edit{{"lease/queue.go", "b.queue.n >= MaxQueueEntries && b.legacy()", "b.queue.n >= MaxQueueEntries"}},
 		tests: []test{quotas},
 	},
 	{

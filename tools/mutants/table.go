@@ -214,8 +214,8 @@ var single = []mutant{
 		name: "stamp", what: "applying an entry reads the local clock",
 		edits: []edit{{
 			"fsm/fsm.go",
-			"f.book.Advance(lease.Time(e.Stamp),",
-			"now := lease.Time(e.Stamp)\nif l.Index > 30 { now = lease.Time(mutantUptime()) }\nf.book.Advance(now,",
+			"f.ledger.Advance(lease.Time(e.Stamp),",
+			"now := lease.Time(e.Stamp)\nif l.Index > 30 { now = lease.Time(mutantUptime()) }\nf.ledger.Advance(now,",
 		}},
 	},
 	{

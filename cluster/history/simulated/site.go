@@ -19,7 +19,7 @@ import (
 type Site struct {
 	mu       sync.Mutex
 	cluster  string
-	book     *lease.Book
+	ledger   *lease.Ledger
 	index    uint64
 	sessions uint64
 	stores   []*history.Store
@@ -28,7 +28,7 @@ type Site struct {
 
 // NewSite returns an empty ledger whose first entry will have the given date.
 func NewSite(cluster string, start time.Time) *Site {
-	s := &Site{cluster: cluster, book: lease.NewBook()}
+	s := &Site{cluster: cluster, ledger: lease.NewLedger()}
 	s.date.Store(start.UnixMilli())
 	return s
 }
@@ -41,7 +41,7 @@ func (s *Site) Open(cfg history.Config) *history.Store {
 	cfg.View, cfg.Wall = s.View, s.Now
 	store := history.Open(cfg)
 	if s.index > 0 {
-		store.Restored(s.cluster, s.index, s.book)
+		store.Restored(s.cluster, s.index, s.ledger)
 	}
 	s.stores = append(s.stores, store)
 	return store
@@ -59,15 +59,15 @@ func (s *Site) Close(store *history.Store) {
 func (s *Site) View() history.View {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return history.View{Cluster: s.cluster, Index: s.index, Ledger: s.book.Freeze()}
+	return history.View{Cluster: s.cluster, Index: s.index, Ledger: s.ledger.Freeze()}
 }
 
 // ReadStale runs a function on the ledger.
-func (s *Site) ReadStale(fn func(*lease.Book)) fsm.Status {
+func (s *Site) ReadStale(fn func(*lease.Ledger)) fsm.Status {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	fn(s.book)
-	return fsm.Status{ClusterID: s.cluster, AppliedIndex: s.index, Now: s.book.Now(), Calendar: s.book.Calendar()}
+	fn(s.ledger)
+	return fsm.Status{ClusterID: s.cluster, AppliedIndex: s.index, Now: s.ledger.Now(), Calendar: s.ledger.Calendar()}
 }
 
 // Now returns the simulated time.
@@ -84,18 +84,18 @@ func (s *Site) ApplyAfter(d time.Duration, cmd lease.Command) lease.Reply { retu
 
 // Outage lets time pass while the cluster is down.
 func (s *Site) Outage(d time.Duration) {
-	s.entry(d, 0, lease.Tick{Agreed: lease.CalendarOf(s.Now().Add(d))})
+	s.entry(d, 0, lease.Tick{Agreed: lease.DateOf(s.Now().Add(d))})
 }
 
 func (s *Site) entry(passed, served time.Duration, cmd lease.Command) lease.Reply {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.index++
-	s.book.Advance(s.book.Now().Add(served), lease.Calendar(s.date.Add(passed.Milliseconds())))
-	reply := s.book.Apply(s.index, cmd)
-	events, recounted := s.book.TakeEvents(), s.book.TakeRecounted()
+	s.ledger.Advance(s.ledger.Now().Add(served), lease.Date(s.date.Add(passed.Milliseconds())))
+	reply := s.ledger.Apply(s.index, cmd)
+	events, recounted := s.ledger.TakeEvents(), s.ledger.TakeRecounted()
 	for _, store := range s.stores {
-		store.Observe(history.Entry{Cluster: s.cluster, Index: s.index, Events: events, Recounted: recounted}, s.book)
+		store.Observe(history.Entry{Cluster: s.cluster, Index: s.index, Events: events, Recounted: recounted}, s.ledger)
 	}
 	return reply
 }

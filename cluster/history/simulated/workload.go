@@ -63,7 +63,7 @@ func (a *agenda) Pop() any {
 
 const (
 	// maxLength keeps a lease within the longest TTL, because simulated clients send no heartbeats.
-	maxLength = lease.MaxLifespan - time.Hour
+	maxLength = lease.MaxTTL - time.Hour
 	// One lease in revokedOneIn is revoked by an administrator instead of being checked in.
 	revokedOneIn = 400
 	// settleEvery is how many log entries the stores may fall behind.
@@ -71,12 +71,12 @@ const (
 )
 
 // Install installs a license whose leases need no heartbeats.
-func (s *Site) Install(l lease.Licence) *lease.Refusal {
+func (s *Site) Install(l lease.License) *lease.Refusal {
 	l.Entitlements = slices.Clone(l.Entitlements)
 	for i := range l.Entitlements {
-		l.Entitlements[i].Profile = lease.Profile{Lifespan: lease.MaxLifespan}
+		l.Entitlements[i].Profile = lease.Profile{Lifespan: lease.MaxTTL}
 	}
-	return s.Apply(lease.InstallLicence{Licence: l, Replace: true}).Refusal
+	return s.Apply(lease.InstallLicense{Licence: l, Replace: true}).Refusal
 }
 
 // Run serves workloads until a time, at which all of their leases have ended. The same seed gives the same requests.

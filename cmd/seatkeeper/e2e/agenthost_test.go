@@ -323,7 +323,7 @@ func TestAgentOnASecureCluster(t *testing.T) {
 	secret := s.bootstrap()
 	asAdmin := s.settings("ann", secret)
 	s.ready(asAdmin)
-	s.applyLicence(asAdmin, unshared("cad", 3, patientProfile))
+	s.applyLicense(asAdmin, unshared("cad", 3, patientProfile))
 	out, _ := s.cli(0, asAdmin, "token", "create", "--role", "client", "-o", "json")
 	var made admin.NewToken
 	if err := json.Unmarshal([]byte(out), &made); err != nil {

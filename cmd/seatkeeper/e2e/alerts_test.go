@@ -152,7 +152,7 @@ func TestAlertsFireOnWhatARealClusterTells(t *testing.T) {
 	})
 	anybody := s.settings("", "")
 	s.ready(anybody)
-	s.applyEndingLicence(anybody)
+	s.applyEndingLicense(anybody)
 	var well series
 	eventually(t, "a leader that finds all healthy", func() error {
 		if well = s.scrape(); !well.some("seatkeeper_cluster_failure_tolerance", 1) || !well.some("seatkeeper_cluster_healthy", 1) || !well.some("seatkeeper_cluster_voters", 3) {
@@ -238,10 +238,10 @@ func (all series) some(name string, value float64) bool {
 	return slices.ContainsFunc(all[name], func(s sample) bool { return s.value == value })
 }
 
-// applyEndingLicence brings one seat of "full", and some of "ends" for five days.
-func (s *secureStory) applyEndingLicence(env map[string]string) {
+// applyEndingLicense brings one seat of "full", and some of "ends" for five days.
+func (s *secureStory) applyEndingLicense(env map[string]string) {
 	s.t.Helper()
-	text := string(dev.SampleLicence("L-1", s.Vendor.Name, []dev.SampleFeature{unshared("ends", 3, patientProfile), unshared("full", 1, patientProfile)}, time.Now().AddDate(0, 0, -1)))
+	text := string(dev.SampleLicense("L-1", s.Vendor.Name, []dev.SampleFeature{unshared("ends", 3, patientProfile), unshared("full", 1, patientProfile)}, time.Now().AddDate(0, 0, -1)))
 	text = strings.Replace(text, "expiry: never", "expiry: "+time.Now().AddDate(0, 0, 5).Format(time.DateOnly), 1)
 	document, signed := filepath.Join(s.Dir, "ending.txt"), filepath.Join(s.Dir, "ending.lic")
 	if err := os.WriteFile(document, []byte(text), 0o600); err != nil {

@@ -38,7 +38,7 @@ func TestAPIPageShowsRealResponses(t *testing.T) {
 		dev.SampleFeature{Name: "solver", Version: "2026.0", Count: 5, Profile: "default"},
 		dev.SampleFeature{Name: "mesh", Version: "1.0", Count: 2, Profile: "default"})
 	render := []dev.SampleFeature{{Name: "render", Version: "1.0", Count: 4, Profile: "default"}}
-	signed, err := license.Sign(dev.SampleLicence("L-2", s.Vendor.Name, render, time.Now().AddDate(0, 0, -1)), string(readAll(t, s.Vendor.SignerFile)))
+	signed, err := license.Sign(dev.SampleLicense("L-2", s.Vendor.Name, render, time.Now().AddDate(0, 0, -1)), string(readAll(t, s.Vendor.SignerFile)))
 	if err != nil {
 		t.Fatal(err)
 	}

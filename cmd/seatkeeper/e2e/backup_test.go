@@ -108,7 +108,7 @@ func save(t *testing.T, s *story, file string) {
 	if err := json.Unmarshal([]byte(stdout), &seen); code != cli.ExitOK || err != nil {
 		t.Fatalf("inspect: %d, %v, %s", code, err, stderr)
 	}
-	if seen.Leases != 1 || seen.Sessions != 1 || seen.SeatsInUse != 1 || seen.Licences != 1 || seen.ClusterID != s.status(t).ClusterId {
+	if seen.Leases != 1 || seen.Sessions != 1 || seen.SeatsInUse != 1 || seen.Licenses != 1 || seen.ClusterID != s.status(t).ClusterId {
 		t.Errorf("inspect shows %+v", seen)
 	}
 	data, err := os.ReadFile(file)

@@ -37,7 +37,7 @@ func TestBadInputIsRefusedAndTheClusterGoesOn(t *testing.T) {
 		do   func(*testing.T, *story)
 	}{
 		{"requests", badRequests}, {"commands", badCommands}, {"oversized", oversized}, {"garbage on the API port", garbageAPI},
-		{"garbage on the Raft port", garbageRaft}, {"garbage on the gossip port", garbageGossip}, {"licences", badLicences}, {"servers", badServers},
+		{"garbage on the Raft port", garbageRaft}, {"garbage on the gossip port", garbageGossip}, {"licences", badLicenses}, {"servers", badServers},
 	} {
 		t.Run(part.name, func(t *testing.T) {
 			part.do(t, s)
@@ -228,8 +228,8 @@ func garbageGossip(t *testing.T, s *story) {
 	}
 }
 
-func badLicences(t *testing.T, s *story) {
-	good, err := os.ReadFile(s.Vendor.LicenceFile)
+func badLicenses(t *testing.T, s *story) {
+	good, err := os.ReadFile(s.Vendor.LicenseFile)
 	if err != nil {
 		t.Fatal(err)
 	}

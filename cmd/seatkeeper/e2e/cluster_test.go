@@ -169,7 +169,7 @@ func startConfigured(t testing.TB, d *dev.Cluster, features []dev.SampleFeature)
 	if err := d.WaitReady(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	if err := d.InstallLicence(t.Context(), features); err != nil {
+	if err := d.InstallLicense(t.Context(), features); err != nil {
 		t.Fatal(err)
 	}
 	if s.conn, err = cli.DialCluster(config.Client{Addr: d.Address()}, cli.CallTimeout); err != nil {

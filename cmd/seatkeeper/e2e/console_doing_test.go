@@ -46,7 +46,7 @@ func TestDashboardChangesTheCluster(t *testing.T) {
 	p.press("Sign in")
 	p.see("#source", "signed in as admin")
 
-	p.run("licence", func(t *testing.T) { testConsoleLicence(t, p, s) })
+	p.run("licence", func(t *testing.T) { testConsoleLicense(t, p, s) })
 	p.run("policy", func(*testing.T) { testConsolePolicy(p) })
 	p.run("every section", func(*testing.T) {
 		for _, section := range sections {
@@ -84,7 +84,7 @@ func TestDashboardChangesTheCluster(t *testing.T) {
 		}
 	})
 	p.run("another tenant", func(t *testing.T) {
-		p.dropFile(s.cadLicence(t, "lab", "lab", "expiry: never"))
+		p.dropFile(s.cadLicense(t, "lab", "lab", "expiry: never"))
 		p.see("#apply", "lab")
 		p.agree("apply")
 		p.open("policy")
@@ -95,8 +95,8 @@ func TestDashboardChangesTheCluster(t *testing.T) {
 	p.run("tokens", func(*testing.T) { testConsoleTokens(p) })
 }
 
-// cadLicence is a signed file for ten more seats of cad.
-func (s *story) cadLicence(t *testing.T, id, tenant, dates string) string {
+// cadLicense is a signed file for ten more seats of cad.
+func (s *story) cadLicense(t *testing.T, id, tenant, dates string) string {
 	t.Helper()
 	key, err := os.ReadFile(s.Vendor.SignerFile)
 	if err != nil {
@@ -117,9 +117,9 @@ func (p *page) dropFile(text string) {
 		document.querySelector('.drop').dispatchEvent(new DragEvent('drop', { dataTransfer, bubbles: true }))`, quoteJS(text))
 }
 
-func testConsoleLicence(t *testing.T, p *page, s *story) {
+func testConsoleLicense(t *testing.T, p *page, s *story) {
 	last := time.Now().UTC().AddDate(0, 0, 4)
-	file := s.cadLicence(t, "short", "default", "expiry: "+last.Format(time.DateOnly))
+	file := s.cadLicense(t, "short", "default", "expiry: "+last.Format(time.DateOnly))
 	p.dropFile(strings.Replace(file, "count: 10", "count: 99", 1))
 	p.see(".drop .error", "new.lic cannot be applied")
 	for _, answer := range []func(){func() { p.accessible("dialog-licence"); p.press("Cancel") }, func() { p.agree("apply") }} {
@@ -135,7 +135,7 @@ func testConsoleLicence(t *testing.T, p *page, s *story) {
 	p.open("overview")
 	p.see(".findings", "cad 1.0: 10 of 20 seats expire in")
 
-	p.dropFile(s.cadLicence(t, "renewal", "default", "expiry: never\nstart: "+last.AddDate(0, 0, 1).Format(time.DateOnly)))
+	p.dropFile(s.cadLicense(t, "renewal", "default", "expiry: never\nstart: "+last.AddDate(0, 0, 1).Format(time.DateOnly)))
 	p.see("#apply", "Starts later")
 	p.agree("apply")
 	p.open("overview")

@@ -216,7 +216,7 @@ func TestDevClusterServesCommandsAndCurl(t *testing.T) {
 	t.Run("shells complete features", func(t *testing.T) { testCompletion(t, ready) })
 	t.Run("kill", func(t *testing.T) { testKill(t, ready) })
 	t.Run("run", func(t *testing.T) { testRun(t, ready) })
-	t.Run("licences", func(t *testing.T) { testLicences(t, ready) })
+	t.Run("licences", func(t *testing.T) { testLicenses(t, ready) })
 	t.Run("leadership is handed on", func(t *testing.T) { testTransfer(t, ready) })
 	t.Run("a second cluster on these ports", func(t *testing.T) {
 		port := ready.Addresses[0][strings.LastIndexByte(ready.Addresses[0], ':')+1:]
@@ -513,8 +513,8 @@ func testRun(t *testing.T, ready dev.Ready) {
 	}
 }
 
-func testLicences(t *testing.T, ready dev.Ready) {
-	doc := write(t, "more.txt", string(dev.SampleLicence("more-1", "acme", []dev.SampleFeature{{Name: "extra", Version: "1.0", Count: 3, Profile: "ci", Borrow: ""}}, time.Now())))
+func testLicenses(t *testing.T, ready dev.Ready) {
+	doc := write(t, "more.txt", string(dev.SampleLicense("more-1", "acme", []dev.SampleFeature{{Name: "extra", Version: "1.0", Count: 3, Profile: "ci", Borrow: ""}}, time.Now())))
 	signed := filepath.Join(t.TempDir(), "more.lic")
 	runAt(ready, t, 0, "license", "sign", doc, "--key", ready.SignerFile, "--out", signed)
 	runAt(ready, t, 0, "license", "apply", signed)

@@ -58,7 +58,7 @@ func TestDoctorAndBundleThroughALoadBalancer(t *testing.T) {
 	s := startSecure(t, func(c *config.Config) { c.ACL.Required = true })
 	env := s.settings("ann", s.bootstrap())
 	s.ready(env)
-	s.applyLicence(env, licensed("cad", 10, patientProfile))
+	s.applyLicense(env, licensed("cad", 10, patientProfile))
 	var live atomic.Int32
 	live.Store(3)
 	balancer := s.balancer(&live)

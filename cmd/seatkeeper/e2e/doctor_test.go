@@ -140,7 +140,7 @@ func TestDoctorMonitorAndBundleOnASecureCluster(t *testing.T) {
 	secret := s.bootstrap()
 	admin := s.settings("ann", secret)
 	s.ready(admin)
-	s.applyLicence(admin, licensed("cad", 10, patientProfile))
+	s.applyLicense(admin, licensed("cad", 10, patientProfile))
 	tokens := map[string]string{"admin": secret}
 	for _, role := range []string{"viewer", "operator"} {
 		out, _ := s.cli(0, admin, "token", "create", "--role", role)

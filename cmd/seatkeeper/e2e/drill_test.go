@@ -55,7 +55,7 @@ func TestRunbookDrill(t *testing.T) {
 		next = nextPackage(t, next)
 	}
 	d := startDrill(t)
-	d.applyLicence(d.admin, unshared("crowd", crowdSeats, drillProfile))
+	d.applyLicense(d.admin, unshared("crowd", crowdSeats, drillProfile))
 
 	held := &crowd{t: t, stop: make(chan struct{}), holder: map[int]string{}, held: map[string]*client.Lease{}}
 	var holders, passers sync.WaitGroup

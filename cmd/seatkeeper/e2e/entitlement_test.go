@@ -83,7 +83,7 @@ share: none
 
 // A suite's seat and tokens are charged before and after the leader dies, and a smaller
 // licence takes nothing away: what is in use beyond it is shown until it comes back.
-func TestTokensAndSuitesSurviveALeaderKillAndASmallerLicence(t *testing.T) {
+func TestTokensAndSuitesSurviveALeaderKillAndASmallerLicense(t *testing.T) {
 	inFull(t)
 	t.Parallel()
 	s := startStory(t, licensed("cad", 1, storyProfile))
@@ -202,7 +202,7 @@ func TestAFlexNetFileIsImportedSignedAndUsed(t *testing.T) {
 }
 
 // A licence with 100,000 features is refused in one line that names the limit.
-func TestALicenceOfFarTooManyFeaturesIsRefusedInOneLine(t *testing.T) {
+func TestALicenseOfFarTooManyFeaturesIsRefusedInOneLine(t *testing.T) {
 	var b strings.Builder
 	b.WriteString("seatkeeper-license/1\nlicense: big\nvendor: v\ntenant: default\ncluster: any\nissued: 2026-01-01\n")
 	for range 100_000 {

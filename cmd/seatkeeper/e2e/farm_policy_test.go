@@ -30,7 +30,7 @@ func startSecureFarm(t *testing.T) *secureFarm {
 	}
 	solver := unshared("solver", farmSeats, lease.DefaultProfile)
 	solver.Profile += "\noverdraft: 1"
-	s.applyLicence(f.admin, solver, unshared("mesh", 4, lease.DefaultProfile))
+	s.applyLicense(f.admin, solver, unshared("mesh", 4, lease.DefaultProfile))
 	f.user = withRole("client")
 	f.scriptEnv, f.userEnv = environment(withRole("scheduler")), environment(f.user)
 	f.install(t)

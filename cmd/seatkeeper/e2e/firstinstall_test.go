@@ -72,7 +72,7 @@ func TestInstallationOfPackagesMakesACluster(t *testing.T) {
 			return nil
 		})
 	}
-	document := write(t, "floating.txt", string(dev.SampleLicence("L-1", dev.DevVendorName, []dev.SampleFeature{licensed("cad", 2, patientProfile)}, time.Now().AddDate(0, 0, -1))))
+	document := write(t, "floating.txt", string(dev.SampleLicense("L-1", dev.DevVendorName, []dev.SampleFeature{licensed("cad", 2, patientProfile)}, time.Now().AddDate(0, 0, -1))))
 	if code, _, stderr := run(t, nil, "license", "sign", document, "--key", vendor.Vendor.SignerFile, "--out", filepath.Join(dir, "floating.lic")); code != 0 {
 		t.Fatal(stderr)
 	}

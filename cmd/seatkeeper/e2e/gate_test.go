@@ -139,7 +139,7 @@ func TestTheGateSaysWhyItDoesNotStart(t *testing.T) {
 func TestAGateWithTheWrongRoleWaitsForANewToken(t *testing.T) {
 	inFull(t)
 	s := startKubeSite(t, "")
-	s.applyLicence(s.admin, unshared("cad", 2, patientProfile))
+	s.applyLicense(s.admin, unshared("cad", 2, patientProfile))
 	viewer, _ := s.cli(0, s.admin, "token", "create", "--role", "viewer")
 	for name, flags := range map[string][]string{"alone": nil, "elected": {"--leader-election", "default/gate"}} {
 		c, env := &kubeCase{s.kube.In(name), s}, maps.Clone(s.gateEnv)

@@ -70,7 +70,7 @@ func TestGateWithARealControlPlane(t *testing.T) {
 			features = append(features, f)
 		}
 	}
-	s.applyLicence(s.admin, features...)
+	s.applyLicense(s.admin, features...)
 	for _, step := range []struct {
 		name string
 		test func(*kubeCase)

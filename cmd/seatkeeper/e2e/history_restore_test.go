@@ -70,7 +70,7 @@ func TestHistoryIsRestoredIntoANewCluster(t *testing.T) {
 		ClientCert: filepath.Join(s.pki, "ann.pem"), ClientKey: filepath.Join(s.pki, "ann-key.pem")}}
 	t.Cleanup(func() { h.conn.Close() })
 	h.awaitFirstStart(t)
-	signed, err := license.Sign(dev.SampleLicence("L-1", s.Vendor.Name, historyFeatures, time.Now().AddDate(0, 0, -1)), strings.TrimSpace(string(readAll(t, s.Vendor.SignerFile))))
+	signed, err := license.Sign(dev.SampleLicense("L-1", s.Vendor.Name, historyFeatures, time.Now().AddDate(0, 0, -1)), strings.TrimSpace(string(readAll(t, s.Vendor.SignerFile))))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -159,11 +159,11 @@ func (h *historyCluster) addPastDays(t *testing.T, days int) *closedPeriod {
 	site := simulated.NewSite(h.status(t).ClusterId, until.Truncate(24*time.Hour).AddDate(0, 0, -days))
 	store := site.Open(history.Config{Dir: t.TempDir()})
 	defer store.Close()
-	licence, err := license.Parse(dev.SampleLicence("L-1", h.Vendor.Name, historyFeatures, site.Now().AddDate(0, 0, -1)))
+	license, err := license.Parse(dev.SampleLicense("L-1", h.Vendor.Name, historyFeatures, site.Now().AddDate(0, 0, -1)))
 	if err != nil {
 		t.Fatal(err)
 	}
-	site.Install(licence)
+	site.Install(license)
 	for range days {
 		c := site.Checkout("cad", 1, lease.Principal{User: "ann", Host: "ann-ws"})
 		site.ApplyAfter(9*time.Hour, c)

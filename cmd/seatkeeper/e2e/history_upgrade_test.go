@@ -54,7 +54,7 @@ func TestHistoryOfEarlierReleasesIsMigrated(t *testing.T) {
 			t.Parallel()
 			h := &historyCluster{story: startRelease(t, commit, fmt.Sprintf("snapshots: {entries: %d}\n", config.MinSnapshotEntries))}
 			terms := "version: 1\nshare: none\nprofile: " + profileOf(historyProfile) + "\nexpiry: never\n"
-			h.applyLicence(t, "site", "feature: cad\ncount: 4\nserial: 1\n"+terms+"\nfeature: solver\ncount: 1\nserial: 2\n"+terms)
+			h.applyLicense(t, "site", "feature: cad\ncount: 4\nserial: 1\n"+terms+"\nfeature: solver\ncount: 1\nserial: 2\n"+terms)
 			kept := h.hold(t, "keeper", "solver", 1)
 			_, denied := h.useAllSeats(t)
 			h.release(t, h.hold(t, denied[0], "cad", 1)) // this denial is not a true one

@@ -281,7 +281,7 @@ func TestCertificatesRenewUnderLoad(t *testing.T) {
 		t.Fatal(err)
 	}
 	cad := licensed("cad", 10, lease.Profile{Lifespan: 20 * time.Second, Grace: time.Second})
-	document := write(t, "floating.txt", string(dev.SampleLicence("L-1", dev.DevVendorName, []dev.SampleFeature{cad}, time.Now().AddDate(0, 0, -1))))
+	document := write(t, "floating.txt", string(dev.SampleLicense("L-1", dev.DevVendorName, []dev.SampleFeature{cad}, time.Now().AddDate(0, 0, -1))))
 	first.must("license", "sign", document, "--key", vendor.Vendor.SignerFile, "--out", first.file("floating.lic"))
 	first.admin("license", "apply", first.file("floating.lic"), "--trust", vendor.Vendor.VerifierKey)
 

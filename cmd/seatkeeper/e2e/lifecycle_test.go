@@ -111,7 +111,7 @@ func (c *customer) starts(want string, key keyPair, more ...client.Option) *clie
 	l, err := c.checkout(key, more...)
 	got := string(client.ReasonOf(err))
 	if err == nil {
-		got = l.Licence().ID
+		got = l.License().ID
 	}
 	if got != want {
 		c.t.Fatalf("a program got %s, want %s (%v)", got, want, err)
@@ -164,7 +164,7 @@ func TestACustomerFromTrialToRevocation(t *testing.T) {
 	c.apply(0, purchase)
 	c.releasedStarts("order", acme)
 	running := c.starts("order", acme)
-	if cores := running.Licence().Attributes.Get("cores"); cores != "8" {
+	if cores := running.License().Attributes.Get("cores"); cores != "8" {
 		t.Errorf("the signed limit on cores is %q", cores)
 	}
 	second := c.starts("order", acme, bound)
@@ -182,7 +182,7 @@ func TestACustomerFromTrialToRevocation(t *testing.T) {
 	renewal := c.sign("order", 4, entry("o", "pro", 3, "2100-06-30", "supersedes: draw\n#@attribute: CORES=16"), acme)
 	c.apply(0, renewal)
 	eventually(t, "the running program sees the renewal", func() error {
-		if l := running.Licence(); l.Expires.Year() != 2100 || l.Attributes.Get("CORES") != "16" {
+		if l := running.License(); l.Expires.Year() != 2100 || l.Attributes.Get("CORES") != "16" {
 			return fmt.Errorf("%+v", l)
 		}
 		return nil

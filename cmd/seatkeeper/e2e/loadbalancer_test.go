@@ -116,7 +116,7 @@ machine client ` + balancedClient)
 }
 
 func (s *balancedSite) applyLicense(id, comments string, features ...dev.SampleFeature) {
-	document := write(s.t, id+".txt", string(dev.SampleLicence(id, dev.DevVendorName, features, time.Now().AddDate(0, 0, -1)))+comments)
+	document := write(s.t, id+".txt", string(dev.SampleLicense(id, dev.DevVendorName, features, time.Now().AddDate(0, 0, -1)))+comments)
 	s.sh(fmt.Sprintf("seatkeeper license sign %s --key *.signer.key --out %s.lic\nseatkeeper license apply %[2]s.lic", document, id))
 }
 

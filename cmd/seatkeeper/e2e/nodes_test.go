@@ -89,7 +89,7 @@ trusted_keys:
 		return nil
 	})
 	document := filepath.Join(dir, "floating.txt")
-	if err := os.WriteFile(document, dev.SampleLicence("L-1", "acme", []dev.SampleFeature{licensed("cad", 10, patientProfile)}, time.Now().AddDate(0, 0, -1)), 0o600); err != nil {
+	if err := os.WriteFile(document, dev.SampleLicense("L-1", "acme", []dev.SampleFeature{licensed("cad", 10, patientProfile)}, time.Now().AddDate(0, 0, -1)), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	must("license", "sign", document, "--key", vendor+".signer.key", "--out", filepath.Join(dir, "floating.lic"))

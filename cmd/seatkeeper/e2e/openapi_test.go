@@ -37,7 +37,7 @@ func TestOpenAPIDocumentDescribesARealCluster(t *testing.T) {
 	clientToken, _ := s.cli(0, admin, "token", "create", "--role", "client")
 	cad := licensed("cad", 10, lease.DefaultProfile)
 	cad.Borrow = "168h"
-	s.applyLicence(admin, cad, unshared("mesh", 1, lease.DefaultProfile))
+	s.applyLicense(admin, cad, unshared("mesh", 1, lease.DefaultProfile))
 
 	tests, err := filepath.Abs("../../../tools/openapi/test")
 	if err != nil {

@@ -43,7 +43,7 @@ func TestOperatorsCancelWaitersAndAdminsLiftFences(t *testing.T) {
 	admin := says("", 0, "acl bootstrap")
 	user, operator := says(admin, 0, "token create --role client"), says(admin, 0, "token create --role operator")
 	labAdmin := says(admin, 0, "token create --role admin --only-tenant lab")
-	s.applyLicence(as(admin), unshared("cad", 1, longProfile), unshared("mesh", 1, longProfile))
+	s.applyLicense(as(admin), unshared("cad", 1, longProfile), unshared("mesh", 1, longProfile))
 	says(user, 0, "checkout cad")
 
 	cancel := func() {

@@ -42,7 +42,7 @@ func (s *story) newProgram(t *testing.T, user string, requireBound bool) *provin
 // startProgram installs a licence that is bound to the cluster, and takes its seat.
 func (s *story) startProgram(t *testing.T) *provingProgram {
 	t.Helper()
-	s.does(t, "license", "apply", s.signFor(t, s.licenceRequest(t), s.Vendor.SignerFile, "bought", provedBlock))
+	s.does(t, "license", "apply", s.signFor(t, s.licenseRequest(t), s.Vendor.SignerFile, "bought", provedBlock))
 	p := s.newProgram(t, "prover", true)
 	if err := p.takeProved(t, 0); err != nil {
 		t.Fatal(err)
@@ -50,7 +50,7 @@ func (s *story) startProgram(t *testing.T) *provingProgram {
 	return p
 }
 
-func (s *story) licenceRequest(t *testing.T) string {
+func (s *story) licenseRequest(t *testing.T) string {
 	t.Helper()
 	code, request, stderr := s.cli(t, "license", "request")
 	if code != cli.ExitOK {
@@ -180,7 +180,7 @@ func TestPrintedSeatsAreNotGenuineOnARealServer(t *testing.T) {
 	if code, _, stderr := s.cli(t, "license", "apply", elsewhere); code == cli.ExitOK || !strings.Contains(stderr, "license request") || strings.Count(stderr, "\n") != 1 {
 		t.Errorf("a licence for another cluster: %d, %s", code, stderr)
 	}
-	s.does(t, "license", "apply", s.signFor(t, s.licenceRequest(t), own+".signer.key", "a-printed", million))
+	s.does(t, "license", "apply", s.signFor(t, s.licenseRequest(t), own+".signer.key", "a-printed", million))
 	bob := s.newProgram(t, "bob", false)
 	wantVerdict(t, "a printed seat", bob.takeProved(t, 0), lease.NotGenuine)
 	wantVerdict(t, "a printed seat, borrowed", bob.borrowProved(t), lease.NotGenuine)

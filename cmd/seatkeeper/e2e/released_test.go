@@ -143,14 +143,14 @@ func serveReleased(t *testing.T, set, store string) {
 	if states["borrowed"] != 1 || states["active"]+states["expiring"] != 2 {
 		t.Errorf("leases of cad: %v", states)
 	}
-	var policy, licences bytes.Buffer
+	var policy, licenses bytes.Buffer
 	for _, x := range []struct {
 		into *bytes.Buffer
 		args []string
 		want string
 	}{
 		{&policy, []string{"policy", "show", "-o", "json"}, `"designers"`},
-		{&licences, []string{"license", "list", "-o", "json"}, `"2026.0"`},
+		{&licenses, []string{"license", "list", "-o", "json"}, `"2026.0"`},
 		{&bytes.Buffer{}, []string{"token", "list", "-o", "json"}, `"tokens": []`},
 		{&bytes.Buffer{}, []string{"usage", "-o", "json"}, `"mesh"`},
 		{&bytes.Buffer{}, []string{"denials", "-o", "json"}, `"nothing"`},
@@ -189,12 +189,12 @@ func serveReleased(t *testing.T, set, store string) {
 
 // readReleasedFiles reads what needs no server.
 func readReleasedFiles(t *testing.T, set string) {
-	features, licences := len(releasedFeatures), 1
+	features, licenses := len(releasedFeatures), 1
 	if versionOfSet(set) < 4 {
 		features--
 	}
 	if versionOfSet(set) >= 5 {
-		licences++
+		licenses++
 	}
 	code, out, stderr := run(t, nil, "config", "validate", "--config", filepath.Join(set, "seatkeeper.yaml"))
 	if code != cli.ExitOK {
@@ -202,7 +202,7 @@ func readReleasedFiles(t *testing.T, set string) {
 	}
 	var backup struct{ Leases, Licenses int }
 	_, out, stderr = run(t, nil, "snapshot", "inspect", filepath.Join(set, "backup.snap"), "-o", "json")
-	if err := json.Unmarshal([]byte(out), &backup); err != nil || backup.Leases < 3 || backup.Licenses != licences {
+	if err := json.Unmarshal([]byte(out), &backup); err != nil || backup.Leases < 3 || backup.Licenses != licenses {
 		t.Errorf("the backup: %s%s", out, stderr)
 	}
 
@@ -282,16 +282,16 @@ func TestWriteReleasedSet(t *testing.T) {
 	must(os.WriteFile(filepath.Join(set, "seatkeeper.yaml"), []byte(settings), 0o644))
 	dir := t.TempDir()
 	s := startReleased(t, dir, "bolt")
-	must(s.InstallLicence(t.Context(), releasedFeatures))
-	request, licence := s.licenceRequest(t), filepath.Join(dir, "floating.lic")
+	must(s.InstallLicense(t.Context(), releasedFeatures))
+	request, path := s.licenseRequest(t), filepath.Join(dir, "floating.lic")
 	must(os.WriteFile(filepath.Join(dir, "request.txt"), []byte(request), 0o600))
-	l, _, err := license.Inspect(readAll(t, licence))
+	l, _, err := license.Inspect(readAll(t, path))
 	must(err)
 	l.Customer = "Miller & Sons"
 	bound, err := license.SignFor(license.Format(l), []byte(request), string(readAll(t, s.Vendor.SignerFile)))
 	must(err)
-	must(os.WriteFile(licence, bound, 0o600))
-	s.does(t, "license", "apply", "--replace", licence)
+	must(os.WriteFile(path, bound, 0o600))
+	s.does(t, "license", "apply", "--replace", path)
 	s.does(t, "policy", "apply", write(t, "policy.yaml", releasedPolicy))
 	s.does(t, "checkout", "mesh", "--user", "bob", "--host", "ws-2", "--state", filepath.Join(dir, "gone.json"))
 	s.does(t, "checkin", "--state", filepath.Join(dir, "gone.json"))

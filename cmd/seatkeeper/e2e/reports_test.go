@@ -195,7 +195,7 @@ func TestReportsThatARenewalIsBasedOn(t *testing.T) {
 	})
 
 	t.Run("two vendors of one feature get separate rows", func(t *testing.T) {
-		document := write(t, "umbra.txt", string(dev.SampleLicence("second", "umbra", []dev.SampleFeature{unshared("hpc", 3, longProfile)}, time.Now().AddDate(0, 0, -1))))
+		document := write(t, "umbra.txt", string(dev.SampleLicense("second", "umbra", []dev.SampleFeature{unshared("hpc", 3, longProfile)}, time.Now().AddDate(0, 0, -1))))
 		s.expect(t, cli.ExitOK, "license sign "+document+" --key "+umbraKey+" --out "+document+".lic")
 		s.apply(t, document+".lic")
 		for i := range 5 {

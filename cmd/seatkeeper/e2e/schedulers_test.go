@@ -90,7 +90,7 @@ func TestSchedulersFilesHoldJobsBackUntilTheirSeatsAreBooked(t *testing.T) {
 		if !f.mirrored {
 			t.Run("reserved seats", func(t *testing.T) { bookReservedSeats(t, f) })
 		}
-		t.Run("remote licences of Slurm", func(t *testing.T) { syncRemoteLicences(t, f) })
+		t.Run("remote licences of Slurm", func(t *testing.T) { syncRemoteLicenses(t, f) })
 		for _, file := range []string{"github.yml", "gitlab.yml", "Jenkinsfile"} {
 			t.Run(file, func(t *testing.T) { runPipeline(t, f, file) })
 		}
@@ -218,8 +218,8 @@ func TestOneProcessExtendsTheBookingsOfAllActiveJobs(t *testing.T) {
 	}
 }
 
-// syncRemoteLicences has stand-ins for a Slurm with slurmdbd, which counts two seats too few.
-func syncRemoteLicences(t *testing.T, f *farm) {
+// syncRemoteLicenses has stand-ins for a Slurm with slurmdbd, which counts two seats too few.
+func syncRemoteLicenses(t *testing.T, f *farm) {
 	f.standIn("sacctmgr", `echo "$@" >>"$FARM/changes"`)
 	f.standIn("squeue", "")
 	f.standIn("sinfo", "")

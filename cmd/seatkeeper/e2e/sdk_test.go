@@ -44,7 +44,7 @@ func startSite(t *testing.T, dir string, features ...string) *story {
 		lines = append(lines, f)
 	}
 	s.conn, err = cli.DialCluster(config.Client{Addr: d.Address()}, cli.CallTimeout)
-	if err := cmp.Or(err, d.Start(), d.WaitReady(t.Context()), d.InstallLicence(t.Context(), lines)); err != nil {
+	if err := cmp.Or(err, d.Start(), d.WaitReady(t.Context()), d.InstallLicense(t.Context(), lines)); err != nil {
 		t.Fatal(err)
 	}
 	s.awaitClusterKey(t)
@@ -97,7 +97,7 @@ func (a *agentProcess) proved(t *testing.T, path, fields string) (body []byte, n
 
 // The customer has made a key in the vendor's name and trusts it. The same steps succeed with the
 // vendor's licence.
-func TestAHomeMadeLicenceIsNotGenuineOnlineOfflineOrBehindTheAgent(t *testing.T) {
+func TestAHomeMadeLicenseIsNotGenuineOnlineOfflineOrBehindTheAgent(t *testing.T) {
 	inFull(t)
 	t.Parallel()
 	honest, forged := startSite(t, t.TempDir(), "cad"), startSite(t, t.TempDir(), "cad")
@@ -218,7 +218,7 @@ func TestOneClusterIsNeverTakenForTwo(t *testing.T) {
 		meanwhile()
 	}
 	// Checkouts wait after a restore, so a resumed session shows that proofs go on.
-	s.applyLicence(t, "more", "feature: mesh\nversion: 1.0\ncount: 1\nexpiry: never\nserial: more-1\n")
+	s.applyLicense(t, "more", "feature: mesh\nversion: 1.0\ncount: 1\nexpiry: never\nserial: more-1\n")
 	state := client.SessionConfig{StateFile: filepath.Join(t.TempDir(), "state")}
 	session, err := c.OpenSession(t.Context(), state)
 	if err != nil {

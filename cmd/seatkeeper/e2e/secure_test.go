@@ -207,7 +207,7 @@ func TestClusterWithTLSEverywhereRotatesCertificatesAndLosesItsLeader(t *testing
 	s := startSecure(t, nil)
 	ann := s.settings("ann", "")
 	s.ready(ann)
-	s.applyLicence(ann, licensed("cad", 10, patientProfile))
+	s.applyLicense(ann, licensed("cad", 10, patientProfile))
 
 	// Who shows nothing, or speaks plain text, gets nowhere; each is told why in one line.
 	var turned sync.WaitGroup
@@ -342,11 +342,11 @@ func (s *secureStory) post(transport http.RoundTripper, token string, n *dev.Nod
 	return nil
 }
 
-// applyLicence signs and applies a licence with these features.
-func (s *secureStory) applyLicence(env map[string]string, features ...dev.SampleFeature) {
+// applyLicense signs and applies a licence with these features.
+func (s *secureStory) applyLicense(env map[string]string, features ...dev.SampleFeature) {
 	s.t.Helper()
 	document, signed := filepath.Join(s.Dir, "floating.txt"), filepath.Join(s.Dir, "story.lic")
-	if err := os.WriteFile(document, dev.SampleLicence("L-1", s.Vendor.Name, features, time.Now().AddDate(0, 0, -1)), 0o600); err != nil {
+	if err := os.WriteFile(document, dev.SampleLicense("L-1", s.Vendor.Name, features, time.Now().AddDate(0, 0, -1)), 0o600); err != nil {
 		s.t.Fatal(err)
 	}
 	s.cli(0, nil, "license", "sign", document, "--key", s.Vendor.SignerFile, "--out", signed)
@@ -384,7 +384,7 @@ func TestTokensGuardAClusterThroughTheLossOfItsLeader(t *testing.T) {
 	}
 	client, viewer := create("--role", "client", "--user", "ann"), create("--role", "viewer")
 	vendor := create("--role", "vendor", "--description", "acme's robot")
-	s.applyLicence(ann(vendor), licensed("cad", 10, patientProfile))
+	s.applyLicense(ann(vendor), licensed("cad", 10, patientProfile))
 
 	// Who may what, and what the others are told.
 	s.cli(77, ann(""), "status")

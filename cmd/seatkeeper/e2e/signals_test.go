@@ -44,7 +44,7 @@ func startOneNodeWith(t *testing.T, features ...dev.SampleFeature) dev.Ready {
 	if err := d.WaitReady(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	if err := d.InstallLicence(t.Context(), features); err != nil {
+	if err := d.InstallLicense(t.Context(), features); err != nil {
 		t.Fatal(err)
 	}
 	return dev.Ready{Addresses: []string{d.Nodes[0].API}, DataDir: d.Dir, SignerFile: d.Vendor.SignerFile,
@@ -122,7 +122,7 @@ func TestHangupReloadsTrustedKeysAndLogLevel(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	signed, err := license.Sign(dev.SampleLicence("z-1", "zenith", []dev.SampleFeature{{Name: "zoom", Version: "1.0", Count: 1, Profile: "ci", Borrow: ""}}, time.Now()), signer)
+	signed, err := license.Sign(dev.SampleLicense("z-1", "zenith", []dev.SampleFeature{{Name: "zoom", Version: "1.0", Count: 1, Profile: "ci", Borrow: ""}}, time.Now()), signer)
 	if err != nil {
 		t.Fatal(err)
 	}

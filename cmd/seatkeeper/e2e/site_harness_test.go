@@ -194,7 +194,7 @@ func (s *site) signLicense() string {
 		s.t.Fatal(err)
 	}
 	cad := licensed("cad", 5, lease.Profile{Lifespan: 10 * time.Minute, Grace: 10 * time.Minute})
-	document := write(s.t, "floating.txt", string(dev.SampleLicence("L-1", dev.DevVendorName, []dev.SampleFeature{cad}, time.Now().AddDate(0, 0, -1))))
+	document := write(s.t, "floating.txt", string(dev.SampleLicense("L-1", dev.DevVendorName, []dev.SampleFeature{cad}, time.Now().AddDate(0, 0, -1))))
 	s.sh("seatkeeper license sign " + document + " --out floating.lic --key " + vendor.Vendor.SignerFile)
 	return vendor.Vendor.VerifierKey
 }

@@ -26,7 +26,7 @@ func (s *site) signLargeLicense(id string) int {
 	for i := range 1000 {
 		features = append(features, licensed(fmt.Sprintf("%s-%050d", strings.ToLower(id), i), 5, lease.Profile{Lifespan: time.Minute, Grace: time.Minute}))
 	}
-	text := dev.SampleLicence(id, dev.DevVendorName, features, time.Now().AddDate(0, 0, -1))
+	text := dev.SampleLicense(id, dev.DevVendorName, features, time.Now().AddDate(0, 0, -1))
 	s.sh("rm -f large.lic; seatkeeper license sign " + write(s.t, "large.txt", string(text)) + " --out large.lic --key " + vendor.Vendor.SignerFile)
 	return len(text)
 }

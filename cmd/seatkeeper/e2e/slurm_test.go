@@ -144,8 +144,8 @@ func slurmRefusesMany(t *testing.T, f *farm, jobs int) {
 func slurmRequeues(t *testing.T, f *farm) {
 	leave := f.occupy(t, farmSeats-1)
 	f.settings("WAIT=10ms")
-	submit := func(licences, script string) string {
-		return strings.TrimSpace(f.sh(t, 0, "sbatch --parsable --output=/dev/null --licenses="+licences+" --wrap='"+script+"'"))
+	submit := func(licenses, script string) string {
+		return strings.TrimSpace(f.sh(t, 0, "sbatch --parsable --output=/dev/null --licenses="+licenses+" --wrap='"+script+"'"))
 	}
 	job, tooLarge := submit("solver,solver", "solve sleep 600"), submit("solver:6", "true")
 	f.until(t, "scontrol show job "+tooLarge+" | grep JobState=CANCELLED")

@@ -93,7 +93,7 @@ func TestCommandsDoWhatTheySay(t *testing.T) {
 	settings["SEATKEEPER_TOKEN"] = strings.TrimSpace(token)
 	laptop := licensed("laptop", 2, lease.Profiles["default"])
 	laptop.Borrow = "168h"
-	s.applyLicence(settings, laptop, licensed("cad", 10, lease.Profiles["default"]), licensed("mesh", 2, lease.Profiles["default"]))
+	s.applyLicense(settings, laptop, licensed("cad", 10, lease.Profiles["default"]), licensed("mesh", 2, lease.Profiles["default"]))
 	follower := s.Nodes[slices.IndexFunc(s.Nodes, func(n *dev.Node) bool { return n != leader })]
 	settings["SEATKEEPER_ADDR"], settings["LICENSE"], settings["CONFIG"] = "https://"+follower.API, filepath.Join(s.Dir, "story.lic"), follower.Config
 

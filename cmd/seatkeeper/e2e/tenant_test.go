@@ -25,7 +25,7 @@ import (
 // licenseUmbra gives a second tenant seats of its own.
 func (s *story) licenseUmbra(t *testing.T, count int) {
 	t.Helper()
-	document := dev.SampleLicence("lic-umbra", s.Vendor.Name, []dev.SampleFeature{licensed("mesh", count, longProfile)}, time.Now().AddDate(0, 0, -1))
+	document := dev.SampleLicense("lic-umbra", s.Vendor.Name, []dev.SampleFeature{licensed("mesh", count, longProfile)}, time.Now().AddDate(0, 0, -1))
 	umbra := strings.Replace(string(document), "tenant: "+lease.DefaultTenant, "tenant: umbra", 1)
 	s.apply(t, s.signed(t, write(t, "umbra.txt", umbra)))
 }

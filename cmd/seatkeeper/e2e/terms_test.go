@@ -49,7 +49,7 @@ func TestAReleasedProgramAcceptsTheNewVendorTerms(t *testing.T) {
 	t.Parallel()
 	program := buildAgainstRelease(t, "vendorprogram")
 	s := startSite(t, t.TempDir(), "other")
-	s.applyLicence(t, "terms", block("cad", 1, newTerms))
+	s.applyLicense(t, "terms", block("cad", 1, newTerms))
 	s.expect(t, 0, "license list", "maximum lease time 10m", "no reclaim of borrowed seats")
 	s.expect(t, 0, "policy apply "+write(t, "policy.yaml", "profile: [{feature: cad, lifespan: 24h, grace: 24h}]\n"))
 
@@ -65,7 +65,7 @@ func TestALeaderOfThisBuildAtLogVersion4(t *testing.T) {
 	inFull(t)
 	t.Parallel()
 	s := startRelease(t, latestRelease)
-	s.applyLicence(t, "plain", block("cad", 10, "borrow: 96h"))
+	s.applyLicense(t, "plain", block("cad", 10, "borrow: 96h"))
 	_, version, _ := run(t, nil, "version")
 	upgraded := s.leaderLast(t)[0]
 	s.upgrade(t, upgraded, programUnderTest(t), strings.Fields(version)[1], thisVersion)
@@ -99,7 +99,7 @@ func (s *story) checkInKeepsABorrowedSeat(t *testing.T) {
 func TestCommandsSayWhatHappensToASeat(t *testing.T) {
 	t.Parallel()
 	s := startSite(t, t.TempDir(), "cad")
-	s.applyLicence(t, "terms", block("lingers", 9, "linger: 1h", "borrow: 24h")+block("plain", 9)+block("capped", 9)+
+	s.applyLicense(t, "terms", block("lingers", 9, "linger: 1h", "borrow: 24h")+block("plain", 9)+block("capped", 9)+
 		block("twice", 4)+strings.NewReplacer("version: 1", "version: 2", "serial: ", "serial: 2").Replace(block("twice", 4))+
 		block("solver", 5, "profile: lifespan 4s grace 2s"))
 	s.expect(t, 0, "policy apply "+write(t, "policy.yaml", "max: [{feature: capped, per: user, seats: 1}]\nlinger: [{feature: plain, user: eve, time: 1h}]\n"))
@@ -195,7 +195,7 @@ func TestCommandsAskForAVariant(t *testing.T) {
 	edition := func(name string) string {
 		return strings.Replace(block("cad", 3, "borrow: 24h", "variant: "+name), "serial: ", "serial: "+name, 1)
 	}
-	s.applyLicence(t, "editions", edition("basic")+edition("pro"))
+	s.applyLicense(t, "editions", edition("basic")+edition("pro"))
 	pro, folder := " --variant pro --vendor "+s.Vendor.VerifierKey, " --folder "+t.TempDir()
 	s.expect(t, 0, "checkout cad -o json"+pro, `"pro"`)
 	s.expect(t, 0, "borrow cad --for 1h"+pro+folder)

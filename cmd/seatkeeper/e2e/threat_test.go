@@ -78,7 +78,7 @@ func TestWhatIsStolenForgedOrReplayedChangesNothing(t *testing.T) {
 	t.Run("the wrong tenant", s.wrongTenant)
 	t.Run("the wrong role", s.wrongRole)
 	t.Run("a token is guessed", s.guessedTokens)
-	t.Run("a licence is forged", s.forgedLicences)
+	t.Run("a licence is forged", s.forgedLicenses)
 }
 
 // hijack: the ids of a session and of its lease are no secret; an operator's listing shows
@@ -276,7 +276,7 @@ func (s *threat) guessedTokens(t *testing.T) {
 	wantReason(t, "no token", err, "unauthenticated")
 }
 
-func (s *threat) forgedLicences(t *testing.T) {
+func (s *threat) forgedLicenses(t *testing.T) {
 	before := s.status(t).Pools
 	features := "feature: cad\nversion: 1.0\ncount: 5\nexpiry: never\nserial: F-1\n"
 	good := s.sign(t, "L-forged", features)

@@ -51,7 +51,7 @@ func TestOneCommandTrustsAVendorForTheWholeCluster(t *testing.T) {
 	_, otherKey, _ := license.GenerateKey("acme")
 	id, _ := license.KeyID(key)
 	sign := func(name, from, to string) string {
-		document := dev.SampleLicence(name, "acme", []dev.SampleFeature{licensed("cad", 10, patientProfile)}, time.Now().AddDate(0, 0, -1))
+		document := dev.SampleLicense(name, "acme", []dev.SampleFeature{licensed("cad", 10, patientProfile)}, time.Now().AddDate(0, 0, -1))
 		file, err := license.Sign([]byte(strings.Replace(string(document), from, to, 1)), signer)
 		if err != nil {
 			t.Fatal(err)

@@ -128,8 +128,8 @@ func TestRollingUpgradeFromTheLatestRelease(t *testing.T) {
 	inFull(t)
 	t.Parallel()
 	s := startRelease(t, latestRelease)
-	s.applyLicence(t, "crowd", fmt.Sprintf("feature: crowd\nversion: 1\ncount: %d\nserial: 1\nshare: none\nprofile: %s\nexpiry: never\n", crowdSeats, profileOf(crowdProfile)))
-	s.applyLicence(t, "proved", provedBlock)
+	s.applyLicense(t, "crowd", fmt.Sprintf("feature: crowd\nversion: 1\ncount: %d\nserial: 1\nshare: none\nprofile: %s\nexpiry: never\n", crowdSeats, profileOf(crowdProfile)))
+	s.applyLicense(t, "proved", provedBlock)
 	program := s.newProgram(t, "prover", false)
 	program.checkout(t, "proved", 1)
 	s.upgradeUnderLoad(t, latestReleaseLogVersion, program)
@@ -144,12 +144,12 @@ func TestUpgradeOfTheFirstReleaseAcrossCorrectedRules(t *testing.T) {
 	t.Parallel()
 	s := startRelease(t, firstRelease)
 	profile := "profile: " + profileOf(crowdProfile) + "\nexpiry: never\n"
-	s.applyLicence(t, "first", "feature: other\nversion: 1\ncount: 1\nserial: 1\n"+profile)
-	s.applyLicence(t, "suite", "suite: crowd\nversion: 1\ncount: 30\nserial: 2\ncomponent: paint\n"+profile)
+	s.applyLicense(t, "first", "feature: other\nversion: 1\ncount: 1\nserial: 1\n"+profile)
+	s.applyLicense(t, "suite", "suite: crowd\nversion: 1\ncount: 30\nserial: 2\ncomponent: paint\n"+profile)
 	if code, _, stderr := s.cli(t, "license", "remove", "first"); code != cli.ExitOK {
 		t.Fatal(stderr)
 	}
-	s.applyLicence(t, "alone", "feature: crowd\nversion: 1\ncount: 17\nserial: 3\nshare: none\n"+profile)
+	s.applyLicense(t, "alone", "feature: crowd\nversion: 1\ncount: 17\nserial: 3\nshare: none\n"+profile)
 	policy := filepath.Join(t.TempDir(), "policy.yaml")
 	if err := os.WriteFile(policy, []byte("reserve:\n  - {feature: crowd, user: somebody, seats: 5}\n"), 0o600); err != nil {
 		t.Fatal(err)
@@ -158,7 +158,7 @@ func TestUpgradeOfTheFirstReleaseAcrossCorrectedRules(t *testing.T) {
 		t.Fatal(stderr)
 	}
 
-	s.applyLicence(t, "proved", provedBlock)
+	s.applyLicense(t, "proved", provedBlock)
 	program := s.newProgram(t, "prover", false)
 	program.checkout(t, "proved", 1)
 
@@ -195,8 +195,8 @@ func (s *story) upgradeUnderLoad(t *testing.T, from uint32, program *provingProg
 	c.checkCharges(t)
 }
 
-// applyLicence signs and installs a licence of these blocks.
-func (s *story) applyLicence(t *testing.T, id, blocks string) {
+// applyLicense signs and installs a licence of these blocks.
+func (s *story) applyLicense(t *testing.T, id, blocks string) {
 	t.Helper()
 	key, err := os.ReadFile(s.Vendor.SignerFile)
 	if err != nil {

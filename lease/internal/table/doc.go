@@ -1,4 +1,4 @@
-// Package table provides the data structures of the ledger (lease.Book). They work with slots (row numbers) and
+// Package table provides the data structures of the ledger (lease.Ledger). They work with slots (row numbers) and
 // keys, and contain no licensing rules.
 //
 //	Rows       stores rows by slot, with cheap copy-on-write snapshots

@@ -145,8 +145,8 @@ func (c *Cluster) install(signer, verifier, feature string, count int, lines []s
 		return err
 	}
 	defer c.node.lock()()
-	there := slices.ContainsFunc(c.node.book.Licences(l.Tenant), func(x lease.Licence) bool { return x.ID == l.ID })
-	_, err = c.node.apply(lease.InstallLicence{Licence: l, Replace: there})
+	there := slices.ContainsFunc(c.node.ledger.Licenses(l.Tenant), func(x lease.License) bool { return x.ID == l.ID })
+	_, err = c.node.apply(lease.InstallLicense{Licence: l, Replace: there})
 	return err
 }
 
@@ -159,7 +159,7 @@ func (c *Cluster) Refuse(reason lease.Reason) {
 // InUse returns how many seats of a feature are in use.
 func (c *Cluster) InUse(feature string) (seats int) {
 	defer c.node.lock()()
-	for _, p := range c.node.book.Pools(lease.DefaultTenant) {
+	for _, p := range c.node.ledger.Pools(lease.DefaultTenant) {
 		if p.Feature == feature {
 			seats += p.InUse
 		}
@@ -173,7 +173,7 @@ func (c *Cluster) InUse(feature string) (seats int) {
 func (c *Cluster) TakeBack(feature string) {
 	c.t.Helper()
 	unlock := c.node.lock()
-	leases, _ := c.node.book.Leases(lease.Filter{Feature: feature}, 0, lease.MaxCount)
+	leases, _ := c.node.ledger.Leases(lease.Filter{Feature: feature}, 0, lease.MaxCount)
 	var kill lease.Kill
 	for _, l := range leases {
 		kill.Refs = append(kill.Refs, l.Ref)

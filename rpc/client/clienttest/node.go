@@ -34,7 +34,7 @@ type node struct {
 	borrowKey ed25519.PrivateKey
 
 	mu               sync.Mutex
-	book             *lease.Book
+	ledger           *lease.Ledger
 	index            uint64
 	refusal          lease.Reason
 	longestHeartbeat time.Duration
@@ -43,12 +43,12 @@ type node struct {
 func newNode() *node {
 	var seed [32]byte
 	_, _ = rand.Read(seed[:]) // crypto/rand does not fail
-	n := &node{started: time.Now(), signer: proof.NewSigner(), book: lease.NewBook(), borrowKey: ed25519.NewKeyFromSeed(seed[:])}
+	n := &node{started: time.Now(), signer: proof.NewSigner(), ledger: lease.NewLedger(), borrowKey: ed25519.NewKeyFromSeed(seed[:])}
 	defer n.lock()()
 	// These commands cannot fail, because the state is still empty.
 	_, _ = n.apply(lease.SetClusterKey{Seed: seed})
 	_, _ = n.apply(lease.RotateBorrowKey{Kid: borrowKid, Seed: seed, Public: n.publicBorrowKey()})
-	n.key = proof.KeyOf(n.book)
+	n.key = proof.KeyOf(n.ledger)
 	return n
 }
 
@@ -57,9 +57,9 @@ func (n *node) publicBorrowKey() [32]byte { return [32]byte(n.borrowKey.Public()
 // lock locks the node, advances its state to the simulated time and expires the leases that are due.
 func (n *node) lock() (unlock func()) {
 	n.mu.Lock()
-	n.book.Advance(lease.Time(time.Since(n.started)), lease.CalendarOf(time.Now()))
+	n.ledger.Advance(lease.Time(time.Since(n.started)), lease.DateOf(time.Now()))
 	_, _ = n.apply(lease.Tick{})
-	for due := n.book.Due(dueAtOnce); len(due) > 0; due = n.book.Due(dueAtOnce) {
+	for due := n.ledger.Due(dueAtOnce); len(due) > 0; due = n.ledger.Due(dueAtOnce) {
 		for _, cmd := range due {
 			_, _ = n.apply(cmd)
 		}
@@ -71,8 +71,8 @@ func (n *node) lock() (unlock func()) {
 // would send. The caller must hold mu.
 func (n *node) apply(cmd lease.Command) (lease.Reply, error) {
 	n.index++
-	reply := n.book.Apply(n.index, cmd)
-	n.book.TakeEvents()
+	reply := n.ledger.Apply(n.index, cmd)
+	n.ledger.TakeEvents()
 	n.longestHeartbeat = max(n.longestHeartbeat, reply.Session.Heartbeat)
 	if reply.Refusal == nil {
 		return reply, nil
@@ -88,7 +88,7 @@ func (n *node) prove(r proof.Request, leases []lease.Lease) *pb.Proof {
 	if r.Nonce == "" {
 		return nil
 	}
-	p := n.signer.Sign(r, proof.Gather(n.book, leases), clusterID, proof.Position{Epoch: 1, Index: n.index})
+	p := n.signer.Sign(r, proof.Gather(n.ledger, leases), clusterID, proof.Position{Epoch: 1, Index: n.index})
 	return &pb.Proof{Statement: p.Statement, Licenses: p.Licences}
 }
 
@@ -143,7 +143,7 @@ func (n *node) QueueLeave(_ context.Context, r *pb.QueueLeaveRequest) (*pb.Queue
 
 func (n *node) Verify(_ context.Context, r *pb.VerifyRequest) (*pb.VerifyResponse, error) {
 	defer n.lock()()
-	_, valid := n.book.Verify(lease.Ref{ID: lease.ID(r.LeaseId), Token: lease.Token(r.FencingToken)})
+	_, valid := n.ledger.Verify(lease.Ref{ID: lease.ID(r.LeaseId), Token: lease.Token(r.FencingToken)})
 	return &pb.VerifyResponse{Valid: valid}, nil
 }
 

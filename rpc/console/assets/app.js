@@ -22,7 +22,7 @@ import { usage } from './usage.js';
 import { renewal } from './renewal.js';
 import { feature } from './feature.js';
 import { user } from './user.js';
-import { licences } from './licences.js';
+import { licenses } from './licenses.js';
 import { policy } from './policy.js';
 import { cluster } from './cluster.js';
 import { tokens } from './tokens.js';
@@ -54,7 +54,7 @@ const SECTIONS = {
   renewal: { title: 'Renewal', make: renewal },
   feature: { title: 'Feature', named: true, make: feature },
   user: { title: 'Users', named: true, make: user },
-  licences: { title: 'Licenses', make: licences },
+  licences: { title: 'Licenses', make: licenses },
   policy: { title: 'Policy', make: policy },
   cluster: { title: 'Cluster', make: cluster },
   tokens: { title: 'Access tokens', make: tokens },

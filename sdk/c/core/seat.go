@@ -167,21 +167,21 @@ func (s *seat) detail(name string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	licence, expires := l.Licence(), ""
+	license, expires := l.License(), ""
 	if key, ok := strings.CutPrefix(name, "attribute."); ok {
-		return licence.Attributes.Get(key), nil
+		return license.Attributes.Get(key), nil
 	}
-	if !licence.Expires.IsZero() {
+	if !license.Expires.IsZero() {
 		// A license that is valid through 9999-12-31 expires in the year 10000, which few languages can
 		// parse.
 		last := time.Date(9999, 12, 31, 23, 59, 59, 0, time.UTC)
-		expires = time.Unix(min(licence.Expires.Unix(), last.Unix()), 0).UTC().Format(time.RFC3339)
+		expires = time.Unix(min(license.Expires.Unix(), last.Unix()), 0).UTC().Format(time.RFC3339)
 	}
 	value, known := map[string]any{
 		"feature": l.Feature(), "version": l.Version(), "count": l.Count(),
 		"lease_id": uint64(l.ID()), "fencing_token": uint64(l.Token()), "borrowed": l.Borrowed() != nil,
-		"license_id": licence.ID, "customer": licence.Customer, "vendor": licence.Vendor,
-		"variant": licence.Variant, "expires": expires, "attributes": string(licence.Attributes),
+		"license_id": license.ID, "customer": license.Customer, "vendor": license.Vendor,
+		"variant": license.Variant, "expires": expires, "attributes": string(license.Attributes),
 	}[name]
 	if !known {
 		return "", invalid("unknown detail %.40q: check its spelling", name)

@@ -71,9 +71,9 @@ func licenseKeygenCommand(a *cli.App) *cobra.Command {
 	return cmd
 }
 
-// MaxLicenceInput limits how many bytes of a license file a command reads. The limit is higher than the license
+// MaxLicenseInput limits how many bytes of a license file a command reads. The limit is higher than the license
 // parser's limit, so that the parser can reject an oversized file with a more specific error.
-const MaxLicenceInput = 64 * license.MaxFileBytes
+const MaxLicenseInput = 64 * license.MaxFileBytes
 
 func licenseSignCommand(a *cli.App) *cobra.Command {
 	var keyFiles []string
@@ -100,7 +100,7 @@ license whichever of the keys they have.`,
 				}
 				keys = append(keys, key)
 			}
-			document, err := a.ReadFile(args[0], MaxLicenceInput)
+			document, err := a.ReadFile(args[0], MaxLicenseInput)
 			if err != nil {
 				return err
 			}
@@ -161,7 +161,7 @@ trusts, run "license apply FILE --dry-run".`,
 			if err != nil {
 				return err
 			}
-			file, err := a.ReadFile(args[0], MaxLicenceInput)
+			file, err := a.ReadFile(args[0], MaxLicenseInput)
 			if err != nil {
 				return err
 			}
@@ -172,7 +172,7 @@ trusts, run "license apply FILE --dry-run".`,
 			if err != nil {
 				return cli.Exitf(cli.ExitError1, "%s: %w", args[0], err)
 			}
-			now := lease.CalendarOf(time.Now())
+			now := lease.DateOf(time.Now())
 			// "license verify" works offline, so the command checks the dates but not which cluster the license is
 			// bound to.
 			if err := license.Check(l, l.Cluster, now); err != nil {
@@ -210,7 +210,7 @@ func licenseInspectCommand(a *cli.App) *cobra.Command {
 		Annotations: cli.Traits(cli.Offline),
 		Args:        cobra.ExactArgs(1),
 		RunE: func(_ *cobra.Command, args []string) error {
-			file, err := a.ReadFile(args[0], MaxLicenceInput)
+			file, err := a.ReadFile(args[0], MaxLicenseInput)
 			if err != nil {
 				return err
 			}
@@ -218,7 +218,7 @@ func licenseInspectCommand(a *cli.App) *cobra.Command {
 			if err != nil {
 				return cli.Exitf(cli.ExitError1, "%s: %w", args[0], err)
 			}
-			m := rpc.LicenseMessage(l, nil, lease.CalendarOf(time.Now()))
+			m := rpc.LicenseMessage(l, nil, lease.DateOf(time.Now()))
 			return a.Print(m, func(t *cli.Table) {
 				if signedBy == "" {
 					signedBy = "nobody"

@@ -48,7 +48,7 @@ documents, which also needs --out DIR/.`,
   seatkeeper license apply site.lic`,
 		Annotations: cli.Traits(cli.PerTenant, cli.Offline),
 		Args:        cobra.MinimumNArgs(1),
-		RunE:        func(_ *cobra.Command, args []string) error { return importLicences(a, args, f) },
+		RunE:        func(_ *cobra.Command, args []string) error { return importLicenses(a, args, f) },
 	}
 	flags := cmd.Flags()
 	flags.StringVar(&f.id, "id", "", "license ID (required); use the same ID when you import the file again")
@@ -65,7 +65,7 @@ documents, which also needs --out DIR/.`,
 	return cmd
 }
 
-func importLicences(a *cli.App, args []string, f importFlags) error {
+func importLicenses(a *cli.App, args []string, f importFlags) error {
 	options, err := f.options(a.Cfg.Client.Tenant, time.Now())
 	if err != nil {
 		return err

@@ -43,11 +43,11 @@ and the license can be installed.`,
 		Annotations: cli.Traits(cli.PerTenant),
 		Args:        cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			file, err := a.ReadFile(args[0], MaxLicenceInput)
+			file, err := a.ReadFile(args[0], MaxLicenseInput)
 			if err != nil {
 				return err
 			}
-			return applyLicence(cmd.Context(), a, args[0], file, o)
+			return applyLicense(cmd.Context(), a, args[0], file, o)
 		},
 	}
 	cmd.Flags().BoolVar(&o.replace, "replace", false, "replace the vendor's installed license that has the same ID")
@@ -57,7 +57,7 @@ and the license can be installed.`,
 	return cmd
 }
 
-func applyLicence(ctx context.Context, a *cli.App, name string, file []byte, o applyOptions) error {
+func applyLicense(ctx context.Context, a *cli.App, name string, file []byte, o applyOptions) error {
 	l, _, err := license.Inspect(file) // the cluster reports every error except for a file that is too large to send
 	if license.CodeOf(err) == license.TooLarge {
 		return cli.Exitf(cli.ExitError1, "%s: %w", name, err)
@@ -76,12 +76,12 @@ func applyLicence(ctx context.Context, a *cli.App, name string, file []byte, o a
 	}
 	defer c.Close()
 	if o.trust != "" {
-		if err := trustForLicence(ctx, a, c, l, file, o); err != nil {
+		if err := trustForLicense(ctx, a, c, l, file, o); err != nil {
 			return err
 		}
 	}
 	if o.dryRun {
-		return previewLicence(ctx, a, c, l, file, o)
+		return previewLicense(ctx, a, c, l, file, o)
 	}
 	answer, err := c.Cluster.LicenseApply(ctx, &pb.LicenseApplyRequest{File: file, Replace: o.replace})
 	if reason := client.ReasonOf(err); reason == lease.Invalid || reason == client.UnknownOutcome {
@@ -106,18 +106,18 @@ func warnAll(a *cli.App, warnings []string) {
 }
 
 // addsSignature reports whether a file only adds a signature to the installed license.
-func addsSignature(ctx context.Context, c *cli.Conn, l lease.Licence) bool {
+func addsSignature(ctx context.Context, c *cli.Conn, l lease.License) bool {
 	installed, other := installedDocument(ctx, c, l)
 	return installed != nil && !hasSignaturesOf(other, l)
 }
 
-func hasSignaturesOf(installed, l lease.Licence) bool {
+func hasSignaturesOf(installed, l lease.License) bool {
 	keys := strings.Fields(installed.Provenance().Keys)
 	return !slices.ContainsFunc(strings.Fields(l.Provenance().Keys), func(key string) bool { return !slices.Contains(keys, key) })
 }
 
 // installedCopy returns the installed license that has the text and the signatures of l, or nil if there is none.
-func installedCopy(ctx context.Context, c *cli.Conn, l lease.Licence) *pb.License {
+func installedCopy(ctx context.Context, c *cli.Conn, l lease.License) *pb.License {
 	if installed, other := installedDocument(ctx, c, l); hasSignaturesOf(other, l) {
 		return installed
 	}
@@ -125,9 +125,9 @@ func installedCopy(ctx context.Context, c *cli.Conn, l lease.Licence) *pb.Licens
 }
 
 // installedDocument is like installedCopy, but ignores the signatures. It also returns the parsed file.
-func installedDocument(ctx context.Context, c *cli.Conn, l lease.Licence) (*pb.License, lease.Licence) {
+func installedDocument(ctx context.Context, c *cli.Conn, l lease.License) (*pb.License, lease.License) {
 	if l.ID == "" {
-		return nil, lease.Licence{}
+		return nil, lease.License{}
 	}
 	list, _ := c.Cluster.LicenseList(ctx, &pb.LicenseListRequest{Tenant: l.Tenant, Vendor: l.Vendor, Id: l.ID})
 	for _, installed := range list.GetLicenses() {
@@ -136,12 +136,12 @@ func installedDocument(ctx context.Context, c *cli.Conn, l lease.Licence) (*pb.L
 			return installed, other
 		}
 	}
-	return nil, lease.Licence{}
+	return nil, lease.License{}
 }
 
-// previewLicence shows the tenant's pools with and without a license. It fails if installing the license would fail.
-func previewLicence(ctx context.Context, a *cli.App, c *cli.Conn, l lease.Licence, file []byte, o applyOptions) error {
-	answer, outcome, err := checkLicence(ctx, c, l, file, o)
+// previewLicense shows the tenant's pools with and without a license. It fails if installing the license would fail.
+func previewLicense(ctx context.Context, a *cli.App, c *cli.Conn, l lease.License, file []byte, o applyOptions) error {
+	answer, outcome, err := checkLicense(ctx, c, l, file, o)
 	if answer != nil {
 		if err := a.Print(answer, func(t *cli.Table) { drawPoolChanges(t, answer.Before, answer.After) }); err != nil {
 			return err
@@ -155,9 +155,9 @@ func previewLicence(ctx context.Context, a *cli.App, c *cli.Conn, l lease.Licenc
 	return nil
 }
 
-// checkLicence asks the cluster what installing a license would change, and describes the outcome. If only --replace is
+// checkLicense asks the cluster what installing a license would change, and describes the outcome. If only --replace is
 // missing, it returns the response together with the error.
-func checkLicence(ctx context.Context, c *cli.Conn, l lease.Licence, file []byte, o applyOptions) (answer *pb.LicenseCheckResponse, outcome string, err error) {
+func checkLicense(ctx context.Context, c *cli.Conn, l lease.License, file []byte, o applyOptions) (answer *pb.LicenseCheckResponse, outcome string, err error) {
 	answer, err = c.Cluster.LicenseCheck(ctx, &pb.LicenseCheckRequest{File: file, TrustKey: o.trust})
 	switch {
 	case err != nil:

@@ -65,7 +65,7 @@ func statusWithKey(ctx context.Context, a *cli.App) (*pb.StatusResponse, error) 
 // readRequest reads the license request named by --for. The request is validated before signing, so that an error
 // message can name the request's file.
 func readRequest(a *cli.App, name string) ([]byte, error) {
-	request, err := a.ReadFile(name, MaxLicenceInput)
+	request, err := a.ReadFile(name, MaxLicenseInput)
 	if err != nil {
 		return nil, err
 	}

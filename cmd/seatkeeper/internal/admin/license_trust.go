@@ -72,14 +72,14 @@ func signingKeyOf(a *cli.App, given, name string, file []byte) (string, error) {
 	return key, nil
 }
 
-// trustForLicence trusts the key of "license apply --trust". It first checks that the license can be installed, so that
+// trustForLicense trusts the key of "license apply --trust". It first checks that the license can be installed, so that
 // a refused license does not leave its key trusted.
-func trustForLicence(ctx context.Context, a *cli.App, c *cli.Conn, l lease.Licence, file []byte, o applyOptions) error {
+func trustForLicense(ctx context.Context, a *cli.App, c *cli.Conn, l lease.License, file []byte, o applyOptions) error {
 	added, err := addTrustedKey(ctx, c, o.trust, true)
 	if err != nil || added.Unchanged {
 		return err
 	}
-	if _, _, err := checkLicence(ctx, c, l, file, o); err != nil {
+	if _, _, err := checkLicense(ctx, c, l, file, o); err != nil {
 		return err
 	}
 	if o.dryRun {

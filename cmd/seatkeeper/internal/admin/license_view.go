@@ -11,14 +11,14 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-func drawFeatures(t *cli.Table, licences []*pb.License) {
-	if len(licences) == 1 && licences[0].Revoked {
-		t.Text("%s", revocationText(licences[0]))
+func drawFeatures(t *cli.Table, licenses []*pb.License) {
+	if len(licenses) == 1 && licenses[0].Revoked {
+		t.Text("%s", revocationText(licenses[0]))
 		return
 	}
 	t.Secondary("SERIAL", "SHARE", "GRACE", "LIFESPAN", "START", "VENDOR")
 	t.Row("LICENCE", "VENDOR", "FEATURE", "VERSION", "COUNT", "START", "EXPIRY", "STATE", "SERIAL", "LIFESPAN", "GRACE", "SHARE", "TERMS")
-	for _, l := range licences {
+	for _, l := range licenses {
 		for _, f := range l.Features {
 			t.Row(l.Id, l.Vendor, f.Feature, f.Version, seatsOf(f.Uncounted, f.Count), DayIn(f.Start, f.Lineage.GetTz()), ExpiryOf(f.Expiry, f.Lineage.GetTz()), f.State, f.Serial,
 				cli.Millis(f.LifespanMs), cli.Millis(f.GraceMs), f.Share, featureTerms(l, f))

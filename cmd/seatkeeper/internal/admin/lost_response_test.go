@@ -71,7 +71,7 @@ func TestCommandsReportTheTrueOutcomeAfterAnElection(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	signed, err := license.Sign(dev.SampleLicence("first", "acme", []dev.SampleFeature{{Name: "cad", Version: "1.0", Count: 2, Profile: "default"}}, time.Now()), signer)
+	signed, err := license.Sign(dev.SampleLicense("first", "acme", []dev.SampleFeature{{Name: "cad", Version: "1.0", Count: 2, Profile: "default"}}, time.Now()), signer)
 	if err != nil {
 		t.Fatal(err)
 	}

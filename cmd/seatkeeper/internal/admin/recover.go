@@ -131,7 +131,7 @@ func drawRecovery(t *cli.Table, p cluster.RecoveryPlan) {
 		t.Text("entries at the end of the log that may never have been acknowledged, and will now be committed: %d", p.Uncertain)
 	}
 	t.Text("LOST: any later changes that the other nodes acknowledged; this node cannot tell what they were")
-	t.Text("kept: %s, %s, %s in use, %s", cli.Plural(p.Sessions, "session"), cli.Plural(p.Leases, "lease"), cli.Plural(p.Seats, "seat"), cli.Plural(p.Licences, "license"))
+	t.Text("kept: %s, %s, %s in use, %s", cli.Plural(p.Sessions, "session"), cli.Plural(p.Leases, "lease"), cli.Plural(p.Seats, "seat"), cli.Plural(p.Licenses, "license"))
 	t.Text("")
 	t.Row("MEMBER UNTIL NOW", "RAFT ADDRESS", "VOTER", "TAKES CONNECTIONS")
 	for _, m := range p.Members {

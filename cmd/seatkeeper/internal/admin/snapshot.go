@@ -229,7 +229,7 @@ func snapshotInspectCommand(a *cli.App) *cobra.Command {
 					{"log version", max(info.LogVersion, fsm.FirstVersion)}, {"cluster", info.ClusterID}, {"raft index", info.Index}, {"term", info.Term},
 					{"cluster time", time.Duration(info.ClusterTime).Round(time.Millisecond)},
 					{"made", info.MadeAt.Format(time.RFC3339) + " by " + info.MadeBy + ", version " + info.Version},
-					{"licences", info.Licences}, {"sessions", info.Sessions}, {"leases", info.Leases}, {"seats in use", info.SeatsInUse},
+					{"licences", info.Licenses}, {"sessions", info.Sessions}, {"leases", info.Leases}, {"seats in use", info.SeatsInUse},
 					{"usage history", describeHistory(info.History)},
 				} {
 					t.Row(row[0], row[1])

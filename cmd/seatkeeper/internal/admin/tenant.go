@@ -110,7 +110,7 @@ type tenantView struct {
 	use      *pb.TenantUse
 	limits   *pb.TenantLimits
 	pools    []*pb.PoolStatus
-	licences []*pb.License
+	licenses []*pb.License
 }
 
 // MarshalJSON encodes the tenant's usage, limits, pools and licenses in the same JSON format as the API.
@@ -127,7 +127,7 @@ func (v tenantView) MarshalJSON() ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	licences, err := cli.APIJSON.Marshal(&pb.LicenseListResponse{Licenses: v.licences})
+	licenses, err := cli.APIJSON.Marshal(&pb.LicenseListResponse{Licenses: v.licenses})
 	if err != nil {
 		return nil, err
 	}
@@ -140,7 +140,7 @@ func (v tenantView) MarshalJSON() ([]byte, error) {
 	if err := json.Unmarshal(pools, &p); err != nil {
 		return nil, err
 	}
-	if err := json.Unmarshal(licences, &l); err != nil {
+	if err := json.Unmarshal(licenses, &l); err != nil {
 		return nil, err
 	}
 	return json.Marshal(struct {
@@ -198,8 +198,8 @@ func tenant(ctx context.Context, c *cli.Conn, name string) (v tenantView, err er
 	if err != nil {
 		return v, err
 	}
-	licences, err := c.Cluster.LicenseList(ctx, &pb.LicenseListRequest{Tenant: name})
-	v.pools, v.licences = status.GetPools(), licences.GetLicenses()
+	licenses, err := c.Cluster.LicenseList(ctx, &pb.LicenseListRequest{Tenant: name})
+	v.pools, v.licenses = status.GetPools(), licenses.GetLicenses()
 	return v, err
 }
 
@@ -217,7 +217,7 @@ func drawTenant(t *cli.Table, v tenantView) {
 	t.Text("")
 	DrawPools(t, v.pools)
 	t.Text("")
-	drawFeatures(t, v.licences)
+	drawFeatures(t, v.licenses)
 }
 
 func completeTenants(a *cli.App, cmd *cobra.Command, args []string, _ string) ([]string, cobra.ShellCompDirective) {

@@ -75,7 +75,7 @@ you add --allow-gaps. The table "gaps" lists the periods without data.`,
 }
 
 // firstDay returns the start of the UTC day that a date or an age refers to, or 0 for an empty text.
-func firstDay(text string) (lease.Calendar, error) {
+func firstDay(text string) (lease.Date, error) {
 	if text == "" {
 		return 0, nil
 	}
@@ -87,10 +87,10 @@ func firstDay(text string) (lease.Calendar, error) {
 		}
 		t = time.Now().Add(-age)
 	}
-	return history.DayOf(max(lease.CalendarOf(t), 0)), nil
+	return history.DayOf(max(lease.DateOf(t), 0)), nil
 }
 
-func saveDatabase(ctx context.Context, a *cli.App, name string, from lease.Calendar) (coverage history.Coverage, err error) {
+func saveDatabase(ctx context.Context, a *cli.App, name string, from lease.Date) (coverage history.Coverage, err error) {
 	dir, err := os.MkdirTemp(filepath.Dir(name), ".seatkeeper-usage-")
 	if err != nil {
 		return coverage, cli.Exitf(cli.ExitError1, "%s: %s", filepath.Dir(name), files.Message(err))
@@ -113,7 +113,7 @@ func saveDatabase(ctx context.Context, a *cli.App, name string, from lease.Calen
 	return coverage, os.Rename(tmp, name)
 }
 
-func downloadHistory(ctx context.Context, a *cli.App, from lease.Calendar, add func(*history.Chunk) error) error {
+func downloadHistory(ctx context.Context, a *cli.App, from lease.Date, add func(*history.Chunk) error) error {
 	c, err := a.Dial(0)
 	if err != nil {
 		return err

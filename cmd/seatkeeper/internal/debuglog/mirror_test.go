@@ -192,8 +192,8 @@ func TestUseIsUnknownWhileTheReportIsStale(t *testing.T) {
 
 func TestALogCoversAnOutageOfTheCluster(t *testing.T) {
 	s := newSite(t, utc("2025-02-10 06:00:00"))
-	s.Install(lease.Licence{ID: "l", Vendor: "own", Tenant: lease.DefaultTenant, Entitlements: []lease.Entitlement{
-		{Feature: "native", Version: "1", Serial: "1", Count: 1, Share: lease.DefaultShareRule, Profile: lease.Profile{Lifespan: lease.MaxLifespan}}}})
+	s.Install(lease.License{ID: "l", Vendor: "own", Tenant: lease.DefaultTenant, Entitlements: []lease.Entitlement{
+		{Feature: "native", Version: "1", Serial: "1", Count: 1, Share: lease.DefaultShareRule, Profile: lease.Profile{Lifespan: lease.MaxTTL}}}})
 	c := s.Checkout("native", 1, lease.Principal{User: "ann", Host: "ws"})
 	s.Apply(c)
 	s.Pass(2 * time.Hour)

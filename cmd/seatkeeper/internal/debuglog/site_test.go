@@ -49,24 +49,24 @@ type node struct {
 	s *site
 }
 
-func (n node) ReadStale(fn func(*lease.Book)) fsm.Status {
+func (n node) ReadStale(fn func(*lease.Ledger)) fsm.Status {
 	status := n.s.ReadStale(fn)
 	status.LogVersion = lease.LatestLogVersion
 	return status
 }
 
-func (n node) Read(_ context.Context, fn func(*lease.Book)) (fsm.Status, error) {
+func (n node) Read(_ context.Context, fn func(*lease.Ledger)) (fsm.Status, error) {
 	return n.ReadStale(fn), nil
 }
-func (node) Access() (*access.Table, lease.Calendar) { return nil, 0 }
-func (node) Leader() (fsm.Epoch, bool)               { return fsm.Epoch{Node: "n"}, true }
-func (node) Leading() bool                           { return true }
-func (node) EntryTime() time.Duration                { return 0 }
-func (node) Peers() []cluster.Peer                   { return []cluster.Peer{{ID: "n"}} }
-func (node) ID() string                              { return "n" }
-func (node) Name() string                            { return "n" }
-func (node) Mark() fsm.Mark                          { return fsm.Mark{} }
-func (n node) History() *history.Store               { return n.s.store.Load() }
+func (node) Access() (*access.Table, lease.Date) { return nil, 0 }
+func (node) Leader() (fsm.Epoch, bool)           { return fsm.Epoch{Node: "n"}, true }
+func (node) Leading() bool                       { return true }
+func (node) EntryTime() time.Duration            { return 0 }
+func (node) Peers() []cluster.Peer               { return []cluster.Peer{{ID: "n"}} }
+func (node) ID() string                          { return "n" }
+func (node) Name() string                        { return "n" }
+func (node) Mark() fsm.Mark                      { return fsm.Mark{} }
+func (n node) History() *history.Store           { return n.s.store.Load() }
 func (n node) HistoryPending(context.Context, string) (int, error) {
 	return int(n.s.pending.Load()), nil
 }

@@ -157,25 +157,25 @@ func (d *Cluster) installTenants(ctx context.Context, t *bench.Target, needs ben
 		return err
 	}
 	for i, tenant := range t.Tenants {
-		doc := license.Format(benchLicence(fmt.Sprintf("bench-%d", i+1), d.Vendor.Name, tenant, t, needs))
+		doc := license.Format(benchLicense(fmt.Sprintf("bench-%d", i+1), d.Vendor.Name, tenant, t, needs))
 		signed, err := license.Sign(doc, string(key))
 		if err != nil {
 			return err
 		}
-		if err := applyOwnLicence(ctx, c.Cluster, signed); err != nil {
+		if err := applyOwnLicense(ctx, c.Cluster, signed); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// benchLicence returns a license with enough seats for the benchmark.
-func benchLicence(id, vendor, tenant string, t *bench.Target, needs benchNeeds) lease.Licence {
+// benchLicense returns a license with enough seats for the benchmark.
+func benchLicense(id, vendor, tenant string, t *bench.Target, needs benchNeeds) lease.License {
 	// A client that is interrupted before its check-in holds a seat until the lease expires, so the license needs spare
 	// seats.
 	const spare = 1000
-	day := lease.Calendar(24 * time.Hour / time.Millisecond)
-	l := lease.Licence{ID: id, Vendor: vendor, Tenant: tenant, Issued: (lease.CalendarOf(time.Now()) - day) / day * day}
+	day := lease.Date(24 * time.Hour / time.Millisecond)
+	l := lease.License{ID: id, Vendor: vendor, Tenant: tenant, Issued: (lease.DateOf(time.Now()) - day) / day * day}
 	grant := func(feature string, seats int, p lease.Profile) {
 		l.Entitlements = append(l.Entitlements, lease.Entitlement{Feature: feature, Version: "1.0", Count: min(seats, lease.MaxCount),
 			Serial: fmt.Sprintf("%s-%d", id, len(l.Entitlements)+1), Profile: p})

@@ -45,7 +45,7 @@ type devVendor struct {
 	Name        string
 	VerifierKey string
 	SignerFile  string
-	LicenceFile string
+	LicenseFile string
 }
 
 // Node is one server process.
@@ -169,7 +169,7 @@ func (d *Cluster) keep(name string, make func() (string, error)) (string, error)
 
 // MakeVendor creates the sample vendor's keys, unless the directory already has them.
 func (d *Cluster) MakeVendor() error {
-	d.Vendor = devVendor{Name: DevVendorName, SignerFile: filepath.Join(d.Dir, "vendor.signer.key"), LicenceFile: filepath.Join(d.Dir, "floating.lic")}
+	d.Vendor = devVendor{Name: DevVendorName, SignerFile: filepath.Join(d.Dir, "vendor.signer.key"), LicenseFile: filepath.Join(d.Dir, "floating.lic")}
 	var verifier string
 	_, err := d.keep("vendor.signer.key", func() (string, error) {
 		signer, public, err := license.GenerateKey(DevVendorName)

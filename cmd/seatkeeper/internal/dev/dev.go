@@ -38,8 +38,8 @@ var devFeatures = []SampleFeature{
 	{Name: "mesh", Version: "1.0", Count: 2, Profile: "default"},
 }
 
-// SampleLicence returns an unsigned license document that is valid on any cluster.
-func SampleLicence(id, vendor string, features []SampleFeature, issued time.Time) []byte {
+// SampleLicense returns an unsigned license document that is valid on any cluster.
+func SampleLicense(id, vendor string, features []SampleFeature, issued time.Time) []byte {
 	doc := fmt.Sprintf("seatkeeper-license/1\nlicense: %s\nvendor: %s\ntenant: %s\ncluster: any\nissued: %s\n",
 		id, vendor, lease.DefaultTenant, issued.UTC().Format(time.DateOnly))
 	for i, f := range features {
@@ -169,7 +169,7 @@ func startDev(ctx context.Context, nodes, port int, dir string, features []Sampl
 	if err := d.WaitReady(ctx); err != nil {
 		return d, err
 	}
-	return d, d.InstallLicence(ctx, features)
+	return d, d.InstallLicense(ctx, features)
 }
 
 // WaitReady waits until there is a leader and every node is a voter. WaitReady also waits until the cluster uses the
@@ -209,8 +209,8 @@ func (d *Cluster) StatusNow(ctx context.Context, c *cli.Conn) (*pb.StatusRespons
 	return c.Cluster.Status(ctx, &pb.StatusRequest{})
 }
 
-// InstallLicence signs and applies the sample license, unless an earlier run has already installed it.
-func (d *Cluster) InstallLicence(ctx context.Context, features []SampleFeature) error {
+// InstallLicense signs and applies the sample license, unless an earlier run has already installed it.
+func (d *Cluster) InstallLicense(ctx context.Context, features []SampleFeature) error {
 	c, err := d.dial(0)
 	if err != nil {
 		return err
@@ -225,10 +225,10 @@ func (d *Cluster) InstallLicence(ctx context.Context, features []SampleFeature) 
 	if err != nil {
 		return err
 	}
-	if err := os.WriteFile(d.Vendor.LicenceFile, signed, 0o600); err != nil {
+	if err := os.WriteFile(d.Vendor.LicenseFile, signed, 0o600); err != nil {
 		return err
 	}
-	return applyOwnLicence(ctx, c.Cluster, signed)
+	return applyOwnLicense(ctx, c.Cluster, signed)
 }
 
 func (d *Cluster) sign(id string, features []SampleFeature) ([]byte, error) {
@@ -237,11 +237,11 @@ func (d *Cluster) sign(id string, features []SampleFeature) ([]byte, error) {
 		return nil, err
 	}
 	// Issue the license as of yesterday, because the clocks of a machine and its containers may differ.
-	return license.Sign(SampleLicence(id, d.Vendor.Name, features, time.Now().AddDate(0, 0, -1)), string(key))
+	return license.Sign(SampleLicense(id, d.Vendor.Name, features, time.Now().AddDate(0, 0, -1)), string(key))
 }
 
-// applyOwnLicence installs a license, and replaces any earlier copy.
-func applyOwnLicence(ctx context.Context, c pb.ClusterClient, signed []byte) error {
+// applyOwnLicense installs a license, and replaces any earlier copy.
+func applyOwnLicense(ctx context.Context, c pb.ClusterClient, signed []byte) error {
 	_, err := c.LicenseApply(ctx, &pb.LicenseApplyRequest{File: signed, Replace: true})
 	return cli.APIError(err)
 }
@@ -258,7 +258,7 @@ type Ready struct {
 	Vendor      string      `json:"vendor"`
 	VerifierKey string      `json:"verifier_key"`
 	SignerFile  string      `json:"signer_key_file"`
-	LicenceFile string      `json:"license_file"`
+	LicenseFile string      `json:"license_file"`
 }
 
 type ReadyNode struct {
@@ -275,7 +275,7 @@ type ReadyNode struct {
 func printDevReady(a *cli.App, d *Cluster, sample bool) error {
 	ready := Ready{
 		Dashboard: "http://" + d.Nodes[0].API + "/ui/", DataDir: d.Dir, Temporary: d.temporary, Tenant: lease.DefaultTenant, Vendor: d.Vendor.Name,
-		VerifierKey: d.Vendor.VerifierKey, SignerFile: d.Vendor.SignerFile, LicenceFile: d.Vendor.LicenceFile,
+		VerifierKey: d.Vendor.VerifierKey, SignerFile: d.Vendor.SignerFile, LicenseFile: d.Vendor.LicenseFile,
 	}
 	for _, n := range d.Nodes {
 		ready.Addresses = append(ready.Addresses, n.API)

@@ -22,7 +22,7 @@ import (
 )
 
 const (
-	sampleLicenceID = "sample-2"
+	sampleLicenseID = "sample-2"
 	// sampleTimeout limits the wait until all nodes have the sample history.
 	sampleTimeout = 3 * time.Minute
 )
@@ -102,11 +102,11 @@ func (d *Cluster) LoadSampleHistory(ctx context.Context) error {
 		return err
 	}
 	extra := sampleFeatures(time.Now())
-	signed, err := d.sign(sampleLicenceID, extra)
+	signed, err := d.sign(sampleLicenseID, extra)
 	if err != nil {
 		return err
 	}
-	if err := applyOwnLicence(ctx, c.Cluster, signed); err != nil {
+	if err := applyOwnLicense(ctx, c.Cluster, signed); err != nil {
 		return err
 	}
 	prices := &pb.PriceSetRequest{}
@@ -137,12 +137,12 @@ func sampleHistory(ctx context.Context, cluster, vendor string, features []Sampl
 	site := simulated.NewSite(cluster, from)
 	store := site.Open(history.Config{Dir: dir})
 	defer store.Close()
-	licence, err := license.Parse(SampleLicence(sampleLicenceID, vendor, features, from))
+	license, err := license.Parse(SampleLicense(sampleLicenseID, vendor, features, from))
 	if err != nil {
 		return nil, err
 	}
 	policy, workloads := sampleSite()
-	if refusal := cmp.Or(site.Install(licence), site.Apply(lease.ApplyPolicy{Policy: policy, Expected: lease.AnyVersion}).Refusal); refusal != nil {
+	if refusal := cmp.Or(site.Install(license), site.Apply(lease.ApplyPolicy{Policy: policy, Expected: lease.AnyVersion}).Refusal); refusal != nil {
 		return nil, refusal
 	}
 	if err := site.Run(ctx, until, 1, workloads); err != nil {

@@ -335,15 +335,15 @@ var plantedFaults = []plantedFault{
 		w.pools[0].Ends = []*pb.PoolEnd{{Seats: 5, At: "2020-01-02T00:00:00Z", GraceEnd: "2090-01-02T00:00:00Z"}}
 	}, level: doctor.LevelWarn, check: "licence", what: "in its grace period until 2090-01-01", do: "--replace"},
 	{name: "licence that has not begun", plant: func(w *doctorWorld) {
-		w.licences[0].Features[0].State, w.licences[0].Features[0].Start = "not_started", "2090-01-02T00:00:00Z"
+		w.licenses[0].Features[0].State, w.licenses[0].Features[0].Start = "not_started", "2090-01-02T00:00:00Z"
 		w.pools[0].Total = 0
 	}, level: doctor.LevelWarn, check: "licence", what: "is not valid until 2090-01-02", do: "wait"},
-	{name: "installed licence of another cluster", plant: func(w *doctorWorld) { w.licences[0].Cluster = "c7" },
+	{name: "installed licence of another cluster", plant: func(w *doctorWorld) { w.licenses[0].Cluster = "c7" },
 		level: doctor.LevelFail, check: "licence", what: "bound to cluster c7, but this is cluster c1", do: "a license for this cluster", code: 1},
-	{name: "licence file of another cluster", plant: func(w *doctorWorld) { w.args = []string{signedLicence(w, "cluster: any", "cluster: c7")} },
+	{name: "licence file of another cluster", plant: func(w *doctorWorld) { w.args = []string{signedLicense(w, "cluster: any", "cluster: c7")} },
 		level: doctor.LevelFail, check: "licence/file", what: "bound to cluster c7, but this is cluster c1", do: "a license for this cluster", code: 1},
 	{name: "licence file that was edited", plant: func(w *doctorWorld) {
-		file := signedLicence(w, "", "")
+		file := signedLicense(w, "", "")
 		data, _ := os.ReadFile(file)
 		if err := os.WriteFile(file, []byte("x"+string(data[:len(data)/2])), 0o600); err != nil {
 			w.t.Fatal(err)
@@ -352,18 +352,18 @@ var plantedFaults = []plantedFault{
 	}, level: doctor.LevelFail, check: "licence/file", what: "floating.lic", do: "must not be edited", code: 1},
 	{name: "licence file that is not there", plant: func(w *doctorWorld) { w.args = []string{filepath.Join(w.dir, "nosuch.lic")} },
 		level: doctor.LevelFail, check: "licence/file", what: "nosuch.lic", do: "can read", code: 1},
-	{name: "licence file of a time that is over", plant: func(w *doctorWorld) { w.args = []string{signedLicence(w, "expiry: never", "expiry: 2020-01-02")} },
+	{name: "licence file of a time that is over", plant: func(w *doctorWorld) { w.args = []string{signedLicense(w, "expiry: never", "expiry: 2020-01-02")} },
 		level: doctor.LevelFail, check: "licence/file", what: "floating.lic", do: "ask the vendor for a new license", code: 1},
 	{name: "licence file of a vendor that nobody trusts", plant: func(w *doctorWorld) {
 		_, verifier, err := license.GenerateKey("other")
 		if err != nil {
 			w.t.Fatal(err)
 		}
-		w.args = []string{"--config", w.config(func(c *config.Config) { c.TrustedKeys = []string{verifier} }), signedLicence(w, "", "")}
+		w.args = []string{"--config", w.config(func(c *config.Config) { c.TrustedKeys = []string{verifier} }), signedLicense(w, "", "")}
 	}, level: doctor.LevelFail, check: "licence/file", what: "signed by acme", do: "trusted_keys", code: 1},
 	{name: "licences that nobody can tell of", plant: func(w *doctorWorld) { w.leaderless = true },
 		level: doctor.LevelWarn, check: "licence", what: "cannot read the licenses", do: "a leader first"},
-	{name: "no licence", plant: func(w *doctorWorld) { w.licences = nil },
+	{name: "no licence", plant: func(w *doctorWorld) { w.licenses = nil },
 		level: doctor.LevelWarn, check: "licence", what: "has no license", do: "license apply"},
 	{name: "all seats taken", plant: func(w *doctorWorld) { w.pools[0].InUse, w.pools[0].Queued = 5, 2 },
 		level: doctor.LevelWarn, check: "pool", what: "cad 1: no seats available (5 licensed, 5 in use, 0 reserved, 2 queued)", do: "seatkeeper leases --feature cad"},
@@ -460,14 +460,14 @@ func (w *doctorWorld) ownTLS(cert, key, ca string) {
 	w.env["SEATKEEPER_ADDR"] = "https://" + w.nodes[0].address
 }
 
-// signedLicence writes a licence file, with one line of its text changed.
-func signedLicence(w *doctorWorld, from, to string) string {
+// signedLicense writes a licence file, with one line of its text changed.
+func signedLicense(w *doctorWorld, from, to string) string {
 	w.t.Helper()
 	signer, _, err := license.GenerateKey("acme")
 	if err != nil {
 		w.t.Fatal(err)
 	}
-	document := string(dev.SampleLicence("L-1", "acme", []dev.SampleFeature{{Name: "cad", Version: "1.0", Count: 3, Profile: "ci", Borrow: ""}}, time.Now().AddDate(0, 0, -1)))
+	document := string(dev.SampleLicense("L-1", "acme", []dev.SampleFeature{{Name: "cad", Version: "1.0", Count: 3, Profile: "ci", Borrow: ""}}, time.Now().AddDate(0, 0, -1)))
 	document = strings.Replace(document, from, to, 1)
 	file, err := license.Sign([]byte(document), signer)
 	if err != nil {

@@ -81,7 +81,7 @@ func (n *doctorNode) LicenseList(context.Context, *pb.LicenseListRequest) (*pb.L
 	if n.w.leaderless {
 		return nil, clitest.ProblemError(codes.Unavailable, "not_leader", "no node leads")
 	}
-	return &pb.LicenseListResponse{Licenses: n.w.licences}, nil
+	return &pb.LicenseListResponse{Licenses: n.w.licenses}, nil
 }
 
 func (n *doctorNode) Status(context.Context, *pb.StatusRequest) (*pb.StatusResponse, error) {
@@ -97,7 +97,7 @@ type doctorWorld struct {
 	t          *testing.T
 	dir        string
 	nodes      []*doctorNode
-	licences   []*pb.License
+	licenses   []*pb.License
 	pools      []*pb.PoolStatus
 	usage      []*pb.UsageRecord
 	usageError error
@@ -111,7 +111,7 @@ type doctorWorld struct {
 
 func newDoctorWorld(t *testing.T) *doctorWorld {
 	w := &doctorWorld{t: t, dir: t.TempDir(), env: map[string]string{},
-		licences: []*pb.License{{Id: "lic", Vendor: "acme", Features: []*pb.LicenseFeature{{Feature: "cad", Version: "1", Count: 5, State: "valid"}}}},
+		licenses: []*pb.License{{Id: "lic", Vendor: "acme", Features: []*pb.LicenseFeature{{Feature: "cad", Version: "1", Count: 5, State: "valid"}}}},
 		pools:    []*pb.PoolStatus{{Feature: "cad", Version: "1", Total: 5, InUse: 1}}}
 	w.caPEM, w.ca, w.caKey = newDoctorCA(t, w.dir, "ca")
 	for i := range 3 {

@@ -11,7 +11,7 @@ import (
 )
 
 // A licence ends with a day of the place that it names, for who reads it anywhere.
-func TestTheLastDayIsThatOfTheLicencesOwnPlace(t *testing.T) {
+func TestTheLastDayIsThatOfTheLicensesOwnPlace(t *testing.T) {
 	for _, c := range []struct{ instant, tz, day, lm string }{
 		{"2027-01-01T08:00:00Z", "-08:00", "2026-12-31", "31-dec-2026"},
 		{"2026-12-31T18:30:00Z", "+05:30", "2026-12-31", "31-dec-2026"},

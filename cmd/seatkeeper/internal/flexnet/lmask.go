@@ -89,7 +89,7 @@ func (u *lmutil) status(ctx context.Context, wait time.Duration) (*pb.StatusResp
 }
 
 // The licences method lists the features of all installed licenses.
-func (u *lmutil) licences(ctx context.Context) ([]lmLicence, error) {
+func (u *lmutil) licenses(ctx context.Context) ([]lmLicense, error) {
 	ctx, cancel := context.WithTimeout(ctx, u.statusTimeout())
 	defer cancel()
 	answer, err := leaderOrAny(ctx, leaderWait, func(ctx context.Context) (*pb.LicenseListResponse, error) {
@@ -104,10 +104,10 @@ func (u *lmutil) licences(ctx context.Context) ([]lmLicence, error) {
 	if err != nil {
 		return nil, err
 	}
-	var list []lmLicence
+	var list []lmLicense
 	for _, l := range answer.Licenses {
 		for _, f := range l.Features {
-			x := lmLicence{lmFeatureName(f.Feature), lmVersionOf(f.Version), lmVendorName(l.Vendor), int(f.Count), lmExpiry(f.Expiry, f.Lineage.GetTz())}
+			x := lmLicense{lmFeatureName(f.Feature), lmVersionOf(f.Version), lmVendorName(l.Vendor), int(f.Count), lmExpiry(f.Expiry, f.Lineage.GetTz())}
 			if f.Uncounted {
 				x.Count = 0
 			}
@@ -117,16 +117,16 @@ func (u *lmutil) licences(ctx context.Context) ([]lmLicence, error) {
 	return list, nil
 }
 
-// allLicences lists the installed licenses and the mirrored pools. It fetches the status if the caller has none.
-func (u *lmutil) allLicences(ctx context.Context, status *pb.StatusResponse) ([]lmLicence, error) {
-	list, err := u.licences(ctx)
+// allLicenses lists the installed licenses and the mirrored pools. It fetches the status if the caller has none.
+func (u *lmutil) allLicenses(ctx context.Context, status *pb.StatusResponse) ([]lmLicense, error) {
+	list, err := u.licenses(ctx)
 	if err == nil && status == nil {
 		status, err = u.status(ctx, leaderWait)
 	}
 	if err != nil {
 		return nil, err
 	}
-	return append(list, mirroredLicences(status.Pools, list)...), nil
+	return append(list, mirroredLicenses(status.Pools, list)...), nil
 }
 
 // The gather method fetches the data that lmstat needs for the given flags.
@@ -142,8 +142,8 @@ func (u *lmutil) gather(ctx context.Context, f *lmstatFlags, r *lmReport) (err e
 		return err
 	}
 	usage := s.status.GetLeader() != "" && !f.View().NoFeatures
-	if f.licences || usage && slices.ContainsFunc(s.status.Pools, func(p *pb.PoolStatus) bool { return p.Total == 0 }) {
-		if r.licences, err = u.allLicences(ctx, s.status); err != nil && f.licences {
+	if f.licenses || usage && slices.ContainsFunc(s.status.Pools, func(p *pb.PoolStatus) bool { return p.Total == 0 }) {
+		if r.licenses, err = u.allLicenses(ctx, s.status); err != nil && f.licenses {
 			return err
 		}
 	}

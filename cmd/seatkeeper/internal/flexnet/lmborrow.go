@@ -59,7 +59,7 @@ func (u *lmutil) returnBorrowed(ctx context.Context, feature string) error {
 			return u.fail(ctx, "lmborrow", cli.APIError(err))
 		}
 		returned++
-		fmt.Fprintf(u.stdout, "%s: returned %s\n", lmFeatureName(s.Claims.Feature), licences(s.Claims.Count))
+		fmt.Fprintf(u.stdout, "%s: returned %s\n", lmFeatureName(s.Claims.Feature), licenses(s.Claims.Count))
 	}
 	if returned == 0 {
 		return u.fail(ctx, "lmborrow", errors.New("no license of "+feature+" is borrowed on this machine"))

@@ -61,20 +61,20 @@ func externalWaiter(w *pb.ExternalWaiter, handle uint64) lmWaiting {
 		Version: lmVersionOf(cmp.Or(w.Version, cli.Unknown)), Handle: handle, Count: int(max(w.Count, 1))}
 }
 
-// mirroredLicences returns one entry for each expiry date of each mirrored pool that no installed license describes.
-func mirroredLicences(pools []*pb.PoolStatus, installed []lmLicence) (list []lmLicence) {
+// mirroredLicenses returns one entry for each expiry date of each mirrored pool that no installed license describes.
+func mirroredLicenses(pools []*pb.PoolStatus, installed []lmLicense) (list []lmLicense) {
 	for _, p := range pools {
 		if p.External == nil {
 			continue
 		}
-		rest := lmLicence{lmFeatureName(p.Feature), lmPoolVersion(p), lmVendorName(p.Vendor), int(p.Total), lmPoolExpiry(p)}
-		if slices.ContainsFunc(installed, func(l lmLicence) bool {
+		rest := lmLicense{lmFeatureName(p.Feature), lmPoolVersion(p), lmVendorName(p.Vendor), int(p.Total), lmPoolExpiry(p)}
+		if slices.ContainsFunc(installed, func(l lmLicense) bool {
 			return l.Feature == rest.Feature && l.Version == rest.Version && l.Vendor == rest.Vendor
 		}) {
 			continue
 		}
 		for _, e := range p.Ends {
-			list = append(list, lmLicence{rest.Feature, rest.Version, rest.Vendor, int(e.Seats), lmExpiry(e.At, e.Tz)})
+			list = append(list, lmLicense{rest.Feature, rest.Version, rest.Vendor, int(e.Seats), lmExpiry(e.At, e.Tz)})
 			rest.Count -= int(e.Seats)
 		}
 		if rest.Count > 0 {

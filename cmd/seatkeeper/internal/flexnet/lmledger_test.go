@@ -12,10 +12,10 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// ledger runs random commands of all kinds on a Book.
+// ledger runs random commands of all kinds on a Ledger.
 type ledger struct {
 	rnd   *rand.Rand
-	b     *lease.Book
+	b     *lease.Ledger
 	index uint64
 	held  []lease.Ref
 }
@@ -46,8 +46,8 @@ func (l *ledger) entitlements() []lease.Entitlement {
 	return list
 }
 
-func (l *ledger) licence() lease.InstallLicence {
-	return lease.InstallLicence{Licence: lease.Licence{ID: "L", Vendor: "acme", Tenant: "default", Entitlements: l.entitlements()}, Replace: true}
+func (l *ledger) license() lease.InstallLicense {
+	return lease.InstallLicense{Licence: lease.License{ID: "L", Vendor: "acme", Tenant: "default", Entitlements: l.entitlements()}, Replace: true}
 }
 
 func (l *ledger) policy() lease.ApplyPolicy {
@@ -82,12 +82,12 @@ func (l *ledger) step() {
 	case x < 24:
 		l.do(lease.MakeBooking{ID: fmt.Sprint("job", l.rnd.IntN(3)), Items: []lease.Item{item}, For: time.Minute})
 	case x < 25:
-		l.do(l.licence())
+		l.do(l.license())
 	case x < 26:
 		l.do(l.policy())
 	default:
 		d := time.Duration(l.rnd.IntN(60)) * time.Second
-		l.b.Advance(l.b.Now().Add(d), l.b.Calendar()+lease.Calendar(d.Milliseconds()))
+		l.b.Advance(l.b.Now().Add(d), l.b.Calendar()+lease.Date(d.Milliseconds()))
 		for _, c := range l.b.Due(100) {
 			l.do(c)
 		}
@@ -131,9 +131,9 @@ func TestLmstatSaysWhatTheLedgerCounts(t *testing.T) {
 	}
 	seen := map[string]int{}
 	for seed := range uint64(20) {
-		l := &ledger{rnd: rand.New(rand.NewPCG(seed, 21)), b: lease.NewBook()}
-		l.b.Advance(0, lease.CalendarOf(time.Date(2026, 2, 10, 11, 0, 0, 0, time.UTC)))
-		l.do(l.licence())
+		l := &ledger{rnd: rand.New(rand.NewPCG(seed, 21)), b: lease.NewLedger()}
+		l.b.Advance(0, lease.DateOf(time.Date(2026, 2, 10, 11, 0, 0, 0, time.UTC)))
+		l.do(l.license())
 		l.do(lease.RotateBorrowKey{Kid: "k", Public: [32]byte{1}, Seed: [32]byte{2}})
 		for range 200 {
 			l.step()

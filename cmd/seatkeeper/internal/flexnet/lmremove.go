@@ -152,7 +152,7 @@ func (u *lmutil) remove(ctx context.Context, h lmHolder) error {
 	for _, l := range answer.Killed {
 		if l.State == "quarantined" { // the seat stays in use, because its borrower may be offline
 			fmt.Fprintf(u.stdout, "%s: revoked %s@%s %s (handle %d, %s, in use until the borrowed term ends)\n", lmFeatureName(l.Feature), lmUserName(l.User),
-				lmHost(l.Host), lmDisplay(l.Display), l.Handle, licences(int(l.Count)))
+				lmHost(l.Host), lmDisplay(l.Display), l.Handle, licenses(int(l.Count)))
 			continue
 		}
 		linger := ""
@@ -160,7 +160,7 @@ func (u *lmutil) remove(ctx context.Context, h lmHolder) error {
 			linger = fmt.Sprintf(", in use for another %s as the license requires", cli.Millis(*l.LingerMs))
 		}
 		fmt.Fprintf(u.stdout, "%s: removed %s@%s %s (handle %d, %s%s)\n", lmFeatureName(l.Feature), lmUserName(l.User), lmHost(l.Host),
-			lmDisplay(l.Display), l.Handle, licences(int(l.Count)), linger)
+			lmDisplay(l.Display), l.Handle, licenses(int(l.Count)), linger)
 	}
 	return nil
 }

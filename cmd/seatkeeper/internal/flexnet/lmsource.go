@@ -291,9 +291,9 @@ func drawerOf(l *pb.LeaseEntry, now time.Time) lmUser {
 }
 
 // countLicensed sets each feature's total licensed seats, including licenses that have expired or are not yet valid.
-func (s *lmSystem) countLicensed(licences []lmLicence) {
+func (s *lmSystem) countLicensed(licenses []lmLicense) {
 	count := map[[2]string]int{}
-	for _, l := range licences {
+	for _, l := range licenses {
 		count[[2]string{l.Vendor, l.Feature}] += l.Count
 	}
 	for _, d := range s.Vendors {

@@ -19,9 +19,9 @@ import (
 
 // lmstatFlags holds lmstat's flags, which may be combined in any order.
 type lmstatFlags struct {
-	all, licences, servers, vendors, active, version, seconds, help bool
+	all, licenses, servers, vendors, active, version, seconds, help bool
 	daemons, noUsers                                                bool
-	feature, licence, server, vendor                                string
+	feature, license, server, vendor                                string
 	features                                                        bool // -f, with or without a name
 	list                                                            string
 	timeout                                                         time.Duration
@@ -80,7 +80,7 @@ func ParseLmstat(args []string) (f lmstatFlags, err error) {
 		case "-f":
 			f.features, f.feature = true, lmOption(args, &i)
 		case "-i":
-			f.licences, f.licence = true, lmOption(args, &i)
+			f.licenses, f.license = true, lmOption(args, &i)
 		case "-s":
 			f.servers, f.server = true, lmOption(args, &i)
 		case "-S":
@@ -132,7 +132,7 @@ func (f *lmstatFlags) View() lmView {
 // wantsStatus reports whether the output needs the cluster status. The status is needed unless -i is the only flag that
 // selects output.
 func (f *lmstatFlags) wantsStatus() bool {
-	return !f.licences || f.servers || f.daemons || !f.View().NoFeatures
+	return !f.licenses || f.servers || f.daemons || !f.View().NoFeatures
 }
 
 func lmVendorOrNone(s string) string {
@@ -162,7 +162,7 @@ func (u *lmutil) lmstat(ctx context.Context, args []string) error {
 type lmReport struct {
 	pathEntry
 	state    *lmState
-	licences []lmLicence
+	licenses []lmLicense
 	err      error
 }
 
@@ -219,7 +219,7 @@ func (u *lmutil) writeReports(ctx context.Context, reports []lmReport, f *lmstat
 	lmHeading(u.stdout, u.now())
 	var failure error
 	var served []*lmSystem
-	var licences []lmLicence
+	var licenses []lmLicense
 	view, answered := f.View(), false
 	for i, r := range reports {
 		if i > 0 && f.wantsStatus() {
@@ -229,11 +229,11 @@ func (u *lmutil) writeReports(ctx context.Context, reports []lmReport, f *lmstat
 			failure = cmp.Or(failure, u.statusError(ctx, r))
 			continue
 		}
-		if licences, answered = append(licences, onlyFeature(r.licences, f.licence)...), true; !f.wantsStatus() {
+		if licenses, answered = append(licenses, onlyFeature(r.licenses, f.license)...), true; !f.wantsStatus() {
 			continue
 		}
 		system := systemOf(r.state)
-		system.countLicensed(r.licences)
+		system.countLicensed(r.licenses)
 		system.narrow(f.server)
 		writeSystem(u.stdout, system, view)
 		if r.state.status.Leader != "" || view.ServersOnly {
@@ -243,14 +243,14 @@ func (u *lmutil) writeReports(ctx context.Context, reports []lmReport, f *lmstat
 	if !answered {
 		return failure
 	}
-	if f.licences {
-		writeLicences(u.stdout, licences, vendorFirst)
+	if f.licenses {
+		writeLicenses(u.stdout, licenses, vendorFirst)
 	}
 	switch {
 	case f.wantsStatus() && len(served) == 0:
 		return lmVendorGone.exit()
-	case f.licence != "" && len(licences) == 0:
-		return u.noSuch(f.licence, lmNoFeature)
+	case f.license != "" && len(licenses) == 0:
+		return u.noSuch(f.license, lmNoFeature)
 	case view.Vendor != "" && !slices.ContainsFunc(served, func(s *lmSystem) bool { return s.hasVendor(view.Vendor) }):
 		return u.noSuch(view.Vendor, lmVendorGone)
 	case view.Feature != "" && !slices.ContainsFunc(served, func(s *lmSystem) bool { return s.has(view.Feature) }):
@@ -324,8 +324,8 @@ func (u *lmutil) statusError(ctx context.Context, r lmReport) error {
 	return exit
 }
 
-func onlyFeature(list []lmLicence, name string) []lmLicence {
-	var out []lmLicence
+func onlyFeature(list []lmLicense, name string) []lmLicense {
+	var out []lmLicense
 	for _, l := range list {
 		if name == "" || l.Feature == name {
 			out = append(out, l)

@@ -113,7 +113,7 @@ func (p *lmPool) inUse() (n int) {
 func (p *lmPool) lines() int { return len(p.Reservations) + len(p.Users) + len(p.Waiting) }
 
 // The licences function formats a count as "1 license" or "N licenses".
-func licences(n int) string { return plural(n, "license") }
+func licenses(n int) string { return plural(n, "license") }
 
 func plural(n int, noun string) string {
 	if n == 1 {
@@ -241,10 +241,10 @@ func (p *lmPrinter) feature(d *lmVendor, f *lmFeature, at lmNode) {
 	case f.Uncounted:
 		p.line("Users of %s:  (Uncounted, node-locked)", f.Name)
 	case issued == 0 && used == 0: // monitoring checks would mistake "0 of 0" for a full pool
-		p.line("Users of %s:  (Error: %s, unsupported by licensed server)", f.Name, licences(f.Licensed))
+		p.line("Users of %s:  (Error: %s, unsupported by licensed server)", f.Name, licenses(f.Licensed))
 		return
 	default:
-		p.line("Users of %s:  (Total of %s issued;  Total of %s in use)", f.Name, licences(issued), licences(used))
+		p.line("Users of %s:  (Total of %s issued;  Total of %s in use)", f.Name, licenses(issued), licenses(used))
 	}
 	for _, q := range f.Pools {
 		if q.lines() > 0 && !p.view.NoUsers {
@@ -279,7 +279,7 @@ func (p *lmPrinter) pool(d *lmVendor, f *lmFeature, q *lmPool, at lmNode) {
 	}
 	for _, x := range q.Waiting {
 		p.line("    %s %s %s %s (v%s) (%s/%d %d) queued for %s", x.User, x.Host, x.Display, x.Version, q.Version,
-			at.Host, at.Port, x.Handle, licences(x.Count))
+			at.Host, at.Port, x.Handle, licenses(x.Count))
 	}
 }
 
@@ -294,7 +294,7 @@ func (p *lmPrinter) user(q *lmPool, u *lmUser, at lmNode) {
 	}
 	more := ""
 	if u.Count != 1 {
-		more = ", " + licences(u.Count)
+		more = ", " + licenses(u.Count)
 	}
 	if u.LingerOf > 0 || u.Lingers {
 		more += fmt.Sprintf("  (linger: %d / %d)", int64(u.Linger/time.Second), int64(u.LingerOf/time.Second))
@@ -303,16 +303,16 @@ func (p *lmPrinter) user(q *lmPool, u *lmUser, at lmNode) {
 		at.Host, at.Port, u.Handle, start, more)
 }
 
-// lmLicence is one entry of an installed license.
-type lmLicence struct {
+// lmLicense is one entry of an installed license.
+type lmLicense struct {
 	Feature, Version, Vendor string
 	Count                    int    // 0 means uncounted
 	Expiry                   string // empty if it is unknown
 }
 
-// writeLicences prints the output of lmstat -i, which lists the licensed seats without their usage. Newer
+// writeLicenses prints the output of lmstat -i, which lists the licensed seats without their usage. Newer
 // versions of FlexNet print the vendor before the expiry, and some tools can read only one of the two layouts.
-func writeLicences(w io.Writer, list []lmLicence, vendorFirst bool) {
+func writeLicenses(w io.Writer, list []lmLicense, vendorFirst bool) {
 	fmt.Fprint(w, `
 NOTE: lmstat -i does not give information from the server,
       but only reads the license file.  For this reason,

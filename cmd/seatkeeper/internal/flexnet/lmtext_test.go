@@ -97,7 +97,7 @@ func TestLmstatTextIsThatOfTheFormat(t *testing.T) {
 	}
 	var out bytes.Buffer
 	lmHeading(&out, time.Date(2025, 2, 10, 11, 26, 0, 0, time.UTC))
-	writeLicences(&out, []lmLicence{
+	writeLicenses(&out, []lmLicense{
 		{"cad", "2026.0", "acme", 10, "31-dec-2027"}, {"mesh", "1.0", "acme", 1, lmNever},
 		{"a_feature_name_longer_than_its_column", "1.0", "acme", 0, lmNever},
 	}, false)

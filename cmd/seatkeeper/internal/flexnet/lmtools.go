@@ -109,7 +109,7 @@ func (u *lmutil) lmreread(ctx context.Context, args []string) error {
 	fmt.Fprintln(u.stdout, "lmreread - Seatkeeper lmstat-format view")
 	defer fmt.Fprintln(u.stdout, "To install a changed license file, run: seatkeeper license apply FILE --replace (convert a FlexNet file first with seatkeeper license import)")
 	return u.onPath(list, allSystems, func(u *lmutil) error {
-		installed, err := u.licences(ctx)
+		installed, err := u.licenses(ctx)
 		if err != nil {
 			return u.fail(ctx, "lmreread", err)
 		}
@@ -128,7 +128,7 @@ func (u *lmutil) lmcksum(ctx context.Context, args []string) error {
 		return u.lmcksumFile(ctx, list)
 	}
 	return u.onPath(list, allSystems, func(u *lmutil) error {
-		lines, err := u.allLicences(ctx, nil)
+		lines, err := u.allLicenses(ctx, nil)
 		if err != nil {
 			return u.fail(ctx, "lmcksum", err)
 		}
@@ -137,7 +137,7 @@ func (u *lmutil) lmcksum(ctx context.Context, args []string) error {
 	})
 }
 
-func writeCksums(w io.Writer, lines []lmLicence) {
+func writeCksums(w io.Writer, lines []lmLicense) {
 	seen := map[string]bool{}
 	for _, l := range lines {
 		if l.Expiry == "" {
@@ -161,7 +161,7 @@ func (u *lmutil) lmcksumFile(ctx context.Context, name string) error {
 	}
 	fmt.Fprintln(u.stdout, name)
 	if l, _, err := license.Inspect(data); err == nil {
-		writeCksums(u.stdout, licenceLines(l))
+		writeCksums(u.stdout, licenseLines(l))
 		return nil
 	}
 	bad := false
@@ -178,10 +178,10 @@ func (u *lmutil) lmcksumFile(ctx context.Context, name string) error {
 	return nil
 }
 
-func licenceLines(l lease.Licence) (list []lmLicence) {
+func licenseLines(l lease.License) (list []lmLicense) {
 	for i := range l.Entitlements {
 		e := &l.Entitlements[i]
-		x := lmLicence{lmFeatureName(e.Feature), lmVersionOf(e.Version), lmVendorName(l.Vendor), e.Count, lmNever}
+		x := lmLicense{lmFeatureName(e.Feature), lmVersionOf(e.Version), lmVendorName(l.Vendor), e.Count, lmNever}
 		if e.Expiry != 0 {
 			x.Expiry = lmExpiry(e.Expiry.Time().Format(time.RFC3339), license.FormatZone(e.Zone))
 		}
@@ -215,7 +215,7 @@ func (u *lmutil) lmdiag(ctx context.Context, args []string) error {
 func (u *lmutil) diagnose(ctx context.Context, only string) error {
 	const rule = "-----------------------------------------------------"
 	fmt.Fprintf(u.stdout, "lmdiag - Seatkeeper lmstat-format view\n%s\nLicense file: %s\n%s\n", rule, u.settings.Addr, rule)
-	lines, err := u.allLicences(ctx, nil)
+	lines, err := u.allLicenses(ctx, nil)
 	if err != nil {
 		return u.fail(ctx, "lmdiag", err)
 	}

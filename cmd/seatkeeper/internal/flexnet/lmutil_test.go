@@ -30,7 +30,7 @@ func TestLmstatTakesItsFlagsInAnyOrder(t *testing.T) {
 		{"-s n1", lmstatFlags{servers: true, server: "n1"}, lmView{ServersOnly: true, NoFeatures: true}},
 		{"-s -a", lmstatFlags{servers: true, all: true}, lmView{}},
 		{"-asec", lmstatFlags{all: true, seconds: true}, lmView{Seconds: true}},
-		{"-i cad", lmstatFlags{licences: true, licence: "cad"}, lmView{NoFeatures: true}},
+		{"-i cad", lmstatFlags{licenses: true, license: "cad"}, lmView{NoFeatures: true}},
 		{"-c@n1 -sn2", lmstatFlags{list: "@n1", servers: true, server: "n2"}, lmView{ServersOnly: true, NoFeatures: true}},
 		{"-lm -vd", lmstatFlags{servers: true, daemons: true}, lmView{NoFeatures: true}},
 		{"-a --no-user-info -proj -old", lmstatFlags{all: true, noUsers: true}, lmView{NoUsers: true}},

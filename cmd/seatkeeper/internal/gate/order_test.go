@@ -12,7 +12,7 @@ import (
 )
 
 func (w *world) bookings() (list []lease.Booking) {
-	w.Read(func(b *lease.Book) { list = b.ListBookings("", 100) })
+	w.Read(func(b *lease.Ledger) { list = b.ListBookings("", 100) })
 	return list
 }
 

@@ -77,7 +77,7 @@ func TestAPoolShowsWhatTheReportSays(t *testing.T) {
 			holder("u1 ws1 ws1", 101, 1), holder("u2 ws2 ws2", 201, 1)+" (linger: 6900 / 604800)",
 			"u3 ws3 ws3 9.0 (v9.0) (lic1/27000 301) queued for 1 license"), feature("idle", 3, 0))))
 		crane, idle := s.pools()[0], s.pools()[1]
-		lastDay := lease.CalendarOf(time.Date(2000, 1, 4, 0, 0, 0, 0, time.Local))
+		lastDay := lease.DateOf(time.Date(2000, 1, 4, 0, 0, 0, 0, time.Local))
 		if crane.Vendor != "acme" || crane.Expiry != lastDay || len(crane.Ends) != 1 || crane.External.Highest != "9.0" || crane.External.Server != "27000@lic1" || crane.Queued != 1 {
 			t.Errorf("crane: %+v %+v", crane, crane.External)
 		}
@@ -85,7 +85,7 @@ func TestAPoolShowsWhatTheReportSays(t *testing.T) {
 			t.Errorf("idle: %+v %+v", idle, idle.External)
 		}
 		u1, u2 := s.leases()[0], s.leases()[1]
-		if u1.Since != lease.CalendarOf(time.Date(1999, 12, 17, 8, 0, 0, 0, time.Local)) || u1.RequestedVersion != "8.0" || u1.Version != "9.0" || u1.External.Linger || !u2.External.Linger {
+		if u1.Since != lease.DateOf(time.Date(1999, 12, 17, 8, 0, 0, 0, time.Local)) || u1.RequestedVersion != "8.0" || u1.Version != "9.0" || u1.External.Linger || !u2.External.Linger {
 			t.Errorf("leases: %+v %+v", u1, u2)
 		}
 		queue, err := s.admin.Queue().QueueList(t.Context(), &pb.QueueListRequest{})
@@ -134,7 +134,7 @@ func TestACheckoutFillsTheInstalledPoolOfItsVersion(t *testing.T) {
 		line := func(version string) lease.Entitlement {
 			return lease.Entitlement{Feature: "cad", Version: version, Count: 4, Serial: version, Profile: lease.DefaultProfile}
 		}
-		s.Apply(lease.InstallLicence{Licence: lease.Licence{ID: "cad", Vendor: "site", Tenant: lease.DefaultTenant, Entitlements: []lease.Entitlement{line("1.0"), line("2.0")}}})
+		s.Apply(lease.InstallLicense{Licence: lease.License{ID: "cad", Vendor: "site", Tenant: lease.DefaultTenant, Entitlements: []lease.Entitlement{line("1.0"), line("2.0")}}})
 		s.start(reading(server("lic1", feature("cad", 8, 4, `"cad" v2.0, vendor: acme, expiry: permanent`, "eve ws9 ws9 (v1.0) (lic1/27000 101), start Fri 12/17 8:00, 4 licenses"))), describedByLicense("cad"))
 		s.expect(lease.NoSeats, "ann", "cad:2.0", 1)
 		s.expect("", "ann", "cad:1.0", 4)

@@ -300,7 +300,7 @@ func TestAMirrorLeavesThePolicyAlone(t *testing.T) {
 		s.take("eve ws9")
 		pass(every)
 		s.want("eve", 3)
-		s.Read(func(b *lease.Book) {
+		s.Read(func(b *lease.Ledger) {
 			if p := b.Policy(""); p.Version != 1 || len(p.Rules) != 1 || len(p.Groups) != 0 {
 				t.Errorf("policy %+v", p)
 			}

@@ -166,21 +166,21 @@ func (s *site) policy(p lease.Policy) {
 }
 
 func (s *site) pools() (list []lease.PoolStatus) {
-	s.Read(func(b *lease.Book) { list = b.Pools("") })
+	s.Read(func(b *lease.Ledger) { list = b.Pools("") })
 	return list
 }
 
 func (s *site) cancel(job string) { s.Apply(lease.CancelBooking{ID: job}) }
 
 func (s *site) leases() (list []lease.Lease) {
-	s.Read(func(b *lease.Book) { list, _ = b.Leases(lease.Filter{}, 0, 1000) })
+	s.Read(func(b *lease.Ledger) { list, _ = b.Leases(lease.Filter{}, 0, 1000) })
 	return list
 }
 
 // want compares the users of all leases, the free seats of all pools, and a part of each alarm.
 func (s *site) want(users string, free int, alarms ...string) {
 	s.t.Helper()
-	s.Read(func(b *lease.Book) {
+	s.Read(func(b *lease.Ledger) {
 		if err := b.Check(); err != nil {
 			s.t.Error(err)
 		}

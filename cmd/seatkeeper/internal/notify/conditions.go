@@ -15,7 +15,7 @@ import (
 
 // These kinds of notification do not come from an alarm. A notification about an alarm has the same kind as the alarm.
 const (
-	kindLicenceEnds = "licence_ends"
+	kindLicenseEnds = "licence_ends"
 	kindPoolFull    = "pool_full"
 	kindNodeLost    = "node_lost"
 	kindNoLeader    = "no_leader"
@@ -67,7 +67,7 @@ func lostNodes(health cluster.Autopilot) (list []condition) {
 
 // expiringSeats reports seats that expire soon. All seats of a vendor that expire on the same day are reported
 // together. The seats are grouped because a license file may have thousands of features.
-func expiringSeats(pools []lease.PoolStatus, today lease.Calendar) (list []condition) {
+func expiringSeats(pools []lease.PoolStatus, today lease.Date) (list []condition) {
 	heads, features, lapses := map[string]string{}, map[string][]string{}, map[string]time.Time{}
 	for _, p := range pools {
 		for _, e := range p.Ends {
@@ -99,7 +99,7 @@ func expiringSeats(pools []lease.PoolStatus, today lease.Calendar) (list []condi
 		}
 	}
 	for _, subject := range slices.Sorted(maps.Keys(heads)) {
-		c := newCondition(kindLicenceEnds, subject, heads[subject]+strings.Join(features[subject], ", "), 0)
+		c := newCondition(kindLicenseEnds, subject, heads[subject]+strings.Join(features[subject], ", "), 0)
 		c.lapses = lapses[subject]
 		list = append(list, c)
 	}

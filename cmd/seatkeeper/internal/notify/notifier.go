@@ -48,8 +48,8 @@ type Node interface {
 	Autopilot() (cluster.Autopilot, error)
 	Raised() []lease.Alarm
 	SetFault(kind string, err error)
-	Read(context.Context, func(*lease.Book)) (fsm.Status, error)
-	ReadStale(func(*lease.Book)) fsm.Status
+	Read(context.Context, func(*lease.Ledger)) (fsm.Status, error)
+	ReadStale(func(*lease.Ledger)) fsm.Status
 	Propose(context.Context, lease.Command) (cluster.Applied, error)
 }
 
@@ -143,7 +143,7 @@ func (n *Notifier) observe(ctx context.Context) ([]condition, map[string]record,
 	var pools []lease.PoolStatus
 	var alarms []lease.Alarm
 	var notes []lease.NoteRecord
-	st, err := n.node.Read(ctx, func(b *lease.Book) {
+	st, err := n.node.Read(ctx, func(b *lease.Ledger) {
 		pools, alarms, notes = b.Pools(""), b.Raised(""), b.Notes("")
 	})
 	if err != nil {
@@ -194,7 +194,7 @@ func (n *Notifier) resolve(ctx context.Context, hook config.Notify, records map[
 	n.gone = firstSeen(n.gone, over)
 	for _, key := range over {
 		r := records[key]
-		lapsed := r.Kind == kindLicenceEnds && !st.Calendar.Time().Before(r.Lapses)
+		lapsed := r.Kind == kindLicenseEnds && !st.Calendar.Time().Before(r.Lapses)
 		var err error
 		switch {
 		case !r.Done, r.Resolved.IsZero() && time.Since(n.gone[key]) < resolveAfter:

@@ -21,7 +21,7 @@ import (
 // world is two nodes with one real ledger and one hook, on virtual time.
 type world struct {
 	t         *testing.T
-	book      *lease.Book
+	ledger    *lease.Ledger
 	index     uint64
 	notifiers []*Notifier
 	leader    string
@@ -51,12 +51,12 @@ func (n node) Peers() []cluster.Peer {
 	return []cluster.Peer{{ID: "a", Health: "alive"}, {ID: "b", Health: "alive"}}
 }
 
-func (n node) ReadStale(fn func(*lease.Book)) fsm.Status {
-	fn(n.book)
-	return fsm.Status{Calendar: n.book.Calendar()}
+func (n node) ReadStale(fn func(*lease.Ledger)) fsm.Status {
+	fn(n.ledger)
+	return fsm.Status{Calendar: n.ledger.Calendar()}
 }
 
-func (n node) Read(_ context.Context, fn func(*lease.Book)) (fsm.Status, error) {
+func (n node) Read(_ context.Context, fn func(*lease.Ledger)) (fsm.Status, error) {
 	return n.ReadStale(fn), nil
 }
 
@@ -70,8 +70,8 @@ func (n node) Propose(_ context.Context, c lease.Command) (cluster.Applied, erro
 
 func inWorld(t *testing.T, test func(*world)) {
 	synctest.Test(t, func(t *testing.T) {
-		w := &world{t: t, book: lease.NewBook(), leader: "a", faults: map[string]error{}, duringHook: func() {}, hook: config.Notify{URL: "set"}}
-		w.book.Advance(0, lease.CalendarOf(time.Now()))
+		w := &world{t: t, ledger: lease.NewLedger(), leader: "a", faults: map[string]error{}, duringHook: func() {}, hook: config.Notify{URL: "set"}}
+		w.ledger.Advance(0, lease.DateOf(time.Now()))
 		w.restart()
 		test(w)
 	})
@@ -95,7 +95,7 @@ func (w *world) restart() {
 
 func (w *world) apply(c lease.Command) {
 	w.index++
-	if r := w.book.Apply(w.index, c); r.Refusal != nil {
+	if r := w.ledger.Apply(w.index, c); r.Refusal != nil {
 		w.t.Fatal(r.Refusal)
 	}
 }
@@ -106,7 +106,7 @@ func (w *world) expect(d time.Duration, texts ...string) {
 	w.got = nil
 	for step := max(pollInterval, d/500); d > 0; d -= step {
 		time.Sleep(step)
-		w.book.Advance(w.book.Now().Add(step), lease.CalendarOf(time.Now()))
+		w.ledger.Advance(w.ledger.Now().Add(step), lease.DateOf(time.Now()))
 		for _, n := range w.notifiers {
 			n.poll(w.t.Context(), w.hook)
 		}
@@ -128,7 +128,7 @@ func (w *world) install(lines ...lease.Entitlement) {
 	for i := range lines {
 		lines[i].Serial, lines[i].Profile = fmt.Sprint(w.index, "-", i), lease.DefaultProfile
 	}
-	w.apply(lease.InstallLicence{Licence: lease.Licence{ID: fmt.Sprint("L", w.index), Vendor: "acme", Tenant: "default", Entitlements: lines}})
+	w.apply(lease.InstallLicense{Licence: lease.License{ID: fmt.Sprint("L", w.index), Vendor: "acme", Tenant: "default", Entitlements: lines}})
 }
 
 func backupAlarm(text string) []lease.Alarm {
@@ -165,8 +165,8 @@ func TestANoticeIsTriedForADayByEveryLeader(t *testing.T) {
 			}
 			w.hookErr = nil
 			w.expect(time.Hour, want...)
-			if w.ids() != 1 || len(w.offered) > 320 || len(w.book.Notes("")) != 0 || w.faults["b"] != nil {
-				w.t.Errorf("%d ids in %d tries, notes %v, alarms %v", w.ids(), len(w.offered), w.book.Notes(""), w.faults)
+			if w.ids() != 1 || len(w.offered) > 320 || len(w.ledger.Notes("")) != 0 || w.faults["b"] != nil {
+				w.t.Errorf("%d ids in %d tries, notes %v, alarms %v", w.ids(), len(w.offered), w.ledger.Notes(""), w.faults)
 			}
 		})
 	}
@@ -183,7 +183,7 @@ func TestALeaderThatFallsDuringTheCallHasItRepeatedWithItsID(t *testing.T) {
 
 func TestSeatsThatEndAreAnnouncedThreeTimesUnlessRenewed(t *testing.T) {
 	inWorld(t, func(w *world) {
-		end := lease.CalendarOf(time.Now().Add(40 * day))
+		end := lease.DateOf(time.Now().Add(40 * day))
 		w.install(lease.Entitlement{Feature: "cad", Version: "1", Count: 5, Expiry: end}, lease.Entitlement{Feature: "cad", Version: "1", Count: 5},
 			lease.Entitlement{Feature: "mesh", Version: "1", Count: 2, Expiry: end})
 		w.expect(9 * day)

@@ -56,7 +56,7 @@ func (n *Notifier) speaksForPeers() bool {
 // newOutageNotice derives the ID from the last leader's epoch, so that both sides of a network partition send the same
 // ID. A node that is disconnected from the same leader again uses a new ID.
 func (n *Notifier) newOutageNotice() Notice {
-	o, st := &n.outage, n.node.ReadStale(func(*lease.Book) {})
+	o, st := &n.outage, n.node.ReadStale(func(*lease.Ledger) {})
 	if o.epoch != st.Epoch.Index {
 		o.epoch, o.count = st.Epoch.Index, 0
 	}

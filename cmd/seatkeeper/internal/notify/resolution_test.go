@@ -30,8 +30,8 @@ func TestAResolutionSurvivesLeaderChangesAndRestarts(t *testing.T) {
 			w.t.Errorf("%+v resolves %+v; %d IDs", r, problem, w.ids())
 		}
 		w.alarms = nil
-		if w.expect(10*time.Minute, "resolved: fails again"); len(w.book.Notes("")) != 0 {
-			w.t.Errorf("notes remain: %v", w.book.Notes(""))
+		if w.expect(10*time.Minute, "resolved: fails again"); len(w.ledger.Notes("")) != 0 {
+			w.t.Errorf("notes remain: %v", w.ledger.Notes(""))
 		}
 	})
 }
@@ -40,7 +40,7 @@ func TestOnlyARenewalResolvesALicenseWarning(t *testing.T) {
 	for _, renewed := range []bool{false, true} {
 		inWorld(t, func(w *world) {
 			w.hook.Resolved = true
-			end := lease.CalendarOf(time.Now().Add(10 * day))
+			end := lease.DateOf(time.Now().Add(10 * day))
 			w.install(lease.Entitlement{Feature: "cad", Version: "1", Count: 5, Expiry: end})
 			w.expect(5*day, "within 10 days", "within 7 days")
 			if !renewed {

@@ -49,7 +49,7 @@ func bootstrap(ctx context.Context, c *config.Config) (adminToken string, join j
 		return "", join, err
 	}
 	adminToken, first := mint(access.Token{Role: access.Admin, Description: "first admin token"})
-	joinToken, second := mint(access.Token{Role: access.Join, Description: joinDescription, Expires: lease.CalendarOf(time.Now().Add(rpc.DefaultJoinTokenLife))})
+	joinToken, second := mint(access.Token{Role: access.Join, Description: joinDescription, Expires: lease.DateOf(time.Now().Add(rpc.DefaultJoinTokenLife))})
 	err = createTokens(ctx, node, first, second)
 	stopping, cancel := context.WithTimeout(context.WithoutCancel(ctx), bootstrapTimeout)
 	defer cancel()
@@ -68,7 +68,7 @@ func mint(t access.Token) (string, access.Token) {
 // createTokens stores the two tokens, and revokes any that an interrupted init has created.
 func createTokens(ctx context.Context, node *cluster.Node, adminToken, joinToken access.Token) error {
 	const by = "init"
-	if err := untilDone(ctx, func() error { _, err := node.Read(ctx, func(*lease.Book) {}); return err }); err != nil {
+	if err := untilDone(ctx, func() error { _, err := node.Read(ctx, func(*lease.Ledger) {}); return err }); err != nil {
 		return err
 	}
 	old, _ := node.Access()

@@ -16,12 +16,12 @@ import (
 )
 
 // installable verifies a license file and checks that the caller may install it on this cluster now. It also
-// returns the state that it checked the file against. See verifyLicence for the extra key.
-func (h *clusterService) installable(ctx context.Context, file []byte, extraKey string) (l lease.Licence, view *lease.Frozen, err error) {
+// returns the state that it checked the file against. See verifyLicense for the extra key.
+func (h *clusterService) installable(ctx context.Context, file []byte, extraKey string) (l lease.License, view *lease.View, err error) {
 	if len(file) == 0 {
 		return l, nil, apierror.Invalid("file is missing; send the signed license file")
 	}
-	if l, err = h.s.verifyLicence(ctx, file, extraKey); err != nil {
+	if l, err = h.s.verifyLicense(ctx, file, extraKey); err != nil {
 		return l, nil, err
 	}
 	if mine := callerOf(ctx).Tenant(); mine != "" && l.Tenant != mine {
@@ -32,14 +32,14 @@ func (h *clusterService) installable(ctx context.Context, file []byte, extraKey 
 	}
 	var current []lease.Standing
 	var key string
-	st, err := h.s.cfg.Node.Read(ctx, func(b *lease.Book) { current, key, view = b.Standings(&l), proof.KeyOf(b), fsm.Freeze(b) })
+	st, err := h.s.cfg.Node.Read(ctx, func(b *lease.Ledger) { current, key, view = b.Standings(&l), proof.KeyOf(b), fsm.Freeze(b) })
 	if err != nil {
 		return l, nil, err
 	}
 	if err := license.CheckInstall(l, license.ClusterName(l.Cluster, st.ClusterID, key), st.Calendar, current); err != nil {
-		return l, nil, licenceRefusal(err)
+		return l, nil, licenseRefusal(err)
 	}
-	if refusal := view.CheckLicenceSize(&l); refusal != nil {
+	if refusal := view.CheckLicenseSize(&l); refusal != nil {
 		return l, nil, refusal
 	}
 	return l, view, nil
@@ -53,13 +53,13 @@ func (h *clusterService) LicenseCheck(ctx context.Context, r *pb.LicenseCheckReq
 	var before []lease.PoolStatus
 	now := view.Header().Calendar
 	// A local read is up to date here, because the license check above has just done a linearizable read.
-	h.s.cfg.Node.ReadStale(func(b *lease.Book) { before, view = b.Pools(l.Tenant), fsm.Freeze(b) })
-	after, standings, refusal := view.TryLicence(l)
+	h.s.cfg.Node.ReadStale(func(b *lease.Ledger) { before, view = b.Pools(l.Tenant), fsm.Freeze(b) })
+	after, standings, refusal := view.TryLicense(l)
 	if refusal != nil {
 		return nil, refusal
 	}
 	answer := &pb.LicenseCheckResponse{License: LicenseMessage(l, standings, now), Before: poolsPB(before), After: poolsPB(after), Warnings: view.InstallWarnings(&l)}
-	installed, current := view.LicencesOf(l.Tenant)
+	installed, current := view.LicensesOf(l.Tenant)
 	for i, old := range installed {
 		if old.Vendor == l.Vendor && old.ID == l.ID {
 			answer.Replaces = LicenseMessage(old, current[i], now)
@@ -73,15 +73,15 @@ func (h *clusterService) LicenseApply(ctx context.Context, r *pb.LicenseApplyReq
 	if err != nil {
 		return nil, err
 	}
-	applied, err := h.s.replicate(ctx, lease.InstallLicence{Licence: l, Replace: r.GetReplace(), By: h.s.author(ctx)})
+	applied, err := h.s.replicate(ctx, lease.InstallLicense{Licence: l, Replace: r.GetReplace(), By: h.s.author(ctx)})
 	if err != nil {
 		return nil, err
 	}
 	return &pb.LicenseApplyResponse{License: LicenseMessage(l, nil, view.Header().Calendar), RaftIndex: applied.Index, Term: applied.Term, Warnings: view.InstallWarnings(&l)}, nil
 }
 
-// licenceRefusal converts an error in a license file to a refusal with the matching reason.
-func licenceRefusal(err error) error {
+// licenseRefusal converts an error in a license file to a refusal with the matching reason.
+func licenseRefusal(err error) error {
 	r := &lease.Refusal{Reason: lease.Invalid, Message: err.Error(), Final: true}
 	switch license.CodeOf(err) {
 	case license.NotSigned, license.BadSignature, license.WrongVendor, license.WrongCluster:
@@ -96,14 +96,14 @@ func licenceRefusal(err error) error {
 
 // LicenseList lists the installed licenses. It includes the signed file only if the request names a license ID.
 func (h *clusterService) LicenseList(ctx context.Context, r *pb.LicenseListRequest) (*pb.LicenseListResponse, error) {
-	var view *lease.Frozen
-	st, err := h.s.read(ctx, r.GetStale(), func(b *lease.Book) { view = fsm.Freeze(b) })
+	var view *lease.View
+	st, err := h.s.read(ctx, r.GetStale(), func(b *lease.Ledger) { view = fsm.Freeze(b) })
 	if err != nil {
 		return nil, err
 	}
-	found, standings := view.LicencesOf(r.GetTenant())
+	found, standings := view.LicensesOf(r.GetTenant())
 	answer := &pb.LicenseListResponse{}
-	selected := func(l lease.Licence) bool {
+	selected := func(l lease.License) bool {
 		return (r.GetId() == "" || r.GetId() == l.ID) && (r.GetVendor() == "" || r.GetVendor() == l.Vendor)
 	}
 	for i, l := range found {
@@ -135,11 +135,11 @@ func (h *clusterService) LicenseRemove(ctx context.Context, r *pb.LicenseRemoveR
 	if err != nil {
 		return nil, err
 	}
-	var view *lease.Frozen
-	if _, err := h.s.cfg.Node.Read(ctx, func(b *lease.Book) { view = fsm.Freeze(b) }); err != nil {
+	var view *lease.View
+	if _, err := h.s.cfg.Node.Read(ctx, func(b *lease.Ledger) { view = fsm.Freeze(b) }); err != nil {
 		return nil, err
 	}
-	cmd := lease.RemoveLicence{Tenant: tenant, ID: r.GetId(), Vendor: r.GetVendor(), By: h.s.author(ctx)}
+	cmd := lease.RemoveLicense{Tenant: tenant, ID: r.GetId(), Vendor: r.GetVendor(), By: h.s.author(ctx)}
 	applied, err := h.s.replicate(ctx, cmd)
 	if err != nil {
 		return nil, err
@@ -149,7 +149,7 @@ func (h *clusterService) LicenseRemove(ctx context.Context, r *pb.LicenseRemoveR
 
 // LicenseMessage converts a license to its API message. The standings argument gives the state of each feature, such as
 // valid or expired. If no states are given, they are derived from each feature's start and expiry dates.
-func LicenseMessage(l lease.Licence, standings []lease.Standing, now lease.Calendar) *pb.License {
+func LicenseMessage(l lease.License, standings []lease.Standing, now lease.Date) *pb.License {
 	out := &pb.License{Id: l.ID, Vendor: l.Vendor, Tenant: l.Tenant, Customer: l.Customer, Cluster: l.Cluster, Issued: date(l.Issued),
 		Final: l.Final, Revoked: l.Revoked, SignedBy: strings.Fields(l.Provenance().Keys)}
 	for i := range l.Entitlements {

@@ -30,13 +30,13 @@ type Provenance struct {
 }
 
 // Provenance returns who signed the license, and whether it is bound.
-func (x *Licence) Provenance() Provenance {
+func (x *License) Provenance() Provenance {
 	_, signatures := x.split()
 	return Provenance{strings.Join(slices.Sorted(maps.Keys(signatures)), " "), strings.HasPrefix(x.Cluster, ClusterKeyPrefix)}
 }
 
 // split returns the signed document, including the empty line after it, and the signature lines by key ID.
-func (x *Licence) split() (document []byte, signatures map[string][]byte) {
+func (x *License) split() (document []byte, signatures map[string][]byte) {
 	at := bytes.LastIndex(x.Text, []byte("\n\n"+SignatureMark))
 	if at < 0 {
 		return x.Text, nil
@@ -52,7 +52,7 @@ func (x *Licence) split() (document []byte, signatures map[string][]byte) {
 }
 
 // Files returns one license file for each signature, because SDKs accept only files with a single signature.
-func (x *Licence) Files() (files [][]byte) {
+func (x *License) Files() (files [][]byte) {
 	document, signatures := x.split()
 	if len(signatures) < 2 {
 		return [][]byte{x.Text}
@@ -64,14 +64,14 @@ func (x *Licence) Files() (files [][]byte) {
 }
 
 // SameDocument reports whether two signed licenses differ at most in their signatures.
-func (x *Licence) SameDocument(other *Licence) bool {
+func (x *License) SameDocument(other *License) bool {
 	mine, signatures := x.split()
 	theirs, _ := other.split()
 	return len(signatures) > 0 && bytes.Equal(mine, theirs)
 }
 
 // keepSignaturesOf adds the other keys' signatures from an installed copy of the same document.
-func (x *Licence) keepSignaturesOf(installed *Licence) *Refusal {
+func (x *License) keepSignaturesOf(installed *License) *Refusal {
 	document, mine := x.split()
 	_, all := installed.split()
 	if all == nil {
@@ -98,10 +98,10 @@ func (p Provenance) extends(other Provenance) bool {
 // partitionFor returns the partition of a license that is being installed. A license does not join a pool whose licenses
 // all have another provenance. If its provenance stays the same or only gains a key, it never gets a new partition, and it
 // joins an existing one only while none of its seats is in use.
-func (b *Book) partitionFor(x *Licence) uint32 {
+func (b *Ledger) partitionFor(x *License) uint32 {
 	own, extended := uint32(0), false
-	if at, found := b.findLicence(x); found {
-		old, inUse := b.licences[at], false
+	if at, found := b.findLicense(x); found {
+		old, inUse := b.licenses[at], false
 		old.eachLine(func(e *Entitlement, _ string) { inUse = inUse || b.pools.At(b.findPool(old.poolKey(e))).Charged > 0 })
 		if own, extended = old.Partition, x.Provenance().extends(old.Provenance()); extended && inUse {
 			return own
@@ -124,15 +124,15 @@ func (b *Book) partitionFor(x *Licence) uint32 {
 
 // joinablePartitions returns the partitions in which a license would share pools with other licenses. The value is true if
 // each of those pools has a license of the same provenance.
-func (b *Book) joinablePartitions(x *Licence) map[uint32]bool {
-	unpartitioned := func(x *Licence, e *Entitlement) PoolKey {
+func (b *Ledger) joinablePartitions(x *License) map[uint32]bool {
+	unpartitioned := func(x *License, e *Entitlement) PoolKey {
 		k := x.poolKey(e)
 		k.Partition = 0
 		return k
 	}
 	mine, alike, provenance := map[PoolKey]bool{}, map[PoolKey]bool{}, x.Provenance()
 	x.eachLine(func(e *Entitlement, _ string) { mine[unpartitioned(x, e)] = true })
-	for _, other := range b.licencesOf(x.Tenant) {
+	for _, other := range b.licensesOf(x.Tenant) {
 		if other.Vendor != x.Vendor || other.ID == x.ID {
 			continue
 		}

@@ -10,13 +10,13 @@ import (
 )
 
 func TestInstallRefusesWhatItCannotCount(t *testing.T) {
-	set := func(f func(e *lease.Entitlement)) lease.Licence {
-		l := licence("L-2", feature("mesh", 1))
+	set := func(f func(e *lease.Entitlement)) lease.License {
+		l := license("L-2", feature("mesh", 1))
 		f(&l.Entitlements[0])
 		return l
 	}
-	top := func(f func(l *lease.Licence)) lease.Licence {
-		l := licence("L-2", feature("mesh", 1))
+	top := func(f func(l *lease.License)) lease.License {
+		l := license("L-2", feature("mesh", 1))
 		f(&l)
 		return l
 	}
@@ -25,16 +25,16 @@ func TestInstallRefusesWhatItCannotCount(t *testing.T) {
 		many[i] = feature("mesh", 1)
 		many[i].Serial = fmt.Sprint(i)
 	}
-	for name, l := range map[string]lease.Licence{
-		"no id":               top(func(l *lease.Licence) { l.ID = "" }),
-		"no vendor":           top(func(l *lease.Licence) { l.Vendor = "" }),
-		"no tenant":           top(func(l *lease.Licence) { l.Tenant = "" }),
-		"long id":             top(func(l *lease.Licence) { l.ID = strings.Repeat("x", 129) }),
-		"no features":         top(func(l *lease.Licence) { l.Entitlements = nil }),
-		"too many features":   licence("L-2", many...),
-		"same id":             licence("L-1", feature("mesh", 1)),
+	for name, l := range map[string]lease.License{
+		"no id":               top(func(l *lease.License) { l.ID = "" }),
+		"no vendor":           top(func(l *lease.License) { l.Vendor = "" }),
+		"no tenant":           top(func(l *lease.License) { l.Tenant = "" }),
+		"long id":             top(func(l *lease.License) { l.ID = strings.Repeat("x", 129) }),
+		"no features":         top(func(l *lease.License) { l.Entitlements = nil }),
+		"too many features":   license("L-2", many...),
+		"same id":             license("L-1", feature("mesh", 1)),
 		"serial of another":   set(func(e *lease.Entitlement) { e.Serial = "L-1-cad-2026.0" }),
-		"serial twice":        top(func(l *lease.Licence) { l.Entitlements = append(l.Entitlements, l.Entitlements[0]) }),
+		"serial twice":        top(func(l *lease.License) { l.Entitlements = append(l.Entitlements, l.Entitlements[0]) }),
 		"no serial":           set(func(e *lease.Entitlement) { e.Serial = "" }),
 		"no feature name":     set(func(e *lease.Entitlement) { e.Feature = "" }),
 		"space in the name":   set(func(e *lease.Entitlement) { e.Feature = "a b" }),
@@ -42,8 +42,8 @@ func TestInstallRefusesWhatItCannotCount(t *testing.T) {
 		"absurd count":        set(func(e *lease.Entitlement) { e.Count = lease.MaxCount + 1 }),
 		"bad version":         set(func(e *lease.Entitlement) { e.Version = "1.2.3" }),
 		"ends before it is":   set(func(e *lease.Entitlement) { e.Start, e.Expiry = launch, launch }),
-		"short lifespan":      set(func(e *lease.Entitlement) { e.Profile.Lifespan = lease.MinLifespan - 1 }),
-		"long lifespan":       set(func(e *lease.Entitlement) { e.Profile.Lifespan = lease.MaxLifespan + 1 }),
+		"short lifespan":      set(func(e *lease.Entitlement) { e.Profile.Lifespan = lease.MinTTL - 1 }),
+		"long lifespan":       set(func(e *lease.Entitlement) { e.Profile.Lifespan = lease.MaxTTL + 1 }),
 		"negative grace":      set(func(e *lease.Entitlement) { e.Profile.Grace = -1 }),
 		"long grace":          set(func(e *lease.Entitlement) { e.Profile.Grace = lease.MaxGrace + 1 }),
 		"large share group":   set(func(e *lease.Entitlement) { e.Share = lease.ShareRule{By: 1, MaxSessions: 9} }),
@@ -51,8 +51,8 @@ func TestInstallRefusesWhatItCannotCount(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := newWorld(t, feature("cad", 1))
-			w.refused(lease.Invalid, lease.InstallLicence{Licence: l})
-			if len(w.Pools("")) != 1 || len(w.Licences("")) != 1 {
+			w.refused(lease.Invalid, lease.InstallLicense{Licence: l})
+			if len(w.Pools("")) != 1 || len(w.Licenses("")) != 1 {
 				t.Fatalf("a refused licence left pools %+v", w.Pools(""))
 			}
 		})
@@ -61,8 +61,8 @@ func TestInstallRefusesWhatItCannotCount(t *testing.T) {
 
 func TestFewerSeatsThanInUseLeaveThemUntilTheyAreReturned(t *testing.T) {
 	for name, shrink := range map[string]lease.Command{
-		"replaced": lease.InstallLicence{Licence: licence("L-1", feature("cad", 1)), Replace: true},
-		"removed":  lease.RemoveLicence{Tenant: "default", ID: "L-1"},
+		"replaced": lease.InstallLicense{Licence: license("L-1", feature("cad", 1)), Replace: true},
+		"removed":  lease.RemoveLicense{Tenant: "default", ID: "L-1"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := newWorld(t, feature("cad", 3))
@@ -91,26 +91,26 @@ func TestFewerSeatsThanInUseLeaveThemUntilTheyAreReturned(t *testing.T) {
 }
 
 // What is still checked out keeps its pool, but nobody has the feature any more.
-func TestARemovedLicenceIsNoLicenceOfAnyVersion(t *testing.T) {
+func TestARemovedLicenseIsNoLicenseOfAnyVersion(t *testing.T) {
 	w := newWorld(t, feature("cad", 1))
 	w.must(checkout(1, "cad", 1))
-	w.must(lease.RemoveLicence{Tenant: "default", ID: "L-1"})
+	w.must(lease.RemoveLicense{Tenant: "default", ID: "L-1"})
 	c := checkout(2, "cad", 1)
 	c.Items[0].Version = "2027"
 	w.refused(lease.NoFeature, c)
-	w.refused(lease.Invalid, lease.RemoveLicence{Tenant: "default", ID: "L-1"})
+	w.refused(lease.Invalid, lease.RemoveLicense{Tenant: "default", ID: "L-1"})
 }
 
 // Tenants have licences, seats, queues and bookings of their own, by the same names.
 func TestTenantsShareNothing(t *testing.T) {
 	w := newWorld(t, feature("cad", 1))
-	theirs := licence("L-1", feature("cad", 2), feature("mesh", 1))
+	theirs := license("L-1", feature("cad", 2), feature("mesh", 1))
 	theirs.Tenant = "other"
-	w.refused(lease.Invalid, lease.InstallLicence{Licence: theirs}) // a serial counts once, wherever
+	w.refused(lease.Invalid, lease.InstallLicense{Licence: theirs}) // a serial counts once, wherever
 	for i := range theirs.Entitlements {
 		theirs.Entitlements[i].Serial += "-other"
 	}
-	w.must(lease.InstallLicence{Licence: theirs})
+	w.must(lease.InstallLicense{Licence: theirs})
 	in := func(c lease.Checkout, tenant string) lease.Checkout { c.Tenant = tenant; return c }
 	w.must(checkout(1, "cad", 1))
 	w.refused(lease.NoFeature, checkout(2, "mesh", 1))
@@ -124,21 +124,21 @@ func TestTenantsShareNothing(t *testing.T) {
 	w.refused(lease.Forbidden, in(checkout(1, "cad", 1), "other")) // a session is of one tenant
 	w.must(lease.CheckIn{Session: session(3)})
 	w.waits(2)
-	w.must(lease.RemoveLicence{Tenant: "other", ID: "L-1"})
-	w.equal("licences left", len(w.Licences("default")), 1)
+	w.must(lease.RemoveLicense{Tenant: "other", ID: "L-1"})
+	w.equal("licences left", len(w.Licenses("default")), 1)
 	w.must(lease.CheckIn{Session: session(1)})
 	w.waits()
 }
 
-func TestLicencesOfOnePoolAddUp(t *testing.T) {
+func TestLicensesOfOnePoolAddUp(t *testing.T) {
 	w := newWorld(t, feature("cad", 1))
-	w.must(lease.InstallLicence{Licence: licence("L-2", feature("cad", 2))})
+	w.must(lease.InstallLicense{Licence: license("L-2", feature("cad", 2))})
 	w.equal("pools", len(w.Pools("")), 1)
 	w.must(checkout(1, "cad", 3))
-	w.must(lease.RemoveLicence{Tenant: "default", ID: "L-1"})
+	w.must(lease.RemoveLicense{Tenant: "default", ID: "L-1"})
 	w.equal("total", w.Pools("")[0].Total, 2)
-	l := w.Licences("default")
-	if len(l) != 1 || l[0].ID != "L-2" || len(w.Licences("other")) != 0 {
+	l := w.Licenses("default")
+	if len(l) != 1 || l[0].ID != "L-2" || len(w.Licenses("other")) != 0 {
 		t.Fatalf("licences %+v", l)
 	}
 }
@@ -155,11 +155,11 @@ func TestAPoolHasABoundedNumberOfSeats(t *testing.T) {
 	w.equal("total", w.Pools("")[0].Total, lease.MaxSeats)
 }
 
-func TestLicenceDatesAreKept(t *testing.T) {
+func TestLicenseDatesAreKept(t *testing.T) {
 	soon, later := feature("cad", 2), feature("cad", 3)
-	soon.Expiry = launch + lease.Calendar(day/time.Millisecond)
+	soon.Expiry = launch + lease.Date(day/time.Millisecond)
 	soon.Serial = "soon"
-	later.Start = launch + lease.Calendar(2*day/time.Millisecond)
+	later.Start = launch + lease.Date(2*day/time.Millisecond)
 	w := newWorld(t, soon, later)
 	for _, c := range []struct {
 		after time.Duration
@@ -182,10 +182,10 @@ func TestLicenceDatesAreKept(t *testing.T) {
 
 // Vendors choose the ids of their licences, and may choose the same: each has its own, also when one
 // is replaced or removed.
-func TestVendorsMayUseTheSameLicenceID(t *testing.T) {
+func TestVendorsMayUseTheSameLicenseID(t *testing.T) {
 	w := newWorld(t, feature("cad", 1))
-	theirs := func(n int) lease.Licence {
-		x := licence("L-1", feature("mesh", n))
+	theirs := func(n int) lease.License {
+		x := license("L-1", feature("mesh", n))
 		x.Vendor = "globex"
 		return x
 	}
@@ -198,16 +198,16 @@ func TestVendorsMayUseTheSameLicenceID(t *testing.T) {
 		w.equal("seats of cad after "+what, got["cad"], cad)
 		w.equal("seats of mesh after "+what, got["mesh"], mesh)
 	}
-	w.must(lease.InstallLicence{Licence: theirs(2)})
+	w.must(lease.InstallLicense{Licence: theirs(2)})
 	seats("both are installed", 1, 2)
-	w.refused(lease.Invalid, lease.InstallLicence{Licence: theirs(3)})
-	w.must(lease.InstallLicence{Licence: theirs(3), Replace: true})
+	w.refused(lease.Invalid, lease.InstallLicense{Licence: theirs(3)})
+	w.must(lease.InstallLicense{Licence: theirs(3), Replace: true})
 	seats("one is replaced", 1, 3)
-	w.refused(lease.Invalid, lease.RemoveLicence{Tenant: "default", ID: "L-1"})
-	w.refused(lease.Invalid, lease.RemoveLicence{Tenant: "default", ID: "L-1", Vendor: "initech"})
+	w.refused(lease.Invalid, lease.RemoveLicense{Tenant: "default", ID: "L-1"})
+	w.refused(lease.Invalid, lease.RemoveLicense{Tenant: "default", ID: "L-1", Vendor: "initech"})
 	seats("nobody said whose", 1, 3)
-	w.must(lease.RemoveLicence{Tenant: "default", ID: "L-1", Vendor: "acme"})
+	w.must(lease.RemoveLicense{Tenant: "default", ID: "L-1", Vendor: "acme"})
 	seats("one is removed", 0, 3)
-	w.must(lease.RemoveLicence{Tenant: "default", ID: "L-1"})
+	w.must(lease.RemoveLicense{Tenant: "default", ID: "L-1"})
 	seats("the other is", 0, 0)
 }

@@ -11,11 +11,11 @@ import (
 
 func TestSeatsEndUnlessTheyAreRenewed(t *testing.T) {
 	type lines = []lease.Entitlement
-	on := func(days int) lease.Calendar { // from today; 0 is no date
+	on := func(days int) lease.Date { // from today; 0 is no date
 		if days == 0 {
 			return 0
 		}
-		return lease.CalendarOf(launch.Time().Add(time.Duration(days) * day))
+		return lease.DateOf(launch.Time().Add(time.Duration(days) * day))
 	}
 	cad := func(version string, count, start, expiry int, changes ...func(*lease.Entitlement)) lease.Entitlement {
 		e := lease.Entitlement{Feature: "cad", Version: version, Count: count, Terms: lease.Terms{Uncounted: count == 0}, Start: on(start), Expiry: on(expiry), Issued: on(-400)}
@@ -59,7 +59,7 @@ func TestSeatsEndUnlessTheyAreRenewed(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			w := newWorld(t)
 			for i, e := range c.lines {
-				w.must(lease.InstallLicence{Licence: licence(fmt.Sprint("L-", i), e)})
+				w.must(lease.InstallLicense{Licence: license(fmt.Sprint("L-", i), e)})
 			}
 			var got []string
 			for _, p := range w.Pools("") {

@@ -189,34 +189,34 @@ func TestAnUncountedFeatureIsAlwaysGrantedAndStillLeased(t *testing.T) {
 	w.equal("in use", w.used("viewer"), 0)
 }
 
-func TestALicenceInItsGraceStaysUsableAndSaysSo(t *testing.T) {
+func TestALicenseInItsGraceStaysUsableAndSaysSo(t *testing.T) {
 	e := feature("cad", 2)
-	e.Expiry, e.GraceDays = launch+lease.Calendar(day/time.Millisecond), 3
+	e.Expiry, e.GraceDays = launch+lease.Date(day/time.Millisecond), 3
 	w := newWorld(t, e)
 	w.equal("grace", w.pool("cad").InGrace, 0)
 	w.wait(day + time.Hour)
 	w.must(checkout(1, "cad", 1))
 	w.equal("grace", w.pool("cad").InGrace, 2)
-	w.equal("standing", w.Standings(&lease.Licence{Tenant: "default", Vendor: "acme", ID: "L-1"})[0], lease.InGrace)
+	w.equal("standing", w.Standings(&lease.License{Tenant: "default", Vendor: "acme", ID: "L-1"})[0], lease.InGrace)
 	if a := w.Alarms(""); len(a) != 1 || !strings.Contains(a[0], "cad") || !strings.Contains(a[0], "2026-03-05") {
 		t.Fatalf("alarms %q", a)
 	}
 	w.wait(3 * day)
 	w.refused(lease.LicenseExpired, checkout(2, "cad", 1))
-	w.equal("standing", w.Standings(&lease.Licence{Tenant: "default", Vendor: "acme", ID: "L-1"})[0], lease.Expired)
+	w.equal("standing", w.Standings(&lease.License{Tenant: "default", Vendor: "acme", ID: "L-1"})[0], lease.Expired)
 }
 
 func TestASupersedingLineDropsEarlierOnes(t *testing.T) {
-	hour := lease.Calendar(time.Hour / time.Millisecond)
-	older, newer, same := licence("L-1", feature("cad", 10), feature("mesh", 4)), licence("L-2", feature("cad", 3)), licence("L-3", feature("cad", 1))
+	hour := lease.Date(time.Hour / time.Millisecond)
+	older, newer, same := license("L-1", feature("cad", 10), feature("mesh", 4)), license("L-2", feature("cad", 3)), license("L-3", feature("cad", 1))
 	older.Issued, newer.Issued, same.Issued = launch-2*hour, launch-hour, launch-hour
 	newer.Entitlements[0].Supersedes = []string{"cad"}
 	newer.Entitlements[0].Start = launch + hour
-	elsewhere := licence("L-4", feature("cad", 7))
+	elsewhere := license("L-4", feature("cad", 7))
 	elsewhere.Vendor, elsewhere.Issued = "other", launch-2*hour
 	w := newWorld(t)
-	for _, l := range []lease.Licence{older, newer, same, elsewhere} {
-		w.must(lease.InstallLicence{Licence: l})
+	for _, l := range []lease.License{older, newer, same, elsewhere} {
+		w.must(lease.InstallLicense{Licence: l})
 	}
 	w.equal("another vendor's", w.Pools("")[1].Total, 7)
 	w.equal("before its start", w.pool("cad").Total, 11)
@@ -224,8 +224,8 @@ func TestASupersedingLineDropsEarlierOnes(t *testing.T) {
 	w.equal("cad", w.pool("cad").Total, 4)
 	w.equal("mesh", w.pool("mesh").Total, 4)
 	w.equal("another vendor's", w.Pools("")[1].Total, 7)
-	w.equal("standing", w.Standings(&lease.Licence{Tenant: "default", Vendor: "acme", ID: "L-1"})[0], lease.Superseded)
-	w.must(lease.RemoveLicence{Tenant: "default", ID: "L-2"})
+	w.equal("standing", w.Standings(&lease.License{Tenant: "default", Vendor: "acme", ID: "L-1"})[0], lease.Superseded)
+	w.must(lease.RemoveLicense{Tenant: "default", ID: "L-2"})
 	w.equal("cad again", w.pool("cad").Total, 11)
 }
 
@@ -233,29 +233,29 @@ func TestASupersedingLineDropsEarlierOnes(t *testing.T) {
 // counts and overdraft are no part of it.
 func TestTermsKeepSeatsApart(t *testing.T) {
 	for name, c := range map[string]struct {
-		change func(l *lease.Licence, e *lease.Entitlement)
+		change func(l *lease.License, e *lease.Entitlement)
 		pools  int
 	}{
-		"nothing":          {func(*lease.Licence, *lease.Entitlement) {}, 1},
-		"expiry":           {func(_ *lease.Licence, e *lease.Entitlement) { e.Expiry = launch + 1<<40 }, 1},
-		"overdraft":        {func(_ *lease.Licence, e *lease.Entitlement) { e.Overdraft = 3 }, 1},
-		"days of grace":    {func(_ *lease.Licence, e *lease.Entitlement) { e.Expiry, e.GraceDays = launch+1<<40, 3 }, 1},
-		"vendor":           {func(l *lease.Licence, _ *lease.Entitlement) { l.Vendor = "other" }, 2},
-		"version":          {func(_ *lease.Licence, e *lease.Entitlement) { e.Version = "2027.0" }, 2},
-		"profile":          {func(_ *lease.Licence, e *lease.Entitlement) { e.Profile = lease.Profiles["wan"] }, 2},
-		"share rule":       {func(_ *lease.Licence, e *lease.Entitlement) { e.Share = lease.DefaultShareRule }, 2},
-		"borrow hours":     {func(_ *lease.Licence, e *lease.Entitlement) { e.BorrowHours = 24 }, 2},
-		"linger":           {func(_ *lease.Licence, e *lease.Entitlement) { e.LingerMin = time.Minute }, 2},
-		"idle floor":       {func(_ *lease.Licence, e *lease.Entitlement) { e.IdleFloor = time.Hour }, 2},
-		"minimum checkout": {func(_ *lease.Licence, e *lease.Entitlement) { e.MinCheckout = time.Hour }, 2},
-		"variant":          {func(_ *lease.Licence, e *lease.Entitlement) { e.Variant = "VENDOR_STRING=eu" }, 2},
-		"price":            {func(_ *lease.Licence, e *lease.Entitlement) { e.Draw = lease.Draw{Of: "units", Cost: 1, Per: 1} }, 2},
-		"uncounted":        {func(_ *lease.Licence, e *lease.Entitlement) { e.Count, e.Uncounted = 0, true }, 2},
+		"nothing":          {func(*lease.License, *lease.Entitlement) {}, 1},
+		"expiry":           {func(_ *lease.License, e *lease.Entitlement) { e.Expiry = launch + 1<<40 }, 1},
+		"overdraft":        {func(_ *lease.License, e *lease.Entitlement) { e.Overdraft = 3 }, 1},
+		"days of grace":    {func(_ *lease.License, e *lease.Entitlement) { e.Expiry, e.GraceDays = launch+1<<40, 3 }, 1},
+		"vendor":           {func(l *lease.License, _ *lease.Entitlement) { l.Vendor = "other" }, 2},
+		"version":          {func(_ *lease.License, e *lease.Entitlement) { e.Version = "2027.0" }, 2},
+		"profile":          {func(_ *lease.License, e *lease.Entitlement) { e.Profile = lease.Profiles["wan"] }, 2},
+		"share rule":       {func(_ *lease.License, e *lease.Entitlement) { e.Share = lease.DefaultShareRule }, 2},
+		"borrow hours":     {func(_ *lease.License, e *lease.Entitlement) { e.BorrowHours = 24 }, 2},
+		"linger":           {func(_ *lease.License, e *lease.Entitlement) { e.LingerMin = time.Minute }, 2},
+		"idle floor":       {func(_ *lease.License, e *lease.Entitlement) { e.IdleFloor = time.Hour }, 2},
+		"minimum checkout": {func(_ *lease.License, e *lease.Entitlement) { e.MinCheckout = time.Hour }, 2},
+		"variant":          {func(_ *lease.License, e *lease.Entitlement) { e.Variant = "VENDOR_STRING=eu" }, 2},
+		"price":            {func(_ *lease.License, e *lease.Entitlement) { e.Draw = lease.Draw{Of: "units", Cost: 1, Per: 1} }, 2},
+		"uncounted":        {func(_ *lease.License, e *lease.Entitlement) { e.Count, e.Uncounted = 0, true }, 2},
 	} {
 		w := newWorld(t, feature("cad", 1))
-		l := licence("L-2", feature("cad", 2))
+		l := license("L-2", feature("cad", 2))
 		c.change(&l, &l.Entitlements[0])
-		w.must(lease.InstallLicence{Licence: l})
+		w.must(lease.InstallLicense{Licence: l})
 		if got := len(w.Pools("")); got != c.pools {
 			t.Errorf("%s differs: %d pools, want %d", name, got, c.pools)
 		}
@@ -267,16 +267,16 @@ func TestTermsKeepSeatsApart(t *testing.T) {
 
 func TestAnotherVendorsTokensPayForNothing(t *testing.T) {
 	w := newWorld(t, tokens("cad", 5, "units"))
-	l := licence("L-2", feature("units", 50))
+	l := license("L-2", feature("units", 50))
 	l.Vendor = "other"
-	w.must(lease.InstallLicence{Licence: l})
+	w.must(lease.InstallLicense{Licence: l})
 	w.refused(lease.NoFeature, checkout(1, "cad", 1))
 }
 
-func TestASmallerLicenceTakesNoTokensAway(t *testing.T) {
+func TestASmallerLicenseTakesNoTokensAway(t *testing.T) {
 	w := newWorld(t, feature("units", 20), tokens("cad", 5, "units"))
 	first := w.must(checkout(1, "cad", 3)).Leases[0]
-	w.must(lease.InstallLicence{Replace: true, Licence: licence("L-1", feature("units", 8), tokens("cad", 4, "units"))})
+	w.must(lease.InstallLicense{Replace: true, Licence: license("L-1", feature("units", 8), tokens("cad", 4, "units"))})
 	w.equal("renewed", len(w.must(lease.Renew{Session: session(1)}).Leases), 1)
 	w.equal("units", w.pool("units").OverUse, 7)
 	w.refused(lease.NoSeats, checkout(2, "cad", 1))
@@ -309,7 +309,7 @@ func TestTermsThatMeanNothingAreRefused(t *testing.T) {
 		"no such zone":           set(cad, func(e *lease.Entitlement) { e.Zone = 15 * 60 }),
 	} {
 		t.Run(name, func(t *testing.T) {
-			newWorld(t).refused(lease.Invalid, lease.InstallLicence{Licence: licence("L-1", e)})
+			newWorld(t).refused(lease.Invalid, lease.InstallLicense{Licence: license("L-1", e)})
 		})
 	}
 }

@@ -8,9 +8,9 @@ import (
 // a policy each have a separate limit. Those numbers multiply, so the totals need limits too. A node checks the totals
 // before it proposes a change. From log version 5 on, the ledger checks them again.
 const (
-	// MaxLicenceLines bounds the lines of one license, counting each component of a package as a line.
+	// MaxLicenseLines bounds the lines of one license, counting each component of a package as a line.
 	// Installing the license may create a pool for each line.
-	MaxLicenceLines = 10_000
+	MaxLicenseLines = 10_000
 	// MaxTenantLines bounds the lines of all licenses of a tenant, including package components. Every
 	// license change visits all of the tenant's lines.
 	MaxTenantLines = 30_000
@@ -26,8 +26,8 @@ func (e *Entitlement) expandedLines() int {
 	return max(1, len(e.Package.Components))
 }
 
-func countLines(licences ...*Licence) (n int) {
-	for _, x := range licences {
+func countLines(licenses ...*License) (n int) {
+	for _, x := range licenses {
 		for i := range x.Entitlements {
 			n += x.Entitlements[i].expandedLines()
 		}
@@ -36,8 +36,8 @@ func countLines(licences ...*Licence) (n int) {
 }
 
 // ExpandedLines returns the number of lines in the license, counting each component of a package. The result must not
-// exceed MaxLicenceLines.
-func (x *Licence) ExpandedLines() int { return countLines(x) }
+// exceed MaxLicenseLines.
+func (x *License) ExpandedLines() int { return countLines(x) }
 
 // policySize measures how many license lines and reservations a policy involves with a given set of licenses.
 type policySize struct {
@@ -47,7 +47,7 @@ type policySize struct {
 	feature string
 }
 
-func sizeOfPolicy(p *Policy, licences []*Licence) (size policySize) {
+func sizeOfPolicy(p *Policy, licenses []*License) (size policySize) {
 	rules, reserved := map[string]int{}, map[string]int{}
 	for i := range p.Rules {
 		r := &p.Rules[i]
@@ -56,7 +56,7 @@ func sizeOfPolicy(p *Policy, licences []*Licence) (size policySize) {
 			reserved[name]++
 		}
 	}
-	for _, x := range licences {
+	for _, x := range licenses {
 		for i := range x.Entitlements {
 			e := &x.Entitlements[i]
 			size.reach += rules[e.Feature] * e.expandedLines()
@@ -65,7 +65,7 @@ func sizeOfPolicy(p *Policy, licences []*Licence) (size policySize) {
 			}
 		}
 	}
-	packages := packagesIn(licences, func(name string) bool { return reserved[name] > 0 })
+	packages := packagesIn(licenses, func(name string) bool { return reserved[name] > 0 })
 	total := map[string]int{}
 	for name, n := range reserved {
 		features := []string{name}
@@ -99,21 +99,21 @@ func (s policySize) refuse(tolerated policySize, legacy bool) *Refusal {
 
 // checkPolicySize refuses a policy that is too large for its tenant's licenses.
 func (t *tables) checkPolicySize(p *Policy) *Refusal {
-	return sizeOfPolicy(p, t.licencesOf(p.Tenant)).refuse(policySize{}, t.LogVersion < oneAdmissionPath)
+	return sizeOfPolicy(p, t.licensesOf(p.Tenant)).refuse(policySize{}, t.LogVersion < oneAdmissionPath)
 }
 
-// checkLicenceSize refuses a license that is too large, alone or with the other licenses and the policy of its tenant.
+// checkLicenseSize refuses a license that is too large, alone or with the other licenses and the policy of its tenant.
 // A license from an earlier release may already exceed a limit. Its replacement is accepted unless it exceeds the limit
 // by more.
-func (t *tables) checkLicenceSize(x *Licence) *Refusal {
-	before := t.licencesOf(x.Tenant)
+func (t *tables) checkLicenseSize(x *License) *Refusal {
+	before := t.licensesOf(x.Tenant)
 	after, replaced := append(slices.Clone(before), x), 0
-	if at, found := slices.BinarySearchFunc(before, x, compareLicences); found {
+	if at, found := slices.BinarySearchFunc(before, x, compareLicenses); found {
 		after, replaced = slices.Delete(after, at, at+1), countLines(before[at])
 	}
 	lines := countLines(x)
-	if lines > max(MaxLicenceLines, replaced) {
-		return refuse(Invalid, "license %s has %d entries, counting each component of a package; the limit is %d, so ask the vendor to split it", x.ID, lines, MaxLicenceLines)
+	if lines > max(MaxLicenseLines, replaced) {
+		return refuse(Invalid, "license %s has %d entries, counting each component of a package; the limit is %d, so ask the vendor to split it", x.ID, lines, MaxLicenseLines)
 	}
 	if total := countLines(after...); total > MaxTenantLines && lines > replaced {
 		return refuse(Invalid, "with license %s, tenant %s would have %d license entries, counting each component of a package; the limit is %d, so remove expired licenses first", x.ID, x.Tenant, total, MaxTenantLines)

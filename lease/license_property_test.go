@@ -13,8 +13,8 @@ import (
 // that supersede others, and random programs over them. The model does not know these
 // rules; the ledger's own check, the invariants and the laws below judge.
 
-// richLicence makes the entitlements of one of three licences, anew each time.
-func richLicence(p *program, id string) []lease.Entitlement {
+// richLicense makes the entitlements of one of three licences, anew each time.
+func richLicense(p *program, id string) []lease.Entitlement {
 	units := lease.Entitlement{Feature: "units", Version: "1", Count: 4 + p.rnd.IntN(14)}
 	cad := tokens("cad", 1+p.rnd.IntN(4), "units")
 	cad.Share = oneOf(p, lease.ShareRule{}, lease.ShareRule{By: lease.MaskUser, MaxSessions: 3})
@@ -23,21 +23,21 @@ func richLicence(p *program, id string) []lease.Entitlement {
 	viewer := lease.Entitlement{Feature: "viewer", Version: "1"}
 	viewer.Uncounted = true
 	mesh := lease.Entitlement{Feature: "mesh", Version: "1", Count: 2, Profile: lease.Profiles["ci"]}
-	mesh.Expiry, mesh.GraceDays = launch+lease.Calendar(p.rnd.IntN(6e6))+1, p.rnd.IntN(2)
+	mesh.Expiry, mesh.GraceDays = launch+lease.Date(p.rnd.IntN(6e6))+1, p.rnd.IntN(2)
 	suite := bundle("studio", 1+p.rnd.IntN(3), true, part("mesh", 1), part("post", 1+p.rnd.IntN(3)), part("paint", 1))
 	suite.Share = oneOf(p, lease.ShareRule{}, lease.ShareRule{By: lease.MaskUser | lease.MaskHost, MaxSessions: 2})
 	pack := bundle("office", 1+p.rnd.IntN(2), false, part("post", 2), part("units", 3))
 	pack.Version = "1"
 	newer := lease.Entitlement{Feature: "units", Version: "1", Count: 5, Issued: launch, Supersedes: []string{"units", "studio"}}
-	newer.Start = launch + lease.Calendar(p.rnd.IntN(6e6))
+	newer.Start = launch + lease.Date(p.rnd.IntN(6e6))
 	return map[string][]lease.Entitlement{"L-1": {units, cad, suite, viewer}, "L-2": {solver, mesh, pack}, "L-3": {newer, suite}}[id]
 }
 
 func newRichProgram(seed uint64) *program {
 	p := newProgram(seed)
-	p.blind, p.ents = true, richLicence
+	p.blind, p.ents = true, richLicense
 	if seed%2 == 1 { // what is drawn counts for its holder, so reservations and caps do too
-		r := p.book.Apply(0, lease.ApplyPolicy{Expected: lease.AnyVersion, Policy: lease.Policy{Rules: []lease.Rule{
+		r := p.ledger.Apply(0, lease.ApplyPolicy{Expected: lease.AnyVersion, Policy: lease.Policy{Rules: []lease.Rule{
 			rule(lease.RuleReserve, "units", user("u0"), 3), rule(lease.RuleReserve, "studio", user("u1"), 1), rule(lease.RuleMax, "units", user("u2"), 8),
 		}}})
 		if r.Refusal != nil {
@@ -51,10 +51,10 @@ func newRichProgram(seed uint64) *program {
 // paid checks that what is drawn is what the live leases cost: conservation, counted from
 // the leases that are shown, without looking at draws.
 func (p *program) paid() error {
-	f := p.book.Freeze()
-	pools, groups := map[uint32]*lease.PoolRecord{}, map[uint32]lease.GroupRecord{}
+	f := p.ledger.Freeze()
+	pools, groups := map[uint32]*lease.PoolRecord{}, map[uint32]lease.ChargeRecord{}
 	f.Pools(func(i uint32, x *lease.PoolRecord) bool { pools[i] = x; return true })
-	f.Groups(func(i uint32, x *lease.GroupRecord) bool { groups[i] = *x; return true })
+	f.Charges(func(i uint32, x *lease.ChargeRecord) bool { groups[i] = *x; return true })
 	sessions := map[uint32]lease.SessionRecord{}
 	f.Sessions(func(i uint32, s *lease.SessionRecord) bool { sessions[i] = *s; return true })
 	who := map[uint32]string{}
@@ -79,7 +79,7 @@ func (p *program) paid() error {
 	for _, n := range suites {
 		owed["studio"] += n
 	}
-	for _, x := range p.book.Pools("") {
+	for _, x := range p.ledger.Pools("") {
 		owed[x.Feature] -= x.Drawn
 	}
 	for name, n := range owed {
@@ -91,7 +91,7 @@ func (p *program) paid() error {
 }
 
 // reloaded is the ledger as a restored snapshot would have it.
-func reloaded(b *lease.Book) (*lease.Book, error) {
+func reloaded(b *lease.Ledger) (*lease.Ledger, error) {
 	f := b.Freeze()
 	load := lease.NewLoader(f.Header())
 	restate(f, load, func(*lease.DrawRecord) {})
@@ -99,9 +99,9 @@ func reloaded(b *lease.Book) (*lease.Book, error) {
 }
 
 // restate gives a loader all records that these programs make, with draws changed.
-func restate(f *lease.Frozen, load *lease.Loader, change func(*lease.DrawRecord)) {
-	for _, x := range f.Licences() {
-		load.Licence(x)
+func restate(f *lease.View, load *lease.Loader, change func(*lease.DrawRecord)) {
+	for _, x := range f.Licenses() {
+		load.License(x)
 	}
 	for _, x := range f.Policies() {
 		load.Policy(x)
@@ -115,7 +115,7 @@ func restate(f *lease.Frozen, load *lease.Loader, change func(*lease.DrawRecord)
 		return true
 	})
 	f.Sessions(func(i uint32, x *lease.SessionRecord) bool { load.Session(i, *x); return true })
-	f.Groups(func(i uint32, x *lease.GroupRecord) bool { load.Group(i, *x); return true })
+	f.Charges(func(i uint32, x *lease.ChargeRecord) bool { load.Charge(i, *x); return true })
 	f.Leases(func(i uint32, x *lease.LeaseRecord) bool { load.Lease(i, *x); return true })
 	f.Draws(func(i uint32, x *lease.DrawRecord) bool {
 		r := *x
@@ -124,10 +124,10 @@ func restate(f *lease.Frozen, load *lease.Loader, change func(*lease.DrawRecord)
 		return true
 	})
 	f.Pins(func(r *lease.PinRecord) bool { load.Pin(*r); return true })
-	f.Places(func(i uint32, x *lease.PlaceRecord) bool { load.Place(i, *x); return true })
+	f.QueueEntries(func(i uint32, x *lease.QueueRecord) bool { load.QueueEntry(i, *x); return true })
 	f.Bookings(func(i uint32, x *lease.BookingRecord) bool { load.Booking(i, *x); return true })
 	f.BookedLeases(func(i uint32, x lease.BookedLease) bool { load.BookedLease(i, x); return true })
-	load.Stirred(f.Stirred())
+	load.QueueMarks(f.QueueMarks())
 	for _, fence := range f.Fences() {
 		load.Fence(fence)
 	}
@@ -145,22 +145,22 @@ func (p *program) runRich(steps int) error {
 		if err := p.paid(); err != nil {
 			return err
 		}
-		twin, err := reloaded(p.book)
+		twin, err := reloaded(p.ledger)
 		if err != nil {
 			return fmt.Errorf("restored after %d commands: %w", n*100, err)
 		}
-		if !reflect.DeepEqual(twin.Pools(""), p.book.Pools("")) {
-			return fmt.Errorf("restored pools %+v\nwant %+v", twin.Pools(""), p.book.Pools(""))
+		if !reflect.DeepEqual(twin.Pools(""), p.ledger.Pools("")) {
+			return fmt.Errorf("restored pools %+v\nwant %+v", twin.Pools(""), p.ledger.Pools(""))
 		}
 		for n := range byte(36) { // what would each get: counts that drifted show here
 			c := as(checkout(100+n, "units", 1+int(n/4)), fmt.Sprint("u", n%4), "elsewhere")
-			was, _ := p.book.Preview(c)
+			was, _ := p.ledger.Preview(c)
 			is, _ := twin.Preview(c)
 			if !reflect.DeepEqual(was, is) {
 				return fmt.Errorf("%s would get %+v, and once restored %+v", c.Principal.User, was, is)
 			}
 		}
-		p.book, p.watch.b = twin, twin
+		p.ledger, p.watch.b = twin, twin
 	}
 	return nil
 }
@@ -178,7 +178,7 @@ func TestSeatsOfTokensAndSuitesAreConserved(t *testing.T) {
 	}
 	for _, want := range []string{
 		"lease.Checkout ok", "lease.Checkout no_seats", "lease.Checkout no_feature", "lease.Checkout license_expired",
-		"lease.Checkout too_many_requested", "lease.CheckIn ok", "lease.Expire ok", "lease.Kill ok", "lease.InstallLicence ok", "lease.RemoveLicence ok",
+		"lease.Checkout too_many_requested", "lease.CheckIn ok", "lease.Expire ok", "lease.Kill ok", "lease.InstallLicense ok", "lease.RemoveLicense ok",
 	} {
 		if total[want] == 0 {
 			t.Errorf("the programs never came to %q", want)

@@ -7,8 +7,8 @@ import (
 	"unicode"
 )
 
-// MaxLicences bounds the number of installed licenses, because every license change copies the list.
-const MaxLicences = 10_000
+// MaxLicenses bounds the number of installed licenses, because every license change copies the list.
+const MaxLicenses = 10_000
 
 // Check returns a refusal if the entitlement is invalid.
 func (e Entitlement) Check() *Refusal {
@@ -26,8 +26,8 @@ func (e Entitlement) Check() *Refusal {
 		return refuse(Invalid, "feature %s: count %d is not between 1 and %d", e.Feature, e.Count, MaxCount)
 	case e.Expiry != 0 && e.Expiry <= e.Start:
 		return refuse(Invalid, "feature %s: the expiry date must be after the start date", e.Feature)
-	case e.Profile.Lifespan < MinLifespan || e.Profile.Lifespan > MaxLifespan:
-		return refuse(Invalid, "feature %s: lifespan %v is not between %v and %v", e.Feature, e.Profile.Lifespan, MinLifespan, MaxLifespan)
+	case e.Profile.Lifespan < MinTTL || e.Profile.Lifespan > MaxTTL:
+		return refuse(Invalid, "feature %s: lifespan %v is not between %v and %v", e.Feature, e.Profile.Lifespan, MinTTL, MaxTTL)
 	case e.Profile.Grace < 0 || e.Profile.Grace > MaxGrace:
 		return refuse(Invalid, "feature %s: grace %v is not between 0 and %v", e.Feature, e.Profile.Grace, MaxGrace)
 	case e.Share.By != 0 && (e.Share.MaxSessions < 1 || e.Share.MaxSessions > MaxShareSessions):
@@ -41,9 +41,9 @@ func (e Entitlement) Check() *Refusal {
 	return checkName("serial", e.Serial, false)
 }
 
-func (b *Book) installLicence(c InstallLicence) Reply {
+func (b *Ledger) installLicense(c InstallLicense) Reply {
 	x := c.Licence
-	if r := b.checkLicence(&x); r != nil {
+	if r := b.checkLicense(&x); r != nil {
 		return Reply{Refusal: r}
 	}
 	if r := b.refuseWithdrawn(&x); r != nil {
@@ -53,12 +53,12 @@ func (b *Book) installLicence(c InstallLicence) Reply {
 	if refusal != nil {
 		return Reply{Refusal: refusal}
 	}
-	at, found := b.findLicence(&x)
-	if found && !b.legacy() && x.SameDocument(b.licences[at]) {
-		if r := x.keepSignaturesOf(b.licences[at]); r != nil {
+	at, found := b.findLicense(&x)
+	if found && !b.legacy() && x.SameDocument(b.licenses[at]) {
+		if r := x.keepSignaturesOf(b.licenses[at]); r != nil {
 			return Reply{Refusal: r}
 		}
-		c.Replace = c.Replace || x.Provenance() != b.licences[at].Provenance() // another signature replaces nothing
+		c.Replace = c.Replace || x.Provenance() != b.licenses[at].Provenance() // another signature replaces nothing
 	}
 	switch {
 	case found && !c.Replace && x.Revoked:
@@ -71,26 +71,26 @@ func (b *Book) installLicence(c InstallLicence) Reply {
 		}
 		return Reply{}
 	}
-	if !found && len(b.licences) >= MaxLicences {
-		return Reply{Refusal: refuse(Overloaded, "the cluster has reached its limit of %d licenses; remove licenses that are no longer needed", MaxLicences)}
+	if !found && len(b.licenses) >= MaxLicenses {
+		return Reply{Refusal: refuse(Overloaded, "the cluster has reached its limit of %d licenses; remove licenses that are no longer needed", MaxLicenses)}
 	}
 	if r := b.checkSerials(&x); r != nil {
 		return Reply{Refusal: r}
 	}
 	if !b.legacy() {
 		x.Partition = b.partitionFor(&x)
-		if r := b.checkLicenceSize(&x); r != nil {
+		if r := b.checkLicenseSize(&x); r != nil {
 			return Reply{Refusal: r}
 		}
 	}
-	list := slices.Clone(b.licences)
+	list := slices.Clone(b.licenses)
 	if found {
 		b.removeSerials(list[at])
 		list[at] = &x
 	} else {
 		list = slices.Insert(list, at, &x)
 	}
-	b.licences, b.cutoffs = list, cutoffs
+	b.licenses, b.cutoffs = list, cutoffs
 	b.addSerials(&x)
 	var added []uint32
 	x.eachLine(func(e *Entitlement, _ string) {
@@ -99,11 +99,11 @@ func (b *Book) installLicence(c InstallLicence) Reply {
 		}
 	})
 	b.fenceNewPools(added)
-	b.licencesChanged(x.Tenant)
+	b.licensesChanged(x.Tenant)
 	return Reply{}
 }
 
-func (b *Book) checkLicence(x *Licence) *Refusal {
+func (b *Ledger) checkLicense(x *License) *Refusal {
 	for _, n := range []struct{ what, s string }{{"license ID", x.ID}, {"vendor", x.Vendor}, {"tenant", x.Tenant}} {
 		if r := checkName(n.what, n.s, false); r != nil {
 			return r
@@ -127,20 +127,20 @@ func (b *Book) checkLicence(x *Licence) *Refusal {
 // tenants.
 type vendorSerial struct{ vendor, serial string }
 
-func (b *Book) indexSerials() {
-	b.serials = map[vendorSerial]*Licence{}
-	for _, x := range b.licences {
+func (b *Ledger) indexSerials() {
+	b.serials = map[vendorSerial]*License{}
+	for _, x := range b.licenses {
 		b.addSerials(x)
 	}
 }
 
-func (b *Book) addSerials(x *Licence) {
+func (b *Ledger) addSerials(x *License) {
 	for i := range x.Entitlements {
 		b.serials[vendorSerial{x.Vendor, x.Entitlements[i].Serial}] = x
 	}
 }
 
-func (b *Book) removeSerials(x *Licence) {
+func (b *Ledger) removeSerials(x *License) {
 	for i := range x.Entitlements {
 		delete(b.serials, vendorSerial{x.Vendor, x.Entitlements[i].Serial})
 	}
@@ -148,11 +148,11 @@ func (b *Book) removeSerials(x *Licence) {
 
 // checkSerials refuses a license that repeats a serial, either within the same file or from another license of
 // the same vendor.
-func (b *Book) checkSerials(x *Licence) *Refusal {
+func (b *Ledger) checkSerials(x *License) *Refusal {
 	seen := map[string]bool{}
 	for i := range x.Entitlements {
 		e, where := &x.Entitlements[i], ""
-		if other := b.serials[vendorSerial{x.Vendor, e.Serial}]; other != nil && compareLicences(other, x) != 0 {
+		if other := b.serials[vendorSerial{x.Vendor, e.Serial}]; other != nil && compareLicenses(other, x) != 0 {
 			where = "license " + other.ID
 		} else if seen[e.Serial] {
 			where = "the same file"
@@ -165,10 +165,10 @@ func (b *Book) checkSerials(x *Licence) *Refusal {
 	return nil
 }
 
-func (b *Book) removeLicence(c RemoveLicence) Reply {
-	var match *Licence
+func (b *Ledger) removeLicense(c RemoveLicense) Reply {
+	var match *License
 	n := 0
-	for _, x := range b.licencesOf(c.Tenant) {
+	for _, x := range b.licensesOf(c.Tenant) {
 		if x.ID == c.ID && (c.Vendor == "" || x.Vendor == c.Vendor) {
 			match, n = x, n+1
 		}
@@ -181,23 +181,23 @@ func (b *Book) removeLicence(c RemoveLicence) Reply {
 	case n > 1:
 		return Reply{Refusal: refuse(Invalid, "%d vendors have a license with the ID %s, so nothing was removed; specify the vendor (--vendor, or vendor in the API)", n, c.ID)}
 	}
-	at, _ := b.findLicence(match)
+	at, _ := b.findLicense(match)
 	b.uninstall(at)
 	return Reply{}
 }
 
-func (b *Book) uninstall(at int) {
-	x := b.licences[at]
+func (b *Ledger) uninstall(at int) {
+	x := b.licenses[at]
 	b.removeSerials(x)
-	b.licences = slices.Delete(slices.Clone(b.licences), at, at+1)
-	b.licencesChanged(x.Tenant)
+	b.licenses = slices.Delete(slices.Clone(b.licenses), at, at+1)
+	b.licensesChanged(x.Tenant)
 }
 
-// findLicence finds the installed license that has the same tenant, vendor and ID as the given one.
-func (t *tables) findLicence(x *Licence) (int, bool) {
-	return slices.BinarySearchFunc(t.licences, x, compareLicences)
+// findLicense finds the installed license that has the same tenant, vendor and ID as the given one.
+func (t *tables) findLicense(x *License) (int, bool) {
+	return slices.BinarySearchFunc(t.licenses, x, compareLicenses)
 }
 
-func compareLicences(x, y *Licence) int {
+func compareLicenses(x, y *License) int {
 	return cmp.Or(cmp.Compare(x.Tenant, y.Tenant), cmp.Compare(x.ID, y.ID), cmp.Compare(x.Vendor, y.Vendor))
 }

@@ -12,7 +12,7 @@ import (
 
 // eachLine calls visit for each line of a license, in order. The pkg argument of visit names the package that the line
 // comes from, if any. The line is valid only until visit returns.
-func (x *Licence) eachLine(visit func(line *Entitlement, pkg string)) {
+func (x *License) eachLine(visit func(line *Entitlement, pkg string)) {
 	for i := range x.Entitlements {
 		x.Entitlements[i].eachLine(visit)
 	}
@@ -67,9 +67,9 @@ func (s Standing) String() string {
 	return [...]string{"valid", "grace", "expired", "not_started", "superseded"}[s]
 }
 
-// StandingAt returns the status of an entitlement based only on its dates. Book.Standings also considers
+// StandingAt returns the status of an entitlement based only on its dates. Ledger.Standings also considers
 // whether another entitlement supersedes it.
-func (e *Entitlement) StandingAt(now Calendar) Standing {
+func (e *Entitlement) StandingAt(now Date) Standing {
 	switch {
 	case e.Expiry != 0 && now >= e.GraceEnd():
 		return Expired
@@ -82,17 +82,17 @@ func (e *Entitlement) StandingAt(now Calendar) Standing {
 }
 
 // GraceEnd returns when the grace days after Expiry end, or 0 if the entitlement never expires.
-func (e *Entitlement) GraceEnd() Calendar {
+func (e *Entitlement) GraceEnd() Date {
 	if e.Expiry == 0 {
 		return 0
 	}
-	return e.Expiry + Calendar(e.GraceDays)*msPerDay
+	return e.Expiry + Date(e.GraceDays)*msPerDay
 }
 
 const msPerDay = 24 * 60 * 60 * 1000
 
 // issued returns the issue date of an entitlement, which defaults to that of its license.
-func (x *Licence) issued(e *Entitlement) Calendar {
+func (x *License) issued(e *Entitlement) Date {
 	if e.Issued != 0 {
 		return e.Issued
 	}
@@ -104,14 +104,14 @@ type vendorFeature struct{ tenant, vendor, feature string }
 // superseded returns a cutoff date for each superseded feature. License lines that were issued before the cutoff
 // provide no seats. A superseding line takes effect on its start date and stays in effect until its license is removed,
 // even after the line has expired. If the license is final, the line stays in effect permanently.
-func (t *tables) superseded(tenant string, licences []*Licence) map[vendorFeature]Calendar {
-	before, now := map[vendorFeature]Calendar{}, t.Calendar
+func (t *tables) superseded(tenant string, licenses []*License) map[vendorFeature]Date {
+	before, now := map[vendorFeature]Date{}, t.Calendar
 	for _, c := range t.cutoffsOf(tenant) {
 		if k := (vendorFeature{c.Tenant, c.Vendor, c.Name}); c.Kind == FinalSupersession && c.Start <= now {
 			before[k] = max(before[k], c.Issued)
 		}
 	}
-	for _, x := range licences {
+	for _, x := range licenses {
 		for i := range x.Entitlements {
 			e := &x.Entitlements[i]
 			if e.Start > now {
@@ -126,7 +126,7 @@ func (t *tables) superseded(tenant string, licences []*Licence) map[vendorFeatur
 	return before
 }
 
-func standing(x *Licence, e *Entitlement, before map[vendorFeature]Calendar, now Calendar) Standing {
+func standing(x *License, e *Entitlement, before map[vendorFeature]Date, now Date) Standing {
 	if len(before) > 0 && x.issued(e) < before[vendorFeature{x.Tenant, x.Vendor, e.Feature}] {
 		return Superseded
 	}
@@ -135,15 +135,15 @@ func standing(x *Licence, e *Entitlement, before map[vendorFeature]Calendar, now
 
 // Standings returns the current status of each entitlement of an installed license. The license is looked up by tenant,
 // vendor and ID. It returns nil if no such license is installed.
-func (b *Book) Standings(l *Licence) []Standing {
-	at, found := b.findLicence(l)
+func (b *Ledger) Standings(l *License) []Standing {
+	at, found := b.findLicense(l)
 	if !found {
 		return nil
 	}
-	return b.licences[at].standings(b.catalogs[l.Tenant].superseded, b.Header.Calendar)
+	return b.licenses[at].standings(b.catalogs[l.Tenant].superseded, b.Header.Calendar)
 }
 
-func (x *Licence) standings(before map[vendorFeature]Calendar, now Calendar) []Standing {
+func (x *License) standings(before map[vendorFeature]Date, now Date) []Standing {
 	out := make([]Standing, len(x.Entitlements))
 	for i := range x.Entitlements {
 		out[i] = standing(x, &x.Entitlements[i], before, now)
@@ -167,8 +167,8 @@ func (e *Entitlement) checkTerms() *Refusal {
 		return bad("the number of borrow hours (%d) is not between 0 and %d", e.BorrowHours, MaxBorrowHours)
 	case e.Issued < 0 || e.Zone < -MaxZone || e.Zone > MaxZone:
 		return bad("the issue date or time zone is not valid")
-	case e.MaxLeaseTime != 0 && (e.MaxLeaseTime < e.Profile.Lifespan+e.Profile.Grace || e.MaxLeaseTime > MaxLifespan+MaxGrace):
-		return bad("the maximum lease time %v must be between the feature's own lifespan plus grace (%v) and %v", e.MaxLeaseTime, e.Profile.Lifespan+e.Profile.Grace, MaxLifespan+MaxGrace)
+	case e.MaxLeaseTime != 0 && (e.MaxLeaseTime < e.Profile.Lifespan+e.Profile.Grace || e.MaxLeaseTime > MaxTTL+MaxGrace):
+		return bad("the maximum lease time %v must be between the feature's own lifespan plus grace (%v) and %v", e.MaxLeaseTime, e.Profile.Lifespan+e.Profile.Grace, MaxTTL+MaxGrace)
 	case e.Suite:
 		return bad("it cannot be marked as a suite directly; define a package that is a suite instead")
 	case len(e.Supersedes) > MaxSupersedes:

@@ -10,7 +10,7 @@ import (
 
 // recount recomputes the seat totals of all tenants. It is needed only when loading a snapshot or restoring a
 // backup.
-func (b *Book) recount() {
+func (b *Ledger) recount() {
 	for _, tenant := range b.tenantsMatching("") {
 		b.recountTenant(tenant)
 	}
@@ -18,8 +18,8 @@ func (b *Book) recount() {
 	b.rebuildWaitlists()
 }
 
-// licencesChanged updates a tenant's derived data after one of its licenses was installed or removed.
-func (b *Book) licencesChanged(tenant string) {
+// licensesChanged updates a tenant's derived data after one of its licenses was installed or removed.
+func (b *Ledger) licensesChanged(tenant string) {
 	c := b.catalogs[tenant]
 	before := c.nextDate
 	b.recountTenant(tenant)
@@ -37,7 +37,7 @@ func (b *Book) licencesChanged(tenant string) {
 }
 
 // recountDueTenants recomputes the seat totals of each tenant whose license has just started or expired.
-func (b *Book) recountDueTenants() {
+func (b *Ledger) recountDueTenants() {
 	var due []string
 	for tenant, c := range b.catalogs {
 		if c.nextDate != 0 && c.nextDate <= b.Header.Calendar {
@@ -53,7 +53,7 @@ func (b *Book) recountDueTenants() {
 	b.settleReservations()
 }
 
-func (b *Book) findNextDate() {
+func (b *Ledger) findNextDate() {
 	b.nextDate = 0
 	for _, c := range b.catalogs {
 		b.nextDate = earlierDate(b.nextDate, c.nextDate)
@@ -61,7 +61,7 @@ func (b *Book) findNextDate() {
 }
 
 // adjustToTotals updates the waiting requests and bookings of tenants whose seat totals have changed.
-func (b *Book) adjustToTotals(tenants ...string) {
+func (b *Ledger) adjustToTotals(tenants ...string) {
 	if b.legacy() {
 		b.rebuildWaitlists()
 		b.rebook()
@@ -74,7 +74,7 @@ func (b *Book) adjustToTotals(tenants ...string) {
 }
 
 // earlierDate returns the earlier of two dates, where 0 means never.
-func earlierDate(x, y Calendar) Calendar {
+func earlierDate(x, y Date) Date {
 	if x == 0 || y != 0 && y < x {
 		return y
 	}
@@ -82,7 +82,7 @@ func earlierDate(x, y Calendar) Calendar {
 }
 
 // recountTenant recomputes a tenant's seat totals and the parts of its compiled policy that depend on them.
-func (b *Book) recountTenant(tenant string) {
+func (b *Ledger) recountTenant(tenant string) {
 	b.noteRecounted(tenant)
 	b.countTotals(tenant)
 	if t := b.compiled.tenants[tenant]; t != nil && b.rulesDependOnLines(t) {
@@ -96,26 +96,26 @@ func (b *Book) recountTenant(tenant string) {
 // countTotals computes how many seats each of a tenant's pools has now, and the date of the next change. If a pool has
 // more seats in use than its new total, the existing leases stay valid, and the pool grants no seats until enough have
 // been released.
-func (b *Book) countTotals(tenant string) {
-	c, licences, now := b.catalogs[tenant], b.licencesOf(tenant), b.Header.Calendar
+func (b *Ledger) countTotals(tenant string) {
+	c, licenses, now := b.catalogs[tenant], b.licensesOf(tenant), b.Header.Calendar
 	origins := make([]Origin, len(c.pools))
 	for n, i := range c.pools {
 		origins[n].Variant = b.pools.At(i).Variant
 		b.state[i] = poolState{seats: b.state[i].seats, origin: &origins[n]}
 	}
-	c.nextDate, c.packages, c.superseded = 0, map[string]*Entitlement{}, b.superseded(tenant, licences)
+	c.nextDate, c.packages, c.superseded = 0, map[string]*Entitlement{}, b.superseded(tenant, licenses)
 	for _, x := range b.cutoffsOf(tenant) {
 		if x.Start > now {
 			c.nextDate = earlierDate(c.nextDate, x.Start)
 		}
 	}
-	superseding := supersedingTerms(licences)
-	terms := make([]termSeats, 0, countLines(licences...))
-	for _, x := range licences {
+	superseding := supersedingTerms(licenses)
+	terms := make([]termSeats, 0, countLines(licenses...))
+	for _, x := range licenses {
 		provenance := x.Provenance()
 		for i := range x.Entitlements {
 			e := &x.Entitlements[i]
-			for _, date := range [...]Calendar{e.Start, e.Expiry, e.GraceEnd()} {
+			for _, date := range [...]Date{e.Start, e.Expiry, e.GraceEnd()} {
 				if date > now {
 					c.nextDate = earlierDate(c.nextDate, date)
 				}
@@ -133,7 +133,7 @@ func (b *Book) countTotals(tenant string) {
 				}
 				terms = append(terms, termSeats{t, &b.pools.At(t.pool).PoolKey, seats, seats})
 				st := &b.state[t.pool]
-				st.licence, st.allLines = cmp.Or(st.licence, x.ID), st.allLines+1
+				st.license, st.allLines = cmp.Or(st.license, x.ID), st.allLines+1
 				if !slices.Contains(st.provenances, provenance) {
 					st.provenances = append(st.provenances, provenance)
 				}
@@ -192,7 +192,7 @@ func (st *poolState) add(e *Entitlement, pkg string, s Standing) {
 
 // boundByPayers limits a pool's total to the number of seats that its license tokens or suite seats can pay
 // for.
-func (b *Book) boundByPayers(pool uint32) {
+func (b *Ledger) boundByPayers(pool uint32) {
 	p, st := b.pools.At(pool), &b.state[pool]
 	if p.Draw.Of == "" || !st.valid {
 		return
@@ -207,7 +207,7 @@ func (b *Book) boundByPayers(pool uint32) {
 
 // countPaidOverdraft computes the overdraft of a feature that costs license tokens or suite seats. The result takes the
 // overdraft of those tokens or suite seats into account.
-func (b *Book) countPaidOverdraft(pool uint32, p *PoolRecord) {
+func (b *Ledger) countPaidOverdraft(pool uint32, p *PoolRecord) {
 	st := &b.state[pool]
 	sum, most := 0, 0
 	for _, payer := range b.payers(p) {
@@ -219,7 +219,7 @@ func (b *Book) countPaidOverdraft(pool uint32, p *PoolRecord) {
 }
 
 // componentsOf lists the components of a package for a message. It returns "" for any other name.
-func (b *Book) componentsOf(tenant, name string) string {
+func (b *Ledger) componentsOf(tenant, name string) string {
 	c := b.catalogs[tenant]
 	if c == nil || c.packages[name] == nil {
 		return ""
@@ -234,10 +234,10 @@ func (b *Book) componentsOf(tenant, name string) string {
 // dropUnusedPools removes the pools of a tenant that have no entitlement, no seat in use and no booking. Removing a
 // pool discards the last fencing token of each seat. dropUnusedPools therefore raises the minimum fencing token
 // (Header.Floor), so that new tokens are still higher than the discarded ones.
-func (b *Book) dropUnusedPools(tenant string) {
+func (b *Ledger) dropUnusedPools(tenant string) {
 	drop := map[uint32]bool{}
 	for _, i := range b.poolsOf(tenant) {
-		if b.state[i].licence == "" && !b.state[i].valid && b.pools.At(i).Charged == 0 {
+		if b.state[i].license == "" && !b.state[i].valid && b.pools.At(i).Charged == 0 {
 			drop[i] = true
 		}
 	}

@@ -18,22 +18,22 @@ const (
 type End struct {
 	Seats int
 	// At is the moment at which the seats expire. It is the end of their last day in the time zone Zone.
-	At   Calendar
+	At   Date
 	Zone int
 	// GraceEnd is when the grace days after At end, or 0 if there are none.
-	GraceEnd Calendar
+	GraceEnd Date
 }
 
 // term groups the license lines of one pool that have the same dates.
 type term struct {
 	pool          uint32
-	start, issued Calendar
-	end, graceEnd Calendar // 0 means never
+	start, issued Date
+	end, graceEnd Date // 0 means never
 	zone          int
 	standing      Standing
 }
 
-func (t *term) begins() Calendar { return cmp.Or(t.start, t.issued) }
+func (t *term) begins() Date { return cmp.Or(t.start, t.issued) }
 
 // termSeats counts the seats of license lines that have the same dates. The spare field is how many of the seats have
 // not yet been matched to expiring seats as their renewal.
@@ -60,7 +60,7 @@ func (t *termSeats) newerThan(old *termSeats) bool {
 // countEnds computes the dates on which a tenant's seats expire without a renewal. All license expiry warnings are
 // based on these dates. The lines argument holds the dates and seat count of each license line, in the order of the
 // licenses.
-func (b *Book) countEnds(lines []termSeats) {
+func (b *Ledger) countEnds(lines []termSeats) {
 	byFeature, known := map[[2]string][]*termSeats{}, map[term]*termSeats{}
 	for i := range lines {
 		line := &lines[i]
@@ -154,7 +154,7 @@ func (st *poolState) addEnd(t *termSeats, seats int) {
 
 // termOf returns the dates of an entitlement, which also apply to all components if the entitlement is a package. The
 // pool field of the result is 0.
-func termOf(x *Licence, e *Entitlement, s Standing, superseding map[vendorFeature][]term) term {
+func termOf(x *License, e *Entitlement, s Standing, superseding map[vendorFeature][]term) term {
 	t := term{start: e.Start, issued: x.issued(e), end: e.Expiry, graceEnd: e.GraceEnd(), zone: e.Zone, standing: s}
 	for _, s := range superseding[vendorFeature{x.Tenant, x.Vendor, e.Feature}] {
 		if s.issued > t.issued && (t.end == 0 || s.begins() <= t.end) {
@@ -166,9 +166,9 @@ func termOf(x *Licence, e *Entitlement, s Standing, superseding map[vendorFeatur
 
 // supersedingTerms returns, for each feature, the dates of the license lines that supersede it now or in the
 // future.
-func supersedingTerms(licences []*Licence) map[vendorFeature][]term {
+func supersedingTerms(licenses []*License) map[vendorFeature][]term {
 	terms := map[vendorFeature][]term{}
-	for _, x := range licences {
+	for _, x := range licenses {
 		for i := range x.Entitlements {
 			e := &x.Entitlements[i]
 			for _, name := range e.Supersedes {

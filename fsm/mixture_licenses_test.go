@@ -54,7 +54,7 @@ func (m *mixture) item() lease.Item {
 func (m *mixture) span() time.Duration { return among(m, 0, 0, m.upTo(20)) }
 
 // licence makes one of some files that fit together in changing ways.
-func (m *mixture) licence(id string) lease.Command {
+func (m *mixture) license(id string) lease.Command {
 	share := lease.ShareRule{By: among(m, lease.MaskUser, lease.MaskUser|lease.MaskHost, lease.MaskUser|lease.MaskDisplay), MaxSessions: 1 + m.rnd.IntN(2), Total: among(m, 0, 0, 0, 3)}
 	seats := func(name, version string, count int) lease.Entitlement {
 		e := lease.Entitlement{Feature: name, Version: version, Count: count, Serial: fmt.Sprint(id, name, version), Profile: lease.Profile{Lifespan: 10 * time.Second, Grace: 5 * time.Second}}
@@ -72,12 +72,12 @@ func (m *mixture) licence(id string) lease.Command {
 		case 16:
 			e.IdleFloor = m.upTo(60)
 		case 17:
-			e.Expiry = launch + lease.Calendar(m.whole.Status().Now/1e6) + lease.Calendar(1+m.rnd.IntN(200_000))
+			e.Expiry = launch + lease.Date(m.whole.Status().Now/1e6) + lease.Date(1+m.rnd.IntN(200_000))
 			e.GraceDays = 1
 		case 0:
-			e.Expiry = launch + lease.Calendar(m.whole.Status().Now/1e6) + lease.Calendar(1+m.rnd.IntN(200_000))
+			e.Expiry = launch + lease.Date(m.whole.Status().Now/1e6) + lease.Date(1+m.rnd.IntN(200_000))
 		case 1:
-			e.Start = launch + lease.Calendar(m.whole.Status().Now/1e6) + lease.Calendar(1+m.rnd.IntN(60_000))
+			e.Start = launch + lease.Date(m.whole.Status().Now/1e6) + lease.Date(1+m.rnd.IntN(60_000))
 		case 2:
 			e.LingerMin = m.upTo(10)
 		}
@@ -103,7 +103,7 @@ func (m *mixture) licence(id string) lease.Command {
 	newer := seats("cad", "2", 2)
 	newer.Issued, newer.Supersedes = launch, []string{"cad"}
 	if m.chance(4) {
-		units.Supersedes, units.Issued = []string{among(m, "units", "studio", "mesh", "draft")}, launch+lease.Calendar(m.rnd.IntN(3))
+		units.Supersedes, units.Issued = []string{among(m, "units", "studio", "mesh", "draft")}, launch+lease.Date(m.rnd.IntN(3))
 	}
 	if m.chance(4) { // paid in tokens here, counted there
 		mesh.Draw, mesh.Overdraft = lease.Draw{Of: "units", Cost: 1 + m.rnd.IntN(2), Per: 1}, 0
@@ -120,7 +120,7 @@ func (m *mixture) licence(id string) lease.Command {
 	if m.chance(10) {
 		studio.Count, studio.Overdraft, studio.Uncounted = 0, 0, true
 	}
-	x := lease.Licence{ID: id, Vendor: "acme", Tenant: "default", Entitlements: map[string][]lease.Entitlement{
+	x := lease.License{ID: id, Vendor: "acme", Tenant: "default", Entitlements: map[string][]lease.Entitlement{
 		"acme-1": {cad, units, draft, studio}, "acme-2": {among(m, cad, newer), solver, office, units}, "beta-1": {cad, mesh, viewer}, "lab-1": {cad, mesh, units, draft},
 	}[id]}
 	if id == "beta-1" {
@@ -129,7 +129,7 @@ func (m *mixture) licence(id string) lease.Command {
 	if id == "lab-1" {
 		x.Tenant = "lab"
 	}
-	return lease.InstallLicence{Licence: x, Replace: true}
+	return lease.InstallLicense{Licence: x, Replace: true}
 }
 
 // policy makes rules that overlap.

@@ -62,32 +62,32 @@ func (r *trial) entitlement(d *dice, id string, k int) lease.Entitlement {
 	base := launch + (now-launch)/day*day
 	switch d.n(8) {
 	case 1:
-		e.Start = base + day*lease.Calendar(1+d.n(3))
+		e.Start = base + day*lease.Date(1+d.n(3))
 	case 2:
-		e.Expiry = base + day*lease.Calendar(1+d.n(3))
+		e.Expiry = base + day*lease.Date(1+d.n(3))
 	case 3:
-		e.Expiry = base - day*lease.Calendar(d.n(3))
+		e.Expiry = base - day*lease.Date(d.n(3))
 		e.GraceDays = d.n(4)
 	case 4:
-		e.Start, e.Expiry = base+day, base+day*lease.Calendar(2+d.n(3))
+		e.Start, e.Expiry = base+day, base+day*lease.Date(2+d.n(3))
 	}
 	switch d.n(8) {
 	case 1:
-		e.Supersedes, e.Issued = []string{pick(d, programNames...)}, launch-day+lease.Calendar(d.n(4))
+		e.Supersedes, e.Issued = []string{pick(d, programNames...)}, launch-day+lease.Date(d.n(4))
 	case 2:
-		e.Issued = launch - day + lease.Calendar(d.n(4))
+		e.Issued = launch - day + lease.Date(d.n(4))
 	}
 	return e
 }
 
-func (r *trial) licence(d *dice) lease.Command {
+func (r *trial) license(d *dice) lease.Command {
 	id, vendor := pick(d, "L1", "L2", "L3", "L4"), pick(d, "v", "v", "v", "w")
 	d.wild = d.take(15)
-	x := lease.Licence{ID: id, Vendor: vendor, Tenant: r.tenant(d), Issued: launch - 1000, Text: []byte("text " + id)}
+	x := lease.License{ID: id, Vendor: vendor, Tenant: r.tenant(d), Issued: launch - 1000, Text: []byte("text " + id)}
 	for k := range 1 + d.n(3) {
 		x.Entitlements = append(x.Entitlements, r.entitlement(d, id+vendor+x.Tenant, k))
 	}
-	return lease.InstallLicence{Licence: x, Replace: d.n(8) != 7}
+	return lease.InstallLicense{Licence: x, Replace: d.n(8) != 7}
 }
 
 func (r *trial) policy(d *dice) lease.Command {

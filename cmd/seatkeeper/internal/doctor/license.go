@@ -129,7 +129,7 @@ func (d *Doctor) checkPool(p *pb.PoolStatus) {
 
 // checkFile checks whether the cluster would accept a license file.
 func (d *Doctor) checkFile(ctx context.Context, name string) {
-	data, err := d.readFile(name, admin.MaxLicenceInput)
+	data, err := d.readFile(name, admin.MaxLicenseInput)
 	if err != nil {
 		d.Fail("licence/file", name, err.Error(), "specify a signed license file that this user can read")
 		return
@@ -144,7 +144,7 @@ func (d *Doctor) checkFile(ctx context.Context, name string) {
 	}
 	var problem *license.Error
 	ours := d.clusterAsNamed(ctx, l.Cluster)
-	switch err := license.Check(l, ours, lease.CalendarOf(d.Now())); {
+	switch err := license.Check(l, ours, lease.DateOf(d.Now())); {
 	case err == nil:
 		d.ok("licence/file", name, "%s: license %s from %s can be applied", name, l.ID, l.Vendor)
 	case errors.As(err, &problem) && problem.Code == license.WrongCluster:

@@ -15,7 +15,7 @@ type Origin struct {
 	Customer string
 	Variant  string
 	// End is when the license line expires, not counting grace days. 0 means never.
-	End        Calendar
+	End        Date
 	Attributes Attributes
 }
 
@@ -45,13 +45,13 @@ func (a Attributes) Get(key string) string {
 }
 
 // EndsBefore reports whether the Origin is empty or expires before a date, where 0 means never.
-func (o *Origin) EndsBefore(date Calendar) bool {
+func (o *Origin) EndsBefore(date Date) bool {
 	return o.Licence == "" || o.End != 0 && (date == 0 || date > o.End)
 }
 
 // Include updates the Origin to the given license line if that line expires later than the current one. An empty Origin
 // is always updated.
-func (o *Origin) Include(x *Licence, line *Entitlement) {
+func (o *Origin) Include(x *License, line *Entitlement) {
 	if o.EndsBefore(line.Expiry) {
 		*o = Origin{Licence: x.ID, Customer: cmp.Or(x.Customer, x.Tenant), Variant: line.Variant, End: line.Expiry, Attributes: AttributesOf(line.Attributes)}
 	}
@@ -60,13 +60,13 @@ func (o *Origin) Include(x *Licence, line *Entitlement) {
 // Source is an entitlement that currently provides seats to a pool. Installed licenses are immutable, so
 // callers may keep a Source.
 type Source struct {
-	Licence *Licence
+	Licence *License
 	Serial  string
 }
 
 // addSource records that a license line provides seats to the pool. An expired line provides no seats, but leases that
 // were granted before the expiry can still name it as their Origin.
-func (st *poolState) addSource(x *Licence, line *Entitlement, s Standing) {
+func (st *poolState) addSource(x *License, line *Entitlement, s Standing) {
 	if s == NotYet || s == Superseded {
 		return
 	}
@@ -96,13 +96,13 @@ type Backing struct {
 
 // BorrowedSeats is the number of seats of a pool that are still borrowed on a date.
 type BorrowedSeats struct {
-	At    Calendar
+	At    Date
 	Seats int
 }
 
 // Backings returns the licenses that provide a lease's seats. If the lease costs license tokens or suite seats, a
 // second element describes their licenses. The result is nil if the lease has ended.
-func (b *Book) Backings(ref Ref) []Backing {
+func (b *Ledger) Backings(ref Ref) []Backing {
 	slot := b.findLease(ref.ID)
 	if slot == 0 || b.leases.At(slot).Token != ref.Token {
 		return nil
@@ -116,7 +116,7 @@ func (b *Book) Backings(ref Ref) []Backing {
 	return list
 }
 
-func (b *Book) backing(pool uint32, seats []uint32, pin *Pin) Backing {
+func (b *Ledger) backing(pool uint32, seats []uint32, pin *Pin) Backing {
 	p, st, highest := b.pools.At(pool), &b.state[pool], int(slices.Max(seats))
 	x := Backing{Feature: p.Feature, Version: p.Version, Sources: st.sources, Borrowed: b.borrowedDuring(pool, pin),
 		Highest: highest, LeftOver: highest > st.total+max(st.overdraft, st.paidOverdraft), InUse: int(p.Charged)}
@@ -128,7 +128,7 @@ func (b *Book) backing(pool uint32, seats []uint32, pin *Pin) Backing {
 	return x
 }
 
-func (b *Book) borrowedDuring(pool uint32, pin *Pin) []BorrowedSeats {
+func (b *Ledger) borrowedDuring(pool uint32, pin *Pin) []BorrowedSeats {
 	if pin == nil || pin.Kind != PinBorrowed {
 		return nil
 	}
@@ -143,7 +143,7 @@ func (b *Book) borrowedDuring(pool uint32, pin *Pin) []BorrowedSeats {
 
 // Lines returns the expanded lines of the license. A package has one line for each component. A suite has one more line
 // for the suite seats.
-func (x *Licence) Lines() (lines []Entitlement) {
+func (x *License) Lines() (lines []Entitlement) {
 	x.eachLine(func(line *Entitlement, _ string) { lines = append(lines, *line) })
 	return lines
 }
@@ -165,7 +165,7 @@ type SetClusterKey struct{ Seed ClusterSeed }
 
 func (SetClusterKey) isCommand() {}
 
-func (b *Book) offerClusterKey(seed ClusterSeed) {
+func (b *Ledger) offerClusterKey(seed ClusterSeed) {
 	if b.clusterSeed == (ClusterSeed{}) {
 		b.clusterSeed = seed
 	}
@@ -173,12 +173,12 @@ func (b *Book) offerClusterKey(seed ClusterSeed) {
 
 // ClusterSeed returns the cluster's private key, which must be used only for signing. ok is false if the
 // cluster has no key yet.
-func (b *Book) ClusterSeed() (seed ClusterSeed, ok bool) {
+func (b *Ledger) ClusterSeed() (seed ClusterSeed, ok bool) {
 	return b.clusterSeed, b.clusterSeed != ClusterSeed{}
 }
 
 // ClusterSeed returns the cluster's private key. ok is false if the cluster has no key yet.
-func (f *Frozen) ClusterSeed() (seed ClusterSeed, ok bool) {
+func (f *View) ClusterSeed() (seed ClusterSeed, ok bool) {
 	return f.t.clusterSeed, f.t.clusterSeed != ClusterSeed{}
 }
 
@@ -192,4 +192,4 @@ func (l *Loader) ClusterSeed(seed ClusterSeed) {
 
 // Generation returns a number that increases with each restore or recovery. The number is derived from the minimum
 // fencing token, which every restore or recovery raises.
-func (b *Book) Generation() uint64 { return uint64(b.Floor) / generation }
+func (b *Ledger) Generation() uint64 { return uint64(b.Floor) / generation }

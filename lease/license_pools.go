@@ -21,7 +21,7 @@ type PoolKey struct {
 }
 
 // poolKey returns the key of the pool that an entitlement's seats belong to.
-func (x *Licence) poolKey(e *Entitlement) PoolKey {
+func (x *License) poolKey(e *Entitlement) PoolKey {
 	return PoolKey{Tenant: x.Tenant, Vendor: x.Vendor, Feature: e.Feature, Version: e.Version, Profile: e.Profile, Share: e.Share, Terms: e.Terms, Partition: x.Partition}
 }
 
@@ -41,7 +41,7 @@ func (k *PoolKey) compareWithoutSuite(o *PoolKey) int {
 }
 
 // findPool returns the slot of the pool with the given key, or 0 if there is none.
-func (b *Book) findPool(k PoolKey) uint32 {
+func (b *Ledger) findPool(k PoolKey) uint32 {
 	const short = 8 // up to this length, a linear scan is faster than a binary search
 	list := b.poolsByFeature[k.feature()]
 	if len(list) > short && b.corrects(suitePoolsSortLast) {
@@ -56,12 +56,12 @@ func (b *Book) findPool(k PoolKey) uint32 {
 	return 0
 }
 
-func (b *Book) searchPools(list []uint32, k *PoolKey) (at int, found bool) {
+func (b *Ledger) searchPools(list []uint32, k *PoolKey) (at int, found bool) {
 	return slices.BinarySearchFunc(list, 0, func(i uint32, _ int) int { return b.pools.At(i).compare(k) })
 }
 
 // ensurePool creates the pool with the given key if it does not exist, and reports whether it did so.
-func (b *Book) ensurePool(k PoolKey) (added bool) {
+func (b *Ledger) ensurePool(k PoolKey) (added bool) {
 	if b.findPool(k) != 0 {
 		return false
 	}

@@ -7,10 +7,10 @@ import { featurePage } from './pages.js';
 import { Table } from './table.js';
 import { Filters, matches, searchField } from './filters.js';
 import { reader } from './reader.js';
-import { dropZone } from './licence-apply.js';
+import { dropZone } from './license-apply.js';
 /** @import { App, View } from './app.js' */
 /** @import { Column } from './table.js' */
-/** @typedef {Api.LicenseFeature & {tenant: string, licence: Api.License, level: string}} Line */
+/** @typedef {Api.LicenseFeature & {tenant: string, license: Api.License, level: string}} Line */
 
 const SHOWN = 500;
 
@@ -29,7 +29,7 @@ function levelOf(status, tenant, line) {
 
 /** @param {App} app @returns {Column<Line>[]} */
 const columns = (app) => [
-  { name: 'Feature', text: (l) => l.feature, detail: (l) => l.version, link: (l) => featurePage(app.status, { ...l, vendor: l.licence.vendor }) },
+  { name: 'Feature', text: (l) => l.feature, detail: (l) => l.version, link: (l) => featurePage(app.status, { ...l, vendor: l.license.vendor }) },
   tenantColumn(app),
   { name: 'Seats', kind: 'num', text: (l) => (l.count ? number(l.count) : 'uncounted') },
   { name: 'Expires', kind: 'ends', text: (l) => lastDay(l.expiry, l.lineage?.tz), level: (l) => l.level },
@@ -38,12 +38,12 @@ const columns = (app) => [
   { name: 'Starts', optional: true, text: (l) => l.start && dayIn(Date.parse(l.start), l.lineage?.tz) },
   { name: 'TTL + grace', text: (l) => `${setting(l.lifespan_ms)} + ${setting(l.grace_ms)}` },
   { name: 'Serial', kind: 'name', text: (l) => l.serial },
-  { name: 'License', kind: 'name', text: (l) => l.licence.id },
-  { name: 'Vendor', text: (l) => l.licence.vendor },
+  { name: 'License', kind: 'name', text: (l) => l.license.id },
+  { name: 'Vendor', text: (l) => l.license.vendor },
 ];
 
 /** @param {App} app @returns {View} */
-export function licences(app) {
+export function licenses(app) {
   const table = new Table('License entries', columns(app));
   const count = h('span', { class: 'muted' });
   const search = searchField('filter', 'Filter entries');
@@ -53,8 +53,8 @@ export function licences(app) {
 
   /** @param {Api.LicenseListResponse} answer */
   function draw({ licenses }) {
-    const lines = licenses.flatMap((licence) => licence.features.map((l) => ({ ...l, licence, tenant: licence.tenant, level: levelOf(app.status, licence.tenant, l) })));
-    const matching = lines.filter((l) => matches(search.value, l.feature, l.version, l.serial, l.licence.id, l.licence.vendor, l.tenant, l.state));
+    const lines = licenses.flatMap((license) => license.features.map((l) => ({ ...l, license, tenant: license.tenant, level: levelOf(app.status, license.tenant, l) })));
+    const matching = lines.filter((l) => matches(search.value, l.feature, l.version, l.serial, l.license.id, l.license.vendor, l.tenant, l.state));
     table.set(matching.toSorted((a, b) => (a.expiry || 'never').localeCompare(b.expiry || 'never') || byName(a.feature, b.feature)), SHOWN);
     const due = lines.filter((l) => l.level).length;
     setText(count, joined(licenses.length && `${number(licenses.length)} installed`, due && `${plural(due, 'entry', 'entries')} to renew`));

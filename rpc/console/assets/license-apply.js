@@ -61,7 +61,7 @@ async function review(app, file) {
 
 /** @param {App} app */
 export function dropZone(app) {
-  const input = h('input', { type: 'file', id: 'licence-file', hidden: true });
+  const input = h('input', { type: 'file', id: 'license-file', hidden: true });
   const wrong = h('p', { class: 'error', role: 'alert' });
   const el = h('div', { class: 'drop' }, h('span', { class: 'muted', text: 'Drop a license file here to preview its changes.' }),
     button('Choose a file…', () => input.click()), input, wrong);

@@ -35,7 +35,7 @@ type Cutoff struct {
 	// Name is a license ID, or the feature of a FinalSupersession.
 	Name string
 	// Start is when a FinalSupersession takes effect, or 0 if it did so immediately.
-	Start, Issued Calendar
+	Start, Issued Date
 	// Digest identifies the document of a FinalIssue, because another file can have the same issue date.
 	Digest [sha256.Size]byte
 }
@@ -54,26 +54,26 @@ func (t *tables) cutoffsOf(tenant string) []*Cutoff {
 	return t.cutoffs[from:to:to]
 }
 
-func (t *tables) findCutoff(x *Licence, kind CutoffKind) *Cutoff {
+func (t *tables) findCutoff(x *License, kind CutoffKind) *Cutoff {
 	if at, found := slices.BinarySearchFunc(t.cutoffs, &Cutoff{Tenant: x.Tenant, Vendor: x.Vendor, Kind: kind, Name: x.ID}, compareCutoffs); found {
 		return t.cutoffs[at]
 	}
 	return nil
 }
 
-func (x *Licence) digest() [sha256.Size]byte {
+func (x *License) digest() [sha256.Size]byte {
 	document, _ := x.split()
 	return sha256.Sum256(document)
 }
 
-func dayText(c Calendar) string { return c.Time().UTC().Format(time.DateOnly) }
+func dayText(c Date) string { return c.Time().UTC().Format(time.DateOnly) }
 
 // finalLead is how far in the future a final file can be dated. A mistyped year would block its license ID for years.
 const finalLead = 31 * msPerDay
 
 // refuseWithdrawn refuses a license that a final file has replaced, revoked or completely superseded.
-func (t *tables) refuseWithdrawn(x *Licence) *Refusal {
-	early := func(date Calendar) bool { return date > t.Calendar+finalLead }
+func (t *tables) refuseWithdrawn(x *License) *Refusal {
+	early := func(date Date) bool { return date > t.Calendar+finalLead }
 	if x.Final && (early(x.Issued) || slices.ContainsFunc(x.Entitlements, func(e Entitlement) bool { return early(e.Issued) })) {
 		return refuse(Invalid, "license %s is final, but has an issue date more than a month from now; ask %s to check the date", x.ID, x.Vendor)
 	}
@@ -93,7 +93,7 @@ func (t *tables) refuseWithdrawn(x *Licence) *Refusal {
 }
 
 // cutoffsAfter returns all cutoffs as they are once a license has been installed.
-func (t *tables) cutoffsAfter(x *Licence) ([]*Cutoff, *Refusal) {
+func (t *tables) cutoffsAfter(x *License) ([]*Cutoff, *Refusal) {
 	revocation := t.findCutoff(x, Revocation)
 	if !x.Final && !x.Revoked && revocation == nil {
 		return t.cutoffs, nil
@@ -128,14 +128,14 @@ func (t *tables) cutoffsAfter(x *Licence) ([]*Cutoff, *Refusal) {
 }
 
 // Cutoffs returns the cutoffs of a tenant, or of all tenants if the name is empty. The caller must not change them.
-func (f *Frozen) Cutoffs(tenant string) []*Cutoff { return f.t.cutoffsOf(tenant) }
+func (f *View) Cutoffs(tenant string) []*Cutoff { return f.t.cutoffsOf(tenant) }
 
 // Revocations returns the headers of the revocations that are in effect for a tenant, or for all tenants if the name is
 // empty.
-func (f *Frozen) Revocations(tenant string) (list []Licence) {
+func (f *View) Revocations(tenant string) (list []License) {
 	for _, c := range f.t.cutoffsOf(tenant) {
 		if c.Kind == Revocation {
-			x := Licence{Tenant: c.Tenant, Vendor: c.Vendor, ID: c.Name, Issued: c.Issued, Revoked: true}
+			x := License{Tenant: c.Tenant, Vendor: c.Vendor, ID: c.Name, Issued: c.Issued, Revoked: true}
 			final := f.t.findCutoff(&x, FinalIssue)
 			x.Final = final != nil && final.Issued == c.Issued
 			list = append(list, x)
@@ -153,30 +153,30 @@ func (l *Loader) Cutoff(c Cutoff) {
 }
 
 // InstallWarnings lists the effects of installing a license that its vendor probably does not intend.
-func (f *Frozen) InstallWarnings(x *Licence) (list []string) {
-	if at, found := f.t.findLicence(x); found && x.Issued < f.t.licences[at].Issued {
+func (f *View) InstallWarnings(x *License) (list []string) {
+	if at, found := f.t.findLicense(x); found && x.Issued < f.t.licenses[at].Issued {
 		list = append(list, fmt.Sprintf("this file was issued on %s, and replaces a newer one from %s; check that your contract with %s still covers it",
-			dayText(x.Issued), dayText(f.t.licences[at].Issued), x.Vendor))
+			dayText(x.Issued), dayText(f.t.licenses[at].Issued), x.Vendor))
 	}
 	if c := f.t.findCutoff(x, Revocation); c != nil && !x.Revoked && x.Issued <= c.Issued {
 		list = append(list, fmt.Sprintf("%s revoked license %s on %s; check that your contract still covers it", x.Vendor, x.ID, dayText(c.Issued)))
 	}
-	if _, found := f.t.findLicence(x); x.Revoked && !found && f.t.findCutoff(x, Revocation) == nil {
+	if _, found := f.t.findLicense(x); x.Revoked && !found && f.t.findCutoff(x, Revocation) == nil {
 		list = append(list, fmt.Sprintf("no license %s of %s is installed, so this revocation removes no seats; check the license ID", x.ID, x.Vendor))
 	}
-	return slices.Concat(list, f.notSuperseded(x), f.revived(x.Tenant, func(old *Licence) bool { return compareLicences(old, x) == 0 }, x))
+	return slices.Concat(list, f.notSuperseded(x), f.revived(x.Tenant, func(old *License) bool { return compareLicenses(old, x) == 0 }, x))
 }
 
 // notSuperseded names the licenses that keep providing a feature although x probably means to supersede them.
-func (f *Frozen) notSuperseded(x *Licence) []string {
-	cutoff := map[string]Calendar{}
+func (f *View) notSuperseded(x *License) []string {
+	cutoff := map[string]Date{}
 	for i := range x.Entitlements {
 		for _, name := range x.Entitlements[i].Supersedes {
 			cutoff[name] = max(cutoff[name], x.issued(&x.Entitlements[i]))
 		}
 	}
 	var names []string
-	for _, old := range f.t.licencesOf(x.Tenant) {
+	for _, old := range f.t.licensesOf(x.Tenant) {
 		if len(cutoff) == 0 || old.Vendor != x.Vendor || old.ID == x.ID {
 			continue
 		}
@@ -194,14 +194,14 @@ func (f *Frozen) notSuperseded(x *Licence) []string {
 }
 
 // RemovalWarnings says which superseded licenses would provide seats again after a removal.
-func (f *Frozen) RemovalWarnings(c RemoveLicence) []string {
-	return f.revived(c.Tenant, func(old *Licence) bool { return old.ID == c.ID && (c.Vendor == "" || old.Vendor == c.Vendor) })
+func (f *View) RemovalWarnings(c RemoveLicense) []string {
+	return f.revived(c.Tenant, func(old *License) bool { return old.ID == c.ID && (c.Vendor == "" || old.Vendor == c.Vendor) })
 }
 
-func (f *Frozen) revived(tenant string, removed func(*Licence) bool, added ...*Licence) []string {
+func (f *View) revived(tenant string, removed func(*License) bool, added ...*License) []string {
 	t := &f.t
-	kept := slices.DeleteFunc(slices.Clone(t.licencesOf(tenant)), removed)
-	before, after := t.superseded(tenant, t.licencesOf(tenant)), t.superseded(tenant, slices.Concat(kept, added))
+	kept := slices.DeleteFunc(slices.Clone(t.licensesOf(tenant)), removed)
+	before, after := t.superseded(tenant, t.licensesOf(tenant)), t.superseded(tenant, slices.Concat(kept, added))
 	var names []string
 	for _, x := range kept {
 		for i := range x.Entitlements {

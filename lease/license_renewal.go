@@ -6,7 +6,7 @@ import "slices"
 // its seats are in another pool. This file finds those pools, and ends the leases that the vendor no longer covers.
 
 // renewalsOf returns the other pools whose valid licenses could cover the leases of a pool.
-func (b *Book) renewalsOf(pool uint32) (list []uint32) {
+func (b *Ledger) renewalsOf(pool uint32) (list []uint32) {
 	p, k := b.pools.At(pool), b.state[pool].siblings
 	if k == nil || b.legacy() {
 		return nil
@@ -20,13 +20,13 @@ func (b *Book) renewalsOf(pool uint32) (list []uint32) {
 }
 
 // lapsed reports whether all of a pool's license lines have been removed or have passed their expiry date.
-func (b *Book) lapsed(pool uint32) bool {
+func (b *Ledger) lapsed(pool uint32) bool {
 	st := &b.state[pool]
 	return !st.valid || st.expiry != 0 && st.expiry <= b.Calendar()
 }
 
 // originOf returns the license that a pool's leases show. That is a renewal if the pool's own licenses have lapsed.
-func (b *Book) originOf(pool uint32) *Origin {
+func (b *Ledger) originOf(pool uint32) *Origin {
 	origin := b.state[pool].origin
 	if b.state[pool].siblings == nil || !b.lapsed(pool) {
 		return origin
@@ -41,7 +41,7 @@ func (b *Book) originOf(pool uint32) *Origin {
 
 // beyondLicense reports whether some of the given seats are beyond what the vendor licenses now. The seats of a renewal count
 // as far as it holds them back for this pool's leases.
-func (b *Book) beyondLicense(pool uint32, seats []uint32) bool {
+func (b *Ledger) beyondLicense(pool uint32, seats []uint32) bool {
 	licensed := b.state[pool].signed + b.state[pool].overdraft
 	excess := int(b.pools.At(pool).Charged) - licensed
 	if excess <= 0 || int(slices.Max(seats)) <= licensed {
@@ -54,7 +54,7 @@ func (b *Book) beyondLicense(pool uint32, seats []uint32) bool {
 }
 
 // mustEnd reports whether a running lease has the term EndAtExpiry and has lost its license.
-func (b *Book) mustEnd(slot uint32) bool {
+func (b *Ledger) mustEnd(slot uint32) bool {
 	l, pool := b.leases.At(slot), b.poolAt(slot)
 	if p := b.pools.At(pool); !p.EndAtExpiry && (p.Draw.Of == "" || !b.termsOf(slot).EndAtExpiry) || b.pinAt(slot) != nil {
 		return false
@@ -64,7 +64,7 @@ func (b *Book) mustEnd(slot uint32) bool {
 }
 
 // endUnlicensed ends the leases of a session that must end. Only Renew calls it, because that response tells the client.
-func (b *Book) endUnlicensed(session uint32) {
+func (b *Ledger) endUnlicensed(session uint32) {
 	var candidates []uint32
 	b.eachLeaseOf(b.sessions.At(session), func(slot uint32, _ *leaseRow) {
 		if b.mustEnd(slot) {

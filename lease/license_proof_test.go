@@ -7,14 +7,14 @@ import (
 )
 
 func TestOnlyABackupWithAKeyReplacesTheClusterKey(t *testing.T) {
-	keyed := func(seeds ...byte) *lease.Book {
-		b := lease.NewBook()
+	keyed := func(seeds ...byte) *lease.Ledger {
+		b := lease.NewLedger()
 		for _, seed := range seeds {
 			b.Apply(1, lease.SetClusterKey{Seed: lease.ClusterSeed{seed}})
 		}
 		return b
 	}
-	want := func(what string, b *lease.Book, seed byte, generation uint64) {
+	want := func(what string, b *lease.Ledger, seed byte, generation uint64) {
 		t.Helper()
 		if got, _ := b.ClusterSeed(); got[0] != seed || b.Generation() != generation {
 			t.Errorf("%s: key %d in generation %d, want %d in %d", what, got[0], b.Generation(), seed, generation)
