@@ -70,6 +70,86 @@ func TestRecordingsContainEveryKindOfCommand(t *testing.T) {
 	}
 }
 
+// A subject counts only if a command for it succeeded at the log version under test.
+func TestRecordingsCoverTheSubjectsOfEachVersion(t *testing.T) {
+	firstVersion := map[string]uint32{
+		"variant": 1, "superseding entry": 1, "signed license": 1, "hidden rules": 1, "booking": 1,
+		"bound license": 3,
+		"mirror note":   4, "booking that may wait": 4,
+		"final file": 5, "revocation": 5, "end at expiry": 5, "accepted keys": 5, "accepted variant": 5,
+		"mirror report": 5, "job booking": 5, "shrinking booking": 5,
+	}
+	for version := uint32(fsm.FirstVersion); version <= lastRecordedVersion; version++ {
+		seen := recordedSubjects(t, version)
+		for subject, first := range firstVersion {
+			if subject == "hidden rules" && version >= lease.ExternalPoolsVersion {
+				continue // external pools have replaced them
+			}
+			if first <= version && !seen[subject] {
+				t.Errorf("the recordings of version %d contain no %s", version, subject)
+			}
+		}
+	}
+}
+
+func recordedSubjects(t *testing.T, version uint32) map[string]bool {
+	seen := map[string]bool{}
+	files, _ := filepath.Glob(filepath.Join(*recordings, fmt.Sprintf("v%d-*.gz", version)))
+	for _, file := range files {
+		replica := &transcriber{t: t}
+		replica.FSM = fsm.New(fsm.Options{
+			Step: func(_ *raft.Log, c *logv1.Command, reply lease.Reply, _ *lease.Book, _ []lease.Event) {
+				succeeded := reply.Refusal == nil || reply.Place != nil
+				if succeeded && c.GetRestorePart() == nil && replica.LogVersion() <= version {
+					addSubjects(seen, fsm.FromCommand(c))
+				}
+			},
+		})
+		for _, line := range readRecording(t, file) {
+			if strings.HasPrefix(line, "entry ") || strings.HasPrefix(line, "recover ") {
+				replica.apply(line)
+			}
+		}
+	}
+	return seen
+}
+
+func addSubjects(seen map[string]bool, command lease.Command) {
+	add := func(subject string, present bool) {
+		seen[subject] = seen[subject] || present
+	}
+	switch c := command.(type) {
+	case lease.InstallLicence:
+		add("signed license", c.Licence.Provenance().Keys != "")
+		add("bound license", c.Licence.Provenance().Bound)
+		add("final file", c.Licence.Final)
+		add("revocation", c.Licence.Revoked)
+		for _, e := range c.Licence.Entitlements {
+			add("variant", e.Variant != "")
+			add("superseding entry", len(e.Supersedes) > 0)
+			add("end at expiry", e.EndAtExpiry)
+		}
+	case lease.Checkout:
+		for _, item := range c.Items {
+			add("accepted keys", strings.Contains(item.Accept.Keys, "+"))
+			add("accepted variant", item.Accept.Variant != "")
+		}
+	case lease.ApplyPolicy:
+		_, _, hidden := lease.SplitHiddenRules(c.Policy)
+		add("hidden rules", hidden)
+	case lease.SetNote:
+		add("mirror note", strings.HasPrefix(c.Key, "mirror/"))
+	case lease.UpdateMirror:
+		add("mirror report", true)
+	case lease.MakeBooking:
+		add("booking", true)
+	case lease.HoldBooking:
+		add("booking that may wait", c.Wait > 0)
+		add("job booking", c.Job != lease.Job{})
+		add("shrinking booking", c.Shrink)
+	}
+}
+
 // The replay loads every recorded snapshot, so this test ensures that every kind of record is loaded at least once.
 func TestRecordingsContainEveryKindOfSnapshotRecord(t *testing.T) {
 	files, _ := filepath.Glob(filepath.Join(*recordings, "*.gz"))
