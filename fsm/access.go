@@ -66,7 +66,8 @@ func toAccess(cmd lease.Command) *logv1.Command {
 	switch c := cmd.(type) {
 	case CreateToken:
 		x := &logv1.CreateToken{Token: toToken(&c.Token), First: c.First, ResetAdmin: c.Reset, By: c.By}
-		if slices.Contains([]access.Role{access.Mirror, access.Scheduler, access.Join}, c.Token.Role) || c.Token.Vendor != "" { // earlier builds would refuse the role, or ignore the vendor
+		newRole := slices.Contains([]access.Role{access.Mirror, access.Scheduler, access.Join}, c.Token.Role)
+		if newRole || c.Token.Vendor != "" { // earlier builds would refuse the role, or ignore the vendor
 			return &logv1.Command{Kind: &logv1.Command_CreateTokenV5{CreateTokenV5: x}}
 		}
 		return &logv1.Command{Kind: &logv1.Command_CreateToken{CreateToken: x}}

@@ -265,7 +265,10 @@ func Audit(l *raft.Log, e *logv1.Entry, o Outcome, b *lease.Ledger, events []lea
 			a.Commands[i].Result = auditResult(&o.Replies[i])
 			for k, x := range o.Replies[i].Renewed {
 				r := &a.Commands[i].Renewals[k]
-				r.Reason, r.Leases, r.RemainingNS, r.News = string(x.Reason), x.Leases, int64(x.Remaining), x.News
+				r.Reason = string(x.Reason)
+				r.Leases = x.Leases
+				r.RemainingNS = int64(x.Remaining)
+				r.News = x.News
 			}
 		}
 		if i < len(o.Steps) && o.Steps[i] <= len(events) {
@@ -390,14 +393,17 @@ func auditCommand(cmd lease.Command) AuditCommand {
 }
 
 func (a AuditCommand) of(s lease.SessionRef) AuditCommand {
-	a.Session, a.Incarnation, a.Seq = s.ID.String(), s.Incarnation, s.Seq
+	a.Session = s.ID.String()
+	a.Incarnation = s.Incarnation
+	a.Seq = s.Seq
 	return a
 }
 
 func auditResult(r *lease.Reply) *AuditResult {
 	a := &AuditResult{Replayed: r.Replayed, Leases: auditLeases(r.Leases)}
 	if r.Refusal != nil {
-		a.Reason, a.Final = string(r.Refusal.Reason), r.Refusal.Final
+		a.Reason = string(r.Refusal.Reason)
+		a.Final = r.Refusal.Final
 	}
 	if p := r.Place; p != nil {
 		a.Place = &AuditPlace{Ticket: p.Ticket, Position: p.Position, Priority: p.Priority}
@@ -448,7 +454,8 @@ func auditLicense(x *lease.License) *AuditLicense {
 func auditBooking(kind string, c lease.HoldBooking) AuditCommand {
 	a := AuditCommand{Kind: kind, Tenant: c.Tenant, Booking: c.ID, ForNS: int64(c.For), WaitNS: int64(c.Wait), By: c.By, Principal: auditPrincipal(c.Only)}
 	if c.Job != (lease.Job{}) {
-		a.Job, a.Label = auditPrincipal(c.Job.Identity), c.Job.Label
+		a.Job = auditPrincipal(c.Job.Identity)
+		a.Label = c.Job.Label
 	}
 	for _, it := range c.Items {
 		a.Items = append(a.Items, auditItem(it))

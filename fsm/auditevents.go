@@ -103,7 +103,8 @@ func auditEvents(b *lease.Ledger, events []lease.Event, r *lease.Reply) (list []
 		}
 		if e.Kind == lease.Granted && b != nil {
 			if live, _ := b.Leases(lease.Filter{ID: e.Lease.ID}, 0, 1); len(live) == 1 {
-				x.Seats, x.DeadlineNS = live[0].Seats, int64(live[0].Deadline)
+				x.Seats = live[0].Seats
+				x.DeadlineNS = int64(live[0].Deadline)
 			}
 		}
 		list = append(list, x)

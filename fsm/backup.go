@@ -115,7 +115,10 @@ func ReadBackup(r io.Reader) (*Backup, error) { return readWholeBackup(r, Latest
 func readWholeBackup(r io.Reader, understands uint32) (*Backup, error) {
 	b, err := readBackup(r, understands, func(in io.Reader, b *Backup) error {
 		st, ledger, _, tokens, err := readSnapshot(in, understands)
-		b.ledger, b.tokens, b.LogVersion, b.recoveries = ledger, tokens, st.LogVersion, st.Recoveries
+		b.ledger = ledger
+		b.tokens = tokens
+		b.LogVersion = st.LogVersion
+		b.recoveries = st.Recoveries
 		return err
 	})
 	if err != nil {
@@ -174,7 +177,8 @@ func readBackupHeader(in io.Reader, b *Backup, understands uint32) (foreign bool
 		return false, fmt.Errorf("cannot parse the backup's header: %w", err)
 	}
 	if b.Header.Format != backupFormat {
-		return false, fmt.Errorf("the backup has format %d, but this build supports format %d: use the Seatkeeper version that created it, or a later one", b.Header.Format, backupFormat)
+		return false, fmt.Errorf("the backup has format %d, but this build supports format %d: use the Seatkeeper version that created it, or a later one",
+			b.Header.Format, backupFormat)
 	}
 	if b.Header.LogVersion > understands {
 		return false, &NewerError{"the backup", b.Header.LogVersion, understands}

@@ -128,7 +128,8 @@ func fromRefs(rs []*logv1.Ref) []lease.Ref {
 
 func toSession(s lease.SessionRef) *logv1.SessionRef {
 	x := logv1.SessionRefFromVTPool()
-	x.Id, x.Digest = append(x.Id, s.ID[:]...), append(x.Digest, s.Digest[:]...)
+	x.Id = append(x.Id, s.ID[:]...)
+	x.Digest = append(x.Digest, s.Digest[:]...)
 	x.Incarnation, x.Seq = s.Incarnation, s.Seq
 	return x
 }
@@ -149,12 +150,24 @@ func toPrincipal(p lease.Principal) *logv1.Principal {
 // FillPrincipal copies a client's identity into a protobuf message. Log entries, snapshots and the usage history all
 // use this message.
 func FillPrincipal(x *logv1.Principal, p lease.Principal) {
-	x.User, x.Host, x.Ip, x.Display, x.VendorDefined, x.Project = p.User, p.Host, p.IP, p.Display, p.VendorDefined, p.Project
+	x.User = p.User
+	x.Host = p.Host
+	x.Ip = p.IP
+	x.Display = p.Display
+	x.VendorDefined = p.VendorDefined
+	x.Project = p.Project
 }
 
 // FromPrincipal is the inverse of FillPrincipal.
 func FromPrincipal(p *logv1.Principal) lease.Principal {
-	return lease.Principal{User: p.GetUser(), Host: p.GetHost(), IP: p.GetIp(), Display: p.GetDisplay(), VendorDefined: p.GetVendorDefined(), Project: p.GetProject()}
+	return lease.Principal{
+		User:          p.GetUser(),
+		Host:          p.GetHost(),
+		IP:            p.GetIp(),
+		Display:       p.GetDisplay(),
+		VendorDefined: p.GetVendorDefined(),
+		Project:       p.GetProject(),
+	}
 }
 
 // toCommand converts a command to its protobuf message. The caller may return the message to its memory pool.
@@ -163,9 +176,15 @@ func toCommand(cmd lease.Command) (*logv1.Command, error) {
 	switch c := cmd.(type) {
 	case lease.Checkout:
 		x := logv1.CheckoutFromVTPool()
-		x.Tenant, x.Session, x.Principal = c.Tenant, toSession(c.Session), toPrincipal(c.Principal)
-		x.InstanceId, x.Ephemeral, x.Tentative = c.InstanceID, c.Ephemeral, c.Tentative
-		x.Wait, x.Booking, x.Partial = int64(c.Wait), c.Booking, c.Partial
+		x.Tenant = c.Tenant
+		x.Session = toSession(c.Session)
+		x.Principal = toPrincipal(c.Principal)
+		x.InstanceId = c.InstanceID
+		x.Ephemeral = c.Ephemeral
+		x.Tentative = c.Tentative
+		x.Wait = int64(c.Wait)
+		x.Booking = c.Booking
+		x.Partial = c.Partial
 		for _, it := range c.Items {
 			x.Items = append(x.Items, toItem(it))
 		}
@@ -176,7 +195,9 @@ func toCommand(cmd lease.Command) (*logv1.Command, error) {
 		}
 	case lease.Renew:
 		x := logv1.RenewFromVTPool()
-		x.Session, x.Held, x.Idle = toSession(c.Session), toRefs(x.Held, c.Held), int64(c.Idle)
+		x.Session = toSession(c.Session)
+		x.Held = toRefs(x.Held, c.Held)
+		x.Idle = int64(c.Idle)
 		pb.Kind = &logv1.Command_Renew{Renew: x}
 	case lease.RenewMany:
 		x := logv1.RenewManyFromVTPool()
@@ -188,7 +209,10 @@ func toCommand(cmd lease.Command) (*logv1.Command, error) {
 		pb.Kind = &logv1.Command_RenewAt{RenewAt: x}
 	case lease.CheckIn:
 		x := logv1.CheckInFromVTPool()
-		x.Session, x.Refs, x.Close, x.Reason = toSession(c.Session), toRefs(x.Refs, c.Refs), c.Close, uint32(c.Reason)
+		x.Session = toSession(c.Session)
+		x.Refs = toRefs(x.Refs, c.Refs)
+		x.Close = c.Close
+		x.Reason = uint32(c.Reason)
 		pb.Kind = &logv1.Command_CheckIn{CheckIn: x}
 	case lease.Expire:
 		pb.Kind = &logv1.Command_Expire{Expire: &logv1.Expire{Ref: toRef(c.Ref), Rev: c.Rev}}
@@ -368,8 +392,18 @@ func toLicense(l *lease.License) *logv1.Licence {
 }
 
 func fromLicense(x *logv1.Licence) lease.License {
-	l := lease.License{ID: x.GetId(), Vendor: x.GetVendor(), Tenant: x.GetTenant(), Customer: x.GetCustomer(), Cluster: x.GetCluster(), Issued: lease.Date(x.GetIssued()), Text: x.GetText(),
-		Final: x.GetFinal(), Revoked: x.GetRevoked(), Partition: x.GetPartition()}
+	l := lease.License{
+		ID:        x.GetId(),
+		Vendor:    x.GetVendor(),
+		Tenant:    x.GetTenant(),
+		Customer:  x.GetCustomer(),
+		Cluster:   x.GetCluster(),
+		Issued:    lease.Date(x.GetIssued()),
+		Text:      x.GetText(),
+		Final:     x.GetFinal(),
+		Revoked:   x.GetRevoked(),
+		Partition: x.GetPartition(),
+	}
 	for _, e := range x.GetEntitlements() {
 		l.Entitlements = append(l.Entitlements, fromEntitlement(e))
 	}

@@ -76,7 +76,8 @@ func (f *FSM) extendHash(l *raft.Log, replies []lease.Reply, events []lease.Even
 	h.Write(l.Data)
 	h.Write(buf)
 	h.Sum(f.status.StateHash[:0])
-	if f.hashBuffer = buf; cap(buf) > maxHashBuffer {
+	f.hashBuffer = buf
+	if cap(buf) > maxHashBuffer {
 		f.hashBuffer = nil
 	}
 }

@@ -123,7 +123,8 @@ func unpackSessions(scratch []lease.Heartbeat, buf []byte) (list []lease.Heartbe
 	n := len(buf) / packedSession
 	list = slices.Grow(scratch[:0], n)[:n]
 	for i := range list {
-		s, b := &list[i], buf[i*packedSession:]
+		s := &list[i]
+		b := buf[i*packedSession:]
 		copy(s.ID[:], b)
 		copy(s.Digest[:], b[len(s.ID):])
 		s.Incarnation = binary.BigEndian.Uint64(b[len(s.ID)+len(s.Digest):])
@@ -168,7 +169,8 @@ func unpackPlaces(scratch []lease.SessionAt, buf []byte) (list []lease.SessionAt
 		if n <= 0 {
 			return nil, false
 		}
-		s.Incarnation, buf = incarnation, buf[12+n:]
+		s.Incarnation = incarnation
+		buf = buf[12+n:]
 		list = append(list, s)
 	}
 	return list, len(buf) == 0

@@ -33,8 +33,10 @@ func toInstall(c lease.InstallLicense) *logv1.Command {
 // parse a feature name in the license's text.
 func lineNeedsVersion5(e lease.Entitlement) bool {
 	hasPlus := func(name string) bool { return strings.Contains(name, "+") }
-	return e.MaxLeaseTime != 0 || e.NoBorrowReclaim || e.EndAtExpiry || hasPlus(e.Feature) || hasPlus(e.Draw.Of) || slices.ContainsFunc(e.Supersedes, hasPlus) ||
+	hasNewTerms := e.MaxLeaseTime != 0 || e.NoBorrowReclaim || e.EndAtExpiry
+	namesPlus := hasPlus(e.Feature) || hasPlus(e.Draw.Of) || slices.ContainsFunc(e.Supersedes, hasPlus) ||
 		slices.ContainsFunc(e.Package.Components, func(c lease.Component) bool { return hasPlus(c.Feature) })
+	return hasNewTerms || namesPlus
 }
 
 // lineNeedsVersion4 reports whether an entitlement requires log version 4. Older builds would ignore or reject part of

@@ -152,7 +152,10 @@ func (f *FSM) applyEntry(l *raft.Log, e *logv1.Entry, named []*logv1.Command) Ou
 	case e.Lead != nil:
 		f.beginEpoch(l, e)
 	case e.Epoch != f.status.Epoch.Index, l.Term != f.status.Epoch.Term:
-		o.Stale, o.Now, o.Epoch, o.StateHash = true, f.ledger.Now(), f.status.Epoch, f.status.StateHash
+		o.Stale = true
+		o.Now = f.ledger.Now()
+		o.Epoch = f.status.Epoch
+		o.StateHash = f.status.StateHash
 		return o
 	default:
 		// Use the leader's timestamp, so that every replica and every replay sees the same time.
@@ -177,10 +180,13 @@ func (f *FSM) applyEntry(l *raft.Log, e *logv1.Entry, named []*logv1.Command) Ou
 			events = append(f.replaced, events...)
 		}
 		f.events.add(events)
-		f.replaced, f.reported = nil, 0
+		f.replaced = nil
+		f.reported = 0
 	}
 	f.status.AppliedIndex, f.status.AppliedTerm = l.Index, l.Term
-	o.Now, o.Epoch, o.ClusterID = f.ledger.Now(), f.status.Epoch, f.status.ClusterID
+	o.Now = f.ledger.Now()
+	o.Epoch = f.status.Epoch
+	o.ClusterID = f.status.ClusterID
 	f.extendHash(l, o.Replies, f.events.last)
 	o.StateHash = f.status.StateHash
 	f.today.Store(int64(f.ledger.Calendar()))
@@ -289,7 +295,9 @@ func (f *FSM) Status() Status {
 
 func (f *FSM) statusLocked() Status {
 	s := f.status
-	s.Now, s.Calendar, s.LogVersion = f.ledger.Now(), f.ledger.Calendar(), f.ledger.LogVersion
+	s.Now = f.ledger.Now()
+	s.Calendar = f.ledger.Calendar()
+	s.LogVersion = f.ledger.LogVersion
 	return s
 }
 
@@ -335,7 +343,9 @@ func (f *FSM) Restore(r io.ReadCloser) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.unsaved.Store(0)
-	f.status, f.ledger, f.stage = status, ledger, staged
+	f.status = status
+	f.ledger = ledger
+	f.stage = staged
 	f.setVersion(status.LogVersion)
 	f.tokens.Store(tokens)
 	f.today.Store(int64(ledger.Calendar()))

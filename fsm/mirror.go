@@ -33,7 +33,12 @@ func toMirrorCommand(cmd lease.Command) *logv1.Command {
 		seats := convert(c.Seats, func(x lease.ReservedSeats) *logv1.ReservedSeats {
 			return &logv1.ReservedSeats{Feature: x.Feature, Count: int64(x.Count)}
 		})
-		return &logv1.Command{Kind: &logv1.Command_ReserveForMirror{ReserveForMirror: &logv1.ReserveForMirror{Tenant: c.Tenant, Name: c.Name, Seats: seats, By: c.By}}}
+		return &logv1.Command{Kind: &logv1.Command_ReserveForMirror{ReserveForMirror: &logv1.ReserveForMirror{
+			Tenant: c.Tenant,
+			Name:   c.Name,
+			Seats:  seats,
+			By:     c.By,
+		}}}
 	}
 	return nil
 }
@@ -47,8 +52,17 @@ func fromMirrorCommand(pb *logv1.Command) lease.Command {
 			AnyHost: x.GetAnyHost(), HasReport: x.GetHasReport(), By: x.GetBy()}
 	case *logv1.Command_UpdateMirror:
 		x := k.UpdateMirror
-		return lease.UpdateMirror{Tenant: x.GetTenant(), Name: x.GetName(), Claim: x.GetClaim(), Revision: x.GetRevision(), Pools: convert(x.GetPools(), fromExternalChange),
-			Complete: x.GetComplete(), ReportAge: time.Duration(x.GetReportAge()), Problems: convert(x.GetProblems(), fromProblem), Resign: x.GetResign()}
+		return lease.UpdateMirror{
+			Tenant:    x.GetTenant(),
+			Name:      x.GetName(),
+			Claim:     x.GetClaim(),
+			Revision:  x.GetRevision(),
+			Pools:     convert(x.GetPools(), fromExternalChange),
+			Complete:  x.GetComplete(),
+			ReportAge: time.Duration(x.GetReportAge()),
+			Problems:  convert(x.GetProblems(), fromProblem),
+			Resign:    x.GetResign(),
+		}
 	case *logv1.Command_RemoveMirror:
 		return lease.RemoveMirror{Tenant: k.RemoveMirror.GetTenant(), Name: k.RemoveMirror.GetName(), By: k.RemoveMirror.GetBy()}
 	case *logv1.Command_ReserveForMirror:
@@ -124,8 +138,17 @@ func toExternalCheckout(c lease.ExternalCheckout) *logv1.ExternalCheckout {
 }
 
 func fromExternalCheckout(x *logv1.ExternalCheckout) lease.ExternalCheckout {
-	return lease.ExternalCheckout{ID: x.GetId(), User: x.GetUser(), Host: x.GetHost(), Display: x.GetDisplay(), Version: x.GetVersion(), PoolVersion: x.GetPoolVersion(),
-		Count: int(x.GetCount()), Start: lease.Date(x.GetStart()), Linger: x.GetLinger()}
+	return lease.ExternalCheckout{
+		ID:          x.GetId(),
+		User:        x.GetUser(),
+		Host:        x.GetHost(),
+		Display:     x.GetDisplay(),
+		Version:     x.GetVersion(),
+		PoolVersion: x.GetPoolVersion(),
+		Count:       int(x.GetCount()),
+		Start:       lease.Date(x.GetStart()),
+		Linger:      x.GetLinger(),
+	}
 }
 
 func writeMirrors(w *recordWriter, f *lease.View) {
@@ -146,9 +169,18 @@ func mirrorRecord(m *lease.MirrorRecord) *logv1.SnapshotRecord {
 
 func fromMirrorRecord(x *logv1.MirrorRecord) lease.MirrorRecord {
 	return lease.MirrorRecord{
-		Tenant: x.GetTenant(), Name: x.GetName(), Process: x.GetProcess(), Claim: x.GetClaim(), Revision: x.GetRevision(), Claimed: lease.Time(x.GetClaimed()), Seen: lease.Time(x.GetSeen()),
-		Reported: lease.Moment{At: lease.Time(x.GetReported()), Date: lease.Date(x.GetReportedDate())}, StaleAfter: time.Duration(x.GetStaleAfter()),
-		AnyHost: x.GetAnyHost(), Problems: convert(x.GetProblems(), fromProblem), Legacy: x.GetLegacy(),
+		Tenant:     x.GetTenant(),
+		Name:       x.GetName(),
+		Process:    x.GetProcess(),
+		Claim:      x.GetClaim(),
+		Revision:   x.GetRevision(),
+		Claimed:    lease.Time(x.GetClaimed()),
+		Seen:       lease.Time(x.GetSeen()),
+		Reported:   lease.Moment{At: lease.Time(x.GetReported()), Date: lease.Date(x.GetReportedDate())},
+		StaleAfter: time.Duration(x.GetStaleAfter()),
+		AnyHost:    x.GetAnyHost(),
+		Problems:   convert(x.GetProblems(), fromProblem),
+		Legacy:     x.GetLegacy(),
 	}
 }
 
@@ -179,7 +211,12 @@ func fromExternalHolderRecord(x *logv1.ExternalHolderRecord) lease.ExternalCheck
 	parts := convert(x.GetParts(), func(p *logv1.HolderPart) lease.CheckoutPart {
 		return lease.CheckoutPart{Lease: p.GetLease(), Seats: int(p.GetSeats())}
 	})
-	return lease.ExternalCheckoutRecord{Pool: x.GetPool(), ExternalCheckout: fromExternalCheckout(x.GetCheckout()), Parts: parts, Loosened: lease.Time(x.GetLoosened())}
+	return lease.ExternalCheckoutRecord{
+		Pool:             x.GetPool(),
+		ExternalCheckout: fromExternalCheckout(x.GetCheckout()),
+		Parts:            parts,
+		Loosened:         lease.Time(x.GetLoosened()),
+	}
 }
 
 // AuditMirror describes a mirror's command. The leases that an update begins and ends are in the command's events.

@@ -41,7 +41,13 @@ func toMakeBooking(c lease.MakeBooking) *logv1.MakeBooking {
 
 func fromMakeBooking(x *logv1.MakeBooking) lease.MakeBooking {
 	return lease.MakeBooking{
-		Tenant: x.GetTenant(), ID: x.GetId(), Items: fromItems(x.GetItems()), For: time.Duration(x.GetFor()), Only: FromPrincipal(x.GetOnly()), Job: fromJob(x.GetJob()), By: x.GetBy(),
+		Tenant: x.GetTenant(),
+		ID:     x.GetId(),
+		Items:  fromItems(x.GetItems()),
+		For:    time.Duration(x.GetFor()),
+		Only:   FromPrincipal(x.GetOnly()),
+		Job:    fromJob(x.GetJob()),
+		By:     x.GetBy(),
 	}
 }
 

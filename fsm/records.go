@@ -77,13 +77,31 @@ type sessionMessage struct {
 }
 
 func (m *sessionMessage) of(slot uint32, s *lease.SessionRecord) *logv1.SnapshotRecord {
-	p, x := &m.principal, &m.session
+	p := &m.principal
+	x := &m.session
 	FillPrincipal(p, s.Principal)
-	x.Slot, x.Id, x.Digest, x.Tenant, x.Principal, x.InstanceId = slot, s.ID[:], s.Digest[:], s.Tenant, p, s.InstanceID
-	x.Incarnation, x.Seq, x.Last, x.Renewed, x.Rev = s.Incarnation, s.Seq, toDone(&s.Last), int64(s.Renewed), s.Rev
-	x.Lifespan, x.Grace, x.First, x.Tail, x.Leases = int64(s.Lifespan), int64(s.Grace), s.First, s.Tail, s.Leases
-	x.Ephemeral, x.Closed, x.Lost, x.Told = s.Ephemeral, s.Closed, toLost(s.Lost), int64(s.Told)
-	m.kind.Session, m.record.Kind = x, &m.kind
+	x.Slot = slot
+	x.Id = s.ID[:]
+	x.Digest = s.Digest[:]
+	x.Tenant = s.Tenant
+	x.Principal = p
+	x.InstanceId = s.InstanceID
+	x.Incarnation = s.Incarnation
+	x.Seq = s.Seq
+	x.Last = toDone(&s.Last)
+	x.Renewed = int64(s.Renewed)
+	x.Rev = s.Rev
+	x.Lifespan = int64(s.Lifespan)
+	x.Grace = int64(s.Grace)
+	x.First = s.First
+	x.Tail = s.Tail
+	x.Leases = s.Leases
+	x.Ephemeral = s.Ephemeral
+	x.Closed = s.Closed
+	x.Lost = toLost(s.Lost)
+	x.Told = int64(s.Told)
+	m.kind.Session = x
+	m.record.Kind = &m.kind
 	return &m.record
 }
 
@@ -111,8 +129,13 @@ type groupMessage struct {
 
 func (m *groupMessage) of(slot uint32, g *lease.ChargeRecord) *logv1.SnapshotRecord {
 	x := &m.group
-	x.Slot, x.Pool, x.Seats, x.Members, x.Shared = slot, g.Pool, g.Seats, g.Members[:g.N], g.Shared
-	m.kind.Group, m.record.Kind = x, &m.kind
+	x.Slot = slot
+	x.Pool = g.Pool
+	x.Seats = g.Seats
+	x.Members = g.Members[:g.N]
+	x.Shared = g.Shared
+	m.kind.Group = x
+	m.record.Kind = &m.kind
 	return &m.record
 }
 
@@ -137,11 +160,23 @@ type leaseMessage struct {
 
 func (m *leaseMessage) of(slot uint32, l *lease.LeaseRecord) *logv1.SnapshotRecord {
 	x := &m.lease
-	x.Slot, x.Id, x.Token, x.Session, x.Group = slot, uint64(l.ID), uint64(l.Token), l.Session, l.Group
-	x.Next, x.Prev, x.Count, x.Granted, x.Since = l.Next, l.Prev, l.Count, int64(l.Granted), int64(l.Since)
-	x.Handle, x.Lifespan, x.Grace = uint32(l.Handle), int64(l.Profile.Lifespan), int64(l.Profile.Grace)
-	x.RequestedVersion, x.RequestedWait = l.RequestedVersion, int64(l.RequestedWait)
-	m.kind.Lease, m.record.Kind = x, &m.kind
+	x.Slot = slot
+	x.Id = uint64(l.ID)
+	x.Token = uint64(l.Token)
+	x.Session = l.Session
+	x.Group = l.Group
+	x.Next = l.Next
+	x.Prev = l.Prev
+	x.Count = l.Count
+	x.Granted = int64(l.Granted)
+	x.Since = int64(l.Since)
+	x.Handle = uint32(l.Handle)
+	x.Lifespan = int64(l.Profile.Lifespan)
+	x.Grace = int64(l.Profile.Grace)
+	x.RequestedVersion = l.RequestedVersion
+	x.RequestedWait = int64(l.RequestedWait)
+	m.kind.Lease = x
+	m.record.Kind = &m.kind
 	return &m.record
 }
 
@@ -323,7 +358,13 @@ func fromDone(x *logv1.DoneRecord) lease.Done {
 	if x == nil {
 		return lease.Done{}
 	}
-	d := lease.Done{Kind: lease.DoneKind(x.Kind), Granted: fromRefs(x.Granted), Lost: fromLost(x.Lost), Refused: fromRefusedItems(x.Refused), Refusal: fromRefusal(x.Refusal)}
+	d := lease.Done{
+		Kind:    lease.DoneKind(x.Kind),
+		Granted: fromRefs(x.Granted),
+		Lost:    fromLost(x.Lost),
+		Refused: fromRefusedItems(x.Refused),
+		Refusal: fromRefusal(x.Refusal),
+	}
 	for _, r := range x.Released {
 		d.Released = append(d.Released, lease.Released{Ref: fromRef(r.Ref), Feature: r.Feature, Count: int(r.Count), Reason: lease.Release(r.Reason)})
 	}

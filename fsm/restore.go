@@ -116,15 +116,18 @@ func (f *FSM) restore(l *raft.Log, c Restore) *lease.Refusal {
 		f.opts.Fatal(fmt.Errorf("log index %d: the backup cannot be restored: %w; run the Seatkeeper version that restored it, or a later one", l.Index, err))
 		return notStaged("%v", err)
 	}
-	old, known := f.ledger, backup.Header.ClusterID == f.status.ClusterID
-	f.ledger, f.stage = backup.ledger, stage{}
+	old := f.ledger
+	known := backup.Header.ClusterID == f.status.ClusterID
+	f.ledger = backup.ledger
+	f.stage = stage{}
 	f.ledger.Handles = max(f.ledger.Handles, old.Handles) // do not reuse the lease handles that were issued after the backup
 	f.setVersion(max(old.LogVersion, backup.LogVersion))  // never lower the version, because the log may already use it
 	f.ledger.Resume(old, known)
 	f.tokens.Store(f.tokens.Load().After(backup.tokens, known))
 	f.replaced = append(f.replaced, old.TakeEvents()...)
 	if !known {
-		f.status.Recoveries, f.status.Lineage = max(f.status.Recoveries, backup.recoveries)+1, newLineage(l, c, f.status.ClusterID)
+		f.status.Recoveries = max(f.status.Recoveries, backup.recoveries) + 1
+		f.status.Lineage = newLineage(l, c, f.status.ClusterID)
 	}
 	f.status.ClusterID = c.ClusterID
 	f.status.Epoch.Index, f.status.Epoch.Term = l.Index, l.Term

@@ -289,7 +289,8 @@ func (r *recordReader) next() (*logv1.SnapshotRecord, error) {
 		return nil, err
 	}
 	rec := r.into
-	if r.into = nil; rec == nil {
+	r.into = nil
+	if rec == nil {
 		rec = &logv1.SnapshotRecord{}
 	}
 	if err := rec.UnmarshalVT(body); err != nil {
@@ -314,7 +315,8 @@ func (r *recordReader) checksum() error {
 // SnapshotWhole reports whether a snapshot's checksum is correct. The caller passes the snapshot's size in bytes. The
 // records in the snapshot are not validated.
 func SnapshotWhole(in io.Reader, size int64) bool {
-	sum, want := crc32.New(CRCTable), make([]byte, crc32.Size)
+	sum := crc32.New(CRCTable)
+	want := make([]byte, crc32.Size)
 	if _, err := io.CopyN(sum, in, size-crc32.Size); err != nil {
 		return false
 	}

@@ -102,7 +102,8 @@ type NewerError struct {
 }
 
 func (e *NewerError) Error() string {
-	return fmt.Sprintf("%s needs log version %d, but this build supports only up to %d: run the Seatkeeper version that wrote it, or a later one", e.What, e.Needs, e.Understands)
+	return fmt.Sprintf("%s needs log version %d, but this build supports only up to %d: run the Seatkeeper version that wrote it, or a later one",
+		e.What, e.Needs, e.Understands)
 }
 
 // RaiseVersion raises the cluster's log version to Version. The leader proposes it once every member has

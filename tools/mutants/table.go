@@ -222,8 +222,8 @@ var single = []mutant{
 		name: "dedupe-saved", what: "snapshots omit the last response of each session",
 		edits: []edit{{
 			"fsm/records.go",
-			"m.kind.Session, m.record.Kind = x, &m.kind",
-			"x.Seq, x.Last = 0, nil\nm.kind.Session, m.record.Kind = x, &m.kind",
+			"m.kind.Session = x",
+			"x.Seq, x.Last = 0, nil\nm.kind.Session = x",
 		}},
 		tests: []test{simulator("F1 I1 I2", "")},
 	},
