@@ -56,7 +56,9 @@ func (c *Copy) Finish(ctx context.Context, from lease.Date) (coverage Coverage, 
 			// The verdicts are missing from the newest days, and from days with gaps.
 			undecided, err := r.number("SELECT 1 FROM denials WHERE date >= ? AND date < ? AND queued = 0 AND NOT decided", day, day+Day)
 			head, headErr := r.summary(day, 0)
-			if err = cmp.Or(err, headErr); err == nil && (head == nil || undecided != 0 || r.lackingFor(day, r.Now()) < head.Lacking) {
+			err = cmp.Or(err, headErr)
+			outdated := func() bool { return head == nil || undecided != 0 || r.lackingFor(day, r.Now()) < head.Lacking }
+			if err == nil && outdated() {
 				err = r.summarizeDay(d, day, true)
 			}
 			if err != nil {
@@ -87,7 +89,8 @@ func (c *Copy) Finish(ctx context.Context, from lease.Date) (coverage Coverage, 
 			err = errors.Join(err, u.run("INSERT INTO gaps VALUES (?,?,?,?)", timeText(g.From), timeText(g.To), string(g.Reason), g.DenialsOnly))
 		}
 		for _, g := range coverage.External {
-			err = errors.Join(err, u.run("INSERT INTO external_gaps VALUES (?,?,?,?,?,?,?)", timeText(g.From), timeText(g.To), g.Tenant, g.Vendor, orNull(g.Feature), g.Server, g.Stale))
+			err = errors.Join(err, u.run("INSERT INTO external_gaps VALUES (?,?,?,?,?,?,?)", timeText(g.From), timeText(g.To), g.Tenant,
+				g.Vendor, orNull(g.Feature), g.Server, g.Stale))
 		}
 		return errors.Join(err, u.deleteReplaced(handovers), u.run("DROP TABLE summaries"))
 	}); err != nil {
@@ -105,7 +108,8 @@ func (u *update) deleteReplaced(handovers []*handover) (err error) {
 	var mirrored []int64
 	pools := map[int64]Source{}
 	err = u.each("SELECT id, tenant, vendor, mirror, server FROM pools WHERE mirror != ''", nil, func(r row) error {
-		mirrored, pools[r.int(0)] = append(mirrored, r.int(0)), Source{Tenant: r.text(1), Vendor: r.text(2), Mirror: r.text(3), Server: r.text(4)}
+		mirrored = append(mirrored, r.int(0))
+		pools[r.int(0)] = Source{Tenant: r.text(1), Vendor: r.text(2), Mirror: r.text(3), Server: r.text(4)}
 		return nil
 	})
 	for _, l := range u.logs {
@@ -164,7 +168,8 @@ func (u *update) expand(p *Piece) error {
 				continue
 			}
 			if len(l.Capacity) > 0 {
-				if err := u.run("INSERT INTO daily_capacity VALUES (?,?,?,?,?,?)", day, s.Tenant, s.Vendor, s.Feature, licensedBefore(l, p.To()), hours(l.Full)); err != nil {
+				if err := u.run("INSERT INTO daily_capacity VALUES (?,?,?,?,?,?)", day, s.Tenant, s.Vendor, s.Feature, licensedBefore(l, p.To()),
+					hours(l.Full)); err != nil {
 					return err
 				}
 			}
@@ -176,7 +181,8 @@ func (u *update) expand(p *Piece) error {
 				if l.Charged != nil {
 					mean = float64(l.Charged[i]) / float64(max(p.Known(p.Edges[i], p.Edges[i+1]), 1))
 				}
-				if err := u.run("INSERT INTO concurrency VALUES (?,?,?,?,?,?,?)", timeText(p.Edges[i]), s.Tenant, s.Vendor, s.Feature, peak, mean, licensedBefore(l, p.Edges[i+1])); err != nil {
+				if err := u.run("INSERT INTO concurrency VALUES (?,?,?,?,?,?,?)", timeText(p.Edges[i]), s.Tenant, s.Vendor, s.Feature, peak, mean,
+					licensedBefore(l, p.Edges[i+1])); err != nil {
 					return err
 				}
 			}
@@ -191,7 +197,8 @@ func licensedBefore(l *hv1.Timeline, date lease.Date) (seats any) {
 		if lease.Date(step.Date) >= date {
 			break
 		}
-		if seats = step.Seats; step.Seats == lease.Unlimited {
+		seats = step.Seats
+		if step.Seats == lease.Unlimited {
 			seats = nil
 		}
 	}

@@ -128,7 +128,8 @@ func prepare(c *conn) (state, error) {
 	case err != nil:
 		return state{}, err
 	case version > schemaVersion:
-		return state{}, fmt.Errorf("the history database has format %d, but this build supports format %d: run the Seatkeeper version that wrote it, or a later one", version, schemaVersion)
+		return state{}, fmt.Errorf("the history database has format %d, but this build supports format %d: run the Seatkeeper version that wrote it, or a later one",
+			version, schemaVersion)
 	case version == 0:
 		if err := c.run(fmt.Sprintf("BEGIN; %s; PRAGMA user_version = %d; COMMIT", schema, schemaVersion)); err != nil {
 			return state{}, err
@@ -202,7 +203,11 @@ func (d *database) size() (used, file int64, err error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	err = d.writer.each("SELECT (page_count - freelist_count) * page_size, page_count * page_size FROM pragma_page_count, pragma_freelist_count, pragma_page_size", nil,
-		func(r row) error { used, file = r.int(0), r.int(1); return nil })
+		func(r row) error {
+			used = r.int(0)
+			file = r.int(1)
+			return nil
+		})
 	return used, file, err
 }
 

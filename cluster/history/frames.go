@@ -158,7 +158,8 @@ func (f *FrameReader) skip() error {
 	if err != nil {
 		return err
 	}
-	if _, err = f.r.Discard(int(n)); err == io.EOF {
+	_, err = f.r.Discard(int(n))
+	if err == io.EOF {
 		return io.ErrUnexpectedEOF
 	}
 	return err

@@ -96,7 +96,8 @@ func (r *Reader) matchLeases(log *Log) (*handover, error) {
 
 // leasesAround returns the leases of a log's server that were live around the end of the log, in the order of their ends.
 func (r *Reader) leasesAround(log *Log) (map[checkoutKey][]*hv1.Lease, error) {
-	latest, until := map[uint64]*hv1.Lease{}, log.To+logLag
+	latest := map[uint64]*hv1.Lease{}
+	until := log.To + logLag
 	add := func(l *hv1.Lease) error {
 		if l.Pool.Mirror != "" && lease.Date(l.Start) < until && log.mayBe(sourceOf(l.Pool)) {
 			latest[l.Id] = l

@@ -189,7 +189,8 @@ type lifetime struct{ since, until lease.Date }
 // in use, the further ahead it is kept. A regular client then causes few updates, and a name that is used only briefly is
 // deleted along with its records.
 func (u *update) keepLabel(table string, stream hv1.Stream, id, date int64, columns func() []any) error {
-	now, known := lease.Date(date), u.stored[id]
+	now := lease.Date(date)
+	known := u.stored[id]
 	if known.until > now {
 		return nil
 	}
@@ -200,7 +201,8 @@ func (u *update) keepLabel(table string, stream hv1.Stream, id, date int64, colu
 		return err
 	}
 	if found == 0 {
-		values, size := columns(), int64(rowBytes)
+		values := columns()
+		size := int64(rowBytes)
 		for _, v := range values {
 			if text, ok := v.(string); ok {
 				size += 2 * int64(len(text))

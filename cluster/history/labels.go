@@ -51,7 +51,8 @@ func (c *converter) holderOf(e *lease.Event, policies lease.Policies) *hv1.Holde
 	g := c.groupings[policy]
 	if g == nil {
 		if c.groupings == nil || len(c.groupings) >= maxGroupings {
-			c.groupings, c.holders = map[*lease.Policy]*lease.Grouping{}, map[holderKey]*hv1.Holder{}
+			c.groupings = map[*lease.Policy]*lease.Grouping{}
+			c.holders = map[holderKey]*hv1.Holder{}
 		}
 		g = lease.NewGrouping(policy)
 		c.groupings[policy] = g
@@ -81,7 +82,8 @@ func (c *converter) lease(l *hv1.Lease, e *lease.Event, at Position, ending hv1.
 		l.SharedSeat = e.Charge
 	}
 	if ending == ended {
-		l.Duration, l.Reason = max(e.At.Sub(e.Start).Milliseconds(), 0), uint32(e.Release)
+		l.Duration = max(e.At.Sub(e.Start).Milliseconds(), 0)
+		l.Reason = uint32(e.Release)
 	}
 	return l
 }
@@ -100,7 +102,8 @@ func (c *converter) denial(e *lease.Event, at Position, event int, policies leas
 		Drawn: e.Payment.Count, Reason: string(e.Reason), Final: e.Final, Wait: e.Wait.Milliseconds(), Session: e.Session[:], InstanceId: e.InstanceID,
 	}
 	if e.Kind == lease.Dequeued {
-		d.Queued, d.Capped = int64(e.StartDate), e.Capped
+		d.Queued = int64(e.StartDate)
+		d.Capped = e.Capped
 	}
 	return d
 }

@@ -31,13 +31,16 @@ type Listing struct {
 // days returns the condition for each day of a listing, in the listing's order. One query for each day keeps the time
 // between checks for cancellation short, even if few records match.
 func (r *Reader) days(l *Listing, stream hv1.Stream, number string) (list []where) {
-	all, after := r.dates(max(l.From, DayOf(r.oldestRecord(stream))), r.end(l.To)), ""
+	all := r.dates(max(l.From, DayOf(r.oldestRecord(stream))), r.end(l.To))
+	after := ""
 	switch {
 	case l.After == (Key{}):
 	case l.OldestFirst:
-		all.After, after = later(all.After, Position{l.After.Date, l.After.Index - 1}), ">"
+		all.After = later(all.After, Position{l.After.Date, l.After.Index - 1})
+		after = ">"
 	default:
-		all.Through, after = earlier(all.Through, l.After.Position), "<"
+		all.Through = earlier(all.Through, l.After.Position)
+		after = "<"
 	}
 	for _, day := range all.byDay() {
 		w := inRange(day)

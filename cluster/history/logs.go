@@ -29,8 +29,13 @@ func sourceOf(p *hv1.Pool) Source {
 // never counted twice.
 func (s Source) mayBe(o Source) bool {
 	agree := func(a, b string) bool { return a == b || a == "" || b == "" }
-	return s.Tenant == o.Tenant && (s.Vendor == o.Vendor || s.Vendor == lease.UnknownVendor || o.Vendor == lease.UnknownVendor) &&
-		(SameServer(s.Server, o.Server) || (s.Server == "" || o.Server == "") && agree(s.Mirror, o.Mirror)) && agree(s.Host, o.Host)
+	sameVendor := s.Vendor == o.Vendor || s.Vendor == lease.UnknownVendor || o.Vendor == lease.UnknownVendor
+	if s.Tenant != o.Tenant || !sameVendor {
+		return false
+	}
+	unnamed := s.Server == "" || o.Server == ""
+	sameServer := SameServer(s.Server, o.Server) || unnamed && agree(s.Mirror, o.Mirror)
+	return sameServer && agree(s.Host, o.Host)
 }
 
 // SameServer reports whether two names such as "27000@lic1,27000@lic2" and "lic1.example.com" have an address in common.
@@ -40,14 +45,17 @@ func SameServer(a, b string) bool {
 	}
 	split := func(address string) (port, host string) {
 		if i := strings.IndexByte(address, '@'); i >= 0 {
-			port, address = address[:i], address[i+1:]
+			port = address[:i]
+			address = address[i+1:]
 		}
 		return port, shortHost(address)
 	}
 	for x := range strings.SplitSeq(a, ",") {
 		port, host := split(x)
 		for y := range strings.SplitSeq(b, ",") {
-			if p, h := split(y); strings.EqualFold(host, h) && (port == p || port == "" || p == "") {
+			p, h := split(y)
+			samePort := port == p || port == "" || p == ""
+			if samePort && strings.EqualFold(host, h) {
 				return true
 			}
 		}
@@ -78,7 +86,13 @@ func (l *Log) period() Range { return Dates(l.From, l.To) }
 
 // message describes the log up to a date.
 func (l *Log) message(to lease.Date) *hv1.Log {
-	return &hv1.Log{Id: l.ID, Source: &hv1.Pool{Tenant: l.Tenant, Vendor: l.Vendor, Mirror: l.Mirror, Server: l.Server}, Host: l.Host, From: int64(l.From), To: int64(to)}
+	return &hv1.Log{
+		Id:     l.ID,
+		Source: &hv1.Pool{Tenant: l.Tenant, Vendor: l.Vendor, Mirror: l.Mirror, Server: l.Server},
+		Host:   l.Host,
+		From:   int64(l.From),
+		To:     int64(to),
+	}
 }
 
 // logs is a list of imports, sorted by ID. Its methods return new lists, so a list can be shared.
@@ -220,7 +234,8 @@ func (u *update) holdLog(l Log, stream hv1.Stream, r Range) error {
 	l.Held[stream] = l.Held[stream].With(r)
 	from, to := r.Span()
 	// The new records can change the verdicts around them.
-	if err := u.run("UPDATE denials SET decided = 0, retry = 0, served = 0 WHERE date >= ? AND date < ? AND decided", from-verdictWindow, to+verdictWindow); err != nil {
+	if err := u.run("UPDATE denials SET decided = 0, retry = 0, served = 0 WHERE date >= ? AND date < ? AND decided",
+		from-verdictWindow, to+verdictWindow); err != nil {
 		return err
 	}
 	return u.putLog(l)

@@ -63,7 +63,8 @@ func (s *Store) AppendLog(ctx context.Context, b LogBatch) (id int64, err error)
 			if _, own := d.ownLogs.Load(l.ID); !own || l.Source != b.Source || l.To != b.From || b.From < floors[Usage] {
 				return ErrCannotContinue
 			}
-			id, l.To = l.ID, b.To
+			id = l.ID
+			l.To = b.To
 			return u.addLogBatch(l, b, view.Ledger.AllPolicies())
 		})
 	})
@@ -95,12 +96,16 @@ func (u *update) addLogBatch(l Log, b LogBatch, policies lease.Policies) error {
 			}
 			err = u.addDenial(convert.denial(&e, Position{e.Date, -l.ID}, 0, policies))
 		} else {
-			at, ending := Position{e.Date, -l.ID}, ended
+			at := Position{e.Date, -l.ID}
+			ending := ended
 			if e.Date == 0 {
-				at.Date, ending = DayOf(b.From)+Day-1, midnight
+				at.Date = DayOf(b.From) + Day - 1
+				ending = midnight
 			}
 			convert.lease(&record, &e, at, ending, policies)
-			if record.Id, record.Session = uint64(e.StartDate), nil; ending == ended {
+			record.Id = uint64(e.StartDate)
+			record.Session = nil
+			if ending == ended {
 				record.Duration = int64(e.Date - e.StartDate)
 			}
 			err = u.addLoggedLease(&record)

@@ -13,7 +13,8 @@ import (
 // has no records. It only says that the log covers a period of which the summaries remain.
 func (list logs) beyond(other logs, floors byStream[lease.Date], summaryFloor lease.Date) (parts []Selection) {
 	for _, l := range slices.Backward(list) {
-		own, recordsFrom := other.find(l.ID), l.To
+		own := other.find(l.ID)
+		recordsFrom := l.To
 		for _, stream := range streams {
 			for _, have := range l.Held[stream].Within(Range{Before(max(floors[stream], 1)), Before(l.To)}) {
 				recordsFrom = min(recordsFrom, have.After.edge())
@@ -24,7 +25,9 @@ func (list logs) beyond(other logs, floors byStream[lease.Date], summaryFloor le
 				}
 			}
 		}
-		if old := Dates(l.From, recordsFrom); !old.empty() && recordsFrom > summaryFloor && (own.ID == 0 || own.To < recordsFrom) {
+		old := Dates(l.From, recordsFrom)
+		lacksOld := own.ID == 0 || own.To < recordsFrom
+		if !old.empty() && recordsFrom > summaryFloor && lacksOld {
 			parts = append(parts, Selection{Range: old, Log: l.ID})
 		}
 	}
@@ -47,7 +50,9 @@ func (s *scanner) exportLog(c *chunker, sel Selection) error {
 		switch day := DayOf(from); sel.Stream {
 		case Denials:
 			err = s.denials(inRange(r).and("log_index = ?", -l.ID), false, func(d *hv1.Denial) error {
-				d.Decided, d.Retry, d.Served = false, false, 0 // the receiver may have other records around it
+				d.Decided = false // the receiver may have other records around it
+				d.Retry = false
+				d.Served = 0
 				c.Denials = append(c.Denials, d)
 				return c.added()
 			})
@@ -72,10 +77,21 @@ func (s *scanner) exportLog(c *chunker, sel Selection) error {
 
 func validLog(c *Chunk) bool {
 	l := c.Log
-	foreign := func(index int64) bool { return l == nil && index < 0 || l != nil && index != -l.Id }
-	return !slices.ContainsFunc(c.Leases, func(x *hv1.Lease) bool { return foreign(x.Index) }) &&
-		!slices.ContainsFunc(c.Denials, func(x *hv1.Denial) bool { return foreign(x.Index) }) &&
-		(l == nil || l.Id > 0 && 0 < l.From && l.From <= l.To && l.To <= latestDate && len(c.Capacities)+len(c.Outages)+len(c.Pollings) == 0)
+	foreign := func(index int64) bool {
+		if l == nil {
+			return index < 0
+		}
+		return index != -l.Id
+	}
+	if slices.ContainsFunc(c.Leases, func(x *hv1.Lease) bool { return foreign(x.Index) }) ||
+		slices.ContainsFunc(c.Denials, func(x *hv1.Denial) bool { return foreign(x.Index) }) {
+		return false
+	}
+	if l == nil {
+		return true
+	}
+	validPeriod := 0 < l.From && l.From <= l.To && l.To <= latestDate
+	return l.Id > 0 && validPeriod && len(c.Capacities)+len(c.Outages)+len(c.Pollings) == 0
 }
 
 // addLogChunk stores the records of a log that the database lacks, except for those before the floor.
@@ -85,16 +101,22 @@ func (u *update) addLogChunk(c *Chunk, floor lease.Date) error {
 		l = Log{ID: c.Log.Id, Source: sourceOf(c.Log.Source), From: lease.Date(c.Log.From)}
 		l.Host = c.Log.Host
 	}
-	have, to := l.Held[c.Stream].With(Dates(0, floor)), lease.Date(c.Log.To)
+	have := l.Held[c.Stream].With(Dates(0, floor))
+	to := lease.Date(c.Log.To)
 	// If the database has the end of the range or a later part of the day, it knows better which checkouts are open.
 	knowsLater := len(have.Within(Range{Before(to - 1), Before(DayOf(to-1) + Day)})) > 0
 	var err error
 	for _, x := range c.Leases {
-		if x.Ending != ended && !knowsLater || x.Ending == ended && !have.contains(LeaseKey(x).Position) {
+		wanted := !knowsLater
+		if x.Ending == ended {
+			wanted = !have.contains(LeaseKey(x).Position)
+		}
+		if wanted {
 			err = cmp.Or(err, u.addLoggedLease(x))
 		}
 	}
-	if err = errors.Join(err, addLacking(have, c.Denials, u.addDenial)); err != nil || c.Completes == nil {
+	err = errors.Join(err, addLacking(have, c.Denials, u.addDenial))
+	if err != nil || c.Completes == nil {
 		return err
 	}
 	l.To = max(l.To, to)

@@ -85,7 +85,9 @@ func (s *Store) applied() Position {
 // summarize brings the summaries of past days up to date. A day is summarized once the verdicts on its denials are final,
 // or as soon as it is over if it begins before the date "early".
 func (s *Store) summarize(ctx context.Context, early lease.Date) error {
-	m, st, now := &s.maintainer, s.maintainer.db.state.Load(), s.applied().Date
+	m := &s.maintainer
+	st := s.maintainer.db.state.Load()
+	now := s.applied().Date
 	if lastCovered(st).Date < DayOf(now) {
 		// Records of past days are still queued, as after a replay of the log. Without them, those days would be skipped
 		// here, and the caller could then delete their records without a summary.

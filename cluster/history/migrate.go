@@ -27,7 +27,8 @@ const (
 func (s *Store) migrate(ctx context.Context) error {
 	m := &s.maintainer
 	old, err := findOldFiles(s.cfg.Dir)
-	if m.migrating = err == nil && old.bytes > 0 && m.db.state.Load().MigratedBytes != old.bytes; err != nil || len(old.usage)+len(old.denials) == 0 {
+	m.migrating = err == nil && old.bytes > 0 && m.db.state.Load().MigratedBytes != old.bytes
+	if err != nil || len(old.usage)+len(old.denials) == 0 {
 		return err
 	}
 	if m.migrating {
@@ -66,7 +67,8 @@ func (s *Store) importOldFiles(ctx context.Context, old oldFiles) error {
 			return err
 		}
 		return d.updateDurably(func(u *update) error {
-			u.MigratedBytes, u.AfterMigration = old.bytes, u.sizes(used)
+			u.MigratedBytes = old.bytes
+			u.AfterMigration = u.sizes(used)
 			return nil
 		})
 	})
@@ -86,7 +88,8 @@ type migration struct {
 }
 
 func (m *migration) run(old oldFiles) error {
-	m.payers, m.earliest = map[poolKey]lease.Draw{}, m.view.Position().Date
+	m.payers = map[poolKey]lease.Draw{}
+	m.earliest = m.view.Position().Date
 	versions := map[poolKey]string{}
 	for _, p := range m.view.Ledger.Pools {
 		versions[poolKey{tenant: p.Tenant, vendor: p.Vendor, feature: p.Feature}] = p.Version
@@ -154,13 +157,21 @@ func (m *migration) run(old oldFiles) error {
 func (m *migration) addOutlasting(day lease.Date) error {
 	return m.store.read(m.ctx, func(_ *database, r *Reader) error {
 		day = min(day, DayOf(r.at.Date))
-		q := spanQuery{day: day, from: day, to: day + Day, columns: leaseColumns, where: func(w where) where { return w }, live: func(*hv1.Lease) bool { return true }}
+		q := spanQuery{
+			day:     day,
+			from:    day,
+			to:      day + Day,
+			columns: leaseColumns,
+			where:   func(w where) where { return w },
+			live:    func(*hv1.Lease) bool { return true },
+		}
 		return r.spans(q, func(s span) error { m.addMidnights(s.Lease, day); return nil })
 	})
 }
 
 func (m *migration) add(r *logv1.HistoryRecord) error {
-	at, policies := oldPosition(r), m.view.Ledger.AllPolicies()
+	at := oldPosition(r)
+	policies := m.view.Ledger.AllPolicies()
 	if at.Date > 0 {
 		m.earliest = min(m.earliest, at.Date)
 	}
@@ -179,7 +190,8 @@ func (m *migration) add(r *logv1.HistoryRecord) error {
 	case d != nil || r.GetWait() != nil:
 		kind := lease.Denied
 		if d == nil {
-			kind, d = lease.Dequeued, r.GetWait()
+			kind = lease.Dequeued
+			d = r.GetWait()
 		}
 		e := &lease.Event{
 			Kind: kind, Tenant: d.Tenant, Vendor: d.Vendor, Feature: d.Feature, Version: d.Version, Count: int(d.Count), Session: SessionOf(d.Session),
@@ -228,7 +240,8 @@ func midnightsOf(l *hv1.Lease, last lease.Date) (list []*hv1.Lease) {
 // update stores the pending records together with another change.
 func (m *migration) update(change func(*update) error) error {
 	leases, denials := m.pending.Leases, m.pending.Denials
-	m.pending.Leases, m.pending.Denials = nil, nil
+	m.pending.Leases = nil
+	m.pending.Denials = nil
 	return m.store.maintain(func(d *database) error {
 		return d.update(func(u *update) error {
 			return errors.Join(addLacking(nil, leases, u.addLease), addLacking(nil, denials, u.addDenial), change(u))

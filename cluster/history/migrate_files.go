@@ -41,7 +41,8 @@ func findOldFiles(dir string) (old oldFiles, err error) {
 		}
 		for _, e := range entries {
 			if info, err := e.Info(); err == nil && oldNumber(e.Name()) > 0 {
-				paths, old.bytes = append(paths, filepath.Join(dir, e.Name())), old.bytes+info.Size()
+				paths = append(paths, filepath.Join(dir, e.Name()))
+				old.bytes += info.Size()
 			}
 		}
 		return paths, err
@@ -92,19 +93,24 @@ func oldPosition(r *logv1.HistoryRecord) Position {
 // the zero position if the files go back to the start of the cluster.
 func readOldFiles(paths []string, visit func(*logv1.HistoryRecord) error) (covered Ranges, err error) {
 	var run Range
-	broken, number := false, 0
+	broken := false
+	number := 0
 	for _, path := range paths {
 		number++
-		broken, number = broken || oldNumber(path) != number, oldNumber(path)
+		broken = broken || oldNumber(path) != number
+		number = oldNumber(path)
 		whole, err := readOldFile(path, func(r *logv1.HistoryRecord) error {
 			at := oldPosition(r)
 			switch {
 			case r.GetGap():
-				covered, run = covered.With(run), Range{at, at}
+				covered = covered.With(run)
+				run = Range{at, at}
 			case broken:
-				covered, run = covered.With(run), Range{Position{at.Date, at.Index - 1}, at}
+				covered = covered.With(run)
+				run = Range{Position{at.Date, at.Index - 1}, at}
 			}
-			broken, run.Through = false, later(run.Through, at)
+			broken = false
+			run.Through = later(run.Through, at)
 			return visit(r)
 		})
 		if err != nil {
@@ -122,11 +128,13 @@ func readOldFile(path string, visit func(*logv1.HistoryRecord) error) (whole boo
 		return false, err
 	}
 	defer f.Close()
-	in, buf := bufio.NewReaderSize(f, 256<<10), make([]byte, crc32.Size+maxOldRecord)
+	in := bufio.NewReaderSize(f, 256<<10)
+	buf := make([]byte, crc32.Size+maxOldRecord)
 	for {
 		n, err := binary.ReadUvarint(in)
 		if err == nil && n <= maxOldRecord {
-			if _, err = io.ReadFull(in, buf[:crc32.Size+n]); err == io.EOF {
+			_, err = io.ReadFull(in, buf[:crc32.Size+n])
+			if err == io.EOF {
 				err = io.ErrUnexpectedEOF
 			}
 		}
@@ -136,7 +144,8 @@ func readOldFile(path string, visit func(*logv1.HistoryRecord) error) (whole boo
 		if err != nil || n > maxOldRecord {
 			return err == io.EOF, nil
 		}
-		r, body := &logv1.HistoryRecord{}, buf[crc32.Size:crc32.Size+n]
+		r := &logv1.HistoryRecord{}
+		body := buf[crc32.Size : crc32.Size+n]
 		if binary.BigEndian.Uint32(buf) != crc32.Checksum(body, fsm.CRCTable) || r.UnmarshalVT(body) != nil {
 			return false, nil
 		}

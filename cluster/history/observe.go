@@ -67,7 +67,8 @@ type Entry struct {
 func (s *Store) Observe(applied Entry, b *lease.Ledger) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	o, at := &s.observer, Position{b.Calendar(), int64(applied.Index)}
+	o := &s.observer
+	at := Position{b.Calendar(), int64(applied.Index)}
 	cluster, events := applied.Cluster, applied.Events
 	if at.Date == 0 {
 		return // no entry has had a date yet
@@ -96,7 +97,10 @@ func (s *Store) Observe(applied Entry, b *lease.Ledger) {
 	if e.regrouped != nil || len(e.midnights) > 0 {
 		e.live = b.Freeze()
 	}
-	o.at, o.now, o.policies, o.ledger = at, b.Now(), policies, b
+	o.at = at
+	o.now = b.Now()
+	o.policies = policies
+	o.ledger = b
 	if starts || e.live != nil || len(e.capacities)+len(e.outages)+len(e.pollings) > 0 || slices.ContainsFunc(events, isRecorded) {
 		s.enqueue(e)
 	}
@@ -172,12 +176,14 @@ func (o *observer) noteCapacities(e *entry, b *lease.Ledger, tenants []string) {
 		if changed := capacityChanges(o.capacity[tenant], list); len(changed) > 0 {
 			e.capacities = append(e.capacities, capacityAt{e.covers.Through, changed})
 		}
-		if o.capacity[tenant] = list; len(list) == 0 {
+		o.capacity[tenant] = list
+		if len(list) == 0 {
 			delete(o.capacity, tenant)
 		}
 		states := pollingStatesOf(b, tenant)[tenant]
 		e.pollings = append(e.pollings, states.changesFrom(o.polling[tenant], e.covers.Through)...)
-		if o.polling[tenant] = states; len(states) == 0 {
+		o.polling[tenant] = states
+		if len(states) == 0 {
 			delete(o.polling, tenant)
 		}
 	}

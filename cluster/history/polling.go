@@ -34,7 +34,8 @@ func (p polled) compare(o polled) int {
 type pollingStates map[polled]hv1.PollingState
 
 func pollingStatesOf(b *lease.Ledger, tenant string) map[string]pollingStates {
-	tenants, pools := map[string]pollingStates{}, b.PolledPools(tenant)
+	tenants := map[string]pollingStates{}
+	pools := b.PolledPools(tenant)
 	sourceOf := func(p lease.PolledPool) Source {
 		return Source{Tenant: p.Tenant, Vendor: p.Vendor, Mirror: p.Mirror, Server: p.Server}
 	}
@@ -82,7 +83,8 @@ type pollingPeriods map[polled]*[stale + 1]Ranges
 func (periods pollingPeriods) add(records []*hv1.Polling, from, to lease.Date) {
 	ends := map[polled]lease.Date{}
 	for _, x := range slices.Backward(records) {
-		p, date := polledOf(x.Source), lease.Date(x.Date)
+		p := polledOf(x.Source)
+		date := lease.Date(x.Date)
 		if periods[p] == nil {
 			periods[p] = &[stale + 1]Ranges{}
 		}
@@ -156,7 +158,8 @@ func (r *Reader) externalGaps(f *Filter, from, to lease.Date) (gaps []ExternalGa
 		logged := r.logs.of(p.Source).periods()
 		for _, state := range []hv1.PollingState{current, stale} {
 			covered := logged
-			if gap.Stale = state == stale; !gap.Stale {
+			gap.Stale = state == stale
+			if !gap.Stale {
 				covered = r.withLag(logged)
 			}
 			for _, x := range periods[p][state].without(covered) {
@@ -186,7 +189,9 @@ func (r *Reader) Observed(f Filter, gaps []ExternalGap, from, to lease.Date) lea
 // Concerns reports whether an external gap affects a feature that matches a filter.
 func (r *Reader) Concerns(g *ExternalGap, f *Filter) (bool, error) {
 	// A pool whose report named no vendor can have the vendor's name in a log.
-	if f.Tenant != "" && f.Tenant != g.Tenant || f.Vendor != "" && f.Vendor != g.Vendor && g.Vendor != lease.UnknownVendor {
+	otherVendor := f.Vendor != "" && f.Vendor != g.Vendor && g.Vendor != lease.UnknownVendor
+	otherTenant := f.Tenant != "" && f.Tenant != g.Tenant
+	if otherTenant || otherVendor {
 		return false, nil
 	}
 	if f.Feature == "" || g.Feature != "" {

@@ -134,7 +134,8 @@ func (list Ranges) Within(r Range) (parts Ranges) {
 		if x.After.Compare(r.Through) >= 0 {
 			break
 		}
-		if x = x.within(r); !x.empty() {
+		x = x.within(r)
+		if !x.empty() {
 			parts = append(parts, x)
 		}
 	}

@@ -186,7 +186,8 @@ func (r *Reader) logGaps(f *Filter, from, to lease.Date, of ...hv1.Stream) (gaps
 		lacking := r.logs.matching(f).lacking(stream, Dates(from, min(to, r.Now()-logLag)))
 		for _, x := range lacking.without(reported) {
 			from, to := x.Span()
-			denialsOnly, expired := len(of) > 1 && stream == Denials, min(max(r.Deleted[stream], r.expired, from), to)
+			denialsOnly := len(of) > 1 && stream == Denials
+			expired := min(max(r.Deleted[stream], r.expired, from), to)
 			gaps = append(gaps, Gap{from, expired, Expired, denialsOnly}, Gap{expired, to, Missing, denialsOnly})
 		}
 		reported = reported.union(lacking)
@@ -204,7 +205,8 @@ func (r *Reader) recordGaps(f *Filter, from, to lease.Date, of ...hv1.Stream) (g
 		for _, lacking := range r.lacking(stream, r.dates(from, to)) {
 			for _, x := range reported.Lacking(lacking) {
 				g := Gap{Reason: Missing, DenialsOnly: len(of) > 1 && stream == Denials}
-				if g.From, g.To = x.Span(); g.From == g.To {
+				g.From, g.To = x.Span()
+				if g.From == g.To {
 					continue
 				}
 				expired := r.Deleted[stream]
@@ -213,7 +215,8 @@ func (r *Reader) recordGaps(f *Filter, from, to lease.Date, of ...hv1.Stream) (g
 				}
 				if own := r.Covered[stream]; g.From < expired && (len(own) == 0 || g.From < own[0].After.edge()) {
 					gaps = append(gaps, Gap{g.From, min(g.To, expired), Expired, g.DenialsOnly})
-					if g.From = expired; g.From >= g.To {
+					g.From = expired
+					if g.From >= g.To {
 						continue
 					}
 				}

@@ -77,7 +77,8 @@ func (s *Store) floors(st *state) (records byStream[lease.Date], summaries lease
 func (s *Store) setFloors(records byStream[lease.Date], summaries lease.Date) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.floor, s.summaryFloor = records, summaries
+	s.floor = records
+	s.summaryFloor = summaries
 }
 
 // enforceRetention deletes the records that are too old, and then the oldest records until the database fits its limits
@@ -130,7 +131,11 @@ func (s *Store) enforceRetention(ctx context.Context) error {
 	st := m.db.state.Load()
 	floors, _ := s.floors(st)
 	missing := slices.DeleteFunc(st.lacking(Usage, Range{Before(max(floors[Usage], st.Deleted[Usage])), lastCovered(st)}), func(r Range) bool { return Ranges{r}.length() == 0 })
-	s.report(func(status *Status) { status.Bytes, status.Missing, status.OpenEnded = file, missing, st.Started == 0 })
+	s.report(func(status *Status) {
+		status.Bytes = file
+		status.Missing = missing
+		status.OpenEnded = st.Started == 0
+	})
 	return ctx.Err()
 }
 
@@ -147,9 +152,12 @@ func (s *Store) deleteSome(ctx context.Context, used, fits int64) (deleted bool,
 	m := &s.maintainer
 	st := m.db.state.Load()
 	floors, summaryFloor := s.floors(st)
-	size, limits := st.sizes(used), s.limits(st)
+	size := st.sizes(used)
+	limits := s.limits(st)
 	if m.migrating { // only a shortage of disk space can justify deleting records now
-		floors, summaryFloor, limits = byStream[lease.Date]{}, 0, size
+		floors = byStream[lease.Date]{}
+		summaryFloor = 0
+		limits = size
 	}
 	oldest := func(stream hv1.Stream) lease.Date {
 		if list := st.held(stream); len(list) > 0 {
@@ -189,9 +197,11 @@ func (s *Store) deleteSome(ctx context.Context, used, fits int64) (deleted bool,
 		bytes  int64
 		limit  string
 	}
-	older, newer := Denials, Usage
+	older := Denials
+	newer := Usage
 	if oldest(Usage) < oldest(Denials) {
-		older, newer = Usage, Denials
+		older = Usage
+		newer = Denials
 	}
 	const disk = "the free space on the disk"
 	for _, x := range []excess{

@@ -108,7 +108,8 @@ func (s *scanner) eachRecord(query string, args []any, visit func(row) error) er
 		return err
 	}
 	return s.each(query, args, func(r row) error {
-		if s.rows++; s.rows%1024 == 0 {
+		s.rows++
+		if s.rows%1024 == 0 {
 			if err := s.canceled(); err != nil {
 				return err
 			}
@@ -136,17 +137,29 @@ func label[T any](s *scanner, cache map[int64]*T, id int64, query string, decode
 }
 
 func (s *scanner) pool(id int64) (*hv1.Pool, error) {
-	return label(s, s.pools, id, "SELECT tenant, vendor, feature, version, license, paid_by, paid_by_version, mirror, server, polled FROM pools WHERE id = ?", func(r row) *hv1.Pool {
-		return &hv1.Pool{Tenant: r.text(0), Vendor: r.text(1), Feature: r.text(2), Version: r.text(3), License: r.text(4), PaidBy: r.text(5), PaidByVersion: r.text(6),
-			Mirror: r.text(7), Server: r.text(8), Polled: r.bool(9)}
-	})
+	return label(s, s.pools, id, "SELECT tenant, vendor, feature, version, license, paid_by, paid_by_version, mirror, server, polled FROM pools WHERE id = ?",
+		func(r row) *hv1.Pool {
+			return &hv1.Pool{
+				Tenant:        r.text(0),
+				Vendor:        r.text(1),
+				Feature:       r.text(2),
+				Version:       r.text(3),
+				License:       r.text(4),
+				PaidBy:        r.text(5),
+				PaidByVersion: r.text(6),
+				Mirror:        r.text(7),
+				Server:        r.text(8),
+				Polled:        r.bool(9),
+			}
+		})
 }
 
 func (s *scanner) holder(id int64) (*hv1.Holder, error) {
-	return label(s, s.holders, id, "SELECT user, host, project, display, ip, vendor_defined, groups, host_groups, ignore_case FROM holders WHERE id = ?", func(r row) *hv1.Holder {
-		return &hv1.Holder{User: r.text(0), Host: r.text(1), Project: r.text(2), Display: r.text(3), Ip: r.text(4), VendorDefined: r.text(5),
-			Groups: listOf(r.text(6)), HostGroups: listOf(r.text(7)), IgnoreCase: r.bool(8)}
-	})
+	return label(s, s.holders, id, "SELECT user, host, project, display, ip, vendor_defined, groups, host_groups, ignore_case FROM holders WHERE id = ?",
+		func(r row) *hv1.Holder {
+			return &hv1.Holder{User: r.text(0), Host: r.text(1), Project: r.text(2), Display: r.text(3), Ip: r.text(4), VendorDefined: r.text(5),
+				Groups: listOf(r.text(6)), HostGroups: listOf(r.text(7)), IgnoreCase: r.bool(8)}
+		})
 }
 
 func listOf(text string) (list []string) {
@@ -182,8 +195,12 @@ func (s *scanner) leases(columns string, w where, newestFirst bool, visit func(*
 		l := &hv1.Lease{Date: r.int(0), Index: r.int(1), Id: uint64(r.int(2)), Start: r.int(5), Count: int32(r.int(6)),
 			SharedSeat: uint32(r.int(7)), SharedPayment: uint32(r.int(8)), Drawn: int32(r.int(9)), Ending: hv1.Ending(r.int(10))}
 		if columns == leaseColumns {
-			l.Duration, l.Reason, l.Overdraft = r.int(11), uint32(r.int(12)), r.bool(13)
-			l.Wait, l.Session, l.InstanceId = r.int(14), r.bytes(15), r.text(16)
+			l.Duration = r.int(11)
+			l.Reason = uint32(r.int(12))
+			l.Overdraft = r.bool(13)
+			l.Wait = r.int(14)
+			l.Session = r.bytes(15)
+			l.InstanceId = r.text(16)
 		}
 		if l.Pool, l.Holder, err = s.labelsOf(r.int(3), r.int(4)); err != nil {
 			return err
@@ -195,8 +212,23 @@ func (s *scanner) leases(columns string, w where, newestFirst bool, visit func(*
 // denials visits denial and wait records in order. The callback may keep them.
 func (s *scanner) denials(w where, newestFirst bool, visit func(*hv1.Denial) error) error {
 	return s.eachRecord("SELECT * FROM denials WHERE "+w.text+orderBy("event", newestFirst), w.args, func(r row) (err error) {
-		d := &hv1.Denial{Date: r.int(0), Index: r.int(1), Event: r.int(2), Count: int32(r.int(5)), Drawn: int32(r.int(6)), Reason: r.text(7), Final: r.bool(8),
-			Queued: r.int(9), Wait: r.int(10), Session: r.bytes(11), InstanceId: r.text(12), Decided: r.bool(13), Retry: r.bool(14), Served: r.int(15), Capped: r.bool(16)}
+		d := &hv1.Denial{
+			Date:       r.int(0),
+			Index:      r.int(1),
+			Event:      r.int(2),
+			Count:      int32(r.int(5)),
+			Drawn:      int32(r.int(6)),
+			Reason:     r.text(7),
+			Final:      r.bool(8),
+			Queued:     r.int(9),
+			Wait:       r.int(10),
+			Session:    r.bytes(11),
+			InstanceId: r.text(12),
+			Decided:    r.bool(13),
+			Retry:      r.bool(14),
+			Served:     r.int(15),
+			Capped:     r.bool(16),
+		}
 		if d.Pool, d.Holder, err = s.labelsOf(r.int(3), r.int(4)); err != nil {
 			return err
 		}
@@ -263,11 +295,15 @@ func decodeSeries(summary []byte, wanted func(*hv1.Series) bool) (list []*hv1.Se
 			return list, protowire.ParseError(size)
 		}
 		data, _ := protowire.ConsumeBytes(rest[1:size])
-		series, names := &hv1.Series{}, offsetOf(data, seriesTotals)
-		if err = series.UnmarshalVT(data[:names]); err == nil && wanted(series) {
-			list, err = append(list, series), series.UnmarshalVT(data[names:])
+		series := &hv1.Series{}
+		names := offsetOf(data, seriesTotals)
+		err = series.UnmarshalVT(data[:names])
+		if err == nil && wanted(series) {
+			list = append(list, series)
+			err = series.UnmarshalVT(data[names:])
 		}
-		if rest = rest[size:]; err != nil {
+		rest = rest[size:]
+		if err != nil {
 			return nil, err
 		}
 	}
@@ -288,5 +324,6 @@ func offsetOf(message []byte, field protowire.Number) (offset int) {
 // summarized returns the days from a date on that have a summary, with its measure of lacking records.
 func (s *scanner) summarized(from lease.Date) (map[lease.Date]int64, error) {
 	days := map[lease.Date]int64{}
-	return days, s.each("SELECT day, lacking FROM summaries WHERE day >= ? AND part = 0", []any{from}, func(r row) error { days[r.date(0)] = r.int(1); return nil })
+	return days, s.each("SELECT day, lacking FROM summaries WHERE day >= ? AND part = 0",
+		[]any{from}, func(r row) error { days[r.date(0)] = r.int(1); return nil })
 }

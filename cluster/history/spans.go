@@ -74,7 +74,8 @@ func (r *Reader) spans(q spanQuery, visit func(span) error) error {
 		if whole && at.Date >= q.day+Day-1 && len(m.logs) > 0 { // a log's midnight records sort among the last millisecond's
 			parts = []span{s}
 		} else if whole {
-			if visitSince(s.until); failed != nil {
+			visitSince(s.until)
+			if failed != nil {
 				return failed
 			}
 			return visit(s)
@@ -116,7 +117,8 @@ func (r *Reader) spans(q spanQuery, visit func(span) error) error {
 // partsOf returns the parts of a span that count, or reports that all of it counts.
 func (m *mask) partsOf(s span, q *spanQuery) (parts []span, whole bool) {
 	var counted Ranges
-	all, unserved := Dates(s.from, max(s.until, s.from+1)), Ranges(nil)
+	all := Dates(s.from, max(s.until, s.from+1))
+	unserved := Ranges(nil)
 	if s.Index < 0 {
 		counted = m.logged(s.Index).Within(all)
 	} else {
@@ -124,7 +126,8 @@ func (m *mask) partsOf(s span, q *spanQuery) (parts []span, whole bool) {
 		if s.Pool.Polled || !q.jobs {
 			hidden = hidden.union(m.replacedLease(s.Lease))
 		}
-		if unserved = q.unserved; len(hidden)+len(unserved) == 0 {
+		unserved = q.unserved
+		if len(hidden)+len(unserved) == 0 {
 			return nil, true
 		}
 		counted = hidden.Lacking(all)
@@ -132,7 +135,8 @@ func (m *mask) partsOf(s span, q *spanQuery) (parts []span, whole bool) {
 	if len(counted) > 0 && counted[0].After == all.After && s.granted() && unserved.contains(Position{s.from, 0}) {
 		parts = append(parts, span{s.Lease, s.from, s.from, false}) // the checkout still counts
 	}
-	if counted = counted.without(unserved); len(counted) == 1 && counted[0] == all {
+	counted = counted.without(unserved)
+	if len(counted) == 1 && counted[0] == all {
 		return nil, true
 	}
 	for _, x := range counted {

@@ -40,7 +40,8 @@ func (c *conn) close() (err error) {
 }
 
 func (c *conn) bind(query string, args []any) (s driver.Stmt, err error) {
-	if s = c.prepared[query]; s == nil {
+	s = c.prepared[query]
+	if s == nil {
 		if s, err = c.Prepare(query); err != nil {
 			return nil, err
 		}

@@ -124,8 +124,10 @@ type Store struct {
 // entry or snapshot names the cluster. Problems with the files are reported through Status.
 func Open(cfg Config) *Store {
 	r := &cfg.Retention
-	r.RecordDays, r.SummaryDays = cmp.Or(r.RecordDays, DefaultRecordDays), cmp.Or(r.SummaryDays, DefaultSummaryDays)
-	r.UsageMiB, r.DenialsMiB = cmp.Or(r.UsageMiB, DefaultUsageMiB), cmp.Or(r.DenialsMiB, DefaultDenialsMiB)
+	r.RecordDays = cmp.Or(r.RecordDays, DefaultRecordDays)
+	r.SummaryDays = cmp.Or(r.SummaryDays, DefaultSummaryDays)
+	r.UsageMiB = cmp.Or(r.UsageMiB, DefaultUsageMiB)
+	r.DenialsMiB = cmp.Or(r.DenialsMiB, DefaultDenialsMiB)
 	cfg.Logger = cmp.Or(cfg.Logger, hclog.NewNullLogger())
 	if cfg.Wall == nil {
 		cfg.Wall = time.Now

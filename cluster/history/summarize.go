@@ -88,7 +88,8 @@ func (r *Reader) Summarize(q Query, visit func(*Piece) error) (Coverage, error) 
 		}
 		if p != nil {
 			for _, g := range p.Gaps {
-				if g.From, g.To = max(g.From, from), min(g.To, until); g.From < g.To && g.Reason != NotStarted {
+				g.From, g.To = max(g.From, from), min(g.To, until)
+				if g.From < g.To && g.Reason != NotStarted {
 					c.Add(g)
 				}
 			}
@@ -136,12 +137,14 @@ func (r *Reader) piece(q *Query, from, to lease.Date, c *Coverage) (*Piece, erro
 		p, _, err := r.pieceOfSummary(q, head)
 		return p, err
 	}
-	edges, start := q.edges(from, to), r.Start(&q.Filter)
+	edges := q.edges(from, to)
+	start := r.Start(&q.Filter)
 	whole := from <= max(day, start) && to == day+Day
 	aligned := !slices.ContainsFunc(edges, func(e lease.Date) bool { return e%Quarter != 0 && e != start })
 	hasRecords := r.lacking(Usage, Dates(day, day+Day)).length() <= missingUsage(head) && len(r.logs.lacking(Usage, Dates(day, day+Day))) == 0
 	current := head.Lacking <= r.lackingFor(day, r.Now())
-	if hasRecords && !(current && aligned && (whole || q.Steps != nil)) {
+	summaryServes := current && aligned && (whole || q.Steps != nil)
+	if hasRecords && !summaryServes {
 		return r.pieceOfRecords(q, from, to)
 	}
 	p, exact, err := r.pieceOfSummary(q, head)
@@ -156,7 +159,8 @@ func (r *Reader) piece(q *Query, from, to lease.Date, c *Coverage) (*Piece, erro
 	case q.Steps != nil:
 		c.Rounded = c.Rounded || !aligned
 	case !whole:
-		if c.Rounded = true; from > max(noon, start) || to <= max(noon, start) {
+		c.Rounded = true
+		if from > max(noon, start) || to <= max(noon, start) {
 			return nil, nil
 		}
 	}
@@ -227,13 +231,15 @@ func (r *Reader) pieceOfSummary(q *Query, head *hv1.Summary) (p *Piece, exact bo
 		}
 		p.Gaps = append(p.Gaps, gap)
 	}
-	scope, exact := q.Scope, true
+	scope := q.Scope
+	exact = true
 	if q.Vendor+q.Feature != "" {
 		scope = EachFeature
 	}
 	for _, part := range q.Parts {
 		list, err := r.series(day, part, func(s *hv1.Series) bool {
-			return scopeOf(s) == scope && q.matchesFeature(s.Tenant, s.Vendor, s.Feature) && (scope == q.Scope || s.Version == "")
+			inScope := scopeOf(s) == scope && (scope == q.Scope || s.Version == "")
+			return inScope && q.matchesFeature(s.Tenant, s.Vendor, s.Feature)
 		})
 		if err != nil {
 			return nil, false, err
@@ -248,7 +254,8 @@ func (r *Reader) pieceOfSummary(q *Query, head *hv1.Summary) (p *Piece, exact bo
 				exact = len(matching) == 0
 			}
 			for _, s := range list {
-				s.Vendor, s.Feature = "", ""
+				s.Vendor = ""
+				s.Feature = ""
 			}
 		}
 		p.Series[part] = list
@@ -271,7 +278,8 @@ func (r *Reader) pieceOfRecords(q *Query, from, to lease.Date) (*Piece, error) {
 	if err := r.eachDenial(from, to, &q.Filter, true, func(d *hv1.Denial) error { t.addDenial(d); return nil }); err != nil {
 		return nil, err
 	}
-	p.Series, p.Gaps = t.finish(), append(p.Gaps, r.logGaps(&q.Filter, from, to, Usage, Denials)...)
+	p.Series = t.finish()
+	p.Gaps = append(p.Gaps, r.logGaps(&q.Filter, from, to, Usage, Denials)...)
 	return p, nil
 }
 
@@ -282,7 +290,8 @@ func (r *Reader) tallyUsage(q *Query, from, to lease.Date, scopes []Scope) (*tal
 		return nil, nil, err
 	}
 	p := &Piece{Edges: q.edges(from, to), Gaps: append(r.beforeStart(from), gaps...)}
-	day, f := DayOf(from), &q.Filter
+	day := DayOf(from)
+	f := &q.Filter
 	p.window = newWindow(p.Edges, p.Gaps, r.logs.overlapping(from, to).matching(f).held(Usage))
 	t := newTally(p.window, f, q.Parts, scopes)
 	if slices.Contains(q.Parts, hv1.Part_PART_TIMELINE) {
@@ -328,7 +337,8 @@ func (r *Reader) summarizeDay(d *database, day lease.Date, final bool) error {
 			decided = nil
 		}
 		for _, x := range decided {
-			if err := u.run("UPDATE denials SET decided = 1, retry = ?, served = ? WHERE (date, log_index, event) = (?, ?, ?)", x.Retry, x.Served, x.Date, x.Index, x.Event); err != nil {
+			if err := u.run("UPDATE denials SET decided = 1, retry = ?, served = ? WHERE (date, log_index, event) = (?, ?, ?)",
+				x.Retry, x.Served, x.Date, x.Index, x.Event); err != nil {
 				return err
 			}
 		}
@@ -336,10 +346,12 @@ func (r *Reader) summarizeDay(d *database, day lease.Date, final bool) error {
 		return nil
 	}
 	err = r.decide(day, day+Day, r.attemptsOf(day, day+Day, &Filter{}, false), func(x *hv1.Denial) error {
-		if t.addDenial(x); !final {
+		t.addDenial(x)
+		if !final {
 			return nil
 		}
-		if decided = append(decided, x); len(decided) < batchRows {
+		decided = append(decided, x)
+		if len(decided) < batchRows {
 			return nil
 		}
 		return d.update(store)
@@ -363,7 +375,8 @@ func (r *Reader) summarizeDay(d *database, day lease.Date, final bool) error {
 		}
 		head.Gaps = append(head.Gaps, gap)
 	}
-	parts, series := []*hv1.Summary{head}, t.finish()
+	parts := []*hv1.Summary{head}
+	series := t.finish()
 	for _, part := range allParts {
 		parts = append(parts, &hv1.Summary{Day: head.Day, Part: part, Lacking: head.Lacking, Series: series[part]})
 	}

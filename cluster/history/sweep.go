@@ -36,7 +36,8 @@ type share struct {
 
 // addSpan counts a span. Spans must be added in descending order of their ends.
 func (t *tally) addSpan(s span) {
-	from, until := max(s.from, t.from()), min(s.until, t.to())
+	from := max(s.from, t.from())
+	until := min(s.until, t.to())
 	t.sweepTo(until)
 	granted := s.granted() && s.from >= t.from()
 	t.addLeg(s, poolUse{pool: s.Pool}, s.Count, s.SharedSeat, from, until, granted)
@@ -60,7 +61,8 @@ func (t *tally) addLeg(s span, use poolUse, count int32, shared uint32, from, un
 			*t.value(&c.line.Granted, t.stepAt(from)) += l.count
 		}
 		if length <= 0 { // the lease ended in the millisecond of its grant, or lies in a gap
-			if c.total.Peak = max(c.total.Peak, l.count); c.line != nil {
+			c.total.Peak = max(c.total.Peak, l.count)
+			if c.line != nil {
 				c.line.notePeak(t.window, t.stepAt(from), l.count, from)
 			}
 		}
@@ -94,7 +96,8 @@ func (t *tally) sweepTo(date lease.Date) {
 		}
 		t.settle(sh, at)
 		sh.legs = slices.DeleteFunc(sh.legs, func(x *leg) bool { return x == l })
-		if t.changeLevels(l, sh.legs, at, -1); len(sh.legs) == 0 {
+		t.changeLevels(l, sh.legs, at, -1)
+		if len(sh.legs) == 0 {
 			delete(t.shares, l.key)
 		}
 	})
@@ -126,7 +129,8 @@ func (t *tally) settle(sh *share, date lease.Date) {
 	if len(sh.legs) > 0 && date < sh.at {
 		var seats, sum, before int64
 		for _, l := range sh.legs {
-			seats, sum = max(seats, l.count), sum+l.count
+			seats = max(seats, l.count)
+			sum += l.count
 		}
 		whole := seats * t.time(date, sh.at)
 		for _, l := range sh.legs {

@@ -109,14 +109,16 @@ func (t *tally) seriesOf(u poolUse) []*series {
 	if !t.filter.matchesFeature(p.Tenant, p.Vendor, feature) {
 		return nil
 	}
-	tenant, unlicensed := p.Tenant, p.Vendor == ""
+	tenant := p.Tenant
+	unlicensed := p.Vendor == ""
 	if unlicensed && len(t.series) >= MaxKeys {
 		feature = Other
 	}
 	for _, scope := range t.scopes {
 		for _, part := range t.parts {
 			add := func(k seriesKey) {
-				if k.part = part; t.series[k] == nil {
+				k.part = part
+				if t.series[k] == nil {
 					t.series[k] = &series{k, scope, map[string]*cell{}}
 				}
 				list = append(list, t.series[k])
@@ -222,11 +224,14 @@ func (t *tally) addCapacities() func(*hv1.Capacity) error {
 
 // addDenial counts a denied attempt, which must have its verdict, or a wait in the queue.
 func (t *tally) addDenial(d *hv1.Denial) {
-	waited, short := d.Queued != 0, usage.LacksSeats(lease.Reason(d.Reason))
-	if waited && (d.Capped || d.Reason != "" && lease.Reason(d.Reason) != lease.Left) {
+	waited := d.Queued != 0
+	short := usage.LacksSeats(lease.Reason(d.Reason))
+	denied := d.Reason != "" && lease.Reason(d.Reason) != lease.Left
+	if waited && (d.Capped || denied) {
 		return // more seats would not have helped, or the wait also has a denial record
 	}
-	unmet, step := !waited && Unmet(d), t.stepAt(lease.Date(d.Date))
+	unmet := !waited && Unmet(d)
+	step := t.stepAt(lease.Date(d.Date))
 	if waited {
 		step = t.stepAt(lease.Date(d.Queued))
 	}

@@ -30,7 +30,8 @@ func newWindow(edges []lease.Date, gaps []Gap, logged Ranges) *window {
 		}
 	}
 	unlogged := unknown.without(logged)
-	w.unserved, unknown = unknown.without(unlogged), unlogged
+	w.unserved = unknown.without(unlogged)
+	unknown = unlogged
 	for _, x := range unknown {
 		from, to := x.Span()
 		w.bounds = append(w.bounds, from, to)
@@ -40,7 +41,8 @@ func newWindow(edges []lease.Date, gaps []Gap, logged Ranges) *window {
 	w.known = make([]lease.Date, len(w.bounds))
 	for i, from := range w.bounds[:len(w.bounds)-1] {
 		w.step = append(w.step, w.stepAt(from))
-		if w.known[i+1] = w.known[i]; !unknown.contains(Position{from, 0}) {
+		w.known[i+1] = w.known[i]
+		if !unknown.contains(Position{from, 0}) {
 			w.known[i+1] += w.bounds[i+1] - from
 		}
 	}
@@ -90,13 +92,15 @@ func (w *window) value(list *[]int64, step int) *int64 {
 func (l *timeline) sweepTo(w *window, date lease.Date, level int64) {
 	for l.at > date && level > 0 {
 		slot := intervalAt(w.bounds, l.at-1)
-		from, seats := max(date, w.bounds[slot]), int64(0)
+		from := max(date, w.bounds[slot])
+		seats := int64(0)
 		for l.capacity > 0 && lease.Date(l.Capacity[l.capacity-1].Date) >= l.at {
 			l.capacity--
 		}
 		if l.capacity > 0 {
 			c := l.Capacity[l.capacity-1]
-			from, seats = max(from, lease.Date(c.Date)), c.Seats
+			from = max(from, lease.Date(c.Date))
+			seats = c.Seats
 		}
 		if w.known[slot+1] > w.known[slot] {
 			length := int64(l.at - from)
@@ -114,7 +118,8 @@ func (l *timeline) sweepTo(w *window, date lease.Date, level int64) {
 
 func (l *timeline) notePeak(w *window, step int, level int64, at lease.Date) {
 	peak := w.value(&l.Peaks, step)
-	*peak, l.LastUse = max(*peak, level), max(l.LastUse, int64(at))
+	*peak = max(*peak, level)
+	l.LastUse = max(l.LastUse, int64(at))
 }
 
 // setCapacity records the licensed seats from a date on. Calls must be in order of time, and before the sweep.

@@ -183,7 +183,8 @@ func (s *scanner) newChunker(cluster string, stream hv1.Stream, send func(*Chunk
 }
 
 func (c *chunker) added() error {
-	if c.rows++; c.rows < batchRows {
+	c.rows++
+	if c.rows < batchRows {
 		return nil
 	}
 	return c.flush()
@@ -191,7 +192,8 @@ func (c *chunker) added() error {
 
 func (c *chunker) flush() error {
 	full := c.Chunk
-	c.Chunk, c.rows = c.empty(), 0
+	c.Chunk = c.empty()
+	c.rows = 0
 	c.Log = full.Log
 	return c.send(full)
 }
@@ -208,7 +210,8 @@ func (s *scanner) export(cluster string, sel Selection, send func(*Chunk) error)
 		}
 		return c.flush()
 	}
-	if sel.Stream != Usage && sel.Stream != Denials && (sel.Log == 0 || sel.Stream != 0) {
+	wholeLog := sel.Log != 0 && sel.Stream == 0
+	if sel.Stream != Usage && sel.Stream != Denials && !wholeLog {
 		return fmt.Errorf("unknown stream %d", sel.Stream)
 	}
 	if sel.Log != 0 {
@@ -246,7 +249,8 @@ func (s *scanner) exportRange(c *chunker, w where) error {
 // since midnight is not recorded yet. They must be imported before the usage records that end at the view's position.
 func ExportLive(v View, send func(*Chunk) error) error {
 	var convert converter
-	c, at := (&scanner{}).newChunker(v.Cluster, Usage, send), v.Position()
+	c := (&scanner{}).newChunker(v.Cluster, Usage, send)
+	at := v.Position()
 	for e := range v.Ledger.LiveLeases {
 		if e.StartDate >= at.Date {
 			continue
@@ -328,17 +332,29 @@ func CheckChunk(c *Chunk) error {
 	badPolling := func(p *hv1.Polling) bool {
 		return p.Source == nil || !validDate(p.Date) || p.State < notPolled || p.State > stale
 	}
-	ok := validDate(c.Started, c.SampleUntil, c.Migrated, c.Completes.GetAfterDate(), c.Completes.GetThroughDate()) &&
-		(c.Stream == Usage && c.Denials == nil || c.Stream == Denials && len(c.Leases)+len(c.Capacities)+len(c.Outages)+len(c.Pollings) == 0 ||
-			c.Stream == 0 && (c.Completes == nil || c.Log != nil) && len(c.Leases)+len(c.Denials) == 0) &&
-		validLog(c) && !slices.ContainsFunc(c.Pollings, badPolling) &&
-		!slices.ContainsFunc(c.Leases, func(l *hv1.Lease) bool {
-			return l.Pool == nil || l.Holder == nil || l.Count < 1 || l.Drawn < 0 || !validDate(l.Date, l.Start)
-		}) &&
-		!slices.ContainsFunc(c.Denials, func(d *hv1.Denial) bool { return d.Pool == nil || d.Holder == nil || !validDate(d.Date) }) &&
-		!slices.ContainsFunc(c.Capacities, func(x *hv1.Capacity) bool { return x.Pool == nil || !validDate(x.Date) })
+	badLease := func(l *hv1.Lease) bool {
+		return l.Pool == nil || l.Holder == nil || l.Count < 1 || l.Drawn < 0 || !validDate(l.Date, l.Start)
+	}
+	badDenial := func(d *hv1.Denial) bool { return d.Pool == nil || d.Holder == nil || !validDate(d.Date) }
+	badCapacity := func(x *hv1.Capacity) bool { return x.Pool == nil || !validDate(x.Date) }
+	var fitsStream bool
+	switch c.Stream {
+	case Usage:
+		fitsStream = c.Denials == nil
+	case Denials:
+		fitsStream = len(c.Leases)+len(c.Capacities)+len(c.Outages)+len(c.Pollings) == 0
+	case 0:
+		fitsStream = (c.Completes == nil || c.Log != nil) && len(c.Leases)+len(c.Denials) == 0
+	}
+	validDates := validDate(c.Started, c.SampleUntil, c.Migrated, c.Completes.GetAfterDate(), c.Completes.GetThroughDate())
+	ok := validDates && fitsStream && validLog(c) &&
+		!slices.ContainsFunc(c.Pollings, badPolling) &&
+		!slices.ContainsFunc(c.Leases, badLease) &&
+		!slices.ContainsFunc(c.Denials, badDenial) &&
+		!slices.ContainsFunc(c.Capacities, badCapacity)
 	for i, s := range c.Summaries {
-		ok = ok && len(c.Summaries) == len(allParts)+1 && int(s.Part) == i && s.Day == c.Summaries[0].Day && s.Day > 0 && validDate(s.Day) && lease.Date(s.Day)%Day == 0
+		ok = ok && len(c.Summaries) == len(allParts)+1 && int(s.Part) == i && s.Day == c.Summaries[0].Day
+		ok = ok && s.Day > 0 && validDate(s.Day) && lease.Date(s.Day)%Day == 0
 		ok = ok && !slices.ContainsFunc(s.Pollings, badPolling)
 		for _, x := range s.Series {
 			l := x.GetTimeline()
@@ -358,7 +374,8 @@ func CheckChunk(c *Chunk) error {
 // noteSource adopts what a chunk says about the history as a whole.
 func (u *update) noteSource(c *Chunk) {
 	u.noteStart(lease.Date(c.Started))
-	u.SampleUntil, u.Migrated = max(u.SampleUntil, lease.Date(c.SampleUntil)), max(u.Migrated, lease.Date(c.Migrated))
+	u.SampleUntil = max(u.SampleUntil, lease.Date(c.SampleUntil))
+	u.Migrated = max(u.Migrated, lease.Date(c.Migrated))
 	if len(c.Summaries) > 0 { // the records of this day will not follow if the source has deleted them
 		end := lease.Date(c.Summaries[0].Day) + Day
 		u.Deleted[Usage] = max(u.Deleted[Usage], min(end, lease.Date(c.UsageDeleted)))

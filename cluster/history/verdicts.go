@@ -34,7 +34,8 @@ func (r *Reader) eachDenial(from, to lease.Date, f *Filter, payers bool, visit f
 	}
 	return r.decide(from, to, w, func(d *hv1.Denial) error {
 		p := d.Pool
-		if (f.matchesFeature(p.Tenant, p.Vendor, p.Feature) || payers && f.matchesFeature(p.Tenant, p.Vendor, p.PaidBy)) && f.matchesHolder(d.Holder) {
+		featureMatches := f.matchesFeature(p.Tenant, p.Vendor, p.Feature) || payers && f.matchesFeature(p.Tenant, p.Vendor, p.PaidBy)
+		if featureMatches && f.matchesHolder(d.Holder) {
 			return visit(d)
 		}
 		return nil
@@ -54,7 +55,8 @@ func (r *Reader) decide(from, to lease.Date, denied where, visit func(*hv1.Denia
 	var failed error
 	demand := usage.NewDemand(func(d *hv1.Denial, v usage.Verdict) {
 		if date := lease.Date(d.Date); from <= date && date < to && failed == nil {
-			d.Retry, d.Served = v.Retry, int64(v.Served)
+			d.Retry = v.Retry
+			d.Served = int64(v.Served)
 			failed = visit(d)
 		}
 	})
@@ -77,7 +79,8 @@ func (r *Reader) decide(from, to lease.Date, denied where, visit func(*hv1.Denia
 	var held starts[span]
 	begin := func(at lease.Date, s span) {
 		a := attemptOf(at, s.Pool, s.Holder, s.Count, s.Session, s.InstanceId)
-		if demand.Holding(&a, -1); s.granted() {
+		demand.Holding(&a, -1)
+		if s.granted() {
 			demand.Granted(&a)
 		}
 	}

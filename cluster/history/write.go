@@ -38,7 +38,8 @@ func (s *Store) enqueue(e entry) {
 		b.dropped = true
 		return
 	}
-	b.entries, b.events = append(b.entries, e), b.events+len(e.events)+1
+	b.entries = append(b.entries, e)
+	b.events = b.events + len(e.events) + 1
 	switch {
 	case b.events >= writeAt:
 		wake(s.writeDue)
@@ -126,7 +127,8 @@ func (s *Store) write(entries []entry, durable bool, convert *converter) (failed
 		if isDamage(err) { // the second attempt goes to a new database
 			err = s.writeTo(entries[0].cluster, entries[:n], durable, convert)
 		}
-		entries, failed = entries[n:], cmp.Or(failed, err)
+		entries = entries[n:]
+		failed = cmp.Or(failed, err)
 	}
 	return failed
 }
@@ -140,8 +142,10 @@ func (s *Store) reportWrite(err error) {
 	if err != nil || s.writeFailed {
 		s.revision.Add(1) // there is a gap to fetch
 	}
-	if s.writeFailed = err != nil; s.writeFailed {
-		s.status.WriteError, s.failedAt = err, s.cfg.Wall()
+	s.writeFailed = err != nil
+	if s.writeFailed {
+		s.status.WriteError = err
+		s.failedAt = s.cfg.Wall()
 	}
 }
 

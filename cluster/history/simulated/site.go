@@ -93,7 +93,8 @@ func (s *Site) entry(passed, served time.Duration, cmd lease.Command) lease.Repl
 	s.index++
 	s.ledger.Advance(s.ledger.Now().Add(served), lease.Date(s.date.Add(passed.Milliseconds())))
 	reply := s.ledger.Apply(s.index, cmd)
-	events, recounted := s.ledger.TakeEvents(), s.ledger.TakeRecounted()
+	events := s.ledger.TakeEvents()
+	recounted := s.ledger.TakeRecounted()
 	for _, store := range s.stores {
 		store.Observe(history.Entry{Cluster: s.cluster, Index: s.index, Events: events, Recounted: recounted}, s.ledger)
 	}

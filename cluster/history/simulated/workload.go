@@ -81,7 +81,9 @@ func (s *Site) Install(l lease.License) *lease.Refusal {
 
 // Run serves workloads until a time, at which all of their leases have ended. The same seed gives the same requests.
 func (s *Site) Run(ctx context.Context, until time.Time, seed uint64, workloads []Workload) error {
-	random, due, entries := rand.New(rand.NewPCG(seed, 0)), &agenda{}, 0
+	random := rand.New(rand.NewPCG(seed, 0))
+	due := &agenda{}
+	entries := 0
 	for s.Now().Before(until) {
 		hour := s.Now()
 		end := hour.Truncate(time.Hour).Add(time.Hour)
@@ -98,12 +100,14 @@ func (s *Site) Run(ctx context.Context, until time.Time, seed uint64, workloads 
 		for due.Len() > 0 && ((*due)[0].at.Before(end) || end.Equal(until)) {
 			a := heap.Pop(due).(action)
 			if a.at.After(until) {
-				a.at, a.retries = until, -1
+				a.at = until
+				a.retries = -1
 			}
 			if next, more := s.perform(a, random); more {
 				heap.Push(due, next)
 			}
-			if entries++; entries%settleEvery == 0 {
+			entries++
+			if entries%settleEvery == 0 {
 				s.settle()
 			}
 		}
@@ -118,7 +122,8 @@ func (s *Site) Run(ctx context.Context, until time.Time, seed uint64, workloads 
 
 // perform applies an action, and returns the one that follows from it.
 func (s *Site) perform(a action, random *rand.Rand) (next action, more bool) {
-	w, wait := a.workload, a.at.Sub(s.Now()).Truncate(time.Millisecond)
+	w := a.workload
+	wait := a.at.Sub(s.Now()).Truncate(time.Millisecond)
 	switch {
 	case a.holds != lease.Ref{}:
 		if random.IntN(revokedOneIn) == 0 {
@@ -142,10 +147,12 @@ func (s *Site) perform(a action, random *rand.Rand) (next action, more bool) {
 	a.request = &request
 	if reply := s.ApplyAfter(wait, request); reply.Refusal == nil {
 		length := time.Duration(float64(w.Length) * (random.ExpFloat64() + random.ExpFloat64()) / 2)
-		a.at, a.holds = a.at.Add(min(length, maxLength)), reply.Leases[0].Ref
+		a.at = a.at.Add(min(length, maxLength))
+		a.holds = reply.Leases[0].Ref
 		return a, true
 	}
-	a.at, a.retries = a.at.Add(time.Minute+time.Duration(random.Int64N(int64(6*time.Minute)))), a.retries-1
+	a.at = a.at.Add(time.Minute + time.Duration(random.Int64N(int64(6*time.Minute))))
+	a.retries--
 	return a, a.retries >= 0
 }
 
