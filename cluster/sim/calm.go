@@ -213,7 +213,8 @@ func (w *world) watchTime(ctx context.Context) {
 		w.mu.Lock()
 		now := look{w.monitor.epochIndex, w.report.Entries - w.report.Stale, w.monitor.now}
 		if last.epoch != 0 && now.epoch == last.epoch && now.entries > last.entries+cluster.DefaultEntriesInFlight && now.now == last.now {
-			w.fail("C11", "cluster time is stuck at %v, although the leader that took over at index %d committed %d entries in %v", now.now, now.epoch, now.entries-last.entries, every)
+			w.fail("C11", "cluster time is stuck at %v, although the leader that took over at index %d committed %d entries in %v",
+				now.now, now.epoch, now.entries-last.entries, every)
 		}
 		last = now
 		w.mu.Unlock()
@@ -274,7 +275,8 @@ func (w *world) durable() {
 		have := 0
 		for _, n := range w.nodes {
 			t, logged := n.store().entry(index)
-			if logged && t == term || !logged && n.store().covers(index) {
+			inLog := logged && t == term
+			if inLog || !logged && n.store().covers(index) {
 				have++
 			}
 		}

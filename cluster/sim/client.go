@@ -461,7 +461,8 @@ func (c *client) send(ctx context.Context, cmd lease.Command) (cluster.Applied, 
 	answers := make(chan answer, 1)
 	go c.deliver(target, cmd, answers)
 	if c.chance(4) {
-		late, again := c.upTo(maxDuplicateDelay), c.w.nodes[c.intn(len(c.w.nodes))]
+		late := c.upTo(maxDuplicateDelay)
+		again := c.w.nodes[c.intn(len(c.w.nodes))]
 		go func() {
 			time.Sleep(late)
 			c.deliver(again, cmd, make(chan answer, 1))

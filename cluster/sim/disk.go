@@ -94,7 +94,10 @@ func (d *disk) content() *disk {
 }
 
 // lie makes the disk acknowledge writes before they are durable.
-func (d *disk) lie() { d.lying, d.synced = true, d.content() }
+func (d *disk) lie() {
+	d.lying = true
+	d.synced = d.content()
+}
 
 // arm schedules a power failure during the nth write from now.
 func (d *disk) arm(n int, o outcome, then func()) {
@@ -216,7 +219,8 @@ func (d *disk) DeleteRange(lo, hi uint64) error {
 			d.high = from - 1
 		}
 		if d.low > d.high {
-			d.low, d.high = 0, 0
+			d.low = 0
+			d.high = 0
 		}
 	})
 	return nil
@@ -295,7 +299,8 @@ func (s *sink) Close() error {
 		return nil
 	}
 	s.closed = true
-	s.snap.data, s.snap.meta.Size = s.Bytes(), int64(s.Len())
+	s.snap.data = s.Bytes()
+	s.snap.meta.Size = int64(s.Len())
 	// Writing a snapshot has two parts: the content, and the rename that commits it.
 	s.d.write(2, func(k int) {
 		if k < 2 || slices.Contains(s.d.snaps, s.snap) { // after a power failure, write calls this function a second time

@@ -74,7 +74,8 @@ func newMonitor(w *world) monitor {
 	for _, e := range append(simLicense(1).Entitlements, ruledEntitlements()...) {
 		profiles[e.Feature] = e.Profile
 	}
-	profiles["paint"], profiles["post"] = profiles["studio"], profiles["studio"]
+	profiles["paint"] = profiles["studio"]
+	profiles["post"] = profiles["studio"]
 	return monitor{
 		promised: newPromises(),
 		w:        w, first: map[uint64]entryResult{}, at: map[string]uint64{}, tokens: map[seat]lease.Token{},
@@ -141,7 +142,9 @@ func (m *monitor) step(l *raft.Log, s *step) {
 func (m *monitor) epoch(l *raft.Log, e *logv1.Entry, o fsm.Outcome) {
 	if e.Lead != nil {
 		m.epochIndex, m.epochTerm = l.Index, l.Term
-		m.base, m.baseReal, m.epochStart = o.Now, m.w.real(), o.Now
+		m.base = o.Now
+		m.baseReal = m.w.real()
+		m.epochStart = o.Now
 		m.w.report.Epochs++
 		m.w.note("epoch %d: %s leads in term %d at T=%.3fs", l.Index, e.Lead.Node, l.Term, o.Now.Sub(0).Seconds())
 		return
@@ -151,7 +154,8 @@ func (m *monitor) epoch(l *raft.Log, e *logv1.Entry, o fsm.Outcome) {
 		m.w.report.Stale++
 	}
 	if stale != o.Stale {
-		m.w.fail("C5", "entry %d from the leader that took over at index %d (term %d) was wrongly accepted or rejected; the current leader took over at index %d (term %d)", l.Index, e.Epoch, l.Term, m.epochIndex, m.epochTerm)
+		m.w.fail("C5", "entry %d from the leader that took over at index %d (term %d) was wrongly accepted or rejected; the current leader took over at index %d (term %d)",
+			l.Index, e.Epoch, l.Term, m.epochIndex, m.epochTerm)
 	}
 	if stale && o.StateHash != m.first[l.Index-1].hash && m.first[l.Index-1].hash != [32]byte{} {
 		m.w.fail("C5", "entry %d from a former leader changed the state", l.Index)
@@ -245,7 +249,8 @@ func (m *monitor) account(s *logv1.SessionRef) *account {
 	case s.Incarnation < a.incarnation:
 		m.w.fail("I2", "a request from process %d of session %s took effect after process %d had taken over the session", s.Incarnation, id, a.incarnation)
 	case s.Incarnation > a.incarnation:
-		a.incarnation, a.seq = s.Incarnation, 0
+		a.incarnation = s.Incarnation
+		a.seq = 0
 	}
 	return a
 }
@@ -317,7 +322,8 @@ func (m *monitor) expired(l *raft.Log, c *logv1.Expire) {
 		return
 	}
 	if a := m.session(x.Session); c.Ref.Token != uint64(x.Token) || c.Rev != a.rev && m.promised.terms[x.ID].kind == ordinary {
-		m.w.fail("L4", "entry %d: lease %d was reclaimed with fencing token %d and revision %d, but it has token %d and revision %d", l.Index, x.ID, c.Ref.Token, c.Rev, x.Token, a.rev)
+		m.w.fail("L4", "entry %d: lease %d was reclaimed with fencing token %d and revision %d, but it has token %d and revision %d",
+			l.Index, x.ID, c.Ref.Token, c.Rev, x.Token, a.rev)
 	}
 	if due := m.due(x); m.now < due {
 		m.w.fail("L4", "entry %d: lease %d was reclaimed %v early", l.Index, x.ID, due.Sub(m.now))
@@ -385,7 +391,8 @@ func (m *monitor) capacity(v *view) {
 		if over > m.overused[p.Feature] && most >= m.totals[p.Feature] {
 			m.w.fail("L1", "feature %s: %d of %d seats in use", p.Feature, p.InUse, most)
 		}
-		m.overused[p.Feature], m.totals[p.Feature] = over, most
+		m.overused[p.Feature] = over
+		m.totals[p.Feature] = most
 	}
 }
 
@@ -466,7 +473,9 @@ func (w *world) answered(cmd lease.Command, a cluster.Applied, err error) {
 		return
 	}
 	var other *cluster.NotLeaderError
-	if c, ok := cmd.(lease.Checkout); ok && (errors.As(err, &other) || errors.Is(err, cluster.ErrNotApplied) || errors.Is(err, cluster.ErrOverloaded) || errors.Is(err, cluster.ErrStopped)) {
+	notApplied := errors.As(err, &other) || errors.Is(err, cluster.ErrNotApplied) ||
+		errors.Is(err, cluster.ErrOverloaded) || errors.Is(err, cluster.ErrStopped)
+	if c, ok := cmd.(lease.Checkout); ok && notApplied {
 		w.refused[c.InstanceID] = true
 		if w.monitor.attempts[c.InstanceID] {
 			w.fail("R1", "a checkout failed with %q although it had been applied", err)

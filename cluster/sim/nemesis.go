@@ -348,7 +348,8 @@ func (w *world) strayEntry(entry []byte) []byte {
 	}
 	w.handed++
 	if w.handed%17 == 1 {
-		w.stray, w.strayEpoch = bytes.Clone(entry), w.monitor.epochIndex
+		w.stray = bytes.Clone(entry)
+		w.strayEpoch = w.monitor.epochIndex
 	}
 	if w.strayEpoch != w.monitor.epochIndex && w.handed%5 == 0 {
 		return w.stray

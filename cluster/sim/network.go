@@ -60,14 +60,16 @@ func (n *network) setCut(from, to string, cut bool) {
 func (n *network) setDelayAndLoss(delay time.Duration, loss float64) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.delay, n.loss = delay, loss
+	n.delay = delay
+	n.loss = loss
 }
 
 func (n *network) heal() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	clear(n.cut)
-	n.delay, n.loss = 0, 0
+	n.delay = 0
+	n.loss = 0
 }
 
 func (n *network) end(name string) *endpoint {
@@ -138,7 +140,8 @@ func (e *endpoint) TimeoutNow(_ raft.ServerID, to raft.ServerAddress, req *raft.
 	return roundTrip(e, string(to), req, nil, resp)
 }
 
-func (e *endpoint) InstallSnapshot(_ raft.ServerID, to raft.ServerAddress, req *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader) error {
+func (e *endpoint) InstallSnapshot(_ raft.ServerID, to raft.ServerAddress, req *raft.InstallSnapshotRequest,
+	resp *raft.InstallSnapshotResponse, data io.Reader) error {
 	body, err := io.ReadAll(data)
 	if err != nil {
 		return err

@@ -99,7 +99,8 @@ func (n *node) start() {
 		Fatal: func(reason string) { n.fatal(r, reason) },
 	}
 	if e := n.w.cfg.snapshotEvery; e > 0 {
-		cfg.SnapshotThreshold, cfg.SnapshotInterval = e, 2*time.Second
+		cfg.SnapshotThreshold = e
+		cfg.SnapshotInterval = 2 * time.Second
 	}
 	c, err := cluster.New(cfg, cluster.Parts{
 		ID: string(n.id()), LogStore: d, StableStore: d, Snapshots: snapshots{d}, Transport: r.end,
@@ -148,7 +149,9 @@ func (n *node) crash(why string, down time.Duration) {
 	if r != nil {
 		r.end.Close() // close the network first, so that no response is sent for a discarded write
 	}
-	n.disk, n.stoppedUntil, n.slowHandOver = n.disk.fork(), time.Time{}, 0
+	n.disk = n.disk.fork()
+	n.stoppedUntil = time.Time{}
+	n.slowHandOver = 0
 	n.downUntil = time.Now().Add(down)
 	n.mu.Unlock()
 	if r == nil {
@@ -228,7 +231,9 @@ func (n *node) pause() {
 func (n *node) resume() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.stoppedUntil, n.slowHandOver, n.wallStep = time.Time{}, 0, 0
+	n.stoppedUntil = time.Time{}
+	n.slowHandOver = 0
+	n.wallStep = 0
 }
 
 // handOver delays an encoded entry on its way to Raft, to simulate slow goroutine scheduling. The entry may then arrive

@@ -37,7 +37,8 @@ func ruledEntitlements() []lease.Entitlement {
 	field := lease.Entitlement{Feature: "field", Version: "1", Count: 3, Serial: "5", Profile: quick}
 	field.BorrowHours = 24
 	draft := lease.Entitlement{Feature: "draft", Version: "1", Serial: "7", Profile: usual}
-	draft.Uncounted, draft.Draw = true, lease.Draw{Of: "units", Cost: draftCost, Per: 1}
+	draft.Uncounted = true
+	draft.Draw = lease.Draw{Of: "units", Cost: draftCost, Per: 1}
 	return []lease.Entitlement{
 		field,
 		{Feature: "units", Version: "1", Count: 6, Serial: "6", Profile: usual},

@@ -89,7 +89,8 @@ func (m *monitor) begin(s *step) {
 
 // ruleCommand updates the model's policy, license and lease terms from a command.
 func (m *monitor) ruleCommand(l *raft.Log, pb *logv1.Command, r lease.Reply) {
-	done, h := r.Refusal == nil, &m.promised.now
+	done := r.Refusal == nil
+	h := &m.promised.now
 	switch k := pb.Kind.(type) {
 	case *logv1.Command_Checkout:
 		if !done && r.Refusal.Reason == lease.InQueue {
@@ -143,14 +144,17 @@ func (m *monitor) ruleCommand(l *raft.Log, pb *logv1.Command, r lease.Reply) {
 				m.w.report.Policies++
 			}
 			for _, x := range k.InstallLicence.Licence.Entitlements {
-				m.promised.seats[x.Feature], m.promised.over[x.Feature] = int(x.Count), int(x.Overdraft)
+				m.promised.seats[x.Feature] = int(x.Count)
+				m.promised.over[x.Feature] = int(x.Overdraft)
 			}
 		}
 	case *logv1.Command_Restore:
 		if done {
 			h.restored = true
 			m.w.report.Restored++
-			m.epochIndex, m.epochTerm, m.epochStart = l.Index, l.Term, m.now
+			m.epochIndex = l.Index
+			m.epochTerm = l.Term
+			m.epochStart = m.now
 		}
 	}
 }
@@ -232,7 +236,8 @@ func (m *monitor) borrowed(l *raft.Log, c *logv1.Borrow, r lease.Reply) {
 // duration.
 func (m *monitor) lent(id lease.ID, d time.Duration) {
 	t := m.promised.terms[id]
-	t.kind, t.end = borrowed, max(t.end, m.now.Add(d))
+	t.kind = borrowed
+	t.end = max(t.end, m.now.Add(d))
 	m.promised.terms[id] = t
 }
 
@@ -263,7 +268,8 @@ func (m *monitor) checkedIn(c *logv1.CheckIn) {
 			m.returned = append(m.returned, id)
 			linger := m.promised.find(lease.RuleLinger, x.Feature)
 			if t.kind == ordinary && linger != nil && linger.Time > 0 {
-				t.kind, t.end = lingering, m.now.Add(linger.Time)
+				t.kind = lingering
+				t.end = m.now.Add(linger.Time)
 			} else {
 				m.promised.now.may[id] = true
 			}
@@ -287,13 +293,15 @@ func (m *monitor) grantedFromQueue(l *raft.Log, e lease.Event, v *view) {
 		return // a restore kept the lease for a borrower
 	}
 	m.w.report.Offered++
-	t.kind, t.end = offered, m.now.Add(t.profile.Lifespan)
+	t.kind = offered
+	t.end = m.now.Add(t.profile.Lifespan)
 	m.promised.terms[x.ID] = t
 }
 
 // checkLeaseEnd checks that a lease ended for a valid reason: it expired, or a command was allowed to end it.
 func (m *monitor) checkLeaseEnd(e lease.Event) {
-	h, t := &m.promised.now, m.promised.terms[e.Lease.ID]
+	h := &m.promised.now
+	t := m.promised.terms[e.Lease.ID]
 	m.promised.used[e.Feature] += time.Duration(e.Count) * e.At.Sub(e.Start)
 	due, known := h.dues[e.Lease.ID]
 	switch {
@@ -313,7 +321,8 @@ func (m *monitor) checkReplaced(s *step) {
 	m.promised.now.kept = map[uint32]lease.Time{}
 	for _, x := range s.view.leases {
 		t, known := m.promised.terms[x.ID]
-		if x.State != lease.Lingering || !known || t.kind != ordinary && t.kind != replaced {
+		mayLinger := known && (t.kind == ordinary || t.kind == replaced)
+		if x.State != lease.Lingering || !mayLinger {
 			continue
 		}
 		if t.kind == ordinary {
@@ -321,12 +330,15 @@ func (m *monitor) checkReplaced(s *step) {
 			joined := slices.ContainsFunc(s.events, func(e lease.Event) bool {
 				return e.Kind == lease.Granted && e.Feature == x.Feature && e.Principal.User == x.Principal.User && e.Principal.Host == x.Principal.Host
 			})
-			if t.end = m.due(x); m.now < deadline || !joined || x.Deadline < t.end {
-				m.w.fail("L4", "lease %d of %s was replaced %v before its deadline; its seat is kept until %v, but its holder may rely on it until %v", x.ID, x.Feature, deadline.Sub(m.now), x.Deadline, t.end)
+			t.end = m.due(x)
+			if m.now < deadline || !joined || x.Deadline < t.end {
+				m.w.fail("L4", "lease %d of %s was replaced %v before its deadline; its seat is kept until %v, but its holder may rely on it until %v",
+					x.ID, x.Feature, deadline.Sub(m.now), x.Deadline, t.end)
 			}
 			m.w.report.Replaced++
 		}
-		t.kind, t.end = replaced, max(t.end, x.Deadline)
+		t.kind = replaced
+		t.end = max(t.end, x.Deadline)
 		m.promised.terms[x.ID] = t
 		m.promised.now.kept[x.Charge] = t.end
 	}
@@ -351,7 +363,8 @@ func (m *monitor) regranted(e lease.Event) bool {
 func (m *monitor) afterRestore(s *step) {
 	m.promised.policy = s.policy
 	for _, p := range s.view.pools {
-		m.promised.seats[p.Feature], m.promised.over[p.Feature] = p.Total, p.LicensedOverdraft
+		m.promised.seats[p.Feature] = p.Total
+		m.promised.over[p.Feature] = p.LicensedOverdraft
 	}
 	fence := func(feature string, p lease.Profile) {
 		m.promised.fences[feature] = max(m.promised.fences[feature], m.now.Add(p.Lifespan+p.Grace))
@@ -415,7 +428,8 @@ func (m *monitor) bookingsServed(l *raft.Log, s *step) {
 		if e.Kind != lease.Dequeued || !waited {
 			continue
 		}
-		if delete(m.promised.waiting, e.Ticket); e.Reason != "" {
+		delete(m.promised.waiting, e.Ticket)
+		if e.Reason != "" {
 			continue
 		}
 		m.w.report.BookedAfterWait++

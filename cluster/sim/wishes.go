@@ -95,7 +95,8 @@ func (c *client) queueUp(ctx context.Context, s *session) {
 	for {
 		cmd.Wait = max(time.Until(until), time.Millisecond)
 		refusal, answered := c.asked(ctx, s, cmd)
-		if !answered || refusal == nil || refusal.Final || c.gone(s) || c.chance(5) {
+		deniedForNow := answered && refusal != nil && !refusal.Final
+		if !deniedForNow || c.gone(s) || c.chance(5) {
 			return
 		}
 		if refusal.Reason == lease.SessionUnknown || refusal.Reason == lease.Overloaded {
@@ -130,7 +131,12 @@ func (c *client) partialCheckout(ctx context.Context, s *session) {
 // the booked seats, possibly after the booking has expired.
 func (c *client) job(ctx context.Context, s *session) {
 	it := c.items(1)
-	book := lease.MakeBooking{ID: fmt.Sprintf("job-%s-%d", c.name, c.intn(1<<30)), Items: it, For: 5*time.Second + c.upTo(longestBooked-5*time.Second), By: "scheduler"}
+	book := lease.MakeBooking{
+		ID:    fmt.Sprintf("job-%s-%d", c.name, c.intn(1<<30)),
+		Items: it,
+		For:   5*time.Second + c.upTo(longestBooked-5*time.Second),
+		By:    "scheduler",
+	}
 	if c.chance(70) {
 		book.Only = lease.Principal{User: c.user}
 	}
@@ -255,7 +261,9 @@ func (c *client) renewBatched(ctx context.Context, s *session) (every time.Durat
 		return 0, false
 	}
 	c.w.mu.Lock()
-	ref, sent, may := s.ref(0), c.now(), s.inSync && len(s.held) > 0
+	ref := s.ref(0)
+	sent := c.now()
+	may := s.inSync && len(s.held) > 0
 	c.w.mu.Unlock()
 	if !may {
 		return 0, false
@@ -272,7 +280,8 @@ func (c *client) renewBatched(ctx context.Context, s *session) (every time.Durat
 	c.w.mu.Lock()
 	defer c.w.mu.Unlock()
 	r := a.Reply.Renewed[len(cmd.Sessions)-1]
-	if ref.Incarnation != s.incarnation || r.Reason != "" || r.News || !s.inSync || r.HeldSum != lease.SumRefs(s.heldRefs) {
+	uneventful := ref.Incarnation == s.incarnation && r.Reason == "" && !r.News
+	if !uneventful || !s.inSync || r.HeldSum != lease.SumRefs(s.heldRefs) {
 		s.inSync = false
 		return 0, false // fall back to a full heartbeat
 	}
@@ -332,13 +341,17 @@ func (w *world) checkTokenExclusive(t *token) {
 			continue
 		}
 		for _, id := range slices.Sorted(maps.Keys(o.session.held)) {
-			if h := o.session.held[id]; h.Ref != t.ref && h.Feature == t.feature && !w.killed[id] && overlap(h.Seats, t.seats) && h.belief.State(o.now()) != lease.Gone {
-				w.fail("L2", "%s (borrow token of lease %d) and %s (lease %d) both believe that they hold seat %v of %s", t.c.name, t.ref.ID, o.name, id, h.Seats, t.feature)
+			h := o.session.held[id]
+			conflicts := h.Ref != t.ref && h.Feature == t.feature && overlap(h.Seats, t.seats)
+			if conflicts && !w.killed[id] && h.belief.State(o.now()) != lease.Gone {
+				w.fail("L2", "%s (borrow token of lease %d) and %s (lease %d) both believe that they hold seat %v of %s",
+					t.c.name, t.ref.ID, o.name, id, h.Seats, t.feature)
 			}
 		}
 	}
 	for _, u := range w.tokens {
-		if u != t && u.ref != t.ref && u.feature == t.feature && overlap(u.seats, t.seats) && w.tokenInUse(u) {
+		conflicts := u != t && u.ref != t.ref && u.feature == t.feature && overlap(u.seats, t.seats)
+		if conflicts && w.tokenInUse(u) {
 			w.fail("L2", "%s and %s both have valid borrow tokens for seat %v of %s: leases %d and %d", t.c.name, u.c.name, t.seats, t.feature, t.ref.ID, u.ref.ID)
 		}
 	}
@@ -348,7 +361,8 @@ func (w *world) checkTokenExclusive(t *token) {
 func (w *world) checkAgainstTokens(c *client, h *holding) {
 	for _, t := range w.tokens {
 		if t.ref != h.Ref && t.feature == h.Feature && overlap(t.seats, h.Seats) && w.tokenInUse(t) {
-			w.fail("L2", "%s (lease %d, token %d) believes that it holds seat %v of %s, which %s has borrowed (lease %d, token %d)", c.name, h.ID, h.Token, h.Seats, h.Feature, t.c.name, t.ref.ID, t.ref.Token)
+			w.fail("L2", "%s (lease %d, token %d) believes that it holds seat %v of %s, which %s has borrowed (lease %d, token %d)",
+				c.name, h.ID, h.Token, h.Seats, h.Feature, t.c.name, t.ref.ID, t.ref.Token)
 		}
 	}
 }

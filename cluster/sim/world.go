@@ -182,7 +182,8 @@ func (w *world) broken() bool { w.mu.Lock(); defer w.mu.Unlock(); return len(w.r
 func (w *world) sum() *Report {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.report.Acknowledged, w.report.Virtual = len(w.acks), w.real()
+	w.report.Acknowledged = len(w.acks)
+	w.report.Virtual = w.real()
 	return &w.report
 }
 
