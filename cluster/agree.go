@@ -59,7 +59,8 @@ func compareLedgers(servers []raft.Server, self string, own func(upTo uint64) fs
 			votes[string(s.ID)] = 1
 		}
 	}
-	v.voters, v.with = len(votes), votes[self]
+	v.voters = len(votes)
+	v.with = votes[self]
 	rivals := map[fsm.Digest]int{}
 	for _, r := range reports {
 		if r.ID == self || r.err != nil {
@@ -134,7 +135,8 @@ func (n *Node) watchLedgers(ctx context.Context) {
 		// Exit only after two comparisons in a row have failed, so that the other nodes have time to see the divergence
 		// and raise an alarm.
 		if quorumDisagrees && v.quorumDisagrees() {
-			n.invalidateAndExit(fmt.Sprintf("this node's replicated state has diverged: %d of %d voters agree on a different state at log entry %d (if other nodes were reverted to VM snapshots, this node has the changes that they lost; see docs/disaster-recovery.md)", v.against, v.voters, upTo))
+			n.invalidateAndExit(fmt.Sprintf("this node's replicated state has diverged: %d of %d voters agree on a different state at log entry %d (if other nodes were reverted to VM snapshots, this node has the changes that they lost; see docs/disaster-recovery.md)",
+				v.against, v.voters, upTo))
 			return
 		}
 		quorumDisagrees = v.quorumDisagrees()

@@ -55,7 +55,8 @@ func (n *Node) SetFault(kind string, err error) {
 	n.faults.mu.Lock()
 	defer n.faults.mu.Unlock()
 	_, was := n.faults.own[kind]
-	if delete(n.faults.own, kind); err != nil {
+	delete(n.faults.own, kind)
+	if err != nil {
 		n.faults.own[kind] = strings.ToValidUTF8(err.Error(), "?")
 	}
 	switch {
@@ -106,7 +107,8 @@ func (f *faults) recordReports(reports []report) {
 	defer f.mu.Unlock()
 	said := map[string]transport.Answer{}
 	for _, r := range reports {
-		if said[r.ID] = r.Answer; r.err != nil {
+		said[r.ID] = r.Answer
+		if r.err != nil {
 			said[r.ID] = f.said[r.ID]
 		}
 	}
@@ -130,7 +132,8 @@ func (n *Node) faultAlarms() (out []lease.Alarm) {
 	defer f.mu.Unlock()
 	said := maps.Clone(f.said)
 	said[n.id] = transport.Answer{Faults: slices.Sorted(maps.Keys(f.own)), KeysID: configured, UnstoredKeysID: unstored}
-	configs, byKeys := map[string]bool{}, map[string][]string{}
+	configs := map[string]bool{}
+	byKeys := map[string][]string{}
 	for _, id := range slices.Sorted(maps.Keys(said)) {
 		for _, kind := range said[id].Faults {
 			if text, known := faultTexts[kind]; known {
@@ -146,7 +149,8 @@ func (n *Node) faultAlarms() (out []lease.Alarm) {
 	if len(configs) > 1 && len(byKeys) > 1 {
 		fewest := slices.MinFunc(slices.SortedFunc(maps.Values(byKeys), slices.Compare), func(a, b []string) int { return len(a) - len(b) })
 		out = append(out, lease.Alarm{Kind: AlarmTrustedKeys,
-			Text: fmt.Sprintf("trusted_keys differ on %s, so whether a license is accepted depends on which node is the leader; see seatkeeper doctor", strings.Join(fewest, ", "))})
+			Text: fmt.Sprintf("trusted_keys differ on %s, so whether a license is accepted depends on which node is the leader; see seatkeeper doctor",
+				strings.Join(fewest, ", "))})
 	}
 	return out
 }
@@ -156,7 +160,8 @@ func (n *Node) faultAlarms() (out []lease.Alarm) {
 func nameAlarms(members []Member) (out []lease.Alarm) {
 	for i, m := range members {
 		for _, o := range members[:i] {
-			if m.Name == o.Name && m.RaftAddress != o.RaftAddress && (m.ClusterID == o.ClusterID || m.ClusterID == "" || o.ClusterID == "") {
+			sameCluster := m.ClusterID == o.ClusterID || m.ClusterID == "" || o.ClusterID == ""
+			if m.Name == o.Name && m.RaftAddress != o.RaftAddress && sameCluster {
 				out = append(out, lease.Alarm{Kind: AlarmName, Subject: m.ID,
 					Text: fmt.Sprintf("two nodes are named %s: %s at %s and %s at %s", m.Name, o.ID, o.RaftAddress, m.ID, m.RaftAddress)})
 			}

@@ -64,7 +64,8 @@ func (n *Node) askServer(ctx context.Context, s raft.Server, upTo uint64) report
 	ctx, cancel := context.WithTimeout(ctx, n.askBound())
 	defer cancel()
 	q := questionFrom(n.self())
-	q.LogVersion, q.UpTo = n.fsm.LogVersion(), upTo
+	q.LogVersion = n.fsm.LogVersion()
+	q.UpTo = upTo
 	answer, err := n.asker.Ask(ctx, s, q)
 	n.exitIfOutdated(answer)
 	if err == nil && answer.ID != string(s.ID) {
@@ -96,7 +97,9 @@ func shortAnswer(m Member, knowsAsker bool) transport.Answer {
 // hash if the query requests one.
 func (n *Node) fullAnswer(q transport.Question) transport.Answer {
 	a := shortAnswer(n.self(), n.isMember(q.From))
-	a.LogVersion, a.Build, a.Wall = n.fsm.Understands(), n.cfg.Version, n.clocks.Wall().UnixMilli()
+	a.LogVersion = n.fsm.Understands()
+	a.Build = n.cfg.Version
+	a.Wall = n.clocks.Wall().UnixMilli()
 	a.Faults = slices.Sorted(maps.Keys(n.faults.ofSelf()))
 	a.KeysID, a.UnstoredKeysID = n.keysIDs()
 	if store := n.History(); store != nil {
@@ -104,7 +107,8 @@ func (n *Node) fullAnswer(q transport.Question) transport.Answer {
 	}
 	if q.UpTo > 0 {
 		d := n.fsm.Digest(q.UpTo)
-		a.Index, a.Hash = d.Index, d.Hash[:]
+		a.Index = d.Index
+		a.Hash = d.Hash[:]
 	}
 	return a
 }

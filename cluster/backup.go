@@ -119,7 +119,8 @@ func (n *Node) Restore(ctx context.Context, backup io.Reader, o RestoreOptions) 
 	case applied.Reply.Refusal != nil:
 		return r, fmt.Errorf("%w: %s", ErrBadBackup, applied.Reply.Refusal.Message)
 	}
-	r.Index, r.Fence = applied.Index, n.fsm.Fence()
+	r.Index = applied.Index
+	r.Fence = n.fsm.Fence()
 	n.log.Warn("restored a backup", "backup_index", b.Header.Index, "made_at", b.Header.MadeAt, "index", r.Index, "by", o.By, "checkouts_wait", r.Fence)
 	n.awaitEpoch(ctx, r.Index)
 	return r, nil
@@ -154,7 +155,8 @@ func (n *Node) checkBackup(file *os.File, o RestoreOptions) (*fsm.Backup, error)
 		return nil, fmt.Errorf("%w: %w", ErrBadBackup, err)
 	}
 	if own := n.fsm.Status().ClusterID; b.Header.ClusterID != own && !o.TakeClusterID {
-		return nil, fmt.Errorf("%w: it belongs to cluster %s, but this is cluster %s; to replace a lost cluster, see docs/disaster-recovery.md", ErrBadBackup, b.Header.ClusterID, own)
+		return nil, fmt.Errorf("%w: it belongs to cluster %s, but this is cluster %s; to replace a lost cluster, see docs/disaster-recovery.md",
+			ErrBadBackup, b.Header.ClusterID, own)
 	}
 	if b.LogVersion > n.fsm.LogVersion() {
 		return nil, fmt.Errorf("%w: %w", ErrBadBackup, n.versionError("the backup", b.LogVersion))

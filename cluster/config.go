@@ -243,7 +243,8 @@ func (c Config) Validate() error {
 	case c.TrailingLogs <= uint64(c.EntriesInFlight) || c.TrailingLogs <= MaxEntriesInFlight:
 		return fmt.Errorf("invalid number of trailing logs %d: must be more than %d, or a follower might never catch up", c.TrailingLogs, MaxEntriesInFlight)
 	case c.LowSpace.Percent < 1 || c.LowSpace.Percent > 100 || c.LowSpace.MiB < MinLowMiB || c.LowSpace.MiB > MaxLowMiB:
-		return fmt.Errorf("invalid low space thresholds %d%% and %d MiB: must be 1 to 100%% and %d to %d MiB", c.LowSpace.Percent, c.LowSpace.MiB, MinLowMiB, MaxLowMiB)
+		return fmt.Errorf("invalid low space thresholds %d%% and %d MiB: must be 1 to 100%% and %d to %d MiB",
+			c.LowSpace.Percent, c.LowSpace.MiB, MinLowMiB, MaxLowMiB)
 	case c.SnapshotBytes < minSnapshotBytes:
 		return fmt.Errorf("invalid snapshot bytes %d: must be at least %d", c.SnapshotBytes, minSnapshotBytes)
 	case c.MaxQueue < 1:
@@ -283,7 +284,9 @@ func (c Config) ValidateStart() error {
 		if err != nil {
 			return err
 		}
-		if ip := net.ParseIP(host); (host == "" || ip != nil && ip.IsUnspecified()) && !a.advertised {
+		ip := net.ParseIP(host)
+		allInterfaces := host == "" || ip != nil && ip.IsUnspecified()
+		if allInterfaces && !a.advertised {
 			return fmt.Errorf("%s %q listens on all interfaces: set advertise to the address that other nodes should use", a.what, a.addr)
 		}
 	}

@@ -48,7 +48,8 @@ func (n *Node) watchDates(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		}
-		e, now := n.current.Load(), n.clocks.Mono()
+		e := n.current.Load()
+		now := n.clocks.Mono()
 		if e == nil || n.asker == nil {
 			n.dates.off.Store(0)
 			n.dates.wrong.Store(nil)
@@ -59,7 +60,8 @@ func (n *Node) watchDates(ctx context.Context) {
 		if e == compared && now < next && !held {
 			continue
 		}
-		compared, next = e, now+dateInterval
+		compared = e
+		next = now + dateInterval
 		c := compareClocks(n.askClocks(ctx))
 		n.dates.off.Store(int64(c.middle))
 		n.dates.wrong.Store(&c.wrong)
@@ -124,7 +126,8 @@ func compareClocks(list []ahead) (c comparison) {
 			near++
 		}
 	}
-	if c.agreed = 2*near > len(list); !c.agreed {
+	c.agreed = 2*near > len(list)
+	if !c.agreed {
 		c.wrong = []string{"the nodes' clocks disagree on the date and time; synchronize them with NTP"}
 	}
 	return c

@@ -47,19 +47,24 @@ func (n *Node) Facts() Facts {
 	f.Faults = n.faults.ofSelf()
 	f.Snap, _ = strconv.ParseUint(n.raft.Stats()["last_snapshot_index"], 10, 64)
 	if at := n.raft.LastContact(); !at.IsZero() {
-		f.Heard, f.LastContact = true, time.Since(at)
+		f.Heard = true
+		f.LastContact = time.Since(at)
 	}
 	if g := n.gossip; g != nil {
-		f.GossipAdvertise, f.GossipKeyID = g.Address(), g.KeyID()
+		f.GossipAdvertise = g.Address()
+		f.GossipKeyID = g.KeyID()
 		for _, m := range g.Members() {
 			f.GossipMembers = append(f.GossipMembers, m.ID)
 		}
 	}
 	if n.raft.State() == raft.Leader {
-		f.Match, f.Stalled, f.Receiving = map[string]uint64{}, map[string]time.Duration{}, map[string]bool{}
+		f.Match = map[string]uint64{}
+		f.Stalled = map[string]time.Duration{}
+		f.Receiving = map[string]bool{}
 		for _, s := range n.configuration().Servers {
 			f.Match[string(s.ID)] = n.acks.Index(s.ID, f.Term)
-			f.Stalled[string(s.ID)], f.Receiving[string(s.ID)] = n.acks.Stalled(s.ID, f.Term, f.LastLog), n.acks.Receiving(s.ID)
+			f.Stalled[string(s.ID)] = n.acks.Stalled(s.ID, f.Term, f.LastLog)
+			f.Receiving[string(s.ID)] = n.acks.Receiving(s.ID)
 		}
 	}
 	if n.history != nil {
@@ -101,7 +106,8 @@ func TryDir(ctx context.Context, dir string) DiskTried {
 func tryDir(ctx context.Context, cfg Config, trying *singleflight.Group) DiskTried {
 	done := trying.DoChan("", func() (any, error) {
 		d := DiskTried{Dir: cfg.DataDir}
-		if d.Free, d.Total, d.Err = cfg.DiskSpace(d.Dir); d.Err == nil {
+		d.Free, d.Total, d.Err = cfg.DiskSpace(d.Dir)
+		if d.Err == nil {
 			d.Syncs, d.Err = cfg.SyncProbe(d.Dir)
 		}
 		slices.Sort(d.Syncs)

@@ -41,7 +41,8 @@ func (n *Node) followLeadership(ctx context.Context) {
 		select {
 		case leading := <-n.raft.LeaderCh():
 			n.revoke(e)
-			if e = nil; leading {
+			e = nil
+			if leading {
 				e = n.establish(ctx)
 			}
 		case ended := <-n.epochOver:

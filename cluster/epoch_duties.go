@@ -72,7 +72,9 @@ func (n *Node) runWatchdog(ctx context.Context, p *progress, catchingUp func() b
 	ticker := time.NewTicker(every)
 	defer ticker.Stop()
 	var stalled, stuck time.Duration
-	committed, refused, applied := p.committed.Load(), p.transferring.Load(), n.fsm.Status().AppliedIndex
+	committed := p.committed.Load()
+	refused := p.transferring.Load()
+	applied := n.fsm.Status().AppliedIndex
 	for {
 		select {
 		case <-ticker.C:
@@ -86,9 +88,12 @@ func (n *Node) runWatchdog(ctx context.Context, p *progress, catchingUp func() b
 		applied = n.fsm.Status().AppliedIndex
 		if progressed || applied != before || p.inFlight.Load() == 0 || catchingUp() {
 			stalled = 0
-		} else if stalled += every; stalled >= n.cfg.Watchdog {
-			n.fail(fmt.Sprintf("the leader has not committed an entry for %v: check whether its disk is hung", stalled))
-			return
+		} else {
+			stalled += every
+			if stalled >= n.cfg.Watchdog {
+				n.fail(fmt.Sprintf("the leader has not committed an entry for %v: check whether its disk is hung", stalled))
+				return
+			}
 		}
 		refusals := p.transferring.Load()
 		switch {
@@ -109,8 +114,9 @@ func (n *Node) runWatchdog(ctx context.Context, p *progress, catchingUp func() b
 // still receiving entries or a snapshot. If a quorum already has the whole log, the cause must be on the leader.
 func (n *Node) quorumIsCatchingUp() bool {
 	const recently = 2 * time.Second
-	term, last := n.raft.CurrentTerm(), n.raft.LastIndex()
-	voters, complete, advancing := 0, 0, 0
+	term := n.raft.CurrentTerm()
+	last := n.raft.LastIndex()
+	var voters, complete, advancing int
 	for _, s := range n.configuration().Servers {
 		if s.Suffrage != raft.Voter {
 			continue

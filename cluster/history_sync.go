@@ -75,7 +75,8 @@ func (p *historyPeer) fetch(part history.Selection, add func(*history.Chunk) err
 // serveHistory responds to the requests of a member. After an error, it closes the connection without ending the response.
 func (n *Node) serveHistory(ctx context.Context, conn net.Conn) {
 	store := n.history.store
-	in, out := history.NewFrameReader(bufio.NewReader(conn)), history.NewFrameWriter(conn)
+	in := history.NewFrameReader(bufio.NewReader(conn))
+	out := history.NewFrameWriter(conn)
 	in.Limit = maxHistoryRequest
 	for err := error(nil); err == nil; {
 		var r historyRequest
@@ -128,13 +129,17 @@ func (n *Node) keepHistoryComplete(ctx context.Context) {
 			}
 		}
 		for _, s := range servers {
-			was, now := last[s.ID], comparison{own: n.history.store.Revision(), peer: n.faults.historyRevision(string(s.ID))}
+			was := last[s.ID]
+			now := comparison{own: n.history.store.Revision(), peer: n.faults.historyRevision(string(s.ID))}
 			unchanged := was.own == now.own && was.peer == now.peer
-			if string(s.ID) == n.id || now.peer == 0 || (unchanged || was.failed) && time.Now().Before(was.next) {
+			tooSoon := (unchanged || was.failed) && time.Now().Before(was.next)
+			if string(s.ID) == n.id || now.peer == 0 || tooSoon {
 				continue
 			}
 			err := n.fetchHistory(ctx, s)
-			if now.next, now.failed = time.Now().Add(historyRecheck), err != nil; now.failed {
+			now.next = time.Now().Add(historyRecheck)
+			now.failed = err != nil
+			if now.failed {
 				now.next = time.Now().Add(historyRetry)
 				n.log.Debug("failed to fetch usage history; will retry", "from", s.ID, "error", err)
 			}
@@ -224,7 +229,8 @@ func (n *Node) HistoryPending(ctx context.Context, id string) (parts int, err er
 	}
 	err = n.withHistoryPeer(ctx, s, func(p *historyPeer) error {
 		r, err := p.inventory(&own)
-		if parts = r.Wanted; err == nil && r.Inventory.Cluster != own.Cluster {
+		parts = r.Wanted
+		if err == nil && r.Inventory.Cluster != own.Cluster {
 			err = errors.New("it has not caught up yet")
 		}
 		return err

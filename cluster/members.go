@@ -36,7 +36,9 @@ func memberOf(cfg Config, id string, o storage.Origin) Member {
 func (n *Node) self() Member {
 	m := memberOf(n.cfg, n.id, n.origin())
 	disk := fullness(n.disk.Load())
-	m.RaftAddress, m.DiskLow, m.DiskFull = n.raftAddress, disk != hasSpace, disk == full
+	m.RaftAddress = n.raftAddress
+	m.DiskLow = disk != hasSpace
+	m.DiskFull = disk == full
 	m.Founded = m.Founded || len(n.configuration().Servers) > 0
 	return m
 }
@@ -179,7 +181,10 @@ func (n *Node) wantedVoters(members []Member) int {
 func (n *Node) promotionsWithoutGossip(term uint64, members []Member, missing int, goal uint64) (changes []memberChange) {
 	for _, s := range n.configuration().Servers {
 		report := slices.ContainsFunc(members, func(m Member) bool { return m.ID == string(s.ID) })
-		if report || s.Suffrage == raft.Voter || missing <= 0 || goal == 0 || n.acks.Index(s.ID, term) < goal {
+		if report || s.Suffrage == raft.Voter || missing <= 0 {
+			continue
+		}
+		if caughtUp := goal != 0 && n.acks.Index(s.ID, term) >= goal; !caughtUp {
 			continue
 		}
 		missing--
@@ -193,7 +198,8 @@ func (n *Node) whyCannotJoin(m Member, servers map[string]raft.Server) string {
 	clusterID := n.fsm.Status().ClusterID
 	switch {
 	case m.ClusterID != "" && m.ClusterID != clusterID:
-		return fmt.Sprintf("node %s cannot join because it belongs to another cluster (%s); to separate the clusters, correct join on all nodes, then run seatkeeper operator gossip rotate-key", m.ID, m.ClusterID)
+		return fmt.Sprintf("node %s cannot join because it belongs to another cluster (%s); to separate the clusters, correct join on all nodes, then run seatkeeper operator gossip rotate-key",
+			m.ID, m.ClusterID)
 	case m.Founded && m.ClusterID == "":
 		return fmt.Sprintf("node %s cannot join because it already has Raft data and does not know which cluster the data belongs to", m.ID)
 	case m.Founded && m.Lineage != n.fsm.Status().Lineage:
@@ -247,7 +253,8 @@ func (n *Node) updateJoinAlarms(members []Member, servers map[string]raft.Server
 // changeMember proposes one membership change. The possible errors are those of awaitChange.
 func (n *Node) changeMember(ctx context.Context, c memberChange) error {
 	n.log.Info(c.why, "id", c.m.ID, "raft", c.m.RaftAddress)
-	id, addr := raft.ServerID(c.m.ID), raft.ServerAddress(c.m.RaftAddress)
+	id := raft.ServerID(c.m.ID)
+	addr := raft.ServerAddress(c.m.RaftAddress)
 	var future raft.IndexFuture
 	if c.voter {
 		future = n.raft.AddVoter(id, addr, 0, memberTimeout)
@@ -292,9 +299,14 @@ func (n *Node) Peers() []Peer {
 		m, alive := known[p.ID]
 		switch {
 		case p.ID == n.id:
-			p.APIAddress, p.Health, p.TieBreaker = n.cfg.APIAddress, "alive", n.cfg.TieBreaker
+			p.APIAddress = n.cfg.APIAddress
+			p.Health = "alive"
+			p.TieBreaker = n.cfg.TieBreaker
 		case alive:
-			p.APIAddress, p.IP, p.Health, p.TieBreaker = m.APIAddress, m.IP, "alive", m.TieBreaker
+			p.APIAddress = m.APIAddress
+			p.IP = m.IP
+			p.Health = "alive"
+			p.TieBreaker = m.TieBreaker
 		case n.gossip != nil:
 			p.Health = "failed"
 			if n.gossip.HasLeft(p.ID) {
@@ -309,14 +321,16 @@ func (n *Node) Peers() []Peer {
 
 // rememberAPIAddresses saves the API addresses of members and of nodes that may become members.
 func (n *Node) rememberAPIAddresses() {
-	was, now := *n.apiAddresses.Load(), map[string]string{}
+	was := *n.apiAddresses.Load()
+	now := map[string]string{}
 	for id := range n.servers() {
 		now[id] = was[id]
 	}
 	for _, m := range n.gossiped() {
 		now[m.ID] = m.APIAddress
 	}
-	if n.apiAddresses.Store(&now); n.cfg.DataDir != "" && !maps.Equal(was, now) {
+	n.apiAddresses.Store(&now)
+	if n.cfg.DataDir != "" && !maps.Equal(was, now) {
 		if err := storage.WriteAPIAddresses(n.cfg.DataDir, now); err != nil {
 			n.log.Warn("failed to save the members' API addresses in the data directory", "error", err)
 		}

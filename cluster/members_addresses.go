@@ -43,7 +43,8 @@ func (n *Node) rememberGossipAddresses(saved map[string]string) {
 		return
 	}
 	before := maps.Clone(saved)
-	if maps.Copy(saved, n.gossipAddresses()); maps.Equal(before, saved) {
+	maps.Copy(saved, n.gossipAddresses())
+	if maps.Equal(before, saved) {
 		return
 	}
 	if err := storage.WriteGossipAddresses(n.cfg.DataDir, saved); err != nil {
@@ -56,7 +57,8 @@ func (n *Node) rememberGossipAddresses(saved map[string]string) {
 func joinAddresses(cfg Config, self string, members []raft.Server) []string {
 	list := slices.Clone(cfg.Join)
 	for id, address := range storage.ReadGossipAddresses(cfg.DataDir) {
-		if cfg.Voters > 0 && id != self && (hasServer(members, id) || len(members) == 1) {
+		mayBeMember := hasServer(members, id) || len(members) == 1
+		if cfg.Voters > 0 && id != self && mayBeMember {
 			list = append(list, address)
 		}
 	}

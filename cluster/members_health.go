@@ -91,7 +91,8 @@ func (n *Node) Autopilot() (Autopilot, error) {
 		return Autopilot{}, n.notLeader()
 	}
 	a := Autopilot{Healthy: true, Leader: n.id}
-	voters, good, now := 0, 0, time.Now()
+	var voters, good int
+	now := time.Now()
 	for _, p := range n.Peers() {
 		h := n.healthOf(p, e.Term, now)
 		h.StableSince = n.stability.update(p.ID, h.Healthy, now)
@@ -99,7 +100,8 @@ func (n *Node) Autopilot() (Autopilot, error) {
 		a.Servers = append(a.Servers, h)
 		if p.Voter {
 			a.Voters = append(a.Voters, p.ID)
-			if voters++; h.Healthy {
+			voters++
+			if h.Healthy {
 				good++
 			}
 		}
@@ -144,7 +146,8 @@ func (n *Node) whyNoVote(h ServerHealth, a Autopilot) string {
 	case len(a.Voters) < want:
 		return fmt.Sprintf("it is catching up (at log entry %d of %d) and will then be promoted", h.LastIndex, n.raft.LastIndex())
 	case dead >= 0:
-		return fmt.Sprintf("the unresponsive member %s still counts as a voter; if that member is permanently lost, replace it (seatkeeper operator raft replace-peer %[1]s %s)", a.Servers[dead].ID, h.ID)
+		return fmt.Sprintf("the unresponsive member %s still counts as a voter; if that member is permanently lost, replace it (seatkeeper operator raft replace-peer %[1]s %s)",
+			a.Servers[dead].ID, h.ID)
 	case slices.ContainsFunc(n.gossiped(), func(m Member) bool { return m.ID == h.ID && m.Voters > 0 }):
 		return fmt.Sprintf("it is a spare, because the cluster has its %d voters; to promote it, raise voters in its configuration and restart it", want)
 	default:
@@ -162,7 +165,8 @@ func (n *Node) healthOf(p Peer, term uint64, now time.Time) ServerHealth {
 	p.Leader = false
 	h := ServerHealth{Peer: p}
 	if ack := n.acks.Last(raft.ServerID(p.ID)); !ack.At.IsZero() {
-		h.Contact, h.LastContact = true, now.Sub(ack.At)
+		h.Contact = true
+		h.LastContact = now.Sub(ack.At)
 		h.LastTerm, h.LastIndex = ack.Term, ack.Index
 	}
 	h.Healthy = h.Contact && h.LastContact <= contactLimit && h.LastTerm == term && h.LastIndex+maxTrail >= last &&
@@ -189,5 +193,8 @@ func (n *Node) updateHealthMetrics() {
 // inContact reports whether a server has responded to this leader within contactLimit.
 func (n *Node) inContact(id string) bool {
 	ack := n.acks.Last(raft.ServerID(id))
-	return id == n.id || !ack.At.IsZero() && ack.Term == n.raft.CurrentTerm() && time.Since(ack.At) <= contactLimit
+	if id == n.id {
+		return true
+	}
+	return !ack.At.IsZero() && ack.Term == n.raft.CurrentTerm() && time.Since(ack.At) <= contactLimit
 }

@@ -45,7 +45,8 @@ func (n *Node) located() []raft.Server {
 // advertised returns the members with the addresses that they advertise. Unconfirmed addresses are included, so that
 // diagnostics can report an address that does not work.
 func (n *Node) advertised() []raft.Server {
-	servers, members := n.located(), n.gossiped()
+	servers := n.located()
+	members := n.gossiped()
 	for i, s := range servers {
 		if at := slices.IndexFunc(members, func(m Member) bool { return m.ID == string(s.ID) }); at >= 0 {
 			servers[i].Address = serverOf(members[at]).Address

@@ -130,7 +130,8 @@ func (n *Node) ReplacePeer(ctx context.Context, old, next string, begun bool) (R
 		r.Step = fmt.Sprintf("removed %s from the cluster", gone)
 		return r, n.RemovePeer(ctx, gone)
 	}
-	r.Done, r.Step = true, fmt.Sprintf("%s has replaced %s as a voter", m.ID, gone)
+	r.Done = true
+	r.Step = fmt.Sprintf("%s has replaced %s as a voter", m.ID, gone)
 	return r, nil
 }
 
@@ -183,7 +184,8 @@ func (n *Node) addSuccessor(ctx context.Context, r *Replacement, m Member, serve
 
 // promoteSuccessor makes the new server a voter if it has caught up.
 func (n *Node) promoteSuccessor(ctx context.Context, r *Replacement, s raft.Server) error {
-	have, all := n.acks.Index(s.ID, n.raft.CurrentTerm()), n.raft.LastIndex()
+	have := n.acks.Index(s.ID, n.raft.CurrentTerm())
+	all := n.raft.LastIndex()
 	if !n.inContact(r.New) || have+maxBehind < all {
 		r.Step = fmt.Sprintf("%s is catching up (at log entry %d of %d)", r.New, have, all)
 		return nil
@@ -255,7 +257,8 @@ func (e electorate) checkRemoval(id string) error {
 		live--
 	}
 	if left := len(e) - 1; live < majority(left) {
-		return fmt.Errorf("cannot remove %s: only %d of the remaining %d voters would be reachable, and a quorum needs %d; start the nodes that are down first", id, live, left, majority(left))
+		return fmt.Errorf("cannot remove %s: only %d of the remaining %d voters would be reachable, and a quorum needs %d; start the nodes that are down first",
+			id, live, left, majority(left))
 	}
 	return nil
 }
@@ -264,7 +267,8 @@ func (e electorate) checkRemoval(id string) error {
 // for a quorum.
 func (e electorate) checkNewVoter(id string) error {
 	if all, live := len(e)+1, e.live()+1; live < majority(all) {
-		return fmt.Errorf("cannot promote %s to voter: only %d of %d voters would be reachable, and a quorum needs %d; start the nodes that are down first", id, live, all, majority(all))
+		return fmt.Errorf("cannot promote %s to voter: only %d of %d voters would be reachable, and a quorum needs %d; start the nodes that are down first",
+			id, live, all, majority(all))
 	}
 	return nil
 }

@@ -79,7 +79,9 @@ func newMetrics(reg prometheus.Registerer) (*metrics, error) {
 		reads:        counter("reads_total", "Consistent reads attempted."),
 	}
 	m.done = m.proposals.WithLabelValues("done")
-	m.all = []prometheus.Collector{m.proposals, m.batch, m.commit, m.queue, m.inFlight, m.epoch, m.leading, m.led, m.lost, m.diskFree, m.diskAlarm, m.historyBytes, m.healthy, m.tolerance, m.voters, m.differing, m.unsaved, m.logVersion, m.understands, m.expired, m.verifies, m.reads}
+	m.all = []prometheus.Collector{m.proposals, m.batch, m.commit, m.queue, m.inFlight, m.epoch, m.leading, m.led, m.lost, m.diskFree,
+		m.diskAlarm, m.historyBytes, m.healthy, m.tolerance, m.voters, m.differing, m.unsaved, m.logVersion,
+		m.understands, m.expired, m.verifies, m.reads}
 	if reg == nil {
 		return m, nil
 	}

@@ -146,7 +146,8 @@ func New(cfg Config, parts Parts) (*Node, error) {
 		membersChanged: make(chan struct{}, 1), diskChanged: make(chan struct{}, 1), epochOver: make(chan *epoch, 1), newClusterID: randomID(),
 		raftAddress: string(parts.Transport.LocalAddr()),
 	}
-	n.faults.own, n.faults.said = map[string]string{}, map[string]transport.Answer{}
+	n.faults.own = map[string]string{}
+	n.faults.said = map[string]transport.Answer{}
 	n.asker, _ = parts.Transport.(asker)
 	if parts.Digest != nil {
 		n.asker = digestAsker(parts.Digest)
@@ -155,7 +156,8 @@ func New(cfg Config, parts Parts) (*Node, error) {
 	if n.locator != nil {
 		n.locator.ReportTransfers(n.acks)
 	}
-	n.configured.keys, n.recorder = cfg.GossipKeys, parts.recorder
+	n.configured.keys = cfg.GossipKeys
+	n.recorder = parts.recorder
 	n.raftPort, _ = parts.Transport.(raft.WithClose)
 	n.storedVersion = max(parts.storedVersion, fsm.FirstVersion)
 	n.SetLowSpace(cfg.LowSpace)
@@ -169,7 +171,8 @@ func New(cfg Config, parts Parts) (*Node, error) {
 		apiAddresses = storage.ReadAPIAddresses(n.cfg.DataDir)
 	}
 	n.apiAddresses.Store(&apiAddresses)
-	if n.snapshots, n.storedLog = parts.Snapshots, parts.storedLog; n.storedLog != nil {
+	n.snapshots, n.storedLog = parts.Snapshots, parts.storedLog
+	if n.storedLog != nil {
 		n.storedCommit.Store(n.storedLog.Applied.Load())
 		n.reportCopies()
 	}

@@ -169,7 +169,8 @@ func (p *proposer) enqueue(w *submission, cmds ...lease.Command) error {
 			refusals = append(refusals, func() { w.answered(i, []Proposed{{Err: err}}) })
 			continue
 		}
-		c.submission, c.at = w, i
+		c.submission = w
+		c.at = i
 		w.calls = append(w.calls, c)
 	}
 	if len(w.calls) > 0 {
@@ -212,7 +213,9 @@ func (p *proposer) newCall(cmd lease.Command, version uint32) (call, error) {
 // callback. Commands that the caller has given up on are skipped, because they have already received an error.
 func deliver(calls []*call, answers []Proposed) {
 	for len(calls) > 0 {
-		first, w, n := calls[0], calls[0].submission, 0
+		first := calls[0]
+		w := calls[0].submission
+		n := 0
 		w.mu.Lock()
 		givenUp := first.done
 		for ; n < len(calls) && calls[n].submission == w && calls[n].at == first.at+n; n++ {
@@ -222,7 +225,8 @@ func deliver(calls []*call, answers []Proposed) {
 		if !givenUp {
 			w.answered(first.at, answers[:n:n])
 		}
-		calls, answers = calls[n:], answers[n:]
+		calls = calls[n:]
+		answers = answers[n:]
 	}
 }
 
@@ -233,7 +237,8 @@ func (p *proposer) giveUp(w *submission, cause error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for i := range w.calls {
-		c, outcome := &w.calls[i], ErrUnknown
+		c := &w.calls[i]
+		outcome := ErrUnknown
 		if withdrawn[i] {
 			outcome = ErrNotApplied
 		}

@@ -174,7 +174,8 @@ func (p *proposer) answer(batch []*call, out fsm.Outcome, err error) {
 	answers := make([]Proposed, len(batch))
 	for i := range answers {
 		r := &answers[i]
-		if r.Err = err; err == nil {
+		r.Err = err
+		if err == nil {
 			r.Applied = Applied{Index: out.Index, Term: out.Term, Now: out.Now, Reply: &out.Replies[i]}
 		}
 	}

@@ -65,7 +65,9 @@ func (g *batching) recordHeartbeat(now time.Time, first bool) {
 // recordConcurrency records the number of pending calls, both queued and in flight.
 func (g *batching) recordConcurrency(now time.Time, calls int) {
 	if age := now.Sub(g.since); age > concurrencyWindow {
-		g.before, g.most, g.since = g.most, 0, now
+		g.before = g.most
+		g.most = 0
+		g.since = now
 		if age > 2*concurrencyWindow {
 			g.before = 0
 		}
@@ -81,7 +83,8 @@ func (g *batching) size() int { return max(g.most, g.before) }
 // would wait for other commands that never arrive.
 func (g *batching) recordEntry(taken, inFlight int) {
 	if concurrency := g.size(); inFlight == 0 && concurrency >= regroupThreshold && 8*taken < 7*concurrency {
-		g.most, g.before = taken, 0
+		g.most = taken
+		g.before = 0
 	}
 }
 
@@ -125,7 +128,9 @@ type minLatency struct {
 
 func (q *minLatency) note(now time.Time, took time.Duration) {
 	if age := now.Sub(q.since); age > minLatencyWindow {
-		q.before, q.least, q.since = q.least, 0, now
+		q.before = q.least
+		q.least = 0
+		q.since = now
 		if age > 2*minLatencyWindow {
 			q.before = 0
 		}

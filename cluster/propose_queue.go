@@ -57,7 +57,9 @@ func (q *queue) push(w *submission) error {
 	}
 	q.batching.recordConcurrency(now, q.live+q.unanswered)
 	// Wake makeEntries if an entry is due now, or earlier than its timer would fire.
-	if wait := q.delay(now); wait == 0 || wait > 0 && (before < 0 || wait < before) {
+	wait := q.delay(now)
+	earlier := wait > 0 && (before < 0 || wait < before)
+	if wait == 0 || earlier {
 		q.signal()
 	}
 	return nil
@@ -146,7 +148,8 @@ func (q *queue) await(ctx context.Context, timer *time.Timer, wait time.Duration
 func (q *queue) take() (batch []*call, left int, wait time.Duration) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if wait = q.delay(time.Now()); wait != 0 {
+	wait = q.delay(time.Now())
+	if wait != 0 {
 		return nil, q.live, wait
 	}
 	if q.live > q.deferrable {
@@ -166,7 +169,8 @@ func (q *queue) take() (batch []*call, left int, wait time.Duration) {
 		n++
 	}
 	clear(q.calls[:n]) // let the garbage collector free the removed calls
-	if q.calls = q.calls[n:]; len(q.calls) == 0 {
+	q.calls = q.calls[n:]
+	if len(q.calls) == 0 {
 		q.calls = nil
 	} else {
 		q.signal()
@@ -202,5 +206,8 @@ func (q *queue) close(err error) {
 			deliver([]*call{c}, []Proposed{{Err: err}})
 		}
 	}
-	q.calls, q.live, q.deferrable, q.bytes = nil, 0, 0, 0
+	q.calls = nil
+	q.live = 0
+	q.deferrable = 0
+	q.bytes = 0
 }

@@ -108,7 +108,8 @@ func (r *Recovery) read() (err error) {
 			err = fmt.Errorf("cannot replay the log: %v", x)
 		}
 	}()
-	id, machine := r.dir.ID, r.next.State
+	id := r.dir.ID
+	machine := r.next.State
 	r.Plan = RecoveryPlan{DataDir: r.opts.DataDir, OldID: id, Address: r.opts.RaftAddress}
 	from, err := r.replay(machine)
 	if err != nil {
@@ -122,7 +123,8 @@ func (r *Recovery) read() (err error) {
 	if err != nil {
 		return err
 	}
-	r.next.Index, r.next.Term = r.Plan.LastIndex+recoveryIndexJump, max(current, r.Plan.LastTerm)+1
+	r.next.Index = r.Plan.LastIndex + recoveryIndexJump
+	r.next.Term = max(current, r.Plan.LastTerm) + 1
 	if known := max(r.dir.Log.Applied.Load(), from); r.Plan.LastIndex > known {
 		r.Plan.Uncertain = r.Plan.LastIndex - known
 	}
@@ -131,11 +133,16 @@ func (r *Recovery) read() (err error) {
 	lineage := hex.EncodeToString(random[:])
 	b := machine.Backup(id, "", time.Now()).Header
 	r.self = Member{ID: id, ClusterID: st.ClusterID, Recoveries: st.Recoveries}
-	r.Plan.ClusterID, r.Plan.NewID = st.ClusterID, r.opts.Name+"-"+lineage
+	r.Plan.ClusterID = st.ClusterID
+	r.Plan.NewID = r.opts.Name + "-" + lineage
 	r.next.Self = raft.Server{ID: raft.ServerID(r.Plan.NewID), Address: raft.ServerAddress(r.opts.RaftAddress)}
-	r.Plan.Sessions, r.Plan.Leases, r.Plan.Seats, r.Plan.Licenses = b.Sessions, b.Leases, b.SeatsInUse, b.Licenses
+	r.Plan.Sessions = b.Sessions
+	r.Plan.Leases = b.Leases
+	r.Plan.Seats = b.SeatsInUse
+	r.Plan.Licenses = b.Licenses
 	machine.Recover(fsm.Recovery{Index: r.next.Index, Term: r.next.Term, Lineage: lineage, Fence: r.opts.Fence})
-	r.Plan.Recoveries, r.Plan.FenceMs = machine.Status().Recoveries, machine.Fence().Milliseconds()
+	r.Plan.Recoveries = machine.Status().Recoveries
+	r.Plan.FenceMs = machine.Fence().Milliseconds()
 	return nil
 }
 
@@ -174,7 +181,9 @@ func (r *Recovery) replay(machine *fsm.FSM) (from uint64, err error) {
 		case raft.LogConfiguration:
 			r.next.Former = raft.DecodeConfiguration(l.Data).Servers
 		}
-		p.LastIndex, p.LastTerm, p.LastAt = l.Index, l.Term, l.AppendedAt
+		p.LastIndex = l.Index
+		p.LastTerm = l.Term
+		p.LastAt = l.AppendedAt
 	}
 	return from, nil
 }

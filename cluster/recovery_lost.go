@@ -72,7 +72,8 @@ func checkFirstStart(cfg Config, id string, found storage.Origin) error {
 	}
 	why := recoveredSince(before, there)
 	if why == "" && alive >= majority(len(voters)) {
-		why = fmt.Sprintf("the recovery was abandoned because the original cluster has a quorum again (%d of %d voters are reachable); this node has granted no seats since the recovery", alive, len(voters))
+		why = fmt.Sprintf("the recovery was abandoned because the original cluster has a quorum again (%d of %d voters are reachable); this node has granted no seats since the recovery",
+			alive, len(voters))
 	}
 	if why == "" {
 		return nil

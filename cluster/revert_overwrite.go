@@ -35,7 +35,8 @@ func (n *Node) inspectEntries(gate *transport.Gate, req *raft.AppendEntriesReque
 	if !gate.Drain() {
 		return ErrStopped
 	}
-	own, snapshot := n.Position(), newestSnapshot(n.snapshots)
+	own := n.Position()
+	snapshot := newestSnapshot(n.snapshots)
 	if req.Term < own.Term {
 		return nil // Raft rejects the request
 	}
@@ -48,7 +49,8 @@ func (n *Node) inspectEntries(gate *transport.Gate, req *raft.AppendEntriesReque
 	case err != nil:
 		n.fail(fmt.Sprintf("%s; the entries cannot be copied: %v", overwriteCause, err))
 	case from <= snapshot.Index:
-		n.invalidateAndExit(fmt.Sprintf("%s; this node's hardware is not at fault, but its snapshot contains those entries, so it cannot follow the leader (the entries still in its log are saved in %s)", overwriteCause, saved))
+		n.invalidateAndExit(fmt.Sprintf("%s; this node's hardware is not at fault, but its snapshot contains those entries, so it cannot follow the leader (the entries still in its log are saved in %s)",
+			overwriteCause, saved))
 	case sameTerm || from <= n.raft.AppliedIndex():
 		// Raft cannot undo an applied entry, and it replaces an entry only with one of a different term.
 		n.raftLog.RefuseWrites()

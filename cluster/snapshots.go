@@ -49,8 +49,12 @@ func (n *Node) snapshotBySize(ctx context.Context, snapshots raft.SnapshotStore)
 		enough := int64(float64(grown) / late)
 		now := n.origin()
 		newLineage := now.Recoveries != saved.Recoveries || now.Lineage != saved.Lineage
-		if !newLineage && (enough < n.cfg.SnapshotBytes || n.replaying() || enough < newestSnapshot(snapshots).Size) {
-			continue // newestSnapshot reads the disk, so it is checked last
+		// newestSnapshot reads the disk, so it is checked last.
+		tooEarly := func() bool {
+			return enough < n.cfg.SnapshotBytes || n.replaying() || enough < newestSnapshot(snapshots).Size
+		}
+		if !newLineage && tooEarly() {
+			continue
 		}
 		late = lateness()
 		n.keepTrailing(log, newestSnapshot(snapshots).Size)
@@ -83,7 +87,8 @@ func (g *growth) update(applied uint64, unsaved int64) {
 	if unsaved < g.bytes || g.to == 0 {
 		*g = growth{from: applied, had: unsaved}
 	}
-	g.to, g.bytes = applied, unsaved
+	g.to = applied
+	g.bytes = unsaved
 }
 
 func (g *growth) entries() uint64 { return g.to - g.from }

@@ -90,7 +90,8 @@ func checkSpaceToStart(dir string, measure func(dir string) (free, total uint64,
 		return fmt.Errorf("cannot determine the free space of data directory %s: %w", dir, err)
 	}
 	if free < spaceToStart {
-		return fmt.Errorf("the disk of data directory %s is full: %d KiB is free, but at least %d KiB is needed; free up space, then restart the node", dir, free>>10, spaceToStart>>10)
+		return fmt.Errorf("the disk of data directory %s is full: %d KiB is free, but at least %d KiB is needed; free up space, then restart the node",
+			dir, free>>10, spaceToStart>>10)
 	}
 	return nil
 }
@@ -175,7 +176,7 @@ func (n *Node) SetLowSpace(l LowSpace) { n.lowSpace.Store(&l) }
 //
 // The remaining space is used for heartbeats, check-ins and expirations, which are never refused.
 func spaceRefusal(servers []raft.Server, disks map[string]fullness) *fullError {
-	voters, space, spent := 0, 0, 0
+	var voters, space, spent int
 	for _, s := range servers {
 		if s.Suffrage != raft.Voter {
 			continue

@@ -74,7 +74,10 @@ func assemble(cfg Config, opened *closers) (*Node, error) {
 	if err != nil {
 		return nil, err
 	}
-	parts.Transport, parts.gossip, parts.storedLog, parts.Peers = port, g, dir.Log, peers
+	parts.Transport = port
+	parts.gossip = g
+	parts.storedLog = dir.Log
+	parts.Peers = peers
 	parts.AskPeers = func(ctx context.Context) []PeerPosition { return askPositions(ctx, port, dir.ID, members) }
 	n, err := New(cfg, parts)
 	if err != nil {

@@ -164,7 +164,8 @@ func (w *waiters) Go(f func()) {
 func (w *waiters) done() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.n--; w.n == 0 && w.idle != nil {
+	w.n--
+	if w.n == 0 && w.idle != nil {
 		close(w.idle)
 		w.idle = nil
 	}

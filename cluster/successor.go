@@ -31,7 +31,9 @@ type successor struct {
 // disk space, then one that is not a tie-breaker, and then the one with the longest log. Disk space comes first because
 // a leader with a nearly full disk would transfer leadership again.
 func (n *Node) successors() (list []successor) {
-	disks, term, now := n.disks(), n.raft.CurrentTerm(), time.Now()
+	disks := n.disks()
+	term := n.raft.CurrentTerm()
+	now := time.Now()
 	for _, p := range n.Peers() {
 		if !p.Voter || p.ID == n.id || !n.inContact(p.ID) {
 			continue
@@ -71,11 +73,13 @@ func (n *Node) watchSuccessors(ctx context.Context) {
 			return
 		}
 		n.caughtUpIndex.Store(committed)
-		if !n.cfg.TieBreaker || !wasLeading || !n.Leading() || n.restoring.Load() || time.Since(tried) < tieBreakerPause {
+		tieBreakerLeads := n.cfg.TieBreaker && wasLeading && n.Leading()
+		if !tieBreakerLeads || n.restoring.Load() || time.Since(tried) < tieBreakerPause {
 			continue
 		}
 		// A voter with less disk space than this node would transfer leadership back.
-		list, own := n.successors(), fullness(n.disk.Load())
+		list := n.successors()
+		own := fullness(n.disk.Load())
 		at := slices.IndexFunc(list, func(s successor) bool { return s.ready && !s.tieBreaker && s.disk <= own })
 		if at < 0 {
 			continue

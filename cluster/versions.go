@@ -169,7 +169,8 @@ func (n *Node) withoutTooOld(ctx context.Context, changes []memberChange) (out [
 				refused = append(refused, fmt.Sprintf("node %s cannot join until it reports which log version it supports: %v", c.m.ID, r.err))
 				continue
 			case r.LogVersion < at:
-				refused = append(refused, fmt.Sprintf("node %s (version %s) cannot join: it supports log version %d, but the cluster is at version %d; upgrade the node", c.m.ID, r.Build, r.LogVersion, at))
+				refused = append(refused, fmt.Sprintf("node %s (version %s) cannot join: it supports log version %d, but the cluster is at version %d; upgrade the node",
+					c.m.ID, r.Build, r.LogVersion, at))
 				continue
 			}
 		}

@@ -29,7 +29,8 @@ func Open(r io.Reader) (*Reader, error) {
 	const prefix = len(magic) + 4
 	sum := &summing{r: r, hash: sha256.New()}
 	f := &Reader{sum: sum, in: bufio.NewReaderSize(sum, prefix+maxHeader)}
-	f.state, f.HasState = f.in, true
+	f.state = f.in
+	f.HasState = true
 	head, _ := f.in.Peek(prefix)
 	if len(head) < prefix || string(head[:len(magic)]) != magic {
 		return f, sum.err
@@ -78,9 +79,11 @@ func Check(r io.Reader, decode bool) (File, error) {
 	if err != nil {
 		return File{}, err
 	}
-	readState, visit := fsm.CheckBackup, (func(*history.Chunk) error)(nil)
+	readState := fsm.CheckBackup
+	visit := (func(*history.Chunk) error)(nil)
 	if decode {
-		readState, visit = fsm.ReadBackup, history.CheckChunk
+		readState = fsm.ReadBackup
+		visit = history.CheckChunk
 	}
 	if f.HasState {
 		if _, err := readState(f.State()); err != nil {
@@ -113,7 +116,8 @@ func (s *stateReader) Read(p []byte) (int, error) {
 		s.left, s.err = s.frames.Next()
 	}
 	n := copy(p, s.left)
-	if s.left = s.left[n:]; n > 0 {
+	s.left = s.left[n:]
+	if n > 0 {
 		return n, nil
 	}
 	return 0, damaged(s.err)

@@ -49,9 +49,13 @@ func OfHistory(ctx context.Context, store *history.Store, from lease.Date) (*Sou
 
 func (s *Source) addHistory(ctx context.Context, store *history.Store, view history.View, from lease.Date) (err error) {
 	h := &History{Gaps: len(store.Status().Missing)}
-	s.store, s.view, s.file.History = store, &view, h
-	s.file.Header.Format, s.file.Header.LogVersion = historyFormat, max(s.file.Header.LogVersion, HistoryVersion)
-	if s.inventory, err = store.Inventory(ctx); err == nil && s.inventory.Cluster != view.Cluster {
+	s.store = store
+	s.view = &view
+	s.file.History = h
+	s.file.Header.Format = historyFormat
+	s.file.Header.LogVersion = max(s.file.Header.LogVersion, HistoryVersion)
+	s.inventory, err = store.Inventory(ctx)
+	if err == nil && s.inventory.Cluster != view.Cluster {
 		err = history.ErrUnavailable
 	}
 	if err != nil {
@@ -108,7 +112,8 @@ func (s *Source) SplitDays() (files []DayFile) {
 			Header:  fsm.BackupHeader{Format: historyFormat, LogVersion: HistoryVersion, ClusterID: h.ClusterID, MadeAt: h.MadeAt, MadeBy: h.MadeBy, Version: h.Version},
 			History: &History{From: day.Time(), To: (day + history.Day).Time()},
 		}}}
-		files, s.file.DayFiles = append(files, f), append(s.file.DayFiles, f.Name)
+		files = append(files, f)
+		s.file.DayFiles = append(s.file.DayFiles, f.Name)
 	}
 	return files
 }
@@ -177,7 +182,8 @@ func (s *Source) writeHistory(ctx context.Context, frames *history.FrameWriter) 
 			return err
 		}
 		// Records expire all the time, so the rest of the history is still worth writing.
-		if !whole && (s.view == nil || part.Summary != 0 || s.store.Keeps(part)) {
+		mustBeWhole := func() bool { return s.view == nil || part.Summary != 0 || s.store.Keeps(part) }
+		if !whole && mustBeWhole() {
 			lost = fmt.Errorf("the history of %s was deleted while the backup was being written", dayOf(part).Time().Format(time.DateOnly))
 		}
 	}

@@ -93,7 +93,9 @@ func (a *auditLog) followRotation() {
 	}
 	_ = a.file.Close() // write errors were already logged
 	a.run["after"] = hex.EncodeToString(a.last[:])
-	a.file, a.disk, a.last = f, f, last
+	a.file = f
+	a.disk = f
+	a.last = last
 	a.store(append(a.runLine(), '\n'))
 	a.log.Info("audit log reopened", "file", path)
 }

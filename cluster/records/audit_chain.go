@@ -115,7 +115,8 @@ func VerifyAudit(in io.Reader, entry func(index uint64, object []byte) error) (r
 		if want := before.next(object); c != want {
 			return bad("the chain hash does not match: this line or the previous one was modified, or lines are missing")
 		}
-		before, r.Chain = c, hex.EncodeToString(c[:])
+		before = c
+		r.Chain = hex.EncodeToString(c[:])
 		var head struct {
 			Index   uint64 `json:"index,string"`
 			Hash    string `json:"hash"`

@@ -159,7 +159,8 @@ func (d *debugLog) write(b batch[debugItem]) {
 // noticeRotation resets the write position if logrotate's copytruncate has emptied the file.
 func (d *debugLog) noticeRotation() {
 	if info, err := d.file.Stat(); err == nil && info.Size() < d.place.Size {
-		d.place.Size, d.tail = info.Size(), nil
+		d.place.Size = info.Size()
+		d.tail = nil
 		d.text.started = false // the new file needs its own TIMESTAMP line
 	}
 }
@@ -186,7 +187,8 @@ func (d *debugLog) writeLines(lines []byte) {
 			n++
 		}
 		d.place.Size += int64(n)
-		lines, d.tail = lines[n:], d.tail[n:]
+		lines = lines[n:]
+		d.tail = d.tail[n:]
 		if len(lines) > 0 && len(d.tail) > 0 { // the file differs from the regenerated lines, so discard the rest of it
 			d.tail = nil
 			if err := d.file.Truncate(d.place.Size); err != nil {

@@ -36,7 +36,8 @@ func HistoryDir(dataDir string) string { return filepath.Join(dataDir, "history"
 
 // Open opens or creates the history and the configured logs.
 func Open(cfg Config) (r *Recorder, err error) {
-	cfg.History.Dir, cfg.History.Logger = HistoryDir(cfg.DataDir), cfg.Logger.Named("history")
+	cfg.History.Dir = HistoryDir(cfg.DataDir)
+	cfg.History.Logger = cfg.Logger.Named("history")
 	r = &Recorder{History: history.Open(cfg.History)}
 	if cfg.AuditLog != "" {
 		r.audit, err = openAuditLog(cfg.AuditLog, cfg.NodeID, cfg.Version, cfg.Logger.Named("audit"))

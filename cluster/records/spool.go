@@ -50,7 +50,8 @@ func (s *spool[T]) run(write func(batch[T])) {
 		b := s.next
 		s.next = batch[T]{}
 		s.mu.Unlock()
-		if b.sync = b.sync || last; b.sync || len(b.items) > 0 || b.dropped > 0 {
+		b.sync = b.sync || last
+		if b.sync || len(b.items) > 0 || b.dropped > 0 {
 			write(b)
 		}
 		if b.written != nil {
@@ -66,11 +67,13 @@ func (s *spool[T]) add(item T, size int) bool {
 	defer s.mu.Unlock()
 	b := &s.next
 	if b.dropped > 0 || b.size+size > s.limit {
-		b.dropped, b.lastDropped = b.dropped+1, item
+		b.dropped++
+		b.lastDropped = item
 		s.wake()
 		return false
 	}
-	b.items, b.size = append(b.items, item), b.size+size
+	b.items = append(b.items, item)
+	b.size += size
 	switch {
 	case s.delay == 0 || b.size > s.limit/2:
 		s.wake()

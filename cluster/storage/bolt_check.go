@@ -135,14 +135,19 @@ func (r *boltReader) readMeta() error {
 		if order.Uint32(m) != boltMagic || order.Uint32(m[4:]) != boltVersion || order.Uint64(m[56:]) != sum.Sum64() {
 			continue
 		}
-		if size := int64(order.Uint32(m[8:])); size < 1024 || size > 1<<16 || at != 0 && at != size {
+		size := int64(order.Uint32(m[8:]))
+		misplaced := at != 0 && at != size
+		if size < 1024 || size > 1<<16 || misplaced {
 			continue
 		}
 		if order.Uint16(buf[8:]) != boltMetaPage || int64(order.Uint64(buf)) != min(at, 1) {
 			return errors.New("the header of a meta page is damaged")
 		}
 		if txid := order.Uint64(m[48:]); r.pageSize == 0 || txid > r.txid {
-			r.pageSize, r.root, r.pages, r.txid = int64(order.Uint32(m[8:])), order.Uint64(m[16:]), order.Uint64(m[40:]), txid
+			r.pageSize = int64(order.Uint32(m[8:]))
+			r.root = order.Uint64(m[16:])
+			r.pages = order.Uint64(m[40:])
+			r.txid = txid
 		}
 	}
 	if r.pageSize == 0 {
@@ -228,7 +233,9 @@ func (r *boltReader) walk(id uint64, depth int, floor []byte, pairs *[]boltPair)
 		if !ok {
 			return fmt.Errorf("element %d of page %d is out of range", i, id)
 		}
-		if n := len(*pairs); n > 0 && bytes.Compare(key, (*pairs)[n-1].key) <= 0 && (i > 0 || floor != nil) {
+		n := len(*pairs)
+		hasPrevious := n > 0 && (i > 0 || floor != nil)
+		if hasPrevious && bytes.Compare(key, (*pairs)[n-1].key) <= 0 {
 			return fmt.Errorf("the keys of page %d are out of order", id)
 		}
 		if i == 0 {

@@ -90,7 +90,9 @@ func (st *logState) inspectBolt(path string, snapshotIndex uint64) error {
 	if !hasLogs || !hasConf || len(buckets) != 2 {
 		return errors.New("it does not have the buckets of a Raft log")
 	}
-	st.txid, st.layout, st.unused = txid, layoutBolt, len(logs) == 0
+	st.txid = txid
+	st.layout = layoutBolt
+	st.unused = len(logs) == 0
 	if err := st.inspectValues(conf); err != nil {
 		return err
 	}
@@ -107,7 +109,9 @@ func (st *logState) inspectBolt(path string, snapshotIndex uint64) error {
 		}
 		st.last = index
 	}
-	if m := st.mark; txid < m.txid || st.layout == layoutBolt && txid == m.txid && st.last != m.last {
+	m := st.mark
+	endsElsewhere := st.layout == layoutBolt && txid == m.txid && st.last != m.last
+	if txid < m.txid || endsElsewhere {
 		return fmt.Errorf("its most recent writes are missing (it ends at transaction %d of %d, entry %d of %d)", txid, m.txid, st.last, m.last)
 	}
 	return nil
@@ -123,7 +127,8 @@ func (st *logState) inspectValues(conf []boltPair) error {
 		case bytes.Equal(p.key, keyLayout):
 			st.layout = string(value)
 		case bytes.Equal(p.key, keySegments):
-			st.walList, st.unused = value, false
+			st.walList = value
+			st.unused = false
 		default:
 			st.unused = false
 		}
@@ -161,7 +166,8 @@ func (c *Log) checkEntries() error {
 		case err != nil:
 			return err
 		case l.Type == raft.LogConfiguration:
-			c.members, c.membersAt = bytes.Clone(l.Data), i
+			c.members = bytes.Clone(l.Data)
+			c.membersAt = i
 		}
 	}
 	return nil

@@ -185,7 +185,9 @@ func (j *journal) append(logs []*raft.Log) error {
 		if err := j.freeOtherHalf(); err != nil {
 			return err
 		}
-		j.half, j.used, j.spare = j.size-j.half, 0, 0
+		j.half = j.size - j.half
+		j.used = 0
+		j.spare = 0
 	}
 	if _, err := j.file.WriteAt(j.buf, j.half+j.used); err != nil {
 		return err
@@ -253,7 +255,8 @@ func (j *journal) moveToBolt(n int, hurry <-chan struct{}) (err error) {
 			j.tail = j.tail[len(batch):]
 		}
 		j.mu.Unlock()
-		if n -= len(batch); n > 0 && err == nil && hurry != nil {
+		n -= len(batch)
+		if n > 0 && err == nil && hurry != nil {
 			select {
 			case <-time.After(throttleFactor * time.Since(began)):
 			case <-hurry:
@@ -263,7 +266,8 @@ func (j *journal) moveToBolt(n int, hurry <-chan struct{}) (err error) {
 	}
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	j.hurry, j.failed = nil, err
+	j.hurry = nil
+	j.failed = err
 	j.changed.Broadcast()
 	return err
 }
@@ -274,7 +278,8 @@ func (j *journal) oldest(n int) []*raft.Log {
 	defer j.mu.Unlock()
 	size := 0
 	for i, l := range j.tail[:n] {
-		if size += len(l.Data); i > 0 && size > maxMovedBytes {
+		size += len(l.Data)
+		if i > 0 && size > maxMovedBytes {
 			return j.tail[:i]
 		}
 	}

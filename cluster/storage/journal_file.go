@@ -91,7 +91,8 @@ func recordAt(file []byte, at int64) (r journalRecord, ok bool) {
 		if at := body.number(8); at != 0 {
 			l.AppendedAt = time.Unix(0, int64(at))
 		}
-		l.Data, l.Extensions = body.bytes(), body.bytes()
+		l.Data = body.bytes()
+		l.Extensions = body.bytes()
 		if body.short {
 			return r, false
 		}
@@ -107,7 +108,8 @@ type fieldReader struct {
 }
 
 func (c *fieldReader) cut(n uint64) []byte {
-	if c.short = c.short || n > uint64(len(c.rest)); c.short {
+	c.short = c.short || n > uint64(len(c.rest))
+	if c.short {
 		return nil
 	}
 	b := c.rest[:n:n]
@@ -152,7 +154,8 @@ func parseJournal(file []byte, size int64) (st journalState, err error) {
 		return st, fmt.Errorf("it has %d bytes instead of %d", len(file), 2*size)
 	}
 	st.size = size
-	older, newer := int64(0), size
+	older := int64(0)
+	newer := size
 	if a, _ := recordAt(file, older); a.seq > 0 {
 		if b, _ := recordAt(file, newer); b.seq < a.seq {
 			older, newer = newer, older
@@ -183,7 +186,8 @@ func (st *journalState) read(file []byte, half int64) error {
 		}
 		// A power failure while the older half was being overwritten can leave some of its records behind. Discard the
 		// leftover records. If their entries are not in bolt either, the caller reports the missing entries.
-		if st.empty = len(r.logs) == 0; st.empty || r.seq != st.seq+1 {
+		st.empty = len(r.logs) == 0
+		if st.empty || r.seq != st.seq+1 {
 			st.logs = nil
 		}
 		for _, l := range r.logs {
@@ -193,7 +197,9 @@ func (st *journalState) read(file []byte, half int64) error {
 			st.logs = append(st.logs, l)
 		}
 		at += r.size
-		st.seq, st.half, st.used = r.seq, half, at-half
+		st.seq = r.seq
+		st.half = half
+		st.used = at - half
 	}
 	return nil
 }

@@ -105,7 +105,8 @@ func unsealEntry(index uint64, l *raft.Log) error {
 		return fmt.Errorf("entry %d has the wrong index or no checksum", index)
 	}
 	sum := little.Uint32(l.Extensions[n:])
-	if l.Extensions = l.Extensions[:n:n]; n == 0 {
+	l.Extensions = l.Extensions[:n:n]
+	if n == 0 {
 		l.Extensions = nil
 	}
 	if len(l.Data) == 0 {
@@ -297,7 +298,8 @@ func (c *Log) ForgetAppliedAfter(index uint64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.Applied.Store(min(index, c.Applied.Load()))
-	if c.mark.applied = min(index, c.mark.applied); c.marks != nil {
+	c.mark.applied = min(index, c.mark.applied)
+	if c.marks != nil {
 		c.saveMark()
 	}
 }
@@ -305,7 +307,9 @@ func (c *Log) ForgetAppliedAfter(index uint64) {
 func (c *Log) saveMark() {
 	m := &c.mark
 	m.seq++
-	m.txid, m.journal, m.applied = c.txid.Load(), c.journal.seq, max(m.applied, c.Applied.Load())
+	m.txid = c.txid.Load()
+	m.journal = c.journal.seq
+	m.applied = max(m.applied, c.Applied.Load())
 	c.marks.write(*m)
 }
 

@@ -68,7 +68,8 @@ func (f *marks) write(m mark) {
 	if _, err := f.file.WriteAt(m.encode(), int64(place*markSlot)); err != nil {
 		return
 	}
-	if f.placed[place] = true; !f.tried && f.placed[0] && f.placed[1] {
+	f.placed[place] = true
+	if !f.tried && f.placed[0] && f.placed[1] {
 		f.tried = true
 		f.mem, _ = mapFile(f.file, 2*markSlot)
 	}
@@ -114,7 +115,8 @@ func readMark(path string) (mark, error) {
 	found := false
 	for at := 0; at+markSlot <= len(b) && at < 2*markSlot; at += markSlot {
 		if m, ok := decodeMark(b[at : at+markSlot]); ok && (!found || m.seq > newest.seq) {
-			newest, found = m, true
+			newest = m
+			found = true
 		}
 	}
 	if !found && len(b) >= 2*markSlot {

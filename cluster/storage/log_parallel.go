@@ -57,7 +57,8 @@ type ParallelLog struct {
 // called.
 func NewParallelLog(inner raft.LogStore) *ParallelLog {
 	p := &ParallelLog{LogStore: inner}
-	p.changed.L, p.more.L = &p.mu, &p.mu
+	p.changed.L = &p.mu
+	p.more.L = &p.mu
 	return p
 }
 
@@ -159,7 +160,8 @@ func (p *ParallelLog) writeQueue() {
 		runtime.Gosched()
 		p.mu.Lock()
 		batch := p.queue
-		if p.failed = p.writeThrough(batch); p.failed == nil {
+		p.failed = p.writeThrough(batch)
+		if p.failed == nil {
 			p.queue = append([]*raft.Log(nil), p.queue[len(batch):]...)
 		}
 		p.changed.Broadcast()

@@ -47,7 +47,8 @@ func CheckMount(note, dir string) error {
 		return fmt.Errorf("%s cannot be read (%w): make sure that the disk of %s is mounted, then delete this file", note, withoutPath(err), dir)
 	}
 	if was.DataDir == dir && mountPointOf(was.MountPoint) != was.MountPoint {
-		return fmt.Errorf("no disk is mounted at %s, which held data directory %s: mount the disk, or delete %s if the data has moved or is lost", was.MountPoint, dir, note)
+		return fmt.Errorf("no disk is mounted at %s, which held data directory %s: mount the disk, or delete %s if the data has moved or is lost",
+			was.MountPoint, dir, note)
 	}
 	return nil
 }

@@ -53,7 +53,8 @@ func spentReason(dir string) (why string, err error) {
 	case err != nil:
 		return "", fmt.Errorf("%s cannot be read: %w", path, withoutPath(err))
 	}
-	if why = oneLine(string(text)); why == "" {
+	why = oneLine(string(text))
+	if why == "" {
 		why = "the file " + path + " marks this node's data as invalid" // an empty file was created manually
 	}
 	return why, nil
@@ -100,7 +101,8 @@ func (d *Dir) CheckVersion(understands uint32) (uint32, error) {
 		found = max(found, v)
 	}
 	if found > understands {
-		return 0, fmt.Errorf("data directory %s uses log version %d, but this build supports only up to %d: install the version that last ran here, or a later one; to downgrade, restore a backup from before the upgrade (see docs/upgrades.md)", d.path, found, understands)
+		return 0, fmt.Errorf("data directory %s uses log version %d, but this build supports only up to %d: install the version that last ran here, or a later one; to downgrade, restore a backup from before the upgrade (see docs/upgrades.md)",
+			d.path, found, understands)
 	}
 	return max(marked, fsm.FirstVersion), nil
 }

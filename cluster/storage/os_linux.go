@@ -14,7 +14,8 @@ func syncData(f *os.File) error {
 	}
 	failed := conn.Control(func(fd uintptr) {
 		for {
-			if err = syscall.Fdatasync(int(fd)); err != syscall.EINTR {
+			err = syscall.Fdatasync(int(fd))
+			if err != syscall.EINTR {
 				return
 			}
 		}

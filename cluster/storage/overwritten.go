@@ -62,7 +62,8 @@ func describeEntry(l *raft.Log, committed uint64) savedEntry {
 	}
 	if e, err := fsm.Decode(l.Data); err == nil {
 		if text, err := (protojson.MarshalOptions{UseProtoNames: true}).Marshal(e); err == nil {
-			saved.Entry, saved.Data = text, nil
+			saved.Entry = text
+			saved.Data = nil
 		}
 	}
 	return saved

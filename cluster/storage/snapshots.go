@@ -150,7 +150,8 @@ type checkedSink struct {
 // Write appends to the state file and syncs it after every snapshotSyncBytes.
 func (s *checkedSink) Write(p []byte) (int, error) {
 	n, err := s.SnapshotSink.Write(p)
-	if s.unsynced += n; err != nil || s.unsynced < snapshotSyncBytes {
+	s.unsynced += n
+	if err != nil || s.unsynced < snapshotSyncBytes {
 		return n, err
 	}
 	s.unsynced = 0

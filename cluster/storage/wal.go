@@ -68,7 +68,8 @@ func (st *logState) inspectSegments(dir string, snapshotIndex uint64) error {
 			case st.last > 0 && l.Index != st.last+1:
 				return fmt.Errorf("entry %d is out of sequence after entry %d", l.Index, st.last)
 			}
-			st.walEntries, st.last = append(st.walEntries, l), l.Index
+			st.walEntries = append(st.walEntries, l)
+			st.last = l.Index
 		}
 	}
 	// Every truncation of the log updates raft.db first. If raft.db has not changed but the log is shorter than the
@@ -87,8 +88,10 @@ func (s segment) read(dir string) (entries []*raft.Log, err error) {
 		return nil, err
 	}
 	frames, damaged := committedFrames(file)
-	sealed, next := !s.SealTime.IsZero(), s.BaseIndex+uint64(len(frames))
-	if damaged || next < s.MinIndex || sealed && next <= s.MaxIndex {
+	sealed := !s.SealTime.IsZero()
+	next := s.BaseIndex + uint64(len(frames))
+	incomplete := next < s.MinIndex || sealed && next <= s.MaxIndex
+	if damaged || incomplete {
 		return nil, fmt.Errorf("entry %d cannot be read from %s", next, name)
 	}
 	for i, frame := range frames {
@@ -113,7 +116,8 @@ func committedFrames(file []byte) (frames [][]byte, damaged bool) {
 		if size == 0 {
 			break
 		}
-		frames, file = append(frames, more...), file[size:]
+		frames = append(frames, more...)
+		file = file[size:]
 	}
 	for ; len(file) >= frameHeader; file = file[frameHeader:] {
 		if little.Uint32(file) == frameCommit {

@@ -114,7 +114,14 @@ type neighbour struct {
 
 // StartGossip opens the gossip port and keeps trying to join the other nodes in the background.
 func StartGossip(cfg GossipConfig, self Member) (*Gossip, error) {
-	g := &Gossip{name: self.ID, log: cfg.Logger.Named("gossip"), changed: make(chan struct{}, 1), run: rand.Text()[:runLength], members: make(map[string]neighbour), left: make(map[string]string)}
+	g := &Gossip{
+		name:    self.ID,
+		log:     cfg.Logger.Named("gossip"),
+		changed: make(chan struct{}, 1),
+		run:     rand.Text()[:runLength],
+		members: make(map[string]neighbour),
+		left:    make(map[string]string),
+	}
 	if err := g.setMeta(self); err != nil {
 		return nil, err
 	}
@@ -146,7 +153,8 @@ func (g *Gossip) memberlistConfig(cfg GossipConfig) (*memberlist.Config, error) 
 	}
 	mc.Name = g.name
 	mc.Label = g.label
-	mc.BindAddr, mc.BindPort = host, port
+	mc.BindAddr = host
+	mc.BindPort = port
 	mc.AdvertisePort = port
 	if cfg.Advertise != "" {
 		ahost, aport, err := splitAddr("gossip advertise address", cfg.Advertise)
@@ -157,7 +165,8 @@ func (g *Gossip) memberlistConfig(cfg GossipConfig) (*memberlist.Config, error) 
 		if err != nil {
 			return nil, fmt.Errorf("gossip advertise address %s: %w", cfg.Advertise, err)
 		}
-		mc.AdvertiseAddr, mc.AdvertisePort = ip.String(), aport
+		mc.AdvertiseAddr = ip.String()
+		mc.AdvertisePort = aport
 	}
 	mc.Keyring = g.keyring
 	mc.TCPTimeout = gossipTimeout
@@ -307,7 +316,9 @@ func (g *Gossip) NotifyMsg(msg []byte) {
 	defer g.mu.Unlock()
 	_, here := g.members[id]
 	_, gone := g.left[id]
-	if ok && len(run) <= runLength && (gone || here && len(g.left) < maxLeft) {
+	wellFormed := ok && len(run) <= runLength
+	hasRoom := len(g.left) < maxLeft
+	if wellFormed && (gone || here && hasRoom) {
 		g.left[id] = run
 	}
 }

@@ -30,7 +30,8 @@ func encodeMeta(m Member) ([]byte, error) {
 	_, _ = w.Write(meta)
 	_ = w.Close()
 	if packed.Len() > memberlist.MetaMaxSize || len(meta) > maxInflated {
-		return nil, fmt.Errorf("this node's name and addresses exceed the %d-byte limit of gossip metadata: advertise the same host name for the API and Raft, or use shorter names", memberlist.MetaMaxSize)
+		return nil, fmt.Errorf("this node's name and addresses exceed the %d-byte limit of gossip metadata: advertise the same host name for the API and Raft, or use shorter names",
+			memberlist.MetaMaxSize)
 	}
 	return packed.Bytes(), nil
 }

@@ -48,7 +48,8 @@ func (g *Gossip) listen(cfg GossipConfig) error {
 	if err != nil {
 		return err
 	}
-	if mc.Transport = cfg.Network; mc.Transport == nil {
+	mc.Transport = cfg.Network
+	if mc.Transport == nil {
 		if err := portFree("gossip address", cfg.Address); err != nil {
 			return err
 		}
@@ -57,7 +58,8 @@ func (g *Gossip) listen(cfg GossipConfig) error {
 		}
 	}
 	l := &instance{g: g}
-	mc.Delegate, mc.Events = g, l
+	mc.Delegate = g
+	mc.Events = l
 	if l.Memberlist, err = memberlist.Create(mc); err != nil {
 		_ = mc.Transport.Shutdown()
 		return fmt.Errorf("gossip address %s: %w", cfg.Address, err)

@@ -52,8 +52,12 @@ func NewMetrics(reg prometheus.Registerer) (m *Metrics, close func() error, err 
 	m = &Metrics{
 		open: prometheus.NewGaugeVec(prometheus.GaugeOpts{Namespace: ns, Subsystem: sub,
 			Name: "connections", Help: "Open incoming connections on the node-to-node ports, by port (raft, gossip)."}, []string{"port"}),
-		refused: prometheus.NewCounterVec(prometheus.CounterOpts{Namespace: ns, Subsystem: sub,
-			Name: "refused_total", Help: "Connections closed and packets dropped on the node-to-node ports, by port (raft, gossip, packets) and by the limit reached (rate, count, size, greeting)."},
+		refused: prometheus.NewCounterVec(prometheus.CounterOpts{
+			Namespace: ns,
+			Subsystem: sub,
+			Name:      "refused_total",
+			Help:      "Connections closed and packets dropped on the node-to-node ports, by port (raft, gossip, packets) and by the limit reached (rate, count, size, greeting).",
+		},
 			[]string{"port", "limit"}),
 	}
 	for _, port := range []string{"raft", "gossip"} {
@@ -88,7 +92,8 @@ func (c *rateLimit) allow(from net.Addr) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if now := time.Now(); now.Sub(c.since) >= time.Second {
-		c.since, c.rest = now, 0
+		c.since = now
+		c.rest = 0
 		if c.of == nil {
 			c.of = make(map[netip.Addr]int)
 		}

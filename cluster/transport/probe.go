@@ -178,7 +178,8 @@ func (g *Gossip) ping(ctx context.Context, name, address string) error {
 	go func() {
 		var err error
 		for range pings { // each times out within a second
-			if _, err = g.list.Load().Ping(name, addr); err == nil || ctx.Err() != nil {
+			_, err = g.list.Load().Ping(name, addr)
+			if err == nil || ctx.Err() != nil {
 				break
 			}
 		}

@@ -97,7 +97,8 @@ func (c *progressConn) Write(p []byte) (n int, err error) {
 	c.mu.Lock()
 	c.queued += int64(len(p))
 	if c.timer == nil && !c.closed {
-		c.last, c.progressed = sample{}, time.Now()
+		c.last = sample{}
+		c.progressed = time.Now()
 		c.timer = time.AfterFunc(progressInterval, c.check)
 	}
 	c.mu.Unlock()
@@ -121,7 +122,8 @@ func (c *progressConn) check() {
 		return
 	}
 	delivered := c.written - c.unacknowledged()
-	was, now := c.last, sample{time.Now(), delivered, c.queued - delivered}
+	was := c.last
+	now := sample{time.Now(), delivered, c.queued - delivered}
 	c.last = now
 	if was.undelivered > 0 && now.delivered > was.delivered {
 		// An error from setting a deadline means that the connection is closed, which reads and writes report.
@@ -157,7 +159,8 @@ func (c *progressConn) unacknowledged() (bytes int64) {
 
 func (c *progressConn) Close() error {
 	c.mu.Lock()
-	if c.closed = true; c.timer != nil {
+	c.closed = true
+	if c.timer != nil {
 		c.timer.Stop()
 	}
 	c.mu.Unlock()

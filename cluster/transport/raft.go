@@ -107,7 +107,8 @@ func (r *Raft) RequestPreVote(id raft.ServerID, target raft.ServerAddress, req *
 	return r.NetworkTransport.RequestPreVote(id, r.withID(id, target), req, resp)
 }
 
-func (r *Raft) InstallSnapshot(id raft.ServerID, target raft.ServerAddress, req *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader) error {
+func (r *Raft) InstallSnapshot(id raft.ServerID, target raft.ServerAddress, req *raft.InstallSnapshotRequest,
+	resp *raft.InstallSnapshotResponse, data io.Reader) error {
 	return r.NetworkTransport.InstallSnapshot(id, r.withID(id, target), req, resp, data)
 }
 

@@ -75,9 +75,12 @@ func handshakeCurrent(conn net.Conn, used, current *tls.Config) bool {
 	expired := func(c *x509.Certificate) bool { return time.Now().After(c.NotAfter) }
 	valid := func(chain []*x509.Certificate) bool { return !slices.ContainsFunc(chain, expired) }
 	secure, ok := conn.(interface{ ConnectionState() tls.ConnectionState })
-	return ok && slices.EqualFunc(used.Certificates, current.Certificates, sameChain) &&
-		used.RootCAs.Equal(current.RootCAs) && used.ClientCAs.Equal(current.ClientCAs) &&
-		slices.ContainsFunc(secure.ConnectionState().VerifiedChains, valid)
+	if !ok {
+		return false
+	}
+	sameCertificate := slices.EqualFunc(used.Certificates, current.Certificates, sameChain)
+	sameCAs := used.RootCAs.Equal(current.RootCAs) && used.ClientCAs.Equal(current.ClientCAs)
+	return sameCertificate && sameCAs && slices.ContainsFunc(secure.ConnectionState().VerifiedChains, valid)
 }
 
 // queryPool holds the idle outgoing query connections.
@@ -131,7 +134,8 @@ func (p *queryPool) close() {
 	for _, c := range p.idle {
 		_ = c.raw.Close()
 	}
-	p.idle, p.closed = nil, true
+	p.idle = nil
+	p.closed = true
 }
 
 func (c *queryConn) leadsTo(s raft.Server) bool { return c.to.ID == s.ID && c.to.Address == s.Address }

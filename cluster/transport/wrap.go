@@ -155,7 +155,8 @@ func Wrap(inner raft.Transport, a *Acks, capCommit func(uint64) uint64) raft.Tra
 func fitMessage(entries []*raft.Log) []*raft.Log {
 	size := 0
 	for i, l := range entries {
-		if size += len(l.Data) + len(l.Extensions); size > maxMessage && i > 0 {
+		size += len(l.Data) + len(l.Extensions)
+		if size > maxMessage && i > 0 {
 			return entries[:i]
 		}
 	}
@@ -236,9 +237,12 @@ func (p *pipeline) redundant(req *raft.AppendEntriesRequest) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	last := p.last.req
-	return last != nil && len(req.Entries) == 0 && req.Term == last.Term &&
-		req.PrevLogEntry == last.PrevLogEntry+uint64(len(last.Entries)) && req.LeaderCommitIndex == last.LeaderCommitIndex &&
-		time.Since(p.last.at) < commitRepeat && !p.acks.failedSince(p.id, p.last.sent)
+	if last == nil || len(req.Entries) > 0 {
+		return false
+	}
+	follows := req.Term == last.Term && req.PrevLogEntry == last.PrevLogEntry+uint64(len(last.Entries))
+	nothingNew := follows && req.LeaderCommitIndex == last.LeaderCommitIndex
+	return nothingNew && time.Since(p.last.at) < commitRepeat && !p.acks.failedSince(p.id, p.last.sent)
 }
 
 // AppendEntries sends a request unless it is redundant. A redundant request is dropped without a response, so it never
@@ -280,7 +284,9 @@ func (p *pipeline) forward() {
 			if f.Error() == nil && f.Response().Success {
 				p.acks.record(p.id, sent, f.Request())
 				p.mu.Lock()
-				p.last.req, p.last.sent, p.last.at = f.Request(), sent, time.Now()
+				p.last.req = f.Request()
+				p.last.sent = sent
+				p.last.at = time.Now()
 				p.mu.Unlock()
 			}
 			select {

@@ -58,7 +58,8 @@ func (a *Acks) Receiving(id raft.ServerID) bool {
 func (a *Acks) Stalled(id raft.ServerID, term, last uint64) time.Duration {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	p, t := a.peers[id], a.transfers[id]
+	p := a.peers[id]
+	t := a.transfers[id]
 	switch {
 	case p.Term != term || p.At.IsZero() || p.Index >= last:
 		return 0
@@ -69,7 +70,8 @@ func (a *Acks) Stalled(id raft.ServerID, term, last uint64) time.Duration {
 }
 
 // InstallSnapshot sends a snapshot and records whether the transfer broke off.
-func (t *wrapped) InstallSnapshot(id raft.ServerID, target raft.ServerAddress, req *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader) error {
+func (t *wrapped) InstallSnapshot(id raft.ServerID, target raft.ServerAddress, req *raft.InstallSnapshotRequest,
+	resp *raft.InstallSnapshotResponse, data io.Reader) error {
 	began := time.Now()
 	err := t.Transport.InstallSnapshot(id, target, req, resp, data)
 	if err != nil || !resp.Success {
