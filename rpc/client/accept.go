@@ -32,7 +32,8 @@ func (c Config) accept() Accept {
 }
 
 func (c *Client) wireAccept(a Accept) *pb.Accept {
-	a.Keys, a.Bound = cmp.Or(a.Keys, c.accept.Keys), a.Bound || c.accept.Bound
+	a.Keys = cmp.Or(a.Keys, c.accept.Keys)
+	a.Bound = a.Bound || c.accept.Bound
 	if a == (Accept{}) {
 		return nil
 	}

@@ -136,20 +136,39 @@ func (c *Client) Borrow(ctx context.Context, cfg BorrowConfig) (*BorrowedSeat, e
 // recordRequest creates a new request and saves it. The request is locked, so that no other process can complete it.
 func (cfg *BorrowConfig) recordRequest(ctx context.Context, c *Client) (*BorrowedSeat, error) {
 	p := cfg.Principal
-	want := asked{Feature: cfg.Item.Feature, Version: cfg.Item.Version, Count: cfg.Item.Count, Term: cfg.For, Instance: cfg.InstanceID,
-		Holder: offline.Holder{User: p.User, Host: p.Host}, Tenant: c.cfg.Tenant, Display: p.Display, VendorDefined: p.VendorDefined, Project: p.Project, Accept: cfg.Item.Accept}
+	want := asked{
+		Feature:       cfg.Item.Feature,
+		Version:       cfg.Item.Version,
+		Count:         cfg.Item.Count,
+		Term:          cfg.For,
+		Instance:      cfg.InstanceID,
+		Holder:        offline.Holder{User: p.User, Host: p.Host},
+		Tenant:        c.cfg.Tenant,
+		Display:       p.Display,
+		VendorDefined: p.VendorDefined,
+		Project:       p.Project,
+		Accept:        cfg.Item.Accept,
+	}
 	open, err := UnansweredBorrows(cfg.Folder)
 	if err != nil {
 		return nil, err
 	}
 	for _, s := range open {
 		like := want
-		like.Version, like.Count, like.Term = s.saved.Asked.Version, s.saved.Asked.Count, s.saved.Asked.Term
-		if s.saved.Asked != like || s.saved.Held != (cfg.Held != nil) || cfg.Held != nil && s.saved.SessionID != cfg.Held.ID || s.takeOver() != nil {
+		like.Version = s.saved.Asked.Version
+		like.Count = s.saved.Asked.Count
+		like.Term = s.saved.Asked.Term
+		sameRequest := s.saved.Asked == like && s.saved.Held == (cfg.Held != nil)
+		otherSession := cfg.Held != nil && s.saved.SessionID != cfg.Held.ID
+		if !sameRequest || otherSession {
+			continue
+		}
+		if s.takeOver() != nil {
 			continue
 		}
 		if cfg.Held != nil { // no sequence number is needed, because borrowing a held seat is idempotent
-			s.saved.Asked, s.saved.Incarnation = want, cfg.Held.Incarnation
+			s.saved.Asked = want
+			s.saved.Incarnation = cfg.Held.Incarnation
 		}
 		if s.saved.Asked == want {
 			return s, nil
@@ -171,7 +190,10 @@ func (cfg *BorrowConfig) recordRequest(ctx context.Context, c *Client) (*Borrowe
 	s.Claims.Count = want.Count
 	s.saved = savedSeat{SessionID: id.String(), Secret: hex.EncodeToString(secret[:]), Asked: want}
 	if cfg.Held != nil {
-		s.saved.SessionID, s.saved.Secret, s.saved.Held, s.saved.Incarnation = cfg.Held.ID, cfg.Held.Secret, true, cfg.Held.Incarnation
+		s.saved.SessionID = cfg.Held.ID
+		s.saved.Secret = cfg.Held.Secret
+		s.saved.Held = true
+		s.saved.Incarnation = cfg.Held.Incarnation
 	}
 	if err = os.MkdirAll(cfg.Folder, 0o700); err == nil {
 		err = s.use(want.Count)
@@ -223,15 +245,31 @@ func (c *Client) sendBorrow(ctx context.Context, s *BorrowedSeat) (denied bool, 
 	s.clock, s.examiner = c.now, c.examiner
 	saved := s.saved
 	s.mu.Unlock()
-	q, seq := saved.Asked, uint64(1)
+	q := saved.Asked
+	seq := uint64(1)
 	if saved.Held {
 		seq = 0
 	}
-	sent, challenge := s.wall(), c.examiner.Challenge()
+	sent := s.wall()
+	challenge := c.examiner.Challenge()
 	r, err := c.Borrowing().Borrow(ctx, &pb.BorrowRequest{
-		Feature: q.Feature, Version: q.Version, Count: int32(min(q.Count, math.MaxInt32)), TermMs: millisOf(q.Term),
-		User: q.Holder.User, Host: q.Holder.Host, Display: q.Display, VendorDefined: q.VendorDefined, Project: q.Project, InstanceId: q.Instance,
-		SessionId: saved.SessionID, SessionSecret: saved.Secret, Seq: seq, Incarnation: saved.Incarnation, Tenant: q.Tenant, Prove: true, Accept: c.wireAccept(q.Accept),
+		Feature:       q.Feature,
+		Version:       q.Version,
+		Count:         int32(min(q.Count, math.MaxInt32)),
+		TermMs:        millisOf(q.Term),
+		User:          q.Holder.User,
+		Host:          q.Holder.Host,
+		Display:       q.Display,
+		VendorDefined: q.VendorDefined,
+		Project:       q.Project,
+		InstanceId:    q.Instance,
+		SessionId:     saved.SessionID,
+		SessionSecret: saved.Secret,
+		Seq:           seq,
+		Incarnation:   saved.Incarnation,
+		Tenant:        q.Tenant,
+		Prove:         true,
+		Accept:        c.wireAccept(q.Accept),
 	})
 	if err != nil {
 		if reason := ReasonOf(err); !resolvesDoubt(reason) || reason == UnknownOutcome || reason == Closed {
@@ -253,7 +291,9 @@ func (c *Client) sendBorrow(ctx context.Context, s *BorrowedSeat) (denied bool, 
 // saveToken stores the borrow token from a response. It writes the keys and the proof first, so that a stored
 // token can always be verified.
 func (s *BorrowedSeat) saveToken(r borrowResponse, sent time.Time) error {
-	token, jwks, l := r.GetToken(), r.GetJwks(), r.GetLease()
+	token := r.GetToken()
+	jwks := r.GetJwks()
+	l := r.GetLease()
 	keys, err := offline.ParseKeys([]byte(jwks))
 	var c offline.Claims
 	if err == nil {
@@ -271,7 +311,9 @@ func (s *BorrowedSeat) saveToken(r borrowResponse, sent time.Time) error {
 	err = s.save(func() {
 		s.renewed(c)
 		s.saved.Licence = licenseOfLease(l).endingAt(l.GetLicenseEnd())
-		s.keys, s.saved.Token, s.saved.Revoked = keys, token, false
+		s.keys = keys
+		s.saved.Token = token
+		s.saved.Revoked = false
 		s.saved.NotAfter = sent.Add(time.Duration(l.GetRemainingMs()) * time.Millisecond)
 		if l.GetRemainingMs() == math.MaxUint32 { // the remaining time is too long for the field
 			s.saved.NotAfter = c.Until()
@@ -299,7 +341,8 @@ func millisOf(d time.Duration) uint64 { return uint64(max(0, d).Milliseconds()) 
 // RenewBorrowed extends a borrowed seat, so that it stays valid for the given period from now. It never shortens the
 // borrow period. If the period is 0, the length of the current borrow period is used.
 func (c *Client) RenewBorrowed(ctx context.Context, s *BorrowedSeat, term time.Duration) error {
-	sent, challenge := s.wall(), c.examiner.Challenge()
+	sent := s.wall()
+	challenge := c.examiner.Challenge()
 	r, err := c.Borrowing().RenewBorrow(ctx, &pb.RenewBorrowRequest{Token: s.token(), TermMs: millisOf(term), Prove: true})
 	if err != nil {
 		return err
@@ -344,7 +387,10 @@ func (c *Client) CheckBorrowed(ctx context.Context, s *BorrowedSeat) error {
 		s.until = 0
 		return err
 	}
-	if err := s.save(func() { s.saved.Revoked, s.until = true, 0 }); err != nil {
+	if err := s.save(func() {
+		s.saved.Revoked = true
+		s.until = 0
+	}); err != nil {
 		return fmt.Errorf("cannot save the borrowed seat: %w", err)
 	}
 	return s.verify(offline.Holder{}, s.wall())
@@ -381,8 +427,10 @@ func (c *Client) ReturnBorrowed(ctx context.Context, s *BorrowedSeat) error {
 	var was bool
 	var until Instant
 	err := s.save(func() {
-		was, until = s.saved.Returning, s.until
-		s.saved.Returning, s.until = true, 0
+		was = s.saved.Returning
+		until = s.until
+		s.saved.Returning = true
+		s.until = 0
 	})
 	if err != nil {
 		return fmt.Errorf("cannot save the borrowed seat: %w", err)
@@ -394,7 +442,10 @@ func (c *Client) ReturnBorrowed(ctx context.Context, s *BorrowedSeat) error {
 	case reasonIs(err, UnknownOutcome):
 		return err
 	}
-	if e := s.save(func() { s.saved.Returning, s.until = was, until }); e != nil {
+	if e := s.save(func() {
+		s.saved.Returning = was
+		s.until = until
+	}); e != nil {
 		return fmt.Errorf("cannot save the borrowed seat: %w", e)
 	}
 	return err

@@ -147,12 +147,16 @@ func (s *BorrowedSeat) renewAt() time.Time { return s.Until().Add(-s.term() / 2)
 // fields untouched, because the application may be reading them. The caller must hold mu.
 func (s *BorrowedSeat) renewed(c offline.Claims) {
 	times := c
-	times.IssuedAt, times.NotBefore, times.Expires = s.Claims.IssuedAt, s.Claims.NotBefore, s.Claims.Expires
+	times.IssuedAt = s.Claims.IssuedAt
+	times.NotBefore = s.Claims.NotBefore
+	times.Expires = s.Claims.Expires
 	if times != s.Claims {
 		s.Claims = c
 		return
 	}
-	s.Claims.IssuedAt, s.Claims.NotBefore, s.Claims.Expires = c.IssuedAt, c.NotBefore, c.Expires
+	s.Claims.IssuedAt = c.IssuedAt
+	s.Claims.NotBefore = c.NotBefore
+	s.Claims.Expires = c.Expires
 }
 
 // Verify checks offline that the given user, host or instance may use the seat now. It verifies the borrow token's
@@ -181,7 +185,10 @@ func (s *BorrowedSeat) verify(h offline.Holder, now time.Time) error {
 	saved := s.saved
 	s.mu.Unlock()
 	if saved.Token == "" {
-		return &offline.Error{Code: offline.Unanswered, Message: "the request to borrow " + saved.Asked.Feature + " got no response, so its outcome is unknown: borrow the seat again, or return it"}
+		return &offline.Error{
+			Code:    offline.Unanswered,
+			Message: "the request to borrow " + saved.Asked.Feature + " got no response, so its outcome is unknown: borrow the seat again, or return it",
+		}
 	}
 	c, err := s.readToken()
 	if err != nil {
@@ -192,9 +199,16 @@ func (s *BorrowedSeat) verify(h offline.Holder, now time.Time) error {
 	case saved.Returning:
 		return &offline.Error{Code: offline.Expired, Message: "the borrowed seat of " + c.Feature + " is being returned: borrow it again to use it"}
 	case saved.Revoked:
-		return &offline.Error{Code: offline.Revoked, Message: "the borrowed seat of " + c.Feature + " was revoked or has expired on the cluster, and can no longer be used"}
+		return &offline.Error{
+			Code:    offline.Revoked,
+			Message: "the borrowed seat of " + c.Feature + " was revoked or has expired on the cluster, and can no longer be used",
+		}
 	case now.Before(saved.Seen.Add(-clockSlack)):
-		return &offline.Error{Code: offline.ClockBack, Message: fmt.Sprintf("the system clock shows %s, but it has already shown %s: correct the clock", now.UTC().Format(time.RFC3339), saved.Seen.UTC().Format(time.RFC3339))}
+		return &offline.Error{
+			Code: offline.ClockBack,
+			Message: fmt.Sprintf("the system clock shows %s, but it has already shown %s: correct the clock",
+				now.UTC().Format(time.RFC3339), saved.Seen.UTC().Format(time.RFC3339)),
+		}
 	}
 	if err := c.At(now); err != nil {
 		return err
@@ -207,7 +221,10 @@ func (s *BorrowedSeat) verify(h offline.Holder, now time.Time) error {
 	}
 	if now.After(saved.Seen.Add(seenStep)) {
 		if err := s.amend(func(f *savedSeat) { f.Seen = later(f.Seen, now) }); err != nil {
-			return &offline.Error{Code: offline.Unreadable, Message: "cannot use the borrowed seat, because the current time cannot be saved to its file: " + err.Error()}
+			return &offline.Error{
+				Code:    offline.Unreadable,
+				Message: "cannot use the borrowed seat, because the current time cannot be saved to its file: " + err.Error(),
+			}
 		}
 	}
 	return nil
@@ -317,7 +334,10 @@ func (s *BorrowedSeat) use(count int) error {
 	}
 	if len(s.using) < max(1, count) {
 		s.release()
-		return &offline.Error{Code: offline.InUse, Message: "another program on this machine is using the borrowed seat of " + s.Claims.Feature + ": close that program, or borrow another seat"}
+		return &offline.Error{
+			Code:    offline.InUse,
+			Message: "another program on this machine is using the borrowed seat of " + s.Claims.Feature + ": close that program, or borrow another seat",
+		}
 	}
 	return nil
 }

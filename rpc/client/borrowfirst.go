@@ -41,7 +41,8 @@ func (s *Session) checkout(ctx context.Context, wait time.Duration, partial bool
 			leases = append(leases, l)
 			continue
 		}
-		rest, unusable = append(rest, it), cmp.Or(unusable, err)
+		rest = append(rest, it)
+		unusable = cmp.Or(unusable, err)
 	}
 	if len(rest) == 0 {
 		return leases, nil, nil
@@ -103,7 +104,8 @@ func (s *Session) fromBorrowed(ctx context.Context, it Item) (*Lease, error) {
 		return l, nil
 	}
 	seat, err := findBorrowed(s.cfg.BorrowFolder, s.c.examiner, it, func(seat *BorrowedSeat) error {
-		if tenant := s.c.cfg.Tenant; tenant != "" && seat.Claims.Tenant != tenant || seat.Claims.For(s.holder()) != nil || !s.c.accept.Matches(seat.Claims.Vendor, "") {
+		otherTenant := s.c.cfg.Tenant != "" && seat.Claims.Tenant != s.c.cfg.Tenant
+		if otherTenant || seat.Claims.For(s.holder()) != nil || !s.c.accept.Matches(seat.Claims.Vendor, "") {
 			return fs.ErrNotExist
 		}
 		seat.clock = s.c.now
@@ -146,7 +148,11 @@ func (s *Session) heldAlready(it Item) (l *Lease, held bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, h := range s.borrowed {
-		if h.borrowed.Valid() && h.feature == it.Feature && h.count == max(1, it.Count) && lease.CompareVersions(h.version, it.Version) >= 0 && h.license.acceptedBy(it) {
+		if !h.borrowed.Valid() {
+			continue
+		}
+		sameSeats := h.feature == it.Feature && h.count == max(1, it.Count)
+		if sameSeats && lease.CompareVersions(h.version, it.Version) >= 0 && h.license.acceptedBy(it) {
 			h.claims++
 			return &Lease{s: s, h: h, claimed: true}, true
 		}

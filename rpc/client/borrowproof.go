@@ -54,7 +54,9 @@ func (s *BorrowedSeat) readToken() (offline.Claims, error) {
 	seatFiles.Lock() // a concurrent renewal would replace both the token and the proof
 	defer seatFiles.Unlock()
 	s.mu.Lock()
-	token, keys, was := s.saved.Token, s.keys, s.Claims
+	token := s.saved.Token
+	keys := s.keys
+	was := s.Claims
 	s.mu.Unlock()
 	var c offline.Claims
 	var seat proof.Seat

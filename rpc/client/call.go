@@ -103,7 +103,8 @@ func (c *Client) do(ctx context.Context, p plan, send try) (answer, error) {
 		if c.routes.Foreign(v.cluster, p.cluster) || s.passOver(v) {
 			continue
 		}
-		s.answer.sent, s.answer.cluster = sent, v.cluster
+		s.answer.sent = sent
+		s.answer.cluster = v.cluster
 		s.answer.queued = s.answer.queued || v.err != nil && v.err.ticket != 0
 		if v.kind == done || v.kind == refused {
 			notifyObserver(ctx, nil)

@@ -154,7 +154,8 @@ func (s *Session) waitInQueue(ctx context.Context, until Instant, w *pendingChec
 		s.mu.Lock()
 		n := s.identity(min(left, maxPoll))
 		s.mu.Unlock()
-		n.plan.laps, n.plan.returnBusy = 1, true
+		n.plan.laps = 1
+		n.plan.returnBusy = true
 		req := s.request(n, w, left)
 		req.WaitMs = uint32(min(left, maxPoll).Milliseconds())
 		_, err := s.c.do(ctx, n.plan, func(ctx context.Context, cc grpc.ClientConnInterface, opts ...grpc.CallOption) error {
@@ -291,7 +292,8 @@ func (s *Session) checkoutOnce(ctx context.Context, left time.Duration, w *pendi
 	})
 	var ev evidence
 	if err == nil {
-		if ev = s.c.examine(challenge, resp.Proof); ev.statement != nil {
+		ev = s.c.examine(challenge, resp.Proof)
+		if ev.statement != nil {
 			ev.seats, ev.err = s.c.examiner.Granted(ev.statement, n.id, w.items, resp.Leases)
 		}
 		ev.err = cmp.Or(checkAccepted(w.items, resp.Leases...), ev.err)
@@ -311,7 +313,9 @@ func (s *Session) checkoutOnce(ctx context.Context, left time.Duration, w *pendi
 	leases, late := s.grant(a.sent, w.items, resp, ev)
 	s.wakeIfDue(leases)
 	s.mu.Unlock()
-	if missing := len(w.items) - len(leases); missing > 0 && (!w.partial || len(leases) == 0 || len(resp.Refused) < missing) {
+	missing := len(w.items) - len(leases)
+	partlyRefused := w.partial && len(leases) > 0 && len(resp.Refused) >= missing
+	if missing > 0 && !partlyRefused {
 		for _, l := range leases {
 			_ = l.CheckIn(ctx)
 		}
@@ -342,7 +346,8 @@ func (s *Session) grant(sent Instant, items []Item, resp *pb.CheckoutResponse, e
 		h.confirm(sent, l)
 		for _, it := range items {
 			if it.Feature == h.feature && h.license.acceptedBy(it) {
-				h.asked, h.accept = cmp.Or(it.Version, h.asked), it.Accept
+				h.asked = cmp.Or(it.Version, h.asked)
+				h.accept = it.Accept
 			}
 		}
 		h.claims++

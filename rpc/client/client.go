@@ -61,7 +61,8 @@ func New(cfg Config) (*Client, error) {
 	if err != nil {
 		return nil, badConfig(err)
 	}
-	creds, established := insecure.NewCredentials(), new(atomic.Bool)
+	creds := insecure.NewCredentials()
+	established := new(atomic.Bool)
 	if endpoints[0].Secure {
 		if creds, err = newTLSCredentials(cfg, established.Load); err != nil {
 			return nil, badConfig(err)

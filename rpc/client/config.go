@@ -193,7 +193,8 @@ func (c Config) withEnv(lookup func(string) (string, bool)) (Config, error) {
 	text(&c.Token, EnvToken)
 	text(&c.Tenant, EnvTenant)
 	text(&c.Proxy, EnvProxy)
-	c.httpsProxy, c.noProxy = eitherCase(lookup, "HTTPS_PROXY"), eitherCase(lookup, "NO_PROXY")
+	c.httpsProxy = eitherCase(lookup, "HTTPS_PROXY")
+	c.noProxy = eitherCase(lookup, "NO_PROXY")
 	if v, _ := lookup(EnvForward); v != "" && !c.Forward {
 		on, err := strconv.ParseBool(strings.TrimSpace(v))
 		if err != nil {
@@ -300,7 +301,8 @@ func (c Config) endpoints() ([]route.Endpoint, error) {
 			list = append(list, e)
 		}
 	}
-	if len(list) > 0 && !list[0].Secure && (c.CACert != "" || c.ClientCert != "" || c.TLS != nil) {
+	hasCertificates := c.CACert != "" || c.ClientCert != "" || c.TLS != nil
+	if len(list) > 0 && !list[0].Secure && hasCertificates {
 		errs = append(errs, fmt.Errorf("certificates are configured, but %s is a plain-text address: add https:// to it", list[0].HostPort))
 	}
 	return list, errors.Join(errs...)

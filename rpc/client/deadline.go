@@ -56,7 +56,8 @@ func (h *leaseRecord) reportDeadline(now Instant) {
 	if ended == "" && until == h.reportedUntil && now.Sub(h.reportedAt) < time.Second {
 		return
 	}
-	h.reportedUntil, h.reportedAt = until, now
+	h.reportedUntil = until
+	h.reportedAt = now
 	for _, l := range h.watchers {
 		(*l.onDeadline)(until, ended)
 	}

@@ -117,7 +117,8 @@ func (e *Error) orUnknownOutcome(doubt bool) *Error {
 		return e
 	}
 	u := *e
-	u.Reason, u.Final = UnknownOutcome, false
+	u.Reason = UnknownOutcome
+	u.Final = false
 	return &u
 }
 
@@ -181,9 +182,11 @@ func classify(err error, onWire bool) verdict {
 	}
 	e := &Error{Message: st.Message()}
 	if problem != nil {
-		e.Reason, e.Final = lease.Reason(problem.Reason), problem.Final
+		e.Reason = lease.Reason(problem.Reason)
+		e.Final = problem.Final
 		e.RetryAfter = time.Duration(problem.RetryAfterMs) * time.Millisecond
-		e.Position, e.ticket = int(problem.Position), problem.Ticket
+		e.Position = int(problem.Position)
+		e.ticket = problem.Ticket
 		if problem.Message != "" {
 			e.Message = problem.Message
 		}
@@ -219,11 +222,13 @@ func classifyCode(code codes.Code, e *Error, onWire bool) verdict {
 		codes.Unauthenticated: Unauthenticated, codes.PermissionDenied: lease.Forbidden,
 	}
 	if reason, ok := final[code]; ok {
-		e.Reason, e.Final = reason, true
+		e.Reason = reason
+		e.Final = true
 		return verdict{kind: refused, err: e}
 	}
 	if code == codes.ResourceExhausted && isMessageTooLarge(e.Message) {
-		e.Reason, e.Final = lease.Invalid, true
+		e.Reason = lease.Invalid
+		e.Final = true
 		e.Message = fmt.Sprintf("the response is too large (the limit is %d MiB): narrow the request, for example to one tenant or one license", wire.MaxAnswer>>20)
 		return verdict{kind: refused, err: e}
 	}

@@ -15,32 +15,38 @@ func (s *search) next(ctx context.Context) (addr string, forward, ok bool) {
 	// handshakes right after a failover.
 	if follower := s.follower; follower != "" && !s.lap.Over {
 		if s.reconnected || !c.routes.MayFollow(&s.lap, c.now()) || !c.links.connects(ctx, s.lap.Target) {
-			s.follower, s.fellBack = "", follower
+			s.follower = ""
+			s.fellBack = follower
 			return follower, true, true
 		}
 	}
 	s.fellBack = ""
-	stagger, timeout := connectStagger, min(s.plan.attempt, c.cfg.AttemptTimeout)
+	stagger := connectStagger
+	timeout := min(s.plan.attempt, c.cfg.AttemptTimeout)
 	if s.plan.patience > 0 {
 		stagger, timeout = s.plan.patience, s.plan.patience // connect to one node at a time
 	}
 	addr, ok = c.reach(ctx, &s.lap, stagger, timeout, s.plan.laps == 0)
 	if ok && s.plan.patience > 0 && !c.links.inUse(addr) {
-		s.reconnected, s.plan.attempt = true, s.plan.patience
+		s.reconnected = true
+		s.plan.attempt = s.plan.patience
 	}
 	return addr, c.cfg.Forward || c.routes.Forwards(addr, c.now()), ok
 }
 
 // redirected handles a node's response that it is not the leader, or a failure to reach the node.
 func (s *search) redirected(ctx context.Context, addr string, forwarded bool, v verdict) {
-	if s.lap.Target = s.c.follow(ctx, v.cluster, v.leader, &s.asked); v.leader != "" && !forwarded {
-		s.follower, s.leader = addr, v.leader
+	s.lap.Target = s.c.follow(ctx, v.cluster, v.leader, &s.asked)
+	if v.leader != "" && !forwarded {
+		s.follower = addr
+		s.leader = v.leader
 	}
 }
 
 // succeeded records that the node at addr served the request, and closes the connections to the other nodes.
 func (s *search) succeeded(addr string) {
-	c, leader := s.c, ""
+	c := s.c
+	leader := ""
 	c.established.Store(true)
 	c.routes.Answered(addr)
 	if s.fellBack == addr {

@@ -40,7 +40,8 @@ func (s *Session) wakeHeartbeat() {
 // wakeIfDue wakes the heartbeat goroutine if it would otherwise sleep past the next heartbeat or a deadline of the new
 // leases. The goroutine is also woken if the member list needs a refresh. The caller must hold mu.
 func (s *Session) wakeIfDue(leases []*Lease) {
-	now, due := s.c.now(), s.nextBeat
+	now := s.c.now()
+	due := s.nextBeat
 	for _, l := range leases {
 		if at, ok := l.h.belief.NextChange(now); ok {
 			due = min(due, at)
@@ -159,7 +160,8 @@ func (s *Session) cleanUp() {
 	defer cancel()
 	s.mu.Lock()
 	s.needsCleanup = false
-	back, cluster := s.pendingCheckIns(), s.cluster
+	back := s.pendingCheckIns()
+	cluster := s.cluster
 	s.mu.Unlock()
 	_ = s.checkInAll(ctx, back) // failed check-ins are retried after the next heartbeat
 	if s.c.membersDue(cluster) {
@@ -187,10 +189,12 @@ func (s *Session) beatFor(ctx context.Context, nonce string) (*pb.RenewResponse,
 	if nonce == "" && s.proofDue() {
 		challenge = s.c.examiner.Challenge()
 	}
-	req.Nonce, req.KnownLicenses = cmp.Or(nonce, challenge.Nonce), challenge.Known
+	req.Nonce = cmp.Or(nonce, challenge.Nonce)
+	req.KnownLicenses = challenge.Known
 	adopting := s.resuming
 	p := s.plan(0)
-	p.retryTLS, p.urgent = true, true
+	p.retryTLS = true
+	p.urgent = true
 	if !adopting && ctx.Value(scheduled{}) != nil {
 		p.patience = max(p.attempt, s.heartbeat/3)
 	}
@@ -215,7 +219,10 @@ func (s *Session) beatFor(ctx context.Context, nonce string) (*pb.RenewResponse,
 		return nil, s.beatFailed(gen, err)
 	}
 	s.bindToCluster(a.cluster)
-	s.failures, s.resuming, s.fullBeat, s.doubtUntil = 0, false, false, 0
+	s.failures = 0
+	s.resuming = false
+	s.fullBeat = false
+	s.doubtUntil = 0
 	s.setHeartbeat(resp.Session, resp.Leases, a.sent, true)
 	// If a checkout or check-in ran at the same time as this heartbeat, the response may be older than the local state.
 	quiet := numbered == s.numbered && numbered%2 == 0 && s.waiting == 0
@@ -343,7 +350,8 @@ func (s *Session) setHeartbeat(info *pb.Session, leases []*pb.Lease, sent Instan
 	if s.c.cfg.CheckInterval > 0 {
 		every = min(every, s.c.cfg.CheckInterval)
 	}
-	s.heartbeat, s.listed = max(every, minHeartbeat), sent
+	s.heartbeat = max(every, minHeartbeat)
+	s.listed = sent
 	early := time.Duration(s.c.jitter() * jitterShare * float64(s.heartbeat))
 	if next := sent.Add(s.heartbeat - early); renewed || s.nextBeat == 0 || next < s.nextBeat {
 		s.nextBeat = next

@@ -66,8 +66,11 @@ type Lease struct {
 func (h *leaseRecord) confirm(sent Instant, l *pb.Lease) {
 	h.handle = lease.Handle(l.Handle)
 	if h.proven == nil {
-		h.license, h.licenseEnd = licenseOfLease(l), l.LicenseEnd
-		h.feature, h.version, h.count = l.Feature, l.Version, int(l.Count)
+		h.license = licenseOfLease(l)
+		h.licenseEnd = l.LicenseEnd
+		h.feature = l.Feature
+		h.version = l.Version
+		h.count = int(l.Count)
 		h.seats = h.seats[:0:0]
 		for _, n := range l.Seats {
 			h.seats = append(h.seats, int(n))
@@ -358,8 +361,11 @@ func (l *Lease) CheckIn(ctx context.Context) error {
 func (l *Lease) Retake(ctx context.Context) error {
 	s := l.s
 	s.mu.Lock()
-	old, state, closed := l.h, l.state(s.c.now()), l.closed
-	item, reason := Item{Feature: old.feature, Version: old.asked, Count: old.count, Accept: old.accept}, old.reason
+	old := l.h
+	state := l.state(s.c.now())
+	closed := l.closed
+	item := Item{Feature: old.feature, Version: old.asked, Count: old.count, Accept: old.accept}
+	reason := old.reason
 	s.mu.Unlock()
 	switch {
 	case closed:
@@ -379,7 +385,8 @@ func (l *Lease) Retake(ctx context.Context) error {
 		l.stopWatching()
 		l.h, spare.h = spare.h, l.h
 		l.startWatching()
-		l.claimed, spare.claimed = true, l.claimed
+		spare.claimed = l.claimed
+		l.claimed = true
 	}
 	s.mu.Unlock()
 	_ = spare.Close() // if the check-in fails, the session retries it

@@ -157,7 +157,8 @@ func (l *links) put(k *link) {
 func (l *links) noteHeard(addr string, k *link, leaderless bool, now Instant) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	k.heard, k.silentSince = max(k.heard, now), never
+	k.heard = max(k.heard, now)
+	k.silentSince = never
 	delete(l.silences, addr)
 	switch {
 	case !leaderless:
@@ -176,7 +177,8 @@ func (l *links) retire(addr string, k *link) {
 		return
 	}
 	delete(l.byAddr, addr)
-	if k.retired = true; k.users == 0 {
+	k.retired = true
+	if k.users == 0 {
 		go k.cc.Close()
 	}
 }

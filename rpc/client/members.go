@@ -57,7 +57,8 @@ func (c *Client) refreshMembers(ctx context.Context, cluster string) {
 		}
 	}
 	if i := slices.IndexFunc(learnt, c.links.inUse); i >= 0 {
-		near, learnt = append(near, learnt[i]), slices.Delete(learnt, i, i+1)
+		near = append(near, learnt[i])
+		learnt = slices.Delete(learnt, i, i+1)
 	}
 	for _, addr := range slices.Concat(near, slow, learnt) {
 		var answer *pb.StatusPeersResponse

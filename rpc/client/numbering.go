@@ -19,7 +19,8 @@ type numbering struct {
 // time that the request may wait for seats. The caller must hold mu.
 func (s *Session) identity(wait time.Duration) numbering {
 	p := s.plan(wait)
-	p.laps, p.bounded = s.c.cfg.RetryCount, true
+	p.laps = s.c.cfg.RetryCount
+	p.bounded = true
 	p.starting = !s.answered
 	return numbering{gen: s.gen, incarnation: s.incarnation, id: s.id.String(), secret: s.secret, plan: p}
 }
@@ -112,6 +113,7 @@ func (s *Session) resolveDoubt() {
 
 // beatNow schedules an immediate heartbeat that is not batched with those of other sessions. The caller must hold mu.
 func (s *Session) beatNow() {
-	s.nextBeat, s.fullBeat = s.c.now(), true
+	s.nextBeat = s.c.now()
+	s.fullBeat = true
 	s.wakeHeartbeat()
 }

@@ -23,7 +23,10 @@ type checkoutOptions struct {
 // crashes and restarts before its lease expires, it gets the same seat back. If another process is using the
 // file, or the file cannot be written, the application gets a new seat instead.
 func WithApplication(name string) Option {
-	return func(o *checkoutOptions) { o.session.Application, o.session.FreshIfInUse = name, true }
+	return func(o *checkoutOptions) {
+		o.session.Application = name
+		o.session.FreshIfInUse = true
+	}
 }
 
 // WithVendorKeys accepts a seat only if it comes from a license signed with one of the given public keys. It
@@ -61,7 +64,8 @@ func Options(options ...Option) Option {
 
 // overlay copies the non-zero fields of one struct into another.
 func overlay[T any](onto *T, from T) {
-	to, set := reflect.ValueOf(onto).Elem(), reflect.ValueOf(from)
+	to := reflect.ValueOf(onto).Elem()
+	set := reflect.ValueOf(from)
 	for i := range set.NumField() {
 		if !set.Field(i).IsZero() {
 			to.Field(i).Set(set.Field(i))

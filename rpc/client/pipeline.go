@@ -113,7 +113,8 @@ func (p *Pipeline) run(cc grpc.ClientConnInterface) {
 		return
 	}
 	p.mu.Lock()
-	p.taken, p.cluster = true, clusterIn(header)
+	p.taken = true
+	p.cluster = clusterIn(header)
 	p.mu.Unlock()
 	go p.write()
 	for {
@@ -181,7 +182,8 @@ func (p *Pipeline) next() *pb.PipelineRequest {
 		n++
 	}
 	clear(p.out[:n])
-	if p.out = p.out[n:]; len(p.out) == 0 {
+	p.out = p.out[n:]
+	if len(p.out) == 0 {
 		p.out = nil
 	}
 	return r
@@ -231,7 +233,8 @@ func (p *Pipeline) end(err error) {
 		x.err = unanswered(err)
 		x.done <- struct{}{}
 	}
-	p.out, p.waiting = nil, nil
+	p.out = nil
+	p.waiting = nil
 }
 
 // unanswered returns the error for a call that was sent but got no response. The result omits the code and details of
@@ -261,7 +264,9 @@ func (p *Pipeline) do(ctx context.Context, call *pb.PipelineCall, limit time.Dur
 		}
 		<-x.done
 	}
-	a, sent, err = x.answer, x.sent, x.err
+	a = x.answer
+	sent = x.sent
+	err = x.err
 	p.reuse(x)
 	if err != nil {
 		return nil, sent, err
@@ -277,13 +282,15 @@ func (p *Pipeline) put(call *pb.PipelineCall, size int) (x *pipelined, err error
 		return nil, p.err
 	}
 	if n := len(p.spare); n > 0 {
-		x, p.spare = p.spare[n-1], p.spare[:n-1]
+		x = p.spare[n-1]
+		p.spare = p.spare[:n-1]
 	} else {
 		x = &pipelined{done: make(chan struct{}, 1)}
 	}
 	p.number++
 	call.Number = p.number
-	x.call, x.size = call, size
+	x.call = call
+	x.size = size
 	p.out = append(p.out, x)
 	return x, nil
 }

@@ -83,7 +83,8 @@ func (p *proven) noteLicense(sent Instant, l *pb.Lease) {
 	if now := (reportedLicense{licenseOfLease(l), l.LicenseEnd}); p.reported == nil {
 		p.reported = new(now)
 	} else if *p.reported != now {
-		p.due, p.changed = min(p.due, sent), true
+		p.due = min(p.due, sent)
+		p.changed = true
 	}
 }
 
@@ -106,8 +107,11 @@ func (h *leaseRecord) prove(sent Instant, st *proof.Statement, seat proof.Seat) 
 		due = sent.Add(min(proveEvery, max(end.Time().Sub(st.Date.Time()), time.Second)))
 	}
 	h.proven = &proven{seat: seat, due: due, until: due.Add(proveSlack + proofcheck.Life(st, seat.ID))}
-	h.feature, h.version, h.license = seat.Feature, seat.Version, licenseOfSeat(seat)
-	h.count, h.seats = len(seat.Seats), seat.Seats
+	h.feature = seat.Feature
+	h.version = seat.Version
+	h.license = licenseOfSeat(seat)
+	h.count = len(seat.Seats)
+	h.seats = seat.Seats
 }
 
 // evidence is the result of requesting and verifying a signed proof. The zero value means that no proof was requested.
@@ -121,7 +125,8 @@ type evidence struct {
 // examine verifies the proof in a response. Checking signatures is slow, so the caller must not hold mu.
 func (c *Client) examine(challenge proofcheck.Challenge, p *pb.Proof) (ev evidence) {
 	if challenge.Nonce != "" {
-		ev.asked, ev.missing = true, p.GetStatement() == ""
+		ev.asked = true
+		ev.missing = p.GetStatement() == ""
 		ev.statement, ev.err = c.examiner.Answer(challenge, proofOf(p))
 	}
 	return ev
@@ -150,7 +155,8 @@ func (s *Session) paceByProofs(sent Instant) {
 			continue
 		}
 		if every := max(h.proven.seat.MaxLeaseTime/lease.HeartbeatFraction, minHeartbeat); h.proven.seat.MaxLeaseTime > 0 {
-			s.heartbeat, s.nextBeat = min(s.heartbeat, every), min(s.nextBeat, sent.Add(every))
+			s.heartbeat = min(s.heartbeat, every)
+			s.nextBeat = min(s.nextBeat, sent.Add(every))
 		}
 		if h.proven.missing {
 			s.nextBeat = min(s.nextBeat, sent.Add(proveRetry))
@@ -183,7 +189,8 @@ func (s *Session) passesProof(h *leaseRecord, l *pb.Lease, sent Instant, ev evid
 	}
 	if err != nil {
 		s.drop(h.ref, proofError(err).Reason)
-		s.returning[h.ref.ID], s.needsCleanup = h.ref, true
+		s.returning[h.ref.ID] = h.ref
+		s.needsCleanup = true
 		return false
 	}
 	h.prove(sent, ev.statement, seat)
@@ -213,9 +220,12 @@ func (s *Session) reject(ctx context.Context, gen uint64, w *pendingCheckout, re
 	// one.
 	w.again = e.Reason == lease.NoSeats && w.rejected == nil
 	w.rejected = e
-	if e.Reason == NotGenuine && s.cluster != "" && !slices.Contains(w.passed, s.cluster) && len(w.passed) < maxAddresses &&
-		gen == s.gen && s.over == nil && len(s.held)+len(s.returning) == 0 && s.waiting == 1 {
-		w.passed, w.again = append(w.passed, s.cluster), true
+	mayPassCluster := s.cluster != "" && !slices.Contains(w.passed, s.cluster) && len(w.passed) < maxAddresses
+	sameSession := gen == s.gen && s.over == nil
+	otherwiseUnused := len(s.held)+len(s.returning) == 0 && s.waiting == 1
+	if e.Reason == NotGenuine && mayPassCluster && sameSession && otherwiseUnused {
+		w.passed = append(w.passed, s.cluster)
+		w.again = true
 		s.mint()
 	}
 	return e
@@ -227,7 +237,8 @@ func (s *Session) reject(ctx context.Context, gen uint64, w *pendingCheckout, re
 // version does not support proofs.
 func (s *Session) Prove(ctx context.Context, nonce string) (proof.Proof, error) {
 	s.mu.Lock()
-	over, held := s.over, len(s.held)
+	over := s.over
+	held := len(s.held)
 	s.mu.Unlock()
 	if over != nil {
 		return proof.Proof{}, over

@@ -53,7 +53,8 @@ func (c *Client) reach(ctx context.Context, l *route.Lap, stagger, timeout time.
 		case ok && ctx.Err() == nil:
 			continue
 		default: // try one address anyway, to get an error that describes the problem
-			i, l.Slow = 0, l.Slow[:1]
+			i = 0
+			l.Slow = l.Slow[:1]
 		}
 		addr = l.Slow[i]
 		l.Slow = slices.Delete(l.Slow, i, i+1)
@@ -84,7 +85,8 @@ func (l *links) connect(addr string) (began bool) {
 	defer l.put(k)
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if began = !k.watched; began {
+	began = !k.watched
+	if began {
 		k.watched = true
 		go l.watch(k)
 	}

@@ -21,9 +21,13 @@ var ErrStateInUse = statefile.ErrInUse
 // StatePath returns the path of the state file for an application name. The file is in seatkeeper/sessions in
 // the user's configuration directory ([os.UserConfigDir]). The name must be a valid file name.
 func StatePath(application string) (string, error) {
-	if application == "" || application == "." || application == ".." || len(application) > lease.MaxNameLen ||
-		strings.ContainsAny(application, `/\:*?"<>|`+"\x00") {
-		return "", &Error{Reason: lease.Invalid, Message: fmt.Sprintf("application name %.40q is invalid: it must be a file name without a directory or special characters", application), Final: true}
+	reserved := application == "" || application == "." || application == ".."
+	if reserved || len(application) > lease.MaxNameLen || strings.ContainsAny(application, `/\:*?"<>|`+"\x00") {
+		return "", &Error{
+			Reason:  lease.Invalid,
+			Message: fmt.Sprintf("application name %.40q is invalid: it must be a file name without a directory or special characters", application),
+			Final:   true,
+		}
 	}
 	dir, err := os.UserConfigDir()
 	if err != nil {
@@ -70,7 +74,13 @@ func (s *Session) mintOrResume(ctx context.Context) error {
 func (s *Session) closeSaved(ctx context.Context, saved statefile.State) {
 	ctx, cancel := context.WithTimeout(ctx, closeTimeout)
 	defer cancel()
-	_, _ = s.c.Seats().Checkin(ctx, &pb.CheckinRequest{SessionId: saved.SessionID, SessionSecret: saved.Secret, Incarnation: nextRun(saved.Incarnation), Close: true, Tenant: s.c.cfg.Tenant})
+	_, _ = s.c.Seats().Checkin(ctx, &pb.CheckinRequest{
+		SessionId:     saved.SessionID,
+		SessionSecret: saved.Secret,
+		Incarnation:   nextRun(saved.Incarnation),
+		Close:         true,
+		Tenant:        s.c.cfg.Tenant,
+	})
 }
 
 // openState locks and reads the state file, if the session is configured to have one.
@@ -90,11 +100,14 @@ func (s *Session) openState() (saved statefile.State, err error) {
 
 // resume takes over the session of an earlier run.
 func (s *Session) resume(ctx context.Context, saved SavedSession) error {
-	s.id, s.secret, s.incarnation = saved.ID, saved.Secret, nextRun(saved.Incarnation)
+	s.id = saved.ID
+	s.secret = saved.Secret
+	s.incarnation = nextRun(saved.Incarnation)
 	if err := s.store(); err != nil {
 		return err
 	}
-	s.opened, s.resuming = true, true
+	s.opened = true
+	s.resuming = true
 	mayBeOffline := s.cfg.Remember == nil && s.hasBorrowed()
 	if mayBeOffline {
 		var cancel context.CancelFunc
@@ -136,8 +149,14 @@ func (s *Session) mint() {
 	_, _ = rand.Read(secret[:])
 	s.secret = hex.EncodeToString(secret[:])
 	s.gen++
-	s.incarnation, s.seq, s.stored, s.opened, s.resuming = 1, 0, false, false, false
-	s.nextBeat, s.failures, s.doubtUntil = 0, 0, 0
+	s.incarnation = 1
+	s.seq = 0
+	s.stored = false
+	s.opened = false
+	s.resuming = false
+	s.nextBeat = 0
+	s.failures = 0
+	s.doubtUntil = 0
 	s.cluster = ""
 	clear(s.returning) // these leases belonged to the old session ID
 }

@@ -49,8 +49,10 @@ type search struct {
 func (s *search) note(addr string, v verdict) {
 	// "No leader" explains the failure better than "this node is down", so keep that error.
 	leaderless := s.last != nil && s.last.Reason == NotLeader && !s.led && v.err.Reason == Unreachable
-	if s.last == nil || v.err.Message != "" && !errors.Is(v.err.Cause, context.Canceled) && !leaderless {
-		s.last, s.led = v.err, v.leader != ""
+	informative := v.err.Message != "" && !errors.Is(v.err.Cause, context.Canceled)
+	if s.last == nil || informative && !leaderless {
+		s.last = v.err
+		s.led = v.leader != ""
 	}
 	if !slices.Contains(s.tried, addr) {
 		s.tried = append(s.tried, addr)
@@ -64,7 +66,8 @@ func (s *search) note(addr string, v verdict) {
 	if v.kind == busy {
 		// The other nodes would only redirect back to this one, so finish the round and retry it after a
 		// delay.
-		s.lap.Over, s.lap.Slow = true, nil
+		s.lap.Over = true
+		s.lap.Slow = nil
 		return
 	}
 	if s.plan.patience > 0 && v.err.Reason == Unreachable && isNoServerError(v.err.Message) {
@@ -79,10 +82,12 @@ func (s *search) note(addr string, v verdict) {
 
 // nextLap waits and then starts another round over the nodes. It returns false if the call should give up.
 func (s *search) nextLap(ctx context.Context) (again bool, cause error) {
-	if s.laps++; s.laps == 1 {
+	s.laps++
+	if s.laps == 1 {
 		s.firstLap = time.Now()
 	}
-	p, limit := s.plan, s.plan.pauseLimit
+	p := s.plan
+	limit := s.plan.pauseLimit
 	switch {
 	case p.laps > 0 && s.laps >= p.laps, s.allPassed():
 		return false, nil
@@ -103,7 +108,10 @@ func (s *search) nextLap(ctx context.Context) (again bool, cause error) {
 		return false, err
 	}
 	s.lap = route.Lap{Cluster: p.cluster, Passed: s.lap.Passed}
-	s.hint, s.tries, s.misconfigured, s.follower = 0, 0, 0, ""
+	s.hint = 0
+	s.tries = 0
+	s.misconfigured = 0
+	s.follower = ""
 	return true, nil
 }
 
@@ -116,7 +124,9 @@ func (s *search) giveUp(cause error) (answer, error) {
 	e := giveUp(s.last, s.answer.doubted, cause)
 	e.Message = describeConnError(s.tried, e.Message)
 	if s.c.ctx.Err() != nil {
-		e.Reason, e.Message, e.Final = Closed, "client is closed", true
+		e.Reason = Closed
+		e.Message = "client is closed"
+		e.Final = true
 	}
 	return s.answer, e
 }

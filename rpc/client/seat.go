@@ -47,7 +47,13 @@ type License struct {
 
 // licenseOfLease returns the license details of a lease, without the expiry date. endingAt adds that date.
 func licenseOfLease(l *pb.Lease) License {
-	return License{ID: l.GetLicenseId(), Customer: l.GetCustomer(), Vendor: l.GetVendor(), Variant: l.GetVariant(), Attributes: lease.AttributesOf(l.GetAttributes())}
+	return License{
+		ID:         l.GetLicenseId(),
+		Customer:   l.GetCustomer(),
+		Vendor:     l.GetVendor(),
+		Variant:    l.GetVariant(),
+		Attributes: lease.AttributesOf(l.GetAttributes()),
+	}
 }
 
 func (l License) endingAt(date string) License {

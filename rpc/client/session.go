@@ -141,7 +141,8 @@ func (c *Client) OpenSession(ctx context.Context, cfg SessionConfig) (*Session, 
 		return nil, closedError("client")
 	}
 	if cfg.Booking == "" {
-		cfg.Booking, cfg.BookingOptional = os.Getenv(EnvBooking), true
+		cfg.Booking = os.Getenv(EnvBooking)
+		cfg.BookingOptional = true
 	}
 	cfg.Principal = fillPrincipal(cfg.Principal)
 	s := &Session{c: c, cfg: cfg, wake: make(chan struct{}, 1), exited: make(chan struct{}), left: make(chan struct{}), calls: make(chan struct{}, 1),
@@ -292,7 +293,8 @@ func (s *Session) Close(ctx context.Context) error {
 		err = s.closeAtCluster(ctx)
 	}
 	if err == nil {
-		if err = s.state.Forget(); s.cfg.FreshIfInUse {
+		err = s.state.Forget()
+		if s.cfg.FreshIfInUse {
 			err = nil // a leftover state file is harmless, because its session is closed
 		}
 	}
@@ -357,7 +359,8 @@ func (s *Session) plan(wait time.Duration) plan {
 // bindToCluster records which cluster holds the session, so that later requests go only to that cluster. The caller
 // must hold mu.
 func (s *Session) bindToCluster(cluster string) {
-	s.cluster, s.answered = cmp.Or(cluster, s.cluster), true
+	s.cluster = cmp.Or(cluster, s.cluster)
+	s.answered = true
 }
 
 // lose marks all leases of the current session ID as lost. The caller must hold mu.

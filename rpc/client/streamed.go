@@ -115,7 +115,8 @@ func (l *links) pipeline(k *link, c *Client) *Pipeline {
 	defer l.mu.Unlock()
 	now := c.now()
 	last := k.called
-	k.called, k.calls = now, k.calls+1
+	k.called = now
+	k.calls++
 	if k.pipeline != nil && k.pipeline.Err() == nil {
 		return k.pipeline
 	}

@@ -82,7 +82,8 @@ func (t *tlsCredentials) loadRoots() error {
 // not yet.
 func (t *tlsCredentials) ClientHandshake(ctx context.Context, authority string, conn net.Conn) (net.Conn, credentials.AuthInfo, error) {
 	t.mu.Lock()
-	_, _ = t.loadPair(), t.loadRoots()
+	_ = t.loadPair()
+	_ = t.loadRoots()
 	settings := t.settings.Clone()
 	t.mu.Unlock()
 	if host, _, err := net.SplitHostPort(authority); err == nil && mayResume(settings, cmp.Or(settings.ServerName, host)) {

@@ -82,7 +82,9 @@ func (s *Session) beatBatch(ctx context.Context, t *batcher) (done bool, err err
 		return err
 	})
 	n := len(members)
-	if reasonIs(err, lease.Invalid) || reasonIs(err, NotUpgraded) || err == nil && (len(resp.Results) != n || len(resp.RemainingMs) != n || len(resp.GraceMs) != n || len(resp.HeldSums) != n) {
+	unsupported := reasonIs(err, lease.Invalid) || reasonIs(err, NotUpgraded)
+	malformed := err == nil && (len(resp.Results) != n || len(resp.RemainingMs) != n || len(resp.GraceMs) != n || len(resp.HeldSums) != n)
+	if unsupported || malformed {
 		t.unbatchedUntil = s.c.now().Add(unbatchedFor)
 		return false, nil
 	}
@@ -121,7 +123,8 @@ func (c *Client) collectBatch(first *Session, cluster string) ([]member, *pb.Ren
 	for _, s := range all {
 		s.mu.Lock()
 		soon := s.nextBeat <= now.Add(time.Duration(batchShare*float64(s.heartbeat)))
-		if s.opened && s.over == nil && s.cluster == cluster && soon && !s.needsFullBeat() && len(members) < lease.MaxRenewMany {
+		openHere := s.opened && s.over == nil && s.cluster == cluster
+		if openHere && soon && !s.needsFullBeat() && len(members) < lease.MaxRenewMany {
 			members = append(members, member{s, s.gen})
 			req.SessionIds = append(req.SessionIds, s.id[:]...)
 			req.SessionSecrets = append(req.SessionSecrets, s.secret...)
@@ -135,7 +138,12 @@ func (c *Client) collectBatch(first *Session, cluster string) ([]member, *pb.Ren
 // needsFullBeat reports whether the session's next heartbeat must be sent individually. A batch cannot carry
 // lease lists, proofs or idle times. The caller must hold mu.
 func (s *Session) needsFullBeat() bool {
-	return s.fullBeat || s.c.now().Sub(s.listed) >= listEvery || s.resuming || s.proofDue() || s.cfg.Idle != nil || s.heartbeat == 0 || len(s.returning) > 0 || len(s.secret) != hex.EncodedLen(statefile.SecretLen)
+	if s.fullBeat || s.c.now().Sub(s.listed) >= listEvery {
+		return true
+	}
+	unsettled := s.resuming || s.heartbeat == 0 || len(s.returning) > 0
+	unbatchable := s.cfg.Idle != nil || len(s.secret) != hex.EncodedLen(statefile.SecretLen)
+	return unsettled || unbatchable || s.proofDue()
 }
 
 // applyBatchResult applies the session's entry in the response to a heartbeat batch. The entry has a checksum of the
@@ -143,7 +151,8 @@ func (s *Session) needsFullBeat() bool {
 // extended. Otherwise the session immediately sends an individual heartbeat. The early argument is the jitter for the
 // next heartbeat, and is the same for all sessions in the batch. The caller must hold mu.
 func (s *Session) applyBatchResult(sent Instant, r *pb.RenewBatchResponse, i int, early float64) {
-	remaining, grace := time.Duration(r.RemainingMs[i])*time.Millisecond, time.Duration(r.GraceMs[i])*time.Millisecond
+	remaining := time.Duration(r.RemainingMs[i]) * time.Millisecond
+	grace := time.Duration(r.GraceMs[i]) * time.Millisecond
 	if r.Results[i] != pb.RenewResult_RENEW_RESULT_RENEWED || remaining <= 0 || r.HeldSums[i] != lease.SumRefs(s.heldRefs()) {
 		s.fullBeat = true
 		s.nextBeat = s.c.now()

@@ -54,7 +54,10 @@ func Run(t *testing.T, test func(t *testing.T, c *Cluster)) {
 		var err error
 		c.signerKey, c.vendorKey, err = license.GenerateKey(Vendor)
 		c.must(err)
-		server := grpc.NewServer(grpc.WaitForHandlers(true), grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: time.Second, PermitWithoutStream: true}))
+		server := grpc.NewServer(grpc.WaitForHandlers(true), grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{
+			MinTime:             time.Second,
+			PermitWithoutStream: true,
+		}))
 		pb.RegisterSeatsServer(server, c.node)
 		pb.RegisterQueueServer(server, c.node)
 		pb.RegisterBorrowingServer(server, c.node)

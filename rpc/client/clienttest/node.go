@@ -79,7 +79,8 @@ func (n *node) apply(cmd lease.Command) (lease.Reply, error) {
 	}
 	p := &pb.Problem{Reason: string(reply.Refusal.Reason), Message: reply.Refusal.Message, Final: reply.Refusal.Final}
 	if reply.Place != nil {
-		p.Position, p.Ticket = uint32(reply.Place.Position), reply.Place.Ticket
+		p.Position = uint32(reply.Place.Position)
+		p.Ticket = reply.Place.Ticket
 	}
 	return reply, refusal(p)
 }
@@ -175,7 +176,8 @@ func (n *node) lend(cmd lease.Command) (*pb.BorrowResponse, error) {
 	if len(reply.Leases) != 1 || reply.Lent == nil {
 		return nil, refusal(&pb.Problem{Reason: string(lease.Fenced), Message: "the borrowed seat has expired or was returned", Final: true})
 	}
-	l, issued := reply.Leases[0], reply.Lent.Issued.Time().Unix()
+	l := reply.Leases[0]
+	issued := reply.Lent.Issued.Time().Unix()
 	encode := base64.RawURLEncoding.EncodeToString
 	token := encode(jsonOf(map[string]string{"alg": offline.Algorithm, "typ": offline.Type, "kid": borrowKid})) + "." +
 		encode(jsonOf(offline.Claims{Issuer: offline.Issuer, Cluster: clusterID, Tenant: l.Tenant, Vendor: l.Vendor, Licence: reply.Lent.Licence,

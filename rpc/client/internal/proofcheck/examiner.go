@@ -59,11 +59,16 @@ func (e *Examiner) Answer(c Challenge, p proof.Proof) (*proof.Statement, error) 
 // Granted checks that each lease is genuine and matches one of the requested items. No two leases may match the same
 // item. The fields of a lease are not signed, so Granted uses them only to find the seat in the signed statement.
 func (e *Examiner) Granted(s *proof.Statement, session string, items []lease.Item, leases []*pb.Lease) ([]proof.Seat, error) {
-	open, seats := slices.Clone(items), make([]proof.Seat, len(leases))
+	open := slices.Clone(items)
+	seats := make([]proof.Seat, len(leases))
 	for n, l := range leases {
 		i := slices.IndexFunc(open, func(it lease.Item) bool { return it.Feature == l.Feature })
 		if i < 0 {
-			return nil, &lease.Refusal{Reason: lease.NotGenuine, Final: true, Message: fmt.Sprintf("the license server granted %.40q, which was not requested", l.Feature)}
+			return nil, &lease.Refusal{
+				Reason:  lease.NotGenuine,
+				Final:   true,
+				Message: fmt.Sprintf("the license server granted %.40q, which was not requested", l.Feature),
+			}
 		}
 		want := proof.Want{Ref: lease.Ref{ID: lease.ID(l.Id), Token: lease.Token(l.FencingToken)}, Item: open[i], Session: session}
 		var err error

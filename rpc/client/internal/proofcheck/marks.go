@@ -69,7 +69,8 @@ func (m *Marks) advance(key string, before proof.Mark, p proof.Position) error {
 	}
 	now := time.Now()
 	m.byKey = maps.Clone(m.byKey)
-	m.byKey[key], m.unsaved = mark{next, now}, true
+	m.byKey[key] = mark{next, now}
+	m.unsaved = true
 	trim(m.byKey)
 	due := now.Sub(m.written) >= writeEvery
 	m.mu.Unlock()
@@ -84,7 +85,8 @@ func (m *Marks) advance(key string, before proof.Mark, p proof.Position) error {
 func (m *Marks) Save() {
 	m.mu.Lock()
 	ours, unsaved := m.byKey, m.unsaved
-	m.written, m.unsaved = time.Now(), false
+	m.written = time.Now()
+	m.unsaved = false
 	m.mu.Unlock()
 	if !unsaved || m.path == "" {
 		return

@@ -42,7 +42,11 @@ func Parse(text string) (*Server, error) {
 	}
 	malformed := errors.New("use the form http[s]://[USER:PASSWORD@]HOST[:PORT], and percent-encode special characters in the user name and password")
 	u, err := url.Parse(text)
-	if err != nil || u.Hostname() == "" || u.Path != "" && u.Path != "/" || u.RawQuery != "" || u.Fragment != "" {
+	if err != nil || u.Hostname() == "" {
+		return nil, malformed
+	}
+	hasPath := u.Path != "" && u.Path != "/"
+	if hasPath || u.RawQuery != "" || u.Fragment != "" {
 		return nil, malformed
 	}
 	defaultPort, ok := map[string]string{"http": "80", "https": "443"}[u.Scheme]

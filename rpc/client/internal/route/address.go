@@ -26,7 +26,8 @@ func ParseAddress(s string) (Endpoint, error) {
 		return Endpoint{}, fmt.Errorf("address %.100q: %s; use https://host:port, host:port or port@host", s, why)
 	}
 	var e Endpoint
-	rest, hasScheme := s, false
+	rest := s
+	hasScheme := false
 	if scheme, after, ok := strings.Cut(s, "://"); ok {
 		switch strings.ToLower(scheme) {
 		case "https":
@@ -35,22 +36,26 @@ func ParseAddress(s string) (Endpoint, error) {
 		default:
 			return fail("the scheme must be http or https")
 		}
-		rest, hasScheme = strings.TrimSuffix(after, "/"), true
+		rest = strings.TrimSuffix(after, "/")
+		hasScheme = true
 	}
 	if strings.ContainsAny(rest, "/?# \t") {
 		return fail("it must not contain a path, a query or spaces")
 	}
-	host, port := rest, ""
+	host := rest
+	port := ""
 	if before, after, ok := strings.Cut(rest, "@"); ok {
 		if hasScheme {
 			return fail("the port@host format cannot have a scheme")
 		}
-		port, host = before, after
+		port = before
+		host = after
 		if port == "" {
 			port = strconv.Itoa(DefaultPort) // FlexNet's @host syntax selects the default port
 		}
 	} else if h, p, err := net.SplitHostPort(rest); err == nil {
-		host, port = h, p
+		host = h
+		port = p
 	} else if strings.Count(rest, ":") == 1 {
 		return fail("the port is missing")
 	} else {

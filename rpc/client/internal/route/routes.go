@@ -88,11 +88,13 @@ func (t *Table) Next(l *Lap, now lease.Instant) (addr string, ok bool) {
 		if !fits(a) || slices.Contains(l.tried, a) || !may(a) {
 			return false
 		}
-		l.tried, addr = append(l.tried, a), a
+		l.tried = append(l.tried, a)
+		addr = a
 		return true
 	}
 	responsive := func(a string) bool { _, silent := t.silent[a]; return !silent }
-	target, leader := l.Target, cmp.Or(t.leader[l.Cluster], t.leader[""])
+	target := l.Target
+	leader := cmp.Or(t.leader[l.Cluster], t.leader[""])
 	l.Target = ""
 	if take(target, func(a string) bool { return t.rested(a, now) }) || take(leader, responsive) {
 		return addr, true
@@ -136,7 +138,8 @@ func (t *Table) FellBack(addr, leader string, now lease.Instant) {
 	if !known || f.leader != leader {
 		f = fallback{leader: leader, since: now}
 	}
-	f.sticks, f.until = now.Sub(f.since) >= timeoutCooldown, now.Add(forwardingPeriod)
+	f.sticks = now.Sub(f.since) >= timeoutCooldown
+	f.until = now.Add(forwardingPeriod)
 	t.fallbacks[addr] = f
 }
 
@@ -216,7 +219,8 @@ func (t *Table) anyCluster(is func(cluster string) bool) bool {
 func (t *Table) Answered(addr string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.leader[""], t.leader[t.cluster[addr]] = addr, addr
+	t.leader[""] = addr
+	t.leader[t.cluster[addr]] = addr
 	delete(t.silent, addr)
 	maps.DeleteFunc(t.fallbacks, func(_ string, f fallback) bool { return f.leader == addr })
 }

@@ -110,10 +110,13 @@ func (f *File) load() (State, error) {
 		_, idErr = lease.ParseSessionID(s.SessionID)
 	}
 	if idErr == nil && s.Version == 0 {
-		return State{}, fmt.Errorf("state file %s holds a session of seatkeeper checkout: use another file, or first release that session with seatkeeper checkin --state %s", f.path, f.path)
+		return State{}, fmt.Errorf("state file %s holds a session of seatkeeper checkout: use another file, or first release that session with seatkeeper checkin --state %s",
+			f.path, f.path)
 	}
-	if secret, err := hex.DecodeString(s.Secret); idErr != nil || err != nil || len(secret) != SecretLen ||
-		s.Version != stateVersion || s.Incarnation == 0 {
+	secret, err := hex.DecodeString(s.Secret)
+	validSecret := err == nil && len(secret) == SecretLen
+	validSession := idErr == nil && s.Incarnation != 0
+	if !validSecret || !validSession || s.Version != stateVersion {
 		return State{}, nil
 	}
 	return s, nil
