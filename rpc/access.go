@@ -34,7 +34,8 @@ func (h *accessService) AclBootstrap(ctx context.Context, r *pb.AclBootstrapRequ
 		if err := h.confirmReset(ctx, r); err != nil {
 			return nil, err
 		}
-		ask.First, ask.Reset = false, true
+		ask.First = false
+		ask.Reset = true
 	}
 	token, secret, err := h.create(ctx, r, ask)
 	if err != nil {
@@ -138,7 +139,8 @@ func (h *accessService) create(ctx context.Context, by minted, ask fsm.CreateTok
 			return nil, "", refusal
 		}
 	}
-	ask.Token, ask.By = x, callerOf(ctx).Name
+	ask.Token = x
+	ask.By = callerOf(ctx).Name
 	if _, err := h.s.replicate(ctx, ask); err != nil {
 		return nil, "", err
 	}
@@ -191,7 +193,10 @@ func (h *accessService) WhoAmI(ctx context.Context, _ *pb.WhoAmIRequest) (*pb.Wh
 	answer := &pb.WhoAmIResponse{Name: who.Name, User: who.User, Enforced: table.Enforced() || h.s.cfg.TokensRequired}
 	if who.Token != nil {
 		x := tokenPB(*who.Token, today)
-		answer.Role, answer.Tenant, answer.Vendor, answer.Expires = x.Role, x.Tenant, x.Vendor, x.Expires
+		answer.Role = x.Role
+		answer.Tenant = x.Tenant
+		answer.Vendor = x.Vendor
+		answer.Expires = x.Expires
 	}
 	return answer, nil
 }

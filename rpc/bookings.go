@@ -39,7 +39,8 @@ func (h *queueService) BookingHold(ctx context.Context, r *pb.BookingHoldRequest
 		return nil, err
 	}
 	h.s.completeBooking(ctx, &cmd.MakeBooking)
-	first, wait := cmd, waitOf(r)
+	first := cmd
+	wait := waitOf(r)
 	if wait > 0 {
 		first.Wait = wait + max(cmd.Wait, h.s.cfg.RequestTimeout)
 	}

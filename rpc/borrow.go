@@ -89,7 +89,8 @@ func borrowOf(ctx context.Context, r *pb.BorrowRequest) (cmd lease.Borrow, err e
 		return cmd, apierror.Invalid("session_id is missing; it is required with session_secret, incarnation or seq")
 	}
 	id, secret := newSession() // the session is used only once, because later calls present the borrow token
-	cmd.Session, cmd.Ephemeral = lease.SessionRef{ID: id, Digest: decode.SecretDigest(secret)}, true
+	cmd.Session = lease.SessionRef{ID: id, Digest: decode.SecretDigest(secret)}
+	cmd.Ephemeral = true
 	return cmd, nil
 }
 
@@ -115,9 +116,14 @@ type issued struct {
 // token signs a borrow token for the lease that was granted.
 func (h *borrowing) token(a cluster.Applied, prove bool) (issued, error) {
 	if len(a.Reply.Leases) != 1 || a.Reply.Lent == nil {
-		return issued{}, &lease.Refusal{Reason: lease.Fenced, Message: "the lease that this request borrowed no longer exists; borrow again with a higher seq", Final: true}
+		return issued{}, &lease.Refusal{
+			Reason:  lease.Fenced,
+			Message: "the lease that this request borrowed no longer exists; borrow again with a higher seq",
+			Final:   true,
+		}
 	}
-	l, lent := a.Reply.Leases[0], a.Reply.Lent
+	l := a.Reply.Leases[0]
+	lent := a.Reply.Lent
 	var seed [32]byte
 	var known bool
 	var keys []lease.BorrowKey
@@ -325,7 +331,8 @@ func (h *borrowing) ensureKey(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	cmd.IfNone, cmd.By = true, callerOf(ctx).Name
+	cmd.IfNone = true
+	cmd.By = callerOf(ctx).Name
 	_, err = h.s.replicate(ctx, cmd)
 	return err
 }

@@ -160,7 +160,8 @@ func (c *Config) Validate() error {
 	}
 	if c.Registerer == nil {
 		own := prometheus.NewRegistry()
-		c.Registerer, c.Gatherer = own, own
+		c.Registerer = own
+		c.Gatherer = own
 	}
 	return nil
 }

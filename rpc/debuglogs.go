@@ -33,7 +33,12 @@ func (h *debugLogsService) store(ctx context.Context, read func(*lease.Ledger)) 
 		return nil, status, err
 	}
 	if status.LogVersion < backupfile.HistoryVersion {
-		return nil, status, &cluster.VersionError{What: "importing a debug log", Needs: backupfile.HistoryVersion, Cluster: status.LogVersion, Behind: []string{"all nodes"}}
+		return nil, status, &cluster.VersionError{
+			What:    "importing a debug log",
+			Needs:   backupfile.HistoryVersion,
+			Cluster: status.LogVersion,
+			Behind:  []string{"all nodes"},
+		}
 	}
 	if store := h.s.cfg.Node.History(); store != nil {
 		return store, status, nil
@@ -88,13 +93,22 @@ func (h *debugLogsService) DebugLogState(ctx context.Context, r *pb.DebugLogStat
 		return nil, importError(err)
 	}
 	response.Source = &pb.DebugLogSource{Vendor: source.Vendor, Mirror: source.Mirror, Server: source.Server, Host: source.Host}
-	response.EarliestMs, response.NowMs, response.StartedMs, response.ImportId = int64(state.Earliest), int64(status.Calendar), int64(state.Started), state.ID
+	response.EarliestMs = int64(state.Earliest)
+	response.NowMs = int64(status.Calendar)
+	response.StartedMs = int64(state.Started)
+	response.ImportId = state.ID
 	for _, x := range state.Imported {
 		from, to := x.Span()
 		response.Imported = append(response.Imported, &pb.DebugLogPeriod{FromMs: int64(from), ToMs: int64(to)})
 	}
 	for _, l := range state.Open {
-		response.Open = append(response.Open, &pb.DebugLogCheckout{Feature: l.Pool.Feature, User: l.Holder.User, Host: l.Holder.Host, Count: l.Count, StartMs: l.Start})
+		response.Open = append(response.Open, &pb.DebugLogCheckout{
+			Feature: l.Pool.Feature,
+			User:    l.Holder.User,
+			Host:    l.Holder.Host,
+			Count:   l.Count,
+			StartMs: l.Start,
+		})
 	}
 	return response, nil
 }
@@ -110,7 +124,9 @@ func findServer(s history.Source, pools []lease.PolledPool) (history.Source, err
 		if p.Vendor == lease.UnknownVendor {
 			list = &unnamed
 		}
-		if (p.Vendor == s.Vendor || list == &unnamed) && (s.Mirror == "" || s.Mirror == p.Mirror) && !slices.Contains(*list, p.ExternalSource) {
+		vendorMatches := p.Vendor == s.Vendor || list == &unnamed
+		mirrorMatches := s.Mirror == "" || s.Mirror == p.Mirror
+		if vendorMatches && mirrorMatches && !slices.Contains(*list, p.ExternalSource) {
 			*list = append(*list, p.ExternalSource)
 		}
 	}
@@ -138,7 +154,8 @@ func findServer(s history.Source, pools []lease.PolledPool) (history.Source, err
 		names = append(names, cmp.Or(x.Server, x.Mirror))
 	}
 	slices.Sort(names)
-	return s, apierror.Invalid(fmt.Sprintf("several mirrored servers may have the vendor daemon %s (%s); name the server that wrote this log", s.Vendor, strings.Join(names, ", ")))
+	return s, apierror.Invalid(fmt.Sprintf("several mirrored servers may have the vendor daemon %s (%s); name the server that wrote this log",
+		s.Vendor, strings.Join(names, ", ")))
 }
 
 func (h *debugLogsService) DebugLogAppend(ctx context.Context, r *pb.DebugLogAppendRequest) (*pb.DebugLogAppendResponse, error) {
@@ -151,7 +168,8 @@ func (h *debugLogsService) DebugLogAppend(ctx context.Context, r *pb.DebugLogApp
 		return nil, err
 	}
 	if batch.To > status.Calendar+lease.Date(history.MaxLogLead.Milliseconds()) {
-		return nil, apierror.Invalid(fmt.Sprintf("the log reaches %s, which is in the future; check the log's time zone and the server's clock", decode.FormatDate(batch.To)))
+		return nil, apierror.Invalid(fmt.Sprintf("the log reaches %s, which is in the future; check the log's time zone and the server's clock",
+			decode.FormatDate(batch.To)))
 	}
 	id, err := store.AppendLog(ctx, batch)
 	if err != nil {
@@ -190,12 +208,17 @@ func logBatch(r *pb.DebugLogAppendRequest) (b history.LogBatch, err error) {
 		GetHost() string
 		GetCount() int32
 	}, valid bool) {
-		e.Feature, e.Count, e.Principal = x.GetFeature(), int(x.GetCount()), lease.Principal{User: x.GetUser(), Host: x.GetHost()}
+		e.Feature = x.GetFeature()
+		e.Count = int(x.GetCount())
+		e.Principal = lease.Principal{User: x.GetUser(), Host: x.GetHost()}
 		if err = cmp.Or(err, decode.CheckNames("feature", e.Feature, "user", x.GetUser(), "host", x.GetHost(), "reason", string(e.Reason))); err != nil {
 			return
 		}
-		if !valid || e.Feature == "" || e.Count < 1 || e.Count > lease.MaxCount || e.Date != 0 && (e.Date < max(b.From, e.StartDate) || e.Date >= end) {
-			err = apierror.Invalid(fmt.Sprintf("record %d is invalid; it needs a feature, from 1 to %d seats, a known reason, and times within the period", len(b.Events)+1, lease.MaxCount))
+		namesSeats := e.Feature != "" && e.Count >= 1 && e.Count <= lease.MaxCount
+		inPeriod := e.Date == 0 || e.Date >= max(b.From, e.StartDate) && e.Date < end
+		if !valid || !namesSeats || !inPeriod {
+			err = apierror.Invalid(fmt.Sprintf("record %d is invalid; it needs a feature, from 1 to %d seats, a known reason, and times within the period",
+				len(b.Events)+1, lease.MaxCount))
 		}
 		b.Events = append(b.Events, e)
 	}
@@ -207,7 +230,8 @@ func logBatch(r *pb.DebugLogAppendRequest) (b history.LogBatch, err error) {
 		e := lease.Event{Kind: lease.Dequeued, StartDate: lease.Date(d.GetQueuedMs()), Date: lease.Date(d.GetTimeMs()), Reason: lease.Reason(d.GetReason())}
 		valid := e.StartDate > 0 && (e.Reason == "" || e.Reason == lease.Left)
 		if e.StartDate == 0 {
-			e.Kind, valid = lease.Denied, e.Reason != ""
+			e.Kind = lease.Denied
+			valid = e.Reason != ""
 			e.Final = !slices.Contains([]lease.Reason{lease.NoSeats, lease.ReservedForOthers, lease.MaxReached, lease.BorrowNoneLeft, decode.OtherReason}, e.Reason)
 		}
 		add(e, d, valid && e.Date != 0)

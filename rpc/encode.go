@@ -35,7 +35,8 @@ func appendReused[M any](list []*M) ([]*M, *M) {
 	if n == cap(list) {
 		list = append(list, nil)
 	}
-	if list = list[:n+1]; list[n] == nil {
+	list = list[:n+1]
+	if list[n] == nil {
 		list[n] = new(M)
 	}
 	return list, list[n]
@@ -43,7 +44,9 @@ func appendReused[M any](list []*M) ([]*M, *M) {
 
 func sessionPB(s lease.SessionInfo) *pb.Session {
 	x := pb.SessionFromVTPool()
-	x.Id, x.Incarnation, x.HeartbeatMs = s.ID.String(), s.Incarnation, millis(s.Heartbeat)
+	x.Id = s.ID.String()
+	x.Incarnation = s.Incarnation
+	x.HeartbeatMs = millis(s.Heartbeat)
 	return x
 }
 
@@ -65,12 +68,23 @@ func leasesPB(out []*pb.Lease, ls []lease.Lease) []*pb.Lease {
 		var x *pb.Lease
 		l := &ls[i]
 		out, x = appendReused(out)
-		x.Id, x.Handle, x.FencingToken = uint64(l.ID), uint32(l.Handle), uint64(l.Token)
-		x.Feature, x.Version, x.Count, x.Seats = l.Feature, l.Version, int32(l.Count), seatsPB(x.Seats, l.Seats)
-		x.State, x.RemainingMs, x.GraceMs = l.State.String(), millis(l.Remaining), millis(l.Grace)
-		x.Until, x.Overdraft = until(*l), overdraftPB(l)
-		x.Vendor, x.Variant = l.Vendor, l.Origin.Variant
-		x.LicenseId, x.Customer, x.LicenseEnd = l.Origin.Licence, l.Origin.Customer, date(l.Origin.End)
+		x.Id = uint64(l.ID)
+		x.Handle = uint32(l.Handle)
+		x.FencingToken = uint64(l.Token)
+		x.Feature = l.Feature
+		x.Version = l.Version
+		x.Count = int32(l.Count)
+		x.Seats = seatsPB(x.Seats, l.Seats)
+		x.State = l.State.String()
+		x.RemainingMs = millis(l.Remaining)
+		x.GraceMs = millis(l.Grace)
+		x.Until = until(*l)
+		x.Overdraft = overdraftPB(l)
+		x.Vendor = l.Vendor
+		x.Variant = l.Origin.Variant
+		x.LicenseId = l.Origin.Licence
+		x.Customer = l.Origin.Customer
+		x.LicenseEnd = date(l.Origin.End)
 		x.Attributes = l.Origin.Attributes.List()
 	}
 	return out
@@ -92,8 +106,11 @@ func releasedPB(out []*pb.ReleasedLease, rs []lease.Released) []*pb.ReleasedLeas
 		var x *pb.ReleasedLease
 		r := &rs[i]
 		out, x = appendReused(out)
-		x.Id, x.FencingToken, x.Feature = uint64(r.ID), uint64(r.Token), r.Feature
-		x.Count, x.Reason = int32(r.Count), r.Reason.String()
+		x.Id = uint64(r.ID)
+		x.FencingToken = uint64(r.Token)
+		x.Feature = r.Feature
+		x.Count = int32(r.Count)
+		x.Reason = r.Reason.String()
 	}
 	return out
 }
@@ -105,7 +122,9 @@ func previewPB(items []lease.PreviewItem) []*pb.PreviewItem {
 			Free: int32(it.Free), Granted: it.Refusal == nil,
 			Position: uint32(it.Position)}
 		if r := it.Refusal; r != nil {
-			p.Reason, p.Message, p.Final = string(r.Reason), r.Message, r.Final
+			p.Reason = string(r.Reason)
+			p.Message = r.Message
+			p.Final = r.Final
 		}
 		out[i] = p
 	}
@@ -165,9 +184,23 @@ func entriesPB(ls []lease.Lease) []*pb.LeaseEntry {
 func poolsPB(pools []lease.PoolStatus) []*pb.PoolStatus {
 	out := make([]*pb.PoolStatus, len(pools))
 	for i, p := range pools {
-		out[i] = addLicenseTerms(&pb.PoolStatus{Feature: p.Feature, Version: p.Version, Total: int32(p.Total), InUse: int32(p.InUse),
-			Reserved: int32(p.Reserved), Booked: int32(p.Booked), ReservedFor: reservedPB(p.ReservedFor), OverdraftAllowed: int32(p.OverdraftAllowed), Queued: int32(p.Queued), Vendor: p.Vendor, Expiry: date(p.Expiry), Tz: license.FormatZone(p.Zone),
-			Expiring: int32(p.Expiring), Tenant: p.Tenant, External: externalPoolPB(p.External)}, &pools[i])
+		out[i] = addLicenseTerms(&pb.PoolStatus{
+			Feature:          p.Feature,
+			Version:          p.Version,
+			Total:            int32(p.Total),
+			InUse:            int32(p.InUse),
+			Reserved:         int32(p.Reserved),
+			Booked:           int32(p.Booked),
+			ReservedFor:      reservedPB(p.ReservedFor),
+			OverdraftAllowed: int32(p.OverdraftAllowed),
+			Queued:           int32(p.Queued),
+			Vendor:           p.Vendor,
+			Expiry:           date(p.Expiry),
+			Tz:               license.FormatZone(p.Zone),
+			Expiring:         int32(p.Expiring),
+			Tenant:           p.Tenant,
+			External:         externalPoolPB(p.External),
+		}, &pools[i])
 		for _, e := range p.Ends {
 			out[i].Ends = append(out[i].Ends, &pb.PoolEnd{Seats: int32(e.Seats), At: date(e.At), Tz: license.FormatZone(e.Zone), GraceEnd: date(e.GraceEnd)})
 		}

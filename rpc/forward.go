@@ -43,7 +43,8 @@ func (s *Server) forward(ctx context.Context, method string, req any, local func
 	if _, known := s.otherLeader(); !known {
 		return nil, &cluster.NotLeaderError{} // fail at once, so that the client tries another node
 	}
-	wait, began := extraTime(method, req), time.Now()
+	wait := extraTime(method, req)
+	began := time.Now()
 	if wait > 0 {
 		conn := listener.PeerOf(ctx)
 		if !conn.Hold() {

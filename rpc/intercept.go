@@ -49,7 +49,8 @@ func (s *Server) intercept(ctx context.Context, req any, info *grpc.UnaryServerI
 		// A panic in one request must not crash the leader and disrupt all other clients. Replicated commands are
 		// applied elsewhere, where a panic does stop the process.
 		if bug := recover(); bug != nil {
-			resp, err = nil, forRequest(info.FullMethod, req, status.Convert(s.reportPanic(info.FullMethod, bug, debug.Stack()))).Err()
+			resp = nil
+			err = forRequest(info.FullMethod, req, status.Convert(s.reportPanic(info.FullMethod, bug, debug.Stack()))).Err()
 		}
 	}()
 	serve := s.serve
@@ -93,7 +94,10 @@ func compress(ctx context.Context, method string, answer any) {
 func (s *Server) reportPanic(method string, bug any, stack []byte) error {
 	s.metrics.Bugs.Inc()
 	s.cfg.Logger.Error("panic while serving a request", "method", method, "error", bug, "stack", string(stack))
-	return apierror.Refused(&lease.Refusal{Reason: apierror.UnknownOutcome, Message: "internal error while serving this request; see the node's log for details"}).Err()
+	return apierror.Refused(&lease.Refusal{
+		Reason:  apierror.UnknownOutcome,
+		Message: "internal error while serving this request; see the node's log for details",
+	}).Err()
 }
 
 // interceptStream is the interceptor for all streams. Operator streams do their own authentication and metrics, because
@@ -113,7 +117,8 @@ func (s *Server) interceptStream(service any, stream grpc.ServerStream, info *gr
 	}
 	method, authorizeAs := info.FullMethod, info.FullMethod
 	if _, known := auth.Rules[method]; !known {
-		method, authorizeAs = unknownMethods, pb.Access_WhoAmI_FullMethodName // any valid token may learn this
+		method = unknownMethods
+		authorizeAs = pb.Access_WhoAmI_FullMethodName // any valid token may learn this
 	} else if strings.HasPrefix(method, operatorCalls) {
 		return next(service, stream)
 	}
@@ -144,7 +149,8 @@ func (s *Server) unknownMethod(_ any, stream grpc.ServerStream) error {
 	if !ours {
 		return status.Errorf(codes.Unimplemented, "no such method: %.200s", method)
 	}
-	message := fmt.Sprintf("%s runs version %s, which does not support %.100s; upgrade the node, or use a client of the same version", s.cfg.Node.ID(), s.cfg.Version, name)
+	message := fmt.Sprintf("%s runs version %s, which does not support %.100s; upgrade the node, or use a client of the same version",
+		s.cfg.Node.ID(), s.cfg.Version, name)
 	st, err := status.New(codes.Unimplemented, message).WithDetails(&pb.Problem{Reason: string(apierror.NotUpgraded), Final: true, Message: message})
 	if err != nil {
 		return err // cannot happen: the detail is a plain message
@@ -316,9 +322,14 @@ func (s *Server) clusterIDFor(ctx context.Context) string {
 		return ""
 	}
 	last := s.clusterID.Load()
-	if last != nil && last.id != "" &&
-		(time.Since(last.read) < clusterIDAge || !s.clusterID.CompareAndSwap(last, &clusterIDCopy{last.id, time.Now()})) {
-		return last.id
+	if last != nil && last.id != "" {
+		if time.Since(last.read) < clusterIDAge {
+			return last.id
+		}
+		refreshes := s.clusterID.CompareAndSwap(last, &clusterIDCopy{last.id, time.Now()})
+		if !refreshes { // another request is reading the ID
+			return last.id
+		}
 	}
 	id := s.cfg.Node.ReadStale(func(*lease.Ledger) {}).ClusterID
 	s.clusterID.Store(&clusterIDCopy{id, time.Now()})

@@ -93,7 +93,8 @@ func replacedBy(r *pb.JoinRequest, peers []cluster.Peer) (id string, err error) 
 		switch {
 		case p.Name != r.GetName() && p.Address != r.GetAddress():
 		case p.Health == "alive":
-			return "", apierror.Invalid(fmt.Sprintf("the running member %s at %s has the same name or address; give the new node its own with --name or --advertise, or try again in a few seconds if that member has just stopped", p.ID, p.Address))
+			return "", apierror.Invalid(fmt.Sprintf("the running member %s at %s has the same name or address; give the new node its own with --name or --advertise, or try again in a few seconds if that member has just stopped",
+				p.ID, p.Address))
 		default:
 			id = p.ID
 		}

@@ -167,7 +167,8 @@ func stillInUsePB(l lease.Lease) *pb.LeaseEntry {
 func rejectQueueHandles(b *lease.Ledger, tenant string, handles ...lease.Handle) error {
 	for _, h := range handles {
 		if p, ok := b.QueueEntryByHandle(tenant, h); ok {
-			return apierror.Invalid(fmt.Sprintf("nothing was revoked: handle %d is a queue entry for %s and holds no seat; run `seatkeeper queue cancel %[1]d` to remove it from the queue", h, p.Items[0].Feature))
+			return apierror.Invalid(fmt.Sprintf("nothing was revoked: handle %d is a queue entry for %s and holds no seat; run `seatkeeper queue cancel %[1]d` to remove it from the queue",
+				h, p.Items[0].Feature))
 		}
 	}
 	return nil

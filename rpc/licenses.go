@@ -32,7 +32,11 @@ func (h *clusterService) installable(ctx context.Context, file []byte, extraKey 
 	}
 	var current []lease.Standing
 	var key string
-	st, err := h.s.cfg.Node.Read(ctx, func(b *lease.Ledger) { current, key, view = b.Standings(&l), proof.KeyOf(b), fsm.Freeze(b) })
+	st, err := h.s.cfg.Node.Read(ctx, func(b *lease.Ledger) {
+		current = b.Standings(&l)
+		key = proof.KeyOf(b)
+		view = fsm.Freeze(b)
+	})
 	if err != nil {
 		return l, nil, err
 	}
@@ -53,12 +57,20 @@ func (h *clusterService) LicenseCheck(ctx context.Context, r *pb.LicenseCheckReq
 	var before []lease.PoolStatus
 	now := view.Header().Calendar
 	// A local read is up to date here, because the license check above has just done a linearizable read.
-	h.s.cfg.Node.ReadStale(func(b *lease.Ledger) { before, view = b.Pools(l.Tenant), fsm.Freeze(b) })
+	h.s.cfg.Node.ReadStale(func(b *lease.Ledger) {
+		before = b.Pools(l.Tenant)
+		view = fsm.Freeze(b)
+	})
 	after, standings, refusal := view.TryLicense(l)
 	if refusal != nil {
 		return nil, refusal
 	}
-	answer := &pb.LicenseCheckResponse{License: LicenseMessage(l, standings, now), Before: poolsPB(before), After: poolsPB(after), Warnings: view.InstallWarnings(&l)}
+	answer := &pb.LicenseCheckResponse{
+		License:  LicenseMessage(l, standings, now),
+		Before:   poolsPB(before),
+		After:    poolsPB(after),
+		Warnings: view.InstallWarnings(&l),
+	}
 	installed, current := view.LicensesOf(l.Tenant)
 	for i, old := range installed {
 		if old.Vendor == l.Vendor && old.ID == l.ID {
@@ -77,7 +89,12 @@ func (h *clusterService) LicenseApply(ctx context.Context, r *pb.LicenseApplyReq
 	if err != nil {
 		return nil, err
 	}
-	return &pb.LicenseApplyResponse{License: LicenseMessage(l, nil, view.Header().Calendar), RaftIndex: applied.Index, Term: applied.Term, Warnings: view.InstallWarnings(&l)}, nil
+	return &pb.LicenseApplyResponse{
+		License:   LicenseMessage(l, nil, view.Header().Calendar),
+		RaftIndex: applied.Index,
+		Term:      applied.Term,
+		Warnings:  view.InstallWarnings(&l),
+	}, nil
 }
 
 // licenseRefusal converts an error in a license file to a refusal with the matching reason.
@@ -89,7 +106,8 @@ func licenseRefusal(err error) error {
 	case license.Expired:
 		r.Reason = lease.LicenseExpired
 	case license.NotStarted:
-		r.Reason, r.Final = lease.NotStarted, false
+		r.Reason = lease.NotStarted
+		r.Final = false
 	}
 	return r
 }
@@ -186,10 +204,17 @@ func LicenseMessage(l lease.License, standings []lease.Standing, now lease.Date)
 
 // addLicenseTerms adds a pool's license terms and computed seat counts to its API message.
 func addLicenseTerms(out *pb.PoolStatus, p *lease.PoolStatus) *pb.PoolStatus {
-	out.Uncounted, out.OverUse, out.InGrace, out.GraceEnd = p.Uncounted, int32(p.OverUse), int32(p.InGrace), date(p.GraceEnd)
+	out.Uncounted = p.Uncounted
+	out.OverUse = int32(p.OverUse)
+	out.InGrace = int32(p.InGrace)
+	out.GraceEnd = date(p.GraceEnd)
 	free := int32(p.Free)
-	out.HeldBack, out.Free = int32(p.HeldBack), &free
-	out.Packages, out.Drawn, out.LicensedOverdraft, out.BorrowHours = p.Packages, int32(p.Drawn), int32(p.LicensedOverdraft), uint32(p.BorrowHours)
+	out.HeldBack = int32(p.HeldBack)
+	out.Free = &free
+	out.Packages = p.Packages
+	out.Drawn = int32(p.Drawn)
+	out.LicensedOverdraft = int32(p.LicensedOverdraft)
+	out.BorrowHours = uint32(p.BorrowHours)
 	if d := p.Draw; d.Of != "" {
 		out.Draw = &pb.PoolDraw{Feature: d.Of, Cost: int32(d.Cost), Per: int32(d.Per), Suite: d.Suite}
 	}
@@ -198,7 +223,8 @@ func addLicenseTerms(out *pb.PoolStatus, p *lease.PoolStatus) *pb.PoolStatus {
 		MaxLeaseTimeMs: millis(p.MaxLeaseTime), NoBorrowReclaim: p.NoBorrowReclaim, EndAtExpiry: p.EndAtExpiry,
 	}
 	for _, x := range p.Provenances {
-		out.Terms.SignedBy, out.Terms.Bound = append(out.Terms.SignedBy, strings.Fields(x.Keys)...), out.Terms.Bound || x.Bound
+		out.Terms.SignedBy = append(out.Terms.SignedBy, strings.Fields(x.Keys)...)
+		out.Terms.Bound = out.Terms.Bound || x.Bound
 	}
 	out.Terms.SignedBy = slices.Compact(slices.Sorted(slices.Values(out.Terms.SignedBy)))
 	return out

@@ -21,7 +21,8 @@ var errReportTimeout = apierror.Invalid(fmt.Sprintf("the report did not finish w
 // serveReport runs an admitted report. A report may take minutes, so it gives its concurrency slot back for checkouts to
 // use, and counts toward a separate limit instead. It is canceled when the node shuts down.
 func (s *Server) serveReport(call *admittedCall, req any, next grpc.UnaryHandler) (any, error) {
-	tenant, conn := call.ticket.Tenant, listener.PeerOf(call)
+	tenant := call.ticket.Tenant
+	conn := listener.PeerOf(call)
 	if !s.openReports.enter(tenant) {
 		return nil, apierror.Overloaded("this node has too many reports in progress; try again, or use another node")
 	}

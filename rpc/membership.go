@@ -80,7 +80,8 @@ func (h *membershipService) ReplacePeer(ctx context.Context, r *pb.ReplacePeerRe
 	case r.GetNew() == "":
 		return nil, apierror.Invalid("new is missing; specify the live node that replaces the dead member")
 	}
-	node, keepHistory := h.s.cfg.Node, !r.GetDiscardHistory()
+	node := h.s.cfg.Node
+	keepHistory := !r.GetDiscardHistory()
 	if r.GetBegun() && keepHistory && node.Leading() {
 		switch err := node.CheckHistoryKept(ctx, r.GetOld()); {
 		case errors.Is(err, cluster.ErrCopyingHistory):
@@ -96,9 +97,11 @@ func (h *membershipService) ReplacePeer(ctx context.Context, r *pb.ReplacePeerRe
 	if x.Done && keepHistory {
 		switch parts, err := node.HistoryPending(ctx, x.New); {
 		case err != nil:
-			x.Done, x.Step = false, fmt.Sprintf("%s is a voter; waiting until it has the usage history (%v)", x.New, err)
+			x.Done = false
+			x.Step = fmt.Sprintf("%s is a voter; waiting until it has the usage history (%v)", x.New, err)
 		case parts > 0:
-			x.Done, x.Step = false, fmt.Sprintf("%s is a voter, and is fetching the usage history (parts left: %d)", x.New, parts)
+			x.Done = false
+			x.Step = fmt.Sprintf("%s is a voter, and is fetching the usage history (parts left: %d)", x.New, parts)
 		}
 	}
 	return &pb.ReplacePeerResponse{Old: x.Old, New: x.New, Done: x.Done, Step: x.Step}, nil

@@ -36,7 +36,14 @@ func (h *mirrorService) MirrorList(ctx context.Context, r *pb.MirrorListRequest)
 	}
 	response := &pb.MirrorListResponse{}
 	for _, m := range list {
-		response.Mirrors = append(response.Mirrors, &pb.MirrorStatus{Tenant: m.Tenant, Name: m.Name, Running: m.Running, Overdue: m.Overdue, ReportAgeMs: ageMillis(m.ReportAge), Stale: m.Stale})
+		response.Mirrors = append(response.Mirrors, &pb.MirrorStatus{
+			Tenant:      m.Tenant,
+			Name:        m.Name,
+			Running:     m.Running,
+			Overdue:     m.Overdue,
+			ReportAgeMs: ageMillis(m.ReportAge),
+			Stale:       m.Stale,
+		})
 	}
 	return response, nil
 }

@@ -12,7 +12,12 @@ import (
 
 // This file converts external pools and checkouts to and from API messages.
 
-var presences = map[string]lease.Presence{"": lease.PoolListed, wire.PoolLoading: lease.PoolLoading, wire.PoolMissing: lease.PoolMissing, wire.PoolRemoved: lease.PoolRemoved}
+var presences = map[string]lease.Presence{
+	"":               lease.PoolListed,
+	wire.PoolLoading: lease.PoolLoading,
+	wire.PoolMissing: lease.PoolMissing,
+	wire.PoolRemoved: lease.PoolRemoved,
+}
 
 func externalChangeOf(x *pb.ExternalChange) (c lease.ExternalChange, err error) {
 	presence, known := presences[x.GetState()]

@@ -23,7 +23,10 @@ func (h *notesService) NoteList(ctx context.Context, r *pb.NoteListRequest) (*pb
 	}
 	var notes []lease.NoteRecord
 	var now lease.Time
-	if _, err := h.s.cfg.Node.Read(ctx, func(b *lease.Ledger) { notes, now = b.Notes(tenant), b.Now() }); err != nil {
+	if _, err := h.s.cfg.Node.Read(ctx, func(b *lease.Ledger) {
+		notes = b.Notes(tenant)
+		now = b.Now()
+	}); err != nil {
 		return nil, err
 	}
 	answer := &pb.NoteListResponse{}

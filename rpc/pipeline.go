@@ -92,7 +92,8 @@ func (h *seats) Pipeline(stream grpc.BidiStreamingServer[pb.PipelineRequest, pb.
 	}
 	p := &pipeline{s: s, cluster: named, conn: conn, ctx: stream.Context(), stream: stream, ended: make(chan error, 2),
 		woke: make(chan struct{}, 1), admitting: make(map[*piped]struct{})}
-	p.space.L, p.work.L = &p.mu, &p.mu
+	p.space.L = &p.mu
+	p.work.L = &p.mu
 	defer p.close()
 	p.touched.Store(time.Now().UnixNano())
 	go p.runRecovering(func() error {
@@ -198,7 +199,8 @@ func (p *pipeline) checkTimeouts(now time.Time) (end bool, err error) {
 func (p *pipeline) drain(err error) (already bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if already = p.drained || p.over != nil; p.over == nil {
+	already = p.drained || p.over != nil
+	if p.over == nil {
 		p.over = err
 	}
 	p.drained = true

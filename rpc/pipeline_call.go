@@ -58,17 +58,23 @@ type piped struct {
 
 // read authorizes and decodes a call. If either step fails, it sets x.err.
 func (x *piped) read(p *pipeline, c *pb.PipelineCall) {
-	x.number, x.size, x.applied = c.GetNumber(), 1, &nothingApplied
+	x.number = c.GetNumber()
+	x.size = 1
+	x.applied = &nothingApplied
 	var req any
 	switch of := c.GetOf().(type) {
 	case *pb.PipelineCall_Renew:
-		x.what, req = callRenew, of.Renew
+		x.what = callRenew
+		req = of.Renew
 	case *pb.PipelineCall_Batch:
-		x.what, req = callRenewBatch, of.Batch
+		x.what = callRenewBatch
+		req = of.Batch
 	case *pb.PipelineCall_Checkout:
-		x.what, req = callCheckout, of.Checkout
+		x.what = callCheckout
+		req = of.Checkout
 	case *pb.PipelineCall_Checkin:
-		x.what, req = callCheckin, of.Checkin
+		x.what = callCheckin
+		req = of.Checkin
 	default:
 		x.err = apierror.Invalid("the call is empty; set one of renew, batch, checkout and checkin")
 		return
@@ -86,13 +92,15 @@ func (x *piped) read(p *pipeline, c *pb.PipelineCall) {
 	}
 	switch r := req.(type) {
 	case *pb.RenewRequest:
-		if x.asked, x.err = proofRequestOf(r.GetNonce(), r.GetKnownLicenses()); x.err == nil {
+		x.asked, x.err = proofRequestOf(r.GetNonce(), r.GetKnownLicenses())
+		if x.err == nil {
 			x.cmd, x.err = renewOf(r)
 		}
 	case *pb.RenewBatchRequest:
 		var many lease.RenewMany
 		many, x.err = renewManyOf(r)
-		x.cmd, x.size = many, max(1, len(many.Sessions))
+		x.cmd = many
+		x.size = max(1, len(many.Sessions))
 	case *pb.CheckinRequest:
 		x.cmd, x.err = p.s.checkinOf(r)
 	case *pb.CheckoutRequest:
@@ -105,11 +113,13 @@ func (x *piped) readCheckout(p *pipeline, r *pb.CheckoutRequest, who auth.Caller
 		x.err = apierror.Invalid("wait_ms and queue_ms are not supported on a pipeline; call Checkout instead")
 		return
 	}
-	if x.asked, x.err = proofRequestOf(r.GetNonce(), r.GetKnownLicenses()); x.err != nil {
+	x.asked, x.err = proofRequestOf(r.GetNonce(), r.GetKnownLicenses())
+	if x.err != nil {
 		return
 	}
 	var cmd lease.Checkout
-	if cmd, x.minted, x.err = p.s.checkoutOf(&admittedCall{Context: p.ctx, caller: who}, r); x.err != nil {
+	cmd, x.minted, x.err = p.s.checkoutOf(&admittedCall{Context: p.ctx, caller: who}, r)
+	if x.err != nil {
 		return
 	}
 	x.cmd = cmd
@@ -131,7 +141,8 @@ func (x *piped) answer(s *Server, a *pb.PipelineAnswer) {
 	if err != nil {
 		problem, elsewhere, code := s.problem(err)
 		s.metrics.Failed(method, code, problem)
-		a.Of, a.NotLeader = &pb.PipelineAnswer_Problem{Problem: problem}, elsewhere
+		a.Of = &pb.PipelineAnswer_Problem{Problem: problem}
+		a.NotLeader = elsewhere
 		return
 	}
 	s.metrics.Of(method).Done.Inc()

@@ -26,7 +26,8 @@ func (p *pipeline) seekAdmission(x *piped, b *bundle) {
 	t := &x.ticket
 	if p.conn != nil {
 		x.counted = true
-		if x.err = t.CheckConnection(p.conn.InFlight.Add(1)); x.err != nil {
+		x.err = t.CheckConnection(p.conn.InFlight.Add(1))
+		if x.err != nil {
 			b.finished = append(b.finished, x)
 			return
 		}
@@ -135,7 +136,8 @@ func (p *pipeline) submit(list []*piped) error {
 	giveUp, err := p.s.cfg.Node.ProposeAsync(cmds, func(first int, answers []cluster.Proposed) {
 		for i := range answers {
 			x := list[first+i]
-			if x.err = answers[i].Err; x.err == nil {
+			x.err = answers[i].Err
+			if x.err == nil {
 				x.applied = &answers[i].Applied
 			}
 		}

@@ -91,7 +91,10 @@ func (h *policyService) PolicyCheck(ctx context.Context, r *pb.PolicyCheckReques
 	}
 	var stored lease.Policy
 	var view *lease.View
-	st, err := h.s.cfg.Node.Read(ctx, func(b *lease.Ledger) { stored, view = b.Policy(p.Tenant), fsm.Freeze(b) })
+	st, err := h.s.cfg.Node.Read(ctx, func(b *lease.Ledger) {
+		stored = b.Policy(p.Tenant)
+		view = fsm.Freeze(b)
+	})
 	if err != nil {
 		return nil, err
 	}
@@ -142,9 +145,16 @@ func policyOf(r interface{ GetTenant() string }, x *pb.Policy) (p lease.Policy, 
 	if err != nil {
 		return p, err
 	}
-	p.FoldCase, p.FoldCaseOf = x.GetIgnoreCase(), x.GetIgnoreCaseOf()
+	p.FoldCase = x.GetIgnoreCase()
+	p.FoldCaseOf = x.GetIgnoreCaseOf()
 	for _, g := range x.GetGroups() {
-		p.Groups = append(p.Groups, lease.PolicyGroup{Name: g.GetName(), Hosts: g.GetHosts(), Members: g.GetMembers(), Priority: int(g.GetPriority()), Vendor: g.GetVendor()})
+		p.Groups = append(p.Groups, lease.PolicyGroup{
+			Name:     g.GetName(),
+			Hosts:    g.GetHosts(),
+			Members:  g.GetMembers(),
+			Priority: int(g.GetPriority()),
+			Vendor:   g.GetVendor(),
+		})
 	}
 	for i, rule := range x.GetRules() {
 		kind, ok := lease.RuleKindOf(rule.GetKind())
@@ -154,7 +164,8 @@ func policyOf(r interface{ GetTenant() string }, x *pb.Policy) (p lease.Policy, 
 		var who lease.Subject
 		if rule.GetWhoType() != "" || rule.GetWho() != "" {
 			if who.Type, ok = lease.SubjectTypeOf(rule.GetWhoType()); !ok {
-				return p, apierror.Invalid(fmt.Sprintf("rules[%d]: invalid who_type %.40q; use user, host, display, internet, project, group or host_group", i, rule.GetWhoType()))
+				return p, apierror.Invalid(fmt.Sprintf("rules[%d]: invalid who_type %.40q; use user, host, display, internet, project, group or host_group",
+					i, rule.GetWhoType()))
 			}
 			who.Name = rule.GetWho()
 		}

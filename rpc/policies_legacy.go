@@ -58,7 +58,8 @@ func (h *policyService) reserveExternal(ctx context.Context, tenant string, r *p
 	cmd := lease.ReserveForMirror{Tenant: tenant, Name: r.GetMirror(), By: callerOf(ctx).Name}
 	for _, feature := range slices.Sorted(maps.Keys(r.GetSeats())) {
 		if n := r.GetSeats()[feature]; n != seats[feature] {
-			cmd.Seats, seats[feature] = append(cmd.Seats, lease.ReservedSeats{Feature: feature, Count: int(n)}), n
+			cmd.Seats = append(cmd.Seats, lease.ReservedSeats{Feature: feature, Count: int(n)})
+			seats[feature] = n
 		}
 	}
 	if refusal := cmd.Check(); refusal != nil {
@@ -103,9 +104,11 @@ func keepHiddenRules(stored lease.Policy, cmd lease.ApplyPolicy) (lease.ApplyPol
 	site, reservations, _ := lease.SplitHiddenRules(stored)
 	if cmd.Expected != lease.AnyVersion && cmd.Expected != site.Version {
 		return cmd, &lease.Refusal{Reason: lease.StaleRequest, Final: true, Message: fmt.Sprintf(
-			"nothing was applied: the policy of tenant %s now has version %d, not %d; review it with `seatkeeper policy show` and apply again", site.Tenant, site.Version, cmd.Expected)}
+			"nothing was applied: the policy of tenant %s now has version %d, not %d; review it with `seatkeeper policy show` and apply again",
+			site.Tenant, site.Version, cmd.Expected)}
 	}
-	cmd.Expected, cmd.Policy.Version = stored.Version, site.Version
+	cmd.Expected = stored.Version
+	cmd.Policy.Version = site.Version
 	switch {
 	case reflect.DeepEqual(cmd.Policy, site):
 		cmd.Policy = stored

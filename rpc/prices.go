@@ -51,7 +51,13 @@ func (s *Server) awaitPrices(ctx context.Context, tenant string) {
 func priceList(prices []lease.Price) *pb.PriceListResponse {
 	response := &pb.PriceListResponse{}
 	for _, p := range prices {
-		response.Prices = append(response.Prices, &pb.Price{Tenant: p.Tenant, Vendor: p.Vendor, Feature: p.Feature, Version: p.Version, Price: new(float64(p.Cents) / 100)})
+		response.Prices = append(response.Prices, &pb.Price{
+			Tenant:  p.Tenant,
+			Vendor:  p.Vendor,
+			Feature: p.Feature,
+			Version: p.Version,
+			Price:   new(float64(p.Cents) / 100),
+		})
 	}
 	return response
 }
@@ -64,11 +70,13 @@ func (h *pricesService) PriceSet(ctx context.Context, r *pb.PriceSetRequest) (*p
 	cmd := lease.SetPrices{Tenant: tenant, By: callerOf(ctx).Name}
 	for _, p := range r.GetPrices() {
 		if p.GetTenant() != "" && p.GetTenant() != tenant {
-			return nil, apierror.Invalid(fmt.Sprintf("the price of %.80q names the tenant %.80q, but the request is for the tenant %s", p.GetFeature(), p.GetTenant(), tenant))
+			return nil, apierror.Invalid(fmt.Sprintf("the price of %.80q names the tenant %.80q, but the request is for the tenant %s",
+				p.GetFeature(), p.GetTenant(), tenant))
 		}
 		cents, ok := centsOf(p.GetPrice())
 		if !ok {
-			return nil, apierror.Invalid(fmt.Sprintf("the price of %.80q must be between 0 and %d, with at most two decimal places", p.GetFeature(), int64(lease.MaxPrice)))
+			return nil, apierror.Invalid(fmt.Sprintf("the price of %.80q must be between 0 and %d, with at most two decimal places",
+				p.GetFeature(), int64(lease.MaxPrice)))
 		}
 		key := lease.PriceKey{Vendor: p.GetVendor(), Feature: p.GetFeature(), Version: p.GetVersion()}
 		cmd.Changes = append(cmd.Changes, lease.PriceChange{PriceKey: key, Cents: cents, Remove: p.Price == nil})

@@ -37,7 +37,10 @@ func (s *Server) prove(r *proof.Request, a cluster.Applied) *pb.Proof {
 	var evidence proof.Evidence
 	var generation uint64
 	leases := a.Reply.Leases
-	st := s.cfg.Node.ReadStale(func(b *lease.Ledger) { evidence, generation = proof.Gather(b, leases), b.Generation() })
+	st := s.cfg.Node.ReadStale(func(b *lease.Ledger) {
+		evidence = proof.Gather(b, leases)
+		generation = b.Generation()
+	})
 	var at proof.Position
 	if st.Epoch.Index <= a.Index { // otherwise leadership has changed since the command was applied
 		at = proof.Position{History: strconv.FormatUint(generation, 10) + "-" + st.Lineage, Epoch: st.Epoch.Index, Index: a.Index}

@@ -42,7 +42,8 @@ func (h *queueService) QueueList(ctx context.Context, r *pb.QueueListRequest) (*
 	var external []lease.ExternalPoolRecord
 	var more bool
 	st, err := h.s.read(ctx, r.GetStale(), func(b *lease.Ledger) {
-		if places, more = b.QueueAfter(r.GetTenant(), r.GetFeature(), after, pageOf(r.GetLimit())); r.GetPageToken() == "" {
+		places, more = b.QueueAfter(r.GetTenant(), r.GetFeature(), after, pageOf(r.GetLimit()))
+		if r.GetPageToken() == "" {
 			external = b.ExternalQueues(r.GetTenant(), r.GetFeature(), pageOf(r.GetLimit()))
 		}
 	})
@@ -62,9 +63,22 @@ func (h *queueService) QueueList(ctx context.Context, r *pb.QueueListRequest) (*
 
 func placePB(p lease.QueueEntry) *pb.QueuePlace {
 	return &pb.QueuePlace{
-		Position: uint32(p.Position), Ticket: p.Ticket, Handle: uint32(p.Handle), Items: queueItemsPB(p.Items), User: p.Principal.User, Host: p.Principal.Host, Display: p.Principal.Display,
-		SessionId: p.Session.String(), Tenant: p.Tenant, Priority: int32(p.Priority), Since: date(p.Since),
-		RemainingMs: millis(p.Remaining), Booking: p.Booking, Books: p.Books, Label: p.Label, Aside: p.Aside,
+		Position:    uint32(p.Position),
+		Ticket:      p.Ticket,
+		Handle:      uint32(p.Handle),
+		Items:       queueItemsPB(p.Items),
+		User:        p.Principal.User,
+		Host:        p.Principal.Host,
+		Display:     p.Principal.Display,
+		SessionId:   p.Session.String(),
+		Tenant:      p.Tenant,
+		Priority:    int32(p.Priority),
+		Since:       date(p.Since),
+		RemainingMs: millis(p.Remaining),
+		Booking:     p.Booking,
+		Books:       p.Books,
+		Label:       p.Label,
+		Aside:       p.Aside,
 	}
 }
 

@@ -53,8 +53,13 @@ func checkoutPB(a cluster.Applied, minted string) *pb.CheckoutResponse {
 	session := sessionPB(a.Reply.Session)
 	session.Secret = minted
 	x := pb.CheckoutResponseFromVTPool()
-	x.Session, x.Leases, x.Refused = session, leasesPB(x.Leases, a.Reply.Leases), refusedPB(a.Reply.Refused)
-	x.RaftIndex, x.Term, x.Replayed, x.Lost = a.Index, a.Term, a.Reply.Replayed, lostPB(a.Reply.Lost)
+	x.Session = session
+	x.Leases = leasesPB(x.Leases, a.Reply.Leases)
+	x.Refused = refusedPB(a.Reply.Refused)
+	x.RaftIndex = a.Index
+	x.Term = a.Term
+	x.Replayed = a.Reply.Replayed
+	x.Lost = lostPB(a.Reply.Lost)
 	return x
 }
 
@@ -79,7 +84,9 @@ func (s *Server) checkoutOf(ctx context.Context, r *pb.CheckoutRequest) (cmd lea
 	if r.GetPartial() && max(r.GetWaitMs(), r.GetQueueMs()) > 0 {
 		return cmd, "", apierror.Invalid("a partial checkout cannot wait for seats; omit either partial, or wait_ms and queue_ms")
 	}
-	cmd.InstanceID, cmd.Booking, cmd.Partial = r.GetInstanceId(), r.GetBooking(), r.GetPartial()
+	cmd.InstanceID = r.GetInstanceId()
+	cmd.Booking = r.GetBooking()
+	cmd.Partial = r.GetPartial()
 	s.joinJob(ctx, &cmd)
 	if r.GetSessionId() != "" {
 		cmd.Session, err = decode.SessionRef(r.GetSessionId(), r.GetSessionSecret(), r.GetIncarnation(), r.GetSeq())
@@ -137,7 +144,9 @@ func renewOf(r *pb.RenewRequest) (lease.Renew, error) {
 
 func renewPB(a cluster.Applied) *pb.RenewResponse {
 	x := pb.RenewResponseFromVTPool()
-	x.Session, x.Leases, x.Lost = sessionPB(a.Reply.Session), leasesPB(x.Leases, a.Reply.Leases), lostPB(a.Reply.Lost)
+	x.Session = sessionPB(a.Reply.Session)
+	x.Leases = leasesPB(x.Leases, a.Reply.Leases)
+	x.Lost = lostPB(a.Reply.Lost)
 	x.RaftIndex, x.Term = a.Index, a.Term
 	return x
 }
@@ -194,7 +203,10 @@ func (s *Server) completeRefs(session lease.SessionID, refs []lease.Ref) {
 
 func checkinPB(a cluster.Applied) *pb.CheckinResponse {
 	x := pb.CheckinResponseFromVTPool()
-	x.Released, x.RaftIndex, x.Term, x.Replayed = releasedPB(x.Released, a.Reply.Released), a.Index, a.Term, a.Reply.Replayed
+	x.Released = releasedPB(x.Released, a.Reply.Released)
+	x.RaftIndex = a.Index
+	x.Term = a.Term
+	x.Replayed = a.Reply.Replayed
 	return x
 }
 
@@ -255,8 +267,10 @@ func (h *seats) Verify(ctx context.Context, r *pb.VerifyRequest) (*pb.VerifyResp
 		return nil, err
 	}
 	answer := &pb.VerifyResponse{RaftIndex: st.AppliedIndex, Term: st.AppliedTerm}
-	if valid && (r.GetTenant() == "" || r.GetTenant() == found.Tenant) && callerOf(ctx).MaySee(found.Vendor) {
-		answer.Valid, answer.Lease = true, leasePB(found)
+	tenantMatches := r.GetTenant() == "" || r.GetTenant() == found.Tenant
+	if valid && tenantMatches && callerOf(ctx).MaySee(found.Vendor) {
+		answer.Valid = true
+		answer.Lease = leasePB(found)
 	}
 	return answer, nil
 }

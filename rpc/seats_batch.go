@@ -28,7 +28,9 @@ func (h *seats) RenewBatch(ctx context.Context, r *pb.RenewBatchRequest) (*pb.Re
 
 func renewManyOf(r *pb.RenewBatchRequest) (cmd lease.RenewMany, err error) {
 	const idLen = len(lease.SessionID{})
-	ids, secrets, incarnations := r.GetSessionIds(), r.GetSessionSecrets(), r.GetIncarnations()
+	ids := r.GetSessionIds()
+	secrets := r.GetSessionSecrets()
+	incarnations := r.GetIncarnations()
 	n := len(ids) / idLen
 	switch {
 	case n == 0 || len(ids)%idLen != 0:
@@ -36,7 +38,8 @@ func renewManyOf(r *pb.RenewBatchRequest) (cmd lease.RenewMany, err error) {
 	case n > lease.MaxRenewMany:
 		return cmd, apierror.Invalid(fmt.Sprintf("the batch has %d sessions; at most %d are allowed", n, lease.MaxRenewMany))
 	case len(secrets) == 0 || len(secrets)%n != 0:
-		return cmd, apierror.Invalid(fmt.Sprintf("session_secrets has %d bytes; it must hold one secret per session, all of the same length (session count: %d)", len(secrets), n))
+		return cmd, apierror.Invalid(fmt.Sprintf("session_secrets has %d bytes; it must hold one secret per session, all of the same length (session count: %d)",
+			len(secrets), n))
 	case len(secrets)/n > decode.SecretBytes:
 		return cmd, apierror.Invalid(fmt.Sprintf("session secrets are %d bytes long; at most %d are allowed", len(secrets)/n, decode.SecretBytes))
 	case len(incarnations) != 0 && len(incarnations) != n:
@@ -59,12 +62,16 @@ func renewBatchPB(a cluster.Applied) *pb.RenewBatchResponse {
 	n := len(a.Reply.Renewed)
 	x := pb.RenewBatchResponseFromVTPool()
 	x.RaftIndex, x.Term = a.Index, a.Term
-	x.Results, x.HeldSums = slices.Grow(x.Results, n), slices.Grow(x.HeldSums, n)
-	x.RemainingMs, x.GraceMs = slices.Grow(x.RemainingMs, n), slices.Grow(x.GraceMs, n)
+	x.Results = slices.Grow(x.Results, n)
+	x.HeldSums = slices.Grow(x.HeldSums, n)
+	x.RemainingMs = slices.Grow(x.RemainingMs, n)
+	x.GraceMs = slices.Grow(x.GraceMs, n)
 	for i := range a.Reply.Renewed {
 		r := &a.Reply.Renewed[i]
-		x.Results, x.HeldSums = append(x.Results, renewResult(r)), append(x.HeldSums, r.HeldSum)
-		x.RemainingMs, x.GraceMs = append(x.RemainingMs, millis(r.Remaining)), append(x.GraceMs, millis(r.Grace))
+		x.Results = append(x.Results, renewResult(r))
+		x.HeldSums = append(x.HeldSums, r.HeldSum)
+		x.RemainingMs = append(x.RemainingMs, millis(r.Remaining))
+		x.GraceMs = append(x.GraceMs, millis(r.Grace))
 	}
 	return x
 }

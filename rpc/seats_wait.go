@@ -50,7 +50,8 @@ func (h *seats) checkoutOrWait(ctx context.Context, cmd lease.Checkout, wait, ke
 // beginWait counts a request toward the limits on waiting requests and long-lived connections. Call the returned
 // function when the wait is over.
 func (s *Server) beginWait(ctx context.Context) (end func(), err error) {
-	tenant, conn := ticketOf(ctx).Tenant, listener.PeerOf(ctx)
+	tenant := ticketOf(ctx).Tenant
+	conn := listener.PeerOf(ctx)
 	if !s.waiters.enter(tenant) {
 		return nil, apierror.Overloaded("too many requests are already waiting for seats on this node (limits.waiting)")
 	}
@@ -127,7 +128,9 @@ func (h *seats) await(ctx context.Context, x *waitingCheckout, applied cluster.A
 			}
 			return next, err
 		}
-		applied, queued, pause = next, err, pauseAfter(next)
+		applied = next
+		queued = err
+		pause = pauseAfter(next)
 	}
 }
 
@@ -158,7 +161,8 @@ func (w *waiterLimit) leave(tenant string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.all--
-	if w.of[tenant]--; w.of[tenant] == 0 {
+	w.of[tenant]--
+	if w.of[tenant] == 0 {
 		delete(w.of, tenant)
 	}
 }
@@ -217,7 +221,11 @@ func isQueued(err error) bool {
 // blocked by caps already fill half of the queue. A checkout without a queue entry waits by polling.
 func keepsWaiting(a cluster.Applied, err error) bool {
 	r, ok := err.(*lease.Refusal)
-	return ok && (r.Reason == lease.InQueue || r.Reason == lease.MaxReached && !r.Final && !a.Reply.Replayed)
+	if !ok {
+		return false
+	}
+	cappedForNow := r.Reason == lease.MaxReached && !r.Final && !a.Reply.Replayed
+	return r.Reason == lease.InQueue || cappedForNow
 }
 
 // pauseAfter returns the longest time that a waiting checkout sleeps before its next attempt.
@@ -275,7 +283,8 @@ func (w *watch) remove(id lease.SessionID, woken chan struct{}) {
 			break
 		}
 	}
-	if w.waiting[id] = list; len(list) == 0 {
+	w.waiting[id] = list
+	if len(list) == 0 {
 		delete(w.waiting, id)
 	}
 	if len(w.waiting) == 0 && w.idle != nil {

@@ -88,10 +88,16 @@ func New(cfg Config) (*Server, error) {
 		}
 	}
 	s := &Server{
-		cfg:         cfg,
-		metrics:     m,
-		admission:   admission.New(cfg.Limits, cfg.AdmitWait, cfg.Node.EntryTime, m),
-		auth:        auth.Authenticator{Node: cfg.Node, TokensRequired: cfg.TokensRequired, BindUser: cfg.BindUser, PeerName: cfg.PeerName, Proxies: cfg.TrustedProxies},
+		cfg:       cfg,
+		metrics:   m,
+		admission: admission.New(cfg.Limits, cfg.AdmitWait, cfg.Node.EntryTime, m),
+		auth: auth.Authenticator{
+			Node:           cfg.Node,
+			TokensRequired: cfg.TokensRequired,
+			BindUser:       cfg.BindUser,
+			PeerName:       cfg.PeerName,
+			Proxies:        cfg.TrustedProxies,
+		},
 		known:       knownTenants{node: cfg.Node},
 		peers:       newPeerConns(cfg.PeerTLS),
 		polled:      newPeerConns(cfg.PeerTLS),

@@ -115,7 +115,8 @@ func (c chunked) Write(p []byte) (n int, err error) {
 	for len(p) > 0 && err == nil {
 		var k int
 		k, err = c.w.Write(p[:min(len(p), snapshotChunk)])
-		n, p = n+k, p[k:]
+		n += k
+		p = p[k:]
 	}
 	return n, err
 }

@@ -42,9 +42,11 @@ func (h *clusterService) Status(ctx context.Context, r *pb.StatusRequest) (*pb.S
 	var key string
 	vendor := callerOf(ctx).Vendor()
 	st, err := h.s.read(ctx, r.GetStale(), func(b *lease.Ledger) {
-		pools, key = b.Pools(r.GetTenant()), proof.KeyOf(b) // auth.Caller.Redact removes the pools of other vendors
+		pools = b.Pools(r.GetTenant()) // auth.Caller.Redact removes the pools of other vendors
+		key = proof.KeyOf(b)
 		if vendor != "" {
-			alarms, leases = b.RaisedFor(r.GetTenant(), vendor), b.LeasesOfVendor(r.GetTenant(), vendor)
+			alarms = b.RaisedFor(r.GetTenant(), vendor)
+			leases = b.LeasesOfVendor(r.GetTenant(), vendor)
 			return
 		}
 		alarms = b.Raised(r.GetTenant())
@@ -229,7 +231,8 @@ func (h *clusterService) removable(id string) (found cluster.Peer, err error) {
 	for _, p := range h.s.cfg.Node.Peers() {
 		switch {
 		case p.ID == id:
-			found, err = p, nil
+			found = p
+			err = nil
 		case p.Name != id:
 			continue
 		case found.ID == "":

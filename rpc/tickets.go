@@ -52,7 +52,8 @@ type ticketKeys struct {
 // start creates the first key. install is called with all keys whenever they change, and this node's key comes first.
 func (t *ticketKeys) start(install func([][32]byte)) {
 	t.mu.Lock()
-	t.install, t.created = install, map[[32]byte]time.Time{}
+	t.install = install
+	t.created = map[[32]byte]time.Time{}
 	t.mu.Unlock()
 	t.rotate()
 }
@@ -113,7 +114,8 @@ func (s *Server) shareTicketKeys() {
 	tick := time.NewTicker(ticketKeyCheck)
 	defer tick.Stop()
 	for {
-		key, before := s.tickets.rotate(), members
+		key := s.tickets.rotate()
+		before := members
 		members = map[string]progress{}
 		for _, peer := range s.cfg.Node.Peers() {
 			if peer.ID == s.cfg.Node.ID() || peer.APIAddress == "" {

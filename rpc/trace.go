@@ -93,7 +93,8 @@ func (s *Server) forwarding(ctx context.Context, to string, out metadata.MD) (co
 	if s.cfg.Tracer == nil {
 		return ctx, noop.Span{}
 	}
-	ctx, span := s.cfg.Tracer.Start(ctx, "seatkeeper.forward", trace.WithSpanKind(trace.SpanKindClient), trace.WithAttributes(attribute.String("server.address", to)))
+	ctx, span := s.cfg.Tracer.Start(ctx, "seatkeeper.forward", trace.WithSpanKind(trace.SpanKindClient),
+		trace.WithAttributes(attribute.String("server.address", to)))
 	w3c.Inject(ctx, carrier(out))
 	return ctx, span
 }

@@ -28,7 +28,10 @@ type keyring struct {
 
 // readKeyring performs a linearizable read, so that a change of the keys applies to the very next request.
 func (s *Server) readKeyring(ctx context.Context) (k keyring, err error) {
-	_, err = s.cfg.Node.Read(ctx, func(b *lease.Ledger) { k.stored, k.logVersion = b.TrustedKeys(), b.LogVersion })
+	_, err = s.cfg.Node.Read(ctx, func(b *lease.Ledger) {
+		k.stored = b.TrustedKeys()
+		k.logVersion = b.LogVersion
+	})
 	for _, text := range *s.trusted.Load() {
 		if key, err := license.ParsePublicKey(text); err == nil { // a configuration with an invalid key is never loaded
 			k.configured = append(k.configured, key)
@@ -105,7 +108,8 @@ func (h *trustService) TrustedKeyAdd(ctx context.Context, r *pb.TrustedKeyAddReq
 		return nil, refusal
 	}
 	response := &pb.TrustedKeyAddResponse{Key: keys.message(key)}
-	if response.Unchanged = response.Key.InCluster; response.Unchanged || r.GetDryRun() {
+	response.Unchanged = response.Key.InCluster
+	if response.Unchanged || r.GetDryRun() {
 		return response, nil
 	}
 	if _, err := h.s.replicate(ctx, cmd); err != nil {

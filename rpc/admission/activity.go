@@ -44,7 +44,8 @@ func (p *presence) quiet() bool { return p.asked > 0 && p.busy == 0 }
 
 // record notes that n checkouts and reads are in flight now.
 func (p *presence) record(n int) {
-	if p.now = n; n > 0 {
+	p.now = n
+	if n > 0 {
 		p.asked = 2 // this span and the next
 	}
 	if n > maxQuietRequests {
@@ -77,13 +78,16 @@ func (v *activity[K]) advance(now time.Time) {
 }
 
 func (v *activity[K]) nextSpan(now time.Time) {
-	v.since, v.quiet = now, 0
+	v.since = now
+	v.quiet = 0
 	for who, p := range v.of {
 		if !p.here && p.now == 0 {
 			delete(v.of, who)
 			continue
 		}
-		p.here, p.asked, p.busy = false, max(0, p.asked-1), max(0, p.busy-1)
+		p.here = false
+		p.asked = max(0, p.asked-1)
+		p.busy = max(0, p.busy-1)
 		p.record(p.now)
 		if p.quiet() {
 			v.quiet++

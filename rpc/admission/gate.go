@@ -227,7 +227,8 @@ func (a *Gate) besideQuiet() int {
 // fits reports whether a new request can run immediately, which requires a free slot and an empty queue.
 func (a *Gate) fits(r *bucket, t *Ticket) bool {
 	slotGroup := slotGroupOf(t.Class)
-	return r.running[slotGroup] < a.allowed(r, slotGroup) && r.waiting(slotGroup) == 0 && (slotGroup != slotGroupOf(wire.Asking) || a.mayEnter(r, t.client))
+	slotIsFree := r.running[slotGroup] < a.allowed(r, slotGroup) && r.waiting(slotGroup) == 0
+	return slotIsFree && (slotGroup != slotGroupOf(wire.Asking) || a.mayEnter(r, t.client))
 }
 
 // mayEnter reports whether a client may run one more checkout or read. While a lightly loaded client of the same tenant
@@ -248,7 +249,8 @@ func (a *Gate) countPresent(r *bucket, t *Ticket, n int) {
 	r.requests += n
 	if t.Class != wire.Keeping {
 		of := r.of[t.client]
-		if of.requests += n; of.requests == 0 {
+		of.requests += n
+		if of.requests == 0 {
 			delete(r.of, t.client)
 		} else {
 			r.of[t.client] = of
@@ -366,7 +368,8 @@ func (a *Gate) Traffic(tenant string) *pb.TenantTraffic {
 	defer a.mu.Unlock()
 	t := &pb.TenantTraffic{Overloaded: a.refusals[tenant]}
 	if r := a.tenants[tenant]; r != nil {
-		t.InFlight, t.InFlightKeep = uint32(r.running[0]), uint32(r.running[1])
+		t.InFlight = uint32(r.running[0])
+		t.InFlightKeep = uint32(r.running[1])
 		t.Waiting = uint32(r.waiting(0) + r.waiting(1))
 	}
 	return t

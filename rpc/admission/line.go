@@ -106,7 +106,8 @@ func (l *fairQueue) lastOfLongest(least int) *waiter {
 func (l *fairQueue) leastRefused(limit int) (least *waiter) {
 	for _, q := range l.order {
 		if w := q.waiters[len(q.waiters)-1]; w.ticket.refused < limit {
-			least, limit = w, w.ticket.refused+1 // on a tie, the later client is chosen
+			least = w
+			limit = w.ticket.refused + 1 // on a tie, the later client is chosen
 		}
 	}
 	return least

@@ -28,7 +28,8 @@ const (
 // InFlightBesideQuiet equals InFlightShared. All of a tenant's paused slots reopen at the same time, so that the next
 // requests are batched into one log entry.
 func (a *Gate) throttle(r *bucket, t *Ticket) {
-	slots, limits := a.besideQuiet(), a.limits.Load()
+	slots := a.besideQuiet()
+	limits := a.limits.Load()
 	if t.Class == wire.Keeping || slots > limits.InFlightBesideQuiet || slots == limits.InFlightShared || !a.shouldThrottle(r, t.client) {
 		return
 	}
@@ -36,7 +37,8 @@ func (a *Gate) throttle(r *bucket, t *Ticket) {
 	if d < minThrottle && len(r.throttled) == 0 {
 		return
 	}
-	if r.throttled = append(r.throttled, t.client); len(r.throttled) == 1 {
+	r.throttled = append(r.throttled, t.client)
+	if len(r.throttled) == 1 {
 		time.AfterFunc(d, func() { a.reopen(r) })
 	}
 	a.metrics.Rests.Inc()
@@ -66,6 +68,8 @@ func (a *Gate) shouldThrottle(r *bucket, c Client) bool {
 	if r.tenant == UnknownTenants {
 		return false // unknown tenants have few slots anyway
 	}
-	return a.active.besideQuiet(r.tenant) && !a.active.isQuiet(r.tenant) ||
-		r.clients.besideQuiet(c) && !r.clients.isQuiet(c)
+	if a.active.besideQuiet(r.tenant) && !a.active.isQuiet(r.tenant) {
+		return true
+	}
+	return r.clients.besideQuiet(c) && !r.clients.isQuiet(c)
 }

@@ -107,7 +107,8 @@ func (t *Ticket) Leave() {
 		return
 	}
 	a, r := t.gate, t.bucket
-	t.bucket, t.ranBefore = nil, true
+	t.bucket = nil
+	t.ranBefore = true
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.countRunning(r, t, -1)

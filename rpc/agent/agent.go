@@ -295,6 +295,8 @@ func (a *Agent) checkSessionLimits(c caller) error {
 // checkReuse returns an error unless the caller's checkout may be added to this existing session.
 func (h *holder) checkReuse(c caller, k kind, p process, r *checkoutRequest, principal lease.Principal) error {
 	of := h.rec.Principal
+	otherUser := r.User != "" && principal.User != of.User
+	otherHost := r.Host != "" && principal.Host != of.Host
 	switch {
 	case !h.ownedBy(c):
 		return notYours(h.id)
@@ -302,8 +304,9 @@ func (h *holder) checkReuse(c caller, k kind, p process, r *checkoutRequest, pri
 		return refuse(lease.Invalid, "session %s is a %s session, but this request needs a %s session: use another session_id", h.id, h.rec.Kind, k)
 	case k == byProcess && h.rec.Process != p:
 		return refuse(lease.Invalid, "session %s belongs to process %d", h.id, h.rec.Process.PID)
-	case r.User != "" && principal.User != of.User || r.Host != "" && principal.Host != of.Host:
-		return refuse(lease.Invalid, "session %s belongs to %s on %s, not to %s on %s: check in its seats first, or use another session_id", h.id, of.User, of.Host, principal.User, principal.Host)
+	case otherUser || otherHost:
+		return refuse(lease.Invalid, "session %s belongs to %s on %s, not to %s on %s: check in its seats first, or use another session_id",
+			h.id, of.User, of.Host, principal.User, principal.Host)
 	}
 	return nil
 }
@@ -311,7 +314,8 @@ func (h *holder) checkReuse(c caller, k kind, p process, r *checkoutRequest, pri
 // ownedBy reports whether the caller may access this session. A process keeps access to its sessions even after it
 // switches to another user ID. ownedBy needs no lock, because the user and process of a session never change.
 func (h *holder) ownedBy(c caller) bool {
-	return c.privileged || h.rec.UID == c.uid || c.process.PID != 0 && h.rec.Process == c.process
+	sameProcess := c.process.PID != 0 && h.rec.Process == c.process
+	return c.privileged || h.rec.UID == c.uid || sameProcess
 }
 
 // errStopping is the response while the agent shuts down. The error does not mean that any lease was lost.
@@ -336,7 +340,8 @@ func (a *Agent) find(c caller, id string, pid int) (*holder, error) {
 		}
 	}
 	a.mu.Lock()
-	h, stopping := a.holders[strings.ToLower(id)], a.stopping
+	h := a.holders[strings.ToLower(id)]
+	stopping := a.stopping
 	if id == "" {
 		h = a.processes[p]
 	}

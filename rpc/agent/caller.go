@@ -46,7 +46,8 @@ func callerOf(ctx context.Context) caller {
 // identifyUser sets the caller's user name and privileges from its user ID.
 func (a *Agent) identifyUser(c caller) caller {
 	if c.uid == noUID {
-		c.user, c.privileged = a.cfg.User, true
+		c.user = a.cfg.User
+		c.privileged = true
 	} else {
 		c.user = userName(c.uid)
 		c.privileged = c.uid == 0 || c.uid == os.Getuid()
@@ -82,13 +83,15 @@ func (a *Agent) principal(c caller, r *checkoutRequest) (lease.Principal, error)
 	p := lease.Principal{User: c.user, Host: a.cfg.Host, Display: r.Display, VendorDefined: r.VendorDefined, Project: r.Project}
 	if r.User != "" && r.User != p.User {
 		if !c.trusted {
-			return p, refuse(lease.Forbidden, "you are %s and cannot check out for another user: omit user, or ask an administrator to add %s to agent.trusted_users", c.user, c.user)
+			return p, refuse(lease.Forbidden, "you are %s and cannot check out for another user: omit user, or ask an administrator to add %s to agent.trusted_users",
+				c.user, c.user)
 		}
 		p.User = r.User
 	}
 	if r.Host != "" && r.Host != p.Host {
 		if !c.trusted {
-			return p, refuse(lease.Forbidden, "this host is %s, and you cannot check out for another host: omit host, or ask an administrator to add %s to agent.trusted_users", p.Host, c.user)
+			return p, refuse(lease.Forbidden, "this host is %s, and you cannot check out for another host: omit host, or ask an administrator to add %s to agent.trusted_users",
+				p.Host, c.user)
 		}
 		p.Host = r.Host
 	}

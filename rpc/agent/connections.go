@@ -68,7 +68,8 @@ func (l *limitListener) reject(conn net.Conn) {
 		_ = conn.SetDeadline(time.Now().Add(time.Second))
 		var request [maxHeader]byte
 		_, _ = conn.Read(request[:])
-		_, _ = fmt.Fprintf(conn, "HTTP/1.1 429 Too Many Requests\r\nContent-Type: application/json\r\nRetry-After: 1\r\nConnection: close\r\nContent-Length: %d\r\n\r\n%s", len(tooManyConnections), tooManyConnections)
+		_, _ = fmt.Fprintf(conn, "HTTP/1.1 429 Too Many Requests\r\nContent-Type: application/json\r\nRetry-After: 1\r\nConnection: close\r\nContent-Length: %d\r\n\r\n%s",
+			len(tooManyConnections), tooManyConnections)
 	}()
 }
 

@@ -29,7 +29,8 @@ func (g *limiter) leave(uid int) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.all--
-	if g.byUser[uid]--; g.byUser[uid] == 0 {
+	g.byUser[uid]--
+	if g.byUser[uid] == 0 {
 		delete(g.byUser, uid)
 	}
 }

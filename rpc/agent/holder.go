@@ -150,7 +150,8 @@ func (h *holder) resumedLeases(ctx context.Context, session *client.Session) (le
 func (h *holder) leaseChanged(c client.Change) {
 	if c.To == client.Lost {
 		h.a.metrics.lost.Inc()
-		h.a.log.Warn("lease lost", "session", h.id, "user", h.rec.Principal.User, "feature", c.Lease.Feature(), "lease", uint64(c.Lease.ID()), "reason", string(c.Reason))
+		h.a.log.Warn("lease lost", "session", h.id, "user", h.rec.Principal.User, "feature", c.Lease.Feature(), "lease",
+			uint64(c.Lease.ID()), "reason", string(c.Reason))
 	}
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -167,7 +168,8 @@ func (h *holder) notifyChange() {
 // view returns the current state of the session as an API response.
 func (h *holder) view() answer {
 	h.mu.Lock()
-	session, leases := h.session, slices.Clone(h.leases)
+	session := h.session
+	leases := slices.Clone(h.leases)
 	a := answer{Leases: []leaseView{}, Lost: slices.Clone(h.gone), Session: sessionView{ID: h.id, Kind: h.rec.Kind, State: stateReady,
 		User: h.rec.Principal.User, Host: h.rec.Principal.Host, PID: h.rec.Process.PID, TTLMS: h.rec.TTLMillis, Revision: h.revision}}
 	if !h.deadline.IsZero() {
@@ -284,7 +286,8 @@ func (h *holder) checkout(ctx context.Context, wait time.Duration, items []clien
 
 // noteLeases copies the session's current leases into the record that is saved to disk. The caller must hold mu.
 func (h *holder) noteLeases() {
-	h.rec.Leases, h.rec.Borrowed = slices.Clone(h.gone), nil
+	h.rec.Leases = slices.Clone(h.gone)
+	h.rec.Borrowed = nil
 	for _, l := range h.leases {
 		h.rec.Leases = append(h.rec.Leases, l.view)
 		if l.borrowed != nil {
@@ -335,7 +338,8 @@ func (h *holder) checkin(ctx context.Context, ids []uint64) ([]lostView, error) 
 func (h *holder) arm(d time.Duration, why string) {
 	if h.timer != nil {
 		h.timer.Stop()
-		h.timer, h.deadline = nil, time.Time{}
+		h.timer = nil
+		h.deadline = time.Time{}
 	}
 	if d <= 0 || h.over != "" {
 		return
@@ -381,7 +385,8 @@ func (h *holder) suspend() {
 	if h.over != "" {
 		session = nil // the holder is closed, and its seats are being released
 	} else {
-		h.session, h.leases = nil, nil
+		h.session = nil
+		h.leases = nil
 		h.arm(0, "")
 	}
 	h.mu.Unlock()
@@ -402,7 +407,9 @@ func (h *holder) use() (done func()) {
 		h.calls--
 		h.mu.Unlock()
 		h.a.endIf(h, whyReturned, func() bool {
-			return !stopping && h.calls == 0 && h.conns == 0 && h.session != nil && len(h.leases) == 0 && len(h.gone) == 0
+			idle := h.calls == 0 && h.conns == 0
+			empty := len(h.leases) == 0 && len(h.gone) == 0
+			return !stopping && h.session != nil && idle && empty
 		})
 	}
 }
@@ -414,7 +421,11 @@ func (h *holder) waitReady(ctx context.Context) error {
 	select {
 	case <-h.ready:
 	case <-ctx.Done():
-		return &refusal{reason: client.Unreachable, message: "the agent has restarted and is still resuming this session: try again, or check the agent's log for the cause", retryMS: 1000}
+		return &refusal{
+			reason:  client.Unreachable,
+			message: "the agent has restarted and is still resuming this session: try again, or check the agent's log for the cause",
+			retryMS: 1000,
+		}
 	}
 	h.mu.Lock()
 	defer h.mu.Unlock()

@@ -48,7 +48,8 @@ func (a *Agent) handler(token string) http.Handler {
 	mux.Handle("GET /metrics", promhttp.HandlerFor(a.cfg.Gatherer, promhttp.HandlerOpts{MaxRequestsInFlight: maxScrapes}))
 	mux.HandleFunc("GET /livez", func(w http.ResponseWriter, _ *http.Request) { _, _ = w.Write([]byte("ok\n")) })
 	mux.Handle("/", a.endpoint("other", func(_ http.ResponseWriter, r *http.Request, _ caller) (any, error) {
-		return nil, refuse(lease.Invalid, "unknown endpoint %s %.100s: use POST /v1/checkout, /v1/renew, /v1/checkin, /v1/hold or GET /v1/session, /v1/watch, /v1/status, /metrics", r.Method, r.URL.Path)
+		return nil, refuse(lease.Invalid, "unknown endpoint %s %.100s: use POST /v1/checkout, /v1/renew, /v1/checkin, /v1/hold or GET /v1/session, /v1/watch, /v1/status, /metrics",
+			r.Method, r.URL.Path)
 	}))
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if token != "" && !a.authenticate(w, r, token) {
@@ -65,7 +66,10 @@ func (a *Agent) authenticate(w http.ResponseWriter, r *http.Request, token strin
 	if r.Header.Get("Origin") == "" && subtle.ConstantTimeCompare([]byte(shown), []byte(token)) == 1 {
 		return true
 	}
-	a.fail(w, &refusal{reason: client.Unauthenticated, message: "authentication failed: send the token from the agent's token_file as a bearer token in the Authorization header (requests from browsers are not allowed)"})
+	a.fail(w, &refusal{
+		reason:  client.Unauthenticated,
+		message: "authentication failed: send the token from the agent's token_file as a bearer token in the Authorization header (requests from browsers are not allowed)",
+	})
 	return false
 }
 
@@ -437,7 +441,8 @@ func (a *Agent) watchCall(w http.ResponseWriter, r *http.Request, c caller) (any
 	}
 	limit := int64(30_000)
 	if s := q.Get("timeout_ms"); s != "" {
-		if limit, err = strconv.ParseInt(s, 10, 64); err != nil || limit < 0 || limit > maxWatch.Milliseconds() {
+		limit, err = strconv.ParseInt(s, 10, 64)
+		if err != nil || limit < 0 || limit > maxWatch.Milliseconds() {
 			return nil, refuse(lease.Invalid, "timeout_ms %.20q is invalid: use 0 to %d", s, maxWatch.Milliseconds())
 		}
 	}
@@ -454,7 +459,9 @@ func (a *Agent) watchCall(w http.ResponseWriter, r *http.Request, c caller) (any
 	defer timeout.Stop()
 	for {
 		h.mu.Lock()
-		changed, now, over := h.changed, h.revision, h.over
+		changed := h.changed
+		now := h.revision
+		over := h.over
 		h.mu.Unlock()
 		if over != "" {
 			return nil, refuse(lease.SessionUnknown, "the session is closed (%s): check out again", over)

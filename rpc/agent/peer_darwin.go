@@ -30,7 +30,8 @@ func peerOf(conn *net.UnixConn) (caller, error) {
 	}
 	c := caller{uid: int(cred.Uid)}
 	if p, _, err := identify(pid); err == nil && pid > 0 {
-		c.process, c.inner = p, p.PID
+		c.process = p
+		c.inner = p.PID
 	}
 	return c, nil
 }

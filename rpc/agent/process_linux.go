@@ -47,7 +47,8 @@ func identify(pid int) (process, int, error) {
 	}
 	// A process whose main thread has exited appears as a zombie, but is still running if it has other
 	// threads. Field 20 is the thread count.
-	if state := fields[0]; (state == "Z" || state == "X") && (fields[17] == "0" || fields[17] == "1") {
+	exited := fields[0] == "Z" || fields[0] == "X"
+	if exited && (fields[17] == "0" || fields[17] == "1") {
 		return process{}, 0, errNoProcess
 	}
 	uid := noUID

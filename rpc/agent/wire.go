@@ -149,7 +149,8 @@ func leaseViewOf(l *client.Lease, state client.State) leaseView {
 		v.LicenseEnd = of.Expires.Format(time.RFC3339)
 	}
 	if v.borrowed != nil {
-		v.Seats, v.Until = []int{}, v.borrowed.Until().UTC().Format(time.RFC3339)
+		v.Seats = []int{}
+		v.Until = v.borrowed.Until().UTC().Format(time.RFC3339)
 	}
 	return v
 }

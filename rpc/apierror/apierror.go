@@ -172,7 +172,9 @@ func Refused(r *lease.Refusal, more ...protoadapt.MessageV1) *status.Status {
 func refusedAt(r *lease.Refusal, at *QueuedError, more ...protoadapt.MessageV1) *status.Status {
 	problem, code := ProblemPB(r)
 	if at != nil {
-		problem.Position, problem.Session, problem.Ticket = uint32(at.Place.Position), at.Session, at.Place.Ticket
+		problem.Position = uint32(at.Place.Position)
+		problem.Session = at.Session
+		problem.Ticket = at.Place.Ticket
 	}
 	st := status.New(code, problem.Message)
 	with, err := st.WithDetails(append([]protoadapt.MessageV1{problem}, more...)...)
@@ -228,15 +230,20 @@ func ProblemOf(st *status.Status) *pb.Problem {
 	p := &pb.Problem{Message: st.Message()}
 	switch st.Code() {
 	case codes.InvalidArgument, codes.NotFound, codes.Unimplemented, codes.OutOfRange:
-		p.Reason, p.Final = string(lease.Invalid), true
+		p.Reason = string(lease.Invalid)
+		p.Final = true
 	case codes.ResourceExhausted:
-		p.Reason, p.RetryAfterMs = string(lease.Overloaded), MillisUp(retryOverload())
+		p.Reason = string(lease.Overloaded)
+		p.RetryAfterMs = MillisUp(retryOverload())
 	case codes.PermissionDenied:
-		p.Reason, p.Final = string(lease.Forbidden), true
+		p.Reason = string(lease.Forbidden)
+		p.Final = true
 	case codes.Unauthenticated:
-		p.Reason, p.Final = string(Unauthenticated), true
+		p.Reason = string(Unauthenticated)
+		p.Final = true
 	case codes.Unavailable:
-		p.Reason, p.RetryAfterMs = string(NotLeader), MillisUp(retryNoLeader)
+		p.Reason = string(NotLeader)
+		p.RetryAfterMs = MillisUp(retryNoLeader)
 	default:
 		p.Reason = string(UnknownOutcome)
 	}

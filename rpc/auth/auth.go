@@ -94,11 +94,13 @@ func (a *Authenticator) Authenticate(ctx context.Context, method string, req any
 		if err != nil {
 			return who, err
 		}
-		who.Token, who.Name = token, "token:"+token.ID
+		who.Token = token
+		who.Name = "token:" + token.ID
 		if err := r.Authorize(token); err != nil {
 			return who, err
 		}
-		if who.User = token.User; who.User != "" {
+		who.User = token.User
+		if who.User != "" {
 			who.Name += "(" + who.User + ")"
 		}
 	}
@@ -183,13 +185,15 @@ func (a *Authenticator) CallerAt(ctx context.Context) Caller {
 	if !Hopped(ctx) {
 		return who
 	}
-	who.IP, who.relayed = "", true // the connection's address is that of the forwarding node
+	who.IP = "" // the connection's address is that of the forwarding node
+	who.relayed = true
 	// Without TLS, a proxy on a node's host looks like that node, and passes on whatever its client claims.
 	proxied := a.PeerName == "" && len(metadata.ValueFromIncomingContext(ctx, ForwardedForKey)) > 0
 	if !proxied && a.IsMember(conn) {
 		conn.MarkNode()
 		if name := metadataOf(ctx, CallerNameKey); name != "" {
-			who.IP, who.Name = metadataOf(ctx, CallerIPKey), name
+			who.IP = metadataOf(ctx, CallerIPKey)
+			who.Name = name
 		}
 	}
 	return who
@@ -227,7 +231,8 @@ func (a *Authenticator) HoldToCertificate(ctx context.Context, who *Caller) erro
 	}
 	name := conn.Cert.Subject.CommonName
 	if who.User != "" && who.User != name {
-		return apierror.Forbidden(fmt.Sprintf("the access token is for user %.80q, but the client certificate is for %.80q; use a token and a certificate of the same user", who.User, name))
+		return apierror.Forbidden(fmt.Sprintf("the access token is for user %.80q, but the client certificate is for %.80q; use a token and a certificate of the same user",
+			who.User, name))
 	}
 	who.User = name
 	return nil
@@ -240,7 +245,8 @@ func (a *Authenticator) isNode(c *x509.Certificate) bool {
 
 // Bind restricts a request to the tenant, vendor and user that the caller is scoped to.
 func (c Caller) Bind(r Rule, req any) error {
-	tenant, user := c.Tenant(), c.User
+	tenant := c.Tenant()
+	user := c.User
 	if c.Vendor() != "" && r.Vendor == VendorInRequest {
 		if err := c.bindVendor(req); err != nil {
 			return err

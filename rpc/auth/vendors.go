@@ -74,7 +74,8 @@ func (c Caller) redact(m protoreflect.Message) (visible bool) {
 			visible = f.MapValue().Message() == nil
 		case f.Message() == nil:
 		case f.IsList():
-			list, kept := v.List(), 0
+			list := v.List()
+			kept := 0
 			for i := range list.Len() {
 				if item := list.Get(i); c.redact(item.Message()) {
 					list.Set(kept, item)

@@ -201,7 +201,9 @@ func (h *hub) call(ctx context.Context, viewer *http.Request, path string, query
 	r := viewer.Clone(ctx)
 	r.URL = &url.URL{Path: path, RawQuery: query.Encode()}
 	r.RequestURI = r.URL.RequestURI()
-	r.Method, r.Body, r.ContentLength = http.MethodGet, http.NoBody, 0
+	r.Method = http.MethodGet
+	r.Body = http.NoBody
+	r.ContentLength = 0
 	r.Pattern = ""
 	r.Header = http.Header{"X-Seatkeeper-Forward": {"1"}, "Accept": {"application/json"}}
 	if a := viewer.Header.Get("Authorization"); a != "" {
@@ -223,7 +225,8 @@ func (w *recorder) Header() http.Header { return w.header }
 
 func (w *recorder) WriteHeader(code int) {
 	if !w.begun {
-		w.begun, w.answer.code = true, code
+		w.begun = true
+		w.answer.code = code
 	}
 }
 

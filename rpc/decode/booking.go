@@ -35,7 +35,8 @@ func HoldBooking(r *pb.BookingHoldRequest) (cmd lease.HoldBooking, err error) {
 	} else {
 		cmd.MakeBooking, err = bookingOf(create, nil)
 	}
-	cmd.Wait, cmd.Shrink = time.Duration(r.QueueMs)*time.Millisecond, r.Shrink
+	cmd.Wait = time.Duration(r.QueueMs) * time.Millisecond
+	cmd.Shrink = r.Shrink
 	return cmd, err
 }
 
@@ -57,7 +58,14 @@ func bookingOf(r *pb.BookingCreateRequest, items []lease.Item) (none lease.MakeB
 	if job.Identity, err = jobIdentity(r.Job); err != nil {
 		return none, err
 	}
-	return lease.MakeBooking{Tenant: r.Tenant, ID: r.Id, Items: items, For: time.Duration(r.ForMs) * time.Millisecond, Only: only, Job: job}, CheckName("label", r.Label)
+	return lease.MakeBooking{
+		Tenant: r.Tenant,
+		ID:     r.Id,
+		Items:  items,
+		For:    time.Duration(r.ForMs) * time.Millisecond,
+		Only:   only,
+		Job:    job,
+	}, CheckName("label", r.Label)
 }
 
 func jobIdentity(x *pb.JobIdentity) (p lease.Principal, err error) {

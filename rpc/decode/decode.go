@@ -75,8 +75,9 @@ type seatRequest interface {
 // Items decodes the items of a request, which has either a single feature or a list. The counted argument is true if
 // the request has a count field. An omitted count means 1, but an explicit 0 is an error.
 func Items(r seatRequest, counted bool) ([]lease.Item, error) {
+	hasSingleItem := r.GetFeature() != "" || r.GetVersion() != "" || counted
 	switch {
-	case len(r.GetItems()) > 0 && (r.GetFeature() != "" || r.GetVersion() != "" || counted):
+	case len(r.GetItems()) > 0 && hasSingleItem:
 		return nil, apierror.Invalid("set either feature, version and count, or items, but not both")
 	case len(r.GetItems()) > lease.MaxItems:
 		return nil, apierror.Invalid(fmt.Sprintf("the request has %d items; at most %d are allowed", len(r.GetItems()), lease.MaxItems))

@@ -132,7 +132,8 @@ func (b *boundedWriter) Write(p []byte) (n int, err error) {
 	for len(p) > 0 && err == nil {
 		var k int
 		k, err = b.write(p[:min(len(p), collectChunk)])
-		n, p = n+k, p[k:]
+		n += k
+		p = p[k:]
 	}
 	return n, err
 }
@@ -150,7 +151,8 @@ func (d *Service) Monitor(r *pb.MonitorRequest, stream grpc.ServerStreamingServe
 	}
 	level := hclog.Info
 	if r.GetLevel() != "" {
-		if level = hclog.LevelFromString(r.GetLevel()); level == hclog.NoLevel || level == hclog.Off {
+		level = hclog.LevelFromString(r.GetLevel())
+		if level == hclog.NoLevel || level == hclog.Off {
 			return apierror.Invalid(fmt.Sprintf("unknown level %.20q; use trace, debug, info, warn or error", r.GetLevel()))
 		}
 	}

@@ -64,8 +64,18 @@ func (d *Service) Examine(ctx context.Context, r *pb.ExamineRequest) (*pb.Examin
 		Api:    &pb.NodeEndpoint{Bind: d.process.APIBind},
 		Raft:   &pb.NodeEndpoint{Bind: f.RaftBind, Advertise: f.RaftAdvertise},
 		Gossip: &pb.NodeEndpoint{Bind: f.GossipBind, Advertise: f.GossipAdvertise},
-		RaftState: &pb.RaftState{State: f.State, Term: f.Term, Leader: f.Leader, LastLogIndex: f.LastLog, CommitIndex: f.Commit,
-			AppliedIndex: f.Applied, SnapshotIndex: f.Snap, Heard: f.Heard, LastContactMs: uint64(f.LastContact.Milliseconds()), TimeoutMs: uint32(f.RaftTimeout.Milliseconds())},
+		RaftState: &pb.RaftState{
+			State:         f.State,
+			Term:          f.Term,
+			Leader:        f.Leader,
+			LastLogIndex:  f.LastLog,
+			CommitIndex:   f.Commit,
+			AppliedIndex:  f.Applied,
+			SnapshotIndex: f.Snap,
+			Heard:         f.Heard,
+			LastContactMs: uint64(f.LastContact.Milliseconds()),
+			TimeoutMs:     uint32(f.RaftTimeout.Milliseconds()),
+		},
 		Limits: processLimits(d.api.Connections), Certificates: certificatesPB(d.process.Certificates),
 		GossipKeyId: f.GossipKeyID, GossipMembers: f.GossipMembers, HistoryTrouble: f.HistoryTrouble,
 		Alarms: lease.AlarmTexts(alarms), Raised: AlarmMessages(alarms), Faults: f.Faults, TrustedKeys: d.api.TrustedKeys(),
@@ -110,7 +120,14 @@ func (d *Service) probe(ctx context.Context, peers []cluster.Peer, answer *pb.Ex
 		}
 	}
 	for _, r := range reached {
-		p := &pb.PeerProbe{Id: r.ID, Address: r.Address, Port: r.Port, TookUs: uint64(r.Took.Microseconds()), Resolved: r.Resolved, DropsLargePackets: r.DropsLargePackets}
+		p := &pb.PeerProbe{
+			Id:                r.ID,
+			Address:           r.Address,
+			Port:              r.Port,
+			TookUs:            uint64(r.Took.Microseconds()),
+			Resolved:          r.Resolved,
+			DropsLargePackets: r.DropsLargePackets,
+		}
 		if r.Err != nil {
 			p.Error = r.Err.Error()
 		}
@@ -164,7 +181,8 @@ func (d *Service) tryAPI(ctx context.Context, p cluster.Peer) *pb.PeerProbe {
 func diskPB(d cluster.DiskTried) *pb.DiskProbe {
 	p := &pb.DiskProbe{Dir: d.Dir, FreeBytes: d.Free, TotalBytes: d.Total, Fsyncs: uint32(len(d.Syncs)), NearlyFull: &d.NearlyFull}
 	if n := len(d.Syncs); n > 0 {
-		p.FsyncMedianUs, p.FsyncMaxUs = uint64(d.Syncs[n/2].Microseconds()), uint64(slices.Max(d.Syncs).Microseconds())
+		p.FsyncMedianUs = uint64(d.Syncs[n/2].Microseconds())
+		p.FsyncMaxUs = uint64(slices.Max(d.Syncs).Microseconds())
 	}
 	if d.Err != nil {
 		p.Error = d.Err.Error()

@@ -72,7 +72,8 @@ func (w *deadlineWriter) Write(p []byte) (n int, err error) {
 		_ = w.conn.SetWriteDeadline(time.Now().Add(WriteTimeout))
 		var k int
 		k, err = w.ResponseWriter.Write(p[:min(len(p), writePiece)])
-		n, p = n+k, p[k:]
+		n += k
+		p = p[k:]
 	}
 	return n, err
 }

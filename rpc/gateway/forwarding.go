@@ -26,6 +26,12 @@ func ForwardByDefault(next http.Handler, ownAddress func() string) http.Handler 
 // came through a proxy or did not use this node's advertised address.
 func followsRedirects(r *http.Request, ownAddress func() string) bool {
 	product, _, _ := strings.Cut(r.UserAgent(), "/")
-	return (product == "curl" || product == "Go-http-client") && r.Method != http.MethodGet && r.Method != http.MethodHead &&
-		r.Header.Get("Authorization") == "" && r.Header.Get(auth.ForwardedForKey) == "" && strings.EqualFold(r.Host, ownAddress())
+	knownClient := product == "curl" || product == "Go-http-client"
+	isRead := r.Method == http.MethodGet || r.Method == http.MethodHead
+	hasToken := r.Header.Get("Authorization") != ""
+	proxied := r.Header.Get(auth.ForwardedForKey) != ""
+	if !knownClient || isRead || hasToken || proxied {
+		return false
+	}
+	return strings.EqualFold(r.Host, ownAddress())
 }

@@ -119,11 +119,13 @@ func rejectMisplacedFields(next runtime.HandlerFunc) runtime.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request, params map[string]string) {
 		if r.URL.RawQuery != "" && (r.Method == http.MethodPost || r.Method == http.MethodPut) {
 			name, _, _ := strings.Cut(r.URL.RawQuery, "=")
-			WriteProblem(w, http.StatusBadRequest, codes.InvalidArgument, apierror.InvalidProblem(fmt.Sprintf("%.40q is in the query string, but a %s request takes its fields in the JSON body", name, r.Method)))
+			WriteProblem(w, http.StatusBadRequest, codes.InvalidArgument, apierror.InvalidProblem(fmt.Sprintf("%.40q is in the query string, but a %s request takes its fields in the JSON body",
+				name, r.Method)))
 			return
 		}
 		if r.Method == http.MethodDelete && hasFields(r.Body) { // ignoring a tenant in the body would delete in another tenant
-			WriteProblem(w, http.StatusBadRequest, codes.InvalidArgument, apierror.InvalidProblem("a DELETE request takes its fields in the query string, not in the body"))
+			WriteProblem(w, http.StatusBadRequest, codes.InvalidArgument,
+				apierror.InvalidProblem("a DELETE request takes its fields in the query string, not in the body"))
 			return
 		}
 		next(w, r, params)
@@ -145,7 +147,8 @@ func allowed(mux *runtime.ServeMux, r *http.Request) string {
 		yes := false
 		ask := r.Clone(context.WithValue(r.Context(), methodProbeKey{}, &yes))
 		ask.Method = method
-		if mux.ServeHTTP(nil, ask); yes {
+		mux.ServeHTTP(nil, ask)
+		if yes {
 			list = append(list, method)
 		}
 	}

@@ -38,7 +38,9 @@ type trackedConn struct {
 
 func newConn(l *Listener, socket net.Conn) *trackedConn {
 	c := &trackedConn{l: l, opened: time.Now()}
-	c.addr.Addr, c.addr.IP, c.addr.conn = socket.RemoteAddr(), ipOf(socket.RemoteAddr()), c
+	c.addr.Addr = socket.RemoteAddr()
+	c.addr.IP = ipOf(socket.RemoteAddr())
+	c.addr.conn = c
 	c.socket.Conn = socket
 	c.Conn = &c.socket
 	if l.tls != nil {
@@ -75,7 +77,8 @@ func (c *replayConn) Read(p []byte) (int, error) {
 		return c.Conn.Read(p)
 	}
 	n := copy(p, c.unread)
-	if c.unread = c.unread[n:]; len(c.unread) == 0 {
+	c.unread = c.unread[n:]
+	if len(c.unread) == 0 {
 		c.unread = nil // release the buffer
 	}
 	return n, nil

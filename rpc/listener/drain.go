@@ -27,7 +27,8 @@ func (l *Listener) drain(c *trackedConn, why string) {
 	if c.openEntry == nil || c.leaving.Swap(true) {
 		return
 	}
-	c.drained, c.quietSince = time.Now(), time.Now()
+	c.drained = time.Now()
+	c.quietSince = time.Now()
 	l.draining[c] = struct{}{}
 	l.cfg.Metrics.ConnectionsDrained.WithLabelValues(why).Inc()
 	l.scheduleSweep()
@@ -48,7 +49,8 @@ func (l *Listener) sweep() {
 	now := time.Now()
 	stalled := l.stalled(now)
 	l.drainExcess(now)
-	if l.sweeping = false; l.open.Len() > l.resident || len(l.draining) > 0 {
+	l.sweeping = false
+	if l.open.Len() > l.resident || len(l.draining) > 0 {
 		l.scheduleSweep()
 	}
 	l.mu.Unlock()

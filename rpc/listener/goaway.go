@@ -27,14 +27,18 @@ func (t *frameTracker) advance(p []byte) {
 	for len(p) > 0 {
 		if t.payload > 0 {
 			n := min(t.payload, len(p))
-			t.payload, p = t.payload-n, p[n:]
+			t.payload -= n
+			p = p[n:]
 			continue
 		}
 		n := copy(t.header[t.filled:], p)
-		if t.filled, p = t.filled+n, p[n:]; t.filled < frameHeaderBytes {
+		t.filled += n
+		p = p[n:]
+		if t.filled < frameHeaderBytes {
 			return
 		}
-		t.filled, t.started = 0, true
+		t.filled = 0
+		t.started = true
 		t.payload = int(t.header[0])<<16 | int(t.header[1])<<8 | int(t.header[2])
 		switch http2.FrameType(t.header[3]) {
 		case http2.FrameHeaders, http2.FrameContinuation:
@@ -47,7 +51,8 @@ func (t *frameTracker) advance(p []byte) {
 
 // mayGoAway reports whether a GOAWAY frame may be written now.
 func (t *frameTracker) mayGoAway() bool {
-	return t.started && t.filled == 0 && t.payload == 0 && !t.inHeaders && !t.sawGoAway
+	betweenFrames := t.started && t.filled == 0 && t.payload == 0
+	return betweenFrames && !t.inHeaders && !t.sawGoAway
 }
 
 // Write writes p. If the connection is draining, it appends the GOAWAY frame as soon as the protocol allows.

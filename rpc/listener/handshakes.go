@@ -115,7 +115,8 @@ func (q *handshakeQueue) next() *list.Element {
 	}
 	// In a long queue, the oldest clients may have given up, and serving only them could waste every handshake. So
 	// every other handshake goes to the newest client, which is certainly still waiting.
-	if q.takeNewest = !q.takeNewest; q.takeNewest {
+	q.takeNewest = !q.takeNewest
+	if q.takeNewest {
 		return from.Back()
 	}
 	return oldest

@@ -61,7 +61,8 @@ func (c *trackedConn) carriesOnlyGRPC() (bool, error) {
 // clients wait for the server's SETTINGS frame before they send a request, so it sends an empty one. It drops the
 // client's acknowledgment of that frame from read, because the real server would not expect it.
 func (c *trackedConn) firstCallIsDirectGRPC(frames *http2.Framer, read *bytes.Buffer) (direct bool, err error) {
-	frames.ReadMetaHeaders, frames.MaxHeaderListSize = hpack.NewDecoder(initialTableBytes, nil), peekBytes
+	frames.ReadMetaHeaders = hpack.NewDecoder(initialTableBytes, nil)
+	frames.MaxHeaderListSize = peekBytes
 	if err := frames.WriteSettings(); err != nil {
 		return false, err
 	}
@@ -85,7 +86,8 @@ func (c *trackedConn) firstCallIsDirectGRPC(frames *http2.Framer, read *bytes.Bu
 			}
 		case *http2.MetaHeadersFrame:
 			if !called {
-				called, direct = true, slices.ContainsFunc(f.Fields, namesGRPC) && !slices.ContainsFunc(f.Fields, namesProxy)
+				called = true
+				direct = slices.ContainsFunc(f.Fields, namesGRPC) && !slices.ContainsFunc(f.Fields, namesProxy)
 			}
 		}
 	}

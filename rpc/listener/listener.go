@@ -112,8 +112,10 @@ func (l *Listener) track(socket net.Conn) (*trackedConn, error) {
 		return nil, nil
 	}
 	c := newConn(l, socket)
-	c.openEntry, c.unusedEntry = l.open.PushBack(c), l.unused.PushBack(c)
-	if c.transient = l.open.Len() > l.resident; c.transient {
+	c.openEntry = l.open.PushBack(c)
+	c.unusedEntry = l.unused.PushBack(c)
+	c.transient = l.open.Len() > l.resident
+	if c.transient {
 		l.scheduleSweep()
 	}
 	l.updateGauge()

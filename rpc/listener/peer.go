@@ -56,7 +56,8 @@ func (p *Peer) Hold() bool {
 	if p == nil {
 		return true
 	}
-	c, l := p.conn, p.conn.l
+	c := p.conn
+	l := p.conn.l
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if c.holds == 0 && !p.node.Load() {
@@ -74,10 +75,12 @@ func (p *Peer) Release() {
 	if p == nil {
 		return
 	}
-	c, l := p.conn, p.conn.l
+	c := p.conn
+	l := p.conn.l
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if c.holds--; c.holds == 0 && !p.node.Load() {
+	c.holds--
+	if c.holds == 0 && !p.node.Load() {
 		l.held--
 	}
 }
@@ -88,7 +91,8 @@ func (p *Peer) MarkNode() {
 	if p.node.Load() {
 		return
 	}
-	c, l := p.conn, p.conn.l
+	c := p.conn
+	l := p.conn.l
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if c.openEntry != nil && c.holds == 0 && len(l.nodes) < maxNodeConnections {

@@ -25,7 +25,8 @@ const (
 // functions have returned.
 func (l *Listener) Serve(log hclog.Logger, serveGRPC, serveHTTP func(net.Listener) error) error {
 	closed := make(chan struct{})
-	grpc, http := &branch{l, make(chan net.Conn), closed}, &branch{l, make(chan net.Conn), closed}
+	grpc := &branch{l, make(chan net.Conn), closed}
+	http := &branch{l, make(chan net.Conn), closed}
 	var servers sync.WaitGroup
 	servers.Go(func() { _ = serveGRPC(grpc) })
 	servers.Go(func() { _ = serveHTTP(http) })

@@ -62,12 +62,14 @@ func (p Proxies) ClientIP(ip string, forwardedFor func() []string) string {
 		entry = strings.TrimSpace(entry)
 		a, err := netip.ParseAddr(strings.Trim(entry, "[]"))
 		if withPort, noPort := netip.ParseAddrPort(entry); noPort == nil { // some proxies add the client's port
-			a, err = withPort.Addr(), nil
+			a = withPort.Addr()
+			err = nil
 		}
 		if err != nil {
 			return ""
 		}
-		if ip = canonical(a).String(); !p.trusts(ip) {
+		ip = canonical(a).String()
+		if !p.trusts(ip) {
 			return ip
 		}
 	}

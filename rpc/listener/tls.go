@@ -35,7 +35,8 @@ func (l *Listener) withHandshakeQueue(settings *tls.Config) *tls.Config {
 		defer cancel()
 		priority := l.hasPriority(hello)
 		err := l.handshakes.enter(ctx, &c.turn, priority)
-		if _ = c.SetDeadline(time.Now().Add(HandshakeTimeout)); err != nil {
+		_ = c.SetDeadline(time.Now().Add(HandshakeTimeout))
+		if err != nil {
 			return nil, err // the client receives the alert "internal error"
 		}
 		began := time.Now()
@@ -51,8 +52,9 @@ func (l *Listener) withHandshakeQueue(settings *tls.Config) *tls.Config {
 // hasPriority reports whether a handshake goes before those of new clients. That applies to other nodes, to resumed
 // sessions, and to clients that say that they hold seats or act for an operator.
 func (l *Listener) hasPriority(hello *tls.ClientHelloInfo) bool {
-	return hello.ServerName != "" && hello.ServerName == l.cfg.PeerName ||
-		slices.Contains(hello.Extensions, preSharedKey) || slices.Contains(hello.SupportedProtos, wire.PriorityALPN)
+	fromPeer := hello.ServerName != "" && hello.ServerName == l.cfg.PeerName
+	resumes := slices.Contains(hello.Extensions, preSharedKey)
+	return fromPeer || resumes || slices.Contains(hello.SupportedProtos, wire.PriorityALPN)
 }
 
 // SetTicketKeys sets the keys of TLS session tickets. The first key encrypts new tickets, and all keys decrypt.
@@ -66,7 +68,9 @@ func (c *trackedConn) handshake() error {
 	switch {
 	case err == nil:
 		state := c.secure.ConnectionState()
-		if c.addr.Secure, c.addr.Resumed = true, state.DidResume; len(state.PeerCertificates) > 0 {
+		c.addr.Secure = true
+		c.addr.Resumed = state.DidResume
+		if len(state.PeerCertificates) > 0 {
 			c.addr.Cert = state.PeerCertificates[0]
 		}
 		c.l.cfg.Metrics.Handshakes.WithLabelValues(strconv.FormatBool(state.DidResume)).Inc()

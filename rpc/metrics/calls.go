@@ -43,8 +43,12 @@ type API struct {
 func NewAPI(r prometheus.Registerer) (*API, error) {
 	const ns, sub = "seatkeeper", "rpc"
 	m := &API{
-		requests: prometheus.NewCounterVec(prometheus.CounterOpts{Namespace: ns, Subsystem: sub,
-			Name: "requests_total", Help: "Completed API calls, by method and gRPC code. A call on a pipeline counts as the equivalent unary method."}, []string{"method", "code"}),
+		requests: prometheus.NewCounterVec(prometheus.CounterOpts{
+			Namespace: ns,
+			Subsystem: sub,
+			Name:      "requests_total",
+			Help:      "Completed API calls, by method and gRPC code. A call on a pipeline counts as the equivalent unary method.",
+		}, []string{"method", "code"}),
 		refused: prometheus.NewCounterVec(prometheus.CounterOpts{Namespace: ns, Subsystem: sub,
 			Name: "refused_total", Help: "API calls refused, by reason."}, []string{"reason"}),
 		seconds: prometheus.NewHistogramVec(prometheus.HistogramOpts{Namespace: ns, Subsystem: sub,
@@ -58,8 +62,12 @@ func NewAPI(r prometheus.Registerer) (*API, error) {
 			Name: "connections", Help: "Open connections."}),
 		ConnectionsRefused: prometheus.NewCounter(prometheus.CounterOpts{Namespace: ns, Subsystem: sub,
 			Name: "connections_refused_total", Help: "Connections that were closed before their first authenticated call because the connection limit was reached."}),
-		ConnectionsDrained: prometheus.NewCounterVec(prometheus.CounterOpts{Namespace: ns, Subsystem: sub,
-			Name: "connections_drained_total", Help: "Connections that were closed gracefully. The reason is limit (too many connections) or no_leader (the client's calls did not reach the leader)."},
+		ConnectionsDrained: prometheus.NewCounterVec(prometheus.CounterOpts{
+			Namespace: ns,
+			Subsystem: sub,
+			Name:      "connections_drained_total",
+			Help:      "Connections that were closed gracefully. The reason is limit (too many connections) or no_leader (the client's calls did not reach the leader).",
+		},
 			[]string{"reason"}),
 		Handshakes: prometheus.NewCounterVec(prometheus.CounterOpts{Namespace: ns, Subsystem: sub,
 			Name: "tls_handshakes_total", Help: "Completed TLS handshakes, by whether they resumed an earlier session."}, []string{"resumed"}),
@@ -77,8 +85,12 @@ func NewAPI(r prometheus.Registerer) (*API, error) {
 			Name: "pipelines", Help: "Open pipeline streams."}),
 		SlowStreams: prometheus.NewCounter(prometheus.CounterOpts{Namespace: ns, Subsystem: sub,
 			Name: "pipelines_slow_total", Help: "Pipeline streams closed because the client stopped reading responses."}),
-		Overloaded: prometheus.NewCounterVec(prometheus.CounterOpts{Namespace: ns, Subsystem: sub,
-			Name: "overloaded_total", Help: "API calls refused by admission control. The class is keep (renewals), ask (checkouts) or read. The limit is tenant, strangers (unknown tenants), client, connection, node, held (early retries) or wait (queue timeout)."},
+		Overloaded: prometheus.NewCounterVec(prometheus.CounterOpts{
+			Namespace: ns,
+			Subsystem: sub,
+			Name:      "overloaded_total",
+			Help:      "API calls refused by admission control. The class is keep (renewals), ask (checkouts) or read. The limit is tenant, strangers (unknown tenants), client, connection, node, held (early retries) or wait (queue timeout).",
+		},
 			[]string{"class", "limit"}),
 		Held: prometheus.NewGauge(prometheus.GaugeOpts{Namespace: ns, Subsystem: sub,
 			Name: "held", Help: "API calls currently held back because their client retried before its Retry-After time."}),

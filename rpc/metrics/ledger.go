@@ -113,12 +113,17 @@ func (m *poolMetrics) Collect(to chan<- prometheus.Metric) {
 			order = append(order, k)
 			continue
 		}
-		s.Total, s.InUse, s.Reserved = s.Total+p.Total, s.InUse+p.InUse, s.Reserved+p.Reserved
-		s.Booked, s.Queued, s.Expiring = s.Booked+p.Booked, s.Queued+p.Queued, s.Expiring+p.Expiring
+		s.Total += p.Total
+		s.InUse += p.InUse
+		s.Reserved += p.Reserved
+		s.Booked += p.Booked
+		s.Queued += p.Queued
+		s.Expiring += p.Expiring
 		s.Ends = slices.Concat(s.Ends, p.Ends)
 	}
 	for _, k := range order {
-		p, labels := sums[k], []string{k.tenant, k.vendor, k.feature, k.version}
+		p := sums[k]
+		labels := []string{k.tenant, k.vendor, k.feature, k.version}
 		gauge(m.total, float64(p.Total), labels...)
 		gauge(m.inUse, float64(p.InUse), labels...)
 		gauge(m.reserved, float64(p.Reserved), labels...)
@@ -148,7 +153,8 @@ func withinLimits(pools []lease.PoolStatus) []lease.PoolStatus {
 func firstEnd(ends []lease.End) (at lease.Date, seats int) {
 	for _, e := range ends {
 		if at == 0 || e.At < at {
-			at, seats = e.At, 0
+			at = e.At
+			seats = 0
 		}
 		if e.At == at {
 			seats += e.Seats
@@ -166,7 +172,8 @@ type certificateEnds struct {
 // NewCertificateEnds returns a collector for the expiry times of the certificates in use.
 func NewCertificateEnds(read func() map[string][]*x509.Certificate) prometheus.Collector {
 	return &certificateEnds{read, prometheus.NewDesc("seatkeeper_tls_certificate_expiry_timestamp_seconds",
-		"Unix time at which this node's certificate (use=node), its API certificate (use=api) or its earliest-expiring CA certificate (use=ca) expires.", []string{"use"}, nil)}
+		"Unix time at which this node's certificate (use=node), its API certificate (use=api) or its earliest-expiring CA certificate (use=ca) expires.",
+		[]string{"use"}, nil)}
 }
 
 // Describe implements prometheus.Collector.

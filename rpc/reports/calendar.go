@@ -37,7 +37,8 @@ func startOfDay(year int, month time.Month, day int, zone *time.Location) time.T
 func (next calendarUnit) edges(from, to lease.Date, zone *time.Location, limit int) []lease.Date {
 	var edges []lease.Date
 	for date := from; date < to; date = max(lease.DateOf(next(date.Time().In(zone))), date+1) {
-		if edges = append(edges, date); len(edges) > limit {
+		edges = append(edges, date)
+		if len(edges) > limit {
 			return nil
 		}
 	}

@@ -44,7 +44,8 @@ func (s *Service) Concurrency(ctx context.Context, req *pb.ConcurrencyRequest) (
 	}
 	answer := &pb.ConcurrencyResponse{}
 	return answer, s.read(ctx, s.historySlots, func(r reader) error {
-		q.Parts, q.Steps = []hv1.Part{hv1.Part_PART_TIMELINE}, next.edges(q.From, cmp.Or(q.To, max(r.Now(), q.From+1)), zone, maxPoints)
+		q.Parts = []hv1.Part{hv1.Part_PART_TIMELINE}
+		q.Steps = next.edges(q.From, cmp.Or(q.To, max(r.Now(), q.From+1)), zone, maxPoints)
 		if q.Steps == nil {
 			return errTooManyPoints
 		}
@@ -53,7 +54,8 @@ func (s *Service) Concurrency(ctx context.Context, req *pb.ConcurrencyRequest) (
 		answer.Coverage, answer.Truncated = r.coverage(c, q.To)
 		for k, l := range chart.lines {
 			gaps, gapsErr := r.externalGapsOf(c, k)
-			l.stale, err = staleTime(gaps), cmp.Or(err, gapsErr)
+			l.stale = staleTime(gaps)
+			err = cmp.Or(err, gapsErr)
 		}
 		answer.Points = chart.points()
 		return err
@@ -109,7 +111,8 @@ func (c *chart) stepAt(date lease.Date) int {
 func (c *chart) add(p *history.Piece) error {
 	to := make([]int, len(p.Edges)-1) // the chart's step for each step of the piece
 	for i := range to {
-		if to[i] = c.stepAt(max(p.Edges[i], min(c.edges[0], p.Edges[i+1]-1))); to[i] >= 0 {
+		to[i] = c.stepAt(max(p.Edges[i], min(c.edges[0], p.Edges[i+1]-1)))
+		if to[i] >= 0 {
 			c.known[to[i]] += p.Known(p.Edges[i], p.Edges[i+1])
 		}
 	}
@@ -117,24 +120,31 @@ func (c *chart) add(p *history.Piece) error {
 		if (s.Version != "") != c.byVersion {
 			continue
 		}
-		l, t := c.lines[keyOf(s)], s.Timeline
+		l := c.lines[keyOf(s)]
+		t := s.Timeline
 		if l == nil {
 			l = &line{}
 			c.lines[keyOf(s)] = l
 		}
 		l.capacity.add(t.Capacity, p.To())
 		for i, n := range to {
-			if n < 0 || l.steps == nil && !c.unused && at(t.Peaks, i)+at(t.Denials, i) == 0 {
+			if n < 0 {
+				continue
+			}
+			if l.steps == nil && !c.unused && at(t.Peaks, i)+at(t.Denials, i) == 0 {
 				continue
 			}
 			if l.steps == nil {
-				if c.drawn++; c.drawn*len(c.known) > maxPoints {
+				c.drawn++
+				if c.drawn*len(c.known) > maxPoints {
 					return errTooManyPoints
 				}
 				l.steps = make([]step, len(c.known))
 			}
 			x := &l.steps[n]
-			x.peak, x.charged, x.denials = max(x.peak, at(t.Peaks, i)), x.charged+at(t.Charged, i), x.denials+at(t.Denials, i)
+			x.peak = max(x.peak, at(t.Peaks, i))
+			x.charged += at(t.Charged, i)
+			x.denials += at(t.Denials, i)
 		}
 	}
 	return nil
@@ -190,7 +200,8 @@ func (h capacityHistory) highest(from, to lease.Date) (seats int64, known bool) 
 		if p.seats == lease.Unlimited {
 			return 0, false
 		}
-		seats, known = max(seats, p.seats), true
+		seats = max(seats, p.seats)
+		known = true
 	}
 	return seats, known
 }

@@ -29,12 +29,14 @@ func (s *Service) Denials(ctx context.Context, req *pb.DenialsRequest) (*pb.Deni
 	if err != nil {
 		return nil, err
 	}
-	if _, known := apierror.Forms[lease.Reason(req.GetReason())]; !known && !slices.Contains([]lease.Reason{"", decode.OtherReason, lease.StaleReport}, lease.Reason(req.GetReason())) {
+	reason := lease.Reason(req.GetReason())
+	if _, known := apierror.Forms[reason]; !known && !slices.Contains([]lease.Reason{"", decode.OtherReason, lease.StaleReport}, reason) {
 		return nil, apierror.Invalid(fmt.Sprintf("unknown reason %.40q; use a reason code such as no_seats or excluded", req.GetReason()))
 	}
 	matches := func(d *hv1.Denial) bool {
-		return (req.GetReason() == "" || req.GetReason() == d.Reason) && (!req.GetOnlyTrue() || history.Unmet(d)) &&
-			search.matches(0, history.PrincipalOf(d.Holder), d.Pool.Feature)
+		reasonMatches := req.GetReason() == "" || req.GetReason() == d.Reason
+		wanted := reasonMatches && (!req.GetOnlyTrue() || history.Unmet(d))
+		return wanted && search.matches(0, history.PrincipalOf(d.Holder), d.Pool.Feature)
 	}
 	slots := s.pageSlots
 	if req.GetTotals() {
@@ -50,7 +52,10 @@ func (s *Service) Denials(ctx context.Context, req *pb.DenialsRequest) (*pb.Deni
 			return err
 		}
 		coverage, truncated := r.coverage(c, p.To)
-		answer.Denials, answer.NextPageToken, answer.Coverage, answer.Truncated = p.oldestFirst(), p.next, coverage, truncated || p.next != ""
+		answer.Denials = p.oldestFirst()
+		answer.NextPageToken = p.next
+		answer.Coverage = coverage
+		answer.Truncated = truncated || p.next != ""
 		if req.GetTotals() {
 			answer.Totals, err = denialTotals(r, p.Listing, matches)
 			answer.Totals.Truncated = truncated
@@ -60,7 +65,9 @@ func (s *Service) Denials(ctx context.Context, req *pb.DenialsRequest) (*pb.Deni
 }
 
 func denialTotals(r reader, l history.Listing, matches func(*hv1.Denial) bool) (*pb.DenialTotals, error) {
-	features, reasons, users := denialCounts{}, denialCounts{}, denialCounts{}
+	features := denialCounts{}
+	reasons := denialCounts{}
+	users := denialCounts{}
 	err := r.EachDenial(l, func(d *hv1.Denial) error {
 		if matches(d) {
 			features.add(denialKey{d.Pool.Tenant, d.Pool.Vendor, d.Pool.Feature}, d)

@@ -18,14 +18,17 @@ func (s *Service) Heatmap(ctx context.Context, req *pb.HeatmapRequest) (*pb.Heat
 	if err != nil {
 		return nil, err
 	}
-	if q.Parts, q.Scope = []hv1.Part{hv1.Part_PART_TIMELINE}, history.EachTenant; q.Tenant == "" {
+	q.Parts = []hv1.Part{hv1.Part_PART_TIMELINE}
+	q.Scope = history.EachTenant
+	if q.Tenant == "" {
 		q.Scope = history.AllTenants
 	}
 	var week [7 * 24]struct {
 		step
 		known int64
 	}
-	answer, used := &pb.HeatmapResponse{}, false
+	answer := &pb.HeatmapResponse{}
+	used := false
 	err = s.read(ctx, s.historySlots, func(r reader) error {
 		c, err := r.Summarize(q, func(p *history.Piece) error {
 			lines := p.Series[hv1.Part_PART_TIMELINE]

@@ -70,7 +70,8 @@ func newRanking(order, token string, keep int) (*ranking, error) {
 	name, descending := strings.CutPrefix(cmp.Or(order, "handle"), "-")
 	r := &ranking{rankOf: orders[name], descending: descending, keep: keep}
 	if r.rankOf == nil {
-		return nil, apierror.Invalid(fmt.Sprintf("unknown sort order %.40q; use one of %s, with a leading - to reverse the order", order, strings.Join(slices.Sorted(maps.Keys(orders)), ", ")))
+		return nil, apierror.Invalid(fmt.Sprintf("unknown sort order %.40q; use one of %s, with a leading - to reverse the order",
+			order, strings.Join(slices.Sorted(maps.Keys(orders)), ", ")))
 	}
 	if token != "" {
 		text, err := base64.RawURLEncoding.DecodeString(token)
@@ -96,10 +97,12 @@ func (r *ranking) compare(a, b rank) int {
 func (r *ranking) add(l *lease.Lease) {
 	at := r.rankOf(l)
 	at.ID = l.ID
-	if r.after != nil && r.compare(at, *r.after) <= 0 || r.beyond != nil && r.compare(at, *r.beyond) >= 0 {
+	beforePage := r.after != nil && r.compare(at, *r.after) <= 0
+	if beforePage || r.beyond != nil && r.compare(at, *r.beyond) >= 0 {
 		return
 	}
-	if r.first = append(r.first, rankedLease{at, new(*l)}); len(r.first) > 2*r.keep {
+	r.first = append(r.first, rankedLease{at, new(*l)})
+	if len(r.first) > 2*r.keep {
 		r.trim()
 	}
 }
@@ -107,7 +110,8 @@ func (r *ranking) add(l *lease.Lease) {
 func (r *ranking) trim() {
 	slices.SortFunc(r.first, func(a, b rankedLease) int { return r.compare(a.rank, b.rank) })
 	if len(r.first) > r.keep {
-		r.beyond, r.first = new(r.first[r.keep].rank), r.first[:r.keep]
+		r.beyond = new(r.first[r.keep].rank)
+		r.first = r.first[:r.keep]
 	}
 }
 

@@ -47,7 +47,8 @@ func (p *page[T]) add(key history.Key, item T) bool {
 		p.next = pageToken(p.last)
 		return false
 	}
-	p.items, p.last = append(p.items, item), key
+	p.items = append(p.items, item)
+	p.last = key
 	return true
 }
 

@@ -53,7 +53,8 @@ func (s *Service) makePlan(ctx context.Context, r *pb.PlanRequest, progress func
 	for _, o := range result.Outcomes {
 		x := outcomePB(o)
 		if price := r.GetPrice(); price > 0 {
-			x.Cost, x.CostChange = price*float64(o.Seats), price*float64(o.Seats-result.Licensed)
+			x.Cost = price * float64(o.Seats)
+			x.CostChange = price * float64(o.Seats-result.Licensed)
 		}
 		answer.Outcomes = append(answer.Outcomes, x)
 	}
@@ -67,7 +68,10 @@ func (s *Service) planInput(ctx context.Context, r *pb.PlanRequest) (in plan.Inp
 	if err != nil {
 		return in, nil, false, err
 	}
-	s.node.ReadStale(func(b *lease.Ledger) { in.Pools, in.Policy = b.Pools(tenant), lease.SitePolicy(b.Policy(tenant)) })
+	s.node.ReadStale(func(b *lease.Ledger) {
+		in.Pools = b.Pools(tenant)
+		in.Policy = lease.SitePolicy(b.Policy(tenant))
+	})
 	if r.GetPolicy() != nil {
 		trial, err := s.decodePolicy(span, r.GetPolicy())
 		if err != nil {
@@ -79,7 +83,9 @@ func (s *Service) planInput(ctx context.Context, r *pb.PlanRequest) (in plan.Inp
 		in.Counts = append(in.Counts, int(n))
 	}
 	err = s.read(ctx, s.historySlots, func(r reader) error {
-		in.Feature, in.From, in.To = q.Feature, q.From, min(cmp.Or(q.To, r.Now()), r.Now())
+		in.Feature = q.Feature
+		in.From = q.From
+		in.To = min(cmp.Or(q.To, r.Now()), r.Now())
 		add := func(l *hv1.Lease) bool {
 			if l.Pool.Feature != q.Feature || lease.Date(l.Start) >= in.To {
 				return true

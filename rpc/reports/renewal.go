@@ -45,9 +45,12 @@ func (s *Service) Renewal(ctx context.Context, req *pb.RenewalRequest) (*pb.Rene
 		prices: &prices{node: s.node, known: map[featureKey]*int64{}}}
 	s.node.ReadStale(func(b *lease.Ledger) {
 		for _, c := range b.Capacities(q.Tenant) {
-			if (q.Vendor == "" || q.Vendor == c.Vendor || c.Mirrored && c.Vendor == lease.UnknownVendor) && (q.Feature == "" || q.Feature == c.Feature) {
+			vendorUnknown := c.Mirrored && c.Vendor == lease.UnknownVendor
+			vendorMatches := q.Vendor == "" || q.Vendor == c.Vendor || vendorUnknown
+			if vendorMatches && (q.Feature == "" || q.Feature == c.Feature) {
 				f := report.feature(featureKey{c.Tenant, c.Vendor, c.Feature, ""})
-				if f.licensed = append(f.licensed, c); c.Mirrored {
+				f.licensed = append(f.licensed, c)
+				if c.Mirrored {
 					report.named[featureKey{c.Tenant, lease.UnknownVendor, c.Feature, ""}] = featureKey{c.Tenant, c.Vendor, c.Feature, ""}
 				}
 			}
@@ -56,12 +59,14 @@ func (s *Service) Renewal(ctx context.Context, req *pb.RenewalRequest) (*pb.Rene
 	answer := &pb.RenewalResponse{}
 	return answer, s.read(ctx, s.historySlots, func(r reader) error {
 		to := min(cmp.Or(q.To, r.Now()), r.Now())
-		if q.From = min(max(cmp.Or(q.From, to-renewalPeriod), 1), to); r.Start(&q.Filter) < to {
+		q.From = min(max(cmp.Or(q.From, to-renewalPeriod), 1), to)
+		if r.Start(&q.Filter) < to {
 			q.From = max(q.From, r.Start(&q.Filter))
 		}
 		q.Parts = []hv1.Part{hv1.Part_PART_TIMELINE, hv1.Part_PART_VERSION, hv1.Part_PART_USER}
 		if req.GetCostBy() != "" {
-			if q.Cuts = calendarUnits["month"].edges(q.From, to, zone, maxMonths); q.Cuts == nil {
+			q.Cuts = calendarUnits["month"].edges(q.From, to, zone, maxMonths)
+			if q.Cuts == nil {
 				return apierror.Invalid(fmt.Sprintf("costs can be computed for at most %d months; use a shorter time range", maxMonths))
 			}
 			report.costs = newCostReport(report, groupings[req.GetCostBy()], q.Cuts, zone)
@@ -77,10 +82,13 @@ func (s *Service) Renewal(ctx context.Context, req *pb.RenewalRequest) (*pb.Rene
 				delete(report.features, k)
 			}
 			gaps, gapsErr := r.externalGapsOf(c, k)
-			f.lowerBound, err = len(gaps) > 0, cmp.Or(err, gapsErr)
+			f.lowerBound = len(gaps) > 0
+			err = cmp.Or(err, gapsErr)
 			f.barelyObserved = f.mirroredSeats() != 0 && r.Observed(history.Filter{Tenant: k.tenant, Vendor: k.vendor}, gaps, q.From, to) < history.Day
 		}
-		answer.From, answer.To, answer.Pools = decode.FormatDate(q.From), decode.FormatDate(to), report.pools()
+		answer.From = decode.FormatDate(q.From)
+		answer.To = decode.FormatDate(to)
+		answer.Pools = report.pools()
 		answer.Coverage, answer.Truncated = r.coverage(c, q.To)
 		answer.Notes = report.notes(answer)
 		return err
@@ -116,7 +124,8 @@ type featureUse struct {
 }
 
 func (r *renewal) feature(k featureKey) *featureUse {
-	if k.version = ""; r.features[k] == nil {
+	k.version = ""
+	if r.features[k] == nil {
 		r.features[k] = &featureUse{versions: map[string]*poolUse{}, totals: map[string]*hv1.Total{}}
 	}
 	return r.features[k]
@@ -125,10 +134,12 @@ func (r *renewal) feature(k featureKey) *featureUse {
 // usedFeature returns the feature that a series belongs to. A mirror's report may not name the vendor of a pool that a debug
 // log or a later report names, and the feature then gets one row under that name.
 func (r *renewal) usedFeature(s *hv1.Series) *featureUse {
-	k, unnamed := r.keyOf(s), featureKey{s.Tenant, lease.UnknownVendor, s.Feature, ""}
+	k := r.keyOf(s)
+	unnamed := featureKey{s.Tenant, lease.UnknownVendor, s.Feature, ""}
 	if f := r.features[unnamed]; r.features[k] == nil && f != nil && f.mirroredSeats() != 0 {
 		delete(r.features, unnamed)
-		r.features[k], r.named[unnamed] = f, k
+		r.features[k] = f
+		r.named[unnamed] = k
 	}
 	return r.feature(k)
 }
@@ -195,7 +206,8 @@ func (r *renewal) add(p *history.Piece) error {
 			}
 			n, found := r.users[t.Key]
 			if !found && len(r.users) < maxSums {
-				n, r.users[t.Key] = len(r.users), len(r.users)
+				n = len(r.users)
+				r.users[t.Key] = len(r.users)
 			}
 			if f.users.Bit(n) == 0 {
 				f.users.SetBit(&f.users, n, 1)
@@ -252,7 +264,8 @@ func (r *renewal) rowsOf(k featureKey, f *featureUse) (rows []*pb.RenewalPool) {
 			Uncounted: c.Seats == lease.Unlimited, Expiry: decode.FormatDate(c.Expiry), PaidBy: c.PaidBy,
 			SeatsUnknown: len(f.licensed) == 0 && f.unversioned(), LowerBound: f.lowerBound}
 		row.ExpiryUnknown = c.ExpiryUnknown || row.SeatsUnknown
-		if use.describe(row); use.peak > 0 {
+		use.describe(row)
+		if use.peak > 0 {
 			row.Users = uint32(users)
 		}
 		if row.SeatsUnknown {

@@ -45,10 +45,12 @@ func (p *prices) describe(row *pb.RenewalPool) {
 		return
 	}
 	times := func(seats int32) *float64 { return new(float64(cents) * float64(seats) / 100) }
-	if row.Price = times(1); row.Uncounted || row.SeatsUnknown {
+	row.Price = times(1)
+	if row.Uncounted || row.SeatsUnknown {
 		return
 	}
-	if row.AnnualCost = times(row.Seats); row.Recommended != nil && row.Seats > 0 {
+	row.AnnualCost = times(row.Seats)
+	if row.Recommended != nil && row.Seats > 0 {
 		row.AnnualSaving = times(row.Seats - *row.Recommended)
 	}
 }
@@ -84,7 +86,8 @@ func (c *costReport) add(p *history.Piece) error {
 				used[t.Key] += t.Charged
 			}
 		}
-		if c.names += len(used); c.names > 2*maxSums || len(c.rows) > maxSums {
+		c.names += len(used)
+		if c.names > 2*maxSums || len(c.rows) > maxSums {
 			return errTooManySums
 		}
 	}
@@ -137,7 +140,8 @@ func (c *costReport) closeMonth() {
 	}) {
 		c.rows = append(c.rows, &pb.RenewalCost{Month: local.Format("2006-01"), Tenant: p.tenant, Key: p.key, Unused: p.unused, Cost: float64(cents[p]) / 100})
 	}
-	c.months, c.names = c.months[1:], 0
+	c.months = c.months[1:]
+	c.names = 0
 	clear(c.used)
 }
 
@@ -145,8 +149,11 @@ func (c *costReport) closeMonth() {
 // period for which they were licensed.
 func (c *costReport) yearlyCostTime(k featureKey, f *featureUse, from, to lease.Date) (total float64) {
 	uses := f.versions
-	if pools := f.pools(); len(pools) == 1 && (f.unversioned() || pools[0].Mirrored && pools[0].Version == "") {
-		uses = map[string]*poolUse{pools[0].Version: &f.all}
+	if pools := f.pools(); len(pools) == 1 {
+		mirroredWithoutVersion := pools[0].Mirrored && pools[0].Version == ""
+		if f.unversioned() || mirroredWithoutVersion {
+			uses = map[string]*poolUse{pools[0].Version: &f.all}
+		}
 	}
 	for _, version := range slices.Sorted(maps.Keys(uses)) {
 		if slices.ContainsFunc(f.licensed, func(c lease.Capacity) bool { return c.Version == version && c.PaidBy != "" }) {

@@ -47,7 +47,8 @@ func (h histogram) quantile(share float64) int64 {
 		total += weight
 	}
 	for _, seats := range slices.Sorted(maps.Keys(h)) {
-		if covered += h[seats]; float64(covered) >= share*float64(total) {
+		covered += h[seats]
+		if float64(covered) >= share*float64(total) {
 			return seats
 		}
 	}
@@ -56,17 +57,20 @@ func (h histogram) quantile(share float64) int64 {
 
 func (u *poolUse) add(p *history.Piece, t *hv1.Timeline) {
 	u.capacity.add(t.Capacity, p.To())
-	u.full, u.lastUse = u.full+t.Full, max(u.lastUse, t.LastUse)
+	u.full += t.Full
+	u.lastUse = max(u.lastUse, t.LastUse)
 	for i, level := range t.Levels {
 		u.levels.add(level, t.LevelTimes[i])
 	}
 	if t.Peaks != nil {
-		if u.peak = max(u.peak, slices.Max(t.Peaks)); u.usedUnrecorded == 0 && len(u.capacity) == 0 {
+		u.peak = max(u.peak, slices.Max(t.Peaks))
+		if u.usedUnrecorded == 0 && len(u.capacity) == 0 {
 			u.usedUnrecorded = p.From()
 		}
 	}
 	charged := sum(t.Charged)
-	u.charged, u.refused = u.charged+charged, u.refused || t.Refused != nil
+	u.charged += charged
+	u.refused = u.refused || t.Refused != nil
 	hold := float64(charged) / float64(max(sum(t.Granted), 1)) / float64(history.Quarter)
 	for i, level := range t.GrantLevels {
 		u.demand.add(level, t.GrantCounts[i])
@@ -82,14 +86,16 @@ func (u *poolUse) add(p *history.Piece, t *hv1.Timeline) {
 // has changed the timeline.
 func assumeCapacity(t *hv1.Timeline, from lease.Date, seats int64) (changed bool) {
 	if t.Capacity == nil {
-		t.Capacity, changed = []*hv1.Step{{Date: int64(from), Seats: seats}}, true
+		t.Capacity = []*hv1.Step{{Date: int64(from), Seats: seats}}
+		changed = true
 	}
 	if len(t.Capacity) > 1 || t.Capacity[0].Seats != seats || seats == lease.Unlimited {
 		return changed
 	}
 	first, _ := slices.BinarySearch(t.Levels, seats)
 	full := sum(t.LevelTimes[first:])
-	changed, t.Full = changed || full != t.Full, full
+	changed = changed || full != t.Full
+	t.Full = full
 	return changed
 }
 
@@ -117,7 +123,8 @@ func licensedAt(t *hv1.Timeline, date lease.Date) (seats int64) {
 // lease. If leases are shorter than a step, the step's average hides a part of the variation of that number. The estimate
 // adds that part, assuming a Poisson distribution.
 func needed(t *hv1.Timeline, step int, hold float64, licensed int64) int64 {
-	peak, size := at(t.Peaks, step), (at(t.RefusedSeats, step)+t.Refused[step]-1)/t.Refused[step]
+	peak := at(t.Peaks, step)
+	size := (at(t.RefusedSeats, step) + t.Refused[step] - 1) / t.Refused[step]
 	// Seats can be reserved or booked, so a pool that refuses a request is too small even if its peak is low.
 	least := max(peak+size, licensed+1)
 	var requested, refused float64
@@ -137,7 +144,10 @@ func (u *poolUse) recommended() int64 { return max(u.demand.quantile(servedShare
 func (u *poolUse) p95() int64 { return u.levels.quantile(0.95) }
 
 func (u *poolUse) describe(row *pb.RenewalPool) {
-	row.Peak, row.P95, row.SeatHours, row.LastUse = int32(u.peak), int32(u.p95()), float64(u.charged)/millisPerHour, formatDate(u.lastUse)
+	row.Peak = int32(u.peak)
+	row.P95 = int32(u.p95())
+	row.SeatHours = float64(u.charged) / millisPerHour
+	row.LastUse = formatDate(u.lastUse)
 	if len(u.capacity) > 0 {
 		row.HoursAtCapacity = new(float64(u.full) / millisPerHour)
 	}

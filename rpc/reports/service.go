@@ -121,7 +121,12 @@ func (r reader) coverage(c history.Coverage, to lease.Date) (out *pb.Coverage, t
 	}
 	out = &pb.Coverage{Rounded: c.Rounded, SampleUntil: decode.FormatDate(c.SampleUntil)}
 	for _, g := range c.Gaps {
-		out.Gaps = append(out.Gaps, &pb.HistoryGap{From: decode.FormatDate(g.From), To: decode.FormatDate(g.To), Reason: string(g.Reason), DenialsOnly: g.DenialsOnly})
+		out.Gaps = append(out.Gaps, &pb.HistoryGap{
+			From:        decode.FormatDate(g.From),
+			To:          decode.FormatDate(g.To),
+			Reason:      string(g.Reason),
+			DenialsOnly: g.DenialsOnly,
+		})
 	}
 	for _, g := range c.External[:min(len(c.External), maxGaps)] {
 		out.ExternalGaps = append(out.ExternalGaps, &pb.ExternalGap{From: decode.FormatDate(g.From), To: decode.FormatDate(g.To),

@@ -42,10 +42,13 @@ func (s *Service) UsageSums(ctx context.Context, req *pb.UsageSumsRequest) (*pb.
 	if !known {
 		return nil, apierror.Invalid("by must be feature, version, user, host, project, group or host_group")
 	}
-	if q.Parts = []hv1.Part{part}; req.GetAcrossFeatures() {
+	q.Parts = []hv1.Part{part}
+	if req.GetAcrossFeatures() {
 		q.Scope = history.EachTenant
 	}
-	answer, sums, rows := &pb.UsageSumsResponse{}, map[featureKey]map[string]*hv1.Total{}, 0
+	answer := &pb.UsageSumsResponse{}
+	sums := map[featureKey]map[string]*hv1.Total{}
+	rows := 0
 	err = s.read(ctx, s.historySlots, func(r reader) error {
 		c, err := r.Summarize(q, func(p *history.Piece) error {
 			for _, series := range p.Series[part] {
@@ -57,7 +60,11 @@ func (s *Service) UsageSums(ctx context.Context, req *pb.UsageSumsRequest) (*pb.
 				for _, t := range series.Totals {
 					if sum := totals[t.Key]; sum != nil {
 						addTotal(sum, t)
-					} else if totals[t.Key], rows = t, rows+1; rows > maxSums {
+						continue
+					}
+					totals[t.Key] = t
+					rows++
+					if rows > maxSums {
 						return errTooManySums
 					}
 				}

@@ -24,7 +24,9 @@ func (s *Service) Usage(ctx context.Context, req *pb.UsageRequest) (*pb.UsageRes
 		}
 		c, err := r.RecordCoverage(&p.Filter, p.From, p.To, history.Usage)
 		answer.Coverage, answer.Truncated = r.coverage(c, p.To)
-		answer.Records, answer.NextPageToken, answer.Truncated = p.oldestFirst(), p.next, answer.Truncated || p.next != ""
+		answer.Records = p.oldestFirst()
+		answer.NextPageToken = p.next
+		answer.Truncated = answer.Truncated || p.next != ""
 		return err
 	})
 }

@@ -118,7 +118,14 @@ func (n *node) ReadStale(fn func(*lease.Ledger)) fsm.Status {
 		n.apply(due[0])
 	}
 	fn(n.ledger)
-	return fsm.Status{ClusterID: "rpctest", AppliedIndex: n.index, AppliedTerm: 1, Now: n.ledger.Now(), Calendar: n.ledger.Calendar(), LogVersion: fsm.LatestVersion}
+	return fsm.Status{
+		ClusterID:    "rpctest",
+		AppliedIndex: n.index,
+		AppliedTerm:  1,
+		Now:          n.ledger.Now(),
+		Calendar:     n.ledger.Calendar(),
+		LogVersion:   fsm.LatestVersion,
+	}
 }
 
 func (n *node) Propose(_ context.Context, cmd lease.Command) (applied cluster.Applied, err error) {

@@ -82,7 +82,8 @@ func (c claims) whyEmpty(name, setting string) string {
 	case name == "email" && c[droppedEmail] == true:
 		return fmt.Sprintf("the identity provider has not verified the email address (email_verified is not true); verify it, or ask an admin to set %s to another claim", setting)
 	case c.lookup(name) == nil:
-		return fmt.Sprintf("the identity provider did not send the claim %s; ask an admin to check your assignments at the provider, %s and oidc.scopes", name, setting)
+		return fmt.Sprintf("the identity provider did not send the claim %s; ask an admin to check your assignments at the provider, %s and oidc.scopes",
+			name, setting)
 	}
 	return fmt.Sprintf("the claim %s is empty or contains no text; ask an admin to check your assignments at the provider and %s", name, setting)
 }
@@ -102,7 +103,8 @@ func (r *Rules) whyNoRole(c claims) string {
 	if more := len(values) - len(shown); more > 0 {
 		list += fmt.Sprintf(" and %d more", more)
 	}
-	return fmt.Sprintf("no value of the claim %s (%s) is listed in oidc.admins, oidc.operators, oidc.viewers or oidc.vendors; ask an admin for access", r.RolesClaim, list)
+	return fmt.Sprintf("no value of the claim %s (%s) is listed in oidc.admins, oidc.operators, oidc.viewers or oidc.vendors; ask an admin for access",
+		r.RolesClaim, list)
 }
 
 func (r *Rules) lacksAny(c claims) bool {

@@ -74,7 +74,9 @@ func (p *provider) flow(ctx context.Context, redirect string) (*oauth2.Config, e
 	if p.Issuer == "" {
 		return nil, apierror.Invalid("single sign-on is not configured; set oidc.issuer on all nodes, or use an access token")
 	}
-	if u, err := url.Parse(redirect); err != nil || u.Scheme != "https" && u.Scheme != "http" || u.Host == "" {
+	u, err := url.Parse(redirect)
+	isWebURL := err == nil && (u.Scheme == "https" || u.Scheme == "http")
+	if !isWebURL || u.Host == "" {
 		return nil, apierror.Invalid("redirect_uri must be the URL of the dashboard, such as https://node-1:7800/ui/")
 	}
 	if p.discovered.Load() == nil {

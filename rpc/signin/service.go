@@ -127,7 +127,8 @@ func (s *Service) issue(ctx context.Context, token access.Token, by string) (sec
 		}
 	}
 	secret = auth.Mint(&token)
-	token.Description, token.Expires = description, now+lease.Date(s.provider.ValidFor.Milliseconds())
+	token.Description = description
+	token.Expires = now + lease.Date(s.provider.ValidFor.Milliseconds())
 	return secret, s.replicate(ctx, fsm.CreateToken{Token: token, By: by})
 }
 

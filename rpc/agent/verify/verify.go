@@ -93,7 +93,8 @@ func (p Program) borrowed(l shownLease, now time.Time) (proof.Seat, error) {
 	if err != nil {
 		return proof.Seat{}, err
 	}
-	if c.Feature != p.Item.Feature || lease.CompareVersions(c.Version, p.Item.Version) < 0 || c.Count < p.Item.Count || !p.Item.Accept.Matches(seat.Vendor, seat.Variant) {
+	coversItem := c.Feature == p.Item.Feature && lease.CompareVersions(c.Version, p.Item.Version) >= 0 && c.Count >= p.Item.Count
+	if !coversItem || !p.Item.Accept.Matches(seat.Vendor, seat.Variant) {
 		return proof.Seat{}, notGenuine("the borrowed seat does not match the request for " + p.Item.Feature)
 	}
 	if err := cmp.Or(c.At(now), c.For(p.Holder)); err != nil {
