@@ -60,10 +60,11 @@ func (t *Table) Create(x Token, first bool, now lease.Date) (*Table, *lease.Refu
 		}
 		return t, refuse(lease.Invalid, "an access token with this ID already exists: create another token")
 	}
+	unrestrictedAdmin := x.Role == Admin && x.Tenant == "" && x.User == "" && x.Expires == 0
 	switch {
 	case first && t.Enforced():
 		return t, refuse(lease.Forbidden, "authentication is already enabled: ask an admin for an access token, or run seatkeeper token create with an admin token; if all admin tokens are lost, run seatkeeper acl bootstrap --reset on the leader's machine")
-	case first && (x.Role != Admin || x.Tenant != "" || x.User != "" || x.Expires != 0):
+	case first && !unrestrictedAdmin:
 		return t, refuse(lease.Invalid, "the first access token must be an admin token without a tenant, user or expiry")
 	case !first && !t.Enforced():
 		return t, refuse(lease.Invalid, "authentication is not enabled: create the first access token with seatkeeper acl bootstrap")
@@ -127,7 +128,8 @@ func (x *Token) check(now lease.Date) string {
 	if x.Vendor == lease.UnknownVendor {
 		return fmt.Sprintf("an access token cannot be bound to the vendor %q, because that name stands for the mirrored pools of all unidentified vendors", x.Vendor)
 	}
-	if x.Role == Join && (x.Expires == 0 || x.Tenant != "" || x.User != "") {
+	scoped := x.Tenant != "" || x.User != ""
+	if x.Role == Join && (x.Expires == 0 || scoped) {
 		return "a join token needs an expiry, and cannot be scoped to a tenant or user"
 	}
 	if x.Expired(now) {

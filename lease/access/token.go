@@ -31,7 +31,16 @@ const (
 	Join Role = 8
 )
 
-var roleNames = map[Role]string{Viewer: "viewer", Operator: "operator", Admin: "admin", Vendor: "vendor", Client: "client", Mirror: "mirror", Scheduler: "scheduler", Join: "join"}
+var roleNames = map[Role]string{
+	Viewer:    "viewer",
+	Operator:  "operator",
+	Admin:     "admin",
+	Vendor:    "vendor",
+	Client:    "client",
+	Mirror:    "mirror",
+	Scheduler: "scheduler",
+	Join:      "join",
+}
 
 func (r Role) String() string {
 	if name, ok := roleNames[r]; ok {

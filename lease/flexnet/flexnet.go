@@ -37,7 +37,8 @@ const otherCode = -12
 // ErrorOf translates a lease.Reason into a FlexNet error. If FlexNet has no equivalent, the error has a generic code,
 // and its text is the name of the reason.
 func ErrorOf(reason string) (e Error, known bool) {
-	if e, known = errorsByReason[reason]; known {
+	e, known = errorsByReason[reason]
+	if known {
 		return e, true
 	}
 	return Error{Code: otherCode, Text: strings.ReplaceAll(reason, "_", " ") + "."}, false

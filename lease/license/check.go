@@ -16,7 +16,8 @@ import (
 // If the cluster has a key, pass the result of ClusterName as clusterID.
 func Check(l lease.License, clusterID string, now lease.Date) error {
 	if l.Cluster != "" && l.Cluster != clusterID {
-		return failf(WrongCluster, "license %s is bound to cluster %q, but this cluster is %q: send %s the output of seatkeeper license request to get a license for this cluster", l.ID, l.Cluster, clusterID, l.Vendor)
+		return failf(WrongCluster, "license %s is bound to cluster %q, but this cluster is %q: send %s the output of seatkeeper license request to get a license for this cluster",
+			l.ID, l.Cluster, clusterID, l.Vendor)
 	}
 	if l.Revoked {
 		return nil
@@ -50,7 +51,8 @@ func CheckInstall(l lease.License, clusterID string, now lease.Date, current []l
 		return err
 	}
 	if slices.Contains(current, lease.Valid) || slices.Contains(current, lease.InGrace) {
-		return failf(NotStarted, "license %s has not started yet and would replace a valid license with the same ID: install it on its start date, or ask %s for a file with a different ID", l.ID, l.Vendor)
+		return failf(NotStarted, "license %s has not started yet and would replace a valid license with the same ID: install it on its start date, or ask %s for a file with a different ID",
+			l.ID, l.Vendor)
 	}
 	return nil
 }

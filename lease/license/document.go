@@ -31,7 +31,8 @@ func parseDocument(text string) (string, lease.License, error) {
 	lines := strings.Split(strings.TrimSuffix(text, "\n"), "\n")
 	// Empty lines at the top move below the format line, so that all other lines keep their numbers.
 	if first := slices.IndexFunc(lines, func(line string) bool { return line != "" }); first > 0 {
-		lines[0], lines[first] = lines[first], ""
+		lines[0] = lines[first]
+		lines[first] = ""
 	}
 	if err := checkFormat(lines[0]); err != nil {
 		return "", lease.License{}, err
@@ -44,7 +45,8 @@ func parseDocument(text string) (string, lease.License, error) {
 			start = end
 		}
 	}
-	if text = strings.Join(lines, "\n") + "\n"; len(text) > MaxFileBytes {
+	text = strings.Join(lines, "\n") + "\n"
+	if len(text) > MaxFileBytes {
 		return "", lease.License{}, tooLarge(len(text))
 	}
 	l, err := parse(text)

@@ -37,10 +37,12 @@ func normalise(file []byte) (text string, recoded bool, err error) {
 	if len(file) > 2*maxRawBytes { // UTF-16 doubles the size
 		return "", false, tooLarge(len(file))
 	}
-	if text = plaintext.Unicode(file); len(text) > maxRawBytes {
+	text = plaintext.Unicode(file)
+	if len(text) > maxRawBytes {
 		return "", false, tooLarge(len(file))
 	}
-	if text, recoded = repair(text); len(text) > MaxFileBytes {
+	text, recoded = repair(text)
+	if len(text) > MaxFileBytes {
 		return "", false, tooLarge(len(text))
 	}
 	if i := strings.IndexByte(text, '\r'); i >= 0 {
@@ -54,7 +56,8 @@ func normalise(file []byte) (text string, recoded bool, err error) {
 }
 
 func tooLarge(size int) error {
-	return failf(TooLarge, "the file has %d bytes, but the limit is %d bytes and %d features: split it into several licenses", size, MaxFileBytes, lease.MaxEntitlements)
+	return failf(TooLarge, "the file has %d bytes, but the limit is %d bytes and %d features: split it into several licenses",
+		size, MaxFileBytes, lease.MaxEntitlements)
 }
 
 func tooMany(line int) error {
@@ -103,10 +106,12 @@ func split(text string) (document string, sigs []*signature, err error) {
 			return "", nil, failAt(BadSignature, line, 1, "%v: get the file again from its vendor", err)
 		}
 		if len(sigs) == lease.MaxSignatures || slices.ContainsFunc(sigs, func(s *signature) bool { return s.vendor != sig.vendor || s.hash == sig.hash }) {
-			return "", nil, failAt(BadSignature, line, 1, "a license can have up to %d signatures, by different keys of one vendor: get the file again from its vendor", lease.MaxSignatures)
+			return "", nil, failAt(BadSignature, line, 1, "a license can have up to %d signatures, by different keys of one vendor: get the file again from its vendor",
+				lease.MaxSignatures)
 		}
 		sig.line = signed
-		sigs, line = append(sigs, sig), line+1
+		sigs = append(sigs, sig)
+		line++
 	}
 	return document, sigs, nil
 }

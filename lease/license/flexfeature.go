@@ -14,7 +14,8 @@ import (
 
 // feature reads a FEATURE, INCREMENT or UPGRADE line.
 func (m *importer) feature(a *LineAccount, words []flexWord) {
-	fields, form := minWords[a.Keyword], "name vendor version expiry count"
+	fields := minWords[a.Keyword]
+	form := "name vendor version expiry count"
 	if a.Keyword == "UPGRADE" {
 		form = "name vendor from_version version expiry count"
 	}
@@ -56,7 +57,8 @@ func (m *importer) positional(f *flexFeature, words []flexWord) bool {
 		return false
 	}
 	e := &f.e
-	e.Feature, f.vendor = words[0].text, words[1].text
+	e.Feature = words[0].text
+	f.vendor = words[1].text
 	if err := checkFeature(e.Feature); err != nil {
 		return bad(words[0], err)
 	}
@@ -94,7 +96,9 @@ func (m *importer) positional(f *flexFeature, words []flexWord) bool {
 	if e.Count, e.Uncounted, err = flexCount(words[4].text); err != nil {
 		return bad(words[4], err)
 	}
-	e.Zone, e.Profile, e.Share = m.options.Zone, m.options.Profile, lease.ShareRule{MaxSessions: 1}
+	e.Zone = m.options.Zone
+	e.Profile = m.options.Profile
+	e.Share = lease.ShareRule{MaxSessions: 1}
 	if e.Profile == (lease.Profile{}) {
 		e.Profile = lease.DefaultProfile
 	}
@@ -229,7 +233,8 @@ func (l *flexAttributes) set(key, value string, keyed bool, w flexWord) (err err
 			return fmt.Errorf("OVERDRAFT: %w", err)
 		}
 	case "DUP_GROUP":
-		if e.Share, l.feature.site, err = flexShare(value); err == nil && e.Share.By != 0 {
+		e.Share, l.feature.site, err = flexShare(value)
+		if err == nil && e.Share.By != 0 {
 			l.account.note(w, "at most %d sessions share one seat; further sessions take another seat", lease.MaxShareSessions)
 		}
 	case "SUITE_DUP_GROUP":
@@ -310,12 +315,15 @@ func (l *flexAttributes) hours(key, value string, w flexWord) (int, error) {
 
 // finish computes the settings that depend on several keys.
 func (l *flexAttributes) finish(o ImportOptions) {
-	f, e := l.feature, &l.feature.e
+	f := l.feature
+	e := &l.feature.e
 	e.Start = zoned(l.start, o.Zone)
-	if f.issued = l.issued; f.issued == 0 {
+	f.issued = l.issued
+	if f.issued == 0 {
 		f.issued = l.start
 	}
-	if e.Issued = f.issued; e.Issued == 0 {
+	e.Issued = f.issued
+	if e.Issued == 0 {
 		// A line with neither ISSUED nor START is treated as older than any dated line.
 		e.Issued = lease.DateOf(time.Date(firstYear, 1, 1, 0, 0, 0, 0, time.UTC))
 	}
@@ -328,7 +336,8 @@ func (l *flexAttributes) finish(o ImportOptions) {
 	}
 	if f.site && !e.Uncounted {
 		l.account.note(l.account.start(), "DUP_GROUP=SITE lets the whole site share one seat, so the feature is imported as uncounted")
-		e.Count, e.Uncounted = 0, true
+		e.Count = 0
+		e.Uncounted = true
 	}
 	if e.Uncounted && e.Overdraft > 0 {
 		l.account.note(l.account.start(), "OVERDRAFT has no effect on an uncounted feature")
@@ -363,7 +372,8 @@ func identityOf(keyword string, words []flexWord) string {
 	parts := []string{keyword}
 	for _, w := range words[1:] {
 		key, _, keyed := strings.Cut(w.text, "=")
-		if keyed && (key == strings.ToLower(key) || strings.HasPrefix(key, "SIGN") || key == "AUTH") {
+		signs := strings.HasPrefix(key, "SIGN") || key == "AUTH"
+		if keyed && (signs || key == strings.ToLower(key)) {
 			continue
 		}
 		parts = append(parts, w.text)

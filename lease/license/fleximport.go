@@ -96,7 +96,8 @@ func ImportFlexNet(sources []Source, o ImportOptions) (Import, error) {
 		size += len(s.Data)
 	}
 	if size > MaxImportBytes || len(sources) > maxSources {
-		return Import{}, failf(TooLarge, "the import is too large (files: %d, bytes: %d): the limit is %d files and %d bytes", len(sources), size, maxSources, MaxImportBytes)
+		return Import{}, failf(TooLarge, "the import is too large (files: %d, bytes: %d): the limit is %d files and %d bytes",
+			len(sources), size, maxSources, MaxImportBytes)
 	}
 	m := &importer{options: o, packages: map[[2]string][]*flexPackage{}}
 	for i, s := range sources {
@@ -155,7 +156,8 @@ func (a *LineAccount) note(w flexWord, format string, args ...any) {
 }
 
 func (a *LineAccount) reject(w flexWord, format string, args ...any) {
-	a.Outcome, a.Became = NotTaken, "not imported"
+	a.Outcome = NotTaken
+	a.Became = "not imported"
 	a.note(w, format, args...)
 }
 
@@ -188,21 +190,25 @@ func (m *importer) line(file string, l flexLine) {
 	case "VENDOR", "DAEMON":
 		m.vendorLine(a, l.words)
 	case "USE_SERVER":
-		a.Outcome, a.Became = NotNeeded, "clients always contact the cluster"
+		a.Outcome = NotNeeded
+		a.Became = "clients always contact the cluster"
 	case "FEATURESET":
-		a.Outcome, a.Became = NotNeeded, "an obsolete checksum over the file"
+		a.Outcome = NotNeeded
+		a.Became = "an obsolete checksum over the file"
 	case "FEATURE", "INCREMENT", "UPGRADE":
 		m.feature(a, l.words)
 	case "PACKAGE":
 		m.pack(a, l.words)
 	default:
-		a.Outcome, a.Became = NotKnown, "not imported"
+		a.Outcome = NotKnown
+		a.Became = "not imported"
 		a.note(head, "%q is not a license file keyword, so the line was not imported", printable(head.text))
 	}
 }
 
 func (m *importer) server(a *LineAccount, words []flexWord) {
-	a.Outcome, a.Became = NotNeeded, "clients find the cluster through SEATKEEPER_ADDR"
+	a.Outcome = NotNeeded
+	a.Became = "clients find the cluster through SEATKEEPER_ADDR"
 	if len(words) < 3 {
 		a.note(words[len(words)-1], "a SERVER line needs a host and a host ID")
 		return
@@ -215,7 +221,8 @@ func (m *importer) server(a *LineAccount, words []flexWord) {
 }
 
 func (m *importer) vendorLine(a *LineAccount, words []flexWord) {
-	a.Outcome, a.Became = NotNeeded, "no daemon is needed"
+	a.Outcome = NotNeeded
+	a.Became = "no daemon is needed"
 	if len(words) < 2 {
 		a.note(words[0], "a %s line needs a vendor name", a.Keyword)
 		return
@@ -277,8 +284,10 @@ func (m *importer) replaceBySignature() {
 		var old []*flexFeature
 		for _, named := range f.supersedesSigned {
 			found := signed[[2]string{f.vendor, attributeValue("SIGN", named[strings.LastIndexAny(named, ":=")+1:])}]
-			if old = append(old, found...); len(found) == 0 || slices.Contains(found, f) {
-				f.rejected("SUPERSEDE_SIGN: no other line has the signature %q: import the older file together with this one, or remove SUPERSEDE_SIGN if that line is not installed", printable(named))
+			old = append(old, found...)
+			if len(found) == 0 || slices.Contains(found, f) {
+				f.rejected("SUPERSEDE_SIGN: no other line has the signature %q: import the older file together with this one, or remove SUPERSEDE_SIGN if that line is not installed",
+					printable(named))
 				old = nil
 				break
 			}
@@ -303,13 +312,15 @@ func (f *flexFeature) rejected(format string, args ...any) {
 // replaced drops the line and records which other line replaces it.
 func (f *flexFeature) replaced(format string, args ...any) {
 	f.gone = true
-	f.account.Outcome, f.account.Became = Replaced, fmt.Sprintf(format, args...)
+	f.account.Outcome = Replaced
+	f.account.Became = fmt.Sprintf(format, args...)
 }
 
 // keepFirstFeatures drops duplicate lines. If several FEATURE lines have the same name and overlapping dates, only the
 // first is kept. As in FlexNet, the lines of a file are ordered by lowest sort= value and then by latest issue date.
 func (m *importer) keepFirstFeatures() {
-	same, counted := map[string]*flexFeature{}, []*flexFeature{}
+	same := map[string]*flexFeature{}
+	counted := []*flexFeature{}
 	for _, f := range m.features {
 		if f.gone {
 			continue
@@ -330,7 +341,8 @@ func (m *importer) keepFirstFeatures() {
 	for _, f := range counted {
 		k := [2]string{f.vendor, f.e.Feature}
 		if at := slices.IndexFunc(first[k], f.overlaps); at >= 0 {
-			x, why := first[k][at], ""
+			x := first[k][at]
+			why := ""
 			switch {
 			case x.source != f.source || x.account.Line < f.account.Line:
 			case x.rank != f.rank:
@@ -346,7 +358,9 @@ func (m *importer) keepFirstFeatures() {
 }
 
 func (f *flexFeature) overlaps(x *flexFeature) bool {
-	return (x.e.Expiry == 0 || f.e.Start < x.e.Expiry) && (f.e.Expiry == 0 || x.e.Start < f.e.Expiry)
+	startsBeforeOtherEnds := x.e.Expiry == 0 || f.e.Start < x.e.Expiry
+	endsAfterOtherStarts := f.e.Expiry == 0 || x.e.Start < f.e.Expiry
+	return startsBeforeOtherEnds && endsAfterOtherStarts
 }
 
 // upgrade moves seats from older versions to the version of each UPGRADE line. The seats are taken
@@ -356,14 +370,18 @@ func (m *importer) upgrade() {
 		if up.from == "" || up.gone {
 			continue
 		}
-		want, uncounted, found := up.e.Count, up.e.Uncounted, 0
+		want := up.e.Count
+		uncounted := up.e.Uncounted
+		found := 0
 		for _, f := range slices.Backward(m.features[:n]) {
 			if found > 0 && found == want {
 				break
 			}
 			old := &f.e
-			if f.gone || f.vendor != up.vendor || old.Feature != up.e.Feature || lease.CompareVersions(old.Version, up.from) < 0 ||
-				lease.CompareVersions(old.Version, up.e.Version) >= 0 {
+			if f.gone || f.vendor != up.vendor || old.Feature != up.e.Feature {
+				continue
+			}
+			if lease.CompareVersions(old.Version, up.from) < 0 || lease.CompareVersions(old.Version, up.e.Version) >= 0 {
 				continue
 			}
 			if old.Uncounted || uncounted {
@@ -377,7 +395,8 @@ func (m *importer) upgrade() {
 				continue
 			}
 			found += take
-			if old.Count -= take; old.Count == 0 {
+			old.Count -= take
+			if old.Count == 0 {
 				f.replaced("all its seats are upgraded to %s by %s", up.e.Version, up.account.place())
 				continue
 			}

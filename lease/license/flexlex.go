@@ -78,7 +78,8 @@ func cutLines(text string, next func(l *flexLexer, physical []string) int) (line
 		}
 		l := flexLexer{flexLine: flexLine{line: i + 1}}
 		for {
-			l.cut, l.last = l.read(physical[i], i+1), i+1
+			l.cut = l.read(physical[i], i+1)
+			l.last = i + 1
 			at := next(&l, physical)
 			if at == 0 {
 				break
@@ -87,9 +88,13 @@ func cutLines(text string, next func(l *flexLexer, physical []string) int) (line
 		}
 		l.endWord()
 		if l.inQuote {
-			l.openLine, l.openColumn, l.unclosed = l.quoteLine, l.quoteColumn, "quote"
+			l.openLine = l.quoteLine
+			l.openColumn = l.quoteColumn
+			l.unclosed = "quote"
 		} else if l.inBraces {
-			l.openLine, l.openColumn, l.unclosed = l.braceLine, l.braceColumn, "brace"
+			l.openLine = l.braceLine
+			l.openColumn = l.braceColumn
+			l.unclosed = "brace"
 		}
 		if len(l.words) == 0 { // a backslash alone
 			l.words = []flexWord{{text: text, line: l.line, column: 1}}
@@ -151,18 +156,23 @@ func (l *flexLexer) nextOfLicense(physical []string) int {
 	if least == 0 && !l.cut {
 		return 0
 	}
-	next, unfinished := 0, l.cut || l.inQuote || l.inBraces || len(l.words) < least
+	next := 0
+	unfinished := l.cut || l.inQuote || l.inBraces || len(l.words) < least
 	for at := l.last; at < len(physical); at++ {
 		text := physical[at]
-		switch word := firstWord(text); {
+		word := firstWord(text)
+		// A quoted notice may continue with a word such as "Server".
+		mayBeNotice := l.inQuote && (strings.Count(text, `"`)%2 != 0 || word != strings.ToUpper(word))
+		switch {
 		case len(l.words) >= least && licensing.MatchString(text):
 			return 0
-		case directive.MatchString(word) && (!l.inQuote || strings.Count(text, `"`)%2 == 0 && word == strings.ToUpper(word)): // a quoted notice may continue with a word such as "Server"
+		case directive.MatchString(word) && !mayBeNotice:
 			return 0
 		case isSkipped(text):
 			continue
 		}
-		if next = cmp.Or(next, at); unfinished || at < l.reaches {
+		next = cmp.Or(next, at)
+		if unfinished || at < l.reaches {
 			return next
 		}
 		if attributeLike.MatchString(text) {
@@ -201,8 +211,10 @@ func (l *flexLexer) read(text string, number int) (more bool) {
 		case r == '"':
 			l.begin(number, column)
 			l.quoted = true
-			if l.inQuote = !l.inQuote; l.inQuote {
-				l.quoteLine, l.quoteColumn = number, column
+			l.inQuote = !l.inQuote
+			if l.inQuote {
+				l.quoteLine = number
+				l.quoteColumn = column
 			}
 		case unicode.IsSpace(r) && !l.inQuote && !l.inBraces:
 			l.endWord()
@@ -210,7 +222,9 @@ func (l *flexLexer) read(text string, number int) (more bool) {
 			l.word.WriteByte(' ')
 		default:
 			if r == '{' && !l.inQuote && takesBraces.MatchString(l.word.String()) {
-				l.inBraces, l.braceLine, l.braceColumn = true, number, column
+				l.inBraces = true
+				l.braceLine = number
+				l.braceColumn = column
 			} else if r == '}' && !l.inQuote {
 				l.inBraces = false
 			}
@@ -228,7 +242,9 @@ func (l *flexLexer) read(text string, number int) (more bool) {
 
 func (l *flexLexer) begin(line, column int) {
 	if !l.in {
-		l.in, l.wordLine, l.wordColumn = true, line, column
+		l.in = true
+		l.wordLine = line
+		l.wordColumn = column
 	}
 }
 
@@ -237,7 +253,8 @@ func (l *flexLexer) endWord() {
 		l.words = append(l.words, flexWord{text: l.word.String(), quoted: l.quoted, line: l.wordLine, column: l.wordColumn})
 	}
 	l.word.Reset()
-	l.in, l.quoted = false, false
+	l.in = false
+	l.quoted = false
 }
 
 // printable truncates text from an imported file and replaces unprintable characters, for use in a one-line message.

@@ -38,8 +38,11 @@ func ListFlexNet(data []byte) (list []ListedLine) {
 		for i := range l.words {
 			w[i] = printable(l.words[i].text)
 		}
-		x.Feature, x.Vendor = w[1], w[2]
-		x.Version, x.Expiry, x.Count = w[fields-2], w[fields-1], w[fields]
+		x.Feature = w[1]
+		x.Vendor = w[2]
+		x.Version = w[fields-2]
+		x.Expiry = w[fields-1]
+		x.Count = w[fields]
 		list = append(list, x)
 	}
 	return list

@@ -43,7 +43,8 @@ func (m *importer) pack(a *LineAccount, words []flexWord) {
 			a.reject(rest[0], "%v", err)
 			return
 		}
-		p.version, rest = v, rest[1:]
+		p.version = v
+		rest = rest[1:]
 	}
 	for _, w := range rest {
 		if err := p.take(w); err != nil {
@@ -59,14 +60,17 @@ func (m *importer) pack(a *LineAccount, words []flexWord) {
 		a.reject(a.start(), "the package %s has itself as a component", name.text)
 		return
 	}
-	a.Outcome, a.Became = Imported, p.text()
+	a.Outcome = Imported
+	a.Became = p.text()
 	k := [2]string{vendor.text, name.text}
 	switch old := findPackage(m.packages[k], p.version); {
 	case old != nil && p.issued <= old.issued:
-		a.Outcome, a.Became = Replaced, "superseded by the package at "+old.account.place()+", which comes first or was issued later"
+		a.Outcome = Replaced
+		a.Became = "superseded by the package at " + old.account.place() + ", which comes first or was issued later"
 		return
 	case old != nil:
-		old.account.Outcome, old.account.Became = Replaced, "superseded by "+a.place()+", issued later"
+		old.account.Outcome = Replaced
+		old.account.Became = "superseded by " + a.place() + ", issued later"
 		m.packages[k] = slices.DeleteFunc(m.packages[k], func(x *flexPackage) bool { return x == old })
 	}
 	m.packages[k] = append(m.packages[k], p)
@@ -117,7 +121,8 @@ func (p *flexPackage) take(w flexWord) (err error) {
 		p.share, err = suiteShare(p.account, value, w)
 	case key == "ISSUED":
 		day, never, _, bad := flexDate(value)
-		if err = bad; err == nil && !never {
+		err = bad
+		if err == nil && !never {
 			p.issued = lease.DateOf(day)
 		}
 	case key == "SUPERSEDE", keyed && name == strings.ToLower(name), !keyed && isHex(w.text), slices.Contains(flexSilent, key), isSignature(key):
@@ -152,7 +157,8 @@ func (m *importer) open() {
 		case len(list) == 0:
 			continue
 		default:
-			f.account.note(f.account.start(), "the package %s at %s has a different version (%s), so this line is imported as a plain feature without components", f.e.Feature, list[0].account.place(), list[0].version)
+			f.account.note(f.account.start(), "the package %s at %s has a different version (%s), so this line is imported as a plain feature without components",
+				f.e.Feature, list[0].account.place(), list[0].version)
 			continue
 		}
 		p.used = true
@@ -170,7 +176,8 @@ func (m *importer) open() {
 // findPackage returns the package with the given version. An empty version matches a package without a version.
 func findPackage(list []*flexPackage, version string) *flexPackage {
 	for _, p := range list {
-		if p.version == version || p.version != "" && version != "" && lease.CompareVersions(p.version, version) == 0 {
+		bothVersioned := p.version != "" && version != ""
+		if p.version == version || bothVersioned && lease.CompareVersions(p.version, version) == 0 {
 			return p
 		}
 	}

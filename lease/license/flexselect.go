@@ -24,7 +24,8 @@ func attributeValue(key, value string) string {
 	if !isSignature(key) {
 		return fit(strings.Join(words, " "))
 	}
-	if value = strings.ToUpper(strings.Join(words, "")); len(value) > longSignature {
+	value = strings.ToUpper(strings.Join(words, ""))
+	if len(value) > longSignature {
 		return "~" + digest(value)
 	}
 	return fit(value)

@@ -122,7 +122,8 @@ func flexComponents(s string) (list []lease.Component, err error) {
 			}
 			c.Count = n
 		}
-		if list = append(list, c); len(list) > lease.MaxComponents {
+		list = append(list, c)
+		if len(list) > lease.MaxComponents {
 			return nil, fmt.Errorf("the package has more than %d components: split it", lease.MaxComponents)
 		}
 	}

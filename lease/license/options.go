@@ -81,7 +81,13 @@ func ParseOptions(file []byte) (*Options, error) {
 	r.validate()
 	if r.Count(Unknown) == len(r.Lines) && (len(r.Lines) > 0 || strings.TrimSpace(text) == "") {
 		// The file is probably a failed export or the wrong file. Applying it would remove every rule.
-		r.Lines = append(r.Lines, OptionsLine{Line: 1, Column: 1, Text: wholeFile, Fate: Malformed, Becomes: "the file contains no options: specify the vendor's options file"})
+		r.Lines = append(r.Lines, OptionsLine{
+			Line:    1,
+			Column:  1,
+			Text:    wholeFile,
+			Fate:    Malformed,
+			Becomes: "the file contains no options: specify the vendor's options file",
+		})
 	}
 	return &r.Options, nil
 }
@@ -99,7 +105,8 @@ func firstBadByte(text string) (line, column int, ok bool) {
 		case r == utf8.RuneError && n == 1 || r == 0:
 			return line, column, false
 		case r == '\n':
-			line, column = line+1, 0
+			line++
+			column = 0
 		}
 		text = text[n:]
 		column++
@@ -174,7 +181,10 @@ func (r *optionsReader) line(logical flexLine) {
 	}
 	l := OptionsLine{Line: words[0].line, Column: words[0].column, Text: shorten(strings.Join(text, " "), maxShownLine), Fate: Used}
 	fail := func(at flexWord, format string, args ...any) {
-		l.Fate, l.Line, l.Column, l.Becomes = Malformed, at.line, at.column, fmt.Sprintf(format, args...)
+		l.Fate = Malformed
+		l.Line = at.line
+		l.Column = at.column
+		l.Becomes = fmt.Sprintf(format, args...)
 	}
 	keyword := strings.ToUpper(words[0].text)
 	option, known := options[keyword]
@@ -195,17 +205,21 @@ func (r *optionsReader) line(logical flexLine) {
 	case known:
 		r.rule(&l, option, words, fail)
 	case idle:
-		l.Fate, l.Becomes = NotUsed, why
+		l.Fate = NotUsed
+		l.Becomes = why
 	case strings.HasPrefix(keyword, notUsedPrefix) || strings.HasSuffix(keyword, notUsedSuffix):
-		l.Fate, l.Becomes = NotUsed, "Seatkeeper does not support FlexNet activation"
+		l.Fate = NotUsed
+		l.Becomes = "Seatkeeper does not support FlexNet activation"
 	case mayRestrict(words):
 		fail(words[0], "unknown option %s may be a mistyped restriction: correct the line, or comment it out with #", shorten(words[0].text, 40))
 	case r.afterGroup:
 		fail(words[0], "unknown option %s: if this line lists more group members, end the previous line with a backslash", shorten(words[0].text, 40))
 	default:
-		l.Fate, l.Becomes = Unknown, fmt.Sprintf("unknown option %s", shorten(words[0].text, 40))
+		l.Fate = Unknown
+		l.Becomes = fmt.Sprintf("unknown option %s", shorten(words[0].text, 40))
 	}
-	r.Lines, r.afterGroup = append(r.Lines, l), isGroup
+	r.Lines = append(r.Lines, l)
+	r.afterGroup = isGroup
 }
 
 type failure func(at flexWord, format string, args ...any)
@@ -322,7 +336,8 @@ func (r *optionsReader) rule(l *OptionsLine, o option, words []flexWord, fail fa
 		return
 	}
 	if everyone[x.Who] && x.Who != allGroups {
-		x.Per, x.Who = x.Who.Type, lease.Subject{}
+		x.Per = x.Who.Type
+		x.Who = lease.Subject{}
 	}
 	l.Becomes = x.Explain()
 	r.Policy.Rules = append(r.Policy.Rules, x)
@@ -349,7 +364,8 @@ func (r *optionsReader) validate() {
 			continue
 		}
 		if l := &r.Lines[at]; l.Fate != Malformed {
-			l.Fate, l.Becomes = Malformed, strings.Replace(f.Message, "under groups", "by a GROUP or HOST_GROUP line", 1)
+			l.Fate = Malformed
+			l.Becomes = strings.Replace(f.Message, "under groups", "by a GROUP or HOST_GROUP line", 1)
 		}
 	}
 }

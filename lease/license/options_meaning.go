@@ -62,7 +62,8 @@ func mayRestrict(words []flexWord) bool {
 func differingLetters(a, b string) (n int) {
 	for _, r := range a {
 		before, after, found := strings.Cut(b, string(r))
-		if b = before + after; !found {
+		b = before + after
+		if !found {
 			n++
 		}
 	}
@@ -72,11 +73,14 @@ func differingLetters(a, b string) (n int) {
 // rewriteRules replaces each rule with the rules that the callback returns. The new rules keep the line number of the
 // original rule.
 func (r *optionsReader) rewriteRules(rewrite func(x lease.Rule, line int) []lease.Rule) {
-	rules, lines := r.Policy.Rules, r.OfRule
-	r.Policy.Rules, r.OfRule = nil, nil
+	rules := r.Policy.Rules
+	lines := r.OfRule
+	r.Policy.Rules = nil
+	r.OfRule = nil
 	for i, x := range rules {
 		for _, y := range rewrite(x, lines[i]) {
-			r.Policy.Rules, r.OfRule = append(r.Policy.Rules, y), append(r.OfRule, lines[i])
+			r.Policy.Rules = append(r.Policy.Rules, y)
+			r.OfRule = append(r.OfRule, lines[i])
 		}
 	}
 }
@@ -93,7 +97,8 @@ func (r *optionsReader) keepLastSettings() {
 		if counts == line || x.Who.Type != lease.Everybody || x.Kind == lease.RuleMax {
 			return []lease.Rule{x}
 		}
-		r.Lines[line].Fate, r.Lines[line].Becomes = NotUsed, fmt.Sprintf("overridden by line %d, because the last setting wins", r.Lines[counts].Line)
+		r.Lines[line].Fate = NotUsed
+		r.Lines[line].Becomes = fmt.Sprintf("overridden by line %d, because the last setting wins", r.Lines[counts].Line)
 		return nil
 	})
 }
@@ -104,7 +109,8 @@ func (r *optionsReader) expandAllGroups() {
 			return []lease.Rule{x}
 		}
 		for _, g := range r.Policy.Groups {
-			if x.Who.Name = g.Name; !g.Hosts {
+			x.Who.Name = g.Name
+			if !g.Hosts {
 				each = append(each, x)
 			}
 		}
@@ -118,9 +124,12 @@ func (r *optionsReader) hostMatching(l *OptionsLine, words []flexWord, fail fail
 	case len(words) != 2 || mode != "exact" && mode != "lenient":
 		fail(words[0], "expected exact or lenient after the keyword")
 	case mode == "exact":
-		r.lenient, l.Fate, l.Becomes = false, NotUsed, "host names are compared exactly by default"
+		r.lenient = false
+		l.Fate = NotUsed
+		l.Becomes = "host names are compared exactly by default"
 	default:
-		r.lenient, l.Becomes = true, "host names match with and without their domain"
+		r.lenient = true
+		l.Becomes = "host names match with and without their domain"
 	}
 }
 
@@ -141,7 +150,8 @@ func (r *optionsReader) matchShortHostNames() {
 		if r.Policy.FoldCase {
 			host = strings.ToLower(host)
 		}
-		if *who = (lease.Subject{Type: lease.SubjectHostGroup, Name: "host_" + host}); !made[host] {
+		*who = (lease.Subject{Type: lease.SubjectHostGroup, Name: "host_" + host})
+		if !made[host] {
 			made[host] = true
 			r.Policy.Groups = append(r.Policy.Groups, lease.PolicyGroup{Name: who.Name, Hosts: true, Members: []string{host}})
 			r.OfGroup = append(r.OfGroup, r.OfRule[i])

@@ -105,18 +105,21 @@ func mergeGroups(p *lease.Policy, old []lease.PolicyGroup, kept []lease.Rule, fo
 		name := g.Name
 		for g.Vendor = vendor; ; g.Name += "_" + vendor {
 			at := slices.IndexFunc(old, func(x lease.PolicyGroup) bool {
-				return x.Hosts == g.Hosts && (x.Name == g.Name || p.FoldCase && strings.EqualFold(x.Name, g.Name))
+				sameName := x.Name == g.Name || p.FoldCase && strings.EqualFold(x.Name, g.Name)
+				return x.Hosts == g.Hosts && sameName
 			})
 			if at < 0 {
 				break
 			}
 			if x := old[at]; x.Vendor == vendor || x.Vendor == "" && !inUse(x) {
-				g.Priority, old = x.Priority, slices.Delete(old, at, at+1)
+				g.Priority = x.Priority
+				old = slices.Delete(old, at, at+1)
 				break
 			}
 		}
 		for n, r := range asWritten {
-			if r.Who.Type == g.SubjectType() && (r.Who.Name == name || foldCase && strings.EqualFold(r.Who.Name, name)) {
+			sameName := r.Who.Name == name || foldCase && strings.EqualFold(r.Who.Name, name)
+			if r.Who.Type == g.SubjectType() && sameName {
 				p.Rules[n].Who.Name = g.Name
 			}
 		}

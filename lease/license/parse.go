@@ -56,7 +56,8 @@ func prefixTerms(text string) string {
 func checkPrefixes(text string) error {
 	for i, line := range strings.Split(text, "\n") {
 		if name := termOf(line); name != "" {
-			return failAt(BadSyntax, i+1, 1, "a signed file must spell this key %q, because earlier SDKs reject unknown keys: ask the vendor to correct it and sign again", termPrefix+name)
+			return failAt(BadSyntax, i+1, 1, "a signed file must spell this key %q, because earlier SDKs reject unknown keys: ask the vendor to correct it and sign again",
+				termPrefix+name)
 		}
 	}
 	return nil
@@ -92,7 +93,8 @@ var featureKeys = []key[lease.Entitlement]{
 	{name: "feature", optional: true, set: func(e *lease.Entitlement, v string) error { e.Feature = v; return checkFeature(v) }},
 	{name: "package", optional: true, set: func(e *lease.Entitlement, v string) error { e.Feature = v; return checkFeature(v) }},
 	{name: "suite", optional: true, set: func(e *lease.Entitlement, v string) error {
-		e.Feature, e.Package.Suite = v, true
+		e.Feature = v
+		e.Package.Suite = true
 		return checkFeature(v)
 	}},
 	{name: "version", set: func(e *lease.Entitlement, v string) error { e.Version = v; return checkVersion(v) }},
@@ -281,9 +283,11 @@ func (p *parser) endBlock() error {
 		return err
 	}
 	e := p.current
-	e.Start, e.Expiry = zoned(e.Start, e.Zone), zoned(e.Expiry, e.Zone)
+	e.Start = zoned(e.Start, e.Zone)
+	e.Expiry = zoned(e.Expiry, e.Zone)
 	if p.block.seen["feature"] != (len(e.Package.Components) == 0) {
-		return failAt(BadSyntax, p.block.line, 1, "the %s that begins here has the wrong number of \"component\" lines (%d): a package or suite needs at least one, and a feature must have none", p.block.name, len(e.Package.Components))
+		return failAt(BadSyntax, p.block.line, 1, "the %s that begins here has the wrong number of \"component\" lines (%d): a package or suite needs at least one, and a feature must have none",
+			p.block.name, len(e.Package.Components))
 	}
 	if e.Expiry != 0 && e.Expiry <= e.Start {
 		return failAt(BadSyntax, p.block.line, 1, "feature %q expires before it starts: correct one of the dates", e.Feature)
@@ -306,7 +310,8 @@ func checkFormat(text string) error {
 		return nil
 	}
 	if version, ok := strings.CutPrefix(text, formatName); ok && isDigits(version) {
-		return failAt(UnsupportedFormat, 1, 1, "license format version %.20q is not supported: upgrade Seatkeeper, or ask the vendor for format %s", version, formatVersion)
+		return failAt(UnsupportedFormat, 1, 1, "license format version %.20q is not supported: upgrade Seatkeeper, or ask the vendor for format %s",
+			version, formatVersion)
 	}
 	if strings.HasPrefix(text, formatLine) {
 		if err := checkLine(1, text); err != nil {

@@ -90,7 +90,8 @@ func SignFor(document, request []byte, signerKey string) ([]byte, error) {
 		return nil, err
 	}
 	if l.Cluster != "" && l.Cluster != key {
-		return nil, failf(WrongCluster, "the document is for cluster %s, but the request is from %s: write \"cluster: any\" in the document to use the cluster from the request", l.Cluster, key)
+		return nil, failf(WrongCluster, "the document is for cluster %s, but the request is from %s: write \"cluster: any\" in the document to use the cluster from the request",
+			l.Cluster, key)
 	}
 	before, rest, _ := strings.Cut(text, "\ncluster:")
 	_, after, _ := strings.Cut(rest, "\n")

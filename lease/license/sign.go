@@ -31,7 +31,8 @@ func Sign(document []byte, signerKey string) ([]byte, error) {
 		return nil, err
 	}
 	if s.Name() != l.Vendor {
-		return nil, failf(WrongVendor, "the document is for vendor %q, but the key belongs to %q: use a key of %q, or correct the vendor line", l.Vendor, s.Name(), l.Vendor)
+		return nil, failf(WrongVendor, "the document is for vendor %q, but the key belongs to %q: use a key of %q, or correct the vendor line",
+			l.Vendor, s.Name(), l.Vendor)
 	}
 	file, err := note.Sign(&note.Note{Text: text}, s)
 	if err != nil {
@@ -64,7 +65,8 @@ func AddSignature(file []byte, signerKey string) ([]byte, error) {
 	}
 	text := append(l.Text, line...)
 	if _, _, err := Inspect(text); err != nil {
-		return nil, failf(BadKey, "the key cannot be added: a license can have up to %d bytes and %d signatures, each by a different key", MaxFileBytes, lease.MaxSignatures)
+		return nil, failf(BadKey, "the key cannot be added: a license can have up to %d bytes and %d signatures, each by a different key",
+			MaxFileBytes, lease.MaxSignatures)
 	}
 	return text, nil
 }
@@ -95,7 +97,8 @@ func Verify(file []byte, trustedKeys []string) (lease.License, error) {
 	if sigs == nil {
 		return lease.License{}, failf(NotSigned, "the file has no signature or is truncated: get it again from its vendor, or sign the document first")
 	}
-	text, document = strings.TrimLeft(text, "\n"), strings.TrimLeft(document, "\n")
+	text = strings.TrimLeft(text, "\n")
+	document = strings.TrimLeft(document, "\n")
 	sig, err := open(document, sigs, trusted)
 	if CodeOf(err) == BadSignature && recoded {
 		return lease.License{}, failf(BadSignature, "the file was saved in an encoding other than UTF-8 after %s signed it, and its text has changed: get an unmodified copy from its vendor", sig.key())
@@ -111,7 +114,8 @@ func Verify(file []byte, trustedKeys []string) (lease.License, error) {
 		return lease.License{}, err
 	}
 	if l.Vendor != sig.vendor {
-		return lease.License{}, failf(WrongVendor, "the license is for vendor %q but is signed by %q: ask %q for a file signed with its own key", l.Vendor, sig.vendor, l.Vendor)
+		return lease.License{}, failf(WrongVendor, "the license is for vendor %q but is signed by %q: ask %q for a file signed with its own key",
+			l.Vendor, sig.vendor, l.Vendor)
 	}
 	l.Text = []byte(text)
 	return l, nil
@@ -128,10 +132,12 @@ func open(document string, sigs []*signature, trusted []note.Verifier) (last *si
 			_, err := note.Open([]byte(document+"\n"+sig.line), note.VerifierList(v))
 			return err == nil
 		}
-		if names = append(names, sig.key()); !slices.ContainsFunc(trusted, matches) {
+		names = append(names, sig.key())
+		if !slices.ContainsFunc(trusted, matches) {
 			continue
 		}
-		if last = sig; !slices.ContainsFunc(trusted, func(v note.Verifier) bool { return matches(v) && verifies(v) }) {
+		last = sig
+		if !slices.ContainsFunc(trusted, func(v note.Verifier) bool { return matches(v) && verifies(v) }) {
 			return sig, failf(BadSignature, "the file was changed after %s signed it: get an unmodified copy from its vendor", sig.key())
 		}
 	}
@@ -152,7 +158,8 @@ func Signers(file []byte) (vendor, ids string) {
 	_, sigs, _ := split(text)
 	var names []string
 	for _, sig := range sigs {
-		vendor, names = sig.vendor, append(names, sig.key())
+		vendor = sig.vendor
+		names = append(names, sig.key())
 	}
 	return vendor, strings.Join(names, " and ")
 }
@@ -173,7 +180,8 @@ func Inspect(file []byte) (l lease.License, signedBy string, err error) {
 	if sigs == nil {
 		text, l, err = parseDocument(text)
 	} else {
-		text, signedBy = strings.TrimLeft(text, "\n"), sigs[0].key()
+		text = strings.TrimLeft(text, "\n")
+		signedBy = sigs[0].key()
 		for _, sig := range sigs[1:] {
 			signedBy += " and " + sig.key()
 		}

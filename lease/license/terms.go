@@ -138,7 +138,8 @@ func ParseZone(s string) (minutes int, err error) {
 		return 0, fmt.Errorf("%.40q is not an offset from UTC: write +01:00", s)
 	}
 	_, seconds := t.Zone()
-	if minutes = seconds / 60; minutes < -lease.MaxZone || minutes > lease.MaxZone || formatZone(minutes) != s {
+	minutes = seconds / 60
+	if minutes < -lease.MaxZone || minutes > lease.MaxZone || formatZone(minutes) != s {
 		return 0, fmt.Errorf("%.40q is not a valid UTC offset: use -14:00 to +14:00", s)
 	}
 	return minutes, nil
@@ -155,7 +156,8 @@ func FormatZone(minutes int) string {
 func formatZone(minutes int) string {
 	sign := '+'
 	if minutes < 0 {
-		sign, minutes = '-', -minutes
+		sign = '-'
+		minutes = -minutes
 	}
 	return fmt.Sprintf("%c%02d:%02d", sign, minutes/60, minutes%60)
 }
@@ -194,7 +196,8 @@ func addComponent(e *lease.Entitlement, s string) error {
 		return fmt.Errorf("%.40q is not a component: write NAME, NAME:VERSION or NAME:VERSION:COUNT", s)
 	}
 	if len(parts) > 1 && parts[1] != "" {
-		if c.Version = parts[1]; checkVersion(c.Version) != nil {
+		c.Version = parts[1]
+		if checkVersion(c.Version) != nil {
 			return checkVersion(c.Version)
 		}
 	}

@@ -33,7 +33,8 @@ func checkName(s string) error {
 		return fmt.Errorf("a name must have 1 to %d characters", lease.MaxNameLen)
 	}
 	for i := range len(s) {
-		if isWord(s[i]) || i > 0 && (s[i] == '-' || s[i] == '.') {
+		separator := s[i] == '-' || s[i] == '.'
+		if isWord(s[i]) || i > 0 && separator {
 			continue
 		}
 		return fmt.Errorf("%.40q is not a valid name: use letters, digits, \"_\", \"-\" and \".\", and do not start with \"-\" or \".\"", s)
@@ -215,7 +216,9 @@ func parseShare(s string) (lease.ShareRule, error) {
 		return lease.ShareRule{MaxSessions: 1}, nil
 	}
 	words := strings.Split(s, " ")
-	if len(words) != 3 && (len(words) != 5 || words[3] != "total") || words[1] != "max" {
+	hasTotal := len(words) == 5 && words[3] == "total"
+	wellFormed := (len(words) == 3 || hasTotal) && words[1] == "max"
+	if !wellFormed {
 		return lease.ShareRule{}, errors.New("not a valid share rule: use \"none\", or fields and a session limit such as \"user+host max 4\", optionally followed by an overall limit such as \"total 8\"")
 	}
 	var rule lease.ShareRule
@@ -227,7 +230,8 @@ func parseShare(s string) (lease.ShareRule, error) {
 		rule.By |= mask
 	}
 	var err error
-	if rule.MaxSessions, err = parseSessions(words[2], 1, lease.MaxShareSessions); err == nil && len(words) == 5 {
+	rule.MaxSessions, err = parseSessions(words[2], 1, lease.MaxShareSessions)
+	if err == nil && len(words) == 5 {
 		rule.Total, err = parseSessions(words[4], rule.MaxSessions, lease.MaxShareTotal)
 	}
 	if err != nil {

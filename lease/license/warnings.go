@@ -26,7 +26,8 @@ func Warnings(document []byte) (list []string) {
 		list = append(list, "the document is not UTF-8 and was read as Windows-1252; check its accented letters in the signed file")
 	}
 	if lines := l.ExpandedLines(); lines > lease.MaxLicenseLines {
-		list = append(list, fmt.Sprintf("the license has %d entries, counting each component of a package; servers refuse more than %d, so split it", lines, lease.MaxLicenseLines))
+		list = append(list, fmt.Sprintf("the license has %d entries, counting each component of a package; servers refuse more than %d, so split it",
+			lines, lease.MaxLicenseLines))
 	}
 	return list
 }

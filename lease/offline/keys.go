@@ -38,7 +38,9 @@ func ParseKeys(data []byte) (Keys, error) {
 
 func (k Keys) find(kid string) (ed25519.PublicKey, bool) {
 	for _, x := range k.Keys {
-		if x.Kid != kid || x.Type != "OKP" || x.Curve != "Ed25519" || x.Algorithm != "" && x.Algorithm != Algorithm || x.Use != "" && x.Use != "sig" {
+		isEd25519 := x.Type == "OKP" && x.Curve == "Ed25519" && (x.Algorithm == "" || x.Algorithm == Algorithm)
+		forSigning := x.Use == "" || x.Use == "sig"
+		if x.Kid != kid || !isEd25519 || !forSigning {
 			continue
 		}
 		if public, err := base64.RawURLEncoding.DecodeString(x.X); err == nil && len(public) == ed25519.PublicKeySize {

@@ -140,7 +140,9 @@ func Read(token string, keys Keys) (Claims, error) {
 	}
 	var c Claims
 	d := json.NewDecoder(bytes.NewReader(raw[1]))
-	if err := d.Decode(&c); err != nil || c.Issuer != Issuer || c.Feature == "" || c.Count < 1 || c.LeaseID == 0 || c.Expires <= c.NotBefore {
+	decoded := d.Decode(&c) == nil
+	namesSeat := c.Feature != "" && c.Count >= 1 && c.LeaseID != 0
+	if !decoded || c.Issuer != Issuer || !namesSeat || c.Expires <= c.NotBefore {
 		return Claims{}, fail(Malformed, "the borrow token does not identify a valid seat")
 	}
 	return c, nil
@@ -166,7 +168,8 @@ func (c *Claims) At(now time.Time) error {
 	case now.Unix() >= c.Expires:
 		return fail(Expired, "the borrowed seat of %s expired at %s; borrow it again", c.Feature, c.Until().Format(time.RFC3339))
 	case now.Add(Leeway).Unix() < c.NotBefore:
-		return fail(NotYet, "the borrow token is not valid until %s, which is later than this machine's clock: correct the clock", time.Unix(c.NotBefore, 0).UTC().Format(time.RFC3339))
+		return fail(NotYet, "the borrow token is not valid until %s, which is later than this machine's clock: correct the clock",
+			time.Unix(c.NotBefore, 0).UTC().Format(time.RFC3339))
 	}
 	return nil
 }
@@ -189,5 +192,7 @@ func (c *Claims) For(h Holder) error {
 func sameHost(a, b string) bool {
 	x, domain, _ := strings.Cut(a, ".")
 	y, other, _ := strings.Cut(b, ".")
-	return strings.EqualFold(a, b) || x != "" && strings.EqualFold(x, y) && (domain == "" || other == "")
+	sameShortName := x != "" && strings.EqualFold(x, y)
+	unqualified := domain == "" || other == ""
+	return strings.EqualFold(a, b) || sameShortName && unqualified
 }

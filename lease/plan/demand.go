@@ -72,10 +72,12 @@ type demand struct {
 
 func (h *history) demand(how reading) *demand {
 	next, trueDenials := h.retries(how)
-	isRetry, count := make([]bool, len(next)), len(next)
+	isRetry := make([]bool, len(next))
+	count := len(next)
 	for _, n := range next {
 		if n != 0 {
-			isRetry[n-1], count = true, count-1
+			isRetry[n-1] = true
+			count--
 		}
 	}
 	d := &demand{history: h, requests: make([]request, 0, count), trueDenials: trueDenials}
@@ -88,7 +90,9 @@ func (h *history) demand(how reading) *demand {
 		start := len(tries)
 		for n := int32(i + 1); n != 0; n = next[n-1] {
 			if a := &h.attempts[n-1]; a.result != deniedOtherwise {
-				first, last, tries = cmp.Or(first, a), a, append(tries, a.try)
+				first = cmp.Or(first, a)
+				last = a
+				tries = append(tries, a.try)
 			}
 		}
 		if first == nil {
@@ -135,7 +139,8 @@ func (h *history) retries(how reading) (next []int32, trueDenials int) {
 	})
 	next = make([]int32, len(h.attempts))
 	d := usage.NewDemand(func(i int32, v usage.Verdict) {
-		if next[i] = int32(v.Next); v.Unmet() && h.attempts[i].result == deniedForSeats {
+		next[i] = int32(v.Next)
+		if v.Unmet() && h.attempts[i].result == deniedForSeats {
 			trueDenials++
 		}
 	})
@@ -172,7 +177,8 @@ func (d *demand) recorded() Outcome {
 	t := newTally(d.people)
 	for i := range d.requests {
 		r := &d.requests[i]
-		switch t.asked(r); {
+		t.asked(r)
+		switch {
 		case r.first().result == deniedByPolicy:
 			t.RefusedByPolicy++
 		case r.first().refused():

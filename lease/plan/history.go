@@ -64,10 +64,15 @@ func newHistory(in *Input, s stock) (*history, error) {
 		r := &list[i]
 		a := attempt{try: try{at: max(r.start, h.from), wait: r.wait, result: r.result}, who: r.who, session: r.session, instance: r.instance}
 		if r.kind == waitRecord {
-			a.queued, a.waited, a.abandoned = true, r.date-a.at, true
-			if next := i + 1; next < len(list) && list[next].session == r.session && decided(&list[next]) == r.date &&
-				list[next].kind != waitRecord && (list[next].kind == leaseRecord) == a.served() {
-				i, r, a.abandoned = next, &list[next], false
+			a.queued = true
+			a.waited = r.date - a.at
+			a.abandoned = true
+			next := i + 1
+			sameRequest := next < len(list) && list[next].session == r.session && decided(&list[next]) == r.date
+			if sameRequest && list[next].kind != waitRecord && (list[next].kind == leaseRecord) == a.served() {
+				i = next
+				r = &list[next]
+				a.abandoned = false
 			} else if a.served() { // the lease is outside the period
 				continue
 			}
@@ -78,13 +83,15 @@ func newHistory(in *Input, s stock) (*history, error) {
 		if r.date < h.from || a.at >= h.to {
 			continue
 		}
-		if a.final = r.final; r.kind == leaseRecord {
+		a.final = r.final
+		if r.kind == leaseRecord {
 			end := r.date
 			if r.release == 0 {
 				end = max(h.to, a.end())
 			}
 			a.waited = max(0, a.waited)
-			a.held, a.carriedOver = end-a.end(), r.start < h.from
+			a.held = end - a.end()
+			a.carriedOver = r.start < h.from
 			a.returned = r.release == lease.ReleasedNormal || r.release == lease.ReleasedClientExit || r.release == lease.ReleasedLingerOver
 			if r.release == lease.ReleasedLingerOver {
 				a.linger = linger(a.who)
@@ -117,7 +124,8 @@ func (h *history) index(s stock) {
 		if a.result == deniedOtherwise {
 			continue
 		}
-		if h.tries++; h.tries == 1 {
+		h.tries++
+		if h.tries == 1 {
 			h.from = a.at
 		}
 		if a.wait > 0 {
@@ -128,7 +136,8 @@ func (h *history) index(s stock) {
 			if _, known := people[name]; !known {
 				people[name] = len(people)
 			}
-			c.person, c.items = people[name], []lease.Item{s.item(c.version, c.count)}
+			c.person = people[name]
+			c.items = []lease.Item{s.item(c.version, c.count)}
 		}
 	}
 	h.people = make([]person, len(people))
@@ -141,8 +150,10 @@ func (h *history) findBatchAccounts(requests []request) {
 	}, len(h.people))
 	for i := range requests {
 		a := &activity[requests[i].who.person]
-		if a.requests++; a.days == 0 || a.lastDay != requests[i].day() {
-			a.days, a.lastDay = a.days+1, requests[i].day()
+		a.requests++
+		if a.days == 0 || a.lastDay != requests[i].day() {
+			a.days++
+			a.lastDay = requests[i].day()
 		}
 	}
 	for i, a := range activity {

@@ -73,7 +73,8 @@ func (in *Input) AddLease(u *lease.UsageRecord) bool {
 func (in *Input) AddDenial(d *usage.Denial) bool {
 	r := record{kind: denialRecord, start: d.Date, date: d.Date, result: resultOf(d.Reason), final: d.Final, wait: waitOf(d.Wait)}
 	if d.Queued != 0 {
-		r.kind, r.start = waitRecord, d.Queued
+		r.kind = waitRecord
+		r.start = d.Queued
 	}
 	return in.records.add(r, clientKey{d.Principal, d.Version, d.Count}, d.Session, d.InstanceID)
 }
@@ -168,12 +169,15 @@ func (s *records) add(r record, key clientKey, session lease.SessionID, instance
 	if s.clients == nil {
 		s.clients = map[clientKey]*client{}
 	}
-	if r.who = s.clients[key]; r.who == nil {
+	r.who = s.clients[key]
+	if r.who == nil {
 		r.who = &client{clientKey: key}
-		s.clients[key], s.clientBytes = r.who, s.clientBytes+key.size()
+		s.clients[key] = r.who
+		s.clientBytes += key.size()
 	}
 	r.who.records++
-	r.session, r.instance = hashOf(session[:]), hashOf([]byte(instance))
+	r.session = hashOf(session[:])
+	r.instance = hashOf([]byte(instance))
 	s.list = append(s.list, r)
 	heap.Fix(s, len(s.list)-1) // Push would allocate
 	for len(s.list) > MaxRecords || s.clientBytes > maxClientBytes {
@@ -190,8 +194,10 @@ func (s *records) Push(r any)         { s.list = append(s.list, r.(record)) }
 // Pop drops a record, and its client if no other record has the same one.
 func (s *records) Pop() any {
 	r := s.list[len(s.list)-1]
-	s.list, s.dropped = s.list[:len(s.list)-1], r.date
-	if r.who.records--; r.who.records == 0 {
+	s.list = s.list[:len(s.list)-1]
+	s.dropped = r.date
+	r.who.records--
+	if r.who.records == 0 {
 		delete(s.clients, r.who.clientKey)
 		s.clientBytes -= r.who.size()
 	}

@@ -62,11 +62,14 @@ func (s stock) ledger(seats int, policy lease.Policy) (*lease.Ledger, error) {
 	extra := max(0, seats-s.licensed())
 	for i, p := range slices.Backward(s) {
 		count := min(seats, counted(&p)+extra)
-		if seats, extra = seats-count, 0; count == 0 {
+		seats -= count
+		extra = 0
+		if count == 0 {
 			continue
 		}
 		id := strconv.Itoa(i)
-		p.Terms.Uncounted, p.Draw = false, lease.Draw{}
+		p.Terms.Uncounted = false
+		p.Draw = lease.Draw{}
 		setup = append(setup, lease.InstallLicense{Licence: lease.License{ID: id, Vendor: p.Vendor, Tenant: lease.DefaultTenant,
 			Entitlements: []lease.Entitlement{{
 				Feature: p.Feature, Version: p.Version, Count: count, Serial: id, Share: p.Share, Terms: p.Terms,

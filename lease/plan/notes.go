@@ -21,7 +21,8 @@ func findings(r *Result, overall Outcome) (list []string) {
 			"To remove this uncertainty, give each job an instance ID.", r.Recommended, r.RecommendedHigh, r.Recommended, r.RecommendedHigh))
 	}
 	if n := r.RecommendedInteractive; n > 0 {
-		note := fmt.Sprintf("Batch accounts made %.0f%% of the requests. Interactive users need %s.", 100-percent(r.Recorded.InteractiveRequests, r.Requests), plural(n, "seat"))
+		note := fmt.Sprintf("Batch accounts made %.0f%% of the requests. Interactive users need %s.",
+			100-percent(r.Recorded.InteractiveRequests, r.Requests), plural(n, "seat"))
 		if 0 < overall.Seats && overall.Seats < n {
 			note += fmt.Sprintf(" A count of %d meets the target for all requests together, but refuses %.1f%% of the interactive users' requests, and %.1f%% of user-days have a refusal.",
 				overall.Seats, overall.InteractiveRefusedPercent(), overall.UserDaysRefusedPercent())
@@ -44,11 +45,13 @@ func findings(r *Result, overall Outcome) (list []string) {
 
 func coverageNotes(in *Input, r *Result) (list []string) {
 	if in.Truncated() {
-		list = append(list, fmt.Sprintf("The period has more records than one plan can replay, so the plan covers only its last %s. To plan an earlier part, choose an earlier end.", span(r.To-r.From)))
+		list = append(list, fmt.Sprintf("The period has more records than one plan can replay, so the plan covers only its last %s. To plan an earlier part, choose an earlier end.",
+			span(r.To-r.From)))
 	}
 	missing := lacking(in.Gaps, r.From, r.To)
 	if missing > 0 {
-		list = append(list, fmt.Sprintf("The history has no data for %s of this period. That time does not count as unused, and its demand is unknown.", span(missing)))
+		list = append(list, fmt.Sprintf("The history has no data for %s of this period. That time does not count as unused, and its demand is unknown.",
+			span(missing)))
 	}
 	if in.DenialsUnknown {
 		list = append(list, "This plan is a lower bound. It leaves out the requests that the third-party license server denied while no debug log was imported.")
@@ -65,7 +68,8 @@ func stockNotes(in *Input, s stock) (list []string) {
 		vendors = append(vendors, s[i].Vendor)
 	}
 	slices.Sort(vendors)
-	if vendors = slices.Compact(vendors); len(vendors) > 1 {
+	vendors = slices.Compact(vendors)
+	if len(vendors) > 1 {
 		list = append(list, fmt.Sprintf("Several vendors license %s (%s). The seat counts are totals for all of them.", in.Feature, strings.Join(vendors, ", ")))
 	}
 	if s[0].Version != s.newest().Version {

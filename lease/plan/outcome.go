@@ -44,7 +44,8 @@ func newTally(people []person) tally {
 }
 
 func (t *tally) asked(r *request) {
-	if t.Requests++; !t.people[r.who.person].batch {
+	t.Requests++
+	if !t.people[r.who.person].batch {
 		t.InteractiveRequests++
 	}
 	if last := &t.last[r.who.person]; last.asked != r.day()+1 {
@@ -54,7 +55,8 @@ func (t *tally) asked(r *request) {
 }
 
 func (t *tally) refused(r *request) {
-	if t.Refused++; !t.people[r.who.person].batch {
+	t.Refused++
+	if !t.people[r.who.person].batch {
 		t.InteractiveRefused++
 	}
 	last := &t.last[r.who.person]

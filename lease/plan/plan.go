@@ -77,13 +77,17 @@ func Make(ctx context.Context, in Input, progress func()) (*Result, error) {
 
 	d := h.demand(joinByUser)
 	h.findBatchAccounts(d.requests)
-	r.Requests, r.Retries, r.TrueDenials, r.Recorded = len(d.requests), h.tries-len(d.requests), d.trueDenials, d.recorded()
+	r.Requests = len(d.requests)
+	r.Retries = h.tries - len(d.requests)
+	r.TrueDenials = d.trueDenials
+	r.Recorded = d.recorded()
 	counts := slices.Compact(slices.Sorted(slices.Values(in.Counts)))
 	if len(counts) == 0 {
 		counts = countsAround(s.licensed())
 	}
 	x := newSearch(d)
-	if x.outcomes, x.err = replayAll(counts, x.run); x.err != nil {
+	x.outcomes, x.err = replayAll(counts, x.run)
+	if x.err != nil {
 		return nil, x.err
 	}
 	r.Recommended = x.smallest(1, counts, Outcome.worstPercent)
@@ -101,11 +105,14 @@ func Make(ctx context.Context, in Input, progress func()) (*Result, error) {
 		}
 	}
 
-	if r.RecommendedHigh = r.Recommended; r.Retries > 0 {
+	r.RecommendedHigh = r.Recommended
+	if r.Retries > 0 {
 		separate := h.demand(joinBySession)
-		if r.AmbiguousRetries = max(0, len(separate.requests)-r.Requests); r.AmbiguousRetries > 0 && r.Recommended > 0 {
+		r.AmbiguousRetries = max(0, len(separate.requests)-r.Requests)
+		if r.AmbiguousRetries > 0 && r.Recommended > 0 {
 			x = newSearch(separate)
-			if r.RecommendedHigh = x.smallest(r.Recommended, nil, Outcome.worstPercent); x.err != nil {
+			r.RecommendedHigh = x.smallest(r.Recommended, nil, Outcome.worstPercent)
+			if x.err != nil {
 				return nil, x.err
 			}
 		}

@@ -165,7 +165,8 @@ func (p *replay) do(a action, i int) {
 
 // apply applies a command to the ledger and processes its events, including grants to waiting requests.
 func (p *replay) apply(cmd lease.Command) *lease.Refusal {
-	if p.index++; p.index%yieldEvery == 0 {
+	p.index++
+	if p.index%yieldEvery == 0 {
 		runtime.Gosched()
 	}
 	refusal := p.ledger.Apply(p.index, cmd).Refusal
@@ -185,7 +186,8 @@ func (p *replay) apply(cmd lease.Command) *lease.Refusal {
 }
 
 func (p *replay) ask(i int) {
-	r, c := &p.requests[i], &p.states[i]
+	r := &p.requests[i]
+	c := &p.states[i]
 	var known try
 	if int(c.try) < len(r.tries) {
 		known = r.tries[c.try]
@@ -237,7 +239,8 @@ func (p *replay) patience(r *request, t try, d *rand.PCG) millis {
 // failed schedules a retry after a failed checkout, or abandons the request. Recorded retries are replayed first.
 // Further retries are sampled from the user's typical behavior.
 func (p *replay) failed(i int) {
-	r, c := &p.requests[i], &p.states[i]
+	r := &p.requests[i]
+	c := &p.states[i]
 	c.try++
 	n := int(c.try)
 	if n < len(r.tries) {
@@ -268,7 +271,8 @@ func (p *replay) countWait(i int) {
 }
 
 func (p *replay) granted(i int, id lease.ID) {
-	p.states[i].lease, p.states[i].waiting = id, false
+	p.states[i].lease = id
+	p.states[i].waiting = false
 	p.countWait(i)
 	r := &p.requests[i]
 	length := r.work.length

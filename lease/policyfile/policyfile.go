@@ -145,7 +145,13 @@ func Read(name string, data []byte) (*Source, error) {
 		groups []policyGroup
 	}{{"groups", doc.Groups}, {"host_groups", doc.HostGroups}} {
 		for i, g := range list.groups {
-			s.Policy.Groups = append(s.Policy.Groups, lease.PolicyGroup{Name: g.Name, Hosts: list.key == "host_groups", Members: g.Members, Priority: g.Priority, Vendor: g.Vendor})
+			s.Policy.Groups = append(s.Policy.Groups, lease.PolicyGroup{
+				Name:     g.Name,
+				Hosts:    list.key == "host_groups",
+				Members:  g.Members,
+				Priority: g.Priority,
+				Vendor:   g.Vendor,
+			})
 			s.OfGroup = append(s.OfGroup, at(fmt.Sprintf("%s[%d]", list.key, i)))
 		}
 	}
@@ -232,7 +238,8 @@ func noteTokens(path string, node ast.Node, places map[string]*token.Token) {
 // of the invalid field.
 func (r *policyRule) rule(k lease.RuleKind) (x lease.Rule, key string, err error) {
 	x = lease.Rule{Kind: k, Feature: r.Feature, Vendor: r.Vendor}
-	if x.Per, _ = lease.SubjectTypeOf(r.Per); x.Per == lease.Everybody && r.Per != "" {
+	x.Per, _ = lease.SubjectTypeOf(r.Per)
+	if x.Per == lease.Everybody && r.Per != "" {
 		return x, "per", fmt.Errorf("per %q is not valid: use user or host", r.Per)
 	}
 	for t, name := range r.subjects() {
@@ -244,9 +251,13 @@ func (r *policyRule) rule(k lease.RuleKind) (x lease.Rule, key string, err error
 		}
 		x.Who = lease.Subject{Type: lease.SubjectType(t), Name: *name}
 	}
-	amount, other, word := r.Seats, r.Hours, "seats"
+	amount := r.Seats
+	other := r.Hours
+	word := "seats"
 	if k == lease.RuleMaxBorrow {
-		amount, other, word = r.Hours, r.Seats, "hours"
+		amount = r.Hours
+		other = r.Seats
+		word = "hours"
 	}
 	switch counted := countsSeats(k); {
 	case other != nil || amount != nil && !counted:
@@ -370,7 +381,8 @@ func Write(p lease.Policy) ([]byte, error) {
 		case countsSeats(r.Kind):
 			x.Seats = &seats
 		case r.Kind == lease.RuleProfile:
-			x.Lifespan, x.Grace = spanText(r.Time), spanText(r.Grace)
+			x.Lifespan = spanText(r.Time)
+			x.Grace = spanText(r.Grace)
 		case takesTime(r.Kind):
 			x.Time = spanText(r.Time)
 		}

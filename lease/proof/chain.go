@@ -113,7 +113,9 @@ type licensed struct {
 // pooledTerms clears the license terms that older servers ignore. An older server puts entitlements into one pool even
 // if these terms differ.
 func pooledTerms(t lease.Terms) lease.Terms {
-	t.MaxLeaseTime, t.NoBorrowReclaim, t.EndAtExpiry = 0, false, false
+	t.MaxLeaseTime = 0
+	t.NoBorrowReclaim = false
+	t.EndAtExpiry = false
 	return t
 }
 
@@ -143,13 +145,15 @@ func (c *chain) cover(p *Pool, n int) (licensed, error) {
 	if p.InUse > 0 { // after a pool shrinks, a valid seat can have a high number, so check the count of seats in use instead
 		need = min(need, p.InUse)
 	}
-	switch need = max(need, n); {
+	need = max(need, n)
+	switch {
 	case need <= sum.seats:
 		return sum, c.coverTerm(p, sum.lines, n, need)
 	case rejection != nil:
 		return sum, rejection
 	case p.InUse > 0:
-		return sum, noSeat("feature %s: seat %d is left over from a license that has expired or changed (%d in use, %d licensed)", p.Feature, p.Highest, p.InUse, sum.seats)
+		return sum, noSeat("feature %s: seat %d is left over from a license that has expired or changed (%d in use, %d licensed)",
+			p.Feature, p.Highest, p.InUse, sum.seats)
 	}
 	return sum, notGenuine("the server granted seat %d of %s, but the vendor licensed only %d", need, p.Feature, sum.seats)
 }
@@ -162,7 +166,9 @@ func (c *chain) coverTerm(p *Pool, lines []*lease.Entitlement, n, need int) erro
 		if ending.Expiry == 0 || ending.Expiry >= c.until {
 			continue
 		}
-		date, borrowed, left := max(ending.Expiry, c.statement.Date), need, 0
+		date := max(ending.Expiry, c.statement.Date)
+		borrowed := need
+		left := 0
 		for _, x := range p.Borrowed {
 			if x.At <= date {
 				borrowed = x.Seats
@@ -173,7 +179,8 @@ func (c *chain) coverTerm(p *Pool, lines []*lease.Entitlement, n, need int) erro
 				left = min(left+seatsOf(line), lease.MaxSeatNumber)
 			}
 		}
-		if borrowed = max(borrowed, n); borrowed > left {
+		borrowed = max(borrowed, n)
+		if borrowed > left {
 			return notGenuine("the seat is borrowed beyond the expiry of its license: after %s, the vendor licenses %d of %s, but %d would be borrowed",
 				date.Time().UTC().Format(time.DateTime), left, p.Feature, borrowed)
 		}
@@ -204,7 +211,8 @@ func (c *chain) add(p *Pool) (sum licensed, rejection error) {
 		lines := x.bySerial[named.Serial]
 		for i := range lines {
 			line := &lines[i]
-			if line.Feature != p.Feature || line.Version != p.Version || sum.seats > 0 && pooledTerms(line.Terms) != sum.terms {
+			sameFeature := line.Feature == p.Feature && line.Version == p.Version
+			if !sameFeature || sum.seats > 0 && pooledTerms(line.Terms) != sum.terms {
 				continue
 			}
 			if err := c.checkDates(x, line); err != nil {
@@ -219,8 +227,10 @@ func (c *chain) add(p *Pool) (sum licensed, rejection error) {
 }
 
 func (sum *licensed) include(x *signedLicense, line *lease.Entitlement, key string) {
-	sum.seats, sum.terms = min(sum.seats+seatsOf(line), lease.MaxSeatNumber), pooledTerms(line.Terms)
-	sum.maxLeaseTime, sum.lines = lease.StricterBound(sum.maxLeaseTime, line.MaxLeaseTime), append(sum.lines, line)
+	sum.seats = min(sum.seats+seatsOf(line), lease.MaxSeatNumber)
+	sum.terms = pooledTerms(line.Terms)
+	sum.maxLeaseTime = lease.StricterBound(sum.maxLeaseTime, line.MaxLeaseTime)
+	sum.lines = append(sum.lines, line)
 	sum.endAtExpiry = sum.endAtExpiry || line.EndAtExpiry
 	if x.Cluster == key {
 		sum.boundTo = key

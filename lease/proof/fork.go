@@ -52,7 +52,7 @@ func (m Mark) Next(asked Mark, p Position) (Mark, error) {
 			former := m.Former[max(0, len(m.Former)-maxFormer+1):]
 			m = Mark{Latest: p, Former: append(slices.Clone(former), last.History)}
 		}
-	case (p.Epoch != last.Epoch || p.Run != last.Run) && p.Epoch <= last.Index && last.Epoch <= p.Index:
+	case p.conflictsWith(last):
 		return m, forked("has two leaders that wrote the same part of its log")
 	case p.Index > last.Index:
 		m.Latest = p
@@ -63,4 +63,10 @@ func (m Mark) Next(asked Mark, p Position) (Mark, error) {
 func forked(how string) error {
 	return &lease.Refusal{Reason: lease.Forked, Final: true, Message: "the license cluster " + how +
 		", so a copy of its data is in use; ask its administrator to stop all but one copy and restore a backup on that one"}
+}
+
+// conflictsWith reports whether two positions of one history come from different leaders whose parts of the log overlap.
+func (p Position) conflictsWith(other Position) bool {
+	otherLeader := p.Epoch != other.Epoch || p.Run != other.Run
+	return otherLeader && p.Epoch <= other.Index && other.Epoch <= p.Index
 }

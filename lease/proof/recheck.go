@@ -22,14 +22,20 @@ func (v *Verifier) Recheck(s *Statement, seat Seat, now time.Time) (Seat, error)
 		return p.Feature == seat.Feature && lease.CompareVersions(p.Version, seat.Version) >= 0 && sum.terms.Variant == seat.Variant
 	})
 	if own.seats > 0 {
-		seat.Origin, seat.ownEnd = own.origin, own.end()
+		seat.Origin = own.origin
+		seat.ownEnd = own.end()
 	}
 	if seat.payer != "" {
 		paid, paidFor := c.current(&l.Pools[len(l.Pools)-1], func(p *Pool, _ *licensed) bool { return p.Feature == seat.payer })
-		seat.paidEnd, covered = paid.end(), covered && paidFor
+		seat.paidEnd = paid.end()
+		covered = covered && paidFor
 	}
 	if seat.EndAtExpiry && !covered {
-		return Seat{}, &lease.Refusal{Reason: lease.LicenseExpired, Final: true, Message: fmt.Sprintf("feature %s: its license has expired or was withdrawn; install a new one", seat.Feature)}
+		return Seat{}, &lease.Refusal{
+			Reason:  lease.LicenseExpired,
+			Final:   true,
+			Message: fmt.Sprintf("feature %s: its license has expired or was withdrawn; install a new one", seat.Feature),
+		}
 	}
 	return seat, nil
 }
@@ -47,7 +53,8 @@ func (c *chain) current(own *Pool, fits func(*Pool, *licensed) bool) (latest lic
 		if latest.origin.EndsBefore(sum.origin.End) {
 			latest = sum
 		}
-		seats, covered = seats+sum.seats, covered || i == 0 && own.Highest <= sum.seats
+		seats += sum.seats
+		covered = covered || i == 0 && own.Highest <= sum.seats
 	}
 	return latest, covered || own.InUse > 0 && own.InUse <= seats
 }

@@ -110,7 +110,10 @@ func (s *Signer) Sign(r Request, e Evidence, clusterID string, at Position) Proo
 	for i := range e.leases {
 		l := &e.leases[i]
 		if i == 0 {
-			st.Tenant, st.Session, st.User, st.Host = l.Tenant, l.Session.String(), l.Principal.User, l.Principal.Host
+			st.Tenant = l.Tenant
+			st.Session = l.Session.String()
+			st.User = l.Principal.User
+			st.Host = l.Principal.Host
 		}
 		st.Leases[i] = Lease{ID: l.ID, Token: l.Token, Vendor: l.Vendor, Seats: l.Seats, End: e.date + lease.Date((l.Remaining + l.Grace).Milliseconds())}
 		for _, b := range e.backings[i] {
@@ -154,7 +157,8 @@ func (n *namedLicenses) hashesOf(x *lease.License) []string {
 	if n.hashes[x] == nil {
 		for _, file := range x.Files() {
 			hash := Hash(file)
-			if n.hashes[x] = append(n.hashes[x], hash); !slices.Contains(n.known, hash) {
+			n.hashes[x] = append(n.hashes[x], hash)
+			if !slices.Contains(n.known, hash) {
 				n.toSend = append(n.toSend, string(file))
 			}
 		}

@@ -77,7 +77,8 @@ func (v *Verifier) learn(file string) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	if hash := Hash(file); v.licenses[hash] == nil {
-		v.licenses[hash], v.hashes = signed, append(v.hashes, hash)
+		v.licenses[hash] = signed
+		v.hashes = append(v.hashes, hash)
 	}
 }
 

@@ -131,10 +131,12 @@ func sectionsOf(key string, of reflect.Type) (sections []string) {
 
 // NearestKey returns the valid key that is closest to a mistyped one, or "" if none is close.
 func NearestKey(typed string, of reflect.Type) string {
-	best, bestDistance := "", 3
+	best := ""
+	bestDistance := 3
 	eachKey(of, "", func(_ reflect.StructField, name, _ string) {
 		if d := EditDistance(typed, name); d < bestDistance {
-			best, bestDistance = name, d
+			best = name
+			bestDistance = d
 		}
 	})
 	return best

@@ -34,7 +34,8 @@ func Excerpt(tk *token.Token, of reflect.Type) string {
 			text = hidden
 		case open == nil, t.Type > token.UnknownType && t.Type < token.CommentType: // punctuation, such as brackets and colons
 		case t.Next != nil && t.Next.Type == token.MappingValueType:
-			if shown = open[t.Value]; !keyForm.MatchString(t.Value) {
+			shown = open[t.Value]
+			if !keyForm.MatchString(t.Value) {
 				text = hidden
 			}
 		case !shown || t.Type == token.InvalidType:
@@ -49,7 +50,8 @@ func Excerpt(tk *token.Token, of reflect.Type) string {
 // openKeys returns the keys whose values are safe to show, because they are not secret in any section of the file. It
 // returns nil if this kind of file has no secret keys at all.
 func openKeys(of reflect.Type) map[string]bool {
-	open, secret := map[string]bool{}, false
+	open := map[string]bool{}
+	secret := false
 	eachKey(of, "", func(f reflect.StructField, name, _ string) {
 		closed := f.Tag.Get("secret") != ""
 		secret = secret || closed

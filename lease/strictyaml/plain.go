@@ -24,7 +24,8 @@ func CheckPlain(text string) *Problem {
 	}
 	brackets := 0
 	for _, t := range lexer.Tokenize(cleanText([]byte(text))) { // the same text that Decode parses
-		wrong, indent := "", 0
+		wrong := ""
+		indent := 0
 		switch t.Type {
 		case token.SequenceStartType, token.MappingStartType:
 			brackets++

@@ -71,7 +71,8 @@ func ParseTime(s string, loc *time.Location) (time.Time, error) {
 // the clocks skip that time, it returns the instant at which they jump, and false.
 func firstInstant(wall time.Time, loc *time.Location) (t time.Time, exists bool) {
 	// The offset that applies is either the one of the day before or the one of the day after.
-	before, after := wall.Add(-24*time.Hour).In(loc), wall.Add(24*time.Hour).In(loc)
+	before := wall.Add(-24 * time.Hour).In(loc)
+	after := wall.Add(24 * time.Hour).In(loc)
 	for _, near := range []time.Time{before, after} {
 		_, offset := near.Zone()
 		t = wall.Add(-time.Duration(offset) * time.Second).In(loc)

@@ -125,7 +125,8 @@ func (a *Attempt) requesters() (keys [2]requester) {
 // Holding records that the user of a lease holds one more or one fewer lease before this point in time. Call it with 1 at
 // the end of the lease and with -1 at its start.
 func (d *Demand[T]) Holding(a *Attempt, change int) {
-	if d.holding[a.account()] += change; d.holding[a.account()] == 0 {
+	d.holding[a.account()] += change
+	if d.holding[a.account()] == 0 {
 		delete(d.holding, a.account())
 	}
 }
@@ -133,7 +134,8 @@ func (d *Demand[T]) Holding(a *Attempt, change int) {
 // Granted records the start of a lease.
 func (d *Demand[T]) Granted(a *Attempt) {
 	d.forget(a.Date)
-	keys, g := a.requesters(), &grant{date: a.Date, count: a.Count, version: a.Version, attempt: a.ID}
+	keys := a.requesters()
+	g := &grant{date: a.Date, count: a.Count, version: a.Version, attempt: a.ID}
 	for _, k := range keys {
 		if k == (requester{}) {
 			continue
@@ -156,7 +158,8 @@ func (d *Demand[T]) Denied(id T, a *Attempt, final bool) {
 		if k == (requester{}) {
 			continue
 		}
-		person, within := k.user != "", millis(ServedWithin)
+		person := k.user != ""
+		within := millis(ServedWithin)
 		if person {
 			within = millis(RestartWithin)
 		}
@@ -165,7 +168,8 @@ func (d *Demand[T]) Denied(id T, a *Attempt, final bool) {
 			return !x.repeated && !separateJobs && count == a.Count && date-a.Date <= within
 		}
 		if later := d.denials[k]; later != nil && later.version == a.Version && repeatedAt(later.date, later.count) {
-			x.next, x.repeated = later.attempt, true
+			x.next = later.attempt
+			x.repeated = true
 			d.settle(later, true)
 		} else if later != nil {
 			d.separate(later, k)
@@ -182,7 +186,9 @@ func (d *Demand[T]) Denied(id T, a *Attempt, final bool) {
 				x.served = g.date
 			}
 			if earliest := i == len(d.grants[k])-1; earliest && !g.repeats && repeatedAt(g.date, g.count) {
-				x.next, x.repeated, g.repeats = g.attempt, true, true
+				x.next = g.attempt
+				x.repeated = true
+				g.repeats = true
 			}
 		}
 	}
