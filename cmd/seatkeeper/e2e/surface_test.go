@@ -95,7 +95,7 @@ func surface(t *testing.T, root, program string) (list []string) {
 	}
 	for _, text := range textsOf(t, root+"/rpc/proto/gateway.yaml") {
 		collect(text, `(get|put|post|patch|delete): "?(/[^"{,} ]+)`, "route $1 $2")
-		collect(text, `get: "?(/[^"{,} ]+)`, "path $1")
+		collect(text, `(?:get|post): "?(/[^"{,} ]+)`, "path $1")
 	}
 	for _, text := range textsOf(t, root+"/rpc/*.go", root+"/rpc/agent/*.go", root+"/rpc/console/*.go", root+"/rpc/diagnosis/*.go") {
 		collect(text, `"(?:[A-Z]+ )?(/(?:v1/|\.well-known/|debug/|livez|readyz|metrics|ui/)[\w/.-]*)"`, "path $1")
