@@ -83,11 +83,11 @@ func (a Accept) Allows(vendor string, p Provenance) bool {
 
 // trusts reports whether a pool has a license with an accepted signature and binding. A mirrored pool has no license, so
 // only its vendor's name can match.
-func (b *Ledger) trusts(a Accept, pool uint32) bool {
+func (ld *Ledger) trusts(a Accept, pool uint32) bool {
 	if a.Keys == "" && !a.Bound {
 		return true
 	}
-	vendor, list := b.pools.At(pool).Vendor, b.state[pool].provenances
+	vendor, list := ld.pools.At(pool).Vendor, ld.poolStates[pool].provenances
 	if len(list) == 0 {
 		return a.Allows(vendor, Provenance{})
 	}
@@ -95,20 +95,20 @@ func (b *Ledger) trusts(a Accept, pool uint32) bool {
 }
 
 // acceptedPayers returns the pools that can pay for a pool's seats, and that a request accepts.
-func (b *Ledger) acceptedPayers(p *PoolRecord, a Accept) []uint32 {
-	return slices.DeleteFunc(b.payers(p), func(i uint32) bool { return !b.trusts(a, i) })
+func (ld *Ledger) acceptedPayers(p *PoolRecord, a Accept) []uint32 {
+	return slices.DeleteFunc(ld.payers(p), func(i uint32) bool { return !ld.trusts(a, i) })
 }
 
 // accepts reports whether a request accepts the seats of a pool, and the license tokens that they cost.
-func (b *Ledger) accepts(a Accept, pool uint32) bool {
+func (ld *Ledger) accepts(a Accept, pool uint32) bool {
 	if a == (Accept{}) {
 		return true
 	}
-	p := b.pools.At(pool)
-	if a.Variant != "" && a.Variant != p.Variant || !b.trusts(a, pool) {
+	p := ld.pools.At(pool)
+	if a.Variant != "" && a.Variant != p.Variant || !ld.trusts(a, pool) {
 		return false
 	}
-	return p.Draw.Of == "" || len(b.payers(p)) == 0 || len(b.acceptedPayers(p, a)) > 0
+	return p.Draw.Of == "" || len(ld.payers(p)) == 0 || len(ld.acceptedPayers(p, a)) > 0
 }
 
 // reusable reports whether a session's lease in a pool satisfies a repeated request. The lease remains valid even if its
@@ -118,10 +118,10 @@ func (k *PoolKey) reusable(it Item) bool {
 }
 
 // refuseUnaccepted explains why a request accepts none of the licensed pools of a feature.
-func (b *Ledger) refuseUnaccepted(it Item, pools []uint32) *Refusal {
+func (ld *Ledger) refuseUnaccepted(it Item, pools []uint32) *Refusal {
 	a := it.Accept
 	none := func(a Accept) bool {
-		return !slices.ContainsFunc(pools, func(i uint32) bool { return b.accepts(a, i) })
+		return !slices.ContainsFunc(pools, func(i uint32) bool { return ld.accepts(a, i) })
 	}
 	switch {
 	case none(Accept{Keys: a.Keys}) && a.Verified().Keys == "":
@@ -139,12 +139,12 @@ func (b *Ledger) refuseUnaccepted(it Item, pools []uint32) *Refusal {
 // can use: those with the fewest signatures, and of these the ones that were installed last.
 //
 // The vendors keep their positions, because a released program works only if its own vendor's pool comes first.
-func (b *Ledger) preferPools(pools []uint32, a Accept) {
+func (ld *Ledger) preferPools(pools []uint32, a Accept) {
 	bound := func(i uint32) bool {
-		return slices.ContainsFunc(b.state[i].provenances, func(p Provenance) bool { return p.Bound })
+		return slices.ContainsFunc(ld.poolStates[i].provenances, func(p Provenance) bool { return p.Bound })
 	}
 	keys := func(i uint32) (n int) {
-		for _, p := range b.state[i].provenances {
+		for _, p := range ld.poolStates[i].provenances {
 			n = max(n, strings.Count(p.Keys, "+"))
 		}
 		return n
@@ -153,9 +153,9 @@ func (b *Ledger) preferPools(pools []uint32, a Accept) {
 	for at := range positions {
 		positions[at] = at
 	}
-	slices.SortStableFunc(positions, func(x, y int) int { return cmp.Compare(b.pools.At(pools[x]).Vendor, b.pools.At(pools[y]).Vendor) })
+	slices.SortStableFunc(positions, func(x, y int) int { return cmp.Compare(ld.pools.At(pools[x]).Vendor, ld.pools.At(pools[y]).Vendor) })
 	slices.SortStableFunc(sorted, func(i, j uint32) int {
-		p, q := b.pools.At(i), b.pools.At(j)
+		p, q := ld.pools.At(i), ld.pools.At(j)
 		order := cmp.Or(cmp.Compare(p.Vendor, q.Vendor), CompareVersions(p.Version, q.Version), compareBool(bound(j), bound(i)), compareBool(p.Draw.Of != "", q.Draw.Of != ""))
 		if order == 0 && a.Keys != "" {
 			return cmp.Or(cmp.Compare(keys(i), keys(j)), cmp.Compare(q.Partition, p.Partition))
@@ -169,18 +169,18 @@ func (b *Ledger) preferPools(pools []uint32, a Accept) {
 
 // deniedVendor returns the vendor whose seats a denied item asked for, or "" if that is unknown. If several vendors sell
 // the feature, it prefers one whose license covers the item, because a vendor can read the denials that name it.
-func (b *Ledger) deniedVendor(tenant string, it Item) string {
+func (ld *Ledger) deniedVendor(tenant string, it Item) string {
 	var named, covering string
-	for _, i := range b.poolsByFeature[featureKey{tenant, it.Feature}] {
-		vendor, st := b.pools.At(i).Vendor, &b.state[i]
+	for _, i := range ld.poolsByFeature[featureKey{tenant, it.Feature}] {
+		vendor, st := ld.pools.At(i).Vendor, &ld.poolStates[i]
 		if !it.Accept.namesVendor(vendor) {
 			continue
 		}
-		if b.legacy() {
+		if ld.legacy() {
 			return vendor
 		}
 		named = cmp.Or(named, vendor)
-		if v, known := b.versionLimit(i); known && CompareVersions(v, it.Version) < 0 || !st.licensed() || !b.accepts(it.Accept, i) {
+		if v, known := ld.versionLimit(i); known && CompareVersions(v, it.Version) < 0 || !st.licensed() || !ld.accepts(it.Accept, i) {
 			continue
 		}
 		if st.total > 0 {

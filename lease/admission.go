@@ -44,19 +44,19 @@ var notFree = refuse(NoSeats, "not enough seats are free")
 
 // admit decides whether a request may take the given seats in addition to the seats chosen for its earlier items. admit
 // changes no state.
-func (b *Ledger) admit(req *request, u usage, earlier []plan) denial {
+func (ld *Ledger) admit(req *request, u usage, earlier []plan) denial {
 	if !u.held && !req.moves {
-		if r := b.refuseFenced(b.pools.At(u.pool).feature()); r != nil {
+		if r := ld.refuseFenced(ld.pools.At(u.pool).feature()); r != nil {
 			return denial{Refusal: r}
 		}
 	}
 	if req.borrow > 0 {
-		if r := b.refuseBorrow(req, u); r != nil {
+		if r := ld.refuseBorrow(req, u); r != nil {
 			return denial{Refusal: r}
 		}
 	}
-	if x := b.rulesOf(u.pool); x != nil {
-		if d := b.admitByPolicy(req, x, u, earlier); d.Refusal != nil {
+	if x := ld.rulesOf(u.pool); x != nil {
+		if d := ld.admitByPolicy(req, x, u, earlier); d.Refusal != nil {
 			return d
 		}
 	}
@@ -71,11 +71,11 @@ func (b *Ledger) admit(req *request, u usage, earlier []plan) denial {
 			}
 		}
 	}
-	available := b.availableWith(u.pool, req, booked)
+	available := ld.availableWith(u.pool, req, booked)
 	if seats <= available {
 		return denial{}
 	}
-	d := denial{Refusal: b.refuseReserved(u.pool, req.who, seats, booked, available)}
+	d := denial{Refusal: ld.refuseReserved(u.pool, req.who, seats, booked, available)}
 	if d.Refusal == nil {
 		d.Refusal = notFree
 	}
@@ -87,7 +87,7 @@ func (b *Ledger) admit(req *request, u usage, earlier []plan) denial {
 
 // admitByPolicy applies the EXCLUDE, INCLUDE and MAX rules. Seats that are reserved for the principal are
 // exempt from INCLUDE and MAX.
-func (b *Ledger) admitByPolicy(req *request, x *poolRules, u usage, earlier []plan) denial {
+func (ld *Ledger) admitByPolicy(req *request, x *poolRules, u usage, earlier []plan) denial {
 	who := req.who
 	if at := x.firstRule(RuleExclude, who.is); at >= 0 {
 		return denial{Refusal: refuse(Excluded, "feature %s: the policy excludes %s", x.feature, x.tenant.subjectText(at, who.Principal))}
@@ -95,22 +95,22 @@ func (b *Ledger) admitByPolicy(req *request, x *poolRules, u usage, earlier []pl
 	// A booking gives only some of the job's user, host and project, so the job may still match an INCLUDE rule when it
 	// starts.
 	if x.notIncluded(who.is) && (req.books == nil || !x.mayExempt(who.Principal)) {
-		uses := b.usesUnder(x, u, earlier, func(y *poolRules) bool { return y.notIncluded(who.is) })
-		if b.outsideReservations(req, x, uses) > 0 {
-			return denial{Refusal: b.refuseNotIncluded(x, who, uses)}
+		uses := ld.usesUnder(x, u, earlier, func(y *poolRules) bool { return y.notIncluded(who.is) })
+		if ld.outsideReservations(req, x, uses) > 0 {
+			return denial{Refusal: ld.refuseNotIncluded(x, who, uses)}
 		}
 	}
 	var first denial
 	for _, rule := range x.rules[RuleMax] {
 		if u.seats > 0 && who.is.has(x.tenant.who[rule]) {
-			uses := b.usesUnder(x, u, earlier, func(y *poolRules) bool { return slices.Contains(y.rules[RuleMax], rule) })
-			d := b.admitByCap(req, x, rule, uses)
+			uses := ld.usesUnder(x, u, earlier, func(y *poolRules) bool { return slices.Contains(y.rules[RuleMax], rule) })
+			d := ld.admitByCap(req, x, rule, uses)
 			if d.Refusal != nil && d.Final { // waiting for another MAX limit would not help
 				return d
 			}
 			// If the request is already waiting for one of the MAX rules, report that rule, so that the
 			// request keeps its position among the rule's waiters.
-			if first.Refusal == nil || d.cap != 0 && d.cap == b.claimedCap(req) {
+			if first.Refusal == nil || d.cap != 0 && d.cap == ld.claimedCap(req) {
 				first = d
 			}
 		}
@@ -120,11 +120,11 @@ func (b *Ledger) admitByPolicy(req *request, x *poolRules, u usage, earlier []pl
 
 // usesUnder collects all seats of one feature that a request takes, for the current item and for earlier items. An
 // earlier item is included only if the applies function accepts the rules of its pool.
-func (b *Ledger) usesUnder(x *poolRules, u usage, earlier []plan, applies func(*poolRules) bool) []usage {
+func (ld *Ledger) usesUnder(x *poolRules, u usage, earlier []plan, applies func(*poolRules) bool) []usage {
 	uses := []usage{u}
 	for i := range earlier {
 		for _, other := range earlier[i].uses {
-			if y := b.rulesOf(other.pool); y != nil && y.feature == x.feature && applies(y) {
+			if y := ld.rulesOf(other.pool); y != nil && y.feature == x.feature && applies(y) {
 				uses = append(uses, other)
 			}
 		}
@@ -132,30 +132,30 @@ func (b *Ledger) usesUnder(x *poolRules, u usage, earlier []plan, applies func(*
 	return uses
 }
 
-func (b *Ledger) refuseNotIncluded(x *poolRules, who matched, uses []usage) *Refusal {
+func (ld *Ledger) refuseNotIncluded(x *poolRules, who matched, uses []usage) *Refusal {
 	n := 0
 	for _, u := range uses {
 		n += u.seats + u.reused
 	}
 	if x.couldFill(who.is, n) == n {
 		return refuse(ReservedForOthers, "feature %s: requested %s, but the policy lets %s use only reserved seats (%d free); try again later",
-			x.feature, seatsText(uses[0].seats), nameOf(who.Principal), b.ownReserved(x, who, uses[0].seats))
+			x.feature, seatsText(uses[0].seats), nameOf(who.Principal), ld.ownReserved(x, who, uses[0].seats))
 	}
 	return refuse(NotIncluded, "feature %s: the policy limits it to certain users or hosts, and %s is not included", x.feature, nameOf(who.Principal))
 }
 
 // admitByCap applies one MAX rule. Seats in use, booked seats and earlier requests that are waiting for the
 // same cap all count toward the limit.
-func (b *Ledger) admitByCap(req *request, x *poolRules, rule uint16, uses []usage) denial {
+func (ld *Ledger) admitByCap(req *request, x *poolRules, rule uint16, uses []usage) denial {
 	t, limit := x.tenant, x.tenant.policy.Rules[rule].Seats
-	counted := req.Booking != "" && t.capCountsBooking(rule, b.bookerOf(req))
+	counted := req.Booking != "" && t.capCountsBooking(rule, ld.bookerOf(req))
 	for i := range uses {
 		u := &uses[i]
 		if u.reused = 0; counted {
 			u.seats, u.booked = u.seats-u.booked, 0
 		}
 	}
-	if b.outsideReservations(req, x, uses) == 0 {
+	if ld.outsideReservations(req, x, uses) == 0 {
 		return denial{}
 	}
 	// Reserved seats count toward the MAX limit once they are in use, so include this request's reserved
@@ -180,7 +180,7 @@ func (b *Ledger) admitByCap(req *request, x *poolRules, rule uint16, uses []usag
 		return denial{cap: rule + 1, Refusal: refuse(MaxReached, "feature %s: the policy limits %s to %s (%d in use or booked); try again when one is released",
 			x.feature, t.subjectText(int(rule), req.who.Principal), seatsText(limit), held)}
 	}
-	if claimed := b.capClaimsAhead(req, uses[0].pool, share); held+claimed+n > limit {
+	if claimed := ld.capClaimsAhead(req, uses[0].pool, share); held+claimed+n > limit {
 		return denial{cap: rule + 1, Refusal: refuse(MaxReached, "feature %s: the policy limits %s to %s (%d in use or booked, %d held for earlier requests); try again later",
 			x.feature, t.subjectText(int(rule), req.who.Principal), seatsText(limit), held, claimed)}
 	}
@@ -189,7 +189,7 @@ func (b *Ledger) admitByCap(req *request, x *poolRules, rule uint16, uses []usag
 
 // outsideReservations returns how many of the requested seats are not reserved for the requester. Booked and reused
 // seats already count toward reservations, so the function subtracts them first to avoid counting them twice.
-func (b *Ledger) outsideReservations(req *request, x *poolRules, uses []usage) int {
+func (ld *Ledger) outsideReservations(req *request, x *poolRules, uses []usage) int {
 	n, counted := 0, 0
 	for _, u := range uses {
 		n, counted = n+u.seats+u.reused, counted+u.booked+u.reused
@@ -199,13 +199,13 @@ func (b *Ledger) outsideReservations(req *request, x *poolRules, uses []usage) i
 	}
 	held, added := maps.Clone(x.held), map[class]int{}
 	for _, u := range uses {
-		y := b.rulesOf(u.pool)
+		y := ld.rulesOf(u.pool)
 		own := y.classOf(req.who.is)
 		if y.reservations != x.reservations || own.empty() || held[own] < u.reused {
 			continue
 		}
 		if u.booked > 0 {
-			held[y.classOf(b.bookerOf(req).is)] -= u.booked
+			held[y.classOf(ld.bookerOf(req).is)] -= u.booked
 		}
 		held[own] -= u.reused
 		added[own] += u.seats + u.reused

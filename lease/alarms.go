@@ -35,49 +35,49 @@ func AlarmTexts(alarms []Alarm) (texts []string) {
 }
 
 // Alarms returns the texts of the alarms that Raised returns.
-func (b *Ledger) Alarms(tenant string) []string { return AlarmTexts(b.Raised(tenant)) }
+func (ld *Ledger) Alarms(tenant string) []string { return AlarmTexts(ld.Raised(tenant)) }
 
 // Raised returns the alarms about the cluster and about the features of a tenant. An empty tenant means all
 // tenants.
-func (b *Ledger) Raised(tenant string) (out []Alarm) {
-	out = b.calendarAlarms()
-	out = append(out, b.fenceAlarms(tenant)...)
-	out = append(out, b.reclaimAlarms(tenant)...)
-	out = append(out, b.softAlarms(tenant)...)
-	out = append(out, b.poolAlarms(tenant, "")...)
-	for _, o := range b.Overdrawn(tenant) {
+func (ld *Ledger) Raised(tenant string) (out []Alarm) {
+	out = ld.calendarAlarms()
+	out = append(out, ld.fenceAlarms(tenant)...)
+	out = append(out, ld.reclaimAlarms(tenant)...)
+	out = append(out, ld.softAlarms(tenant)...)
+	out = append(out, ld.poolAlarms(tenant, "")...)
+	for _, o := range ld.Overdrawn(tenant) {
 		out = append(out, Alarm{AlarmRevoked, fmt.Sprintf("%s/%s/%d", o.Tenant, o.Feature, o.ID),
 			fmt.Sprintf("feature %s: borrowed lease %d was reclaimed early, so %s may be in use twice until %s", o.Feature, o.ID, seatsText(o.Count), o.Until.Time().Format(time.DateTime))})
 	}
-	out = append(out, b.bookingAlarms(tenant)...)
-	return append(out, b.mirrorAlarms(tenant)...)
+	out = append(out, ld.bookingAlarms(tenant)...)
+	return append(out, ld.mirrorAlarms(tenant)...)
 }
 
 // RaisedFor returns the alarms that one vendor may see. It leaves out the alarms that are kept by feature name, such as
 // soft limits and fences, because several vendors can use the same name.
-func (b *Ledger) RaisedFor(tenant, vendor string) []Alarm {
-	return append(b.calendarAlarms(), b.poolAlarms(tenant, vendor)...)
+func (ld *Ledger) RaisedFor(tenant, vendor string) []Alarm {
+	return append(ld.calendarAlarms(), ld.poolAlarms(tenant, vendor)...)
 }
 
-func (b *Ledger) calendarAlarms() (out []Alarm) {
-	if b.HeldSince != 0 {
+func (ld *Ledger) calendarAlarms() (out []Alarm) {
+	if ld.HeldSince != 0 {
 		out = append(out, Alarm{AlarmCalendar, "", "the leader's wall clock has jumped ahead, so license dates follow cluster time for now; check the clock"})
 	}
 	return out
 }
 
 // poolAlarms returns the alarms about a vendor's pools. An empty vendor means all vendors.
-func (b *Ledger) poolAlarms(tenant, vendor string) (out []Alarm) {
+func (ld *Ledger) poolAlarms(tenant, vendor string) (out []Alarm) {
 	reported := map[*siblings]int{}
-	for _, i := range b.slotsOfPools(tenant) {
-		p := b.pools.At(i)
+	for _, i := range ld.slotsOfPools(tenant) {
+		p := ld.pools.At(i)
 		if vendor != "" && p.Vendor != vendor {
 			continue
 		}
-		for _, text := range b.oversoldAlarms(i, p, reported) {
+		for _, text := range ld.oversoldAlarms(i, p, reported) {
 			out = append(out, Alarm{AlarmOverUse, p.Tenant + "/" + p.Feature, text})
 		}
-		if st := &b.state[i]; st.graceEnd != 0 && len(st.ends) > 0 && st.ends[0].At <= b.Header.Calendar { // no alarm if the seats have been renewed
+		if st := &ld.poolStates[i]; st.graceEnd != 0 && len(st.ends) > 0 && st.ends[0].At <= ld.Header.Calendar { // no alarm if the seats have been renewed
 			out = append(out, Alarm{AlarmGrace, p.Tenant + "/" + p.Feature, st.graceAlarm(p)})
 		}
 	}

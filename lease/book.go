@@ -26,32 +26,32 @@ type Ledger struct {
 	lastRefused *sessionExtra
 
 	// The remaining fields are derived from the tables, and reindex rebuilds them.
-	sessionSlots, leaseSlots, groupSlots, poolSlots table.Numbers
-	sessionByID                                     table.Index
-	groupByShare                                    table.Index // shared groups of seats, by share key
-	leaseByHandle                                   table.Index
-	crowds                                          crowds // for users or hosts that have several groups of shared seats
-	poolsByFeature                                  map[featureKey][]uint32
-	drawers                                         map[featureKey][]uint32 // pools that cost license tokens or suite seats, by the name of the token or suite
-	state                                           []poolState             // by pool slot
-	drawByHolder                                    table.Index             // suite seats in use, by their holder
-	drawOf                                          map[uint32]uint32       // maps each group of seats to the license tokens or suite seats that pay for it; never iterated
-	drawSlots                                       table.Numbers
-	dueLeases                                       table.DueByPool[Time]
-	dueSessions                                     table.Due[Time] // sessions without a lease
-	liveSessions, liveLeases                        int
-	tenants                                         map[string]*tenantUse
-	unleased, unlicensed                            int                     // sessions that never had a lease, in all tenants and in tenants without a license
-	pinned                                          map[uint32]*pinnedSeats // by pool slot
-	reclaimed                                       map[uint32]bool         // sessions not yet told that an operator killed a lease
-	fenceEnds                                       map[string]Time         // by tenant, including lifted fences
-	lastFenceEnd                                    Time
-	catalogs                                        map[string]*catalog // by tenant, for those that have pools
-	serials                                         map[vendorSerial]*License
-	queue                                           queueState
-	booking                                         bookingState
-	external                                        externalIndex
-	offers                                          int // leases granted from the queue but not yet accepted
+	sessionSlots, leaseSlots, chargeSlots, poolSlots table.Numbers
+	sessionByID                                      table.Index
+	chargeByShare                                    table.Index // shared groups of seats, by share key
+	handleIndex                                      table.Index
+	crowds                                           crowds // for users or hosts that have several groups of shared seats
+	poolsByFeature                                   map[featureKey][]uint32
+	paidFrom                                         map[featureKey][]uint32 // pools that cost license tokens or suite seats, by the name of the token or suite
+	poolStates                                       []poolState             // by pool slot
+	drawByHolder                                     table.Index             // suite seats in use, by their holder
+	drawOf                                           map[uint32]uint32       // maps each group of seats to the license tokens or suite seats that pay for it; never iterated
+	drawSlots                                        table.Numbers
+	dueLeases                                        table.DueByPool[Time]
+	dueSessions                                      table.Due[Time] // sessions without a lease
+	liveSessions, liveLeases                         int
+	tenants                                          map[string]*tenantUse
+	unleased, unlicensed                             int                     // sessions that never had a lease, in all tenants and in tenants without a license
+	pinned                                           map[uint32]*pinnedSeats // by pool slot
+	reclaimed                                        map[uint32]bool         // sessions not yet told that an operator killed a lease
+	fenceEnds                                        map[string]Time         // by tenant, including lifted fences
+	lastFenceEnd                                     Time
+	catalogs                                         map[string]*catalog // by tenant, for those that have pools
+	serials                                          map[vendorSerial]*License
+	queue                                            queueIndex
+	booking                                          bookingIndex
+	external                                         externalIndex
+	offers                                           int // leases granted from the queue but not yet accepted
 	// nextDate is the next date on which an entitlement of any tenant starts or ends, or 0 if there is none.
 	nextDate Date
 
@@ -113,99 +113,99 @@ func compareFeatures(x, y featureKey) int {
 
 // NewLedger returns an empty ledger at time 0 that uses the rules of the latest log version.
 func NewLedger() *Ledger {
-	b := &Ledger{gen: 1, spanUse: spanUse{at: map[Profile]uint32{}}}
-	b.LogVersion = LatestLogVersion
-	_ = b.reindex() // cannot fail on an empty ledger
-	return b
+	ld := &Ledger{gen: 1, spanUse: spanUse{at: map[Profile]uint32{}}}
+	ld.LogVersion = LatestLogVersion
+	_ = ld.reindex() // cannot fail on an empty ledger
+	return ld
 }
 
 // Now returns the cluster time of the last call to Advance.
-func (b *Ledger) Now() Time { return b.Header.Now }
+func (ld *Ledger) Now() Time { return ld.Header.Now }
 
 // Calendar returns the current date of the license calendar, which decides whether licenses are valid.
-func (b *Ledger) Calendar() Date { return b.Header.Calendar }
+func (ld *Ledger) Calendar() Date { return ld.Header.Calendar }
 
 // Apply executes one command. The index argument is the Raft index of the log entry that contains the command.
-func (b *Ledger) Apply(index uint64, cmd Command) Reply {
-	r := b.dispatch(index, cmd)
-	if len(b.toServe) > 0 || len(b.queue.changed) > 0 {
-		b.serveQueue(index)
+func (ld *Ledger) Apply(index uint64, cmd Command) Reply {
+	r := ld.dispatch(index, cmd)
+	if len(ld.toServe) > 0 || len(ld.queue.changed) > 0 {
+		ld.serveQueue(index)
 	}
-	b.settleReservations()
+	ld.settleReservations()
 	return r
 }
 
-func (b *Ledger) dispatch(index uint64, cmd Command) Reply {
+func (ld *Ledger) dispatch(index uint64, cmd Command) Reply {
 	switch c := cmd.(type) {
 	case Checkout:
-		return b.checkout(index, c)
+		return ld.checkout(index, c)
 	case Renew:
-		return b.renew(c)
+		return ld.renew(c)
 	case RenewMany:
-		return b.renewMany(c)
+		return ld.renewMany(c)
 	case RenewAt:
-		return b.renewAt(c)
+		return ld.renewAt(c)
 	case CheckIn:
-		return b.checkIn(c)
+		return ld.checkIn(c)
 	case Expire:
-		return b.expire(c)
+		return ld.expire(c)
 	case ExpireSession:
-		return b.expireSession(c)
+		return ld.expireSession(c)
 	case Kill:
-		return b.kill(c)
+		return ld.kill(c)
 	case InstallLicense:
-		return b.installLicense(c)
+		return ld.installLicense(c)
 	case RemoveLicense:
-		return b.removeLicense(c)
+		return ld.removeLicense(c)
 	case ApplyPolicy:
-		return b.applyPolicy(c)
+		return ld.applyPolicy(c)
 	case Fence:
-		return b.fence()
+		return ld.fence()
 	case LiftFence:
-		return b.liftFence(c)
+		return ld.liftFence(c)
 	case CancelWaiter:
-		return b.cancelWaiter(c)
+		return ld.cancelWaiter(c)
 	case Leave:
-		return b.leave(c)
+		return ld.leave(c)
 	case Dequeue:
-		return b.dequeue(c)
+		return ld.dequeue(c)
 	case MakeBooking:
-		return b.makeBooking(c)
+		return ld.makeBooking(c)
 	case HoldBooking:
-		return b.holdBooking(c)
+		return ld.holdBooking(c)
 	case CancelBooking:
-		return b.cancelBooking(c)
+		return ld.cancelBooking(c)
 	case ExpireBooking:
-		return b.expireBooking(c)
+		return ld.expireBooking(c)
 	case Tick:
-		b.acceptAgreedDate(c.Agreed)
+		ld.acceptAgreedDate(c.Agreed)
 		return Reply{}
 	case Borrow:
-		return b.borrow(index, c)
+		return ld.borrow(index, c)
 	case RenewBorrow:
-		return b.renewBorrow(c)
+		return ld.renewBorrow(c)
 	case ReturnEarly:
-		return b.returnEarly(c)
+		return ld.returnEarly(c)
 	case RevokeBorrow:
-		return b.revokeBorrow(c)
+		return ld.revokeBorrow(c)
 	case RotateBorrowKey:
-		return b.rotateBorrowKey(c)
+		return ld.rotateBorrowKey(c)
 	case SetNote:
-		return b.setNote(c)
+		return ld.setNote(c)
 	case TrustKey:
-		return b.trustKey(c)
+		return ld.trustKey(c)
 	case SetPrices:
-		return b.setPrices(c)
+		return ld.setPrices(c)
 	case ClaimMirror:
-		return b.claimMirror(index, c)
+		return ld.claimMirror(index, c)
 	case UpdateMirror:
-		return b.updateMirror(index, c)
+		return ld.updateMirror(index, c)
 	case RemoveMirror:
-		return b.removeMirror(c)
+		return ld.removeMirror(c)
 	case ReserveForMirror:
-		return b.reserveForMirror(c)
+		return ld.reserveForMirror(c)
 	case SetClusterKey:
-		b.offerClusterKey(c.Seed)
+		ld.offerClusterKey(c.Seed)
 		return Reply{}
 	}
 	return Reply{Refusal: refuse(Invalid, "unknown command %v", reflect.TypeOf(cmd))} // %T would make every command escape to the heap
@@ -213,21 +213,21 @@ func (b *Ledger) dispatch(index uint64, cmd Command) Reply {
 
 // Freeze returns an immutable view of the ledger in constant time. Table pages are copied when they are next
 // modified. Freeze may run concurrently with readers, but not with another call to Freeze.
-func (b *Ledger) Freeze() *View {
-	f := &View{b.tables}
-	b.gen++
+func (ld *Ledger) Freeze() *View {
+	f := &View{ld.tables}
+	ld.gen++
 	return f
 }
 
 // Counts returns the numbers of live sessions and leases.
-func (b *Ledger) Counts() (sessions, leases int) { return b.liveSessions, b.liveLeases }
+func (ld *Ledger) Counts() (sessions, leases int) { return ld.liveSessions, ld.liveLeases }
 
-func (b *Ledger) poolAt(slot uint32) uint32 { return b.groups.At(b.leases.At(slot).Group).Pool }
+func (ld *Ledger) poolAt(slot uint32) uint32 { return ld.charges.At(ld.leases.At(slot).Charge).Pool }
 
 // findLease returns the slot of the live lease with the given ID, or 0 if there is none.
-func (b *Ledger) findLease(id ID) uint32 {
+func (ld *Ledger) findLease(id ID) uint32 {
 	slot := uint32(id & maxSlot)
-	if l := b.leases.At(slot); id != 0 && l != nil && !l.free() && l.id(slot) == id {
+	if l := ld.leases.At(slot); id != 0 && l != nil && !l.free() && l.id(slot) == id {
 		return slot
 	}
 	return 0
@@ -252,19 +252,19 @@ const (
 )
 
 // reindex rebuilds everything that is derived from the tables. It fails if it finds a duplicate key.
-func (b *Ledger) reindex() error {
-	b.poolsByFeature, b.drawers = map[featureKey][]uint32{}, map[featureKey][]uint32{}
-	b.state, b.compiled, b.catalogs = nil, compiledPolicies{}, map[string]*catalog{}
-	b.dueLeases, b.dueSessions = table.DueByPool[Time]{}, table.Due[Time]{}
-	b.crowds = crowds{of: map[shareKey]*table.Due[Time]{}, seats: map[uint32]*table.Positions{}, jobs: map[shareKey]map[uint64]int{}}
-	b.liveSessions, b.liveLeases = 0, 0
-	b.tenants, b.unleased, b.unlicensed = map[string]*tenantUse{}, 0, 0
-	b.poolSlots, b.sessionSlots, b.leaseSlots, b.groupSlots = table.Numbers{}, table.Numbers{}, table.Numbers{}, table.Numbers{}
-	f := View{b.tables}
+func (ld *Ledger) reindex() error {
+	ld.poolsByFeature, ld.paidFrom = map[featureKey][]uint32{}, map[featureKey][]uint32{}
+	ld.poolStates, ld.compiled, ld.catalogs = nil, compiledPolicies{}, map[string]*catalog{}
+	ld.dueLeases, ld.dueSessions = table.DueByPool[Time]{}, table.Due[Time]{}
+	ld.crowds = crowds{of: map[shareKey]*table.Due[Time]{}, seats: map[uint32]*table.Positions{}, jobs: map[shareKey]map[uint64]int{}}
+	ld.liveSessions, ld.liveLeases = 0, 0
+	ld.tenants, ld.unleased, ld.unlicensed = map[string]*tenantUse{}, 0, 0
+	ld.poolSlots, ld.sessionSlots, ld.leaseSlots, ld.chargeSlots = table.Numbers{}, table.Numbers{}, table.Numbers{}, table.Numbers{}
+	f := View{ld.tables}
 	f.Pools(func(i uint32, p *PoolRecord) bool {
-		b.poolSlots.MarkTaken(i)
-		b.indexPool(i, p)
-		seats := &b.state[i].seats
+		ld.poolSlots.MarkTaken(i)
+		ld.indexPool(i, p)
+		seats := &ld.poolStates[i].seats
 		p.EachSeat(func(n uint32, s SeatRecord) bool {
 			if s.Group != 0 {
 				seats.MarkTaken(n)
@@ -273,92 +273,92 @@ func (b *Ledger) reindex() error {
 		})
 		return true
 	})
-	b.eachSession(func(i uint32, s *sessionRow) bool {
-		b.sessionSlots.MarkTaken(i)
+	ld.eachSession(func(i uint32, s *sessionRow) bool {
+		ld.sessionSlots.MarkTaken(i)
 		if s.Leases == 0 {
-			b.dueSessions.Push(i, b.sessionDue(i))
+			ld.dueSessions.Push(i, ld.sessionDue(i))
 		}
-		b.liveSessions += s.liveCount()
-		b.countSession(b.owner(i).tenant(), s.liveCount(), s.unleasedCount())
+		ld.liveSessions += s.liveCount()
+		ld.countSession(ld.owner(i).tenant(), s.liveCount(), s.unleasedCount())
 		return true
 	})
-	b.eachLease(func(i uint32, l *leaseRow) bool {
-		b.leaseSlots.MarkTaken(i)
-		b.liveLeases++
-		b.dueLeases.Push(b.poolAt(i), i, b.leaseDue(i))
+	ld.eachLease(func(i uint32, l *leaseRow) bool {
+		ld.leaseSlots.MarkTaken(i)
+		ld.liveLeases++
+		ld.dueLeases.Push(ld.poolAt(i), i, ld.leaseDue(i))
 		return true
 	})
-	b.eachGroup(func(i uint32, _ *groupRow) bool {
-		b.groupSlots.MarkTaken(i)
+	ld.eachCharge(func(i uint32, _ *chargeRow) bool {
+		ld.chargeSlots.MarkTaken(i)
 		return true
 	})
-	err := b.indexKeys()
-	b.indexSerials()
-	b.indexProfiles()
-	b.indexDraws()
-	b.indexPins()
-	b.indexFences()
-	b.indexReclaimed()
-	b.reindexQueue()
-	b.reindexBookings()
-	b.reindexExternal()
-	toServe := b.toServe // rebuilding the indexes must not cause waiting requests to be retried
-	b.recount()
-	b.compilePolicies()
-	b.rebuildWaitlists() // the policy's overdraft affects which pools a request can wait for
-	b.toServe = toServe
+	err := ld.indexKeys()
+	ld.indexSerials()
+	ld.indexProfiles()
+	ld.indexDraws()
+	ld.indexPins()
+	ld.indexFences()
+	ld.indexReclaimed()
+	ld.reindexQueue()
+	ld.reindexBookings()
+	ld.reindexExternal()
+	toServe := ld.toServe // rebuilding the indexes must not cause waiting requests to be retried
+	ld.recount()
+	ld.compilePolicies()
+	ld.rebuildWaitlists() // the policy's overdraft affects which pools a request can wait for
+	ld.toServe = toServe
 	return err
 }
 
-func (b *Ledger) indexKeys() error {
-	b.sessionByID, b.groupByShare = table.NewIndex(), table.NewIndex()
+func (ld *Ledger) indexKeys() error {
+	ld.sessionByID, ld.chargeByShare = table.NewIndex(), table.NewIndex()
 	sessions := func(yield func(slot uint32) bool) {
-		b.eachSession(func(i uint32, _ *sessionRow) bool { return yield(i) })
+		ld.eachSession(func(i uint32, _ *sessionRow) bool { return yield(i) })
 	}
-	if duplicates := b.sessionByID.Fill(sessions, b.sessionHash, func(x, y uint32) bool { return b.sessions.At(x).ID == b.sessions.At(y).ID }); len(duplicates) > 0 {
-		return fmt.Errorf("duplicate session %s", b.sessions.At(duplicates[0]).ID)
+	if duplicates := ld.sessionByID.Fill(sessions, ld.sessionHash, func(x, y uint32) bool { return ld.sessions.At(x).ID == ld.sessions.At(y).ID }); len(duplicates) > 0 {
+		return fmt.Errorf("duplicate session %s", ld.sessions.At(duplicates[0]).ID)
 	}
 	shared := func(yield func(slot uint32) bool) {
-		b.eachGroup(func(i uint32, g *groupRow) bool { return !g.Shared || b.sharedByDraw(g.Pool) || yield(i) })
+		ld.eachCharge(func(i uint32, g *chargeRow) bool { return !g.Shared || ld.sharedByDraw(g.Pool) || yield(i) })
 	}
-	duplicates := b.groupByShare.Fill(shared, b.groupHash, func(x, y uint32) bool { return b.shareKeyAt(x) == b.shareKeyAt(y) })
-	if len(duplicates) > 0 && !b.corrects(nextSeat) {
+	duplicates := ld.chargeByShare.Fill(shared, ld.chargeHash, func(x, y uint32) bool { return ld.shareKeyAt(x) == ld.shareKeyAt(y) })
+	if len(duplicates) > 0 && !ld.corrects(nextSeat) {
 		return fmt.Errorf("seat allocation %d has the same share key as another seat allocation", duplicates[0])
 	}
 	for _, duplicate := range duplicates {
-		b.addGroup(b.shareKeyAt(duplicate), seatGroup(duplicate))
+		ld.addGroup(ld.shareKeyAt(duplicate), seatGroup(duplicate))
 	}
-	b.countAllJobGroups()
-	return b.indexHandles()
+	ld.countAllJobGroups()
+	return ld.indexHandles()
 }
 
 // indexPool adds a pool to the indexes by tenant and by feature. A feature's pools are sorted by version,
 // lowest first.
-func (b *Ledger) indexPool(i uint32, p *PoolRecord) {
-	for int(i) >= len(b.state) {
-		b.state = append(b.state, poolState{})
+func (ld *Ledger) indexPool(i uint32, p *PoolRecord) {
+	for int(i) >= len(ld.poolStates) {
+		ld.poolStates = append(ld.poolStates, poolState{})
 	}
-	b.state[i] = poolState{}
-	b.countPool(p.Tenant, 1)
-	if b.catalogs[p.Tenant] == nil {
-		b.catalogs[p.Tenant] = &catalog{}
+	ld.poolStates[i] = poolState{}
+	ld.countPool(p.Tenant, 1)
+	if ld.catalogs[p.Tenant] == nil {
+		ld.catalogs[p.Tenant] = &catalog{}
 	}
-	c := b.catalogs[p.Tenant]
+	c := ld.catalogs[p.Tenant]
 	at, _ := slices.BinarySearch(c.pools, i)
 	c.pools = slices.Insert(c.pools, at, i)
 	k := p.feature()
-	list := b.poolsByFeature[k]
-	if b.corrects(suitePoolsSortLast) {
-		at, _ := b.searchPools(list, &p.PoolKey)
+	list := ld.poolsByFeature[k]
+	if ld.corrects(suitePoolsSortLast) {
+		at, _ := ld.searchPools(list, &p.PoolKey)
 		list = slices.Insert(list, at, i)
 	} else {
 		list = append(list, i)
-		slices.SortFunc(list, func(x, y uint32) int { return b.pools.At(x).compareWithoutSuite(&b.pools.At(y).PoolKey) })
+		slices.SortFunc(list, func(x, y uint32) int { return ld.pools.At(x).compareWithoutSuite(&ld.pools.At(y).PoolKey) })
 	}
-	b.poolsByFeature[k] = list
+	ld.poolsByFeature[k] = list
 	if p.Draw.Of != "" {
 		k := featureKey{p.Tenant, p.Draw.Of}
-		at, _ := slices.BinarySearch(b.drawers[k], i)
-		b.drawers[k] = slices.Insert(b.drawers[k], at, i)
+		at, _ := slices.BinarySearch(ld.paidFrom[k], i)
+		ld.paidFrom[k] = slices.Insert(ld.paidFrom[k], at, i)
 	}
 }

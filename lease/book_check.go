@@ -8,34 +8,34 @@ import (
 // Check verifies that the ledger is consistent and that a snapshot of it would load. It returns the first problem that
 // it finds. Check scans the whole ledger, so only tests and the simulator run it after each command. A node checks its
 // ledger after restoring a snapshot.
-func (b *Ledger) Check() error {
-	l := Loader{b: b}
+func (ld *Ledger) Check() error {
+	l := Loader{ledger: ld}
 	if l.checkRecords(); l.err != nil {
 		return l.err
 	}
-	if err := b.checkIndexes(); err != nil {
+	if err := ld.checkIndexes(); err != nil {
 		return err
 	}
-	return b.checkRules()
+	return ld.checkRules()
 }
 
 // checkIndexes verifies that every session, lease and shared group of seats is indexed. The check is unnecessary right
 // after the indexes have been rebuilt.
-func (b *Ledger) checkIndexes() (err error) {
-	b.eachSession(func(i uint32, s *sessionRow) bool {
-		if b.findSession(s.ID) != i {
+func (ld *Ledger) checkIndexes() (err error) {
+	ld.eachSession(func(i uint32, s *sessionRow) bool {
+		if ld.findSession(s.ID) != i {
 			err = fmt.Errorf("session %s cannot be found", s.ID)
 		}
 		return err == nil
 	})
-	b.eachLease(func(i uint32, _ *leaseRow) bool {
-		if err == nil && b.leaseNamed(b.handleOf(i)) != i {
+	ld.eachLease(func(i uint32, _ *leaseRow) bool {
+		if err == nil && ld.leaseByHandle(ld.handleOf(i)) != i {
 			err = fmt.Errorf("lease %d cannot be found by its handle", i)
 		}
 		return err == nil
 	})
-	b.eachGroup(func(i uint32, g *groupRow) bool {
-		if g.Shared && !b.sharedByDraw(g.Pool) && err == nil && !b.groupIndexed(b.shareKeyAt(i), seatGroup(i)) {
+	ld.eachCharge(func(i uint32, g *chargeRow) bool {
+		if g.Shared && !ld.sharedByDraw(g.Pool) && err == nil && !ld.groupIndexed(ld.shareKeyAt(i), seatGroup(i)) {
 			err = fmt.Errorf("seat allocation %d is missing from the index of shared seats", i)
 		}
 		return err == nil
@@ -43,8 +43,8 @@ func (b *Ledger) checkIndexes() (err error) {
 	return err
 }
 
-func (b *Ledger) checkRules() error {
-	for _, check := range []func() error{b.checkLeases, b.checkGroups, b.checkPools, b.checkHeldBack, b.checkSessions, b.checkPins, b.checkDraws, b.checkPinned, b.checkQueue, b.checkBookings, b.checkExternal, b.checkPolicies, b.checkTenants} {
+func (ld *Ledger) checkRules() error {
+	for _, check := range []func() error{ld.checkLeases, ld.checkCharges, ld.checkPools, ld.checkHeldBack, ld.checkSessions, ld.checkPins, ld.checkDraws, ld.checkPinned, ld.checkQueue, ld.checkBookings, ld.checkExternal, ld.checkPolicies, ld.checkTenants} {
 		if err := check(); err != nil {
 			return err
 		}
@@ -52,107 +52,107 @@ func (b *Ledger) checkRules() error {
 	return nil
 }
 
-func (b *Ledger) checkLeases() (err error) {
+func (ld *Ledger) checkLeases() (err error) {
 	live := 0
-	b.leases.All(func(i uint32, l *leaseRow) bool {
+	ld.leases.All(func(i uint32, l *leaseRow) bool {
 		if l.free() {
 			return true
 		}
 		live++
 		id := l.id(i)
-		s, g := b.sessions.At(l.Session), b.groups.At(l.Group)
+		s, g := ld.sessions.At(l.Session), ld.charges.At(l.Charge)
 		switch {
-		case uint64(id>>slotBits) > b.Grants:
+		case uint64(id>>slotBits) > ld.Grants:
 			err = fmt.Errorf("lease %d has an ID that has not been issued yet", id)
 		case s == nil || s.ID.IsZero():
 			err = fmt.Errorf("lease %d has no live session", id)
 		case g == nil || g.Pool == 0:
 			err = fmt.Errorf("lease %d has no seat allocation", id)
-		case l.Count < 1 || int(l.Count) > len(b.seats(l.Group)):
-			err = fmt.Errorf("lease %d has a count of %d, but its seat allocation has a size of %d", id, l.Count, len(b.seats(l.Group)))
-		case l.Token > b.High || l.Granted > b.Now():
+		case l.Count < 1 || int(l.Count) > len(ld.seats(l.Charge)):
+			err = fmt.Errorf("lease %d has a count of %d, but its seat allocation has a size of %d", id, l.Count, len(ld.seats(l.Charge)))
+		case l.Token > ld.High || l.Granted > ld.Now():
 			err = fmt.Errorf("lease %d has a fencing token or grant time in the future", id)
 		default:
-			if key, ok := b.dueLeases.KeyOf(g.Pool, i); !ok || key > b.leaseDue(i) {
+			if key, ok := ld.dueLeases.KeyOf(g.Pool, i); !ok || key > ld.leaseDue(i) {
 				err = fmt.Errorf("lease %d is missing from the expiry index, or is indexed too late", id)
 			}
 		}
 		return err == nil
 	})
-	if err == nil && (live != b.liveLeases || live != b.dueLeases.Len()) {
-		err = fmt.Errorf("lease counts differ: %d in the table, %d in the counter, %d in the expiry index", live, b.liveLeases, b.dueLeases.Len())
+	if err == nil && (live != ld.liveLeases || live != ld.dueLeases.Len()) {
+		err = fmt.Errorf("lease counts differ: %d in the table, %d in the counter, %d in the expiry index", live, ld.liveLeases, ld.dueLeases.Len())
 	}
 	return err
 }
 
-func (b *Ledger) checkGroups() (err error) {
+func (ld *Ledger) checkCharges() (err error) {
 	members := 0
-	b.groups.All(func(i uint32, g *groupRow) bool {
+	ld.charges.All(func(i uint32, g *chargeRow) bool {
 		if g.Pool == 0 {
 			return true
 		}
-		p := b.pools.At(g.Pool)
-		if p == nil || p.Feature == "" || len(b.members(i)) == 0 || len(b.members(i)) > maxMembers {
+		p := ld.pools.At(g.Pool)
+		if p == nil || p.Feature == "" || len(ld.members(i)) == 0 || len(ld.members(i)) > maxMembers {
 			err = fmt.Errorf("seat allocation %d has no pool or no lease", i)
 			return false
 		}
-		sharers := len(b.sharers(nil, seatGroup(i)))
-		if !g.Shared && len(b.members(i)) > 1 || g.Shared && sharers > p.Share.MaxSessions || len(b.members(i)) > sharers+1 {
-			err = fmt.Errorf("feature %s: a seat allocation is shared too widely (sessions: %d, limit: %d, leases: %d)", p.Feature, sharers, p.Share.MaxSessions, len(b.members(i)))
+		sharers := len(ld.sharers(nil, seatGroup(i)))
+		if !g.Shared && len(ld.members(i)) > 1 || g.Shared && sharers > p.Share.MaxSessions || len(ld.members(i)) > sharers+1 {
+			err = fmt.Errorf("feature %s: a seat allocation is shared too widely (sessions: %d, limit: %d, leases: %d)", p.Feature, sharers, p.Share.MaxSessions, len(ld.members(i)))
 			return false
 		}
 		most := uint32(0)
 		var key shareKey
-		members += len(b.members(i))
-		for n, m := range b.members(i) {
-			l := b.leases.At(m)
-			if l == nil || l.free() || l.Group != i || slices.Contains(b.members(i)[:n], m) {
+		members += len(ld.members(i))
+		for n, m := range ld.members(i) {
+			l := ld.leases.At(m)
+			if l == nil || l.free() || l.Charge != i || slices.Contains(ld.members(i)[:n], m) {
 				err = fmt.Errorf("seat allocation %d lists lease %d, which does not belong to it", i, m)
 				return false
 			}
 			most = max(most, l.Count)
-			if len(b.members(i)) == 1 {
+			if len(ld.members(i)) == 1 {
 				break // with only one lease, there are no users or hosts to compare
 			}
-			k := b.shareKeyOfLease(g.Pool, m)
+			k := ld.shareKeyOfLease(g.Pool, m)
 			if n > 0 && k != key {
 				err = fmt.Errorf("seat allocation %d is shared by different users or hosts", i)
 				return false
 			}
 			key = k
 		}
-		if int(most) != len(b.seats(i)) {
-			err = fmt.Errorf("seat allocation %d has a size of %d, but its largest lease has a count of %d", i, len(b.seats(i)), most)
+		if int(most) != len(ld.seats(i)) {
+			err = fmt.Errorf("seat allocation %d has a size of %d, but its largest lease has a count of %d", i, len(ld.seats(i)), most)
 		}
-		for _, n := range b.seats(i) {
+		for _, n := range ld.seats(i) {
 			if seat := p.Seats.At(n); seat == nil || seat.Group != i {
 				err = fmt.Errorf("feature %s: seat %d does not point to the seat allocation that holds it", p.Feature, n)
 			}
 		}
 		return err == nil
 	})
-	if err == nil && members != b.liveLeases {
-		err = fmt.Errorf("the seats in use belong to %d leases, but %d leases exist", members, b.liveLeases)
+	if err == nil && members != ld.liveLeases {
+		err = fmt.Errorf("the seats in use belong to %d leases, but %d leases exist", members, ld.liveLeases)
 	}
 	return err
 }
 
-func (b *Ledger) checkPools() (err error) {
+func (ld *Ledger) checkPools() (err error) {
 	charges := map[uint32]int{}
-	b.eachGroup(func(i uint32, g *groupRow) bool {
-		charges[g.Pool] += len(b.seats(i))
+	ld.eachCharge(func(i uint32, g *chargeRow) bool {
+		charges[g.Pool] += len(ld.seats(i))
 		return true
 	})
-	b.eachDraw(func(_ uint32, d *DrawRecord) bool {
+	ld.eachDraw(func(_ uint32, d *DrawRecord) bool {
 		charges[d.Pool] += len(d.Seats)
 		return true
 	})
 	leases := map[uint32]uint64{}
-	b.eachLease(func(_ uint32, l *leaseRow) bool {
-		leases[b.groups.At(l.Group).Pool]++
+	ld.eachLease(func(_ uint32, l *leaseRow) bool {
+		leases[ld.charges.At(l.Charge).Pool]++
 		return true
 	})
-	b.pools.All(func(i uint32, p *PoolRecord) bool {
+	ld.pools.All(func(i uint32, p *PoolRecord) bool {
 		if p.Feature == "" {
 			return true
 		}
@@ -161,7 +161,7 @@ func (b *Ledger) checkPools() (err error) {
 			if s.Group != 0 {
 				taken++
 			}
-			if s.Last > b.High {
+			if s.Last > ld.High {
 				err = fmt.Errorf("feature %s: seat %d has a fencing token that has not been issued yet", p.Feature, n)
 			}
 			return true
@@ -177,26 +177,26 @@ func (b *Ledger) checkPools() (err error) {
 	return err
 }
 
-func (b *Ledger) checkSessions() (err error) {
+func (ld *Ledger) checkSessions() (err error) {
 	total := 0
-	b.sessions.All(func(i uint32, s *sessionRow) bool {
+	ld.sessions.All(func(i uint32, s *sessionRow) bool {
 		if s.ID.IsZero() {
 			return true
 		}
 		pools := map[uint32]ID{} // stays empty if the session has only one lease
 		n, last := 0, uint32(0)
-		for slot := s.First; slot != 0 && n <= int(s.Leases); slot = b.leases.At(slot).next() {
-			l := b.leases.At(slot)
+		for slot := s.First; slot != 0 && n <= int(s.Leases); slot = ld.leases.At(slot).next() {
+			l := ld.leases.At(slot)
 			if l == nil || l.Session != i || l.Prev != last {
 				err = fmt.Errorf("session %s: its list of leases is broken at slot %d", s.ID, slot)
 				return false
 			}
-			pool := b.groups.At(l.Group).Pool
-			if other, twice := pools[pool]; twice && b.stillHeld(slot) {
+			pool := ld.charges.At(l.Charge).Pool
+			if other, twice := pools[pool]; twice && ld.stillHeld(slot) {
 				err = fmt.Errorf("session %s holds leases %d and %d for one feature", s.ID, other, l.id(slot))
 				return false
 			}
-			if s.Leases > 1 && b.stillHeld(slot) {
+			if s.Leases > 1 && ld.stillHeld(slot) {
 				pools[pool] = l.id(slot)
 			}
 			n, last = n+1, slot
@@ -207,8 +207,8 @@ func (b *Ledger) checkSessions() (err error) {
 		total += n
 		return err == nil
 	})
-	if err == nil && total != b.liveLeases {
-		err = fmt.Errorf("the sessions hold %d leases, but %d leases exist", total, b.liveLeases)
+	if err == nil && total != ld.liveLeases {
+		err = fmt.Errorf("the sessions hold %d leases, but %d leases exist", total, ld.liveLeases)
 	}
 	return err
 }

@@ -14,7 +14,7 @@ func TestRowsFillTheirPages(t *testing.T) {
 		row   any
 		bytes uintptr
 	}{
-		{sessionRow{}, 96}, {leaseRow{}, 48}, {groupRow{}, 16}, {SeatRecord{}, 16},
+		{sessionRow{}, 96}, {leaseRow{}, 48}, {chargeRow{}, 16}, {SeatRecord{}, 16},
 	} {
 		typ := reflect.TypeOf(x.row)
 		if typ.Size() != x.bytes {
@@ -33,23 +33,23 @@ func TestRowsFillTheirPages(t *testing.T) {
 
 // A flood of equal refusals costs each session a pointer.
 func TestEqualRefusalsAreKeptOnce(t *testing.T) {
-	b := NewLedger()
+	ld := NewLedger()
 	for i := range byte(10) {
 		c := Checkout{Session: SessionRef{ID: SessionID{1, i}, Seq: 1}, Items: []Item{{Feature: "cad", Count: 1}}}
-		if r := b.Apply(1, c); r.Refusal == nil {
+		if r := ld.Apply(1, c); r.Refusal == nil {
 			t.Fatal("granted")
 		}
 	}
-	if *b.extras.At(1) != *b.extras.At(10) || *b.extras.At(1) == nil {
+	if *ld.extras.At(1) != *ld.extras.At(10) || *ld.extras.At(1) == nil {
 		t.Error("the refusals stand apart")
 	}
-	b.Apply(2, Checkout{Session: SessionRef{ID: SessionID{1, 3}, Seq: 2}, Items: []Item{{Feature: "cam", Count: 1}}})
+	ld.Apply(2, Checkout{Session: SessionRef{ID: SessionID{1, 3}, Seq: 2}, Items: []Item{{Feature: "cam", Count: 1}}})
 	for i := range byte(10) {
 		want := "no license of tenant default has the feature cad"
 		if i == 3 {
 			want = "no license of tenant default has the feature cam"
 		}
-		if got := b.lastResult(b.findSession(SessionID{1, i})).Refusal; got == nil || got.Message != want {
+		if got := ld.lastResult(ld.findSession(SessionID{1, i})).Refusal; got == nil || got.Message != want {
 			t.Errorf("session %d remembers %+v", i, got)
 		}
 	}
@@ -91,15 +91,15 @@ func TestNothingDependsOnPlacesInTheIndex(t *testing.T) {
 		}
 		var first Reply
 		var happened []Event
-		for i, b := range ledgers {
-			b.Advance(now, 1)
-			reply := b.Apply(uint64(step+1), cmd)
+		for i, ld := range ledgers {
+			ld.Advance(now, 1)
+			reply := ld.Apply(uint64(step+1), cmd)
 			if i == 0 {
 				first = reply
 			} else if !reflect.DeepEqual(reply, first) {
 				t.Fatalf("step %d, %#v: %+v and %+v", step, cmd, first, reply)
 			}
-			if events := b.TakeEvents(); i == 0 {
+			if events := ld.TakeEvents(); i == 0 {
 				happened = events
 			} else if !reflect.DeepEqual(events, happened) {
 				t.Fatalf("step %d: other events", step)
@@ -112,15 +112,15 @@ func TestNothingDependsOnPlacesInTheIndex(t *testing.T) {
 	if ledgers[0].sessionByID.Len() <= 256 { // one table of the index would hold them
 		t.Error("too few sessions to be placed differently")
 	}
-	for _, b := range ledgers[1:] {
-		if !reflect.DeepEqual(recordsOf(b), recordsOf(ledgers[0])) {
+	for _, ld := range ledgers[1:] {
+		if !reflect.DeepEqual(recordsOf(ld), recordsOf(ledgers[0])) {
 			t.Error("other records")
 		}
 	}
 }
 
-func recordsOf(b *Ledger) (out []any) {
-	f := b.Freeze()
+func recordsOf(ld *Ledger) (out []any) {
+	f := ld.Freeze()
 	f.Sessions(func(i uint32, r *SessionRecord) bool { out = append(out, i, *r); return true })
 	f.Charges(func(i uint32, r *ChargeRecord) bool { out = append(out, i, *r); return true })
 	f.Leases(func(i uint32, r *LeaseRecord) bool { out = append(out, i, *r); return true })

@@ -5,73 +5,73 @@ import "fmt"
 // Loader builds a Ledger from the records of a snapshot. A Loader remembers the first invalid record, and Finish reports
 // it as an error.
 type Loader struct {
-	b   *Ledger
-	err error
+	ledger *Ledger
+	err    error
 }
 
 // NewLoader returns a Loader for a new Ledger.
 func NewLoader(h Header) *Loader {
-	b := NewLedger()
-	b.Header = h
-	return &Loader{b: b}
+	ld := NewLedger()
+	ld.Header = h
+	return &Loader{ledger: ld}
 }
 
 // License adds an installed license. Licenses must be added in sorted order.
-func (l *Loader) License(x *License) { l.b.licenses = append(l.b.licenses, x) }
+func (l *Loader) License(x *License) { l.ledger.licenses = append(l.ledger.licenses, x) }
 
 // Session adds a session at the given slot.
 func (l *Loader) Session(slot uint32, r SessionRecord) {
-	l.fresh("session", slot, !r.ID.IsZero(), l.b.sessions.Edit(l.b.gen, slot).ID.IsZero())
+	l.fresh("session", slot, !r.ID.IsZero(), l.ledger.sessions.Edit(l.ledger.gen, slot).ID.IsZero())
 	if r.Leases > MaxLeasesPerSession {
 		l.fail("session %d has %d leases", slot, r.Leases)
 	}
 	if l.err == nil {
-		l.b.putSession(slot, &r)
+		l.ledger.putSession(slot, &r)
 	}
 }
 
 // Lease adds a lease at the given slot.
 func (l *Loader) Lease(slot uint32, r LeaseRecord) {
-	to := l.b.leases.Edit(l.b.gen, slot)
+	to := l.ledger.leases.Edit(l.ledger.gen, slot)
 	l.fresh("lease", slot, r.ID>>slotBits != 0, to.free())
 	if uint32(r.ID&maxSlot) != slot || r.Next > maxSlot {
 		l.fail("lease %d is stored in the wrong slot (%d)", r.ID, slot)
 	}
 	*to = rowOfLease(&r)
 	if r.Handle != 0 {
-		*l.b.handles.Edit(l.b.gen, slot) = r.Handle
+		*l.ledger.handles.Edit(l.ledger.gen, slot) = r.Handle
 	}
 	l.profile(slot, r.Profile)
-	l.b.setRequestedVersion(slot, r.RequestedVersion)
-	l.b.setRequestedWait(slot, r.RequestedWait)
+	l.ledger.setRequestedVersion(slot, r.RequestedVersion)
+	l.ledger.setRequestedWait(slot, r.RequestedWait)
 }
 
 // Charge adds a group of seats in use at the given slot.
 func (l *Loader) Charge(slot uint32, r ChargeRecord) {
-	l.fresh("seat allocation", slot, r.Pool != 0, l.b.groups.Edit(l.b.gen, slot).Pool == 0)
+	l.fresh("seat allocation", slot, r.Pool != 0, l.ledger.charges.Edit(l.ledger.gen, slot).Pool == 0)
 	if r.N > maxMembers {
 		l.fail("seat allocation %d has too many leases (%d)", slot, r.N)
 		return
 	}
 	if l.err == nil {
-		l.b.putGroup(slot, &r)
+		l.ledger.putCharge(slot, &r)
 	}
 }
 
 // Pool adds a pool at the given slot. Call Seat afterward to add its seats.
 func (l *Loader) Pool(slot uint32, r PoolRecord) {
-	to := l.b.pools.Edit(l.b.gen, slot)
+	to := l.ledger.pools.Edit(l.ledger.gen, slot)
 	l.fresh("pool", slot, r.Feature != "", to.Feature == "")
 	*to = r
 }
 
 // Seat adds a seat to a pool that was added earlier.
 func (l *Loader) Seat(pool, number uint32, s SeatRecord) {
-	if p := l.b.pools.At(pool); p == nil || p.Feature == "" {
+	if p := l.ledger.pools.At(pool); p == nil || p.Feature == "" {
 		l.fail("seat %d belongs to no pool", number)
 		return
 	}
-	*l.b.pools.Edit(l.b.gen, pool).Seats.Edit(l.b.gen, number) = s
+	*l.ledger.pools.Edit(l.ledger.gen, pool).Seats.Edit(l.ledger.gen, number) = s
 }
 
 // Finish builds the indexes and returns the Ledger. Finish fails if the records are inconsistent or break a licensing
@@ -80,17 +80,17 @@ func (l *Loader) Finish() (*Ledger, error) {
 	if l.checkRecords(); l.err != nil {
 		return nil, l.err
 	}
-	if err := l.b.reindex(); err != nil {
+	if err := l.ledger.reindex(); err != nil {
 		return nil, err
 	}
-	if err := l.b.checkRules(); err != nil {
+	if err := l.ledger.checkRules(); err != nil {
 		return nil, err
 	}
-	return l.b, nil
+	return l.ledger, nil
 }
 
 func (l *Loader) checkRecords() {
-	for _, check := range []func(){l.checkPools, l.checkSessions, l.checkGroups, l.checkLeases, l.checkLicenses, l.checkDraws, l.checkQueue, l.checkBookings, l.checkExternal} {
+	for _, check := range []func(){l.checkPools, l.checkSessions, l.checkCharges, l.checkLeases, l.checkLicenses, l.checkDraws, l.checkQueue, l.checkBookings, l.checkExternal} {
 		if l.err == nil {
 			check()
 		}
@@ -113,7 +113,7 @@ func (l *Loader) fresh(what string, slot uint32, used, free bool) {
 // safely follow the references.
 
 func (l *Loader) checkPools() {
-	(&View{l.b.tables}).Pools(func(i uint32, p *PoolRecord) bool {
+	(&View{l.ledger.tables}).Pools(func(i uint32, p *PoolRecord) bool {
 		life, grace, share := p.Profile.Lifespan, p.Profile.Grace, p.Share.MaxSessions
 		if life < MinTTL || life > MaxTTL || grace < 0 || grace > MaxGrace || p.Share.By != 0 && (share < 1 || share > MaxShareSessions || p.Share.Total < 0) || !p.Draw.possible() {
 			l.fail("pool %d has an invalid profile or share rule", i)
@@ -123,9 +123,9 @@ func (l *Loader) checkPools() {
 }
 
 func (l *Loader) checkSessions() {
-	l.b.eachSession(func(i uint32, s *sessionRow) bool {
-		span, extra := l.b.spanOf(s), l.b.extra(i)
-		if span.Lifespan < 0 || span.Lifespan > MaxTTL || span.Grace < 0 || span.Grace > MaxGrace || s.Renewed < 0 || s.Renewed > l.b.Now() ||
+	l.ledger.eachSession(func(i uint32, s *sessionRow) bool {
+		span, extra := l.ledger.spanOf(s), l.ledger.extra(i)
+		if span.Lifespan < 0 || span.Lifespan > MaxTTL || span.Grace < 0 || span.Grace > MaxGrace || s.Renewed < 0 || s.Renewed > l.ledger.Now() ||
 			extra.told < 0 || extra.told > len(extra.lost) || extra.done != nil && extra.done.Kind > DoneCheckIn {
 			l.fail("session %d is in an invalid state", i)
 		}
@@ -133,15 +133,15 @@ func (l *Loader) checkSessions() {
 	})
 }
 
-func (l *Loader) checkGroups() {
-	l.b.eachGroup(func(i uint32, g *groupRow) bool {
-		members := l.b.members(i)
-		if p := l.b.pools.At(g.Pool); p == nil || p.Feature == "" || len(members) < 1 || len(members) > maxMembers {
+func (l *Loader) checkCharges() {
+	l.ledger.eachCharge(func(i uint32, g *chargeRow) bool {
+		members := l.ledger.members(i)
+		if p := l.ledger.pools.At(g.Pool); p == nil || p.Feature == "" || len(members) < 1 || len(members) > maxMembers {
 			l.fail("seat allocation %d has no pool or no lease", i)
 			return false
 		}
 		for _, m := range members {
-			if x := l.b.leases.At(m); x == nil || x.free() || x.Group != i {
+			if x := l.ledger.leases.At(m); x == nil || x.free() || x.Charge != i {
 				l.fail("seat allocation %d lists lease %d, which does not belong to it", i, m)
 			}
 		}
@@ -150,18 +150,18 @@ func (l *Loader) checkGroups() {
 }
 
 func (l *Loader) checkLeases() {
-	l.b.eachLease(func(i uint32, x *leaseRow) bool {
-		s, g := l.b.sessions.At(x.Session), l.b.groups.At(x.Group)
+	l.ledger.eachLease(func(i uint32, x *leaseRow) bool {
+		s, g := l.ledger.sessions.At(x.Session), l.ledger.charges.At(x.Charge)
 		if s == nil || s.ID.IsZero() || g == nil || g.Pool == 0 {
 			l.fail("lease %d has no session or no seat allocation", i)
 			return false
 		}
 		for _, n := range [...]uint32{x.next(), x.Prev} {
-			if y := l.b.leases.At(n); n != 0 && (y == nil || y.free()) {
+			if y := l.ledger.leases.At(n); n != 0 && (y == nil || y.free()) {
 				l.fail("lease %d links to lease slot %d, which is empty", i, n)
 			}
 		}
-		if h := l.b.handles.At(i); (h != nil && *h != 0) != l.b.corrects(handleSequence) {
+		if h := l.ledger.handles.At(i); (h != nil && *h != 0) != l.ledger.corrects(handleSequence) {
 			l.fail("lease %d must have a handle from log version 2 on, and none before", i)
 		}
 		return l.err == nil
@@ -171,15 +171,15 @@ func (l *Loader) checkLeases() {
 // checkLicenses verifies that the licenses are sorted and that every entitlement has a pool.
 func (l *Loader) checkLicenses() {
 	pools := map[PoolKey]bool{}
-	(&View{l.b.tables}).Pools(func(i uint32, p *PoolRecord) bool {
+	(&View{l.ledger.tables}).Pools(func(i uint32, p *PoolRecord) bool {
 		if pools[p.PoolKey] {
 			l.fail("pool %d has the same key as another pool", i)
 		}
 		pools[p.PoolKey] = true
 		return l.err == nil
 	})
-	for n, x := range l.b.licenses {
-		if n > 0 && compareLicenses(l.b.licenses[n-1], x) >= 0 {
+	for n, x := range l.ledger.licenses {
+		if n > 0 && compareLicenses(l.ledger.licenses[n-1], x) >= 0 {
 			l.fail("license %q is out of order", x.ID)
 		}
 		x.eachLine(func(e *Entitlement, _ string) {

@@ -8,18 +8,18 @@ import (
 
 // What can be there only once is not loaded twice: the second would hold seats that nobody finds.
 func TestWhatIsThereTwiceIsNotLoaded(t *testing.T) {
-	b := NewLedger()
-	if err := b.SetLogVersion(1); err != nil { // from 2 on one principal may share several charges
+	ld := NewLedger()
+	if err := ld.SetLogVersion(1); err != nil { // from 2 on one principal may share several charges
 		t.Fatal(err)
 	}
-	b.Apply(1, InstallLicense{Licence: License{ID: "L", Vendor: "v", Tenant: "default", Entitlements: []Entitlement{
+	ld.Apply(1, InstallLicense{Licence: License{ID: "L", Vendor: "v", Tenant: "default", Entitlements: []Entitlement{
 		{Feature: "cad", Version: "1", Count: 2, Serial: "1", Profile: DefaultProfile, Share: DefaultShareRule}}}})
 	for i, user := range []string{"ann", "bob"} {
-		if r := b.Apply(uint64(i+2), Checkout{Session: one(i + 1), Principal: Principal{User: user, Host: "ws1"}, Items: []Item{{Feature: "cad", Count: 1}}}); r.Refusal != nil {
+		if r := ld.Apply(uint64(i+2), Checkout{Session: one(i + 1), Principal: Principal{User: user, Host: "ws1"}, Items: []Item{{Feature: "cad", Count: 1}}}); r.Refusal != nil {
 			t.Fatal(r.Refusal)
 		}
 	}
-	check(t, b)
+	check(t, ld)
 	for _, c := range []struct {
 		name   string
 		damage func(first, second *SessionRecord)
@@ -29,7 +29,7 @@ func TestWhatIsThereTwiceIsNotLoaded(t *testing.T) {
 		{"a session", func(first, second *SessionRecord) { second.ID = first.ID }, "duplicate session"},
 		{"a charge", func(first, second *SessionRecord) { second.Principal = first.Principal }, "has the same share key as another seat allocation"},
 	} {
-		f, load := b.Freeze(), NewLoader(b.Header)
+		f, load := ld.Freeze(), NewLoader(ld.Header)
 		for _, x := range f.Licenses() {
 			load.License(x)
 		}
@@ -55,7 +55,7 @@ func TestWhatIsThereTwiceIsNotLoaded(t *testing.T) {
 // A session that loses one lease after another shares what it remembers with the views that were
 // frozen meanwhile; each keeps what it had.
 func TestAFrozenViewKeepsWhatWasLostUntilThen(t *testing.T) {
-	b := NewLedger()
+	ld := NewLedger()
 	l := License{ID: "L", Vendor: "v", Tenant: "default"}
 	var items []Item
 	for i := range 6 {
@@ -63,8 +63,8 @@ func TestAFrozenViewKeepsWhatWasLostUntilThen(t *testing.T) {
 		l.Entitlements = append(l.Entitlements, Entitlement{Feature: name, Version: "1", Count: 1, Serial: name, Profile: DefaultProfile})
 		items = append(items, Item{Feature: name, Count: 1})
 	}
-	b.Apply(1, InstallLicense{Licence: l})
-	r := b.Apply(2, Checkout{Session: one(1), Items: items})
+	ld.Apply(1, InstallLicense{Licence: l})
+	r := ld.Apply(2, Checkout{Session: one(1), Items: items})
 	if r.Refusal != nil {
 		t.Fatal(r.Refusal)
 	}
@@ -76,10 +76,10 @@ func TestAFrozenViewKeepsWhatWasLostUntilThen(t *testing.T) {
 	var was []string
 	for i, x := range r.Leases {
 		if i == 3 {
-			b.Apply(uint64(20+i), Renew{Session: one(1)}) // is told of three, which it still believes in or not
+			ld.Apply(uint64(20+i), Renew{Session: one(1)}) // is told of three, which it still believes in or not
 		}
-		b.Apply(uint64(30+i), Kill{Refs: []Ref{x.Ref}})
-		views = append(views, b.Freeze())
+		ld.Apply(uint64(30+i), Kill{Refs: []Ref{x.Ref}})
+		views = append(views, ld.Freeze())
 		was = append(was, lostIn(views[i]))
 	}
 	for i, f := range views {

@@ -145,23 +145,23 @@ type SeatRecord struct {
 type tables struct {
 	Header
 	clusterSeed ClusterSeed
-	// owners and extras are indexed by session slot, and largeGroups by group slot.
-	sessions    table.Rows[sessionRow]
-	owners      table.Rows[owner]
-	extras      table.Rows[*sessionExtra]
-	spans       table.Rows[Profile]
-	leases      table.Rows[leaseRow]
-	handles     table.Rows[Handle] // by lease slot
-	groups      table.Rows[groupRow]
-	largeGroups table.Rows[*largeGroup]
-	pools       table.Rows[PoolRecord]
-	pins        table.Rows[*Pin] // by lease slot
+	// owners and extras are indexed by session slot, and largeCharges by group slot.
+	sessions     table.Rows[sessionRow]
+	owners       table.Rows[owner]
+	extras       table.Rows[*sessionExtra]
+	spans        table.Rows[Profile]
+	leases       table.Rows[leaseRow]
+	handles      table.Rows[Handle] // by lease slot
+	charges      table.Rows[chargeRow]
+	largeCharges table.Rows[*largeCharge]
+	pools        table.Rows[PoolRecord]
+	pins         table.Rows[*Pin] // by lease slot
 	// keys holds the keys that sign borrow tokens. overdrawn lists the borrowed leases that operators reclaimed early.
 	// Both slices are replaced on every change.
 	keys      []*BorrowKey
 	overdrawn []Overdrawn
 	draws     table.Rows[DrawRecord] // license tokens and suite seats that pay for leases
-	places    table.Rows[*QueueRecord]
+	entries   table.Rows[*QueueRecord]
 	// toServe lists the pools whose waiting requests must be retried. In snapshots, toServe is named "stirred".
 	toServe []uint32
 	// fences is sorted by tenant and feature. Every change replaces the slice.
@@ -180,9 +180,9 @@ type tables struct {
 	// prices is sorted by tenant, vendor, feature and version. Every change replaces the slice.
 	prices []*Price
 	// mirrors is sorted by tenant and name. Every change replaces the slice.
-	mirrors         []*MirrorRecord
-	externalPools   table.Rows[*ExternalPoolRecord]
-	externalHolders table.Rows[*ExternalCheckoutRecord]
+	mirrors           []*MirrorRecord
+	externalPools     table.Rows[*ExternalPoolRecord]
+	externalCheckouts table.Rows[*ExternalCheckoutRecord]
 	// notes is sorted by tenant and key. Every change replaces the slice.
 	notes             []*NoteRecord
 	requestedVersions table.Rows[unique.Handle[string]] // by lease slot
@@ -193,8 +193,8 @@ func (t *tables) eachSession(yield func(slot uint32, r *sessionRow) bool) {
 	t.sessions.All(func(i uint32, r *sessionRow) bool { return r.ID.IsZero() || yield(i, r) })
 }
 
-func (t *tables) eachGroup(yield func(slot uint32, r *groupRow) bool) {
-	t.groups.All(func(i uint32, r *groupRow) bool { return r.Pool == 0 || yield(i, r) })
+func (t *tables) eachCharge(yield func(slot uint32, r *chargeRow) bool) {
+	t.charges.All(func(i uint32, r *chargeRow) bool { return r.Pool == 0 || yield(i, r) })
 }
 
 func (t *tables) eachLease(yield func(slot uint32, r *leaseRow) bool) {
@@ -239,8 +239,8 @@ func (f *View) Leases(yield func(slot uint32, r *LeaseRecord) bool) {
 // Charges calls yield for each group of seats in use, in slot order.
 func (f *View) Charges(yield func(slot uint32, r *ChargeRecord) bool) {
 	var x ChargeRecord
-	f.t.eachGroup(func(i uint32, r *groupRow) bool {
-		x = f.t.groupRecord(i, r)
+	f.t.eachCharge(func(i uint32, r *chargeRow) bool {
+		x = f.t.chargeRecord(i, r)
 		return yield(i, &x)
 	})
 }

@@ -56,15 +56,15 @@ func (t *tables) extra(slot uint32) sessionExtra {
 	return sessionExtra{}
 }
 
-func (b *Ledger) setExtra(slot uint32, x sessionExtra) {
-	if len(b.reclaimed) > 0 && x.told == len(x.lost) {
-		delete(b.reclaimed, slot)
+func (ld *Ledger) setExtra(slot uint32, x sessionExtra) {
+	if len(ld.reclaimed) > 0 && x.told == len(x.lost) {
+		delete(ld.reclaimed, slot)
 	}
 	if x.done != nil || len(x.lost) > 0 {
 		kept := x // copy here, so that x escapes to the heap only if it is stored
-		*b.extras.Edit(b.gen, slot) = &kept
-	} else if m := b.extras.At(slot); m != nil && *m != nil {
-		*b.extras.Edit(b.gen, slot) = nil
+		*ld.extras.Edit(ld.gen, slot) = &kept
+	} else if m := ld.extras.At(slot); m != nil && *m != nil {
+		*ld.extras.Edit(ld.gen, slot) = nil
 	}
 }
 
@@ -79,39 +79,39 @@ func (t *tables) lastResult(slot uint32) Done {
 	return Done{}
 }
 
-func (b *Ledger) setLastResult(slot uint32, d Done) {
-	s := b.sessions.Edit(b.gen, slot)
+func (ld *Ledger) setLastResult(slot uint32, d Done) {
+	s := ld.sessions.Edit(ld.gen, slot)
 	s.granted, s.flags = Ref{}, s.flags&^doneGranted
-	extra := b.extra(slot)
+	extra := ld.extra(slot)
 	extra.done = nil
 	switch alone := len(d.Granted)+len(d.Released)+len(d.Lost)+len(extra.lost) == 0; {
 	case d.Kind == DoneNothing:
 	case len(d.Granted) == 1 && len(d.Refused) == 0 && d.Kind == DoneCheckout && d.Refusal == nil && len(d.Released)+len(d.Lost) == 0:
 		s.granted, s.flags = d.Granted[0], s.flags|doneGranted
 	case alone && d.Kind == DoneCheckout && d.Refusal != nil:
-		*b.extras.Edit(b.gen, slot) = b.internRefusal(d)
+		*ld.extras.Edit(ld.gen, slot) = ld.internRefusal(d)
 		return
 	default:
 		kept := d // copy here, so that d escapes to the heap only if it is stored
 		extra.done = &kept
 	}
-	b.setExtra(slot, extra)
+	ld.setExtra(slot, extra)
 }
 
 // internRefusal reuses the last stored refusal if the new one is equal. Sharing one copy saves memory when many
 // identical requests are refused.
-func (b *Ledger) internRefusal(d Done) *sessionExtra {
-	if last := b.lastRefused; last == nil || *last.done.Refusal != *d.Refusal {
+func (ld *Ledger) internRefusal(d Done) *sessionExtra {
+	if last := ld.lastRefused; last == nil || *last.done.Refusal != *d.Refusal {
 		kept := d
-		b.lastRefused = &sessionExtra{done: &kept}
+		ld.lastRefused = &sessionExtra{done: &kept}
 	}
-	return b.lastRefused
+	return ld.lastRefused
 }
 
-func (b *Ledger) setLost(slot uint32, list []Lost, told int) {
-	extra := b.extra(slot)
+func (ld *Ledger) setLost(slot uint32, list []Lost, told int) {
+	extra := ld.extra(slot)
 	extra.lost, extra.told = list, told
-	b.setExtra(slot, extra)
+	ld.setExtra(slot, extra)
 }
 
 func (t *tables) owner(slot uint32) owner             { return *t.owners.At(slot) }
@@ -128,10 +128,10 @@ func (t *tables) sessionRecord(slot uint32, r *sessionRow) SessionRecord {
 	}
 }
 
-func (b *Ledger) putSession(slot uint32, x *SessionRecord) {
+func (ld *Ledger) putSession(slot uint32, x *SessionRecord) {
 	r := sessionRow{
 		ID: x.ID, Digest: x.Digest, Incarnation: x.Incarnation, Seq: x.Seq, Renewed: x.Renewed, Rev: x.Rev,
-		First: x.First, Tail: x.Tail, Leases: uint16(x.Leases), span: b.retainSpan(Profile{x.Lifespan, x.Grace}),
+		First: x.First, Tail: x.Tail, Leases: uint16(x.Leases), span: ld.retainSpan(Profile{x.Lifespan, x.Grace}),
 	}
 	if x.Ephemeral {
 		r.flags |= ephemeral
@@ -139,18 +139,18 @@ func (b *Ledger) putSession(slot uint32, x *SessionRecord) {
 	if x.Closed {
 		r.flags |= closed
 	}
-	*b.sessions.Edit(b.gen, slot) = r
-	*b.owners.Edit(b.gen, slot) = packOwner(x.Tenant, x.Principal, x.InstanceID)
-	b.setLastResult(slot, x.Last)
-	b.setLost(slot, x.Lost, x.Told)
+	*ld.sessions.Edit(ld.gen, slot) = r
+	*ld.owners.Edit(ld.gen, slot) = packOwner(x.Tenant, x.Principal, x.InstanceID)
+	ld.setLastResult(slot, x.Last)
+	ld.setLost(slot, x.Lost, x.Told)
 }
 
-func (b *Ledger) clearSession(slot uint32) {
-	s := b.sessions.Edit(b.gen, slot)
-	b.releaseSpan(s.span)
+func (ld *Ledger) clearSession(slot uint32) {
+	s := ld.sessions.Edit(ld.gen, slot)
+	ld.releaseSpan(s.span)
 	*s = sessionRow{}
-	*b.owners.Edit(b.gen, slot) = ""
-	b.setExtra(slot, sessionExtra{})
+	*ld.owners.Edit(ld.gen, slot) = ""
+	ld.setExtra(slot, sessionExtra{})
 }
 
 // spanUse counts how many sessions use each span, so that unused spans can be freed. A span is a pair of values, the
@@ -162,13 +162,13 @@ type spanUse struct {
 	numbers table.Numbers
 }
 
-func (b *Ledger) retainSpan(p Profile) uint32 {
-	u := &b.spanUse
+func (ld *Ledger) retainSpan(p Profile) uint32 {
+	u := &ld.spanUse
 	i, known := u.at[p]
 	if !known {
 		i = u.numbers.Take()
 		u.at[p] = i
-		*b.spans.Edit(b.gen, i) = p
+		*ld.spans.Edit(ld.gen, i) = p
 		for int(i) >= len(u.count) {
 			u.count = append(u.count, 0)
 		}
@@ -177,20 +177,20 @@ func (b *Ledger) retainSpan(p Profile) uint32 {
 	return i
 }
 
-func (b *Ledger) releaseSpan(i uint32) {
-	u := &b.spanUse
+func (ld *Ledger) releaseSpan(i uint32) {
+	u := &ld.spanUse
 	if u.count[i]--; u.count[i] == 0 {
-		delete(u.at, *b.spans.At(i))
+		delete(u.at, *ld.spans.At(i))
 		u.numbers.Put(i)
 	}
 }
 
-func (b *Ledger) extendSpan(s *sessionRow, p Profile) {
-	have := b.spanOf(s)
+func (ld *Ledger) extendSpan(s *sessionRow, p Profile) {
+	have := ld.spanOf(s)
 	if want := (Profile{max(have.Lifespan, p.Lifespan), max(have.Grace, p.Grace)}); want != have {
 		old := s.span
-		s.span = b.retainSpan(want)
-		b.releaseSpan(old)
+		s.span = ld.retainSpan(want)
+		ld.releaseSpan(old)
 	}
 }
 
@@ -198,13 +198,13 @@ func (b *Ledger) extendSpan(s *sessionRow, p Profile) {
 // number, which need not be stored in the row itself. To save space, the row uses those bits to link to the session's
 // next lease.
 type leaseRow struct {
-	grantAndNext   uint64 // zero if the slot is free
-	Token          Token
-	Session, Group uint32
-	Prev           uint32 // the session's previous lease
-	Count          uint32
-	Granted        Time
-	Since          Date
+	grantAndNext    uint64 // zero if the slot is free
+	Token           Token
+	Session, Charge uint32
+	Prev            uint32 // the session's previous lease
+	Count           uint32
+	Granted         Time
+	Since           Date
 }
 
 func (l *leaseRow) free() bool          { return l.grantAndNext == 0 }
@@ -214,14 +214,14 @@ func (l *leaseRow) setNext(slot uint32) { l.grantAndNext = l.grantAndNext&^maxSl
 
 func (l *leaseRow) record(slot uint32) LeaseRecord {
 	return LeaseRecord{
-		ID: l.id(slot), Token: l.Token, Session: l.Session, Group: l.Group, Next: l.next(), Prev: l.Prev,
+		ID: l.id(slot), Token: l.Token, Session: l.Session, Group: l.Charge, Next: l.next(), Prev: l.Prev,
 		Count: l.Count, Granted: l.Granted, Since: l.Since,
 	}
 }
 
 func rowOfLease(x *LeaseRecord) leaseRow {
 	l := leaseRow{
-		grantAndNext: uint64(x.ID), Token: x.Token, Session: x.Session, Group: x.Group, Prev: x.Prev,
+		grantAndNext: uint64(x.ID), Token: x.Token, Session: x.Session, Charge: x.Group, Prev: x.Prev,
 		Count: x.Count, Granted: x.Granted, Since: x.Since,
 	}
 	l.setNext(x.Next)
@@ -237,9 +237,9 @@ func (t *tables) requestedVersion(slot uint32) string {
 
 // setRequestedVersion stores the version that the client requested. It overwrites any value that an earlier
 // lease left in the slot.
-func (b *Ledger) setRequestedVersion(slot uint32, version string) {
-	if version != b.requestedVersion(slot) && b.corrects(requestedVersionIsKept) {
-		*b.requestedVersions.Edit(b.gen, slot) = unique.Make(version)
+func (ld *Ledger) setRequestedVersion(slot uint32, version string) {
+	if version != ld.requestedVersion(slot) && ld.corrects(requestedVersionIsKept) {
+		*ld.requestedVersions.Edit(ld.gen, slot) = unique.Make(version)
 	}
 }
 
@@ -252,33 +252,33 @@ func (t *tables) requestedWait(slot uint32) time.Duration {
 
 // setRequestedWait stores how long the client was willing to wait. It overwrites any value that an earlier lease left
 // in the slot.
-func (b *Ledger) setRequestedWait(slot uint32, wait time.Duration) {
+func (ld *Ledger) setRequestedWait(slot uint32, wait time.Duration) {
 	wait = min(max(wait, 0), MaxWait).Truncate(time.Millisecond)
-	if wait != b.requestedWait(slot) && b.corrects(requestedWaitIsKept) {
-		*b.requestedWaits.Edit(b.gen, slot) = uint32(wait.Milliseconds())
+	if wait != ld.requestedWait(slot) && ld.corrects(requestedWaitIsKept) {
+		*ld.requestedWaits.Edit(ld.gen, slot) = uint32(wait.Milliseconds())
 	}
 }
 
-// groupRow is the stored form of a ChargeRecord and takes 16 bytes. Nearly all groups have one lease
-// and one seat. Larger groups store their leases and seats in a largeGroup.
-type groupRow struct {
+// chargeRow is the stored form of a ChargeRecord and takes 16 bytes. Nearly all groups have one lease
+// and one seat. Larger groups store their leases and seats in a largeCharge.
+type chargeRow struct {
 	Pool   uint32 // zero if the slot is free
 	member [1]uint32
 	seat   [1]uint32
 	Shared bool
-	many   bool // the members and seats are stored in largeGroups
+	many   bool // the members and seats are stored in largeCharges
 }
 
-// largeGroup holds the leases and seats of a group that has several leases or several seats. It is
+// largeCharge holds the leases and seats of a group that has several leases or several seats. It is
 // immutable.
-type largeGroup struct{ members, seats []uint32 }
+type largeCharge struct{ members, seats []uint32 }
 
 // members returns the slots of the leases that share a group of seats. The caller must not modify the result, or keep
 // it after the group changes. The same restrictions apply to the result of the seats method.
 func (t *tables) members(slot uint32) []uint32 {
-	switch g := t.groups.At(slot); {
+	switch g := t.charges.At(slot); {
 	case g.many:
-		return (*t.largeGroups.At(slot)).members
+		return (*t.largeCharges.At(slot)).members
 	case g.member[0] == 0:
 		return nil
 	default:
@@ -287,9 +287,9 @@ func (t *tables) members(slot uint32) []uint32 {
 }
 
 func (t *tables) seats(slot uint32) []uint32 {
-	switch g := t.groups.At(slot); {
+	switch g := t.charges.At(slot); {
 	case g.many:
-		return (*t.largeGroups.At(slot)).seats
+		return (*t.largeCharges.At(slot)).seats
 	case g.seat[0] == 0:
 		return nil
 	default:
@@ -297,47 +297,47 @@ func (t *tables) seats(slot uint32) []uint32 {
 	}
 }
 
-// setGroup replaces the leases and seat numbers of a group. It copies both slices.
-func (b *Ledger) setGroup(slot uint32, members, seats []uint32) {
+// setCharge replaces the leases and seat numbers of a group. It copies both slices.
+func (ld *Ledger) setCharge(slot uint32, members, seats []uint32) {
 	var m, s [1]uint32
 	copy(m[:], members)
 	copy(s[:], seats)
 	many := len(members) > 1 || len(seats) > 1
-	g := b.groups.Edit(b.gen, slot)
+	g := ld.charges.Edit(ld.gen, slot)
 	switch {
 	case many:
-		*b.largeGroups.Edit(b.gen, slot) = &largeGroup{slices.Clone(members), slices.Clone(seats)}
+		*ld.largeCharges.Edit(ld.gen, slot) = &largeCharge{slices.Clone(members), slices.Clone(seats)}
 	case g.many:
-		*b.largeGroups.Edit(b.gen, slot) = nil
+		*ld.largeCharges.Edit(ld.gen, slot) = nil
 	}
 	g.member, g.seat, g.many = m, s, many
 }
 
-func (b *Ledger) addMember(slot, member uint32) {
-	if old := b.members(slot); len(old) > 0 || b.groups.At(slot).many {
-		b.setGroup(slot, append(slices.Clone(old), member), b.seats(slot))
+func (ld *Ledger) addMember(slot, member uint32) {
+	if old := ld.members(slot); len(old) > 0 || ld.charges.At(slot).many {
+		ld.setCharge(slot, append(slices.Clone(old), member), ld.seats(slot))
 		return
 	}
-	b.groups.Edit(b.gen, slot).member[0] = member
+	ld.charges.Edit(ld.gen, slot).member[0] = member
 }
 
-func (b *Ledger) removeMember(slot, member uint32) {
-	if g := b.groups.Edit(b.gen, slot); !g.many {
+func (ld *Ledger) removeMember(slot, member uint32) {
+	if g := ld.charges.Edit(ld.gen, slot); !g.many {
 		g.member = [1]uint32{} // it was the only member
 		return
 	}
-	left := slices.DeleteFunc(slices.Clone(b.members(slot)), func(m uint32) bool { return m == member })
-	b.setGroup(slot, left, b.seats(slot))
+	left := slices.DeleteFunc(slices.Clone(ld.members(slot)), func(m uint32) bool { return m == member })
+	ld.setCharge(slot, left, ld.seats(slot))
 }
 
-func (t *tables) groupRecord(slot uint32, g *groupRow) ChargeRecord {
+func (t *tables) chargeRecord(slot uint32, g *chargeRow) ChargeRecord {
 	members := t.members(slot)
 	x := ChargeRecord{Pool: g.Pool, Shared: g.Shared, Seats: t.seats(slot), N: uint8(len(members))}
 	copy(x.Members[:], members)
 	return x
 }
 
-func (b *Ledger) putGroup(slot uint32, x *ChargeRecord) {
-	*b.groups.Edit(b.gen, slot) = groupRow{Pool: x.Pool, Shared: x.Shared}
-	b.setGroup(slot, x.Members[:x.N], x.Seats)
+func (ld *Ledger) putCharge(slot uint32, x *ChargeRecord) {
+	*ld.charges.Edit(ld.gen, slot) = chargeRow{Pool: x.Pool, Shared: x.Shared}
+	ld.setCharge(slot, x.Members[:x.N], x.Seats)
 }

@@ -9,29 +9,29 @@ import (
 // busy has sessions with all that a row can have aside: a share group, many seats, leases
 // lost and not told, refusals and check-ins that are remembered.
 func busy(t *testing.T) *Ledger {
-	b := NewLedger()
-	b.Apply(1, InstallLicense{Licence: License{ID: "L", Vendor: "v", Tenant: "default", Entitlements: []Entitlement{
+	ld := NewLedger()
+	ld.Apply(1, InstallLicense{Licence: License{ID: "L", Vendor: "v", Tenant: "default", Entitlements: []Entitlement{
 		{Feature: "cad", Version: "1", Count: 20, Serial: "1", Profile: DefaultProfile, Share: DefaultShareRule},
 		{Feature: "cam", Version: "1", Count: 20, Serial: "2", Profile: Profiles["wan"]},
 	}}})
 	numbered := func(i int, seq uint64) SessionRef { r := one(i); r.Seq = seq; return r }
 	ann := Principal{User: "ann", Host: "ws"}
 	for i := range 3 {
-		b.Apply(2, Checkout{Session: numbered(i, 1), Principal: ann, Items: []Item{{Feature: "cad", Count: 2 + i}}})
+		ld.Apply(2, Checkout{Session: numbered(i, 1), Principal: ann, Items: []Item{{Feature: "cad", Count: 2 + i}}})
 	}
-	b.Apply(3, Checkout{Session: numbered(7, 1), Items: []Item{{Feature: "none", Count: 1}}})
-	b.Apply(3, Checkout{Session: numbered(8, 1), Items: []Item{{Feature: "cam", Count: 3}, {Feature: "cad", Count: 1}}})
-	b.Apply(4, CheckIn{Session: numbered(8, 2), Refs: []Ref{{ID: b.leases.At(4).id(4)}}})
-	b.Apply(5, Kill{Refs: []Ref{{ID: b.leases.At(2).id(2)}}})
-	if s, l := b.Counts(); s != 5 || l != 3 {
+	ld.Apply(3, Checkout{Session: numbered(7, 1), Items: []Item{{Feature: "none", Count: 1}}})
+	ld.Apply(3, Checkout{Session: numbered(8, 1), Items: []Item{{Feature: "cam", Count: 3}, {Feature: "cad", Count: 1}}})
+	ld.Apply(4, CheckIn{Session: numbered(8, 2), Refs: []Ref{{ID: ld.leases.At(4).id(4)}}})
+	ld.Apply(5, Kill{Refs: []Ref{{ID: ld.leases.At(2).id(2)}}})
+	if s, l := ld.Counts(); s != 5 || l != 3 {
 		t.Fatalf("%d sessions and %d leases", s, l)
 	}
-	return b
+	return ld
 }
 
 // A frozen view stays as it is, whatever happens to the ledger.
 func TestFrozenViewStaysAsItIs(t *testing.T) {
-	b := busy(t)
+	ld := busy(t)
 	dump := func(f *View) (out []any) {
 		f.Sessions(func(i uint32, r *SessionRecord) bool { out = append(out, i, *r); return true })
 		f.Charges(func(i uint32, r *ChargeRecord) bool { x := *r; out = append(out, i, x); return true })
@@ -42,52 +42,52 @@ func TestFrozenViewStaysAsItIs(t *testing.T) {
 		})
 		return append(out, f.Header())
 	}
-	f := b.Freeze()
+	f := ld.Freeze()
 	before := dump(f)
-	end(b)
+	end(ld)
 	if !reflect.DeepEqual(dump(f), before) {
 		t.Error("the view changed")
 	}
-	if reflect.DeepEqual(dump(b.Freeze()), before) {
+	if reflect.DeepEqual(dump(ld.Freeze()), before) {
 		t.Error("the ledger did not")
 	}
 }
 
 // end lets everything run out.
-func end(b *Ledger) {
-	b.Apply(8, Checkout{Session: one(0), Items: []Item{{Feature: "cam", Count: 2}}})
+func end(ld *Ledger) {
+	ld.Apply(8, Checkout{Session: one(0), Items: []Item{{Feature: "cam", Count: 2}}})
 	for range 3 {
-		b.Advance(b.Now().Add(2*time.Hour), 0)
-		for _, c := range b.Due(100) {
-			b.Apply(9, c)
+		ld.Advance(ld.Now().Add(2*time.Hour), 0)
+		for _, c := range ld.Due(100) {
+			ld.Apply(9, c)
 		}
 	}
 }
 
 // What stands aside goes with its row.
 func TestNothingIsLeftOfWhatIsGone(t *testing.T) {
-	b := busy(t)
+	ld := busy(t)
 	used := func() (n int) {
-		b.owners.All(func(_ uint32, o *owner) bool { n += len(*o); return true })
-		b.extras.All(func(_ uint32, m **sessionExtra) bool {
+		ld.owners.All(func(_ uint32, o *owner) bool { n += len(*o); return true })
+		ld.extras.All(func(_ uint32, m **sessionExtra) bool {
 			if *m != nil {
 				n++
 			}
 			return true
 		})
-		b.largeGroups.All(func(_ uint32, m **largeGroup) bool {
+		ld.largeCharges.All(func(_ uint32, m **largeCharge) bool {
 			if *m != nil {
 				n++
 			}
 			return true
 		})
-		return n + len(b.spanUse.at) + b.sessionByID.Len() + b.groupByShare.Len() + b.dueLeases.Len() + b.dueSessions.Len()
+		return n + len(ld.spanUse.at) + ld.sessionByID.Len() + ld.chargeByShare.Len() + ld.dueLeases.Len() + ld.dueSessions.Len()
 	}
 	if used() < 20 {
 		t.Fatal("too little is there to begin with")
 	}
-	end(b)
-	if s, l := b.Counts(); s != 0 || l != 0 || used() != 0 {
+	end(ld)
+	if s, l := ld.Counts(); s != 0 || l != 0 || used() != 0 {
 		t.Errorf("%d sessions, %d leases, %d things left", s, l, used())
 	}
 }

@@ -125,8 +125,8 @@ type BookedItem struct {
 	Used int // seats that the job has currently checked out
 }
 
-// bookingState holds the data that is derived from the bookings.
-type bookingState struct {
+// bookingIndex holds the data that is derived from the bookings.
+type bookingIndex struct {
 	slots table.Numbers
 	byID  map[featureKey]uint32 // by tenant and booking ID
 	due   table.Due[Time]
@@ -137,8 +137,8 @@ type bookingState struct {
 	digest uint64
 }
 
-func newBookingState() bookingState {
-	return bookingState{byID: map[featureKey]uint32{}, kept: map[uint32]int{}, ofTenant: slotsByTenant{}}
+func newBookingIndex() bookingIndex {
+	return bookingIndex{byID: map[featureKey]uint32{}, kept: map[uint32]int{}, ofTenant: slotsByTenant{}}
 }
 
 func (t *tables) bookingAt(slot uint32) *BookingRecord {
@@ -148,41 +148,41 @@ func (t *tables) bookingAt(slot uint32) *BookingRecord {
 	return nil
 }
 
-func (b *Ledger) bookingDue(slot uint32) Time { return b.bookingAt(slot).Until }
+func (ld *Ledger) bookingDue(slot uint32) Time { return ld.bookingAt(slot).Until }
 
-func (b *Ledger) makeBooking(c MakeBooking) Reply {
+func (ld *Ledger) makeBooking(c MakeBooking) Reply {
 	if c.Tenant == "" {
 		c.Tenant = DefaultTenant
 	}
 	if r := checkBooking(&c); r != nil {
 		return Reply{Refusal: r}
 	}
-	if slot := b.liveBooking(c.key()); slot != 0 {
-		if !b.sameBooking(slot, &c) {
+	if slot := ld.liveBooking(c.key()); slot != 0 {
+		if !ld.sameBooking(slot, &c) {
 			return Reply{Refusal: otherBooking(c.ID)}
 		}
-		x := b.showBooking(slot)
+		x := ld.showBooking(slot)
 		return Reply{Booking: &x, Replayed: true}
 	}
-	if place := b.queue.ofBooking[c.key()]; place != 0 {
-		return b.bookOrWait(&HoldBooking{MakeBooking: c}, place)
+	if entry := ld.queue.ofBooking[c.key()]; entry != 0 {
+		return ld.bookOrWait(&HoldBooking{MakeBooking: c}, entry)
 	}
-	if r := b.bookingsFull(c.Tenant); r != nil {
+	if r := ld.bookingsFull(c.Tenant); r != nil {
 		return Reply{Refusal: r}
 	}
-	req := b.newBookingRequest(&c)
-	lines, refusal := b.planBookingReclaiming(&req)
+	req := ld.newBookingRequest(&c)
+	lines, refusal := ld.planBookingReclaiming(&req)
 	if refusal != nil {
 		return Reply{Refusal: refusal}
 	}
-	x := b.showBooking(b.addBooking(&c, lines))
+	x := ld.showBooking(ld.addBooking(&c, lines))
 	return Reply{Booking: &x}
 }
 
 // newBookingRequest returns a request that chooses the booking's seats as for a checkout from a new session.
-func (b *Ledger) newBookingRequest(c *MakeBooking) request {
-	req := b.newRequest(&Checkout{Tenant: c.Tenant, Session: SessionRef{ID: SessionID{1}}, Principal: c.booker(), Items: c.Items}, 0)
-	if !b.legacy() {
+func (ld *Ledger) newBookingRequest(c *MakeBooking) request {
+	req := ld.newRequest(&Checkout{Tenant: c.Tenant, Session: SessionRef{ID: SessionID{1}}, Principal: c.booker(), Items: c.Items}, 0)
+	if !ld.legacy() {
 		req.books = c
 	}
 	return req
@@ -192,10 +192,10 @@ func (c MakeBooking) key() featureKey { return featureKey{c.Tenant, c.ID} }
 
 // liveBooking returns the slot of a booking, or 0. If the booking has expired, liveBooking ends it, so that its
 // ID can be used again.
-func (b *Ledger) liveBooking(k featureKey) uint32 {
-	slot := b.booking.byID[k]
-	if slot != 0 && b.bookingAt(slot).Until <= b.Now() {
-		b.endBooking(slot)
+func (ld *Ledger) liveBooking(k featureKey) uint32 {
+	slot := ld.booking.byID[k]
+	if slot != 0 && ld.bookingAt(slot).Until <= ld.Now() {
+		ld.endBooking(slot)
 		return 0
 	}
 	return slot
@@ -203,15 +203,15 @@ func (b *Ledger) liveBooking(k featureKey) uint32 {
 
 // bookingsFull refuses a booking that would exceed the tenant's quota or the cluster's limit. Waiting bookings
 // count too, so that they can always be created once their seats are free.
-func (b *Ledger) bookingsFull(tenant string) *Refusal {
-	all, limit := len(b.booking.byID)+len(b.queue.ofBooking), maxClusterBookings
-	if b.legacy() {
+func (ld *Ledger) bookingsFull(tenant string) *Refusal {
+	all, limit := len(ld.booking.byID)+len(ld.queue.ofBooking), maxClusterBookings
+	if ld.legacy() {
 		limit = MaxBookings
 	}
 	switch {
 	case all >= limit:
 		return refuse(Overloaded, "the cluster has reached its limit of %d bookings; cancel some", limit)
-	case len(b.booking.ofTenant[tenant])+len(b.queue.bookingsOfTenant[tenant]) >= MaxBookings:
+	case len(ld.booking.ofTenant[tenant])+len(ld.queue.bookingsOfTenant[tenant]) >= MaxBookings:
 		return refuse(Overloaded, "tenant %s has reached its quota of %d bookings; cancel some", tenant, MaxBookings)
 	}
 	return nil
@@ -225,19 +225,19 @@ func unknownBooking(id string) *Refusal {
 	return refuse(BookingUnknown, "booking %q does not exist; it may have expired or been cancelled", id)
 }
 
-func (b *Ledger) addBooking(c *MakeBooking, lines []BookedLine) (slot uint32) {
-	slot = b.booking.slots.Take()
-	b.Bookings++
-	*b.bookings.Edit(b.gen, slot) = &BookingRecord{
-		Number: b.Bookings, Tenant: c.Tenant, ID: c.ID, Only: c.Only, Job: c.Job, By: c.By,
-		Made: b.Now(), MadeDate: b.Calendar(), Until: b.Now().Add(c.For), Lines: lines,
+func (ld *Ledger) addBooking(c *MakeBooking, lines []BookedLine) (slot uint32) {
+	slot = ld.booking.slots.Take()
+	ld.Bookings++
+	*ld.bookings.Edit(ld.gen, slot) = &BookingRecord{
+		Number: ld.Bookings, Tenant: c.Tenant, ID: c.ID, Only: c.Only, Job: c.Job, By: c.By,
+		Made: ld.Now(), MadeDate: ld.Calendar(), Until: ld.Now().Add(c.For), Lines: lines,
 	}
-	b.indexBooking(slot)
-	if b.queue.n > 0 {
-		who, own := b.match(c.Tenant, c.booker()), func(x *QueueRecord) bool { return x.Books == c.ID }
+	ld.indexBooking(slot)
+	if ld.queue.n > 0 {
+		who, own := ld.match(c.Tenant, c.booker()), func(x *QueueRecord) bool { return x.Books == c.ID }
 		for _, l := range lines {
-			b.reviewCaps(l.Pool, who, own)
-			b.reviewCaps(l.Payer, who, own)
+			ld.reviewCaps(l.Pool, who, own)
+			ld.reviewCaps(l.Payer, who, own)
 		}
 	}
 	return slot
@@ -272,19 +272,19 @@ func checkBooking(c *MakeBooking) *Refusal {
 }
 
 // seatsKeptBy returns how many seats of a pool are booked by one entry of a booking but not yet checked out.
-func (b *Ledger) seatsKeptBy(l *BookedLine, pool uint32) (n int) {
+func (ld *Ledger) seatsKeptBy(l *BookedLine, pool uint32) (n int) {
 	left := l.Item.Count - l.Used
 	if l.Pool == pool {
 		n += left
 	}
 	if l.Payer == pool && left > 0 {
-		n += b.pools.At(l.Pool).Draw.cost(left)
+		n += ld.pools.At(l.Pool).Draw.cost(left)
 	}
 	return n
 }
 
-func (b *Ledger) sameBooking(slot uint32, c *MakeBooking) bool {
-	x := b.bookingAt(slot)
+func (ld *Ledger) sameBooking(slot uint32, c *MakeBooking) bool {
+	x := ld.bookingAt(slot)
 	return x.Only == c.Only && slices.Equal(x.items(), c.Items)
 }
 
@@ -296,143 +296,143 @@ func (r *BookingRecord) items() (items []Item) {
 }
 
 // indexBooking adds a booking to the indexes and counts its seats as booked.
-func (b *Ledger) indexBooking(slot uint32) {
-	x := b.bookingAt(slot)
-	b.booking.byID[featureKey{x.Tenant, x.ID}] = slot
-	b.booking.due.Push(slot, x.Until)
-	b.booking.ofTenant.add(x.Tenant, slot)
+func (ld *Ledger) indexBooking(slot uint32) {
+	x := ld.bookingAt(slot)
+	ld.booking.byID[featureKey{x.Tenant, x.ID}] = slot
+	ld.booking.due.Push(slot, x.Until)
+	ld.booking.ofTenant.add(x.Tenant, slot)
 	for k := range x.Lines {
-		b.postBookedLine(x, &x.Lines[k], 1)
+		ld.postBookedLine(x, &x.Lines[k], 1)
 	}
 }
 
-func (b *Ledger) cancelBooking(c CancelBooking) Reply {
+func (ld *Ledger) cancelBooking(c CancelBooking) Reply {
 	if c.Tenant == "" {
 		c.Tenant = DefaultTenant
 	}
-	if place := b.queue.ofBooking[featureKey{c.Tenant, c.ID}]; place != 0 {
-		return b.cancelWaitingBooking(place)
+	if entry := ld.queue.ofBooking[featureKey{c.Tenant, c.ID}]; entry != 0 {
+		return ld.cancelWaitingBooking(entry)
 	}
-	slot := b.booking.byID[featureKey{c.Tenant, c.ID}]
+	slot := ld.booking.byID[featureKey{c.Tenant, c.ID}]
 	if slot == 0 {
 		return Reply{Refusal: unknownBooking(c.ID)}
 	}
-	x := b.showBooking(slot)
-	b.endJobLeases(b.bookingAt(slot).Number)
-	b.endBooking(slot)
+	x := ld.showBooking(slot)
+	ld.endJobLeases(ld.bookingAt(slot).Number)
+	ld.endBooking(slot)
 	return Reply{Booking: &x}
 }
 
-func (b *Ledger) expireBooking(c ExpireBooking) Reply {
-	x := b.bookingAt(c.Slot)
+func (ld *Ledger) expireBooking(c ExpireBooking) Reply {
+	x := ld.bookingAt(c.Slot)
 	switch {
 	case x == nil || x.Number != c.Number:
 		return Reply{Refusal: refuse(Fenced, "booking number %d no longer exists", c.Number)}
-	case x.Until > b.Now():
+	case x.Until > ld.Now():
 		return Reply{Refusal: refuse(Fenced, "booking %s has not expired yet", x.ID)}
 	}
-	b.endBooking(c.Slot)
+	ld.endBooking(c.Slot)
 	return Reply{}
 }
 
 // endBooking removes a booking and frees the seats that its job has not checked out.
-func (b *Ledger) endBooking(slot uint32) {
-	x := b.bookingAt(slot)
-	delete(b.booking.byID, featureKey{x.Tenant, x.ID})
-	b.booking.due.Remove(slot)
-	b.booking.ofTenant.remove(x.Tenant, slot)
-	b.freeBookedSeats(x)
-	*b.bookings.Edit(b.gen, slot) = nil
-	b.booking.slots.Put(slot)
+func (ld *Ledger) endBooking(slot uint32) {
+	x := ld.bookingAt(slot)
+	delete(ld.booking.byID, featureKey{x.Tenant, x.ID})
+	ld.booking.due.Remove(slot)
+	ld.booking.ofTenant.remove(x.Tenant, slot)
+	ld.freeBookedSeats(x)
+	*ld.bookings.Edit(ld.gen, slot) = nil
+	ld.booking.slots.Put(slot)
 }
 
 // freeBookedSeats stops counting a booking's unused seats, and marks the queues that they may serve.
-func (b *Ledger) freeBookedSeats(x *BookingRecord) {
+func (ld *Ledger) freeBookedSeats(x *BookingRecord) {
 	for k := range x.Lines {
 		l := &x.Lines[k]
-		b.postBookedLine(x, l, -1)
-		b.markForService(l.Pool)
-		b.markForService(l.Payer)
-		b.markOtherVersions(l.Pool)
-		b.markOtherVersions(l.Payer)
-		if !b.legacy() || len(b.queue.ofBooking) > 0 { // the booked seats counted toward caps
-			b.markAfterReturn(l.Pool)
-			b.markAfterReturn(l.Payer)
+		ld.postBookedLine(x, l, -1)
+		ld.markForService(l.Pool)
+		ld.markForService(l.Payer)
+		ld.markOtherVersions(l.Pool)
+		ld.markOtherVersions(l.Payer)
+		if !ld.legacy() || len(ld.queue.ofBooking) > 0 { // the booked seats counted toward caps
+			ld.markAfterReturn(l.Pool)
+			ld.markAfterReturn(l.Payer)
 		}
-		if l.Used > 0 && len(b.compiled.lingering) > 0 && !b.legacy() { // users outside the job can now reuse the job's lingering seats
-			b.markForReviewOf(l.Pool)
+		if l.Used > 0 && len(ld.compiled.lingering) > 0 && !ld.legacy() { // users outside the job can now reuse the job's lingering seats
+			ld.markForReviewOf(l.Pool)
 		}
 	}
 }
 
 // endNextBooking ends the booking that expired first, if any has expired, and returns its pools.
-func (b *Ledger) endNextBooking() (pools []uint32) {
-	slot, ok := b.booking.due.Top(b.Now(), b.bookingDue)
+func (ld *Ledger) endNextBooking() (pools []uint32) {
+	slot, ok := ld.booking.due.Top(ld.Now(), ld.bookingDue)
 	if !ok {
 		return nil
 	}
-	for _, l := range b.bookingAt(slot).Lines {
+	for _, l := range ld.bookingAt(slot).Lines {
 		pools = append(pools, l.Pool)
 		if l.Payer != 0 {
 			pools = append(pools, l.Payer)
 		}
 	}
-	b.endBooking(slot)
+	ld.endBooking(slot)
 	return pools
 }
 
 // booked returns how many seats of a pool are booked but not checked out.
-func (b *Ledger) booked(pool uint32) int {
-	return b.booking.kept[pool]
+func (ld *Ledger) booked(pool uint32) int {
+	return ld.booking.kept[pool]
 }
 
-func (b *Ledger) showBooking(slot uint32) Booking {
-	r := b.bookingAt(slot)
-	x := Booking{Tenant: r.Tenant, ID: r.ID, Only: r.Only, Job: r.Job, By: r.By, Since: r.MadeDate, Remaining: max(0, r.Until.Sub(b.Now()))}
+func (ld *Ledger) showBooking(slot uint32) Booking {
+	r := ld.bookingAt(slot)
+	x := Booking{Tenant: r.Tenant, ID: r.ID, Only: r.Only, Job: r.Job, By: r.By, Since: r.MadeDate, Remaining: max(0, r.Until.Sub(ld.Now()))}
 	for _, l := range r.Lines {
 		it := l.Item
-		it.Version = b.pools.At(l.Pool).Version
+		it.Version = ld.pools.At(l.Pool).Version
 		x.Lines = append(x.Lines, BookedItem{it, l.Used})
 	}
 	return x
 }
 
 // ListBookings returns up to limit live bookings of a tenant, oldest first. An empty tenant means all tenants.
-func (b *Ledger) ListBookings(tenant string, limit int) []Booking {
-	list, _ := b.BookingsAfter(tenant, 0, limit)
+func (ld *Ledger) ListBookings(tenant string, limit int) []Booking {
+	list, _ := ld.BookingsAfter(tenant, 0, limit)
 	return list
 }
 
 // BookingsAfter is like ListBookings, but returns only bookings whose number is greater than the given one. The second
 // result is the number to pass for the next page, or 0 on the last page.
-func (b *Ledger) BookingsAfter(tenant string, number uint64, limit int) (out []Booking, last uint64) {
+func (ld *Ledger) BookingsAfter(tenant string, number uint64, limit int) (out []Booking, last uint64) {
 	var slots []uint32
-	b.bookings.All(func(i uint32, r **BookingRecord) bool {
+	ld.bookings.All(func(i uint32, r **BookingRecord) bool {
 		if *r != nil && (*r).Number > number && (tenant == "" || (*r).Tenant == tenant) {
 			slots = append(slots, i)
 		}
 		return true
 	})
-	slices.SortFunc(slots, func(x, y uint32) int { return int(b.bookingAt(x).Number) - int(b.bookingAt(y).Number) })
+	slices.SortFunc(slots, func(x, y uint32) int { return int(ld.bookingAt(x).Number) - int(ld.bookingAt(y).Number) })
 	few := slots[:min(len(slots), max(0, limit))]
 	for _, slot := range few {
-		out = append(out, b.showBooking(slot))
+		out = append(out, ld.showBooking(slot))
 	}
 	if len(few) > 0 && len(few) < len(slots) {
-		last = b.bookingAt(few[len(few)-1]).Number
+		last = ld.bookingAt(few[len(few)-1]).Number
 	}
 	return out, last
 }
 
 // BookingsDigest returns a hash that changes whenever a booking begins, ends, is used or moves to another pool.
-func (b *Ledger) BookingsDigest() uint64 { return b.booking.digest }
+func (ld *Ledger) BookingsDigest() uint64 { return ld.booking.digest }
 
 // bookingsOf returns the slots of a tenant's bookings, oldest first.
-func (b *Ledger) bookingsOf(tenant string) []uint32 {
-	return slices.SortedFunc(maps.Keys(b.booking.ofTenant[tenant]), func(x, y uint32) int {
-		return cmp.Compare(b.bookingAt(x).Number, b.bookingAt(y).Number)
+func (ld *Ledger) bookingsOf(tenant string) []uint32 {
+	return slices.SortedFunc(maps.Keys(ld.booking.ofTenant[tenant]), func(x, y uint32) int {
+		return cmp.Compare(ld.bookingAt(x).Number, ld.bookingAt(y).Number)
 	})
 }
 
 // BookingCounts returns the number of bookings.
-func (b *Ledger) BookingCounts() int { return len(b.booking.byID) }
+func (ld *Ledger) BookingCounts() int { return len(ld.booking.byID) }

@@ -52,8 +52,8 @@ func (j Job) check(only Principal) *Refusal {
 }
 
 // JobOf returns the identity of a booking's job. The result is empty if the booking does not exist or describes no job.
-func (b *Ledger) JobOf(tenant, booking string) Principal {
-	if r := b.bookingAt(b.booking.byID[featureKey{cmp.Or(tenant, DefaultTenant), booking}]); r != nil && r.Until > b.Now() {
+func (ld *Ledger) JobOf(tenant, booking string) Principal {
+	if r := ld.bookingAt(ld.booking.byID[featureKey{cmp.Or(tenant, DefaultTenant), booking}]); r != nil && r.Until > ld.Now() {
 		return r.Job.Identity
 	}
 	return Principal{}
@@ -61,7 +61,7 @@ func (b *Ledger) JobOf(tenant, booking string) Principal {
 
 // FreeFor returns the most seats of a feature that a booking for one of the given jobs would get now. Item.Count is
 // ignored. A refusal means that the request is invalid, or that no license has the feature.
-func (b *Ledger) FreeFor(tenant string, it Item, jobs []Principal) (free int, refusal *Refusal) {
+func (ld *Ledger) FreeFor(tenant string, it Item, jobs []Principal) (free int, refusal *Refusal) {
 	it.Count = 1
 	c := MakeBooking{Tenant: cmp.Or(tenant, DefaultTenant), ID: "free", Items: []Item{it}, For: MinBooking}
 	for _, job := range jobs {
@@ -69,10 +69,10 @@ func (b *Ledger) FreeFor(tenant string, it Item, jobs []Principal) (free int, re
 		if r := checkBooking(&c); r != nil {
 			return 0, r
 		}
-		req := b.newBookingRequest(&c)
+		req := ld.newBookingRequest(&c)
 		refused := func(count int) bool {
 			req.Items[0].Count = count
-			_, refusal = b.planBooking(&req)
+			_, refusal = ld.planBooking(&req)
 			return refusal != nil
 		}
 		if !refused(free + 1) {
@@ -99,15 +99,15 @@ func (r *BookingRecord) unused() bool {
 }
 
 // bookingAlarms returns one alarm for each tenant that has unused bookings. An empty tenant means all tenants.
-func (b *Ledger) bookingAlarms(tenant string) (list []Alarm) {
-	for name, slots := range b.booking.ofTenant {
+func (ld *Ledger) bookingAlarms(tenant string) (list []Alarm) {
+	for name, slots := range ld.booking.ofTenant {
 		if tenant != "" && name != tenant {
 			continue
 		}
 		var oldest []*BookingRecord
 		count := 0
 		for slot := range slots {
-			if r := b.bookingAt(slot); b.Now().Sub(max(r.Made, r.LastUsed)) >= UnusedBookingLimit && r.unused() {
+			if r := ld.bookingAt(slot); ld.Now().Sub(max(r.Made, r.LastUsed)) >= UnusedBookingLimit && r.unused() {
 				at, _ := slices.BinarySearchFunc(oldest, r.Number, func(x *BookingRecord, n uint64) int { return cmp.Compare(x.Number, n) })
 				count, oldest = count+1, slices.Insert(oldest, at, r)[:min(count+1, namedBookings)]
 			}

@@ -8,8 +8,8 @@ import (
 
 // bookingsFenced refuses a booking request while any of the tenant's features is blocked after a
 // restore.
-func (b *Ledger) bookingsFenced(tenant string) *Refusal {
-	left := b.FenceLeft(tenant)
+func (ld *Ledger) bookingsFenced(tenant string) *Refusal {
+	left := ld.FenceLeft(tenant)
 	if left <= 0 {
 		return nil
 	}
@@ -20,12 +20,12 @@ func (b *Ledger) bookingsFenced(tenant string) *Refusal {
 
 // planBookingReclaiming is like planBooking, but reclaims expired leases before it refuses the booking for lack
 // of seats.
-func (b *Ledger) planBookingReclaiming(req *request) (lines []BookedLine, refusal *Refusal) {
+func (ld *Ledger) planBookingReclaiming(req *request) (lines []BookedLine, refusal *Refusal) {
 	decided := func() bool {
-		lines, refusal = b.planBooking(req)
+		lines, refusal = ld.planBooking(req)
 		return refusal == nil || !reclaimHelps(refusal)
 	}
-	if !decided() && !b.reclaimFor(req, decided) {
+	if !decided() && !ld.reclaimFor(req, decided) {
 		return nil, reclaimBacklog()
 	}
 	return lines, refusal
@@ -33,11 +33,11 @@ func (b *Ledger) planBookingReclaiming(req *request) (lines []BookedLine, refusa
 
 // planBooking chooses the seats for a booking, as it would for a checkout that shares no seats. If an item is refused,
 // planBooking returns the items before it together with the refusal.
-func (b *Ledger) planBooking(req *request) (lines []BookedLine, refusal *Refusal) {
-	if b.legacy() {
-		return b.planBookingV4(req)
+func (ld *Ledger) planBooking(req *request) (lines []BookedLine, refusal *Refusal) {
+	if ld.legacy() {
+		return ld.planBookingV4(req)
 	}
-	plans, refusal := b.planCheckout(req, nil)
+	plans, refusal := ld.planCheckout(req, nil)
 	for _, p := range plans {
 		if p.refusal == nil {
 			lines = append(lines, BookedLine{Item: p.item, Pool: p.pool, Payer: p.draw.pool})
@@ -48,18 +48,18 @@ func (b *Ledger) planBooking(req *request) (lines []BookedLine, refusal *Refusal
 
 // bookable returns the pools in which an item can be booked, lowest version first. Components of suites are left out,
 // because a suite seat belongs to one user, who is not known when the booking is made.
-func (b *Ledger) bookable(tenant string, it Item) ([]uint32, *Refusal) {
-	pools, r := b.fittingPools(tenant, it)
+func (ld *Ledger) bookable(tenant string, it Item) ([]uint32, *Refusal) {
+	pools, r := ld.fittingPools(tenant, it)
 	if r != nil {
 		return nil, r
 	}
-	suite, largest := b.pools.At(pools[0]).Draw.Of, 0
-	pools = slices.DeleteFunc(pools, func(i uint32) bool { return b.pools.At(i).Draw.Suite })
+	suite, largest := ld.pools.At(pools[0]).Draw.Of, 0
+	pools = slices.DeleteFunc(pools, func(i uint32) bool { return ld.pools.At(i).Draw.Suite })
 	if len(pools) == 0 {
 		return nil, refuse(Invalid, "feature %s cannot be booked, because it is a component of the suite %s, and a suite seat belongs to the user who checks it out; let the job wait for it instead (wait_ms, --wait)", it.Feature, suite)
 	}
 	for _, i := range pools {
-		largest = max(largest, b.largestCheckout(i))
+		largest = max(largest, ld.largestCheckout(i))
 	}
 	if it.Count > largest {
 		return nil, refuse(TooManyRequested, "feature %s: requested %s, but at most %d can be booked, because the seats of a suite cannot be booked", it.Feature, seatsText(it.Count), largest)

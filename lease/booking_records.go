@@ -2,12 +2,12 @@ package lease
 
 import "fmt"
 
-func (b *Ledger) reindexBookings() {
-	b.booking = newBookingState()
-	b.bookings.All(func(i uint32, r **BookingRecord) bool {
+func (ld *Ledger) reindexBookings() {
+	ld.booking = newBookingIndex()
+	ld.bookings.All(func(i uint32, r **BookingRecord) bool {
 		if *r != nil {
-			b.booking.slots.MarkTaken(i)
-			b.indexBooking(i)
+			ld.booking.slots.MarkTaken(i)
+			ld.indexBooking(i)
 		}
 		return true
 	})
@@ -25,37 +25,37 @@ func (f *View) BookedLeases(yield func(slot uint32, r BookedLease) bool) {
 
 // Booking adds a booking at the given slot.
 func (l *Loader) Booking(slot uint32, r BookingRecord) {
-	l.fresh("booking", slot, r.Number != 0, l.b.bookingAt(slot) == nil)
-	*l.b.bookings.Edit(l.b.gen, slot) = &r
+	l.fresh("booking", slot, r.Number != 0, l.ledger.bookingAt(slot) == nil)
+	*l.ledger.bookings.Edit(l.ledger.gen, slot) = &r
 }
 
 // BookedLease records which booked seats the lease at the given slot uses.
 func (l *Loader) BookedLease(slot uint32, r BookedLease) {
-	to := l.b.bookedLeases.Edit(l.b.gen, slot)
+	to := l.ledger.bookedLeases.Edit(l.ledger.gen, slot)
 	l.fresh("booked lease", slot, r.Number != 0, to.Number == 0)
 	*to = r
 }
 
 func (l *Loader) checkBookings() {
-	b := l.b
+	ld := l.ledger
 	names := map[featureKey]bool{}
-	(&View{b.tables}).Bookings(func(i uint32, r *BookingRecord) bool {
+	(&View{ld.tables}).Bookings(func(i uint32, r *BookingRecord) bool {
 		k := featureKey{r.Tenant, r.ID}
-		if names[k] || r.ID == "" || r.Number > b.Bookings || len(r.Lines) < 1 || len(r.Lines) > MaxItems || r.Until < 0 {
+		if names[k] || r.ID == "" || r.Number > ld.Bookings || len(r.Lines) < 1 || len(r.Lines) > MaxItems || r.Until < 0 {
 			l.fail("booking %d is in an invalid state", i)
 		}
 		names[k] = true
 		for _, x := range r.Lines {
-			if p := b.pools.At(x.Pool); p == nil || p.Feature == "" || checkItem(x.Item) != nil || x.Used < 0 || x.Used > x.Item.Count {
+			if p := ld.pools.At(x.Pool); p == nil || p.Feature == "" || checkItem(x.Item) != nil || x.Used < 0 || x.Used > x.Item.Count {
 				l.fail("booking %d has an invalid item", i)
-			} else if payer := b.pools.At(x.Payer); x.Payer != 0 && (p.Draw.Of == "" || p.Draw.Suite || payer == nil || !p.paidBy(payer)) {
+			} else if payer := ld.pools.At(x.Payer); x.Payer != 0 && (p.Draw.Of == "" || p.Draw.Suite || payer == nil || !p.paidBy(payer)) {
 				l.fail("booking %d takes its license tokens from the wrong pool", i)
 			}
 		}
 		return l.err == nil
 	})
-	(&View{b.tables}).BookedLeases(func(i uint32, x BookedLease) bool {
-		r := b.bookingAt(x.Booking)
+	(&View{ld.tables}).BookedLeases(func(i uint32, x BookedLease) bool {
+		r := ld.bookingAt(x.Booking)
 		if r != nil && r.Number == x.Number && int(x.Line) >= len(r.Lines) {
 			l.fail("lease slot %d refers to an item that its booking does not have", i)
 		}
@@ -63,38 +63,38 @@ func (l *Loader) checkBookings() {
 	})
 }
 
-func (b *Ledger) checkBookings() (err error) {
+func (ld *Ledger) checkBookings() (err error) {
 	used := map[uint64]map[uint32]int{}
-	b.bookedLeases.All(func(i uint32, x *BookedLease) bool {
+	ld.bookedLeases.All(func(i uint32, x *BookedLease) bool {
 		if x.Number == 0 {
 			return true
 		}
-		if l := b.leases.At(i); l == nil || l.free() || x.Seats < 1 || int(x.Seats) > max(int(l.Count), b.costOf(i)) {
+		if l := ld.leases.At(i); l == nil || l.free() || x.Seats < 1 || int(x.Seats) > max(int(l.Count), ld.costOf(i)) {
 			err = fmt.Errorf("slot %d has booked seats and no lease", i)
 			return false
 		}
 		if used[x.Number] == nil {
 			used[x.Number] = map[uint32]int{}
 		}
-		if charge := b.leases.At(i).Group; b.members(charge)[0] == i {
-			used[x.Number][x.Line] += int(b.bookedOfCharge(charge).Seats)
+		if charge := ld.leases.At(i).Charge; ld.members(charge)[0] == i {
+			used[x.Number][x.Line] += int(ld.bookedOfCharge(charge).Seats)
 		}
 		return true
 	})
 	kept, n := map[uint32]int{}, 0
-	b.bookings.All(func(i uint32, r **BookingRecord) bool {
+	ld.bookings.All(func(i uint32, r **BookingRecord) bool {
 		if *r == nil || err != nil {
 			return err == nil
 		}
 		n++
 		x := *r
-		if b.booking.byID[featureKey{x.Tenant, x.ID}] != i || x.Number > b.Bookings || !b.booking.due.Has(i) {
+		if ld.booking.byID[featureKey{x.Tenant, x.ID}] != i || x.Number > ld.Bookings || !ld.booking.due.Has(i) {
 			err = fmt.Errorf("booking %s cannot be found", x.ID)
 		}
 		for k, l := range x.Lines {
 			kept[l.Pool] += l.Item.Count - l.Used
 			if l.Payer != 0 {
-				kept[l.Payer] += b.pools.At(l.Pool).Draw.cost(l.Item.Count - l.Used)
+				kept[l.Payer] += ld.pools.At(l.Pool).Draw.cost(l.Item.Count - l.Used)
 			}
 			if l.Used < 0 || l.Used > l.Item.Count || l.Used != used[x.Number][uint32(k)] {
 				err = fmt.Errorf("booking %s: an item counts %d of %d seats as used, but its leases use %d", x.ID, l.Used, l.Item.Count, used[x.Number][uint32(k)])
@@ -102,13 +102,13 @@ func (b *Ledger) checkBookings() (err error) {
 		}
 		return err == nil
 	})
-	for pool, seats := range b.booking.kept {
+	for pool, seats := range ld.booking.kept {
 		if err == nil && seats != kept[pool] {
 			err = fmt.Errorf("pool %d: counts of booked seats differ: %d in bookings, %d in the counter", pool, kept[pool], seats)
 		}
 	}
-	if err == nil && n != len(b.booking.byID) {
-		err = fmt.Errorf("booking counts differ: %d in the table, %d in the index", n, len(b.booking.byID))
+	if err == nil && n != len(ld.booking.byID) {
+		err = fmt.Errorf("booking counts differ: %d in the table, %d in the index", n, len(ld.booking.byID))
 	}
 	return err
 }

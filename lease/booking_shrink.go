@@ -4,8 +4,8 @@ import "slices"
 
 // shrinkBooking lowers the counts of a booking to those of the items, so that a job can return the seats that it no
 // longer needs without losing the others. A count never grows, and never drops below the seats that are checked out.
-func (b *Ledger) shrinkBooking(slot uint32, items []Item) *Refusal {
-	record := *b.bookingAt(slot)
+func (ld *Ledger) shrinkBooking(slot uint32, items []Item) *Refusal {
+	record := *ld.bookingAt(slot)
 	record.Lines = slices.Clone(record.Lines)
 	for _, it := range items {
 		k := slices.IndexFunc(record.Lines, func(l BookedLine) bool { return l.Item.Feature == it.Feature })
@@ -15,10 +15,10 @@ func (b *Ledger) shrinkBooking(slot uint32, items []Item) *Refusal {
 		l := &record.Lines[k]
 		l.Item.Count = max(l.Used, min(l.Item.Count, it.Count))
 	}
-	b.freeBookedSeats(b.bookingAt(slot))
-	*b.bookings.Edit(b.gen, slot) = &record
+	ld.freeBookedSeats(ld.bookingAt(slot))
+	*ld.bookings.Edit(ld.gen, slot) = &record
 	for k := range record.Lines {
-		b.postBookedLine(&record, &record.Lines[k], 1)
+		ld.postBookedLine(&record, &record.Lines[k], 1)
 	}
 	return nil
 }

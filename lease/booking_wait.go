@@ -29,20 +29,20 @@ type HoldBooking struct {
 	Shrink bool
 }
 
-func (b *Ledger) holdBooking(c HoldBooking) Reply {
+func (ld *Ledger) holdBooking(c HoldBooking) Reply {
 	c.Tenant = cmp.Or(c.Tenant, DefaultTenant)
-	slot, place := b.liveBooking(c.key()), b.queue.ofBooking[c.key()]
+	slot, entry := ld.liveBooking(c.key()), ld.queue.ofBooking[c.key()]
 	if len(c.Items) == 0 {
 		switch {
 		case slot != 0:
-			c.Items, c.Only = b.bookingAt(slot).items(), b.bookingAt(slot).Only
-		case place != 0:
-			c.MakeBooking = b.bookingAskedBy(place, c.For)
-			if c.Wait == 0 && !b.legacy() {
+			c.Items, c.Only = ld.bookingAt(slot).items(), ld.bookingAt(slot).Only
+		case entry != 0:
+			c.MakeBooking = ld.bookingAskedBy(entry, c.For)
+			if c.Wait == 0 && !ld.legacy() {
 				c.Wait = MaxBookingWait
 			}
 		default: // a restore empties the queue, so tell the scheduler to retry while checkouts are still blocked
-			return Reply{Refusal: cmp.Or(b.bookingsFenced(c.Tenant), unknownBooking(c.ID))}
+			return Reply{Refusal: cmp.Or(ld.bookingsFenced(c.Tenant), unknownBooking(c.ID))}
 		}
 	}
 	if r := checkHold(&c); r != nil {
@@ -52,25 +52,25 @@ func (b *Ledger) holdBooking(c HoldBooking) Reply {
 	case slot == 0 && c.Shrink:
 		return Reply{Refusal: unknownBooking(c.ID)}
 	case slot == 0:
-		return b.bookOrWait(&c, place)
+		return ld.bookOrWait(&c, entry)
 	case c.Shrink:
-		if r := b.shrinkBooking(slot, c.Items); r != nil {
+		if r := ld.shrinkBooking(slot, c.Items); r != nil {
 			return Reply{Refusal: r}
 		}
-	case !b.sameBooking(slot, &c.MakeBooking):
+	case !ld.sameBooking(slot, &c.MakeBooking):
 		return Reply{Refusal: otherBooking(c.ID)}
 	}
-	b.setBookingEnd(slot, b.Now().Add(c.For))
-	shown := b.showBooking(slot)
+	ld.setBookingEnd(slot, ld.Now().Add(c.For))
+	shown := ld.showBooking(slot)
 	return Reply{Booking: &shown, Replayed: true}
 }
 
-func (b *Ledger) setBookingEnd(slot uint32, until Time) {
-	record := *b.bookingAt(slot)
+func (ld *Ledger) setBookingEnd(slot uint32, until Time) {
+	record := *ld.bookingAt(slot)
 	record.Until = until
-	*b.bookings.Edit(b.gen, slot) = &record
-	b.booking.due.Remove(slot)
-	b.booking.due.Push(slot, until)
+	*ld.bookings.Edit(ld.gen, slot) = &record
+	ld.booking.due.Remove(slot)
+	ld.booking.due.Push(slot, until)
 }
 
 func checkHold(c *HoldBooking) *Refusal {
@@ -90,41 +90,41 @@ func checkHold(c *HoldBooking) *Refusal {
 
 // bookOrWait handles a request for a booking that does not exist yet. The place argument is the booking's queue entry,
 // or 0 if the booking is not waiting.
-func (b *Ledger) bookOrWait(c *HoldBooking, place uint32) Reply {
-	if place != 0 {
-		asked := b.bookingAskedBy(place, c.For)
+func (ld *Ledger) bookOrWait(c *HoldBooking, entry uint32) Reply {
+	if entry != 0 {
+		asked := ld.bookingAskedBy(entry, c.For)
 		if asked.Only != c.Only || !slices.Equal(asked.Items, c.Items) {
 			return Reply{Refusal: otherBooking(c.ID)}
 		}
 		c.Job = asked.Job
-	} else if r := b.bookingsFull(c.Tenant); r != nil {
+	} else if r := ld.bookingsFull(c.Tenant); r != nil {
 		return Reply{Refusal: r}
 	}
-	req := b.bookingRequest(&c.MakeBooking, place)
+	req := ld.bookingRequest(&c.MakeBooking, entry)
 	req.Wait = min(c.Wait, MaxBookingWait)
-	lines, refusal := b.planBookingReclaiming(&req)
+	lines, refusal := ld.planBookingReclaiming(&req)
 	if refusal == nil {
-		shown := b.showBooking(b.addBooking(&c.MakeBooking, lines))
-		b.endBookingPlace(place, "")
+		shown := ld.showBooking(ld.addBooking(&c.MakeBooking, lines))
+		ld.endBookingEntry(entry, "")
 		return Reply{Booking: &shown}
 	}
-	why := b.whyBookingWaits(&req, len(lines), refusal)
+	why := ld.whyBookingWaits(&req, len(lines), refusal)
 	switch {
 	case why.Reason == Overloaded: // neither granted nor denied; the caller retries
 	case c.Wait > 0 && reclaimHelps(why.Refusal):
-		return b.takePlace(&req, why)
+		return ld.joinQueue(&req, why)
 	default:
-		b.endBookingPlace(place, why.Reason)
-		b.recordDenial(&req, c.Items[why.item], why.Refusal)
+		ld.endBookingEntry(entry, why.Reason)
+		ld.recordDenial(&req, c.Items[why.item], why.Refusal)
 	}
 	return Reply{Refusal: why.Refusal}
 }
 
 // bookingAskedBy returns the booking that a queue entry is waiting for. The span argument sets the
 // booking's duration.
-func (b *Ledger) bookingAskedBy(place uint32, span time.Duration) MakeBooking {
-	p := b.placeAt(place)
-	owner := b.owner(p.Session)
+func (ld *Ledger) bookingAskedBy(entry uint32, span time.Duration) MakeBooking {
+	p := ld.entryAt(entry)
+	owner := ld.owner(p.Session)
 	c := MakeBooking{Tenant: owner.tenant(), ID: p.Books, Items: p.Items, For: span, Only: owner.principal(), Job: p.Job, By: p.By}
 	if p.Job != (Job{}) {
 		c.Only = p.Only
@@ -134,77 +134,77 @@ func (b *Ledger) bookingAskedBy(place uint32, span time.Duration) MakeBooking {
 
 // bookingRequest converts a booking to a request for seats. If the booking is already waiting, the request keeps the
 // booking's position in the queue.
-func (b *Ledger) bookingRequest(c *MakeBooking, place uint32) request {
+func (ld *Ledger) bookingRequest(c *MakeBooking, entry uint32) request {
 	checkout, session := Checkout{Tenant: c.Tenant, Principal: c.booker(), Items: c.Items, Ephemeral: true}, uint32(0)
-	if place != 0 {
-		session = b.placeAt(place).Session
-		checkout.Session.ID = b.sessions.At(session).ID
+	if entry != 0 {
+		session = ld.entryAt(entry).Session
+		checkout.Session.ID = ld.sessions.At(session).ID
 	} else {
-		checkout.Session.ID = b.unusedSessionID(c.key())
+		checkout.Session.ID = ld.unusedSessionID(c.key())
 	}
-	req := b.newRequest(&checkout, session)
+	req := ld.newRequest(&checkout, session)
 	req.books = c
 	return req
 }
 
 // unusedSessionID derives a session ID for a waiting booking. A client may already have chosen the same ID, so IDs that
 // are in use are skipped.
-func (b *Ledger) unusedSessionID(k featureKey) SessionID {
-	sum := sha256.Sum256(fmt.Appendf(nil, "%s\n%s\n%d", k.tenant, k.feature, b.Places))
-	for b.findSession(SessionID(sum[:])) != 0 {
+func (ld *Ledger) unusedSessionID(k featureKey) SessionID {
+	sum := sha256.Sum256(fmt.Appendf(nil, "%s\n%s\n%d", k.tenant, k.feature, ld.Places))
+	for ld.findSession(SessionID(sum[:])) != 0 {
 		sum = sha256.Sum256(sum[:])
 	}
 	return SessionID(sum[:])
 }
 
 // whyBookingWaits determines why a booking must wait in the queue. The short argument is the index of the refused item.
-func (b *Ledger) whyBookingWaits(req *request, short int, refusal *Refusal) waitReason {
-	if b.legacy() {
-		short, refusal = b.decidingBookingRefusalV4(req, short, refusal)
+func (ld *Ledger) whyBookingWaits(req *request, short int, refusal *Refusal) waitReason {
+	if ld.legacy() {
+		short, refusal = ld.decidingBookingRefusalV4(req, short, refusal)
 	}
-	if b.legacy() || refusal.Reason == Overloaded {
+	if ld.legacy() || refusal.Reason == Overloaded {
 		return waitReason{denial{Refusal: refusal}, short}
 	}
-	plans, refusal := b.planCheckout(req, nil)
-	_, why := b.whyWaits(req, plans, refusal)
+	plans, refusal := ld.planCheckout(req, nil)
+	_, why := ld.whyWaits(req, plans, refusal)
 	return why
 }
 
 // serveBooking tries to grant the seats of a booking that waits in the queue. The new booking keeps the expiry time of
 // its queue entry, so that the seats are soon freed if the scheduler has stopped. A running scheduler extends the
 // booking.
-func (b *Ledger) serveBooking(place uint32) bool {
-	c := b.bookingAskedBy(place, b.placeDue(place).Sub(b.Now()))
-	req := b.bookingRequest(&c, place)
-	lines, refusal := b.planBooking(&req)
+func (ld *Ledger) serveBooking(entry uint32) bool {
+	c := ld.bookingAskedBy(entry, ld.entryDue(entry).Sub(ld.Now()))
+	req := ld.bookingRequest(&c, entry)
+	lines, refusal := ld.planBooking(&req)
 	if refusal != nil {
-		return b.refusePlace(place, &req, b.whyBookingWaits(&req, len(lines), refusal))
+		return ld.refuseEntry(entry, &req, ld.whyBookingWaits(&req, len(lines), refusal))
 	}
-	b.addBooking(&c, lines)
-	b.endBookingPlace(place, "")
+	ld.addBooking(&c, lines)
+	ld.endBookingEntry(entry, "")
 	return true
 }
 
-// endBookingPlace removes a booking's queue entry and its session. It does nothing if place is 0.
-func (b *Ledger) endBookingPlace(place uint32, reason Reason) {
-	if place != 0 {
-		session := b.placeAt(place).Session
-		b.endPlace(place, reason)
-		b.dropEphemeral(session)
+// endBookingEntry removes a booking's queue entry and its session. It does nothing if place is 0.
+func (ld *Ledger) endBookingEntry(entry uint32, reason Reason) {
+	if entry != 0 {
+		session := ld.entryAt(entry).Session
+		ld.endEntry(entry, reason)
+		ld.dropEphemeral(session)
 	}
 }
 
 // cancelWaitingBooking removes a waiting booking from the queue and returns what it would have booked.
-func (b *Ledger) cancelWaitingBooking(place uint32) Reply {
-	c := b.bookingAskedBy(place, 0)
-	shown := Booking{Tenant: c.Tenant, ID: c.ID, Only: c.Only, Job: c.Job, By: c.By, Since: b.placeAt(place).JoinedDate}
+func (ld *Ledger) cancelWaitingBooking(entry uint32) Reply {
+	c := ld.bookingAskedBy(entry, 0)
+	shown := Booking{Tenant: c.Tenant, ID: c.ID, Only: c.Only, Job: c.Job, By: c.By, Since: ld.entryAt(entry).JoinedDate}
 	for _, it := range c.Items {
 		shown.Lines = append(shown.Lines, BookedItem{Item: it})
 	}
-	b.endBookingPlace(place, Left)
+	ld.endBookingEntry(entry, Left)
 	return Reply{Booking: &shown}
 }
 
-func (b *Ledger) bookingKeyOf(p *QueueRecord) featureKey {
-	return featureKey{b.owner(p.Session).tenant(), p.Books}
+func (ld *Ledger) bookingKeyOf(p *QueueRecord) featureKey {
+	return featureKey{ld.owner(p.Session).tenant(), p.Books}
 }

@@ -79,55 +79,55 @@ type Overdrawn struct {
 	By                       string
 }
 
-func (b *Ledger) borrow(index uint64, c Borrow) Reply {
-	if slot := b.findSession(c.Session.ID); slot != 0 {
-		c.InstanceID = b.owner(slot).instance() // the borrow token is bound to the session's instance ID
+func (ld *Ledger) borrow(index uint64, c Borrow) Reply {
+	if slot := ld.findSession(c.Session.ID); slot != 0 {
+		c.InstanceID = ld.owner(slot).instance() // the borrow token is bound to the session's instance ID
 	}
 	switch {
 	case c.For < MinBorrow:
 		return Reply{Refusal: refuse(Invalid, "the borrow period must be at least %v, not %v", MinBorrow, c.For)}
-	case b.signingKey() == nil:
+	case ld.signingKey() == nil:
 		return Reply{Refusal: refuse(Invalid, "the cluster has no key for signing borrow tokens; ask an operator to run `seatkeeper borrow rotate`")}
 	}
-	r := b.checkout(index, Checkout{
+	r := ld.checkout(index, Checkout{
 		Tenant: c.Tenant, Session: c.Session, Principal: c.Principal, InstanceID: c.InstanceID,
 		Items: []Item{c.Item}, Ephemeral: c.Ephemeral, borrow: c.For,
 	})
 	if r.Refusal != nil || len(r.Leases) == 0 {
 		return r
 	}
-	slot := b.findLease(r.Leases[0].ID)
-	if p := b.pinAt(slot); p == nil || p.Kind != PinBorrowed {
+	slot := ld.findLease(r.Leases[0].ID)
+	if p := ld.pinAt(slot); p == nil || p.Kind != PinBorrowed {
 		return Reply{Refusal: refuse(StaleRequest, "sequence number %d was already used for a different kind of request; give each new request a higher sequence number", c.Session.Seq)}
 	}
-	r.Lent = b.lent(slot)
+	r.Lent = ld.lent(slot)
 	return r
 }
 
 // pinBorrowed sets a lease to expire at the end of its borrow period. The lease never expires earlier than its holder
 // was already promised.
-func (b *Ledger) pinBorrowed(slot uint32, held bool, term time.Duration) {
-	p := Pin{Kind: PinBorrowed, End: b.Now().Add(term), Until: b.Calendar() + Date(term.Milliseconds())}
-	switch was := b.pinAt(slot); {
+func (ld *Ledger) pinBorrowed(slot uint32, held bool, term time.Duration) {
+	p := Pin{Kind: PinBorrowed, End: ld.Now().Add(term), Until: ld.Calendar() + Date(term.Milliseconds())}
+	switch was := ld.pinAt(slot); {
 	case was != nil:
 		p.End, p.Until = max(p.End, was.End), max(p.Until, was.Until)
 	case held:
-		p.End = max(p.End, b.leaseDue(slot))
+		p.End = max(p.End, ld.leaseDue(slot))
 	}
-	b.pin(slot, p)
+	ld.pin(slot, p)
 }
 
 // lent returns the data for the lease's borrow token. The function also records that the signing key must be kept until
 // the borrow token expires.
-func (b *Ledger) lent(slot uint32) *Lent {
-	g := b.groups.At(b.leases.At(slot).Group)
-	key := b.signingKeyUntil(b.pinAt(slot).Until)
-	return &Lent{Kid: key.Kid, Vendor: b.pools.At(g.Pool).Vendor, Licence: b.licenseOf(g.Pool), Issued: b.Calendar()}
+func (ld *Ledger) lent(slot uint32) *Lent {
+	g := ld.charges.At(ld.leases.At(slot).Charge)
+	key := ld.signingKeyUntil(ld.pinAt(slot).Until)
+	return &Lent{Kid: key.Kid, Vendor: ld.pools.At(g.Pool).Vendor, Licence: ld.licenseOf(g.Pool), Issued: ld.Calendar()}
 }
 
 // licenseOf returns the ID of the license that provides the pool's seats, directly or through a package. If
 // there are several, it returns the lowest ID.
-func (b *Ledger) licenseOf(pool uint32) string { return b.state[pool].license }
+func (ld *Ledger) licenseOf(pool uint32) string { return ld.poolStates[pool].license }
 
 // milderBorrowRefusal returns the refusal that is easier for the caller to resolve. A refusal that the caller can wait
 // out is the easiest. The next easiest is a refusal that the caller can avoid by borrowing for a shorter time.
@@ -139,8 +139,8 @@ func milderBorrowRefusal(r, s *Refusal) *Refusal {
 	return r
 }
 
-func (b *Ledger) borrowedLease(r Ref) (uint32, *Refusal) {
-	slot := b.borrowedSlot(r)
+func (ld *Ledger) borrowedLease(r Ref) (uint32, *Refusal) {
+	slot := ld.borrowedSlot(r)
 	if slot == 0 {
 		return 0, refuse(Fenced, "lease %d is no longer borrowed; nothing was changed", r.ID)
 	}
@@ -149,109 +149,109 @@ func (b *Ledger) borrowedLease(r Ref) (uint32, *Refusal) {
 
 // borrowedSlot returns the slot of a borrowed lease, or 0. Every check-in calls borrowedSlot, so the function avoids
 // the cost of formatting an error message.
-func (b *Ledger) borrowedSlot(r Ref) uint32 {
-	slot := b.findLease(r.ID)
-	if slot == 0 || b.leases.At(slot).Token != r.Token || b.pinAt(slot) == nil || b.pinAt(slot).Kind != PinBorrowed {
+func (ld *Ledger) borrowedSlot(r Ref) uint32 {
+	slot := ld.findLease(r.ID)
+	if slot == 0 || ld.leases.At(slot).Token != r.Token || ld.pinAt(slot) == nil || ld.pinAt(slot).Kind != PinBorrowed {
 		return 0
 	}
 	return slot
 }
 
-func (b *Ledger) renewBorrow(c RenewBorrow) Reply {
-	slot, refusal := b.borrowedLease(c.Ref)
+func (ld *Ledger) renewBorrow(c RenewBorrow) Reply {
+	slot, refusal := ld.borrowedLease(c.Ref)
 	if refusal != nil {
 		return Reply{Refusal: refusal}
 	}
-	l := b.leases.At(slot)
-	session, pool := l.Session, b.groups.At(l.Group).Pool
+	l := ld.leases.At(slot)
+	session, pool := l.Session, ld.charges.At(l.Charge).Pool
 	switch {
 	case c.For < MinBorrow:
 		refusal = refuse(Invalid, "the borrow period must be at least %v, not %v", MinBorrow, c.For)
-	case b.pinAt(slot).Revoked:
+	case ld.pinAt(slot).Revoked:
 		refusal = refuse(BorrowOff, "lease %d was revoked and cannot be renewed; stop using it", c.ID)
-	case b.signingKey() == nil:
+	case ld.signingKey() == nil:
 		refusal = refuse(Invalid, "the cluster has no key for signing borrow tokens; ask an operator to run `seatkeeper borrow rotate`")
 	default:
-		own := b.owner(session)
-		req := b.newRequest(&Checkout{Tenant: own.tenant(), InstanceID: own.instance(), borrow: c.For}, session)
-		if !b.legacy() {
-			refusal = b.admitHeld(&req, slot)
-		} else if refusal = b.forbidsV4(pool, req.who, 0, int(l.Count)); refusal == nil {
-			refusal = b.borrowRefusalV4(pool, &req, 0)
+		own := ld.owner(session)
+		req := ld.newRequest(&Checkout{Tenant: own.tenant(), InstanceID: own.instance(), borrow: c.For}, session)
+		if !ld.legacy() {
+			refusal = ld.admitHeld(&req, slot)
+		} else if refusal = ld.forbidsV4(pool, req.who, 0, int(l.Count)); refusal == nil {
+			refusal = ld.borrowRefusalV4(pool, &req, 0)
 		}
 	}
 	if refusal != nil {
 		return Reply{Refusal: refusal}
 	}
-	b.pinBorrowed(slot, true, c.For)
-	return Reply{Leases: []Lease{b.showLease(slot)}, Lent: b.lent(slot)}
+	ld.pinBorrowed(slot, true, c.For)
+	return Reply{Leases: []Lease{ld.showLease(slot)}, Lent: ld.lent(slot)}
 }
 
-func (b *Ledger) returnEarly(c ReturnEarly) Reply {
-	slot, refusal := b.borrowedLease(c.Ref)
+func (ld *Ledger) returnEarly(c ReturnEarly) Reply {
+	slot, refusal := ld.borrowedLease(c.Ref)
 	if refusal != nil {
 		return Reply{Refusal: refusal}
 	}
-	return Reply{Released: []Released{b.end(slot, returned, ReleasedNormal, b.matchHolder(slot))}}
+	return Reply{Released: []Released{ld.end(slot, returned, ReleasedNormal, ld.matchHolder(slot))}}
 }
 
-func (b *Ledger) revokeBorrow(c RevokeBorrow) Reply {
-	slot := b.findLease(c.ID)
-	if slot == 0 || b.pinAt(slot) == nil || b.pinAt(slot).Kind != PinBorrowed || c.Tenant != "" && c.Tenant != b.showLease(slot).Tenant {
+func (ld *Ledger) revokeBorrow(c RevokeBorrow) Reply {
+	slot := ld.findLease(c.ID)
+	if slot == 0 || ld.pinAt(slot) == nil || ld.pinAt(slot).Kind != PinBorrowed || c.Tenant != "" && c.Tenant != ld.showLease(slot).Tenant {
 		return Reply{Refusal: refuse(Invalid, "lease %d is not borrowed; `seatkeeper leases --state borrowed` lists the borrowed leases", c.ID)}
 	}
 	if c.AtOnce {
-		return b.overdraw(slot, c.By)
+		return ld.overdraw(slot, c.By)
 	}
-	b.quarantine(slot)
-	return Reply{Leases: []Lease{b.showLease(slot)}}
+	ld.quarantine(slot)
+	return Reply{Leases: []Lease{ld.showLease(slot)}}
 }
 
 // quarantine revokes a borrowed lease but keeps its seats in use until the borrow period ends.
-func (b *Ledger) quarantine(slot uint32) {
-	p := *b.pinAt(slot)
+func (ld *Ledger) quarantine(slot uint32) {
+	p := *ld.pinAt(slot)
 	if p.Revoked {
 		return
 	}
-	l := b.leases.At(slot)
-	if !b.sessions.At(l.Session).closed() {
-		feature := b.pools.At(b.groups.At(l.Group).Pool).Feature
-		b.rememberLost(l.Session, Lost{Ref: Ref{l.id(slot), l.Token}, Feature: feature, Reason: ReleasedByAdmin})
+	l := ld.leases.At(slot)
+	if !ld.sessions.At(l.Session).closed() {
+		feature := ld.pools.At(ld.charges.At(l.Charge).Pool).Feature
+		ld.rememberLost(l.Session, Lost{Ref: Ref{l.id(slot), l.Token}, Feature: feature, Reason: ReleasedByAdmin})
 	}
 	p.Revoked = true
-	b.pin(slot, p)
+	ld.pin(slot, p)
 }
 
 // overdraw reclaims a borrowed lease while its holder may still use it offline.
-func (b *Ledger) overdraw(slot uint32, by string) Reply {
-	x, p := b.showLease(slot), *b.pinAt(slot)
-	if b.termsOf(slot).NoBorrowReclaim {
+func (ld *Ledger) overdraw(slot uint32, by string) Reply {
+	x, p := ld.showLease(slot), *ld.pinAt(slot)
+	if ld.termsOf(slot).NoBorrowReclaim {
 		return Reply{Refusal: refuse(Forbidden, "lease %d was not reclaimed: the license of feature %s forbids reclaiming a borrowed seat before its borrow period ends; revoke it without --now to prevent its renewal", x.ID, x.Feature)}
 	}
-	left := slices.DeleteFunc(slices.Clone(b.overdrawn), func(o Overdrawn) bool { return o.End <= b.Now() })
+	left := slices.DeleteFunc(slices.Clone(ld.overdrawn), func(o Overdrawn) bool { return o.End <= ld.Now() })
 	counted := 0
 	for i := range left {
-		if left[i].Tenant == x.Tenant || b.legacy() {
+		if left[i].Tenant == x.Tenant || ld.legacy() {
 			counted++
 		}
 	}
 	if counted >= MaxOverdrawn {
 		return Reply{Refusal: refuse(Overloaded, "the limit of %d borrowed leases that were reclaimed early has been reached; try again when one of their borrow periods has ended", MaxOverdrawn)}
 	}
-	b.overdrawn = append(left, Overdrawn{
+	ld.overdrawn = append(left, Overdrawn{
 		Ref: x.Ref, Tenant: x.Tenant, Feature: x.Feature, Version: x.Version, Count: x.Count,
 		End: p.End, Until: p.Until, Principal: x.Principal, By: by,
 	})
 	var r Reply
-	b.reclaim(slot, reclaimedOffline, &r)
+	ld.reclaim(slot, reclaimedOffline, &r)
 	return r
 }
 
 // Overdrawn returns the borrowed seats of a tenant that were freed early and that their borrowers may still be
 // using. An empty tenant means all tenants.
-func (b *Ledger) Overdrawn(tenant string) (out []Overdrawn) {
-	for _, o := range b.overdrawn {
-		if o.End > b.Now() && (tenant == "" || tenant == o.Tenant) {
+func (ld *Ledger) Overdrawn(tenant string) (out []Overdrawn) {
+	for _, o := range ld.overdrawn {
+		if o.End > ld.Now() && (tenant == "" || tenant == o.Tenant) {
 			out = append(out, o)
 		}
 	}

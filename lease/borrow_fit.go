@@ -7,9 +7,9 @@ import (
 
 // refuseBorrow checks the borrowing limits for a request that borrows seats or extends a borrowed lease. Only admit
 // calls it.
-func (b *Ledger) refuseBorrow(req *request, u usage) *Refusal {
-	p := b.pools.At(u.pool)
-	hours, lowWater, refusal := b.borrowAllowed(u.pool, req.who, u.pays)
+func (ld *Ledger) refuseBorrow(req *request, u usage) *Refusal {
+	p := ld.pools.At(u.pool)
+	hours, lowWater, refusal := ld.borrowAllowed(u.pool, req.who, u.pays)
 	longest := time.Duration(p.BorrowHours) * time.Hour
 	if u.pays { // the license for the tokens or the suite does not limit the borrow period
 		longest = MaxBorrowHours * time.Hour
@@ -22,45 +22,45 @@ func (b *Ledger) refuseBorrow(req *request, u usage) *Refusal {
 		return refuse(Invalid, "a borrowed seat must be bound to a host or an instance ID; specify one of them")
 	case longest == 0:
 		return refuse(BorrowOff, "feature %s: its license does not allow borrowing", p.Feature)
-	case !b.state[u.pool].valid:
+	case !ld.poolStates[u.pool].valid:
 		return refuse(BorrowOff, "feature %s: the license of this seat has expired, or was removed or replaced; return the seat and borrow another", p.Feature)
 	case refusal != nil:
 		return refusal
 	case req.borrow > longest:
 		return refuse(BorrowTooLong, "feature %s: a seat may be borrowed for at most %s", p.Feature, countText(int(longest/time.Hour), "hour"))
 	}
-	if r := b.refuseBorrowWithin(req, u, []uint32{u.pool}, 0); r != nil {
+	if r := ld.refuseBorrowWithin(req, u, []uint32{u.pool}, 0); r != nil {
 		return r
 	}
 	// Seats that were borrowed under an earlier license also count against the pools of the license that
 	// replaced it.
-	if k := b.state[u.pool].siblings; k != nil {
-		if r := b.refuseBorrowWithin(req, u, k.pools, 0); r != nil {
+	if k := ld.poolStates[u.pool].siblings; k != nil {
+		if r := ld.refuseBorrowWithin(req, u, k.pools, 0); r != nil {
 			return r
 		}
 	}
-	if lowWater == nil || b.uncounted(p) {
+	if lowWater == nil || ld.uncounted(p) {
 		return nil
 	}
-	pools := slices.DeleteFunc(slices.Clone(b.poolsByFeature[p.feature()]), func(i uint32) bool {
-		return b.rulesOf(i).setting(RuleBorrowLow, req.who.is) != lowWater
+	pools := slices.DeleteFunc(slices.Clone(ld.poolsByFeature[p.feature()]), func(i uint32) bool {
+		return ld.rulesOf(i).setting(RuleBorrowLow, req.who.is) != lowWater
 	})
-	return b.refuseBorrowWithin(req, u, pools, lowWater.Seats)
+	return ld.refuseBorrowWithin(req, u, pools, lowWater.Seats)
 }
 
 // refuseBorrowWithin checks that the borrowed seats of the given pools never exceed their licensed seats during the
 // requested borrow period. The online argument is how many seats must stay available to users who do not borrow.
-func (b *Ledger) refuseBorrowWithin(req *request, u usage, pools []uint32, online int) *Refusal {
-	now, want, feature := b.Calendar(), u.seats+u.reused, b.pools.At(u.pool).Feature
+func (ld *Ledger) refuseBorrowWithin(req *request, u usage, pools []uint32, online int) *Refusal {
+	now, want, feature := ld.Calendar(), u.seats+u.reused, ld.pools.At(u.pool).Feature
 	// The number of seats left to borrow can change only when a license line expires or an earlier borrow period for
 	// the same seats ends. Only those dates are checked.
-	already := b.pinnedSteps(u.group, borrowedUntil)
+	already := ld.pinnedSteps(u.group, borrowedUntil)
 	dates := []Date{now, u.borrowedUntil}
 	for _, step := range already {
 		dates = append(dates, Date(step.end))
 	}
 	for _, i := range pools {
-		for _, line := range b.state[i].expiring {
+		for _, line := range ld.poolStates[i].expiring {
 			dates = append(dates, line.end)
 		}
 	}
@@ -72,13 +72,13 @@ func (b *Ledger) refuseBorrowWithin(req *request, u usage, pools []uint32, onlin
 		}
 		licensed, borrowed := 0, 0
 		for _, i := range pools {
-			licensed, borrowed = licensed+b.lendableAt(i, date, online > 0), borrowed+b.borrowedAt(i, date)
+			licensed, borrowed = licensed+ld.borrowableAt(i, date, online > 0), borrowed+ld.borrowedAt(i, date)
 		}
 		switch limit := max(0, licensed-online); {
 		case borrowed+more <= limit:
 		case licensed == 0:
-			return refuse(BorrowTooLong, "feature %s: its license expires on %s, before the borrow period would end; borrow for a shorter time", feature, b.state[u.pool].lastEnd().Time().Format(time.DateTime))
-		case date == now || !b.someExpireBy(pools, date):
+			return refuse(BorrowTooLong, "feature %s: its license expires on %s, before the borrow period would end; borrow for a shorter time", feature, ld.poolStates[u.pool].lastEnd().Time().Format(time.DateTime))
+		case date == now || !ld.someExpireBy(pools, date):
 			return refuse(BorrowNoneLeft, "feature %s: no seat is left to borrow (%d borrowed, and the limit is %d); try again when one is returned", feature, borrowed, limit)
 		default:
 			return refuse(BorrowTooLong, "feature %s: from %s on, the limit on borrowing drops to %s, and %d %s already borrowed; choose a borrow period that ends by then",
@@ -88,23 +88,23 @@ func (b *Ledger) refuseBorrowWithin(req *request, u usage, pools []uint32, onlin
 	return nil
 }
 
-// lendableAt returns how many seats of a pool are licensed on a date. A component of a suite has no separate seat
+// borrowableAt returns how many seats of a pool are licensed on a date. A component of a suite has no separate seat
 // count, so the suite's seats determine the result.
-func (b *Ledger) lendableAt(pool uint32, date Date, payable bool) int {
-	seats := b.state[pool].licensedAt(date, payable)
-	if p := b.pools.At(pool); p.Draw.Suite {
+func (ld *Ledger) borrowableAt(pool uint32, date Date, payable bool) int {
+	seats := ld.poolStates[pool].licensedAt(date, payable)
+	if p := ld.pools.At(pool); p.Draw.Suite {
 		covered := 0
-		for _, suite := range b.payers(p) {
-			covered += b.state[suite].licensedAt(date, false) * p.Draw.Per
+		for _, suite := range ld.payers(p) {
+			covered += ld.poolStates[suite].licensedAt(date, false) * p.Draw.Per
 		}
 		return min(seats, covered)
 	}
 	return seats
 }
 
-func (b *Ledger) someExpireBy(pools []uint32, date Date) bool {
+func (ld *Ledger) someExpireBy(pools []uint32, date Date) bool {
 	return slices.ContainsFunc(pools, func(i uint32) bool {
-		lines := b.state[i].expiring
+		lines := ld.poolStates[i].expiring
 		return len(lines) > 0 && lines[0].end <= date
 	})
 }

@@ -55,30 +55,30 @@ func (t *tables) signingKey() *BorrowKey {
 }
 
 // signingKeyUntil returns the signing key, and records that its public key must be kept until the given date.
-func (b *Ledger) signingKeyUntil(until Date) *BorrowKey {
-	key := b.signingKey()
+func (ld *Ledger) signingKeyUntil(until Date) *BorrowKey {
+	key := ld.signingKey()
 	if until > key.Last {
 		longer := *key
 		longer.Last = until
-		b.keys = append(slices.Clone(b.keys[:len(b.keys)-1]), &longer)
+		ld.keys = append(slices.Clone(ld.keys[:len(ld.keys)-1]), &longer)
 	}
-	return b.signingKey()
+	return ld.signingKey()
 }
 
-func (b *Ledger) rotateBorrowKey(c RotateBorrowKey) Reply {
+func (ld *Ledger) rotateBorrowKey(c RotateBorrowKey) Reply {
 	if r := checkName("key ID", c.Kid, false); r != nil {
 		return Reply{Refusal: r}
 	}
-	old := b.signingKey()
+	old := ld.signingKey()
 	if old != nil && c.IfNone {
 		return Reply{}
 	}
 	var kept []*BorrowKey
-	for _, k := range b.keys {
+	for _, k := range ld.keys {
 		if k.Kid == c.Kid {
 			return Reply{Refusal: refuse(Invalid, "key %s already exists; nothing changed", c.Kid)}
 		}
-		if k.Last > b.Calendar() {
+		if k.Last > ld.Calendar() {
 			public := *k
 			public.Seed = [32]byte{}
 			kept = append(kept, &public)
@@ -87,15 +87,15 @@ func (b *Ledger) rotateBorrowKey(c RotateBorrowKey) Reply {
 	if len(kept) >= MaxBorrowKeys {
 		return Reply{Refusal: refuse(Overloaded, "cannot rotate the key, because %d older keys still have valid borrow tokens; try again when the oldest tokens have expired", len(kept))}
 	}
-	b.keys = append(kept, &BorrowKey{Kid: c.Kid, Public: c.Public, Seed: c.Seed, Created: b.Calendar()})
+	ld.keys = append(kept, &BorrowKey{Kid: c.Kid, Public: c.Public, Seed: c.Seed, Created: ld.Calendar()})
 	return Reply{}
 }
 
 // BorrowKeys returns the public keys that can verify borrow tokens. The current signing key comes last.
-func (b *Ledger) BorrowKeys() []BorrowKey {
+func (ld *Ledger) BorrowKeys() []BorrowKey {
 	var out []BorrowKey
-	for _, k := range b.keys {
-		if public := *k; public.Last > b.Calendar() || k == b.signingKey() {
+	for _, k := range ld.keys {
+		if public := *k; public.Last > ld.Calendar() || k == ld.signingKey() {
 			public.Seed = [32]byte{}
 			out = append(out, public)
 		}
@@ -105,8 +105,8 @@ func (b *Ledger) BorrowKeys() []BorrowKey {
 
 // BorrowSeed returns the private key of the current signing key if that key has the given ID. Use the
 // private key only for signing, and do not log or store it.
-func (b *Ledger) BorrowSeed(kid string) (seed [32]byte, ok bool) {
-	if k := b.signingKey(); k != nil && k.Kid == kid {
+func (ld *Ledger) BorrowSeed(kid string) (seed [32]byte, ok bool) {
+	if k := ld.signingKey(); k != nil && k.Kid == kid {
 		return k.Seed, true
 	}
 	return seed, false
@@ -120,10 +120,10 @@ func (f *View) Overdrawn() []Overdrawn { return f.t.overdrawn }
 
 // BorrowKey adds a key for borrow tokens. The signing key must be added last.
 func (l *Loader) BorrowKey(k BorrowKey) {
-	if k.Kid == "" || slices.ContainsFunc(l.b.keys, func(x *BorrowKey) bool { return x.Kid == k.Kid || x.Seed != [32]byte{} }) {
+	if k.Kid == "" || slices.ContainsFunc(l.ledger.keys, func(x *BorrowKey) bool { return x.Kid == k.Kid || x.Seed != [32]byte{} }) {
 		l.fail("borrow key %q is empty, is duplicated or follows the signing key", k.Kid)
 	}
-	l.b.keys = append(l.b.keys, &k)
+	l.ledger.keys = append(l.ledger.keys, &k)
 }
 
 // Overdrawn adds a record of borrowed seats that an operator freed early.
@@ -131,28 +131,28 @@ func (l *Loader) Overdrawn(o Overdrawn) {
 	if o.Feature == "" || o.Count < 1 || o.End < 0 {
 		l.fail("the record of borrowed lease %d, which was reclaimed early, is incomplete", o.ID)
 	}
-	l.b.overdrawn = append(l.b.overdrawn, o)
+	l.ledger.overdrawn = append(l.ledger.overdrawn, o)
 }
 
 // keepKeys preserves the keys for borrow tokens when a backup is restored. The known argument is true if the current
 // ledger is a later state of the cluster in the backup. If known is true, the current keys and records of reclaimed
 // borrowed seats replace those in the backup. Otherwise only the current public keys are added, so that borrow tokens
 // issued before the restore can still be verified.
-func (b *Ledger) keepKeys(old *Ledger, known bool) {
+func (ld *Ledger) keepKeys(old *Ledger, known bool) {
 	if known {
-		b.keys, b.overdrawn = old.keys, old.overdrawn
+		ld.keys, ld.overdrawn = old.keys, old.overdrawn
 		return
 	}
 	var kept []*BorrowKey
 	for _, k := range old.keys {
-		if !slices.ContainsFunc(b.keys, func(x *BorrowKey) bool { return x.Kid == k.Kid }) && k.Last > b.Calendar() {
+		if !slices.ContainsFunc(ld.keys, func(x *BorrowKey) bool { return x.Kid == k.Kid }) && k.Last > ld.Calendar() {
 			public := *k
 			public.Seed = [32]byte{}
 			kept = append(kept, &public)
 		}
 	}
-	b.keys = append(kept, b.keys...)
+	ld.keys = append(kept, ld.keys...)
 }
 
 // CanSign reports whether the cluster has a key for signing borrow tokens.
-func (b *Ledger) CanSign() bool { return b.signingKey() != nil }
+func (ld *Ledger) CanSign() bool { return ld.signingKey() != nil }

@@ -26,64 +26,64 @@ type request struct {
 
 // newRequest looks up the caller of a checkout. An existing session keeps the user, host and project from its first
 // request.
-func (b *Ledger) newRequest(c *Checkout, session uint32) request {
+func (ld *Ledger) newRequest(c *Checkout, session uint32) request {
 	req, who := request{Checkout: *c, slot: session}, c.Principal
 	if session != 0 {
-		req.row, who = b.sessions.At(session), b.principalOf(session)
+		req.row, who = ld.sessions.At(session), ld.principalOf(session)
 	}
-	req.who = b.match(c.Tenant, who)
+	req.who = ld.match(c.Tenant, who)
 	return req
 }
 
-func (b *Ledger) checkout(index uint64, c Checkout) Reply {
+func (ld *Ledger) checkout(index uint64, c Checkout) Reply {
 	if r := normalize(&c); r != nil {
 		return Reply{Refusal: r}
 	}
-	slot, replay, refusal := b.sessionOfCheckout(&c)
+	slot, replay, refusal := ld.sessionOfCheckout(&c)
 	if refusal != nil {
 		return Reply{Refusal: refusal}
 	}
-	if replay && !b.legacy() && !b.sameItems(slot, c.Items) {
+	if replay && !ld.legacy() && !ld.sameItems(slot, c.Items) {
 		return Reply{Refusal: refuse(StaleRequest, "sequence number %d was already used for other features; give each new request a higher sequence number", c.Session.Seq)}
 	}
 	if replay {
-		return b.replayCheckout(slot)
+		return ld.replayCheckout(slot)
 	}
-	req := b.newRequest(&c, slot)
-	if r := b.refuseCancelled(&req); r != nil {
+	req := ld.newRequest(&c, slot)
+	if r := ld.refuseCancelled(&req); r != nil {
 		return Reply{Refusal: r}
 	}
 	var buffer [1]plan
-	plans, refusal := b.planCheckout(&req, buffer[:])
+	plans, refusal := ld.planCheckout(&req, buffer[:])
 	reclaimedAll := true
 	if (refusal != nil || c.Partial) && lacksSeats(plans, refusal) {
-		reclaimedAll = b.reclaimFor(&req, func() bool {
-			plans, refusal = b.planCheckout(&req, buffer[:])
+		reclaimedAll = ld.reclaimFor(&req, func() bool {
+			plans, refusal = ld.planCheckout(&req, buffer[:])
 			return !lacksSeats(plans, refusal)
 		})
 	}
 	switch {
-	case refusal != nil && c.Wait > 0 && (queueHelps(refusal) || b.mayWaitForCap(&req, plans)):
-		return b.enqueue(&req, plans, refusal)
+	case refusal != nil && c.Wait > 0 && (queueHelps(refusal) || ld.mayWaitForCap(&req, plans)):
+		return ld.enqueue(&req, plans, refusal)
 	case !reclaimedAll:
 		return Reply{Refusal: reclaimBacklog()}
 	case refusal != nil:
-		b.yieldPlace(&req)
-		return b.deny(&req, plans, refusal)
+		ld.yieldEntry(&req)
+		return ld.deny(&req, plans, refusal)
 	}
-	return b.grantAll(index, &req, plans)
+	return ld.grantAll(index, &req, plans)
 }
 
 // grantAll grants the seats that were chosen for a checkout. The result is stored in case the request arrives again.
-func (b *Ledger) grantAll(index uint64, req *request, plans []plan) (reply Reply) {
+func (ld *Ledger) grantAll(index uint64, req *request, plans []plan) (reply Reply) {
 	slot := req.slot
 	if slot == 0 {
-		slot = b.openSession(req)
+		slot = ld.openSession(req)
 	}
-	s := b.sessions.Edit(b.gen, slot)
-	b.heartbeat(s)
+	s := ld.sessions.Edit(ld.gen, slot)
+	ld.heartbeat(s)
 	if req.Partial {
-		b.recordDenials(req, plans, nil)
+		ld.recordDenials(req, plans, nil)
 	}
 	var granted []Ref
 	for i := range plans {
@@ -94,21 +94,21 @@ func (b *Ledger) grantAll(index uint64, req *request, plans []plan) (reply Reply
 		}
 		lease := p.held
 		if lease == 0 {
-			lease = b.grant(index, slot, req.who, p, req.Wait)
+			lease = ld.grant(index, slot, req.who, p, req.Wait)
 		} else {
-			b.acceptOffer(lease)
+			ld.acceptOffer(lease)
 		}
 		if req.borrow > 0 {
-			b.pinBorrowed(lease, p.held != 0, req.borrow)
+			ld.pinBorrowed(lease, p.held != 0, req.borrow)
 		}
-		reply.Leases = append(reply.Leases, b.showLease(lease))
+		reply.Leases = append(reply.Leases, ld.showLease(lease))
 		granted = append(granted, reply.Leases[len(reply.Leases)-1].Ref)
 	}
-	if place := b.placeFor(slot, req); place != 0 {
-		b.endPlace(place, "")
+	if entry := ld.entryFor(slot, req); entry != 0 {
+		ld.endEntry(entry, "")
 	}
-	b.storeResult(slot, req.Session.Seq, Done{Kind: DoneCheckout, Granted: granted, Refused: reply.Refused})
-	reply.Session = b.sessionInfo(s)
+	ld.storeResult(slot, req.Session.Seq, Done{Kind: DoneCheckout, Granted: granted, Refused: reply.Refused})
+	reply.Session = ld.sessionInfo(s)
 	return reply
 }
 
@@ -163,30 +163,30 @@ func checkItem(it Item) *Refusal {
 
 // sessionOfCheckout finds and authenticates the session of a checkout. The returned slot is 0 if the checkout may open
 // a new session. replay is true if the request is a duplicate.
-func (b *Ledger) sessionOfCheckout(c *Checkout) (slot uint32, replay bool, refusal *Refusal) {
-	if b.findSession(c.Session.ID) == 0 {
+func (ld *Ledger) sessionOfCheckout(c *Checkout) (slot uint32, replay bool, refusal *Refusal) {
+	if ld.findSession(c.Session.ID) == 0 {
 		if c.Session.Seq > 1 {
 			return 0, false, refuse(SessionUnknown, "session %s does not exist, because it was closed or has expired; check out again with a new session", c.Session.ID)
 		}
-		if b.sessionByID.Len() >= MaxSessions {
+		if ld.sessionByID.Len() >= MaxSessions {
 			return 0, false, refuse(Overloaded, "the cluster has reached its limit of %d sessions; try again later", MaxSessions)
 		}
 		return 0, false, nil
 	}
-	if slot, _, refusal = b.enterSession(c.Session); refusal != nil {
+	if slot, _, refusal = ld.enterSession(c.Session); refusal != nil {
 		return 0, false, refusal
 	}
-	if b.owner(slot).tenant() != c.Tenant {
+	if ld.owner(slot).tenant() != c.Tenant {
 		return 0, false, refuse(Forbidden, "session %s belongs to another tenant", c.Session.ID)
 	}
-	replay, refusal = b.checkSeq(slot, c.Session.Seq, DoneCheckout)
+	replay, refusal = ld.checkSeq(slot, c.Session.Seq, DoneCheckout)
 	return slot, replay, refusal
 }
 
 // sameItems reports whether a duplicate checkout asks for the same features, versions and counts as the original. If
 // one of the original leases has ended, only its feature name can be compared, at best.
-func (b *Ledger) sameItems(session uint32, items []Item) bool {
-	last := b.lastResult(session)
+func (ld *Ledger) sameItems(session uint32, items []Item) bool {
+	last := ld.lastResult(session)
 	if last.Refusal != nil {
 		return true
 	}
@@ -195,11 +195,11 @@ func (b *Ledger) sameItems(session uint32, items []Item) bool {
 	}
 	for _, ref := range last.Granted {
 		matches := func(Item) bool { return true }
-		lost := b.extra(session).lost
-		if slot := b.findLease(ref.ID); slot != 0 {
-			p := b.pools.At(b.poolAt(slot))
+		lost := ld.extra(session).lost
+		if slot := ld.findLease(ref.ID); slot != 0 {
+			p := ld.pools.At(ld.poolAt(slot))
 			matches = func(it Item) bool {
-				return it.Count == int(b.leases.At(slot).Count) && p.reusable(it)
+				return it.Count == int(ld.leases.At(slot).Count) && p.reusable(it)
 			}
 		} else if at := slices.IndexFunc(lost, func(x Lost) bool { return x.ID == ref.ID }); at >= 0 {
 			matches = func(it Item) bool { return it.Feature == lost[at].Feature }
@@ -213,20 +213,20 @@ func (b *Ledger) sameItems(session uint32, items []Item) bool {
 
 // replayCheckout responds to a duplicate checkout with the same leases and their current remaining time. Leases that
 // have ended since the original checkout are reported as lost.
-func (b *Ledger) replayCheckout(slot uint32) Reply {
-	last := b.lastResult(slot)
+func (ld *Ledger) replayCheckout(slot uint32) Reply {
+	last := ld.lastResult(slot)
 	if last.Refusal != nil {
 		return Reply{Refusal: last.Refusal, Replayed: true}
 	}
-	r := Reply{Session: b.sessionInfo(b.sessions.At(slot)), Refused: last.Refused, Replayed: true}
+	r := Reply{Session: ld.sessionInfo(ld.sessions.At(slot)), Refused: last.Refused, Replayed: true}
 	for _, ref := range last.Granted {
-		if b.holds(slot, ref) {
-			b.acceptOffer(b.findLease(ref.ID))
-			r.Leases = append(r.Leases, b.showLease(b.findLease(ref.ID)))
+		if ld.holds(slot, ref) {
+			ld.acceptOffer(ld.findLease(ref.ID))
+			r.Leases = append(r.Leases, ld.showLease(ld.findLease(ref.ID)))
 			continue
 		}
 		lost := Lost{Ref: ref}
-		for _, x := range b.extra(slot).lost {
+		for _, x := range ld.extra(slot).lost {
 			if x.ID == ref.ID {
 				lost = x.told()
 			}

@@ -5,63 +5,63 @@ import "fmt"
 // deny responds to a refused checkout. If the request has a sequence number, the refusal is stored, so that a
 // late duplicate cannot take a seat without the client's knowledge. A temporary refusal is not stored if the
 // client will retry the request (Tentative or Wait).
-func (b *Ledger) deny(req *request, plans []plan, refusal *Refusal) Reply {
+func (ld *Ledger) deny(req *request, plans []plan, refusal *Refusal) Reply {
 	if (req.Tentative || req.Wait > 0) && !refusal.Final {
 		return Reply{Refusal: refusal}
 	}
 	slot := req.slot
-	if place := b.placeFor(slot, req); place != 0 {
-		b.endPlace(place, refusal.Reason)
-		defer b.dropEphemeral(slot)
+	if entry := ld.entryFor(slot, req); entry != 0 {
+		ld.endEntry(entry, refusal.Reason)
+		defer ld.dropEphemeral(slot)
 	}
 	if req.Session.Seq != 0 {
 		if slot == 0 {
-			if full := b.refuseUnleased(req.Tenant); full != nil {
+			if full := ld.refuseUnleased(req.Tenant); full != nil {
 				return Reply{Refusal: full}
 			}
-			slot = b.openSession(req)
+			slot = ld.openSession(req)
 		}
-		b.storeResult(slot, req.Session.Seq, Done{Kind: DoneCheckout, Refusal: refusal})
+		ld.storeResult(slot, req.Session.Seq, Done{Kind: DoneCheckout, Refusal: refusal})
 	}
-	b.recordDenials(req, plans, refusal)
+	ld.recordDenials(req, plans, refusal)
 	return Reply{Refusal: refusal}
 }
 
 // recordDenials emits a Denied event for each item that a partial checkout did not get, or for the item that
 // made a whole checkout fail.
-func (b *Ledger) recordDenials(req *request, plans []plan, refusal *Refusal) {
+func (ld *Ledger) recordDenials(req *request, plans []plan, refusal *Refusal) {
 	item := req.Items[0] // used if the refusal is not about a particular item
 	recorded := false
 	for _, p := range plans {
 		switch {
 		case p.refusal == nil:
 		case req.Partial:
-			b.recordDenial(req, p.item, p.refusal)
+			ld.recordDenial(req, p.item, p.refusal)
 			recorded = true
 		case p.refusal == refusal:
 			item = p.item
 		}
 	}
 	if refusal != nil && !recorded {
-		b.recordDenial(req, item, refusal)
+		ld.recordDenial(req, item, refusal)
 	}
 }
 
-func (b *Ledger) recordDenial(req *request, item Item, refusal *Refusal) {
-	if refusal.Reason == BookingUnknown && b.corrects(unknownBookingNotRecorded) {
+func (ld *Ledger) recordDenial(req *request, item Item, refusal *Refusal) {
+	if refusal.Reason == BookingUnknown && ld.corrects(unknownBookingNotRecorded) {
 		return
 	}
 	reason := refusal.Reason
-	if reason == NoSeats && len(b.mirrors) > 0 {
-		if pools, _ := b.fittingPools(req.Tenant, item); b.refuseStale(pools) != nil {
+	if reason == NoSeats && len(ld.mirrors) > 0 {
+		if pools, _ := ld.fittingPools(req.Tenant, item); ld.refuseStale(pools) != nil {
 			reason = StaleReport
 		}
 	}
-	b.events = append(b.events, Event{
-		Kind: Denied, At: b.Now(), Date: b.Calendar(), Tenant: req.Tenant, Session: req.Session.ID, Principal: req.who.Principal,
-		Feature: item.Feature, Version: item.Version, Count: item.Count, Vendor: b.deniedVendor(req.Tenant, item),
-		Reason: reason, Final: refusal.Final, InstanceID: req.InstanceID, Wait: min(req.Wait, MaxWait), Payment: b.lackingPayment(req.Tenant, item),
-		External: b.sourceOfFeature(req.Tenant, item.Feature),
+	ld.events = append(ld.events, Event{
+		Kind: Denied, At: ld.Now(), Date: ld.Calendar(), Tenant: req.Tenant, Session: req.Session.ID, Principal: req.who.Principal,
+		Feature: item.Feature, Version: item.Version, Count: item.Count, Vendor: ld.deniedVendor(req.Tenant, item),
+		Reason: reason, Final: refusal.Final, InstanceID: req.InstanceID, Wait: min(req.Wait, MaxWait), Payment: ld.lackingPayment(req.Tenant, item),
+		External: ld.sourceOfFeature(req.Tenant, item.Feature),
 	})
 }
 
@@ -90,19 +90,19 @@ func preferTemporary(old, next *Refusal) *Refusal {
 }
 
 // usageText returns the part of a refusal message that says how many seats and license tokens are in use.
-func (b *Ledger) usageText(req *request, pools []uint32) string {
+func (ld *Ledger) usageText(req *request, pools []uint32) string {
 	used, total, booked, claimed, waiting := 0, 0, 0, 0, 0
 	paid := ""
 	for _, i := range pools {
-		p := b.pools.At(i)
+		p := ld.pools.At(i)
 		used += int(p.Charged)
-		total = min(total+b.state[i].total, MaxSeats)
-		booked, claimed, waiting = booked+b.booked(i), claimed+b.heldForWaiters(i, req), max(waiting, b.waiting(i))
+		total = min(total+ld.poolStates[i].total, MaxSeats)
+		booked, claimed, waiting = booked+ld.booked(i), claimed+ld.heldForWaiters(i, req), max(waiting, ld.waiting(i))
 		if p.Draw.Of != "" && paid == "" {
-			paid = b.paymentText(req, p)
+			paid = ld.paymentText(req, p)
 		}
 	}
-	text := fmt.Sprintf("%d of %d in use", used, total) + b.heldBackText(pools)
+	text := fmt.Sprintf("%d of %d in use", used, total) + ld.heldBackText(pools)
 	if claimed > 0 {
 		text += fmt.Sprintf(", %d held for earlier requests", claimed)
 	}
@@ -117,10 +117,10 @@ func (b *Ledger) usageText(req *request, pools []uint32) string {
 
 // paymentText returns the part of a refusal message that says what a seat costs and how many license tokens or suite
 // seats are free.
-func (b *Ledger) paymentText(req *request, p *PoolRecord) string {
+func (ld *Ledger) paymentText(req *request, p *PoolRecord) string {
 	total, free, claimed := 0, 0, 0
-	for _, i := range b.payers(p) {
-		total, free, claimed = total+b.state[i].total, free+b.freeSeats(i), claimed+b.heldForWaiters(i, req)
+	for _, i := range ld.payers(p) {
+		total, free, claimed = total+ld.poolStates[i].total, free+ld.freeSeats(i), claimed+ld.heldForWaiters(i, req)
 	}
 	text := fmt.Sprintf("; %s, which has %d of %d free", p.Draw.costText(), free, total)
 	if claimed > 0 {
@@ -140,20 +140,20 @@ func (d *Draw) costText() string {
 // them. The number of seats held for waiting requests may be out of date, and building a message must not update the
 // ledger. heldForWaiters returns 0 if the number is out of date. The number is always up to date if waiting requests
 // caused the refusal.
-func (b *Ledger) heldForWaiters(pool uint32, req *request) int {
-	if b.waiting(pool) == 0 || b.unbooked(pool) == 0 || len(b.queue.changed) > 0 || b.limitedByPayer(pool) {
+func (ld *Ledger) heldForWaiters(pool uint32, req *request) int {
+	if ld.waiting(pool) == 0 || ld.unbooked(pool) == 0 || len(ld.queue.changed) > 0 || ld.limitedByPayer(pool) {
 		return 0
 	}
-	claimed, _ := b.claimsAhead(pool, req)
-	return min(claimed, b.unbooked(pool)-b.keptByReservations(pool))
+	claimed, _ := ld.claimsAhead(pool, req)
+	return min(claimed, ld.unbooked(pool)-ld.keptByReservations(pool))
 }
 
 // heldBackText returns the part of a refusal message that says how many seats are unavailable because leases from an
 // earlier license are still in use.
-func (b *Ledger) heldBackText(pools []uint32) string {
+func (ld *Ledger) heldBackText(pools []uint32) string {
 	n := 0
 	for _, i := range pools {
-		n += b.state[i].heldBack
+		n += ld.poolStates[i].heldBack
 	}
 	if n == 0 {
 		return ""

@@ -14,17 +14,17 @@ type drawPlan struct {
 
 // planPayment chooses the pool of license tokens or suite seats that pays for an item, and checks that the request may
 // take them. The left argument is how many seats or tokens the item may still take from its booking.
-func (b *Ledger) planPayment(p *plan, req *request, left int, earlier []plan) denial {
-	x := b.pools.At(p.pool)
+func (ld *Ledger) planPayment(p *plan, req *request, left int, earlier []plan) denial {
+	x := ld.pools.At(p.pool)
 	pay := func(payer, draw uint32, have int) denial {
 		cost := x.Draw.cost(p.item.Count)
 		u := usage{pool: payer, seats: max(0, cost-have), reused: min(cost, have), pays: true}
 		if draw != 0 {
 			u.group = groupOfDraw(draw)
 		}
-		switch line := b.bookedLine(p.booked); {
+		switch line := ld.bookedLine(p.booked); {
 		case line == nil:
-		case b.paysInTokens(line, p.pool):
+		case ld.paysInTokens(line, p.pool):
 			if line.Pool != payer {
 				left = 0
 			}
@@ -33,23 +33,23 @@ func (b *Ledger) planPayment(p *plan, req *request, left int, earlier []plan) de
 			u.booked = min(u.seats, x.Draw.cost(p.taken))
 		}
 		p.draw.pool, p.draw.want, p.draw.extra, p.uses[1] = payer, cost, u.seats, u
-		return b.admit(req, u, earlier)
+		return ld.admit(req, u, earlier)
 	}
-	if draw := b.reusedDraw(p); draw != 0 {
-		d := b.draws.At(draw)
+	if draw := ld.reusedDraw(p); draw != 0 {
+		d := ld.draws.At(draw)
 		return pay(d.Pool, draw, len(d.Seats))
 	}
-	if payer := b.bookedPayerOf(p); payer != 0 {
+	if payer := ld.bookedPayerOf(p); payer != 0 {
 		return pay(payer, 0, 0)
 	}
-	payers := b.acceptedPayers(x, p.item.Accept)
+	payers := ld.acceptedPayers(x, p.item.Accept)
 	for i := 0; x.Draw.Suite && i < len(payers); i++ {
-		found, refusal := b.findDrawFor(payers[i], req.slot, req.who.Principal, earlier)
+		found, refusal := ld.findDrawFor(payers[i], req.slot, req.who.Principal, earlier)
 		if refusal != nil {
 			return denial{Refusal: refusal}
 		}
-		if have := b.covered(found.group.draw(), payers[i], earlier); have > 0 {
-			if b.shares(x.Share.By, req.who.Principal) { // unshared suite seats may be freed when the lingering lease ends
+		if have := ld.covered(found.group.draw(), payers[i], earlier); have > 0 {
+			if ld.shares(x.Share.By, req.who.Principal) { // unshared suite seats may be freed when the lingering lease ends
 				p.draw.slot, p.replaces = found.group.draw(), found.replaces
 			}
 			return pay(payers[i], found.group.draw(), have)
@@ -73,14 +73,14 @@ func (b *Ledger) planPayment(p *plan, req *request, left int, earlier []plan) de
 
 // reusedDraw returns the license tokens or suite seats that already pay for the seats that an item reuses, or 0. To
 // find suite seats that the session already has or can share, use findDrawFor.
-func (b *Ledger) reusedDraw(p *plan) uint32 {
+func (ld *Ledger) reusedDraw(p *plan) uint32 {
 	switch {
-	case b.pools.At(p.pool).Draw.Suite:
+	case ld.pools.At(p.pool).Draw.Suite:
 		return p.draw.takesOver
-	case p.group != 0:
-		return b.drawOf[p.group]
+	case p.charge != 0:
+		return ld.drawOf[p.charge]
 	case p.lingers != 0:
-		return b.drawOf[b.leases.At(p.lingers).Group]
+		return ld.drawOf[ld.leases.At(p.lingers).Charge]
 	}
 	return 0
 }

@@ -9,7 +9,7 @@ type plan struct {
 	item     Item
 	pool     uint32
 	held     uint32 // the session's existing lease for this item, if any
-	group    uint32 // the group of seats that the item shares, if any
+	charge   uint32 // the group of seats that the item shares, if any
 	alone    bool   // do not share the seats, even if the license allows it
 	seats    int    // the number of free seats to take
 	lingers  uint32 // the principal's lingering lease that the item reuses, if any
@@ -27,27 +27,27 @@ type plan struct {
 // planCheckout decides where the seats of each item of a checkout or booking would come from. It stops at the first
 // refusal unless the checkout is partial. To avoid an allocation, the results are stored in the caller's buffer if they
 // fit.
-func (b *Ledger) planCheckout(req *request, buffer []plan) ([]plan, *Refusal) {
-	if b.legacy() {
-		return b.planCheckoutV4(req, buffer)
+func (ld *Ledger) planCheckout(req *request, buffer []plan) ([]plan, *Refusal) {
+	if ld.legacy() {
+		return ld.planCheckoutV4(req, buffer)
 	}
 	// First check whether a restore blocks checkouts. After a restore, a feature or booking may be unknown
 	// only because the backup predates it.
 	for _, it := range req.Items {
-		if r := b.refuseFenced(featureKey{req.Tenant, it.Feature}); r != nil {
+		if r := ld.refuseFenced(featureKey{req.Tenant, it.Feature}); r != nil {
 			return nil, r
 		}
 	}
-	if _, r := b.bookingOf(req); r != nil {
+	if _, r := ld.bookingOf(req); r != nil {
 		return nil, r
 	}
-	if r := b.refuseMirrorProject(req); r != nil {
+	if r := ld.refuseMirrorProject(req); r != nil {
 		return nil, r
 	}
 	plans := slices.Grow(buffer[:0], len(req.Items))
 	fresh := 0
 	for _, it := range req.Items {
-		p := b.planItem(req, it, plans)
+		p := ld.planItem(req, it, plans)
 		plans = append(plans, p)
 		if p.refusal != nil && !req.Partial {
 			return plans, p.refusal
@@ -64,7 +64,7 @@ func (b *Ledger) planCheckout(req *request, buffer []plan) ([]plan, *Refusal) {
 	if req.row != nil && int(req.row.Leases)+fresh > MaxLeasesPerSession {
 		return plans, refuse(Overloaded, "a session can hold at most %d leases; open another session", MaxLeasesPerSession)
 	}
-	if b.liveLeases+fresh > MaxLeases {
+	if ld.liveLeases+fresh > MaxLeases {
 		return plans, refuse(Overloaded, "the cluster has reached its limit of %d leases; try again later", MaxLeases)
 	}
 	return plans, nil
@@ -72,15 +72,15 @@ func (b *Ledger) planCheckout(req *request, buffer []plan) ([]plan, *Refusal) {
 
 // planItem chooses the seats for one item, allowing for the seats that the request's earlier items take. A refused item
 // takes no seats.
-func (b *Ledger) planItem(req *request, it Item, earlier []plan) plan {
-	if b.legacy() {
-		return b.planItemV4(req, it, earlier)
+func (ld *Ledger) planItem(req *request, it Item, earlier []plan) plan {
+	if ld.legacy() {
+		return ld.planItemV4(req, it, earlier)
 	}
 	var p plan
-	if held := b.heldBy(req.row, it); held != 0 {
-		p = b.planHeld(req, it, held)
+	if held := ld.heldBy(req.row, it); held != 0 {
+		p = ld.planHeld(req, it, held)
 	} else {
-		p = b.choosePool(req, it, earlier)
+		p = ld.choosePool(req, it, earlier)
 	}
 	if p.refusal == nil && plannedIn(earlier, p.pool) {
 		return plan{item: it, refusal: refuse(Invalid, "feature %s is listed twice; list it once with the total count", it.Feature)}
@@ -98,46 +98,46 @@ func plannedIn(earlier []plan, pool uint32) bool {
 }
 
 // planHeld handles a request for a feature that the session has already checked out.
-func (b *Ledger) planHeld(req *request, it Item, held uint32) plan {
-	l := b.leases.At(held)
-	p := plan{item: it, held: held, pool: b.poolAt(held)}
+func (ld *Ledger) planHeld(req *request, it Item, held uint32) plan {
+	l := ld.leases.At(held)
+	p := plan{item: it, held: held, pool: ld.poolAt(held)}
 	switch {
 	case int(l.Count) != it.Count:
 		p.refusal = refuse(Invalid, "the session already holds %s of %s (lease %d); check that lease in before requesting %d", seatsText(int(l.Count)), it.Feature, l.id(held), it.Count)
-	case b.mustEnd(held):
+	case ld.mustEnd(held):
 		p.refusal = refuse(LicenseExpired, "feature %s: the license of the session's lease has expired or was withdrawn; install a new one", it.Feature)
 	case req.borrow > 0:
-		p.refusal = b.admitHeld(req, held)
+		p.refusal = ld.admitHeld(req, held)
 	}
 	return p
 }
 
 // admitHeld decides whether a live lease may be borrowed, or its borrow period extended.
-func (b *Ledger) admitHeld(req *request, slot uint32) *Refusal {
-	l, pool := b.leases.At(slot), b.poolAt(slot)
+func (ld *Ledger) admitHeld(req *request, slot uint32) *Refusal {
+	l, pool := ld.leases.At(slot), ld.poolAt(slot)
 	var until Date
-	if pin := b.pinAt(slot); pin != nil && pin.Kind == PinBorrowed {
+	if pin := ld.pinAt(slot); pin != nil && pin.Kind == PinBorrowed {
 		until = pin.Until
 	}
-	d := b.admit(req, usage{pool: pool, reused: int(l.Count), group: seatGroup(l.Group), held: true, borrowedUntil: until}, nil)
-	if draw := b.drawOf[l.Group]; draw != 0 && d.Refusal == nil {
-		cost := b.pools.At(pool).Draw.cost(int(l.Count))
-		d = b.admit(req, usage{pool: b.draws.At(draw).Pool, reused: cost, group: groupOfDraw(draw), pays: true, held: true, borrowedUntil: until}, nil)
+	d := ld.admit(req, usage{pool: pool, reused: int(l.Count), group: seatGroup(l.Charge), held: true, borrowedUntil: until}, nil)
+	if draw := ld.drawOf[l.Charge]; draw != 0 && d.Refusal == nil {
+		cost := ld.pools.At(pool).Draw.cost(int(l.Count))
+		d = ld.admit(req, usage{pool: ld.draws.At(draw).Pool, reused: cost, group: groupOfDraw(draw), pays: true, held: true, borrowedUntil: until}, nil)
 	}
 	return d.Refusal
 }
 
 // choosePool chooses seats for an item from the first pool that can grant them.
-func (b *Ledger) choosePool(req *request, it Item, earlier []plan) plan {
-	pools, refusal := b.poolsThatServe(req.Tenant, it, req.books != nil)
+func (ld *Ledger) choosePool(req *request, it Item, earlier []plan) plan {
+	pools, refusal := ld.poolsThatServe(req.Tenant, it, req.books != nil)
 	if refusal != nil {
 		return plan{item: it, refusal: refusal}
 	}
 	if len(pools) > 1 && req.books == nil {
-		pools = b.coveredFirst(pools, it, req, earlier)
+		pools = ld.coveredFirst(pools, it, req, earlier)
 	}
 	if req.Booking != "" {
-		pools = b.bookedFirst(pools, it.Accept, req)
+		pools = ld.bookedFirst(pools, it.Accept, req)
 	}
 	var met obstacles
 	for _, pool := range pools {
@@ -146,7 +146,7 @@ func (b *Ledger) choosePool(req *request, it Item, earlier []plan) plan {
 		if plannedIn(earlier, pool) { // ignore the earlier item, so that planItem can report the feature as listed twice
 			with = nil
 		}
-		d := b.planInPool(&p, req, with)
+		d := ld.planInPool(&p, req, with)
 		if d.Refusal == nil {
 			return p
 		}
@@ -154,7 +154,7 @@ func (b *Ledger) choosePool(req *request, it Item, earlier []plan) plan {
 	}
 	refused := plan{item: it, refusal: met.borrowing}
 	if met.policy != nil || met.sharing != nil || met.full {
-		refused.refusal = b.refuseItem(req, it, pools, &met)
+		refused.refusal = ld.refuseItem(req, it, pools, &met)
 	}
 	if refused.refusal == met.policy {
 		refused.cap = met.cap
@@ -164,19 +164,19 @@ func (b *Ledger) choosePool(req *request, it Item, earlier []plan) plan {
 
 // planInPool chooses seats for an item from one pool, along with any license tokens or suite seats that they cost. The
 // function then checks that the request may take them.
-func (b *Ledger) planInPool(p *plan, req *request, earlier []plan) denial {
-	line := b.bookedFor(p.pool, p.item.Accept, req, earlier)
+func (ld *Ledger) planInPool(p *plan, req *request, earlier []plan) denial {
+	line := ld.bookedFor(p.pool, p.item.Accept, req, earlier)
 	if req.books == nil {
-		if r := b.planReuse(p, req, line.Seats > 0, earlier); r != nil {
+		if r := ld.planReuse(p, req, line.Seats > 0, earlier); r != nil {
 			return denial{Refusal: r}
 		}
 	}
-	d := b.admitPlan(p, req, line, earlier)
+	d := ld.admitPlan(p, req, line, earlier)
 	// Enlarging a shared group of seats can fail because its pool of license tokens is exhausted. Try unshared seats
 	// instead, because another pool of license tokens may be able to pay for them.
-	if x := b.pools.At(p.pool); d.Refusal != nil && p.group != 0 && p.lingers == 0 && p.draw.pool != 0 && !x.Draw.Suite && (p.replaces == 0 || x.Share.Total == 0) {
+	if x := ld.pools.At(p.pool); d.Refusal != nil && p.charge != 0 && p.lingers == 0 && p.draw.pool != 0 && !x.Draw.Suite && (p.replaces == 0 || x.Share.Total == 0) {
 		alone := plan{item: p.item, pool: p.pool}
-		if b.admitPlan(&alone, req, line, earlier).Refusal == nil {
+		if ld.admitPlan(&alone, req, line, earlier).Refusal == nil {
 			*p = alone
 			return denial{}
 		}
@@ -186,22 +186,22 @@ func (b *Ledger) planInPool(p *plan, req *request, earlier []plan) denial {
 
 // admitPlan works out how many free seats an item needs besides the seats that it reuses, and checks that the request
 // may take them. The line argument holds the booked seats that are available to the item.
-func (b *Ledger) admitPlan(p *plan, req *request, line BookedLease, earlier []plan) denial {
-	own := usage{pool: p.pool, group: seatGroup(p.group), reused: min(p.item.Count, b.reusedSeats(p))}
+func (ld *Ledger) admitPlan(p *plan, req *request, line BookedLease, earlier []plan) denial {
+	own := usage{pool: p.pool, group: seatGroup(p.charge), reused: min(p.item.Count, ld.reusedSeats(p))}
 	own.seats = p.item.Count - own.reused
-	left, tokens := b.planBooked(p, line)
+	left, tokens := ld.planBooked(p, line)
 	if !tokens {
 		own.booked = p.takeBooked(left, own)
 	}
-	d := b.admit(req, own, earlier)
+	d := ld.admit(req, own, earlier)
 	p.uses[0] = own
-	if b.pools.At(p.pool).Draw.Of == "" || d.Refusal != nil && d.Final {
+	if ld.pools.At(p.pool).Draw.Of == "" || d.Refusal != nil && d.Final {
 		return d
 	}
 	// Report a policy refusal before a lack of seats, even if the refusal comes from the pool that pays
 	// for the item. Otherwise a request that is waiting for a MAX limit on license tokens would block free
 	// seats in the queue.
-	paid := b.planPayment(p, req, left, earlier)
+	paid := ld.planPayment(p, req, left, earlier)
 	if d.Refusal == nil || paid.Refusal != nil && (paid.Final || d.Reason == NoSeats && paid.Reason != NoSeats) {
 		return paid
 	}
@@ -233,33 +233,33 @@ func (met *obstacles) add(d denial) {
 }
 
 // refuseItem chooses the refusal for an item that none of its pools can serve.
-func (b *Ledger) refuseItem(req *request, it Item, pools []uint32, met *obstacles) *Refusal {
-	switch stale := b.refuseStale(pools); {
+func (ld *Ledger) refuseItem(req *request, it Item, pools []uint32, met *obstacles) *Refusal {
+	switch stale := ld.refuseStale(pools); {
 	case met.policy != nil && !met.full && met.sharing == nil:
 		return met.policy
-	case met.sharing != nil && b.corrects(nextSeat):
+	case met.sharing != nil && ld.corrects(nextSeat):
 		return met.sharing
 	case met.sharing != nil:
 		return refuse(SessionsExceeded, "feature %s: %s already has the maximum number of sessions that can share a seat; close one of them", it.Feature, req.who.User+"@"+req.who.Host)
 	case stale != nil:
 		return stale
 	case req.books != nil:
-		return refuse(NoSeats, "feature %s: not enough free seats to book %d (%s); try again later", it.Feature, it.Count, b.usageText(req, pools))
+		return refuse(NoSeats, "feature %s: not enough free seats to book %d (%s); try again later", it.Feature, it.Count, ld.usageText(req, pools))
 	case met.most > 0:
 		return refuse(NoSeats, "feature %s: requested %s, but only %d %s available (%s); request fewer, or try again later",
-			it.Feature, seatsText(it.Count), met.most, isOrAre(met.most), b.usageText(req, pools))
+			it.Feature, seatsText(it.Count), met.most, isOrAre(met.most), ld.usageText(req, pools))
 	}
-	return refuse(NoSeats, "feature %s: no free seat (%s); try again later", it.Feature, b.usageText(req, pools))
+	return refuse(NoSeats, "feature %s: no free seat (%s); try again later", it.Feature, ld.usageText(req, pools))
 }
 
 // heldBy returns the slot of the session's lease for an item, or 0 if it has none.
-func (b *Ledger) heldBy(s *sessionRow, it Item) (held uint32) {
+func (ld *Ledger) heldBy(s *sessionRow, it Item) (held uint32) {
 	if s == nil {
 		return 0
 	}
-	b.eachLeaseOf(s, func(slot uint32, l *leaseRow) {
-		p := b.pools.At(b.groups.At(l.Group).Pool)
-		if held == 0 && b.stillHeld(slot) && p.reusable(it) {
+	ld.eachLeaseOf(s, func(slot uint32, l *leaseRow) {
+		p := ld.pools.At(ld.charges.At(l.Charge).Pool)
+		if held == 0 && ld.stillHeld(slot) && p.reusable(it) {
 			held = slot
 		}
 	})
@@ -268,38 +268,38 @@ func (b *Ledger) heldBy(s *sessionRow, it Item) (held uint32) {
 
 // fittingPools returns the pools that the item accepts and that are licensed for its version, lowest version first. The
 // result is a refusal if no pool could grant the item even with all of its seats free.
-func (b *Ledger) fittingPools(tenant string, it Item) ([]uint32, *Refusal) {
-	all := b.poolsByFeature[featureKey{tenant, it.Feature}]
+func (ld *Ledger) fittingPools(tenant string, it Item) ([]uint32, *Refusal) {
+	all := ld.poolsByFeature[featureKey{tenant, it.Feature}]
 	var fit, unaccepted []uint32
 	var expired, early bool
 	highest, largest := "", 0
 	for _, i := range all {
-		st := &b.state[i]
-		if !st.licensed() || b.pools.At(i).Suite {
+		st := &ld.poolStates[i]
+		if !st.licensed() || ld.pools.At(i).Suite {
 			continue // suite seats cannot be checked out directly, and an unlicensed pool only tracks old leases
 		}
-		if !b.accepts(it.Accept, i) {
+		if !ld.accepts(it.Accept, i) {
 			unaccepted = append(unaccepted, i)
 			continue
 		}
-		if v, known := b.versionLimit(i); known && CompareVersions(v, it.Version) < 0 {
+		if v, known := ld.versionLimit(i); known && CompareVersions(v, it.Version) < 0 {
 			highest = v
 			continue
 		}
 		expired, early = expired || st.expired, early || st.early
-		if st.total > 0 || st.paidOverdraft > 0 && !b.legacy() {
+		if st.total > 0 || st.paidOverdraft > 0 && !ld.legacy() {
 			fit = append(fit, i)
-			largest = max(largest, b.largestCheckout(i))
+			largest = max(largest, ld.largestCheckout(i))
 		}
 	}
 	switch {
-	case len(fit) > 0 && it.Count > largest && b.headroomOf(fit[0]) > 0:
+	case len(fit) > 0 && it.Count > largest && ld.headroomOf(fit[0]) > 0:
 		return nil, refuse(TooManyRequested, "feature %s: requested %s, but jobs can get at most %d, because the mirror leaves the rest as headroom", it.Feature, seatsText(it.Count), largest)
 	case len(fit) > 0 && it.Count > largest:
 		return nil, refuse(TooManyRequested, "feature %s: requested %s, but the license allows at most %d", it.Feature, seatsText(it.Count), largest)
 	case len(fit) > 0:
-		if len(fit) > 1 && !b.legacy() {
-			b.preferPools(fit, it.Accept)
+		if len(fit) > 1 && !ld.legacy() {
+			ld.preferPools(fit, it.Accept)
 		}
 		return fit, nil
 	case early:
@@ -309,11 +309,11 @@ func (b *Ledger) fittingPools(tenant string, it Item) ([]uint32, *Refusal) {
 	case highest != "":
 		return nil, refuse(BadVersion, "feature %s: requested version %s, but it is licensed only up to version %s", it.Feature, it.Version, highest)
 	}
-	if r := b.refuseKnownName(tenant, it, all); r != nil {
+	if r := ld.refuseKnownName(tenant, it, all); r != nil {
 		return nil, r
 	}
 	if len(unaccepted) > 0 {
-		return nil, b.refuseUnaccepted(it, unaccepted)
+		return nil, ld.refuseUnaccepted(it, unaccepted)
 	}
 	return nil, refuse(NoFeature, "no license of tenant %s has the feature %s", tenant, it.Feature)
 }
@@ -321,17 +321,17 @@ func (b *Ledger) fittingPools(tenant string, it Item) ([]uint32, *Refusal) {
 // refuseKnownName explains why a name that appears in a license cannot be checked out. The name may be that of a
 // package or suite, or the feature may cost license tokens that have no valid license. refuseKnownName returns nil in
 // all other cases.
-func (b *Ledger) refuseKnownName(tenant string, it Item, pools []uint32) *Refusal {
+func (ld *Ledger) refuseKnownName(tenant string, it Item, pools []uint32) *Refusal {
 	feature := it.Feature
-	if parts := b.componentsOf(tenant, feature); parts != "" {
+	if parts := ld.componentsOf(tenant, feature); parts != "" {
 		kind := "package"
-		if b.catalogs[tenant].packages[feature].Package.Suite {
+		if ld.catalogs[tenant].packages[feature].Package.Suite {
 			kind = "suite"
 		}
 		return refuse(NoFeature, "%s is a %s and cannot be checked out directly; check out its components: %s", feature, kind, parts)
 	}
 	for _, i := range pools {
-		if p := b.pools.At(i); b.state[i].valid && p.Draw.Of != "" && b.accepts(it.Accept, i) {
+		if p := ld.pools.At(i); ld.poolStates[i].valid && p.Draw.Of != "" && ld.accepts(it.Accept, i) {
 			return refuse(NoFeature, "feature %s: %s, which has no valid license; install a license for %s", feature, p.Draw.costText(), p.Draw.Of)
 		}
 	}
@@ -339,17 +339,17 @@ func (b *Ledger) refuseKnownName(tenant string, it Item, pools []uint32) *Refusa
 }
 
 // largestCheckout returns the most seats that one checkout can get from the pool.
-func (b *Ledger) largestCheckout(i uint32) int {
-	st := &b.state[i]
+func (ld *Ledger) largestCheckout(i uint32) int {
+	st := &ld.poolStates[i]
 	switch {
-	case st.mostOverdrawn > 0 && !b.legacy():
-		return min(b.seatsOf(i), st.mostOverdrawn)
+	case st.mostOverdrawn > 0 && !ld.legacy():
+		return min(ld.seatsOf(i), st.mostOverdrawn)
 	case st.most > 0:
-		return min(st.total+b.overdraft(i), st.most)
-	case b.pools.At(i).Uncounted:
+		return min(st.total+ld.overdraft(i), st.most)
+	case ld.pools.At(i).Uncounted:
 		return MaxUncounted
 	}
-	return b.seatsOf(i) - b.headroomOf(i)
+	return ld.seatsOf(i) - ld.headroomOf(i)
 }
 
 // MaxUncounted bounds the seats in one checkout of an uncounted feature. The ledger tracks each uncounted seat in order

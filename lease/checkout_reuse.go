@@ -5,29 +5,29 @@ import "slices"
 // planReuse looks for shared or lingering seats that an item can use instead of free seats. The booked argument is true
 // if the request's booking has seats for the item. planReuse returns a refusal if the user has reached the license's
 // limit on sessions.
-func (b *Ledger) planReuse(p *plan, req *request, booked bool, earlier []plan) *Refusal {
-	x, who := b.pools.At(p.pool), req.who.Principal
-	shares := b.shares(x.Share.By, who)
+func (ld *Ledger) planReuse(p *plan, req *request, booked bool, earlier []plan) *Refusal {
+	x, who := ld.pools.At(p.pool), req.who.Principal
+	shares := ld.shares(x.Share.By, who)
 	switch {
 	case x.Draw.Suite && shares:
-		return b.planSuiteSharing(p, req.slot, who, earlier)
+		return ld.planSuiteSharing(p, req.slot, who, earlier)
 	case x.Draw.Suite:
-		b.planSuiteLingering(p, req, earlier)
+		ld.planSuiteLingering(p, req, earlier)
 		return nil
 	}
-	lingers := b.lingeringFor(p.pool, req)
-	if lingers != 0 && (!booked || b.bookedPart(lingers).Number != 0) {
-		if p.lingers = lingers; b.groups.At(b.leases.At(lingers).Group).Shared {
-			p.group = b.leases.At(lingers).Group
+	lingers := ld.lingeringFor(p.pool, req)
+	if lingers != 0 && (!booked || ld.bookedPart(lingers).Number != 0) {
+		if p.lingers = lingers; ld.charges.At(ld.leases.At(lingers).Charge).Shared {
+			p.charge = ld.leases.At(lingers).Charge
 		}
 		return nil
 	}
 	if shares {
-		if refusal := b.planSharing(p, req, booked); refusal != nil {
+		if refusal := ld.planSharing(p, req, booked); refusal != nil {
 			return refusal
 		}
 	}
-	if p.group == 0 && lingers != 0 && b.lingerSeats(lingers) > 0 { // the lingering lease ends, and the job uses its booked seats instead
+	if p.charge == 0 && lingers != 0 && ld.lingerSeats(lingers) > 0 { // the lingering lease ends, and the job uses its booked seats instead
 		p.lingers = lingers
 	}
 	return nil
@@ -36,33 +36,33 @@ func (b *Ledger) planReuse(p *plan, req *request, booked bool, earlier []plan) *
 // planSharing finds the seats in use that an item can share, if any. A process of a job first tries to share seats with
 // the job's other processes. Otherwise the process takes the job's booked seats, and shares seats outside the job only
 // if none are left. Sessions outside the job cannot share booked seats.
-func (b *Ledger) planSharing(p *plan, req *request, booked bool) *Refusal {
+func (ld *Ledger) planSharing(p *plan, req *request, booked bool) *Refusal {
 	who := req.who.Principal
-	key := shareKeyOf(p.pool, b.pools.At(p.pool).Share.By, who)
-	if slot, _ := b.bookingOf(req); slot != 0 {
-		key.job = b.bookingAt(slot).Number
+	key := shareKeyOf(p.pool, ld.pools.At(p.pool).Share.By, who)
+	if slot, _ := ld.bookingOf(req); slot != 0 {
+		key.job = ld.bookingAt(slot).Number
 	}
-	found, refusal := b.findOpening(key, who)
+	found, refusal := ld.findOpening(key, who)
 	if found.group == 0 && key.job != 0 && !booked {
 		key.job = 0
-		found, refusal = b.findOpening(key, who)
+		found, refusal = ld.findOpening(key, who)
 	}
-	p.group, p.replaces = uint32(found.group), found.replaces
+	p.charge, p.replaces = uint32(found.group), found.replaces
 	return refusal
 }
 
 // lingeringFor returns a lingering lease in a pool that the request can reuse, or 0. Only a booking's job can reuse the
 // lingering seats of that booking. A job reuses its booked lingering seats before any others.
-func (b *Ledger) lingeringFor(pool uint32, req *request) (found uint32) {
-	if len(b.compiled.lingering) == 0 || req.who.Principal == (Principal{}) {
+func (ld *Ledger) lingeringFor(pool uint32, req *request) (found uint32) {
+	if len(ld.compiled.lingering) == 0 || req.who.Principal == (Principal{}) {
 		return 0
 	}
-	own, _ := b.bookingOf(req)
-	for _, slot := range b.compiled.lingering[lingerKey{pool, req.who.Principal}] {
-		if payer := b.payerOf(b.leases.At(slot).Group); payer != 0 && !b.state[payer].valid {
+	own, _ := ld.bookingOf(req)
+	for _, slot := range ld.compiled.lingering[lingerKey{pool, req.who.Principal}] {
+		if payer := ld.payerOf(ld.leases.At(slot).Charge); payer != 0 && !ld.poolStates[payer].valid {
 			continue
 		}
-		switch booking := b.bookedPart(slot).Booking; {
+		switch booking := ld.bookedPart(slot).Booking; {
 		case booking != 0 && booking == own:
 			return slot
 		case booking == 0 && found == 0:
@@ -74,39 +74,39 @@ func (b *Ledger) lingeringFor(pool uint32, req *request) (found uint32) {
 
 // planSuiteLingering looks for lingering seats to reuse when a session requests a component of a suite that does not
 // allow sharing. If the session has no suite seat yet, it takes over a suite seat that is lingering for the same user.
-func (b *Ledger) planSuiteLingering(p *plan, req *request, earlier []plan) {
-	if len(b.compiled.lingering) == 0 || req.who.Principal == (Principal{}) {
+func (ld *Ledger) planSuiteLingering(p *plan, req *request, earlier []plan) {
+	if len(ld.compiled.lingering) == 0 || req.who.Principal == (Principal{}) {
 		return
 	}
-	payers := b.payers(b.pools.At(p.pool))
+	payers := ld.payers(ld.pools.At(p.pool))
 	for _, payer := range payers {
-		draw := b.findDraw(b.holderKeyOf(payer, req.slot, req.who.Principal))
+		draw := ld.findDraw(ld.holderKeyOf(payer, req.slot, req.who.Principal))
 		if draw != 0 {
-			p.lingers = b.lingeringOn(draw, p.pool)
+			p.lingers = ld.lingeringOn(draw, p.pool)
 			return
 		}
 		if at := slices.IndexFunc(earlier, func(e plan) bool { return e.draw.pool == payer }); at >= 0 {
-			p.draw.freed = b.lingeringOn(earlier[at].draw.takesOver, p.pool)
+			p.draw.freed = ld.lingeringOn(earlier[at].draw.takesOver, p.pool)
 			return
 		}
 	}
 	for _, payer := range payers {
-		for _, slot := range b.compiled.lingering[lingerKey{payer, req.who.Principal}] {
-			if draw := b.drawOf[b.leases.At(slot).Group]; !slices.ContainsFunc(b.leasesOn(draw), b.inUse) {
-				p.draw.takesOver, p.draw.freed = draw, b.lingeringOn(draw, p.pool)
+		for _, slot := range ld.compiled.lingering[lingerKey{payer, req.who.Principal}] {
+			if draw := ld.drawOf[ld.leases.At(slot).Charge]; !slices.ContainsFunc(ld.leasesOn(draw), ld.inUse) {
+				p.draw.takesOver, p.draw.freed = draw, ld.lingeringOn(draw, p.pool)
 				return
 			}
 		}
 	}
 }
 
-func (b *Ledger) inUse(slot uint32) bool { return !b.lingers(slot) }
+func (ld *Ledger) inUse(slot uint32) bool { return !ld.lingers(slot) }
 
 // leasesOn lists the leases that are paid for by the given license tokens or suite seats.
-func (b *Ledger) leasesOn(draw uint32) (slots []uint32) {
+func (ld *Ledger) leasesOn(draw uint32) (slots []uint32) {
 	if draw != 0 {
-		for _, charge := range b.draws.At(draw).Charges {
-			slots = append(slots, b.members(charge)...)
+		for _, charge := range ld.draws.At(draw).Charges {
+			slots = append(slots, ld.members(charge)...)
 		}
 	}
 	return slots
@@ -114,9 +114,9 @@ func (b *Ledger) leasesOn(draw uint32) (slots []uint32) {
 
 // lingeringOn looks among the leases that the given suite seats pay for, and returns one that is lingering in the given
 // pool, or 0.
-func (b *Ledger) lingeringOn(draw, pool uint32) uint32 {
-	for _, slot := range b.leasesOn(draw) {
-		if b.poolAt(slot) == pool && b.lingers(slot) {
+func (ld *Ledger) lingeringOn(draw, pool uint32) uint32 {
+	for _, slot := range ld.leasesOn(draw) {
+		if ld.poolAt(slot) == pool && ld.lingers(slot) {
 			return slot
 		}
 	}
@@ -124,14 +124,14 @@ func (b *Ledger) lingeringOn(draw, pool uint32) uint32 {
 }
 
 // reusedSeats returns how many shared or lingering seats were chosen for an item.
-func (b *Ledger) reusedSeats(p *plan) int {
+func (ld *Ledger) reusedSeats(p *plan) int {
 	switch {
-	case p.group != 0:
-		return len(b.seats(p.group))
+	case p.charge != 0:
+		return len(ld.seats(p.charge))
 	case p.lingers != 0:
-		return b.lingerSeats(p.lingers)
+		return ld.lingerSeats(p.lingers)
 	case p.draw.freed != 0:
-		return b.lingerSeats(p.draw.freed)
+		return ld.lingerSeats(p.draw.freed)
 	}
 	return 0
 }

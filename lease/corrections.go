@@ -52,33 +52,33 @@ const (
 const LatestLogVersion = 5
 
 // corrects reports whether a corrected rule applies at the ledger's log version.
-func (b *Ledger) corrects(rule uint32) bool { return b.LogVersion >= rule }
+func (ld *Ledger) corrects(rule uint32) bool { return ld.LogVersion >= rule }
 
 // legacy reports whether the rules of log versions 1 to 4 apply.
-func (b *Ledger) legacy() bool { return !b.corrects(oneAdmissionPath) }
+func (ld *Ledger) legacy() bool { return !ld.corrects(oneAdmissionPath) }
 
 // SetLogVersion switches to the rules of another log version. SetLogVersion rebuilds all derived data, as loading a
 // snapshot does. All waiting requests are then retried under the new rules.
-func (b *Ledger) SetLogVersion(v uint32) error {
-	if v == b.LogVersion {
+func (ld *Ledger) SetLogVersion(v uint32) error {
+	if v == ld.LogVersion {
 		return nil
 	}
-	named, migrated := b.corrects(handleSequence), b.corrects(ExternalPoolsVersion)
-	if b.LogVersion = v; !named && b.corrects(handleSequence) {
-		b.assignAllHandles()
+	named, migrated := ld.corrects(handleSequence), ld.corrects(ExternalPoolsVersion)
+	if ld.LogVersion = v; !named && ld.corrects(handleSequence) {
+		ld.assignAllHandles()
 	}
-	if err := b.reindex(); err != nil {
+	if err := ld.reindex(); err != nil {
 		return err
 	}
-	if b.legacy() {
-		b.markAllForService()
+	if ld.legacy() {
+		ld.markAllForService()
 		return nil
 	}
 	if !migrated {
-		b.migrateMirrors()
+		ld.migrateMirrors()
 	}
-	b.rebook() // older rules may have left bookings in pools without a license
-	b.rebuildWaitlists()
-	b.settleReservations()
+	ld.rebook() // older rules may have left bookings in pools without a license
+	ld.rebuildWaitlists()
+	ld.settleReservations()
 	return nil
 }

@@ -78,14 +78,14 @@ func FlexNetHost(s string) string { return flexnet.Host(s) }
 func FlexNetName(s string) string { return flexnet.Name(s) }
 
 // Deprecated: Use [Ledger.Licenses].
-func (b *Ledger) Licences(tenant string) []License { return b.Licenses(tenant) }
+func (ld *Ledger) Licences(tenant string) []License { return ld.Licenses(tenant) }
 
 // Deprecated: Use [Ledger.TryLicense].
-func (b *Ledger) TryLicence(x License) ([]PoolStatus, []Standing, *Refusal) { return b.TryLicense(x) }
+func (ld *Ledger) TryLicence(x License) ([]PoolStatus, []Standing, *Refusal) { return ld.TryLicense(x) }
 
 // Deprecated: Use [Ledger.QueueEntryByHandle].
-func (b *Ledger) PlaceNamed(tenant string, h Handle) (QueueEntry, bool) {
-	return b.QueueEntryByHandle(tenant, h)
+func (ld *Ledger) PlaceNamed(tenant string, h Handle) (QueueEntry, bool) {
+	return ld.QueueEntryByHandle(tenant, h)
 }
 
 // Deprecated: Use [View.Licenses].

@@ -28,9 +28,9 @@ func (d *Draw) cost(n int) int { return (n*d.Cost + d.Per - 1) / d.Per }
 
 // payers returns the pools of license tokens or suite seats that can pay for a seat of the given pool. The pools are
 // listed in order of preference, and all have a valid license.
-func (b *Ledger) payers(p *PoolRecord) (pools []uint32) {
-	for _, i := range b.poolsByFeature[featureKey{p.Tenant, p.Draw.Of}] {
-		if b.state[i].valid && p.paidBy(b.pools.At(i)) {
+func (ld *Ledger) payers(p *PoolRecord) (pools []uint32) {
+	for _, i := range ld.poolsByFeature[featureKey{p.Tenant, p.Draw.Of}] {
+		if ld.poolStates[i].valid && p.paidBy(ld.pools.At(i)) {
 			pools = append(pools, i)
 		}
 	}
@@ -57,35 +57,35 @@ type holderKey struct {
 	session uint32 // 0 if the seat is shared
 }
 
-func (b *Ledger) holderKeyOf(pool, session uint32, who Principal) holderKey {
-	by := b.pools.At(pool).Share.By
-	if !b.shares(by, who) {
+func (ld *Ledger) holderKeyOf(pool, session uint32, who Principal) holderKey {
+	by := ld.pools.At(pool).Share.By
+	if !ld.shares(by, who) {
 		return holderKey{shareKey{pool: pool}, session}
 	}
 	return holderKey{share: shareKeyOf(pool, by, who)}
 }
 
-func (b *Ledger) holderKeyAt(slot uint32) holderKey {
-	d := b.draws.At(slot)
-	session := b.leases.At(b.members(d.Charges[0])[0]).Session
-	return b.holderKeyOf(d.Pool, session, b.principalOf(session))
+func (ld *Ledger) holderKeyAt(slot uint32) holderKey {
+	d := ld.draws.At(slot)
+	session := ld.leases.At(ld.members(d.Charges[0])[0]).Session
+	return ld.holderKeyOf(d.Pool, session, ld.principalOf(session))
 }
 
-func (b *Ledger) holderHash(k holderKey) uint64 {
+func (ld *Ledger) holderHash(k holderKey) uint64 {
 	var buf [8 + 4*(MaxNameLen+1)]byte
 	key := binary.LittleEndian.AppendUint32(buf[:0], k.share.pool)
 	key = binary.LittleEndian.AppendUint32(key, k.session)
 	for _, field := range [...]string{k.share.user, k.share.host, k.share.display, k.share.vendor} {
 		key = append(append(key, field...), ownerEnd...)
 	}
-	return maphash.Bytes(b.drawByHolder.Seed(), key)
+	return maphash.Bytes(ld.drawByHolder.Seed(), key)
 }
 
-func (b *Ledger) drawHash(slot uint32) uint64 { return b.holderHash(b.holderKeyAt(slot)) }
+func (ld *Ledger) drawHash(slot uint32) uint64 { return ld.holderHash(ld.holderKeyAt(slot)) }
 
 // findDraw returns the record of the suite seats that a holder has, or 0 if the holder has none.
-func (b *Ledger) findDraw(k holderKey) uint32 {
-	return b.drawByHolder.Find(b.holderHash(k), func(slot uint32) bool { return b.holderKeyAt(slot) == k })
+func (ld *Ledger) findDraw(k holderKey) uint32 {
+	return ld.drawByHolder.Find(ld.holderHash(k), func(slot uint32) bool { return ld.holderKeyAt(slot) == k })
 }
 
 func (t *tables) eachDraw(yield func(slot uint32, d *DrawRecord) bool) {
@@ -93,12 +93,12 @@ func (t *tables) eachDraw(yield func(slot uint32, d *DrawRecord) bool) {
 }
 
 // covered returns how many suite seats the holder has, including those chosen for the request's earlier items.
-func (b *Ledger) covered(slot, pool uint32, earlier []plan) (have int) {
+func (ld *Ledger) covered(slot, pool uint32, earlier []plan) (have int) {
 	if slot != 0 {
-		have = len(b.draws.At(slot).Seats)
+		have = len(ld.draws.At(slot).Seats)
 	}
 	for i := range earlier {
-		if earlier[i].draw.pool == pool && b.pools.At(earlier[i].pool).Draw.Suite {
+		if earlier[i].draw.pool == pool && ld.pools.At(earlier[i].pool).Draw.Suite {
 			have = max(have, earlier[i].draw.want)
 		}
 	}
@@ -107,12 +107,12 @@ func (b *Ledger) covered(slot, pool uint32, earlier []plan) (have int) {
 
 // coveredFirst moves a pool to the front of the list if the user already holds a suite seat that pays for the item in
 // that pool. The item then costs nothing extra.
-func (b *Ledger) coveredFirst(pools []uint32, it Item, req *request, earlier []plan) []uint32 {
+func (ld *Ledger) coveredFirst(pools []uint32, it Item, req *request, earlier []plan) []uint32 {
 	at := slices.IndexFunc(pools, func(i uint32) bool {
-		p := b.pools.At(i)
-		return p.Draw.Suite && slices.ContainsFunc(b.payers(p), func(t uint32) bool {
-			x, _ := b.findDrawFor(t, req.slot, req.who.Principal, earlier)
-			return b.covered(x.group.draw(), t, earlier) >= p.Draw.cost(it.Count)
+		p := ld.pools.At(i)
+		return p.Draw.Suite && slices.ContainsFunc(ld.payers(p), func(t uint32) bool {
+			x, _ := ld.findDrawFor(t, req.slot, req.who.Principal, earlier)
+			return ld.covered(x.group.draw(), t, earlier) >= p.Draw.cost(it.Count)
 		})
 	})
 	if at > 0 {
@@ -125,129 +125,129 @@ func (b *Ledger) coveredFirst(pools []uint32, it Item, req *request, earlier []p
 
 // payForCharge takes the license tokens or suite seats that pay for a group of seats. It creates,
 // joins or enlarges a DrawRecord. The caller must already have added the new lease to the group.
-func (b *Ledger) payForCharge(charge, session uint32, who matched, plan drawPlan) {
-	suite := b.pools.At(b.groups.At(charge).Pool).Draw.Suite
-	slot := b.drawOf[charge]
+func (ld *Ledger) payForCharge(charge, session uint32, who matched, plan drawPlan) {
+	suite := ld.pools.At(ld.charges.At(charge).Pool).Draw.Suite
+	slot := ld.drawOf[charge]
 	if slot == 0 && suite {
-		slot = b.drawToJoin(session, plan)
+		slot = ld.drawToJoin(session, plan)
 	}
 	fresh := slot == 0
 	if fresh {
-		slot = b.drawSlots.Take()
-		*b.draws.Edit(b.gen, slot) = DrawRecord{Pool: plan.pool}
+		slot = ld.drawSlots.Take()
+		*ld.draws.Edit(ld.gen, slot) = DrawRecord{Pool: plan.pool}
 	}
-	b.postDraw(slot, -1, who)
-	d := b.draws.Edit(b.gen, slot)
+	ld.postDraw(slot, -1, who)
+	d := ld.draws.Edit(ld.gen, slot)
 	if !slices.Contains(d.Charges, charge) {
 		d.Charges = append(slices.Clone(d.Charges), charge)
-		b.drawOf[charge] = slot
+		ld.drawOf[charge] = slot
 	}
-	b.fitDraw(slot)
-	b.postDraw(slot, 1, who)
+	ld.fitDraw(slot)
+	ld.postDraw(slot, 1, who)
 	if fresh && suite {
-		b.indexDraw(slot)
+		ld.indexDraw(slot)
 	}
 }
 
 // drawToJoin returns suite seats that are already in use and can also pay for a session's new lease. The result is 0 if
 // the lease needs new suite seats.
-func (b *Ledger) drawToJoin(session uint32, plan drawPlan) uint32 {
-	who := b.principalOf(session)
+func (ld *Ledger) drawToJoin(session uint32, plan drawPlan) uint32 {
+	who := ld.principalOf(session)
 	switch {
 	case plan.slot != 0:
 		return plan.slot
-	case b.corrects(nextSeat) && b.shares(b.pools.At(plan.pool).Share.By, who):
-		return b.drawHeld(plan.pool, session) // an earlier item of the request may have taken the suite seats
+	case ld.corrects(nextSeat) && ld.shares(ld.pools.At(plan.pool).Share.By, who):
+		return ld.drawHeld(plan.pool, session) // an earlier item of the request may have taken the suite seats
 	}
-	return b.findDraw(b.holderKeyOf(plan.pool, session, who))
+	return ld.findDraw(ld.holderKeyOf(plan.pool, session, who))
 }
 
-func (b *Ledger) indexDraw(slot uint32) {
-	if k := b.holderKeyAt(slot); k.session != 0 {
-		b.drawByHolder.Add(b.holderHash(k), slot, b.drawHash)
+func (ld *Ledger) indexDraw(slot uint32) {
+	if k := ld.holderKeyAt(slot); k.session != 0 {
+		ld.drawByHolder.Add(ld.holderHash(k), slot, ld.drawHash)
 	} else {
-		b.indexGroup(k.share, groupOfDraw(slot))
+		ld.indexGroup(k.share, groupOfDraw(slot))
 	}
 }
 
 // shrinkDraw frees the license tokens or suite seats that a group of seats no longer needs. The DrawRecord is removed
 // once it pays for nothing. Before calling shrinkDraw, subtract the payment with postDraw and remove the lease from its
 // group. Free the lease's seats only after shrinkDraw returns.
-func (b *Ledger) shrinkDraw(charge, session uint32, who matched) {
-	slot := b.drawOf[charge]
+func (ld *Ledger) shrinkDraw(charge, session uint32, who matched) {
+	slot := ld.drawOf[charge]
 	if slot == 0 {
 		return
 	}
-	d := b.draws.Edit(b.gen, slot)
-	if len(b.members(charge)) == 0 {
+	d := ld.draws.Edit(ld.gen, slot)
+	if len(ld.members(charge)) == 0 {
 		d.Charges = slices.DeleteFunc(slices.Clone(d.Charges), func(g uint32) bool { return g == charge })
-		delete(b.drawOf, charge)
+		delete(ld.drawOf, charge)
 	}
-	if len(d.Charges) == 0 && b.pools.At(d.Pool).Suite {
-		if k := b.holderKeyOf(d.Pool, session, who.Principal); k.session != 0 {
-			b.drawByHolder.Remove(b.holderHash(k), slot)
+	if len(d.Charges) == 0 && ld.pools.At(d.Pool).Suite {
+		if k := ld.holderKeyOf(d.Pool, session, who.Principal); k.session != 0 {
+			ld.drawByHolder.Remove(ld.holderHash(k), slot)
 		} else {
-			b.unindexGroup(k.share, groupOfDraw(slot), d.Seats[0])
+			ld.unindexGroup(k.share, groupOfDraw(slot), d.Seats[0])
 		}
 	}
-	b.fitDraw(slot)
-	b.postDraw(slot, 1, who)
+	ld.fitDraw(slot)
+	ld.postDraw(slot, 1, who)
 	if len(d.Charges) == 0 {
 		*d = DrawRecord{}
-		b.drawSlots.Put(slot)
+		ld.drawSlots.Put(slot)
 	}
 }
 
 // need returns how many seats a group of sharing leases needs, which is the seat count of the largest lease.
-func (b *Ledger) need(charge uint32) (n int) {
-	for _, m := range b.members(charge) {
-		n = max(n, int(b.leases.At(m).Count))
+func (ld *Ledger) need(charge uint32) (n int) {
+	for _, m := range ld.members(charge) {
+		n = max(n, int(ld.leases.At(m).Count))
 	}
 	return n
 }
 
 // drawNeed returns how many license tokens or suite seats are needed to pay for all leases of a DrawRecord.
-func (b *Ledger) drawNeed(d *DrawRecord) (n int) {
+func (ld *Ledger) drawNeed(d *DrawRecord) (n int) {
 	for _, g := range d.Charges {
-		n = max(n, b.pools.At(b.groups.At(g).Pool).Draw.cost(b.need(g)))
+		n = max(n, ld.pools.At(ld.charges.At(g).Pool).Draw.cost(ld.need(g)))
 	}
 	return n
 }
 
 // fitDraw takes or frees license tokens or suite seats until a payment has exactly as many as it needs.
-func (b *Ledger) fitDraw(slot uint32) {
-	d := b.draws.Edit(b.gen, slot)
-	p := b.pools.Edit(b.gen, d.Pool)
-	need, have := b.drawNeed(d), len(d.Seats)
+func (ld *Ledger) fitDraw(slot uint32) {
+	d := ld.draws.Edit(ld.gen, slot)
+	p := ld.pools.Edit(ld.gen, d.Pool)
+	need, have := ld.drawNeed(d), len(d.Seats)
 	if need == have {
 		return
 	}
 	seats := append(make([]uint32, 0, max(need, have)), d.Seats...)
 	for len(seats) < need {
-		number := b.state[d.Pool].seats.Take()
-		p.Seats.Edit(b.gen, number).Group = drawMark | slot
+		number := ld.poolStates[d.Pool].seats.Take()
+		p.Seats.Edit(ld.gen, number).Group = drawMark | slot
 		seats = append(seats, number)
 		p.Charged++
 	}
 	for _, number := range seats[need:] {
-		p.Seats.Edit(b.gen, number).Group = 0
-		b.state[d.Pool].seats.Put(number)
+		p.Seats.Edit(ld.gen, number).Group = 0
+		ld.poolStates[d.Pool].seats.Put(number)
 		p.Charged--
 	}
 	d.Seats = seats[:need]
-	b.updateHeldBack(d.Pool)
+	ld.updateHeldBack(d.Pool)
 }
 
-func (b *Ledger) indexDraws() {
-	b.drawByHolder, b.drawOf = table.NewIndex(), map[uint32]uint32{}
-	b.drawSlots = table.Numbers{}
-	b.eachDraw(func(i uint32, d *DrawRecord) bool {
-		b.drawSlots.MarkTaken(i)
+func (ld *Ledger) indexDraws() {
+	ld.drawByHolder, ld.drawOf = table.NewIndex(), map[uint32]uint32{}
+	ld.drawSlots = table.Numbers{}
+	ld.eachDraw(func(i uint32, d *DrawRecord) bool {
+		ld.drawSlots.MarkTaken(i)
 		for _, g := range d.Charges {
-			b.drawOf[g] = i
+			ld.drawOf[g] = i
 		}
-		if b.pools.At(d.Pool).Suite {
-			b.indexDraw(i)
+		if ld.pools.At(d.Pool).Suite {
+			ld.indexDraw(i)
 		}
 		return true
 	})
@@ -255,12 +255,12 @@ func (b *Ledger) indexDraws() {
 
 // uncounted reports whether a pool has unlimited seats. A feature that costs license tokens or suite seats is unlimited
 // only if those are unlimited too.
-func (b *Ledger) uncounted(p *PoolRecord) bool {
+func (ld *Ledger) uncounted(p *PoolRecord) bool {
 	if !p.Uncounted || p.Draw.Of == "" {
 		return p.Uncounted
 	}
-	for _, i := range b.payers(p) {
-		if b.pools.At(i).Uncounted {
+	for _, i := range ld.payers(p) {
+		if ld.pools.At(i).Uncounted {
 			return true
 		}
 	}
@@ -268,26 +268,26 @@ func (b *Ledger) uncounted(p *PoolRecord) bool {
 }
 
 // payerOf returns the pool that pays for a group of seats, or 0 if the seats cost nothing.
-func (b *Ledger) payerOf(charge uint32) uint32 {
-	if slot := b.drawOf[charge]; slot != 0 {
-		return b.draws.At(slot).Pool
+func (ld *Ledger) payerOf(charge uint32) uint32 {
+	if slot := ld.drawOf[charge]; slot != 0 {
+		return ld.draws.At(slot).Pool
 	}
 	return 0
 }
 
-func (b *Ledger) showDraw(slot uint32) *Drawn {
+func (ld *Ledger) showDraw(slot uint32) *Drawn {
 	if slot == 0 {
 		return nil
 	}
-	d := b.draws.At(slot)
-	payer := b.pools.At(d.Pool)
+	d := ld.draws.At(slot)
+	payer := ld.pools.At(d.Pool)
 	return &Drawn{ID: slot, Feature: payer.Feature, Version: payer.Version, Seats: len(d.Seats)}
 }
 
 // costOf returns how many license tokens or suite seats a lease costs, or 0.
-func (b *Ledger) costOf(slot uint32) int {
-	if d := &b.pools.At(b.poolAt(slot)).Draw; d.Of != "" {
-		return d.cost(int(b.leases.At(slot).Count))
+func (ld *Ledger) costOf(slot uint32) int {
+	if d := &ld.pools.At(ld.poolAt(slot)).Draw; d.Of != "" {
+		return d.cost(int(ld.leases.At(slot).Count))
 	}
 	return 0
 }

@@ -4,10 +4,10 @@ import "fmt"
 
 // checkDraws verifies that every seat with a cost is paid for, and that a suite seat covers only one
 // holder.
-func (b *Ledger) checkDraws() (err error) {
+func (ld *Ledger) checkDraws() (err error) {
 	paid := 0
-	b.eachDraw(func(i uint32, d *DrawRecord) bool {
-		p := b.pools.At(d.Pool)
+	ld.eachDraw(func(i uint32, d *DrawRecord) bool {
+		p := ld.pools.At(d.Pool)
 		if p == nil || p.Feature == "" || len(d.Charges) == 0 {
 			err = fmt.Errorf("record %d of spent license tokens names no pool or pays for no seat", i)
 			return false
@@ -15,24 +15,24 @@ func (b *Ledger) checkDraws() (err error) {
 		var key holderKey
 		for n, g := range d.Charges {
 			paid++
-			of := b.pools.At(b.groups.At(g).Pool)
-			if b.drawOf[g] != i || !of.paidBy(p) || !p.Suite && n > 0 {
+			of := ld.pools.At(ld.charges.At(g).Pool)
+			if ld.drawOf[g] != i || !of.paidBy(p) || !p.Suite && n > 0 {
 				err = fmt.Errorf("license token allocation %d cannot pay for seat allocation %d", i, g)
 				return false
 			}
-			for _, m := range b.members(g) {
-				session := b.leases.At(m).Session
-				k := b.holderKeyOf(d.Pool, session, b.principalOf(session))
+			for _, m := range ld.members(g) {
+				session := ld.leases.At(m).Session
+				k := ld.holderKeyOf(d.Pool, session, ld.principalOf(session))
 				if p.Suite && key != (holderKey{}) && k != key {
 					err = fmt.Errorf("suite %s: one seat covers different holders", p.Feature)
 				}
 				key = k
 			}
 		}
-		if p.Suite && !b.drawIndexed(key, i) {
+		if p.Suite && !ld.drawIndexed(key, i) {
 			err = fmt.Errorf("record %d of spent license tokens is missing from the index", i)
 		}
-		if need := b.drawNeed(d); need != len(d.Seats) {
+		if need := ld.drawNeed(d); need != len(d.Seats) {
 			err = fmt.Errorf("feature %s: a license token allocation has a size of %d, but needs %d", p.Feature, len(d.Seats), need)
 		}
 		for _, n := range d.Seats {
@@ -45,16 +45,16 @@ func (b *Ledger) checkDraws() (err error) {
 	if err != nil {
 		return err
 	}
-	b.eachGroup(func(i uint32, g *groupRow) bool {
-		if b.pools.At(g.Pool).Draw.Of != "" {
+	ld.eachCharge(func(i uint32, g *chargeRow) bool {
+		if ld.pools.At(g.Pool).Draw.Of != "" {
 			paid--
-			if b.drawOf[i] == 0 {
+			if ld.drawOf[i] == 0 {
 				err = fmt.Errorf("seat allocation %d is not paid for", i)
 			}
 		}
 		return err == nil
 	})
-	if err == nil && (paid != 0 || len(b.drawOf) != 0 && b.drawSlots.Unused()) {
+	if err == nil && (paid != 0 || len(ld.drawOf) != 0 && ld.drawSlots.Unused()) {
 		err = fmt.Errorf("the number of seat allocations that license token allocations pay for is off by %d", paid)
 	}
 	return err
@@ -66,7 +66,7 @@ func (f *View) Draws(yield func(slot uint32, d *DrawRecord) bool) { f.t.eachDraw
 // Draw adds a payment of license tokens or suite seats at the given slot. The pools, groups and leases that it refers
 // to may be added in any order.
 func (l *Loader) Draw(slot uint32, d DrawRecord) {
-	to := l.b.draws.Edit(l.b.gen, slot)
+	to := l.ledger.draws.Edit(l.ledger.gen, slot)
 	l.fresh("license token allocation", slot, d.Pool != 0, to.Pool == 0)
 	if len(d.Charges) > MaxLeasesPerSession*maxMembers || len(d.Seats) > MaxSeatNumber {
 		l.fail("license token allocation %d is too large (seat allocations: %d, tokens: %d)", slot, len(d.Charges), len(d.Seats))
@@ -78,13 +78,13 @@ func (l *Loader) Draw(slot uint32, d DrawRecord) {
 // checkDraws verifies that every DrawRecord refers only to pools and groups of seats that exist.
 func (l *Loader) checkDraws() {
 	seen := map[uint32]bool{}
-	l.b.eachDraw(func(i uint32, d *DrawRecord) bool {
-		if p := l.b.pools.At(d.Pool); p == nil || p.Feature == "" || len(d.Charges) == 0 {
+	l.ledger.eachDraw(func(i uint32, d *DrawRecord) bool {
+		if p := l.ledger.pools.At(d.Pool); p == nil || p.Feature == "" || len(d.Charges) == 0 {
 			l.fail("record %d of spent license tokens names no pool or pays for no seat", i)
 			return false
 		}
 		for _, g := range d.Charges {
-			if x := l.b.groups.At(g); x == nil || x.Pool == 0 || seen[g] || l.b.pools.At(x.Pool).Draw.Of == "" {
+			if x := l.ledger.charges.At(g); x == nil || x.Pool == 0 || seen[g] || l.ledger.pools.At(x.Pool).Draw.Of == "" {
 				l.fail("license token allocation %d pays for seat allocation %d, which does not exist, costs nothing or is already paid for", i, g)
 			}
 			seen[g] = true

@@ -3,30 +3,30 @@ package lease
 // profileOf returns the TTL and grace period of a lease. The durations come from the policy that applied when the lease
 // was granted, or from the pool if the policy set none. The two durations never change, because a later policy must not
 // end a lease earlier than its holder was promised.
-func (b *Ledger) profileOf(slot uint32) Profile {
-	if p := b.profiles.At(slot); p != nil && p.Lifespan > 0 {
+func (ld *Ledger) profileOf(slot uint32) Profile {
+	if p := ld.profiles.At(slot); p != nil && p.Lifespan > 0 {
 		return *p
 	}
-	return b.pools.At(b.groups.At(b.leases.At(slot).Group).Pool).Profile
+	return ld.pools.At(ld.charges.At(ld.leases.At(slot).Charge).Pool).Profile
 }
 
 // deadlineOf returns when the TTL of a lease runs out and its grace period begins.
-func (b *Ledger) deadlineOf(slot uint32) Time {
-	return b.sessions.At(b.leases.At(slot).Session).Renewed.Add(b.profileOf(slot).Lifespan)
+func (ld *Ledger) deadlineOf(slot uint32) Time {
+	return ld.sessions.At(ld.leases.At(slot).Session).Renewed.Add(ld.profileOf(slot).Lifespan)
 }
 
 // leaseDue returns when a lease expires and may be reclaimed.
-func (b *Ledger) leaseDue(slot uint32) Time {
-	if p := b.pinAt(slot); p != nil {
+func (ld *Ledger) leaseDue(slot uint32) Time {
+	if p := ld.pinAt(slot); p != nil {
 		return p.End
 	}
-	return b.deadlineOf(slot).Add(b.profileOf(slot).Grace)
+	return ld.deadlineOf(slot).Add(ld.profileOf(slot).Grace)
 }
 
 // sessionDue returns when a session without leases may be removed.
-func (b *Ledger) sessionDue(slot uint32) Time {
-	s := b.sessions.At(slot)
-	span := b.spanOf(s)
+func (ld *Ledger) sessionDue(slot uint32) Time {
+	s := ld.sessions.At(slot)
+	span := ld.spanOf(s)
 	return s.Renewed.Add(span.Lifespan).Add(span.Grace)
 }
 
@@ -41,9 +41,9 @@ const (
 
 // Due returns up to limit commands that remove expired leases, sessions, queue entries and bookings, in that
 // order.
-func (b *Ledger) Due(limit int) []Command {
+func (ld *Ledger) Due(limit int) []Command {
 	for {
-		if due, done := b.DueStep(limit); done {
+		if due, done := ld.DueStep(limit); done {
 			return due
 		}
 	}
@@ -51,38 +51,38 @@ func (b *Ledger) Due(limit int) []Command {
 
 // DueStep is like Due, but does a bounded amount of work. If done is false, DueStep has not finished looking for
 // expired items, and the caller should call it again.
-func (b *Ledger) DueStep(limit int) (due []Command, done bool) {
-	leases, done := b.dueLeases.DueBy(b.Now(), limit, dueStep, b.leaseDue)
+func (ld *Ledger) DueStep(limit int) (due []Command, done bool) {
+	leases, done := ld.dueLeases.DueBy(ld.Now(), limit, dueStep, ld.leaseDue)
 	for _, slot := range leases {
-		l := b.leases.At(slot)
-		due = append(due, Expire{Ref: Ref{l.id(slot), l.Token}, Rev: b.sessions.At(l.Session).Rev})
+		l := ld.leases.At(slot)
+		due = append(due, Expire{Ref: Ref{l.id(slot), l.Token}, Rev: ld.sessions.At(l.Session).Rev})
 	}
 	if !done || len(due) == limit {
 		return due, done
 	}
-	sessions, done := b.dueSessions.DueBy(b.Now(), limit-len(due), dueStep, b.sessionDue)
+	sessions, done := ld.dueSessions.DueBy(ld.Now(), limit-len(due), dueStep, ld.sessionDue)
 	for _, slot := range sessions {
-		s := b.sessions.At(slot)
+		s := ld.sessions.At(slot)
 		due = append(due, ExpireSession{ID: s.ID, Rev: s.Rev})
 	}
 	if !done || len(due) == limit {
 		return due, done
 	}
-	return b.dueOthers(due, limit)
+	return ld.dueOthers(due, limit)
 }
 
 // dueOthers appends the commands for expired queue entries and bookings.
-func (b *Ledger) dueOthers(due []Command, limit int) ([]Command, bool) {
-	places, done := b.queue.due.DueBy(b.Now(), limit-len(due), dueStep, b.placeDue)
-	for _, slot := range places {
-		due = append(due, Dequeue{Slot: slot, Ticket: b.placeAt(slot).Ticket})
+func (ld *Ledger) dueOthers(due []Command, limit int) ([]Command, bool) {
+	entries, done := ld.queue.due.DueBy(ld.Now(), limit-len(due), dueStep, ld.entryDue)
+	for _, slot := range entries {
+		due = append(due, Dequeue{Slot: slot, Ticket: ld.entryAt(slot).Ticket})
 	}
 	if !done || len(due) == limit {
 		return due, done
 	}
-	bookings, done := b.booking.due.DueBy(b.Now(), limit-len(due), dueStep, b.bookingDue)
+	bookings, done := ld.booking.due.DueBy(ld.Now(), limit-len(due), dueStep, ld.bookingDue)
 	for _, slot := range bookings {
-		due = append(due, ExpireBooking{Slot: slot, Number: b.bookingAt(slot).Number})
+		due = append(due, ExpireBooking{Slot: slot, Number: ld.bookingAt(slot).Number})
 	}
 	return due, done
 }

@@ -10,18 +10,18 @@ import (
 
 // crowd is a ledger with n sessions of one lease each.
 func crowd(t *testing.T, n int) *Ledger {
-	b := NewLedger()
-	b.Apply(1, InstallLicense{Licence: License{ID: "L", Vendor: "v", Tenant: "default", Entitlements: []Entitlement{
+	ld := NewLedger()
+	ld.Apply(1, InstallLicense{Licence: License{ID: "L", Vendor: "v", Tenant: "default", Entitlements: []Entitlement{
 		{Feature: "cad", Version: "1", Count: n, Serial: "1", Profile: DefaultProfile},
 		{Feature: "cam", Version: "1", Count: 1, Serial: "2", Profile: Profiles["wan"]},
 	}}})
 	for i := range n {
-		if r := b.Apply(2, Checkout{Session: one(i), Items: []Item{{Feature: "cad", Count: 1}}}); r.Refusal != nil {
+		if r := ld.Apply(2, Checkout{Session: one(i), Items: []Item{{Feature: "cad", Count: 1}}}); r.Refusal != nil {
 			t.Fatal(r.Refusal)
 		}
 	}
-	b.TakeEvents()
-	return b
+	ld.TakeEvents()
+	return ld
 }
 
 func one(i int) SessionRef { return SessionRef{ID: SessionID{byte(i), byte(i >> 8), 1}} }
@@ -30,14 +30,14 @@ func one(i int) SessionRef { return SessionRef{ID: SessionID{byte(i), byte(i >> 
 // part with each.
 func TestKeysArePutRightAsTimePasses(t *testing.T) {
 	const n = 3 * correctStep
-	b := crowd(t, n)
-	b.Advance(Time(100*time.Second), 0)
+	ld := crowd(t, n)
+	ld.Advance(Time(100*time.Second), 0)
 	for i := range n {
-		b.Apply(3, Renew{Session: one(i)})
+		ld.Apply(3, Renew{Session: one(i)})
 	}
 	stale := func() (stale int) {
-		b.dueLeases.Walk(1<<62, func(slot uint32) bool {
-			if key, ok := b.dueLeases.KeyOf(b.poolAt(slot), slot); !ok || key != b.leaseDue(slot) {
+		ld.dueLeases.Walk(1<<62, func(slot uint32) bool {
+			if key, ok := ld.dueLeases.KeyOf(ld.poolAt(slot), slot); !ok || key != ld.leaseDue(slot) {
 				stale++
 			}
 			return true
@@ -45,12 +45,12 @@ func TestKeysArePutRightAsTimePasses(t *testing.T) {
 		return stale
 	}
 	for _, want := range []int{n - correctStep, n - 2*correctStep, 0, 0} {
-		b.Advance(Time(250*time.Second), 0)
+		ld.Advance(Time(250*time.Second), 0)
 		if got := stale(); got != want {
 			t.Fatalf("%d keys are early, %d expected", got, want)
 		}
 	}
-	if err := b.Check(); err != nil {
+	if err := ld.Check(); err != nil {
 		t.Error(err)
 	}
 }
@@ -58,17 +58,17 @@ func TestKeysArePutRightAsTimePasses(t *testing.T) {
 // To look what is due takes steps of bounded length, and finds it all the same.
 func TestDueTakesShortSteps(t *testing.T) {
 	const n = 4 * dueStep
-	b := crowd(t, n)
-	b.Advance(Time(100*time.Second), 0)
+	ld := crowd(t, n)
+	ld.Advance(Time(100*time.Second), 0)
 	for i := 1; i < n; i++ {
-		b.Apply(3, Renew{Session: one(i)})
+		ld.Apply(3, Renew{Session: one(i)})
 	}
-	b.Header.Now = Time(250 * time.Second) // as if no entry had come between
+	ld.Header.Now = Time(250 * time.Second) // as if no entry had come between
 	steps := 0
 	for ; ; steps++ {
-		due, done := b.DueStep(10)
+		due, done := ld.DueStep(10)
 		if done {
-			if len(due) != 1 || due[0].(Expire).ID != b.leases.At(1).id(1) {
+			if len(due) != 1 || due[0].(Expire).ID != ld.leases.At(1).id(1) {
 				t.Errorf("due: %v", due)
 			}
 			break
@@ -82,31 +82,31 @@ func TestDueTakesShortSteps(t *testing.T) {
 // Before seats are denied what is due in the pools asked for comes back, longest due first
 // whosever it is, until it is enough. What is due elsewhere is not touched.
 func TestReclaimBeforeADenialGoesByTimeInThePoolsAskedFor(t *testing.T) {
-	b := crowd(t, 50)
-	b.Advance(Time(10*time.Second), 0)
+	ld := crowd(t, 50)
+	ld.Advance(Time(10*time.Second), 0)
 	for i := range 50 {
 		if i != 30 {
-			b.Apply(3, Renew{Session: one(i)})
+			ld.Apply(3, Renew{Session: one(i)})
 		}
 	}
-	b.Apply(3, Checkout{Session: one(100), Items: []Item{{Feature: "cam", Count: 1}}})
-	b.Advance(Time(700*time.Second), 0)
+	ld.Apply(3, Checkout{Session: one(100), Items: []Item{{Feature: "cam", Count: 1}}})
+	ld.Advance(Time(700*time.Second), 0)
 	for i := 40; i < 50; i++ {
-		b.Apply(4, Renew{Session: one(i)})
+		ld.Apply(4, Renew{Session: one(i)})
 	}
-	r := b.Apply(5, Checkout{Session: one(101), Items: []Item{{Feature: "cam", Count: 1}}})
+	r := ld.Apply(5, Checkout{Session: one(101), Items: []Item{{Feature: "cam", Count: 1}}})
 	if r.Refusal != nil || len(r.Leases) != 1 {
 		t.Fatalf("%+v", r)
 	}
-	if _, leases := b.Counts(); leases != 51 {
+	if _, leases := ld.Counts(); leases != 51 {
 		t.Errorf("%d leases are left; the one of cam changed its holder, and nothing else", leases)
 	}
-	b.TakeEvents()
-	if r := b.Apply(6, Checkout{Session: one(102), Items: []Item{{Feature: "cad", Count: 3}}}); r.Refusal != nil {
+	ld.TakeEvents()
+	if r := ld.Apply(6, Checkout{Session: one(102), Items: []Item{{Feature: "cad", Count: 3}}}); r.Refusal != nil {
 		t.Fatal(r.Refusal)
 	}
 	var ended []SessionID
-	for _, e := range b.TakeEvents() {
+	for _, e := range ld.TakeEvents() {
 		if e.Kind == Ended {
 			ended = append(ended, e.Session)
 		}
@@ -115,7 +115,7 @@ func TestReclaimBeforeADenialGoesByTimeInThePoolsAskedFor(t *testing.T) {
 	if !slices.Equal(ended, want) {
 		t.Errorf("reclaimed %v; want those that were due longest and no more, %v", ended, want)
 	}
-	if err := b.Check(); err != nil {
+	if err := ld.Check(); err != nil {
 		t.Error(err)
 	}
 }
@@ -124,28 +124,28 @@ func TestReclaimBeforeADenialGoesByTimeInThePoolsAskedFor(t *testing.T) {
 // the same number, goes on where this one stopped.
 func TestOneCommandReclaimsABoundedNumber(t *testing.T) {
 	const n = 2*maxReclaim + 1
-	b := crowd(t, n)
-	b.Advance(Time(700*time.Second), 0)
+	ld := crowd(t, n)
+	ld.Advance(Time(700*time.Second), 0)
 	ask := Checkout{Session: one(n), Items: []Item{{Feature: "cad", Count: n}}}
 	ask.Session.Seq = 1
 	for _, left := range []int{n - maxReclaim, n - 2*maxReclaim} {
-		r := b.Apply(3, ask)
+		r := ld.Apply(3, ask)
 		if r.Refusal == nil || r.Refusal.Reason != Overloaded || r.Refusal.Final || r.Refusal.RetryAfter <= 0 {
 			t.Fatalf("%+v, want to be asked to come back", r.Refusal)
 		}
-		if _, leases := b.Counts(); leases != left {
+		if _, leases := ld.Counts(); leases != left {
 			t.Fatalf("%d leases are left, want %d", leases, left)
 		}
 	}
-	for _, e := range b.TakeEvents() {
+	for _, e := range ld.TakeEvents() {
 		if e.Kind == Denied {
 			t.Errorf("noted as a denial: %+v", e)
 		}
 	}
-	if r := b.Apply(3, ask); r.Refusal != nil || len(r.Leases) != 1 {
+	if r := ld.Apply(3, ask); r.Refusal != nil || len(r.Leases) != 1 {
 		t.Fatalf("%+v", r)
 	}
-	if err := b.Check(); err != nil {
+	if err := ld.Check(); err != nil {
 		t.Error(err)
 	}
 }
@@ -154,26 +154,26 @@ func TestOneCommandReclaimsABoundedNumber(t *testing.T) {
 // change what it gets.
 func TestReclaimingOnesOwnLeaseIsTheSameAfterAFreeze(t *testing.T) {
 	run := func(freeze bool) Reply {
-		b := NewLedger()
-		b.Apply(1, InstallLicense{Licence: License{ID: "L", Vendor: "v", Tenant: "default", Entitlements: []Entitlement{
+		ld := NewLedger()
+		ld.Apply(1, InstallLicense{Licence: License{ID: "L", Vendor: "v", Tenant: "default", Entitlements: []Entitlement{
 			{Feature: "cad", Version: "1", Count: 1, Serial: "1", Profile: Profiles["lan"]},
 			{Feature: "cad", Version: "2", Count: 1, Serial: "2", Profile: Profiles["lan"]},
 			{Feature: "solver", Version: "1", Count: 5, Serial: "3", Profile: Profiles["wan"]},
 		}}})
-		take := func(i int, items ...Item) Reply { return b.Apply(2, Checkout{Session: one(i), Items: items}) }
+		take := func(i int, items ...Item) Reply { return ld.Apply(2, Checkout{Session: one(i), Items: items}) }
 		solver := Item{Feature: "solver", Count: 1}
 		take(1, Item{Feature: "cad", Version: "1", Count: 1}, solver)
-		b.Advance(Time(time.Second), 0)
+		ld.Advance(Time(time.Second), 0)
 		take(2, Item{Feature: "cad", Version: "2", Count: 1})
-		b.Advance(Time(100*time.Second), 0)
+		ld.Advance(Time(100*time.Second), 0)
 		if freeze {
-			b.Freeze()
+			ld.Freeze()
 		}
 		r := take(1, Item{Feature: "cad", Version: "2", Count: 1}, solver)
-		if err := b.Check(); err != nil {
+		if err := ld.Check(); err != nil {
 			t.Error(err)
 		}
-		if _, leases := b.Counts(); leases != 2 {
+		if _, leases := ld.Counts(); leases != 2 {
 			t.Errorf("%d leases, want 2: the solver is held already", leases)
 		}
 		return r
@@ -192,13 +192,13 @@ func TestNothingIsDeniedThatIsDueInAPoolAskedFor(t *testing.T) {
 	}
 	for seed := range seeds {
 		rnd := rand.New(rand.NewPCG(seed, 1))
-		b := NewLedger()
+		ld := NewLedger()
 		tokens := func(feature string, cost int, p Profile) Entitlement {
 			return Entitlement{Feature: feature, Version: "1", Serial: feature, Profile: p, Share: ShareRule{MaxSessions: 1},
 				Terms: Terms{Uncounted: true, Draw: Draw{Of: "units", Cost: cost, Per: 1}}}
 		}
 		for _, tenant := range []string{"default", "other"} {
-			b.Apply(1, InstallLicense{Licence: License{ID: "L-" + tenant, Vendor: "v", Tenant: tenant, Entitlements: []Entitlement{
+			ld.Apply(1, InstallLicense{Licence: License{ID: "L-" + tenant, Vendor: "v", Tenant: tenant, Entitlements: []Entitlement{
 				{Feature: "cad", Version: "1", Count: 3, Serial: "1", Profile: Profiles["lan"]},
 				{Feature: "cad", Version: "2", Count: 2, Serial: "2", Profile: DefaultProfile},
 				{Feature: "cam", Version: "1", Count: 2, Serial: "3", Profile: Profiles["wan"], Share: DefaultShareRule},
@@ -208,25 +208,25 @@ func TestNothingIsDeniedThatIsDueInAPoolAskedFor(t *testing.T) {
 		}
 		features := []string{"cad", "cam", "units", "mesh", "solver"}
 		for i := range 400 {
-			b.Advance(b.Now().Add(time.Duration(rnd.IntN(40))*time.Second), 0)
+			ld.Advance(ld.Now().Add(time.Duration(rnd.IntN(40))*time.Second), 0)
 			if rnd.IntN(4) == 0 {
-				b.Freeze()
+				ld.Freeze()
 			}
 			c := Checkout{Tenant: []string{"default", "other"}[rnd.IntN(2)], Session: one(rnd.IntN(12)), Principal: Principal{User: "u", Host: "h"}}
 			c.Session.ID[3] = c.Tenant[0]
 			for _, k := range rnd.Perm(len(features))[:1+rnd.IntN(2)] {
 				c.Items = append(c.Items, Item{Feature: features[k], Count: 1 + rnd.IntN(2)})
 			}
-			r := b.Apply(uint64(i+2), c)
-			if err := b.Check(); err != nil {
+			r := ld.Apply(uint64(i+2), c)
+			if err := ld.Check(); err != nil {
 				t.Fatalf("seed %d, step %d: %v", seed, i, err)
 			}
 			if r.Refusal == nil || !reclaimHelps(r.Refusal) {
 				continue
 			}
 			refused++
-			if l := b.dueAmong(&c); l != 0 {
-				t.Fatalf("seed %d, step %d: %v of %v, and lease %d of %s is due", seed, i, r.Refusal, c.Items, l, b.pools.At(b.poolAt(l)).Feature)
+			if l := ld.dueAmong(&c); l != 0 {
+				t.Fatalf("seed %d, step %d: %v of %v, and lease %d of %s is due", seed, i, r.Refusal, c.Items, l, ld.pools.At(ld.poolAt(l)).Feature)
 			}
 		}
 	}
@@ -236,18 +236,18 @@ func TestNothingIsDeniedThatIsDueInAPoolAskedFor(t *testing.T) {
 }
 
 // dueAmong finds, by looking at all there are, a lease that is due and might help.
-func (b *Ledger) dueAmong(c *Checkout) (found uint32) {
-	b.eachLease(func(slot uint32, _ *leaseRow) bool {
-		x := b.pools.At(b.poolAt(slot))
+func (ld *Ledger) dueAmong(c *Checkout) (found uint32) {
+	ld.eachLease(func(slot uint32, _ *leaseRow) bool {
+		x := ld.pools.At(ld.poolAt(slot))
 		for _, it := range c.Items {
 			helps := x.Feature == it.Feature || x.Draw.Of == it.Feature
-			b.pools.All(func(_ uint32, p *PoolRecord) bool {
+			ld.pools.All(func(_ uint32, p *PoolRecord) bool {
 				if p.Tenant == c.Tenant && p.Feature == it.Feature && p.Draw.Of != "" {
 					helps = helps || p.Draw.Of == x.Feature || p.Draw.Of == x.Draw.Of
 				}
 				return true
 			})
-			if helps && x.Tenant == c.Tenant && b.leaseDue(slot) <= b.Now() {
+			if helps && x.Tenant == c.Tenant && ld.leaseDue(slot) <= ld.Now() {
 				found = slot
 			}
 		}

@@ -90,30 +90,30 @@ type Payment struct {
 }
 
 // Happened returns the number of events that TakeEvents would return.
-func (b *Ledger) Happened() int { return len(b.events) }
+func (ld *Ledger) Happened() int { return len(ld.events) }
 
 // keptEvents is the capacity of the largest event buffer that TakeEvents keeps for reuse (about 400 KB). The capacity
 // is enough for two events per command in a full log entry.
 const keptEvents = 1024
 
 // TakeEvents returns the events since the last call, in order. The caller owns the slice.
-func (b *Ledger) TakeEvents() []Event {
-	if len(b.events) == 0 {
+func (ld *Ledger) TakeEvents() []Event {
+	if len(ld.events) == 0 {
 		return nil
 	}
-	taken := slices.Clone(b.events)
-	if cap(b.events) > keptEvents {
-		b.events = nil
+	taken := slices.Clone(ld.events)
+	if cap(ld.events) > keptEvents {
+		ld.events = nil
 		return taken
 	}
-	clear(b.events) // let the garbage collector free their strings
-	b.events = b.events[:0]
+	clear(ld.events) // let the garbage collector free their strings
+	ld.events = ld.events[:0]
 	return taken
 }
 
 // SwapEvents is like TakeEvents but avoids the copy. The caller passes in a slice that it no longer
 // needs, and the ledger reuses that slice for new events.
-func (b *Ledger) SwapEvents(used []Event) (taken []Event) {
-	taken, b.events = b.events, used[:0]
+func (ld *Ledger) SwapEvents(used []Event) (taken []Event) {
+	taken, ld.events = ld.events, used[:0]
 	return taken
 }

@@ -27,102 +27,102 @@ func (p *Pin) external() bool { return p != nil && (p.Kind == PinExternal || p.K
 func (t *tables) isExternal(lease uint32) bool { return t.pinAt(lease).external() }
 
 // addCheckouts stores the new checkouts of an update and returns their slots.
-func (b *Ledger) addCheckouts(k mirrorKey, changes []ExternalChange) (slots []uint32) {
+func (ld *Ledger) addCheckouts(k mirrorKey, changes []ExternalChange) (slots []uint32) {
 	for i := range changes {
-		pool := b.external.pools[k][changes[i].ExternalKey]
+		pool := ld.external.pools[k][changes[i].ExternalKey]
 		for _, c := range changes[i].Begun {
-			if b.external.holders[pool][c.ID] == 0 {
-				slots = append(slots, b.external.holderSlots.Take())
-				b.setHolder(slots[len(slots)-1], &ExternalCheckoutRecord{Pool: pool, ExternalCheckout: c})
+			if ld.external.checkouts[pool][c.ID] == 0 {
+				slots = append(slots, ld.external.checkoutSlots.Take())
+				ld.setExternalCheckout(slots[len(slots)-1], &ExternalCheckoutRecord{Pool: pool, ExternalCheckout: c})
 			}
 		}
 	}
 	return slots
 }
 
-func (b *Ledger) holdersIn(pool uint32) []uint32 {
-	return slices.Sorted(maps.Values(b.external.holders[pool]))
+func (ld *Ledger) checkoutsIn(pool uint32) []uint32 {
+	return slices.Sorted(maps.Values(ld.external.checkouts[pool]))
 }
 
 // endCheckouts removes the checkouts that a change ends.
-func (b *Ledger) endCheckouts(pool uint32, c *ExternalChange) {
+func (ld *Ledger) endCheckouts(pool uint32, c *ExternalChange) {
 	end := func(slot uint32) {
-		b.endLeasesOf(slot)
-		b.setHolder(slot, nil)
+		ld.endLeasesOf(slot)
+		ld.setExternalCheckout(slot, nil)
 	}
 	for _, id := range c.Ended {
-		if slot := b.external.holders[pool][id]; slot != 0 {
+		if slot := ld.external.checkouts[pool][id]; slot != 0 {
 			end(slot)
 		}
 	}
 	if c.Presence == PoolRemoved {
-		for _, slot := range b.holdersIn(pool) {
+		for _, slot := range ld.checkoutsIn(pool) {
 			end(slot)
 		}
 	}
 }
 
 // loosenCheckouts detaches the checkouts of an external pool from their leases, so that the next report counts them again.
-func (b *Ledger) loosenCheckouts(pool uint32) {
-	for _, slot := range b.holdersIn(pool) {
-		b.endLeasesOf(slot)
-		b.setHolder(slot, &ExternalCheckoutRecord{Pool: pool, ExternalCheckout: b.holderAt(slot).ExternalCheckout})
+func (ld *Ledger) loosenCheckouts(pool uint32) {
+	for _, slot := range ld.checkoutsIn(pool) {
+		ld.endLeasesOf(slot)
+		ld.setExternalCheckout(slot, &ExternalCheckoutRecord{Pool: pool, ExternalCheckout: ld.externalCheckoutAt(slot).ExternalCheckout})
 	}
 }
 
 // endLeasesOf ends the leases that were created for a checkout.
-func (b *Ledger) endLeasesOf(holder uint32) {
-	for _, part := range b.holderAt(holder).Parts {
-		if b.isExternal(part.Lease) {
-			b.endExternalLease(part.Lease)
+func (ld *Ledger) endLeasesOf(checkout uint32) {
+	for _, part := range ld.externalCheckoutAt(checkout).Parts {
+		if ld.isExternal(part.Lease) {
+			ld.endExternalLease(part.Lease)
 		}
 	}
 }
 
-func (b *Ledger) endExternalLease(slot uint32) {
-	session := b.leases.At(slot).Session
-	b.release(slot, ReleasedNormal)
-	b.forgetSession(session)
+func (ld *Ledger) endExternalLease(slot uint32) {
+	session := ld.leases.At(slot).Session
+	ld.release(slot, ReleasedNormal)
+	ld.forgetSession(session)
 }
 
 // endJobLeases ends the leases that were created for a booked job, so that the next job need not wait for a report.
-func (b *Ledger) endJobLeases(booking uint64) {
-	for _, slot := range slices.Sorted(maps.Keys(b.external.jobLeases[booking])) {
-		b.endExternalLease(slot)
+func (ld *Ledger) endJobLeases(booking uint64) {
+	for _, slot := range slices.Sorted(maps.Keys(ld.external.jobLeases[booking])) {
+		ld.endExternalLease(slot)
 	}
 }
 
-// detachHolders runs before a lease ends. The job has most likely released its seats on the third-party server too, so
+// detachCheckouts runs before a lease ends. The job has most likely released its seats on the third-party server too, so
 // they count as free until a later report says otherwise.
-func (b *Ledger) detachHolders(lease uint32) {
-	for _, slot := range slices.Clone(b.external.holdersOf[lease]) {
-		h := *b.holderAt(slot)
+func (ld *Ledger) detachCheckouts(lease uint32) {
+	for _, slot := range slices.Clone(ld.external.checkoutsOf[lease]) {
+		h := *ld.externalCheckoutAt(slot)
 		h.Parts = slices.DeleteFunc(slices.Clone(h.Parts), func(part CheckoutPart) bool { return part.Lease == lease })
-		h.Loosened = b.Now()
-		b.setHolder(slot, &h)
+		h.Loosened = ld.Now()
+		ld.setExternalCheckout(slot, &h)
 	}
 }
 
 // countCheckouts finds or creates the leases for new checkouts. After a complete report, it does the same for checkouts
 // that have outlived their job's lease. New checkouts come first, because they are more likely to belong to a new job.
-func (b *Ledger) countCheckouts(index uint64, m *MirrorRecord, holders []uint32, complete bool) {
+func (ld *Ledger) countCheckouts(index uint64, m *MirrorRecord, checkouts []uint32, complete bool) {
 	if complete {
 		isNew := map[uint32]bool{}
-		for _, slot := range holders {
+		for _, slot := range checkouts {
 			isNew[slot] = true
 		}
-		for _, slot := range slices.Sorted(maps.Keys(b.external.loose[m.key()])) {
-			if h := b.holderAt(slot); !isNew[slot] && h.Loosened <= max(0, m.Reported.At) && b.externalPoolAt(h.Pool).Listed {
-				holders = append(holders, slot)
+		for _, slot := range slices.Sorted(maps.Keys(ld.external.loose[m.key()])) {
+			if h := ld.externalCheckoutAt(slot); !isNew[slot] && h.Loosened <= max(0, m.Reported.At) && ld.externalPoolAt(h.Pool).Listed {
+				checkouts = append(checkouts, slot)
 			}
 		}
 	}
-	holders = slices.DeleteFunc(holders, func(slot uint32) bool { return b.groupOfRecord(b.holderAt(slot).Pool) == nil })
-	jobs := b.findJobs(m, holders)
+	checkouts = slices.DeleteFunc(checkouts, func(slot uint32) bool { return ld.groupOfRecord(ld.externalCheckoutAt(slot).Pool) == nil })
+	jobs := ld.findJobs(m, checkouts)
 	// A job that names its user and host is matched before one that leaves them open.
 	for _, form := range [...]struct{ user, host bool }{{true, true}, {true, false}, {false, true}, {false, false}} {
-		for _, slot := range holders {
-			if h := b.holderAt(slot); len(jobs.open) > 0 && h.Host != "" && h.loose() > 0 {
+		for _, slot := range checkouts {
+			if h := ld.externalCheckoutAt(slot); len(jobs.open) > 0 && h.Host != "" && h.loose() > 0 {
 				for _, who := range h.readings() {
 					name := jobNameOf(who, m.AnyHost)
 					if !form.user {
@@ -131,16 +131,16 @@ func (b *Ledger) countCheckouts(index uint64, m *MirrorRecord, holders []uint32,
 					if !form.host {
 						name.host = ""
 					}
-					b.matchJobs(index, m, slot, who, name, jobs)
+					ld.matchJobs(index, m, slot, who, name, jobs)
 				}
 			}
 		}
 	}
-	for _, slot := range holders {
-		if h := b.holderAt(slot); h.loose() > 0 {
+	for _, slot := range checkouts {
+		if h := ld.externalCheckoutAt(slot); h.loose() > 0 {
 			who := h.readings()[0]
 			who.Project = MirrorProjectPrefix + m.Name
-			b.addExternalLease(index, m, slot, who, plan{pool: b.poolForCheckout(h), item: Item{Count: h.loose()}})
+			ld.addExternalLease(index, m, slot, who, plan{pool: ld.poolForCheckout(h), item: Item{Count: h.loose()}})
 		}
 	}
 }
@@ -195,32 +195,32 @@ type jobIndex struct {
 }
 
 // findJobs collects the jobs of the features that the given checkouts are for.
-func (b *Ledger) findJobs(m *MirrorRecord, holders []uint32) jobIndex {
+func (ld *Ledger) findJobs(m *MirrorRecord, checkouts []uint32) jobIndex {
 	jobs := jobIndex{map[jobKey][]*job{}, map[string][]*mirrorGroup{}}
 	add := func(who Principal, x *job) {
-		k := jobKey{jobNameOf(who, m.AnyHost), b.state[x.pool].mirrored}
+		k := jobKey{jobNameOf(who, m.AnyHost), ld.poolStates[x.pool].mirrored}
 		jobs.open[k] = append(jobs.open[k], x)
 	}
 	booked := map[uint32]bool{}
-	for _, slot := range holders {
-		k := b.externalPoolAt(b.holderAt(slot).Pool).feature()
+	for _, slot := range checkouts {
+		k := ld.externalPoolAt(ld.externalCheckoutAt(slot).Pool).feature()
 		if jobs.groups[k.feature] != nil {
 			continue
 		}
-		for _, pool := range b.poolsByFeature[k] {
-			g := b.state[pool].mirrored
+		for _, pool := range ld.poolsByFeature[k] {
+			g := ld.poolStates[pool].mirrored
 			if g == nil {
 				continue
 			}
 			if g.pools[0] == pool {
 				jobs.groups[k.feature] = append(jobs.groups[k.feature], g)
 			}
-			if b.booked(pool) > 0 {
+			if ld.booked(pool) > 0 {
 				booked[pool] = true
 			}
-			for _, lease := range slices.Sorted(b.dueLeases.SlotsOf(pool)) {
-				if l := b.leases.At(lease); int(l.Count) > b.external.confirmed[lease] {
-					add(b.principalOf(l.Session), &job{lease: lease, pool: pool, left: int(l.Count) - b.external.confirmed[lease]})
+			for _, lease := range slices.Sorted(ld.dueLeases.SlotsOf(pool)) {
+				if l := ld.leases.At(lease); int(l.Count) > ld.external.confirmed[lease] {
+					add(ld.principalOf(l.Session), &job{lease: lease, pool: pool, left: int(l.Count) - ld.external.confirmed[lease]})
 				}
 			}
 		}
@@ -228,8 +228,8 @@ func (b *Ledger) findJobs(m *MirrorRecord, holders []uint32) jobIndex {
 	if len(booked) == 0 {
 		return jobs
 	}
-	for _, slot := range b.bookingsOf(m.Tenant) {
-		r := b.bookingAt(slot)
+	for _, slot := range ld.bookingsOf(m.Tenant) {
+		r := ld.bookingAt(slot)
 		for n, line := range r.Lines {
 			if booked[line.Pool] && line.Used < line.Item.Count {
 				add(r.Only, &job{booked: BookedLease{Booking: slot, Number: r.Number, Line: uint32(n)}, pool: line.Pool, left: line.Item.Count - line.Used})
@@ -241,83 +241,83 @@ func (b *Ledger) findJobs(m *MirrorRecord, holders []uint32) jobIndex {
 
 // matchJobs attributes a checkout to the jobs with a given name. It prefers jobs that got their seats from the same
 // pool, but a job can end up on any server or version of its feature.
-func (b *Ledger) matchJobs(index uint64, m *MirrorRecord, holder uint32, who Principal, name jobName, jobs jobIndex) {
-	pool := b.holderAt(holder).Pool
-	for _, g := range slices.Concat([]*mirrorGroup{b.groupOfRecord(pool)}, jobs.groups[b.externalPoolAt(pool).Feature]) {
-		for k := (jobKey{name, g}); len(jobs.open[k]) > 0 && b.holderAt(holder).loose() > 0; {
+func (ld *Ledger) matchJobs(index uint64, m *MirrorRecord, checkout uint32, who Principal, name jobName, jobs jobIndex) {
+	pool := ld.externalCheckoutAt(checkout).Pool
+	for _, g := range slices.Concat([]*mirrorGroup{ld.groupOfRecord(pool)}, jobs.groups[ld.externalPoolAt(pool).Feature]) {
+		for k := (jobKey{name, g}); len(jobs.open[k]) > 0 && ld.externalCheckoutAt(checkout).loose() > 0; {
 			x := jobs.open[k][0]
-			seats := min(x.left, b.holderAt(holder).loose())
+			seats := min(x.left, ld.externalCheckoutAt(checkout).loose())
 			if x.left -= seats; x.left == 0 {
 				if jobs.open[k] = jobs.open[k][1:]; len(jobs.open[k]) == 0 {
 					delete(jobs.open, k)
 				}
 			}
 			if x.lease != 0 {
-				b.attachHolder(holder, x.lease, seats)
+				ld.attachCheckout(checkout, x.lease, seats)
 				continue
 			}
-			booker, booked := b.bookingAt(x.booked.Booking).booker(), x.booked
+			booker, booked := ld.bookingAt(x.booked.Booking).booker(), x.booked
 			booked.Seats = uint32(seats)
 			user := Principal{User: cmp.Or(booker.User, who.User), Host: who.Host, Display: who.Display, Project: booker.Project}
-			b.addExternalLease(index, m, holder, user, plan{pool: x.pool, item: Item{Count: seats}, booked: booked})
+			ld.addExternalLease(index, m, checkout, user, plan{pool: x.pool, item: Item{Count: seats}, booked: booked})
 		}
 	}
 }
 
-func (b *Ledger) attachHolder(holder, lease uint32, seats int) {
-	h := *b.holderAt(holder)
+func (ld *Ledger) attachCheckout(checkout, lease uint32, seats int) {
+	h := *ld.externalCheckoutAt(checkout)
 	if at := slices.IndexFunc(h.Parts, func(part CheckoutPart) bool { return part.Lease == lease }); at >= 0 {
 		h.Parts = slices.Clone(h.Parts)
 		h.Parts[at].Seats += seats
 	} else {
 		h.Parts = append(slices.Clip(h.Parts), CheckoutPart{lease, seats})
 	}
-	b.setHolder(holder, &h)
+	ld.setExternalCheckout(checkout, &h)
 }
 
 // addExternalLease creates a lease for seats of a listed checkout. The third-party server has already granted them, so
 // they are not subject to admit, but they count toward the pool, its caps and its reservations like any other lease.
-func (b *Ledger) addExternalLease(index uint64, m *MirrorRecord, holder uint32, who Principal, p plan) {
+func (ld *Ledger) addExternalLease(index uint64, m *MirrorRecord, checkout uint32, who Principal, p plan) {
 	var id SessionID
-	for n := 0; id.IsZero() || b.findSession(id) != 0; n++ {
-		sum := sha256.Sum256(fmt.Appendf(nil, "external checkout %d %d", b.Grants, n))
+	for n := 0; id.IsZero() || ld.findSession(id) != 0; n++ {
+		sum := sha256.Sum256(fmt.Appendf(nil, "external checkout %d %d", ld.Grants, n))
 		copy(id[:], sum[:])
 	}
-	session := b.addSession(SessionRecord{ID: id, Tenant: m.Tenant, Principal: who, InstanceID: MirrorProjectPrefix + m.Name, Incarnation: 1, Ephemeral: true, Closed: true})
-	p.item.Feature, p.item.Version, p.alone = b.pools.At(p.pool).Feature, b.holderAt(holder).Version, true
-	lease, pin := b.grant(index, session, b.match(m.Tenant, who), &p, 0), Pin{Kind: PinExternal, End: Never}
+	session := ld.addSession(SessionRecord{ID: id, Tenant: m.Tenant, Principal: who, InstanceID: MirrorProjectPrefix + m.Name, Incarnation: 1, Ephemeral: true, Closed: true})
+	p.item.Feature, p.item.Version, p.alone = ld.pools.At(p.pool).Feature, ld.externalCheckoutAt(checkout).Version, true
+	lease, pin := ld.grant(index, session, ld.match(m.Tenant, who), &p, 0), Pin{Kind: PinExternal, End: Never}
 	if p.booked.Seats > 0 {
 		pin.Kind = PinExternalJob
 	}
-	b.pin(lease, pin)
-	b.attachHolder(holder, lease, p.item.Count)
+	ld.pin(lease, pin)
+	ld.attachCheckout(checkout, lease, p.item.Count)
 }
 
 // poolForCheckout chooses the pool that counts a checkout. Among the pools of an installed license, it prefers the
 // version that the report names, and then the lowest one that covers the requested version and has room.
-func (b *Ledger) poolForCheckout(h *ExternalCheckoutRecord) uint32 {
-	version := cmp.Or(h.PoolVersion, b.externalPoolAt(h.Pool).Version)
+func (ld *Ledger) poolForCheckout(h *ExternalCheckoutRecord) uint32 {
+	version := cmp.Or(h.PoolVersion, ld.externalPoolAt(h.Pool).Version)
 	rank := func(i uint32) int {
-		switch p := b.pools.At(i); {
-		case !b.state[i].valid:
+		switch p := ld.pools.At(i); {
+		case !ld.poolStates[i].valid:
 			return 4
 		case version != "" && CompareVersions(p.Version, version) == 0:
 			return 0
 		case !p.covers(h.Version):
 			return 3
-		case b.freeSeats(i) < h.loose():
+		case ld.freeSeats(i) < h.loose():
 			return 2
 		}
 		return 1
 	}
-	return slices.MinFunc(b.groupOfRecord(h.Pool).pools, func(x, y uint32) int { return cmp.Compare(rank(x), rank(y)) })
+	return slices.MinFunc(ld.groupOfRecord(h.Pool).pools, func(x, y uint32) int { return cmp.Compare(rank(x), rank(y)) })
 }
 
 // refuseExternalKill explains that only the third-party server can take back the seats of a listed checkout.
-func (b *Ledger) refuseExternalKill(lease uint32) *Refusal {
-	p := b.externalPoolAt(b.holderAt(b.external.holdersOf[lease][0]).Pool)
+func (ld *Ledger) refuseExternalKill(lease uint32) *Refusal {
+	p := ld.externalPoolAt(ld.externalCheckoutAt(ld.external.checkoutsOf[lease][0]).Pool)
 	return refuse(Invalid, "no lease was killed, because lease %d is a checkout on %s; remove it there with that server's own lmremove or rlmremove",
-		b.leases.At(lease).id(lease), serverText(p.source()))
+		ld.leases.At(lease).id(lease), serverText(p.source()))
 }
 
 func serverText(s ExternalSource) string {

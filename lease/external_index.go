@@ -12,16 +12,16 @@ import (
 
 // externalIndex holds the data that is derived from the records of mirrors.
 type externalIndex struct {
-	poolSlots, holderSlots table.Numbers
-	pools                  map[mirrorKey]map[ExternalKey]uint32
-	ofFeature              map[featureKey][]uint32      // the external pools of each feature, in slot order
-	holders                map[uint32]map[uint64]uint32 // the checkouts of each external pool, by ID
-	use                    map[string]externalUse       // by tenant
-	// holdersOf lists the checkouts that each lease counts, and confirmed is the sum of their seats.
-	holdersOf map[uint32][]uint32
-	confirmed map[uint32]int
-	loose     map[mirrorKey]map[uint32]bool // the checkouts with seats that no lease counts
-	jobLeases map[uint64]map[uint32]bool    // by booking number: the leases that were created for the job's checkouts
+	poolSlots, checkoutSlots table.Numbers
+	pools                    map[mirrorKey]map[ExternalKey]uint32
+	ofFeature                map[featureKey][]uint32      // the external pools of each feature, in slot order
+	checkouts                map[uint32]map[uint64]uint32 // the checkouts of each external pool, by ID
+	use                      map[string]externalUse       // by tenant
+	// checkoutsOf lists the checkouts that each lease counts, and confirmed is the sum of their seats.
+	checkoutsOf map[uint32][]uint32
+	confirmed   map[uint32]int
+	loose       map[mirrorKey]map[uint32]bool // the checkouts with seats that no lease counts
+	jobLeases   map[uint64]map[uint32]bool    // by booking number: the leases that were created for the job's checkouts
 	// nextStale is the earliest moment at which a report can become stale.
 	nextStale Moment
 }
@@ -60,30 +60,30 @@ func setMember[K comparable](m map[K][]uint32, k K, slot uint32, member bool) {
 	}
 }
 
-func (b *Ledger) reindexExternal() {
-	b.indexExternalPools()
-	for slot, h := range (&View{b.tables}).ExternalCheckouts {
-		b.external.holderSlots.MarkTaken(slot)
-		b.indexHolder(slot, h, 1)
+func (ld *Ledger) reindexExternal() {
+	ld.indexExternalPools()
+	for slot, h := range (&View{ld.tables}).ExternalCheckouts {
+		ld.external.checkoutSlots.MarkTaken(slot)
+		ld.indexExternalCheckout(slot, h, 1)
 	}
 }
 
 // indexExternalPools starts a new index that has the external pools, but not their checkouts.
-func (b *Ledger) indexExternalPools() {
-	b.external = externalIndex{
-		pools: map[mirrorKey]map[ExternalKey]uint32{}, ofFeature: map[featureKey][]uint32{}, holders: map[uint32]map[uint64]uint32{},
-		use: map[string]externalUse{}, holdersOf: map[uint32][]uint32{}, confirmed: map[uint32]int{},
+func (ld *Ledger) indexExternalPools() {
+	ld.external = externalIndex{
+		pools: map[mirrorKey]map[ExternalKey]uint32{}, ofFeature: map[featureKey][]uint32{}, checkouts: map[uint32]map[uint64]uint32{},
+		use: map[string]externalUse{}, checkoutsOf: map[uint32][]uint32{}, confirmed: map[uint32]int{},
 		loose: map[mirrorKey]map[uint32]bool{}, jobLeases: map[uint64]map[uint32]bool{},
 	}
-	for slot, p := range (&View{b.tables}).ExternalPools {
-		b.external.poolSlots.MarkTaken(slot)
-		b.indexExternalPool(slot, p, 1)
+	for slot, p := range (&View{ld.tables}).ExternalPools {
+		ld.external.poolSlots.MarkTaken(slot)
+		ld.indexExternalPool(slot, p, 1)
 	}
 }
 
 // indexExternalPool adds a pool to the index (sign 1), or removes it (sign -1).
-func (b *Ledger) indexExternalPool(slot uint32, p *ExternalPoolRecord, sign int) {
-	x := &b.external
+func (ld *Ledger) indexExternalPool(slot uint32, p *ExternalPoolRecord, sign int) {
+	x := &ld.external
 	x.count(p.Tenant, externalUse{pools: sign})
 	if setMember(x.ofFeature, p.feature(), slot, sign > 0); sign > 0 {
 		putIn(x.pools, p.mirror(), p.ExternalKey, slot)
@@ -92,22 +92,22 @@ func (b *Ledger) indexExternalPool(slot uint32, p *ExternalPoolRecord, sign int)
 	}
 }
 
-// indexHolder adds a checkout to the index (sign 1), or removes it (sign -1).
-func (b *Ledger) indexHolder(slot uint32, h *ExternalCheckoutRecord, sign int) {
-	x, p := &b.external, b.externalPoolAt(h.Pool)
+// indexExternalCheckout adds a checkout to the index (sign 1), or removes it (sign -1).
+func (ld *Ledger) indexExternalCheckout(slot uint32, h *ExternalCheckoutRecord, sign int) {
+	x, p := &ld.external, ld.externalPoolAt(h.Pool)
 	x.count(p.Tenant, externalUse{checkouts: sign, seats: sign * h.Count})
 	if sign < 0 {
-		dropFrom(x.holders, h.Pool, h.ID)
+		dropFrom(x.checkouts, h.Pool, h.ID)
 		dropFrom(x.loose, p.mirror(), slot)
-	} else if putIn(x.holders, h.Pool, h.ID, slot); h.loose() > 0 {
+	} else if putIn(x.checkouts, h.Pool, h.ID, slot); h.loose() > 0 {
 		putIn(x.loose, p.mirror(), slot, true)
 	}
 	for _, part := range h.Parts {
-		setMember(x.holdersOf, part.Lease, slot, sign > 0)
+		setMember(x.checkoutsOf, part.Lease, slot, sign > 0)
 		if x.confirmed[part.Lease] += sign * part.Seats; x.confirmed[part.Lease] == 0 {
 			delete(x.confirmed, part.Lease)
 		}
-		switch pin, job := b.pinAt(part.Lease), b.bookedLease(part.Lease).Number; {
+		switch pin, job := ld.pinAt(part.Lease), ld.bookedLease(part.Lease).Number; {
 		case pin == nil || pin.Kind != PinExternalJob:
 		case sign > 0:
 			putIn(x.jobLeases, job, part.Lease, true)
@@ -117,86 +117,86 @@ func (b *Ledger) indexHolder(slot uint32, h *ExternalCheckoutRecord, sign int) {
 	}
 }
 
-// setHolder replaces a listed checkout, or removes it if the record is nil.
-func (b *Ledger) setHolder(slot uint32, h *ExternalCheckoutRecord) {
-	if old := b.holderAt(slot); old != nil {
-		b.postHolder(old, -1)
-		b.indexHolder(slot, old, -1)
+// setExternalCheckout replaces a listed checkout, or removes it if the record is nil.
+func (ld *Ledger) setExternalCheckout(slot uint32, h *ExternalCheckoutRecord) {
+	if old := ld.externalCheckoutAt(slot); old != nil {
+		ld.postExternalCheckout(old, -1)
+		ld.indexExternalCheckout(slot, old, -1)
 	}
-	if *b.externalHolders.Edit(b.gen, slot) = h; h == nil {
-		b.external.holderSlots.Put(slot)
+	if *ld.externalCheckouts.Edit(ld.gen, slot) = h; h == nil {
+		ld.external.checkoutSlots.Put(slot)
 		return
 	}
-	b.indexHolder(slot, h, 1)
-	b.postHolder(h, 1)
+	ld.indexExternalCheckout(slot, h, 1)
+	ld.postExternalCheckout(h, 1)
 }
 
 // poolsOfMirror returns the slots of a mirror's external pools in ascending order.
-func (b *Ledger) poolsOfMirror(k mirrorKey) []uint32 {
-	return slices.Sorted(maps.Values(b.external.pools[k]))
+func (ld *Ledger) poolsOfMirror(k mirrorKey) []uint32 {
+	return slices.Sorted(maps.Values(ld.external.pools[k]))
 }
 
 // Mirror adds a mirror. Mirrors must be added in sorted order.
 func (l *Loader) Mirror(m MirrorRecord) {
-	if last := len(l.b.mirrors) - 1; last >= 0 && compareMirrors(l.b.mirrors[last], m.key()) >= 0 {
+	if last := len(l.ledger.mirrors) - 1; last >= 0 && compareMirrors(l.ledger.mirrors[last], m.key()) >= 0 {
 		l.fail("mirror %q is out of order", m.Name)
 	}
-	l.b.mirrors = append(l.b.mirrors, &m)
+	l.ledger.mirrors = append(l.ledger.mirrors, &m)
 }
 
 // ExternalPool adds an external pool at the given slot.
 func (l *Loader) ExternalPool(slot uint32, r ExternalPoolRecord) {
-	l.fresh("external pool", slot, r.Feature != "", l.b.externalPoolAt(slot) == nil)
-	*l.b.externalPools.Edit(l.b.gen, slot) = &r
+	l.fresh("external pool", slot, r.Feature != "", l.ledger.externalPoolAt(slot) == nil)
+	*l.ledger.externalPools.Edit(l.ledger.gen, slot) = &r
 }
 
 // ExternalCheckout adds a listed checkout at the given slot.
 func (l *Loader) ExternalCheckout(slot uint32, r ExternalCheckoutRecord) {
-	l.fresh("external checkout", slot, r.Count > 0, l.b.holderAt(slot) == nil)
-	*l.b.externalHolders.Edit(l.b.gen, slot) = &r
+	l.fresh("external checkout", slot, r.Count > 0, l.ledger.externalCheckoutAt(slot) == nil)
+	*l.ledger.externalCheckouts.Edit(l.ledger.gen, slot) = &r
 }
 
 func (l *Loader) checkExternal() {
-	b := l.b
-	for slot, p := range (&View{b.tables}).ExternalPools {
-		if b.findMirror(p.mirror()) == nil || p.ExternalKey.check() != nil || p.ExternalFacts.check() != nil {
+	ld := l.ledger
+	for slot, p := range (&View{ld.tables}).ExternalPools {
+		if ld.findMirror(p.mirror()) == nil || p.ExternalKey.check() != nil || p.ExternalFacts.check() != nil {
 			l.fail("external pool %d is not valid", slot)
 		}
 	}
-	for slot, h := range (&View{b.tables}).ExternalCheckouts {
+	for slot, h := range (&View{ld.tables}).ExternalCheckouts {
 		broken := func(part CheckoutPart) bool {
-			x := b.leases.At(part.Lease)
+			x := ld.leases.At(part.Lease)
 			return x == nil || x.free() || part.Seats < 1
 		}
-		if b.externalPoolAt(h.Pool) == nil || h.check() != nil || h.loose() < 0 || slices.ContainsFunc(h.Parts, broken) {
+		if ld.externalPoolAt(h.Pool) == nil || h.check() != nil || h.loose() < 0 || slices.ContainsFunc(h.Parts, broken) {
 			l.fail("external checkout %d is not valid", slot)
 		}
 	}
 }
 
 // checkExternal rebuilds the index and the counters of mirrored seats, and compares them with the maintained ones.
-func (b *Ledger) checkExternal() (err error) {
-	b.eachLease(func(slot uint32, l *leaseRow) bool {
-		if n := b.external.confirmed[slot]; n > int(l.Count) || b.isExternal(slot) && n != int(l.Count) {
+func (ld *Ledger) checkExternal() (err error) {
+	ld.eachLease(func(slot uint32, l *leaseRow) bool {
+		if n := ld.external.confirmed[slot]; n > int(l.Count) || ld.isExternal(slot) && n != int(l.Count) {
 			err = fmt.Errorf("lease %d has %d seats, but counts %d seats of external checkouts", l.id(slot), l.Count, n)
 		}
 		return err == nil
 	})
-	if err != nil || len(b.mirrors) == 0 && len(b.external.use) == 0 {
+	if err != nil || len(ld.mirrors) == 0 && len(ld.external.use) == 0 {
 		return err
 	}
-	fresh := *b
-	fresh.state = slices.Clone(b.state)
+	fresh := *ld
+	fresh.poolStates = slices.Clone(ld.poolStates)
 	fresh.reindexExternal()
-	fresh.external.poolSlots, fresh.external.holderSlots, fresh.external.nextStale = b.external.poolSlots, b.external.holderSlots, b.external.nextStale
-	if !reflect.DeepEqual(fresh.external, b.external) {
+	fresh.external.poolSlots, fresh.external.checkoutSlots, fresh.external.nextStale = ld.external.poolSlots, ld.external.checkoutSlots, ld.external.nextStale
+	if !reflect.DeepEqual(fresh.external, ld.external) {
 		return errors.New("the index of external pools and checkouts does not match their records")
 	}
-	for tenant := range b.catalogs {
+	for tenant := range ld.catalogs {
 		fresh.groupMirrored(tenant)
 	}
-	for i := range b.state {
-		if have, want := b.state[i].mirrored, fresh.state[i].mirrored; !reflect.DeepEqual(have, want) {
+	for i := range ld.poolStates {
+		if have, want := ld.poolStates[i].mirrored, fresh.poolStates[i].mirrored; !reflect.DeepEqual(have, want) {
 			return fmt.Errorf("pool %d: the counters of mirrored seats are %+v, expected %+v", i, have, want)
 		}
 	}

@@ -183,74 +183,74 @@ func (c *ExternalCheckout) check() *Refusal {
 }
 
 // running reports whether a mirror has an active process.
-func (b *Ledger) running(m *MirrorRecord) bool {
-	return m.Process != "" && b.Now().Sub(m.Seen) < MirrorTakeover
+func (ld *Ledger) running(m *MirrorRecord) bool {
+	return m.Process != "" && ld.Now().Sub(m.Seen) < MirrorTakeover
 }
 
 // reportOverdue reports whether the active process has had time to get a report, but has used up half of the time for
 // which the last one is trusted.
-func (b *Ledger) reportOverdue(m *MirrorRecord) bool {
-	return !m.Legacy && b.Now().Sub(m.Reported.At) > m.StaleAfter/2 && b.Now().Sub(m.Claimed) >= min(MirrorTakeover, m.StaleAfter/2)
+func (ld *Ledger) reportOverdue(m *MirrorRecord) bool {
+	return !m.Legacy && ld.Now().Sub(m.Reported.At) > m.StaleAfter/2 && ld.Now().Sub(m.Claimed) >= min(MirrorTakeover, m.StaleAfter/2)
 }
 
-func (b *Ledger) claimMirror(index uint64, c ClaimMirror) Reply {
+func (ld *Ledger) claimMirror(index uint64, c ClaimMirror) Reply {
 	if r := c.Check(); r != nil {
 		return Reply{Refusal: r}
 	}
-	m, refusal := b.mirrorToEdit(mirrorKey{c.Tenant, c.Name})
+	m, refusal := ld.mirrorToEdit(mirrorKey{c.Tenant, c.Name})
 	if refusal != nil {
 		return Reply{Refusal: refusal}
 	}
-	if m.Process != c.Process && b.running(&m) && !(c.HasReport && b.reportOverdue(&m)) {
+	if m.Process != c.Process && ld.running(&m) && !(c.HasReport && ld.reportOverdue(&m)) {
 		return Reply{Refusal: refuse(Fenced, "another process is active for mirror %s", m.Name)}
 	}
 	legacy := m.Legacy
 	if m.Process != c.Process {
-		m.Claimed = b.Now()
+		m.Claimed = ld.Now()
 	}
 	if legacy {
 		m.Legacy, m.Reported.Date = false, 0
 	}
-	m.Claim, m.Revision = max(index, m.Claim+1, uint64(b.Floor)+1), 0
-	m.Process, m.Seen, m.StaleAfter, m.AnyHost = c.Process, b.Now(), c.StaleAfter, c.AnyHost
-	b.setMirror(&m)
+	m.Claim, m.Revision = max(index, m.Claim+1, uint64(ld.Floor)+1), 0
+	m.Process, m.Seen, m.StaleAfter, m.AnyHost = c.Process, ld.Now(), c.StaleAfter, c.AnyHost
+	ld.setMirror(&m)
 	if legacy {
-		b.adoptLegacyMirror(m.key())
+		ld.adoptLegacyMirror(m.key())
 	}
 	return Reply{Claim: m.Claim}
 }
 
 // mirrorToEdit returns a copy of a mirror's record, or a new record.
-func (b *Ledger) mirrorToEdit(k mirrorKey) (MirrorRecord, *Refusal) {
-	if m := b.findMirror(k); m != nil {
+func (ld *Ledger) mirrorToEdit(k mirrorKey) (MirrorRecord, *Refusal) {
+	if m := ld.findMirror(k); m != nil {
 		return *m, nil
 	}
-	if len(b.mirrors) >= MaxMirrors {
+	if len(ld.mirrors) >= MaxMirrors {
 		return MirrorRecord{}, refuse(Invalid, "the cluster has reached its limit of %d mirrors; remove one first", MaxMirrors)
 	}
-	return MirrorRecord{Tenant: k.tenant, Name: k.name, Reported: Moment{At: b.Now()}}, nil
+	return MirrorRecord{Tenant: k.tenant, Name: k.name, Reported: Moment{At: ld.Now()}}, nil
 }
 
 // setMirror stores a mirror's record. If that makes its report current again, the waiting requests are retried.
-func (b *Ledger) setMirror(m *MirrorRecord) {
-	at, found := slices.BinarySearchFunc(b.mirrors, m.key(), compareMirrors)
-	changed := !found || b.outdated(b.mirrors[at], b.mirrors[at].Reported) != b.outdated(m, m.Reported) || b.mirrors[at].StaleAfter != m.StaleAfter
-	if b.mirrors = slices.Clone(b.mirrors); found {
-		b.mirrors[at] = m
+func (ld *Ledger) setMirror(m *MirrorRecord) {
+	at, found := slices.BinarySearchFunc(ld.mirrors, m.key(), compareMirrors)
+	changed := !found || ld.outdated(ld.mirrors[at], ld.mirrors[at].Reported) != ld.outdated(m, m.Reported) || ld.mirrors[at].StaleAfter != m.StaleAfter
+	if ld.mirrors = slices.Clone(ld.mirrors); found {
+		ld.mirrors[at] = m
 	} else {
-		b.mirrors = slices.Insert(b.mirrors, at, m)
+		ld.mirrors = slices.Insert(ld.mirrors, at, m)
 	}
-	b.watchAge(m, m.Reported)
+	ld.watchAge(m, m.Reported)
 	if changed {
-		b.external.nextStale = Moment{}
-		b.noteRecounted(m.Tenant)
-		b.rebuildWaitlistsOf(m.Tenant)
+		ld.external.nextStale = Moment{}
+		ld.noteRecounted(m.Tenant)
+		ld.rebuildWaitlistsOf(m.Tenant)
 	}
 }
 
-func (b *Ledger) updateMirror(index uint64, c UpdateMirror) Reply {
+func (ld *Ledger) updateMirror(index uint64, c UpdateMirror) Reply {
 	k := mirrorKey{c.Tenant, c.Name}
-	old := b.findMirror(k)
+	old := ld.findMirror(k)
 	switch r := c.Check(); {
 	case r != nil:
 		return Reply{Refusal: r}
@@ -259,31 +259,31 @@ func (b *Ledger) updateMirror(index uint64, c UpdateMirror) Reply {
 	case old.Revision != c.Revision:
 		return Reply{Refusal: refuse(StaleRequest, "mirror %s has revision %d, not %d", c.Name, old.Revision, c.Revision)}
 	}
-	if r := b.checkExternalSize(k, c.Pools); r != nil {
+	if r := ld.checkExternalSize(k, c.Pools); r != nil {
 		return Reply{Refusal: r}
 	}
-	b.changePools(k, c.Pools, c.Complete)
+	ld.changePools(k, c.Pools, c.Complete)
 	m := *old
-	m.Revision, m.Seen, m.Problems = m.Revision+1, b.Now(), c.Problems
+	m.Revision, m.Seen, m.Problems = m.Revision+1, ld.Now(), c.Problems
 	if c.Resign {
 		m.Process = ""
 	}
 	if c.Complete {
-		m.Reported = b.moment().add(-c.ReportAge)
+		m.Reported = ld.moment().add(-c.ReportAge)
 	}
-	b.setMirror(&m)
-	b.countCheckouts(index, &m, b.addCheckouts(k, c.Pools), c.Complete)
+	ld.setMirror(&m)
+	ld.countCheckouts(index, &m, ld.addCheckouts(k, c.Pools), c.Complete)
 	return Reply{}
 }
 
 // checkExternalSize refuses changes that would exceed a tenant's limits. The mirror then cannot complete its report, so
 // its pools become stale.
-func (b *Ledger) checkExternalSize(k mirrorKey, changes []ExternalChange) *Refusal {
-	before := b.external.use[k.tenant]
+func (ld *Ledger) checkExternalSize(k mirrorKey, changes []ExternalChange) *Refusal {
+	before := ld.external.use[k.tenant]
 	u := before
 	for i := range changes {
 		c := &changes[i]
-		slot := b.slotOfChange(k, c)
+		slot := ld.slotOfChange(k, c)
 		if slot == 0 && c.Presence < PoolMissing {
 			u.pools++
 		}
@@ -291,7 +291,7 @@ func (b *Ledger) checkExternalSize(k mirrorKey, changes []ExternalChange) *Refus
 			u.checkouts, u.seats = u.checkouts+1, u.seats+x.Count
 		}
 		for _, id := range slices.Compact(slices.Sorted(slices.Values(c.Ended))) {
-			if h := b.holderAt(b.external.holders[slot][id]); h != nil {
+			if h := ld.externalCheckoutAt(ld.external.checkouts[slot][id]); h != nil {
 				u.checkouts, u.seats = u.checkouts-1, u.seats-h.Count
 			}
 		}
@@ -300,42 +300,42 @@ func (b *Ledger) checkExternalSize(k mirrorKey, changes []ExternalChange) *Refus
 		return refuse(Invalid, "the mirrors of a tenant can have at most %d pools and %d checkouts with %d seats in use; list fewer features in mirror.features",
 			MaxExternalPools, MaxExternalCheckouts, MaxExternalSeats)
 	}
-	if u.checkouts > before.checkouts && b.liveLeases+u.checkouts-before.checkouts > MaxLeases {
+	if u.checkouts > before.checkouts && ld.liveLeases+u.checkouts-before.checkouts > MaxLeases {
 		return refuse(Overloaded, "the cluster has reached its limit of %d leases", MaxLeases)
 	}
 	return nil
 }
 
-func (b *Ledger) removeMirror(c RemoveMirror) Reply {
+func (ld *Ledger) removeMirror(c RemoveMirror) Reply {
 	k := mirrorKey{c.Tenant, c.Name}
-	switch m := b.findMirror(k); {
+	switch m := ld.findMirror(k); {
 	case m == nil:
 		return Reply{}
-	case b.running(m):
+	case ld.running(m):
 		return Reply{Refusal: refuse(Invalid, "the mirror is running: stop all its processes first, and wait %v if one was killed", MirrorTakeover)}
 	case m.Legacy:
-		b.adoptLegacyMirror(k)
+		ld.adoptLegacyMirror(k)
 	}
-	b.setNote(SetNote{Note: Note{Tenant: k.tenant, Key: mirrorNotePrefix + k.name}})
-	b.dropMirror(k)
+	ld.setNote(SetNote{Note: Note{Tenant: k.tenant, Key: mirrorNotePrefix + k.name}})
+	ld.dropMirror(k)
 	return Reply{}
 }
 
-func (b *Ledger) dropMirror(k mirrorKey) {
+func (ld *Ledger) dropMirror(k mirrorKey) {
 	var changes []ExternalChange
-	for _, slot := range b.poolsOfMirror(k) {
-		changes = append(changes, ExternalChange{ExternalKey: b.externalPoolAt(slot).ExternalKey, Presence: PoolRemoved})
+	for _, slot := range ld.poolsOfMirror(k) {
+		changes = append(changes, ExternalChange{ExternalKey: ld.externalPoolAt(slot).ExternalKey, Presence: PoolRemoved})
 	}
-	b.changePools(k, changes, false)
-	b.mirrors = slices.DeleteFunc(slices.Clone(b.mirrors), func(m *MirrorRecord) bool { return m.key() == k })
+	ld.changePools(k, changes, false)
+	ld.mirrors = slices.DeleteFunc(slices.Clone(ld.mirrors), func(m *MirrorRecord) bool { return m.key() == k })
 }
 
 // suspendMirrors runs after a restore. Nothing that the backup says about a third-party server can be trusted, so each
 // mirror must claim its role again and send a new report.
-func (b *Ledger) suspendMirrors() {
-	for _, old := range b.mirrors {
+func (ld *Ledger) suspendMirrors() {
+	for _, old := range ld.mirrors {
 		m := *old
-		m.Process, m.Seen, m.Reported = "", b.Now(), Moment{At: b.Now()}
-		b.setMirror(&m)
+		m.Process, m.Seen, m.Reported = "", ld.Now(), Moment{At: ld.Now()}
+		ld.setMirror(&m)
 	}
 }

@@ -29,12 +29,12 @@ func (k *PoolKey) covers(version string) bool {
 }
 
 // externalPoolOf returns the record that a ledger pool was created for, or nil.
-func (b *Ledger) externalPoolOf(pool uint32) *ExternalPoolRecord {
-	k := &b.pools.At(pool).PoolKey
+func (ld *Ledger) externalPoolOf(pool uint32) *ExternalPoolRecord {
+	k := &ld.pools.At(pool).PoolKey
 	if !k.mirrored() {
 		return nil
 	}
-	p := b.externalPoolAt(b.external.pools[mirrorKey{k.Tenant, k.Source.Mirror}][ExternalKey{k.Source.Server, k.Vendor, k.Feature, k.Version}])
+	p := ld.externalPoolAt(ld.external.pools[mirrorKey{k.Tenant, k.Source.Mirror}][ExternalKey{k.Source.Server, k.Vendor, k.Feature, k.Version}])
 	if p == nil || !p.hasOwnPool() {
 		return nil
 	}
@@ -43,17 +43,17 @@ func (b *Ledger) externalPoolOf(pool uint32) *ExternalPoolRecord {
 
 // versionLimit returns the highest version for which a pool grants seats. The result is false if the version is
 // unknown, in which case only the third-party server can check it.
-func (b *Ledger) versionLimit(pool uint32) (version string, known bool) {
-	if p := b.externalPoolOf(pool); p != nil && p.Version == "" {
+func (ld *Ledger) versionLimit(pool uint32) (version string, known bool) {
+	if p := ld.externalPoolOf(pool); p != nil && p.Version == "" {
 		return p.Highest, p.Highest != ""
 	}
-	return b.pools.At(pool).Version, true
+	return ld.pools.At(pool).Version, true
 }
 
 // countExternalTotal sets the total and the expiry of a pool from its report. The seats stay valid past their expiry
 // date for as long as the server lists them.
-func (b *Ledger) countExternalTotal(pool uint32) {
-	p, st := b.externalPoolOf(pool), &b.state[pool]
+func (ld *Ledger) countExternalTotal(pool uint32) {
+	p, st := ld.externalPoolOf(pool), &ld.poolStates[pool]
 	if p == nil {
 		return
 	}
@@ -67,21 +67,21 @@ func (b *Ledger) countExternalTotal(pool uint32) {
 }
 
 // installedPools returns the pools of installed licenses that can count a feature's external seats.
-func (b *Ledger) installedPools(k featureKey) (pools []uint32) {
-	for _, i := range b.poolsByFeature[k] {
-		if b.pools.At(i).canMirror() {
+func (ld *Ledger) installedPools(k featureKey) (pools []uint32) {
+	for _, i := range ld.poolsByFeature[k] {
+		if ld.pools.At(i).canMirror() {
 			pools = append(pools, i)
 		}
 	}
 	return pools
 }
 
-func (b *Ledger) usesLicense(p *ExternalPoolRecord) bool {
-	return p.UseLicense && (b.findMirror(p.mirror()).Legacy || slices.ContainsFunc(b.installedPools(p.feature()), func(i uint32) bool { return b.state[i].valid }))
+func (ld *Ledger) usesLicense(p *ExternalPoolRecord) bool {
+	return p.UseLicense && (ld.findMirror(p.mirror()).Legacy || slices.ContainsFunc(ld.installedPools(p.feature()), func(i uint32) bool { return ld.poolStates[i].valid }))
 }
 
-func (b *Ledger) slotOfChange(k mirrorKey, c *ExternalChange) uint32 {
-	return cmp.Or(b.external.pools[k][c.ExternalKey], b.external.pools[k][c.Was])
+func (ld *Ledger) slotOfChange(k mirrorKey, c *ExternalChange) uint32 {
+	return cmp.Or(ld.external.pools[k][c.ExternalKey], ld.external.pools[k][c.Was])
 }
 
 // poolUpdate collects what must be recomputed after external pools have changed.
@@ -93,43 +93,43 @@ type poolUpdate struct {
 
 // changePools applies changes to a mirror's pools and ends checkouts. It does not add the new checkouts. At the end of a
 // complete report, it also checks which features now have an installed license.
-func (b *Ledger) changePools(k mirrorKey, changes []ExternalChange, complete bool) {
+func (ld *Ledger) changePools(k mirrorKey, changes []ExternalChange, complete bool) {
 	for i := range changes { // first, because ending a lease needs the counters to match the records
-		b.endCheckouts(b.slotOfChange(k, &changes[i]), &changes[i])
+		ld.endCheckouts(ld.slotOfChange(k, &changes[i]), &changes[i])
 	}
 	next := map[uint32]*ExternalPoolRecord{}
 	for i := range changes {
-		if slot, p := b.changedPool(k, &changes[i]); slot != 0 {
+		if slot, p := ld.changedPool(k, &changes[i]); slot != 0 {
 			next[slot] = p
 		}
 	}
 	if complete {
-		for _, slot := range b.external.pools[k] { // the results are sorted below
-			if _, changed := next[slot]; !changed && b.externalPoolAt(slot).Licensed != b.usesLicense(b.externalPoolAt(slot)) {
-				next[slot] = new(*b.externalPoolAt(slot))
+		for _, slot := range ld.external.pools[k] { // the results are sorted below
+			if _, changed := next[slot]; !changed && ld.externalPoolAt(slot).Licensed != ld.usesLicense(ld.externalPoolAt(slot)) {
+				next[slot] = new(*ld.externalPoolAt(slot))
 			}
 		}
 	}
 	slots := slices.Sorted(maps.Keys(next))
 	for _, slot := range slots {
-		if old, p := b.externalPoolAt(slot), next[slot]; p != nil {
-			if p.Licensed = b.usesLicense(p); old != nil && (old.Licensed != p.Licensed || old.hasOwnPool() != p.hasOwnPool()) {
-				b.loosenCheckouts(slot) // they are counted again in the right pool
+		if old, p := ld.externalPoolAt(slot), next[slot]; p != nil {
+			if p.Licensed = ld.usesLicense(p); old != nil && (old.Licensed != p.Licensed || old.hasOwnPool() != p.hasOwnPool()) {
+				ld.loosenCheckouts(slot) // they are counted again in the right pool
 			}
 		}
 	}
 	u := poolUpdate{features: map[string]bool{}}
 	for _, slot := range slots {
-		b.setExternalPool(slot, next[slot], &u)
+		ld.setExternalPool(slot, next[slot], &u)
 	}
-	b.finishPoolUpdate(k.tenant, &u)
+	ld.finishPoolUpdate(k.tenant, &u)
 }
 
 // changedPool returns a pool's slot and its record after a change. The record is nil if the pool is removed, and the
 // slot is 0 if the record stays the same.
-func (b *Ledger) changedPool(k mirrorKey, c *ExternalChange) (uint32, *ExternalPoolRecord) {
-	slot := b.slotOfChange(k, c)
-	old := b.externalPoolAt(slot)
+func (ld *Ledger) changedPool(k mirrorKey, c *ExternalChange) (uint32, *ExternalPoolRecord) {
+	slot := ld.slotOfChange(k, c)
+	old := ld.externalPoolAt(slot)
 	switch {
 	case c.Presence == PoolRemoved:
 		return slot, nil
@@ -137,84 +137,84 @@ func (b *Ledger) changedPool(k mirrorKey, c *ExternalChange) (uint32, *ExternalP
 		return 0, nil
 	case c.Presence == PoolMissing:
 		p := *old
-		p.Listed, p.LastListed = false, b.findMirror(k).Reported
+		p.Listed, p.LastListed = false, ld.findMirror(k).Reported
 		return slot, &p
 	case old == nil:
-		slot = b.external.poolSlots.Take()
+		slot = ld.external.poolSlots.Take()
 	case old.Listed && c.Presence == PoolListed && old.ExternalKey == c.ExternalKey && old.ExternalFacts.Equal(&c.ExternalFacts):
 		return 0, nil
 	}
 	p := &ExternalPoolRecord{Tenant: k.tenant, Mirror: k.name, ExternalKey: c.ExternalKey, ExternalFacts: c.ExternalFacts, Listed: c.Presence == PoolListed}
 	if !p.Listed {
-		p.LastListed.At = b.Now()
+		p.LastListed.At = ld.Now()
 	}
 	return slot, p
 }
 
 // setExternalPool replaces a record, or removes it if the new one is nil. The caller must call finishPoolUpdate.
-func (b *Ledger) setExternalPool(slot uint32, p *ExternalPoolRecord, u *poolUpdate) {
-	old := b.externalPoolAt(slot)
+func (ld *Ledger) setExternalPool(slot uint32, p *ExternalPoolRecord, u *poolUpdate) {
+	old := ld.externalPoolAt(slot)
 	if old != nil {
-		b.indexExternalPool(slot, old, -1)
+		ld.indexExternalPool(slot, old, -1)
 	}
-	*b.externalPools.Edit(b.gen, slot) = p
+	*ld.externalPools.Edit(ld.gen, slot) = p
 	u.features[cmp.Or(p, old).Feature] = true
 	hadPool, hasPool := old != nil && old.hasOwnPool(), p != nil && p.hasOwnPool()
 	u.resized = u.resized || hadPool != hasPool || hasPool && (old.Total != p.Total || old.ExternalKey != p.ExternalKey)
 	if p == nil {
-		b.external.poolSlots.Put(slot)
+		ld.external.poolSlots.Put(slot)
 		return
 	}
-	b.indexExternalPool(slot, p, 1)
+	ld.indexExternalPool(slot, p, 1)
 	if !p.Listed {
-		b.watchAge(b.findMirror(p.mirror()), p.LastListed)
+		ld.watchAge(ld.findMirror(p.mirror()), p.LastListed)
 	}
 	if hadPool && hasPool {
-		b.renamePool(old.ownKey(), p.ownKey(), u)
+		ld.renamePool(old.ownKey(), p.ownKey(), u)
 	}
-	if hasPool && b.ensurePool(p.ownKey()) {
-		u.added = append(u.added, b.findPool(p.ownKey()))
+	if hasPool && ld.ensurePool(p.ownKey()) {
+		u.added = append(u.added, ld.findPool(p.ownKey()))
 	}
 }
 
 // renamePool gives a pool another key of the same feature, unless a pool with that key exists.
-func (b *Ledger) renamePool(from, to PoolKey, u *poolUpdate) {
-	pool := b.findPool(from)
-	if pool == 0 || b.findPool(to) != 0 {
+func (ld *Ledger) renamePool(from, to PoolKey, u *poolUpdate) {
+	pool := ld.findPool(from)
+	if pool == 0 || ld.findPool(to) != 0 {
 		return
 	}
-	list := slices.DeleteFunc(b.poolsByFeature[from.feature()], func(i uint32) bool { return i == pool })
-	b.pools.Edit(b.gen, pool).PoolKey = to
-	at, _ := b.searchPools(list, &to)
-	b.poolsByFeature[to.feature()] = slices.Insert(list, at, pool)
+	list := slices.DeleteFunc(ld.poolsByFeature[from.feature()], func(i uint32) bool { return i == pool })
+	ld.pools.Edit(ld.gen, pool).PoolKey = to
+	at, _ := ld.searchPools(list, &to)
+	ld.poolsByFeature[to.feature()] = slices.Insert(list, at, pool)
 	u.renamed = true
 }
 
 // finishPoolUpdate recomputes the derived data. It recounts the whole tenant only if a number of seats has changed.
-func (b *Ledger) finishPoolUpdate(tenant string, u *poolUpdate) {
-	if len(u.features) == 0 || b.catalogs[tenant] == nil {
+func (ld *Ledger) finishPoolUpdate(tenant string, u *poolUpdate) {
+	if len(u.features) == 0 || ld.catalogs[tenant] == nil {
 		return
 	}
-	b.noteRecounted(tenant)
-	b.fenceNewPools(u.added)
-	if t := b.compiled.tenants[tenant]; t != nil && u.renamed { // other rules may apply to the new vendor or version
-		b.countTotals(tenant)
-		b.compilePolicy(t.policy)
+	ld.noteRecounted(tenant)
+	ld.fenceNewPools(u.added)
+	if t := ld.compiled.tenants[tenant]; t != nil && u.renamed { // other rules may apply to the new vendor or version
+		ld.countTotals(tenant)
+		ld.compilePolicy(t.policy)
 	}
 	if u.resized || u.renamed {
-		b.licensesChanged(tenant)
+		ld.licensesChanged(tenant)
 		return
 	}
 	var pools []uint32
 	for feature := range u.features { // the order does not affect the result
-		pools = append(pools, b.poolsByFeature[featureKey{tenant, feature}]...)
+		pools = append(pools, ld.poolsByFeature[featureKey{tenant, feature}]...)
 	}
 	for _, i := range pools {
-		b.countExternalTotal(i)
+		ld.countExternalTotal(i)
 	}
-	b.groupMirroredPools(tenant, pools)
-	if slices.ContainsFunc(pools, func(i uint32) bool { return b.waiting(i) > 0 }) {
-		b.rebuildWaitlistsOf(tenant)
+	ld.groupMirroredPools(tenant, pools)
+	if slices.ContainsFunc(pools, func(i uint32) bool { return ld.waiting(i) > 0 }) {
+		ld.rebuildWaitlistsOf(tenant)
 	}
 }
 
@@ -237,30 +237,30 @@ func (t *tables) reportOf(p *ExternalPoolRecord) (*MirrorRecord, Moment) {
 func (t *tables) stale(p *ExternalPoolRecord) bool { return t.outdated(t.reportOf(p)) }
 
 // watchAge makes sure that noteStaleReports notices when a report becomes stale.
-func (b *Ledger) watchAge(m *MirrorRecord, reported Moment) {
-	if m.StaleAfter > 0 && !b.outdated(m, reported) {
-		next, end := &b.external.nextStale, reported.add(m.StaleAfter)
+func (ld *Ledger) watchAge(m *MirrorRecord, reported Moment) {
+	if m.StaleAfter > 0 && !ld.outdated(m, reported) {
+		next, end := &ld.external.nextStale, reported.add(m.StaleAfter)
 		next.At, next.Date = min(next.At, end.At), min(next.Date, end.Date)
 	}
 }
 
 // noteStaleReports tells the usage history that capacities may have become stale. It changes no replicated state.
-func (b *Ledger) noteStaleReports() {
-	if len(b.mirrors) == 0 || !b.reached(b.external.nextStale) {
+func (ld *Ledger) noteStaleReports() {
+	if len(ld.mirrors) == 0 || !ld.reached(ld.external.nextStale) {
 		return
 	}
-	b.external.nextStale = Moment{Never, Date(Never)}
-	for _, m := range b.mirrors {
-		b.watchAge(m, m.Reported)
-		stale := b.outdated(m, m.Reported)
-		for _, slot := range b.external.pools[m.key()] {
-			if p := b.externalPoolAt(slot); !p.Listed {
-				b.watchAge(m, p.LastListed)
-				stale = stale || b.stale(p)
+	ld.external.nextStale = Moment{Never, Date(Never)}
+	for _, m := range ld.mirrors {
+		ld.watchAge(m, m.Reported)
+		stale := ld.outdated(m, m.Reported)
+		for _, slot := range ld.external.pools[m.key()] {
+			if p := ld.externalPoolAt(slot); !p.Listed {
+				ld.watchAge(m, p.LastListed)
+				stale = stale || ld.stale(p)
 			}
 		}
 		if stale {
-			b.noteRecounted(m.Tenant)
+			ld.noteRecounted(m.Tenant)
 		}
 	}
 }

@@ -32,14 +32,14 @@ type MirrorStatus struct {
 }
 
 // Mirrors returns the mirrors of a tenant, sorted by tenant and name. An empty tenant means all tenants.
-func (b *Ledger) Mirrors(tenant string) (list []MirrorStatus) {
-	for _, m := range b.mirrors {
+func (ld *Ledger) Mirrors(tenant string) (list []MirrorStatus) {
+	for _, m := range ld.mirrors {
 		if tenant == "" || tenant == m.Tenant {
-			list = append(list, MirrorStatus{Tenant: m.Tenant, Name: m.Name, Running: b.running(m), Overdue: b.reportOverdue(m),
-				Silent: b.Now().Sub(m.Seen), ReportAge: b.Now().Sub(m.Reported.At), Stale: b.outdated(m, m.Reported), Problems: m.Problems})
+			list = append(list, MirrorStatus{Tenant: m.Tenant, Name: m.Name, Running: ld.running(m), Overdue: ld.reportOverdue(m),
+				Silent: ld.Now().Sub(m.Seen), ReportAge: ld.Now().Sub(m.Reported.At), Stale: ld.outdated(m, m.Reported), Problems: m.Problems})
 		}
 	}
-	return b.withLegacyMirrors(list, tenant)
+	return ld.withLegacyMirrors(list, tenant)
 }
 
 // ExternalPoolState is what a mirror process must know about a pool to send only differences.
@@ -54,8 +54,8 @@ type ExternalPoolState struct {
 
 // ExternalPools returns one page of a mirror's pools, with about limit pools, checkouts, reservations and queued requests
 // in total. Pass 0 as the cursor for the first page. The second result is the cursor for the next page, or 0.
-func (b *Ledger) ExternalPools(tenant, mirror string, cursor uint32, limit int) (page []ExternalPoolState, next uint32) {
-	b.externalPools.From(cursor, func(slot uint32, record **ExternalPoolRecord) bool {
+func (ld *Ledger) ExternalPools(tenant, mirror string, cursor uint32, limit int) (page []ExternalPoolState, next uint32) {
+	ld.externalPools.From(cursor, func(slot uint32, record **ExternalPoolRecord) bool {
 		p := *record
 		if p == nil || p.mirror() != (mirrorKey{tenant, mirror}) {
 			return true
@@ -64,9 +64,9 @@ func (b *Ledger) ExternalPools(tenant, mirror string, cursor uint32, limit int) 
 			next = slot
 			return false
 		}
-		x := ExternalPoolState{ExternalKey: p.ExternalKey, ExternalFacts: p.ExternalFacts, Listed: p.Listed, Checkouts: slices.Sorted(maps.Keys(b.external.holders[slot]))}
+		x := ExternalPoolState{ExternalKey: p.ExternalKey, ExternalFacts: p.ExternalFacts, Listed: p.Listed, Checkouts: slices.Sorted(maps.Keys(ld.external.checkouts[slot]))}
 		if !p.Listed {
-			x.Missing = b.Now().Sub(p.LastListed.At)
+			x.Missing = ld.Now().Sub(p.LastListed.At)
 		}
 		page, limit = append(page, x), limit-1-len(x.Checkouts)-len(x.Reservations)-len(x.Queue)
 		return true
@@ -76,9 +76,9 @@ func (b *Ledger) ExternalPools(tenant, mirror string, cursor uint32, limit int) 
 
 // ExternalQueues returns the external pools that have queued requests in a current report, with about limit requests in
 // total. An empty tenant or feature means all of them.
-func (b *Ledger) ExternalQueues(tenant, feature string, limit int) (pools []ExternalPoolRecord) {
-	for _, p := range (&View{b.tables}).ExternalPools {
-		if len(p.Queue) > 0 && limit > 0 && (tenant == "" || tenant == p.Tenant) && (feature == "" || feature == p.Feature) && !b.stale(p) {
+func (ld *Ledger) ExternalQueues(tenant, feature string, limit int) (pools []ExternalPoolRecord) {
+	for _, p := range (&View{ld.tables}).ExternalPools {
+		if len(p.Queue) > 0 && limit > 0 && (tenant == "" || tenant == p.Tenant) && (feature == "" || feature == p.Feature) && !ld.stale(p) {
 			pools, limit = append(pools, *p), limit-len(p.Queue)
 		}
 	}
@@ -103,23 +103,23 @@ type ExternalStatus struct {
 
 // showExternal returns nil if a pool is not mirrored. The headroom, reservations and queue of a feature with an
 // installed license are shown with its first pool.
-func (b *Ledger) showExternal(pool uint32) *ExternalStatus {
-	g, k := b.mirroredIn(pool), &b.pools.At(pool).PoolKey
+func (ld *Ledger) showExternal(pool uint32) *ExternalStatus {
+	g, k := ld.mirroredIn(pool), &ld.pools.At(pool).PoolKey
 	if g == nil && k.mirrored() { // the mirror no longer has the pool, but jobs still hold its seats
 		return &ExternalStatus{ExternalSource: k.Source, Stale: true, ExpiryUnknown: true}
 	}
 	if g == nil {
 		return nil
 	}
-	first := b.externalPoolAt(g.records[0])
-	x := &ExternalStatus{ExternalSource: first.source(), Stale: b.staleRecord(g) != nil}
+	first := ld.externalPoolAt(g.records[0])
+	x := &ExternalStatus{ExternalSource: first.source(), Stale: ld.staleRecord(g) != nil}
 	if k.mirrored() {
 		x.Highest, x.ExpiryUnknown = first.Highest, len(first.Ends) == 0
 	}
 	for _, slot := range g.records {
-		p := b.externalPoolAt(slot)
-		_, reported := b.reportOf(p)
-		if x.ReportAge = max(x.ReportAge, b.Now().Sub(reported.At)); pool == g.pools[0] {
+		p := ld.externalPoolAt(slot)
+		_, reported := ld.reportOf(p)
+		if x.ReportAge = max(x.ReportAge, ld.Now().Sub(reported.At)); pool == g.pools[0] {
 			x.Headroom, x.Queue = x.Headroom+p.Headroom, append(x.Queue, p.Queue...)
 			x.Reservations = append(x.Reservations, slices.DeleteFunc(slices.Clone(p.Reservations), func(r ExternalReservation) bool { return r.Seats == 0 })...)
 		}
@@ -128,13 +128,13 @@ func (b *Ledger) showExternal(pool uint32) *ExternalStatus {
 }
 
 // reservedExternally lists the reservations of the third-party server that hold free seats of a pool for a known owner.
-func (b *Ledger) reservedExternally(pool uint32) (list []Reservation) {
-	g := b.mirroredIn(pool)
+func (ld *Ledger) reservedExternally(pool uint32) (list []Reservation) {
+	g := ld.mirroredIn(pool)
 	if g == nil || g.pending == nil {
 		return nil
 	}
-	left := b.keptByMirror(pool)
-	for _, r := range b.externalReservations(g) {
+	left := ld.keptByMirror(pool)
+	for _, r := range ld.externalReservations(g) {
 		if seats := min(left, r.Seats); seats > 0 && r.For.Type != Everybody {
 			list, left = append(list, Reservation{r.For, seats, r.Seats}), left-seats
 		}
@@ -149,37 +149,37 @@ type ExternalLease struct {
 	StartUnknown, Linger, Stale bool
 }
 
-func (b *Ledger) showExternalLease(slot uint32, x *Lease) {
-	h := b.holderAt(b.external.holdersOf[slot][0])
-	p := b.externalPoolAt(h.Pool)
-	m, reported := b.reportOf(p)
-	x.External = &ExternalLease{ExternalSource: p.source(), StartUnknown: h.Start == 0, Linger: h.Linger, Stale: b.stale(p)}
+func (ld *Ledger) showExternalLease(slot uint32, x *Lease) {
+	h := ld.externalCheckoutAt(ld.external.checkoutsOf[slot][0])
+	p := ld.externalPoolAt(h.Pool)
+	m, reported := ld.reportOf(p)
+	x.External = &ExternalLease{ExternalSource: p.source(), StartUnknown: h.Start == 0, Linger: h.Linger, Stale: ld.stale(p)}
 	x.Since, x.Version = cmp.Or(h.Start, x.Since), cmp.Or(x.Version, h.PoolVersion)
 	x.Deadline = reported.add(m.StaleAfter).At
-	x.Remaining = max(0, x.Deadline.Sub(b.Now()))
+	x.Remaining = max(0, x.Deadline.Sub(ld.Now()))
 }
 
 // sourceOf returns the third-party server that a pool's seats belong to, if any.
-func (b *Ledger) sourceOf(pool uint32) ExternalSource {
-	if g := b.mirroredIn(pool); g != nil {
-		return b.externalPoolAt(g.records[0]).source()
+func (ld *Ledger) sourceOf(pool uint32) ExternalSource {
+	if g := ld.mirroredIn(pool); g != nil {
+		return ld.externalPoolAt(g.records[0]).source()
 	}
-	return b.pools.At(pool).Source
+	return ld.pools.At(pool).Source
 }
 
 // sourceOfFeature returns the third-party server of the feature's first pool that can grant seats.
-func (b *Ledger) sourceOfFeature(tenant, feature string) ExternalSource {
-	for _, i := range b.poolsByFeature[featureKey{tenant, feature}] {
-		if g := b.mirroredIn(i); g != nil && !g.conflict {
-			return b.sourceOf(i)
+func (ld *Ledger) sourceOfFeature(tenant, feature string) ExternalSource {
+	for _, i := range ld.poolsByFeature[featureKey{tenant, feature}] {
+		if g := ld.mirroredIn(i); g != nil && !g.conflict {
+			return ld.sourceOf(i)
 		}
 	}
 	return ExternalSource{}
 }
 
-func (b *Ledger) mirrorAlarms(tenant string) (list []Alarm) {
-	for _, m := range b.Mirrors(tenant) {
-		problems, record := map[string]string{}, b.findMirror(mirrorKey{m.Tenant, m.Name})
+func (ld *Ledger) mirrorAlarms(tenant string) (list []Alarm) {
+	for _, m := range ld.Mirrors(tenant) {
+		problems, record := map[string]string{}, ld.findMirror(mirrorKey{m.Tenant, m.Name})
 		for _, p := range m.Problems {
 			problems[p.Key] = p.Text
 		}
@@ -197,7 +197,7 @@ func (b *Ledger) mirrorAlarms(tenant string) (list []Alarm) {
 		case m.Stale && (record.Reported.Date != 0 || m.ReportAge >= record.StaleAfter || cause != ""): // a new mirror gets time for its first report
 			problems["closed"] = strings.TrimSuffix("no new seats are granted, because the mirror has no current report: "+cause, ": ")
 		case !m.Stale:
-			b.findPoolProblems(record, problems)
+			ld.findPoolProblems(record, problems)
 		}
 		for _, key := range slices.Sorted(maps.Keys(problems)) {
 			list = append(list, Alarm{AlarmMirror, m.Tenant + "/" + m.Name + "/" + key, "mirror " + m.Name + ": " + problems[key]})
@@ -207,13 +207,13 @@ func (b *Ledger) mirrorAlarms(tenant string) (list []Alarm) {
 }
 
 // findPoolProblems adds the problems of a mirror's pools. Problems that many pools can have share one alarm.
-func (b *Ledger) findPoolProblems(m *MirrorRecord, problems map[string]string) {
+func (ld *Ledger) findPoolProblems(m *MirrorRecord, problems map[string]string) {
 	var conflicts, uncounted []string
 	missing, listed := map[string][]string{}, map[string]bool{}
-	for _, slot := range b.external.pools[m.key()] { // the lists are sorted later
-		p, g := b.externalPoolAt(slot), b.groupOfRecord(slot)
+	for _, slot := range ld.external.pools[m.key()] { // the lists are sorted later
+		p, g := ld.externalPoolAt(slot), ld.groupOfRecord(slot)
 		switch listed[p.Server] = listed[p.Server] || p.Listed; {
-		case !p.Listed && b.stale(p) && (p.LastListed.Date != 0 || b.Now().Sub(p.LastListed.At) >= m.StaleAfter):
+		case !p.Listed && ld.stale(p) && (p.LastListed.Date != 0 || ld.Now().Sub(p.LastListed.At) >= m.StaleAfter):
 			missing[p.Server] = append(missing[p.Server], p.Feature)
 		case g == nil && p.Listed:
 			uncounted = append(uncounted, p.Feature)
@@ -221,7 +221,7 @@ func (b *Ledger) findPoolProblems(m *MirrorRecord, problems map[string]string) {
 		case g.conflict:
 			conflicts = append(conflicts, p.Feature)
 		default:
-			if users := b.displacers(g); len(users) > 0 {
+			if users := ld.displacers(g); len(users) > 0 {
 				key := "outsider/" + p.Feature
 				problems[key] = max(problems[key], fmt.Sprintf("feature %s: no more seats are granted until some are released, because seats granted to jobs were checked out on the third-party server by %s",
 					p.Feature, nameList(users)))
@@ -244,35 +244,35 @@ func (b *Ledger) findPoolProblems(m *MirrorRecord, problems map[string]string) {
 }
 
 // displacers returns the newest direct users of a server, if they have taken seats that were granted to jobs.
-func (b *Ledger) displacers(g *mirrorGroup) (users []string) {
+func (ld *Ledger) displacers(g *mirrorGroup) (users []string) {
 	excess, promised := 0, 0
 	for _, i := range g.pools {
-		excess += int(b.pools.At(i).Charged) + b.booked(i) - b.seatsOf(i)
+		excess += int(ld.pools.At(i).Charged) + ld.booked(i) - ld.seatsOf(i)
 	}
 	if excess <= 0 {
 		return nil
 	}
 	var direct []*leaseRow
 	for _, i := range g.pools {
-		promised += b.booked(i)
-		for slot := range b.dueLeases.SlotsOf(i) {
-			l := b.leases.At(slot)
-			if promised += int(l.Count) - b.external.confirmed[slot]; b.isExternal(slot) && b.pinAt(slot).Kind == PinExternal {
+		promised += ld.booked(i)
+		for slot := range ld.dueLeases.SlotsOf(i) {
+			l := ld.leases.At(slot)
+			if promised += int(l.Count) - ld.external.confirmed[slot]; ld.isExternal(slot) && ld.pinAt(slot).Kind == PinExternal {
 				direct = append(direct, l)
 			}
 		}
 	}
 	slices.SortFunc(direct, func(x, y *leaseRow) int { return cmp.Compare(y.grantAndNext, x.grantAndNext) })
 	for excess = min(excess, promised); excess > 0 && len(direct) > 0; direct = direct[1:] {
-		users, excess = append(users, nameOf(b.principalOf(direct[0].Session))), excess-int(direct[0].Count)
+		users, excess = append(users, nameOf(ld.principalOf(direct[0].Session))), excess-int(direct[0].Count)
 	}
 	return users
 }
 
 // listedSeats returns how many seats of a mirrored pool the report shows in use.
-func (b *Ledger) listedSeats(pool uint32) (n int) {
-	for slot := range b.dueLeases.SlotsOf(pool) {
-		n += b.external.confirmed[slot]
+func (ld *Ledger) listedSeats(pool uint32) (n int) {
+	for slot := range ld.dueLeases.SlotsOf(pool) {
+		n += ld.external.confirmed[slot]
 	}
 	return n
 }

@@ -196,7 +196,7 @@ func (f *View) ExternalPools(yield func(slot uint32, r *ExternalPoolRecord) bool
 
 // ExternalCheckouts calls yield for each listed checkout in slot order.
 func (f *View) ExternalCheckouts(yield func(slot uint32, r *ExternalCheckoutRecord) bool) {
-	f.t.externalHolders.All(func(i uint32, h **ExternalCheckoutRecord) bool { return *h == nil || yield(i, *h) })
+	f.t.externalCheckouts.All(func(i uint32, h **ExternalCheckoutRecord) bool { return *h == nil || yield(i, *h) })
 }
 
 func (t *tables) externalPoolAt(slot uint32) *ExternalPoolRecord {
@@ -206,8 +206,8 @@ func (t *tables) externalPoolAt(slot uint32) *ExternalPoolRecord {
 	return nil
 }
 
-func (t *tables) holderAt(slot uint32) *ExternalCheckoutRecord {
-	if h := t.externalHolders.At(slot); h != nil {
+func (t *tables) externalCheckoutAt(slot uint32) *ExternalCheckoutRecord {
+	if h := t.externalCheckouts.At(slot); h != nil {
 		return *h
 	}
 	return nil

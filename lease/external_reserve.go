@@ -27,72 +27,74 @@ type mirrorGroup struct {
 }
 
 // groupOfRecord returns the group of an external pool, or nil if no pool counts its seats.
-func (b *Ledger) groupOfRecord(slot uint32) *mirrorGroup {
-	p := b.externalPoolAt(slot)
+func (ld *Ledger) groupOfRecord(slot uint32) *mirrorGroup {
+	p := ld.externalPoolAt(slot)
 	if !p.Licensed {
-		return b.mirroredIn(b.findPool(p.ownKey()))
+		return ld.mirroredIn(ld.findPool(p.ownKey()))
 	}
-	for _, i := range b.installedPools(p.feature()) {
-		return b.state[i].mirrored
+	for _, i := range ld.installedPools(p.feature()) {
+		return ld.poolStates[i].mirrored
 	}
 	return nil
 }
 
 // mirroredIn returns the group of a pool, or nil if the pool is not mirrored or is 0.
-func (b *Ledger) mirroredIn(pool uint32) *mirrorGroup {
-	if int(pool) >= len(b.state) {
+func (ld *Ledger) mirroredIn(pool uint32) *mirrorGroup {
+	if int(pool) >= len(ld.poolStates) {
 		return nil
 	}
-	return b.state[pool].mirrored
+	return ld.poolStates[pool].mirrored
 }
 
-func (b *Ledger) groupMirrored(tenant string) {
-	for _, i := range b.poolsOf(tenant) {
-		b.state[i].mirrored = nil
+func (ld *Ledger) groupMirrored(tenant string) {
+	for _, i := range ld.poolsOf(tenant) {
+		ld.poolStates[i].mirrored = nil
 	}
-	if b.external.use[tenant].pools > 0 {
-		b.groupMirroredPools(tenant, b.poolsOf(tenant))
+	if ld.external.use[tenant].pools > 0 {
+		ld.groupMirroredPools(tenant, ld.poolsOf(tenant))
 	}
 }
 
 // groupMirroredPools rebuilds the groups and counters of some features. The list must have all of their pools.
-func (b *Ledger) groupMirroredPools(tenant string, pools []uint32) {
+func (ld *Ledger) groupMirroredPools(tenant string, pools []uint32) {
 	booked := map[uint32]bool{}
 	for _, i := range pools {
-		b.state[i].mirrored = nil
+		ld.poolStates[i].mirrored = nil
 	}
 	for _, i := range pools {
-		if k := b.pools.At(i).feature(); b.poolsByFeature[k][0] == i {
-			for _, g := range b.newGroups(k) {
-				b.countGroup(g, booked)
+		if k := ld.pools.At(i).feature(); ld.poolsByFeature[k][0] == i {
+			for _, g := range ld.newGroups(k) {
+				ld.countGroup(g, booked)
 			}
 		}
 	}
 	if len(booked) == 0 {
 		return
 	}
-	for slot := range b.booking.ofTenant[tenant] { // the order does not affect the sums
-		r := b.bookingAt(slot)
+	for slot := range ld.booking.ofTenant[tenant] { // the order does not affect the sums
+		r := ld.bookingAt(slot)
 		for _, l := range r.Lines {
 			if booked[l.Pool] {
-				b.countPending(l.Pool, r.booker(), l.Item.Count-l.Used)
+				ld.countPending(l.Pool, r.booker(), l.Item.Count-l.Used)
 			}
 		}
 	}
 }
 
-func (b *Ledger) newGroups(k featureKey) (groups []*mirrorGroup) {
+func (ld *Ledger) newGroups(k featureKey) (groups []*mirrorGroup) {
 	licensed := &mirrorGroup{}
-	native := func(i uint32) bool { return !b.pools.At(i).mirrored() && !b.pools.At(i).Suite && b.state[i].valid }
-	for _, slot := range b.external.ofFeature[k] {
-		if p := b.externalPoolAt(slot); p.Licensed {
+	native := func(i uint32) bool {
+		return !ld.pools.At(i).mirrored() && !ld.pools.At(i).Suite && ld.poolStates[i].valid
+	}
+	for _, slot := range ld.external.ofFeature[k] {
+		if p := ld.externalPoolAt(slot); p.Licensed {
 			licensed.records = append(licensed.records, slot)
-		} else if pool := b.findPool(p.ownKey()); pool != 0 && p.hasOwnPool() {
-			groups = append(groups, &mirrorGroup{pools: []uint32{pool}, records: []uint32{slot}, conflict: slices.ContainsFunc(b.poolsByFeature[k], native)})
+		} else if pool := ld.findPool(p.ownKey()); pool != 0 && p.hasOwnPool() {
+			groups = append(groups, &mirrorGroup{pools: []uint32{pool}, records: []uint32{slot}, conflict: slices.ContainsFunc(ld.poolsByFeature[k], native)})
 		}
 	}
 	if len(licensed.records) > 0 {
-		if licensed.pools = b.installedPools(k); len(licensed.pools) > 0 {
+		if licensed.pools = ld.installedPools(k); len(licensed.pools) > 0 {
 			groups = append(groups, licensed)
 		}
 	}
@@ -100,13 +102,13 @@ func (b *Ledger) newGroups(k featureKey) (groups []*mirrorGroup) {
 }
 
 // countGroup fills in a new group, except for its bookings. It notes the pools whose bookings must be counted.
-func (b *Ledger) countGroup(g *mirrorGroup, booked map[uint32]bool) {
+func (ld *Ledger) countGroup(g *mirrorGroup, booked map[uint32]bool) {
 	surplus, known := 0, true // the seats that an installed license has beyond those of the server
 	for _, i := range g.pools {
-		b.state[i].mirrored, surplus = g, surplus+b.seatsOf(i)
+		ld.poolStates[i].mirrored, surplus = g, surplus+ld.seatsOf(i)
 	}
 	for _, slot := range g.records {
-		p := b.externalPoolAt(slot)
+		p := ld.externalPoolAt(slot)
 		surplus, known, g.withheld = surplus-p.Total, known && p.Total != UnknownTotal, g.withheld+p.Headroom
 		for _, w := range p.Queue {
 			g.withheld += w.Count
@@ -127,24 +129,24 @@ func (b *Ledger) countGroup(g *mirrorGroup, booked map[uint32]bool) {
 	}
 	g.pending, g.returned = map[class]int{}, make([]int, len(g.reservations))
 	for _, i := range g.pools {
-		for slot := range b.dueLeases.SlotsOf(i) {
-			l := b.leases.At(slot)
-			b.countPending(i, b.principalOf(l.Session), int(l.Count)-b.external.confirmed[slot])
+		for slot := range ld.dueLeases.SlotsOf(i) {
+			l := ld.leases.At(slot)
+			ld.countPending(i, ld.principalOf(l.Session), int(l.Count)-ld.external.confirmed[slot])
 		}
-		if b.booked(i) > 0 {
+		if ld.booked(i) > 0 {
 			booked[i] = true
 		}
 	}
 	for _, slot := range g.records {
-		for _, holder := range b.external.holders[slot] {
-			b.countReturned(g, b.holderAt(holder), 1)
+		for _, checkout := range ld.external.checkouts[slot] {
+			ld.countReturned(g, ld.externalCheckoutAt(checkout), 1)
 		}
 	}
 }
 
-// ownerOf returns the reservations of a group that a client owns. The tenant's policy defines the groups.
-func (b *Ledger) ownerOf(g *mirrorGroup, who Principal) (c class) {
-	t := b.compiled.tenants[b.pools.At(g.pools[0]).Tenant]
+// reservationsOwnedBy returns the reservations of a group that a client owns. The tenant's policy defines the groups.
+func (ld *Ledger) reservationsOwnedBy(g *mirrorGroup, who Principal) (c class) {
+	t := ld.compiled.tenants[ld.pools.At(g.pools[0]).Tenant]
 	var is *subjects
 	for n, r := range g.reservations {
 		var owns bool
@@ -176,23 +178,23 @@ func (b *Ledger) ownerOf(g *mirrorGroup, who Principal) (c class) {
 	return c
 }
 
-func (b *Ledger) countPending(pool uint32, who Principal, seats int) {
-	g := b.mirroredIn(pool)
+func (ld *Ledger) countPending(pool uint32, who Principal, seats int) {
+	g := ld.mirroredIn(pool)
 	if g == nil || g.pending == nil || seats == 0 {
 		return
 	}
-	if c := b.ownerOf(g, who); !c.empty() {
+	if c := ld.reservationsOwnedBy(g, who); !c.empty() {
 		if g.pending[c] += seats; g.pending[c] == 0 {
 			delete(g.pending, c)
 		}
 	}
 }
 
-func (b *Ledger) countReturned(g *mirrorGroup, h *ExternalCheckoutRecord, sign int) {
+func (ld *Ledger) countReturned(g *mirrorGroup, h *ExternalCheckoutRecord, sign int) {
 	if g == nil || g.returned == nil || h.loose() == 0 {
 		return
 	}
-	c := b.ownerOf(g, Principal{User: h.User, Host: h.Host, Display: h.Display})
+	c := ld.reservationsOwnedBy(g, Principal{User: h.User, Host: h.Host, Display: h.Display})
 	for n := range c.each {
 		g.returned[n] += sign * h.loose()
 		return
@@ -201,27 +203,27 @@ func (b *Ledger) countReturned(g *mirrorGroup, h *ExternalCheckoutRecord, sign i
 
 // postMirrored counts seats that a job has gained (positive) or given up (negative) toward the reservations of the
 // third-party server.
-func (b *Ledger) postMirrored(pool uint32, who Principal, seats int) {
-	g := b.mirroredIn(pool)
+func (ld *Ledger) postMirrored(pool uint32, who Principal, seats int) {
+	g := ld.mirroredIn(pool)
 	if g == nil {
 		return
 	}
-	if b.countPending(pool, who, seats); g.pending != nil || len(g.pools) > 1 {
+	if ld.countPending(pool, who, seats); g.pending != nil || len(g.pools) > 1 {
 		for _, i := range g.pools {
-			b.markForService(i)
+			ld.markForService(i)
 		}
 	}
 }
 
-// postHolder adds a listed checkout to the counters (sign 1), or subtracts it (sign -1).
-func (b *Ledger) postHolder(h *ExternalCheckoutRecord, sign int) {
+// postExternalCheckout adds a listed checkout to the counters (sign 1), or subtracts it (sign -1).
+func (ld *Ledger) postExternalCheckout(h *ExternalCheckoutRecord, sign int) {
 	for _, part := range h.Parts {
-		b.postMirrored(b.poolAt(part.Lease), b.principalOf(b.leases.At(part.Lease).Session), -sign*part.Seats)
+		ld.postMirrored(ld.poolAt(part.Lease), ld.principalOf(ld.leases.At(part.Lease).Session), -sign*part.Seats)
 	}
-	if g := b.groupOfRecord(h.Pool); g != nil && g.returned != nil {
-		b.countReturned(g, h, sign)
+	if g := ld.groupOfRecord(h.Pool); g != nil && g.returned != nil {
+		ld.countReturned(g, h, sign)
 		for _, i := range g.pools {
-			b.markForService(i)
+			ld.markForService(i)
 		}
 	}
 }
@@ -229,12 +231,12 @@ func (b *Ledger) postHolder(h *ExternalCheckoutRecord, sign int) {
 // unusedExternal returns the unused seats of each external reservation, given the seats that the report does not list
 // yet. If the policy has the same reservation, the seats that it keeps are not kept a second time. A reservation with
 // an unknown owner is assumed to be one of the policy's.
-func (b *Ledger) unusedExternal(g *mirrorGroup, pending map[class]int) []int {
+func (ld *Ledger) unusedExternal(g *mirrorGroup, pending map[class]int) []int {
 	want := slices.Clone(g.returned)
 	for n, r := range g.reservations {
 		want[n] += r.Seats
 	}
-	unused, x := fill(want, pending), b.rulesOf(g.pools[0])
+	unused, x := fill(want, pending), ld.rulesOf(g.pools[0])
 	if x == nil || x.shortfall() == 0 {
 		return unused
 	}
@@ -261,11 +263,11 @@ func sum(list []int) (n int) {
 }
 
 // closed reports whether a group grants no seats at all.
-func (b *Ledger) closed(g *mirrorGroup) bool { return g.conflict || b.staleRecord(g) != nil }
+func (ld *Ledger) grantsNothing(g *mirrorGroup) bool { return g.conflict || ld.staleRecord(g) != nil }
 
-func (b *Ledger) staleRecord(g *mirrorGroup) *ExternalPoolRecord {
+func (ld *Ledger) staleRecord(g *mirrorGroup) *ExternalPoolRecord {
 	for _, slot := range g.records {
-		if p := b.externalPoolAt(slot); b.stale(p) {
+		if p := ld.externalPoolAt(slot); ld.stale(p) {
 			return p
 		}
 	}
@@ -274,44 +276,44 @@ func (b *Ledger) staleRecord(g *mirrorGroup) *ExternalPoolRecord {
 
 // keptByMirror returns how many free, unbooked seats of a pool are kept from jobs in general. If an installed license
 // has several pools, the seats are kept in the lowest version.
-func (b *Ledger) keptByMirror(pool uint32) int {
-	g := b.mirroredIn(pool)
+func (ld *Ledger) keptByMirror(pool uint32) int {
+	g := ld.mirroredIn(pool)
 	if g == nil {
 		return 0
 	}
-	if b.closed(g) {
-		return b.unbooked(pool)
+	if ld.grantsNothing(g) {
+		return ld.unbooked(pool)
 	}
 	kept := g.withheld
 	if g.pending != nil {
-		kept += sum(b.unusedExternal(g, g.pending))
+		kept += sum(ld.unusedExternal(g, g.pending))
 	}
 	for _, i := range g.pools[:slices.Index(g.pools, pool)] {
-		kept -= b.unbooked(i)
+		kept -= ld.unbooked(i)
 	}
-	return min(max(0, kept), b.unbooked(pool))
+	return min(max(0, kept), ld.unbooked(pool))
 }
 
 // ownExternal returns how many of n kept seats of a pool the third-party server has reserved for a client.
-func (b *Ledger) ownExternal(pool uint32, who Principal, n int) int {
-	g := b.mirroredIn(pool)
-	if n == 0 || g.pending == nil || b.closed(g) {
+func (ld *Ledger) ownExternal(pool uint32, who Principal, n int) int {
+	g := ld.mirroredIn(pool)
+	if n == 0 || g.pending == nil || ld.grantsNothing(g) {
 		return 0
 	}
-	c := b.ownerOf(g, who)
+	c := ld.reservationsOwnedBy(g, who)
 	if c.empty() {
 		return 0
 	}
 	more := maps.Clone(g.pending)
 	more[c] += n
-	return sum(b.unusedExternal(g, g.pending)) - sum(b.unusedExternal(g, more))
+	return sum(ld.unusedExternal(g, g.pending)) - sum(ld.unusedExternal(g, more))
 }
 
 // mostMirrored returns the most seats that a client could get from a pool's group by a deadline.
-func (b *Ledger) mostMirrored(g *mirrorGroup, who Principal, by deadline) int {
-	most, own := -g.withheld, b.ownerOf(g, who)
+func (ld *Ledger) mostMirrored(g *mirrorGroup, who Principal, by deadline) int {
+	most, own := -g.withheld, ld.reservationsOwnedBy(g, who)
 	for _, i := range g.pools {
-		most += b.seatsBy(i, by)
+		most += ld.seatsBy(i, by)
 	}
 	reserved := 0
 	for n, r := range g.reservations {
@@ -325,14 +327,14 @@ func (b *Ledger) mostMirrored(g *mirrorGroup, who Principal, by deadline) int {
 }
 
 // refuseStale returns a refusal if all of the pools are closed because their reports are stale.
-func (b *Ledger) refuseStale(pools []uint32) *Refusal {
+func (ld *Ledger) refuseStale(pools []uint32) *Refusal {
 	var p *ExternalPoolRecord
 	for _, i := range pools {
-		g := b.mirroredIn(i)
-		if g == nil || b.staleRecord(g) == nil {
+		g := ld.mirroredIn(i)
+		if g == nil || ld.staleRecord(g) == nil {
 			return nil
 		}
-		p = b.staleRecord(g)
+		p = ld.staleRecord(g)
 	}
 	if p == nil {
 		return nil
@@ -342,23 +344,23 @@ func (b *Ledger) refuseStale(pools []uint32) *Refusal {
 
 // headroomOf returns how many of a pool's seats no job can ever get. It is 0 if the pool has a reservation, whose owner
 // is exempt from the headroom, or if the headroom can be kept in another pool.
-func (b *Ledger) headroomOf(pool uint32) (seats int) {
-	if g := b.mirroredIn(pool); g != nil && len(g.pools) == 1 && len(g.reservations) == 0 {
+func (ld *Ledger) headroomOf(pool uint32) (seats int) {
+	if g := ld.mirroredIn(pool); g != nil && len(g.pools) == 1 && len(g.reservations) == 0 {
 		for _, slot := range g.records {
-			seats += b.externalPoolAt(slot).Headroom
+			seats += ld.externalPoolAt(slot).Headroom
 		}
 	}
-	return min(seats, max(0, b.seatsOf(pool)-1))
+	return min(seats, max(0, ld.seatsOf(pool)-1))
 }
 
 // refuseMirrored explains why a request cannot have the seats that a mirror keeps free.
-func (b *Ledger) refuseMirrored(pool uint32) *Refusal {
-	g, feature := b.mirroredIn(pool), b.pools.At(pool).Feature
-	if b.closed(g) {
+func (ld *Ledger) refuseMirrored(pool uint32) *Refusal {
+	g, feature := ld.mirroredIn(pool), ld.pools.At(pool).Feature
+	if ld.grantsNothing(g) {
 		return nil
 	}
-	server := serverText(b.externalPoolAt(g.records[0]).source())
-	if list := b.externalReservations(g); len(list) > 0 {
+	server := serverText(ld.externalPoolAt(g.records[0]).source())
+	if list := ld.externalReservations(g); len(list) > 0 {
 		owner := "others"
 		if list[0].For.Type != Everybody {
 			owner = list[0].For.String()
@@ -372,8 +374,8 @@ func (b *Ledger) refuseMirrored(pool uint32) *Refusal {
 }
 
 // externalReservations lists the reservations of the third-party server that keep seats beyond those of the policy.
-func (b *Ledger) externalReservations(g *mirrorGroup) (list []ExternalReservation) {
-	for n, seats := range b.unusedExternal(g, g.pending) {
+func (ld *Ledger) externalReservations(g *mirrorGroup) (list []ExternalReservation) {
+	for n, seats := range ld.unusedExternal(g, g.pending) {
 		if seats > 0 {
 			list = append(list, ExternalReservation{g.reservations[n].For, seats})
 		}

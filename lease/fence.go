@@ -40,31 +40,31 @@ type LiftFence struct {
 
 func (LiftFence) isCommand() {}
 
-func (b *Ledger) findFence(k featureKey) (int, bool) {
-	return slices.BinarySearchFunc(b.fences, k, func(f FenceRecord, k featureKey) int { return compareFeatures(f.key(), k) })
+func (ld *Ledger) findFence(k featureKey) (int, bool) {
+	return slices.BinarySearchFunc(ld.fences, k, func(f FenceRecord, k featureKey) int { return compareFeatures(f.key(), k) })
 }
 
 // fenceOf returns when checkouts of a feature are allowed again after a restore.
-func (b *Ledger) fenceOf(k featureKey) Time {
-	switch at, found := b.findFence(k); {
+func (ld *Ledger) fenceOf(k featureKey) Time {
+	switch at, found := ld.findFence(k); {
 	case !found:
-		return b.FenceUntil
-	case b.fences[at].Lifted:
+		return ld.FenceUntil
+	case ld.fences[at].Lifted:
 		return 0
 	default:
-		return max(b.FenceUntil, b.fences[at].Until)
+		return max(ld.FenceUntil, ld.fences[at].Until)
 	}
 }
 
 // payerFenceOf returns when the license tokens or suite seats that a feature costs become available again after a
 // restore. If several pools could pay for the feature, the earliest time applies.
-func (b *Ledger) payerFenceOf(k featureKey) (end Time) {
-	for n, i := range b.serving(k) {
-		payer := b.pools.At(i).Draw.Of
+func (ld *Ledger) payerFenceOf(k featureKey) (end Time) {
+	for n, i := range ld.serving(k) {
+		payer := ld.pools.At(i).Draw.Of
 		if payer == "" {
 			return 0
 		}
-		if until := b.fenceOf(featureKey{k.tenant, payer}); n == 0 || until < end {
+		if until := ld.fenceOf(featureKey{k.tenant, payer}); n == 0 || until < end {
 			end = until
 		}
 	}
@@ -72,15 +72,15 @@ func (b *Ledger) payerFenceOf(k featureKey) (end Time) {
 }
 
 // refuseFenced refuses a request for a feature that is still blocked after a restore.
-func (b *Ledger) refuseFenced(k featureKey) *Refusal {
-	if len(b.fences) == 0 && b.FenceUntil <= b.Now() {
+func (ld *Ledger) refuseFenced(k featureKey) *Refusal {
+	if len(ld.fences) == 0 && ld.FenceUntil <= ld.Now() {
 		return nil
 	}
-	left := b.fenceOf(k).Sub(b.Now())
+	left := ld.fenceOf(k).Sub(ld.Now())
 	if left <= 0 {
 		return nil
 	}
-	left = max(left, b.payerFenceOf(k).Sub(b.Now()))
+	left = max(left, ld.payerFenceOf(k).Sub(ld.Now()))
 	r := refuse(Overloaded, "feature %s: the cluster was restored from a backup or recovered without a quorum; checkouts resume in %v", k.feature, left.Round(time.Second))
 	r.RetryAfter = left
 	return r
@@ -88,30 +88,30 @@ func (b *Ledger) refuseFenced(k featureKey) *Refusal {
 
 // FenceLeft returns how much longer a restore blocks any of a tenant's features, or 0 if none is
 // blocked. An empty tenant means all tenants.
-func (b *Ledger) FenceLeft(tenant string) time.Duration {
-	end := b.FenceUntil
-	if tenant != "" && b.liftedAll(tenant) {
+func (ld *Ledger) FenceLeft(tenant string) time.Duration {
+	end := ld.FenceUntil
+	if tenant != "" && ld.liftedAll(tenant) {
 		end = 0
 	}
-	for _, f := range b.fencesOf(tenant) {
+	for _, f := range ld.fencesOf(tenant) {
 		if !f.Lifted {
 			end = max(end, f.Until)
 		}
 	}
-	return max(0, end.Sub(b.Now()))
+	return max(0, end.Sub(ld.Now()))
 }
 
 // liftedAll reports whether a restore blocked some of the tenant's features and all of them are available again.
-func (b *Ledger) liftedAll(tenant string) bool {
-	if len(b.fencesOf(tenant)) == 0 {
+func (ld *Ledger) liftedAll(tenant string) bool {
+	if len(ld.fencesOf(tenant)) == 0 {
 		return false
 	}
-	return !slices.ContainsFunc(b.featuresOf(tenant), func(k featureKey) bool { return b.fenceOf(k) > b.Now() })
+	return !slices.ContainsFunc(ld.featuresOf(tenant), func(k featureKey) bool { return ld.fenceOf(k) > ld.Now() })
 }
 
 // featuresOf returns the features of a tenant in no particular order. An empty tenant means all tenants.
-func (b *Ledger) featuresOf(tenant string) (list []featureKey) {
-	for k := range b.poolsByFeature {
+func (ld *Ledger) featuresOf(tenant string) (list []featureKey) {
+	for k := range ld.poolsByFeature {
 		if tenant == "" || k.tenant == tenant {
 			list = append(list, k)
 		}
@@ -119,36 +119,36 @@ func (b *Ledger) featuresOf(tenant string) (list []featureKey) {
 	return list
 }
 
-func (b *Ledger) fencesOf(tenant string) []FenceRecord {
+func (ld *Ledger) fencesOf(tenant string) []FenceRecord {
 	if tenant == "" {
-		return b.fences
+		return ld.fences
 	}
-	from, _ := b.findFence(featureKey{tenant: tenant})
-	to, _ := b.findFence(featureKey{tenant: tenant + "\x00"})
-	return b.fences[from:to]
+	from, _ := ld.findFence(featureKey{tenant: tenant})
+	to, _ := ld.findFence(featureKey{tenant: tenant + "\x00"})
+	return ld.fences[from:to]
 }
 
 // mayHaveLostLeases reports whether a session's client may still be using leases that were lost in a restore.
-func (b *Ledger) mayHaveLostLeases(session uint32) bool {
-	return b.Now() < b.FenceUntil || len(b.fences) > 0 && b.Now() < max(b.fenceEnds[""], b.fenceEnds[b.owner(session).tenant()])
+func (ld *Ledger) mayHaveLostLeases(session uint32) bool {
+	return ld.Now() < ld.FenceUntil || len(ld.fences) > 0 && ld.Now() < max(ld.fenceEnds[""], ld.fenceEnds[ld.owner(session).tenant()])
 }
 
 // setFences adds or replaces the given fences, and removes those that have expired.
-func (b *Ledger) setFences(changed []FenceRecord) {
+func (ld *Ledger) setFences(changed []FenceRecord) {
 	all := map[featureKey]FenceRecord{}
-	for _, f := range slices.Concat(b.fences, changed) {
-		if f.Until > b.Now() {
+	for _, f := range slices.Concat(ld.fences, changed) {
+		if f.Until > ld.Now() {
 			all[f.key()] = f
 		}
 	}
-	b.fences = slices.SortedFunc(maps.Values(all), func(x, y FenceRecord) int { return compareFeatures(x.key(), y.key()) })
-	b.indexFences()
+	ld.fences = slices.SortedFunc(maps.Values(all), func(x, y FenceRecord) int { return compareFeatures(x.key(), y.key()) })
+	ld.indexFences()
 }
 
-func (b *Ledger) indexFences() {
-	b.fenceEnds, b.lastFenceEnd = map[string]Time{}, 0
-	for _, f := range b.fences {
-		b.fenceEnds[f.Tenant], b.lastFenceEnd = max(b.fenceEnds[f.Tenant], f.Until), max(b.lastFenceEnd, f.Until)
+func (ld *Ledger) indexFences() {
+	ld.fenceEnds, ld.lastFenceEnd = map[string]Time{}, 0
+	for _, f := range ld.fences {
+		ld.fenceEnds[f.Tenant], ld.lastFenceEnd = max(ld.fenceEnds[f.Tenant], f.Until), max(ld.lastFenceEnd, f.Until)
 	}
 }
 
@@ -167,64 +167,64 @@ func (t leaseTimes) cover(p *PoolRecord, profile Profile) {
 
 // coverLedger blocks each feature for the longest lease time that a ledger's licenses and policies allow. A feature is
 // blocked for longer if a live lease got a longer time from an earlier policy, or if an existing fence ends later.
-func (t leaseTimes) coverLedger(b *Ledger) {
-	(&View{b.tables}).Pools(func(i uint32, p *PoolRecord) bool {
+func (t leaseTimes) coverLedger(ld *Ledger) {
+	(&View{ld.tables}).Pools(func(i uint32, p *PoolRecord) bool {
 		t.cover(p, p.Profile)
-		if x := b.rulesOf(i); x != nil {
+		if x := ld.rulesOf(i); x != nil {
 			for _, rule := range x.rules[RuleProfile] {
 				t.cover(p, p.boundProfile(&x.tenant.policy.Rules[rule]))
 			}
 		}
 		return true
 	})
-	b.profiles.All(func(slot uint32, profile *Profile) bool {
+	ld.profiles.All(func(slot uint32, profile *Profile) bool {
 		if profile.Lifespan > 0 {
-			t.cover(b.pools.At(b.poolAt(slot)), *profile)
+			t.cover(ld.pools.At(ld.poolAt(slot)), *profile)
 		}
 		return true
 	})
-	for _, f := range b.fences {
+	for _, f := range ld.fences {
 		if !f.Lifted {
-			t[f.key()] = max(t[f.key()], f.Until.Sub(b.Now()))
+			t[f.key()] = max(t[f.key()], f.Until.Sub(ld.Now()))
 		}
 	}
 }
 
 // startFences replaces all fences. Every feature is blocked for at least the given minimum duration.
-func (b *Ledger) startFences(times leaseTimes, minimum time.Duration) {
+func (ld *Ledger) startFences(times leaseTimes, minimum time.Duration) {
 	var fences []FenceRecord
 	for k, longest := range times {
 		if longest > minimum {
-			fences = append(fences, FenceRecord{Tenant: k.tenant, Feature: k.feature, Until: b.Now().Add(longest)})
+			fences = append(fences, FenceRecord{Tenant: k.tenant, Feature: k.feature, Until: ld.Now().Add(longest)})
 		}
 	}
-	b.FenceUntil, b.fences = b.Now().Add(minimum), nil
-	b.setFences(fences)
+	ld.FenceUntil, ld.fences = ld.Now().Add(minimum), nil
+	ld.setFences(fences)
 }
 
 // fenceNewPools blocks checkouts for a license that is installed after a restore, because the original cluster may have
 // granted leases under the same license. The function does nothing if the restore knew what happened after the backup.
-func (b *Ledger) fenceNewPools(pools []uint32) {
-	if b.UnknownSince == 0 {
+func (ld *Ledger) fenceNewPools(pools []uint32) {
+	if ld.UnknownSince == 0 {
 		return
 	}
 	times := leaseTimes{}
 	for _, i := range pools {
-		times.cover(b.pools.At(i), b.pools.At(i).Profile)
+		times.cover(ld.pools.At(i), ld.pools.At(i).Profile)
 	}
 	var fences []FenceRecord
 	for k, longest := range times {
-		at, found := b.findFence(k)
-		if until := b.UnknownSince.Add(longest); until > max(b.Now(), b.fenceOf(k)) && (!found || until > b.fences[at].Until) {
+		at, found := ld.findFence(k)
+		if until := ld.UnknownSince.Add(longest); until > max(ld.Now(), ld.fenceOf(k)) && (!found || until > ld.fences[at].Until) {
 			fences = append(fences, FenceRecord{Tenant: k.tenant, Feature: k.feature, Until: until})
 		}
 	}
 	if len(fences) > 0 {
-		b.setFences(fences)
+		ld.setFences(fences)
 	}
 }
 
-func (b *Ledger) liftFence(c LiftFence) Reply {
+func (ld *Ledger) liftFence(c LiftFence) Reply {
 	if c.Feature != "" {
 		c.Tenant = cmp.Or(c.Tenant, DefaultTenant)
 	}
@@ -232,8 +232,8 @@ func (b *Ledger) liftFence(c LiftFence) Reply {
 		return Reply{Refusal: r}
 	}
 	var lifted []FenceRecord
-	for _, k := range b.fencedFeatures(c) {
-		if until := b.fenceOf(k); until > b.Now() {
+	for _, k := range ld.fencedFeatures(c) {
+		if until := ld.fenceOf(k); until > ld.Now() {
 			lifted = append(lifted, FenceRecord{Tenant: k.tenant, Feature: k.feature, Until: until, Lifted: true, By: c.By})
 		}
 	}
@@ -247,24 +247,24 @@ func (b *Ledger) liftFence(c LiftFence) Reply {
 		return Reply{Refusal: refuse(Invalid, "no fence was lifted, because none applies to %s", scope)}
 	}
 	if c.Tenant == "" {
-		b.FenceUntil, b.UnknownSince = b.Now(), 0
+		ld.FenceUntil, ld.UnknownSince = ld.Now(), 0
 	}
-	b.setFences(lifted)
+	ld.setFences(lifted)
 	return Reply{}
 }
 
 // fencedFeatures returns the features that a LiftFence applies to. If the command names a feature, the result includes
 // the license tokens or suites that pay for the feature.
-func (b *Ledger) fencedFeatures(c LiftFence) (list []featureKey) {
+func (ld *Ledger) fencedFeatures(c LiftFence) (list []featureKey) {
 	if c.Feature != "" {
 		times := leaseTimes{}
-		for _, i := range b.poolsByFeature[featureKey{c.Tenant, c.Feature}] {
-			times.cover(b.pools.At(i), Profile{})
+		for _, i := range ld.poolsByFeature[featureKey{c.Tenant, c.Feature}] {
+			times.cover(ld.pools.At(i), Profile{})
 		}
 		return slices.Collect(maps.Keys(times))
 	}
-	list = b.featuresOf(c.Tenant)
-	for _, f := range b.fencesOf(c.Tenant) {
+	list = ld.featuresOf(c.Tenant)
+	for _, f := range ld.fencesOf(c.Tenant) {
 		list = append(list, f.key())
 	}
 	if c.Tenant == "" {
@@ -275,35 +275,35 @@ func (b *Ledger) fencedFeatures(c LiftFence) (list []featureKey) {
 
 // fenceAlarms returns the alarms for a tenant's active fences and for those that were lifted early. An empty
 // tenant means all tenants.
-func (b *Ledger) fenceAlarms(tenant string) (list []Alarm) {
+func (ld *Ledger) fenceAlarms(tenant string) (list []Alarm) {
 	var fenced []string
 	lifted := map[string][]FenceRecord{} // by tenant
-	for _, f := range b.fences {
+	for _, f := range ld.fences {
 		switch {
-		case f.Until <= b.Now(), tenant != "" && f.Tenant != "" && f.Tenant != tenant:
+		case f.Until <= ld.Now(), tenant != "" && f.Tenant != "" && f.Tenant != tenant:
 		case f.Lifted:
 			lifted[f.Tenant] = append(lifted[f.Tenant], f)
 		default:
 			fenced = append(fenced, f.Feature)
 		}
 	}
-	if left := b.FenceLeft(tenant).Round(time.Second); b.FenceLeft(tenant) > 0 {
+	if left := ld.FenceLeft(tenant).Round(time.Second); ld.FenceLeft(tenant) > 0 {
 		what := "checkouts"
-		if b.FenceUntil <= b.Now() {
+		if ld.FenceUntil <= ld.Now() {
 			what += " of " + namesText(fenced)
 		}
 		list = append(list, Alarm{AlarmRestored, "", fmt.Sprintf("the cluster was restored from a backup or recovered without a quorum, so %s are blocked for up to %v", what, left)})
 	}
 	for _, name := range slices.Sorted(maps.Keys(lifted)) {
-		list = append(list, b.liftedAlarm(name, lifted[name]))
+		list = append(list, ld.liftedAlarm(name, lifted[name]))
 	}
 	return list
 }
 
 // liftedAlarm returns the alarm for the lifted fences of a tenant, or of the whole cluster if tenant is empty.
-func (b *Ledger) liftedAlarm(tenant string, lifted []FenceRecord) Alarm {
+func (ld *Ledger) liftedAlarm(tenant string, lifted []FenceRecord) Alarm {
 	var features, admins []string
-	end := b.Now()
+	end := ld.Now()
 	for _, f := range lifted {
 		features, admins = append(features, f.Feature), append(admins, cmp.Or(f.By, "an administrator"))
 		end = max(end, f.Until)
@@ -313,7 +313,7 @@ func (b *Ledger) liftedAlarm(tenant string, lifted []FenceRecord) Alarm {
 		subject, scope = tenant+"/", namesText(features)+" of tenant "+tenant
 	}
 	return Alarm{AlarmFenceLifted, subject, fmt.Sprintf("%s lifted the fence for %s after a restore or recovery, so seats may be in use twice for another %v",
-		namesText(admins), scope, end.Sub(b.Now()).Round(time.Second))}
+		namesText(admins), scope, end.Sub(ld.Now()).Round(time.Second))}
 }
 
 // namesText lists the first few distinct names in sorted order, for use in a message.
@@ -332,8 +332,8 @@ func (f *View) Fences() []FenceRecord { return f.t.fences }
 
 // Fence adds the fence of a feature. Fences must be added in sorted order.
 func (l *Loader) Fence(f FenceRecord) {
-	if n := len(l.b.fences); n > 0 && compareFeatures(l.b.fences[n-1].key(), f.key()) >= 0 {
+	if n := len(l.ledger.fences); n > 0 && compareFeatures(l.ledger.fences[n-1].key(), f.key()) >= 0 {
 		l.fail("the fence of feature %q is out of order", f.Feature)
 	}
-	l.b.fences = append(l.b.fences, f)
+	l.ledger.fences = append(l.ledger.fences, f)
 }

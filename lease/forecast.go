@@ -9,51 +9,51 @@ import (
 
 // LingerAfterKill returns how long the license would keep the seats of a lease in use if an operator killed it
 // now. It returns 0 for a borrowed lease, which stays in use until its borrow period ends.
-func (b *Ledger) LingerAfterKill(id ID) time.Duration {
-	slot := b.findLease(id)
-	if slot == 0 || b.legacy() {
+func (ld *Ledger) LingerAfterKill(id ID) time.Duration {
+	slot := ld.findLease(id)
+	if slot == 0 || ld.legacy() {
 		return 0
 	}
-	if pin := b.pinAt(slot); pin != nil && pin.Kind == PinBorrowed {
+	if pin := ld.pinAt(slot); pin != nil && pin.Kind == PinBorrowed {
 		return 0
 	}
-	return max(0, b.pinAfter(slot, killed, matched{}).End.Sub(b.Now()))
+	return max(0, ld.pinAfter(slot, killed, matched{}).End.Sub(ld.Now()))
 }
 
 // BookingWait returns how long a checkout would have to wait for the existing leases on its booked seats to expire. The
 // result assumes that none of the leases is renewed. BookingWait returns 0 if the booking could not serve the checkout
 // even after those leases expire.
-func (b *Ledger) BookingWait(c Checkout) time.Duration {
-	if c.Booking == "" || b.legacy() {
+func (ld *Ledger) BookingWait(c Checkout) time.Duration {
+	if c.Booking == "" || ld.legacy() {
 		return 0
 	}
 	if c.Session.ID = (SessionID{1}); normalize(&c) != nil {
 		return 0
 	}
-	req := b.newRequest(&c, 0)
-	booking, _ := b.bookingOf(&req)
-	if booking == 0 || slices.ContainsFunc(c.Items, func(it Item) bool { return !b.bookingCovers(b.bookingAt(booking), it) }) {
+	req := ld.newRequest(&c, 0)
+	booking, _ := ld.bookingOf(&req)
+	if booking == 0 || slices.ContainsFunc(c.Items, func(it Item) bool { return !ld.bookingCovers(ld.bookingAt(booking), it) }) {
 		return 0
 	}
-	end := b.Now()
-	b.bookedLeases.All(func(slot uint32, _ *BookedLease) bool {
-		if x := b.bookedPart(slot); x.Booking == booking {
-			end = max(end, b.leaseDue(slot))
+	end := ld.Now()
+	ld.bookedLeases.All(func(slot uint32, _ *BookedLease) bool {
+		if x := ld.bookedPart(slot); x.Booking == booking {
+			end = max(end, ld.leaseDue(slot))
 		}
 		return true
 	})
-	return end.Sub(b.Now())
+	return end.Sub(ld.Now())
 }
 
 // bookingCovers reports whether a booking is large enough for an item, either in seats or in the license tokens
 // that pay for them.
-func (b *Ledger) bookingCovers(r *BookingRecord, it Item) bool {
-	pools, _ := b.fittingPools(r.Tenant, it)
+func (ld *Ledger) bookingCovers(r *BookingRecord, it Item) bool {
+	pools, _ := ld.fittingPools(r.Tenant, it)
 	for _, l := range r.Lines {
 		for _, i := range pools {
-			p := b.pools.At(i)
+			p := ld.pools.At(i)
 			if l.Pool == i && l.Item.Count >= it.Count ||
-				p.Draw.Of != "" && !p.Draw.Suite && slices.Contains(b.payers(p), l.Pool) && l.Item.Count >= p.Draw.cost(it.Count) {
+				p.Draw.Of != "" && !p.Draw.Suite && slices.Contains(ld.payers(p), l.Pool) && l.Item.Count >= p.Draw.cost(it.Count) {
 				return true
 			}
 		}

@@ -24,31 +24,31 @@ const (
 // same license terms apply to all commands. A borrowed seat stays in use, because its holder may be offline. A linger
 // time or a minimum checkout time also keeps seats in use for a while. In all other cases the seats are freed
 // immediately.
-func (b *Ledger) end(slot uint32, c cause, why Release, who matched) Released {
-	l, pin := b.leases.At(slot), b.pinAt(slot)
-	out := Released{Ref: Ref{l.id(slot), l.Token}, Feature: b.pools.At(b.poolAt(slot)).Feature, Count: int(l.Count), Reason: why}
+func (ld *Ledger) end(slot uint32, c cause, why Release, who matched) Released {
+	l, pin := ld.leases.At(slot), ld.pinAt(slot)
+	out := Released{Ref: Ref{l.id(slot), l.Token}, Feature: ld.pools.At(ld.poolAt(slot)).Feature, Count: int(l.Count), Reason: why}
 	if pin != nil && pin.Kind == PinBorrowed && c != returned && c != reclaimedOffline {
-		b.quarantine(slot)
+		ld.quarantine(slot)
 		return out
 	}
-	if b.legacy() {
-		return b.endV4(slot, c, why, who)
+	if ld.legacy() {
+		return ld.endV4(slot, c, why, who)
 	}
-	kept := b.pinAfter(slot, c, who)
-	if kept.End <= b.Now() {
-		return b.releaseMatched(slot, why, who)
+	kept := ld.pinAfter(slot, c, who)
+	if kept.End <= ld.Now() {
+		return ld.releaseMatched(slot, why, who)
 	}
-	if c != checkedIn && c != returned && b.stillHeld(slot) && !b.sessions.At(l.Session).closed() {
-		b.rememberLost(l.Session, Lost{Ref: out.Ref, Feature: out.Feature, Reason: why})
+	if c != checkedIn && c != returned && ld.stillHeld(slot) && !ld.sessions.At(l.Session).closed() {
+		ld.rememberLost(l.Session, Lost{Ref: out.Ref, Feature: out.Feature, Reason: why})
 	}
-	b.pin(slot, kept)
+	ld.pin(slot, kept)
 	return out
 }
 
 // pinAfter returns why and for how long a lease's seats would stay in use if the lease ended now.
-func (b *Ledger) pinAfter(slot uint32, c cause, who matched) Pin {
-	kept := Pin{Kind: PinLingering, End: b.chargedUntil(slot, c, who)}
-	switch pin := b.pinAt(slot); {
+func (ld *Ledger) pinAfter(slot uint32, c cause, who matched) Pin {
+	kept := Pin{Kind: PinLingering, End: ld.inUseUntil(slot, c, who)}
+	switch pin := ld.pinAt(slot); {
 	case pin != nil && pin.Kind == PinOffered: // the client never used the seats
 		kept.End = 0
 	case c == licenseEnded: // nobody can get these seats, and counting them would end further leases
@@ -63,10 +63,10 @@ func (b *Ledger) pinAfter(slot uint32, c cause, who matched) Pin {
 
 // termsOf returns the vendor's terms for a lease. If the lease costs license tokens or suite seats, their terms are
 // included too, and the stricter value of each term applies.
-func (b *Ledger) termsOf(slot uint32) Terms {
-	t := b.pools.At(b.poolAt(slot)).Terms
-	if payer := b.payerOf(b.leases.At(slot).Group); payer != 0 && !b.legacy() {
-		p := b.pools.At(payer)
+func (ld *Ledger) termsOf(slot uint32) Terms {
+	t := ld.pools.At(ld.poolAt(slot)).Terms
+	if payer := ld.payerOf(ld.leases.At(slot).Charge); payer != 0 && !ld.legacy() {
+		p := ld.pools.At(payer)
 		t.LingerMin, t.MinCheckout = max(t.LingerMin, p.LingerMin), max(t.MinCheckout, p.MinCheckout)
 		t.MaxLeaseTime = StricterBound(t.MaxLeaseTime, p.MaxLeaseTime)
 		t.NoBorrowReclaim, t.EndAtExpiry = t.NoBorrowReclaim || p.NoBorrowReclaim, t.EndAtExpiry || p.EndAtExpiry
@@ -77,13 +77,13 @@ func (b *Ledger) termsOf(slot uint32) Terms {
 // StricterBound returns the lower of two bounds on lease time, where 0 means no bound.
 func StricterBound(a, b time.Duration) time.Duration { return min(cmp.Or(a, b), cmp.Or(b, a)) }
 
-// chargedUntil returns the time until which the seats of a lease would stay in use if it ended now. The linger and
+// inUseUntil returns the time until which the seats of a lease would stay in use if it ended now. The linger and
 // minimum checkout times in the license always apply. The times in the policy apply only if the client checks the lease
 // in.
-func (b *Ledger) chargedUntil(slot uint32, c cause, who matched) Time {
-	terms := b.termsOf(slot)
+func (ld *Ledger) inUseUntil(slot uint32, c cause, who matched) Time {
+	terms := ld.termsOf(slot)
 	linger, least := terms.LingerMin, terms.MinCheckout
-	if x := b.rulesOf(b.poolAt(slot)); x != nil && c == checkedIn {
+	if x := ld.rulesOf(ld.poolAt(slot)); x != nil && c == checkedIn {
 		if r := x.setting(RuleLinger, who.is); r != nil {
 			linger = max(linger, r.Time)
 		}
@@ -91,32 +91,34 @@ func (b *Ledger) chargedUntil(slot uint32, c cause, who matched) Time {
 			least = max(least, r.Time)
 		}
 	}
-	return max(b.Now().Add(linger), b.leases.At(slot).Granted.Add(least))
+	return max(ld.Now().Add(linger), ld.leases.At(slot).Granted.Add(least))
 }
 
 // reclaim ends a lease at an operator's request. The lease is added to the reply's Released list, or
 // to its Leases list if the seats stay in use.
-func (b *Ledger) reclaim(slot uint32, c cause, r *Reply) {
-	l := *b.leases.At(slot)
-	running := b.pinAt(slot) == nil && !b.legacy()
-	alone, due := len(b.members(l.Group)) == 1, b.leaseDue(slot)
-	out := b.end(slot, c, ReleasedByAdmin, b.matchHolder(slot))
-	freed := b.findLease(out.ID) == 0
+func (ld *Ledger) reclaim(slot uint32, c cause, r *Reply) {
+	l := *ld.leases.At(slot)
+	running := ld.pinAt(slot) == nil && !ld.legacy()
+	alone, due := len(ld.members(l.Charge)) == 1, ld.leaseDue(slot)
+	out := ld.end(slot, c, ReleasedByAdmin, ld.matchHolder(slot))
+	freed := ld.findLease(out.ID) == 0
 	if freed {
 		r.Released = append(r.Released, out)
 	} else {
-		r.Leases = append(r.Leases, b.showLease(slot))
+		r.Leases = append(r.Leases, ld.showLease(slot))
 	}
 	if running && (alone || !freed) {
-		extra := b.extra(l.Session)
+		extra := ld.extra(l.Session)
 		lost := slices.Clone(extra.lost)
 		lost[len(lost)-1].Count, lost[len(lost)-1].Until = out.Count, due
-		b.setLost(l.Session, lost, extra.told)
-		b.reclaimed[l.Session] = true
+		ld.setLost(l.Session, lost, extra.told)
+		ld.reclaimed[l.Session] = true
 	}
 }
 
-func (b *Ledger) matchHolder(slot uint32) matched { return b.matchSession(b.leases.At(slot).Session) }
+func (ld *Ledger) matchHolder(slot uint32) matched {
+	return ld.matchSession(ld.leases.At(slot).Session)
+}
 
 // told returns the description of a lost lease for the client, which omits the internal fields Count and Until.
 func (x Lost) told() Lost { return Lost{Ref: x.Ref, Feature: x.Feature, Reason: x.Reason} }
@@ -126,11 +128,11 @@ func (extra sessionExtra) unaware() []Lost {
 	return slices.DeleteFunc(slices.Clone(extra.lost[extra.told:]), func(x Lost) bool { return x.Count == 0 })
 }
 
-func (b *Ledger) indexReclaimed() {
-	b.reclaimed = map[uint32]bool{}
-	b.extras.All(func(session uint32, extra **sessionExtra) bool {
+func (ld *Ledger) indexReclaimed() {
+	ld.reclaimed = map[uint32]bool{}
+	ld.extras.All(func(session uint32, extra **sessionExtra) bool {
 		if *extra != nil && len((*extra).unaware()) > 0 {
-			b.reclaimed[session] = true
+			ld.reclaimed[session] = true
 		}
 		return true
 	})
@@ -139,18 +141,18 @@ func (b *Ledger) indexReclaimed() {
 // reclaimAlarms raises an alarm if reclaimed seats were granted again while their previous holders may still be
 // running. A holder stops when it learns of the loss at its next heartbeat, or when its lease would have
 // expired.
-func (b *Ledger) reclaimAlarms(tenant string) (list []Alarm) {
+func (ld *Ledger) reclaimAlarms(tenant string) (list []Alarm) {
 	running := map[featureKey]int{}
-	for session := range b.reclaimed {
-		owner := b.owner(session).tenant()
-		for _, x := range b.extra(session).unaware() {
-			if (tenant == "" || tenant == owner) && x.Until > b.Now() && b.findLease(x.ID) == 0 {
+	for session := range ld.reclaimed {
+		owner := ld.owner(session).tenant()
+		for _, x := range ld.extra(session).unaware() {
+			if (tenant == "" || tenant == owner) && x.Until > ld.Now() && ld.findLease(x.ID) == 0 {
 				running[featureKey{owner, x.Feature}] += x.Count
 			}
 		}
 	}
 	for _, k := range slices.SortedFunc(maps.Keys(running), compareFeatures) {
-		if excess := running[k] - b.uncharged(k); excess > 0 {
+		if excess := running[k] - ld.unusedSeats(k); excess > 0 {
 			list = append(list, Alarm{AlarmReclaimed, k.tenant + "/" + k.feature, fmt.Sprintf(
 				"feature %s: programs may be using %s more than the license allows, because reclaimed seats were granted again before their old holders noticed", k.feature, seatsText(excess))})
 		}
@@ -159,13 +161,13 @@ func (b *Ledger) reclaimAlarms(tenant string) (list []Alarm) {
 }
 
 // uncharged returns how many more seats of a feature its licenses could cover now.
-func (b *Ledger) uncharged(k featureKey) (seats int) {
-	for _, i := range b.serving(k) {
-		free := b.freeSeats(i)
-		if p := b.pools.At(i); p.Draw.Of != "" {
+func (ld *Ledger) unusedSeats(k featureKey) (seats int) {
+	for _, i := range ld.serving(k) {
+		free := ld.freeSeats(i)
+		if p := ld.pools.At(i); p.Draw.Of != "" {
 			paid := 0
-			for _, payer := range b.payers(p) {
-				paid += b.freeSeats(payer) * p.Draw.Per / p.Draw.Cost
+			for _, payer := range ld.payers(p) {
+				paid += ld.freeSeats(payer) * p.Draw.Per / p.Draw.Cost
 			}
 			free = min(free, paid)
 		}

@@ -7,24 +7,24 @@ import "slices"
 
 // planBookingV4 finds a pool with enough seats for each item. If an item is refused, the function returns the items
 // before it together with the refusal.
-func (b *Ledger) planBookingV4(req *request) (lines []BookedLine, refusal *Refusal) {
-	if r := b.bookingsFenced(req.Tenant); r != nil {
+func (ld *Ledger) planBookingV4(req *request) (lines []BookedLine, refusal *Refusal) {
+	if r := ld.bookingsFenced(req.Tenant); r != nil {
 		return nil, r
 	}
 	for _, it := range req.Items {
-		pools, r := b.bookable(req.Tenant, it)
+		pools, r := ld.bookable(req.Tenant, it)
 		if r != nil {
 			return lines, r
 		}
 		line, ok := BookedLine{Item: it}, false
 		var denied *Refusal
 		for _, i := range pools {
-			if line.Pool, line.Payer, ok = b.bookFrom(req, i, it.Count, lines); !ok {
+			if line.Pool, line.Payer, ok = ld.bookFrom(req, i, it.Count, lines); !ok {
 				continue
 			}
-			r := b.jobForbidden(req.who, append(slices.Clip(lines), line))
+			r := ld.jobForbidden(req.who, append(slices.Clip(lines), line))
 			if r == nil && req.books != nil {
-				r = b.cappedWithBookings(req.who, &line)
+				r = ld.cappedWithBookings(req.who, &line)
 			}
 			if ok = r == nil; ok {
 				break
@@ -35,7 +35,7 @@ func (b *Ledger) planBookingV4(req *request) (lines []BookedLine, refusal *Refus
 			return lines, denied
 		}
 		if !ok {
-			return lines, refuse(NoSeats, "feature %s: not enough free seats to book %d (%s); try again later", it.Feature, it.Count, b.usageText(req, pools))
+			return lines, refuse(NoSeats, "feature %s: not enough free seats to book %d (%s); try again later", it.Feature, it.Count, ld.usageText(req, pools))
 		}
 		if slices.ContainsFunc(lines, func(l BookedLine) bool { return l.Pool == line.Pool }) {
 			return lines, refuse(Invalid, "feature %s is listed twice; list it once with the total count", it.Feature)
@@ -47,24 +47,24 @@ func (b *Ledger) planBookingV4(req *request) (lines []BookedLine, refusal *Refus
 
 // bookFrom reports whether a pool has n seats to book in addition to those of the booking's earlier items. The function
 // also returns the pool of license tokens that would pay for the seats.
-func (b *Ledger) bookFrom(req *request, pool uint32, n int, before []BookedLine) (_, payer uint32, ok bool) {
+func (ld *Ledger) bookFrom(req *request, pool uint32, n int, before []BookedLine) (_, payer uint32, ok bool) {
 	if slices.ContainsFunc(before, func(l BookedLine) bool { return l.Pool == pool }) {
-		return pool, 0, n <= b.available(pool, req) // a duplicate item, which planBookingV4 refuses
+		return pool, 0, n <= ld.available(pool, req) // a duplicate item, which planBookingV4 refuses
 	}
 	fits := func(i uint32, n int) bool {
 		for k := range before {
-			n += b.seatsKeptBy(&before[k], i)
+			n += ld.seatsKeptBy(&before[k], i)
 		}
-		return n <= b.available(i, req)
+		return n <= ld.available(i, req)
 	}
 	if !fits(pool, n) {
 		return 0, 0, false
 	}
-	p := b.pools.At(pool)
+	p := ld.pools.At(pool)
 	if p.Draw.Of == "" {
 		return pool, 0, true
 	}
-	for _, i := range b.payers(p) {
+	for _, i := range ld.payers(p) {
 		if fits(i, p.Draw.cost(n)) {
 			return pool, i, true
 		}
@@ -74,25 +74,25 @@ func (b *Ledger) bookFrom(req *request, pool uint32, n int, before []BookedLine)
 
 // jobForbidden checks whether the policy would let the job check out the last of the given booked items, and returns a
 // refusal if not. The result is nil if the decision depends on details of the job that are not known yet.
-func (b *Ledger) jobForbidden(who matched, lines []BookedLine) *Refusal {
+func (ld *Ledger) jobForbidden(who matched, lines []BookedLine) *Refusal {
 	last := len(lines) - 1
 	for _, pool := range [...]uint32{lines[last].Pool, lines[last].Payer} {
-		x := b.rulesOf(pool)
+		x := ld.rulesOf(pool)
 		if x == nil {
 			continue
 		}
 		var others []newSeats
 		for k := range lines {
 			for _, i := range [...]uint32{lines[k].Pool, lines[k].Payer} {
-				if i != 0 && (k != last || i != pool) && b.pools.At(i).Feature == x.feature {
-					others = append(others, newSeats{i, b.seatsKeptBy(&lines[k], i)})
+				if i != 0 && (k != last || i != pool) && ld.pools.At(i).Feature == x.feature {
+					others = append(others, newSeats{i, ld.seatsKeptBy(&lines[k], i)})
 				}
 			}
 		}
-		n := b.seatsKeptBy(&lines[last], pool)
-		r := b.forbidsV4(pool, who, n, 0)
+		n := ld.seatsKeptBy(&lines[last], pool)
+		r := ld.forbidsV4(pool, who, n, 0)
 		if r == nil {
-			r = b.forbidsWithV4(newSeats{pool, n}, who, others)
+			r = ld.forbidsWithV4(newSeats{pool, n}, who, others)
 		}
 		if r != nil && (r.Reason == Excluded || !x.mayExempt(who.Principal)) {
 			return r
@@ -103,9 +103,9 @@ func (b *Ledger) jobForbidden(who matched, lines []BookedLine) *Refusal {
 
 // cappedWithBookings temporarily refuses an item that could exceed a MAX limit. The check assumes that all other jobs
 // under the same limit will check out their booked seats. The check scans all bookings, but only if a MAX rule applies.
-func (b *Ledger) cappedWithBookings(who matched, line *BookedLine) *Refusal {
+func (ld *Ledger) cappedWithBookings(who matched, line *BookedLine) *Refusal {
 	for _, pool := range [...]uint32{line.Pool, line.Payer} {
-		x := b.rulesOf(pool)
+		x := ld.rulesOf(pool)
 		if x == nil {
 			continue
 		}
@@ -115,8 +115,8 @@ func (b *Ledger) cappedWithBookings(who matched, line *BookedLine) *Refusal {
 			if unknown || !who.is.has(x.tenant.who[rule]) {
 				continue
 			}
-			booked, held := b.bookedUnderCap(b.pools.At(pool).feature(), rule, who.Principal), x.underCaps[x.tenant.capShareOf(rule, &who.Principal)]
-			if booked > 0 && held+booked+b.seatsKeptBy(line, pool) > r.Seats {
+			booked, held := ld.bookedUnderCap(ld.pools.At(pool).feature(), rule, who.Principal), x.underCaps[x.tenant.capShareOf(rule, &who.Principal)]
+			if booked > 0 && held+booked+ld.seatsKeptBy(line, pool) > r.Seats {
 				return refuse(MaxReached, "feature %s: the policy limits %s to %s (%d in use, %d booked); try again when one is released",
 					x.feature, x.tenant.subjectText(int(rule), who.Principal), seatsText(r.Seats), held, booked)
 			}
@@ -127,21 +127,21 @@ func (b *Ledger) cappedWithBookings(who matched, line *BookedLine) *Refusal {
 
 // bookedUnderCap counts a feature's booked seats that are not checked out yet. A booking is included only if it counts
 // toward the same MAX limit as the given user or host.
-func (b *Ledger) bookedUnderCap(feature featureKey, rule uint16, with Principal) (seats int) {
-	for _, pool := range b.poolsByFeature[feature] {
-		x := b.rulesOf(pool)
-		if x == nil || b.booked(pool) == 0 || !slices.Contains(x.rules[RuleMax], rule) {
+func (ld *Ledger) bookedUnderCap(feature featureKey, rule uint16, with Principal) (seats int) {
+	for _, pool := range ld.poolsByFeature[feature] {
+		x := ld.rulesOf(pool)
+		if x == nil || ld.booked(pool) == 0 || !slices.Contains(x.rules[RuleMax], rule) {
 			continue
 		}
 		counts := func(who Principal) bool {
-			return x.tenant.capShareOf(rule, &who) == x.tenant.capShareOf(rule, &with) && b.match(feature.tenant, who).is.has(x.tenant.who[rule])
+			return x.tenant.capShareOf(rule, &who) == x.tenant.capShareOf(rule, &with) && ld.match(feature.tenant, who).is.has(x.tenant.who[rule])
 		}
-		b.bookings.All(func(_ uint32, r **BookingRecord) bool {
+		ld.bookings.All(func(_ uint32, r **BookingRecord) bool {
 			if *r == nil {
 				return true
 			}
 			for k := range (*r).Lines {
-				if n := b.seatsKeptBy(&(*r).Lines[k], pool); n > 0 && counts((*r).Only) {
+				if n := ld.seatsKeptBy(&(*r).Lines[k], pool); n > 0 && counts((*r).Only) {
 					seats += n
 				}
 			}
@@ -155,47 +155,49 @@ func (b *Ledger) bookedUnderCap(feature featureKey, rule uint16, with Principal)
 // serve the same items and have enough unreserved seats. rebookV4 runs when licenses change and when a
 // license line starts or expires, because the new license may provide the seats in a different pool.
 // Seats that the job has checked out stay where they are.
-func (b *Ledger) rebookV4() {
+func (ld *Ledger) rebookV4() {
 	var slots []uint32
-	b.bookings.All(func(slot uint32, r **BookingRecord) bool {
-		if *r != nil && slices.ContainsFunc((*r).Lines, b.needsNewPool) {
+	ld.bookings.All(func(slot uint32, r **BookingRecord) bool {
+		if *r != nil && slices.ContainsFunc((*r).Lines, ld.needsNewPool) {
 			slots = append(slots, slot)
 		}
 		return true
 	})
 	for _, slot := range slots {
-		own := *b.bookingAt(slot)
+		own := *ld.bookingAt(slot)
 		own.Lines = slices.Clone(own.Lines) // read-only copies of the ledger share the old slice
 		for k := range own.Lines {
-			if b.needsNewPool(own.Lines[k]) {
-				b.rebookItem(&own, k)
+			if ld.needsNewPool(own.Lines[k]) {
+				ld.rebookItem(&own, k)
 			}
 		}
-		*b.bookings.Edit(b.gen, slot) = &own
+		*ld.bookings.Edit(ld.gen, slot) = &own
 	}
 }
 
 // needsNewPool reports whether an unused item of a booking has lost the license for its seats or for its license
 // tokens.
-func (b *Ledger) needsNewPool(l BookedLine) bool {
-	return l.Used == 0 && (!b.state[l.Pool].valid || l.Payer != 0 && !b.state[l.Payer].valid)
+func (ld *Ledger) needsNewPool(l BookedLine) bool {
+	return l.Used == 0 && (!ld.poolStates[l.Pool].valid || l.Payer != 0 && !ld.poolStates[l.Payer].valid)
 }
 
 // rebookItem moves one item of a booking to another pool. If no pool has room, the item stays where it is.
-func (b *Ledger) rebookItem(r *BookingRecord, k int) {
+func (ld *Ledger) rebookItem(r *BookingRecord, k int) {
 	l := &r.Lines[k]
-	fit, _ := b.bookable(r.Tenant, l.Item)
-	b.postBookedLine(r, l, -1)
-	fits := func(pool uint32, n int) bool { return n <= b.freeSeats(pool)-b.booked(pool)-b.keptByReservations(pool) }
+	fit, _ := ld.bookable(r.Tenant, l.Item)
+	ld.postBookedLine(r, l, -1)
+	fits := func(pool uint32, n int) bool {
+		return n <= ld.freeSeats(pool)-ld.booked(pool)-ld.keptByReservations(pool)
+	}
 	for _, i := range fit {
-		p := b.pools.At(i)
+		p := ld.pools.At(i)
 		taken := slices.ContainsFunc(r.Lines, func(o BookedLine) bool { return o != *l && o.Pool == i })
 		if taken || !fits(i, l.Item.Count) {
 			continue
 		}
 		payer := uint32(0)
 		if p.Draw.Of != "" {
-			payers := b.payers(p)
+			payers := ld.payers(p)
 			at := slices.IndexFunc(payers, func(t uint32) bool { return fits(t, p.Draw.cost(l.Item.Count)) })
 			if at < 0 {
 				continue
@@ -205,18 +207,18 @@ func (b *Ledger) rebookItem(r *BookingRecord, k int) {
 		l.Pool, l.Payer = i, payer
 		break
 	}
-	b.postBookedLine(r, l, 1)
+	ld.postBookedLine(r, l, 1)
 }
 
 // decidingBookingRefusalV4 chooses the refusal to report for a booking in which one item lacks seats. The function
 // prefers a refusal that would remain even if seats became free. For a final refusal, the function also returns the
 // index of its item.
-func (b *Ledger) decidingBookingRefusalV4(req *request, short int, decides *Refusal) (int, *Refusal) {
+func (ld *Ledger) decidingBookingRefusalV4(req *request, short int, decides *Refusal) (int, *Refusal) {
 	if !queueHelps(decides) {
 		return short, decides
 	}
 	for n, it := range req.Items {
-		if r := b.refuseDespiteSeats(req, it); r != nil && r.Final {
+		if r := ld.refuseDespiteSeats(req, it); r != nil && r.Final {
 			return n, r
 		} else if r != nil && !queueHelps(r) {
 			decides = r
@@ -226,10 +228,10 @@ func (b *Ledger) decidingBookingRefusalV4(req *request, short int, decides *Refu
 }
 
 // refuseDespiteSeats returns a refusal if an item could not be booked even if its seats were free.
-func (b *Ledger) refuseDespiteSeats(req *request, it Item) *Refusal {
-	pools, refusal := b.bookable(req.Tenant, it)
+func (ld *Ledger) refuseDespiteSeats(req *request, it Item) *Refusal {
+	pools, refusal := ld.bookable(req.Tenant, it)
 	for _, pool := range pools {
-		r := b.jobForbidden(req.who, []BookedLine{{Item: it, Pool: pool}})
+		r := ld.jobForbidden(req.who, []BookedLine{{Item: it, Pool: pool}})
 		if r == nil {
 			return nil
 		}

@@ -11,28 +11,28 @@ import (
 
 // planCheckoutV4 decides where the seats of each item would come from. It stops at the first refusal unless the
 // checkout is partial. To avoid an allocation, the results are stored in the caller's buffer if they fit.
-func (b *Ledger) planCheckoutV4(req *request, buffer []plan) ([]plan, *Refusal) {
-	if left := b.FenceUntil.Sub(b.Now()); left > 0 {
+func (ld *Ledger) planCheckoutV4(req *request, buffer []plan) ([]plan, *Refusal) {
+	if left := ld.FenceUntil.Sub(ld.Now()); left > 0 {
 		r := refuse(Overloaded, "the cluster was restored from a backup or recovered without a quorum; checkouts resume in %v", left.Round(time.Second))
 		r.RetryAfter = left
 		return nil, r
 	}
 	if req.Booking != "" {
-		if _, r := b.bookingOf(req); r != nil {
+		if _, r := ld.bookingOf(req); r != nil {
 			return nil, r
 		}
 	}
 	plans := slices.Grow(buffer[:0], len(req.Items))
 	fresh := 0
 	for _, it := range req.Items {
-		p := b.planItemV4(req, it, plans)
+		p := ld.planItemV4(req, it, plans)
 		for i := range plans {
 			if p.refusal == nil && plans[i].refusal == nil && plans[i].pool == p.pool {
 				p.refusal = refuse(Invalid, "feature %s is listed twice; list it once with the total count", it.Feature)
 			}
 		}
 		if len(plans) > 0 {
-			b.forbidTogetherV4(req.who, plans, &p)
+			ld.forbidTogetherV4(req.who, plans, &p)
 		}
 		if p.refusal != nil { // a refused item takes no seats, so it must not affect later items
 			p.seats, p.draw, p.booked = 0, drawPlan{}, BookedLease{}
@@ -56,7 +56,7 @@ func (b *Ledger) planCheckoutV4(req *request, buffer []plan) ([]plan, *Refusal) 
 	if req.row != nil && int(req.row.Leases)+fresh > MaxLeasesPerSession {
 		return plans, refuse(Overloaded, "a session can hold at most %d leases; open another session", MaxLeasesPerSession)
 	}
-	if b.liveLeases+fresh > MaxLeases {
+	if ld.liveLeases+fresh > MaxLeases {
 		return plans, refuse(Overloaded, "the cluster has reached its limit of %d leases; try again later", MaxLeases)
 	}
 	return plans, nil
@@ -64,26 +64,26 @@ func (b *Ledger) planCheckoutV4(req *request, buffer []plan) ([]plan, *Refusal) 
 
 // planItemV4 chooses a pool for an item. It uses the session's existing lease if there is one. Otherwise it
 // picks the first matching pool that has enough seats left after the request's earlier items.
-func (b *Ledger) planItemV4(req *request, it Item, earlier []plan) plan {
+func (ld *Ledger) planItemV4(req *request, it Item, earlier []plan) plan {
 	if req.row != nil {
-		if held := b.heldBy(req.row, it); held != 0 {
-			return b.planHeldV4(req, it, held)
+		if held := ld.heldBy(req.row, it); held != 0 {
+			return ld.planHeldV4(req, it, held)
 		}
 	}
-	pools, refusal := b.fittingPools(req.Tenant, it)
+	pools, refusal := ld.fittingPools(req.Tenant, it)
 	if refusal != nil {
 		return plan{item: it, refusal: refusal}
 	}
 	if len(pools) > 1 {
-		pools = b.coveredFirst(pools, it, req, earlier)
+		pools = ld.coveredFirst(pools, it, req, earlier)
 	}
 	if req.Booking != "" {
-		pools = b.bookedFirst(pools, Accept{}, req)
+		pools = ld.bookedFirst(pools, Accept{}, req)
 	}
 	last := plan{item: it}
 	var met obstacles
 	for _, pool := range pools {
-		p, ok := b.planInPoolV4(req, it, pool, earlier, &met)
+		p, ok := ld.planInPoolV4(req, it, pool, earlier, &met)
 		if ok {
 			return p
 		}
@@ -92,48 +92,48 @@ func (b *Ledger) planItemV4(req *request, it Item, earlier []plan) plan {
 		}
 	}
 	if last.refusal = met.borrowing; last.pool != 0 {
-		last.refusal = b.refuseItem(req, it, pools, &met)
+		last.refusal = ld.refuseItem(req, it, pools, &met)
 	}
 	return last
 }
 
 // planHeldV4 handles a request for a feature that the session has already checked out.
-func (b *Ledger) planHeldV4(req *request, it Item, held uint32) plan {
-	l := b.leases.At(held)
-	p := plan{item: it, held: held, pool: b.poolAt(held)}
+func (ld *Ledger) planHeldV4(req *request, it Item, held uint32) plan {
+	l := ld.leases.At(held)
+	p := plan{item: it, held: held, pool: ld.poolAt(held)}
 	switch {
 	case int(l.Count) != it.Count:
 		p.refusal = refuse(Invalid, "the session already holds %s of %s (lease %d); check that lease in before requesting %d", seatsText(int(l.Count)), it.Feature, l.id(held), it.Count)
 	case req.borrow > 0:
-		p.refusal = b.borrowRefusalV4(p.pool, req, it.Count-b.borrowedInCharge(l.Group))
+		p.refusal = ld.borrowRefusalV4(p.pool, req, it.Count-ld.borrowedInCharge(l.Charge))
 	}
 	return p
 }
 
 // planInPoolV4 chooses seats for an item from one pool. If the pool cannot grant the seats, the function records the
 // reason in its met argument. The result is empty if the request may not borrow from the pool.
-func (b *Ledger) planInPoolV4(req *request, it Item, pool uint32, earlier []plan, met *obstacles) (p plan, ok bool) {
-	who, record := req.who, b.pools.At(pool)
-	p = plan{item: it, pool: pool, seats: it.Count, lingers: b.lingeringForV4(pool, who.Principal)}
+func (ld *Ledger) planInPoolV4(req *request, it Item, pool uint32, earlier []plan, met *obstacles) (p plan, ok bool) {
+	who, record := req.who, ld.pools.At(pool)
+	p = plan{item: it, pool: pool, seats: it.Count, lingers: ld.lingeringForV4(pool, who.Principal)}
 	booked := 0
 	if req.Booking != "" {
-		p.booked = b.bookedIn(pool, req, nil)
-		booked = int(p.booked.Seats) + b.bookedBefore(earlier, pool)
+		p.booked = ld.bookedIn(pool, req, nil)
+		booked = int(p.booked.Seats) + ld.bookedBefore(earlier, pool)
 		p.booked.Seats = min(p.booked.Seats, uint32(it.Count))
 	}
-	if p.lingers != 0 && b.corrects(lingeringStaysBooked) {
-		b.planBookedLingering(&p, req)
+	if p.lingers != 0 && ld.corrects(lingeringStaysBooked) {
+		ld.planBookedLingering(&p, req)
 	}
 	var tooManySessions *Refusal
-	if p.booked.Seats == 0 && b.shares(record.Share.By, who.Principal) {
-		tooManySessions = b.planSharingV4(&p, req, earlier)
+	if p.booked.Seats == 0 && ld.shares(record.Share.By, who.Principal) {
+		tooManySessions = ld.planSharingV4(&p, req, earlier)
 	}
 	if req.borrow > 0 {
 		more := it.Count
-		if p.group != 0 {
-			more -= b.borrowedInCharge(p.group)
+		if p.charge != 0 {
+			more -= ld.borrowedInCharge(p.charge)
 		}
-		if r := b.borrowRefusalV4(pool, req, more); r != nil {
+		if r := ld.borrowRefusalV4(pool, req, more); r != nil {
 			met.borrowing = milderBorrowRefusal(met.borrowing, r)
 			return plan{}, false
 		}
@@ -142,19 +142,19 @@ func (b *Ledger) planInPoolV4(req *request, it Item, pool uint32, earlier []plan
 	case tooManySessions != nil:
 		met.sharing = tooManySessions
 		return p, false
-	case p.group != 0:
-		p.seats = max(0, it.Count-len(b.seats(p.group)))
+	case p.charge != 0:
+		p.seats = max(0, it.Count-len(ld.seats(p.charge)))
 	case p.lingers != 0:
-		p.seats = max(0, it.Count-b.lingerSeats(p.lingers))
+		p.seats = max(0, it.Count-ld.lingerSeats(p.lingers))
 	}
 	if who.is != nil {
-		if r := b.forbidsV4(pool, who, p.seats, it.Count-p.seats); r != nil {
+		if r := ld.forbidsV4(pool, who, p.seats, it.Count-p.seats); r != nil {
 			met.policy = preferTemporary(met.policy, r)
 			return p, false
 		}
 	}
-	if available := b.availableWith(pool, req, booked) - drawnBefore(earlier, pool); p.seats > available {
-		r := b.refuseReserved(pool, who, p.seats, 0, available)
+	if available := ld.availableWith(pool, req, booked) - drawnBefore(earlier, pool); p.seats > available {
+		r := ld.refuseReserved(pool, who, p.seats, 0, available)
 		met.policy, met.full = preferTemporary(met.policy, r), met.full || r == nil
 		if available > 0 {
 			met.most = max(met.most, available+it.Count-p.seats)
@@ -164,7 +164,7 @@ func (b *Ledger) planInPoolV4(req *request, it Item, pool uint32, earlier []plan
 	if record.Draw.Of == "" {
 		return p, true
 	}
-	switch r := b.planDrawV4(&p, req, earlier); {
+	switch r := ld.planDrawV4(&p, req, earlier); {
 	case r == nil:
 		return p, true
 	case r.Reason == SessionsExceeded:
@@ -200,9 +200,9 @@ func drawnBefore(earlier []plan, pool uint32) (n int) {
 }
 
 // bookedBefore returns how many license tokens of a pool a booking holds for the request's earlier items.
-func (b *Ledger) bookedBefore(earlier []plan, pool uint32) (n int) {
+func (ld *Ledger) bookedBefore(earlier []plan, pool uint32) (n int) {
 	for k := range earlier {
-		if kept, tokens := b.bookedPayer(earlier[k].booked); kept == pool && earlier[k].refusal == nil {
+		if kept, tokens := ld.bookedPayer(earlier[k].booked); kept == pool && earlier[k].refusal == nil {
 			n += tokens
 		}
 	}
@@ -211,23 +211,23 @@ func (b *Ledger) bookedBefore(earlier []plan, pool uint32) (n int) {
 
 // planSharingV4 looks for seats in use that an item can share. If there are none, the item takes free seats. The
 // function returns a refusal if the user has too many sessions.
-func (b *Ledger) planSharingV4(p *plan, req *request, earlier []plan) *Refusal {
-	share := b.pools.At(p.pool).Share
+func (ld *Ledger) planSharingV4(p *plan, req *request, earlier []plan) *Refusal {
+	share := ld.pools.At(p.pool).Share
 	switch {
-	case !b.corrects(nextSeat):
-		return b.planSharingV1(p, req.who.Principal)
-	case b.sharedByDraw(p.pool):
-		return b.planSuiteSharing(p, req.slot, req.who.Principal, earlier)
-	case p.lingers != 0 && b.groups.At(b.leases.At(p.lingers).Group).Shared:
-		p.group = b.leases.At(p.lingers).Group // the new lease replaces the user's lingering lease
+	case !ld.corrects(nextSeat):
+		return ld.planSharingV1(p, req.who.Principal)
+	case ld.sharedByDraw(p.pool):
+		return ld.planSuiteSharing(p, req.slot, req.who.Principal, earlier)
+	case p.lingers != 0 && ld.charges.At(ld.leases.At(p.lingers).Charge).Shared:
+		p.charge = ld.leases.At(p.lingers).Charge // the new lease replaces the user's lingering lease
 		return nil
 	}
-	x, refusal := b.findOpening(shareKeyOf(p.pool, share.By, req.who.Principal), req.who.Principal)
-	if p.group, p.replaces = uint32(x.group), x.replaces; p.group != 0 && (p.replaces == 0 || share.Total == 0) {
+	x, refusal := ld.findOpening(shareKeyOf(p.pool, share.By, req.who.Principal), req.who.Principal)
+	if p.charge, p.replaces = uint32(x.group), x.replaces; p.charge != 0 && (p.replaces == 0 || share.Total == 0) {
 		try := *p
-		try.seats = p.item.Count - len(b.seats(p.group))
-		if try.seats > 0 && b.planDrawV4(&try, req, earlier) != nil {
-			p.group, p.replaces = 0, 0 // too few tokens for the shared seat; another pool may pay for a separate seat
+		try.seats = p.item.Count - len(ld.seats(p.charge))
+		if try.seats > 0 && ld.planDrawV4(&try, req, earlier) != nil {
+			p.charge, p.replaces = 0, 0 // too few tokens for the shared seat; another pool may pay for a separate seat
 		}
 	}
 	return refusal
@@ -235,11 +235,11 @@ func (b *Ledger) planSharingV4(p *plan, req *request, earlier []plan) *Refusal {
 
 // planSharingV1 looks for seats to share under the rules of log version 1. In that version, sessions that may share
 // seats can have only one group of seats between them.
-func (b *Ledger) planSharingV1(p *plan, who Principal) *Refusal {
-	share := b.pools.At(p.pool).Share
-	p.group = b.findGroup(shareKeyOf(p.pool, share.By, who))
-	if p.group != 0 && len(b.members(p.group)) >= share.MaxSessions {
-		if p.lingers = b.lingeringMember(p.group); p.lingers == 0 {
+func (ld *Ledger) planSharingV1(p *plan, who Principal) *Refusal {
+	share := ld.pools.At(p.pool).Share
+	p.charge = ld.findCharge(shareKeyOf(p.pool, share.By, who))
+	if p.charge != 0 && len(ld.members(p.charge)) >= share.MaxSessions {
+		if p.lingers = ld.lingeringMember(p.charge); p.lingers == 0 {
 			return sharedSeatFull
 		}
 	}
@@ -248,17 +248,17 @@ func (b *Ledger) planSharingV1(p *plan, who Principal) *Refusal {
 
 // drawFullV1 reports whether a suite seat is already shared by the maximum number of other sessions,
 // under the rules of log version 1. Lingering leases do not count.
-func (b *Ledger) drawFullV1(slot, session uint32) bool {
-	d := b.draws.At(slot)
-	rule := b.pools.At(d.Pool).Share
+func (ld *Ledger) drawFullV1(slot, session uint32) bool {
+	d := ld.draws.At(slot)
+	rule := ld.pools.At(d.Pool).Share
 	if rule.By == 0 {
 		return false
 	}
 	var sessions []uint32
 	for _, g := range d.Charges {
-		for _, m := range b.members(g) {
-			switch at := b.leases.At(m).Session; {
-			case b.lingers(m):
+		for _, m := range ld.members(g) {
+			switch at := ld.leases.At(m).Session; {
+			case ld.lingers(m):
 			case at == session:
 				return false
 			case !slices.Contains(sessions, at):
@@ -271,11 +271,11 @@ func (b *Ledger) drawFullV1(slot, session uint32) bool {
 
 // lingeringForV4 returns a lingering lease in the pool that the principal can reuse, or 0. Leases that cost
 // license tokens or suite seats are never reused, because each of them pays separately.
-func (b *Ledger) lingeringForV4(pool uint32, who Principal) uint32 {
-	if len(b.compiled.lingering) == 0 || who == (Principal{}) || b.pools.At(pool).Draw.Of != "" {
+func (ld *Ledger) lingeringForV4(pool uint32, who Principal) uint32 {
+	if len(ld.compiled.lingering) == 0 || who == (Principal{}) || ld.pools.At(pool).Draw.Of != "" {
 		return 0
 	}
-	if list := b.compiled.lingering[lingerKey{pool, who}]; len(list) > 0 {
+	if list := ld.compiled.lingering[lingerKey{pool, who}]; len(list) > 0 {
 		return list[0]
 	}
 	return 0
@@ -283,33 +283,33 @@ func (b *Ledger) lingeringForV4(pool uint32, who Principal) uint32 {
 
 // planDrawV4 chooses the pool of license tokens or suite seats that pays for an item. The function returns a refusal if
 // no pool can pay.
-func (b *Ledger) planDrawV4(p *plan, req *request, earlier []plan) *Refusal {
-	x := b.pools.At(p.pool)
+func (ld *Ledger) planDrawV4(p *plan, req *request, earlier []plan) *Refusal {
+	x := ld.pools.At(p.pool)
 	p.draw = drawPlan{}
 	if x.Draw.Of == "" {
 		return nil
 	}
 	after := p.seats
-	if p.group != 0 {
-		after += len(b.seats(p.group))
+	if p.charge != 0 {
+		after += len(ld.seats(p.charge))
 	}
 	want := x.Draw.cost(after)
-	if p.group != 0 && !x.Draw.Suite {
-		d := b.draws.At(b.drawOf[p.group])
-		return b.drawFromV4(p, d.Pool, want, len(d.Seats), req, earlier)
+	if p.charge != 0 && !x.Draw.Suite {
+		d := ld.draws.At(ld.drawOf[p.charge])
+		return ld.drawFromV4(p, d.Pool, want, len(d.Seats), req, earlier)
 	}
-	payers := b.payers(x)
-	if kept, _ := b.bookedPayer(p.booked); kept != 0 {
+	payers := ld.payers(x)
+	if kept, _ := ld.bookedPayer(p.booked); kept != 0 {
 		payers = []uint32{kept} // pay from the pool in which the booking holds its tokens
 	}
 	if x.Draw.Suite {
 		for _, i := range payers {
-			x, refusal := b.findDrawFor(i, req.slot, req.who.Principal, earlier)
+			x, refusal := ld.findDrawFor(i, req.slot, req.who.Principal, earlier)
 			if refusal != nil {
 				return refusal
 			}
-			if have := b.covered(x.group.draw(), i, earlier); have > 0 {
-				refusal = b.drawFromV4(p, i, want, have, req, earlier)
+			if have := ld.covered(x.group.draw(), i, earlier); have > 0 {
+				refusal = ld.drawFromV4(p, i, want, have, req, earlier)
 				p.draw.slot, p.replaces = x.group.draw(), x.replaces
 				return refusal
 			}
@@ -317,7 +317,7 @@ func (b *Ledger) planDrawV4(p *plan, req *request, earlier []plan) *Refusal {
 	}
 	var refusal *Refusal
 	for _, i := range payers {
-		r := b.drawFromV4(p, i, want, 0, req, earlier)
+		r := ld.drawFromV4(p, i, want, 0, req, earlier)
 		if r == nil {
 			return nil
 		}
@@ -331,18 +331,18 @@ func (b *Ledger) planDrawV4(p *plan, req *request, earlier []plan) *Refusal {
 
 // drawFromV4 checks whether an item can take more license tokens or suite seats from one pool. The have argument is how
 // many the item already has, and the want argument is how many it needs in total.
-func (b *Ledger) drawFromV4(p *plan, i uint32, want, have int, req *request, earlier []plan) *Refusal {
+func (ld *Ledger) drawFromV4(p *plan, i uint32, want, have int, req *request, earlier []plan) *Refusal {
 	p.draw = drawPlan{pool: i, want: want, extra: max(0, want-have)}
 	if p.draw.extra == 0 {
 		return nil
 	}
 	n := p.draw.extra + plannedBefore(earlier, i)
-	if r := b.forbidsV4(i, req.who, n, 0); r != nil {
+	if r := ld.forbidsV4(i, req.who, n, 0); r != nil {
 		return r
 	}
 	// In log versions 1 to 4, a job that booked license tokens by name cannot spend them on other features.
-	own := b.bookedBefore(earlier, i)
-	if kept, tokens := b.bookedPayer(p.booked); kept == i {
+	own := ld.bookedBefore(earlier, i)
+	if kept, tokens := ld.bookedPayer(p.booked); kept == i {
 		own += tokens
 	}
 	for k := range earlier {
@@ -350,11 +350,11 @@ func (b *Ledger) drawFromV4(p *plan, i uint32, want, have int, req *request, ear
 			own += int(x.booked.Seats)
 		}
 	}
-	room := b.availableWith(i, req, own)
+	room := ld.availableWith(i, req, own)
 	if n <= room {
 		return nil
 	}
-	if r := b.refuseReserved(i, req.who, n, 0, room); r != nil {
+	if r := ld.refuseReserved(i, req.who, n, 0, room); r != nil {
 		return r
 	}
 	return notFree
@@ -362,27 +362,27 @@ func (b *Ledger) drawFromV4(p *plan, i uint32, want, have int, req *request, ear
 
 // bookedPayer returns the pool and the number of license tokens that a booking holds for a lease's
 // seats. It returns 0 if the lease has no booked seats or they cost no tokens.
-func (b *Ledger) bookedPayer(x BookedLease) (pool uint32, tokens int) {
+func (ld *Ledger) bookedPayer(x BookedLease) (pool uint32, tokens int) {
 	if x.Seats == 0 {
 		return 0, 0
 	}
-	l := &b.bookingAt(x.Booking).Lines[x.Line]
-	if l.Payer == 0 || !b.state[l.Payer].valid { // the booked tokens ended with their license
+	l := &ld.bookingAt(x.Booking).Lines[x.Line]
+	if l.Payer == 0 || !ld.poolStates[l.Payer].valid { // the booked tokens ended with their license
 		return 0, 0
 	}
 	after := *l
 	after.Used += int(x.Seats)
-	return l.Payer, b.seatsKeptBy(l, l.Payer) - b.seatsKeptBy(&after, l.Payer)
+	return l.Payer, ld.seatsKeptBy(l, l.Payer) - ld.seatsKeptBy(&after, l.Payer)
 }
 
 // planBookedLingering chooses which of the user's lingering leases an item reuses. A lingering lease on booked seats
 // can be reused only by the booking's job, because the seats return to the booking. A job reuses its booked lingering
 // seats before any others.
-func (b *Ledger) planBookedLingering(p *plan, req *request) {
-	own, _ := b.bookingOf(req)
+func (ld *Ledger) planBookedLingering(p *plan, req *request) {
+	own, _ := ld.bookingOf(req)
 	p.lingers = 0
-	for _, slot := range b.compiled.lingering[lingerKey{p.pool, req.who.Principal}] {
-		switch x := b.bookedPart(slot); x.Booking {
+	for _, slot := range ld.compiled.lingering[lingerKey{p.pool, req.who.Principal}] {
+		switch x := ld.bookedPart(slot); x.Booking {
 		case 0:
 			p.lingers = cmp.Or(p.lingers, slot)
 		case own:

@@ -95,49 +95,49 @@ func (r *Rule) ofMirror() bool {
 }
 
 // migrateMirrors replaces hidden rules and status notes with records. It runs when the log version is raised.
-func (b *Ledger) migrateMirrors() {
-	for _, stored := range b.policies {
+func (ld *Ledger) migrateMirrors() {
+	for _, stored := range ld.policies {
 		site, reservations, hidden := SplitHiddenRules(*stored)
 		if !hidden {
 			continue
 		}
-		at, _ := b.findPolicy(site.Tenant)
-		if b.policies = slices.Clone(b.policies); site.Version == 0 { // no administrator has applied a policy
-			b.policies = slices.Delete(b.policies, at, at+1)
+		at, _ := ld.findPolicy(site.Tenant)
+		if ld.policies = slices.Clone(ld.policies); site.Version == 0 { // no administrator has applied a policy
+			ld.policies = slices.Delete(ld.policies, at, at+1)
 		} else {
-			b.policies[at] = &site
+			ld.policies[at] = &site
 		}
-		b.compilePolicies()
-		b.groupSiblings(site.Tenant)
+		ld.compilePolicies()
+		ld.groupSiblings(site.Tenant)
 		seats := map[string][]ReservedSeats{}
 		for _, r := range reservations {
 			name := r.Who.Name[len(MirrorProjectPrefix):]
 			seats[name] = append(seats[name], ReservedSeats{Feature: r.Feature, Count: r.Seats})
 		}
 		for _, name := range slices.Sorted(maps.Keys(seats)) {
-			b.reserveForMirror(ReserveForMirror{Tenant: site.Tenant, Name: name, Seats: seats[name]})
+			ld.reserveForMirror(ReserveForMirror{Tenant: site.Tenant, Name: name, Seats: seats[name]})
 		}
 	}
-	for _, n := range b.notes {
-		if n.Until > b.Now() {
-			b.noteLegacyStatus(n.Note, min(b.Now().Sub(0), MaxNoteTime-n.Until.Sub(b.Now())))
+	for _, n := range ld.notes {
+		if n.Until > ld.Now() {
+			ld.noteLegacyStatus(n.Note, min(ld.Now().Sub(0), MaxNoteTime-n.Until.Sub(ld.Now())))
 		}
 	}
 }
 
 // legacyMirrorToEdit returns a copy of a legacy mirror's record, or a new record.
-func (b *Ledger) legacyMirrorToEdit(k mirrorKey) (MirrorRecord, *Refusal) {
-	if m := b.findMirror(k); m != nil && !m.Legacy {
+func (ld *Ledger) legacyMirrorToEdit(k mirrorKey) (MirrorRecord, *Refusal) {
+	if m := ld.findMirror(k); m != nil && !m.Legacy {
 		return MirrorRecord{}, refuse(Fenced, "mirror %s has been taken over by a newer release of Seatkeeper; upgrade this process", k.name)
 	}
-	m, refusal := b.mirrorToEdit(k)
+	m, refusal := ld.mirrorToEdit(k)
 	m.Legacy = true
 	return m, cmp.Or(k.check(), refusal)
 }
 
-func (b *Ledger) reserveForMirror(c ReserveForMirror) Reply {
+func (ld *Ledger) reserveForMirror(c ReserveForMirror) Reply {
 	k := mirrorKey{c.Tenant, c.Name}
-	m, refusal := b.legacyMirrorToEdit(k)
+	m, refusal := ld.legacyMirrorToEdit(k)
 	if refusal = cmp.Or(c.Check(), refusal); refusal != nil {
 		return Reply{Refusal: refusal}
 	}
@@ -148,11 +148,11 @@ func (b *Ledger) reserveForMirror(c ReserveForMirror) Reply {
 			changes, seen[it.Feature] = append(changes, legacyPool(k, it)), true
 		}
 	}
-	if refusal := b.checkExternalSize(k, changes); refusal != nil {
+	if refusal := ld.checkExternalSize(k, changes); refusal != nil {
 		return Reply{Refusal: refusal}
 	}
-	b.setMirror(&m)
-	b.changePools(k, changes, false)
+	ld.setMirror(&m)
+	ld.changePools(k, changes, false)
 	return Reply{}
 }
 
@@ -166,14 +166,14 @@ func legacyPool(k mirrorKey, it ReservedSeats) ExternalChange {
 }
 
 // LegacyReservations returns the seats that ReserveForMirror has withheld, by feature.
-func (b *Ledger) LegacyReservations(tenant, name string) (map[string]int32, *Refusal) {
+func (ld *Ledger) LegacyReservations(tenant, name string) (map[string]int32, *Refusal) {
 	k, seats := mirrorKey{tenant, name}, map[string]int32{}
-	if _, refusal := b.legacyMirrorToEdit(k); refusal != nil {
+	if _, refusal := ld.legacyMirrorToEdit(k); refusal != nil {
 		return nil, refusal
 	}
-	for _, slot := range b.external.pools[k] {
-		for _, r := range b.externalPoolAt(slot).Reservations {
-			seats[b.externalPoolAt(slot).Feature] = int32(r.Seats)
+	for _, slot := range ld.external.pools[k] {
+		for _, r := range ld.externalPoolAt(slot).Reservations {
+			seats[ld.externalPoolAt(slot).Feature] = int32(r.Seats)
 		}
 	}
 	return seats, nil
@@ -185,98 +185,98 @@ func (n *Note) mirror() (k mirrorKey, ok bool) {
 }
 
 // noteLegacyStatus records that a mirror process was running when it wrote a note of the given age.
-func (b *Ledger) noteLegacyStatus(n Note, age time.Duration) {
+func (ld *Ledger) noteLegacyStatus(n Note, age time.Duration) {
 	k, ok := n.mirror()
 	if !ok {
 		return
 	}
-	m, refusal := b.legacyMirrorToEdit(k)
+	m, refusal := ld.legacyMirrorToEdit(k)
 	if refusal != nil {
 		return
 	}
-	m.Process, m.Reported, m.StaleAfter = legacyProcess, b.moment().add(-age), legacyStaleAfter
+	m.Process, m.Reported, m.StaleAfter = legacyProcess, ld.moment().add(-age), legacyStaleAfter
 	m.Seen = m.Reported.At
-	b.setMirror(&m)
+	ld.setMirror(&m)
 	var changes []ExternalChange // the features without reserved seats must close too when the process stops
-	for _, x := range b.legacyLicenses(k) {
+	for _, x := range ld.legacyLicenses(k) {
 		for _, e := range x.Entitlements {
-			if c := legacyPool(k, ReservedSeats{Feature: e.Feature}); b.slotOfChange(k, &c) == 0 && !slices.ContainsFunc(changes, func(o ExternalChange) bool { return o.Feature == e.Feature }) {
+			if c := legacyPool(k, ReservedSeats{Feature: e.Feature}); ld.slotOfChange(k, &c) == 0 && !slices.ContainsFunc(changes, func(o ExternalChange) bool { return o.Feature == e.Feature }) {
 				changes = append(changes, c)
 			}
 		}
 	}
-	b.changePools(k, changes, false)
+	ld.changePools(k, changes, false)
 }
 
 // followLegacyNote applies a note that may be the status of a mirror. Deleting the status removes the mirror.
-func (b *Ledger) followLegacyNote(c SetNote) {
+func (ld *Ledger) followLegacyNote(c SetNote) {
 	if k, ok := c.mirror(); c.Keep > 0 {
-		b.noteLegacyStatus(c.Note, 0)
-	} else if m := b.findMirror(k); ok && m != nil && m.Legacy {
-		b.dropMirror(k)
+		ld.noteLegacyStatus(c.Note, 0)
+	} else if m := ld.findMirror(k); ok && m != nil && m.Legacy {
+		ld.dropMirror(k)
 	}
 }
 
-func (b *Ledger) legacyLicenses(k mirrorKey) []*License {
-	return slices.DeleteFunc(slices.Clone(b.licensesOf(k.tenant)), func(x *License) bool { return x.ID != mirrorLicensePrefix+k.name })
+func (ld *Ledger) legacyLicenses(k mirrorKey) []*License {
+	return slices.DeleteFunc(slices.Clone(ld.licensesOf(k.tenant)), func(x *License) bool { return x.ID != mirrorLicensePrefix+k.name })
 }
 
 // adoptLegacyMirror ends the leases of a legacy mirror and turns the pools of its license into external pools. Jobs keep
 // their leases, bookings and places in the queue.
-func (b *Ledger) adoptLegacyMirror(k mirrorKey) {
-	for _, pool := range b.poolsOf(k.tenant) {
-		for _, slot := range slices.Sorted(b.dueLeases.SlotsOf(pool)) {
-			if own := b.owner(b.leases.At(slot).Session); own.instance() == MirrorProjectPrefix+k.name && own.principal().Project == own.instance() {
-				b.release(slot, ReleasedNormal)
+func (ld *Ledger) adoptLegacyMirror(k mirrorKey) {
+	for _, pool := range ld.poolsOf(k.tenant) {
+		for _, slot := range slices.Sorted(ld.dueLeases.SlotsOf(pool)) {
+			if own := ld.owner(ld.leases.At(slot).Session); own.instance() == MirrorProjectPrefix+k.name && own.principal().Project == own.instance() {
+				ld.release(slot, ReleasedNormal)
 			}
 		}
 	}
 	u := poolUpdate{features: map[string]bool{}, resized: true}
-	for _, x := range b.legacyLicenses(k) {
+	for _, x := range ld.legacyLicenses(k) {
 		for i := range x.Entitlements {
 			e := &x.Entitlements[i]
 			p := &ExternalPoolRecord{Tenant: k.tenant, Mirror: k.name, ExternalKey: legacyPool(k, ReservedSeats{Feature: e.Feature}).ExternalKey, ExternalFacts: ExternalFacts{Total: e.Count}, Listed: true}
-			if e.Profile == DefaultProfile && e.Share.By == 0 && e.Terms == (Terms{}) && b.state[b.findPool(x.poolKey(e))].allLines == 1 {
-				b.renamePool(x.poolKey(e), p.ownKey(), &u)
+			if e.Profile == DefaultProfile && e.Share.By == 0 && e.Terms == (Terms{}) && ld.poolStates[ld.findPool(x.poolKey(e))].allLines == 1 {
+				ld.renamePool(x.poolKey(e), p.ownKey(), &u)
 			}
-			slot := b.external.pools[k][p.ExternalKey]
+			slot := ld.external.pools[k][p.ExternalKey]
 			if slot == 0 {
-				slot = b.external.poolSlots.Take()
+				slot = ld.external.poolSlots.Take()
 			}
-			b.setExternalPool(slot, p, &u)
+			ld.setExternalPool(slot, p, &u)
 		}
-		b.removeSerials(x)
-		b.licenses = slices.DeleteFunc(slices.Clone(b.licenses), func(other *License) bool { return other == x })
+		ld.removeSerials(x)
+		ld.licenses = slices.DeleteFunc(slices.Clone(ld.licenses), func(other *License) bool { return other == x })
 	}
-	b.finishPoolUpdate(k.tenant, &u)
-	b.notes = slices.DeleteFunc(slices.Clone(b.notes), func(n *NoteRecord) bool { return n.Tenant == k.tenant && n.Key == mirrorNotePrefix+k.name })
+	ld.finishPoolUpdate(k.tenant, &u)
+	ld.notes = slices.DeleteFunc(slices.Clone(ld.notes), func(n *NoteRecord) bool { return n.Tenant == k.tenant && n.Key == mirrorNotePrefix+k.name })
 }
 
 // refuseMirrorProject keeps clients out of the project that marks a mirror's leases. Only a mirror process of an earlier
 // release checks out such leases itself.
-func (b *Ledger) refuseMirrorProject(req *request) *Refusal {
+func (ld *Ledger) refuseMirrorProject(req *request) *Refusal {
 	name, ok := strings.CutPrefix(req.who.Project, MirrorProjectPrefix)
 	if !ok || req.moves {
 		return nil
 	}
-	if m := b.findMirror(mirrorKey{req.Tenant, name}); m == nil || m.Legacy && req.InstanceID == req.who.Project {
+	if m := ld.findMirror(mirrorKey{req.Tenant, name}); m == nil || m.Legacy && req.InstanceID == req.who.Project {
 		return nil
 	}
 	return refuse(Forbidden, "the project %s is reserved for the mirror %s; use another project", req.who.Project, name)
 }
 
 // withLegacyMirrors adds what the status notes say to a sorted list of mirrors.
-func (b *Ledger) withLegacyMirrors(list []MirrorStatus, tenant string) []MirrorStatus {
-	for _, n := range b.notes {
+func (ld *Ledger) withLegacyMirrors(list []MirrorStatus, tenant string) []MirrorStatus {
+	for _, n := range ld.notes {
 		var note struct {
 			ReportAge time.Duration     `json:"report_age_ns"`
 			Problems  map[string]string `json:"problems"`
 		}
 		k, ok := n.mirror()
-		if !ok || n.Until <= b.Now() || tenant != "" && tenant != n.Tenant {
+		if !ok || n.Until <= ld.Now() || tenant != "" && tenant != n.Tenant {
 			continue
 		}
-		if m := b.findMirror(k); m != nil && !m.Legacy || json.Unmarshal([]byte(n.Text), &note) != nil {
+		if m := ld.findMirror(k); m != nil && !m.Legacy || json.Unmarshal([]byte(n.Text), &note) != nil {
 			continue
 		}
 		at, found := slices.BinarySearchFunc(list, k, func(m MirrorStatus, k mirrorKey) int {
@@ -286,7 +286,7 @@ func (b *Ledger) withLegacyMirrors(list []MirrorStatus, tenant string) []MirrorS
 			list = slices.Insert(list, at, MirrorStatus{Tenant: k.tenant, Name: k.name})
 		}
 		m := &list[at]
-		m.Silent = MaxNoteTime - n.Until.Sub(b.Now())
+		m.Silent = MaxNoteTime - n.Until.Sub(ld.Now())
 		m.Running, m.ReportAge = m.Silent < MirrorTakeover, note.ReportAge+m.Silent
 		for _, key := range slices.Sorted(maps.Keys(note.Problems)) {
 			m.Problems = append(m.Problems, MirrorProblem{key, note.Problems[key]})

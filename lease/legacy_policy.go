@@ -12,8 +12,8 @@ import (
 // charged argument counts the lingering or shared seats that the principal would also use. EXCLUDE
 // rules are checked first, and seats that are reserved for the principal are exempt from MAX and
 // INCLUDE rules.
-func (b *Ledger) forbidsV4(pool uint32, who matched, n, charged int) *Refusal {
-	x := b.rulesOf(pool)
+func (ld *Ledger) forbidsV4(pool uint32, who matched, n, charged int) *Refusal {
+	x := ld.rulesOf(pool)
 	if x == nil {
 		return nil
 	}
@@ -22,13 +22,13 @@ func (b *Ledger) forbidsV4(pool uint32, who matched, n, charged int) *Refusal {
 	}
 	if x.notIncluded(who.is) && !x.fillsOwn(who.is, n, charged) {
 		if own := x.couldFill(who.is, n+charged); own > 0 && own == n+charged {
-			return refuse(ReservedForOthers, "feature %s: requested %s, but the policy lets %s use only reserved seats (%d free); try again later", x.feature, seatsText(n), nameOf(who.Principal), b.ownReserved(x, who, n))
+			return refuse(ReservedForOthers, "feature %s: requested %s, but the policy lets %s use only reserved seats (%d free); try again later", x.feature, seatsText(n), nameOf(who.Principal), ld.ownReserved(x, who, n))
 		}
 		return refuse(NotIncluded, "feature %s: the policy limits it to certain users or hosts, and %s is not included", x.feature, nameOf(who.Principal))
 	}
 	own := 0
 	if len(x.rules[RuleReserve]) > 0 {
-		own = b.ownReserved(x, who, n)
+		own = ld.ownReserved(x, who, n)
 	}
 	if own < n {
 		return x.capped(x.rules[RuleMax], n-own, who)
@@ -69,7 +69,7 @@ func (x *poolRules) capped(caps []uint16, n int, who matched) *Refusal {
 
 // forbidTogetherV4 checks an item against the policy together with the request's earlier items. The check includes all
 // seats of the same feature that the earlier items take, even those taken as license tokens or suite seats.
-func (b *Ledger) forbidTogetherV4(who matched, before []plan, p *plan) {
+func (ld *Ledger) forbidTogetherV4(who matched, before []plan, p *plan) {
 	if p.refusal != nil || p.held != 0 || p.seats == 0 {
 		return
 	}
@@ -78,17 +78,17 @@ func (b *Ledger) forbidTogetherV4(who matched, before []plan, p *plan) {
 		if before[i].held == 0 && before[i].refusal == nil && before[i].item.Feature == p.item.Feature {
 			others = append(others, newSeats{before[i].pool, before[i].seats})
 		}
-		if d := before[i].draw.pool; d != 0 && b.pools.At(d).Feature == p.item.Feature {
+		if d := before[i].draw.pool; d != 0 && ld.pools.At(d).Feature == p.item.Feature {
 			others = append(others, newSeats{d, before[i].draw.extra})
 		}
 	}
-	p.refusal = b.forbidsWithV4(newSeats{p.pool, p.seats}, who, others)
+	p.refusal = ld.forbidsWithV4(newSeats{p.pool, p.seats}, who, others)
 }
 
 // forbidsWithV4 returns a refusal if the policy forbids an item's new seats in combination with the
 // request's other seats of the same feature. Each rule counts only the pools that it applies to.
-func (b *Ledger) forbidsWithV4(t newSeats, who matched, others []newSeats) *Refusal {
-	x := b.rulesOf(t.pool)
+func (ld *Ledger) forbidsWithV4(t newSeats, who matched, others []newSeats) *Refusal {
+	x := ld.rulesOf(t.pool)
 	if x == nil || len(others) == 0 {
 		return nil
 	}
@@ -96,7 +96,7 @@ func (b *Ledger) forbidsWithV4(t newSeats, who matched, others []newSeats) *Refu
 	beyond := func(counts func(*poolRules) bool) (n int) {
 		held := maps.Clone(x.held)
 		for _, o := range append(others, t) {
-			if y := b.rulesOf(o.pool); y != nil && counts(y) {
+			if y := ld.rulesOf(o.pool); y != nil && counts(y) {
 				held[y.classOf(who.is)] += o.n
 				n += o.n
 			}
@@ -121,9 +121,9 @@ func (b *Ledger) forbidsWithV4(t newSeats, who matched, others []newSeats) *Refu
 
 // checkNamesV3 refuses a policy in which a feature name contains a colon. It has no effect from log version 4
 // on.
-func (b *Ledger) checkNamesV3(p *Policy) *Refusal {
+func (ld *Ledger) checkNamesV3(p *Policy) *Refusal {
 	for i := range p.Rules {
-		if s := splitAtFirstColon(p.Rules[i].Feature); s.keyed && s.value == "" && !b.corrects(rulesSelectLines) {
+		if s := splitAtFirstColon(p.Rules[i].Feature); s.keyed && s.value == "" && !ld.corrects(rulesSelectLines) {
 			return refuse(Invalid, "feature %q is neither a name nor NAME:KEY=VALUE", p.Rules[i].Feature)
 		}
 	}
@@ -132,8 +132,8 @@ func (b *Ledger) checkNamesV3(p *Policy) *Refusal {
 
 // checkGroupNamesV4 refuses a policy in which a group and a host group have the same name. It has no effect from log
 // version 5 on.
-func (b *Ledger) checkGroupNamesV4(p *Policy) *Refusal {
-	if b.corrects(hostGroupsHaveOwnNames) {
+func (ld *Ledger) checkGroupNamesV4(p *Policy) *Refusal {
+	if ld.corrects(hostGroupsHaveOwnNames) {
 		return nil
 	}
 	seen := map[string]bool{}
@@ -147,9 +147,9 @@ func (b *Ledger) checkGroupNamesV4(p *Policy) *Refusal {
 }
 
 // borrowRefusalV4 returns a refusal if a request may not borrow n more seats of the pool.
-func (b *Ledger) borrowRefusalV4(pool uint32, req *request, n int) *Refusal {
-	p, st := b.pools.At(pool), &b.state[pool]
-	hours, home, refusal := b.borrowAllowed(pool, req.who, false)
+func (ld *Ledger) borrowRefusalV4(pool uint32, req *request, n int) *Refusal {
+	p, st := ld.pools.At(pool), &ld.poolStates[pool]
+	hours, home, refusal := ld.borrowAllowed(pool, req.who, false)
 	most := time.Duration(p.Terms.BorrowHours) * time.Hour
 	if hours > 0 {
 		most = min(most, time.Duration(hours)*time.Hour)
@@ -165,11 +165,11 @@ func (b *Ledger) borrowRefusalV4(pool uint32, req *request, n int) *Refusal {
 		return refusal
 	case req.borrow > most:
 		return refuse(BorrowTooLong, "feature %s: a seat may be borrowed for at most %s", p.Feature, countText(int(most/time.Hour), "hour"))
-	case st.expiry != 0 && b.Calendar()+Date(req.borrow.Milliseconds()) > st.expiry:
+	case st.expiry != 0 && ld.Calendar()+Date(req.borrow.Milliseconds()) > st.expiry:
 		return refuse(BorrowTooLong, "feature %s: its license expires on %s, before the borrow period would end; borrow for a shorter time", p.Feature, st.expiry.Time().Format(time.DateTime))
 	case n > 0 && !p.Terms.Uncounted:
-		seats, lent := b.lendableV4(pool, req.who, home)
-		if lent+n <= seats && b.borrowedInPool(pool)+n <= st.total {
+		seats, lent := ld.borrowableV4(pool, req.who, home)
+		if lent+n <= seats && ld.borrowedInPool(pool)+n <= st.total {
 			return nil
 		}
 		return refuse(BorrowNoneLeft, "feature %s: no seat is left to borrow (%d borrowed, and the limit is %d); try again when one is returned", p.Feature, lent, max(0, seats))
@@ -177,16 +177,16 @@ func (b *Ledger) borrowRefusalV4(pool uint32, req *request, n int) *Refusal {
 	return nil
 }
 
-// lendableV4 returns how many seats may be borrowed at once and how many are currently borrowed. Both numbers include
+// borrowableV4 returns how many seats may be borrowed at once and how many are currently borrowed. Both numbers include
 // all pools that the borrow_low_water rule applies to.
-func (b *Ledger) lendableV4(pool uint32, who matched, lowWater *Rule) (most, lent int) {
+func (ld *Ledger) borrowableV4(pool uint32, who matched, lowWater *Rule) (most, lent int) {
 	if lowWater == nil {
-		return b.state[pool].total, b.borrowedInPool(pool)
+		return ld.poolStates[pool].total, ld.borrowedInPool(pool)
 	}
-	p := b.pools.At(pool)
-	for _, i := range b.poolsByFeature[p.feature()] {
-		if x := b.rulesOf(i); i == pool || x.setting(RuleBorrowLow, who.is) == lowWater {
-			most, lent = most+b.state[i].total, lent+b.borrowedInPool(i)
+	p := ld.pools.At(pool)
+	for _, i := range ld.poolsByFeature[p.feature()] {
+		if x := ld.rulesOf(i); i == pool || x.setting(RuleBorrowLow, who.is) == lowWater {
+			most, lent = most+ld.poolStates[i].total, lent+ld.borrowedInPool(i)
 		}
 	}
 	return most - lowWater.Seats, lent
@@ -200,18 +200,18 @@ type newSeats struct {
 
 // borrowedInPool returns how many seats of a pool are borrowed. License tokens and suite seats that pay for borrowed
 // seats are not counted.
-func (b *Ledger) borrowedInPool(pool uint32) int {
-	if p := b.pinned[pool]; p != nil {
+func (ld *Ledger) borrowedInPool(pool uint32) int {
+	if p := ld.pinned[pool]; p != nil {
 		return p.borrowedCharges
 	}
 	return 0
 }
 
 // borrowedInCharge returns how many seats of a group are borrowed. A shared seat counts once.
-func (b *Ledger) borrowedInCharge(charge uint32) (n int) {
-	for _, slot := range b.members(charge) {
-		if p := b.pinAt(slot); p != nil && p.Kind == PinBorrowed {
-			n = max(n, int(b.leases.At(slot).Count))
+func (ld *Ledger) borrowedInCharge(charge uint32) (n int) {
+	for _, slot := range ld.members(charge) {
+		if p := ld.pinAt(slot); p != nil && p.Kind == PinBorrowed {
+			n = max(n, int(ld.leases.At(slot).Count))
 		}
 	}
 	return n

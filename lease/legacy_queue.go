@@ -14,33 +14,33 @@ const (
 	serveWorkV4 = serveTries * MaxItems
 )
 
-func (b *Ledger) markAllForService() {
-	if b.queue.n == 0 {
+func (ld *Ledger) markAllForService() {
+	if ld.queue.n == 0 {
 		return
 	}
-	all := []uint32{unfitPlaces}
-	b.pools.All(func(i uint32, _ *PoolRecord) bool {
-		if b.queue.waitlists[i] != nil {
+	all := []uint32{unfitEntries}
+	ld.pools.All(func(i uint32, _ *PoolRecord) bool {
+		if ld.queue.waitlists[i] != nil {
 			all = append(all, i)
 		}
 		return true
 	})
-	b.toServe = all
+	ld.toServe = all
 }
 
 // serveQueueV4 grants free seats to waiting requests. If a command reaches its work limit, the next command serves the
 // remaining pools. The log index decides which pool is served first, so that no pool is always left until last.
-func (b *Ledger) serveQueueV4(index uint64) {
-	b.updateClaims()
-	for left := serveWorkV4; len(b.toServe) > 0 && left > 0 && b.Now() >= b.FenceUntil; {
-		list := slices.Sorted(slices.Values(b.toServe))
-		b.toServe = nil
+func (ld *Ledger) serveQueueV4(index uint64) {
+	ld.updateClaims()
+	for left := serveWorkV4; len(ld.toServe) > 0 && left > 0 && ld.Now() >= ld.FenceUntil; {
+		list := slices.Sorted(slices.Values(ld.toServe))
+		ld.toServe = nil
 		first := int(index % uint64(len(list)))
 		for _, pool := range slices.Concat(list[first:], list[:first]) {
-			if pool == unfitPlaces {
-				b.serveUnfit(index)
+			if pool == unfitEntries {
+				ld.serveUnfit(index)
 			} else {
-				left = b.serveWaitlistV4(index, pool, left)
+				left = ld.serveWaitlistV4(index, pool, left)
 			}
 		}
 	}
@@ -49,21 +49,21 @@ func (b *Ledger) serveQueueV4(index uint64) {
 // serveWaitlistV4 serves the requests that wait for one pool, in order. Once no seat is free, the function serves only
 // requests that can use shared, lingering, booked or reserved seats. The result is how much more work the command may
 // do; see serveWorkV4.
-func (b *Ledger) serveWaitlistV4(index uint64, pool uint32, work int) int {
+func (ld *Ledger) serveWaitlistV4(index uint64, pool uint32, work int) int {
 	last := claim{priority: math.MaxInt}
 	for tries := 0; tries < serveTries; {
-		l := b.queue.waitlists[pool]
+		l := ld.queue.waitlists[pool]
 		if l == nil {
 			return work
 		}
-		kept := b.keptByReservations(pool) + b.booked(pool)
-		free := b.freeSeats(pool) - kept
+		kept := ld.keptByReservations(pool) + ld.booked(pool)
+		free := ld.freeSeats(pool) - kept
 		at := -1
 		for i, x := range l.claims {
-			if free <= 0 && kept == 0 && len(b.compiled.lingering) == 0 && b.pools.At(pool).Share.By == 0 {
+			if free <= 0 && kept == 0 && len(ld.compiled.lingering) == 0 && ld.pools.At(pool).Share.By == 0 {
 				return work
 			}
-			if x.retry && compareClaims(x, last) > 0 && (free > 0 || kept > 0 && b.keepsFor(pool, x.place) || b.reuses(pool, b.placeAt(x.place).Session)) {
+			if x.retry && compareClaims(x, last) > 0 && (free > 0 || kept > 0 && ld.keepsFor(pool, x.entry) || ld.reuses(pool, ld.entryAt(x.entry).Session)) {
 				at = i
 				break
 			}
@@ -75,12 +75,12 @@ func (b *Ledger) serveWaitlistV4(index uint64, pool uint32, work int) int {
 			return work
 		}
 		if work <= 0 {
-			b.markForService(pool)
+			ld.markForService(pool)
 			return work
 		}
 		last = l.claims[at]
-		work -= len(b.placeAt(last.place).Items)
-		if !b.servePlace(index, last.place) {
+		work -= len(ld.entryAt(last.entry).Items)
+		if !ld.serveEntry(index, last.entry) {
 			tries++
 		}
 	}
@@ -89,46 +89,46 @@ func (b *Ledger) serveWaitlistV4(index uint64, pool uint32, work int) int {
 
 // claimsAheadV4 returns how many seats of a pool are needed by the requests that are ahead of a checkout in the queue.
 // A new checkout counts as if it joined the queue at the position that its priority gives it.
-func (b *Ledger) claimsAheadV4(pool uint32, req *request) (seats, places int) {
-	b.updateClaims()
-	l := b.queue.waitlists[pool]
+func (ld *Ledger) claimsAheadV4(pool uint32, req *request) (seats, entries int) {
+	ld.updateClaims()
+	l := ld.queue.waitlists[pool]
 	if l == nil {
 		return 0, 0
 	}
-	place := uint32(0)
-	if session := b.findSession(req.Session.ID); session != 0 {
-		place = b.placeFor(session, req)
+	entry := uint32(0)
+	if session := ld.findSession(req.Session.ID); session != 0 {
+		entry = ld.entryFor(session, req)
 	}
-	own := claim{ticket: b.Places + 1}
-	if place != 0 {
-		p := b.placeAt(place)
+	own := claim{ticket: ld.Places + 1}
+	if entry != 0 {
+		p := ld.entryAt(entry)
 		own.priority, own.ticket = p.Priority, p.Ticket
 	} else {
-		own.priority = b.priority(req.Tenant, req.who)
+		own.priority = ld.priority(req.Tenant, req.who)
 	}
 	for i := range l.claims {
 		if x := &l.claims[i]; compareClaims(*x, own) >= 0 {
 			break
 		} else if !x.aside {
 			seats += x.need
-			places++
+			entries++
 		}
 	}
-	return seats, places
+	return seats, entries
 }
 
 // decidingRefusalV4 checks the remaining items of a request after one item found too few free seats. If a later item
 // can never be granted, the caller can refuse the request without waiting for seats. The returned list then ends with
 // the item that can never be granted. If a later item is blocked by something other than a lack of seats, such as a MAX
 // limit, other requests may overtake this request.
-func (b *Ledger) decidingRefusalV4(req *request, plans []plan, first *Refusal) ([]plan, *Refusal) {
+func (ld *Ledger) decidingRefusalV4(req *request, plans []plan, first *Refusal) ([]plan, *Refusal) {
 	decides, all := first, plans
 	if !queueHelps(first) {
 		return plans, first
 	}
 	for _, it := range req.Items[len(plans):] {
-		p := b.planItemV4(req, it, all)
-		b.forbidTogetherV4(req.who, all, &p)
+		p := ld.planItemV4(req, it, all)
+		ld.forbidTogetherV4(req.who, all, &p)
 		all = append(all, p)
 		r := p.refusal
 		if r == nil {

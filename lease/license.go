@@ -41,24 +41,24 @@ func (e Entitlement) Check() *Refusal {
 	return checkName("serial", e.Serial, false)
 }
 
-func (b *Ledger) installLicense(c InstallLicense) Reply {
+func (ld *Ledger) installLicense(c InstallLicense) Reply {
 	x := c.Licence
-	if r := b.checkLicense(&x); r != nil {
+	if r := ld.checkLicense(&x); r != nil {
 		return Reply{Refusal: r}
 	}
-	if r := b.refuseWithdrawn(&x); r != nil {
+	if r := ld.refuseWithdrawn(&x); r != nil {
 		return Reply{Refusal: r}
 	}
-	cutoffs, refusal := b.cutoffsAfter(&x)
+	cutoffs, refusal := ld.cutoffsAfter(&x)
 	if refusal != nil {
 		return Reply{Refusal: refusal}
 	}
-	at, found := b.findLicense(&x)
-	if found && !b.legacy() && x.SameDocument(b.licenses[at]) {
-		if r := x.keepSignaturesOf(b.licenses[at]); r != nil {
+	at, found := ld.findLicense(&x)
+	if found && !ld.legacy() && x.SameDocument(ld.licenses[at]) {
+		if r := x.keepSignaturesOf(ld.licenses[at]); r != nil {
 			return Reply{Refusal: r}
 		}
-		c.Replace = c.Replace || x.Provenance() != b.licenses[at].Provenance() // another signature replaces nothing
+		c.Replace = c.Replace || x.Provenance() != ld.licenses[at].Provenance() // another signature replaces nothing
 	}
 	switch {
 	case found && !c.Replace && x.Revoked:
@@ -66,44 +66,44 @@ func (b *Ledger) installLicense(c InstallLicense) Reply {
 	case found && !c.Replace:
 		return Reply{Refusal: refuse(Invalid, "license %s is already installed; nothing changed (to update it, use --replace, or replace in the API)", x.ID)}
 	case x.Revoked:
-		if b.cutoffs = cutoffs; found {
-			b.uninstall(at)
+		if ld.cutoffs = cutoffs; found {
+			ld.uninstall(at)
 		}
 		return Reply{}
 	}
-	if !found && len(b.licenses) >= MaxLicenses {
+	if !found && len(ld.licenses) >= MaxLicenses {
 		return Reply{Refusal: refuse(Overloaded, "the cluster has reached its limit of %d licenses; remove licenses that are no longer needed", MaxLicenses)}
 	}
-	if r := b.checkSerials(&x); r != nil {
+	if r := ld.checkSerials(&x); r != nil {
 		return Reply{Refusal: r}
 	}
-	if !b.legacy() {
-		x.Partition = b.partitionFor(&x)
-		if r := b.checkLicenseSize(&x); r != nil {
+	if !ld.legacy() {
+		x.Partition = ld.partitionFor(&x)
+		if r := ld.checkLicenseSize(&x); r != nil {
 			return Reply{Refusal: r}
 		}
 	}
-	list := slices.Clone(b.licenses)
+	list := slices.Clone(ld.licenses)
 	if found {
-		b.removeSerials(list[at])
+		ld.removeSerials(list[at])
 		list[at] = &x
 	} else {
 		list = slices.Insert(list, at, &x)
 	}
-	b.licenses, b.cutoffs = list, cutoffs
-	b.addSerials(&x)
+	ld.licenses, ld.cutoffs = list, cutoffs
+	ld.addSerials(&x)
 	var added []uint32
 	x.eachLine(func(e *Entitlement, _ string) {
-		if k := x.poolKey(e); b.ensurePool(k) {
-			added = append(added, b.findPool(k))
+		if k := x.poolKey(e); ld.ensurePool(k) {
+			added = append(added, ld.findPool(k))
 		}
 	})
-	b.fenceNewPools(added)
-	b.licensesChanged(x.Tenant)
+	ld.fenceNewPools(added)
+	ld.licensesChanged(x.Tenant)
 	return Reply{}
 }
 
-func (b *Ledger) checkLicense(x *License) *Refusal {
+func (ld *Ledger) checkLicense(x *License) *Refusal {
 	for _, n := range []struct{ what, s string }{{"license ID", x.ID}, {"vendor", x.Vendor}, {"tenant", x.Tenant}} {
 		if r := checkName(n.what, n.s, false); r != nil {
 			return r
@@ -127,32 +127,32 @@ func (b *Ledger) checkLicense(x *License) *Refusal {
 // tenants.
 type vendorSerial struct{ vendor, serial string }
 
-func (b *Ledger) indexSerials() {
-	b.serials = map[vendorSerial]*License{}
-	for _, x := range b.licenses {
-		b.addSerials(x)
+func (ld *Ledger) indexSerials() {
+	ld.serials = map[vendorSerial]*License{}
+	for _, x := range ld.licenses {
+		ld.addSerials(x)
 	}
 }
 
-func (b *Ledger) addSerials(x *License) {
+func (ld *Ledger) addSerials(x *License) {
 	for i := range x.Entitlements {
-		b.serials[vendorSerial{x.Vendor, x.Entitlements[i].Serial}] = x
+		ld.serials[vendorSerial{x.Vendor, x.Entitlements[i].Serial}] = x
 	}
 }
 
-func (b *Ledger) removeSerials(x *License) {
+func (ld *Ledger) removeSerials(x *License) {
 	for i := range x.Entitlements {
-		delete(b.serials, vendorSerial{x.Vendor, x.Entitlements[i].Serial})
+		delete(ld.serials, vendorSerial{x.Vendor, x.Entitlements[i].Serial})
 	}
 }
 
 // checkSerials refuses a license that repeats a serial, either within the same file or from another license of
 // the same vendor.
-func (b *Ledger) checkSerials(x *License) *Refusal {
+func (ld *Ledger) checkSerials(x *License) *Refusal {
 	seen := map[string]bool{}
 	for i := range x.Entitlements {
 		e, where := &x.Entitlements[i], ""
-		if other := b.serials[vendorSerial{x.Vendor, e.Serial}]; other != nil && compareLicenses(other, x) != 0 {
+		if other := ld.serials[vendorSerial{x.Vendor, e.Serial}]; other != nil && compareLicenses(other, x) != 0 {
 			where = "license " + other.ID
 		} else if seen[e.Serial] {
 			where = "the same file"
@@ -165,10 +165,10 @@ func (b *Ledger) checkSerials(x *License) *Refusal {
 	return nil
 }
 
-func (b *Ledger) removeLicense(c RemoveLicense) Reply {
+func (ld *Ledger) removeLicense(c RemoveLicense) Reply {
 	var match *License
 	n := 0
-	for _, x := range b.licensesOf(c.Tenant) {
+	for _, x := range ld.licensesOf(c.Tenant) {
 		if x.ID == c.ID && (c.Vendor == "" || x.Vendor == c.Vendor) {
 			match, n = x, n+1
 		}
@@ -181,16 +181,16 @@ func (b *Ledger) removeLicense(c RemoveLicense) Reply {
 	case n > 1:
 		return Reply{Refusal: refuse(Invalid, "%d vendors have a license with the ID %s, so nothing was removed; specify the vendor (--vendor, or vendor in the API)", n, c.ID)}
 	}
-	at, _ := b.findLicense(match)
-	b.uninstall(at)
+	at, _ := ld.findLicense(match)
+	ld.uninstall(at)
 	return Reply{}
 }
 
-func (b *Ledger) uninstall(at int) {
-	x := b.licenses[at]
-	b.removeSerials(x)
-	b.licenses = slices.Delete(slices.Clone(b.licenses), at, at+1)
-	b.licensesChanged(x.Tenant)
+func (ld *Ledger) uninstall(at int) {
+	x := ld.licenses[at]
+	ld.removeSerials(x)
+	ld.licenses = slices.Delete(slices.Clone(ld.licenses), at, at+1)
+	ld.licensesChanged(x.Tenant)
 }
 
 // findLicense finds the installed license that has the same tenant, vendor and ID as the given one.

@@ -146,10 +146,10 @@ func (f *View) Revocations(tenant string) (list []License) {
 
 // Cutoff adds a cutoff. Cutoffs must be added in sorted order.
 func (l *Loader) Cutoff(c Cutoff) {
-	if last := len(l.b.cutoffs) - 1; c.Kind > FinalSupersession || last >= 0 && compareCutoffs(l.b.cutoffs[last], &c) >= 0 {
+	if last := len(l.ledger.cutoffs) - 1; c.Kind > FinalSupersession || last >= 0 && compareCutoffs(l.ledger.cutoffs[last], &c) >= 0 {
 		l.fail("the cutoff of %q is invalid or out of order", c.Name)
 	}
-	l.b.cutoffs = append(l.b.cutoffs, &c)
+	l.ledger.cutoffs = append(l.ledger.cutoffs, &c)
 }
 
 // InstallWarnings lists the effects of installing a license that its vendor probably does not intend.

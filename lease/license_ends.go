@@ -60,11 +60,11 @@ func (t *termSeats) newerThan(old *termSeats) bool {
 // countEnds computes the dates on which a tenant's seats expire without a renewal. All license expiry warnings are
 // based on these dates. The lines argument holds the dates and seat count of each license line, in the order of the
 // licenses.
-func (b *Ledger) countEnds(lines []termSeats) {
+func (ld *Ledger) countEnds(lines []termSeats) {
 	byFeature, known := map[[2]string][]*termSeats{}, map[term]*termSeats{}
 	for i := range lines {
 		line := &lines[i]
-		if st := &b.state[line.pool]; st.allLines == 1 && len(b.poolsByFeature[line.key.feature()]) == 1 { // no other line can renew it
+		if st := &ld.poolStates[line.pool]; st.allLines == 1 && len(ld.poolsByFeature[line.key.feature()]) == 1 { // no other line can renew it
 			if line.end != 0 && line.standing != Superseded {
 				st.addEnd(line, line.seats)
 			}
@@ -96,7 +96,7 @@ func (b *Ledger) countEnds(lines []termSeats) {
 			// Match renewals even to lines that have already expired. Otherwise the renewal of an expired line would be
 			// mistaken for the renewal of another line.
 			if seats := takeRenewals(old, terms); seats > 0 && !replacedByUncounted(old, uncounted) && shouldReport(old, begun) {
-				b.state[old.pool].addEnd(old, seats)
+				ld.poolStates[old.pool].addEnd(old, seats)
 			}
 		}
 	}

@@ -135,12 +135,12 @@ func standing(x *License, e *Entitlement, before map[vendorFeature]Date, now Dat
 
 // Standings returns the current status of each entitlement of an installed license. The license is looked up by tenant,
 // vendor and ID. It returns nil if no such license is installed.
-func (b *Ledger) Standings(l *License) []Standing {
-	at, found := b.findLicense(l)
+func (ld *Ledger) Standings(l *License) []Standing {
+	at, found := ld.findLicense(l)
 	if !found {
 		return nil
 	}
-	return b.licenses[at].standings(b.catalogs[l.Tenant].superseded, b.Header.Calendar)
+	return ld.licenses[at].standings(ld.catalogs[l.Tenant].superseded, ld.Header.Calendar)
 }
 
 func (x *License) standings(before map[vendorFeature]Date, now Date) []Standing {

@@ -41,34 +41,34 @@ func (k *PoolKey) compareWithoutSuite(o *PoolKey) int {
 }
 
 // findPool returns the slot of the pool with the given key, or 0 if there is none.
-func (b *Ledger) findPool(k PoolKey) uint32 {
+func (ld *Ledger) findPool(k PoolKey) uint32 {
 	const short = 8 // up to this length, a linear scan is faster than a binary search
-	list := b.poolsByFeature[k.feature()]
-	if len(list) > short && b.corrects(suitePoolsSortLast) {
-		at, _ := b.searchPools(list, &k)
+	list := ld.poolsByFeature[k.feature()]
+	if len(list) > short && ld.corrects(suitePoolsSortLast) {
+		at, _ := ld.searchPools(list, &k)
 		list = list[at:min(at+1, len(list))]
 	}
 	for _, i := range list {
-		if b.pools.At(i).PoolKey == k {
+		if ld.pools.At(i).PoolKey == k {
 			return i
 		}
 	}
 	return 0
 }
 
-func (b *Ledger) searchPools(list []uint32, k *PoolKey) (at int, found bool) {
-	return slices.BinarySearchFunc(list, 0, func(i uint32, _ int) int { return b.pools.At(i).compare(k) })
+func (ld *Ledger) searchPools(list []uint32, k *PoolKey) (at int, found bool) {
+	return slices.BinarySearchFunc(list, 0, func(i uint32, _ int) int { return ld.pools.At(i).compare(k) })
 }
 
 // ensurePool creates the pool with the given key if it does not exist, and reports whether it did so.
-func (b *Ledger) ensurePool(k PoolKey) (added bool) {
-	if b.findPool(k) != 0 {
+func (ld *Ledger) ensurePool(k PoolKey) (added bool) {
+	if ld.findPool(k) != 0 {
 		return false
 	}
-	i := b.poolSlots.Take()
-	p := b.pools.Edit(b.gen, i)
+	i := ld.poolSlots.Take()
+	p := ld.pools.Edit(ld.gen, i)
 	*p = PoolRecord{PoolKey: k}
-	b.indexPool(i, p)
+	ld.indexPool(i, p)
 	return true
 }
 

@@ -102,40 +102,40 @@ type BorrowedSeats struct {
 
 // Backings returns the licenses that provide a lease's seats. If the lease costs license tokens or suite seats, a
 // second element describes their licenses. The result is nil if the lease has ended.
-func (b *Ledger) Backings(ref Ref) []Backing {
-	slot := b.findLease(ref.ID)
-	if slot == 0 || b.leases.At(slot).Token != ref.Token {
+func (ld *Ledger) Backings(ref Ref) []Backing {
+	slot := ld.findLease(ref.ID)
+	if slot == 0 || ld.leases.At(slot).Token != ref.Token {
 		return nil
 	}
-	l := b.leases.At(slot)
-	list := []Backing{b.backing(b.poolAt(slot), b.seats(l.Group)[:l.Count], b.pinAt(slot))}
-	if draw := b.drawOf[l.Group]; draw != 0 {
-		d := b.draws.At(draw)
-		list = append(list, b.backing(d.Pool, d.Seats, b.pinAt(slot)))
+	l := ld.leases.At(slot)
+	list := []Backing{ld.backing(ld.poolAt(slot), ld.seats(l.Charge)[:l.Count], ld.pinAt(slot))}
+	if draw := ld.drawOf[l.Charge]; draw != 0 {
+		d := ld.draws.At(draw)
+		list = append(list, ld.backing(d.Pool, d.Seats, ld.pinAt(slot)))
 	}
 	return list
 }
 
-func (b *Ledger) backing(pool uint32, seats []uint32, pin *Pin) Backing {
-	p, st, highest := b.pools.At(pool), &b.state[pool], int(slices.Max(seats))
-	x := Backing{Feature: p.Feature, Version: p.Version, Sources: st.sources, Borrowed: b.borrowedDuring(pool, pin),
+func (ld *Ledger) backing(pool uint32, seats []uint32, pin *Pin) Backing {
+	p, st, highest := ld.pools.At(pool), &ld.poolStates[pool], int(slices.Max(seats))
+	x := Backing{Feature: p.Feature, Version: p.Version, Sources: st.sources, Borrowed: ld.borrowedDuring(pool, pin),
 		Highest: highest, LeftOver: highest > st.total+max(st.overdraft, st.paidOverdraft), InUse: int(p.Charged)}
-	if x.LeftOver || b.lapsed(pool) {
-		for _, i := range b.renewalsOf(pool) {
-			x.Renewals = append(x.Renewals, Backing{Feature: p.Feature, Version: b.pools.At(i).Version, Sources: b.state[i].sources})
+	if x.LeftOver || ld.lapsed(pool) {
+		for _, i := range ld.renewalsOf(pool) {
+			x.Renewals = append(x.Renewals, Backing{Feature: p.Feature, Version: ld.pools.At(i).Version, Sources: ld.poolStates[i].sources})
 		}
 	}
 	return x
 }
 
-func (b *Ledger) borrowedDuring(pool uint32, pin *Pin) []BorrowedSeats {
+func (ld *Ledger) borrowedDuring(pool uint32, pin *Pin) []BorrowedSeats {
 	if pin == nil || pin.Kind != PinBorrowed {
 		return nil
 	}
-	list := []BorrowedSeats{{b.Calendar(), b.borrowedAt(pool, b.Calendar())}}
-	for _, line := range b.state[pool].expiring {
+	list := []BorrowedSeats{{ld.Calendar(), ld.borrowedAt(pool, ld.Calendar())}}
+	for _, line := range ld.poolStates[pool].expiring {
 		if line.end > list[len(list)-1].At && line.end < pin.Until {
-			list = append(list, BorrowedSeats{line.end, b.borrowedAt(pool, line.end)})
+			list = append(list, BorrowedSeats{line.end, ld.borrowedAt(pool, line.end)})
 		}
 	}
 	return list
@@ -165,16 +165,16 @@ type SetClusterKey struct{ Seed ClusterSeed }
 
 func (SetClusterKey) isCommand() {}
 
-func (b *Ledger) offerClusterKey(seed ClusterSeed) {
-	if b.clusterSeed == (ClusterSeed{}) {
-		b.clusterSeed = seed
+func (ld *Ledger) offerClusterKey(seed ClusterSeed) {
+	if ld.clusterSeed == (ClusterSeed{}) {
+		ld.clusterSeed = seed
 	}
 }
 
 // ClusterSeed returns the cluster's private key, which must be used only for signing. ok is false if the
 // cluster has no key yet.
-func (b *Ledger) ClusterSeed() (seed ClusterSeed, ok bool) {
-	return b.clusterSeed, b.clusterSeed != ClusterSeed{}
+func (ld *Ledger) ClusterSeed() (seed ClusterSeed, ok bool) {
+	return ld.clusterSeed, ld.clusterSeed != ClusterSeed{}
 }
 
 // ClusterSeed returns the cluster's private key. ok is false if the cluster has no key yet.
@@ -184,12 +184,12 @@ func (f *View) ClusterSeed() (seed ClusterSeed, ok bool) {
 
 // ClusterSeed sets the cluster key.
 func (l *Loader) ClusterSeed(seed ClusterSeed) {
-	if _, twice := l.b.ClusterSeed(); twice || seed == (ClusterSeed{}) {
+	if _, twice := l.ledger.ClusterSeed(); twice || seed == (ClusterSeed{}) {
 		l.fail("the cluster key is empty or duplicated")
 	}
-	l.b.clusterSeed = seed
+	l.ledger.clusterSeed = seed
 }
 
 // Generation returns a number that increases with each restore or recovery. The number is derived from the minimum
 // fencing token, which every restore or recovery raises.
-func (b *Ledger) Generation() uint64 { return uint64(b.Floor) / generation }
+func (ld *Ledger) Generation() uint64 { return uint64(ld.Floor) / generation }

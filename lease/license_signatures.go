@@ -98,16 +98,16 @@ func (p Provenance) extends(other Provenance) bool {
 // partitionFor returns the partition of a license that is being installed. A license does not join a pool whose licenses
 // all have another provenance. If its provenance stays the same or only gains a key, it never gets a new partition, and it
 // joins an existing one only while none of its seats is in use.
-func (b *Ledger) partitionFor(x *License) uint32 {
+func (ld *Ledger) partitionFor(x *License) uint32 {
 	own, extended := uint32(0), false
-	if at, found := b.findLicense(x); found {
-		old, inUse := b.licenses[at], false
-		old.eachLine(func(e *Entitlement, _ string) { inUse = inUse || b.pools.At(b.findPool(old.poolKey(e))).Charged > 0 })
+	if at, found := ld.findLicense(x); found {
+		old, inUse := ld.licenses[at], false
+		old.eachLine(func(e *Entitlement, _ string) { inUse = inUse || ld.pools.At(ld.findPool(old.poolKey(e))).Charged > 0 })
 		if own, extended = old.Partition, x.Provenance().extends(old.Provenance()); extended && inUse {
 			return own
 		}
 	}
-	joinable, best := b.joinablePartitions(x), -1
+	joinable, best := ld.joinablePartitions(x), -1
 	for partition, ok := range joinable {
 		if ok {
 			best = max(best, int(partition))
@@ -124,7 +124,7 @@ func (b *Ledger) partitionFor(x *License) uint32 {
 
 // joinablePartitions returns the partitions in which a license would share pools with other licenses. The value is true if
 // each of those pools has a license of the same provenance.
-func (b *Ledger) joinablePartitions(x *License) map[uint32]bool {
+func (ld *Ledger) joinablePartitions(x *License) map[uint32]bool {
 	unpartitioned := func(x *License, e *Entitlement) PoolKey {
 		k := x.poolKey(e)
 		k.Partition = 0
@@ -132,7 +132,7 @@ func (b *Ledger) joinablePartitions(x *License) map[uint32]bool {
 	}
 	mine, alike, provenance := map[PoolKey]bool{}, map[PoolKey]bool{}, x.Provenance()
 	x.eachLine(func(e *Entitlement, _ string) { mine[unpartitioned(x, e)] = true })
-	for _, other := range b.licensesOf(x.Tenant) {
+	for _, other := range ld.licensesOf(x.Tenant) {
 		if other.Vendor != x.Vendor || other.ID == x.ID {
 			continue
 		}

@@ -10,66 +10,66 @@ import (
 
 // recount recomputes the seat totals of all tenants. It is needed only when loading a snapshot or restoring a
 // backup.
-func (b *Ledger) recount() {
-	for _, tenant := range b.tenantsMatching("") {
-		b.recountTenant(tenant)
+func (ld *Ledger) recount() {
+	for _, tenant := range ld.tenantsMatching("") {
+		ld.recountTenant(tenant)
 	}
-	b.findNextDate()
-	b.rebuildWaitlists()
+	ld.findNextDate()
+	ld.rebuildWaitlists()
 }
 
 // licensesChanged updates a tenant's derived data after one of its licenses was installed or removed.
-func (b *Ledger) licensesChanged(tenant string) {
-	c := b.catalogs[tenant]
+func (ld *Ledger) licensesChanged(tenant string) {
+	c := ld.catalogs[tenant]
 	before := c.nextDate
-	b.recountTenant(tenant)
-	if before != 0 && before == b.nextDate && before != c.nextDate { // another tenant may now have the earliest start or expiry date
-		b.findNextDate()
+	ld.recountTenant(tenant)
+	if before != 0 && before == ld.nextDate && before != c.nextDate { // another tenant may now have the earliest start or expiry date
+		ld.findNextDate()
 	}
-	b.nextDate = earlierDate(b.nextDate, c.nextDate)
-	b.adjustToTotals(tenant)
-	if b.legacy() {
+	ld.nextDate = earlierDate(ld.nextDate, c.nextDate)
+	ld.adjustToTotals(tenant)
+	if ld.legacy() {
 		tenant = "" // before log version 5, the unused pools of all tenants are removed
 	}
-	for _, name := range b.tenantsMatching(tenant) {
-		b.dropUnusedPools(name)
+	for _, name := range ld.tenantsMatching(tenant) {
+		ld.dropUnusedPools(name)
 	}
 }
 
 // recountDueTenants recomputes the seat totals of each tenant whose license has just started or expired.
-func (b *Ledger) recountDueTenants() {
+func (ld *Ledger) recountDueTenants() {
 	var due []string
-	for tenant, c := range b.catalogs {
-		if c.nextDate != 0 && c.nextDate <= b.Header.Calendar {
+	for tenant, c := range ld.catalogs {
+		if c.nextDate != 0 && c.nextDate <= ld.Header.Calendar {
 			due = append(due, tenant)
 		}
 	}
 	slices.Sort(due)
 	for _, tenant := range due {
-		b.recountTenant(tenant)
+		ld.recountTenant(tenant)
 	}
-	b.findNextDate()
-	b.adjustToTotals(due...)
-	b.settleReservations()
+	ld.findNextDate()
+	ld.adjustToTotals(due...)
+	ld.settleReservations()
 }
 
-func (b *Ledger) findNextDate() {
-	b.nextDate = 0
-	for _, c := range b.catalogs {
-		b.nextDate = earlierDate(b.nextDate, c.nextDate)
+func (ld *Ledger) findNextDate() {
+	ld.nextDate = 0
+	for _, c := range ld.catalogs {
+		ld.nextDate = earlierDate(ld.nextDate, c.nextDate)
 	}
 }
 
 // adjustToTotals updates the waiting requests and bookings of tenants whose seat totals have changed.
-func (b *Ledger) adjustToTotals(tenants ...string) {
-	if b.legacy() {
-		b.rebuildWaitlists()
-		b.rebook()
+func (ld *Ledger) adjustToTotals(tenants ...string) {
+	if ld.legacy() {
+		ld.rebuildWaitlists()
+		ld.rebook()
 		return
 	}
 	for _, tenant := range tenants {
-		b.rebuildWaitlistsOf(tenant)
-		b.rebookTenant(tenant)
+		ld.rebuildWaitlistsOf(tenant)
+		ld.rebookTenant(tenant)
 	}
 }
 
@@ -82,29 +82,29 @@ func earlierDate(x, y Date) Date {
 }
 
 // recountTenant recomputes a tenant's seat totals and the parts of its compiled policy that depend on them.
-func (b *Ledger) recountTenant(tenant string) {
-	b.noteRecounted(tenant)
-	b.countTotals(tenant)
-	if t := b.compiled.tenants[tenant]; t != nil && b.rulesDependOnLines(t) {
-		b.compilePolicy(t.policy)
+func (ld *Ledger) recountTenant(tenant string) {
+	ld.noteRecounted(tenant)
+	ld.countTotals(tenant)
+	if t := ld.compiled.tenants[tenant]; t != nil && ld.rulesDependOnLines(t) {
+		ld.compilePolicy(t.policy)
 	} else {
-		b.compilePools(tenant)
+		ld.compilePools(tenant)
 	}
-	b.groupSiblings(tenant)
+	ld.groupSiblings(tenant)
 }
 
 // countTotals computes how many seats each of a tenant's pools has now, and the date of the next change. If a pool has
 // more seats in use than its new total, the existing leases stay valid, and the pool grants no seats until enough have
 // been released.
-func (b *Ledger) countTotals(tenant string) {
-	c, licenses, now := b.catalogs[tenant], b.licensesOf(tenant), b.Header.Calendar
+func (ld *Ledger) countTotals(tenant string) {
+	c, licenses, now := ld.catalogs[tenant], ld.licensesOf(tenant), ld.Header.Calendar
 	origins := make([]Origin, len(c.pools))
 	for n, i := range c.pools {
-		origins[n].Variant = b.pools.At(i).Variant
-		b.state[i] = poolState{seats: b.state[i].seats, origin: &origins[n]}
+		origins[n].Variant = ld.pools.At(i).Variant
+		ld.poolStates[i] = poolState{seats: ld.poolStates[i].seats, origin: &origins[n]}
 	}
-	c.nextDate, c.packages, c.superseded = 0, map[string]*Entitlement{}, b.superseded(tenant, licenses)
-	for _, x := range b.cutoffsOf(tenant) {
+	c.nextDate, c.packages, c.superseded = 0, map[string]*Entitlement{}, ld.superseded(tenant, licenses)
+	for _, x := range ld.cutoffsOf(tenant) {
 		if x.Start > now {
 			c.nextDate = earlierDate(c.nextDate, x.Start)
 		}
@@ -126,13 +126,13 @@ func (b *Ledger) countTotals(tenant string) {
 			stands := standing(x, e, c.superseded, now) // the components of a package have the same status
 			end, t := endOfLine(x, e, superseding), termOf(x, e, stands, superseding)
 			e.eachLine(func(line *Entitlement, pkg string) {
-				t.pool = b.findPool(x.poolKey(line))
+				t.pool = ld.findPool(x.poolKey(line))
 				seats := min(line.Count, MaxSeats)
 				if line.Uncounted {
 					seats = MaxSeats
 				}
-				terms = append(terms, termSeats{t, &b.pools.At(t.pool).PoolKey, seats, seats})
-				st := &b.state[t.pool]
+				terms = append(terms, termSeats{t, &ld.pools.At(t.pool).PoolKey, seats, seats})
+				st := &ld.poolStates[t.pool]
 				st.license, st.allLines = cmp.Or(st.license, x.ID), st.allLines+1
 				if !slices.Contains(st.provenances, provenance) {
 					st.provenances = append(st.provenances, provenance)
@@ -147,12 +147,12 @@ func (b *Ledger) countTotals(tenant string) {
 		}
 	}
 	for _, i := range c.pools {
-		b.state[i].sortTerms()
-		b.boundByPayers(i)
+		ld.poolStates[i].sortTerms()
+		ld.boundByPayers(i)
 	}
-	b.countEnds(terms)
+	ld.countEnds(terms)
 	for _, i := range c.pools {
-		b.countExternalTotal(i)
+		ld.countExternalTotal(i)
 	}
 }
 
@@ -192,14 +192,14 @@ func (st *poolState) add(e *Entitlement, pkg string, s Standing) {
 
 // boundByPayers limits a pool's total to the number of seats that its license tokens or suite seats can pay
 // for.
-func (b *Ledger) boundByPayers(pool uint32) {
-	p, st := b.pools.At(pool), &b.state[pool]
+func (ld *Ledger) boundByPayers(pool uint32) {
+	p, st := ld.pools.At(pool), &ld.poolStates[pool]
 	if p.Draw.Of == "" || !st.valid {
 		return
 	}
 	sum, most := 0, 0
-	for _, t := range b.payers(p) {
-		seats := b.state[t].total * p.Draw.Per / p.Draw.Cost
+	for _, t := range ld.payers(p) {
+		seats := ld.poolStates[t].total * p.Draw.Per / p.Draw.Cost
 		sum, most = min(sum+seats, MaxSeats), max(most, seats)
 	}
 	st.total, st.most = min(st.total, sum), min(most, MaxCount*p.Draw.Per/p.Draw.Cost)
@@ -207,20 +207,20 @@ func (b *Ledger) boundByPayers(pool uint32) {
 
 // countPaidOverdraft computes the overdraft of a feature that costs license tokens or suite seats. The result takes the
 // overdraft of those tokens or suite seats into account.
-func (b *Ledger) countPaidOverdraft(pool uint32, p *PoolRecord) {
-	st := &b.state[pool]
+func (ld *Ledger) countPaidOverdraft(pool uint32, p *PoolRecord) {
+	st := &ld.poolStates[pool]
 	sum, most := 0, 0
-	for _, payer := range b.payers(p) {
-		seats := b.seatsOf(payer) * p.Draw.Per / p.Draw.Cost
+	for _, payer := range ld.payers(p) {
+		seats := ld.seatsOf(payer) * p.Draw.Per / p.Draw.Cost
 		sum, most = sum+seats, max(most, seats)
 	}
-	st.paidOverdraft = min(st.signed+b.policyOverdraft(pool), sum, MaxSeatNumber) - st.total
+	st.paidOverdraft = min(st.signed+ld.policyOverdraft(pool), sum, MaxSeatNumber) - st.total
 	st.mostOverdrawn = min(most, MaxCount*p.Draw.Per/p.Draw.Cost)
 }
 
 // componentsOf lists the components of a package for a message. It returns "" for any other name.
-func (b *Ledger) componentsOf(tenant, name string) string {
-	c := b.catalogs[tenant]
+func (ld *Ledger) componentsOf(tenant, name string) string {
+	c := ld.catalogs[tenant]
 	if c == nil || c.packages[name] == nil {
 		return ""
 	}
@@ -234,15 +234,15 @@ func (b *Ledger) componentsOf(tenant, name string) string {
 // dropUnusedPools removes the pools of a tenant that have no entitlement, no seat in use and no booking. Removing a
 // pool discards the last fencing token of each seat. dropUnusedPools therefore raises the minimum fencing token
 // (Header.Floor), so that new tokens are still higher than the discarded ones.
-func (b *Ledger) dropUnusedPools(tenant string) {
+func (ld *Ledger) dropUnusedPools(tenant string) {
 	drop := map[uint32]bool{}
-	for _, i := range b.poolsOf(tenant) {
-		if b.state[i].license == "" && !b.state[i].valid && b.pools.At(i).Charged == 0 {
+	for _, i := range ld.poolsOf(tenant) {
+		if ld.poolStates[i].license == "" && !ld.poolStates[i].valid && ld.pools.At(i).Charged == 0 {
 			drop[i] = true
 		}
 	}
-	for slot := range b.booking.ofTenant[tenant] {
-		for _, l := range b.bookingAt(slot).Lines {
+	for slot := range ld.booking.ofTenant[tenant] {
+		for _, l := range ld.bookingAt(slot).Lines {
 			delete(drop, l.Pool)
 			delete(drop, l.Payer)
 		}
@@ -252,14 +252,14 @@ func (b *Ledger) dropUnusedPools(tenant string) {
 	}
 	features, payers := map[featureKey]bool{}, map[featureKey]bool{}
 	for _, i := range slices.Sorted(maps.Keys(drop)) {
-		p := b.pools.Edit(b.gen, i)
+		p := ld.pools.Edit(ld.gen, i)
 		features[p.feature()], payers[featureKey{tenant, p.Draw.Of}] = true, true
-		b.countPool(tenant, -1)
-		*p, b.state[i] = PoolRecord{}, poolState{}
-		if b.rulesOf(i) != nil {
-			b.compiled.pools[i] = nil
+		ld.countPool(tenant, -1)
+		*p, ld.poolStates[i] = PoolRecord{}, poolState{}
+		if ld.rulesOf(i) != nil {
+			ld.compiled.pools[i] = nil
 		}
-		b.poolSlots.Put(i)
+		ld.poolSlots.Put(i)
 	}
 	dropped := func(i uint32) bool { return drop[i] }
 	prune := func(index map[featureKey][]uint32, keys map[featureKey]bool) {
@@ -269,15 +269,15 @@ func (b *Ledger) dropUnusedPools(tenant string) {
 			}
 		}
 	}
-	prune(b.poolsByFeature, features)
-	prune(b.drawers, payers)
-	c := b.catalogs[tenant]
+	prune(ld.poolsByFeature, features)
+	prune(ld.paidFrom, payers)
+	c := ld.catalogs[tenant]
 	if c.pools = slices.DeleteFunc(c.pools, dropped); len(c.pools) == 0 {
-		delete(b.catalogs, tenant)
+		delete(ld.catalogs, tenant)
 	}
-	b.Floor = max(b.Floor, b.High)
-	b.compilePools(tenant)
-	b.groupSiblings(tenant)
+	ld.Floor = max(ld.Floor, ld.High)
+	ld.compilePools(tenant)
+	ld.groupSiblings(tenant)
 }
 
 // graceAlarm returns the alarm text for seats whose license has expired but is still in its grace days.

@@ -62,14 +62,14 @@ func (c SetNote) Check() *Refusal {
 
 // setNote stores or removes a note, and also deletes all expired notes. Readers skip expired notes that have not been
 // deleted yet.
-func (b *Ledger) setNote(c SetNote) Reply {
+func (ld *Ledger) setNote(c SetNote) Reply {
 	if refusal := c.Check(); refusal != nil {
 		return Reply{Refusal: refusal}
 	}
 	var kept []*NoteRecord
 	ofTenant := 0
-	for _, n := range b.notes {
-		if n.Until > b.Now() && compareNotes(n, c.Note) != 0 {
+	for _, n := range ld.notes {
+		if n.Until > ld.Now() && compareNotes(n, c.Note) != 0 {
 			if kept = append(kept, n); n.Tenant == c.Tenant {
 				ofTenant++
 			}
@@ -80,22 +80,22 @@ func (b *Ledger) setNote(c SetNote) Reply {
 			return Reply{Refusal: refuse(Invalid, "the limit of %d notes per tenant or %d per cluster has been reached; remove a note first", MaxNotes, MaxAllNotes)}
 		}
 		at, _ := slices.BinarySearchFunc(kept, c.Note, compareNotes)
-		kept = slices.Insert(kept, at, &NoteRecord{c.Note, b.Now().Add(c.Keep)})
+		kept = slices.Insert(kept, at, &NoteRecord{c.Note, ld.Now().Add(c.Keep)})
 	}
-	if b.notes = kept; b.corrects(ExternalPoolsVersion) {
-		b.followLegacyNote(c)
+	if ld.notes = kept; ld.corrects(ExternalPoolsVersion) {
+		ld.followLegacyNote(c)
 	}
 	return Reply{}
 }
 
 // Notes returns the notes of a tenant, sorted by key.
-func (b *Ledger) Notes(tenant string) (list []NoteRecord) {
-	from, _ := slices.BinarySearchFunc(b.notes, Note{Tenant: tenant}, compareNotes)
-	for _, n := range b.notes[from:] {
+func (ld *Ledger) Notes(tenant string) (list []NoteRecord) {
+	from, _ := slices.BinarySearchFunc(ld.notes, Note{Tenant: tenant}, compareNotes)
+	for _, n := range ld.notes[from:] {
 		if n.Tenant != tenant {
 			break
 		}
-		if n.Until > b.Now() {
+		if n.Until > ld.Now() {
 			list = append(list, *n)
 		}
 	}
@@ -103,20 +103,20 @@ func (b *Ledger) Notes(tenant string) (list []NoteRecord) {
 }
 
 // Note returns the tenant's note with the given key.
-func (b *Ledger) Note(tenant, key string) (Note, bool) {
-	at, found := slices.BinarySearchFunc(b.notes, Note{Tenant: tenant, Key: key}, compareNotes)
-	if !found || b.notes[at].Until <= b.Now() {
+func (ld *Ledger) Note(tenant, key string) (Note, bool) {
+	at, found := slices.BinarySearchFunc(ld.notes, Note{Tenant: tenant, Key: key}, compareNotes)
+	if !found || ld.notes[at].Until <= ld.Now() {
 		return Note{}, false
 	}
-	return b.notes[at].Note, true
+	return ld.notes[at].Note, true
 }
 
 // moveNotes adjusts the expiry of all notes when a restore changes the cluster time. Each note keeps the time that it
 // had left.
-func (b *Ledger) moveNotes(by Time) {
-	b.notes = slices.Clone(b.notes)
-	for i, n := range b.notes {
-		b.notes[i] = &NoteRecord{n.Note, n.Until + by}
+func (ld *Ledger) moveNotes(by Time) {
+	ld.notes = slices.Clone(ld.notes)
+	for i, n := range ld.notes {
+		ld.notes[i] = &NoteRecord{n.Note, n.Until + by}
 	}
 }
 
@@ -125,8 +125,8 @@ func (f *View) Notes() []*NoteRecord { return f.t.notes }
 
 // Note adds a note. Notes must be added in sorted order.
 func (l *Loader) Note(n NoteRecord) {
-	if last := len(l.b.notes) - 1; last >= 0 && compareNotes(l.b.notes[last], n.Note) >= 0 {
+	if last := len(l.ledger.notes) - 1; last >= 0 && compareNotes(l.ledger.notes[last], n.Note) >= 0 {
 		l.fail("note %q is out of order", n.Key)
 	}
-	l.b.notes = append(l.b.notes, &n)
+	l.ledger.notes = append(l.ledger.notes, &n)
 }

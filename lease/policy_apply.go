@@ -21,7 +21,7 @@ type ApplyPolicy struct {
 
 func (ApplyPolicy) isCommand() {}
 
-func (b *Ledger) applyPolicy(c ApplyPolicy) Reply {
+func (ld *Ledger) applyPolicy(c ApplyPolicy) Reply {
 	p := c.Policy
 	if p.Tenant == "" {
 		p.Tenant = DefaultTenant
@@ -29,48 +29,48 @@ func (b *Ledger) applyPolicy(c ApplyPolicy) Reply {
 	if r := checkName("tenant", p.Tenant, false); r != nil {
 		return Reply{Refusal: r}
 	}
-	at, found := b.findPolicy(p.Tenant)
+	at, found := ld.findPolicy(p.Tenant)
 	p.Version = 0
 	if found {
-		p.Version = b.policies[at].Version
+		p.Version = ld.policies[at].Version
 	}
 	if c.Expected != AnyVersion && c.Expected != p.Version {
 		return Reply{Refusal: refuse(StaleRequest, "the policy was not applied, because the active policy of tenant %s has version %d, not %d; review it with `seatkeeper policy show` and apply again", p.Tenant, p.Version, c.Expected)}
 	}
-	if found && reflect.DeepEqual(*b.policies[at], p) {
+	if found && reflect.DeepEqual(*ld.policies[at], p) {
 		return Reply{PolicyVersion: p.Version, PolicySame: true}
 	}
-	if r := cmp.Or(p.Check(), b.checkNamesV3(&p), b.checkGroupNamesV4(&p)); r != nil {
+	if r := cmp.Or(p.Check(), ld.checkNamesV3(&p), ld.checkGroupNamesV4(&p)); r != nil {
 		r.Message += "; nothing changed"
 		return Reply{Refusal: r}
 	}
-	if !found && len(b.policies) >= MaxPolicies {
+	if !found && len(ld.policies) >= MaxPolicies {
 		return Reply{Refusal: refuse(Overloaded, "the cluster has reached its limit of %d policies", MaxPolicies)}
 	}
-	if !b.legacy() {
+	if !ld.legacy() {
 		if _, _, hidden := SplitHiddenRules(p); hidden { // the command was prepared just before the log version was raised
 			return Reply{Refusal: refuse(StaleRequest, "the policy was not applied, because group names that begin with %s are reserved", versionGroup)}
 		}
-		if r := b.checkPolicySize(&p); r != nil {
+		if r := ld.checkPolicySize(&p); r != nil {
 			r.Message += "; nothing changed"
 			return Reply{Refusal: r}
 		}
 	}
 	p.Version++
-	list := slices.Clone(b.policies)
+	list := slices.Clone(ld.policies)
 	if found {
 		list[at] = &p
 	} else {
 		list = slices.Insert(list, at, &p)
 	}
-	b.policies = list
-	b.compilePolicy(&p)
-	b.groupSiblings(p.Tenant)
+	ld.policies = list
+	ld.compilePolicy(&p)
+	ld.groupSiblings(p.Tenant)
 	// The policy's overdraft affects which pools a request can wait for, so the waitlists must be rebuilt.
-	if b.legacy() {
-		b.rebuildWaitlists()
+	if ld.legacy() {
+		ld.rebuildWaitlists()
 	} else {
-		b.rebuildWaitlistsOf(p.Tenant)
+		ld.rebuildWaitlistsOf(p.Tenant)
 	}
 	return Reply{PolicyVersion: p.Version}
 }
@@ -85,12 +85,12 @@ func (t *tables) findPolicy(tenant string) (int, bool) {
 
 // Policy returns the active policy of a tenant, or of the default tenant if tenant is empty. If the tenant has no
 // policy, the result has version 0. The caller must not modify the slices in the result.
-func (b *Ledger) Policy(tenant string) Policy {
+func (ld *Ledger) Policy(tenant string) Policy {
 	if tenant == "" {
 		tenant = DefaultTenant
 	}
-	if at, found := b.findPolicy(tenant); found {
-		return *b.policies[at]
+	if at, found := ld.findPolicy(tenant); found {
+		return *ld.policies[at]
 	}
 	return Policy{Tenant: tenant}
 }
@@ -100,12 +100,12 @@ func (f *View) Policies() []*Policy { return f.t.policies }
 
 // Policy adds a policy. Policies must be added in the order of their tenants.
 func (l *Loader) Policy(p *Policy) {
-	if n := len(l.b.policies); n > 0 && l.b.policies[n-1].Tenant >= p.Tenant {
+	if n := len(l.ledger.policies); n > 0 && l.ledger.policies[n-1].Tenant >= p.Tenant {
 		l.fail("the policy of tenant %q is out of order", p.Tenant)
 	}
 	if r := p.Check(); r != nil || p.Version == 0 || p.Tenant == "" {
 		l.fail("the policy of tenant %q is not valid", p.Tenant)
 		return
 	}
-	l.b.policies = append(l.b.policies, p)
+	l.ledger.policies = append(l.ledger.policies, p)
 }

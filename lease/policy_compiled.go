@@ -67,10 +67,10 @@ type poolRules struct {
 	*reservations
 }
 
-func (b *Ledger) compileTenant(p *Policy) *tenantRules {
+func (ld *Ledger) compileTenant(p *Policy) *tenantRules {
 	t := &tenantRules{policy: p, named: map[string][]uint16{}, underCaps: map[string]map[capShare]int{},
-		reserved: make(map[reservedName]*reservations, len(b.poolsOf(p.Tenant)))}
-	if old := b.compiled.tenants[p.Tenant]; old != nil && old.policy == p { // only licenses have changed
+		reserved: make(map[reservedName]*reservations, len(ld.poolsOf(p.Tenant)))}
+	if old := ld.compiled.tenants[p.Tenant]; old != nil && old.policy == p { // only licenses have changed
 		t.match, t.who = old.match, old.who
 	} else {
 		t.match = newMatcher(p)
@@ -78,7 +78,7 @@ func (b *Ledger) compileTenant(p *Policy) *tenantRules {
 			t.who = append(t.who, t.match.subjectOf(p, &p.Rules[i]))
 		}
 	}
-	b.indexRules(t)
+	ld.indexRules(t)
 	for _, g := range p.Groups {
 		if g.Priority != 0 {
 			kind := SubjectGroup
@@ -92,39 +92,39 @@ func (b *Ledger) compileTenant(p *Policy) *tenantRules {
 }
 
 // compilePolicies compiles the policies of all tenants. It is needed only when loading or checking a ledger.
-func (b *Ledger) compilePolicies() {
-	b.compiled = compiledPolicies{}
-	b.reindexLingering()
-	for _, p := range b.policies {
-		b.compilePolicy(p)
-		b.groupSiblings(p.Tenant)
+func (ld *Ledger) compilePolicies() {
+	ld.compiled = compiledPolicies{}
+	ld.reindexLingering()
+	for _, p := range ld.policies {
+		ld.compilePolicy(p)
+		ld.groupSiblings(p.Tenant)
 	}
 }
 
 // compilePolicy compiles the policy of one tenant and recounts the seats under its MAX limits and reservations. The
 // work is proportional to the tenant's pools and bookings, plus the seats in use under MAX rules or reservations. The
 // caller must then call groupSiblings, because the overdraft may have changed.
-func (b *Ledger) compilePolicy(p *Policy) {
-	if b.compiled.tenants == nil {
-		b.compiled.tenants = map[string]*tenantRules{}
+func (ld *Ledger) compilePolicy(p *Policy) {
+	if ld.compiled.tenants == nil {
+		ld.compiled.tenants = map[string]*tenantRules{}
 	}
-	t := b.compileTenant(p)
-	b.compiled.tenants[p.Tenant] = t
-	b.compilePools(p.Tenant)
+	t := ld.compileTenant(p)
+	ld.compiled.tenants[p.Tenant] = t
+	ld.compilePools(p.Tenant)
 	t.setRecounting(true)
 	counted := false
-	for _, pool := range b.poolsOf(p.Tenant) {
-		if b.rulesOf(pool).countsHolders() {
+	for _, pool := range ld.poolsOf(p.Tenant) {
+		if ld.rulesOf(pool).countsHolders() {
 			counted = true
-			b.eachChargeIn(pool, func(charge uint32) { b.postCharge(charge, 1, matched{}) })
+			ld.eachChargeIn(pool, func(charge uint32) { ld.postCharge(charge, 1, matched{}) })
 		}
 	}
 	if counted {
-		b.eachDrawOf(p.Tenant, func(draw uint32) { b.postDraw(draw, 1, matched{}) })
-		for slot := range b.booking.ofTenant[p.Tenant] { // the map order does not affect the sums
-			r := b.bookingAt(slot)
+		ld.eachDrawOf(p.Tenant, func(draw uint32) { ld.postDraw(draw, 1, matched{}) })
+		for slot := range ld.booking.ofTenant[p.Tenant] { // the map order does not affect the sums
+			r := ld.bookingAt(slot)
 			for k := range r.Lines {
-				b.postBooker(r, &r.Lines[k], 1)
+				ld.postBooker(r, &r.Lines[k], 1)
 			}
 		}
 	}
@@ -142,39 +142,39 @@ func (t *tenantRules) setRecounting(on bool) {
 }
 
 // compilePools updates the rules of a tenant's pools after its pools, totals or policy have changed.
-func (b *Ledger) compilePools(tenant string) {
-	t := b.compiled.tenants[tenant]
+func (ld *Ledger) compilePools(tenant string) {
+	t := ld.compiled.tenants[tenant]
 	if t == nil {
 		return
 	}
-	if missing := len(b.state) - len(b.compiled.pools); missing > 0 {
-		b.compiled.pools = append(b.compiled.pools, make([]*poolRules, missing)...)
+	if missing := len(ld.poolStates) - len(ld.compiled.pools); missing > 0 {
+		ld.compiled.pools = append(ld.compiled.pools, make([]*poolRules, missing)...)
 	}
-	c := b.newPoolCompiler(t)
-	for _, i := range b.poolsOf(tenant) {
-		if x := b.compiled.pools[i]; x == nil || x.tenant != t {
-			b.compiled.pools[i] = c.compile(i)
+	c := ld.newPoolCompiler(t)
+	for _, i := range ld.poolsOf(tenant) {
+		if x := ld.compiled.pools[i]; x == nil || x.tenant != t {
+			ld.compiled.pools[i] = c.compile(i)
 		}
 	}
-	b.sizeReservations(t)
+	ld.sizeReservations(t)
 }
 
 // rulesOf returns the policy rules that apply to a pool, or nil if there are none.
-func (b *Ledger) rulesOf(pool uint32) *poolRules {
-	if int(pool) >= len(b.compiled.pools) {
+func (ld *Ledger) rulesOf(pool uint32) *poolRules {
+	if int(pool) >= len(ld.compiled.pools) {
 		return nil
 	}
-	return b.compiled.pools[pool]
+	return ld.compiled.pools[pool]
 }
 
 // rulesForSession returns the policy rules for a pool, and the users, hosts and groups in the policy that match a
 // session. Both results are nil if no rule applies to the pool.
-func (b *Ledger) rulesForSession(pool, session uint32) (*poolRules, *subjects) {
-	x := b.rulesOf(pool)
+func (ld *Ledger) rulesForSession(pool, session uint32) (*poolRules, *subjects) {
+	x := ld.rulesOf(pool)
 	if x == nil {
 		return nil, nil
 	}
-	return x, x.tenant.match.of(b.principalOf(session))
+	return x, x.tenant.match.of(ld.principalOf(session))
 }
 
 // setting returns the rule of the given kind that applies to a client, or nil if none does. If several rules match, the
@@ -208,23 +208,23 @@ type matched struct {
 	is *subjects // nil if the tenant has no policy
 }
 
-func (b *Ledger) match(tenant string, who Principal) matched {
-	if t := b.compiled.tenants[tenant]; t != nil {
+func (ld *Ledger) match(tenant string, who Principal) matched {
+	if t := ld.compiled.tenants[tenant]; t != nil {
 		return matched{who, t.match.of(who)}
 	}
 	return matched{Principal: who}
 }
 
-func (b *Ledger) matchSession(session uint32) matched {
-	own := b.owner(session)
-	return b.match(own.tenant(), own.principal())
+func (ld *Ledger) matchSession(session uint32) matched {
+	own := ld.owner(session)
+	return ld.match(own.tenant(), own.principal())
 }
 
 // holderOfCharge returns the holder of the first lease in a group of seats. The whole group counts toward the MAX
 // limits and reservations of this holder. The holder is usually the client that sent the command, so the function
 // reuses that client's policy match if it can.
-func (b *Ledger) holderOfCharge(x *poolRules, charge uint32, who matched) matched {
-	first := b.principalOf(b.leases.At(b.members(charge)[0]).Session)
+func (ld *Ledger) holderOfCharge(x *poolRules, charge uint32, who matched) matched {
+	first := ld.principalOf(ld.leases.At(ld.members(charge)[0]).Session)
 	if who.is != nil && first == who.Principal {
 		return who
 	}
@@ -233,8 +233,8 @@ func (b *Ledger) holderOfCharge(x *poolRules, charge uint32, who matched) matche
 
 // priority returns a client's priority in the wait queue. The result is the highest priority among the client's groups,
 // or 0 if none of them has a priority.
-func (b *Ledger) priority(tenant string, who matched) int {
-	t := b.compiled.tenants[tenant]
+func (ld *Ledger) priority(tenant string, who matched) int {
+	t := ld.compiled.tenants[tenant]
 	if t == nil || len(t.priorities) == 0 {
 		return 0
 	}
@@ -251,13 +251,13 @@ func (b *Ledger) priority(tenant string, who matched) int {
 // no limit. lowWater is the rule that keeps seats available for online use, or nil. When checking the license tokens
 // that pay for a borrowed feature, the function skips rules that apply to all features. A general rule could otherwise
 // override a more specific rule for the borrowed feature.
-func (b *Ledger) borrowAllowed(pool uint32, who matched, pays bool) (maxHours int, lowWater *Rule, refusal *Refusal) {
-	x := b.rulesOf(pool)
+func (ld *Ledger) borrowAllowed(pool uint32, who matched, pays bool) (maxHours int, lowWater *Rule, refusal *Refusal) {
+	x := ld.rulesOf(pool)
 	if x == nil {
 		return 0, nil, nil
 	}
 	lowWater = x.setting(RuleBorrowLow, who.is)
-	if pays && b.pools.At(pool).Suite { // the suite's other borrowing rules were already checked for the component
+	if pays && ld.pools.At(pool).Suite { // the suite's other borrowing rules were already checked for the component
 		return 0, lowWater, nil
 	}
 	applies := func(i uint16) bool { return !pays || x.tenant.policy.Rules[i].Feature != "" }
@@ -287,10 +287,10 @@ func nameOf(who Principal) string {
 
 // checkPolicies compiles the policies from scratch and compares the result with the incrementally updated counters. The
 // comparison covers MAX limits, reservations and the index of lingering leases.
-func (b *Ledger) checkPolicies() error {
-	fresh := *b // the copy only reads the tables and rebuilds the derived data
+func (ld *Ledger) checkPolicies() error {
+	fresh := *ld // the copy only reads the tables and rebuilds the derived data
 	fresh.compilePolicies()
-	was, is := &b.compiled, &fresh.compiled
+	was, is := &ld.compiled, &fresh.compiled
 	if len(was.tenants) != len(is.tenants) {
 		return fmt.Errorf("policy counts differ: %d compiled, %d stored", len(was.tenants), len(is.tenants))
 	}
@@ -300,7 +300,7 @@ func (b *Ledger) checkPolicies() error {
 		}
 	}
 	for i := range max(len(was.pools), len(is.pools)) {
-		if err := comparePoolRules(b.rulesOf(uint32(i)), fresh.rulesOf(uint32(i))); err != nil {
+		if err := comparePoolRules(ld.rulesOf(uint32(i)), fresh.rulesOf(uint32(i))); err != nil {
 			return fmt.Errorf("pool %d: %w", i, err)
 		}
 	}

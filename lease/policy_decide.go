@@ -33,19 +33,19 @@ func (t *tenantRules) subjectText(rule int, who Principal) string {
 // refuseReserved returns a refusal if a pool has n free seats but the principal cannot get them because they are
 // reserved for others. Otherwise it returns nil. The booked argument is how many of the requested seats come from the
 // request's booking.
-func (b *Ledger) refuseReserved(pool uint32, who matched, n, booked, available int) *Refusal {
-	free := b.freeSeats(pool)
-	if !b.legacy() {
-		free, n, available = b.unbooked(pool), n-booked, available-booked
+func (ld *Ledger) refuseReserved(pool uint32, who matched, n, booked, available int) *Refusal {
+	free := ld.freeSeats(pool)
+	if !ld.legacy() {
+		free, n, available = ld.unbooked(pool), n-booked, available-booked
 	}
-	others := free - b.unreservedFor(pool, who, free)
+	others := free - ld.unreservedFor(pool, who, free)
 	if n > free || n <= free-others || others == 0 {
 		return nil
 	}
-	if kept := b.keptByMirror(pool); kept > 0 && (b.keptByPolicy(pool) == 0 || n > free-kept) {
-		return b.refuseMirrored(pool)
+	if kept := ld.keptByMirror(pool); kept > 0 && (ld.keptByPolicy(pool) == 0 || n > free-kept) {
+		return ld.refuseMirrored(pool)
 	}
-	x := b.rulesOf(pool)
+	x := ld.rulesOf(pool)
 	if available > 0 {
 		return refuse(ReservedForOthers, "feature %s: the request needs %s, but only %d %s available (%d reserved for others: %s); request fewer, or try again later",
 			x.feature, countText(n, "free seat"), available, isOrAre(available), others, x.reservedForText())
@@ -61,13 +61,13 @@ type Reservation struct {
 }
 
 // reserved returns the reservations that are holding free seats of a pool, in policy order.
-func (b *Ledger) reserved(pool uint32) (list []Reservation) {
-	left := b.keptByPolicy(pool)
+func (ld *Ledger) reserved(pool uint32) (list []Reservation) {
+	left := ld.keptByPolicy(pool)
 	if left == 0 {
 		return nil
 	}
-	x := b.rulesOf(pool)
-	seats := b.fillersBefore(x, pool)
+	x := ld.rulesOf(pool)
+	seats := ld.fillersBefore(x, pool)
 	lack := fill(x.want, seats)
 	seats[x.keeps] += left
 	for n, still := range fill(x.want, seats) {

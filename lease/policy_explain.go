@@ -112,7 +112,7 @@ type Finding struct {
 // ExplainPolicy describes each group and rule of a policy, and its effect on the current licenses and leases.
 // ApplyPolicy would refuse a policy that has a finding of severity FindingError. ExplainPolicy scans all
 // leases, so a server should call View.ExplainPolicy instead, which needs no lock.
-func (b *Ledger) ExplainPolicy(p Policy) []Finding {
+func (ld *Ledger) ExplainPolicy(p Policy) []Finding {
 	if p.Tenant == "" {
 		p.Tenant = DefaultTenant
 	}
@@ -121,9 +121,9 @@ func (b *Ledger) ExplainPolicy(p Policy) []Finding {
 		return list
 	}
 	wrong := slices.ContainsFunc(list, func(f Finding) bool { return f.Severity == FindingError })
-	e := explainer{b: b, p: &p, used: map[string]bool{}}
+	e := explainer{ld: ld, p: &p, used: map[string]bool{}}
 	if !wrong {
-		if r := cmp.Or(b.checkGroupNamesV4(&p), b.checkPolicySize(&p)); r != nil {
+		if r := cmp.Or(ld.checkGroupNamesV4(&p), ld.checkPolicySize(&p)); r != nil {
 			return []Finding{{Rule: -1, Group: -1, Severity: FindingError, Means: "the whole policy", Now: r.Message}}
 		}
 		e.count()
@@ -133,9 +133,9 @@ func (b *Ledger) ExplainPolicy(p Policy) []Finding {
 			e.used[w.Type.String()+p.fold(w.Name)] = true
 		}
 	}
-	for _, m := range b.Mirrors(p.Tenant) {
-		for _, slot := range b.external.pools[mirrorKey{p.Tenant, m.Name}] { // the order does not affect the result
-			for _, r := range b.externalPoolAt(slot).Reservations {
+	for _, m := range ld.Mirrors(p.Tenant) {
+		for _, slot := range ld.external.pools[mirrorKey{p.Tenant, m.Name}] { // the order does not affect the result
+			for _, r := range ld.externalPoolAt(slot).Reservations {
 				e.used[r.For.Type.String()+p.fold(r.For.Name)] = true
 			}
 		}
@@ -154,7 +154,7 @@ func (b *Ledger) ExplainPolicy(p Policy) []Finding {
 
 // explainer works out how a policy would affect the current licenses and leases.
 type explainer struct {
-	b       *Ledger
+	ld      *Ledger
 	p       *Policy
 	t       *tenantRules
 	used    map[string]bool   // groups that a rule or a mirrored reservation names
@@ -187,11 +187,11 @@ func (e *explainer) evaluateGroup(g *PolicyGroup) (Severity, string) {
 
 // count adds up, for each rule, the seats that matching users currently hold.
 func (e *explainer) count() {
-	e.t, e.held = e.b.compileTenant(e.p), map[ruleFeature]int{}
+	e.t, e.held = e.ld.compileTenant(e.p), map[ruleFeature]int{}
 	e.wanted, e.above, e.reached = map[[3]string]int{}, map[string]int{}, map[reachKey]reachList{}
-	pools, shares, compiler := map[uint32]*poolRules{}, map[capKey]int{}, e.b.newPoolCompiler(e.t)
-	e.b.eachGroup(func(slot uint32, g *groupRow) bool {
-		p := e.b.pools.At(g.Pool)
+	pools, shares, compiler := map[uint32]*poolRules{}, map[capKey]int{}, e.ld.newPoolCompiler(e.t)
+	e.ld.eachCharge(func(slot uint32, g *chargeRow) bool {
+		p := e.ld.pools.At(g.Pool)
 		if p.Tenant != e.p.Tenant {
 			return true
 		}
@@ -200,10 +200,10 @@ func (e *explainer) count() {
 			x = compiler.compile(g.Pool)
 			pools[g.Pool] = x
 		}
-		if x == nil || len(e.b.members(slot)) == 0 {
+		if x == nil || len(e.ld.members(slot)) == 0 {
 			return true
 		}
-		who, seats := e.b.holderOfCharge(x, slot, matched{}), len(e.b.seats(slot))
+		who, seats := e.ld.holderOfCharge(x, slot, matched{}), len(e.ld.seats(slot))
 		for _, kind := range [...]RuleKind{RuleReserve, RuleMax, RuleExclude, RuleExcludeBorrow} {
 			for _, i := range x.rules[kind] {
 				switch {
@@ -253,10 +253,10 @@ func (e *explainer) reachOf(rule int) (list []reach, licensed bool) {
 	}
 	for _, name := range e.t.featuresOf(rule) {
 		x := reach{feature: name}
-		for _, i := range e.b.poolsByFeature[featureKey{e.p.Tenant, name}] {
-			p, st := e.b.pools.At(i), &e.b.state[i]
+		for _, i := range e.ld.poolsByFeature[featureKey{e.p.Tenant, name}] {
+			p, st := e.ld.pools.At(i), &e.ld.poolStates[i]
 			licensed = licensed || st.licensed()
-			if reached, others := e.b.ruleApplies(e.t, uint16(rule), i); reached && st.licensed() {
+			if reached, others := e.ld.ruleApplies(e.t, uint16(rule), i); reached && st.licensed() {
 				x.pools, x.otherLines, x.idleFloor = x.pools+1, x.otherLines+others, max(x.idleFloor, idleFloor(p))
 				x.total, x.overdraft, x.charged = x.total+st.total, x.overdraft+st.overdraft, x.charged+int(p.Charged)
 				x.draw = cmp.Or(x.draw, p.Draw)

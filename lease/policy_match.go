@@ -151,8 +151,8 @@ func mayMatchAddress(pattern string) bool {
 }
 
 // PolicyUsesAddresses reports whether a rule or a host group of the tenant's policy depends on the client's IP address.
-func (b *Ledger) PolicyUsesAddresses(tenant string) bool {
-	t := b.compiled.tenants[tenant]
+func (ld *Ledger) PolicyUsesAddresses(tenant string) bool {
+	t := ld.compiled.tenants[tenant]
 	return t != nil && slices.ContainsFunc(t.match.indexes, func(m *nameIndex) bool { return len(m.nets) > 0 || m.addressGlobs })
 }
 

@@ -50,22 +50,22 @@ func TestNoPatternThatMatchesIsLeftOut(t *testing.T) {
 func TestCheckRecountsWhatAPolicyCounts(t *testing.T) {
 	for _, c := range []struct {
 		name  string
-		wrong func(b *Ledger)
+		wrong func(ld *Ledger)
 		want  string
 	}{
-		{"a cap", func(b *Ledger) { b.compiled.tenants[DefaultTenant].underCaps["cad"][capShare{}]++ }, "the seats under caps are"},
-		{"a class of holders", func(b *Ledger) {
-			x := b.compiled.pools[1]
+		{"a cap", func(ld *Ledger) { ld.compiled.tenants[DefaultTenant].underCaps["cad"][capShare{}]++ }, "the seats under caps are"},
+		{"a class of holders", func(ld *Ledger) {
+			x := ld.compiled.pools[1]
 			for k := range x.held {
 				x.held[k]++
 			}
 		}, "the seats that fill reservations are miscounted"},
-		{"an unfilled reservation", func(b *Ledger) { b.compiled.pools[1].short++ }, "unfilled"},
-		{"a lingering seat", func(b *Ledger) { b.compiled.lingering = nil }, "linger"},
-		{"a policy", func(b *Ledger) { delete(b.compiled.tenants, DefaultTenant) }, "compiled"},
+		{"an unfilled reservation", func(ld *Ledger) { ld.compiled.pools[1].short++ }, "unfilled"},
+		{"a lingering seat", func(ld *Ledger) { ld.compiled.lingering = nil }, "linger"},
+		{"a policy", func(ld *Ledger) { delete(ld.compiled.tenants, DefaultTenant) }, "compiled"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			b := NewLedger()
+			ld := NewLedger()
 			ann := Subject{Type: SubjectUser, Name: "ann"}
 			for i, cmd := range []Command{
 				InstallLicense{Licence: License{ID: "L", Vendor: "v", Tenant: DefaultTenant, Entitlements: []Entitlement{
@@ -79,13 +79,13 @@ func TestCheckRecountsWhatAPolicyCounts(t *testing.T) {
 				Checkout{Session: one(2), Principal: Principal{User: "bob"}, Items: []Item{{Feature: "cad", Count: 1}}},
 				CheckIn{Session: one(2)},
 			} {
-				if r := b.Apply(uint64(i+1), cmd); r.Refusal != nil {
+				if r := ld.Apply(uint64(i+1), cmd); r.Refusal != nil {
 					t.Fatal(r.Refusal)
 				}
 			}
-			check(t, b)
-			c.wrong(b)
-			if err := b.Check(); err == nil || !strings.Contains(err.Error(), c.want) {
+			check(t, ld)
+			c.wrong(ld)
+			if err := ld.Check(); err == nil || !strings.Contains(err.Error(), c.want) {
 				t.Errorf("got %v, want %q", err, c.want)
 			}
 		})

@@ -26,7 +26,7 @@ func (s *ruleSet) addAll(other *ruleSet) {
 // poolCompiler finds the rules that apply to the pools of one tenant. Pools with the same rules share
 // their lists, so that many rules for a large package are stored once.
 type poolCompiler struct {
-	b        *Ledger
+	ld       *Ledger
 	t        *tenantRules
 	byVendor map[string]*ruleSet
 	byLine   map[vendorLine]*ruleSet
@@ -39,21 +39,21 @@ type vendorLine struct {
 	line   *Entitlement
 }
 
-func (b *Ledger) newPoolCompiler(t *tenantRules) *poolCompiler {
-	return &poolCompiler{b, t, map[string]*ruleSet{}, map[vendorLine]*ruleSet{}, map[ruleSet]*ruleLists{}, map[[2]*ruleLists]*ruleLists{}}
+func (ld *Ledger) newPoolCompiler(t *tenantRules) *poolCompiler {
+	return &poolCompiler{ld, t, map[string]*ruleSet{}, map[vendorLine]*ruleSet{}, map[ruleSet]*ruleLists{}, map[[2]*ruleLists]*ruleLists{}}
 }
 
 // compile returns the rules that apply to a pool, or nil if there are none.
 func (c *poolCompiler) compile(pool uint32) *poolRules {
-	b, t, p := c.b, c.t, c.b.pools.At(pool)
+	ld, t, p := c.ld, c.t, c.ld.pools.At(pool)
 	var own ruleSet
 	for _, i := range t.named[p.Feature] {
-		if reached, _ := b.ruleApplies(t, i, pool); reached {
+		if reached, _ := ld.ruleApplies(t, i, pool); reached {
 			own.add(i)
 		}
 	}
 	inherited := *c.rulesOfVendor(p.Vendor)
-	for _, line := range b.state[pool].lines {
+	for _, line := range ld.poolStates[pool].lines {
 		if len(t.packages) > 0 && line.Feature != p.Feature && t.packages[line.Feature] != nil {
 			inherited.addAll(c.rulesOfPackage(p.Vendor, line))
 		}
@@ -69,7 +69,7 @@ func (c *poolCompiler) compile(pool uint32) *poolRules {
 		}
 		x.underCaps = t.underCaps[p.Feature]
 	}
-	x.reservations = t.reservationsOf(reservedName{p.Feature, b.corrects(reserveFeatureBeforeSuite) && p.Suite})
+	x.reservations = t.reservationsOf(reservedName{p.Feature, ld.corrects(reserveFeatureBeforeSuite) && p.Suite})
 	for n, i := range x.reserve {
 		if own.has(i) || inherited.has(i) {
 			x.keeps.add(n)

@@ -256,11 +256,11 @@ func (f *filling) place(s, n int, seen *class) int {
 
 // sizeReservations computes how many seats each of a tenant's reservations can actually get. The function also computes
 // the overdraft of each pool.
-func (b *Ledger) sizeReservations(t *tenantRules) {
-	all := b.poolsOf(t.policy.Tenant)
+func (ld *Ledger) sizeReservations(t *tenantRules) {
+	all := ld.poolsOf(t.policy.Tenant)
 	done, used := make(map[string]bool, len(t.reserved)), make(map[*reservations]bool, len(t.reserved))
 	for _, i := range all {
-		x := b.rulesOf(i)
+		x := ld.rulesOf(i)
 		if x == nil {
 			continue
 		}
@@ -268,13 +268,13 @@ func (b *Ledger) sizeReservations(t *tenantRules) {
 			continue
 		}
 		done[x.feature] = true
-		pools := b.reservationOrder(b.pools.At(i).feature())
+		pools := ld.reservationOrder(ld.pools.At(i).feature())
 		features, suites := pools, pools[len(pools):]
-		if at := slices.IndexFunc(pools, func(i uint32) bool { return b.pools.At(i).Suite }); at >= 0 && b.corrects(reserveFeatureBeforeSuite) {
+		if at := slices.IndexFunc(pools, func(i uint32) bool { return ld.pools.At(i).Suite }); at >= 0 && ld.corrects(reserveFeatureBeforeSuite) {
 			features, suites = pools[:at], pools[at:]
 		}
-		b.sizeReservationsIn(suites, b.sizeReservationsIn(features, class{}))
-		b.distributeOverdraft(pools)
+		ld.sizeReservationsIn(suites, ld.sizeReservationsIn(features, class{}))
+		ld.distributeOverdraft(pools)
 	}
 	if len(used) < len(t.reserved) { // a feature has lost its last pool
 		maps.DeleteFunc(t.reserved, func(_ reservedName, x *reservations) bool { return !used[x] })
@@ -285,11 +285,11 @@ func (b *Ledger) sizeReservations(t *tenantRules) {
 // rules are left out. Higher versions come first, because they can also serve requests for lower versions. Pools that
 // cost license tokens or suite seats come after all pools that cost nothing, because the tokens or suite seats may run
 // out. A suite with the same name as the feature comes last, because its seats cannot serve requests for the feature.
-func (b *Ledger) reservationOrder(k featureKey) []uint32 {
-	list := slices.DeleteFunc(slices.Clone(b.poolsByFeature[k]), func(i uint32) bool { return b.rulesOf(i) == nil })
+func (ld *Ledger) reservationOrder(k featureKey) []uint32 {
+	list := slices.DeleteFunc(slices.Clone(ld.poolsByFeature[k]), func(i uint32) bool { return ld.rulesOf(i) == nil })
 	slices.SortStableFunc(list, func(i, j uint32) int {
-		p, q := b.pools.At(i), b.pools.At(j)
-		if b.corrects(reserveFeatureBeforeSuite) && p.Suite != q.Suite {
+		p, q := ld.pools.At(i), ld.pools.At(j)
+		if ld.corrects(reserveFeatureBeforeSuite) && p.Suite != q.Suite {
 			return compareBool(p.Suite, q.Suite)
 		}
 		return cmp.Or(compareBool(p.Draw.Of != "", q.Draw.Of != ""), CompareVersions(q.Version, p.Version))
@@ -300,26 +300,26 @@ func (b *Ledger) reservationOrder(k featureKey) []uint32 {
 // sizeReservationsIn computes how many seats of these pools each reservation gets. The met argument lists reservations
 // that already have seats in other pools, and those get none here. The result lists the reservations that have seats
 // either in the other pools or in these.
-func (b *Ledger) sizeReservationsIn(pools []uint32, met class) class {
+func (ld *Ledger) sizeReservationsIn(pools []uint32, met class) class {
 	if len(pools) == 0 {
 		return met
 	}
-	x := b.rulesOf(pools[0]).reservations
+	x := ld.rulesOf(pools[0]).reservations
 	if x.pools = pools; len(x.reserve) == 0 {
 		x.alike = true
 		return met
 	}
 	seats, meets := map[class]int{}, met
 	for _, i := range x.pools {
-		keeps := b.rulesOf(i).keeps
-		if seats[keeps] += b.state[i].total; b.state[i].total > 0 {
+		keeps := ld.rulesOf(i).keeps
+		if seats[keeps] += ld.poolStates[i].total; ld.poolStates[i].total > 0 {
 			for w := range meets {
 				meets[w] |= keeps[w]
 			}
 		}
 	}
 	x.alike = len(seats) == 1
-	rules := b.rulesOf(pools[0]).tenant.policy.Rules
+	rules := ld.rulesOf(pools[0]).tenant.policy.Rules
 	for n, i := range x.reserve {
 		if x.want[n] = rules[i].Seats; met.has(n) {
 			x.want[n] = 0
@@ -338,33 +338,33 @@ func (x *reservations) hasOtherPools(pool uint32) bool {
 
 // markOtherVersions schedules a retry of the requests that wait for a feature's other pools, after the free seats of
 // one pool have changed. A reservation may no longer need to hold back seats in those pools.
-func (b *Ledger) markOtherVersions(pool uint32) {
-	x := b.rulesOf(pool)
-	if x == nil || b.queue.n == 0 || !x.hasOtherPools(pool) || x.shortfall() == 0 {
+func (ld *Ledger) markOtherVersions(pool uint32) {
+	x := ld.rulesOf(pool)
+	if x == nil || ld.queue.n == 0 || !x.hasOtherPools(pool) || x.shortfall() == 0 {
 		return
 	}
 	for _, i := range x.pools {
 		if i != pool {
-			b.markForService(i)
+			ld.markForService(i)
 		}
 	}
 }
 
 // wantedByReservations returns how many seats of a pool are needed for the unused parts of reservations. The
 // reservations first take the free seats of the pools that come earlier in reservationOrder.
-func (b *Ledger) wantedByReservations(pool uint32) int {
-	x := b.rulesOf(pool)
+func (ld *Ledger) wantedByReservations(pool uint32) int {
+	x := ld.rulesOf(pool)
 	if x == nil || x.shortfall() == 0 {
 		return 0
 	}
 	if x.alike {
 		short := x.short
 		for _, i := range x.pools[:slices.Index(x.pools, pool)] {
-			short -= b.reservable(i)
+			short -= ld.reservable(i)
 		}
 		return max(0, short)
 	}
-	seats := b.fillersBefore(x, pool)
+	seats := ld.fillersBefore(x, pool)
 	short := x.shortOf(seats)
 	seats[x.keeps] += short
 	return short - x.shortOf(seats)
@@ -372,46 +372,46 @@ func (b *Ledger) wantedByReservations(pool uint32) int {
 
 // fillersBefore counts the seats that reservations use before they take any free seat of the given pool. The count
 // includes the seats in use and the free seats of the pools that come earlier in reservationOrder.
-func (b *Ledger) fillersBefore(x *poolRules, pool uint32) map[class]int {
+func (ld *Ledger) fillersBefore(x *poolRules, pool uint32) map[class]int {
 	seats := maps.Clone(x.held)
 	for _, i := range x.pools[:slices.Index(x.pools, pool)] {
-		seats[b.rulesOf(i).keeps] += b.reservable(i)
+		seats[ld.rulesOf(i).keeps] += ld.reservable(i)
 	}
 	return seats
 }
 
 // reservable returns the free seats of a pool that the policy's reservations can hold.
-func (b *Ledger) reservable(pool uint32) int { return b.unbooked(pool) - b.keptByMirror(pool) }
+func (ld *Ledger) reservable(pool uint32) int { return ld.unbooked(pool) - ld.keptByMirror(pool) }
 
 // keptByPolicy returns how many free seats of a pool are held for the policy's reservations. The result can be less than
 // the reservations need, for example if other users took the seats before the policy was applied.
-func (b *Ledger) keptByPolicy(pool uint32) int {
-	wanted := b.wantedByReservations(pool)
+func (ld *Ledger) keptByPolicy(pool uint32) int {
+	wanted := ld.wantedByReservations(pool)
 	if wanted == 0 {
 		return 0
 	}
-	return min(wanted, b.reservable(pool))
+	return min(wanted, ld.reservable(pool))
 }
 
 // keptByReservations returns how many free, unbooked seats of a pool are not available to everybody.
-func (b *Ledger) keptByReservations(pool uint32) int {
-	return b.keptByMirror(pool) + b.keptByPolicy(pool)
+func (ld *Ledger) keptByReservations(pool uint32) int {
+	return ld.keptByMirror(pool) + ld.keptByPolicy(pool)
 }
 
 // unreservedFor returns how many of n free seats a client may take. A client may take unreserved seats and the seats
 // that are reserved for that client.
-func (b *Ledger) unreservedFor(pool uint32, who matched, n int) int {
-	kept := min(n, b.keptByMirror(pool))
-	return b.ownExternal(pool, who.Principal, kept) + b.unreservedByPolicy(pool, who, n-kept)
+func (ld *Ledger) unreservedFor(pool uint32, who matched, n int) int {
+	kept := min(n, ld.keptByMirror(pool))
+	return ld.ownExternal(pool, who.Principal, kept) + ld.unreservedByPolicy(pool, who, n-kept)
 }
 
-func (b *Ledger) unreservedByPolicy(pool uint32, who matched, n int) int {
-	x := b.rulesOf(pool)
+func (ld *Ledger) unreservedByPolicy(pool uint32, who matched, n int) int {
+	x := ld.rulesOf(pool)
 	if x == nil || x.shortfall() == 0 {
 		return n
 	}
-	own := b.ownReserved(x, who, n)
-	room := min(n, max(0, n-b.wantedByReservations(pool))+own)
+	own := ld.ownReserved(x, who, n)
+	room := min(n, max(0, n-ld.wantedByReservations(pool))+own)
 	if own == 0 || x.alike {
 		return room
 	}
@@ -420,7 +420,7 @@ func (b *Ledger) unreservedByPolicy(pool uint32, who matched, n int) int {
 	seats := maps.Clone(x.held)
 	for _, i := range x.pools {
 		if i != pool {
-			seats[b.rulesOf(i).keeps] += b.reservable(i)
+			seats[ld.rulesOf(i).keeps] += ld.reservable(i)
 		}
 	}
 	mine := maps.Clone(seats)
@@ -430,7 +430,7 @@ func (b *Ledger) unreservedByPolicy(pool uint32, who matched, n int) int {
 }
 
 // ownReserved returns how many of n additional seats would come from the client's reservations.
-func (b *Ledger) ownReserved(x *poolRules, who matched, n int) int {
+func (ld *Ledger) ownReserved(x *poolRules, who matched, n int) int {
 	if n <= 0 || x.shortfall() == 0 {
 		return 0
 	}

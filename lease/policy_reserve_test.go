@@ -48,26 +48,26 @@ func TestReservationsAreFilledAsFarAsCanBe(t *testing.T) {
 func TestNoCheckoutTakesWhatIsKeptForAnother(t *testing.T) {
 	for seed := range uint64(40) {
 		rnd := rand.New(rand.NewPCG(seed, 3))
-		b, index := NewLedger(), uint64(0)
+		ld, index := NewLedger(), uint64(0)
 		lost := func() int { // reserved seats that are neither filled nor kept
-			x := b.rulesOf(1)
+			x := ld.rulesOf(1)
 			if x == nil {
 				return 0
 			}
 			seats := maps.Clone(x.held)
 			for _, i := range x.pools {
-				seats[b.rulesOf(i).keeps] += b.freeSeats(i)
+				seats[ld.rulesOf(i).keeps] += ld.freeSeats(i)
 			}
 			return x.shortOf(seats)
 		}
 		do := func(c Command) {
 			was := lost()
 			index++
-			r := b.Apply(index, c)
+			r := ld.Apply(index, c)
 			if _, ok := c.(Checkout); ok && lost() > was {
 				t.Fatalf("seed %d, command %d: %+v\ngot %+v: of the reserved seats %d cannot be had, not %d", seed, index, c, r.Leases, lost(), was)
 			}
-			check(t, b)
+			check(t, ld)
 		}
 		x := License{ID: "L", Vendor: "v", Tenant: DefaultTenant}
 		for v := range 3 {

@@ -134,9 +134,9 @@ func (t *tenantRules) featuresOf(rule int) []string {
 
 // indexRules indexes the rules by the feature or package that they name. The time needed is proportional to the number
 // of rules plus the number of package components, not to their product.
-func (b *Ledger) indexRules(t *tenantRules) {
+func (ld *Ledger) indexRules(t *tenantRules) {
 	split := selectorOf
-	if !b.corrects(rulesSelectLines) {
+	if !ld.corrects(rulesSelectLines) {
 		split = splitAtFirstColon
 	}
 	t.selectors = make([]selector, len(t.policy.Rules))
@@ -149,10 +149,10 @@ func (b *Ledger) indexRules(t *tenantRules) {
 			t.named[s.name] = append(t.named[s.name], uint16(i))
 		}
 	}
-	if b.corrects(rulesSelectLines) {
-		t.packages = packagesIn(b.licensesOf(t.policy.Tenant), func(name string) bool { return t.named[name] != nil })
+	if ld.corrects(rulesSelectLines) {
+		t.packages = packagesIn(ld.licensesOf(t.policy.Tenant), func(name string) bool { return t.named[name] != nil })
 	}
-	b.indexReservations(t)
+	ld.indexReservations(t)
 }
 
 // packagesIn returns the features of each package, keyed by package name. The wanted function selects which packages to
@@ -187,7 +187,7 @@ func packagesIn(licenses []*License, wanted func(name string) bool) map[string]*
 
 // indexReservations finds the RESERVE rules that apply to each feature. The components of a package share one
 // list, unless they have other reservations too.
-func (b *Ledger) indexReservations(t *tenantRules) {
+func (ld *Ledger) indexReservations(t *tenantRules) {
 	t.reserves = map[string][]uint16{}
 	for _, rules := range t.named { // each list ends up sorted, so the order does not matter
 		var own []uint16
@@ -217,25 +217,25 @@ func countedReservations(rules []uint16) []uint16 { return rules[:min(len(rules)
 
 // rulesDependOnLines reports whether a tenant's rules may apply to different pools after a license is installed, is
 // removed, starts or expires.
-func (b *Ledger) rulesDependOnLines(t *tenantRules) bool {
-	packages := b.catalogs[t.policy.Tenant].packages
-	return b.corrects(rulesSelectLines) && (len(t.packages) > 0 ||
+func (ld *Ledger) rulesDependOnLines(t *tenantRules) bool {
+	packages := ld.catalogs[t.policy.Tenant].packages
+	return ld.corrects(rulesSelectLines) && (len(t.packages) > 0 ||
 		slices.ContainsFunc(t.selectors, func(s selector) bool { return s.needsLines() || packages[s.name] != nil }))
 }
 
 // ruleApplies reports whether a rule applies to a pool. otherLines counts the license lines in the pool that the
 // rule does not select.
-func (b *Ledger) ruleApplies(t *tenantRules, rule uint16, pool uint32) (reached bool, otherLines int) {
-	r, s, p := &t.policy.Rules[rule], t.selectors[rule], b.pools.At(pool)
+func (ld *Ledger) ruleApplies(t *tenantRules, rule uint16, pool uint32) (reached bool, otherLines int) {
+	r, s, p := &t.policy.Rules[rule], t.selectors[rule], ld.pools.At(pool)
 	switch {
 	case r.Vendor != "" && r.Vendor != p.Vendor:
 		return false, 0
 	case r.Feature == "", s.name == p.Feature && s.matchesTerms(p.Vendor, p.Version, p.Variant):
 		return true, 0
-	case !b.corrects(rulesSelectLines), s.name != p.Feature && p.Draw.Suite && r.Kind.appliesToSuiteSeats():
+	case !ld.corrects(rulesSelectLines), s.name != p.Feature && p.Draw.Suite && r.Kind.appliesToSuiteSeats():
 		return false, 0
 	}
-	for _, line := range b.state[pool].lines {
+	for _, line := range ld.poolStates[pool].lines {
 		if s.selectsLine(p.Vendor, line, p.Feature) {
 			reached = true
 		} else {

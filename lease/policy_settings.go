@@ -9,24 +9,24 @@ import (
 // time before a kill, overdrafts and soft limits.
 
 // setProfile gives a new lease the TTL and grace period that the policy sets for it, if any.
-func (b *Ledger) setProfile(slot, pool uint32, who matched) {
-	if r := b.rulesOf(pool).setting(RuleProfile, who.is); r != nil {
-		terms := b.termsOf(slot)
-		*b.profiles.Edit(b.gen, slot) = terms.boundProfile(r)
-		b.noteGrace(pool, r.Grace)
+func (ld *Ledger) setProfile(slot, pool uint32, who matched) {
+	if r := ld.rulesOf(pool).setting(RuleProfile, who.is); r != nil {
+		terms := ld.termsOf(slot)
+		*ld.profiles.Edit(ld.gen, slot) = terms.boundProfile(r)
+		ld.noteGrace(pool, r.Grace)
 	}
 }
 
 // noteGrace records that the policy gave a lease in the pool this grace period; see catalog.policyGrace.
-func (b *Ledger) noteGrace(pool uint32, grace time.Duration) {
-	c := b.catalogs[b.pools.At(pool).Tenant]
+func (ld *Ledger) noteGrace(pool uint32, grace time.Duration) {
+	c := ld.catalogs[ld.pools.At(pool).Tenant]
 	c.policyGrace = max(c.policyGrace, graceBound(grace))
 }
 
-func (b *Ledger) indexProfiles() {
-	b.profiles.All(func(slot uint32, p *Profile) bool {
+func (ld *Ledger) indexProfiles() {
+	ld.profiles.All(func(slot uint32, p *Profile) bool {
 		if p.Lifespan > 0 {
-			b.noteGrace(b.poolAt(slot), p.Grace)
+			ld.noteGrace(ld.poolAt(slot), p.Grace)
 		}
 		return true
 	})
@@ -42,9 +42,9 @@ func (t *Terms) boundProfile(r *Rule) Profile {
 	return Profile{lifespan, min(r.Grace, t.MaxLeaseTime-lifespan)}
 }
 
-func (b *Ledger) dropProfile(slot uint32) {
-	if p := b.profiles.At(slot); p != nil && p.Lifespan > 0 {
-		*b.profiles.Edit(b.gen, slot) = Profile{}
+func (ld *Ledger) dropProfile(slot uint32) {
+	if p := ld.profiles.At(slot); p != nil && p.Lifespan > 0 {
+		*ld.profiles.Edit(ld.gen, slot) = Profile{}
 	}
 }
 
@@ -57,25 +57,25 @@ func (l *Loader) profile(slot uint32, p Profile) {
 		l.fail("lease slot %d has an invalid profile", slot)
 		return
 	}
-	*l.b.profiles.Edit(l.b.gen, slot) = p
+	*l.ledger.profiles.Edit(l.ledger.gen, slot) = p
 }
 
 // reclaimIdle ends those leases of a session whose idle timeout has passed. The timeout comes from the policy,
 // but is never shorter than the vendor's minimum.
-func (b *Ledger) reclaimIdle(session uint32, idle time.Duration) {
-	if idle <= 0 || len(b.compiled.tenants) == 0 {
+func (ld *Ledger) reclaimIdle(session uint32, idle time.Duration) {
+	if idle <= 0 || len(ld.compiled.tenants) == 0 {
 		return
 	}
-	who := b.matchSession(session)
+	who := ld.matchSession(session)
 	var gone []uint32
-	b.eachLeaseOf(b.sessions.At(session), func(slot uint32, l *leaseRow) {
-		pool := b.groups.At(l.Group).Pool
-		if r := b.rulesOf(pool).setting(RuleIdleTimeout, who.is); r != nil && b.pinAt(slot) == nil && idle >= max(r.Time, idleFloor(b.pools.At(pool))) {
+	ld.eachLeaseOf(ld.sessions.At(session), func(slot uint32, l *leaseRow) {
+		pool := ld.charges.At(l.Charge).Pool
+		if r := ld.rulesOf(pool).setting(RuleIdleTimeout, who.is); r != nil && ld.pinAt(slot) == nil && idle >= max(r.Time, idleFloor(ld.pools.At(pool))) {
 			gone = append(gone, slot)
 		}
 	})
 	for _, slot := range gone {
-		b.end(slot, idled, ReleasedTimeout, who)
+		ld.end(slot, idled, ReleasedTimeout, who)
 	}
 }
 
@@ -89,17 +89,17 @@ func idleFloor(p *PoolRecord) time.Duration {
 
 // killRefused returns a refusal if the policy does not yet allow an operator to kill a lease. Otherwise it
 // returns nil.
-func (b *Ledger) killRefused(slot uint32) *Refusal {
-	if b.isExternal(slot) {
-		return b.refuseExternalKill(slot)
+func (ld *Ledger) killRefused(slot uint32) *Refusal {
+	if ld.isExternal(slot) {
+		return ld.refuseExternalKill(slot)
 	}
-	l := b.leases.At(slot)
-	x, is := b.rulesForSession(b.groups.At(l.Group).Pool, l.Session)
+	l := ld.leases.At(slot)
+	x, is := ld.rulesForSession(ld.charges.At(l.Charge).Pool, l.Session)
 	r := x.setting(RuleMinKill, is)
 	if r == nil {
 		return nil
 	}
-	if left := l.Granted.Add(r.Time).Sub(b.Now()); left > 0 {
+	if left := l.Granted.Add(r.Time).Sub(ld.Now()); left > 0 {
 		refusal := refuse(TooSoon, "no lease was killed, because the policy protects lease %d for %v after its checkout; try again in %v", l.id(slot), r.Time, left.Round(time.Second))
 		refusal.RetryAfter = left
 		return refusal
@@ -108,17 +108,17 @@ func (b *Ledger) killRefused(slot uint32) *Refusal {
 }
 
 // overdraft returns how many seats beyond its total a pool may grant.
-func (b *Ledger) overdraft(pool uint32) int {
-	if b.pools.At(pool).Draw.Of != "" && !b.legacy() {
-		return b.state[pool].paidOverdraft
+func (ld *Ledger) overdraft(pool uint32) int {
+	if ld.pools.At(pool).Draw.Of != "" && !ld.legacy() {
+		return ld.poolStates[pool].paidOverdraft
 	}
-	return b.policyOverdraft(pool)
+	return ld.policyOverdraft(pool)
 }
 
 // policyOverdraft returns how many seats above the licensed count both the license and the policy allow in a pool. The
 // result ignores whether enough license tokens or suite seats exist to pay for them.
-func (b *Ledger) policyOverdraft(pool uint32) int {
-	if x := b.rulesOf(pool); x != nil {
+func (ld *Ledger) policyOverdraft(pool uint32) int {
+	if x := ld.rulesOf(pool); x != nil {
 		return x.overdraft
 	}
 	return 0
@@ -126,10 +126,10 @@ func (b *Ledger) policyOverdraft(pool uint32) int {
 
 // distributeOverdraft divides the seats that each max_overdraft rule allows among a feature's pools. The limit in a
 // rule applies to the total of all pools that the rule matches.
-func (b *Ledger) distributeOverdraft(pools []uint32) {
+func (ld *Ledger) distributeOverdraft(pools []uint32) {
 	left := map[uint16]int{} // by rule
 	for _, i := range pools {
-		x := b.rulesOf(i)
+		x := ld.rulesOf(i)
 		x.overdraft = 0
 		if len(x.rules[RuleMaxOverdraft]) == 0 {
 			continue
@@ -138,15 +138,15 @@ func (b *Ledger) distributeOverdraft(pools []uint32) {
 		if _, begun := left[at]; !begun {
 			left[at] = x.tenant.policy.Rules[at].Seats
 		}
-		x.overdraft = min(b.state[i].overdraft, left[at])
+		x.overdraft = min(ld.poolStates[i].overdraft, left[at])
 		left[at] -= x.overdraft
 	}
 }
 
 // softAlarms returns an alarm for each soft limit that is exceeded.
-func (b *Ledger) softAlarms(tenant string) (list []Alarm) {
-	for _, name := range b.tenantsMatching(tenant) {
-		t := b.compiled.tenants[name]
+func (ld *Ledger) softAlarms(tenant string) (list []Alarm) {
+	for _, name := range ld.tenantsMatching(tenant) {
+		t := ld.compiled.tenants[name]
 		if t == nil {
 			continue
 		}
@@ -158,7 +158,7 @@ func (b *Ledger) softAlarms(tenant string) (list []Alarm) {
 			}
 			k := [2]string{r.Feature, r.Vendor}
 			if _, known := inUse[k]; !known {
-				inUse[k] = b.usedUnder(t, i)
+				inUse[k] = ld.usedUnder(t, i)
 			}
 			for _, x := range inUse[k] {
 				if x.seats > r.Seats {
@@ -177,12 +177,12 @@ type featureUse struct {
 }
 
 // usedUnder lists the features that have seats in use in the pools to which a rule applies.
-func (b *Ledger) usedUnder(t *tenantRules, rule int) (list []featureUse) {
+func (ld *Ledger) usedUnder(t *tenantRules, rule int) (list []featureUse) {
 	for _, name := range t.featuresOf(rule) {
 		used := 0
-		for _, at := range b.poolsByFeature[featureKey{t.policy.Tenant, name}] {
-			if reached, _ := b.ruleApplies(t, uint16(rule), at); reached {
-				used += int(b.pools.At(at).Charged)
+		for _, at := range ld.poolsByFeature[featureKey{t.policy.Tenant, name}] {
+			if reached, _ := ld.ruleApplies(t, uint16(rule), at); reached {
+				used += int(ld.pools.At(at).Charged)
 			}
 		}
 		if name == t.selectors[rule].name {

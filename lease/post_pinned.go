@@ -45,24 +45,24 @@ type pinnedStep struct {
 
 // pinnedSteps lists the fixed times at which a group's seats become free, latest first, with the number of seats for
 // each time. A seat that several leases share counts once.
-func (b *Ledger) pinnedSteps(g seatGroup, endOf pinEnd) (steps []pinnedStep) {
+func (ld *Ledger) pinnedSteps(g seatGroup, endOf pinEnd) (steps []pinnedStep) {
 	if g == 0 {
 		return nil
 	}
 	charges := []uint32{uint32(g)}
 	if g.draw() != 0 {
-		charges = b.draws.At(g.draw()).Charges
+		charges = ld.draws.At(g.draw()).Charges
 	}
 	for _, charge := range charges {
-		for _, slot := range b.members(charge) {
-			p := b.pinAt(slot)
+		for _, slot := range ld.members(charge) {
+			p := ld.pinAt(slot)
 			if p == nil {
 				continue
 			}
 			if end, counted := endOf(p); counted {
-				seats := int(b.leases.At(slot).Count)
+				seats := int(ld.leases.At(slot).Count)
 				if g.draw() != 0 {
-					seats = b.costOf(slot)
+					seats = ld.costOf(slot)
 				}
 				steps = append(steps, pinnedStep{end, seats})
 			}
@@ -89,30 +89,30 @@ func seatsAfter(steps []pinnedStep, t int64) (seats int) {
 // postPins adds the seats of a group that stay in use until a fixed time to the counters (sign 1), or subtracts them
 // (sign -1). The license tokens or suite seats that pay for the group are counted too. Only setPin needs to call
 // postPins, because a lease never has a fixed end time when it joins or leaves a group.
-func (b *Ledger) postPins(charge uint32, sign int) {
-	b.postPinsOf(b.groups.At(charge).Pool, seatGroup(charge), sign)
-	if draw := b.drawOf[charge]; draw != 0 {
-		b.postPinsOf(b.draws.At(draw).Pool, groupOfDraw(draw), sign)
+func (ld *Ledger) postPins(charge uint32, sign int) {
+	ld.postPinsOf(ld.charges.At(charge).Pool, seatGroup(charge), sign)
+	if draw := ld.drawOf[charge]; draw != 0 {
+		ld.postPinsOf(ld.draws.At(draw).Pool, groupOfDraw(draw), sign)
 	}
 }
 
-func (b *Ledger) postPinsOf(pool uint32, g seatGroup, sign int) {
-	all := b.pinnedSteps(g, fixedEnd)
+func (ld *Ledger) postPinsOf(pool uint32, g seatGroup, sign int) {
+	all := ld.pinnedSteps(g, fixedEnd)
 	if len(all) == 0 {
 		return
 	}
-	p := b.pinned[pool]
+	p := ld.pinned[pool]
 	if p == nil {
 		p = &pinnedSeats{groups: map[seatGroup]bool{}}
-		b.pinned[pool] = p
+		ld.pinned[pool] = p
 	}
 	for _, step := range all {
 		p.all.Add(step.end, sign*step.seats)
 	}
-	for _, step := range b.pinnedSteps(g, borrowedUntil) {
+	for _, step := range ld.pinnedSteps(g, borrowedUntil) {
 		p.borrowedUntil.Add(step.end, sign*step.seats)
 	}
-	for _, step := range b.pinnedSteps(g, borrowedEnd) {
+	for _, step := range ld.pinnedSteps(g, borrowedEnd) {
 		if p.borrowed.Add(step.end, sign*step.seats); g.draw() == 0 {
 			p.borrowedCharges += sign * step.seats
 		}
@@ -120,44 +120,44 @@ func (b *Ledger) postPinsOf(pool uint32, g seatGroup, sign int) {
 	if sign > 0 {
 		p.groups[g] = true
 	} else if delete(p.groups, g); len(p.groups) == 0 {
-		delete(b.pinned, pool)
+		delete(ld.pinned, pool)
 	}
 }
 
 // borrowedAt returns how many seats of a pool are still borrowed on a date.
-func (b *Ledger) borrowedAt(pool uint32, date Date) int {
-	if p := b.pinned[pool]; p != nil {
+func (ld *Ledger) borrowedAt(pool uint32, date Date) int {
+	if p := ld.pinned[pool]; p != nil {
 		return p.borrowedUntil.After(int64(date))
 	}
 	return 0
 }
 
 // indexPins rebuilds the counters of seats that stay in use until a fixed time.
-func (b *Ledger) indexPins() {
-	b.pinned = map[uint32]*pinnedSeats{}
-	b.pins.All(func(slot uint32, pin **Pin) bool {
+func (ld *Ledger) indexPins() {
+	ld.pinned = map[uint32]*pinnedSeats{}
+	ld.pins.All(func(slot uint32, pin **Pin) bool {
 		if *pin == nil {
 			return true
 		}
 		post := func(pool uint32, g seatGroup) {
-			if p := b.pinned[pool]; p == nil || !p.groups[g] {
-				b.postPinsOf(pool, g, 1)
+			if p := ld.pinned[pool]; p == nil || !p.groups[g] {
+				ld.postPinsOf(pool, g, 1)
 			}
 		}
-		charge := b.leases.At(slot).Group
-		post(b.poolAt(slot), seatGroup(charge))
-		if draw := b.drawOf[charge]; draw != 0 {
-			post(b.draws.At(draw).Pool, groupOfDraw(draw))
+		charge := ld.leases.At(slot).Charge
+		post(ld.poolAt(slot), seatGroup(charge))
+		if draw := ld.drawOf[charge]; draw != 0 {
+			post(ld.draws.At(draw).Pool, groupOfDraw(draw))
 		}
 		return true
 	})
 }
 
 // checkPinned verifies the counters of seats that stay in use until a fixed time, by recounting them.
-func (b *Ledger) checkPinned() error {
-	fresh := *b
+func (ld *Ledger) checkPinned() error {
+	fresh := *ld
 	fresh.indexPins()
-	if !maps.EqualFunc(b.pinned, fresh.pinned, func(x, y *pinnedSeats) bool {
+	if !maps.EqualFunc(ld.pinned, fresh.pinned, func(x, y *pinnedSeats) bool {
 		return x.all.Equal(&y.all) && x.borrowed.Equal(&y.borrowed) && x.borrowedUntil.Equal(&y.borrowedUntil) &&
 			x.borrowedCharges == y.borrowedCharges && maps.Equal(x.groups, y.groups)
 	}) {

@@ -83,12 +83,12 @@ func (c SetPrices) Check() *Refusal {
 	return checkName("tenant", c.Tenant, false)
 }
 
-func (b *Ledger) setPrices(c SetPrices) Reply {
+func (ld *Ledger) setPrices(c SetPrices) Reply {
 	if refusal := c.Check(); refusal != nil {
 		return Reply{Refusal: refusal}
 	}
-	from, to := b.priceRange(c.Tenant)
-	own := slices.Clone(b.prices[from:to])
+	from, to := ld.priceRange(c.Tenant)
+	own := slices.Clone(ld.prices[from:to])
 	for _, x := range c.Changes {
 		price := Price{c.Tenant, x.PriceKey, x.Cents}
 		switch at, found := slices.BinarySearchFunc(own, price, comparePrices); {
@@ -100,30 +100,30 @@ func (b *Ledger) setPrices(c SetPrices) Reply {
 			own = slices.Insert(own, at, &price)
 		}
 	}
-	if len(own) > MaxPrices || len(b.prices)-(to-from)+len(own) > MaxAllPrices {
+	if len(own) > MaxPrices || len(ld.prices)-(to-from)+len(own) > MaxAllPrices {
 		return Reply{Refusal: refuse(Invalid, "the limit of %d prices per tenant or %d per cluster has been reached; remove a price first", MaxPrices, MaxAllPrices)}
 	}
-	b.prices = slices.Concat(b.prices[:from], own, b.prices[to:])
+	ld.prices = slices.Concat(ld.prices[:from], own, ld.prices[to:])
 	return Reply{}
 }
 
-// priceRange returns the part of b.prices that belongs to a tenant.
-func (b *Ledger) priceRange(tenant string) (from, to int) {
-	from, _ = slices.BinarySearchFunc(b.prices, Price{Tenant: tenant}, comparePrices)
-	for to = from; to < len(b.prices) && b.prices[to].Tenant == tenant; to++ {
+// priceRange returns the part of the price list that belongs to a tenant.
+func (ld *Ledger) priceRange(tenant string) (from, to int) {
+	from, _ = slices.BinarySearchFunc(ld.prices, Price{Tenant: tenant}, comparePrices)
+	for to = from; to < len(ld.prices) && ld.prices[to].Tenant == tenant; to++ {
 	}
 	return from, to
 }
 
 // Prices returns the prices of a tenant, or of all tenants if the name is empty. They are sorted by tenant, vendor,
 // feature and version.
-func (b *Ledger) Prices(tenant string) []Price {
-	from, to := 0, len(b.prices)
+func (ld *Ledger) Prices(tenant string) []Price {
+	from, to := 0, len(ld.prices)
 	if tenant != "" {
-		from, to = b.priceRange(tenant)
+		from, to = ld.priceRange(tenant)
 	}
 	list := make([]Price, to-from)
-	for i, p := range b.prices[from:to] {
+	for i, p := range ld.prices[from:to] {
 		list[i] = *p
 	}
 	return list
@@ -131,10 +131,10 @@ func (b *Ledger) Prices(tenant string) []Price {
 
 // PriceOf returns the price of one seat for one year. If the version has no price of its own, PriceOf returns the
 // feature's price without a version.
-func (b *Ledger) PriceOf(tenant, vendor, feature, version string) (cents int64, ok bool) {
+func (ld *Ledger) PriceOf(tenant, vendor, feature, version string) (cents int64, ok bool) {
 	for _, v := range []string{version, ""} {
-		if at, found := slices.BinarySearchFunc(b.prices, Price{Tenant: tenant, PriceKey: PriceKey{vendor, feature, v}}, comparePrices); found {
-			return b.prices[at].Cents, true
+		if at, found := slices.BinarySearchFunc(ld.prices, Price{Tenant: tenant, PriceKey: PriceKey{vendor, feature, v}}, comparePrices); found {
+			return ld.prices[at].Cents, true
 		}
 	}
 	return 0, false
@@ -145,8 +145,8 @@ func (f *View) Prices() []*Price { return f.t.prices }
 
 // Price adds a price. Prices must be added in sorted order.
 func (l *Loader) Price(p Price) {
-	if last := len(l.b.prices) - 1; last >= 0 && comparePrices(l.b.prices[last], p) >= 0 {
+	if last := len(l.ledger.prices) - 1; last >= 0 && comparePrices(l.ledger.prices[last], p) >= 0 {
 		l.fail("the price of %q is out of order", p.Feature)
 	}
-	l.b.prices = append(l.b.prices, &p)
+	l.ledger.prices = append(l.ledger.prices, &p)
 }

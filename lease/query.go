@@ -85,29 +85,29 @@ type PreviewItem struct {
 
 // Pools returns the pools of a tenant, sorted by tenant, feature and version. An empty tenant means all
 // tenants.
-func (b *Ledger) Pools(tenant string) []PoolStatus {
+func (ld *Ledger) Pools(tenant string) []PoolStatus {
 	var out []PoolStatus
-	tenants, n := b.tenantsMatching(tenant), 0
+	tenants, n := ld.tenantsMatching(tenant), 0
 	for _, name := range tenants {
-		n += len(b.poolsOf(name))
+		n += len(ld.poolsOf(name))
 	}
 	out = slices.Grow(out, n)
 	for _, name := range tenants {
 		drawn := map[uint32]int{}
-		b.eachDrawOf(name, func(draw uint32) {
-			d := b.draws.At(draw)
+		ld.eachDrawOf(name, func(draw uint32) {
+			d := ld.draws.At(draw)
 			drawn[d.Pool] += len(d.Seats)
 		})
-		for _, i := range b.listedPools(name) {
-			p, st := b.pools.At(i), &b.state[i]
+		for _, i := range ld.listedPools(name) {
+			p, st := ld.pools.At(i), &ld.poolStates[i]
 			out = append(out, PoolStatus{
-				Terms: p.Terms, Share: p.Share, Uncounted: b.uncounted(p), OverUse: b.overUse(i), HeldBack: st.heldBack, Drawn: drawn[i],
+				Terms: p.Terms, Share: p.Share, Uncounted: ld.uncounted(p), OverUse: ld.overUse(i), HeldBack: st.heldBack, Drawn: drawn[i],
 				InGrace: st.inGrace, GraceEnd: st.graceEnd, LicensedOverdraft: st.overdraft, Packages: st.packages, Ends: st.ends, Provenances: st.provenances,
 				Tenant: p.Tenant, Vendor: p.Vendor, Feature: p.Feature, Version: p.Version,
-				Total: st.total, Free: b.freeForAnybody(i), InUse: int(p.Charged), Reserved: b.keptByReservations(i) + b.booked(i), Booked: b.booked(i), Queued: b.waiting(i),
-				ReservedFor: append(b.reserved(i), b.reservedExternally(i)...), OverdraftAllowed: b.overdraft(i), Expiring: b.expiringIn(i), Expiry: st.expiry, Zone: st.zone,
+				Total: st.total, Free: ld.freeForAnybody(i), InUse: int(p.Charged), Reserved: ld.keptByReservations(i) + ld.booked(i), Booked: ld.booked(i), Queued: ld.waiting(i),
+				ReservedFor: append(ld.reserved(i), ld.reservedExternally(i)...), OverdraftAllowed: ld.overdraft(i), Expiring: ld.expiringIn(i), Expiry: st.expiry, Zone: st.zone,
 			})
-			if x := b.showExternal(i); x != nil {
+			if x := ld.showExternal(i); x != nil {
 				out[len(out)-1].External = x
 				out[len(out)-1].Queued += len(x.Queue)
 			}
@@ -119,10 +119,10 @@ func (b *Ledger) Pools(tenant string) []PoolStatus {
 	return out
 }
 
-func (b *Ledger) listedPools(tenant string) []uint32 {
-	list := slices.DeleteFunc(slices.Clone(b.poolsOf(tenant)), b.obsolete)
+func (ld *Ledger) listedPools(tenant string) []uint32 {
+	list := slices.DeleteFunc(slices.Clone(ld.poolsOf(tenant)), ld.obsolete)
 	slices.SortFunc(list, func(i, j uint32) int {
-		x, y := b.pools.At(i), b.pools.At(j)
+		x, y := ld.pools.At(i), ld.pools.At(j)
 		if x.Feature != y.Feature {
 			return strings.Compare(x.Feature, y.Feature)
 		}
@@ -132,28 +132,28 @@ func (b *Ledger) listedPools(tenant string) []uint32 {
 }
 
 // slotsOfPools returns the row numbers of a tenant's pools in ascending order. An empty tenant means all tenants.
-func (b *Ledger) slotsOfPools(tenant string) (slots []uint32) {
-	for _, name := range b.tenantsMatching(tenant) {
-		slots = append(slots, b.poolsOf(name)...)
+func (ld *Ledger) slotsOfPools(tenant string) (slots []uint32) {
+	for _, name := range ld.tenantsMatching(tenant) {
+		slots = append(slots, ld.poolsOf(name)...)
 	}
 	slices.Sort(slots)
 	return slots
 }
 
 // obsolete reports whether a pool has no license line left and no seat that is in use or booked.
-func (b *Ledger) obsolete(i uint32) bool {
-	return !b.state[i].licensed() && b.pools.At(i).Charged == 0 && b.booking.kept[i] == 0
+func (ld *Ledger) obsolete(i uint32) bool {
+	return !ld.poolStates[i].licensed() && ld.pools.At(i).Charged == 0 && ld.booking.kept[i] == 0
 }
 
 // expiringIn counts the leases of a pool that are in their grace period. The expiry index lets it skip most of the
 // other leases.
-func (b *Ledger) expiringIn(pool uint32) (n int) {
-	p := b.pools.At(pool)
+func (ld *Ledger) expiringIn(pool uint32) (n int) {
+	p := ld.pools.At(pool)
 	if p.Charged == 0 {
 		return 0
 	}
-	b.dueLeases.WalkPool(pool, b.Now().Add(max(p.Profile.Grace, time.Duration(b.catalogs[p.Tenant].policyGrace))), func(slot uint32) bool {
-		if b.stateOf(slot) == Expiring {
+	ld.dueLeases.WalkPool(pool, ld.Now().Add(max(p.Profile.Grace, time.Duration(ld.catalogs[p.Tenant].policyGrace))), func(slot uint32) bool {
+		if ld.stateOf(slot) == Expiring {
 			n++
 		}
 		return true
@@ -164,32 +164,32 @@ func (b *Ledger) expiringIn(pool uint32) (n int) {
 // Leases returns one page of the live leases that match the filter, in table order. The page has at most limit leases,
 // and a limit below 1 counts as 1. Pass 0 as the cursor for the first page. The second result is the cursor for the
 // following page, or 0 after the last page.
-func (b *Ledger) Leases(f Filter, cursor uint64, limit int) (leases []Lease, next uint64) {
+func (ld *Ledger) Leases(f Filter, cursor uint64, limit int) (leases []Lease, next uint64) {
 	limit = max(limit, 1)
 	add := func(slot uint32) bool {
-		if slot <= uint32(min(cursor, maxSlot)) || !b.matches(slot, f) {
+		if slot <= uint32(min(cursor, maxSlot)) || !ld.matches(slot, f) {
 			return true
 		}
 		if len(leases) == limit {
 			next = uint64(leases[limit-1].ID & maxSlot)
 			return false
 		}
-		leases = append(leases, b.showLease(slot))
+		leases = append(leases, ld.showLease(slot))
 		return true
 	}
 	switch {
 	case f.ID != 0:
-		if slot := b.findLease(f.ID); slot != 0 {
+		if slot := ld.findLease(f.ID); slot != 0 {
 			add(slot)
 		}
 	case f.Handle != 0:
-		if slot := b.leaseNamed(f.Handle); slot != 0 {
+		if slot := ld.leaseByHandle(f.Handle); slot != 0 {
 			add(slot)
 		}
 	case !f.Session.IsZero():
 		var slots []uint32
-		if s := b.findSession(f.Session); s != 0 {
-			b.eachLeaseOf(b.sessions.At(s), func(slot uint32, _ *leaseRow) { slots = append(slots, slot) })
+		if s := ld.findSession(f.Session); s != 0 {
+			ld.eachLeaseOf(ld.sessions.At(s), func(slot uint32, _ *leaseRow) { slots = append(slots, slot) })
 		}
 		slices.Sort(slots)
 		for _, slot := range slots {
@@ -198,46 +198,46 @@ func (b *Ledger) Leases(f Filter, cursor uint64, limit int) (leases []Lease, nex
 			}
 		}
 	default:
-		b.leases.From(uint32(min(cursor, maxSlot)), func(i uint32, l *leaseRow) bool { return l.free() || add(i) })
+		ld.leases.From(uint32(min(cursor, maxSlot)), func(i uint32, l *leaseRow) bool { return l.free() || add(i) })
 	}
 	return leases, next
 }
 
 // Together returns a live lease and all leases that share its seats. The seats become free when the last of
 // these leases ends.
-func (b *Ledger) Together(id ID) (leases []Lease) {
-	if slot := b.findLease(id); slot != 0 {
-		for _, m := range b.members(b.leases.At(slot).Group) {
-			leases = append(leases, b.showLease(m))
+func (ld *Ledger) Together(id ID) (leases []Lease) {
+	if slot := ld.findLease(id); slot != 0 {
+		for _, m := range ld.members(ld.leases.At(slot).Charge) {
+			leases = append(leases, ld.showLease(m))
 		}
 	}
 	return leases
 }
 
-func (b *Ledger) matches(slot uint32, f Filter) bool {
-	l := b.leases.At(slot)
-	s := b.sessions.At(l.Session)
-	p := b.pools.At(b.groups.At(l.Group).Pool)
+func (ld *Ledger) matches(slot uint32, f Filter) bool {
+	l := ld.leases.At(slot)
+	s := ld.sessions.At(l.Session)
+	p := ld.pools.At(ld.charges.At(l.Charge).Pool)
 	return (f.Tenant == "" || f.Tenant == p.Tenant) && (f.Vendor == "" || f.Vendor == p.Vendor) &&
 		(f.Feature == "" || f.Feature == p.Feature || f.IncludeDrawn && f.Feature == p.Draw.Of) &&
-		(f.User == "" || f.User == b.principalOf(l.Session).User) && (f.Host == "" || f.Host == b.principalOf(l.Session).Host) &&
-		(f.State == 0 || f.State == b.stateOf(slot)) && (f.Session.IsZero() || f.Session == s.ID) &&
-		(f.ID == 0 || f.ID == l.id(slot)) && (f.Handle == 0 || f.Handle == b.handleOf(slot)) && (f.Search == "" || b.matchesSearch(slot, f.Search))
+		(f.User == "" || f.User == ld.principalOf(l.Session).User) && (f.Host == "" || f.Host == ld.principalOf(l.Session).Host) &&
+		(f.State == 0 || f.State == ld.stateOf(slot)) && (f.Session.IsZero() || f.Session == s.ID) &&
+		(f.ID == 0 || f.ID == l.id(slot)) && (f.Handle == 0 || f.Handle == ld.handleOf(slot)) && (f.Search == "" || ld.matchesSearch(slot, f.Search))
 }
 
 // Verify returns the live lease with the given reference, provided that the fencing token matches and
 // the grace period is not over.
-func (b *Ledger) Verify(r Ref) (Lease, bool) {
-	slot := b.findLease(r.ID)
-	if slot == 0 || b.leases.At(slot).Token != r.Token || b.leaseDue(slot) <= b.Now() || !b.stillHeld(slot) {
+func (ld *Ledger) Verify(r Ref) (Lease, bool) {
+	slot := ld.findLease(r.ID)
+	if slot == 0 || ld.leases.At(slot).Token != r.Token || ld.leaseDue(slot) <= ld.Now() || !ld.stillHeld(slot) {
 		return Lease{}, false
 	}
-	return b.showLease(slot), true
+	return ld.showLease(slot), true
 }
 
 // Preview predicts the result of a checkout without changing anything. The second result reports whether all items
 // would be granted together. Expired leases count as in use until they are reclaimed.
-func (b *Ledger) Preview(c Checkout) (items []PreviewItem, ok bool) {
+func (ld *Ledger) Preview(c Checkout) (items []PreviewItem, ok bool) {
 	if c.Session.ID.IsZero() {
 		c.Session.ID = SessionID{1} // a placeholder for the session that the checkout would open
 	}
@@ -245,28 +245,28 @@ func (b *Ledger) Preview(c Checkout) (items []PreviewItem, ok bool) {
 		return []PreviewItem{{Refusal: r}}, false
 	}
 	c.InstanceID = cmp.Or(c.InstanceID, c.Principal.Project) // a mirror of an earlier release previews without its instance ID
-	slot := b.findSession(c.Session.ID)
-	if slot != 0 && (b.sessions.At(slot).closed() || b.owner(slot).tenant() != c.Tenant) {
+	slot := ld.findSession(c.Session.ID)
+	if slot != 0 && (ld.sessions.At(slot).closed() || ld.owner(slot).tenant() != c.Tenant) {
 		slot = 0
 	}
-	req := b.newRequest(&c, slot)
+	req := ld.newRequest(&c, slot)
 	ok = true
 	for _, it := range c.Items {
-		p := b.planItem(&req, it, nil)
+		p := ld.planItem(&req, it, nil)
 		x := PreviewItem{Item: it, Refusal: p.refusal}
-		if pools, refusal := b.fittingPools(c.Tenant, it); refusal == nil {
+		if pools, refusal := ld.fittingPools(c.Tenant, it); refusal == nil {
 			for _, i := range pools {
-				x.Free += b.available(i, &req)
+				x.Free += ld.available(i, &req)
 				if p.refusal != nil && queueHelps(p.refusal) {
-					_, places := b.claimsAhead(i, &req)
-					x.Position = max(x.Position, places+1)
+					_, entries := ld.claimsAhead(i, &req)
+					x.Position = max(x.Position, entries+1)
 				}
 			}
 		}
 		ok = ok && p.refusal == nil
 		items = append(items, x)
 	}
-	if plans, refusal := b.planCheckout(&req, nil); refusal != nil {
+	if plans, refusal := ld.planCheckout(&req, nil); refusal != nil {
 		ok = false
 		refuseTogether(items, plans, refusal)
 	}
@@ -287,11 +287,11 @@ func refuseTogether(items []PreviewItem, plans []plan, refusal *Refusal) {
 
 // Licenses returns the installed licenses of a tenant, sorted by tenant and ID. An empty tenant means all
 // tenants.
-func (b *Ledger) Licenses(tenant string) []License {
+func (ld *Ledger) Licenses(tenant string) []License {
 	var out []License
-	list := b.licenses
+	list := ld.licenses
 	if tenant != "" {
-		list = b.licensesOf(tenant)
+		list = ld.licensesOf(tenant)
 	}
 	for _, x := range list {
 		out = append(out, *x)
@@ -301,13 +301,13 @@ func (b *Ledger) Licenses(tenant string) []License {
 
 // matchesSearch reports whether text equals the handle of a lease, or occurs in its user, host, display,
 // instance ID or feature. The search is case-insensitive.
-func (b *Ledger) matchesSearch(slot uint32, text string) bool {
-	l := b.leases.At(slot)
-	if strconv.FormatUint(uint64(b.handleOf(slot)), 10) == text {
+func (ld *Ledger) matchesSearch(slot uint32, text string) bool {
+	l := ld.leases.At(slot)
+	if strconv.FormatUint(uint64(ld.handleOf(slot)), 10) == text {
 		return true
 	}
-	who := b.principalOf(l.Session)
-	for _, field := range [...]string{who.User, who.Host, who.Display, b.owner(l.Session).instance(), b.pools.At(b.groups.At(l.Group).Pool).Feature} {
+	who := ld.principalOf(l.Session)
+	for _, field := range [...]string{who.User, who.Host, who.Display, ld.owner(l.Session).instance(), ld.pools.At(ld.charges.At(l.Charge).Pool).Feature} {
 		if containsFold(field, text) {
 			return true
 		}

@@ -13,19 +13,19 @@ func (f *View) ExplainPolicy(p Policy) []Finding {
 	if p.Tenant == "" {
 		p.Tenant = DefaultTenant
 	}
-	b := NewLedger()
-	b.tables = f.t
-	b.indexExternalPools()
+	ld := NewLedger()
+	ld.tables = f.t
+	ld.indexExternalPools()
 	f.Pools(func(i uint32, pool *PoolRecord) bool {
 		if pool.Tenant == p.Tenant {
-			b.indexPool(i, pool)
+			ld.indexPool(i, pool)
 		}
 		return true
 	})
-	if b.catalogs[p.Tenant] != nil {
-		b.countTotals(p.Tenant)
+	if ld.catalogs[p.Tenant] != nil {
+		ld.countTotals(p.Tenant)
 	}
-	return b.ExplainPolicy(p)
+	return ld.ExplainPolicy(p)
 }
 
 // TryLicense runs [Ledger.TryLicense] on the frozen view.

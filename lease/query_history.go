@@ -10,12 +10,12 @@ import (
 
 // usageEvent returns an Ended event for a lease. The draw argument is the slot of the lease's payment, or 0. The method
 // needs no index, so it also works on a frozen view.
-func (b *Ledger) usageEvent(slot, draw uint32) Event {
-	e := b.leaseEvent(Ended, slot)
-	e.Shareable = b.groups.At(e.Charge).Shared
+func (ld *Ledger) usageEvent(slot, draw uint32) Event {
+	e := ld.leaseEvent(Ended, slot)
+	e.Shareable = ld.charges.At(e.Charge).Shared
 	if draw != 0 {
-		payer := b.pools.At(b.draws.At(draw).Pool)
-		e.Payment = Payment{Feature: payer.Feature, Version: payer.Version, Count: int32(b.costOf(slot))}
+		payer := ld.pools.At(ld.draws.At(draw).Pool)
+		e.Payment = Payment{Feature: payer.Feature, Version: payer.Version, Count: int32(ld.costOf(slot))}
 		if e.Shareable || payer.Suite {
 			e.Payment.Draw = draw
 		}
@@ -33,16 +33,16 @@ func (st *poolState) licenseID() string {
 
 // lackingPayment returns what an item costs, if license tokens or suite seats limit it: either too few of them are free,
 // or the feature has no limit of its own.
-func (b *Ledger) lackingPayment(tenant string, it Item) Payment {
-	vendor := b.deniedVendor(tenant, it)
-	for _, i := range b.poolsByFeature[featureKey{tenant, it.Feature}] {
-		p := b.pools.At(i)
-		if p.Draw.Of == "" || !b.legacy() && p.Vendor != vendor {
+func (ld *Ledger) lackingPayment(tenant string, it Item) Payment {
+	vendor := ld.deniedVendor(tenant, it)
+	for _, i := range ld.poolsByFeature[featureKey{tenant, it.Feature}] {
+		p := ld.pools.At(i)
+		if p.Draw.Of == "" || !ld.legacy() && p.Vendor != vendor {
 			continue
 		}
 		cost := min(p.Draw.cost(it.Count), MaxSeats)
-		enough := func(payer uint32) bool { return b.freeSeats(payer) >= cost }
-		if p.Uncounted || !slices.ContainsFunc(b.poolsByFeature[featureKey{tenant, p.Draw.Of}], enough) {
+		enough := func(payer uint32) bool { return ld.freeSeats(payer) >= cost }
+		if p.Uncounted || !slices.ContainsFunc(ld.poolsByFeature[featureKey{tenant, p.Draw.Of}], enough) {
 			return Payment{Feature: p.Draw.Of, Version: p.Draw.Version, Count: int32(cost)}
 		}
 		break
@@ -53,8 +53,8 @@ func (b *Ledger) lackingPayment(tenant string, it Item) Payment {
 // LiveLeases yields an Ended event for each live lease, as if the lease ended now. The events have no release reason,
 // license or overdraft. Each event is valid only until yield returns.
 func (f *View) LiveLeases(yield func(*Event) bool) {
-	b, drawOf := f.withoutIndexes(), map[uint32]uint32{}
-	b.eachDraw(func(slot uint32, d *DrawRecord) bool {
+	ld, drawOf := f.withoutIndexes(), map[uint32]uint32{}
+	ld.eachDraw(func(slot uint32, d *DrawRecord) bool {
 		for _, charge := range d.Charges {
 			drawOf[charge] = slot
 		}
@@ -67,9 +67,9 @@ func (f *View) LiveLeases(yield func(*Event) bool) {
 		}
 	}
 	var e Event
-	b.eachLease(func(slot uint32, l *leaseRow) bool {
-		e = b.usageEvent(slot, drawOf[l.Group])
-		if p := b.pools.At(b.poolAt(slot)); len(licensed) > 0 && p.canMirror() {
+	ld.eachLease(func(slot uint32, l *leaseRow) bool {
+		e = ld.usageEvent(slot, drawOf[l.Charge])
+		if p := ld.pools.At(ld.poolAt(slot)); len(licensed) > 0 && p.canMirror() {
 			e.External = licensed[p.feature()]
 		}
 		return yield(&e)
@@ -110,24 +110,24 @@ func (c Capacity) Compare(o Capacity) int {
 
 // Capacities returns the capacity of each feature version that a tenant has a license line for, sorted. Pools that
 // differ only in their terms are added up. An empty tenant means all tenants.
-func (b *Ledger) Capacities(tenant string) []Capacity {
+func (ld *Ledger) Capacities(tenant string) []Capacity {
 	var list []Capacity
-	for _, i := range b.slotsOfPools(tenant) {
-		p, st := b.pools.At(i), &b.state[i]
+	for _, i := range ld.slotsOfPools(tenant) {
+		p, st := ld.pools.At(i), &ld.poolStates[i]
 		if !st.licensed() {
 			continue
 		}
 		c := Capacity{Tenant: p.Tenant, Vendor: p.Vendor, Feature: p.Feature, Version: p.Version, Seats: st.total, Expiry: st.expiry, PaidBy: p.Draw.Of}
-		if st.valid && b.uncounted(p) {
+		if st.valid && ld.uncounted(p) {
 			c.Seats = Unlimited
 		}
 		for _, line := range st.lines {
 			c.Expiry = earlierDate(c.Expiry, line.Expiry)
 		}
 		if g := st.mirrored; g != nil {
-			c.Mirrored, c.Stale = true, b.staleRecord(g) != nil
+			c.Mirrored, c.Stale = true, ld.staleRecord(g) != nil
 		}
-		if x := b.externalPoolOf(i); x != nil {
+		if x := ld.externalPoolOf(i); x != nil {
 			if c.ExpiryUnknown = len(x.Ends) == 0; !c.ExpiryUnknown {
 				c.Expiry = x.Ends[0].At
 			}
@@ -160,11 +160,11 @@ func (c *Capacity) Add(o Capacity) {
 	}
 }
 
-func (b *Ledger) noteRecounted(tenant string) {
-	if b.recounted == nil {
-		b.recounted = map[string]bool{}
+func (ld *Ledger) noteRecounted(tenant string) {
+	if ld.recounted == nil {
+		ld.recounted = map[string]bool{}
 	}
-	b.recounted[tenant] = true
+	ld.recounted[tenant] = true
 }
 
 // PolledPool is a pool that a mirror polls on a third-party license server.
@@ -176,26 +176,26 @@ type PolledPool struct {
 }
 
 // PolledPools returns the polled pools of a tenant. An empty tenant means all tenants.
-func (b *Ledger) PolledPools(tenant string) (list []PolledPool) {
-	for _, m := range b.mirrors {
+func (ld *Ledger) PolledPools(tenant string) (list []PolledPool) {
+	for _, m := range ld.mirrors {
 		if tenant != "" && tenant != m.Tenant {
 			continue
 		}
-		for _, slot := range b.external.pools[m.key()] {
-			p := b.externalPoolAt(slot)
-			list = append(list, PolledPool{p.source(), p.Tenant, p.Vendor, p.Feature, b.stale(p)})
+		for _, slot := range ld.external.pools[m.key()] {
+			p := ld.externalPoolAt(slot)
+			list = append(list, PolledPool{p.source(), p.Tenant, p.Vendor, p.Feature, ld.stale(p)})
 		}
 	}
 	return list
 }
 
 // TakeRecounted returns the tenants whose capacities may have changed since the last call, sorted.
-func (b *Ledger) TakeRecounted() []string {
-	if len(b.recounted) == 0 {
+func (ld *Ledger) TakeRecounted() []string {
+	if len(ld.recounted) == 0 {
 		return nil
 	}
-	tenants := slices.Sorted(maps.Keys(b.recounted))
-	b.recounted = nil
+	tenants := slices.Sorted(maps.Keys(ld.recounted))
+	ld.recounted = nil
 	return tenants
 }
 
@@ -203,7 +203,7 @@ func (b *Ledger) TakeRecounted() []string {
 type Policies struct{ list []*Policy }
 
 // AllPolicies returns the current policies in constant time.
-func (b *Ledger) AllPolicies() Policies { return Policies{b.policies} }
+func (ld *Ledger) AllPolicies() Policies { return Policies{ld.policies} }
 
 // AllPolicies returns the policies of the frozen view.
 func (f *View) AllPolicies() Policies { return Policies{f.t.policies} }

@@ -42,11 +42,11 @@ func (e Event) Usage() UsageRecord {
 
 // LiveUsage returns usage records for the live leases of a tenant, as if the leases ended now. Usage reports combine
 // these records with the records of finished leases. An empty tenant means all tenants.
-func (b *Ledger) LiveUsage(tenant string) []UsageRecord {
+func (ld *Ledger) LiveUsage(tenant string) []UsageRecord {
 	var out []UsageRecord
-	b.eachLease(func(slot uint32, l *leaseRow) bool {
-		if tenant == "" || tenant == b.pools.At(b.poolAt(slot)).Tenant {
-			out = append(out, b.leaseEvent(Ended, slot).Usage())
+	ld.eachLease(func(slot uint32, l *leaseRow) bool {
+		if tenant == "" || tenant == ld.pools.At(ld.poolAt(slot)).Tenant {
+			out = append(out, ld.leaseEvent(Ended, slot).Usage())
 		}
 		return true
 	})

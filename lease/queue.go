@@ -24,8 +24,8 @@ const (
 	// MaxQueueEntries limits the queue entries of one tenant, because every entry is rechecked when the tenant's licenses or
 	// policy change.
 	MaxQueueEntries = 10_000
-	// maxClusterPlaces bounds the memory that the queue entries of all tenants use.
-	maxClusterPlaces = 1_000_000
+	// maxClusterEntries bounds the memory that the queue entries of all tenants use.
+	maxClusterEntries = 1_000_000
 	// MaxQueueEntriesPerSession lets a session wait for several requests, but keeps it from filling a waitlist.
 	MaxQueueEntriesPerSession = 16
 	// MaxWait bounds the deadline of a queue entry. A client that wants to wait longer repeats its request.
@@ -118,18 +118,18 @@ type Dequeue struct {
 func (Leave) isCommand()   {}
 func (Dequeue) isCommand() {}
 
-// queueState holds the data that is derived from the queue entries.
-type queueState struct {
+// queueIndex holds the data that is derived from the queue entries.
+type queueIndex struct {
 	slots table.Numbers
 	due   table.Due[Time]
 	n     int
 	// The "of" map lists the queue entries of each session, oldest first. poolsOf lists the pools that each entry
 	// waits for. The waitlists map is keyed by pool. No result depends on the iteration order of these maps.
-	of        map[uint32][]uint32
+	ofSession map[uint32][]uint32
 	poolsOf   map[uint32][]uint32
 	waitlists map[uint32]*waitlist
 	// The "named" map finds a queue entry by its handle.
-	named map[Handle]uint32
+	byHandle map[Handle]uint32
 	// ofBooking indexes the entries of waiting bookings by tenant and booking ID.
 	ofBooking map[featureKey]uint32
 	// The "unfit" set holds the queue entries that no pool can serve. Such an entry requests more seats than any
@@ -150,42 +150,42 @@ type queueState struct {
 	holdings      map[uint32]map[uint32]int
 }
 
-func newQueueState() queueState {
-	return queueState{
-		of: map[uint32][]uint32{}, poolsOf: map[uint32][]uint32{}, named: map[Handle]uint32{},
+func newQueueIndex() queueIndex {
+	return queueIndex{
+		ofSession: map[uint32][]uint32{}, poolsOf: map[uint32][]uint32{}, byHandle: map[Handle]uint32{},
 		ofBooking: map[featureKey]uint32{}, unfit: map[uint32]bool{}, waitlists: map[uint32]*waitlist{},
 		ofTenant: slotsByTenant{}, bookingsOfTenant: slotsByTenant{}, capWaiters: map[capKey][]claim{}, capOf: map[uint32]capKey{},
 		heldByWaiters: map[uint32]int{}, holdings: map[uint32]map[uint32]int{},
 	}
 }
 
-func (t *tables) placeAt(slot uint32) *QueueRecord {
-	if p := t.places.At(slot); p != nil && *p != nil {
+func (t *tables) entryAt(slot uint32) *QueueRecord {
+	if p := t.entries.At(slot); p != nil && *p != nil {
 		return *p
 	}
 	return nil
 }
 
-// setPlace stores a queue entry. Records are immutable, so every change replaces the record.
-func (b *Ledger) setPlace(slot uint32, p QueueRecord) {
+// setEntry stores a queue entry. Records are immutable, so every change replaces the record.
+func (ld *Ledger) setEntry(slot uint32, p QueueRecord) {
 	kept := p
-	*b.places.Edit(b.gen, slot) = &kept
+	*ld.entries.Edit(ld.gen, slot) = &kept
 }
 
-// placeFor returns the session's queue entry for the request's items and booking, or 0 if there is none.
-func (b *Ledger) placeFor(session uint32, req *request) uint32 {
-	for _, slot := range b.queue.of[session] {
-		if p := b.placeAt(slot); slices.Equal(p.Items, req.Items) && p.Booking == req.Booking {
+// entryFor returns the session's queue entry for the request's items and booking, or 0 if there is none.
+func (ld *Ledger) entryFor(session uint32, req *request) uint32 {
+	for _, slot := range ld.queue.ofSession[session] {
+		if p := ld.entryAt(slot); slices.Equal(p.Items, req.Items) && p.Booking == req.Booking {
 			return slot
 		}
 	}
 	return 0
 }
 
-// placeDue returns when a queue entry expires, unless it is served or the client repeats its request.
-func (b *Ledger) placeDue(slot uint32) Time {
-	p := b.placeAt(slot)
-	heard := b.sessions.At(p.Session).Renewed
+// entryDue returns when a queue entry expires, unless it is served or the client repeats its request.
+func (ld *Ledger) entryDue(slot uint32) Time {
+	p := ld.entryAt(slot)
+	heard := ld.sessions.At(p.Session).Renewed
 	return min(p.Until, heard.Add(p.Profile.Lifespan).Add(p.Profile.Grace))
 }
 
@@ -197,23 +197,23 @@ func queueHelps(r *Refusal) bool {
 
 // enqueue adds a refused checkout to the queue, unless the checkout is already queued. If any item can never be
 // granted, enqueue denies the checkout instead.
-func (b *Ledger) enqueue(req *request, plans []plan, refusal *Refusal) Reply {
-	all, why := b.whyWaits(req, plans, refusal)
+func (ld *Ledger) enqueue(req *request, plans []plan, refusal *Refusal) Reply {
+	all, why := ld.whyWaits(req, plans, refusal)
 	if why.Final {
-		return b.deny(req, all, why.Refusal)
+		return ld.deny(req, all, why.Refusal)
 	}
-	return b.takePlace(req, why)
+	return ld.joinQueue(req, why)
 }
 
 // mayWaitForCap reports whether a checkout may join the queue after a MAX rule has refused it. The checkout may join
 // only while each waitlist is less than half full, so that one user cannot crowd out the others. If a waitlist is
 // fuller, the checkout is refused and the client must retry.
-func (b *Ledger) mayWaitForCap(req *request, plans []plan) bool {
+func (ld *Ledger) mayWaitForCap(req *request, plans []plan) bool {
 	if len(plans) == 0 || plans[len(plans)-1].cap == 0 {
 		return false
 	}
-	pools, _ := b.poolsToWaitFor(req)
-	return b.placeFor(req.slot, req) != 0 || !slices.ContainsFunc(pools, func(i uint32) bool { return b.waiting(i) >= MaxQueue/2 })
+	pools, _ := ld.poolsToWaitFor(req)
+	return ld.entryFor(req.slot, req) != 0 || !slices.ContainsFunc(pools, func(i uint32) bool { return ld.waiting(i) >= MaxQueue/2 })
 }
 
 // waitReason is the reason why a request waits, together with the index of the blocked item.
@@ -225,17 +225,17 @@ type waitReason struct {
 // whyWaits determines why a request must wait. It also checks the items after the first refused item, so that the
 // caller can deny a hopeless request immediately. If an item can never be granted, the returned list ends with that
 // item. If one item lacks free seats and another is blocked by a limit such as a MAX rule, the limit is reported.
-func (b *Ledger) whyWaits(req *request, plans []plan, first *Refusal) ([]plan, waitReason) {
-	if b.legacy() {
-		plans, first = b.decidingRefusalV4(req, plans, first)
+func (ld *Ledger) whyWaits(req *request, plans []plan, first *Refusal) ([]plan, waitReason) {
+	if ld.legacy() {
+		plans, first = ld.decidingRefusalV4(req, plans, first)
 	}
 	why := waitReason{denial{Refusal: first}, max(0, len(plans)-1)}
-	if b.legacy() || len(plans) == 0 || first.Final {
+	if ld.legacy() || len(plans) == 0 || first.Final {
 		return plans, why
 	}
 	why.cap = plans[why.item].cap
 	for _, it := range req.Items[len(plans):] {
-		p := b.planItem(req, it, plans)
+		p := ld.planItem(req, it, plans)
 		if p.refusal != nil && (p.refusal.Final || queueHelps(why.Refusal) && !queueHelps(p.refusal)) {
 			why = waitReason{denial{Refusal: p.refusal, cap: p.cap}, len(plans)}
 		}
@@ -246,63 +246,63 @@ func (b *Ledger) whyWaits(req *request, plans []plan, first *Refusal) ([]plan, w
 	return plans, why
 }
 
-// takePlace adds a temporarily refused request to the queue, or updates its existing entry.
-func (b *Ledger) takePlace(req *request, why waitReason) Reply {
+// joinQueue adds a temporarily refused request to the queue, or updates its existing entry.
+func (ld *Ledger) joinQueue(req *request, why waitReason) Reply {
 	slot := req.slot
-	place := b.placeFor(slot, req)
-	pools, profile := b.poolsToWaitFor(req)
+	entry := ld.entryFor(slot, req)
+	pools, profile := ld.poolsToWaitFor(req)
 	if req.books != nil { // a scheduler sends no heartbeats, so a pool's short TTL must not expire its queue entry
 		profile = DefaultProfile
 	}
-	if place == 0 {
-		if r := b.queueFull(req, pools); r != nil {
+	if entry == 0 {
+		if r := ld.queueFull(req, pools); r != nil {
 			return Reply{Refusal: r}
 		}
 	}
 	if slot == 0 {
-		if full := b.refuseUnleased(req.Tenant); full != nil {
+		if full := ld.refuseUnleased(req.Tenant); full != nil {
 			return Reply{Refusal: full}
 		}
-		slot = b.openSession(req)
+		slot = ld.openSession(req)
 	}
-	s := b.sessions.Edit(b.gen, slot)
-	b.heartbeat(s)
-	b.extendSpan(s, profile)
-	p := QueueRecord{Session: slot, Items: req.Items, Booking: req.Booking, Joined: b.Now(), JoinedDate: b.Calendar(), Profile: profile}
-	fresh := place == 0
+	s := ld.sessions.Edit(ld.gen, slot)
+	ld.heartbeat(s)
+	ld.extendSpan(s, profile)
+	p := QueueRecord{Session: slot, Items: req.Items, Booking: req.Booking, Joined: ld.Now(), JoinedDate: ld.Calendar(), Profile: profile}
+	fresh := entry == 0
 	if fresh {
-		place = b.queue.slots.Take()
-		b.Places++
-		p.Ticket, p.Priority, p.Handle = b.Places, b.priority(req.Tenant, req.who), b.nextHandle()
+		entry = ld.queue.slots.Take()
+		ld.Places++
+		p.Ticket, p.Priority, p.Handle = ld.Places, ld.priority(req.Tenant, req.who), ld.nextHandle()
 		if c := req.books; c != nil {
 			p.Books, p.By = c.ID, c.By
 			if c.Job != (Job{}) {
 				p.Job, p.Only = c.Job, c.Only
 			}
 		}
-		b.indexPlace(place, &p)
+		ld.indexEntry(entry, &p)
 	} else {
-		p = *b.placeAt(place)
+		p = *ld.entryAt(entry)
 	}
 	old := p
-	p.Until = b.Now().Add(min(req.Wait, MaxWait))
-	b.decideClaims(&p, req, why)
-	b.setPlace(place, p)
-	b.enterWaitlists(place)
-	if !fresh && b.claimsLess(&old, &p) {
-		b.markWaitlistsOf(place)
+	p.Until = ld.Now().Add(min(req.Wait, MaxWait))
+	ld.decideClaims(&p, req, why)
+	ld.setEntry(entry, p)
+	ld.enterWaitlists(entry)
+	if !fresh && ld.claimsLess(&old, &p) {
+		ld.markWaitlistsOf(entry)
 	}
-	b.queue.due.Remove(place)
-	b.queue.due.Push(place, b.placeDue(place))
+	ld.queue.due.Remove(entry)
+	ld.queue.due.Push(entry, ld.entryDue(entry))
 	if fresh {
-		b.events = append(b.events, b.placeEvent(Queued, place, ""))
+		ld.events = append(ld.events, ld.entryEvent(Queued, entry, ""))
 	}
-	shown := b.showPlace(place)
-	info := b.sessionInfo(s)
+	shown := ld.showEntry(entry)
+	info := ld.sessionInfo(s)
 	info.Heartbeat = min(info.Heartbeat, profile.Lifespan/HeartbeatFraction)
 	it := p.Items[p.Short]
 	r := refuse(InQueue, "feature %s: no free seat; waiting at position %d", it.Feature, shown.Position)
-	if why.Reason == ReservedForOthers && !b.legacy() {
+	if why.Reason == ReservedForOthers && !ld.legacy() {
 		r = refuse(InQueue, "feature %s: the free seats are reserved for others; waiting at position %d", it.Feature, shown.Position)
 	}
 	if why.cap != 0 {
@@ -313,150 +313,150 @@ func (b *Ledger) takePlace(req *request, why waitReason) Reply {
 
 // poolsToWaitFor returns the pools that a request may need seats or license tokens from. It also returns the longest
 // TTL and grace period of those pools.
-func (b *Ledger) poolsToWaitFor(req *request) (pools []uint32, longest Profile) {
+func (ld *Ledger) poolsToWaitFor(req *request) (pools []uint32, longest Profile) {
 	for _, it := range req.Items {
-		for i := range b.claimsOf(req.Tenant, it, req.books != nil) {
+		for i := range ld.claimsOf(req.Tenant, it, req.books != nil) {
 			pools = append(pools, i)
-			p := b.pools.At(i).Profile
+			p := ld.pools.At(i).Profile
 			longest.Lifespan, longest.Grace = max(longest.Lifespan, p.Lifespan), max(longest.Grace, p.Grace)
 		}
 	}
 	return pools, longest
 }
 
-func (b *Ledger) queueFull(req *request, pools []uint32) *Refusal {
-	if len(b.queue.of[req.slot]) >= MaxQueueEntriesPerSession {
+func (ld *Ledger) queueFull(req *request, pools []uint32) *Refusal {
+	if len(ld.queue.ofSession[req.slot]) >= MaxQueueEntriesPerSession {
 		return refuse(Overloaded, "a session can have at most %d waiting requests; open another session", MaxQueueEntriesPerSession)
 	}
-	if b.queue.n >= maxClusterPlaces || b.queue.n >= MaxQueueEntries && b.legacy() {
-		return refuse(Overloaded, "the cluster's queue is full with %d requests; try again later", b.queue.n)
+	if ld.queue.n >= maxClusterEntries || ld.queue.n >= MaxQueueEntries && ld.legacy() {
+		return refuse(Overloaded, "the cluster's queue is full with %d requests; try again later", ld.queue.n)
 	}
-	if len(b.queue.ofTenant[req.Tenant]) >= MaxQueueEntries {
+	if len(ld.queue.ofTenant[req.Tenant]) >= MaxQueueEntries {
 		return refuse(Overloaded, "tenant %s has reached its quota of %d waiting requests; try again later", req.Tenant, MaxQueueEntries)
 	}
 	for _, i := range pools {
-		if l := b.queue.waitlists[i]; l != nil && len(l.claims) >= MaxQueue {
-			return refuse(Overloaded, "feature %s: the queue is full with %d requests; try again later", b.pools.At(i).Feature, MaxQueue)
+		if l := ld.queue.waitlists[i]; l != nil && len(l.claims) >= MaxQueue {
+			return refuse(Overloaded, "feature %s: the queue is full with %d requests; try again later", ld.pools.At(i).Feature, MaxQueue)
 		}
 	}
 	return nil
 }
 
-// endPlace removes a queue entry. reason is empty if the request was served.
-func (b *Ledger) endPlace(slot uint32, reason Reason) {
-	p := *b.placeAt(slot)
+// endEntry removes a queue entry. reason is empty if the request was served.
+func (ld *Ledger) endEntry(slot uint32, reason Reason) {
+	p := *ld.entryAt(slot)
 	if p.Cancelled { // the Dequeued event was already emitted when the entry was cancelled
-		b.queue.cancelled--
+		ld.queue.cancelled--
 	} else {
-		b.events = append(b.events, b.placeEvent(Dequeued, slot, reason))
+		ld.events = append(ld.events, ld.entryEvent(Dequeued, slot, reason))
 	}
-	b.queue.ofTenant.remove(b.owner(p.Session).tenant(), slot)
-	b.queue.bookingsOfTenant.remove(b.owner(p.Session).tenant(), slot)
-	b.leaveWaitlists(slot, true)
-	b.queue.due.Remove(slot)
-	of := slices.DeleteFunc(b.queue.of[p.Session], func(x uint32) bool { return x == slot })
-	if b.queue.of[p.Session] = of; len(of) == 0 {
-		delete(b.queue.of, p.Session)
+	ld.queue.ofTenant.remove(ld.owner(p.Session).tenant(), slot)
+	ld.queue.bookingsOfTenant.remove(ld.owner(p.Session).tenant(), slot)
+	ld.leaveWaitlists(slot, true)
+	ld.queue.due.Remove(slot)
+	of := slices.DeleteFunc(ld.queue.ofSession[p.Session], func(x uint32) bool { return x == slot })
+	if ld.queue.ofSession[p.Session] = of; len(of) == 0 {
+		delete(ld.queue.ofSession, p.Session)
 	}
-	b.countHoldings(p.Session)
-	*b.places.Edit(b.gen, slot) = nil
-	delete(b.queue.named, p.Handle)
-	delete(b.queue.ofBooking, b.bookingKeyOf(&p))
-	b.queue.slots.Put(slot)
-	b.queue.n--
+	ld.countHoldings(p.Session)
+	*ld.entries.Edit(ld.gen, slot) = nil
+	delete(ld.queue.byHandle, p.Handle)
+	delete(ld.queue.ofBooking, ld.bookingKeyOf(&p))
+	ld.queue.slots.Put(slot)
+	ld.queue.n--
 }
 
-func (b *Ledger) endPlacesOf(session uint32, reason Reason) {
-	for len(b.queue.of[session]) > 0 {
-		b.endPlace(b.queue.of[session][0], reason)
+func (ld *Ledger) endEntriesOf(session uint32, reason Reason) {
+	for len(ld.queue.ofSession[session]) > 0 {
+		ld.endEntry(ld.queue.ofSession[session][0], reason)
 	}
 }
 
-// denyPlace removes a queue entry whose request has failed, and records the denial.
-func (b *Ledger) denyPlace(slot uint32, reason Reason) {
-	e, cancelled := b.placeEvent(Denied, slot, reason), b.placeAt(slot).Cancelled
-	if b.endPlace(slot, reason); !cancelled {
-		b.events = append(b.events, e)
+// denyEntry removes a queue entry whose request has failed, and records the denial.
+func (ld *Ledger) denyEntry(slot uint32, reason Reason) {
+	e, cancelled := ld.entryEvent(Denied, slot, reason), ld.entryAt(slot).Cancelled
+	if ld.endEntry(slot, reason); !cancelled {
+		ld.events = append(ld.events, e)
 	}
 }
 
 // dropEphemeral removes an ephemeral session that has no leases or queue entries left. The server creates an ephemeral
 // session for a single request, so no client will use the session again.
-func (b *Ledger) dropEphemeral(session uint32) {
-	s := b.sessions.At(session)
-	if s.ephemeral() && !s.closed() && s.Leases == 0 && len(b.queue.of[session]) == 0 {
-		b.forgetSession(session)
+func (ld *Ledger) dropEphemeral(session uint32) {
+	s := ld.sessions.At(session)
+	if s.ephemeral() && !s.closed() && s.Leases == 0 && len(ld.queue.ofSession[session]) == 0 {
+		ld.forgetSession(session)
 	}
 }
 
-func (b *Ledger) leave(c Leave) Reply {
-	slot, s, refusal := b.enterSession(c.Session)
+func (ld *Ledger) leave(c Leave) Reply {
+	slot, s, refusal := ld.enterSession(c.Session)
 	if refusal != nil {
 		return Reply{Refusal: refusal}
 	}
-	for _, place := range slices.Clone(b.queue.of[slot]) {
-		if c.Ticket == 0 || b.placeAt(place).Ticket == c.Ticket {
-			b.endPlace(place, Left)
+	for _, entry := range slices.Clone(ld.queue.ofSession[slot]) {
+		if c.Ticket == 0 || ld.entryAt(entry).Ticket == c.Ticket {
+			ld.endEntry(entry, Left)
 		}
 	}
-	r := Reply{Session: b.sessionInfo(s)}
+	r := Reply{Session: ld.sessionInfo(s)}
 	if c.Ticket == 0 {
-		for _, l := range b.offersOf(s) {
-			r.Released = append(r.Released, b.release(l, ReleasedDequeued))
+		for _, l := range ld.offersOf(s) {
+			r.Released = append(r.Released, ld.release(l, ReleasedDequeued))
 		}
 	}
-	b.dropEphemeral(slot)
+	ld.dropEphemeral(slot)
 	return r
 }
 
-func (b *Ledger) dequeue(c Dequeue) Reply {
-	p := b.placeAt(c.Slot)
+func (ld *Ledger) dequeue(c Dequeue) Reply {
+	p := ld.entryAt(c.Slot)
 	switch {
 	case p == nil || p.Ticket != c.Ticket:
 		return Reply{Refusal: refuse(Fenced, "queue entry %d no longer exists", c.Ticket)}
-	case b.placeDue(c.Slot) > b.Now():
+	case ld.entryDue(c.Slot) > ld.Now():
 		return Reply{Refusal: refuse(Fenced, "queue entry %d has not expired yet", c.Ticket)}
 	}
-	b.expirePlace(c.Slot)
+	ld.expireEntry(c.Slot)
 	return Reply{}
 }
 
-func (b *Ledger) expirePlace(slot uint32) {
-	session, reason := b.placeAt(slot).Session, NoSeats
-	if b.placeAt(slot).Cap != 0 {
+func (ld *Ledger) expireEntry(slot uint32) {
+	session, reason := ld.entryAt(slot).Session, NoSeats
+	if ld.entryAt(slot).Cap != 0 {
 		reason = MaxReached
 	}
-	b.denyPlace(slot, reason)
-	b.dropEphemeral(session)
+	ld.denyEntry(slot, reason)
+	ld.dropEphemeral(session)
 }
 
-func (b *Ledger) placeEvent(k EventKind, slot uint32, reason Reason) Event {
-	p := b.placeAt(slot)
+func (ld *Ledger) entryEvent(k EventKind, slot uint32, reason Reason) Event {
+	p := ld.entryAt(slot)
 	it := p.Items[min(p.Short, len(p.Items)-1)]
 	return Event{
-		Kind: k, At: b.Now(), Date: b.Calendar(), Start: p.Joined, StartDate: p.JoinedDate, Tenant: b.owner(p.Session).tenant(),
+		Kind: k, At: ld.Now(), Date: ld.Calendar(), Start: p.Joined, StartDate: p.JoinedDate, Tenant: ld.owner(p.Session).tenant(),
 		Feature: it.Feature, Version: it.Version, Count: it.Count,
-		Session: b.sessions.At(p.Session).ID, Principal: b.principalOf(p.Session), Reason: reason, Final: k == Denied,
-		Vendor: b.deniedVendor(b.owner(p.Session).tenant(), it), Ticket: p.Ticket,
-		InstanceID: b.owner(p.Session).instance(), Wait: p.wait(), Capped: p.Cap != 0,
-		Payment: b.lackingPayment(b.owner(p.Session).tenant(), it), External: b.sourceOfFeature(b.owner(p.Session).tenant(), it.Feature),
+		Session: ld.sessions.At(p.Session).ID, Principal: ld.principalOf(p.Session), Reason: reason, Final: k == Denied,
+		Vendor: ld.deniedVendor(ld.owner(p.Session).tenant(), it), Ticket: p.Ticket,
+		InstanceID: ld.owner(p.Session).instance(), Wait: p.wait(), Capped: p.Cap != 0,
+		Payment: ld.lackingPayment(ld.owner(p.Session).tenant(), it), External: ld.sourceOfFeature(ld.owner(p.Session).tenant(), it.Feature),
 	}
 }
 
-func (b *Ledger) showPlace(slot uint32) QueueEntry {
-	p := b.placeAt(slot)
-	own := b.owner(p.Session)
+func (ld *Ledger) showEntry(slot uint32) QueueEntry {
+	p := ld.entryAt(slot)
+	own := ld.owner(p.Session)
 	return QueueEntry{
-		Ticket: p.Ticket, Handle: p.Handle, Tenant: own.tenant(), Items: p.Items, Session: b.sessions.At(p.Session).ID, Position: b.position(slot),
-		Priority: p.Priority, Principal: own.principal(), Since: p.JoinedDate, Remaining: max(0, p.Until.Sub(b.Now())), Aside: p.Aside,
+		Ticket: p.Ticket, Handle: p.Handle, Tenant: own.tenant(), Items: p.Items, Session: ld.sessions.At(p.Session).ID, Position: ld.position(slot),
+		Priority: p.Priority, Principal: own.principal(), Since: p.JoinedDate, Remaining: max(0, p.Until.Sub(ld.Now())), Aside: p.Aside,
 		Booking: p.Booking, Books: p.Books, Label: p.Job.Label,
 	}
 }
 
 // Queue lists a tenant's queue entries for a feature, in the order in which they will be served. The list has at most
 // limit entries. An empty tenant or feature acts as a wildcard.
-func (b *Ledger) Queue(tenant, feature string, limit int) []QueueEntry {
-	list, _ := b.QueueAfter(tenant, feature, Turn{}, limit)
+func (ld *Ledger) Queue(tenant, feature string, limit int) []QueueEntry {
+	list, _ := ld.QueueAfter(tenant, feature, Turn{}, limit)
 	return list
 }
 
@@ -468,28 +468,28 @@ type Turn struct {
 
 // QueueAfter is like Queue, but returns only the entries that come after the given position. The second result reports
 // whether the limit cut the list short.
-func (b *Ledger) QueueAfter(tenant, feature string, after Turn, limit int) (out []QueueEntry, more bool) {
+func (ld *Ledger) QueueAfter(tenant, feature string, after Turn, limit int) (out []QueueEntry, more bool) {
 	var slots []uint32
 	last := QueueRecord{Priority: after.Priority, Ticket: after.Ticket}
-	b.places.All(func(i uint32, p **QueueRecord) bool {
-		if *p != nil && !(*p).Cancelled && (after == Turn{} || comparePlaces(&last, *p) < 0) && (tenant == "" || b.owner((*p).Session).tenant() == tenant) &&
+	ld.entries.All(func(i uint32, p **QueueRecord) bool {
+		if *p != nil && !(*p).Cancelled && (after == Turn{} || compareEntries(&last, *p) < 0) && (tenant == "" || ld.owner((*p).Session).tenant() == tenant) &&
 			(feature == "" || slices.ContainsFunc((*p).Items, func(it Item) bool { return it.Feature == feature })) {
 			slots = append(slots, i)
 		}
 		return true
 	})
-	slices.SortFunc(slots, func(x, y uint32) int { return comparePlaces(b.placeAt(x), b.placeAt(y)) })
+	slices.SortFunc(slots, func(x, y uint32) int { return compareEntries(ld.entryAt(x), ld.entryAt(y)) })
 	few := slots[:min(len(slots), max(0, limit))]
 	for _, slot := range few {
-		out = append(out, b.showPlace(slot))
+		out = append(out, ld.showEntry(slot))
 	}
 	return out, len(few) < len(slots)
 }
 
-// comparePlaces defines the queue order: highest priority first, and then order of arrival.
-func comparePlaces(p, q *QueueRecord) int {
+// compareEntries defines the queue order: highest priority first, and then order of arrival.
+func compareEntries(p, q *QueueRecord) int {
 	return cmp.Or(cmp.Compare(q.Priority, p.Priority), cmp.Compare(p.Ticket, q.Ticket))
 }
 
 // QueueCounts returns the number of waiting requests.
-func (b *Ledger) QueueCounts() int { return b.queue.n - b.queue.cancelled }
+func (ld *Ledger) QueueCounts() int { return ld.queue.n - ld.queue.cancelled }

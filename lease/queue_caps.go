@@ -12,65 +12,65 @@ type capKey struct {
 }
 
 // capped reports whether a MAX rule applies to a pool.
-func (b *Ledger) capped(pool uint32, rule uint16) bool {
-	x := b.rulesOf(pool)
+func (ld *Ledger) capped(pool uint32, rule uint16) bool {
+	x := ld.rulesOf(pool)
 	return x != nil && slices.Contains(x.rules[RuleMax], rule)
 }
 
 // claimCap adds a queue entry to the waiters for its MAX rule, if that rule applies to the
 // pool.
-func (b *Ledger) claimCap(p *QueueRecord, pool uint32, x *claim) {
-	if p.Cap == 0 || !b.capped(pool, p.Cap-1) {
+func (ld *Ledger) claimCap(p *QueueRecord, pool uint32, x *claim) {
+	if p.Cap == 0 || !ld.capped(pool, p.Cap-1) {
 		return
 	}
-	who := b.principalOf(p.Session)
-	key := capKey{b.pools.At(pool).feature(), b.rulesOf(pool).tenant.capShareOf(p.Cap-1, &who)}
-	if claimed, found := b.queue.capOf[x.place]; found {
+	who := ld.principalOf(p.Session)
+	key := capKey{ld.pools.At(pool).feature(), ld.rulesOf(pool).tenant.capShareOf(p.Cap-1, &who)}
+	if claimed, found := ld.queue.capOf[x.entry]; found {
 		x.capped = claimed == key
 		return
 	}
-	x.capped, b.queue.capOf[x.place] = true, key
-	at, _ := slices.BinarySearchFunc(b.queue.capWaiters[key], *x, compareClaims)
-	b.queue.capWaiters[key] = slices.Insert(b.queue.capWaiters[key], at, *x)
+	x.capped, ld.queue.capOf[x.entry] = true, key
+	at, _ := slices.BinarySearchFunc(ld.queue.capWaiters[key], *x, compareClaims)
+	ld.queue.capWaiters[key] = slices.Insert(ld.queue.capWaiters[key], at, *x)
 }
 
 // unclaimCap removes a queue entry from the list of requests that wait for a MAX limit. If mark is true, unclaimCap
 // also schedules a retry of the next request on that list.
-func (b *Ledger) unclaimCap(place uint32, mark bool) {
-	key, found := b.queue.capOf[place]
+func (ld *Ledger) unclaimCap(entry uint32, mark bool) {
+	key, found := ld.queue.capOf[entry]
 	if !found {
 		return
 	}
-	delete(b.queue.capOf, place)
-	rest := slices.DeleteFunc(b.queue.capWaiters[key], func(x claim) bool { return x.place == place })
-	if b.queue.capWaiters[key] = rest; len(rest) == 0 {
-		delete(b.queue.capWaiters, key)
+	delete(ld.queue.capOf, entry)
+	rest := slices.DeleteFunc(ld.queue.capWaiters[key], func(x claim) bool { return x.entry == entry })
+	if ld.queue.capWaiters[key] = rest; len(rest) == 0 {
+		delete(ld.queue.capWaiters, key)
 	} else if mark {
-		b.markWaitlistsOf(rest[0].place)
+		ld.markWaitlistsOf(rest[0].entry)
 	}
 }
 
-func (b *Ledger) claimedCap(req *request) uint16 {
-	if place := b.placeFor(req.slot, req); place != 0 {
-		return b.placeAt(place).Cap
+func (ld *Ledger) claimedCap(req *request) uint16 {
+	if entry := ld.entryFor(req.slot, req); entry != 0 {
+		return ld.entryAt(entry).Cap
 	}
 	return 0
 }
 
 // capClaimsAhead returns how many of the seats that a MAX rule allows are needed by earlier waiters. To avoid a
 // deadlock, a session may overtake a waiter that needs the seats that this session holds.
-func (b *Ledger) capClaimsAhead(req *request, pool uint32, share capShare) (seats int) {
-	b.updateClaims()
-	feature := b.pools.At(pool).feature()
-	waiters := b.queue.capWaiters[capKey{feature, share}]
+func (ld *Ledger) capClaimsAhead(req *request, pool uint32, share capShare) (seats int) {
+	ld.updateClaims()
+	feature := ld.pools.At(pool).feature()
+	waiters := ld.queue.capWaiters[capKey{feature, share}]
 	if len(waiters) == 0 || req.moves {
 		return 0
 	}
-	own, room := b.turnOf(req), b.rulesOf(pool).tenant.policy.Rules[share.rule].Seats
+	own, room := ld.turnOf(req), ld.rulesOf(pool).tenant.policy.Rules[share.rule].Seats
 	holds := false
-	for i, held := range b.holdingsOf(req.slot) {
-		if b.pools.At(i).feature() == feature && b.capped(i, share.rule) {
-			holds, room = true, room-b.stuckSeats(i, req.slot, held)
+	for i, held := range ld.holdingsOf(req.slot) {
+		if ld.pools.At(i).feature() == feature && ld.capped(i, share.rule) {
+			holds, room = true, room-ld.stuckSeats(i, req.slot, held)
 		}
 	}
 	for _, x := range waiters {
@@ -85,31 +85,31 @@ func (b *Ledger) capClaimsAhead(req *request, pool uint32, share capShare) (seat
 // reviewCaps runs after seats of a pool were granted or booked. The new seats count toward MAX limits, so some waiting
 // requests may now exceed a limit. reviewCaps schedules a retry of those requests, after which they stop blocking free
 // seats. The "served" callback identifies the request that just got the seats, so that reviewCaps can skip it.
-func (b *Ledger) reviewCaps(pool uint32, who matched, served func(*QueueRecord) bool) {
-	x := b.rulesOf(pool)
-	if b.queue.n == 0 || x == nil || b.legacy() {
+func (ld *Ledger) reviewCaps(pool uint32, who matched, served func(*QueueRecord) bool) {
+	x := ld.rulesOf(pool)
+	if ld.queue.n == 0 || x == nil || ld.legacy() {
 		return
 	}
-	feature := b.pools.At(pool).feature()
+	feature := ld.pools.At(pool).feature()
 	for _, rule := range x.rules[RuleMax] {
 		if !who.is.has(x.tenant.who[rule]) {
 			continue
 		}
 		share := x.tenant.capShareOf(rule, &who.Principal)
 		room := x.tenant.policy.Rules[rule].Seats - x.underCaps[share]
-		for _, c := range b.queue.capWaiters[capKey{feature, share}] {
+		for _, c := range ld.queue.capWaiters[capKey{feature, share}] {
 			room -= c.need
 		}
 		exceeds := func(c claim) bool {
 			if c.aside || c.need <= room {
 				return false
 			}
-			p := b.placeAt(c.place)
-			return x.tenant.countsUnder(share, b.principalOf(p.Session)) && !served(p)
+			p := ld.entryAt(c.entry)
+			return x.tenant.countsUnder(share, ld.principalOf(p.Session)) && !served(p)
 		}
-		for _, i := range b.poolsByFeature[feature] {
-			if l := b.queue.waitlists[i]; l != nil && b.capped(i, rule) && slices.ContainsFunc(l.claims, exceeds) {
-				b.markForReviewOf(i)
+		for _, i := range ld.poolsByFeature[feature] {
+			if l := ld.queue.waitlists[i]; l != nil && ld.capped(i, rule) && slices.ContainsFunc(l.claims, exceeds) {
+				ld.markForReviewOf(i)
 			}
 		}
 	}
@@ -126,26 +126,26 @@ func (t *tenantRules) countsUnder(share capShare, who Principal) bool {
 }
 
 // capMayAdmit reports whether a queue entry that a MAX limit has blocked is worth retrying now.
-func (b *Ledger) capMayAdmit(pool uint32, x *claim) bool {
-	key, rules := b.queue.capOf[x.place], b.rulesOf(pool)
-	if rules.underCaps[key.capShare] >= rules.tenant.policy.Rules[key.rule].Seats && b.pinned[pool] == nil {
+func (ld *Ledger) capMayAdmit(pool uint32, x *claim) bool {
+	key, rules := ld.queue.capOf[x.entry], ld.rulesOf(pool)
+	if rules.underCaps[key.capShare] >= rules.tenant.policy.Rules[key.rule].Seats && ld.pinned[pool] == nil {
 		return false
 	}
-	return b.queue.capWaiters[key][0].place == x.place || b.queue.holdings[b.placeAt(x.place).Session] != nil
+	return ld.queue.capWaiters[key][0].entry == x.entry || ld.queue.holdings[ld.entryAt(x.entry).Session] != nil
 }
 
 // capInReach reports whether an item could be granted by a deadline without exceeding a MAX limit. It assumes that all
 // seats are released in time, except those that are borrowed or lingering past the deadline.
-func (b *Ledger) capInReach(req *request, it Item, rule uint16, by deadline) bool {
-	for pool, need := range b.claimsOf(req.Tenant, it, req.books != nil) {
-		if !b.capped(pool, rule) {
+func (ld *Ledger) capInReach(req *request, it Item, rule uint16, by deadline) bool {
+	for pool, need := range ld.claimsOf(req.Tenant, it, req.books != nil) {
+		if !ld.capped(pool, rule) {
 			continue
 		}
-		t := b.rulesOf(pool).tenant
+		t := ld.rulesOf(pool).tenant
 		share, room := t.capShareOf(rule, &req.who.Principal), t.policy.Rules[rule].Seats
-		for _, i := range b.poolsByFeature[b.pools.At(pool).feature()] {
-			if b.capped(i, rule) {
-				room -= b.pinnedUnderCap(i, share, by)
+		for _, i := range ld.poolsByFeature[ld.pools.At(pool).feature()] {
+			if ld.capped(i, rule) {
+				room -= ld.pinnedUnderCap(i, share, by)
 			}
 		}
 		return need <= room || room == t.policy.Rules[rule].Seats
@@ -155,21 +155,21 @@ func (b *Ledger) capInReach(req *request, it Item, rule uint16, by deadline) boo
 
 // pinnedUnderCap counts the seats of a pool that must stay in use past a deadline. Only seats that count toward the
 // given MAX limit are included.
-func (b *Ledger) pinnedUnderCap(pool uint32, share capShare, by deadline) (seats int) {
-	if b.seatsBy(pool, by) == b.seatsOf(pool) {
+func (ld *Ledger) pinnedUnderCap(pool uint32, share capShare, by deadline) (seats int) {
+	if ld.seatsBy(pool, by) == ld.seatsOf(pool) {
 		return 0
 	}
-	x, endOf := b.rulesOf(pool), fixedEnd
+	x, endOf := ld.rulesOf(pool), fixedEnd
 	if by.rolling {
 		endOf = borrowedEnd
 	}
-	for g := range b.pinned[pool].groups {
+	for g := range ld.pinned[pool].groups {
 		charge := uint32(g)
 		if g.draw() != 0 {
-			charge = b.draws.At(g.draw()).Charges[0]
+			charge = ld.draws.At(g.draw()).Charges[0]
 		}
-		if who := b.holderOfCharge(x, charge, matched{}); who.is.has(x.tenant.who[share.rule]) && x.tenant.capShareOf(share.rule, &who.Principal) == share {
-			seats += seatsAfter(b.pinnedSteps(g, endOf), int64(by.at))
+		if who := ld.holderOfCharge(x, charge, matched{}); who.is.has(x.tenant.who[share.rule]) && x.tenant.capShareOf(share.rule, &who.Principal) == share {
+			seats += seatsAfter(ld.pinnedSteps(g, endOf), int64(by.at))
 		}
 	}
 	return seats

@@ -14,35 +14,35 @@ const Left Reason = "left"
 
 // reindexQueue rebuilds the indexes of queue entries. The waitlists are rebuilt later, because they depend on
 // the pool totals.
-func (b *Ledger) reindexQueue() {
-	b.queue, b.offers = newQueueState(), 0
-	b.places.All(func(i uint32, p **QueueRecord) bool {
+func (ld *Ledger) reindexQueue() {
+	ld.queue, ld.offers = newQueueIndex(), 0
+	ld.entries.All(func(i uint32, p **QueueRecord) bool {
 		if *p != nil {
-			b.queue.slots.MarkTaken(i)
-			b.indexPlace(i, *p)
-			b.queue.due.Push(i, b.placeDue(i))
+			ld.queue.slots.MarkTaken(i)
+			ld.indexEntry(i, *p)
+			ld.queue.due.Push(i, ld.entryDue(i))
 		}
 		return true
 	})
-	for _, of := range b.queue.of {
-		slices.SortFunc(of, func(x, y uint32) int { return cmp.Compare(b.placeAt(x).Ticket, b.placeAt(y).Ticket) })
+	for _, of := range ld.queue.ofSession {
+		slices.SortFunc(of, func(x, y uint32) int { return cmp.Compare(ld.entryAt(x).Ticket, ld.entryAt(y).Ticket) })
 	}
-	b.pins.All(func(_ uint32, p **Pin) bool {
+	ld.pins.All(func(_ uint32, p **Pin) bool {
 		if *p != nil && (*p).Kind == PinOffered {
-			b.offers++
+			ld.offers++
 		}
 		return true
 	})
 }
 
-func (b *Ledger) indexPlace(slot uint32, p *QueueRecord) {
-	q, tenant := &b.queue, b.owner(p.Session).tenant()
+func (ld *Ledger) indexEntry(slot uint32, p *QueueRecord) {
+	q, tenant := &ld.queue, ld.owner(p.Session).tenant()
 	q.n++
 	q.name(p.Handle, slot)
-	q.of[p.Session] = append(q.of[p.Session], slot)
+	q.ofSession[p.Session] = append(q.ofSession[p.Session], slot)
 	q.ofTenant.add(tenant, slot)
 	if p.Books != "" {
-		q.ofBooking[b.bookingKeyOf(p)] = slot
+		q.ofBooking[ld.bookingKeyOf(p)] = slot
 		q.bookingsOfTenant.add(tenant, slot)
 	}
 	if p.Cancelled {
@@ -53,16 +53,16 @@ func (b *Ledger) indexPlace(slot uint32, p *QueueRecord) {
 // emptyQueue removes all queue entries from a ledger that was loaded from a backup. Waiting clients will repeat their
 // requests. emptyQueue emits no events, because the ledger from before the restore reports the removal of its queue
 // entries.
-func (b *Ledger) emptyQueue() {
-	events := b.events
-	b.endAllPlaces()
-	b.toServe, b.ServedTo, b.events = nil, Turn{}, events
+func (ld *Ledger) emptyQueue() {
+	events := ld.events
+	ld.endAllEntries()
+	ld.toServe, ld.ServedTo, ld.events = nil, Turn{}, events
 }
 
-func (b *Ledger) endAllPlaces() {
-	b.places.All(func(i uint32, p **QueueRecord) bool {
+func (ld *Ledger) endAllEntries() {
+	ld.entries.All(func(i uint32, p **QueueRecord) bool {
 		if *p != nil {
-			b.endPlace(i, Left)
+			ld.endEntry(i, Left)
 		}
 		return true
 	})
@@ -70,16 +70,16 @@ func (b *Ledger) endAllPlaces() {
 
 // acceptAllOffers runs after a restore, and treats every lease that was granted from the queue as accepted. A client
 // may have accepted its lease after the backup was taken.
-func (b *Ledger) acceptAllOffers() {
+func (ld *Ledger) acceptAllOffers() {
 	var offered []uint32
-	b.pins.All(func(i uint32, p **Pin) bool {
+	ld.pins.All(func(i uint32, p **Pin) bool {
 		if *p != nil && (*p).Kind == PinOffered {
 			offered = append(offered, i)
 		}
 		return true
 	})
 	for _, slot := range offered {
-		b.unpin(slot)
+		ld.unpin(slot)
 	}
 }
 
@@ -88,34 +88,34 @@ func (f *View) QueueMarks() []uint32 { return f.t.toServe }
 
 // QueueEntries calls yield for each queue entry in slot order.
 func (f *View) QueueEntries(yield func(slot uint32, r *QueueRecord) bool) {
-	f.t.places.All(func(i uint32, p **QueueRecord) bool { return *p == nil || yield(i, *p) })
+	f.t.entries.All(func(i uint32, p **QueueRecord) bool { return *p == nil || yield(i, *p) })
 }
 
 // QueueMarks sets the pools whose waitlists the next command must serve.
-func (l *Loader) QueueMarks(pools []uint32) { l.b.toServe = slices.Clone(pools) }
+func (l *Loader) QueueMarks(pools []uint32) { l.ledger.toServe = slices.Clone(pools) }
 
 // QueueEntry loads a queue entry into the given table row.
 func (l *Loader) QueueEntry(slot uint32, r QueueRecord) {
-	l.fresh("queue entry", slot, r.Ticket != 0, l.b.placeAt(slot) == nil)
-	l.b.setPlace(slot, r)
+	l.fresh("queue entry", slot, r.Ticket != 0, l.ledger.entryAt(slot) == nil)
+	l.ledger.setEntry(slot, r)
 }
 
 func (l *Loader) checkQueue() {
-	b := l.b
-	if len(b.toServe) > maxClusterPlaces*MaxItems {
-		l.fail("too many pools (%d) have waiting requests that are scheduled for a retry", len(b.toServe))
+	ld := l.ledger
+	if len(ld.toServe) > maxClusterEntries*MaxItems {
+		l.fail("too many pools (%d) have waiting requests that are scheduled for a retry", len(ld.toServe))
 	}
 	tickets := map[uint64]bool{}
-	(&View{b.tables}).QueueEntries(func(i uint32, p *QueueRecord) bool {
-		s := b.sessions.At(p.Session)
+	(&View{ld.tables}).QueueEntries(func(i uint32, p *QueueRecord) bool {
+		s := ld.sessions.At(p.Session)
 		switch {
 		case s == nil || s.ID.IsZero() || s.closed():
 			l.fail("queue entry %d has no session", i)
 		case len(p.Items) < 1 || len(p.Items) > MaxItems || p.Short < 0 || p.Short >= len(p.Items) || p.Priority < -MaxPriority || p.Priority > MaxPriority:
 			l.fail("queue entry %d is in an invalid state", i)
-		case p.Ticket > b.Places || tickets[p.Ticket]:
+		case p.Ticket > ld.Places || tickets[p.Ticket]:
 			l.fail("queue entry %d has a duplicate or out-of-range ticket number", i)
-		case (p.Handle != 0) != b.corrects(handleSequence):
+		case (p.Handle != 0) != ld.corrects(handleSequence):
 			l.fail("queue entry %d must have a handle from log version 2 on, and none before", i)
 		case p.Until < 0 || p.Profile.Lifespan < 0 || p.Profile.Lifespan > MaxTTL || p.Profile.Grace < 0 || p.Profile.Grace > MaxGrace:
 			l.fail("queue entry %d has an invalid deadline or profile", i)
@@ -131,105 +131,105 @@ func (l *Loader) checkQueue() {
 }
 
 // checkQueue verifies that the queue entries are consistent with the waitlists, indexes and counters.
-func (b *Ledger) checkQueue() (err error) {
+func (ld *Ledger) checkQueue() (err error) {
 	n, claims, offers := 0, 0, 0
-	b.places.All(func(i uint32, r **QueueRecord) bool {
+	ld.entries.All(func(i uint32, r **QueueRecord) bool {
 		if *r == nil {
 			return true
 		}
 		n++
 		p := *r
-		key, indexed := b.queue.due.KeyOf(i)
-		s := b.sessions.At(p.Session)
+		key, indexed := ld.queue.due.KeyOf(i)
+		s := ld.sessions.At(p.Session)
 		switch {
 		case s == nil || s.ID.IsZero() || s.closed():
 			err = fmt.Errorf("queue entry %d has no live session", p.Ticket)
-		case p.Ticket > b.Places || p.Joined > b.Now():
+		case p.Ticket > ld.Places || p.Joined > ld.Now():
 			err = fmt.Errorf("queue entry %d has a ticket or join time in the future", p.Ticket)
-		case !slices.Contains(b.queue.of[p.Session], i):
+		case !slices.Contains(ld.queue.ofSession[p.Session], i):
 			err = fmt.Errorf("queue entry %d is missing from its session's list", p.Ticket)
-		case p.Handle != 0 && (b.queue.named[p.Handle] != i || b.leaseNamed(p.Handle) != 0):
+		case p.Handle != 0 && (ld.queue.byHandle[p.Handle] != i || ld.leaseByHandle(p.Handle) != 0):
 			err = fmt.Errorf("handle %d does not uniquely identify queue entry %d", p.Handle, p.Ticket)
-		case !indexed || key > b.placeDue(i):
+		case !indexed || key > ld.entryDue(i):
 			err = fmt.Errorf("queue entry %d is missing from the expiry index, or the index has too late a deadline for it", p.Ticket)
-		case len(b.queue.of[p.Session]) > MaxQueueEntriesPerSession:
-			err = fmt.Errorf("session %s has too many queue entries (%d)", s.ID, len(b.queue.of[p.Session]))
-		case p.Books != "" && (b.queue.ofBooking[b.bookingKeyOf(p)] != i || b.booking.byID[b.bookingKeyOf(p)] != 0):
+		case len(ld.queue.ofSession[p.Session]) > MaxQueueEntriesPerSession:
+			err = fmt.Errorf("session %s has too many queue entries (%d)", s.ID, len(ld.queue.ofSession[p.Session]))
+		case p.Books != "" && (ld.queue.ofBooking[ld.bookingKeyOf(p)] != i || ld.booking.byID[ld.bookingKeyOf(p)] != 0):
 			err = fmt.Errorf("booking %s does not uniquely identify queue entry %d", p.Books, p.Ticket)
-		case p.Books != "" && (!s.ephemeral() || s.Leases > 0 || len(b.queue.of[p.Session]) > 1):
+		case p.Books != "" && (!s.ephemeral() || s.Leases > 0 || len(ld.queue.ofSession[p.Session]) > 1):
 			err = fmt.Errorf("waiting booking %s uses a client's session", p.Books)
 		case p.Cancelled:
 		default:
-			err = b.checkClaims(i, p, s)
+			err = ld.checkClaims(i, p, s)
 		}
-		claims += len(b.queue.poolsOf[i])
+		claims += len(ld.queue.poolsOf[i])
 		return err == nil
 	})
-	for k, slot := range b.queue.ofBooking {
-		if p := b.placeAt(slot); err == nil && (p == nil || b.bookingKeyOf(p) != k) {
+	for k, slot := range ld.queue.ofBooking {
+		if p := ld.entryAt(slot); err == nil && (p == nil || ld.bookingKeyOf(p) != k) {
 			err = fmt.Errorf("waiting booking %s has no queue entry", k.feature)
 		}
 	}
-	for _, l := range b.queue.waitlists {
+	for _, l := range ld.queue.waitlists {
 		claims -= len(l.claims)
 		if err == nil && (len(l.claims) == 0 || !slices.IsSortedFunc(l.claims, compareClaims)) {
 			err = fmt.Errorf("a pool's list of waiting requests must be sorted and not empty (length: %d)", len(l.claims))
 		}
 	}
-	b.pins.All(func(_ uint32, p **Pin) bool {
+	ld.pins.All(func(_ uint32, p **Pin) bool {
 		if *p != nil && (*p).Kind == PinOffered {
 			offers++
 		}
 		return true
 	})
 	if err == nil {
-		err = b.checkHoldings()
+		err = ld.checkHoldings()
 	}
-	if err == nil && (n != b.queue.n || n > maxClusterPlaces || claims != 0 || offers != b.offers) {
-		err = fmt.Errorf("the queue's counters are wrong (entries: %d, counted: %d; waitlist items without an entry: %d; grants not yet accepted: %d, counted: %d)", n, b.queue.n, -claims, offers, b.offers)
+	if err == nil && (n != ld.queue.n || n > maxClusterEntries || claims != 0 || offers != ld.offers) {
+		err = fmt.Errorf("the queue's counters are wrong (entries: %d, counted: %d; waitlist items without an entry: %d; grants not yet accepted: %d, counted: %d)", n, ld.queue.n, -claims, offers, ld.offers)
 	}
 	return err
 }
 
 // checkHoldings verifies the count of seats that waiting sessions hold.
-func (b *Ledger) checkHoldings() error {
-	fresh := *b
+func (ld *Ledger) checkHoldings() error {
+	fresh := *ld
 	fresh.queue.heldByWaiters, fresh.queue.holdings = map[uint32]int{}, map[uint32]map[uint32]int{}
-	for session := range b.queue.of {
+	for session := range ld.queue.ofSession {
 		fresh.countHoldings(session)
 	}
-	if !maps.Equal(fresh.queue.heldByWaiters, b.queue.heldByWaiters) {
-		return fmt.Errorf("waiting sessions hold %v seats, but %v are counted", fresh.queue.heldByWaiters, b.queue.heldByWaiters)
+	if !maps.Equal(fresh.queue.heldByWaiters, ld.queue.heldByWaiters) {
+		return fmt.Errorf("waiting sessions hold %v seats, but %v are counted", fresh.queue.heldByWaiters, ld.queue.heldByWaiters)
 	}
 	return nil
 }
 
 // checkClaims verifies that a queue entry is on the waitlist of every pool that could serve it, and on no
 // other.
-func (b *Ledger) checkClaims(slot uint32, p *QueueRecord, s *sessionRow) error {
+func (ld *Ledger) checkClaims(slot uint32, p *QueueRecord, s *sessionRow) error {
 	want, unfit := map[uint32]int{}, false
 	for _, it := range p.Items {
-		if b.heldBy(s, it) != 0 {
+		if ld.heldBy(s, it) != 0 {
 			continue
 		}
 		none := true
-		for pool, need := range b.claimsOf(b.owner(p.Session).tenant(), it, p.Books != "") {
+		for pool, need := range ld.claimsOf(ld.owner(p.Session).tenant(), it, p.Books != "") {
 			want[pool] += need
 			none = false
 		}
 		unfit = unfit || none
 	}
-	if unfit = unfit || len(want) == 0; unfit != b.queue.unfit[slot] {
-		return fmt.Errorf("queue entry %d is indexed wrongly (servable: %v, indexed as servable: %v)", p.Ticket, !unfit, !b.queue.unfit[slot])
+	if unfit = unfit || len(want) == 0; unfit != ld.queue.unfit[slot] {
+		return fmt.Errorf("queue entry %d is indexed wrongly (servable: %v, indexed as servable: %v)", p.Ticket, !unfit, !ld.queue.unfit[slot])
 	}
-	for _, pool := range b.queue.poolsOf[slot] {
-		l := b.queue.waitlists[pool]
+	for _, pool := range ld.queue.poolsOf[slot] {
+		l := ld.queue.waitlists[pool]
 		if l == nil || !slices.ContainsFunc(l.claims, func(x claim) bool { return x.ticket == p.Ticket && x.need == want[pool] && x.aside == p.Aside }) {
 			return fmt.Errorf("queue entry %d needs seats (%d) from pool %d, but is not listed correctly among the requests that wait for that pool", p.Ticket, want[pool], pool)
 		}
 	}
-	if len(want) != len(b.queue.poolsOf[slot]) {
-		return fmt.Errorf("queue entry %d is on the wrong number of waitlists (%d instead of %d)", p.Ticket, len(b.queue.poolsOf[slot]), len(want))
+	if len(want) != len(ld.queue.poolsOf[slot]) {
+		return fmt.Errorf("queue entry %d is on the wrong number of waitlists (%d instead of %d)", p.Ticket, len(ld.queue.poolsOf[slot]), len(want))
 	}
 	return nil
 }

@@ -8,19 +8,19 @@ import (
 
 // serveQueue grants free seats to waiting requests in the pools that recent commands have affected. One command does
 // only a limited amount of this work (serveWork). The next command continues where the previous one stopped.
-func (b *Ledger) serveQueue(index uint64) {
-	if b.legacy() {
-		b.serveQueueV4(index)
+func (ld *Ledger) serveQueue(index uint64) {
+	if ld.legacy() {
+		ld.serveQueueV4(index)
 		return
 	}
-	b.updateClaims()
-	for work := serveWork; len(b.toServe) > 0 && work > 0; {
-		if at := slices.Index(b.toServe, unfitPlaces); at >= 0 {
-			b.toServe = slices.Delete(slices.Clone(b.toServe), at, at+1)
-			b.serveUnfit(index)
+	ld.updateClaims()
+	for work := serveWork; len(ld.toServe) > 0 && work > 0; {
+		if at := slices.Index(ld.toServe, unfitEntries); at >= 0 {
+			ld.toServe = slices.Delete(slices.Clone(ld.toServe), at, at+1)
+			ld.serveUnfit(index)
 			continue
 		}
-		work = b.newRound().serve(index, work)
+		work = ld.newRound().serve(index, work)
 	}
 }
 
@@ -28,7 +28,7 @@ func (b *Ledger) serveQueue(index uint64) {
 // pools compete for MAX limits, reservations and license tokens. Serving one pool at a time could therefore let a
 // later waiter overtake an earlier one.
 type round struct {
-	b     *Ledger
+	ld    *Ledger
 	after claim // the waiter that was tried last
 	// The "marks" set holds the waitlists that this round serves. The "later" set holds the waitlists that need
 	// another round, because they were affected after this round began.
@@ -39,26 +39,26 @@ type round struct {
 	order candidates
 }
 
-func (b *Ledger) newRound() *round {
-	r := &round{b: b, after: claim{priority: math.MaxInt}, next: map[uint32]claim{}}
-	resumed := b.toServe[0]&resumeMark != 0
+func (ld *Ledger) newRound() *round {
+	r := &round{ld: ld, after: claim{priority: math.MaxInt}, next: map[uint32]claim{}}
+	resumed := ld.toServe[0]&resumeMark != 0
 	if resumed {
-		r.after, b.ServedTo = claim{priority: b.ServedTo.Priority, ticket: b.ServedTo.Ticket}, Turn{}
+		r.after, ld.ServedTo = claim{priority: ld.ServedTo.Priority, ticket: ld.ServedTo.Ticket}, Turn{}
 	}
-	for _, mark := range b.toServe {
+	for _, mark := range ld.toServe {
 		if resumed && mark&resumeMark == 0 {
 			r.later.add(mark)
 		}
 		r.include(mark &^ resumeMark)
 	}
-	b.toServe = nil
+	ld.toServe = nil
 	return r
 }
 
 // include adds a waitlist to the round, or updates its next waiter.
 func (r *round) include(mark uint32) {
 	r.marks.add(mark)
-	x, found := r.b.nextToTry(mark&^reviewMark, r.after, mark&reviewMark != 0)
+	x, found := r.ld.nextToTry(mark&^reviewMark, r.after, mark&reviewMark != 0)
 	switch {
 	case !found:
 		delete(r.next, mark)
@@ -70,46 +70,46 @@ func (r *round) include(mark uint32) {
 
 // serve runs the round until it is complete or the work budget is used up, and returns the remaining budget.
 func (r *round) serve(index uint64, work int) int {
-	b := r.b
+	ld := r.ld
 	for len(r.order) > 0 {
 		x := heap.Pop(&r.order).(candidate)
 		if r.next[x.mark].ticket != x.ticket {
 			continue
 		}
-		if p := b.placeAt(x.place); p != nil && p.Ticket == x.ticket && compareClaims(x.claim, r.after) > 0 {
+		if p := ld.entryAt(x.entry); p != nil && p.Ticket == x.ticket && compareClaims(x.claim, r.after) > 0 {
 			if work <= 0 {
 				r.interrupt()
 				return work
 			}
-			work, r.after = work-b.workToTry(x.place), x.claim
-			if freed := r.try(index, x.place); freed { // start over, so that the earliest waiters get these seats
-				b.toServe = r.marks.list
+			work, r.after = work-ld.workToTry(x.entry), x.claim
+			if freed := r.try(index, x.entry); freed { // start over, so that the earliest waiters get these seats
+				ld.toServe = r.marks.list
 				return work
 			}
 		}
 		r.include(x.mark)
 	}
-	b.toServe = r.later.list
+	ld.toServe = r.later.list
 	return work
 }
 
 // try serves one waiter if possible, and reports whether any seats became free as a result. Seats become free when the
 // waiter takes over a lingering lease that has more seats than the waiter needs.
-func (r *round) try(index uint64, place uint32) (freed bool) {
-	b := r.b
-	pools := slices.Clone(b.queue.poolsOf[place])
+func (r *round) try(index uint64, entry uint32) (freed bool) {
+	ld := r.ld
+	pools := slices.Clone(ld.queue.poolsOf[entry])
 	free := make([]int, len(pools))
 	for i, pool := range pools {
-		free[i] = b.freeSeats(pool)
+		free[i] = ld.freeSeats(pool)
 	}
-	b.servePlace(index, place)
-	for _, mark := range b.toServe {
+	ld.serveEntry(index, entry)
+	for _, mark := range ld.toServe {
 		r.later.add(mark)
 		r.include(mark)
 	}
-	b.toServe = nil
+	ld.toServe = nil
 	for i, pool := range pools {
-		freed = freed || b.freeSeats(pool) > free[i]
+		freed = freed || ld.freeSeats(pool) > free[i]
 	}
 	return freed
 }
@@ -118,22 +118,22 @@ func (r *round) try(index uint64, place uint32) (freed bool) {
 func (r *round) interrupt() {
 	for _, mark := range r.marks.list {
 		if _, unfinished := r.next[mark]; unfinished {
-			r.b.toServe = append(r.b.toServe, mark|resumeMark)
+			r.ld.toServe = append(r.ld.toServe, mark|resumeMark)
 		}
 	}
-	r.b.toServe, r.b.ServedTo = append(r.b.toServe, r.later.list...), Turn{r.after.priority, r.after.ticket}
+	r.ld.toServe, r.ld.ServedTo = append(r.ld.toServe, r.later.list...), Turn{r.after.priority, r.after.ticket}
 }
 
 // workToTry estimates the CPU cost of trying to serve a queue entry. The cost is higher if a pool has overlapping
 // reservations or thousands of MAX rules.
-func (b *Ledger) workToTry(place uint32) int {
+func (ld *Ledger) workToTry(entry uint32) int {
 	perItem := 1
-	for _, pool := range b.queue.poolsOf[place] {
-		if x := b.rulesOf(pool); x != nil {
+	for _, pool := range ld.queue.poolsOf[entry] {
+		if x := ld.rulesOf(pool); x != nil {
 			perItem = max(perItem, 1+len(x.held)/4+len(x.rules[RuleMax])/512)
 		}
 	}
-	return perItem * len(b.placeAt(place).Items)
+	return perItem * len(ld.entryAt(entry).Items)
 }
 
 // markSet is a set of waitlists to serve, kept in insertion order.

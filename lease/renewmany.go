@@ -45,28 +45,28 @@ func (RenewAt) isCommand() {}
 
 // Locate converts a RenewMany to a RenewAt. It returns false if any session cannot be renewed now. In that case, the
 // caller should propose the original RenewMany, whose response says why each renewal failed.
-func (b *Ledger) Locate(c RenewMany) (RenewAt, bool) {
+func (ld *Ledger) Locate(c RenewMany) (RenewAt, bool) {
 	if len(c.Sessions) > MaxRenewMany {
 		return RenewAt{}, false
 	}
 	at := RenewAt{Sessions: make([]SessionAt, len(c.Sessions))}
 	for i := range c.Sessions {
 		beat := &c.Sessions[i]
-		slot := b.findSession(beat.ID)
-		if b.authenticate(slot, beat.Digest, beat.Incarnation) != "" {
+		slot := ld.findSession(beat.ID)
+		if ld.authenticate(slot, beat.Digest, beat.Incarnation) != "" {
 			return RenewAt{}, false
 		}
-		at.Sessions[i] = SessionAt{Slot: slot, Mark: b.sessions.At(slot).mark(), Incarnation: beat.Incarnation}
+		at.Sessions[i] = SessionAt{Slot: slot, Mark: ld.sessions.At(slot).mark(), Incarnation: beat.Incarnation}
 	}
 	return at, true
 }
 
 // Named converts a RenewAt back to a RenewMany, for code that inspects the log and needs session IDs. A session that
 // has ended gets a zero ID.
-func (b *Ledger) Named(c RenewAt) RenewMany {
+func (ld *Ledger) Named(c RenewAt) RenewMany {
 	many := RenewMany{Sessions: make([]Heartbeat, len(c.Sessions))}
 	for i, x := range c.Sessions {
-		if s := b.marked(x); s != nil {
+		if s := ld.marked(x); s != nil {
 			many.Sessions[i] = Heartbeat{ID: s.ID, Digest: s.Digest, Incarnation: x.Incarnation}
 		}
 	}
@@ -81,8 +81,8 @@ func (r *sessionRow) mark() uint64 {
 
 // marked returns the session that a SessionAt refers to, or nil if that session no
 // longer exists.
-func (b *Ledger) marked(x SessionAt) *sessionRow {
-	if s := b.sessions.At(x.Slot); s != nil && s.ID != (SessionID{}) && s.mark() == x.Mark {
+func (ld *Ledger) marked(x SessionAt) *sessionRow {
+	if s := ld.sessions.At(x.Slot); s != nil && s.ID != (SessionID{}) && s.mark() == x.Mark {
 		return s
 	}
 	return nil
@@ -125,30 +125,30 @@ func (r Ref) mix() uint64 {
 	return x ^ x>>31
 }
 
-func (b *Ledger) renewMany(c RenewMany) Reply {
+func (ld *Ledger) renewMany(c RenewMany) Reply {
 	if len(c.Sessions) > MaxRenewMany {
 		return tooMany(len(c.Sessions))
 	}
 	out := make([]Renewed, len(c.Sessions))
 	for i := range c.Sessions {
 		beat := &c.Sessions[i]
-		slot := b.findSession(beat.ID)
-		out[i] = b.renewOne(slot, b.authenticate(slot, beat.Digest, beat.Incarnation), beat.Incarnation)
+		slot := ld.findSession(beat.ID)
+		out[i] = ld.renewOne(slot, ld.authenticate(slot, beat.Digest, beat.Incarnation), beat.Incarnation)
 	}
 	return Reply{Renewed: out}
 }
 
-func (b *Ledger) renewAt(c RenewAt) Reply {
+func (ld *Ledger) renewAt(c RenewAt) Reply {
 	if len(c.Sessions) > MaxRenewMany {
 		return tooMany(len(c.Sessions))
 	}
 	out := make([]Renewed, len(c.Sessions))
 	for i, x := range c.Sessions {
 		var slot uint32
-		if b.marked(x) != nil {
+		if ld.marked(x) != nil {
 			slot = x.Slot
 		}
-		out[i] = b.renewOne(slot, b.mayAct(slot, x.Incarnation), x.Incarnation)
+		out[i] = ld.renewOne(slot, ld.mayAct(slot, x.Incarnation), x.Incarnation)
 	}
 	return Reply{Renewed: out}
 }
@@ -159,36 +159,36 @@ func tooMany(sessions int) Reply {
 
 // renewOne renews one session of a RenewMany or RenewAt. If the caller passes a nonempty Reason, the renewal is
 // refused with that reason.
-func (b *Ledger) renewOne(slot uint32, against Reason, incarnation uint64) Renewed {
+func (ld *Ledger) renewOne(slot uint32, against Reason, incarnation uint64) Renewed {
 	if against != "" {
 		return Renewed{Reason: against}
 	}
-	s := b.editSession(slot, incarnation)
-	b.heartbeat(s)
-	return b.renewed(slot, s)
+	s := ld.editSession(slot, incarnation)
+	ld.heartbeat(s)
+	return ld.renewed(slot, s)
 }
 
-func (b *Ledger) renewed(slot uint32, s *sessionRow) Renewed {
-	span := b.spanOf(s)
+func (ld *Ledger) renewed(slot uint32, s *sessionRow) Renewed {
+	span := ld.spanOf(s)
 	r := Renewed{Leases: int(s.Leases), Remaining: span.Lifespan, Grace: span.Grace}
-	b.eachLeaseOf(s, func(slot uint32, l *leaseRow) {
-		if b.pinAt(slot) != nil { // heartbeats do not extend a lease that has a fixed end time
-			if !b.stillHeld(slot) {
+	ld.eachLeaseOf(s, func(slot uint32, l *leaseRow) {
+		if ld.pinAt(slot) != nil { // heartbeats do not extend a lease that has a fixed end time
+			if !ld.stillHeld(slot) {
 				r.Leases--
 			}
 			return
 		}
-		if b.stillHeld(slot) {
+		if ld.stillHeld(slot) {
 			r.HeldSum += Ref{ID: l.id(slot), Token: l.Token}.mix()
 		}
-		r.News = r.News || b.mustEnd(slot)
-		p := b.profileOf(slot)
+		r.News = r.News || ld.mustEnd(slot)
+		p := ld.profileOf(slot)
 		r.Remaining, r.Grace = min(r.Remaining, p.Lifespan), min(r.Grace, p.Grace)
 	})
 	r.Heartbeat = r.Remaining / HeartbeatFraction
-	extra := b.extra(slot)
+	extra := ld.extra(slot)
 	// A restored ledger does not know about leases that were granted after the backup. While checkouts are blocked
 	// after a restore, every client must therefore send a Renew that lists its leases.
-	r.News = r.News || len(extra.lost) > extra.told || len(b.offersOf(s)) > 0 || b.mayHaveLostLeases(slot)
+	r.News = r.News || len(extra.lost) > extra.told || len(ld.offersOf(s)) > 0 || ld.mayHaveLostLeases(slot)
 	return r
 }

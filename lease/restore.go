@@ -22,65 +22,65 @@ const restoreGrantsGap = 1 << 28
 // since the backup are not revived, because their seats may have new holders. Bookings, borrowed leases and the stored
 // results of requests are then copied from the current ledger. If "known" is false, checkouts are blocked for at least
 // the default TTL plus grace period, and leases that nobody renews expire as usual.
-func (b *Ledger) Resume(old *Ledger, known bool) {
-	b.resumeTrust(old, known)
-	b.resume(old, known && old.Now() >= b.Now(), 0)
+func (ld *Ledger) Resume(old *Ledger, known bool) {
+	ld.resumeTrust(old, known)
+	ld.resume(old, known && old.Now() >= ld.Now(), 0)
 }
 
 // resume implements Resume and Recover. The last argument is the minimum time to block checkouts, or 0 for the default
 // (unknownFence).
-func (b *Ledger) resume(old *Ledger, known bool, chosen time.Duration) {
-	fence := max(0, b.FenceUntil.Sub(b.Now()), old.FenceUntil.Sub(old.Now()), chosen)
+func (ld *Ledger) resume(old *Ledger, known bool, chosen time.Duration) {
+	fence := max(0, ld.FenceUntil.Sub(ld.Now()), old.FenceUntil.Sub(old.Now()), chosen)
 	if !known && chosen == 0 {
 		fence = max(fence, unknownFence)
 	}
 	times := leaseTimes{}
-	if b.legacy() {
-		fence = max(fence, b.longestLeaseTime(), old.longestLeaseTime())
+	if ld.legacy() {
+		fence = max(fence, ld.longestLeaseTime(), old.longestLeaseTime())
 	} else {
-		times.coverLedger(b)
+		times.coverLedger(ld)
 		times.coverLedger(old)
 	}
-	was, date := b.Now(), b.Header.Calendar
-	if old.Now() >= b.Now() { // otherwise the backup's cluster time is later, and is kept
+	was, date := ld.Now(), ld.Header.Calendar
+	if old.Now() >= ld.Now() { // otherwise the backup's cluster time is later, and is kept
 		h := &old.Header
-		b.Header.Now, b.Anchor, b.AnchorTime, b.HeldSince = h.Now, h.Anchor, h.AnchorTime, h.HeldSince
-		b.Header.Calendar = h.Calendar
+		ld.Header.Now, ld.Anchor, ld.AnchorTime, ld.HeldSince = h.Now, h.Anchor, h.AnchorTime, h.HeldSince
+		ld.Header.Calendar = h.Calendar
 	}
-	if date = max(date, old.Header.Calendar); b.Header.Calendar < date { // the date and the cluster time come from different ledgers, so link them again
-		b.Header.Calendar, b.Anchor, b.AnchorTime, b.HeldSince = date, date, b.Now(), 0
+	if date = max(date, old.Header.Calendar); ld.Header.Calendar < date { // the date and the cluster time come from different ledgers, so link them again
+		ld.Header.Calendar, ld.Anchor, ld.AnchorTime, ld.HeldSince = date, date, ld.Now(), 0
 	}
-	b.emptyQueue()
-	b.recount()
-	b.startFences(times, fence)
-	if b.UnknownSince = old.UnknownSince; !known && chosen == 0 && !b.legacy() {
-		b.UnknownSince = max(b.Now(), 1)
+	ld.emptyQueue()
+	ld.recount()
+	ld.startFences(times, fence)
+	if ld.UnknownSince = old.UnknownSince; !known && chosen == 0 && !ld.legacy() {
+		ld.UnknownSince = max(ld.Now(), 1)
 	}
-	b.High = max(b.High, b.Floor, old.High, old.Floor) + generation
-	b.Floor = b.High
-	b.Grants = max(b.Grants, old.Grants) + restoreGrantsGap
-	b.Places, b.Bookings = max(b.Places, old.Places), max(b.Bookings, old.Bookings)
+	ld.High = max(ld.High, ld.Floor, old.High, old.Floor) + generation
+	ld.Floor = ld.High
+	ld.Grants = max(ld.Grants, old.Grants) + restoreGrantsGap
+	ld.Places, ld.Bookings = max(ld.Places, old.Places), max(ld.Bookings, old.Bookings)
 	if known {
-		b.keepPins(old)
-		b.dropEnded(old)
+		ld.keepPins(old)
+		ld.dropEnded(old)
 	} else {
-		b.movePins(b.Now() - was)
-		b.moveNotes(b.Now() - was)
+		ld.movePins(ld.Now() - was)
+		ld.moveNotes(ld.Now() - was)
 	}
-	b.eachSession(func(slot uint32, _ *sessionRow) bool {
-		b.heartbeat(b.sessions.Edit(b.gen, slot))
+	ld.eachSession(func(slot uint32, _ *sessionRow) bool {
+		ld.heartbeat(ld.sessions.Edit(ld.gen, slot))
 		return true
 	})
-	b.keepKeys(old, known)
-	b.offerClusterKey(old.clusterSeed) // prefer the backup's key, because its licenses are bound to it
-	b.restoreBorrowed(old, b.Now()-old.Now(), known && !b.legacy())
-	if !b.legacy() {
-		b.restoreBookings(old, known, b.Now()-was)
+	ld.keepKeys(old, known)
+	ld.offerClusterKey(old.clusterSeed) // prefer the backup's key, because its licenses are bound to it
+	ld.restoreBorrowed(old, ld.Now()-old.Now(), known && !ld.legacy())
+	if !ld.legacy() {
+		ld.restoreBookings(old, known, ld.Now()-was)
 	}
-	b.acceptAllOffers()
-	b.suspendMirrors()
-	old.endMissing(b)
-	b.settleReservations()
+	ld.acceptAllOffers()
+	ld.suspendMirrors()
+	old.endMissing(ld)
+	ld.settleReservations()
 	old.settleReservations()
 }
 
@@ -91,36 +91,36 @@ func (b *Ledger) resume(old *Ledger, known bool, chosen time.Duration) {
 // The argument is the minimum time to block checkouts. Each feature is also blocked for at least its longest TTL plus
 // grace period. If the argument is 0, the minimum is the default TTL plus grace period. This default protects leases
 // on licenses that only the lost nodes knew about.
-func (b *Ledger) Recover(fence time.Duration) { b.resume(NewLedger(), false, max(0, fence)) }
+func (ld *Ledger) Recover(fence time.Duration) { ld.resume(NewLedger(), false, max(0, fence)) }
 
 // restoreBookings updates the bookings in a restored backup. If the cluster still has its state from just before the
 // restore, the bookings of that state replace the backup's bookings. Otherwise each booking's expiry is shifted by the
 // change in cluster time, so that no booking expires early.
-func (b *Ledger) restoreBookings(later *Ledger, known bool, moved Time) {
-	(&View{b.tables}).Bookings(func(slot uint32, r *BookingRecord) bool {
+func (ld *Ledger) restoreBookings(later *Ledger, known bool, moved Time) {
+	(&View{ld.tables}).Bookings(func(slot uint32, r *BookingRecord) bool {
 		switch now := later.bookingAt(later.booking.byID[featureKey{r.Tenant, r.ID}]); {
 		case !known:
-			b.setBookingEnd(slot, r.Until+moved)
+			ld.setBookingEnd(slot, r.Until+moved)
 		case now == nil || now.Number != r.Number:
-			b.endBooking(slot)
+			ld.endBooking(slot)
 		default:
-			b.setBookingEnd(slot, now.Until)
+			ld.setBookingEnd(slot, now.Until)
 		}
 		return true
 	})
 	if known {
-		b.copyBookings(later)
+		ld.copyBookings(later)
 	}
-	b.rebook()
+	ld.rebook()
 }
 
 // copyBookings adds the bookings that were made after the backup. The restore loses the leases of the booked jobs, so
 // all seats of these bookings start out unused.
-func (b *Ledger) copyBookings(later *Ledger) {
+func (ld *Ledger) copyBookings(later *Ledger) {
 	var missing []BookingRecord
 	var pools []uint32
 	(&View{later.tables}).Bookings(func(_ uint32, r *BookingRecord) bool {
-		if b.booking.byID[featureKey{r.Tenant, r.ID}] == 0 {
+		if ld.booking.byID[featureKey{r.Tenant, r.ID}] == 0 {
 			missing = append(missing, *r)
 			for _, l := range r.Lines {
 				pools = append(pools, l.Pool, l.Payer)
@@ -128,108 +128,108 @@ func (b *Ledger) copyBookings(later *Ledger) {
 		}
 		return true
 	})
-	b.restorePools(later, pools)
+	ld.restorePools(later, pools)
 	for _, r := range missing {
 		r.Lines = slices.Clone(r.Lines)
 		for k, l := range r.Lines {
-			r.Lines[k] = BookedLine{Item: l.Item, Pool: b.samePool(later, l.Pool), Payer: b.samePool(later, l.Payer)}
+			r.Lines[k] = BookedLine{Item: l.Item, Pool: ld.samePool(later, l.Pool), Payer: ld.samePool(later, l.Payer)}
 		}
-		slot := b.booking.slots.Take()
-		*b.bookings.Edit(b.gen, slot) = &r
-		b.indexBooking(slot)
+		slot := ld.booking.slots.Take()
+		*ld.bookings.Edit(ld.gen, slot) = &r
+		ld.indexBooking(slot)
 	}
 }
 
 // restorePools copies the given pools from the ledger that is being replaced, if the backup lacks them. A backup lacks
 // a pool if the pool's license was installed after the backup was taken.
-func (b *Ledger) restorePools(old *Ledger, pools []uint32) {
+func (ld *Ledger) restorePools(old *Ledger, pools []uint32) {
 	added := false
 	for _, i := range pools {
-		if i != 0 && b.ensurePool(old.pools.At(i).PoolKey) {
+		if i != 0 && ld.ensurePool(old.pools.At(i).PoolKey) {
 			added = true
 		}
 	}
 	if added {
-		b.recount()
+		ld.recount()
 	}
 }
 
 // samePool converts a pool's row number in another ledger to its row number in this ledger. It returns 0 if this
 // ledger does not have the pool.
-func (b *Ledger) samePool(other *Ledger, pool uint32) uint32 {
+func (ld *Ledger) samePool(other *Ledger, pool uint32) uint32 {
 	if pool == 0 {
 		return 0
 	}
-	return b.findPool(other.pools.At(pool).PoolKey)
+	return ld.findPool(other.pools.At(pool).PoolKey)
 }
 
-func (b *Ledger) hasLease(ref Ref, id SessionID) bool {
-	slot := b.findLease(ref.ID)
-	return slot != 0 && b.leases.At(slot).Token == ref.Token && b.sessions.At(b.leases.At(slot).Session).ID == id
+func (ld *Ledger) hasLease(ref Ref, id SessionID) bool {
+	slot := ld.findLease(ref.ID)
+	return slot != 0 && ld.leases.At(slot).Token == ref.Token && ld.sessions.At(ld.leases.At(slot).Session).ID == id
 }
 
 // dropEnded removes the leases and sessions that have ended since the backup was taken. It emits no events, because
 // the cluster already reported the end of each lease.
-func (b *Ledger) dropEnded(later *Ledger) {
+func (ld *Ledger) dropEnded(later *Ledger) {
 	var leases, sessions []uint32
-	b.eachLease(func(slot uint32, l *leaseRow) bool {
-		if !later.hasLease(Ref{l.id(slot), l.Token}, b.sessions.At(l.Session).ID) {
+	ld.eachLease(func(slot uint32, l *leaseRow) bool {
+		if !later.hasLease(Ref{l.id(slot), l.Token}, ld.sessions.At(l.Session).ID) {
 			leases = append(leases, slot)
 		}
 		return true
 	})
 	for _, slot := range leases {
-		b.release(slot, ReleasedNormal)
+		ld.release(slot, ReleasedNormal)
 	}
-	b.events = nil
-	b.eachSession(func(slot uint32, _ *sessionRow) bool {
+	ld.events = nil
+	ld.eachSession(func(slot uint32, _ *sessionRow) bool {
 		sessions = append(sessions, slot)
 		return true
 	})
 	for _, slot := range sessions {
-		s := b.sessions.Edit(b.gen, slot)
+		s := ld.sessions.Edit(ld.gen, slot)
 		at := later.findSession(s.ID)
 		if at == 0 {
-			b.forgetSession(slot)
+			ld.forgetSession(slot)
 			continue
 		}
 		now := later.sessions.At(at)
 		s.Incarnation, s.Seq = now.Incarnation, now.Seq
-		b.setLastResult(slot, later.lastResult(at))
+		ld.setLastResult(slot, later.lastResult(at))
 		if now.closed() && !s.closed() {
-			b.closeSession(slot)
+			ld.closeSession(slot)
 		}
 	}
 }
 
 // endMissing runs on the ledger that a restore replaces. It ends all queue entries, and all leases that are missing
 // from the restored ledger. Ending these leases ensures that their usage is recorded.
-func (b *Ledger) endMissing(next *Ledger) {
-	b.endAllPlaces()
+func (ld *Ledger) endMissing(next *Ledger) {
+	ld.endAllEntries()
 	var gone []uint32
-	b.eachLease(func(slot uint32, l *leaseRow) bool {
-		if !next.hasLease(Ref{l.id(slot), l.Token}, b.sessions.At(l.Session).ID) {
+	ld.eachLease(func(slot uint32, l *leaseRow) bool {
+		if !next.hasLease(Ref{l.id(slot), l.Token}, ld.sessions.At(l.Session).ID) {
 			gone = append(gone, slot)
 		}
 		return true
 	})
 	for _, slot := range gone {
-		b.release(slot, ReleasedByAdmin)
+		ld.release(slot, ReleasedByAdmin)
 	}
 }
 
 // fence applies a Fence command. It blocks checkouts for as long as clients may hold leases that the ledger
 // does not know about.
-func (b *Ledger) fence() Reply {
-	minimum, times := max(unknownFence, b.FenceUntil.Sub(b.Now())), leaseTimes{}
-	if b.legacy() {
-		minimum = max(minimum, b.longestLeaseTime())
+func (ld *Ledger) fence() Reply {
+	minimum, times := max(unknownFence, ld.FenceUntil.Sub(ld.Now())), leaseTimes{}
+	if ld.legacy() {
+		minimum = max(minimum, ld.longestLeaseTime())
 	} else {
-		times.coverLedger(b)
+		times.coverLedger(ld)
 	}
-	b.startFences(times, minimum)
-	b.High = max(b.High, b.Floor) + generation
-	b.Floor = b.High
+	ld.startFences(times, minimum)
+	ld.High = max(ld.High, ld.Floor) + generation
+	ld.Floor = ld.High
 	return Reply{}
 }
 

@@ -10,28 +10,28 @@ import "encoding/binary"
 // keeps its ID, so that the borrower can still return or renew it. If sameIDs is false, each lease gets a new ID and
 // serves only to keep the seats in use. The "moved" argument is this ledger's cluster time minus the old ledger's
 // cluster time.
-func (b *Ledger) restoreBorrowed(old *Ledger, moved Time, sameIDs bool) {
+func (ld *Ledger) restoreBorrowed(old *Ledger, moved Time, sameIDs bool) {
 	var lent []uint32
 	old.pins.All(func(i uint32, p **Pin) bool {
 		if *p != nil && (*p).Kind == PinBorrowed && (*p).End > old.Now() {
 			l := old.leases.At(i)
-			if !b.hasLease(Ref{l.id(i), l.Token}, old.sessions.At(l.Session).ID) {
+			if !ld.hasLease(Ref{l.id(i), l.Token}, old.sessions.At(l.Session).ID) {
 				lent = append(lent, i)
-			} else if q := b.pinAt(i); q == nil || q.End < (*p).End+moved { // borrowed or extended after the backup
+			} else if q := ld.pinAt(i); q == nil || q.End < (*p).End+moved { // borrowed or extended after the backup
 				longer := **p
 				longer.End += moved
-				b.pin(i, longer)
+				ld.pin(i, longer)
 			}
 		}
 		return true
 	})
 	var pools []uint32
 	for _, slot := range lent {
-		pools = append(pools, old.poolAt(slot), old.payerOf(old.leases.At(slot).Group))
+		pools = append(pools, old.poolAt(slot), old.payerOf(old.leases.At(slot).Charge))
 	}
-	b.restorePools(old, pools)
+	ld.restorePools(old, pools)
 	if sameIDs {
-		b.copyBorrowed(old, lent)
+		ld.copyBorrowed(old, lent)
 		return
 	}
 	for _, slot := range lent {
@@ -41,10 +41,10 @@ func (b *Ledger) restoreBorrowed(old *Ledger, moved Time, sameIDs bool) {
 			Lifespan: DefaultProfile.Lifespan, Grace: DefaultProfile.Grace, Closed: true}
 		binary.BigEndian.PutUint64(session.ID[:], uint64(l.id(slot)))
 		binary.BigEndian.PutUint64(session.ID[8:], uint64(l.Token))
-		if b.findSession(session.ID) == 0 {
+		if ld.findSession(session.ID) == 0 {
 			p := *old.pinAt(slot)
 			p.End, p.Revoked = p.End+moved, true
-			b.pin(b.regrantBorrowed(old, slot, b.addSession(session)), p)
+			ld.pin(ld.regrantBorrowed(old, slot, ld.addSession(session)), p)
 		}
 	}
 }
@@ -52,64 +52,64 @@ func (b *Ledger) restoreBorrowed(old *Ledger, moved Time, sameIDs bool) {
 // copyBorrowed copies borrowed leases from the old ledger into the same table rows of the restored ledger. The row
 // numbers must be given in ascending order. The rows are free, because dropEnded has already removed the leases that
 // ended after the backup.
-func (b *Ledger) copyBorrowed(old *Ledger, slots []uint32) {
+func (ld *Ledger) copyBorrowed(old *Ledger, slots []uint32) {
 	var skipped []uint32
 	for _, slot := range slots {
 		was := old.leases.At(slot)
 		record := old.sessionRecord(was.Session, old.sessions.At(was.Session))
-		session := b.findSession(record.ID)
+		session := ld.findSession(record.ID)
 		if session == 0 {
-			session = b.addSession(record)
+			session = ld.addSession(record)
 		}
-		skipped = append(skipped, b.leaseSlots.SetAside([]uint32{slot})...)
-		events := len(b.events)
-		b.regrantBorrowed(old, slot, session)
-		b.events = b.events[:events] // the original checkout was already recorded
+		skipped = append(skipped, ld.leaseSlots.SetAside([]uint32{slot})...)
+		events := len(ld.events)
+		ld.regrantBorrowed(old, slot, session)
+		ld.events = ld.events[:events] // the original checkout was already recorded
 
-		l := b.leases.Edit(b.gen, slot)
+		l := ld.leases.Edit(ld.gen, slot)
 		next := l.next()
 		l.grantAndNext, l.Token, l.Granted, l.Since = was.grantAndNext, was.Token, was.Granted, was.Since
 		l.setNext(next)
-		if h := old.handleOf(slot); b.leaseNamed(h) == 0 {
-			b.freeHandle(slot)
-			b.setHandle(slot, h)
+		if h := old.handleOf(slot); ld.leaseByHandle(h) == 0 {
+			ld.freeHandle(slot)
+			ld.setHandle(slot, h)
 		}
-		b.setRequestedVersion(slot, old.requestedVersion(slot))
-		b.pin(slot, *old.pinAt(slot))
+		ld.setRequestedVersion(slot, old.requestedVersion(slot))
+		ld.pin(slot, *old.pinAt(slot))
 	}
 	for _, slot := range skipped {
-		b.leaseSlots.Put(slot)
+		ld.leaseSlots.Put(slot)
 	}
 }
 
 // regrantBorrowed grants a session the same seats that a borrowed lease had before the restore. The usual checkout
 // rules are skipped, because the borrower is already using the seats offline.
-func (b *Ledger) regrantBorrowed(old *Ledger, slot, session uint32) (kept uint32) {
+func (ld *Ledger) regrantBorrowed(old *Ledger, slot, session uint32) (kept uint32) {
 	l := old.leases.At(slot)
-	pool := b.findPool(old.pools.At(old.poolAt(slot)).PoolKey)
+	pool := ld.findPool(old.pools.At(old.poolAt(slot)).PoolKey)
 	who := old.principalOf(l.Session)
-	p := plan{item: Item{Feature: b.pools.At(pool).Feature, Count: int(l.Count)}, pool: pool, seats: int(l.Count)}
-	if rule := b.pools.At(pool).Share; b.corrects(nextSeat) && b.shares(rule.By, who) {
-		p.group = b.shareOn(pool, old.seats(l.Group)[0], who)
-	} else if b.shares(rule.By, who) {
-		if p.group = b.findGroup(shareKeyOf(pool, rule.By, who)); p.group != 0 && len(b.members(p.group)) >= rule.MaxSessions {
-			p.group, p.alone = 0, true // the shared seat is full, so the borrowed lease gets a separate seat
+	p := plan{item: Item{Feature: ld.pools.At(pool).Feature, Count: int(l.Count)}, pool: pool, seats: int(l.Count)}
+	if rule := ld.pools.At(pool).Share; ld.corrects(nextSeat) && ld.shares(rule.By, who) {
+		p.charge = ld.shareOn(pool, old.seats(l.Charge)[0], who)
+	} else if ld.shares(rule.By, who) {
+		if p.charge = ld.findCharge(shareKeyOf(pool, rule.By, who)); p.charge != 0 && len(ld.members(p.charge)) >= rule.MaxSessions {
+			p.charge, p.alone = 0, true // the shared seat is full, so the borrowed lease gets a separate seat
 		}
 	}
-	if p.group != 0 {
-		p.seats = max(0, p.seats-len(b.seats(p.group)))
+	if p.charge != 0 {
+		p.seats = max(0, p.seats-len(ld.seats(p.charge)))
 	}
-	if payer := old.payerOf(l.Group); payer != 0 {
-		p.draw.pool = b.findPool(old.pools.At(payer).PoolKey)
-		if b.sharedByDraw(pool) && b.shares(b.pools.At(pool).Share.By, who) {
-			if x, full := b.findDrawFor(p.draw.pool, session, who, nil); full == nil && x.replaces == 0 {
+	if payer := old.payerOf(l.Charge); payer != 0 {
+		p.draw.pool = ld.findPool(old.pools.At(payer).PoolKey)
+		if ld.sharedByDraw(pool) && ld.shares(ld.pools.At(pool).Share.By, who) {
+			if x, full := ld.findDrawFor(p.draw.pool, session, who, nil); full == nil && x.replaces == 0 {
 				p.draw.slot = x.group.draw()
 			}
 		}
 	}
-	seats := &b.state[pool].seats
-	others := seats.SetAside(old.seats(l.Group)) // grant the same seat numbers that the borrower was given
-	kept = b.grant(0, session, b.matchSession(session), &p, old.requestedWait(slot))
+	seats := &ld.poolStates[pool].seats
+	others := seats.SetAside(old.seats(l.Charge)) // grant the same seat numbers that the borrower was given
+	kept = ld.grant(0, session, ld.matchSession(session), &p, old.requestedWait(slot))
 	for _, n := range others {
 		seats.Put(n)
 	}
@@ -118,12 +118,12 @@ func (b *Ledger) regrantBorrowed(old *Ledger, slot, session uint32) (kept uint32
 
 // shareOn returns the group of leases on a seat, if the given client can join the group. It returns 0 if the client
 // cannot share the seat.
-func (b *Ledger) shareOn(pool, seat uint32, who Principal) uint32 {
-	g := b.groupOn(pool, seat)
-	if g == 0 || g.draw() != 0 || !b.groups.At(uint32(g)).Shared || b.shareKeyAt(uint32(g)) != shareKeyOf(pool, b.pools.At(pool).Share.By, who) {
+func (ld *Ledger) shareOn(pool, seat uint32, who Principal) uint32 {
+	g := ld.groupOn(pool, seat)
+	if g == 0 || g.draw() != 0 || !ld.charges.At(uint32(g)).Shared || ld.shareKeyAt(uint32(g)) != shareKeyOf(pool, ld.pools.At(pool).Share.By, who) {
 		return 0
 	}
-	if len(b.sharers(nil, g)) >= b.pools.At(pool).Share.MaxSessions {
+	if len(ld.sharers(nil, g)) >= ld.pools.At(pool).Share.MaxSessions {
 		return 0
 	}
 	return uint32(g)

@@ -5,52 +5,52 @@ import "slices"
 // available returns how many seats of a pool a request may take. The result is the free seats, minus seats that are
 // reserved or booked for others or needed by earlier waiters. Earlier waiters have no right to seats that are reserved
 // or booked for this request.
-func (b *Ledger) available(pool uint32, req *request) int {
-	return b.availableWith(pool, req, int(b.bookedIn(pool, req, nil).Seats))
+func (ld *Ledger) available(pool uint32, req *request) int {
+	return ld.availableWith(pool, req, int(ld.bookedIn(pool, req, nil).Seats))
 }
 
 // availableWith is like available, for a request whose booking holds seats of the pool.
-func (b *Ledger) availableWith(pool uint32, req *request, booked int) int {
-	free := b.freeSeats(pool)
-	if req.who.is == nil && b.queue.n == 0 && len(b.booking.kept) == 0 && b.state[pool].mirrored == nil {
+func (ld *Ledger) availableWith(pool uint32, req *request, booked int) int {
+	free := ld.freeSeats(pool)
+	if req.who.is == nil && ld.queue.n == 0 && len(ld.booking.kept) == 0 && ld.poolStates[pool].mirrored == nil {
 		return free // there are no reservations, waiters or bookings
 	}
-	unbooked := b.unbooked(pool)
-	open := min(free, booked+b.unreservedFor(pool, req.who, unbooked))
-	if open == 0 || b.limitedByPayer(pool) { // waiters are checked later, in the pool of license tokens or suite seats
+	unbooked := ld.unbooked(pool)
+	open := min(free, booked+ld.unreservedFor(pool, req.who, unbooked))
+	if open == 0 || ld.limitedByPayer(pool) { // waiters are checked later, in the pool of license tokens or suite seats
 		return open
 	}
-	claimed, _ := b.claimsAhead(pool, req)
+	claimed, _ := ld.claimsAhead(pool, req)
 	if claimed == 0 {
 		return open
 	}
-	own := open - min(open, max(0, unbooked-b.keptByReservations(pool)))
+	own := open - min(open, max(0, unbooked-ld.keptByReservations(pool)))
 	return max(own, open-claimed)
 }
 
 // limitedByPayer reports whether a pool is limited only by the license tokens or suite seats that pay for it.
-func (b *Ledger) limitedByPayer(pool uint32) bool {
-	p := b.pools.At(pool)
-	return !b.legacy() && p.Draw.Of != "" && (p.Uncounted || p.Draw.Suite)
+func (ld *Ledger) limitedByPayer(pool uint32) bool {
+	p := ld.pools.At(pool)
+	return !ld.legacy() && p.Draw.Of != "" && (p.Uncounted || p.Draw.Suite)
 }
 
 // freeForAnybody computes PoolStatus.Free.
-func (b *Ledger) freeForAnybody(pool uint32) int {
-	if b.fenceOf(b.pools.At(pool).feature()) > b.Now() {
+func (ld *Ledger) freeForAnybody(pool uint32) int {
+	if ld.fenceOf(ld.pools.At(pool).feature()) > ld.Now() {
 		return 0
 	}
-	free := b.unbooked(pool) - b.keptByReservations(pool) - b.overdraft(pool)
-	if l := b.queue.waitlists[pool]; l != nil {
+	free := ld.unbooked(pool) - ld.keptByReservations(pool) - ld.overdraft(pool)
+	if l := ld.queue.waitlists[pool]; l != nil {
 		for _, x := range l.claims {
-			if b.claimCounts(pool, &x) {
+			if ld.claimCounts(pool, &x) {
 				free -= x.need
 			}
 		}
 	}
-	if p := b.pools.At(pool); p.Draw.Of != "" {
+	if p := ld.pools.At(pool); p.Draw.Of != "" {
 		paid := 0
-		for _, payer := range b.payers(p) {
-			paid += b.freeForAnybody(payer) / max(1, p.Draw.cost(1))
+		for _, payer := range ld.payers(p) {
+			paid += ld.freeForAnybody(payer) / max(1, p.Draw.cost(1))
 		}
 		free = min(free, paid)
 	}
@@ -58,19 +58,19 @@ func (b *Ledger) freeForAnybody(pool uint32) int {
 }
 
 // unbooked returns how many free seats of the pool are not booked.
-func (b *Ledger) unbooked(pool uint32) int { return max(0, b.freeSeats(pool)-b.booked(pool)) }
+func (ld *Ledger) unbooked(pool uint32) int { return max(0, ld.freeSeats(pool)-ld.booked(pool)) }
 
 // mostFor returns the most seats that a client could get from the given pools of one feature by a deadline. It assumes
 // that every seat that can be released by the deadline is free. Seats that are reserved for others do not count. If a
 // pool's INCLUDE rules do not match the client, the pool is left out, because the client can use only reserved seats
 // there.
-func (b *Ledger) mostFor(who matched, by deadline, pools ...uint32) (most int) {
+func (ld *Ledger) mostFor(who matched, by deadline, pools ...uint32) (most int) {
 	var rules *poolRules
 	seats := map[class]int{}
 	for _, i := range pools {
-		x, n := b.rulesOf(i), b.seatsBy(i, by)
-		if g := b.mirroredIn(i); g != nil {
-			n = min(n, b.mostMirrored(g, who.Principal, by))
+		x, n := ld.rulesOf(i), ld.seatsBy(i, by)
+		if g := ld.mirroredIn(i); g != nil {
+			n = min(n, ld.mostMirrored(g, who.Principal, by))
 		}
 		if x == nil {
 			most += n
@@ -89,7 +89,7 @@ func (b *Ledger) mostFor(who matched, by deadline, pools ...uint32) (most int) {
 	}
 	for _, i := range rules.pools {
 		if !slices.Contains(pools, i) {
-			seats[b.rulesOf(i).keeps] += b.seatsOf(i)
+			seats[ld.rulesOf(i).keeps] += ld.seatsOf(i)
 		}
 	}
 	return max(0, most-rules.shortOf(seats))
@@ -97,19 +97,19 @@ func (b *Ledger) mostFor(who matched, by deadline, pools ...uint32) (most int) {
 
 // serving returns the pools that can serve requests for a feature. If a suite has the same name as the feature, the
 // suite's pool is left out.
-func (b *Ledger) serving(k featureKey) []uint32 {
-	pools := b.poolsByFeature[k]
-	if b.corrects(reserveFeatureBeforeSuite) {
-		pools = slices.DeleteFunc(slices.Clone(pools), func(i uint32) bool { return b.pools.At(i).Suite })
+func (ld *Ledger) serving(k featureKey) []uint32 {
+	pools := ld.poolsByFeature[k]
+	if ld.corrects(reserveFeatureBeforeSuite) {
+		pools = slices.DeleteFunc(slices.Clone(pools), func(i uint32) bool { return ld.pools.At(i).Suite })
 	}
 	return pools
 }
 
 // freeSeats returns how many seats of the pool are unused, excluding seats withheld to offset overuse in other pools.
-func (b *Ledger) freeSeats(i uint32) int {
-	return max(0, b.seatsOf(i)-int(b.pools.At(i).Charged)-b.state[i].heldBack)
+func (ld *Ledger) freeSeats(i uint32) int {
+	return max(0, ld.seatsOf(i)-int(ld.pools.At(i).Charged)-ld.poolStates[i].heldBack)
 }
 
 // seatsOf returns the capacity of a pool, which is its licensed seats plus the overdraft that the policy
 // allows.
-func (b *Ledger) seatsOf(pool uint32) int { return b.state[pool].total + b.overdraft(pool) }
+func (ld *Ledger) seatsOf(pool uint32) int { return ld.poolStates[pool].total + ld.overdraft(pool) }

@@ -18,23 +18,23 @@ type siblings struct {
 
 // groupSiblings groups a tenant's pools by feature and vendor. It then computes how many seats each pool must withhold
 // to offset overuse in the other pools. Call groupSiblings after pools, seat counts or overdrafts have changed.
-func (b *Ledger) groupSiblings(tenant string) {
-	for _, i := range b.poolsOf(tenant) {
-		st := &b.state[i]
+func (ld *Ledger) groupSiblings(tenant string) {
+	for _, i := range ld.poolsOf(tenant) {
+		st := &ld.poolStates[i]
 		st.siblings, st.over, st.heldBack = nil, 0, 0
-		if p := b.pools.At(i); st.valid && p.Draw.Of != "" {
-			b.countPaidOverdraft(i, p)
+		if p := ld.pools.At(i); st.valid && p.Draw.Of != "" {
+			ld.countPaidOverdraft(i, p)
 		}
 	}
-	for _, i := range b.poolsOf(tenant) {
-		p := b.pools.At(i)
-		list := b.poolsByFeature[p.feature()]
-		if b.state[i].siblings != nil || len(list) < 2 || p.mirrored() {
+	for _, i := range ld.poolsOf(tenant) {
+		p := ld.pools.At(i)
+		list := ld.poolsByFeature[p.feature()]
+		if ld.poolStates[i].siblings != nil || len(list) < 2 || p.mirrored() {
 			continue
 		}
 		k := &siblings{}
 		for _, other := range list {
-			if q := b.pools.At(other); q.Vendor == p.Vendor && q.Suite == p.Suite && !q.mirrored() {
+			if q := ld.pools.At(other); q.Vendor == p.Vendor && q.Suite == p.Suite && !q.mirrored() {
 				k.pools = append(k.pools, other)
 			}
 		}
@@ -42,84 +42,84 @@ func (b *Ledger) groupSiblings(tenant string) {
 			continue
 		}
 		for _, other := range k.pools {
-			st := &b.state[other]
-			st.siblings, st.over = k, b.overUse(other)
+			st := &ld.poolStates[other]
+			st.siblings, st.over = k, ld.overUse(other)
 			k.over += st.over
 		}
-		b.holdBack(k)
+		ld.holdBack(k)
 	}
-	b.groupMirrored(tenant)
+	ld.groupMirrored(tenant)
 }
 
-func (b *Ledger) overUse(pool uint32) int {
-	return max(0, int(b.pools.At(pool).Charged)-b.seatsOf(pool))
+func (ld *Ledger) overUse(pool uint32) int {
+	return max(0, int(ld.pools.At(pool).Charged)-ld.seatsOf(pool))
 }
 
 // spare returns how many seats of a pool are unused, including seats withheld to offset overuse in other pools.
-func (b *Ledger) spare(pool uint32) int {
-	return max(0, b.seatsOf(pool)-int(b.pools.At(pool).Charged))
+func (ld *Ledger) spare(pool uint32) int {
+	return max(0, ld.seatsOf(pool)-int(ld.pools.At(pool).Charged))
 }
 
 // updateHeldBack runs after a grant or release, and recomputes how many seats the feature's pools withhold to offset
 // overuse.
-func (b *Ledger) updateHeldBack(pool uint32) {
-	st := &b.state[pool]
+func (ld *Ledger) updateHeldBack(pool uint32) {
+	st := &ld.poolStates[pool]
 	if st.siblings == nil {
 		return
 	}
-	over := b.overUse(pool)
+	over := ld.overUse(pool)
 	if over == 0 && st.siblings.over == 0 {
 		return
 	}
 	st.siblings.over += over - st.over
 	st.over = over
-	b.holdBack(st.siblings)
+	ld.holdBack(st.siblings)
 }
 
 // holdBack decides which pools withhold seats when another pool of the feature has too many seats in use. Pools of the
 // same version withhold seats first. Higher versions come next, because they could serve the same clients, and lower
 // versions come last. If a pool withholds fewer seats than before, its waiting requests are retried.
-func (b *Ledger) holdBack(k *siblings) {
+func (ld *Ledger) holdBack(k *siblings) {
 	share, debt := make([]int, len(k.pools)), 0
 	for at := 0; at < len(k.pools) && k.over > 0; {
-		end, version := at, b.pools.At(k.pools[at]).Version
-		for ; end < len(k.pools) && CompareVersions(b.pools.At(k.pools[end]).Version, version) == 0; end++ {
-			debt += b.state[k.pools[end]].over
+		end, version := at, ld.pools.At(k.pools[at]).Version
+		for ; end < len(k.pools) && CompareVersions(ld.pools.At(k.pools[end]).Version, version) == 0; end++ {
+			debt += ld.poolStates[k.pools[end]].over
 		}
 		for ; at < end; at++ {
-			share[at] = min(debt, b.spare(k.pools[at]))
+			share[at] = min(debt, ld.spare(k.pools[at]))
 			debt -= share[at]
 		}
 	}
 	for at := len(k.pools) - 1; at >= 0 && debt > 0; at-- {
-		more := min(debt, b.spare(k.pools[at])-share[at])
+		more := min(debt, ld.spare(k.pools[at])-share[at])
 		share[at] += more
 		debt -= more
 	}
 	for at, i := range k.pools {
-		less := share[at] < b.state[i].heldBack
-		b.state[i].heldBack = share[at]
+		less := share[at] < ld.poolStates[i].heldBack
+		ld.poolStates[i].heldBack = share[at]
 		if less {
-			b.markForService(i)
+			ld.markForService(i)
 		}
 	}
 }
 
 // checkHeldBack verifies that the pools of each feature withhold the right number of seats to offset overuse.
-func (b *Ledger) checkHeldBack() (err error) {
+func (ld *Ledger) checkHeldBack() (err error) {
 	type name struct {
 		tenant, vendor, feature string
 		suite                   bool
 	}
 	over, spare, heldBack, n := map[name]int{}, map[name]int{}, map[name]int{}, map[name]int{}
-	b.pools.All(func(i uint32, p *PoolRecord) bool {
+	ld.pools.All(func(i uint32, p *PoolRecord) bool {
 		if p.Feature == "" || p.mirrored() {
 			return true
 		}
-		k, held := name{p.Tenant, p.Vendor, p.Feature, p.Suite}, b.state[i].heldBack
-		over[k], spare[k], heldBack[k], n[k] = over[k]+b.overUse(i), spare[k]+b.spare(i), heldBack[k]+held, n[k]+1
-		if held > 0 && held > b.spare(i) {
-			err = fmt.Errorf("feature %s: a pool withholds more seats (%d) than it has unused (%d)", p.Feature, held, b.spare(i))
+		k, held := name{p.Tenant, p.Vendor, p.Feature, p.Suite}, ld.poolStates[i].heldBack
+		over[k], spare[k], heldBack[k], n[k] = over[k]+ld.overUse(i), spare[k]+ld.spare(i), heldBack[k]+held, n[k]+1
+		if held > 0 && held > ld.spare(i) {
+			err = fmt.Errorf("feature %s: a pool withholds more seats (%d) than it has unused (%d)", p.Feature, held, ld.spare(i))
 		}
 		return err == nil
 	})
@@ -137,15 +137,15 @@ func (b *Ledger) checkHeldBack() (err error) {
 // oversoldAlarms returns the alarm messages for a pool that has more seats in use than are licensed. If other pools
 // withhold seats to offset the excess, those seats get a separate message. The map argument counts the withheld seats
 // that earlier calls have reported, so that no seat is reported twice.
-func (b *Ledger) oversoldAlarms(pool uint32, p *PoolRecord, reported map[*siblings]int) (list []string) {
-	st := &b.state[pool]
+func (ld *Ledger) oversoldAlarms(pool uint32, p *PoolRecord, reported map[*siblings]int) (list []string) {
+	st := &ld.poolStates[pool]
 	over, heldBack := int(p.Charged)-st.total, 0
 	if over > 0 && st.mirrored != nil && p.mirrored() { // the mirror's alarm covers the seats that were granted to jobs
-		over = b.listedSeats(pool) - st.total
+		over = ld.listedSeats(pool) - st.total
 	}
 	if st.siblings != nil {
 		for _, i := range st.siblings.pools {
-			heldBack += b.state[i].heldBack
+			heldBack += ld.poolStates[i].heldBack
 		}
 		heldBack = min(st.over, heldBack-reported[st.siblings])
 		reported[st.siblings] += heldBack

@@ -55,83 +55,83 @@ func (t *tables) pinAt(slot uint32) *Pin {
 }
 
 // pin gives a live lease a fixed end time, replacing any previous one.
-func (b *Ledger) pin(slot uint32, p Pin) {
-	b.forgetPin(slot)
+func (ld *Ledger) pin(slot uint32, p Pin) {
+	ld.forgetPin(slot)
 	kept := p
-	b.setPin(slot, &kept)
+	ld.setPin(slot, &kept)
 	if p.Kind == PinLingering {
-		b.indexLingering(slot)
-		b.markForService(b.poolAt(slot)) // a waiting request from the same user and host can reuse the seat
-		if b.sharedByDraw(b.poolAt(slot)) {
-			b.markForService(b.payerOf(b.leases.At(slot).Group)) // another session can now share the suite seat
+		ld.indexLingering(slot)
+		ld.markForService(ld.poolAt(slot)) // a waiting request from the same user and host can reuse the seat
+		if ld.sharedByDraw(ld.poolAt(slot)) {
+			ld.markForService(ld.payerOf(ld.leases.At(slot).Charge)) // another session can now share the suite seat
 		}
 	}
-	if p.Kind != PinOffered && !b.legacy() { // the session can no longer free these seats by checking in
-		b.markAfterReturn(b.poolAt(slot))
-		b.markAfterReturn(b.payerOf(b.leases.At(slot).Group))
+	if p.Kind != PinOffered && !ld.legacy() { // the session can no longer free these seats by checking in
+		ld.markAfterReturn(ld.poolAt(slot))
+		ld.markAfterReturn(ld.payerOf(ld.leases.At(slot).Charge))
 	}
-	b.reindexDue(slot)
-	b.outdateClaims(b.leases.At(slot).Session)
+	ld.reindexDue(slot)
+	ld.outdateClaims(ld.leases.At(slot).Session)
 }
 
 // unpin removes the fixed end time of a lease, so that heartbeats extend the lease again.
-func (b *Ledger) unpin(slot uint32) {
-	b.forgetPin(slot)
-	b.reindexDue(slot)
-	b.countHoldings(b.leases.At(slot).Session)
+func (ld *Ledger) unpin(slot uint32) {
+	ld.forgetPin(slot)
+	ld.reindexDue(slot)
+	ld.countHoldings(ld.leases.At(slot).Session)
 }
 
-func (b *Ledger) forgetPin(slot uint32) {
-	b.unindexLingering(slot)
-	if b.pinAt(slot) != nil {
-		b.setPin(slot, nil)
+func (ld *Ledger) forgetPin(slot uint32) {
+	ld.unindexLingering(slot)
+	if ld.pinAt(slot) != nil {
+		ld.setPin(slot, nil)
 	}
 }
 
 // setPin replaces the fixed end time of a lease, and updates the counters that depend on it.
-func (b *Ledger) setPin(slot uint32, p *Pin) {
-	charge, was := b.leases.At(slot).Group, b.pinAt(slot)
-	b.postPins(charge, -1)
-	*b.pins.Edit(b.gen, slot) = p
-	b.postPins(charge, 1)
-	for _, pool := range [...]uint32{b.poolAt(slot), b.payerOf(charge)} {
-		b.reviewDeadlines(pool, was)
-		b.reviewDeadlines(pool, p)
+func (ld *Ledger) setPin(slot uint32, p *Pin) {
+	charge, was := ld.leases.At(slot).Charge, ld.pinAt(slot)
+	ld.postPins(charge, -1)
+	*ld.pins.Edit(ld.gen, slot) = p
+	ld.postPins(charge, 1)
+	for _, pool := range [...]uint32{ld.poolAt(slot), ld.payerOf(charge)} {
+		ld.reviewDeadlines(pool, was)
+		ld.reviewDeadlines(pool, p)
 	}
 	if was != nil && was.Kind == PinOffered {
-		b.offers--
+		ld.offers--
 	}
 	if p != nil && p.Kind == PinOffered {
-		b.offers++
+		ld.offers++
 	}
 }
 
 // reindexDue removes a lease from the expiry index and inserts it again. The index corrects itself only when a
 // deadline moves later, but a new fixed end time can be earlier than the old deadline.
-func (b *Ledger) reindexDue(slot uint32) {
-	pool := b.poolAt(slot)
-	b.dueLeases.Remove(pool, slot)
-	b.dueLeases.Push(pool, slot, b.leaseDue(slot))
-	b.reindexGroup(b.groupOf(slot))
+func (ld *Ledger) reindexDue(slot uint32) {
+	pool := ld.poolAt(slot)
+	ld.dueLeases.Remove(pool, slot)
+	ld.dueLeases.Push(pool, slot, ld.leaseDue(slot))
+	ld.reindexGroup(ld.groupOf(slot))
 }
 
 // stillHeld reports whether a session may still use its lease. A lease is unusable once it has been checked in,
 // killed, revoked or replaced on a shared seat.
-func (b *Ledger) stillHeld(slot uint32) bool {
-	p := b.pinAt(slot)
+func (ld *Ledger) stillHeld(slot uint32) bool {
+	p := ld.pinAt(slot)
 	return p == nil || p.Kind == PinOffered || p.Kind == PinBorrowed && !p.Revoked
 }
 
 // allPinned reports whether all leases of a session have a fixed end time. If so, closing the session affects none of
 // its leases.
-func (b *Ledger) allPinned(s *sessionRow) bool {
+func (ld *Ledger) allPinned(s *sessionRow) bool {
 	pinned := true
-	b.eachLeaseOf(s, func(slot uint32, _ *leaseRow) { pinned = pinned && b.pinAt(slot) != nil })
+	ld.eachLeaseOf(s, func(slot uint32, _ *leaseRow) { pinned = pinned && ld.pinAt(slot) != nil })
 	return pinned
 }
 
-func (b *Ledger) stateOf(slot uint32) State {
-	if p := b.pinAt(slot); p != nil {
+func (ld *Ledger) stateOf(slot uint32) State {
+	if p := ld.pinAt(slot); p != nil {
 		switch {
 		case p.Kind == PinLingering, p.Kind == PinReplaced, p.Kind == PinKilled:
 			return Lingering
@@ -142,15 +142,15 @@ func (b *Ledger) stateOf(slot uint32) State {
 		}
 		return Borrowed
 	}
-	if b.deadlineOf(slot) <= b.Now() {
+	if ld.deadlineOf(slot) <= ld.Now() {
 		return Expiring
 	}
 	return Active
 }
 
 // dueReason returns the release reason for a lease that has expired.
-func (b *Ledger) dueReason(slot uint32) Release {
-	p := b.pinAt(slot)
+func (ld *Ledger) dueReason(slot uint32) Release {
+	p := ld.pinAt(slot)
 	switch {
 	case p == nil, p.Kind == PinReplaced:
 		return ReleasedMissedHeartbeat
@@ -171,31 +171,31 @@ func (f *View) Pins(yield func(r *PinRecord) bool) {
 
 // Pin loads the fixed end time of a lease. The lease must already be loaded.
 func (l *Loader) Pin(r PinRecord) {
-	x := l.b.leases.At(r.Slot)
+	x := l.ledger.leases.At(r.Slot)
 	switch {
 	case x == nil || x.free():
 		l.fail("a fixed end time is stored for row %d of the lease table, but the row is empty", r.Slot)
-	case l.b.pinAt(r.Slot) != nil:
+	case l.ledger.pinAt(r.Slot) != nil:
 		l.fail("the lease in row %d has two fixed end times", r.Slot)
 	case (r.Kind < PinBorrowed || r.Kind > PinKilled) && r.Kind != PinOffered && !r.external(), r.Revoked && r.Kind != PinBorrowed, r.End < 0:
 		l.fail("the lease in row %d has an invalid record of its fixed end time", r.Slot)
 	default:
 		kept := r.Pin
-		*l.b.pins.Edit(l.b.gen, r.Slot) = &kept
+		*l.ledger.pins.Edit(l.ledger.gen, r.Slot) = &kept
 	}
 }
 
 // checkPins verifies that every Pin belongs to a live lease, and that every lease of a closed session has a fixed end
 // time.
-func (b *Ledger) checkPins() (err error) {
-	b.pins.All(func(i uint32, p **Pin) bool {
-		if l := b.leases.At(i); *p != nil && (l == nil || l.free()) {
+func (ld *Ledger) checkPins() (err error) {
+	ld.pins.All(func(i uint32, p **Pin) bool {
+		if l := ld.leases.At(i); *p != nil && (l == nil || l.free()) {
 			err = fmt.Errorf("row %d of the lease table has a fixed end time but no lease", i)
 		}
 		return err == nil
 	})
-	b.eachLease(func(i uint32, l *leaseRow) bool {
-		if err == nil && b.sessions.At(l.Session).closed() && b.pinAt(i) == nil {
+	ld.eachLease(func(i uint32, l *leaseRow) bool {
+		if err == nil && ld.sessions.At(l.Session).closed() && ld.pinAt(i) == nil {
 			err = fmt.Errorf("lease %d belongs to a closed session but has no fixed end time", l.id(i))
 		}
 		return err == nil
@@ -206,16 +206,16 @@ func (b *Ledger) checkPins() (err error) {
 // keepPins updates the fixed end times in a restored backup to their values from just before the restore. An offline
 // borrower relies on the last expiry date that it was given. Leases that exist in only one of the two ledgers are
 // skipped. Call keepPins before dropEnded.
-func (b *Ledger) keepPins(later *Ledger) {
-	b.eachLease(func(slot uint32, l *leaseRow) bool {
-		if !later.hasLease(Ref{l.id(slot), l.Token}, b.sessions.At(l.Session).ID) {
+func (ld *Ledger) keepPins(later *Ledger) {
+	ld.eachLease(func(slot uint32, l *leaseRow) bool {
+		if !later.hasLease(Ref{l.id(slot), l.Token}, ld.sessions.At(l.Session).ID) {
 			return true
 		}
 		switch p := later.pinAt(slot); {
 		case p != nil:
-			b.pin(slot, *p)
-		case b.pinAt(slot) != nil:
-			b.unpin(slot)
+			ld.pin(slot, *p)
+		case ld.pinAt(slot) != nil:
+			ld.unpin(slot)
 		}
 		return true
 	})
@@ -223,17 +223,17 @@ func (b *Ledger) keepPins(later *Ledger) {
 
 // movePins shifts the fixed end times of all leases when a restore changes the cluster time. Nobody knows how much
 // real time has passed since the backup, so each lease keeps its full remaining time.
-func (b *Ledger) movePins(by Time) {
+func (ld *Ledger) movePins(by Time) {
 	var slots []uint32
-	b.pins.All(func(i uint32, p **Pin) bool {
+	ld.pins.All(func(i uint32, p **Pin) bool {
 		if *p != nil && !(*p).external() {
 			slots = append(slots, i)
 		}
 		return true
 	})
 	for _, slot := range slots {
-		p := *b.pinAt(slot)
+		p := *ld.pinAt(slot)
 		p.End += by
-		b.pin(slot, p)
+		ld.pin(slot, p)
 	}
 }

@@ -10,33 +10,33 @@ import (
 // is pinned as p says, and cam by an ordinary one.
 func pinned(t *testing.T, p Pin) *Ledger {
 	t.Helper()
-	b := NewLedger()
-	b.Apply(1, InstallLicense{Licence: License{ID: "L", Vendor: "v", Tenant: "default", Entitlements: []Entitlement{
+	ld := NewLedger()
+	ld.Apply(1, InstallLicense{Licence: License{ID: "L", Vendor: "v", Tenant: "default", Entitlements: []Entitlement{
 		{Feature: "cad", Version: "1", Count: 2, Serial: "1", Profile: DefaultProfile},
 		{Feature: "cam", Version: "1", Count: 2, Serial: "2", Profile: DefaultProfile},
 	}}})
-	if r := b.Apply(2, Checkout{Session: one(1), Items: []Item{{Feature: "cad", Count: 1}, {Feature: "cam", Count: 1}}}); r.Refusal != nil {
+	if r := ld.Apply(2, Checkout{Session: one(1), Items: []Item{{Feature: "cad", Count: 1}, {Feature: "cam", Count: 1}}}); r.Refusal != nil {
 		t.Fatal(r.Refusal)
 	}
-	b.pin(1, p)
-	return check(t, b)
+	ld.pin(1, p)
+	return check(t, ld)
 }
 
-func check(t *testing.T, b *Ledger) *Ledger {
+func check(t *testing.T, ld *Ledger) *Ledger {
 	t.Helper()
-	if err := b.Check(); err != nil {
+	if err := ld.Check(); err != nil {
 		t.Fatal(err)
 	}
-	return b
+	return ld
 }
 
-func (b *Ledger) pass(d time.Duration) (ended []Event) {
-	b.TakeEvents()
-	b.Advance(b.Now().Add(d), 0)
-	for _, c := range b.Due(100) {
-		b.Apply(9, c)
+func (ld *Ledger) pass(d time.Duration) (ended []Event) {
+	ld.TakeEvents()
+	ld.Advance(ld.Now().Add(d), 0)
+	for _, c := range ld.Due(100) {
+		ld.Apply(9, c)
 	}
-	for _, e := range b.TakeEvents() {
+	for _, e := range ld.TakeEvents() {
 		if e.Kind == Ended {
 			ended = append(ended, e)
 		}
@@ -58,32 +58,32 @@ func TestPinnedLeaseEndsAtItsTime(t *testing.T) {
 		{"quarantined", Pin{Kind: PinBorrowed, Revoked: true, End: Time(5 * term)}, Quarantined, ReleasedByAdmin},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			b := pinned(t, c.pin)
-			shown, _ := b.Leases(Filter{State: c.state}, 0, 10)
+			ld := pinned(t, c.pin)
+			shown, _ := ld.Leases(Filter{State: c.state}, 0, 10)
 			if len(shown) != 1 || shown[0].State != c.state || shown[0].Remaining != time.Duration(c.pin.End) || shown[0].Grace != 0 {
 				t.Errorf("shown as %+v", shown)
 			}
-			b.pass(time.Duration(c.pin.End) - 1)
-			if b.Pools("")[0].InUse != 1 || b.findLease(b.leases.At(1).id(1)) == 0 {
+			ld.pass(time.Duration(c.pin.End) - 1)
+			if ld.Pools("")[0].InUse != 1 || ld.findLease(ld.leases.At(1).id(1)) == 0 {
 				t.Fatal("it ended before its time")
 			}
-			ended := b.pass(1)
+			ended := ld.pass(1)
 			if len(ended) != 1 || ended[0].Feature != "cad" || ended[0].Release != c.why {
 				t.Errorf("%+v ended, want the pinned lease by %v", ended, c.why)
 			}
-			check(t, b)
+			check(t, ld)
 		})
 	}
 }
 
 func TestNoHeartbeatMovesAPin(t *testing.T) {
-	b := pinned(t, Pin{Kind: PinBorrowed, End: Time(100 * time.Second)})
-	b.pass(90 * time.Second)
-	r := b.Apply(3, Renew{Session: one(1)})
+	ld := pinned(t, Pin{Kind: PinBorrowed, End: Time(100 * time.Second)})
+	ld.pass(90 * time.Second)
+	r := ld.Apply(3, Renew{Session: one(1)})
 	if len(r.Leases) != 2 || r.Leases[0].Remaining != 10*time.Second || r.Leases[1].Remaining != DefaultProfile.Lifespan {
 		t.Errorf("%+v", r.Leases)
 	}
-	if ended := b.pass(10 * time.Second); len(ended) != 1 || ended[0].Feature != "cad" {
+	if ended := ld.pass(10 * time.Second); len(ended) != 1 || ended[0].Feature != "cad" {
 		t.Errorf("%+v ended", ended)
 	}
 }
@@ -91,23 +91,23 @@ func TestNoHeartbeatMovesAPin(t *testing.T) {
 func TestPinnedLeaseOutlivesItsSession(t *testing.T) {
 	for _, how := range []string{"closed", "silent"} {
 		t.Run(how, func(t *testing.T) {
-			b := pinned(t, Pin{Kind: PinBorrowed, End: Time(time.Hour)})
+			ld := pinned(t, Pin{Kind: PinBorrowed, End: Time(time.Hour)})
 			if how == "closed" {
-				if r := b.Apply(3, CheckIn{Session: one(1), Close: true}); r.Refusal != nil || len(r.Released) != 1 || r.Released[0].Feature != "cam" {
+				if r := ld.Apply(3, CheckIn{Session: one(1), Close: true}); r.Refusal != nil || len(r.Released) != 1 || r.Released[0].Feature != "cam" {
 					t.Fatalf("%+v", r)
 				}
-				if r := b.Apply(4, Checkout{Session: one(1), Items: []Item{{Feature: "cam", Count: 1}}}); r.Refusal == nil {
+				if r := ld.Apply(4, Checkout{Session: one(1), Items: []Item{{Feature: "cam", Count: 1}}}); r.Refusal == nil {
 					t.Error("a closed session was taken up again")
 				}
 			}
-			b.pass(time.Hour - 1)
-			if sessions, leases := check(t, b).Counts(); leases != 1 || how == "closed" && sessions != 0 {
+			ld.pass(time.Hour - 1)
+			if sessions, leases := check(t, ld).Counts(); leases != 1 || how == "closed" && sessions != 0 {
 				t.Fatalf("%d sessions, %d leases", sessions, leases)
 			}
-			b.pass(1)
-			b.pass(time.Hour)
-			if sessions, leases := check(t, b).Counts(); sessions+leases != 0 || b.sessionByID.Len() != 0 {
-				t.Errorf("%d sessions and %d leases are left, %d remembered", sessions, leases, b.sessionByID.Len())
+			ld.pass(1)
+			ld.pass(time.Hour)
+			if sessions, leases := check(t, ld).Counts(); sessions+leases != 0 || ld.sessionByID.Len() != 0 {
+				t.Errorf("%d sessions and %d leases are left, %d remembered", sessions, leases, ld.sessionByID.Len())
 			}
 		})
 	}
@@ -116,32 +116,32 @@ func TestPinnedLeaseOutlivesItsSession(t *testing.T) {
 // What is lingering or quarantined is not the session's any more.
 func TestUnclaimedLeaseIsNotHeld(t *testing.T) {
 	for _, p := range []Pin{{Kind: PinLingering, End: Time(time.Hour)}, {Kind: PinBorrowed, Revoked: true, End: Time(time.Hour)}} {
-		b := pinned(t, p)
-		l := b.showLease(1)
-		if _, ok := b.Verify(l.Ref); ok {
+		ld := pinned(t, p)
+		l := ld.showLease(1)
+		if _, ok := ld.Verify(l.Ref); ok {
 			t.Errorf("%v is verified", l.State)
 		}
-		if r := b.Apply(3, Renew{Session: one(1), Held: []Ref{l.Ref}}); len(r.Leases) != 1 || len(r.Lost) != 1 || r.Lost[0].ID != l.ID {
+		if r := ld.Apply(3, Renew{Session: one(1), Held: []Ref{l.Ref}}); len(r.Leases) != 1 || len(r.Lost) != 1 || r.Lost[0].ID != l.ID {
 			t.Errorf("%v: heartbeat says %+v, lost %+v", l.State, r.Leases, r.Lost)
 		}
-		if r := b.Apply(3, CheckIn{Session: one(1), Refs: []Ref{l.Ref}}); r.Refusal == nil || r.Refusal.Reason != Fenced {
+		if r := ld.Apply(3, CheckIn{Session: one(1), Refs: []Ref{l.Ref}}); r.Refusal == nil || r.Refusal.Reason != Fenced {
 			t.Errorf("%v: checked in: %+v", l.State, r)
 		}
-		if r := b.Apply(4, Checkout{Session: one(1), Items: []Item{{Feature: "cad", Count: 1}}}); r.Refusal != nil || r.Leases[0].ID == l.ID {
+		if r := ld.Apply(4, Checkout{Session: one(1), Items: []Item{{Feature: "cad", Count: 1}}}); r.Refusal != nil || r.Leases[0].ID == l.ID {
 			t.Errorf("%v: asked again: %+v", l.State, r)
 		}
-		check(t, b)
+		check(t, ld)
 	}
 }
 
 func TestUnpinnedLeaseGoesByTheHeartbeatAgain(t *testing.T) {
-	b := pinned(t, Pin{Kind: PinLingering, End: Time(time.Hour)})
-	b.unpin(1)
-	check(t, b)
-	if ended := b.pass(DefaultProfile.Lifespan + DefaultProfile.Grace); len(ended) != 2 {
+	ld := pinned(t, Pin{Kind: PinLingering, End: Time(time.Hour)})
+	ld.unpin(1)
+	check(t, ld)
+	if ended := ld.pass(DefaultProfile.Lifespan + DefaultProfile.Grace); len(ended) != 2 {
 		t.Errorf("%d leases ended, want both", len(ended))
 	}
-	if b.pinAt(1) != nil {
+	if ld.pinAt(1) != nil {
 		t.Error("its pin is left")
 	}
 }
@@ -204,12 +204,12 @@ func TestRestoredLedgerKeepsPins(t *testing.T) {
 // number would let somebody else believe in it.
 func TestRestoreKeepsTheNumbersOfBorrowedSeats(t *testing.T) {
 	ledger := func() *Ledger {
-		b := NewLedger()
-		b.Apply(1, InstallLicense{Licence: License{ID: "L", Vendor: "v", Tenant: "default", Entitlements: []Entitlement{
+		ld := NewLedger()
+		ld.Apply(1, InstallLicense{Licence: License{ID: "L", Vendor: "v", Tenant: "default", Entitlements: []Entitlement{
 			{Feature: "cad", Version: "1", Count: 5, Serial: "1", Profile: DefaultProfile, Terms: Terms{BorrowHours: 100}},
 		}}})
-		b.Apply(2, RotateBorrowKey{Kid: "k", Public: [32]byte{1}, Seed: [32]byte{2}})
-		return b
+		ld.Apply(2, RotateBorrowKey{Kid: "k", Public: [32]byte{1}, Seed: [32]byte{2}})
+		return ld
 	}
 	backup, later := ledger(), ledger()
 	later.Apply(3, Checkout{Session: one(1), Principal: Principal{User: "bob", Host: "ws"}, Items: []Item{{Feature: "cad", Count: 2}}})
@@ -270,12 +270,12 @@ func TestRestoreKeepsBorrowedSeatsWhateverTheBackupHas(t *testing.T) {
 // Who waits asks again after a restore; that the place ended is in the records.
 func TestARestoreTellsThatPlacesEnded(t *testing.T) {
 	ledger := func() *Ledger {
-		b := pinned(t, Pin{Kind: PinBorrowed, End: Time(time.Hour)})
-		if r := b.Apply(9, Checkout{Session: one(7), Items: []Item{{Feature: "cad", Count: 2}}, Wait: time.Hour}); r.Place == nil {
+		ld := pinned(t, Pin{Kind: PinBorrowed, End: Time(time.Hour)})
+		if r := ld.Apply(9, Checkout{Session: one(7), Items: []Item{{Feature: "cad", Count: 2}}, Wait: time.Hour}); r.Place == nil {
 			t.Fatalf("%+v does not wait", r)
 		}
-		b.TakeEvents()
-		return b
+		ld.TakeEvents()
+		return ld
 	}
 	backup, later := ledger(), ledger()
 	backup.Resume(later, true)
@@ -296,15 +296,15 @@ func TestRestoreKeepsSeatsThatWereBorrowedSince(t *testing.T) {
 		for version, known := range map[uint32]bool{4: true, LatestLogVersion: false} {
 			terms := Terms{BorrowHours: 100}
 			ledger := func() *Ledger {
-				b := NewLedger()
-				b.LogVersion = version
-				b.Apply(1, InstallLicense{Licence: License{ID: "L", Vendor: "v", Tenant: "default", Entitlements: []Entitlement{
+				ld := NewLedger()
+				ld.LogVersion = version
+				ld.Apply(1, InstallLicense{Licence: License{ID: "L", Vendor: "v", Tenant: "default", Entitlements: []Entitlement{
 					{Feature: "cad", Version: "1", Count: 2, Serial: "1", Profile: DefaultProfile, Share: share, Terms: terms},
 					{Feature: "units", Version: "1", Count: 9, Serial: "2", Profile: DefaultProfile},
 					{Feature: "cam", Version: "1", Serial: "3", Profile: DefaultProfile, Terms: Terms{Uncounted: true, BorrowHours: 5, Draw: Draw{Of: "units", Cost: 3, Per: 1}}},
 				}}})
-				b.Apply(2, RotateBorrowKey{Kid: "k", Public: [32]byte{1}, Seed: [32]byte{2}})
-				return b
+				ld.Apply(2, RotateBorrowKey{Kid: "k", Public: [32]byte{1}, Seed: [32]byte{2}})
+				return ld
 			}
 			backup, later := ledger(), ledger()
 			ann := Principal{User: "ann", Host: "ws"}

@@ -28,18 +28,18 @@ func reclaimBacklog() *Refusal {
 // reclaimFor removes expired records one at a time, until the callback reports that enough seats are free. Leases are
 // removed first, then bookings, and then queue entries. The result is false if the work limit (maxReclaim) was reached
 // first. The order depends only on the replicated state, so all replicas remove the same records.
-func (b *Ledger) reclaimFor(req *request, enough func() bool) (all bool) {
-	pools := b.poolsToReclaim(req)
+func (ld *Ledger) reclaimFor(req *request, enough func() bool) (all bool) {
+	pools := ld.poolsToReclaim(req)
 	for left := maxReclaim; left > 0; {
-		slot, _, ok := b.dueLeases.Top(b.Now(), pools, b.leaseDue)
+		slot, _, ok := ld.dueLeases.Top(ld.Now(), pools, ld.leaseDue)
 		gained := ok
 		if ok {
-			b.release(slot, b.dueReason(slot))
+			ld.release(slot, ld.dueReason(slot))
 		} else {
-			ended := b.endNextBooking()
+			ended := ld.endNextBooking()
 			ok, gained = len(ended) > 0, slices.ContainsFunc(ended, func(i uint32) bool { return slices.Contains(pools, i) })
 			if !ok {
-				ok = b.endOverduePlace(pools, req.Session.ID)
+				ok = ld.endOverdueEntry(pools, req.Session.ID)
 				gained = ok
 			}
 		}
@@ -58,20 +58,20 @@ func (b *Ledger) reclaimFor(req *request, enough func() bool) (all bool) {
 	return false
 }
 
-// endOverduePlace removes the first expired queue entry that waits for one of the given pools, and reports whether it
+// endOverdueEntry removes the first expired queue entry that waits for one of the given pools, and reports whether it
 // found one. The requesting session's entries are skipped, because the current request may be renewing one of them.
-func (b *Ledger) endOverduePlace(pools []uint32, asks SessionID) bool {
-	if _, due := b.queue.due.Top(b.Now(), b.placeDue); !due {
+func (ld *Ledger) endOverdueEntry(pools []uint32, asks SessionID) bool {
+	if _, due := ld.queue.due.Top(ld.Now(), ld.entryDue); !due {
 		return false
 	}
 	for _, pool := range pools {
-		l := b.queue.waitlists[pool]
+		l := ld.queue.waitlists[pool]
 		if l == nil {
 			continue
 		}
 		for _, x := range l.claims {
-			if b.placeDue(x.place) <= b.Now() && b.sessions.At(b.placeAt(x.place).Session).ID != asks {
-				b.expirePlace(x.place)
+			if ld.entryDue(x.entry) <= ld.Now() && ld.sessions.At(ld.entryAt(x.entry).Session).ID != asks {
+				ld.expireEntry(x.entry)
 				return true
 			}
 		}
@@ -82,15 +82,15 @@ func (b *Ledger) endOverduePlace(pools []uint32, asks SessionID) bool {
 // poolsToReclaim returns the pools where freeing seats may help a request. The result includes the pools of the
 // requested features, and the pools of any license tokens or suite seats that those features cost. The result also
 // includes the pools of other features that spend seats from any of these pools.
-func (b *Ledger) poolsToReclaim(req *request) (pools []uint32) {
+func (ld *Ledger) poolsToReclaim(req *request) (pools []uint32) {
 	add := func(feature string) {
 		k := featureKey{req.Tenant, feature}
-		pools = append(append(pools, b.poolsByFeature[k]...), b.drawers[k]...)
+		pools = append(append(pools, ld.poolsByFeature[k]...), ld.paidFrom[k]...)
 	}
 	for _, it := range req.Items {
 		add(it.Feature)
-		for _, i := range b.poolsByFeature[featureKey{req.Tenant, it.Feature}] {
-			if of := b.pools.At(i).Draw.Of; of != "" {
+		for _, i := range ld.poolsByFeature[featureKey{req.Tenant, it.Feature}] {
+			if of := ld.pools.At(i).Draw.Of; of != "" {
 				add(of)
 			}
 		}

@@ -33,27 +33,27 @@ func (g seatGroup) draw() uint32 {
 
 // groupOf returns the share group of a lease. For a suite component, the group is the one that shares the suite's
 // seats. For any other feature, the group is the one that shares the lease's seats.
-func (b *Ledger) groupOf(lease uint32) seatGroup {
-	charge := b.leases.At(lease).Group
-	if b.pools.At(b.groups.At(charge).Pool).Draw.Suite {
-		return groupOfDraw(b.drawOf[charge])
+func (ld *Ledger) groupOf(lease uint32) seatGroup {
+	charge := ld.leases.At(lease).Charge
+	if ld.pools.At(ld.charges.At(charge).Pool).Draw.Suite {
+		return groupOfDraw(ld.drawOf[charge])
 	}
 	return seatGroup(charge)
 }
 
 // groupOn returns the group that holds a seat of a pool, or 0 if the seat is free.
-func (b *Ledger) groupOn(pool, seat uint32) seatGroup {
-	if s := b.pools.At(pool).Seats.At(seat); s != nil {
+func (ld *Ledger) groupOn(pool, seat uint32) seatGroup {
+	if s := ld.pools.At(pool).Seats.At(seat); s != nil {
 		return seatGroup(s.Group)
 	}
 	return 0
 }
 
-func (b *Ledger) seatsAt(g seatGroup) []uint32 {
+func (ld *Ledger) seatsAt(g seatGroup) []uint32 {
 	if slot := g.draw(); slot != 0 {
-		return b.draws.At(slot).Seats
+		return ld.draws.At(slot).Seats
 	}
-	return b.seats(uint32(g))
+	return ld.seats(uint32(g))
 }
 
 // sharer is a session on a shared seat, together with one of its leases on that seat.
@@ -67,22 +67,22 @@ type sharer struct {
 // sharers appends the sessions of a share group to the given list. Leases that another session has replaced are left
 // out. On an ordinary seat, every other lease counts as one session. On a suite seat, a session counts once however
 // many components it uses, and lingering leases do not count.
-func (b *Ledger) sharers(list []sharer, g seatGroup) []sharer {
+func (ld *Ledger) sharers(list []sharer, g seatGroup) []sharer {
 	slot := g.draw()
 	if slot == 0 {
-		for _, m := range b.members(uint32(g)) {
-			if !b.replaced(m) {
-				list = append(list, sharer{b.leases.At(m).Session, m, b.replaceableFrom(m)})
+		for _, m := range ld.members(uint32(g)) {
+			if !ld.replaced(m) {
+				list = append(list, sharer{ld.leases.At(m).Session, m, ld.replaceableFrom(m)})
 			}
 		}
 		return list
 	}
-	for _, charge := range b.draws.At(slot).Charges {
-		for _, m := range b.members(charge) {
-			if b.replaced(m) || b.lingers(m) {
+	for _, charge := range ld.draws.At(slot).Charges {
+		for _, m := range ld.members(charge) {
+			if ld.replaced(m) || ld.lingers(m) {
 				continue
 			}
-			x := sharer{b.leases.At(m).Session, m, b.replaceableFrom(m)}
+			x := sharer{ld.leases.At(m).Session, m, ld.replaceableFrom(m)}
 			if i := slices.IndexFunc(list, func(y sharer) bool { return y.session == x.session }); i < 0 {
 				list = append(list, x)
 			} else {
@@ -96,10 +96,10 @@ func (b *Ledger) sharers(list []sharer, g seatGroup) []sharer {
 // replaceableFrom returns the earliest time when another session may replace a lease on a shared seat. A lingering
 // lease can be replaced immediately, and an ordinary lease can be replaced once its TTL has passed. Other leases, such
 // as borrowed ones, can never be replaced.
-func (b *Ledger) replaceableFrom(slot uint32) Time {
-	switch p := b.pinAt(slot); {
+func (ld *Ledger) replaceableFrom(slot uint32) Time {
+	switch p := ld.pinAt(slot); {
 	case p == nil:
-		return b.deadlineOf(slot)
+		return ld.deadlineOf(slot)
 	case p == nil || p.Kind == PinLingering:
 		return 0
 	}
@@ -120,12 +120,12 @@ func firstReplaceable(list []sharer) (x sharer) {
 // openFrom returns the earliest time when another session can join a share group, and the lease that the session would
 // replace. If the group is not full, the returned time is the negated number of seats, so that larger groups sort
 // first.
-func (b *Ledger) openFrom(pool uint32, g seatGroup) (from Time, replaces uint32) {
+func (ld *Ledger) openFrom(pool uint32, g seatGroup) (from Time, replaces uint32) {
 	var some [maxMembers]sharer
-	list := b.sharers(some[:0], g)
-	switch most := b.pools.At(pool).Share.MaxSessions; {
+	list := ld.sharers(some[:0], g)
+	switch most := ld.pools.At(pool).Share.MaxSessions; {
 	case len(list) < most:
-		return Time(-len(b.seatsAt(g))), 0
+		return Time(-len(ld.seatsAt(g))), 0
 	case len(list) > most: // a restore can add borrowed leases beyond the limit
 		return Never, 0
 	}
@@ -141,17 +141,17 @@ type opening struct {
 
 // findOpening finds a shared seat that a new session can join. It returns a refusal if the user already has as many
 // sessions as the license allows.
-func (b *Ledger) findOpening(k shareKey, who Principal) (opening, *Refusal) {
-	if total := b.pools.At(k.pool).Share.Total; total > 0 {
-		if n, x := b.countSharers(k); n >= total {
-			if x.stays > b.Now() {
-				return opening{}, b.sessionsExceeded(k.pool, who, n, x.stays)
+func (ld *Ledger) findOpening(k shareKey, who Principal) (opening, *Refusal) {
+	if total := ld.pools.At(k.pool).Share.Total; total > 0 {
+		if n, x := ld.countSharers(k); n >= total {
+			if x.stays > ld.Now() {
+				return opening{}, ld.sessionsExceeded(k.pool, who, n, x.stays)
 			}
-			return opening{b.groupOf(x.lease), x.lease}, nil
+			return opening{ld.groupOf(x.lease), x.lease}, nil
 		}
 	}
-	if g := b.firstOpen(k); g != 0 {
-		if from, replaces := b.openFrom(k.pool, g); from <= b.Now() {
+	if g := ld.firstOpen(k); g != 0 {
+		if from, replaces := ld.openFrom(k.pool, g); from <= ld.Now() {
 			return opening{g, replaces}, nil
 		}
 	}
@@ -160,16 +160,16 @@ func (b *Ledger) findOpening(k shareKey, who Principal) (opening, *Refusal) {
 
 // countSharers counts the sessions that have the given share key, on all seats. It also returns the session that can
 // be replaced first.
-func (b *Ledger) countSharers(k shareKey) (n int, x sharer) {
+func (ld *Ledger) countSharers(k shareKey) (n int, x sharer) {
 	x.stays = Never
-	on := uint32(0)                          // the first seat of x
-	b.eachOtherJob(k, func(other shareKey) { // other jobs' sessions count, but cannot be replaced
-		b.eachGroupOf(other, func(g seatGroup) { n += len(b.sharers(nil, g)) })
+	on := uint32(0)                           // the first seat of x
+	ld.eachOtherJob(k, func(other shareKey) { // other jobs' sessions count, but cannot be replaced
+		ld.eachGroupOf(other, func(g seatGroup) { n += len(ld.sharers(nil, g)) })
 	})
-	b.eachGroupOf(k, func(g seatGroup) {
-		list := b.sharers(nil, g)
+	ld.eachGroupOf(k, func(g seatGroup) {
+		list := ld.sharers(nil, g)
 		n += len(list)
-		if y, seat := firstReplaceable(list), b.seatsAt(g)[0]; y.stays < x.stays || y.stays == x.stays && seat < on {
+		if y, seat := firstReplaceable(list), ld.seatsAt(g)[0]; y.stays < x.stays || y.stays == x.stays && seat < on {
 			x, on = y, seat
 		}
 	})
@@ -178,31 +178,31 @@ func (b *Ledger) countSharers(k shareKey) (n int, x sharer) {
 
 // sessionsExceeded returns the refusal for a user who already has as many sessions as the license allows. The last
 // argument is the earliest time when one of the user's sessions can be replaced.
-func (b *Ledger) sessionsExceeded(pool uint32, who Principal, n int, stays Time) *Refusal {
+func (ld *Ledger) sessionsExceeded(pool uint32, who Principal, n int, stays Time) *Refusal {
 	until := ""
 	if stays < Never {
-		until = fmt.Sprintf(" (a crashed session still counts for another %v)", stays.Sub(b.Now()).Round(time.Second))
+		until = fmt.Sprintf(" (a crashed session still counts for another %v)", stays.Sub(ld.Now()).Round(time.Second))
 	}
 	return refuse(SessionsExceeded, "feature %s: %s already has %s, the most that the license allows; close one%s",
-		b.pools.At(pool).Feature, nameOf(who), countText(n, "session"), until)
+		ld.pools.At(pool).Feature, nameOf(who), countText(n, "session"), until)
 }
 
 // evictSharer removes a lease from a shared seat to make room for another session. On a suite seat, it removes the
 // evicted session's leases for all components of the suite.
-func (b *Ledger) evictSharer(slot uint32) {
-	g := b.groupOf(slot)
+func (ld *Ledger) evictSharer(slot uint32) {
+	g := ld.groupOf(slot)
 	if g.draw() == 0 {
-		b.replaceLease(slot)
+		ld.replaceLease(slot)
 		return
 	}
 	var all []uint32
-	b.eachLeaseOf(b.sessions.At(b.leases.At(slot).Session), func(m uint32, _ *leaseRow) {
-		if b.groupOf(m) == g && b.pinAt(m) == nil {
+	ld.eachLeaseOf(ld.sessions.At(ld.leases.At(slot).Session), func(m uint32, _ *leaseRow) {
+		if ld.groupOf(m) == g && ld.pinAt(m) == nil {
 			all = append(all, m)
 		}
 	})
 	for _, m := range all {
-		b.replaceLease(m)
+		ld.replaceLease(m)
 	}
 }
 
@@ -210,28 +210,28 @@ func (b *Ledger) evictSharer(slot uint32) {
 // holder that stopped sending heartbeats may keep working until its grace period ends, so its lease keeps the seat in
 // use until then. If several leases in one group have been replaced, only the one with the most seats is kept. The
 // kept lease lasts until the latest of their end times.
-func (b *Ledger) replaceLease(slot uint32) {
-	if b.lingers(slot) {
-		b.release(slot, b.dueReason(slot))
+func (ld *Ledger) replaceLease(slot uint32) {
+	if ld.lingers(slot) {
+		ld.release(slot, ld.dueReason(slot))
 		return
 	}
-	l, end := *b.leases.At(slot), b.leaseDue(slot)
-	if i := slices.IndexFunc(b.members(l.Group), b.replaced); i >= 0 {
-		other := b.members(l.Group)[i]
-		end = max(end, b.pinAt(other).End)
-		if b.leases.At(other).Count >= l.Count {
-			b.pin(other, Pin{Kind: PinReplaced, End: end})
-			b.release(slot, ReleasedMissedHeartbeat)
+	l, end := *ld.leases.At(slot), ld.leaseDue(slot)
+	if i := slices.IndexFunc(ld.members(l.Charge), ld.replaced); i >= 0 {
+		other := ld.members(l.Charge)[i]
+		end = max(end, ld.pinAt(other).End)
+		if ld.leases.At(other).Count >= l.Count {
+			ld.pin(other, Pin{Kind: PinReplaced, End: end})
+			ld.release(slot, ReleasedMissedHeartbeat)
 			return
 		}
-		b.release(other, ReleasedMissedHeartbeat)
+		ld.release(other, ReleasedMissedHeartbeat)
 	}
-	b.rememberLost(l.Session, Lost{Ref: Ref{l.id(slot), l.Token}, Feature: b.pools.At(b.groups.At(l.Group).Pool).Feature, Reason: ReleasedMissedHeartbeat})
-	b.pin(slot, Pin{Kind: PinReplaced, End: end})
+	ld.rememberLost(l.Session, Lost{Ref: Ref{l.id(slot), l.Token}, Feature: ld.pools.At(ld.charges.At(l.Charge).Pool).Feature, Reason: ReleasedMissedHeartbeat})
+	ld.pin(slot, Pin{Kind: PinReplaced, End: end})
 }
 
-func (b *Ledger) replaced(slot uint32) bool {
-	p := b.pinAt(slot)
+func (ld *Ledger) replaced(slot uint32) bool {
+	p := ld.pinAt(slot)
 	return p != nil && p.Kind == PinReplaced
 }
 
@@ -264,9 +264,9 @@ func shareKeyOf(pool uint32, by Mask, p Principal) shareKey {
 // shares reports whether a client has supplied every field that the sharing rule compares. Without this check,
 // unrelated anonymous users would share a seat. Windows programs and batch jobs have no display, so their host name is
 // used as the display.
-func (b *Ledger) shares(by Mask, p Principal) bool {
+func (ld *Ledger) shares(by Mask, p Principal) bool {
 	return by != 0 &&
 		(by&MaskUser == 0 || p.User != "") && (by&MaskHost == 0 || p.Host != "") &&
-		(by&MaskDisplay == 0 || p.Display != "" || p.Host != "" && b.corrects(displayDefaultsToHost)) &&
+		(by&MaskDisplay == 0 || p.Display != "" || p.Host != "" && ld.corrects(displayDefaultsToHost)) &&
 		(by&MaskVendor == 0 || p.VendorDefined != "")
 }

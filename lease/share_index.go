@@ -8,7 +8,7 @@ import (
 )
 
 // This file finds the groups of sessions that share seats, by share key (usually the user and host). Nearly every key
-// has only one group, which is stored in a hash index (groupByShare, or drawByHolder for suites). Some keys have many
+// has only one group, which is stored in a hash index (chargeByShare, or drawByHolder for suites). Some keys have many
 // groups, for example thousands on a build server. The groups of such a key are kept in a heap, ordered by when each
 // group has room for another session. The heap is updated lazily, so heartbeats do not need to modify it.
 
@@ -25,92 +25,92 @@ type crowds struct {
 
 // firstOpen returns the group with the given share key that will be the first to have room for another session. It
 // returns 0 if there is no such group.
-func (b *Ledger) firstOpen(k shareKey) seatGroup {
-	c := b.crowds.of[k]
+func (ld *Ledger) firstOpen(k shareKey) seatGroup {
+	c := ld.crowds.of[k]
 	if c == nil {
-		return b.findOnly(k)
+		return ld.findOnly(k)
 	}
-	seat, some := c.Earliest(b.Now(), b.openFromSeat(k.pool))
+	seat, some := c.Earliest(ld.Now(), ld.openFromSeat(k.pool))
 	if !some {
 		return 0
 	}
-	return b.groupOn(k.pool, seat)
+	return ld.groupOn(k.pool, seat)
 }
 
-func (b *Ledger) openFromSeat(pool uint32) func(seat uint32) Time {
+func (ld *Ledger) openFromSeat(pool uint32) func(seat uint32) Time {
 	return func(seat uint32) Time {
-		from, _ := b.openFrom(pool, b.groupOn(pool, seat))
+		from, _ := ld.openFrom(pool, ld.groupOn(pool, seat))
 		return from
 	}
 }
 
 // eachGroupOf visits the groups of a share key in no particular order.
-func (b *Ledger) eachGroupOf(k shareKey, visit func(g seatGroup)) {
-	c := b.crowds.of[k]
+func (ld *Ledger) eachGroupOf(k shareKey, visit func(g seatGroup)) {
+	c := ld.crowds.of[k]
 	if c == nil {
-		if g := b.findOnly(k); g != 0 {
+		if g := ld.findOnly(k); g != 0 {
 			visit(g)
 		}
 		return
 	}
 	for i := range c.Len() {
-		visit(b.groupOn(k.pool, c.SlotAt(i)))
+		visit(ld.groupOn(k.pool, c.SlotAt(i)))
 	}
 }
 
 // findOnly returns the only group of a share key, or 0 if the key has no group or several.
-func (b *Ledger) findOnly(k shareKey) seatGroup {
-	if !b.pools.At(k.pool).Suite {
-		return seatGroup(b.findGroup(k))
+func (ld *Ledger) findOnly(k shareKey) seatGroup {
+	if !ld.pools.At(k.pool).Suite {
+		return seatGroup(ld.findCharge(k))
 	}
-	if slot := b.findDraw(holderKey{share: k}); slot != 0 {
+	if slot := ld.findDraw(holderKey{share: k}); slot != 0 {
 		return groupOfDraw(slot)
 	}
 	return 0
 }
 
-func (b *Ledger) addOnly(k shareKey, g seatGroup) {
+func (ld *Ledger) addOnly(k shareKey, g seatGroup) {
 	if slot := g.draw(); slot != 0 {
-		b.drawByHolder.Add(b.holderHash(holderKey{share: k}), slot, b.drawHash)
+		ld.drawByHolder.Add(ld.holderHash(holderKey{share: k}), slot, ld.drawHash)
 	} else {
-		b.groupByShare.Add(b.shareHash(k), uint32(g), b.groupHash)
+		ld.chargeByShare.Add(ld.shareHash(k), uint32(g), ld.chargeHash)
 	}
 }
 
-func (b *Ledger) dropOnly(k shareKey, g seatGroup) {
+func (ld *Ledger) dropOnly(k shareKey, g seatGroup) {
 	if slot := g.draw(); slot != 0 {
-		b.drawByHolder.Remove(b.holderHash(holderKey{share: k}), slot)
+		ld.drawByHolder.Remove(ld.holderHash(holderKey{share: k}), slot)
 	} else {
-		b.groupByShare.Remove(b.shareHash(k), uint32(g))
+		ld.chargeByShare.Remove(ld.shareHash(k), uint32(g))
 	}
 }
 
-func (b *Ledger) indexGroup(k shareKey, g seatGroup) {
-	b.countJobGroups(k, 1)
-	b.addGroup(k, g)
+func (ld *Ledger) indexGroup(k shareKey, g seatGroup) {
+	ld.countJobGroups(k, 1)
+	ld.addGroup(k, g)
 }
 
-func (b *Ledger) countJobGroups(k shareKey, n int) {
+func (ld *Ledger) countJobGroups(k shareKey, n int) {
 	job := k.job
-	if job == 0 || b.pools.At(k.pool).Share.Total == 0 {
+	if job == 0 || ld.pools.At(k.pool).Share.Total == 0 {
 		return
 	}
 	k.job = 0
-	if b.crowds.jobs[k] == nil {
-		b.crowds.jobs[k] = map[uint64]int{}
+	if ld.crowds.jobs[k] == nil {
+		ld.crowds.jobs[k] = map[uint64]int{}
 	}
-	jobs := b.crowds.jobs[k]
+	jobs := ld.crowds.jobs[k]
 	if jobs[job] += n; jobs[job] == 0 {
 		if delete(jobs, job); len(jobs) == 0 {
-			delete(b.crowds.jobs, k)
+			delete(ld.crowds.jobs, k)
 		}
 	}
 }
 
-func (b *Ledger) countAllJobGroups() {
-	b.bookedLeases.All(func(slot uint32, x *BookedLease) bool {
-		if l := b.leases.At(slot); x.Number != 0 && l != nil && !l.free() && b.groups.At(l.Group).Shared && b.members(l.Group)[0] == slot {
-			b.countJobGroups(b.shareKeyAt(l.Group), 1)
+func (ld *Ledger) countAllJobGroups() {
+	ld.bookedLeases.All(func(slot uint32, x *BookedLease) bool {
+		if l := ld.leases.At(slot); x.Number != 0 && l != nil && !l.free() && ld.charges.At(l.Charge).Shared && ld.members(l.Charge)[0] == slot {
+			ld.countJobGroups(ld.shareKeyAt(l.Charge), 1)
 		}
 		return true
 	})
@@ -118,12 +118,12 @@ func (b *Ledger) countAllJobGroups() {
 
 // eachOtherJob visits the share keys that the same user has in other jobs. A user has one key for each booking, and
 // one key for seats outside any booking.
-func (b *Ledger) eachOtherJob(k shareKey, visit func(other shareKey)) {
+func (ld *Ledger) eachOtherJob(k shareKey, visit func(other shareKey)) {
 	own := k.job
 	if k.job = 0; own != 0 {
 		visit(k)
 	}
-	for job := range b.crowds.jobs[k] {
+	for job := range ld.crowds.jobs[k] {
 		if other := k; job != own {
 			other.job = job
 			visit(other)
@@ -131,62 +131,62 @@ func (b *Ledger) eachOtherJob(k shareKey, visit func(other shareKey)) {
 	}
 }
 
-func (b *Ledger) addGroup(k shareKey, g seatGroup) {
-	c := b.crowds.of[k]
+func (ld *Ledger) addGroup(k shareKey, g seatGroup) {
+	c := ld.crowds.of[k]
 	if c == nil {
-		only := b.findOnly(k)
+		only := ld.findOnly(k)
 		if only == 0 {
-			b.addOnly(k, g)
+			ld.addOnly(k, g)
 			return
 		}
-		b.dropOnly(k, only)
-		if b.crowds.seats[k.pool] == nil {
-			b.crowds.seats[k.pool] = new(table.Positions)
+		ld.dropOnly(k, only)
+		if ld.crowds.seats[k.pool] == nil {
+			ld.crowds.seats[k.pool] = new(table.Positions)
 		}
-		c = table.NewDue[Time](b.crowds.seats[k.pool])
-		b.crowds.of[k] = c
-		from, _ := b.openFrom(k.pool, only)
-		c.Push(b.seatsAt(only)[0], from)
+		c = table.NewDue[Time](ld.crowds.seats[k.pool])
+		ld.crowds.of[k] = c
+		from, _ := ld.openFrom(k.pool, only)
+		c.Push(ld.seatsAt(only)[0], from)
 	}
-	from, _ := b.openFrom(k.pool, g)
-	c.Push(b.seatsAt(g)[0], from)
+	from, _ := ld.openFrom(k.pool, g)
+	c.Push(ld.seatsAt(g)[0], from)
 }
 
 // unindexGroup removes a share group from the index after its last lease has ended. The last argument is the group's
 // first seat number.
-func (b *Ledger) unindexGroup(k shareKey, g seatGroup, seat uint32) {
-	b.countJobGroups(k, -1)
-	c := b.crowds.of[k]
+func (ld *Ledger) unindexGroup(k shareKey, g seatGroup, seat uint32) {
+	ld.countJobGroups(k, -1)
+	c := ld.crowds.of[k]
 	if c == nil {
-		b.dropOnly(k, g)
+		ld.dropOnly(k, g)
 		return
 	}
 	if c.Remove(seat); c.Len() == 1 {
 		last := c.SlotAt(0)
 		c.Remove(last)
-		delete(b.crowds.of, k)
-		b.addOnly(k, b.groupOn(k.pool, last))
+		delete(ld.crowds.of, k)
+		ld.addOnly(k, ld.groupOn(k.pool, last))
 	}
 }
 
 // reindexGroup updates a share group's position in its heap after the group's leases or seats have changed. Calling it
 // for a group that no longer exists is safe.
-func (b *Ledger) reindexGroup(g seatGroup) {
-	if len(b.crowds.of) == 0 {
+func (ld *Ledger) reindexGroup(g seatGroup) {
+	if len(ld.crowds.of) == 0 {
 		return
 	}
 	pool, charge := uint32(0), uint32(g)
 	if slot := g.draw(); slot == 0 {
-		pool = b.groups.At(charge).Pool
-	} else if d := b.draws.At(slot); d.Pool != 0 {
+		pool = ld.charges.At(charge).Pool
+	} else if d := ld.draws.At(slot); d.Pool != 0 {
 		pool, charge = d.Pool, d.Charges[0]
 	}
 	if pool == 0 {
 		return
 	}
-	c := b.crowds.of[b.shareKeyOfLease(pool, b.members(charge)[0])]
-	if seat := b.seatsAt(g)[0]; c != nil && c.Has(seat) { // an unshared group is not in the heap
-		from, _ := b.openFrom(pool, g)
+	c := ld.crowds.of[ld.shareKeyOfLease(pool, ld.members(charge)[0])]
+	if seat := ld.seatsAt(g)[0]; c != nil && c.Has(seat) { // an unshared group is not in the heap
+		from, _ := ld.openFrom(pool, g)
 		c.Move(seat, from)
 	}
 }
@@ -195,10 +195,10 @@ func (b *Ledger) reindexGroup(g seatGroup) {
 const heapsPerEntry = 32
 
 // correctShareHeapKeys updates a limited number of heap entries whose deadlines have been extended by heartbeats.
-func (b *Ledger) correctShareHeapKeys() {
+func (ld *Ledger) correctShareHeapKeys() {
 	heaps, left := heapsPerEntry, correctStep
-	for k, c := range b.crowds.of { // no result depends on the map order
-		if left = c.CorrectKeys(b.Now(), left, b.openFromSeat(k.pool)); left == 0 || heaps == 0 {
+	for k, c := range ld.crowds.of { // no result depends on the map order
+		if left = c.CorrectKeys(ld.Now(), left, ld.openFromSeat(k.pool)); left == 0 || heaps == 0 {
 			return
 		}
 		heaps--
@@ -207,56 +207,56 @@ func (b *Ledger) correctShareHeapKeys() {
 
 // sharedByDraw reports whether a pool belongs to a suite component. For a component, sharing is decided on the suite's
 // seats rather than on the component's seats.
-func (b *Ledger) sharedByDraw(pool uint32) bool {
-	return b.pools.At(pool).Draw.Suite && b.corrects(nextSeat)
+func (ld *Ledger) sharedByDraw(pool uint32) bool {
+	return ld.pools.At(pool).Draw.Suite && ld.corrects(nextSeat)
 }
 
 // groupIndexed reports whether a share group is correctly indexed. If the group is in a heap, its stored time must not
 // be later than the real time when a session can join.
-func (b *Ledger) groupIndexed(k shareKey, g seatGroup) bool {
-	c := b.crowds.of[k]
+func (ld *Ledger) groupIndexed(k shareKey, g seatGroup) bool {
+	c := ld.crowds.of[k]
 	if c == nil {
-		return b.findOnly(k) == g
+		return ld.findOnly(k) == g
 	}
-	from, _ := b.openFrom(k.pool, g)
-	key, found := c.KeyOf(b.seatsAt(g)[0])
+	from, _ := ld.openFrom(k.pool, g)
+	key, found := c.KeyOf(ld.seatsAt(g)[0])
 	return c.Len() > 1 && found && key <= from
 }
 
-func (b *Ledger) drawIndexed(k holderKey, slot uint32) bool {
+func (ld *Ledger) drawIndexed(k holderKey, slot uint32) bool {
 	if k.session != 0 {
-		return b.findDraw(k) == slot
+		return ld.findDraw(k) == slot
 	}
-	return b.groupIndexed(k.share, groupOfDraw(slot))
+	return ld.groupIndexed(k.share, groupOfDraw(slot))
 }
 
-// findGroup returns the row number of the group with the given share key. It returns 0 unless the key has exactly one
+// findCharge returns the row number of the group with the given share key. It returns 0 unless the key has exactly one
 // group.
-func (b *Ledger) findGroup(k shareKey) uint32 {
-	return b.groupByShare.Find(b.shareHash(k), func(slot uint32) bool { return b.shareKeyAt(slot) == k })
+func (ld *Ledger) findCharge(k shareKey) uint32 {
+	return ld.chargeByShare.Find(ld.shareHash(k), func(slot uint32) bool { return ld.shareKeyAt(slot) == k })
 }
 
 // shareKeyAt returns the share key of a shared group of seats. All leases of the group have the
 // same key.
-func (b *Ledger) shareKeyAt(slot uint32) shareKey {
-	return b.shareKeyOfLease(b.groups.At(slot).Pool, b.members(slot)[0])
+func (ld *Ledger) shareKeyAt(slot uint32) shareKey {
+	return ld.shareKeyOfLease(ld.charges.At(slot).Pool, ld.members(slot)[0])
 }
 
 // shareKeyOfLease returns the share key of a lease in the given pool. For a suite component, the caller may pass the
 // suite's pool instead of the component's pool.
-func (b *Ledger) shareKeyOfLease(pool, lease uint32) shareKey {
-	k := shareKeyOf(pool, b.pools.At(pool).Share.By, b.principalOf(b.leases.At(lease).Session))
-	k.job = b.bookedLease(lease).Number
+func (ld *Ledger) shareKeyOfLease(pool, lease uint32) shareKey {
+	k := shareKeyOf(pool, ld.pools.At(pool).Share.By, ld.principalOf(ld.leases.At(lease).Session))
+	k.job = ld.bookedLease(lease).Number
 	return k
 }
 
-func (b *Ledger) groupHash(slot uint32) uint64 { return b.shareHash(b.shareKeyAt(slot)) }
+func (ld *Ledger) chargeHash(slot uint32) uint64 { return ld.shareHash(ld.shareKeyAt(slot)) }
 
-func (b *Ledger) shareHash(k shareKey) uint64 {
+func (ld *Ledger) shareHash(k shareKey) uint64 {
 	var buf [128]byte // enough for typical names; a larger buffer would take longer to zero
 	key := binary.AppendUvarint(binary.LittleEndian.AppendUint32(buf[:0], k.pool), k.job)
 	for _, field := range [...]string{k.user, k.host, k.display, k.vendor} {
 		key = append(append(key, field...), ownerEnd...)
 	}
-	return maphash.Bytes(b.groupByShare.Seed(), key)
+	return maphash.Bytes(ld.chargeByShare.Seed(), key)
 }

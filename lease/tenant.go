@@ -57,14 +57,14 @@ type TenantStatus struct {
 
 // Licensed reports whether a tenant has a license or still has seats in use. A tenant with neither is only a name that
 // has appeared in requests.
-func (b *Ledger) Licensed(tenant string) bool {
-	u := b.tenants[tenant]
+func (ld *Ledger) Licensed(tenant string) bool {
+	u := ld.tenants[tenant]
 	return u != nil && u.pools > 0
 }
 
 // LicensedTenants returns the tenants that have a license or still have seats in use, in no particular order.
-func (b *Ledger) LicensedTenants() (names []string) {
-	for name, u := range b.tenants {
+func (ld *Ledger) LicensedTenants() (names []string) {
+	for name, u := range ld.tenants {
 		if u.pools > 0 {
 			names = append(names, name)
 		}
@@ -74,28 +74,28 @@ func (b *Ledger) LicensedTenants() (names []string) {
 
 // Unleased returns the number of stored sessions that never had a lease, and how many of those belong to
 // tenants without a license.
-func (b *Ledger) Unleased() (all, unlicensed int) { return b.unleased, b.unlicensed }
+func (ld *Ledger) Unleased() (all, unlicensed int) { return ld.unleased, ld.unlicensed }
 
 // CountsOf returns how many live sessions and leases a tenant has. An empty tenant means all tenants. The running time
 // depends on the number of pools, not on the number of leases.
-func (b *Ledger) CountsOf(tenant string) (sessions, leases int) {
+func (ld *Ledger) CountsOf(tenant string) (sessions, leases int) {
 	if tenant == "" {
-		return b.Counts()
+		return ld.Counts()
 	}
-	if u := b.tenants[tenant]; u != nil {
+	if u := ld.tenants[tenant]; u != nil {
 		sessions = u.sessions
 	}
-	for _, i := range b.poolsOf(tenant) {
-		p := b.pools.At(i)
+	for _, i := range ld.poolsOf(tenant) {
+		p := ld.pools.At(i)
 		leases += int(p.Grants - p.Releases)
 	}
 	return sessions, leases
 }
 
 // LeasesOfVendor returns the number of a vendor's current leases in a tenant. An empty tenant means all tenants.
-func (b *Ledger) LeasesOfVendor(tenant, vendor string) (leases int) {
-	for _, i := range b.slotsOfPools(tenant) {
-		if p := b.pools.At(i); p.Vendor == vendor {
+func (ld *Ledger) LeasesOfVendor(tenant, vendor string) (leases int) {
+	for _, i := range ld.slotsOfPools(tenant) {
+		if p := ld.pools.At(i); p.Vendor == vendor {
 			leases += int(p.Grants - p.Releases)
 		}
 	}
@@ -105,7 +105,7 @@ func (b *Ledger) LeasesOfVendor(tenant, vendor string) (leases int) {
 // Tenants returns the tenants that have a license, seats in use or a policy, sorted by name. Tenants named in the
 // argument are always included. The second result holds the totals for all tenants that are not listed. The call costs
 // about as much as listing the pools.
-func (b *Ledger) Tenants(also []string) (list []TenantStatus, unlicensed UnknownTenants) {
+func (ld *Ledger) Tenants(also []string) (list []TenantStatus, unlicensed UnknownTenants) {
 	by := map[string]*TenantStatus{}
 	of := func(name string) *TenantStatus {
 		if by[name] == nil {
@@ -116,28 +116,28 @@ func (b *Ledger) Tenants(also []string) (list []TenantStatus, unlicensed Unknown
 	for _, name := range also {
 		of(name)
 	}
-	for _, x := range b.licenses {
+	for _, x := range ld.licenses {
 		of(x.Tenant).Licences++
 	}
-	for _, p := range b.policies {
+	for _, p := range ld.policies {
 		of(p.Tenant).Policy = true
 	}
-	b.pools.All(func(i uint32, p *PoolRecord) bool {
+	ld.pools.All(func(i uint32, p *PoolRecord) bool {
 		if p.Feature == "" {
 			return true
 		}
 		t := of(p.Tenant)
 		t.Pools++
-		if b.uncounted(p) {
+		if ld.uncounted(p) {
 			t.Uncounted = true
 		} else {
-			t.Seats = min(t.Seats+b.state[i].total, MaxSeats)
+			t.Seats = min(t.Seats+ld.poolStates[i].total, MaxSeats)
 		}
 		t.Leases += int(p.Grants - p.Releases)
-		t.InUse, t.Reserved, t.Queued = t.InUse+int(p.Charged), t.Reserved+b.keptByReservations(i)+b.booked(i), t.Queued+b.waiting(i)
+		t.InUse, t.Reserved, t.Queued = t.InUse+int(p.Charged), t.Reserved+ld.keptByReservations(i)+ld.booked(i), t.Queued+ld.waiting(i)
 		return true
 	})
-	for name, u := range b.tenants {
+	for name, u := range ld.tenants {
 		t := by[name]
 		if t == nil {
 			unlicensed.Tenants++
@@ -158,51 +158,51 @@ func (b *Ledger) Tenants(also []string) (list []TenantStatus, unlicensed Unknown
 type UnknownTenants struct{ Tenants, Sessions, Unleased int }
 
 // countSession adjusts a tenant's counts of live sessions and of sessions that never had a lease.
-func (b *Ledger) countSession(tenant string, live, unleased int) {
-	u := b.useOf(tenant)
+func (ld *Ledger) countSession(tenant string, live, unleased int) {
+	u := ld.useOf(tenant)
 	u.sessions += live
 	u.unleased += unleased
-	b.unleased += unleased
+	ld.unleased += unleased
 	if u.pools == 0 {
-		b.unlicensed += unleased
+		ld.unlicensed += unleased
 	}
-	b.dropTenantIfUnused(tenant, u)
+	ld.dropTenantIfUnused(tenant, u)
 }
 
 // countPool adds n to a tenant's count of pools. A tenant without pools counts as unlicensed.
-func (b *Ledger) countPool(tenant string, n int) {
-	u := b.useOf(tenant)
+func (ld *Ledger) countPool(tenant string, n int) {
+	u := ld.useOf(tenant)
 	if u.pools == 0 {
-		b.unlicensed -= u.unleased
+		ld.unlicensed -= u.unleased
 	}
 	if u.pools += n; u.pools == 0 {
-		b.unlicensed += u.unleased
+		ld.unlicensed += u.unleased
 	}
-	b.dropTenantIfUnused(tenant, u)
+	ld.dropTenantIfUnused(tenant, u)
 }
 
-func (b *Ledger) useOf(tenant string) *tenantUse {
-	u := b.tenants[tenant]
+func (ld *Ledger) useOf(tenant string) *tenantUse {
+	u := ld.tenants[tenant]
 	if u == nil {
 		u = &tenantUse{}
-		b.tenants[strings.Clone(tenant)] = u // do not keep a larger string alive
+		ld.tenants[strings.Clone(tenant)] = u // do not keep a larger string alive
 	}
 	return u
 }
 
-func (b *Ledger) dropTenantIfUnused(tenant string, u *tenantUse) {
+func (ld *Ledger) dropTenantIfUnused(tenant string, u *tenantUse) {
 	if *u == (tenantUse{}) {
-		delete(b.tenants, tenant)
+		delete(ld.tenants, tenant)
 	}
 }
 
 // refuseUnleased returns a refusal if a tenant has too many sessions that never got a lease (MaxUnleased). The ledger
 // calls it before opening a session for a request that got no seat. The refusal is not stored, so the request has no
 // effect.
-func (b *Ledger) refuseUnleased(tenant string) *Refusal {
-	n, whose := b.unlicensed, "tenants without a license have"
-	if b.Licensed(tenant) {
-		n, whose = b.tenants[tenant].unleased, "tenant "+tenant+" has"
+func (ld *Ledger) refuseUnleased(tenant string) *Refusal {
+	n, whose := ld.unlicensed, "tenants without a license have"
+	if ld.Licensed(tenant) {
+		n, whose = ld.tenants[tenant].unleased, "tenant "+tenant+" has"
 	}
 	if n < MaxUnleased {
 		return nil
@@ -213,29 +213,29 @@ func (b *Ledger) refuseUnleased(tenant string) *Refusal {
 }
 
 // checkTenants verifies the counters of each tenant by recounting them.
-func (b *Ledger) checkTenants() error {
+func (ld *Ledger) checkTenants() error {
 	again := Ledger{tenants: map[string]*tenantUse{}}
-	b.pools.All(func(_ uint32, p *PoolRecord) bool {
+	ld.pools.All(func(_ uint32, p *PoolRecord) bool {
 		if p.Feature != "" {
 			again.countPool(p.Tenant, 1)
 		}
 		return true
 	})
-	b.eachSession(func(i uint32, s *sessionRow) bool {
-		again.countSession(b.owner(i).tenant(), s.liveCount(), s.unleasedCount())
+	ld.eachSession(func(i uint32, s *sessionRow) bool {
+		again.countSession(ld.owner(i).tenant(), s.liveCount(), s.unleasedCount())
 		return true
 	})
-	if b.unleased != again.unleased || b.unlicensed != again.unlicensed || len(b.tenants) != len(again.tenants) {
+	if ld.unleased != again.unleased || ld.unlicensed != again.unlicensed || len(ld.tenants) != len(again.tenants) {
 		return fmt.Errorf("the tenant counters are wrong (sessions without a lease: %d and %d unlicensed, expected %d and %d; tenants: %d, expected %d)",
-			b.unleased, b.unlicensed, again.unleased, again.unlicensed, len(b.tenants), len(again.tenants))
+			ld.unleased, ld.unlicensed, again.unleased, again.unlicensed, len(ld.tenants), len(again.tenants))
 	}
-	for name, c := range b.catalogs {
+	for name, c := range ld.catalogs {
 		if u := again.tenants[name]; u == nil || u.pools == 0 || u.pools != len(c.pools) {
 			return fmt.Errorf("tenant %s: the number of pools in the index (%d) does not match the pool table", name, len(c.pools))
 		}
 	}
 	for name, u := range again.tenants {
-		if have := b.tenants[name]; have == nil || *have != *u {
+		if have := ld.tenants[name]; have == nil || *have != *u {
 			return fmt.Errorf("tenant %s: the counters are %+v, expected %+v", name, have, *u)
 		}
 	}
@@ -289,8 +289,8 @@ type catalog struct {
 type graceBound time.Duration
 
 // poolsOf returns the row numbers of a tenant's pools in ascending order. The caller must not change the slice.
-func (b *Ledger) poolsOf(tenant string) []uint32 {
-	if c := b.catalogs[tenant]; c != nil {
+func (ld *Ledger) poolsOf(tenant string) []uint32 {
+	if c := ld.catalogs[tenant]; c != nil {
 		return c.pools
 	}
 	return nil
@@ -298,11 +298,11 @@ func (b *Ledger) poolsOf(tenant string) []uint32 {
 
 // tenantsMatching returns a list with only the given tenant. If the tenant is empty, it returns the sorted names of
 // all tenants that have pools.
-func (b *Ledger) tenantsMatching(tenant string) []string {
+func (ld *Ledger) tenantsMatching(tenant string) []string {
 	if tenant != "" {
 		return []string{tenant}
 	}
-	return slices.Sorted(maps.Keys(b.catalogs))
+	return slices.Sorted(maps.Keys(ld.catalogs))
 }
 
 // licensesOf returns the licenses of a tenant, sorted by ID. The caller must not change the slice.
@@ -313,22 +313,22 @@ func (t *tables) licensesOf(tenant string) []*License {
 }
 
 // eachChargeIn visits each ChargeRecord that holds seats of a pool, in no particular order.
-func (b *Ledger) eachChargeIn(pool uint32, visit func(charge uint32)) {
-	for slot := range b.dueLeases.SlotsOf(pool) {
-		if charge := b.leases.At(slot).Group; b.members(charge)[0] == slot {
+func (ld *Ledger) eachChargeIn(pool uint32, visit func(charge uint32)) {
+	for slot := range ld.dueLeases.SlotsOf(pool) {
+		if charge := ld.leases.At(slot).Charge; ld.members(charge)[0] == slot {
 			visit(charge)
 		}
 	}
 }
 
 // eachDrawOf visits each DrawRecord that holds license tokens or suite seats of a tenant, in no particular order.
-func (b *Ledger) eachDrawOf(tenant string, visit func(draw uint32)) {
-	for _, pool := range b.poolsOf(tenant) {
-		if b.pools.At(pool).Draw.Of == "" {
+func (ld *Ledger) eachDrawOf(tenant string, visit func(draw uint32)) {
+	for _, pool := range ld.poolsOf(tenant) {
+		if ld.pools.At(pool).Draw.Of == "" {
 			continue
 		}
-		b.eachChargeIn(pool, func(charge uint32) {
-			if draw := b.drawOf[charge]; draw != 0 && b.draws.At(draw).Charges[0] == charge {
+		ld.eachChargeIn(pool, func(charge uint32) {
+			if draw := ld.drawOf[charge]; draw != 0 && ld.draws.At(draw).Charges[0] == charge {
 				visit(draw)
 			}
 		})
@@ -336,9 +336,9 @@ func (b *Ledger) eachDrawOf(tenant string, visit func(draw uint32)) {
 }
 
 // TenantNames returns the sorted names of the tenants that have a license, seats in use or a policy.
-func (b *Ledger) TenantNames() []string {
-	names := slices.Collect(maps.Keys(b.catalogs))
-	for _, p := range b.policies {
+func (ld *Ledger) TenantNames() []string {
+	names := slices.Collect(maps.Keys(ld.catalogs))
+	for _, p := range ld.policies {
 		names = append(names, p.Tenant)
 	}
 	slices.Sort(names)

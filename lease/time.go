@@ -36,19 +36,19 @@ func (c Date) Time() time.Time { return time.UnixMilli(int64(c)).UTC() }
 
 // Advance moves cluster time forward to t, and never moves it back. The second argument is the leader's wall-clock
 // time. If that time is plausible, it becomes the date that decides when licenses start and expire.
-func (b *Ledger) Advance(t Time, wall Date) {
-	passed := max(0, t.Sub(b.Now()))
-	b.Header.Now = max(b.Header.Now, t)
-	b.dueLeases.CorrectKeys(b.Now(), correctStep, b.leaseDue)
-	b.dueSessions.CorrectKeys(b.Now(), correctStep, b.sessionDue)
-	b.correctShareHeapKeys()
-	b.advanceCalendar(passed, wall)
-	if b.nextDate != 0 && b.Header.Calendar >= b.nextDate {
-		b.recountDueTenants()
+func (ld *Ledger) Advance(t Time, wall Date) {
+	passed := max(0, t.Sub(ld.Now()))
+	ld.Header.Now = max(ld.Header.Now, t)
+	ld.dueLeases.CorrectKeys(ld.Now(), correctStep, ld.leaseDue)
+	ld.dueSessions.CorrectKeys(ld.Now(), correctStep, ld.sessionDue)
+	ld.correctShareHeapKeys()
+	ld.advanceCalendar(passed, wall)
+	if ld.nextDate != 0 && ld.Header.Calendar >= ld.nextDate {
+		ld.recountDueTenants()
 	}
-	b.noteStaleReports()
-	if len(b.fences) > 0 && b.Now() >= b.lastFenceEnd {
-		b.setFences(nil)
+	ld.noteStaleReports()
+	if len(ld.fences) > 0 && ld.Now() >= ld.lastFenceEnd {
+		ld.setFences(nil)
 	}
 }
 
@@ -71,8 +71,8 @@ const (
 // advanceCalendar updates the cluster's calendar date from the wall clock, as long as the clock is plausible. The date
 // never goes back, so setting a clock back cannot revive an expired license. A jump forward is delayed for a while, so
 // that one wrong clock cannot expire all licenses.
-func (b *Ledger) advanceCalendar(passed time.Duration, wall Date) {
-	h := &b.Header
+func (ld *Ledger) advanceCalendar(passed time.Duration, wall Date) {
+	h := &ld.Header
 	if h.Calendar == 0 {
 		if wall > h.Calendar {
 			h.Calendar, h.Anchor, h.AnchorTime = wall, wall, h.Now
@@ -100,12 +100,12 @@ func (b *Ledger) advanceCalendar(passed time.Duration, wall Date) {
 
 // acceptAgreedDate immediately accepts a forward jump of the date that the cluster was delaying. One clock may be
 // wrong, but if a quorum of nodes agrees on the new date, the cluster must have been shut down in the meantime.
-func (b *Ledger) acceptAgreedDate(date Date) {
-	if b.HeldSince == 0 || date <= b.Header.Calendar {
+func (ld *Ledger) acceptAgreedDate(date Date) {
+	if ld.HeldSince == 0 || date <= ld.Header.Calendar {
 		return
 	}
-	b.Anchor, b.AnchorTime = date, b.Now()
-	b.Advance(b.Now(), date)
+	ld.Anchor, ld.AnchorTime = date, ld.Now()
+	ld.Advance(ld.Now(), date)
 }
 
 // followDrift corrects the expected date (Header.Anchor) when the wall clock runs slightly faster than cluster time.

@@ -24,7 +24,7 @@ type TrustKey struct {
 func (TrustKey) isCommand() {}
 
 // TrustedKeys returns the stored public keys in sorted order. The caller must not modify the result.
-func (b *Ledger) TrustedKeys() []string { return b.trustedKeys }
+func (ld *Ledger) TrustedKeys() []string { return ld.trustedKeys }
 
 // TrustedKeys is like Ledger.TrustedKeys.
 func (f *View) TrustedKeys() []string { return f.t.trustedKeys }
@@ -40,15 +40,15 @@ func (c TrustKey) Check(stored []string) *Refusal {
 	return nil
 }
 
-func (b *Ledger) trustKey(c TrustKey) Reply {
-	if refusal := c.Check(b.trustedKeys); refusal != nil {
+func (ld *Ledger) trustKey(c TrustKey) Reply {
+	if refusal := c.Check(ld.trustedKeys); refusal != nil {
 		return Reply{Refusal: refusal}
 	}
-	switch at, found := slices.BinarySearch(b.trustedKeys, c.Key); {
+	switch at, found := slices.BinarySearch(ld.trustedKeys, c.Key); {
 	case found && c.Remove:
-		b.trustedKeys = slices.Concat(b.trustedKeys[:at], b.trustedKeys[at+1:])
+		ld.trustedKeys = slices.Concat(ld.trustedKeys[:at], ld.trustedKeys[at+1:])
 	case !found && !c.Remove:
-		b.trustedKeys = slices.Concat(b.trustedKeys[:at], []string{c.Key}, b.trustedKeys[at:])
+		ld.trustedKeys = slices.Concat(ld.trustedKeys[:at], []string{c.Key}, ld.trustedKeys[at:])
 	}
 	return Reply{}
 }
@@ -56,20 +56,20 @@ func (b *Ledger) trustKey(c TrustKey) Reply {
 // resumeTrust sets the trusted keys after a restore. A cluster that restores its own backup keeps its current keys, so that
 // a removed key stays removed. Any other cluster adds the backup's keys to its own, because it needs them to install
 // renewals of the backup's licenses. The result may then exceed MaxTrustedKeys.
-func (b *Ledger) resumeTrust(old *Ledger, sameCluster bool) {
+func (ld *Ledger) resumeTrust(old *Ledger, sameCluster bool) {
 	if sameCluster {
-		b.trustedKeys = old.trustedKeys
+		ld.trustedKeys = old.trustedKeys
 		return
 	}
-	keys := slices.Concat(b.trustedKeys, old.trustedKeys)
+	keys := slices.Concat(ld.trustedKeys, old.trustedKeys)
 	slices.Sort(keys)
-	b.trustedKeys = slices.Compact(keys)
+	ld.trustedKeys = slices.Compact(keys)
 }
 
 // TrustedKey adds a trusted key. Keys must be added in sorted order.
 func (l *Loader) TrustedKey(key string) {
-	if last := len(l.b.trustedKeys) - 1; last >= 0 && l.b.trustedKeys[last] >= key {
+	if last := len(l.ledger.trustedKeys) - 1; last >= 0 && l.ledger.trustedKeys[last] >= key {
 		l.fail("the trusted key %.80q is out of order", key)
 	}
-	l.b.trustedKeys = append(l.b.trustedKeys, key)
+	l.ledger.trustedKeys = append(l.ledger.trustedKeys, key)
 }
